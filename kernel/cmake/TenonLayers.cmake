@@ -30,7 +30,7 @@ function(tenon_compile_options target)
   set_target_properties(${target} PROPERTIES CXX_EXTENSIONS OFF POSITION_INDEPENDENT_CODE ON CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
 endfunction()
 
-# Several sources in one compilation, where TENON_UNITY asks for it (the presets with sanitizers): a build from nothing takes
+# Several sources in one compilation, where TENON_UNITY asks for it (release and sanitizer presets): a build from nothing takes
 # less than half the time. Sources in ALONE, whose names clash with those of others, stay by themselves. Of the tests only
 # programs of many sources, whose fixtures have names of their own, say UNITY.
 function(tenon_unity target)
@@ -74,6 +74,8 @@ function(tenon_test name)
   cmake_parse_arguments(arg "UNITY" "TIMEOUT" "SOURCES;LINK;LABELS;ENVIRONMENT" ${ARGN})
   add_executable(${name} ${arg_SOURCES})
   tenon_compile_options(${name})
+  # Test cases are half of a build, and most run once. What they link is optimised as the preset says.
+  target_compile_options(${name} PRIVATE $<$<NOT:$<CONFIG:Debug>>:-Og>)
   if(arg_UNITY)
     tenon_unity(${name})
   endif()
