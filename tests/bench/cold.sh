@@ -4,18 +4,19 @@
 #
 #   bash tests/bench/cold.sh [MIB [SECONDS [SENDS_PER_S [READ_MB_PER_S]]]]     needs build/release/bin
 #
-# The old messages are written, the broker stops, and their pages leave the page cache (posix_fadvise):
+# The old messages are written, the broker stops, and log and queues leave the page cache (posix_fadvise):
 # the reads come from the disk, whatever the size of the memory. TMPDIR names the disk that is meant.
-# Broker and load have cores of their own. The consumer reads as fast as a gigabit link allows; 0: as
-# fast as it can, which takes all that the machine has.
+# Broker and load have cores of their own. Rounds of SECONDS without and with the consumer take turns
+# until it has read everything, as fast as it can or at READ_MB_PER_S; their medians are compared.
+# SENDS_PER_S is full load, 0: measured. What is sent meanwhile needs up to twice MIB of disk besides.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . tests/bench/cores.sh
 bin=${TENON_BIN:-$PWD/build/release/bin}
 mib=${1:-4096}
-seconds=${2:-15}
+seconds=${2:-4}
 rate=${3:-0}
-read_rate=$((${4:-125} * 1000000 / 4096))
+read_rate=$((${4:-0} * 1000000 / 4096))
 folder=$(mktemp -d "${TMPDIR:-/tmp}/tenon-cold-XXXXXX")
 broker=
 reader=
@@ -57,27 +58,43 @@ python3 - "$folder"/store <<'PY'
 import os, sys
 for at, _, names in os.walk(sys.argv[1]):
     for name in names:
-        if "commitlog" in at:
-            fd = os.open(os.path.join(at, name), os.O_RDONLY)
-            os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
-            os.close(fd)
+        fd = os.open(os.path.join(at, name), os.O_RDONLY)
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+        os.close(fd)
 PY
 start_broker
 if [ "$rate" = 0 ]; then
-  rate=$(load --factor 0.01 | tee /dev/stderr | sed -n 's/^capacity: \([0-9]*\).*/\1/p')
+  rate=$(load --factor 0.01 | sed -n 's/^capacity: \([0-9]*\).*/\1/p')
 fi
-echo "== half load, nobody reads"
-load --capacity "$rate" --factor 0.5 | tee "$folder/alone"
-echo "== half load, a consumer reads cold messages"
-before=$(awk '/read_bytes/ {print $2}' "/proc/$broker/io")
-taskset -c "$((cores - 1))" "$bin/tenon" --namesrv 127.0.0.1:$namesrv bench consume --size 4096 --rate "$read_rate" --count 1000000000 > "$folder/read" 2>&1 &
-reader=$!
-load --capacity "$rate" --factor 0.5 | tee "$folder/reading"
-after=$(awk '/read_bytes/ {print $2}' "/proc/$broker/io")
-echo "read from the disk meanwhile: $(((after - before) >> 20)) MiB"
-kill "$reader" || { cat "$folder/read"; echo "the consumer ended before the load did"; exit 1; }
-wait "$reader" || true # by our signal
+p99_at_half_load() { # the load program fails by bars of its own, which are not meant here
+  { load --capacity "$rate" --factor 0.5 || true; } | sed -n 's/^all answers: p99 \([0-9.]*\) ms.*/\1/p'
+}
+read_mib() { awk '/read_bytes/ {print int($2 / 1048576)}' "/proc/$broker/io"; }
+
+echo "$((rate / 2)) sends a second; in each round: p99 alone (ms), p99 beside cold reads (ms), MiB read from the disk"
+while true; do
+  alone=$(p99_at_half_load)
+  before=$(read_mib)
+  # It stands for another machine, so it gives way to the program that measures.
+  nice -n 19 taskset -c "$((cores - 1))" "$bin/tenon" --namesrv 127.0.0.1:$namesrv bench consume --group cold \
+    --size 4096 --rate "$read_rate" --count 1000000000 --idle-timeout 1s > "$folder/read" 2>&1 &
+  reader=$!
+  beside=$(p99_at_half_load)
+  kill "$reader" 2> /dev/null || break # all is read, and this round was not all cold
+  wait "$reader" || true               # by our signal
+  echo "${alone:?no answers} ${beside:?no answers} $(($(read_mib) - before))" | tee -a "$folder/rounds"
+done
 reader=
-p99() { sed -n 's/^stored: .*p99 \([0-9.]*\) ms.*/\1/p' "$1"; }
-awk -v a="$(p99 "$folder/alone")" -v b="$(p99 "$folder/reading")" \
-  'BEGIN { printf "p99 of sends: %s ms alone, %s ms beside cold reads: %.2f times (bar 2)\n", a, b, b / a }'
+if [ ! -s "$folder/rounds" ] || [ "$(read_mib)" -lt $((mib * 9 / 10)) ]; then
+  cat "$folder/read"
+  echo "FAIL: no whole round, or the consumer ended early: $(read_mib) of $mib MiB came from the disk"
+  exit 1
+fi
+python3 - "$folder/rounds" <<'PY'
+import statistics, sys
+alone, beside, mib = zip(*(map(float, line.split()) for line in open(sys.argv[1])))
+a, b = statistics.median(alone), statistics.median(beside)
+print(f"{len(mib)} rounds, {sum(mib):.0f} MiB read; worst p99: {max(alone)} ms alone, {max(beside)} ms beside cold reads")
+print(f"median p99: {a:.1f} ms alone, {b:.1f} ms beside cold reads: {b / a:.2f} times (bar 2)")
+sys.exit(b > 2 * a)
+PY
