@@ -29,10 +29,9 @@ std::string current_layout() {
   return out;
 }
 
-std::string baseline() {
+std::string baseline(int minor = TENON_ABI_MINOR) {
   const std::string name = std::string(TENON_ABI_BASELINES) + "/" +
-                           std::to_string(TENON_ABI_MAJOR) + "." + std::to_string(TENON_ABI_MINOR) +
-                           ".txt";
+                           std::to_string(TENON_ABI_MAJOR) + "." + std::to_string(minor) + ".txt";
   std::ifstream in(name);
   REQUIRE_MESSAGE(in.good(), "no baseline " << name << ", see api/abi/HISTORY.md");
   return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
@@ -57,6 +56,13 @@ TEST_SUITE("abi/layout") {
                   (result.verdict == Verdict::kAppended ? "appended, see api/abi/HISTORY.md:"
                                                         : "plug-ins break:")
                       << all);
+  }
+
+  TEST_CASE("earlier versions were only appended to") {
+    for (int minor = 0; minor < TENON_ABI_MINOR; ++minor) {
+      CAPTURE(minor);
+      CHECK(abi::compare_layouts(baseline(minor), current_layout()).verdict == Verdict::kAppended);
+    }
   }
 
   TEST_CASE("the layout is complete") {

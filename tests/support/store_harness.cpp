@@ -47,8 +47,9 @@ struct FakeServices {
                             std::chrono::system_clock::now().time_since_epoch())
                             .count();
   }
-  static std::uint64_t mono_ns(void*) noexcept {
-    return static_cast<std::uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
+  static std::uint64_t mono_ns(void* ctx) noexcept {
+    return of(ctx).mono_ahead_ns.load() +
+           static_cast<std::uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
   }
   static const tenon_node* config_root(void* ctx) noexcept {
     return static_cast<const tenon_node*>(ctx);

@@ -57,6 +57,7 @@ class FakeHost {
   void set_root(std::filesystem::path root) { root_ = root.string(); }
   /// A fixed time, moved by the test; without it the machine's clock.
   std::atomic<std::int64_t> fixed_wall_ms{0};
+  std::atomic<std::uint64_t> mono_ahead_ns{0};  ///< added to the steady clock
   bool record_arrivals = true;
   /// Fills filter bit maps; without it nothing is known (all bits set).
   std::function<void(const tenon_arrival&, std::uint8_t*, std::size_t)> index_bits{};

@@ -52,6 +52,10 @@ void system_load(void* at, std::size_t bytes) {
   }
 }
 
+void system_forget(void* at, std::size_t bytes) {
+  static_cast<void>(::madvise(at, bytes, MADV_DONTNEED));
+}
+
 int system_sync_names(const char* folder) {
   const Fd fd(::open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   return fd.get() < 0 ? -1 : ::fsync(fd.get());
@@ -68,6 +72,7 @@ constexpr IoTable kSystem = {system_open,
                              ::pwrite,
                              system_populate,
                              system_load,
+                             system_forget,
                              ::fallocate,
                              ::mincore,
                              ::statvfs};

@@ -30,6 +30,8 @@ struct IoTable {
   int (*populate)(void* at, std::size_t bytes);
   /// Reads pages of a mapping from the disk and waits for them.
   void (*load)(void* at, std::size_t bytes);
+  /// Takes pages out of a mapping; they stay in the page cache. Takes time for each that was mapped.
+  void (*forget)(void* at, std::size_t bytes);
   /// Allocates blocks without touching them.
   int (*fallocate)(int fd, int mode, off_t from, off_t bytes);
   /// Which pages of a mapping are in memory.

@@ -136,7 +136,7 @@ void MappedFile::forget(std::uint64_t from, std::uint64_t to) const noexcept {
   const std::uint64_t begin = page_up(from - base_);
   const std::uint64_t stop = page_down(std::min(to, end()) - base_);
   if (data_ != nullptr && begin < stop) {
-    static_cast<void>(::madvise(data_ + begin, stop - begin, MADV_DONTNEED));
+    io().forget(data_ + begin, stop - begin);
   }
 }
 

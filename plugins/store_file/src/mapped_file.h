@@ -45,7 +45,6 @@ class MappedFile {
 
   /// Maps an existing file of exactly bytes() bytes, or creates a sparse one.
   Result<> map(bool create);
-  bool is_mapped() const noexcept { return data_ != nullptr; }
   /// Ends the mapping; map() makes another one. Nobody uses it any more.
   void unmap() noexcept;
 
@@ -195,16 +194,6 @@ class FileSet {
   /// Unmaps everything and forgets it; files stay on the disk. False while readers hold files.
   bool clear();
   bool has_pins() const;
-  /// Calls use(file) for every mapped file, under the lock.
-  template <class Use>
-  void for_each_mapped(Use&& use) {
-    const std::scoped_lock lock(mutex_);
-    for (const auto& f : files_) {
-      if (f->is_mapped()) {
-        use(*f);
-      }
-    }
-  }
 
  private:
   const std::string& folder_of(std::uint64_t base) const noexcept {

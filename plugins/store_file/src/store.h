@@ -67,6 +67,7 @@ class Store : private StoreState {
                           std::size_t* n,
                           std::int64_t* next,
                           tenon_hold* hold);
+  tenon_status index_probe(tenon_queue q, std::int64_t from, std::size_t cap, std::uint32_t* flags);
   tenon_status fetch(const tenon_extent* ext,
                      std::size_t n,
                      std::uint32_t flags,
@@ -209,6 +210,7 @@ class Store : private StoreState {
   void save_marks();
   void fail(const Error& error);
   void give_back_pages();
+  bool sweep_pages(std::uint64_t now_ns);
   void unmap_queues();
   void publish(std::uint32_t changed);
 

@@ -21,8 +21,10 @@ constexpr std::uint64_t kGiveBackStep = 8u << 20;
 constexpr auto kHelperPause = std::chrono::seconds(1);
 constexpr std::size_t kManyQueues = 64;
 constexpr std::size_t kUnmapStep = 128;  ///< queues
-/// Helper rounds. A reader that goes on where this took its pages pays a fault for each 64 KiB.
-constexpr std::uint64_t kSweepEvery = 60;
+/// A reader that goes on where a sweep took its pages pays a fault for each 64 KiB.
+constexpr std::uint64_t kSweepPauseNs = 60'000 * kMs;
+/// Helper rounds: they come as fast as the log grows, and so do the pages of the key index.
+constexpr std::uint64_t kIndexSweepEvery = 60;
 
 /// The one that a folder is in: a disk of its own may be mounted there.
 bool sync_file_system(const std::string& folder) {
@@ -312,6 +314,27 @@ void Store::give_back_pages() {
   given_back_ = upto;
 }
 
+/// One step of taking back the pages that readers of old messages have mapped. Trap: they may be
+/// gigabytes, so the log is not locked meanwhile, and space ahead of it is made between two steps.
+/// @return whether another step is due
+bool Store::sweep_pages(std::uint64_t now_ns) {
+  if (now_ns < sweep_due_ns_) {
+    return false;
+  }
+  const std::uint64_t upto = std::max(log_.end(), kKeepBehind) - kKeepBehind;
+  const std::uint64_t from = std::max(swept_, log_.min());
+  if (const FilePin pin = from < upto ? log_.files().pin(from) : FilePin{}) {
+    swept_ = std::min({upto, from + kGiveBackStep, pin->end()});
+    pin->forget(from, swept_);
+    if (swept_ < upto) {
+      return true;
+    }
+  }
+  swept_ = 0;
+  sweep_due_ns_ = now_ns + kSweepPauseNs;
+  return false;
+}
+
 /// A few queues at a time: the appender leaves its units to the follower meanwhile.
 void Store::unmap_queues() {
   while (queues_.has_many_mappings() && !stop_others_.load(std::memory_order_acquire)) {
@@ -327,6 +350,7 @@ void Store::unmap_queues() {
 
 void Store::run_helper() {
   store::prepare_thread("store-ahead");
+  sweep_due_ns_ = host_.mono_ns() + kSweepPauseNs;
   std::uint64_t round = 0;
   std::uint64_t last_wake_ns = 0;
   bool reported = false;
@@ -363,10 +387,10 @@ void Store::run_helper() {
       });
     }
     unmap_queues();
-    if (++round % kSweepEvery == 0) {
-      log_.files().for_each_mapped([end = log_.end()](MappedFile& f) {
-        f.forget(f.base(), std::max(end, kKeepBehind) - kKeepBehind);
-      });
+    if (sweep_pages(now)) {
+      continue;
+    }
+    if (++round % kIndexSweepEvery == 0) {
       index_.forget_pages();
     }
     helper_waker_.wait_for(kHelperPause);

@@ -19,8 +19,14 @@ namespace {
 
 /// So near to the end of the log all pages are in memory.
 constexpr std::uint64_t kHotBytes = 16u << 20;
+/// So long after an append the end of its queue is in memory.
+constexpr std::int64_t kHotMs = 1'000;
 /// Records with less between them are read from the disk together.
 constexpr std::uint64_t kRunGapMax = 64u << 10;
+
+std::uint64_t unit_position(std::int64_t offset) {
+  return static_cast<std::uint64_t>(offset) * kUnitBytes;
+}
 
 /// End of the records from ext[i] on that lie side by side in one file.
 std::uint64_t end_of_run(const tenon_extent* ext,
@@ -153,6 +159,35 @@ Result<std::int64_t> next_entry(ConsumeQueue& queue, std::int64_t from, std::int
   return from;
 }
 
+/// Whether [from, to) can be read without the disk, as far as it lies in the file of `from`.
+bool is_in_memory(FileSet& files, std::uint64_t from, std::uint64_t to) {
+  const FilePin pin = files.pin(from);
+  if (!pin) {
+    return true;  // the read will say what is wrong
+  }
+  const std::uint8_t* stop = pin->at(std::clamp(to, from + 1, pin->end()));
+  return PageRun{}.holds(pin->at(from), stop, stop);
+}
+
+/// Where the extension of an entry lies, if it has one.
+std::optional<std::uint64_t> ext_position(ConsumeQueue& queue, std::int64_t offset) {
+  Unit unit;
+  if (queue.ext() == nullptr || !queue.read(offset, &unit, 1) || !is_ext_address(unit.tags_code)) {
+    return std::nullopt;
+  }
+  return store_format::ext_position_of(unit.tags_code);
+}
+
+/// Whether the entries from `first` to `last`, of one file, can be read without the disk.
+bool are_in_memory(ConsumeQueue& queue, std::int64_t first, std::int64_t last) {
+  if (!is_in_memory(queue.files(), unit_position(first), unit_position(last + 1))) {
+    return false;
+  }
+  const auto from = ext_position(queue, first);
+  return !from ||
+         is_in_memory(queue.ext()->files(), *from, ext_position(queue, last).value_or(*from) + 1);
+}
+
 /// Where the file of an entry ends, and where the search of 4.9.8 begins: that one looks into one
 /// file only. It takes the first whose modification time is not below ms; we take the time of its
 /// last entry, which differs only when a copied or reopened store has lost those times.
@@ -276,8 +311,8 @@ tenon_status Store::index_read(tenon_queue q,
     }
     *n += i;
     // Short: filler, or the end of the queue or of this file; a pull never crosses one.
-    const std::uint64_t pos = static_cast<std::uint64_t>(at) * kUnitBytes;
-    const bool file_ends = (pos + got * kUnitBytes) % queue->files().file_bytes() == 0;
+    const bool file_ends =
+        (unit_position(at) + got * kUnitBytes) % queue->files().file_bytes() == 0;
     if (i < got || got < std::size(units) || file_ends) {
       break;
     }
@@ -299,6 +334,35 @@ tenon_status Store::index_read(tenon_queue q,
   }
   *next = skip.value();
   return TENON_GAP;
+}
+
+tenon_status Store::index_probe(tenon_queue q,
+                                std::int64_t from,
+                                std::size_t cap,
+                                std::uint32_t* flags) {
+  *flags = 0;
+  tenon_status status = TENON_OK;
+  ConsumeQueue* queue = live_queue(q, status);
+  if (queue == nullptr) {
+    return status;
+  }
+  const std::int64_t max = queue->max_offset();
+  if (cap == 0 || from < queue->min_offset() || from >= max) {
+    return TENON_OK;
+  }
+  // A consumer that keeps up reads the page that was just written, and costs no system call.
+  const std::uint64_t pos = unit_position(from);
+  if (unit_position(max) - pos <= kPageBytes && queue->last_store_ms() > host_.wall_ms() - kHotMs) {
+    return TENON_OK;
+  }
+  const FileSet& files = queue->files();
+  const std::uint64_t stop = std::min(unit_position(max), files.base_of(pos) + files.file_bytes());
+  const auto count =
+      static_cast<std::int64_t>(std::min<std::uint64_t>(cap, (stop - pos) / kUnitBytes));
+  if (!are_in_memory(*queue, from, from + count - 1)) {
+    *flags = TENON_COLD;
+  }
+  return TENON_OK;
 }
 
 /// Trap: a queue file that cannot be mapped now is no gap: whoever asks would go on behind its messages.

@@ -171,9 +171,19 @@ typedef struct tenon_storage {
   TENON_FN(void, stats, void* self, const tenon_sink* out);
   /* 24 [control] Optional hint: TENON_ROLE_MASTER, TENON_ROLE_REPLICA. */
   TENON_FN(tenon_status, set_role, void* self, uint32_t role);
+  /* 25 [io] Optional hint, since 1.1; reads nothing from disk. *flags is TENON_COLD if index_read of
+   * these entries may wait for a disk: call that on [worker] then. It is 0 otherwise, also where
+   * `from` is outside the queue. NOT_FOUND, STALE: as index_read. */
+  TENON_FN(tenon_status,
+           index_probe,
+           void* self,
+           tenon_queue q,
+           int64_t from,
+           size_t cap,
+           uint32_t* flags);
 } tenon_storage;
 
-TENON_ASSERT_SIZE(tenon_storage, 200);
+TENON_ASSERT_SIZE(tenon_storage, 208);
 
 TENON_EXTERN_C_END
 

@@ -26,6 +26,13 @@ std::uint64_t physical_memory() {
   return static_cast<std::uint64_t>(pages) * static_cast<std::uint64_t>(page);
 }
 
+/// Without a filter all entries match: those that are wanted, and the one that does not fit any more.
+std::size_t entries_to_read(const PullRead& request) {
+  const std::int64_t wanted = std::max(request.max_count, 1);
+  const std::int64_t most = std::clamp(wanted, kEntriesMin, kEntriesMax);
+  return static_cast<std::size_t>(request.filter == nullptr ? std::min(wanted + 1, most) : most);
+}
+
 void release_hold(tenon_hold& hold) noexcept {
   if (hold.release != nullptr) {
     hold.release(hold.owner, hold.id);
@@ -123,6 +130,14 @@ bool PullEngine::is_cold(std::uint64_t phys) const noexcept {
   return end > phys && end - phys > memory_bytes_;
 }
 
+bool PullEngine::is_index_cold(const PullRead& request, std::size_t entries) const {
+  const auto& storage = log_.storage();
+  std::uint32_t flags = 0;
+  return request.queue != 0 && storage->index_probe != nullptr &&
+         storage->index_probe(storage.self, request.queue, request.offset, entries, &flags) >= 0 &&
+         (flags & TENON_COLD) != 0;
+}
+
 void PullEngine::read(const PullRead& request, PullResult& out) const {
   const tenon_queue_bounds bounds = log_.bounds(request.queue);
   out.min_offset = bounds.min_offset;
@@ -130,8 +145,11 @@ void PullEngine::read(const PullRead& request, PullResult& out) const {
 
   thread_local Scan scan_memory;
   Scan& scan = scan_memory;
-  const auto cap = static_cast<std::size_t>(
-      std::clamp<std::int64_t>(request.max_count, kEntriesMin, kEntriesMax));
+  const std::size_t cap = entries_to_read(request);
+  if (!request.may_block && is_index_cold(request, cap)) {
+    out.need_worker = true;
+    return;
+  }
   if (scan.entries.size() < cap) {
     scan.entries.resize(cap);
     scan.verdicts.resize(cap);

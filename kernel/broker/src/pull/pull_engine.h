@@ -78,6 +78,7 @@ class PullEngine {
 
  private:
   struct Scan;
+  bool is_index_cold(const PullRead& request, std::size_t entries) const;
   void scan(const PullRead& request, Scan& scan, PullResult& out) const;
   bool decide(const PullRead& request, Scan& scan, std::size_t begin, std::size_t end) const;
   bool take(const PullRead& request, Scan& scan, std::size_t i) const;

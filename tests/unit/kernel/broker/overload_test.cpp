@@ -501,8 +501,16 @@ TEST_SUITE("broker/overload") {
     node.rig.pool->at(0).every(10ms,
                                [&rig = node.rig] { rig.workers.expire(rig.clock.mono_ns()); });
     Client c(node.server->port());
-    for (int i = 0; i < 20; ++i) {  // behind what is always taken for hot
-      REQUIRE(c.call(send_command({.body = std::string(1u << 20, 'x')})).code == 0);
+    // Behind what is always taken for hot.
+    SUBCASE("for the commit log") {
+      for (int i = 0; i < 20; ++i) {
+        REQUIRE(c.call(send_command({.body = std::string(1u << 20, 'x')})).code == 0);
+      }
+    }
+    SUBCASE("for the consume queue") {
+      for (int i = 0; i < 300; ++i) {
+        REQUIRE(c.call(send_command({})).code == 0);
+      }
     }
     std::latch busy{config.worker_threads};
     std::latch free{1};
@@ -516,7 +524,7 @@ TEST_SUITE("broker/overload") {
     const auto refused = c.call(pull_command({}));
     free.count_down();
     CHECK(waited_ms(refused) >= 200);
-    CHECK(messages_of(c.call(pull_command({}))).size() == 1);
+    CHECK(messages_of(c.call(pull_command({.max = 1}))).size() == 1);
   }
 
   TEST_CASE("the end of a transaction that waited 3 s behind a stalled disk is refused, not lost") {

@@ -5,6 +5,9 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <future>
 #include <string>
 #include <utility>
 #include <vector>
@@ -23,6 +26,7 @@ class ColdDisk {
     store_file::io().mincore = [](void* at, std::size_t bytes, unsigned char* present) {
       ++asked_;
       const auto* page = static_cast<const std::uint8_t*>(at);
+      asked_about_ = {page, page + bytes};
       std::generate_n(present, bytes / store_file::kPageBytes, [&] {
         return static_cast<unsigned char>(
             is_loaded(std::exchange(page, page + store_file::kPageBytes)));
@@ -43,14 +47,40 @@ class ColdDisk {
   }
   static std::size_t loads() { return loads_.size(); }
   static std::size_t asked() { return std::exchange(asked_, 0); }
+  static void load_what_was_asked_about() { loads_.push_back(asked_about_); }
 
  private:
-  inline static std::vector<std::pair<const std::uint8_t*, const std::uint8_t*>> loads_{};
+  using Range = std::pair<const std::uint8_t*, const std::uint8_t*>;
+  inline static Range asked_about_{};
+  inline static std::vector<Range> loads_{};
   inline static std::size_t asked_ = 0;
 };
 
+/// Once it is armed, the thread that takes a certain page out of its mapping stays there. Around the
+/// store.
+struct SlowSweep {
+  SlowSweep() {
+    store_file::io().forget = [](void* at, std::size_t) {
+      const void* expected = at;
+      if (page.compare_exchange_strong(expected, nullptr)) {
+        entered.set_value();
+        may_leave.get_future().wait();
+      }
+    };
+  }
+  ~SlowSweep() { store_file::io() = store_file::system_io(); }
+
+  inline static std::atomic<const void*> page{nullptr};
+  inline static std::promise<void> entered{};
+  inline static std::promise<void> may_leave{};
+};
+
 struct Fixture {
-  Fixture() {
+  explicit Fixture(const char* option = nullptr) {
+    if (option != nullptr) {
+      host.set(option, 1);
+    }
+    host.fixed_wall_ms = 1'700'000'000'000;
     REQUIRE(store.start() == TENON_OK);
     Message m;
     m.body = std::string(20'000, 'b');
@@ -61,6 +91,13 @@ struct Fixture {
         asked.push_back({r.phys, r.bytes, 0});
       }
     }
+    REQUIRE(host.arrived(1'000));
+  }
+  std::uint32_t probe(std::int64_t from) {
+    std::uint32_t flags = 0;
+    REQUIRE(store.table().index_probe(
+                store.self(), store.queue("TopicTest", 0), from, 32, &flags) == TENON_OK);
+    return flags;
   }
   std::vector<tenon_view> fetch(std::uint32_t flags) {
     std::vector<tenon_view> views(asked.size());
@@ -116,6 +153,48 @@ TEST_SUITE("store_file/cold") {
       CHECK(view.ptr != nullptr);
     }
     CHECK(f.disk.asked() == 1);
+  }
+
+  TEST_CASE("entries of a queue are cold until all their pages are in memory") {
+    Fixture f;
+    CHECK(f.probe(0) == TENON_COLD);
+    CHECK(f.disk.loads() == 0);
+    f.disk.load_what_was_asked_about();
+    CHECK(f.probe(172) == 0);
+    CHECK(f.probe(173) == TENON_COLD);  // entry 204 ends in the second page
+  }
+
+  TEST_CASE("entries are cold while their extension is") {
+    Fixture f("queue_ext");
+    CHECK(f.probe(0) == TENON_COLD);
+    f.disk.load_what_was_asked_about();
+    CHECK(f.probe(0) == TENON_COLD);
+    f.disk.load_what_was_asked_about();
+    CHECK(f.probe(0) == 0);
+  }
+
+  TEST_CASE("the end of a queue is in memory without a question, unless it was written long ago") {
+    Fixture f;
+    CHECK(f.probe(999) == 0);
+    CHECK(f.disk.asked() == 0);
+    f.host.fixed_wall_ms += 3'600'000;
+    CHECK(f.probe(999) == TENON_COLD);
+  }
+
+  TEST_CASE("readers do not wait while the pages of old messages are taken back") {
+    using namespace std::chrono_literals;
+    const SlowSweep sweep;
+    Fixture f;
+    sweep.page = f.fetch(0).front().ptr;
+    const auto entered = sweep.entered.get_future();
+    for (int i = 0; i < 300 && entered.wait_for(100ms) != std::future_status::ready; ++i) {
+      f.host.mono_ahead_ns += 60'000'000'000;
+    }
+    CHECK(sweep.page == nullptr);
+    auto read = std::async(std::launch::async, [&] { return f.store.message_at(0); });
+    CHECK(read.wait_for(30s) == std::future_status::ready);
+    sweep.may_leave.set_value();
+    CHECK(read.get().size() == f.asked.front().bytes);
   }
 }
 

@@ -350,6 +350,21 @@ TEST_SUITE("store/contract") {
     }
   }
 
+  TEST_CASE("what is outside of a queue is not cold") {
+    Served s;
+    if (!TENON_HAS(s.table, tenon_storage, index_probe)) {
+      return;
+    }
+    s.put(3);
+    s.settle();
+    const tenon_queue q = s.store.queue("TopicTest", 0);
+    for (const std::int64_t from : {-1, 3, 4}) {
+      std::uint32_t flags = TENON_COLD;
+      CHECK(s.table->index_probe(s.self, q, from, 32, &flags) == TENON_OK);
+      CHECK(flags == 0);
+    }
+  }
+
   TEST_CASE("the log is read in pieces that end with its files") {
     Served s;
     s.put(3 * kPerFile);

@@ -57,6 +57,7 @@ struct Storage {
     TENON_BIND_OPTIONAL(rebuild_counters);
     TENON_BIND_REQUIRED(stats);
     TENON_BIND_OPTIONAL(set_role);
+    TENON_BIND_OPTIONAL(index_probe);
     return t;
   }
 };
