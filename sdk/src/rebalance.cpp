@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <condition_variable>
 #include <random>
+#include <set>
 
 namespace tenon::sdk::detail {
 namespace {
@@ -32,6 +33,56 @@ proto::Command offset_request(proto::RequestCode::Value code,
 bool is_retry_topic(std::string_view topic) noexcept {
   return topic.starts_with("%RETRY%");
 }
+
+/// Offsets on their way to brokers. Answers may come when consumer and client are gone.
+class OffsetCommits : public std::enable_shared_from_this<OffsetCommits> {
+ public:
+  OffsetCommits(ClientCore& client, std::string_view group)
+      : client_(client),
+        group_(group) {}
+
+  void send(const QueueState& state) {
+    {
+      const std::scoped_lock lock(mutex_);
+      ++open_;
+    }
+    const std::string address = client_.routes().address(state.queue.broker, 0, false);
+    if (address.empty()) {
+      end(false);
+      return;
+    }
+    proto::Command c =
+        offset_request(proto::RequestCode::kUpdateConsumerOffset, group_, state.queue);
+    c.set("commitOffset", state.memory_offset.load());
+    client_.calls().start(address,
+                          std::move(c),
+                          client_.options().api_timeout,
+                          [self = shared_from_this()](Result<proto::Command> r) {
+                            self->end(r && r->code == proto::ResponseCode::kSuccess);
+                          });
+  }
+  /// @return whether all that were sent are confirmed; false at once on a thread that must not wait
+  bool wait(std::chrono::milliseconds limit) {
+    std::unique_lock lock(mutex_);
+    return !client_.on_own_thread() &&
+           ended_.wait_for(lock, limit, [this] { return open_ == 0; }) && !failed_;
+  }
+
+ private:
+  void end(bool confirmed) {
+    const std::scoped_lock lock(mutex_);
+    failed_ = failed_ || !confirmed;
+    --open_;
+    ended_.notify_all();
+  }
+
+  ClientCore& client_;
+  std::string_view group_;
+  std::mutex mutex_;
+  std::condition_variable ended_;
+  std::size_t open_ = 0;
+  bool failed_ = false;
+};
 
 }  // namespace
 
@@ -468,43 +519,29 @@ bool ConsumerCore::commit_all(const std::vector<QueueStatePtr>& states) {
     }
     return r.has_value();
   }
-  struct Pending {
-    std::mutex mutex;
-    std::condition_variable done;
-    std::size_t left = 0;
-    bool failed = false;
-  };
-  auto pending = std::make_shared<Pending>();
+  // Trap: a Java broker makes the table of a group and topic with the first commit, without a lock.
+  // Of first commits that meet there it confirms all and keeps one. So one queue goes ahead.
+  const auto commits = std::make_shared<OffsetCommits>(client_, options_.group);
+  std::set<std::pair<std::string_view, std::string_view>> tables;
+  std::vector<const QueueState*> others;
   for (const QueueStatePtr& state : states) {
-    const std::int64_t offset = state->memory_offset.load();
-    const std::string address = client_.routes().address(state->queue.broker, 0, false);
-    if (offset < 0 || address.empty()) {
-      const std::scoped_lock lock(pending->mutex);
-      pending->failed = pending->failed || offset >= 0;
+    if (state->memory_offset.load() < 0) {
       continue;
     }
-    proto::Command c =
-        offset_request(proto::RequestCode::kUpdateConsumerOffset, options_.group, state->queue);
-    c.set("commitOffset", offset);
-    {
-      const std::scoped_lock lock(pending->mutex);
-      ++pending->left;
+    if (tables.emplace(state->queue.broker, state->queue.topic).second) {
+      commits->send(*state);
+    } else {
+      others.push_back(state.get());
     }
-    client_.calls().start(
-        address, std::move(c), client_.options().api_timeout, [pending](Result<proto::Command> r) {
-          const std::scoped_lock lock(pending->mutex);
-          pending->failed = pending->failed || !r || r->code != proto::ResponseCode::kSuccess;
-          --pending->left;
-          pending->done.notify_all();
-        });
   }
-  if (client_.on_own_thread()) {
-    return false;
+  const std::chrono::milliseconds limit = client_.options().api_timeout;
+  if (!others.empty()) {
+    commits->wait(limit / 2);  // a silent broker does not hold up the others for long
   }
-  std::unique_lock lock(pending->mutex);
-  return pending->done.wait_for(lock, client_.options().api_timeout, [&] {
-    return pending->left == 0;
-  }) && !pending->failed;
+  for (const QueueState* state : others) {
+    commits->send(*state);
+  }
+  return commits->wait(limit);
 }
 
 void ConsumerCore::on_reset_offset(std::map<proto::MessageQueue, std::int64_t> offsets) {

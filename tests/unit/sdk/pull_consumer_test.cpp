@@ -5,6 +5,7 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <future>
 #include <string>
 #include <thread>
 #include <vector>
@@ -96,6 +97,36 @@ TEST_SUITE("sdk/pull_consumer") {
     f.core->poller().commit(kQueue, 3).value();
     CHECK(f.cluster.offset("g", kQueue) == 3);
     CHECK(f.core->poller().commit({"T", "a", 9}, 3).error().is(Errc::kNotFound));
+  }
+
+  TEST_CASE("one commit of a topic goes ahead; the others follow its end, whatever that is") {
+    ClientOptions patient;
+    patient.api_timeout = 60s;
+    Fixture f(3, nullptr, patient);
+    for (const std::int32_t id : {0, 1, 2}) {
+      f.cluster.put({"T", "a", id}, "m");
+    }
+    f.start_owning(3);
+    REQUIRE(f.poll().size() + f.poll().size() + f.poll().size() == 3);
+    f.cluster.set_hook([](const Request& r) -> std::optional<Outcome> {
+      if (r.command.code == RequestCode::kUpdateConsumerOffset &&
+          r.command.field("queueId") == "0") {
+        return Outcome::hold();
+      }
+      return std::nullopt;
+    });
+    const auto commits = [&] {
+      const auto all = f.cluster.requests(RequestCode::kUpdateConsumerOffset);
+      return std::count_if(all.begin(), all.end(), [](const Request& r) { return !r.oneway; });
+    };
+    auto commit = std::async(std::launch::async, [&] { return f.core->poller().commit(); });
+    CHECK(eventually([&] { return commits() > 0; }));
+    CHECK_FALSE(eventually([&] { return commits() > 1; }, 50ms));
+    f.cluster.set_hook({});
+    f.cluster.release_held(tenon::Errc::kTimeout);
+    CHECK_FALSE(commit.get().has_value());
+    CHECK(f.cluster.offset("g", {"T", "a", 1}) == 1);
+    CHECK(f.cluster.offset("g", {"T", "a", 2}) == 1);
   }
 
   TEST_CASE("auto commit: a poll commits what earlier polls returned, close the rest") {
