@@ -85,6 +85,8 @@ void from_time(const Setup& s) {
   options.start = sdk::FromTime{std::chrono::system_clock::now()};
   std::this_thread::sleep_for(5ms);
   send_numbers(*b.producer, b.queue, 5, 8);
+  // A Java broker searches the consume queue, which it writes after it has acknowledged.
+  CHECK_THAT(eventually([&] { return b.admin.max_offset(b.queue).value() == 8; }));
   Inbox inbox;
   auto consumer = sdk::PushConsumer::concurrent(b.client, options, into(inbox)).value();
   CHECK_THAT(eventually([&] { return inbox.size() == 3; }));

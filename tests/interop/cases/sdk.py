@@ -11,6 +11,7 @@ from lib.clients import write_messages
 from lib.runner import case
 
 from .clients import create_topic, unique
+from .filters import sql_cluster
 
 TESTS = os.path.join(os.path.dirname(clusters.BIN), "tests")
 
@@ -41,7 +42,7 @@ def sdk_ours(ctx):
 @case("sdk-features-on-our-broker")
 def features_ours(ctx):
     """tests/integration/sdk_features on Tenon: order, subscriptions, transactions, requests, delay, groups."""
-    return round_trip(ctx, ctx.shared(), "sdk_features")
+    return round_trip(ctx, sql_cluster(ctx), "sdk_features")
 
 
 @case("sdk-features-on-java-broker", java_too=True, needs=("java",))
