@@ -501,6 +501,7 @@ TEST_SUITE("broker/overload") {
     node.rig.pool->at(0).every(10ms,
                                [&rig = node.rig] { rig.workers.expire(rig.clock.mono_ns()); });
     Client c(node.server->port());
+    std::size_t per_pull = 1;
     // Behind what is always taken for hot.
     SUBCASE("for the commit log") {
       for (int i = 0; i < 20; ++i) {
@@ -508,6 +509,7 @@ TEST_SUITE("broker/overload") {
       }
     }
     SUBCASE("for the consume queue") {
+      per_pull = 32;
       for (int i = 0; i < 300; ++i) {
         REQUIRE(c.call(send_command({})).code == 0);
       }
@@ -524,7 +526,7 @@ TEST_SUITE("broker/overload") {
     const auto refused = c.call(pull_command({}));
     free.count_down();
     CHECK(waited_ms(refused) >= 200);
-    CHECK(messages_of(c.call(pull_command({.max = 1}))).size() == 1);
+    CHECK(messages_of(c.call(pull_command({}))).size() == per_pull);
   }
 
   TEST_CASE("the end of a transaction that waited 3 s behind a stalled disk is refused, not lost") {
