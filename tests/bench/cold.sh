@@ -66,8 +66,8 @@ start_broker
 if [ "$rate" = 0 ]; then
   rate=$(load --factor 0.01 | sed -n 's/^capacity: \([0-9]*\).*/\1/p')
 fi
-p99_at_half_load() { # the load program fails by bars of its own, which are not meant here
-  { load --capacity "$rate" --factor 0.5 || true; } | sed -n 's/^all answers: p99 \([0-9.]*\) ms.*/\1/p'
+p99_at_half_load() {
+  load --capacity "$rate" --factor 0.5 | sed -n -e '/^FAIL/w /dev/stderr' -e 's/^stored: .*p99 \([0-9.]*\) ms.*/\1/p'
 }
 read_mib() { awk '/read_bytes/ {print int($2 / 1048576)}' "/proc/$broker/io"; }
 
