@@ -3,6 +3,7 @@
 #pragma once
 
 #include "io.h"
+#include "page_run.h"
 
 #include "tenon/base/result.h"
 #include "tenon/store_format/log_folders.h"
@@ -75,6 +76,8 @@ class MappedFile {
   /// Gives the pages of [from, to) back to the page cache; their content stays. Thread: any.
   void forget(std::uint64_t from, std::uint64_t to) const noexcept;
 
+  DiskStream& stream() noexcept { return stream_; }
+
   /// Readers that use the mapping. Pins are taken under the lock of the FileSet.
   void pin() noexcept { pins_.fetch_add(1, std::memory_order_relaxed); }
   void unpin() noexcept { pins_.fetch_sub(1, std::memory_order_release); }
@@ -89,6 +92,7 @@ class MappedFile {
   Fd fd_{};
   std::atomic<std::uint32_t> pins_{0};
   std::atomic<bool> appending_{false};
+  DiskStream stream_{};
 };
 
 /// What a sync of a whole file system would write of a sequence, to be marked as written afterwards.

@@ -399,6 +399,8 @@ tenon_status Store::fetch(const tenon_extent* ext,
     *next_file = 0;
   }
   *hold = {};
+  const bool may_wait = (flags & TENON_FETCH_NO_FAULT) == 0;
+  const std::uint64_t now_ns = host_.mono_ns();
   ViewPins pins;
   PageRun pages;
   for (std::size_t i = 0; i < n; ++i) {
@@ -415,12 +417,16 @@ tenon_status Store::fetch(const tenon_extent* ext,
       }
       continue;
     }
-    if (e.phys + kHotBytes < log_.end() && !pages.holds(at, at + e.bytes, pin->at(pin->end()))) {
-      if ((flags & TENON_FETCH_NO_FAULT) != 0) {
+    if (e.phys + kHotBytes < log_.end()) {
+      const auto missing = [&] { return !pages.holds(at, at + e.bytes, pin->at(pin->end())); };
+      if (!may_wait && (pin->stream().flows(now_ns) || missing())) {
         view.flags = TENON_COLD;
         continue;
       }
-      pages.load(at, pin->at(end_of_run(ext, i, n, pin->end())));
+      if (may_wait && missing()) {
+        pin->stream().missed(now_ns);
+        pages.load(at, pin->at(end_of_run(ext, i, n, pin->end())));
+      }
     }
     // A damaged queue must not send somebody arbitrary bytes of the log.
     const store::FrameHead head = store::peek_frame({at, e.bytes});

@@ -5,12 +5,20 @@
 #include <exception>
 #include <utility>
 
+#include <unistd.h>
+
 namespace tenon::broker {
 
 namespace {
 
 std::uint64_t ns(std::int64_t ms) {
   return static_cast<std::uint64_t>(ms) * 1'000'000;
+}
+
+/// A consumer that is far behind takes all it can get. Its pulls pass these threads, which get a tenth
+/// of a core that others want too. On Linux a nice value is of one thread; refused, it stays as it is.
+void give_way_to_sends() {
+  [[maybe_unused]] const int now = ::nice(10);
 }
 
 template <class Task, class... Args>
@@ -25,8 +33,10 @@ void run_logged(const Task& task, Args... args) {
 }  // namespace
 
 Workers::Workers(const BrokerConfig& config)
-    : pull_(
-          {.name = "pull", .threads = config.worker_threads, .queued_max = config.pull_queue_max}),
+    : pull_({.name = "pull",
+             .threads = config.worker_threads,
+             .queued_max = config.pull_queue_max,
+             .on_start = give_way_to_sends}),
       query_({.name = "query",
               .threads = config.worker_threads,
               .queued_max = config.query_queue_max}),

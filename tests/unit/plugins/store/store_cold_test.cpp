@@ -155,6 +155,17 @@ TEST_SUITE("store_file/cold") {
     CHECK(f.disk.asked() == 1);
   }
 
+  TEST_CASE("a file that keeps going to the disk is left to who may wait, until that has ceased") {
+    Fixture f;
+    for (const tenon_extent& one : std::vector(f.asked)) {
+      f.asked = {one};
+      REQUIRE(f.fetch(0).front().ptr != nullptr);
+    }
+    CHECK(f.fetch(TENON_FETCH_NO_FAULT).front().flags == TENON_COLD);
+    f.host.mono_ahead_ns += 2'000'000'000;
+    CHECK(f.fetch(TENON_FETCH_NO_FAULT).front().ptr != nullptr);
+  }
+
   TEST_CASE("entries of a queue are cold until all their pages are in memory") {
     Fixture f;
     CHECK(f.probe(0) == TENON_COLD);
