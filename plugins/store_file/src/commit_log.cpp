@@ -18,6 +18,13 @@ constexpr std::uint64_t kInlineStep = 256u * 1024;
 /// How long a file is tried on other disks while who reserves ahead is in the way.
 constexpr int kMoveRounds = 1'000;
 constexpr std::chrono::microseconds kMovePause{100};
+/// Trap: on a disk with less room, blocks that hold nothing yet would have messages deleted by force.
+constexpr std::uint64_t kFreePerAllocated = 16;
+
+std::uint64_t free_bytes(const std::string& path) {
+  struct statvfs disk {};
+  return io().statvfs(path.c_str(), &disk) == 0 ? std::uint64_t{disk.f_bavail} * disk.f_frsize : 0;
+}
 }  // namespace
 
 void CommitLog::configure(const store_format::LogFolders& folders, std::uint64_t file_bytes) {
@@ -49,6 +56,7 @@ void CommitLog::set_end(std::uint64_t end) {
     file_->expect_appends();
   }
   reserved_.store(end, std::memory_order_release);
+  allocated_ = written_back_ = 0;
   end_.store(end, std::memory_order_release);
   frame_end_.store(end, std::memory_order_release);
 }
@@ -174,11 +182,7 @@ Result<> CommitLog::append_raw(const std::uint8_t* from, std::size_t bytes) {
   return ok();
 }
 
-Result<bool> CommitLog::reserve_ahead(std::uint64_t upto, std::uint64_t step) {
-  const std::uint64_t pos = std::max(reserved(), end());
-  if (pos >= upto) {
-    return false;
-  }
+Result<FilePin> CommitLog::pin_or_make(std::uint64_t pos) {
   FilePin pin = files_.pin(pos);
   if (!pin) {
     if (auto made = files_.ensure(files_.base_of(pos)); !made) {
@@ -189,9 +193,53 @@ Result<bool> CommitLog::reserve_ahead(std::uint64_t upto, std::uint64_t step) {
   if (!pin) {
     return Error{Errc::kIo, "map the next file of " + files_.folder()};
   }
+  return pin;
+}
+
+Result<bool> CommitLog::reserve_ahead(std::uint64_t upto, std::uint64_t step) {
+  const std::uint64_t pos = std::max(reserved(), end());
+  if (pos >= upto) {
+    return false;
+  }
+  TENON_TRY(const FilePin pin, pin_or_make(pos));
   const std::uint64_t stop = std::min({upto, pos + step, pin->end()});
   TENON_TRY(pin->reserve(pos, stop));
   raise_reserved(stop);
+  return true;
+}
+
+/// Trap: a page without a block is reserved under a lock of the file, which ext4 holds for writeback
+/// while it waits for the disk: 100 ms and more. A page that has its block needs no lock.
+void CommitLog::allocate_ahead(std::uint64_t bytes) {
+  const std::uint64_t pos = end();
+  // Trap: one empty file at most. Java recovers from the third last, which must not be one.
+  const std::uint64_t limit = files_.base_of(pos == 0 ? 0 : pos - 1) + 2 * file_bytes();
+  std::uint64_t from = std::max(allocated_.load(), pos);
+  while (from < std::min(pos + bytes, limit)) {
+    const auto pin = pin_or_make(from);
+    if (!pin) {
+      return;
+    }
+    const MappedFile& file = *pin.value().get();
+    const std::uint64_t stop = std::min(from + bytes / 2, file.end());
+    if (free_bytes(file.path()) >= bytes * kFreePerAllocated) {
+      static_cast<void>(io().fallocate(
+          file.fd(), 0, static_cast<off_t>(from - file.base()), static_cast<off_t>(stop - from)));
+    }
+    allocated_ = from = stop;
+  }
+}
+
+bool CommitLog::start_writeback(std::uint64_t upto, std::uint64_t step) {
+  const std::uint64_t from = std::max({written_back_.load(), durable(), min()});
+  const FilePin pin = from + step <= std::min(upto, end()) ? files_.pin(from) : FilePin{};
+  if (!pin) {
+    return false;
+  }
+  const std::uint64_t stop = std::min(from + step, pin->end());
+  written_back_ = stop;
+  io().start_writeback(
+      pin->fd(), static_cast<off_t>(from - pin->base()), static_cast<off_t>(stop - from));
   return true;
 }
 

@@ -65,6 +65,13 @@ class CommitLog {
   /// file when it comes near. True if something was done. Thread: helper.
   Result<bool> reserve_ahead(std::uint64_t upto, std::uint64_t step);
 
+  /// Has blocks allocated for `bytes` behind end(), and up to half as many more, as far as the next
+  /// file goes. May wait for the disk. A full one is left to who reserves. Thread: as sync_to().
+  void allocate_ahead(std::uint64_t bytes);
+
+  /// Hands the next `step` bytes below `upto` to the disk, so that a sync finds little left to do.
+  /// Promises nothing. False: less than a step is left. Thread: as sync_to().
+  bool start_writeback(std::uint64_t upto, std::uint64_t step);
   /// Brings everything up to `target` to the disk. Thread: one flusher at a time.
   /// @return how far the disk has it: less than `target` if a folder cannot be opened now. An error
   /// is a failed sync, after which nobody knows
@@ -77,6 +84,7 @@ class CommitLog {
  private:
   Result<std::uint8_t*> room_slow(std::size_t bytes);
   Result<MappedFile*> begin_file(std::uint64_t base, std::size_t bytes);
+  Result<FilePin> pin_or_make(std::uint64_t pos);
   Result<> roll(std::size_t bytes);
   Result<> reserve_here(std::uint64_t upto);
   void raise_reserved(std::uint64_t pos) noexcept;
@@ -85,6 +93,8 @@ class CommitLog {
   std::unique_ptr<store_format::FolderSpread> spread_{};
   MappedFile* file_ = nullptr;  ///< file of end(); append sequence
   std::uint64_t synced_base_ = ~std::uint64_t{0};
+  std::atomic<std::uint64_t> written_back_{0};  ///< end of what start_writeback() has handed on
+  std::atomic<std::uint64_t> allocated_{0};     ///< end of what allocate_ahead() has asked for
 
   // Written by the appender on every frame: its own cache line.
   alignas(64) std::atomic<std::uint64_t> end_{0};

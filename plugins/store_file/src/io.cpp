@@ -56,6 +56,11 @@ void system_forget(void* at, std::size_t bytes) {
   static_cast<void>(::madvise(at, bytes, MADV_DONTNEED));
 }
 
+/// Trap: with a flag that waits, the call would take the error of a write away from the next sync.
+void system_start_writeback(int fd, off_t from, off_t bytes) {
+  static_cast<void>(::sync_file_range(fd, from, bytes, SYNC_FILE_RANGE_WRITE));
+}
+
 int system_sync_names(const char* folder) {
   const Fd fd(::open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   return fd.get() < 0 ? -1 : ::fsync(fd.get());
@@ -66,6 +71,7 @@ constexpr IoTable kSystem = {system_open,
                              ::mmap,
                              ::msync,
                              ::fdatasync,
+                             system_start_writeback,
                              ::syncfs,
                              system_sync_names,
                              ::unlink,

@@ -19,6 +19,8 @@ struct IoTable {
   void* (*mmap)(void* at, std::size_t bytes, int prot, int flags, int fd, off_t offset);
   int (*msync)(void* at, std::size_t bytes, int flags);
   int (*fdatasync)(int fd);
+  /// Hands dirty pages to the disk and does not wait for it. What fails is left to the next sync.
+  void (*start_writeback)(int fd, off_t from, off_t bytes);
   /// Everything of the file system that a descriptor is on.
   int (*syncfs)(int fd);
   /// The names in a folder.

@@ -204,6 +204,8 @@ class Store : private StoreState {
   void flush_queues_round(std::uint64_t now_ns);
   bool flush_many_queues(std::uint32_t least_pages);
   bool flush_queues(std::uint32_t least_pages);
+  void allocate_ahead();
+  void write_back(std::uint64_t upto);
   bool sync_log(std::uint64_t target);
   void flush_is_late();
   bool flush_everything();

@@ -1,5 +1,6 @@
 // Dispatch: from the log to the queues, to the host's arrivals and to the key index.
 #include "store.h"
+#include "turn.h"
 
 #include <fmt/format.h>
 
@@ -351,6 +352,7 @@ void Store::run_follower() {
   store::prepare_thread("store-follow");
   auto pause = kPollMin;
   std::chrono::steady_clock::time_point give_up{};
+  Turn turn;
   while (true) {
     bool moved = pump();
     for (int i = 0; i < 16 && index_some(); ++i) {
@@ -368,6 +370,7 @@ void Store::run_follower() {
     }
     if (moved) {
       pause = kPollMin;
+      turn.end_if_long();
       continue;
     }
     if (queue_error_.load(std::memory_order_relaxed) ||
@@ -377,6 +380,7 @@ void Store::run_follower() {
       follower_waker_.wait_for(pause);
       pause = std::min(pause * 2, kPollMax);
     }
+    turn = {};
   }
 }
 

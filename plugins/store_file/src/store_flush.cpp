@@ -1,9 +1,11 @@
 // The flusher and the helper thread: what reaches the disk when, and pages ahead and behind
 // (spec: store §9, §7).
 #include "store.h"
+#include "turn.h"
 
 #include <algorithm>
 #include <chrono>
+#include <utility>
 #include <vector>
 
 #include <fcntl.h>
@@ -14,10 +16,12 @@ namespace {
 constexpr std::uint64_t kMs = 1'000'000;
 constexpr std::uint64_t kWindowMin = 1u << 20;
 constexpr std::uint64_t kWindowMax = 32u << 20;
+constexpr std::uint64_t kAllocatedWindows = 8;
 constexpr std::uint64_t kReserveStep = 256u * 1024;
 /// Pages this far behind the end stay mapped: consumers that keep up read them.
 constexpr std::uint64_t kKeepBehind = 16u << 20;
 constexpr std::uint64_t kGiveBackStep = 8u << 20;
+constexpr std::uint64_t kWritebackStep = 512u * 1024;
 constexpr auto kHelperPause = std::chrono::seconds(1);
 constexpr std::size_t kManyQueues = 64;
 constexpr std::size_t kUnmapStep = 128;  ///< queues
@@ -25,6 +29,33 @@ constexpr std::size_t kUnmapStep = 128;  ///< queues
 constexpr std::uint64_t kSweepPauseNs = 60'000 * kMs;
 /// Helper rounds: they come as fast as the log grows, and so do the pages of the key index.
 constexpr std::uint64_t kIndexSweepEvery = 60;
+
+/// How much is kept ready ahead of the log. It follows the speed: half of it has to last 50 ms.
+class Window {
+ public:
+  Window(std::uint64_t end, std::uint64_t now_ns)
+      : end_(end),
+        since_ns_(now_ns) {}
+
+  /// @return bytes
+  std::uint64_t follow(std::uint64_t end, std::uint64_t now_ns) {
+    if (end < end_ || end - end_ >= bytes_ / 2) {
+      end_ = end;
+      const std::uint64_t lasted_ns = now_ns - std::exchange(since_ns_, now_ns);
+      if (lasted_ns < 50 * kMs) {
+        bytes_ = std::min(bytes_ * 2, kWindowMax);
+      } else if (lasted_ns > 1000 * kMs) {
+        bytes_ = std::max(bytes_ / 2, kWindowMin);
+      }
+    }
+    return bytes_;
+  }
+
+ private:
+  std::uint64_t bytes_ = kWindowMin;
+  std::uint64_t end_;  ///< of the log at since_ns_
+  std::uint64_t since_ns_;
+};
 
 /// The one that a folder is in: a disk of its own may be mounted there.
 bool sync_file_system(const std::string& folder) {
@@ -63,6 +94,26 @@ void Store::flush_is_late() {
     host_.log(LogLevel::kError,
               "what is written cannot be brought to the disk now, trying again: a file or folder "
               "cannot be opened");
+  }
+}
+
+/// For a log that grows fast. Not by the helper: it would wait for the disk behind a sync.
+void Store::allocate_ahead() {
+  if (const std::uint64_t window = window_.load(std::memory_order_relaxed); window > kWindowMin) {
+    const std::scoped_lock lock(sync_mutex_);
+    log_.allocate_ahead(window * kAllocatedWindows);
+  }
+}
+
+/// Trap: one sync of all that an interval has brought is a single call that keeps its core, and then
+/// the disk, for tens of milliseconds. So the pages go in steps before it, unless somebody waits.
+void Store::write_back(std::uint64_t upto) {
+  for (Turn turn; wanted_.load(std::memory_order_acquire) <= log_.durable(); turn.end_if_long()) {
+    allocate_ahead();
+    const std::scoped_lock lock(sync_mutex_);
+    if (!log_.start_writeback(upto, kWritebackStep)) {
+      return;
+    }
   }
 }
 
@@ -107,6 +158,8 @@ void Store::flush_log_round(std::uint64_t now_ns) {
     return;
   }
   if (now_ns - log_round_ns_ < static_cast<std::uint64_t>(options_.flush_interval_ms) * kMs) {
+    // Pages that are not mapped any more cost a third, and no interrupt of the appender's core.
+    write_back(given_back_.load(std::memory_order_relaxed));
     return;
   }
   log_round_ns_ = now_ns;
@@ -118,6 +171,7 @@ void Store::flush_log_round(std::uint64_t now_ns) {
   const bool full_file = end / log_.file_bytes() != durable / log_.file_bytes();
   if (end > durable && (thorough || full_file ||
                         end / kPageBytes - durable / kPageBytes >= options_.flush_least_pages)) {
+    write_back(end);
     sync_log(end);
   }
 }
@@ -295,7 +349,7 @@ void Store::give_back_pages() {
     given_back_ = 0;  // truncated
   }
   const std::uint64_t upto = end > kKeepBehind ? end - kKeepBehind : 0;
-  std::uint64_t from = std::max(given_back_, log_.min());
+  std::uint64_t from = std::max(given_back_.load(), log_.min());
   if (upto < from + kGiveBackStep) {
     return;
   }
@@ -312,6 +366,7 @@ void Store::give_back_pages() {
     from = stop;
   }
   given_back_ = upto;
+  flusher_waker_.wake();
 }
 
 /// One step of taking back the pages that readers of old messages have mapped. Trap: they may be
@@ -352,23 +407,13 @@ void Store::run_helper() {
   store::prepare_thread("store-ahead");
   sweep_due_ns_ = host_.mono_ns() + kSweepPauseNs;
   std::uint64_t round = 0;
-  std::uint64_t last_wake_ns = 0;
+  Window window(log_.end(), host_.mono_ns());
   bool reported = false;
   while (!stop_others_.load(std::memory_order_acquire)) {
-    // The window follows the speed: what was eaten up in 20 ms was too little.
-    const std::uint64_t now = host_.mono_ns();
-    std::uint64_t window = window_.load(std::memory_order_relaxed);
-    if (log_.reserved() < log_.end() + window / 2) {
-      if (now - last_wake_ns < 20 * kMs) {
-        window = std::min(window * 2, kWindowMax);
-      } else if (now - last_wake_ns > 1000 * kMs) {
-        window = std::max(window / 2, kWindowMin);
-      }
-      last_wake_ns = now;
-      window_.store(window, std::memory_order_relaxed);
-    }
-    while (!stop_others_.load(std::memory_order_acquire)) {
-      const std::uint64_t ahead = std::min(window, log_.file_bytes() / 2);
+    for (Turn turn; !stop_others_.load(std::memory_order_acquire); turn.end_if_long()) {
+      const std::uint64_t bytes = window.follow(log_.end(), host_.mono_ns());
+      window_.store(bytes, std::memory_order_relaxed);
+      const std::uint64_t ahead = std::min(bytes, log_.file_bytes() / 2);
       const auto moved = log_.reserve_ahead(log_.end() + ahead, kReserveStep);
       if (!moved && !reported) {
         host_.log(LogLevel::kError, "no space ahead of the log: {}", moved.error().detail);
@@ -387,7 +432,8 @@ void Store::run_helper() {
       });
     }
     unmap_queues();
-    if (sweep_pages(now)) {
+    if (sweep_pages(host_.mono_ns())) {
+      std::this_thread::yield();
       continue;
     }
     if (++round % kIndexSweepEvery == 0) {

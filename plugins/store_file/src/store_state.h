@@ -105,7 +105,7 @@ class StoreState {
   std::uint64_t queue_round_ns_ = 0;
 
   std::atomic<std::uint64_t> window_{1u << 20};  ///< bytes that the helper keeps ready
-  std::uint64_t given_back_ = 0;
+  std::atomic<std::uint64_t> given_back_{0};
   std::uint64_t swept_ = 0;         ///< position of the sweep that is under way
   std::uint64_t sweep_due_ns_ = 0;  ///< in the past while one is
 

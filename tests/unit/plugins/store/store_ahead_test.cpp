@@ -1,0 +1,98 @@
+// What is done ahead of a log that grows fast, and behind it, so that no append waits for the disk.
+#include "../../../support/store_harness.h"
+#include "io.h"
+
+#include <doctest/doctest.h>
+
+#include <atomic>
+#include <cerrno>
+#include <filesystem>
+#include <string>
+#include <thread>
+
+extern "C" const tenon_entry tenon_entry_store_file;
+
+namespace tenon::test {
+namespace {
+
+constexpr std::uint64_t kLogFileBytes = 8u << 20;
+
+/// Counts, and refuses to allocate. Around the store.
+struct WatchedDisk {
+  explicit WatchedDisk(std::uint64_t free) {
+    free_bytes = free;
+    looks = allocations = written_back = 0;
+    appender = std::this_thread::get_id();
+    store_file::io().statvfs = [](const char*, struct statvfs* out) {
+      ++looks;
+      out->f_frsize = 1;
+      out->f_blocks = out->f_bfree = out->f_bavail = free_bytes;
+      return 0;
+    };
+    store_file::io().fallocate = [](int, int, off_t, off_t) {
+      CHECK(std::this_thread::get_id() != appender);
+      ++allocations;
+      errno = ENOSPC;
+      return -1;
+    };
+    store_file::io().start_writeback = [](int, off_t from, off_t bytes) {
+      CHECK(std::this_thread::get_id() != appender);
+      CHECK(bytes <= 1 << 20);
+      CHECK(from + bytes <= kLogFileBytes);
+      written_back += static_cast<std::uint64_t>(bytes);
+    };
+  }
+  ~WatchedDisk() { store_file::io() = store_file::system_io(); }
+
+  inline static std::thread::id appender{};
+  inline static std::atomic<std::uint64_t> free_bytes{}, looks{}, allocations{}, written_back{};
+};
+
+struct FastLog {
+  explicit FastLog(std::uint64_t free_bytes = 1ull << 40)
+      : disk(free_bytes) {
+    host.set("commitlog_file", static_cast<std::int64_t>(kLogFileBytes));
+    host.set("flush_interval", std::string("60s"));
+    REQUIRE_MESSAGE(store.start() == TENON_OK, store.error());
+  }
+  template <class Seen>
+  void append_until(Seen seen) {
+    Message m;
+    m.body = std::string(100'000, 'b');
+    while (!seen()) {
+      REQUIRE(store.append(m).status == TENON_OK);
+      REQUIRE(store.log().end < 2ull << 30);
+    }
+  }
+
+  WatchedDisk disk;
+  TempFolder folder{};
+  FakeHost host{folder.path()};
+  StoreInstance store{tenon_entry_store_file, "tenon.store.file", host};
+};
+
+TEST_SUITE("store_file/ahead") {
+  TEST_CASE("pages go to the disk in small steps before a sync, and are not durable by that") {
+    FastLog f;
+    f.append_until([] { return WatchedDisk::written_back > 2 * kLogFileBytes; });
+    CHECK(f.store.log().durable == 0);
+  }
+
+  TEST_CASE("blocks are asked for ahead, in one empty file at most, and a refusal fails nothing") {
+    FastLog f;
+    f.append_until([] { return WatchedDisk::allocations >= 6; });
+    const auto files =
+        std::ranges::distance(std::filesystem::directory_iterator(f.folder.path() / "commitlog"));
+    CHECK(files <= f.store.log().end / kLogFileBytes + 2);
+    CHECK(f.host.faulted() == TENON_OK);
+  }
+
+  TEST_CASE("a disk with little room keeps it") {
+    FastLog f(100u << 20);
+    f.append_until([] { return WatchedDisk::looks >= 6; });
+    CHECK(f.disk.allocations == 0);
+  }
+}
+
+}  // namespace
+}  // namespace tenon::test
