@@ -157,6 +157,9 @@ json bench send --connections 2 --window 8 --size 100 --count 2000 --warmup 100 
 [ -n "$(value p99_us)" ] && [ -n "$(value broker_rss_anon_bytes)" ] || fail "bench send: $json"
 json bench consume --size 100 --count 2000
 [ "$(value messages)" -ge 2000 ] || fail "bench consume: $json"
+json bench send --size 10 --count 203 --warmup 3 --rate 1000
+rate=$(value msg_per_s)
+[ "$(value messages)" = 203 ] && [ "${rate%.*}" -le 1000 ] || fail "bench send --rate: $json"
 expect 1 'process 4999999' "$bin/tenon" --namesrv "$namesrv" bench send --count 10 --warmup 0 --broker-pid 4999999
 
 echo "== what is taken"

@@ -27,6 +27,7 @@ struct BenchSend {
   std::size_t size = 1024;
   std::uint64_t count = 200'000;
   std::uint64_t warmup = 20'000;
+  std::uint64_t rate = 0;  ///< messages a second; 0: as fast as they are answered
   std::size_t io_threads = 1;
   int queues = 8;
   bool json_headers = false;
@@ -47,7 +48,7 @@ struct Run {
   std::string first_error{};  ///< guarded by mutex
 };
 
-/// One producer on one connection. Thread: start() on the main thread, the rest in callbacks.
+/// One producer on one connection. Thread: start() and allow() on the main thread, the rest in callbacks.
 class Lane {
  public:
   Lane(sdk::Producer producer, const BenchSend& options)
@@ -60,13 +61,23 @@ class Lane {
     quota_ = quota;
     begun_ = 0;
     finished_ = 0;
-    for (std::size_t i = 0; i < window && i < quota; ++i) {
+    idle_ = window;
+  }
+
+  /// So many messages may have been begun by now.
+  void allow(std::uint64_t due) {
+    due_ = due;
+    for (std::size_t places = idle_.exchange(0); places > 0; --places) {
       next();
     }
   }
 
  private:
   void next() {
+    if (begun_ >= due_) {
+      ++idle_;
+      return;
+    }
     if (begun_.fetch_add(1, std::memory_order_relaxed) >= quota_) {
       return;
     }
@@ -118,6 +129,8 @@ class Lane {
   std::uint64_t quota_ = 0;
   std::atomic<std::uint64_t> begun_{0};
   std::atomic<std::uint64_t> finished_{0};
+  std::atomic<std::uint64_t> due_{0};
+  std::atomic<std::size_t> idle_{0};  ///< places of the window that wait for allow()
 };
 
 /// Sends `count` messages. @return seconds, or nothing if the user interrupted it
@@ -125,7 +138,7 @@ std::optional<double> run_lanes(Context& context,
                                 std::deque<Lane>& lanes,
                                 Run& run,
                                 std::uint64_t count,
-                                std::size_t window,
+                                const BenchSend& o,
                                 Progress& progress) {
   run.lanes_left = lanes.size();
   const SteadyClock::time_point begin = SteadyClock::now();
@@ -135,12 +148,16 @@ std::optional<double> run_lanes(Context& context,
     left -= share;
     if (share == 0) {
       run.lanes_left.fetch_sub(1);
-      continue;
     }
-    lanes[i].start(run, share, window);
+    lanes[i].start(run, share, o.window);
   }
   while (run.lanes_left.load(std::memory_order_acquire) != 0) {
-    if (context.stop.wait(std::chrono::milliseconds(20))) {
+    const std::chrono::duration<double> elapsed = SteadyClock::now() - begin;
+    const auto due = static_cast<std::uint64_t>(elapsed.count() * static_cast<double>(o.rate));
+    for (Lane& lane : lanes) {
+      lane.allow(o.rate == 0 ? count : due / lanes.size());
+    }
+    if (context.stop.wait(std::chrono::milliseconds(o.rate == 0 ? 20 : 1))) {
       return std::nullopt;
     }
     progress.show(run.done.load(std::memory_order_relaxed));
@@ -256,7 +273,7 @@ int bench_send(Context& context, BenchSend& o) {
   {
     const auto warm = std::make_unique<Run>();
     Progress progress("warming up", o.warmup, !context.json);
-    if (o.warmup != 0 && !run_lanes(context, lanes, *warm, o.warmup, o.window, progress)) {
+    if (o.warmup != 0 && !run_lanes(context, lanes, *warm, o.warmup, o, progress)) {
       lanes.clear();
       return failed(context, "interrupted");
     }
@@ -271,7 +288,7 @@ int bench_send(Context& context, BenchSend& o) {
     return failed(context, usage.problem());
   }
   Progress progress("sending", o.count, !context.json);
-  const auto seconds = run_lanes(context, lanes, *run, o.count, o.window, progress);
+  const auto seconds = run_lanes(context, lanes, *run, o.count, o, progress);
   usage.stop();
   lanes.clear();  // before the run, which callbacks look at
   if (!seconds) {
@@ -301,6 +318,7 @@ void add_bench_send(CLI::App& bench, Context& context) {
   c->add_option("--count,-n", o->count, "Messages that are measured")
       ->capture_default_str()
       ->check(CLI::PositiveNumber);
+  c->add_option("--rate", o->rate, "Messages a second at most; 0: as fast as they are answered");
   c->add_option("--warmup", o->warmup, "Messages before that")->capture_default_str();
   c->add_option("--io-threads", o->io_threads, "Threads of the client")
       ->capture_default_str()

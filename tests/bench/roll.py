@@ -1,0 +1,57 @@
+#!/usr/bin/env python3
+"""The longest append of a broker while `tenon bench send` takes its log over 20 roll-overs: bar 5 ms in every run, else exit code 1.
+
+It is the broker's putMessageEntireTimeMax, whole milliseconds by the clock: waiting for the lock or for a core counts. So does
+the time for which a virtual machine is stopped by its host, which is printed beside it. TMPDIR names the disk. See README.md.
+"""
+import argparse
+import json
+import os
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "interop"))
+from lib import cluster, remoting  # noqa: E402
+
+GET_BROKER_RUNTIME_INFO = 28
+ROLLS, BAR_MS = 20, 5
+
+
+def stolen_ms():
+    with open("/proc/stat") as f:
+        return int(f.readline().split()[8]) * 1000 // os.sysconf("SC_CLK_TCK")
+
+
+def longest_append_ms(a, folder):
+    server = cluster.Tenon(folder, config=f'[storage.options]\ncommitlog_file = "{a.file_mib}MiB"\n').start()
+    try:
+        before = stolen_ms()
+        load = [f"--size={a.size}", f"--count={(ROLLS * a.file_mib << 20) // a.size}", f"--rate={a.mb_per_s * 1_000_000 // a.size}"]
+        sent = json.loads(subprocess.check_output([os.path.join(cluster.BIN, "tenon"), "--json", "--namesrv", server.namesrv, "bench", "send", *load]))
+        with remoting.Client(server.broker) as client:
+            longest = int(json.loads(client.call(GET_BROKER_RUNTIME_INFO).body)["table"]["putMessageEntireTimeMax"])
+        print(f"{sent['mb_per_s']:.0f} MB/s, {len(os.listdir(os.path.join(server.store, 'commitlog')))} files: longest append below {longest + 1} ms; "
+              f"sends p99 {sent['p99_us'] / 1000:.1f} ms; {stolen_ms() - before} ms taken by the host", flush=True)
+        return longest
+    finally:
+        server.stop()
+
+
+def main():
+    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    p.add_argument("--mb-per-s", type=int, default=200, help="of bodies; 0: as fast as they are answered (200)")
+    p.add_argument("--size", type=int, default=4000, help="bytes of a body (4000)")
+    p.add_argument("--file-mib", type=int, default=64, help="of a log file (64)")
+    p.add_argument("--runs", type=int, default=3, help="each on a new store (3)")
+    a = p.parse_args()
+    longest = 0
+    for _ in range(a.runs):
+        os.sync()
+        with tempfile.TemporaryDirectory(prefix="tenon-roll-") as folder:
+            longest = max(longest, longest_append_ms(a, folder))
+    return 0 if longest < BAR_MS else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
