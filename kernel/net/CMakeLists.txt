@@ -11,8 +11,10 @@ tenon_library(net LAYER 3
     src/reverse_calls.cpp
     src/rpc_client.cpp
     src/rpc_connect.cpp
+    src/rpc_lone_caller.cpp
     src/rpc_session.cpp
     src/server.cpp
+    src/socket_loan.cpp
     src/socket_util.cpp
     src/tcp_connection.cpp
     src/tcp_connection_write.cpp

@@ -27,6 +27,11 @@ struct TextHash {
   }
 };
 
+RpcTimes times_from_now(std::chrono::milliseconds timeout, std::chrono::milliseconds connect_wait) {
+  const std::int64_t now_ms = steady_ms();
+  return {now_ms, now_ms + std::max<std::int64_t>(timeout.count(), 1), connect_wait.count()};
+}
+
 class RpcClientImpl final : public RpcClient {
  public:
   RpcClientImpl(IoPool& pool, const RpcClientOptions& options, ConnectionHandler* requests)
@@ -39,7 +44,27 @@ class RpcClientImpl final : public RpcClient {
             std::chrono::milliseconds timeout,
             RpcCallback done,
             std::size_t lane,
-            std::chrono::milliseconds connect_wait) override;
+            std::chrono::milliseconds connect_wait) override {
+    hand_over(address,
+              encode,
+              times_from_now(timeout, connect_wait),
+              std::move(done),
+              lane,
+              &RpcSession::call);
+  }
+  void call_here(std::string_view address,
+                 const RpcEncoder& encode,
+                 std::chrono::milliseconds timeout,
+                 RpcCallback done,
+                 std::size_t lane,
+                 std::chrono::milliseconds connect_wait) override {
+    hand_over(address,
+              encode,
+              times_from_now(timeout, connect_wait),
+              std::move(done),
+              lane,
+              &RpcSession::call_here);
+  }
   void oneway(std::string_view address, const RpcEncoder& encode, std::size_t lane) override;
   void oneway_within(std::string_view address,
                      const RpcEncoder& encode,
@@ -75,19 +100,6 @@ class RpcClientImpl final : public RpcClient {
       sessions_{};        ///< guarded by mutex_
   bool stopped_ = false;  ///< guarded by mutex_
 };
-
-void RpcClientImpl::call(std::string_view address,
-                         const RpcEncoder& encode,
-                         std::chrono::milliseconds timeout,
-                         RpcCallback done,
-                         std::size_t lane,
-                         std::chrono::milliseconds connect_wait) {
-  RpcTimes times;
-  times.now_ms = steady_ms();
-  times.deadline_ms = times.now_ms + std::max<std::int64_t>(timeout.count(), 1);
-  times.connect_wait_ms = connect_wait.count();
-  hand_over(address, encode, times, std::move(done), lane, &RpcSession::call);
-}
 
 void RpcClientImpl::oneway_within(std::string_view address,
                                   const RpcEncoder& encode,

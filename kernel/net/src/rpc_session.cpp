@@ -42,33 +42,34 @@ std::int64_t RpcSession::unconnected_ms() const {
 }
 
 Taken RpcSession::call(const RpcEncoder& encode, const RpcTimes& times, RpcCallback& done) {
-  std::shared_ptr<TcpConnection> to_pump;
-  {
-    const std::scoped_lock lock(mutex_);
-    if (state_ == State::kDead) {
-      return Taken::kEnded;
-    }
-    if (state_ == State::kConnecting) {
-      return wait_for_connection_locked(encode, times, done, false);
-    }
-    const std::int32_t opaque = pending_.add(times.deadline_ms, std::move(done), times.now_ms);
-    switch (connection_->append(encode, opaque)) {
-      case TcpConnection::Append::kClosed:
-        pending_.take(opaque, done);  // its end has not got through to us yet
-        return Taken::kEnded;
-      case TcpConnection::Append::kQueued:
-        break;
-      case TcpConnection::Append::kPump:
-        to_pump = connection_;
-        break;
-    }
-    shared_->in_flight.fetch_add(1, std::memory_order_relaxed);
-    arm_deadline_locked(times.deadline_ms);
+  std::unique_lock lock(mutex_);
+  end_lone_calls_locked();
+  const Queued queued = queue_call_locked(encode, times, done);
+  lock.unlock();
+  if (queued.to_pump) {
+    queued.to_pump->pump_appended();
   }
-  if (to_pump) {
-    to_pump->pump_appended();
+  return queued.taken;
+}
+
+RpcSession::Queued RpcSession::queue_call_locked(const RpcEncoder& encode,
+                                                 const RpcTimes& times,
+                                                 RpcCallback& done) {
+  if (state_ == State::kDead) {
+    return {Taken::kEnded};
   }
-  return Taken::kYes;
+  if (state_ == State::kConnecting) {
+    return {wait_for_connection_locked(encode, times, done, false)};
+  }
+  const std::int32_t opaque = pending_.add(times.deadline_ms, std::move(done), times.now_ms);
+  const TcpConnection::Append appended = connection_->append(encode, opaque);
+  if (appended == TcpConnection::Append::kClosed) {
+    pending_.take(opaque, done);  // its end has not got through to us yet
+    return {Taken::kEnded};
+  }
+  shared_->in_flight.fetch_add(1, std::memory_order_relaxed);
+  arm_deadline_locked(times.deadline_ms);
+  return {Taken::kYes, opaque, appended == TcpConnection::Append::kPump ? connection_ : nullptr};
 }
 
 /// Until there is one the deadline of the call is that of its patience.
@@ -164,6 +165,11 @@ void RpcSession::on_commands(const ConnectionPtr& connection,
         answered_.pop_back();  // late: its call has timed out
       }
     }
+    if (requests == 0) {
+      lend_if_lone_locked();
+    } else {
+      end_lone_calls_locked();
+    }
   }
   shared_->in_flight.fetch_sub(answered_.size(), std::memory_order_relaxed);
   for (auto& [done, command] : answered_) {
@@ -233,6 +239,7 @@ void RpcSession::end(Errc code, std::string_view reason) {
     pending_.take_all(calls);
     connection = std::move(connection_);
     connection_.reset();
+    loan_.reset();
     for (const Waiting& w : waiting_) {
       oneways += w.oneway ? 1 : 0;
     }

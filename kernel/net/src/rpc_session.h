@@ -49,7 +49,7 @@ struct RpcShared {
   std::atomic<std::size_t> in_flight{0};  ///< calls of all sessions
 };
 
-/// Thread: call(), oneway() any; the rest its I/O thread.
+/// Thread: call(), call_here(), oneway() any; the rest its I/O thread.
 class RpcSession final : public ConnectionHandler,
                          public Closable,
                          public std::enable_shared_from_this<RpcSession> {
@@ -66,6 +66,8 @@ class RpcSession final : public ConnectionHandler,
   void start();
 
   Taken call(const RpcEncoder& encode, const RpcTimes& times, RpcCallback& done);
+  /// As RpcClient::call_here().
+  Taken call_here(const RpcEncoder& encode, const RpcTimes& times, RpcCallback& done);
   /// False if the session has ended; nothing was done then.
   bool oneway(const RpcEncoder& encode);
   /// Tells `done` when it is queued on a connection, from inside if there is one.
@@ -95,6 +97,11 @@ class RpcSession final : public ConnectionHandler,
     std::int64_t deadline_ms = 0;
     std::string bytes{};
   };
+  struct Queued {
+    Taken taken = Taken::kYes;
+    std::int32_t opaque = 0;
+    std::shared_ptr<TcpConnection> to_pump{};  ///< by the caller, without the lock
+  };
 
   // rpc_connect.cpp
   void connect();
@@ -106,7 +113,14 @@ class RpcSession final : public ConnectionHandler,
   void connect_failed(const std::string& reason);
   void abandon_connect();
 
+  // rpc_lone_caller.cpp
+  void read_here(SocketLoan& loan, const Queued& call);
+  void lend_if_lone_locked();
+  void end_lone_calls_locked();
+  void watch_loan_locked();
+
   // rpc_session.cpp
+  Queued queue_call_locked(const RpcEncoder& encode, const RpcTimes& times, RpcCallback& done);
   Taken wait_for_connection_locked(const RpcEncoder& encode,
                                    const RpcTimes& times,
                                    RpcCallback& done,
@@ -133,6 +147,9 @@ class RpcSession final : public ConnectionHandler,
   TimerId deadline_timer_ = 0;                    ///< guarded by mutex_
   std::int64_t heard_ms_ = 0;                     ///< guarded by mutex_
   std::int64_t unconnected_ms_ = 0;               ///< guarded by mutex_
+  std::uint64_t lone_calls_ = 0;                  ///< guarded by mutex_: of call_here(), in a row
+  std::shared_ptr<SocketLoan> loan_{};            ///< guarded by mutex_
+  bool caller_reads_ = false;                     ///< guarded by mutex_: from loan_
 
   // Of the I/O thread:
   std::optional<IoThreadImpl::Registration> registration_{};

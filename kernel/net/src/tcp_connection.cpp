@@ -13,12 +13,14 @@
 #include <cstring>
 
 #include <sys/socket.h>
+#include <unistd.h>
 
 namespace tenon::net {
 namespace {
 
 constexpr int kReadRoundsMax = 16;
 constexpr std::size_t kReadSpaceMin = 16u * 1024;
+constexpr std::size_t kAnswersPerBuffer = 4;
 constexpr std::size_t kCommandsPerCall = 256;
 /// So much answered, and it is the turn of the other connections of the thread: pulls of large
 /// batches from one consumer must not hold up the sends of others by more than this.
@@ -109,7 +111,7 @@ void TcpConnection::open() {
 }
 
 void TcpConnection::arm_read() {
-  if (read_armed_ || !socket_) {
+  if (read_armed_ || !socket_ || loan_) {
     return;
   }
   read_armed_ = true;
@@ -123,7 +125,43 @@ void TcpConnection::arm_read() {
                       });
 }
 
+std::shared_ptr<SocketLoan> TcpConnection::lend() {
+  if (loan_ || read_armed_ || write_armed_ || begin_ != end_ || close_request_.load() >= 0) {
+    return nullptr;
+  }
+  // Trap: a socket that Asio knows wakes the thread for each packet, also if nobody waits for one.
+  boost::system::error_code error;
+  socket_->release(error);
+  if (!error) {
+    loan_ = std::make_shared<SocketLoan>(fd_);
+  }
+  return loan_;
+}
+
+void TcpConnection::end_loan() {
+  if (!loan_) {
+    return;
+  }
+  const std::vector<std::byte> left = std::exchange(loan_, nullptr)->end();
+  boost::system::error_code error;
+  socket_->assign(peer_.v6 ? boost::asio::ip::tcp::v6() : boost::asio::ip::tcp::v4(), fd_, error);
+  if (error) {
+    close(CloseReason::kIoError);
+    return;
+  }
+  if (!left.empty()) {
+    static_assert(sizeof(SocketLoan::Frame) <= kReadSpaceMin);
+    std::ranges::copy(left, read_space().begin());
+    end_ += left.size();
+    frames_left_ = true;
+  }
+  read_on();
+}
+
 void TcpConnection::on_readable() {
+  if (loan_) {
+    return;
+  }
   in_read_ = true;
   bool drained = false;
   bool no_room = false;
@@ -140,7 +178,7 @@ void TcpConnection::on_readable() {
       no_room = true;
       break;
     }
-    const ssize_t n = ::recv(fd_, space.data(), space.size(), 0);
+    const ssize_t n = ::recv(fd_, space.data(), space.size(), MSG_DONTWAIT);
     if (n <= 0) {
       if (!handle_read_error(n == 0 ? 0 : errno)) {
         in_read_ = false;
@@ -191,7 +229,8 @@ bool TcpConnection::answer_received() {
 }
 
 bool TcpConnection::must_stop_reading() {
-  return close_request_.load(std::memory_order_acquire) >= 0 || pause_if_full() || turn_over_;
+  return close_request_.load(std::memory_order_acquire) >= 0 || pause_if_full() || turn_over_ ||
+         loan_;
 }
 
 /// After what waits on the other connections of the thread.
@@ -209,7 +248,12 @@ void TcpConnection::read_on() {
 
 /// Nothing is kept between reads but the begin of a frame, that in a small buffer: the large one goes
 /// to the next connection, still in the cache, instead of one of its own for each.
+/// A client goes on filling a buffer that its messages keep anyway, or each answer would hold a whole one.
 void TcpConnection::leave_buffer() {
+  if (kind_ == Kind::kClient && buffer_.use_count() > 1 &&
+      buffer_->capacity <= BufferPool::kLargeBytes) {
+    return;
+  }
   const std::size_t tail = end_ - begin_;
   if (tail == 0) {
     buffer_.reset();
@@ -284,6 +328,9 @@ std::span<std::byte> TcpConnection::read_space() {
   std::size_t bytes = std::max(read_bytes_hint_, frame_bytes_);
   if (frame_bytes_ == 0 && bytes < tail + kReadSpaceMin) {
     bytes = tail + kReadSpaceMin;
+  }
+  if (kind_ == Kind::kClient) {  // answers to pulls come in one size
+    bytes = std::max(bytes, std::min(kAnswersPerBuffer * frame_bytes_, BufferPool::kLargeBytes));
   }
   std::shared_ptr<ReadBuffer> next = thread_->buffers().take(bytes);
   if (tail > 0) {
@@ -495,6 +542,10 @@ void TcpConnection::do_close() {
     return;
   }
   open_.store(false, std::memory_order_release);
+  if (loan_) {
+    ::shutdown(fd_, SHUT_RD);  // a caller that reads comes back at once
+    std::exchange(loan_, nullptr)->end();
+  }
   std::vector<QueuedFrame> dropped;
   bool other_writer = false;
   {
@@ -539,6 +590,9 @@ void TcpConnection::do_close() {
 }
 
 void TcpConnection::release_socket() {
+  if (!socket_->is_open()) {
+    ::close(fd_);  // it was lent
+  }
   boost::system::error_code ignored;
   socket_->close(ignored);
   socket_.reset();

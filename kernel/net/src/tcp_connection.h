@@ -1,6 +1,8 @@
 // The connection of servers and clients: frames in, frames out.
 //
-// Reading belongs to the I/O thread alone. Writing has one writer at a time (`writer_`, under
+// Reading belongs to the I/O thread, which may lend it for a while (socket_loan.h).
+//
+// Writing has one writer at a time (`writer_`, under
 // `out_mutex_`): whoever queues bytes and finds no writer becomes it and calls the system outside
 // of the lock; what others queue meanwhile is taken along afterwards. A writer that is blocked by a
 // full socket hands its place to the I/O thread. The socket is closed only while there is no writer
@@ -10,6 +12,7 @@
 #include "io_thread.h"
 #include "out_batch.h"
 #include "peer_log.h"
+#include "socket_loan.h"
 
 #include "tenon/net/connection.h"
 #include "tenon/net/rpc_client.h"
@@ -56,7 +59,7 @@ class TcpConnection final : public Connection, public Closable {
   /// How much a connection may hold while nothing happens on it.
   enum class Kind : std::uint8_t {
     kServer,  ///< one of very many: gives every buffer back
-    kClient   ///< one of few: keeps its send buffer
+    kClient   ///< one of few: keeps its send buffer, and one to receive in
   };
 
   /// @param thread  its connection_count was already increased for this connection
@@ -99,6 +102,12 @@ class TcpConnection final : public Connection, public Closable {
   /// the event, elsewhere by whoever finds the socket idle. Thread: any.
   Append append(const RpcEncoder& encode, std::int32_t opaque);
   void pump_appended() { pump(Writer::kCaller); }
+
+  /// The I/O thread stops watching the socket, until end_loan() or until it has to wait for room to
+  /// write. Null: not now. Thread: its I/O thread, in on_commands.
+  std::shared_ptr<SocketLoan> lend();
+  /// Reads on where callers have stopped; nothing if there is no loan. Thread: its I/O thread.
+  void end_loan();
 
   /// Does what is due: write, close, read on. Thread: any I/O thread.
   void serve();
@@ -160,6 +169,7 @@ class TcpConnection final : public Connection, public Closable {
 
   // Of the I/O thread:
   std::optional<IoThreadImpl::Registration> registration_{};
+  std::shared_ptr<SocketLoan> loan_{};  ///< while there is one, socket_ has no descriptor
   std::shared_ptr<ReadBuffer> buffer_{};
   std::size_t begin_ = 0;           ///< first byte that was not handed on
   std::size_t end_ = 0;             ///< end of the received bytes

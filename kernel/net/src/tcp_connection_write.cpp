@@ -322,6 +322,7 @@ void TcpConnection::arm_write() {
   if (write_armed_ || !socket_ || !is_open()) {
     return;
   }
+  end_loan();
   write_armed_ = true;
   const auto timeout = group_->limits().slow_reader_timeout;
   if (slow_timer_ == 0 && timeout.count() > 0) {

@@ -1,5 +1,7 @@
 #include "black_hole.h"
 
+#include "tenon/base/endian.h"
+
 #include <map>
 
 using namespace tenon;
@@ -74,6 +76,25 @@ TEST_SUITE("net/rpc_client") {
       REQUIRE(answer.has_value());
       CHECK(answer.value().body == "hello");
       CHECK(answer.value().flag == proto::kFlagResponse);
+    }
+  }
+
+  TEST_CASE("small answers that are kept share a buffer and stay as they came") {
+    TestServer server;
+    Client client;
+    Waiter waiter;
+    std::vector<std::pair<std::string_view, BufferRef>> kept;
+    for (std::size_t i = 0; i < 50; ++i) {
+      client.rpc->call(
+          server.address(), {.code = 1, .body = std::to_string(i)}, 20s, [&](Result<RpcAnswer> r) {
+            waiter.change(
+                [&] { kept.emplace_back(as_text(r.value().command->body), r.value().keep); });
+          });
+      REQUIRE(waiter.wait([&] { return kept.size() > i; }));
+    }
+    for (std::size_t i = 0; i < kept.size(); ++i) {
+      CHECK(kept[i].first == std::to_string(i));
+      CHECK(kept[i].second == kept[0].second);
     }
   }
 

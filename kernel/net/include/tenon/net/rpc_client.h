@@ -66,6 +66,17 @@ class RpcClient {
                     RpcCallback done,
                     std::size_t lane = 0,
                     std::chrono::milliseconds connect_wait = {}) = 0;
+  /// As call(), for a thread that has nothing to do but to wait for `done`. While the connection has
+  /// no other calls, that thread may wait in here, some milliseconds at most, and read a short answer
+  /// itself: `done` then runs before the return, with an empty `keep`. Not on an I/O thread.
+  virtual void call_here(std::string_view address,
+                         const RpcEncoder& encode,
+                         std::chrono::milliseconds timeout,
+                         RpcCallback done,
+                         std::size_t lane,
+                         std::chrono::milliseconds connect_wait) {
+    call(address, encode, timeout, std::move(done), lane, connect_wait);
+  }
   /// Fire and forget; connects first if needed. An error is logged only.
   virtual void oneway(std::string_view address, const RpcEncoder& encode, std::size_t lane = 0) = 0;
   /// The same, but `done` hears whether it was queued on a connection: an RpcAnswer without command,
