@@ -46,7 +46,6 @@ Result<Receipt> wait_for_receipt(Start&& start_it) {
   }
   Waiter& waiter = this_waiter;
   waiter.ready.store(0, std::memory_order_relaxed);
-  waiter.result.reset();
   start_it([&waiter](Result<Receipt> r) {
     waiter.result.emplace(std::move(r));
     // Not release only: notify_one() looks whether anybody waits, and that must not be before the
@@ -63,6 +62,7 @@ Result<Receipt> wait_for_receipt(Start&& start_it) {
   }
   Result<Receipt> result = std::move(*waiter.result);
   waiter.result.reset();
+  waiter.ready.store(0, std::memory_order_relaxed);  // this may be a send from a hook of another
   return result;
 }
 

@@ -143,6 +143,7 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   void attempt(SendOp* op);
   int attempts_max(const SendOp& op) const noexcept;
   bool may_switch(const SendOp& op, std::int64_t remaining) const noexcept;
+  void write_call(SendOp* op, const std::string& address, std::int64_t timeout_ms);
   void write_oneway(SendOp* op, const std::string& address);
   bool let_go(SendOp* op, Callback& done);
   void leave_broker(SendOp* op);

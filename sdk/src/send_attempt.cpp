@@ -1,6 +1,8 @@
 // Attempts of a send: queue choice, request, answer, retry (spec: client §4.4 to §4.8).
+#include "blocking.h"
 #include "errors.h"
 #include "producer_core.h"
+#include "trace.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
@@ -190,14 +192,23 @@ void ProducerCore::attempt(SendOp* op) {
   }
   if (op->form == SendForm::kOneway) {
     write_oneway(op, broker.master);
-    return;
+  } else {
+    write_call(op, broker.master, remaining);
   }
-  client_.rpc().call(
-      broker.master,
+}
+
+void ProducerCore::write_call(SendOp* op, const std::string& address, std::int64_t timeout_ms) {
+  auto call = &net::RpcClient::call_here;
+  // Nobody waits for a trace.
+  if (op->form != SendForm::kBlocking || on_own_thread() || options_.group == TraceLog::kGroup) {
+    call = &net::RpcClient::call;
+  }
+  (client_.rpc().*call)(
+      address,
       [op](std::string& out, std::int32_t opaque) {
         encode_send(out, opaque, op->slot->heads[op->broker], op->header, as_bytes(op->body));
       },
-      std::chrono::milliseconds(remaining),
+      std::chrono::milliseconds(timeout_ms),
       [op](tenon::Result<net::RpcAnswer> answer) {
         op->producer->on_answer(op, std::move(answer));
       },

@@ -43,29 +43,25 @@ class SigningRpc final : public net::RpcClient {
             net::RpcCallback done,
             std::size_t lane,
             std::chrono::milliseconds connect_wait) override {
-    Credentials account = source_();
-    if (account.empty()) {
-      inner_->call(address, encode, timeout, std::move(done), lane, connect_wait);
-      return;
-    }
-    const Signed request(encode, std::move(account));
-    const auto write = [&request](std::string& out, std::int32_t opaque) {
-      request.encode(out, opaque);
-    };
-    inner_->call(address, std::cref(write), timeout, std::move(done), lane, connect_wait);
+    with_signature(encode, [&](const net::RpcEncoder& write) {
+      inner_->call(address, write, timeout, std::move(done), lane, connect_wait);
+    });
+  }
+
+  void call_here(std::string_view address,
+                 const net::RpcEncoder& encode,
+                 std::chrono::milliseconds timeout,
+                 net::RpcCallback done,
+                 std::size_t lane,
+                 std::chrono::milliseconds connect_wait) override {
+    with_signature(encode, [&](const net::RpcEncoder& write) {
+      inner_->call_here(address, write, timeout, std::move(done), lane, connect_wait);
+    });
   }
 
   void oneway(std::string_view address, const net::RpcEncoder& encode, std::size_t lane) override {
-    Credentials account = source_();
-    if (account.empty()) {
-      inner_->oneway(address, encode, lane);
-      return;
-    }
-    const Signed request(encode, std::move(account));
-    const auto write = [&request](std::string& out, std::int32_t opaque) {
-      request.encode(out, opaque);
-    };
-    inner_->oneway(address, std::cref(write), lane);
+    with_signature(encode,
+                   [&](const net::RpcEncoder& write) { inner_->oneway(address, write, lane); });
   }
 
   void oneway_within(std::string_view address,
@@ -73,22 +69,26 @@ class SigningRpc final : public net::RpcClient {
                      std::chrono::milliseconds connect_wait,
                      net::RpcCallback done,
                      std::size_t lane) override {
-    Credentials account = source_();
-    if (account.empty()) {
-      inner_->oneway_within(address, encode, connect_wait, std::move(done), lane);
-      return;
-    }
-    const Signed request(encode, std::move(account));
-    const auto write = [&request](std::string& out, std::int32_t opaque) {
-      request.encode(out, opaque);
-    };
-    inner_->oneway_within(address, std::cref(write), connect_wait, std::move(done), lane);
+    with_signature(encode, [&](const net::RpcEncoder& write) {
+      inner_->oneway_within(address, write, connect_wait, std::move(done), lane);
+    });
   }
 
   void disconnect(std::string_view address) override { inner_->disconnect(address); }
   void stop() override { inner_->stop(); }
 
  private:
+  template <class Send>
+  void with_signature(const net::RpcEncoder& encode, const Send& send) const {
+    Credentials account = source_();
+    if (account.empty()) {
+      send(encode);
+      return;
+    }
+    const Signed request(encode, std::move(account));
+    send([&request](std::string& out, std::int32_t opaque) { request.encode(out, opaque); });
+  }
+
   const std::unique_ptr<net::RpcClient> inner_;
   const CredentialsSource source_;
 };
