@@ -8,12 +8,10 @@
 namespace tenon::sdk {
 
 /// As a std::deque, but in one piece that is used again: no allocation per element in the steady
-/// state. What an empty queue keeps is kKeep elements at most. Thread: one at a time.
+/// state. Thread: one at a time.
 template <class T>
 class FrontQueue {
  public:
-  static constexpr std::size_t kKeep = 64;
-
   bool empty() const noexcept { return size() == 0; }
   std::size_t size() const noexcept { return items_.size() - first_; }
   auto begin() noexcept { return items_.begin() + static_cast<std::ptrdiff_t>(first_); }
@@ -40,9 +38,12 @@ class FrontQueue {
     if (++first_ == items_.size()) {
       items_.clear();
       first_ = 0;
-      if (items_.capacity() > kKeep) {
-        items_.shrink_to_fit();
-      }
+    }
+  }
+  /// An empty queue gives its room back.
+  void trim() {
+    if (empty()) {
+      items_.shrink_to_fit();
     }
   }
   void swap(FrontQueue& other) noexcept {

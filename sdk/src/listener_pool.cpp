@@ -60,8 +60,13 @@ void ListenerPool::wake(std::size_t slices) {
     return;
   }
   // One is enough to begin with: it wakes the next if the calls are long.
-  const std::scoped_lock lock(mutex_);
-  add_thread();
+  std::unique_lock lock(mutex_);
+  if (sleeping_ == 0) {
+    add_thread();
+  } else if (!std::exchange(waking_, true)) {
+    lock.unlock();  // or it would wake up only to wait for the lock
+    work_.notify_one();
+  }
 }
 
 /// One more takes what waits, if there is one left. With the lock.
@@ -197,7 +202,8 @@ void ListenerPool::worker() {
   while (!stopped_) {
     if (queue_.empty()) {
       ++sleeping_;
-      work_.wait(lock, [this] { return stopped_ || !queue_.empty(); });
+      work_.wait(lock);
+      waking_ = false;
       --sleeping_;
       continue;
     }

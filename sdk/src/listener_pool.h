@@ -90,6 +90,7 @@ class ListenerPool : public std::enable_shared_from_this<ListenerPool> {
   std::int64_t mean_ns_ = 1'000'000;  ///< of a listener call, smoothed: decides how many to wake
   std::uint64_t taken_ = 0;           ///< slices and functions so far
   bool watched_ = false;              ///< look() comes soon
+  bool waking_ = false;               ///< one that slept is on its way to the queue
   bool stopped_ = false;
 };
 

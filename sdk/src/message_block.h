@@ -30,7 +30,7 @@ struct MessageSlot {
 };
 
 struct MessageBlock {
-  std::atomic<std::size_t> references{1};
+  std::atomic<std::size_t> references{0};
   std::shared_ptr<const void> keep{};  ///< the buffer that the slots point into
   std::string broker{};
   NameSpace names{};
@@ -44,8 +44,8 @@ struct MessageBlock {
   MessageBlock& operator=(const MessageBlock&) = delete;
   ~MessageBlock();
 
-  /// A view that takes a new reference.
-  MessageView view(std::size_t index) noexcept;
+  /// A view of each slot; together they own the block.
+  static std::vector<MessageView> share(std::unique_ptr<MessageBlock> block);
   static const MessageSlot& slot_of(const MessageView& v) noexcept { return *v.slot_; }
 };
 

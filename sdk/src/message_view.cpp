@@ -14,9 +14,17 @@ MessageBlock::~MessageBlock() {
   }
 }
 
-MessageView MessageBlock::view(std::size_t index) noexcept {
-  references.fetch_add(1, std::memory_order_relaxed);
-  return MessageView(this, &slots[index]);
+std::vector<MessageView> MessageBlock::share(std::unique_ptr<MessageBlock> block) {
+  std::vector<MessageView> views;
+  if (block->size > 0) {
+    views.reserve(block->size);
+    block->references.store(block->size, std::memory_order_relaxed);
+    MessageBlock* const shared = block.release();
+    for (std::size_t i = 0; i < shared->size; ++i) {
+      views.push_back(MessageView(shared, &shared->slots[i]));
+    }
+  }
+  return views;
 }
 
 namespace {
@@ -40,10 +48,9 @@ std::vector<MessageView> decode_messages(std::span<const std::byte> bytes,
                                          std::shared_ptr<const void> keep,
                                          std::string_view broker,
                                          const NameSpace& names) {
-  std::vector<MessageView> out;
   const std::size_t expected = count_records(bytes);
   if (expected == 0) {
-    return out;
+    return {};
   }
   auto block = std::make_unique<MessageBlock>();
   block->keep = std::move(keep);
@@ -52,7 +59,8 @@ std::vector<MessageView> decode_messages(std::span<const std::byte> bytes,
   block->slots = std::make_unique<MessageSlot[]>(expected);
   std::string_view wire_before;
   for (std::size_t i = 0; i < expected; ++i) {
-    const auto decoded = proto::decode_message(bytes);
+    MessageSlot& slot = block->slots[i];
+    const auto decoded = proto::decode_message(bytes, slot.m);
     if (decoded.has_error()) {
       log_warn("sdk",
                "message cannot be decoded broker={} reason=\"{}\"",
@@ -60,8 +68,6 @@ std::vector<MessageView> decode_messages(std::span<const std::byte> bytes,
                decoded.error().detail);
       break;
     }
-    MessageSlot& slot = block->slots[i];
-    slot.m = decoded.value();
     slot.topic = slot.m.topic;
     if (slot.topic.starts_with("%RETRY%")) {
       slot.topic =
@@ -78,16 +84,7 @@ std::vector<MessageView> decode_messages(std::span<const std::byte> bytes,
     bytes = bytes.subspan(static_cast<std::size_t>(slot.m.total_bytes));
     block->size = i + 1;
   }
-  out.reserve(block->size);
-  for (std::size_t i = 0; i < block->size; ++i) {
-    out.push_back(block->view(i));
-  }
-  if (out.empty()) {
-    return out;
-  }
-  // The reference that the block was born with goes away; the views hold theirs.
-  block.release()->references.fetch_sub(1, std::memory_order_acq_rel);
-  return out;
+  return MessageBlock::share(std::move(block));
 }
 
 }  // namespace detail

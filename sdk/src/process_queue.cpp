@@ -39,6 +39,14 @@ ProcessQueue::Entry* ProcessQueue::find(std::int64_t offset) {
 }
 
 const ProcessQueue::Entry* ProcessQueue::find(std::int64_t offset) const {
+  // Without a filter the offsets have no gaps.
+  if (!entries_.empty()) {
+    const std::size_t i =
+        static_cast<std::size_t>(offset) - static_cast<std::size_t>(entries_.front().offset);
+    if (i < entries_.size() && entries_[i].offset == offset) {
+      return entries_[i].message ? &entries_[i] : nullptr;
+    }
+  }
   const auto at = std::lower_bound(
       entries_.begin(), entries_.end(), offset, [](const Entry& x, std::int64_t wanted) {
         return x.offset < wanted;
@@ -51,13 +59,17 @@ std::int64_t ProcessQueue::remove(std::span<const MessageView> messages) {
   if (entries_.empty()) {
     return -1;
   }
+  std::size_t removed = 0;
+  std::size_t removed_bytes = 0;
   for (const MessageView& m : messages) {
     if (Entry* e = find(m.queue_offset())) {
-      count_.fetch_sub(1, std::memory_order_acq_rel);
-      bytes_.fetch_sub(e->bytes, std::memory_order_acq_rel);
+      ++removed;
+      removed_bytes += e->bytes;
       e->message = MessageView();
     }
   }
+  count_.fetch_sub(removed, std::memory_order_acq_rel);
+  bytes_.fetch_sub(removed_bytes, std::memory_order_acq_rel);
   while (!entries_.empty() && !entries_.front().message) {
     entries_.pop_front();
   }
@@ -142,6 +154,11 @@ void ProcessQueue::clear() {
     count_.store(0, std::memory_order_release);
     bytes_.store(0, std::memory_order_release);
   }
+}
+
+void ProcessQueue::trim() {
+  const std::scoped_lock lock(mutex_);
+  entries_.trim();
 }
 
 std::int64_t ProcessQueue::span() const {

@@ -48,6 +48,8 @@ class ProcessQueue {
   bool contains(std::int64_t queue_offset) const;
 
   void clear();
+  /// No messages are coming: if none is cached, the room for them is freed.
+  void trim();
 
   std::size_t count() const noexcept { return count_.load(std::memory_order_acquire); }
   std::size_t bytes() const noexcept { return bytes_.load(std::memory_order_acquire); }

@@ -147,6 +147,7 @@ void ConsumerCore::on_pull(const QueueStatePtr& state, tenon::Result<net::RpcAns
       return;
     }
     state->next_offset.store(*next);
+    state->cache.trim();
     if (poller_) {
       poller_->on_skipped(*state, *next);
       pull(state);

@@ -33,13 +33,12 @@ Error invalid(std::string_view what, std::int64_t length) {
   return Error{Errc::kInvalid, fmt::format("message record: {} {}", what, length)};
 }
 
-HostAddr load_host(const std::byte* p, bool v6) noexcept {
-  HostAddr host;
+void load_host(const std::byte* p, bool v6, HostAddr& host) noexcept {
+  host.ip = {};
   host.v6 = v6;
   const std::size_t n = v6 ? 16 : 4;
   std::memcpy(host.ip.data(), p, n);
   host.port = static_cast<std::uint16_t>(load_be<std::uint32_t>(p + n));
-  return host;
 }
 
 class Writer {
@@ -103,11 +102,10 @@ Result<> decode_variable_part(std::span<const std::byte> record, std::size_t at,
 
 }  // namespace
 
-Result<MessageView> decode_message(std::span<const std::byte> in) {
+Result<> decode_message(std::span<const std::byte> in, MessageView& m) {
   if (in.size() < 8) {
     return invalid("bytes left", static_cast<std::int64_t>(in.size()));
   }
-  MessageView m;
   const std::byte* p = in.data();
   m.total_bytes = load_be<std::int32_t>(p);
   m.magic = load_be<std::int32_t>(p + 4);
@@ -139,17 +137,22 @@ Result<MessageView> decode_message(std::span<const std::byte> in) {
   }
   // Trap: the store time is not always at 56 (spec store §3.1).
   std::size_t at = 48;
-  m.born_host = load_host(p + at, born_v6);
+  load_host(p + at, born_v6, m.born_host);
   at += m.born_host.encoded_bytes();
   m.store_ms = load_be<std::int64_t>(p + at);
   at += 8;
-  m.store_host = load_host(p + at, store_v6);
+  load_host(p + at, store_v6, m.store_host);
   at += m.store_host.encoded_bytes();
   m.reconsume_times = load_be<std::int32_t>(p + at);
   at += 4;
   m.prepared_offset = load_be<std::int64_t>(p + at);
   at += 8;
-  TENON_TRY(decode_variable_part(record, at, m));
+  return decode_variable_part(record, at, m);
+}
+
+Result<MessageView> decode_message(std::span<const std::byte> in) {
+  MessageView m;
+  TENON_TRY(decode_message(in, m));
   return m;
 }
 

@@ -77,6 +77,9 @@ struct MessageView {
 /// @return kInvalid if the bytes are no whole record of a known magic, with the reason. Thread:
 /// any. Does not allocate on success.
 Result<MessageView> decode_message(std::span<const std::byte> in);
+/// The same into the place where it is kept: a copy of fields that were just written takes longer than
+/// decoding them. @param m  is of no use after an error
+Result<> decode_message(std::span<const std::byte> in, MessageView& m);
 
 /// Fields of a record to be written; the storage fills in offsets and store time.
 struct MessageRecord {
