@@ -30,7 +30,7 @@ function(tenon_compile_options target)
   set_target_properties(${target} PROPERTIES CXX_EXTENSIONS OFF POSITION_INDEPENDENT_CODE ON CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
 endfunction()
 
-# Several sources in one compilation, where TENON_UNITY asks for it (release and sanitizer presets): a build from nothing takes
+# Several sources in one compilation, where TENON_UNITY asks for it (all presets but dev): a build from nothing takes
 # less than half the time. Sources in ALONE, whose names clash with those of others, stay by themselves. Of the tests only
 # programs of many sources, whose fixtures have names of their own, say UNITY.
 function(tenon_unity target)
