@@ -70,11 +70,13 @@ p99_at_half_load() {
   load --capacity "$rate" --factor 0.5 | sed -n -e '/^FAIL/w /dev/stderr' -e 's/^stored: .*p99 \([0-9.]*\) ms.*/\1/p'
 }
 read_mib() { awk '/read_bytes/ {print int($2 / 1048576)}' "/proc/$broker/io"; }
+stolen_ms() { awk '/^cpu / {print $9 * 10}' /proc/stat; } # for which a virtual machine was stopped
 
-echo "$((rate / 2)) sends a second; in each round: p99 alone (ms), p99 beside cold reads (ms), MiB read from the disk"
+echo "$((rate / 2)) sends a second; in each round: p99 alone (ms), p99 beside cold reads (ms), MiB read from the disk, ms taken by the host meanwhile"
 while true; do
   alone=$(p99_at_half_load)
   before=$(read_mib)
+  stolen=$(stolen_ms)
   # It stands for another machine, so it gives way to the program that measures.
   nice -n 19 taskset -c "$((cores - 1))" "$bin/tenon" --namesrv 127.0.0.1:$namesrv bench consume --group cold \
     --size 4096 --rate "$read_rate" --count 1000000000 --idle-timeout 1s > "$folder/read" 2>&1 &
@@ -82,7 +84,7 @@ while true; do
   beside=$(p99_at_half_load)
   kill "$reader" 2> /dev/null || break # all is read, and this round was not all cold
   wait "$reader" || true               # by our signal
-  echo "${alone:?no answers} ${beside:?no answers} $(($(read_mib) - before))" | tee -a "$folder/rounds"
+  echo "${alone:?no answers} ${beside:?no answers} $(($(read_mib) - before)) $(($(stolen_ms) - stolen))" | tee -a "$folder/rounds"
 done
 reader=
 if [ ! -s "$folder/rounds" ] || [ "$(read_mib)" -lt $((mib * 9 / 10)) ]; then
@@ -92,7 +94,7 @@ if [ ! -s "$folder/rounds" ] || [ "$(read_mib)" -lt $((mib * 9 / 10)) ]; then
 fi
 python3 - "$folder/rounds" <<'PY'
 import statistics, sys
-alone, beside, mib = zip(*(map(float, line.split()) for line in open(sys.argv[1])))
+alone, beside, mib, _ = zip(*(map(float, line.split()) for line in open(sys.argv[1])))
 a, b = statistics.median(alone), statistics.median(beside)
 print(f"{len(mib)} rounds, {sum(mib):.0f} MiB read; worst p99: {max(alone)} ms alone, {max(beside)} ms beside cold reads")
 print(f"median p99: {a:.1f} ms alone, {b:.1f} ms beside cold reads: {b / a:.2f} times (bar 2)")

@@ -26,9 +26,13 @@ def stolen_ms():
 def longest_append_ms(a, folder):
     server = cluster.Tenon(folder, config=f'[storage.options]\ncommitlog_file = "{a.file_mib}MiB"\n').start()
     try:
+        with remoting.Client(server.namesrv) as client:
+            cluster.wait_for("registration of the broker", lambda: client.route("TBW102"))
         before = stolen_ms()
         load = [f"--size={a.size}", f"--count={(ROLLS * a.file_mib << 20) // a.size}", f"--rate={a.mb_per_s * 1_000_000 // a.size}"]
-        sent = json.loads(subprocess.check_output([os.path.join(cluster.BIN, "tenon"), "--json", "--namesrv", server.namesrv, "bench", "send", *load]))
+        sent = json.loads(subprocess.run([os.path.join(cluster.BIN, "tenon"), "--json", "--namesrv", server.namesrv, "bench", "send", *load], stdout=subprocess.PIPE).stdout)
+        if "error" in sent:
+            sys.exit(f"FAIL: {sent['error']}; {stolen_ms() - before} ms taken by the host")
         with remoting.Client(server.broker) as client:
             longest = int(json.loads(client.call(GET_BROKER_RUNTIME_INFO).body)["table"]["putMessageEntireTimeMax"])
         print(f"{sent['mb_per_s']:.0f} MB/s, {len(os.listdir(os.path.join(server.store, 'commitlog')))} files: longest append below {longest + 1} ms; "
