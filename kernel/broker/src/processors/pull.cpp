@@ -12,6 +12,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <thread>
 #include <utility>
 
 namespace tenon::broker {
@@ -383,6 +384,9 @@ void PullProcessor::to_worker(const Caller& caller,
           answer_error(later, Code::kSystemBusy, overdue_remark(*overdue));
           return;
         }
+        // A consumer that is far behind takes all it can get, so sends come first. Trap: not by a
+        // low priority, with which this thread would be put aside while it has a lock of theirs.
+        std::this_thread::yield();
         PullResult result;
         s_.pulls.read({queue, offset, max_count, max_bytes, filter.get(), true}, result);
         count_shared({group->name, topic, queue_id, result.count, result.bytes, 0, true},

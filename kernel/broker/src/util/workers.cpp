@@ -5,7 +5,7 @@
 #include <exception>
 #include <utility>
 
-#include <unistd.h>
+#include <sched.h>
 
 namespace tenon::broker {
 
@@ -15,10 +15,10 @@ std::uint64_t ns(std::int64_t ms) {
   return static_cast<std::uint64_t>(ms) * 1'000'000;
 }
 
-/// A consumer that is far behind takes all it can get. Its pulls pass these threads, which get a tenth
-/// of a core that others want too. On Linux a nice value is of one thread; refused, it stays as it is.
-void give_way_to_sends() {
-  [[maybe_unused]] const int now = ::nice(10);
+/// The thread takes nobody's core when it is woken. Where the system refuses, it stays as it is.
+void wake_without_preempting() {
+  const sched_param none{};
+  static_cast<void>(::sched_setscheduler(0, SCHED_BATCH, &none));
 }
 
 template <class Task, class... Args>
@@ -36,7 +36,7 @@ Workers::Workers(const BrokerConfig& config)
     : pull_({.name = "pull",
              .threads = config.worker_threads,
              .queued_max = config.pull_queue_max,
-             .on_start = give_way_to_sends}),
+             .on_start = wake_without_preempting}),
       query_({.name = "query",
               .threads = config.worker_threads,
               .queued_max = config.query_queue_max}),
