@@ -114,9 +114,9 @@ TEST_SUITE("sdk/request_reply") {
 
   TEST_CASE("the brokers know the producer before the first request") {
     // Trap: otherwise the reply has no way to us (client §4.14)
-    Fixture f;
     std::atomic<bool> known{false};
     std::atomic<int> before{0};
+    Fixture f;
     f.cluster.set_hook([&](const Request& r) -> std::optional<Outcome> {
       if (r.command.code == RequestCode::kHeartBeat) {
         const auto beat = proto::decode_heartbeat(r.command.body).value();
@@ -127,7 +127,7 @@ TEST_SUITE("sdk/request_reply") {
       return std::nullopt;
     });
     f.ask_async();
-    f.sent_properties();
+    REQUIRE(eventually([&] { return before.load() != 0; }));
     CHECK(before.load() == 1);
   }
 
