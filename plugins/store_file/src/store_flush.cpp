@@ -108,6 +108,9 @@ void Store::allocate_ahead() {
 /// Trap: one sync of all that an interval has brought is a single call that keeps its core, and then
 /// the disk, for tens of milliseconds. So the pages go in steps before it, unless somebody waits.
 void Store::write_back(std::uint64_t upto) {
+  if (stop_others_.load(std::memory_order_acquire)) {
+    return;  // the last flush comes by here too: no append is left to make way for
+  }
   for (Turn turn; wanted_.load(std::memory_order_acquire) <= log_.durable(); turn.end_if_long()) {
     allocate_ahead();
     const std::scoped_lock lock(sync_mutex_);
