@@ -3,6 +3,7 @@ tenon_library(store_file LAYER 5
   SOURCES
     src/commit_log.cpp
     src/consume_queue.cpp
+    src/consume_queue_batch.cpp
     src/consume_queue_ext.cpp
     src/index_file.cpp
     src/io.cpp

@@ -1,7 +1,8 @@
 tenon_library(store_format LAYER 4
   PUBLIC tenon::base tenon::proto tenon::store_common
-  SOURCES src/checkpoint.cpp src/dledger.cpp src/index.cpp src/log_folders.cpp src/names.cpp src/unit.cpp
+  SOURCES src/batch_queue.cpp src/checkpoint.cpp src/dledger.cpp src/index.cpp src/log_folders.cpp src/names.cpp src/unit.cpp
   HEADERS
+    include/tenon/store_format/batch_queue.h
     include/tenon/store_format/checkpoint.h
     include/tenon/store_format/dledger.h
     include/tenon/store_format/index.h

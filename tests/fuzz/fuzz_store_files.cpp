@@ -1,5 +1,6 @@
 // Key index files, checkpoints, DLedger entries, queue units and exported topics. The first byte chooses.
 #include "tenon/base/check.h"
+#include "tenon/store_format/batch_queue.h"
 #include "tenon/store_format/checkpoint.h"
 #include "tenon/store_format/dledger.h"
 #include "tenon/store_format/index.h"
@@ -56,7 +57,18 @@ void dledger(std::span<const std::uint8_t> in) {
   }
 }
 
+void batch_units(std::span<const std::uint8_t> in) {
+  for (; in.size() >= kBatchUnitBytes; in = in.subspan(kBatchUnitBytes)) {
+    const PlacedUnit placed = load_batch_unit(in.data());
+    TENON_CHECK(placed.offset >= 0 && placed.end() > placed.offset, "offsets");
+    std::uint8_t out[kBatchUnitBytes] = {};
+    store_batch_unit(out, placed);
+    TENON_CHECK(load_batch_unit(out) == placed, "round trip");
+  }
+}
+
 void units(std::span<const std::uint8_t> in) {
+  batch_units(in);
   for (; in.size() >= kUnitBytes; in = in.subspan(kUnitBytes)) {
     const Unit unit = load_unit(in.data());
     std::uint8_t out[kUnitBytes] = {};

@@ -9,119 +9,123 @@ namespace tenon::store_file {
 namespace {
 /// A jump of the queue offset over more files than this is damage, not a gap: 3 million messages with
 /// files of the usual size.
-constexpr std::uint64_t kGapFilesMax = 10;
+constexpr std::int64_t kGapFilesMax = 10;
 using store_format::kFillerUnit;
 }  // namespace
 
 ConsumeQueue::ConsumeQueue(std::string topic,
                            std::uint32_t id,
+                           QueueType type,
                            std::string folder,
                            std::uint64_t file_bytes,
                            QueueShared& shared)
     : topic_(std::move(topic)),
       id_(id),
+      type_(type),
       shared_(shared),
       files_(std::move(folder), file_bytes, &shared.mappings) {}
 
-/// A file that cannot be mapped is none: whoever reads it next says why.
-bool ConsumeQueue::starts_blank(std::uint64_t base) {
+/// Whether the end has to be looked for in the file before this one, too. A batch queue ends at the first
+/// page that a power cut took, as its units are found by searching. A file that cannot be mapped says
+/// no: whoever reads it next says why.
+bool ConsumeQueue::may_end_before(std::uint64_t base, std::int64_t synced_ms) {
   const MappedFile* file = files_.find(base);
-  return file != nullptr && load_unit(file->data()).is_end();
+  if (file == nullptr) {
+    return false;
+  }
+  const PlacedUnit first = load_placed_unit(type_, file->data(), number_at(base));
+  return first.unit.is_end() || (type_ == QueueType::kBatch && first.store_ms >= synced_ms);
 }
 
-Result<> ConsumeQueue::recover(bool crashed) {
-  forget_tail();
-  max_phys_ = 0;
+/// What recovery has seen of the files so far.
+struct ConsumeQueue::Survey {
+  std::int64_t end = 0;
+  std::optional<PlacedUnit> last{};  ///< of a batch queue
+  bool blank_behind = false;         ///< a unit of zeros follows
+};
+
+void ConsumeQueue::survey_file(const MappedFile& file, Survey& survey) {
+  for (const std::int64_t stop = number_at(file.end()); survey.end < stop; ++survey.end) {
+    const std::uint8_t* at = file.at(position_of(survey.end));
+    const PlacedUnit placed = load_placed_unit(type_, at, survey.end);
+    if (placed.unit.is_end() || (survey.last && !placed.follows(*survey.last))) {
+      const Unit behind = load_unit(at);
+      survey.blank_behind = behind.phys == 0 && behind.bytes == 0;
+      return;
+    }
+    // Trap: filler says nothing about the log; its length must not count (spec: store §13.2).
+    if (!placed.unit.is_filler()) {
+      max_phys_ = std::max(max_phys_, placed.unit.phys + placed.unit.bytes);
+      if (survey.end == first_unit()) {
+        min_phys_.store(placed.unit.phys, std::memory_order_relaxed);
+      }
+    }
+    if (type_ == QueueType::kBatch) {
+      survey.last = placed;
+    }
+  }
+}
+
+Result<> ConsumeQueue::recover(bool crashed, std::int64_t synced_ms) {
   const std::vector<std::uint64_t> bases = files_.bases();
   if (bases.empty()) {
-    min_.store(0, std::memory_order_release);
-    max_.store(0, std::memory_order_release);
-    next_ = 0;
     return ok();
   }
-  std::uint64_t end = bases.front();
-  bool blank_behind = false;     // a unit of zeros follows
-  std::uint64_t first_phys = 0;  // of the first unit that is no filler, if it is read
-  // Third-last file first; if it holds nothing valid the end lies before it, so go further back.
-  std::size_t first = bases.size() > 3 ? bases.size() - 3 : 0;
-  while (first > 0 && starts_blank(bases[first])) {
-    --first;
+  min_.store(number_at(bases.front()), std::memory_order_release);
+  std::size_t i = bases.size() > 3 ? bases.size() - 3 : 0;
+  while (i > 0 && may_end_before(bases[i], synced_ms)) {
+    --i;
   }
-  for (std::size_t i = first; i < bases.size(); ++i) {
-    MappedFile* file = files_.find(bases[i]);
+  Survey survey{.end = number_at(bases[i])};
+  for (; i < bases.size() && position_of(survey.end) == bases[i]; ++i) {
+    const MappedFile* file = files_.find(bases[i]);
     if (file == nullptr) {
       return Error{Errc::kIo, fmt::format("map {}/{}", files_.folder(), file_name_of(bases[i]))};
     }
-    std::uint64_t pos = 0;
-    while (pos < file->bytes()) {
-      const Unit unit = load_unit(file->data() + pos);
-      if (unit.is_end()) {
-        blank_behind = unit.phys == 0 && unit.bytes == 0;
-        break;
-      }
-      // Trap: filler says nothing about the log; its length must not count (spec: store §13.2).
-      if (!unit.is_filler()) {
-        max_phys_ = std::max(max_phys_, unit.phys + unit.bytes);
-        if (first_phys == 0 && first == 0 && i == 0 && pos == 0) {
-          first_phys = unit.phys;
-        }
-      }
-      pos += kUnitBytes;
-    }
-    end = file->base() + pos;
-    if (pos < file->bytes()) {
-      break;
-    }
+    survey_file(*file, survey);
   }
+  const std::uint64_t end = position_of(survey.end);
   // The first file stays even when empty: its name carries the queue's position.
   if (!files_.remove_from(end == bases.front() ? end + 1 : end)) {
     return Error{Errc::kBusy, files_.folder() + " is in use"};
   }
-  const auto max = static_cast<std::int64_t>(end / kUnitBytes);
-  const auto min = static_cast<std::int64_t>(bases.front() / kUnitBytes);
-  max_.store(max, std::memory_order_release);
-  min_.store(min, std::memory_order_release);
-  min_phys_.store(first_phys, std::memory_order_relaxed);
-  next_ = max;
-  blank_behind_ = blank_behind ? max : -1;
+  max_.store(survey.end, std::memory_order_release);
+  blank_behind_ = survey.blank_behind ? survey.end : -1;
   flushed_ = crashed ? bases.front() : end;  // after a crash nobody knows what the disk has
-  return ok();
+  return settle_offsets(0);
 }
 
-Result<> ConsumeQueue::put_slow(std::int64_t offset, const Unit& unit, std::int64_t store_ms) {
-  const std::int64_t end = max_.load(std::memory_order_relaxed);
-  if (unit.phys + unit.bytes <= max_phys_ || offset < end) {
+Result<> ConsumeQueue::put_slow(const PlacedUnit& placed) {
+  const std::int64_t gap = placed.offset - max_offset();
+  if (gap < 0) {
     return ok();  // built already
   }
-  const bool fresh = files_.empty();
-  if (offset > end) {
-    const std::uint64_t gap_max = kGapFilesMax * files_.file_bytes() / kUnitBytes;
-    if (!fresh && static_cast<std::uint64_t>(offset - end) > gap_max) {
-      return Error{
-          Errc::kCorrupt,
-          fmt::format(
-              "queue offset {} of {}/{} is {} beyond the end", offset, topic_, id_, offset - end)};
-    }
-    TENON_TRY(pad_to(offset));
+  const bool fresh = type_ == QueueType::kBatch ? max_phys_ == 0 : files_.empty();
+  if (!fresh && gap > kGapFilesMax * units_per_file()) {
+    return Error{
+        Errc::kCorrupt,
+        fmt::format(
+            "queue offset {} of {}/{} is {} beyond the end", placed.offset, topic_, id_, gap)};
   }
-  if (room_ == 0 || tail_at_ == nullptr) {
-    TENON_TRY(make_room(offset));
+  if (type_ == QueueType::kBatch) {
+    return put_batch(placed);
   }
-  store_unit(tail_at_, unit);
-  tail_at_ += kUnitBytes;
-  --room_;
-  max_phys_ = unit.phys + unit.bytes;
-  last_store_ms_.store(store_ms, std::memory_order_relaxed);
+  if (gap > 0) {
+    TENON_TRY(pad_to(placed.offset));
+  }
+  TENON_TRY(make_room(placed.offset));
+  store_unit(tail_at_, placed.unit);
+  note_written(placed.unit, placed.store_ms);
   if (fresh) {
-    min_.store(offset, std::memory_order_release);
-    min_phys_.store(unit.phys, std::memory_order_relaxed);
+    min_.store(placed.offset, std::memory_order_release);
+    min_phys_.store(placed.unit.phys, std::memory_order_relaxed);
   }
-  max_.store(offset + 1, std::memory_order_release);
+  max_.store(placed.offset + 1, std::memory_order_release);
   return ok();
 }
 
 Result<> ConsumeQueue::repair(std::int64_t offset, const Unit& unit) {
-  const std::uint64_t pos = static_cast<std::uint64_t>(offset) * kUnitBytes;
+  const std::uint64_t pos = position_of(offset);
   if (offset >= max_.load(std::memory_order_relaxed) || pos < files_.first_base()) {
     return ok();
   }
@@ -153,16 +157,13 @@ Result<> ConsumeQueue::pad_to(std::int64_t offset) {
   std::int64_t at = max_.load(std::memory_order_relaxed);
   if (files_.empty()) {
     // The first file of the queue starts at the file boundary before its first unit.
-    const auto per_file = static_cast<std::int64_t>(files_.file_bytes() / kUnitBytes);
-    at = offset - offset % per_file;
+    at = offset - offset % units_per_file();
     forget_tail();
     min_.store(at, std::memory_order_release);
     max_.store(at, std::memory_order_release);
   }
   while (at < offset) {
-    if (room_ == 0 || tail_at_ == nullptr) {
-      TENON_TRY(make_room(at));
-    }
+    TENON_TRY(make_room(at));
     store_unit(tail_at_, kFillerUnit);
     tail_at_ += kUnitBytes;
     --room_;
@@ -172,16 +173,19 @@ Result<> ConsumeQueue::pad_to(std::int64_t offset) {
   return ok();
 }
 
-Result<> ConsumeQueue::make_room(std::int64_t offset) {
-  const std::uint64_t pos = static_cast<std::uint64_t>(offset) * kUnitBytes;
+Result<> ConsumeQueue::make_room(std::int64_t number) {
+  if (room_ > 0) {
+    return ok();
+  }
+  const std::uint64_t pos = position_of(number);
   TENON_TRY(MappedFile * file, files_.ensure(files_.base_of(pos)));
   file->expect_appends();
   // A page at a time: a full disk is an error here and not a SIGBUS at the store.
   const std::uint64_t in_file = pos - file->base();
-  std::uint64_t stop = std::min(page_up(in_file + kUnitBytes), file->bytes());
+  std::uint64_t stop = std::min(page_up(in_file + unit_bytes()), file->bytes());
   TENON_TRY(file->reserve(pos, file->base() + stop));
   tail_at_ = file->at(pos);
-  room_ = static_cast<std::uint32_t>((stop - in_file) / kUnitBytes);
+  room_ = static_cast<std::uint32_t>((stop - in_file) / unit_bytes());
   if (in_file + (file->bytes() / 8) > file->bytes() && files_.last_end() == file->end()) {
     nearly_full_.store(true, std::memory_order_relaxed);
     shared_.nearly_full.store(true, std::memory_order_relaxed);
@@ -206,7 +210,7 @@ void ConsumeQueue::prepare_next_file() noexcept {
   nearly_full_.store(false, std::memory_order_relaxed);
   if (!files_.empty()) {
     const std::uint64_t end = files_.last_end();
-    const std::uint64_t used = static_cast<std::uint64_t>(max_offset()) * kUnitBytes;
+    const std::uint64_t used = position_of(end_unit());
     if (used + files_.file_bytes() / 8 < end) {
       return;  // the queue needed the file before this thread came to it
     }
@@ -227,10 +231,10 @@ Result<> ConsumeQueue::truncate(std::uint64_t phys) {
     return ok();  // 0: only filler was read
   }
   // The cut is at the first message that goes: filler before it says where the queue began.
-  const auto file_min = static_cast<std::int64_t>(files_.first_base() / kUnitBytes);
+  const auto file_min = first_stored_unit();
   std::int64_t cut = max_.load(std::memory_order_relaxed);
   for (std::int64_t at = cut - 1; at >= file_min; --at) {
-    const std::uint64_t pos = static_cast<std::uint64_t>(at) * kUnitBytes;
+    const std::uint64_t pos = position_of(at);
     const MappedFile* file = files_.find(pos);
     if (file == nullptr) {
       return Error{Errc::kIo, "map a file of " + files_.folder()};
@@ -252,14 +256,14 @@ Result<> ConsumeQueue::cut_units(std::int64_t end) {
     return ok();
   }
   std::uint64_t max_phys = 0;
-  const auto begin = static_cast<std::int64_t>(files_.first_base() / kUnitBytes);
-  Unit last;
+  const auto begin = first_stored_unit();
   for (std::int64_t at = end - 1; at >= begin && max_phys == 0; --at) {
-    TENON_TRY(const std::size_t got, read(at, &last, 1));
-    max_phys = got == 0 || last.is_filler() ? 0 : last.phys + last.bytes;
+    TENON_TRY(const auto last, unit_at(at));
+    max_phys = !last || last->unit.is_filler() ? 0 : last->unit.phys + last->unit.bytes;
   }
+  TENON_TRY(const std::int64_t offset, offset_of(end));
   forget_tail();
-  const std::uint64_t cut = static_cast<std::uint64_t>(end) * kUnitBytes;
+  const std::uint64_t cut = position_of(end);
   // The file of the cut stays, even when empty: its name carries the queue's position.
   if (!files_.remove_from(end == 0 ? 0 : cut + 1)) {
     return Error{Errc::kBusy, files_.folder() + " is in use"};
@@ -270,7 +274,7 @@ Result<> ConsumeQueue::cut_units(std::int64_t end) {
     min_.store(end, std::memory_order_release);
     min_phys_.store(0, std::memory_order_relaxed);
   }
-  next_ = end;
+  TENON_TRY(settle_offsets(end == 0 ? 0 : offset));
   TENON_TRY(settle_ext());
   const std::scoped_lock lock(flush_mutex_);
   flushed_ = std::min(flushed_, cut);
@@ -282,7 +286,7 @@ Result<> ConsumeQueue::settle_ext() {
   if (ext_ == nullptr) {
     return ok();
   }
-  const auto begin = static_cast<std::int64_t>(files_.first_base() / kUnitBytes);
+  const auto begin = first_stored_unit();
   const std::uint8_t* at = nullptr;
   for (std::int64_t offset = max_offset() - 1; offset >= begin; --offset) {
     TENON_TRY(const FilePin pin, pin_unit(offset, at));
@@ -312,15 +316,15 @@ Result<> ConsumeQueue::erase_tail(bool always) {
   if (!always && next.phys == 0 && next.bytes == 0) {
     return ok();
   }
-  return pin->erase_from(static_cast<std::uint64_t>(end) * kUnitBytes);
+  return pin->erase_from(position_of(end));
 }
 
-/// Of the first message in [offset, max), to which `offset` moves; the highest there is if only filler
+/// Of the first message in [number, max), to which `number` moves; the highest there is if only filler
 /// follows, 0 if the unit is not there.
-Result<std::uint64_t> ConsumeQueue::phys_from(std::int64_t& offset, std::int64_t max) {
+Result<std::uint64_t> ConsumeQueue::phys_from(std::int64_t& number, std::int64_t max) {
   const std::uint8_t* at = nullptr;
-  for (; offset < max; ++offset) {
-    TENON_TRY(const FilePin pin, pin_unit(offset, at));
+  for (; number < max; ++number) {
+    TENON_TRY(const FilePin pin, pin_unit(number, at));
     if (!pin) {
       return std::uint64_t{0};
     }
@@ -332,14 +336,12 @@ Result<std::uint64_t> ConsumeQueue::phys_from(std::int64_t& offset, std::int64_t
 }
 
 Result<> ConsumeQueue::correct_min(std::uint64_t log_min) {
-  const std::int64_t max = max_offset();
-  std::int64_t low =
-      std::max(min_offset(), static_cast<std::int64_t>(files_.first_base() / kUnitBytes));
+  const std::int64_t max = end_unit();
+  std::int64_t low = std::max(first_unit(), first_stored_unit());
   if (low >= max) {
-    min_.store(std::min(low, max), std::memory_order_release);
-    return ok();
+    return set_first_unit(std::min(low, max));
   }
-  if (low == min_offset() && min_phys() != 0 && min_phys() >= log_min) {
+  if (low == first_unit() && min_phys() != 0 && min_phys() >= log_min) {
     return ok();  // without looking into the file
   }
   // First unit in [low, max) of a record at or behind log_min. Filler counts as what follows it.
@@ -359,7 +361,7 @@ Result<> ConsumeQueue::correct_min(std::uint64_t log_min) {
   if (found < max) {
     min_phys_.store(phys, std::memory_order_relaxed);
   }
-  min_.store(found, std::memory_order_release);
+  TENON_TRY(set_first_unit(found));
   Unit first;
   if (ext_ != nullptr) {
     TENON_TRY(const std::size_t got, read(found, &first, 1));
@@ -373,12 +375,13 @@ Result<> ConsumeQueue::correct_min(std::uint64_t log_min) {
 /// Whether a file is full and its newest message lies below log_min. Filler behind it says nothing.
 bool ConsumeQueue::is_expired(std::uint64_t base, std::uint64_t log_min) {
   const std::uint64_t end = base + files_.file_bytes();
-  if (static_cast<std::uint64_t>(max_offset()) * kUnitBytes < end) {
+  // Trap: a batch queue has its offsets from its last unit, not from the name of the file after it.
+  if (position_of(end_unit()) < end + (type_ == QueueType::kBatch ? unit_bytes() : 0)) {
     return false;
   }
   const FilePin pin = files_.pin(base);
-  for (std::uint64_t pos = end; pin && pos > base; pos -= kUnitBytes) {
-    if (const Unit unit = load_unit(pin->at(pos - kUnitBytes)); !unit.is_filler()) {
+  for (std::uint64_t pos = end; pin && pos > base; pos -= unit_bytes()) {
+    if (const Unit unit = load_unit(pin->at(pos - unit_bytes())); !unit.is_filler()) {
       return unit.phys < log_min;
     }
   }
@@ -394,13 +397,25 @@ std::uint32_t ConsumeQueue::remove_expired(std::uint64_t log_min) {
   return removed;
 }
 
-Result<FilePin> ConsumeQueue::pin_unit(std::int64_t offset, const std::uint8_t*& at) {
-  const std::uint64_t pos = static_cast<std::uint64_t>(offset) * kUnitBytes;
+Result<FilePin> ConsumeQueue::pin_unit(std::int64_t number, const std::uint8_t*& at) {
+  const std::uint64_t pos = position_of(number);
   TENON_TRY(FilePin pin, files_.pin_readable(pos));
   if (pin) {
     at = pin->at(pos);
   }
   return pin;
+}
+
+Result<std::optional<PlacedUnit>> ConsumeQueue::unit_at(std::int64_t number) {
+  std::optional<PlacedUnit> placed;
+  if (number >= 0 && number < end_unit()) {
+    const std::uint8_t* at = nullptr;
+    TENON_TRY(const FilePin pin, pin_unit(number, at));
+    if (pin) {
+      placed = load_placed_unit(type_, at, number);
+    }
+  }
+  return placed;
 }
 
 Result<std::size_t> ConsumeQueue::read(std::int64_t offset, Unit* out, std::size_t n) {
@@ -409,12 +424,14 @@ Result<std::size_t> ConsumeQueue::read(std::int64_t offset, Unit* out, std::size
   if (offset < 0 || offset >= max) {
     return std::size_t{0};
   }
+  if (type_ == QueueType::kBatch) [[unlikely]] {
+    return read_batches(offset, out, n);
+  }
   TENON_TRY(const FilePin pin, pin_unit(offset, at));
   if (!pin) {
     return std::size_t{0};
   }
-  const auto in_file = static_cast<std::int64_t>(
-      (pin->end() - static_cast<std::uint64_t>(offset) * kUnitBytes) / kUnitBytes);
+  const auto in_file = static_cast<std::int64_t>((pin->end() - position_of(offset)) / kUnitBytes);
   const auto count =
       static_cast<std::size_t>(std::min({static_cast<std::int64_t>(n), in_file, max - offset}));
   for (std::size_t i = 0; i < count; ++i) {
@@ -424,7 +441,7 @@ Result<std::size_t> ConsumeQueue::read(std::int64_t offset, Unit* out, std::size
 }
 
 Result<Flushed> ConsumeQueue::flush(std::uint32_t least_pages) {
-  const std::uint64_t end = static_cast<std::uint64_t>(max_offset()) * kUnitBytes;
+  const std::uint64_t end = position_of(end_unit());
   const std::scoped_lock lock(flush_mutex_);
   if (end <= flushed_ || end / kPageBytes - flushed_ / kPageBytes < least_pages) {
     return Flushed::kNothing;
@@ -440,7 +457,7 @@ Result<Flushed> ConsumeQueue::flush(std::uint32_t least_pages) {
 }
 
 Unflushed ConsumeQueue::unflushed(std::uint32_t least_pages) {
-  const std::uint64_t end = static_cast<std::uint64_t>(max_offset()) * kUnitBytes;
+  const std::uint64_t end = position_of(end_unit());
   const std::scoped_lock lock(flush_mutex_);
   const bool enough = end > flushed_ && end / kPageBytes - flushed_ / kPageBytes >= least_pages;
   return {enough ? end : 0, cuts_};

@@ -1,16 +1,19 @@
-// One consume queue: units of 20 bytes that point into the commit log (spec: store §5).
+// One consume queue: units that point into the commit log (spec: store §5). Units are counted by their
+// number, messages by their queue offset; the two are the same unless it is a batch queue.
 #pragma once
 
 #include "consume_queue_ext.h"
 #include "mapped_file.h"
 
 #include "tenon/base/result.h"
+#include "tenon/store_format/batch_queue.h"
 #include "tenon/store_format/unit.h"
 
 #include <atomic>
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -18,6 +21,8 @@ namespace tenon::store_file {
 
 using store_format::kUnitBytes;
 using store_format::load_unit;
+using store_format::PlacedUnit;
+using store_format::QueueType;
 using store_format::store_unit;
 using store_format::Unit;
 
@@ -40,12 +45,14 @@ class ConsumeQueue {
  public:
   ConsumeQueue(std::string topic,
                std::uint32_t id,
+               QueueType type,
                std::string folder,
                std::uint64_t file_bytes,
                QueueShared& shared);
 
   const std::string& topic() const noexcept { return topic_; }
   std::uint32_t id() const noexcept { return id_; }
+  QueueType type() const noexcept { return type_; }
   FileSet& files() noexcept { return files_; }
   /// The extension; null without one.
   ConsumeQueueExt* ext() const noexcept { return ext_.get(); }
@@ -56,8 +63,20 @@ class ConsumeQueue {
   /// Cuts the extension behind what the queue refers to. Dispatch role.
   Result<> settle_ext();
 
-  std::int64_t min_offset() const noexcept { return min_.load(std::memory_order_acquire); }
-  std::int64_t max_offset() const noexcept { return max_.load(std::memory_order_acquire); }
+  std::int64_t min_offset() const noexcept {
+    return (type_ == QueueType::kBatch ? batch_min_ : min_).load(std::memory_order_acquire);
+  }
+  std::int64_t max_offset() const noexcept {
+    return (type_ == QueueType::kBatch ? batch_max_ : max_).load(std::memory_order_acquire);
+  }
+  /// The same two as numbers of units.
+  std::int64_t first_unit() const noexcept { return min_.load(std::memory_order_acquire); }
+  std::int64_t end_unit() const noexcept { return max_.load(std::memory_order_acquire); }
+  std::int64_t units_per_file() const noexcept { return number_at(files_.file_bytes()); }
+  /// Where in files() the unit with that number lies.
+  std::uint64_t position_of(std::int64_t number) const noexcept {
+    return static_cast<std::uint64_t>(number) * unit_bytes();
+  }
   std::uint64_t min_phys() const noexcept { return min_phys_.load(std::memory_order_relaxed); }
   std::int64_t last_store_ms() const noexcept {
     return last_store_ms_.load(std::memory_order_relaxed);
@@ -74,34 +93,34 @@ class ConsumeQueue {
   void raise_next(std::int64_t offset) noexcept { next_ = std::max(next_, offset); }
 
   /// Loads what the files say: end, last physical offset. Dispatch role, before use.
-  Result<> recover(bool crashed);
-  /// Adds the unit of a record, unless the queue has it already. A gap is padded with filler, so
-  /// that offsets never shift (spec: store §5.2 trap). Dispatch role. Does not allocate, except
-  /// when a file is full.
-  Result<> put(std::int64_t offset, const Unit& unit, std::int64_t store_ms) {
-    if (offset == max_.load(std::memory_order_relaxed) && room_ > 0) [[likely]] {
-      if (unit.phys + unit.bytes <= max_phys_) {
-        return ok();
-      }
-      store_unit(tail_at_, unit);
-      tail_at_ += kUnitBytes;
-      --room_;
-      max_phys_ = unit.phys + unit.bytes;
-      last_store_ms_.store(store_ms, std::memory_order_relaxed);
-      max_.store(offset + 1, std::memory_order_release);
+  /// @param synced_ms  the disk is known to have the units of records that were stored before
+  Result<> recover(bool crashed, std::int64_t synced_ms);
+  /// Adds the unit of a record, unless the queue has it already. A gap is padded with filler (a batch
+  /// queue needs none), so that offsets never shift (spec: store §5.2 trap). Dispatch role. Does not
+  /// allocate, except when a file is full.
+  Result<> put(const PlacedUnit& placed) {
+    if (placed.unit.phys + placed.unit.bytes <= max_phys_) {
       return ok();
     }
-    return put_slow(offset, unit, store_ms);
+    if (placed.offset == max_.load(std::memory_order_relaxed) && room_ > 0 &&
+        type_ == QueueType::kSimple) [[likely]] {
+      store_unit(tail_at_, placed.unit);
+      note_written(placed.unit, placed.store_ms);
+      max_.store(placed.offset + 1, std::memory_order_release);
+      return ok();
+    }
+    return put_slow(placed);
   }
   /// Makes the unit at an offset that the queue has say what its record says: after a power cut a
-  /// page may be an older one, or zero. Dispatch role, while nobody else knows the queue.
+  /// page may be an older one, or zero. Dispatch role, while nobody else knows the queue. Not for
+  /// batch queues.
   Result<> repair(std::int64_t offset, const Unit& unit);
   /// End of the last record that the queue knows. Dispatch role.
   std::uint64_t max_phys() const noexcept { return max_phys_; }
   /// Removes the units of records at or behind phys, zeroing them. kBusy while a reader holds a
   /// file that would go. Dispatch role.
   Result<> truncate(std::uint64_t phys);
-  /// Removes the units from offset `end` on, likewise.
+  /// Removes the units from number `end` on, likewise.
   Result<> cut_units(std::int64_t end);
   /// Zeroes whatever lies behind the end (spec: store §13.3: stale units must not reappear); if not
   /// `always`, only when there is something right behind it.
@@ -120,11 +139,20 @@ class ConsumeQueue {
   /// Makes the file after the current one. Thread: helper.
   void prepare_next_file() noexcept;
 
-  /// Reads up to n units from offset on, to the end of the file of that unit.
+  /// Reads up to n units from offset on, to the end of the file of that unit. A batch queue gives
+  /// the unit of a record once for each of its offsets, and filler for a hole.
   /// @return how many, 0 if they are not there; an error if their file cannot be read now
   Result<std::size_t> read(std::int64_t offset, Unit* out, std::size_t n);
-  /// Units of one file in [offset, …) without copying: for searches. Empty pin if not there.
-  Result<FilePin> pin_unit(std::int64_t offset, const std::uint8_t*& at);
+  /// A unit without copying. Empty pin if its file is not there.
+  Result<FilePin> pin_unit(std::int64_t number, const std::uint8_t*& at);
+  /// The unit with that number; nothing if it is not there. This and the next three fail like read().
+  Result<std::optional<PlacedUnit>> unit_at(std::int64_t number);
+  /// The number of the unit that has this offset, or else of the one behind it.
+  Result<std::int64_t> number_of(std::int64_t offset);
+  /// The first offset of the unit with that number; max_offset() for end_unit().
+  Result<std::int64_t> offset_of(std::int64_t number);
+  /// The offset at which a reader goes on behind the record that has this one.
+  Result<std::int64_t> record_after(std::int64_t offset);
 
   /// Writes dirty pages, the extension's first; least_pages as in spec: store §9.4. An error is a failed
   /// sync, which cannot be repeated. Thread: flusher.
@@ -138,15 +166,35 @@ class ConsumeQueue {
   void drop() noexcept { dropped_.store(true, std::memory_order_release); }
 
  private:
-  Result<> put_slow(std::int64_t offset, const Unit& unit, std::int64_t store_ms);
-  bool starts_blank(std::uint64_t base);
+  struct Survey;
+
+  std::uint64_t unit_bytes() const noexcept { return store_format::unit_bytes_of(type_); }
+  std::int64_t number_at(std::uint64_t position) const noexcept {
+    return static_cast<std::int64_t>(position / unit_bytes());
+  }
+  /// Where the first file begins; the units from there to first_unit() have expired.
+  std::int64_t first_stored_unit() const { return number_at(files_.first_base()); }
+  Result<> put_slow(const PlacedUnit& placed);
+  Result<> put_batch(const PlacedUnit& placed);
+  Result<std::size_t> read_batches(std::int64_t offset, Unit* out, std::size_t n);
+  /// Makes the offsets follow the numbers. @param if_empty  where a batch queue without units goes on
+  Result<> settle_offsets(std::int64_t if_empty);
+  Result<> set_first_unit(std::int64_t number);
+  void note_written(const Unit& unit, std::int64_t store_ms) noexcept {
+    tail_at_ += unit_bytes();
+    --room_;
+    max_phys_ = unit.phys + unit.bytes;
+    last_store_ms_.store(store_ms, std::memory_order_relaxed);
+  }
+  bool may_end_before(std::uint64_t base, std::int64_t synced_ms);
+  void survey_file(const MappedFile& file, Survey& survey);
   bool is_expired(std::uint64_t base, std::uint64_t log_min);
-  Result<std::uint64_t> phys_from(std::int64_t& offset, std::int64_t max);
+  Result<std::uint64_t> phys_from(std::int64_t& number, std::int64_t max);
   Result<> pad_to(std::int64_t offset);
   /// Whether the unit has an extension that says this tags code.
   bool extends(const Unit& unit, std::int64_t tags_code);
-  /// Sets tail_at_ and room_ for the unit at `offset`, creating its file and reserving its page.
-  Result<> make_room(std::int64_t offset);
+  /// Sets tail_at_ and room_ for the next unit, if they are not, creating its file and reserving its page.
+  Result<> make_room(std::int64_t number);
   void forget_tail() noexcept {
     tail_at_ = nullptr;
     room_ = 0;
@@ -154,12 +202,15 @@ class ConsumeQueue {
 
   const std::string topic_;
   const std::uint32_t id_;
+  const QueueType type_;
   QueueShared& shared_;
   FileSet files_;
   std::unique_ptr<ConsumeQueueExt> ext_{};
 
-  std::atomic<std::int64_t> min_{0};
+  std::atomic<std::int64_t> min_{0};  ///< these two are numbers of units
   std::atomic<std::int64_t> max_{0};
+  std::atomic<std::int64_t> batch_min_{0};  ///< and these the offsets of a batch queue
+  std::atomic<std::int64_t> batch_max_{0};
   std::atomic<std::uint64_t> min_phys_{0};
   std::atomic<std::int64_t> last_store_ms_{0};
   std::atomic<bool> dropped_{false};

@@ -210,12 +210,13 @@ struct TopicScan {
 
 /// The sizes are 0 until the first file tells.
 Result<> scan_topic(const std::string& root,
+                    QueueType type,
                     const std::string& topic,
                     std::uint64_t& queue_file_bytes,
                     std::uint64_t* ext_file_bytes,
                     TopicScan& scan) {
   return for_each_in(
-      root + "/consumequeue/" + topic, [&](const fs::directory_entry& id) -> Result<> {
+      queues_folder(root, type) + "/" + topic, [&](const fs::directory_entry& id) -> Result<> {
         std::error_code ec;
         const auto number = number_of(id.path().filename().string());
         if (!id.is_directory(ec) || !number || *number > 0x7fff'ffffu) {
@@ -225,7 +226,8 @@ Result<> scan_topic(const std::string& root,
         queue.topic = topic;
         queue.id = static_cast<std::uint32_t>(*number);
         TENON_TRY(queue.bases,
-                  scan_sequence(id.path().string(), queue_file_bytes, 20, scan.empty_files));
+                  scan_sequence(
+                      id.path().string(), queue_file_bytes, unit_bytes_of(type), scan.empty_files));
         if (ext_file_bytes != nullptr) {
           TENON_TRY(
               queue.ext_bases,
@@ -237,15 +239,26 @@ Result<> scan_topic(const std::string& root,
       });
 }
 
-Result<> scan_queues(const std::string& root, Layout& layout) {
-  std::error_code ec;
+Result<std::vector<std::string>> list_topics(const std::string& root, QueueType type) {
   std::vector<std::string> topics;
-  TENON_TRY(for_each_in(root + "/consumequeue", [&](const fs::directory_entry& e) -> Result<> {
-    if (e.is_directory(ec)) {  // a RocksDB store keeps its own files here
+  TENON_TRY(for_each_in(queues_folder(root, type), [&](const fs::directory_entry& e) -> Result<> {
+    if (std::error_code ec; e.is_directory(ec)) {  // a RocksDB store keeps its own files here
       topics.push_back(e.path().filename().string());
     }
     return ok();
   }));
+  return topics;
+}
+
+void add_to(Layout& layout, TopicScan& scan) {
+  std::move(scan.queues.begin(), scan.queues.end(), std::back_inserter(layout.queues));
+  std::move(
+      scan.empty_files.begin(), scan.empty_files.end(), std::back_inserter(layout.empty_files));
+}
+
+Result<> scan_queues(const std::string& root, Layout& layout) {
+  std::error_code ec;
+  TENON_TRY(const std::vector<std::string> topics, list_topics(root, QueueType::kSimple));
   const bool has_ext = fs::exists(root + "/consumequeue_ext", ec);
   std::vector<TopicScan> scans(topics.size());
   std::size_t first = 0;  // that need not look for the sizes
@@ -253,6 +266,7 @@ Result<> scan_queues(const std::string& root, Layout& layout) {
          (layout.queue_file_bytes == 0 || (has_ext && layout.ext_file_bytes == 0));
        ++first) {
     TENON_TRY(scan_topic(root,
+                         QueueType::kSimple,
                          topics[first],
                          layout.queue_file_bytes,
                          has_ext ? &layout.ext_file_bytes : nullptr,
@@ -262,16 +276,41 @@ Result<> scan_queues(const std::string& root, Layout& layout) {
     std::uint64_t queue_file_bytes = layout.queue_file_bytes;
     std::uint64_t ext_file_bytes = layout.ext_file_bytes;
     return scan_topic(root,
+                      QueueType::kSimple,
                       topics[first + i],
                       queue_file_bytes,
                       has_ext ? &ext_file_bytes : nullptr,
                       scans[first + i]);
   }));
   for (TopicScan& scan : scans) {
-    std::move(scan.queues.begin(), scan.queues.end(), std::back_inserter(layout.queues));
-    std::move(
-        scan.empty_files.begin(), scan.empty_files.end(), std::back_inserter(layout.empty_files));
+    add_to(layout, scan);
   }
+  return ok();
+}
+
+/// After scan_queues(). The files of a topic tell its type, and without any its settings do.
+Result<> scan_batch_queues(const std::string& root, Layout& layout) {
+  TENON_TRY(const std::vector<std::string> topics, list_topics(root, QueueType::kBatch));
+  TopicScan scan;
+  for (const std::string& topic : topics) {
+    TENON_TRY(scan_topic(root, QueueType::kBatch, topic, layout.batch_file_bytes, nullptr, scan));
+  }
+  std::erase_if(scan.queues, [](const QueueFolder& queue) { return queue.bases.empty(); });
+  for (const QueueFolder& queue : scan.queues) {
+    layout.batch_topics.insert(queue.topic);
+  }
+  store_format::TopicNames configured = store_format::configured_batch_topics(root);
+  for (const QueueFolder& queue : layout.queues) {
+    if (layout.batch_topics.contains(queue.topic)) {
+      return store_format::two_types_error(root, queue.topic);
+    }
+    configured.erase(queue.topic);
+  }
+  layout.batch_topics.merge(configured);
+  if (layout.batch_file_bytes == 0) {
+    layout.batch_file_bytes = store_format::kBatchQueueFileBytes;
+  }
+  add_to(layout, scan);
   return ok();
 }
 
@@ -325,32 +364,15 @@ Result<> refuse_dledger(const std::string& root, const Layout& layout) {
   });
 }
 
-/// Topics of 5.x with the message type of batches have their queues in a folder of their own (spec: store
-/// §5.5). Their records in ordinary queues would be one message each, at other offsets.
-Result<> refuse_batch_queues(const std::string& root) {
-  const std::string top = root + "/batchconsumequeue";
-  std::vector<std::string> topics;
-  std::error_code ec;
-  for (fs::recursive_directory_iterator it(top, ec), end; !ec && it != end; it.increment(ec)) {
-    if (it.depth() == 2 && it->is_regular_file(ec)) {
-      topics.push_back(it->path().parent_path().parent_path().filename().string());
-    }
-  }
-  if (ec && ec != std::errc::no_such_file_or_directory) {
-    return list_error(top, ec);
-  }
-  if (topics.empty()) {
-    return ok();  // none, or what deleted topics leave
-  }
-  std::sort(topics.begin(), topics.end());
-  topics.erase(std::unique(topics.begin(), topics.end()), topics.end());
-  return Error{
-      Errc::kIncompatible,
-      fmt::format("{} holds queues of batches, which this store does not read; let the 5.x "
-                  "broker deliver their messages and delete the topics there: {}; nothing "
-                  "was changed",
-                  top,
-                  fmt::join(topics, ", "))};
+/// Compacted topics of 5.x have a second log, which outlives the commit log (spec: store §21).
+Result<> note_compacted_topics(const std::string& root, Layout& layout) {
+  return for_each_in(
+      root + "/compaction/compactionLog", [&](const fs::directory_entry& e) -> Result<> {
+        layout.notes.push_back(fmt::format(
+            "{} is left alone: the topic is served from the commit log, without compaction",
+            e.path().string()));
+        return ok();
+      });
 }
 
 /// A log outside of the root: a disk that is not mounted must not look like a log without messages,
@@ -398,11 +420,12 @@ Result<Layout> scan_layout(const Options& options) {
   }
   const std::vector<std::string> log_folders = options.log_folders.all();
   TENON_TRY(scan_queues(options.root, layout));
+  TENON_TRY(scan_batch_queues(options.root, layout));
   TENON_TRY(check_log_folders(options, layout));
   TENON_TRY(scan_log(log_folders, layout));
   TENON_TRY(scan_index(options.root, layout));
   TENON_TRY(refuse_dledger(options.root, layout));
-  TENON_TRY(refuse_batch_queues(options.root));
+  TENON_TRY(note_compacted_topics(options.root, layout));
   layout.abort = fs::exists(options.root + "/abort", ec);
   layout.has_lock_file = fs::exists(options.root + "/lock", ec);
 

@@ -24,8 +24,10 @@ struct Layout {
   std::uint64_t log_file_bytes = 0;
   std::uint64_t queue_file_bytes = 0;
   std::uint64_t ext_file_bytes = 0;
-  std::vector<std::uint64_t> log_bases{};  ///< ascending, without holes
-  std::vector<std::string> log_places{};   ///< the folder of each
+  std::uint64_t batch_file_bytes = 0;
+  store_format::TopicNames batch_topics{};  ///< with files or without
+  std::vector<std::uint64_t> log_bases{};   ///< ascending, without holes
+  std::vector<std::string> log_places{};    ///< the folder of each
   std::vector<QueueFolder> queues{};
   std::vector<std::string> index_names{};  ///< ascending
   std::uint64_t index_file_bytes = 0;      ///< 0 without files
@@ -39,6 +41,7 @@ using store_format::ext_folder;
 using store_format::index_folder;
 using store_format::log_folder;
 using store_format::queue_folder;
+using store_format::QueueType;
 
 /// Reads the folder. File sizes come from the existing files, else from the options.
 /// @return kCorrupt for a foreign or damaged file, kIncompatible for a store of another kind; the

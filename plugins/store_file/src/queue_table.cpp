@@ -35,9 +35,15 @@ ConsumeQueue* QueueTable::find_or_create(std::string_view topic,
     owned_.push_back(std::make_unique<Chunk>());
     chunks_[i / kChunk].store(owned_.back().get(), std::memory_order_release);
   }
-  auto queue = std::make_unique<ConsumeQueue>(
-      std::string(topic), id, queue_folder(root_, topic, id), file_bytes_, shared_);
-  if (ext_file_bytes_ != 0) {
+  const bool batches = batch_topics_.contains(topic);
+  const QueueType type = batches ? QueueType::kBatch : QueueType::kSimple;
+  auto queue = std::make_unique<ConsumeQueue>(std::string(topic),
+                                              id,
+                                              type,
+                                              queue_folder(root_, topic, id, type),
+                                              batches ? batch_file_bytes_ : file_bytes_,
+                                              shared_);
+  if (ext_file_bytes_ != 0 && !batches) {
     queue->extend(ext_folder(root_, topic, id), ext_file_bytes_);
   }
   ConsumeQueue* created = queue.get();

@@ -26,6 +26,17 @@ class QueueTable {
     file_bytes_ = file_bytes;
     ext_file_bytes_ = ext_file_bytes;
   }
+  /// The topics whose queues are batch queues, and the size of their files. Before any queue is made.
+  void configure_batches(store_format::TopicNames topics, std::uint64_t file_bytes) {
+    batch_topics_ = std::move(topics);
+    batch_file_bytes_ = file_bytes;
+  }
+  /// A topic that was removed and is made again has ordinary queues.
+  template <class IsRemoved>
+  void forget_batch_topics(IsRemoved&& is_removed) {
+    const std::scoped_lock lock(mutex_);
+    std::erase_if(batch_topics_, is_removed);
+  }
   std::uint64_t file_bytes() const noexcept { return file_bytes_; }
 
   /// Wait-free. nullptr for a handle that was never given out.
@@ -103,6 +114,8 @@ class QueueTable {
   std::string root_{};
   std::uint64_t file_bytes_ = 0;
   std::uint64_t ext_file_bytes_ = 0;
+  std::uint64_t batch_file_bytes_ = 0;
+  store_format::TopicNames batch_topics_{};
   QueueShared shared_{};
   std::size_t mappings_max_ = 16'384;
   std::uint64_t hand_ = 0;  ///< where unmap_some() goes on; dispatch role

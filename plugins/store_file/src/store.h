@@ -136,6 +136,7 @@ class Store : private StoreState {
                     std::int64_t offset,
                     const Unit& unit,
                     std::int64_t* store_ms = nullptr);
+  Result<> cut_if_unsound(ConsumeQueue& queue, const PlacedUnit& wanted);
   Result<bool> is_place_of_another(ConsumeQueue& queue, std::int64_t offset, std::uint64_t phys);
   Result<std::uint64_t> index_start(bool crashed);
   void limit_mappings();
@@ -172,9 +173,7 @@ class Store : private StoreState {
   /// Adds one entry to its queue and to the arrivals. False: the queue could not be written.
   bool dispatch_one(ConsumeQueue& queue,
                     tenon_queue handle,
-                    std::int64_t offset,
-                    const Unit& unit,
-                    std::int64_t store_ms,
+                    PlacedUnit placed,
                     tenon_bytes properties);
   /// Keeps what pulls with a filter want to know in the queue's extension. @return what the queue
   /// unit holds in place of the tags code; that itself, if it cannot be kept.
@@ -227,7 +226,7 @@ class Store : private StoreState {
   Result<std::int64_t> store_time_of(const Unit& unit);
   ConsumeQueue* live_queue(tenon_queue handle, tenon_status& status) const;
   tenon_status unreadable(const ConsumeQueue& queue, const Error& error);
-  Result<std::int64_t> time_at(ConsumeQueue& queue, std::int64_t offset);
+  Result<std::int64_t> time_at(ConsumeQueue& queue, std::int64_t number);
   tenon_view view_of(MappedFile& file, std::uint64_t phys, std::uint32_t bytes) const;
   std::uint32_t health() const noexcept;
 

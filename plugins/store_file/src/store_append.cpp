@@ -55,6 +55,11 @@ tenon_status Store::append_one(const tenon_record& r, Batch& batch, tenon_append
   if (status < 0) {
     return plugin::fail(batch.err, status, "the queue handle does not fit the record");
   }
+  // An append takes one offset; a rebuild would believe what the producer wrote into INNER_NUM.
+  if ((r.sys_flag & proto::sys_flag::kInnerBatch) != 0 && queue != nullptr &&
+      queue->type() == QueueType::kBatch) [[unlikely]] {
+    return plugin::fail(batch.err, TENON_INVALID, "a batch queue takes no ready-made inner batch");
+  }
   if ((r.flags & TENON_RECORD_BATCH) != 0) {
     if (options_.multi_dispatch && store::claims_light_offsets(r)) [[unlikely]] {
       return plugin::fail(batch.err, TENON_INVALID, "a message of the batch has queue offsets");
@@ -95,7 +100,7 @@ tenon_status Store::append_encoded(const tenon_record& r,
     const tenon_bytes properties{at + bytes - r.properties.len, r.properties.len};
     if (batch.in_line) {
       batch.in_line =
-          dispatch_one(*queue, handle, stamp.queue_offset, unit, stamp.store_ms, properties);
+          dispatch_one(*queue, handle, {unit, stamp.queue_offset, 1, stamp.store_ms}, properties);
     }
     if (options_.multi_dispatch) [[unlikely]] {
       advance_light_targets();
@@ -148,11 +153,10 @@ tenon_status Store::append_batch(const tenon_record& r,
     const std::string_view properties = item.properties;
     const auto from = static_cast<std::size_t>(
         reinterpret_cast<const std::uint8_t*>(properties.data()) - r.body.ptr);
+    const Unit unit{stamp.phys + item.at, item.bytes, item.tags_code};
     batch.in_line = dispatch_one(queue,
                                  handle,
-                                 stamp.queue_offset + i,
-                                 {stamp.phys + item.at, item.bytes, item.tags_code},
-                                 stamp.store_ms,
+                                 {unit, stamp.queue_offset + i, 1, stamp.store_ms},
                                  {properties.empty() ? at : at + from, properties.size()});
     if (batch.in_line) {
       batch.dispatched = stamp.phys + item.at + item.bytes;

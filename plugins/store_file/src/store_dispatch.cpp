@@ -14,6 +14,23 @@ constexpr std::uint32_t kIndexStep = 64;
 constexpr auto kPollMin = std::chrono::milliseconds(5);
 constexpr auto kPollMax = std::chrono::milliseconds(200);
 constexpr auto kRetryPause = std::chrono::seconds(1);
+
+/// Of an inner batch the last message is told: whoever waits for one of the others is served then, too.
+tenon_arrival arrival_of(const ConsumeQueue& queue,
+                         tenon_queue handle,
+                         const PlacedUnit& placed,
+                         tenon_bytes properties) {
+  return {handle,
+          plugin::str(queue.topic()),
+          queue.id(),
+          0,
+          placed.end() - 1,
+          placed.unit.tags_code,
+          placed.store_ms,
+          placed.unit.phys,
+          {},
+          properties};
+}
 }  // namespace
 
 void Store::wait_dispatch_role() noexcept {
@@ -24,44 +41,21 @@ void Store::wait_dispatch_role() noexcept {
 
 bool Store::dispatch_one(ConsumeQueue& queue,
                          tenon_queue handle,
-                         std::int64_t offset,
-                         const Unit& unit,
-                         std::int64_t store_ms,
+                         PlacedUnit placed,
                          tenon_bytes properties) {
-  Unit stored = unit;
+  const tenon_arrival& arrival = arrivals_[arrival_count_] =
+      arrival_of(queue, handle, placed, properties);
   if (options_.queue_ext) [[unlikely]] {
-    const tenon_arrival entry{handle,
-                              plugin::str(queue.topic()),
-                              queue.id(),
-                              0,
-                              offset,
-                              unit.tags_code,
-                              store_ms,
-                              unit.phys,
-                              {},
-                              properties};
-    stored.tags_code = extend_unit(queue, entry, unit.bytes);
+    placed.unit.tags_code = extend_unit(queue, arrival, placed.unit.bytes);
   }
-  const auto put = queue.put(offset, stored, store_ms);
+  const auto put = queue.put(placed);
   if (!put) [[unlikely]] {
     index_failed(put.error());
     return false;
   }
-  last_dispatch_ms_.store(store_ms, std::memory_order_relaxed);
-  if (host_.wants_arrivals()) {
-    arrivals_[arrival_count_++] = {handle,
-                                   plugin::str(queue.topic()),
-                                   queue.id(),
-                                   0,
-                                   offset,
-                                   unit.tags_code,
-                                   store_ms,
-                                   unit.phys,
-                                   {},
-                                   properties};
-    if (arrival_count_ == arrivals_.size()) {
-      flush_arrivals(unit.phys + unit.bytes);
-    }
+  last_dispatch_ms_.store(placed.store_ms, std::memory_order_relaxed);
+  if (host_.wants_arrivals() && ++arrival_count_ == arrivals_.size()) {
+    flush_arrivals(placed.unit.phys + placed.unit.bytes);
   }
   return true;
 }
@@ -187,6 +181,21 @@ Result<bool> Store::is_removed(ConsumeQueue& queue,
   return false;
 }
 
+/// Recovery of a batch queue, whose units cannot be mended one by one: cuts it at the unit of this offset
+/// if that does not say what its record says. The scan brings the units from there on again.
+Result<> Store::cut_if_unsound(ConsumeQueue& queue, const PlacedUnit& wanted) {
+  TENON_TRY(const std::int64_t number, queue.number_of(wanted.offset));
+  TENON_TRY(const auto there, queue.unit_at(number));
+  if (!there || *there == wanted) {
+    return ok();
+  }
+  // A queue offset has no checksum: a damaged one may name the place of another record.
+  const bool expired = there->unit.phys < log_.files().first_base();
+  const bool of_another = there->unit.phys != wanted.unit.phys &&
+                          (expired || is_record_of(queue, there->offset, there->unit));
+  return of_another ? ok() : queue.cut_units(number);
+}
+
 /// One of the queue units of such a record.
 Result<> Store::dispatch_entry(ConsumeQueue& queue,
                                tenon_queue handle,
@@ -195,9 +204,10 @@ Result<> Store::dispatch_entry(ConsumeQueue& queue,
                                const proto::MessageView& m) {
   const tenon_bytes properties{reinterpret_cast<const std::uint8_t*>(m.properties.data()),
                                m.properties.size()};
+  PlacedUnit placed{unit, offset, offsets_taken_by(m, queue.type()), m.store_ms};
   if (is_active() || phase_.load(std::memory_order_relaxed) == Phase::kClosing) {
     queues_.relieve();
-    if (!dispatch_one(queue, handle, offset, unit, m.store_ms, properties)) {
+    if (!dispatch_one(queue, handle, placed, properties)) {
       return Error{Errc::kIo, "write a consume queue"};
     }
     return ok();
@@ -206,25 +216,18 @@ Result<> Store::dispatch_entry(ConsumeQueue& queue,
   if (removed) {
     return ok();
   }
-  if (after_crash_ && offset < queue.max_offset()) {
+  if (queue.type() == QueueType::kBatch) {
+    TENON_TRY(cut_if_unsound(queue, placed));
+  } else if (after_crash_ && offset < queue.max_offset()) {
     last_dispatch_ms_.store(m.store_ms, std::memory_order_relaxed);
     TENON_TRY(const bool taken, is_place_of_another(queue, offset, unit.phys));
     return taken ? ok() : queue.repair(offset, unit);
   }
   if (options_.queue_ext) {
-    const tenon_arrival entry{handle,
-                              plugin::str(queue.topic()),
-                              queue.id(),
-                              0,
-                              offset,
-                              unit.tags_code,
-                              m.store_ms,
-                              unit.phys,
-                              {},
-                              properties};
-    unit.tags_code = extend_unit(queue, entry, unit.bytes);
+    placed.unit.tags_code =
+        extend_unit(queue, arrival_of(queue, handle, placed, properties), unit.bytes);
   }
-  auto put = queue.put(offset, unit, m.store_ms);
+  auto put = queue.put(placed);
   if (!put && put.error().code == Errc::kCorrupt) {
     host_.log(LogLevel::kError, "record is not dispatched: {}", put.error().detail);
     return ok();

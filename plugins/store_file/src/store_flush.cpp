@@ -190,6 +190,9 @@ bool Store::flush_many_queues(std::uint32_t least_pages) {
   std::vector<Dirty> dirty;
   bool with_ext = false;
   queues_.for_each([&](ConsumeQueue& queue) {
+    if (queue.type() == QueueType::kBatch) {
+      return;  // in another folder, perhaps on another disk
+    }
     if (const Unflushed units = queue.unflushed(least_pages); units.end != 0) {
       const Unflushed ext = queue.ext() == nullptr ? Unflushed{} : queue.ext()->unflushed();
       with_ext = with_ext || ext.end != 0;

@@ -55,7 +55,8 @@ bool Store::dispatch_light_targets(const Unit& unit,
                                    std::int64_t store_ms,
                                    tenon_bytes properties) {
   for (const LightTarget& target : light_targets_) {
-    if (!dispatch_one(*target.queue, target.handle, target.offset, unit, store_ms, properties)) {
+    if (!dispatch_one(
+            *target.queue, target.handle, {unit, target.offset, 1, store_ms}, properties)) {
       return false;
     }
   }

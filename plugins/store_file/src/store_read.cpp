@@ -24,10 +24,6 @@ constexpr std::int64_t kHotMs = 1'000;
 /// Records with less between them are read from the disk together.
 constexpr std::uint64_t kRunGapMax = 64u << 10;
 
-std::uint64_t unit_position(std::int64_t offset) {
-  return static_cast<std::uint64_t>(offset) * kUnitBytes;
-}
-
 /// End of the records from ext[i] on that lie side by side in one file.
 std::uint64_t end_of_run(const tenon_extent* ext,
                          std::size_t i,
@@ -149,14 +145,14 @@ class ExtReader {
 
 /// The first offset from `from` on that has an entry; the queue's end if none has.
 Result<std::int64_t> next_entry(ConsumeQueue& queue, std::int64_t from, std::int64_t max) {
-  Unit unit;
-  for (; from < max; ++from) {
-    TENON_TRY(const std::size_t got, queue.read(from, &unit, 1));
-    if (got == 1 && !unit.is_filler()) {
-      break;
+  TENON_TRY(std::int64_t number, queue.number_of(from));
+  for (const std::int64_t end = queue.end_unit(); number < end; ++number) {
+    TENON_TRY(const auto placed, queue.unit_at(number));
+    if (placed && !placed->unit.is_filler()) {
+      return std::clamp(placed->offset, from, max);
     }
   }
-  return from;
+  return max;
 }
 
 /// Whether [from, to) can be read without the disk, as far as it lies in the file of `from`.
@@ -180,7 +176,7 @@ std::optional<std::uint64_t> ext_position(ConsumeQueue& queue, std::int64_t offs
 
 /// Whether the entries from `first` to `last`, of one file, can be read without the disk.
 bool are_in_memory(ConsumeQueue& queue, std::int64_t first, std::int64_t last) {
-  if (!is_in_memory(queue.files(), unit_position(first), unit_position(last + 1))) {
+  if (!is_in_memory(queue.files(), queue.position_of(first), queue.position_of(last + 1))) {
     return false;
   }
   const auto from = ext_position(queue, first);
@@ -195,9 +191,9 @@ template <class TimeAt>
 std::pair<std::int64_t, std::int64_t> file_of_time(ConsumeQueue& queue,
                                                    std::int64_t ms,
                                                    TimeAt&& time_at) {
-  const std::int64_t max = queue.max_offset();
-  const auto per_file = static_cast<std::int64_t>(queue.files().file_bytes() / kUnitBytes);
-  std::int64_t begin = queue.min_offset();
+  const std::int64_t max = queue.end_unit();
+  const std::int64_t per_file = queue.units_per_file();
+  std::int64_t begin = queue.first_unit();
   while (begin / per_file < (max - 1) / per_file) {
     const std::int64_t last = begin / per_file * per_file + per_file - 1;
     const std::optional<std::int64_t> time = time_at(last);
@@ -312,13 +308,17 @@ tenon_status Store::index_read(tenon_queue q,
     *n += i;
     // Short: filler, or the end of the queue or of this file; a pull never crosses one.
     const bool file_ends =
-        (unit_position(at) + got * kUnitBytes) % queue->files().file_bytes() == 0;
+        queue->position_of(at + static_cast<std::int64_t>(got)) % queue->files().file_bytes() == 0;
     if (i < got || got < std::size(units) || file_ends) {
       break;
     }
   }
   *next = from + static_cast<std::int64_t>(*n);
   if (*n > 0) {
+    if (queue->type() == QueueType::kBatch) [[unlikely]] {
+      const auto behind = queue->record_after(*next - 1);
+      *next = behind ? behind.value() : *next;
+    }
     if (read_error_.load(std::memory_order_relaxed)) [[unlikely]] {
       read_error_.store(false, std::memory_order_relaxed);
     }
@@ -351,12 +351,18 @@ tenon_status Store::index_probe(tenon_queue q,
     return TENON_OK;
   }
   // A consumer that keeps up reads the page that was just written, and costs no system call.
-  const std::uint64_t pos = unit_position(from);
-  if (unit_position(max) - pos <= kPageBytes && queue->last_store_ms() > host_.wall_ms() - kHotMs) {
+  const std::uint64_t pos = queue->position_of(from);
+  if (queue->position_of(max) - pos <= kPageBytes &&
+      queue->last_store_ms() > host_.wall_ms() - kHotMs) {
+    return TENON_OK;
+  }
+  if (queue->type() == QueueType::kBatch) {
+    *flags = TENON_COLD;  // only the search for the unit would tell which pages it needs
     return TENON_OK;
   }
   const FileSet& files = queue->files();
-  const std::uint64_t stop = std::min(unit_position(max), files.base_of(pos) + files.file_bytes());
+  const std::uint64_t stop =
+      std::min(queue->position_of(max), files.base_of(pos) + files.file_bytes());
   const auto count =
       static_cast<std::int64_t>(std::min<std::uint64_t>(cap, (stop - pos) / kUnitBytes));
   if (!are_in_memory(*queue, from, from + count - 1)) {
@@ -518,7 +524,8 @@ tenon_status Store::time_of(tenon_queue q,
   if (offset < queue->min_offset()) {
     return plugin::fail(err, TENON_NOT_FOUND, "no such offset");
   }
-  const auto time = time_at(*queue, offset);
+  const auto number = queue->number_of(offset);
+  const auto time = number ? time_at(*queue, number.value()) : number;
   if (!time) {
     const bool unreadable = time.error().code == Errc::kIo;
     return plugin::fail(err, unreadable ? TENON_IO : TENON_NOT_FOUND, time.error().detail);
@@ -527,14 +534,13 @@ tenon_status Store::time_of(tenon_queue q,
   return TENON_OK;
 }
 
-/// kIo if the queue cannot be read now.
-Result<std::int64_t> Store::time_at(ConsumeQueue& queue, std::int64_t offset) {
-  Unit unit;
-  TENON_TRY(const std::size_t got, queue.read(offset, &unit, 1));
-  if (got == 0) {
+/// Of the unit with that number. kIo if the queue cannot be read now.
+Result<std::int64_t> Store::time_at(ConsumeQueue& queue, std::int64_t number) {
+  TENON_TRY(const auto placed, queue.unit_at(number));
+  if (!placed) {
     return Error{Errc::kNotFound, "no such offset"};
   }
-  return store_time_of(unit);
+  return store_time_of(placed->unit);
 }
 
 tenon_status Store::offset_by_time(
@@ -553,8 +559,8 @@ tenon_status Store::offset_by_time(
     return TENON_OK;
   }
   Result<> readable = ok();
-  const auto time = [&](std::int64_t offset) -> std::optional<std::int64_t> {
-    const auto at = time_at(*queue, offset);
+  const auto time = [&](std::int64_t number) -> std::optional<std::int64_t> {
+    const auto at = time_at(*queue, number);
     if (at) {
       return at.value();
     }
@@ -563,14 +569,20 @@ tenon_status Store::offset_by_time(
     }
     return std::nullopt;
   };
+  std::int64_t found = 0;
   if (boundary == TENON_BOUNDARY_NEAREST) {
     const auto [low, high] = file_of_time(*queue, ms, time);
-    *out = store::nearest_offset(low, high, ms, time);
+    found = store::nearest_offset(low, high, ms, time);
   } else {
-    *out = store::bound_offset(
-        queue->min_offset(), queue->max_offset(), ms, boundary == TENON_BOUNDARY_UPPER, time);
+    found = store::bound_offset(
+        queue->first_unit(), queue->end_unit(), ms, boundary == TENON_BOUNDARY_UPPER, time);
   }
-  return readable ? TENON_OK : store::report(err, readable.error());
+  const auto offset = readable ? queue->offset_of(found) : readable.error();
+  if (!offset) {
+    return store::report(err, offset.error());
+  }
+  *out = offset.value();
+  return TENON_OK;
 }
 
 tenon_status Store::query_keys(const tenon_key_query* q,

@@ -137,6 +137,8 @@ Result<> Store::open_files(const Layout& layout, bool crashed) {
   log_.configure(options_.log_folders, layout.log_file_bytes);
   queues_.configure(
       options_.root, layout.queue_file_bytes, options_.queue_ext ? layout.ext_file_bytes : 0);
+  queues_.configure_batches(layout.batch_topics, layout.batch_file_bytes);
+  covered_ms_ = checkpoint.min_ms();
   for (std::size_t i = 0; i < layout.log_bases.size(); ++i) {
     log_.files().adopt(layout.log_bases[i], layout.log_places[i]);
     // All stay mapped from here on.
@@ -186,7 +188,7 @@ Result<> Store::recover_queue(const Layout& layout,
     }
     TENON_TRY(queue.ext()->recover());
   }
-  TENON_TRY(queue.recover(crashed));
+  TENON_TRY(queue.recover(crashed, crashed ? covered_ms_ : INT64_MAX));
   if (options_.log_folders.several() && !crashed && queue.max_phys() > log_.files().last_end()) {
     return lost_files(queue);
   }
@@ -214,7 +216,6 @@ std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases, bool cr
     const auto [topic, is_new] = found_topics_.emplace(queue->topic(), first);
     topic->second = std::min(topic->second, first);
   }
-  covered_ms_ = checkpoint.min_ms();
   settled_ = 0;
   // Another broker may have written here since: then the log goes on behind what was indexed. Without a
   // key index nobody knows, and the number of entries alone has to tell.
@@ -371,20 +372,19 @@ bool Store::is_record_of(const ConsumeQueue& queue,
 /// Units whose record says something else come from an earlier life of the log (spec: store §13.3).
 Result<> Store::drop_ghosts(ConsumeQueue& queue) {
   const std::uint64_t log_min = log_.files().first_base();
-  std::int64_t end = queue.max_offset();
-  const std::int64_t begin = queue.min_offset();
-  Unit unit;
-  for (; end > begin; --end) {
-    TENON_TRY(const std::size_t got, queue.read(end - 1, &unit, 1));
-    if (got == 0) {
+  std::int64_t end = queue.end_unit();
+  for (; end > queue.first_unit(); --end) {
+    TENON_TRY(const auto last, queue.unit_at(end - 1));
+    if (!last) {
       break;
     }
+    const Unit& unit = last->unit;
     // Trap: zeros are a page that a power cut took, not a message at the beginning of the log.
     if (!unit.is_filler() && !unit.is_end() && unit.phys < log_min) {
       break;  // expired: the unit is all that keeps the queue's position
     }
     std::int64_t store_ms = 0;
-    if (is_record_of(queue, end - 1, unit, &store_ms)) {
+    if (is_record_of(queue, last->offset, unit, &store_ms)) {
       queue.set_last_store_ms(store_ms);
       break;
     }

@@ -169,7 +169,7 @@ void Store::rebuild_counters_to(std::uint64_t end) {
       ConsumeQueue* queue = queues_.find_or_create(
           m.value().topic, static_cast<std::uint32_t>(m.value().queue_id), handle);
       if (queue != nullptr) {
-        queue->raise_next(m.value().queue_offset + 1);
+        queue->raise_next(m.value().queue_offset + offsets_taken_by(m.value(), queue->type()));
       }
     }
   }
@@ -292,6 +292,7 @@ tenon_status Store::drop_topics(const tenon_str* keep,
     std::filesystem::remove_all(ext, ec);
     std::filesystem::remove(ext.parent_path(), ec);
   }
+  queues_.forget_batch_topics([&](const std::string& topic) { return !kept.contains(topic); });
   give_dispatch_role();
   return TENON_OK;
 }

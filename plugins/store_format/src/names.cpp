@@ -28,8 +28,15 @@ std::string log_folder(const std::string& root) {
   return root + "/commitlog";
 }
 
-std::string queue_folder(const std::string& root, std::string_view topic, std::uint32_t id) {
-  return fmt::format("{}/consumequeue/{}/{}", root, topic, id);
+std::string queues_folder(const std::string& root, QueueType type) {
+  return root + (type == QueueType::kBatch ? "/batchconsumequeue" : "/consumequeue");
+}
+
+std::string queue_folder(const std::string& root,
+                         std::string_view topic,
+                         std::uint32_t id,
+                         QueueType type) {
+  return fmt::format("{}/{}/{}", queues_folder(root, type), topic, id);
 }
 
 std::string ext_folder(const std::string& root, std::string_view topic, std::uint32_t id) {

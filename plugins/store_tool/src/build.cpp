@@ -175,12 +175,14 @@ Result<> LogWriter::finish() {
   return ok();
 }
 
-Result<> QueueBuilder::put(std::int64_t offset, const store_format::Unit& unit) {
-  const auto per_file = static_cast<std::int64_t>(file_bytes_ / kUnitBytes);
+Result<> QueueBuilder::put(const store_format::PlacedUnit& placed) {
+  const bool padded = type_ == store_format::QueueType::kSimple;
+  const std::int64_t offset = placed.offset;
+  const auto per_file = static_cast<std::int64_t>(file_bytes_ / unit_bytes_of(type_));
   if (!begun_) {
     begun_ = true;
-    end_ = offset - offset % per_file;
-    flushed_ = static_cast<std::uint64_t>(end_) * kUnitBytes;
+    end_ = padded ? offset - offset % per_file : offset;
+    flushed_ = padded ? static_cast<std::uint64_t>(end_) * kUnitBytes : 0;
   }
   if (offset < end_) {
     return ok();
@@ -191,18 +193,18 @@ Result<> QueueBuilder::put(std::int64_t offset, const store_format::Unit& unit) 
         fmt::format(
             "{}: queue offset {} is {} behind the one before", folder_, offset, offset - end_)};
   }
-  while (end_ < offset) {
-    TENON_TRY(add(store_format::kFillerUnit));
+  while (padded && end_ < offset) {
+    TENON_TRY(add({store_format::kFillerUnit, end_}));
   }
-  return add(unit);
+  return add(placed);
 }
 
-Result<> QueueBuilder::add(const store_format::Unit& unit) {
-  std::uint8_t bytes[kUnitBytes];
-  store_format::store_unit(bytes, unit);
-  buffer_.insert(buffer_.end(), bytes, bytes + kUnitBytes);
-  ++end_;
-  const bool file_full = static_cast<std::uint64_t>(end_) * kUnitBytes % file_bytes_ == 0;
+Result<> QueueBuilder::add(const store_format::PlacedUnit& placed) {
+  std::uint8_t bytes[store_format::kBatchUnitBytes];
+  store_format::store_batch_unit(bytes, placed);  // begins with the unit of an ordinary queue
+  buffer_.insert(buffer_.end(), bytes, bytes + unit_bytes_of(type_));
+  end_ = placed.end();
+  const bool file_full = (flushed_ + buffer_.size()) % file_bytes_ == 0;
   return file_full || buffer_.size() >= kBufferedUnits * kUnitBytes ? flush() : Result<>(ok());
 }
 

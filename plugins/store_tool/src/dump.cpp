@@ -52,23 +52,25 @@ void for_each_unit(const Folder& folder,
         (filter.queue_id && *filter.queue_id != queue.id)) {
       continue;
     }
-    const std::int64_t begin = std::max(filter.from_offset, queue_begin(queue));
-    const std::int64_t end = queue_end(queue);
-    const std::int64_t stop = filter.to_offset < end ? filter.to_offset + 1 : end;
+    const std::int64_t begin = first_unit_from(queue, filter.from_offset);
+    const std::int64_t last = first_unit_from(queue, filter.to_offset);
+    const bool with_last = last < queue_end(queue) && offset_of(queue, last) <= filter.to_offset;
+    const std::int64_t stop = with_last ? last + 1 : last;
     queue.units.unmap();
     if (begin < stop) {
       wanted.push_back({queue, begin, stop});
-      total += static_cast<std::uint64_t>(stop - begin) * store_format::kUnitBytes;
+      total += queue.position_of(stop - begin);
     }
   }
   Steps steps(progress, total);
   std::uint64_t done = 0;
   bool more = true;
   for (const Range& range : wanted) {
-    for (std::int64_t offset = range.begin; more && offset < range.end; ++offset) {
-      const auto unit = unit_at(range.queue, offset);
-      more = steps.next(done).has_value() && (!unit || use(range.queue, offset, *unit));
-      done += store_format::kUnitBytes;
+    for (std::int64_t number = range.begin; more && number < range.end; ++number) {
+      const auto placed = unit_at(range.queue, number);
+      more = steps.next(done).has_value() &&
+             (!placed || use(range.queue, placed->offset, placed->unit));
+      done += unit_bytes_of(range.queue.type);
     }
     range.queue.units.unmap();
     range.queue.ext.unmap();

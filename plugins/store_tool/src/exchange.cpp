@@ -157,7 +157,7 @@ Result<> Import::check(const Folder& folder, const Arriving& arriving) {
   }
   for (const QueueKey& key : arriving.queues) {
     const QueueFiles* files = folder.find_queue(key.first, key.second);
-    const std::int64_t end = files == nullptr ? 0 : queue_end(*files);
+    const std::int64_t end = files == nullptr ? 0 : offset_of(*files, queue_end(*files));
     if (end > 0 && !options_.append) {
       return Error{Errc::kConflict,
                    fmt::format("{}/{} has messages up to offset {} in {}; --append continues it",

@@ -297,10 +297,12 @@ Result<> Folder::refuse_dledger() const {
   return ok();
 }
 
-Result<> Folder::list_queues(const OpenOptions& options) {
+/// @return the size of their files
+Result<std::uint64_t> Folder::list_queues_of(QueueType type, std::uint64_t usual_bytes) {
+  const std::size_t first = queues_.size();
   SizeVote units;
   SizeVote exts;
-  TENON_TRY(const auto topics, list(root_ + "/consumequeue"));
+  TENON_TRY(const auto topics, list(queues_folder(root_, type)));
   for (const fs::directory_entry& topic : topics) {
     std::error_code ec;
     if (!topic.is_directory(ec)) {
@@ -312,7 +314,7 @@ Result<> Folder::list_queues(const OpenOptions& options) {
       if (!id.is_directory(ec) || !number || *number > 0x7fff'ffffu) {
         continue;  // ignored by the brokers too
       }
-      QueueFiles queue;
+      QueueFiles queue{.type = type};
       queue.topic = topic.path().filename().string();
       queue.id = static_cast<std::uint32_t>(*number);
       queue.units = Sequence(id.path().string());
@@ -321,27 +323,38 @@ Result<> Folder::list_queues(const OpenOptions& options) {
       TENON_TRY(list_sequence(queue.ext));
       units.add(queue.units);
       exts.add(queue.ext);
-      queues_.push_back(std::move(queue));
+      if (type == QueueType::kSimple || !queue.units.empty()) {
+        queues_.push_back(std::move(queue));
+      }
     }
   }
+  for (QueueFiles& queue : std::span(queues_).subspan(first)) {
+    queue.units.set_file_bytes(units.winner(usual_bytes));
+    queue.ext.set_file_bytes(exts.winner(48ull << 20));
+    judge_sizes(queue.units, unit_bytes_of(type));
+    judge_sizes(queue.ext, 1);
+  }
+  return units.winner(usual_bytes);
+}
+
+/// The files of a topic tell its type, and without any its settings do.
+Result<> Folder::list_queues(const OpenOptions& options) {
+  TENON_TRY(batch_file_bytes_,
+            list_queues_of(QueueType::kBatch, store_format::kBatchQueueFileBytes));
+  TENON_TRY(queue_file_bytes_, list_queues_of(QueueType::kSimple, options.queue_file_bytes));
+  store_format::TopicNames configured = store_format::configured_batch_topics(root_);
+  for (const QueueFiles& queue : queues_) {
+    if (queue.type == QueueType::kBatch) {
+      batch_topics_.insert(queue.topic);
+    } else if (batch_topics_.contains(queue.topic)) {
+      return store_format::two_types_error(root_, queue.topic);
+    }
+    configured.erase(queue.topic);
+  }
+  batch_topics_.merge(configured);
   std::sort(queues_.begin(), queues_.end(), [](const QueueFiles& a, const QueueFiles& b) {
     return std::tie(a.topic, a.id) < std::tie(b.topic, b.id);
   });
-  queue_file_bytes_ = units.winner(options.queue_file_bytes);
-  for (QueueFiles& queue : queues_) {
-    queue.units.set_file_bytes(queue_file_bytes_);
-    queue.ext.set_file_bytes(exts.winner(48ull << 20));
-    judge_sizes(queue.units, store_format::kUnitBytes);
-    judge_sizes(queue.ext, 1);
-  }
-  TENON_TRY(const auto batches, list(root_ + "/batchconsumequeue"));
-  for (const fs::directory_entry& topic : batches) {
-    batch_topics_.push_back(topic.path().filename().string());
-    note(Severity::kNote,
-         "batch-queue",
-         topic.path().string(),
-         "queues of batches are not looked at");
-  }
   return ok();
 }
 
@@ -447,40 +460,68 @@ const QueueFiles* Folder::find_queue(std::string_view topic, std::uint32_t id) c
   return it != queues_.end() && it->topic == topic && it->id == id ? &*it : nullptr;
 }
 
-bool Folder::is_batch_queue(std::string_view topic) const noexcept {
-  return std::find(batch_topics_.begin(), batch_topics_.end(), topic) != batch_topics_.end();
+namespace {
+
+/// The first number in [low, high) of whose unit `holds` is false, as it is of all behind it.
+template <class Holds>
+std::int64_t first_unit_where_not(const QueueFiles& queue,
+                                  std::int64_t low,
+                                  std::int64_t high,
+                                  Holds&& holds) {
+  while (low < high) {
+    const std::int64_t middle = low + (high - low) / 2;
+    if (holds(unit_at(queue, middle).value_or(PlacedUnit{.offset = middle}))) {
+      low = middle + 1;
+    } else {
+      high = middle;
+    }
+  }
+  return low;
 }
+
+}  // namespace
 
 std::int64_t queue_begin(const QueueFiles& queue) {
-  return static_cast<std::int64_t>(queue.units.first_base() / store_format::kUnitBytes);
+  return queue.number_at(queue.units.first_base());
 }
 
-std::optional<store_format::Unit> unit_at(const QueueFiles& queue, std::int64_t offset) {
-  const auto bytes = queue.units.at(static_cast<std::uint64_t>(offset) * store_format::kUnitBytes,
-                                    store_format::kUnitBytes);
-  return bytes.empty() ? std::nullopt : std::optional(store_format::load_unit(bytes.data()));
+std::optional<PlacedUnit> unit_at(const QueueFiles& queue, std::int64_t number) {
+  const auto bytes = queue.units.at(queue.position_of(number), unit_bytes_of(queue.type));
+  return bytes.empty() ? std::nullopt
+                       : std::optional(load_placed_unit(queue.type, bytes.data(), number));
 }
 
 std::int64_t queue_end(const QueueFiles& queue) {
   const auto& files = queue.units.files();
   for (auto f = files.rbegin(); f != files.rend(); ++f) {
-    std::int64_t low = static_cast<std::int64_t>(f->base / store_format::kUnitBytes);
-    const std::int64_t first = low;
-    std::int64_t high = static_cast<std::int64_t>((f->base + f->bytes) / store_format::kUnitBytes);
-    while (low < high) {  // units are followed by zeros
-      const std::int64_t middle = low + (high - low) / 2;
-      const auto unit = unit_at(queue, middle);
-      if (unit && !unit->is_end()) {
-        low = middle + 1;
-      } else {
-        high = middle;
-      }
-    }
-    if (low > first || f + 1 == files.rend()) {
-      return low;
+    const std::int64_t first = queue.number_at(f->base);
+    const std::int64_t end = first_unit_where_not(
+        queue, first, queue.number_at(f->base + f->bytes), [](const PlacedUnit& placed) {
+          return !placed.unit.is_end();
+        });
+    if (end > first || f + 1 == files.rend()) {
+      return end;
     }
   }
   return 0;
+}
+
+std::int64_t offset_of(const QueueFiles& queue, std::int64_t number) {
+  if (queue.type == QueueType::kSimple) {
+    return number;
+  }
+  if (const auto placed = unit_at(queue, number); placed && !placed->unit.is_end()) {
+    return placed->offset;
+  }
+  const auto before = number > 0 ? unit_at(queue, number - 1) : std::nullopt;
+  return before ? before->end() : 0;
+}
+
+std::int64_t first_unit_from(const QueueFiles& queue, std::int64_t offset) {
+  return first_unit_where_not(
+      queue, queue_begin(queue), queue_end(queue), [&](const PlacedUnit& placed) {
+        return placed.end() <= offset;
+      });
 }
 
 }  // namespace tenon::store_tool

@@ -273,8 +273,9 @@ class LogImport {
         if (end == 0 || file_bytes % store_format::kUnitBytes != 0) {
           continue;
         }
-        QueueBuilder builder(store_format::queue_folder(to_, key.first, key.second), file_bytes);
-        TENON_TRY(builder.put(end - 1, store_format::kFillerUnit));
+        QueueBuilder builder(
+            queue_folder(to_, key.first, key.second, files.type), files.type, file_bytes);
+        TENON_TRY(builder.put({store_format::kFillerUnit, end - 1}));
         TENON_TRY(builder.finish());
       }
     }

@@ -65,6 +65,7 @@ Result<Inspection> Inspector::run() {
     for (const QueueFiles& queue : folder_.queues()) {
       const std::string below = fmt::format("/{}/{}/", queue.topic, queue.id);
       if (finding.file.starts_with("consumequeue" + below) ||
+          finding.file.starts_with("batchconsumequeue" + below) ||
           finding.file.starts_with("consumequeue_ext" + below)) {
         result_.queues[QueueKey(queue.topic, queue.id)].wrong = true;
       }
@@ -151,10 +152,12 @@ void Inspector::see_queue(const proto::MessageView& m) {
       result_.queues[QueueKey(std::string(m.topic), static_cast<std::uint32_t>(m.queue_id))];
   ++queue.records;
   queue.last_store_ms = m.store_ms;
+  const QueueType type = folder_.type_of(m.topic);
+  const std::int64_t next = m.queue_offset + offsets_taken_by(m, type);
   if (!queue.in_log) {
     queue.in_log = true;
     queue.log_first = m.queue_offset;
-    queue.log_next = m.queue_offset + 1;
+    queue.log_next = next;
     return;
   }
   if (m.queue_offset >= queue.log_next) {
@@ -170,7 +173,7 @@ void Inspector::see_queue(const proto::MessageView& m) {
         add(std::move(f));
       }
     }
-    queue.log_next = m.queue_offset + 1;
+    queue.log_next = next;
     return;
   }
   Finding f = at_log(static_cast<std::uint64_t>(m.phys_offset), "offset-twice", Severity::kWarning);

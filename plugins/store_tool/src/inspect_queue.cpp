@@ -3,6 +3,7 @@
 #include "tenon/proto/properties.h"
 #include "tenon/store/light_queues.h"
 #include "tenon/store/record.h"
+#include "tenon/store_format/names.h"
 
 #include <fmt/format.h>
 
@@ -10,7 +11,6 @@
 
 namespace tenon::store_tool {
 
-using store_format::kUnitBytes;
 using store_format::Unit;
 
 namespace {
@@ -30,17 +30,17 @@ bool is_light_unit(const QueueFiles& files, const proto::MessageView& m) {
 }  // namespace
 
 Finding Inspector::at_unit(const QueueFiles& files,
-                           std::int64_t offset,
+                           std::int64_t number,
                            std::string_view kind) const {
   Finding f;
   f.kind = kind;
-  const std::uint64_t pos = static_cast<std::uint64_t>(offset) * kUnitBytes;
+  const std::uint64_t pos = files.position_of(number);
   f.file = folder_.relative(files.units.path_of(pos));
   const SequenceFile* file = files.units.file_of(pos);
   f.position = file == nullptr ? 0 : pos - file->base;
   f.topic = files.topic;
   f.queue_id = files.id;
-  f.queue_offset = offset;
+  f.queue_offset = offset_of(files, number);
   return f;
 }
 
@@ -48,9 +48,6 @@ Result<> Inspector::walk_queues() {
   std::size_t seen = 0;
   std::size_t mapped_from = 0;
   for (const QueueFiles& files : folder_.queues()) {
-    if (folder_.is_batch_queue(files.topic)) {
-      continue;
-    }
     QueueState& state = result_.queues[QueueKey(files.topic, files.id)];
     walk_queue(files, state);
     if (++seen % kMappedQueues == 0) {
@@ -73,49 +70,73 @@ void Inspector::walk_queue(const QueueFiles& files, QueueState& state) {
   state.file_end = state.expired_end = state.file_begin;
   previous_phys_ = -1;
   std::uint64_t pos = files.units.first_base();
+  std::int64_t next_offset = 0;
   bool ended = false;
   for (const SequenceFile& file : files.units.files()) {
     if (file.base != pos || ended) {
       break;  // a hole: told already
     }
     const auto content = files.units.at(file.base);
-    const std::uint64_t count = content.size() / kUnitBytes;
-    for (std::uint64_t i = 0; i < count; ++i) {
-      const Unit unit = store_format::load_unit(content.data() + i * kUnitBytes);
-      if (unit.is_end()) {
+    const std::int64_t count = files.number_at(content.size());
+    for (std::int64_t i = 0; i < count; ++i) {
+      const std::int64_t number = files.number_at(file.base) + i;
+      const PlacedUnit placed =
+          load_placed_unit(files.type, content.data() + files.position_of(i), number);
+      if (placed.unit.is_end()) {
         ended = true;
         break;
       }
-      const auto offset = static_cast<std::int64_t>((file.base + i * kUnitBytes) / kUnitBytes);
+      if (files.type == QueueType::kBatch) {
+        check_hole(files, state, std::exchange(next_offset, placed.end()), placed.offset);
+      }
       ++result_.units;
-      state.file_end = offset + 1;
-      check_unit(files, state, offset, unit);
+      state.file_end = number + 1;
+      check_unit(files, state, number, placed);
     }
     pos = file.base + files.units.file_bytes();
     ended = ended || content.size() < files.units.file_bytes();
   }
   check_end(files, state);
-  if (state.in_log && state.file_end < state.log_next) {
+  if (state.in_log && offset_of(files, state.file_end) < state.log_next) {
     Finding f = at_unit(files, state.file_end, "units-missing");
     f.severity = behind;
     f.text = fmt::format("the queue ends before offset {}, the log has messages to {}",
-                         state.file_end,
+                         f.queue_offset,
                          state.log_next - 1);
     add(std::move(f));
     state.wrong = true;
   }
 }
 
+/// The offsets [from, to) lie before the next unit of a batch queue, and have none.
+void Inspector::check_hole(const QueueFiles& files,
+                           QueueState& state,
+                           std::int64_t from,
+                           std::int64_t to) {
+  const std::pair hole{std::max(from, state.log_first), std::min(to, state.log_next)};
+  if (hole.first >= hole.second ||
+      std::find(state.gaps.begin(), state.gaps.end(), hole) != state.gaps.end()) {
+    return;
+  }
+  Finding f = at_unit(files, state.file_end, "units-missing");
+  f.severity = Severity::kError;
+  f.queue_offset = hole.first;
+  f.text = fmt::format(
+      "the log has messages {} to {}, the batch queue has not", hole.first, hole.second - 1);
+  add(std::move(f));
+  state.wrong = true;
+}
+
 /// Why the unit does not belong to the record; empty if it does.
 std::string Inspector::differs(const QueueFiles& files,
-                               std::int64_t offset,
-                               const Unit& unit,
+                               const PlacedUnit& placed,
                                const proto::MessageView& m) const {
+  const Unit& unit = placed.unit;
   if (is_light_unit(files, m)) {
     return {};
   }
   if (m.topic != files.topic || m.queue_id != static_cast<std::int32_t>(files.id) ||
-      m.queue_offset != offset) {
+      m.queue_offset != placed.offset) {
     return fmt::format("points at {}, the record of {}/{} offset {}",
                        unit.phys,
                        m.topic,
@@ -125,6 +146,15 @@ std::string Inspector::differs(const QueueFiles& files,
   if (static_cast<std::int32_t>(unit.bytes) != m.total_bytes) {
     return fmt::format(
         "says {} bytes, the record at {} has {}", unit.bytes, unit.phys, m.total_bytes);
+  }
+  const std::int32_t count = offsets_taken_by(m, files.type);
+  if (files.type == QueueType::kBatch && (placed.count != count || placed.store_ms != m.store_ms)) {
+    return fmt::format("says {} messages stored at {}, the record at {} has {} stored at {}",
+                       placed.count,
+                       placed.store_ms,
+                       unit.phys,
+                       count,
+                       m.store_ms);
   }
   const std::int64_t tags_code = options_.delays.tags_code(m);
   if (!store_format::is_ext_address(unit.tags_code)) {
@@ -147,18 +177,20 @@ std::string Inspector::differs(const QueueFiles& files,
 
 void Inspector::check_unit(const QueueFiles& files,
                            QueueState& state,
-                           std::int64_t offset,
-                           const Unit& unit) {
+                           std::int64_t number,
+                           const PlacedUnit& placed) {
+  const Unit& unit = placed.unit;
+  const std::int64_t offset = placed.offset;
   const bool log_has_it = state.in_log && offset >= state.log_first && offset < state.log_next;
   const auto wrong = [&](std::string_view kind, Severity severity, std::string text) {
-    Finding f = at_unit(files, offset, kind);
+    Finding f = at_unit(files, number, kind);
     f.severity = severity;
     f.phys = unit.is_filler() ? -1 : static_cast<std::int64_t>(unit.phys);
     f.text = std::move(text);
     add(std::move(f));
     state.wrong = true;
   };
-  const bool so_far = state.expired_end == offset;
+  const bool so_far = state.expired_end == number;
   if (unit.is_filler()) {
     const bool in_gap = std::any_of(state.gaps.begin(), state.gaps.end(), [&](const auto& gap) {
       return offset >= gap.first && offset < gap.second;
@@ -166,7 +198,7 @@ void Inspector::check_unit(const QueueFiles& files,
     if (log_has_it && !in_gap) {
       wrong("unit-wrong", Severity::kError, "is filler, the log has the message");
     } else if (so_far && !log_has_it) {
-      state.expired_end = offset + 1;
+      state.expired_end = number + 1;
     }
     return;
   }
@@ -182,7 +214,7 @@ void Inspector::check_unit(const QueueFiles& files,
             Severity::kError,
             fmt::format("points at {}, before the log begins; the log has the message", unit.phys));
     } else if (so_far) {
-      state.expired_end = offset + 1;
+      state.expired_end = number + 1;
     }
     return;
   }
@@ -205,7 +237,7 @@ void Inspector::check_unit(const QueueFiles& files,
           fmt::format("points at {}, where no record begins", unit.phys));
     return;
   }
-  std::string text = differs(files, offset, unit, m);
+  std::string text = differs(files, placed, m);
   if (text.empty()) {
     known_ = std::max(known_, unit.phys + unit.bytes);
     return;
@@ -223,7 +255,7 @@ void Inspector::check_unit(const QueueFiles& files,
 
 /// Behind the end there must be nothing: after a crash it would come back (spec: store §13.3).
 void Inspector::check_end(const QueueFiles& files, QueueState& state) {
-  const std::uint64_t end = static_cast<std::uint64_t>(state.file_end) * kUnitBytes;
+  const std::uint64_t end = files.position_of(state.file_end);
   if (files.units.empty() || folder_.snapshot() || files.units.file_of(end) == nullptr) {
     return;
   }
@@ -241,14 +273,15 @@ void Inspector::missing_queues() {
   for (auto& entry : result_.queues) {
     const QueueKey& key = entry.first;
     QueueState& state = entry.second;
-    if (folder_.find_queue(key.first, key.second) != nullptr || folder_.is_batch_queue(key.first)) {
+    if (folder_.find_queue(key.first, key.second) != nullptr) {
       continue;
     }
     Finding f;
     // A broker without light queues stores their messages all the same.
     f.severity = store::is_light(key.first) ? Severity::kWarning : lag();
     f.kind = "queue-missing";
-    f.file = fmt::format("consumequeue/{}/{}", key.first, key.second);
+    f.file = folder_.relative(
+        queue_folder(folder_.root(), key.first, key.second, folder_.type_of(key.first)));
     f.topic = key.first;
     f.queue_id = key.second;
     f.queue_offset = state.log_first;

@@ -69,15 +69,15 @@ class Inspector {
   void walk_queue(const QueueFiles& files, QueueState& state);
   void check_unit(const QueueFiles& files,
                   QueueState& state,
-                  std::int64_t offset,
-                  const store_format::Unit& unit);
+                  std::int64_t number,
+                  const PlacedUnit& placed);
+  void check_hole(const QueueFiles& files, QueueState& state, std::int64_t from, std::int64_t to);
   std::string differs(const QueueFiles& files,
-                      std::int64_t offset,
-                      const store_format::Unit& unit,
+                      const PlacedUnit& placed,
                       const proto::MessageView& m) const;
   void check_end(const QueueFiles& files, QueueState& state);
   void missing_queues();
-  Finding at_unit(const QueueFiles& files, std::int64_t offset, std::string_view kind) const;
+  Finding at_unit(const QueueFiles& files, std::int64_t number, std::string_view kind) const;
 
   Severity lag() const noexcept {
     return folder_.abort() || folder_.snapshot() ? Severity::kWarning : Severity::kError;

@@ -59,10 +59,6 @@ bool has_queue(const proto::MessageView& m) {
          m.queue_id >= 0 && m.queue_offset >= 0;
 }
 
-std::string below_of(const QueueKey& key) {
-  return fmt::format("{}/{}", key.first, key.second);
-}
-
 /// One repair that is applied.
 class Work {
  public:
@@ -83,7 +79,7 @@ class Work {
   Result<> write_new();
   Result<> keep_expired(const QueueKey& key, QueueBuilder& builder) const;
   Result<> add(const proto::MessageView& m);
-  Result<> put(const QueueKey& key, std::int64_t offset, const store_format::Unit& unit);
+  Result<> put(const QueueKey& key, const PlacedUnit& placed);
   Result<> cut_log();
   Result<> cut_file(std::uint64_t at, const std::string& path);
   store_format::Checkpoint new_checkpoint() const;
@@ -107,14 +103,13 @@ Result<> Work::keep_expired(const QueueKey& key, QueueBuilder& builder) const {
     return ok();
   }
   const QueueState& s = state->second;
-  const auto per_file =
-      static_cast<std::int64_t>(folder_.queue_file_bytes() / store_format::kUnitBytes);
-  if (s.in_log && s.log_first - s.expired_end > per_file) {
+  const std::int64_t per_file = files->number_at(folder_.queue_file_bytes(files->type));
+  if (s.in_log && s.log_first - offset_of(*files, s.expired_end) > per_file) {
     return ok();
   }
-  for (std::int64_t offset = s.file_begin; offset < s.expired_end; ++offset) {
-    if (const auto unit = unit_at(*files, offset)) {
-      TENON_TRY(builder.put(offset, *unit));
+  for (std::int64_t number = s.file_begin; number < s.expired_end; ++number) {
+    if (const auto placed = unit_at(*files, number)) {
+      TENON_TRY(builder.put(*placed));
     }
   }
   return ok();
@@ -131,11 +126,12 @@ Result<> Work::add(const proto::MessageView& m) {
   const store_format::Unit unit{static_cast<std::uint64_t>(m.phys_offset),
                                 static_cast<std::uint32_t>(m.total_bytes),
                                 options_.inspect.delays.tags_code(m)};
-  Result<> done = put(
-      QueueKey(std::string(m.topic), static_cast<std::uint32_t>(m.queue_id)), m.queue_offset, unit);
+  Result<> done =
+      put(QueueKey(std::string(m.topic), static_cast<std::uint32_t>(m.queue_id)),
+          {unit, m.queue_offset, offsets_taken_by(m, folder_.type_of(m.topic)), m.store_ms});
   for_each_light_entry(m, [&](std::string_view name, std::int64_t offset) {
     auto entered =
-        done ? put(QueueKey(std::string(name), store::kLightQueueId), offset, unit) : ok();
+        done ? put(QueueKey(std::string(name), store::kLightQueueId), {unit, offset}) : ok();
     // A broker without light queues keeps what a producer claims, be it any offset.
     if (!entered && entered.error().code != Errc::kCorrupt) {
       done = std::move(entered);
@@ -145,9 +141,9 @@ Result<> Work::add(const proto::MessageView& m) {
 }
 
 /// Into a queue that is made anew; others stay as they are.
-Result<> Work::put(const QueueKey& key, std::int64_t offset, const store_format::Unit& unit) {
+Result<> Work::put(const QueueKey& key, const PlacedUnit& placed) {
   const auto queue = queues_.find(key);
-  return queue == queues_.end() ? Result<>(ok()) : queue->second->put(offset, unit);
+  return queue == queues_.end() ? Result<>(ok()) : queue->second->put(placed);
 }
 
 Result<> Work::build() {
@@ -162,8 +158,11 @@ Result<> Work::build() {
 Result<> Work::write_new() {
   TENON_TRY(make_folders(side_ + "/new"));
   for (const QueueKey& key : plan_.queues) {
-    auto builder = std::make_unique<QueueBuilder>(side_ + "/new/consumequeue/" + below_of(key),
-                                                  folder_.queue_file_bytes());
+    const QueueType type = folder_.type_of(key.first);
+    auto builder =
+        std::make_unique<QueueBuilder>(queue_folder(side_ + "/new", key.first, key.second, type),
+                                       type,
+                                       folder_.queue_file_bytes(type));
     TENON_TRY(keep_expired(key, *builder));
     queues_.emplace(key, std::move(builder));
   }
@@ -261,13 +260,13 @@ Result<> Work::swap() {
   TENON_TRY(sync_folder(root_));
   TENON_TRY(cut_log());
   for (const QueueKey& key : plan_.queues) {
-    for (const char* top : {"consumequeue/", "consumequeue_ext/"}) {
-      const std::string below = top + below_of(key);
-      TENON_TRY(move_path(root_ + "/" + below, side_ + "/" + below));
+    const QueueType type = folder_.type_of(key.first);
+    const std::string units = queue_folder("", key.first, key.second, type);
+    for (const std::string& below : {units, store_format::ext_folder("", key.first, key.second)}) {
+      TENON_TRY(move_path(root_ + below, side_ + below));
     }
-    const std::string below = "consumequeue/" + below_of(key);
-    TENON_TRY(move_path(side_ + "/new/" + below, root_ + "/" + below));
-    TENON_TRY(sync_folder(root_ + "/consumequeue"));
+    TENON_TRY(move_path(side_ + "/new" + units, root_ + units));
+    TENON_TRY(sync_folder(queues_folder(root_, type)));
   }
   if (plan_.index) {
     TENON_TRY(move_path(root_ + "/index", side_ + "/index"));
@@ -321,13 +320,12 @@ RepairPlan plan_of(const Folder& folder, const RepairOptions& options, Inspectio
     for (const QueueFiles& queue : folder.queues()) {
       const std::int64_t end = queue_end(queue);
       const auto last = end > queue_begin(queue) ? unit_at(queue, end - 1) : std::nullopt;
-      if (last && !last->is_filler() && last->phys >= found.cut->at) {
+      if (last && !last->unit.is_filler() && last->unit.phys >= found.cut->at) {
         wrong.emplace(queue.topic, queue.id);
       }
       queue.units.unmap();
     }
   }
-  std::erase_if(wrong, [&](const QueueKey& key) { return folder.is_batch_queue(key.first); });
   plan.queues.assign(wrong.begin(), wrong.end());
   plan.found = std::move(found);
   return plan;

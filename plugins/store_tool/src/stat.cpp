@@ -36,9 +36,9 @@ std::int64_t first_readable(const QueueFiles& queue,
     std::int64_t seen = middle;
     std::uint64_t phys = ~std::uint64_t{0};
     for (; seen < high; ++seen) {
-      const auto unit = unit_at(queue, seen);
-      if (unit && !unit->is_filler()) {
-        phys = unit->phys;
+      const auto placed = unit_at(queue, seen);
+      if (placed && !placed->unit.is_filler()) {
+        phys = placed->unit.phys;
         break;
       }
     }
@@ -50,8 +50,8 @@ std::int64_t first_readable(const QueueFiles& queue,
   }
   // Filler has no message.
   for (; low < end; ++low) {
-    const auto unit = unit_at(queue, low);
-    if (unit && !unit->is_filler()) {
+    const auto placed = unit_at(queue, low);
+    if (placed && !placed->unit.is_filler()) {
       break;
     }
   }
@@ -103,8 +103,9 @@ Stat stat_of(const Folder& folder) {
     }
     QueueStat q;
     q.id = queue.id;
-    q.max_offset = queue_end(queue);
-    q.min_offset = first_readable(queue, queue_begin(queue), q.max_offset, stat.log_min);
+    const std::int64_t end = queue_end(queue);
+    q.max_offset = offset_of(queue, end);
+    q.min_offset = offset_of(queue, first_readable(queue, queue_begin(queue), end, stat.log_min));
     stat.topics.back().queues.push_back(q);
     stat.disk_bytes += blocks_of(queue.units, stat.queue_bytes);
     stat.disk_bytes += blocks_of(queue.ext, stat.ext_bytes);

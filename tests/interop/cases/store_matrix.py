@@ -13,7 +13,7 @@ from lib.runner import case
 from .clients import unique
 
 DATA = os.path.join(clusters.ROOT, "tests", "data", "store")
-FOLDERS = sorted(name for name in os.listdir(DATA) if os.path.isdir(os.path.join(DATA, name)))
+FOLDERS = sorted(name for name in os.listdir(DATA) if name not in ("README.md", "v5-batch"))  # that one makes the same trip in batch_queues.py
 SYSTEM = ("SCHEDULE_TOPIC_XXXX", "rmq_sys_wheel_timer", "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRANS_OP_HALF_TOPIC")
 # Of the recorded broker's settings those that say how the files look; nothing is deleted for its age.
 FORM = ("mappedFileSize", "maxHash", "maxIndex", "diskMax", "enableConsumeQueueExt", "enableCalcFilterBitMap", "enablePropertyFilter", "expectConsumerNum", "timerWheel")

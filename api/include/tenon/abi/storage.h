@@ -51,7 +51,9 @@ typedef struct tenon_storage {
   TENON_FN(tenon_status, queue_bounds, void* self, tenon_queue q, tenon_queue_bounds* out);
   /* 5 [io] Up to cap entries from offset `from`; fewer is normal. EMPTY, RANGE_LOW, RANGE_END,
    * RANGE_HIGH, NOT_FOUND; GAP: *next is the first readable offset; IO: ask again, skip nothing.
-   * hold is filled only if a bitmap was returned. */
+   * hold is filled only if a bitmap was returned. A record with several offsets (an inner batch of
+   * RocketMQ 5.x) has an equal entry for each. OK: *next is where to go on behind the record of the
+   * last entry: from + *n, or more in a queue with such records. */
   TENON_FN(tenon_status,
            index_read,
            void* self,

@@ -161,7 +161,7 @@ int stat(const Context& context, const StoreOptions& o, bool with_queues) {
   }
   print_line(fmt::format("queues      {} in files of {}",
                          folder.queues().size(),
-                         size_text(folder.queue_file_bytes())));
+                         size_text(folder.queue_file_bytes(store_format::QueueType::kSimple))));
   print_line(
       fmt::format("index       {} entries in {} files", s.index_items, folder.index().size()));
   print_line(fmt::format("on disk     {}", size_text(s.disk_bytes)));

@@ -194,6 +194,12 @@ Reply send_back(const Services& s, const Request& request) {
     release();
     return Reply::error(Code::kSystemError, fmt::format(remark::kLookMessageFailed, back.offset));
   }
+  // The offset does not say which of its messages failed. Refused, as RocketMQ does, the consumer sends
+  // that one to the retry topic itself.
+  if ((original.value().sys_flag & proto::sys_flag::kInnerBatch) != 0) {
+    release();
+    return Reply::error(Code::kSystemError, "MESSAGE_ILLEGAL");
+  }
   const std::int32_t max = request.command.version >= kVersionWithMax && back.max_reconsume_times
                                ? *back.max_reconsume_times
                                : group->retry_max_times;

@@ -112,11 +112,18 @@ struct PullEngine::Scan {
   std::vector<std::size_t> asked_at{};
   std::size_t n = 0;
   std::size_t looked_at = 0;  ///< entries consumed
+  std::int64_t next = 0;      ///< the offset behind the record of the last entry
+  std::size_t messages = 0;   ///< in `extents`
   std::size_t bytes = 0;
   std::uint64_t end = 0;        ///< of the log
   std::uint64_t last_phys = 0;  ///< of the last entry looked at, the one that did not fit included
   bool full = false;
   bool cold = false;  ///< a filter needs messages that are not in memory
+
+  /// Whether an entry is a further one of an inner batch, which has one for each of its messages.
+  bool repeats(std::size_t i) const noexcept {
+    return i > 0 && i < n && entries[i].phys == entries[i - 1].phys;
+  }
 };
 
 PullEngine::PullEngine(const BrokerConfig& config, const Log& log)
@@ -155,7 +162,7 @@ void PullEngine::read(const PullRead& request, PullResult& out) const {
     scan.verdicts.resize(cap);
   }
   HoldGuard index_hold;
-  std::int64_t gap_next = request.offset;
+  scan.next = request.offset;
   scan.n = 0;
   const auto& storage = log_.storage();
   const tenon_status code = request.queue == 0 ? static_cast<tenon_status>(Errc::kNotFound)
@@ -166,7 +173,7 @@ void PullEngine::read(const PullRead& request, PullResult& out) const {
                                                                      sizeof(tenon_index_entry),
                                                                      cap,
                                                                      &scan.n,
-                                                                     &gap_next,
+                                                                     &scan.next,
                                                                      &index_hold.hold);
   if (code >= 0 && scan.n > 0) {
     this->scan(request, scan, out);
@@ -189,7 +196,7 @@ void PullEngine::read(const PullRead& request, PullResult& out) const {
       out.next_offset = out.max_offset;
       break;
     case PullStatus::kOffsetFoundNull:
-      out.next_offset = std::max(gap_next, request.offset);
+      out.next_offset = std::max(scan.next, request.offset);
       break;
     default:
       out.next_offset = request.offset;
@@ -200,6 +207,7 @@ void PullEngine::read(const PullRead& request, PullResult& out) const {
 void PullEngine::scan(const PullRead& request, Scan& scan, PullResult& out) const {
   scan.extents.clear();
   scan.looked_at = 0;
+  scan.messages = 0;
   scan.bytes = 0;
   scan.full = false;
   scan.cold = false;
@@ -222,6 +230,9 @@ void PullEngine::scan(const PullRead& request, Scan& scan, PullResult& out) cons
     }
   }
   out.next_offset = request.offset + static_cast<std::int64_t>(scan.looked_at);
+  if (scan.looked_at == scan.n) {
+    out.next_offset = std::max(out.next_offset, scan.next);
+  }
   out.max_offset = std::max(out.max_offset, out.next_offset);
   out.suggest_slave = scan.end > scan.last_phys && scan.end - scan.last_phys > memory_bytes_;
   if (scan.extents.empty()) {
@@ -286,11 +297,18 @@ bool PullEngine::decide(const PullRead& request,
   return true;
 }
 
-/// False if the batch is full: the entry is not consumed. The first message always fits.
+/// False if the batch is full: the entry is not consumed. The first record always fits.
 bool PullEngine::take(const PullRead& request, Scan& scan, std::size_t i) const {
   const tenon_index_entry& entry = scan.entries[i];
+  if (scan.repeats(i)) {
+    return true;
+  }
   scan.last_phys = entry.phys;
-  const std::size_t count = scan.extents.size();
+  std::size_t messages = 1;
+  while (scan.repeats(i + messages)) {
+    ++messages;
+  }
+  const std::size_t count = scan.messages;
   if (count > 0) {
     const bool cold = scan.end > entry.phys && scan.end - entry.phys > memory_bytes_;
     const std::size_t count_max = cold ? config_.pull_count_disk : config_.pull_count_memory;
@@ -298,7 +316,7 @@ bool PullEngine::take(const PullRead& request, Scan& scan, std::size_t i) const 
     if (request.max_bytes > 0) {
       bytes_max = std::min(bytes_max, static_cast<std::size_t>(request.max_bytes));
     }
-    if (static_cast<std::int64_t>(count) >= request.max_count || count >= count_max ||
+    if (static_cast<std::int64_t>(count + messages) > request.max_count || count >= count_max ||
         scan.bytes + entry.bytes > bytes_max) {
       scan.full = true;
       return false;
@@ -306,6 +324,7 @@ bool PullEngine::take(const PullRead& request, Scan& scan, std::size_t i) const 
   }
   if (scan.verdicts[i] == Filter::kYes) {
     scan.extents.push_back({entry.phys, entry.bytes, 0});
+    scan.messages += messages;
     scan.bytes += entry.bytes;
   }
   return true;

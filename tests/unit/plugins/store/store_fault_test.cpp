@@ -346,23 +346,6 @@ TEST_SUITE("store_file/faults") {
     CHECK(!fs::exists(root.path() / "lock"));
   }
 
-  TEST_CASE("queues of batches are refused with their topics, empty folders of them are not") {
-    TempFolder root;
-    const fs::path queues = root.path() / "batchconsumequeue";
-    fs::create_directories(queues / "Gone/0");
-    FakeHost host(root.path());
-    StoreInstance store(tenon_entry_store_file, kId, host);
-    CHECK_MESSAGE(store.start() == TENON_OK, store.error());
-    store.stop();
-    for (const char* queue : {"TopicB/0", "TopicB/1", "TopicA/0"}) {
-      fs::create_directories(queues / queue);
-      std::ofstream(queues / queue / "00000000000000000000") << "x";
-    }
-    CHECK(store.start() == TENON_INCOMPATIBLE);
-    CHECK(store.error().find(queues.string()) != std::string::npos);
-    CHECK(store.error().find("TopicA, TopicB") != std::string::npos);
-  }
-
   TEST_CASE("a folder that may not be written is an error that says so") {
     TempFolder root;
     fs::permissions(root.path(),

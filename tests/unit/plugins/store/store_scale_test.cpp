@@ -43,7 +43,7 @@ Unit unit_of(std::int64_t round, std::uint32_t id) {
 
 void put_all(QueueTable& table, std::int64_t round) {
   for (std::uint32_t id = 0; id < kQueues; ++id) {
-    REQUIRE(queue_of(table, id).put(round, unit_of(round, id), 1).has_value());
+    REQUIRE(queue_of(table, id).put({unit_of(round, id), round}).has_value());
   }
 }
 
@@ -132,7 +132,7 @@ TEST_SUITE("store_file/scale") {
     table.limit_mappings(0);
     ConsumeQueue& queue = queue_of(table, 0);
     for (std::int64_t i = 0; i < 25; ++i) {
-      REQUIRE(queue.put(i, unit_of(i, 0), 1).has_value());
+      REQUIRE(queue.put({unit_of(i, 0), i}).has_value());
     }
     table.unmap_some(2);
     REQUIRE(table.mappings() == 0);
@@ -159,7 +159,7 @@ TEST_SUITE("store_file/scale") {
     table.configure(root.path().string(), 200, 0);
     ConsumeQueue& queue = queue_of(table, 0);
     for (const std::int64_t offset : {0, 1, 2, 12, 13}) {  // 3 to 11 are filler
-      REQUIRE(queue.put(offset, unit_of(offset, 0), 1).has_value());
+      REQUIRE(queue.put({unit_of(offset, 0), offset}).has_value());
     }
     CHECK(queue.remove_expired(unit_of(2, 0).phys) == 0);
     CHECK(queue.remove_expired(unit_of(2, 0).phys + 1) == 1);
@@ -175,7 +175,7 @@ TEST_SUITE("store_file/scale") {
     ConsumeQueue& queue = queue_of(table, 0);
     const auto written = queue.unflushed(0);
     REQUIRE(queue.cut_units(1).has_value());
-    REQUIRE(queue.put(1, {99'999, 100, 5}, 1).has_value());
+    REQUIRE(queue.put({{99'999, 100, 5}, 1}).has_value());
     queue.mark_flushed(written);
     CHECK(queue.unflushed(0).end == 40);
     queue.mark_flushed(queue.unflushed(0));

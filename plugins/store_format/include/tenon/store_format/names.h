@@ -1,6 +1,8 @@
 // Names in a store folder (spec: store §1).
 #pragma once
 
+#include "tenon/store_format/batch_queue.h"
+
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -19,7 +21,12 @@ std::optional<std::uint64_t> number_of(std::string_view text) noexcept;
 std::optional<std::uint64_t> base_of_name(std::string_view name) noexcept;
 
 std::string log_folder(const std::string& root);
-std::string queue_folder(const std::string& root, std::string_view topic, std::uint32_t id);
+/// Where all queues of a type lie.
+std::string queues_folder(const std::string& root, QueueType type);
+std::string queue_folder(const std::string& root,
+                         std::string_view topic,
+                         std::uint32_t id,
+                         QueueType type);
 std::string ext_folder(const std::string& root, std::string_view topic, std::uint32_t id);
 std::string index_folder(const std::string& root);
 

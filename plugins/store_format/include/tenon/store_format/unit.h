@@ -29,6 +29,7 @@ struct Unit {
   std::uint32_t bytes = 0;
   std::int64_t tags_code = 0;
 
+  bool operator==(const Unit&) const = default;
   bool is_filler() const noexcept { return phys == 0 && bytes == kFillerLength; }
   bool is_end() const noexcept {
     return bytes == 0 || static_cast<std::int32_t>(bytes) < 0 ||

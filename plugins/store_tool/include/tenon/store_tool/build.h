@@ -3,6 +3,7 @@
 
 #include "tenon/base/result.h"
 #include "tenon/proto/message.h"
+#include "tenon/store_format/batch_queue.h"
 #include "tenon/store_format/checkpoint.h"
 #include "tenon/store_format/index.h"
 #include "tenon/store_format/log_folders.h"
@@ -65,21 +66,24 @@ class LogWriter {
 /// Writes the files of one queue from the front. Thread: one.
 class QueueBuilder {
  public:
-  QueueBuilder(std::string folder, std::uint64_t file_bytes)
+  QueueBuilder(std::string folder, store_format::QueueType type, std::uint64_t file_bytes)
       : folder_(std::move(folder)),
+        type_(type),
         file_bytes_(file_bytes) {}
-  /// The unit of an offset. Before the first, filler from the start of its file on; a gap is filled.
-  /// Offsets that are there already are left alone. @return kCorrupt for a jump over many files
-  Result<> put(std::int64_t offset, const store_format::Unit& unit);
+  /// The next unit. Unless it is a batch queue: before the first, filler from the start of its file on,
+  /// and a gap is filled. Offsets that are there already are left alone.
+  /// @return kCorrupt for a jump over many files
+  Result<> put(const store_format::PlacedUnit& placed);
   /// Makes all durable.
   Result<> finish();
   std::int64_t end() const noexcept { return end_; }
   bool empty() const noexcept { return !begun_; }
 
  private:
-  Result<> add(const store_format::Unit& unit);
+  Result<> add(const store_format::PlacedUnit& placed);
   Result<> flush();
   std::string folder_;
+  store_format::QueueType type_;
   std::uint64_t file_bytes_;
   bool begun_ = false;
   std::int64_t end_ = 0;

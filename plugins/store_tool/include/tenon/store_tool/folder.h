@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tenon/base/result.h"
+#include "tenon/store_format/batch_queue.h"
 #include "tenon/store_format/checkpoint.h"
 #include "tenon/store_format/index.h"
 #include "tenon/store_format/log_folders.h"
@@ -20,6 +21,8 @@
 
 namespace tenon::store_tool {
 
+using store_format::PlacedUnit;
+using store_format::QueueType;
 using QueueKey = std::pair<std::string, std::uint32_t>;
 
 struct QueueFiles {
@@ -27,6 +30,15 @@ struct QueueFiles {
   std::uint32_t id = 0;
   Sequence units{};
   Sequence ext{};  ///< empty without an extension
+  QueueType type = QueueType::kSimple;
+
+  /// Where in `units` the unit with that number lies, and back.
+  std::uint64_t position_of(std::int64_t number) const noexcept {
+    return static_cast<std::uint64_t>(number) * unit_bytes_of(type);
+  }
+  std::int64_t number_at(std::uint64_t position) const noexcept {
+    return static_cast<std::int64_t>(position / unit_bytes_of(type));
+  }
 };
 
 struct IndexFileView {
@@ -67,9 +79,13 @@ class Folder {
   const store_format::Checkpoint& checkpoint() const noexcept { return checkpoint_; }
   bool abort() const noexcept { return abort_; }
   bool snapshot() const noexcept { return snapshot_; }
-  /// 5.x queues of whole batches: their topics have no units here.
-  bool is_batch_queue(std::string_view topic) const noexcept;
-  std::uint64_t queue_file_bytes() const noexcept { return queue_file_bytes_; }
+  /// Of the queues that a topic has, or would get.
+  QueueType type_of(std::string_view topic) const noexcept {
+    return batch_topics_.contains(topic) ? QueueType::kBatch : QueueType::kSimple;
+  }
+  std::uint64_t queue_file_bytes(QueueType type) const noexcept {
+    return type == QueueType::kBatch ? batch_file_bytes_ : queue_file_bytes_;
+  }
 
   /// What was seen while opening.
   const std::vector<Finding>& findings() const noexcept { return findings_; }
@@ -86,6 +102,7 @@ class Folder {
   Result<> list_log(const OpenOptions& options);
   Result<> find_log(const store_format::LogFolders& folders);
   Result<> list_queues(const OpenOptions& options);
+  Result<std::uint64_t> list_queues_of(QueueType type, std::uint64_t usual_bytes);
   Result<> list_index(const OpenOptions& options);
   void list_marks();
   Result<> refuse_dledger() const;
@@ -100,18 +117,24 @@ class Folder {
   std::vector<IndexFileView> index_{};
   store_format::IndexShape index_shape_{};
   store_format::Checkpoint checkpoint_{};
-  std::vector<std::string> batch_topics_{};
+  store_format::TopicNames batch_topics_{};
   std::vector<Finding> findings_{};
   std::uint64_t queue_file_bytes_ = 0;
+  std::uint64_t batch_file_bytes_ = 0;
   bool has_index_files_ = false;
   bool abort_ = false;
   bool snapshot_ = false;
 };
 
-/// End of a queue: offset behind its last unit. Looks at few pages.
+/// End of a queue: the number behind that of its last unit. Looks at few pages. The number of a unit is
+/// its queue offset, except in batch queues.
 std::int64_t queue_end(const QueueFiles& queue);
 std::int64_t queue_begin(const QueueFiles& queue);
-std::optional<store_format::Unit> unit_at(const QueueFiles& queue, std::int64_t offset);
+std::optional<PlacedUnit> unit_at(const QueueFiles& queue, std::int64_t number);
+/// The first queue offset of the unit with that number; for queue_end() the next to be given out.
+std::int64_t offset_of(const QueueFiles& queue, std::int64_t number);
+/// The number of the first unit that has this offset or a later one; queue_end() if none has.
+std::int64_t first_unit_from(const QueueFiles& queue, std::int64_t offset);
 
 /// Whether somebody holds the lock of a store folder: another process, which Java's brokers and
 /// ours both are.

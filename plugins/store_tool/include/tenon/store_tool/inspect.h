@@ -47,8 +47,8 @@ struct QueueState {
   std::uint64_t records = 0;
   std::int64_t last_store_ms = 0;
   std::vector<std::pair<std::int64_t, std::int64_t>>
-      gaps{};  ///< offsets without a record, [first, end)
-  std::int64_t file_begin = 0;
+      gaps{};                   ///< offsets without a record, [first, end)
+  std::int64_t file_begin = 0;  ///< this, file_end and expired_end are numbers of units
   std::int64_t file_end = 0;
   bool has_files = false;
   bool wrong = false;  ///< has to be made anew, or goes on at the next start

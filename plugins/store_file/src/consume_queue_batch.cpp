@@ -1,0 +1,95 @@
+// Between queue offsets and numbers of units, which differ in batch queues (spec: store §5.5).
+#include "consume_queue.h"
+
+#include <algorithm>
+
+namespace tenon::store_file {
+
+Result<std::int64_t> ConsumeQueue::number_of(std::int64_t offset) {
+  if (type_ == QueueType::kSimple) {
+    return offset;
+  }
+  // Each unit takes an offset at least, so a reader near the end looks only there. The newest unit may
+  // not count in max_offset() yet.
+  std::int64_t high = end_unit();
+  std::int64_t low =
+      std::max(first_stored_unit(), high - 1 - std::max<std::int64_t>(max_offset() - offset, 0));
+  while (low < high) {
+    const std::int64_t middle = low + (high - low) / 2;
+    TENON_TRY(const auto placed, unit_at(middle));
+    if (!placed || placed->end() <= offset) {
+      low = middle + 1;
+    } else {
+      high = middle;
+    }
+  }
+  return low;
+}
+
+Result<std::int64_t> ConsumeQueue::offset_of(std::int64_t number) {
+  if (type_ == QueueType::kSimple) {
+    return number;
+  }
+  const std::int64_t max = max_offset();  // first: a unit that comes meanwhile lies behind it
+  TENON_TRY(const auto placed, unit_at(number));
+  return placed ? placed->offset : max;
+}
+
+Result<std::int64_t> ConsumeQueue::record_after(std::int64_t offset) {
+  TENON_TRY(const std::int64_t number, number_of(offset));
+  TENON_TRY(const auto own, unit_at(number));
+  if (!own || own->offset > offset) {
+    return offset + 1;  // its file has just expired
+  }
+  TENON_TRY(const auto after, unit_at(number + 1));
+  return std::max(after ? after->offset : own->end(), offset + 1);
+}
+
+Result<std::size_t> ConsumeQueue::read_batches(std::int64_t offset, Unit* out, std::size_t n) {
+  const std::int64_t max = max_offset();
+  std::size_t got = 0;
+  TENON_TRY(std::int64_t number, number_of(offset));
+  while (got < n && offset < max) {
+    TENON_TRY(const auto placed, unit_at(number++));
+    if (!placed) {
+      break;
+    }
+    for (; got < n && offset < placed->end(); ++offset) {
+      out[got++] = offset < placed->offset ? store_format::kFillerUnit : placed->unit;
+    }
+  }
+  return got;
+}
+
+Result<> ConsumeQueue::put_batch(const PlacedUnit& placed) {
+  const std::int64_t number = end_unit();
+  TENON_TRY(make_room(number));
+  store_format::store_batch_unit(tail_at_, placed);
+  note_written(placed.unit, placed.store_ms);
+  if (number == first_unit()) {
+    batch_min_.store(placed.offset, std::memory_order_release);
+    min_phys_.store(placed.unit.phys, std::memory_order_relaxed);
+  }
+  max_.store(number + 1, std::memory_order_release);
+  batch_max_.store(placed.end(), std::memory_order_release);
+  return ok();
+}
+
+Result<> ConsumeQueue::settle_offsets(std::int64_t if_empty) {
+  if (type_ == QueueType::kBatch) {
+    TENON_TRY(const auto last, unit_at(end_unit() - 1));
+    batch_max_.store(last ? last->end() : if_empty, std::memory_order_release);
+    TENON_TRY(set_first_unit(first_unit()));
+  }
+  rebuild_counter();
+  return ok();
+}
+
+Result<> ConsumeQueue::set_first_unit(std::int64_t number) {
+  TENON_TRY(const std::int64_t offset, offset_of(number));
+  min_.store(number, std::memory_order_release);
+  batch_min_.store(offset, std::memory_order_release);
+  return ok();
+}
+
+}  // namespace tenon::store_file

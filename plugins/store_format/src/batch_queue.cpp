@@ -1,0 +1,94 @@
+#include "tenon/store_format/batch_queue.h"
+
+#include "tenon/proto/json.h"
+#include "tenon/proto/properties.h"
+#include "tenon/store_format/names.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <fstream>
+#include <sstream>
+
+namespace tenon::store_format {
+
+namespace {
+
+constexpr std::int16_t kInnerCountMax = std::numeric_limits<std::int16_t>::max();
+constexpr std::int64_t kBatchOffsetMax = std::numeric_limits<std::int64_t>::max() - kInnerCountMax;
+constexpr std::string_view kBatchQueueType = "BatchCQ";
+
+std::string text_of_file(const std::string& path) {
+  std::ostringstream text;
+  text << std::ifstream(path, std::ios::binary).rdbuf();
+  return std::move(text).str();
+}
+
+}  // namespace
+
+PlacedUnit load_batch_unit(const std::uint8_t* p) noexcept {
+  const PlacedUnit placed{.unit = load_unit(p),
+                          .offset = load_be<std::int64_t>(p + 28),
+                          .count = load_be<std::int16_t>(p + 36),
+                          .store_ms = load_be<std::int64_t>(p + 20)};
+  const bool possible = placed.offset >= 0 && placed.offset <= kBatchOffsetMax && placed.count > 0;
+  return possible ? placed : PlacedUnit{};
+}
+
+void store_batch_unit(std::uint8_t* p, const PlacedUnit& placed) noexcept {
+  store_be(p + 20, placed.store_ms);
+  store_be(p + 28, placed.offset);
+  store_be(p + 36, static_cast<std::int16_t>(placed.count));
+  store_be(p + 38, std::int32_t{-1});
+  store_be(p + 42, std::int32_t{0});
+  store_unit(p, placed.unit);
+}
+
+std::int32_t offsets_taken_by(const proto::MessageView& m, QueueType type) noexcept {
+  if (type == QueueType::kSimple || (m.sys_flag & proto::sys_flag::kInnerBatch) == 0 ||
+      m.queue_offset > kBatchOffsetMax) {
+    return 1;
+  }
+  const auto number = [&](std::string_view name) {
+    return number_of(proto::find_property(m.properties, name).value_or(""));
+  };
+  const std::uint64_t count = number(proto::prop::kInnerNum).value_or(0);
+  // A copy of an inner batch, in another queue, still names the offset of the original.
+  const bool here = number(proto::prop::kInnerBase) == static_cast<std::uint64_t>(m.queue_offset);
+  return here && count > 0 && count <= kInnerCountMax ? static_cast<std::int32_t>(count) : 1;
+}
+
+TopicNames configured_batch_topics(const std::string& root) {
+  const std::string path = root + "/config/topics.json";
+  const std::string texts[] = {text_of_file(path), text_of_file(path + ".bak")};
+  TopicNames topics;
+  if (std::none_of(std::begin(texts), std::end(texts), [](const std::string& text) {
+        return text.find(kBatchQueueType) != std::string::npos;
+      })) {
+    return topics;  // without parsing thousands of topics
+  }
+  for (const std::string& text : texts) {
+    if (const auto document = proto::JsonDocument::parse(text)) {
+      const proto::JsonNode table = document.value().root()["topicConfigTable"];
+      for (std::size_t i = 0; i < table.size(); ++i) {
+        const auto [name, topic] = table.member(i);
+        if (topic["attributes"]["queue.type"].string() == kBatchQueueType) {
+          topics.emplace(name);
+        }
+      }
+      break;
+    }
+  }
+  return topics;
+}
+
+Error two_types_error(const std::string& root, const std::string& topic) {
+  return Error{Errc::kCorrupt,
+               fmt::format("topic {} has queues in {} and in {}: move away those that do not fit "
+                           "its queue.type in config/topics.json; nothing was changed",
+                           topic,
+                           queues_folder(root, QueueType::kSimple),
+                           queues_folder(root, QueueType::kBatch))};
+}
+
+}  // namespace tenon::store_format
