@@ -210,6 +210,11 @@ Result<> Topics::update(proto::TopicConfig config) {
              config.read_queue_count,
              config.write_queue_count,
              config.perm);
+    // Trap: a 5.x broker that gets the folder back needs its attributes, queue.type above all.
+    if (const auto old = topics_.find(config.name); old != topics_.end()) {
+      const auto& extra = old->second->config().extra;
+      config.extra.insert(extra.begin(), extra.end());
+    }
     put_locked(std::move(config));
     bump_locked();
   }

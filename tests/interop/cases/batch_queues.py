@@ -1,0 +1,113 @@
+"""Topics of 5.x with queue.type=BatchCQ: written by the Java broker, taken over by Tenon, given back, taken over again."""
+import os
+import time
+
+from lib import cluster as clusters
+from lib import messages as msg
+from lib import remoting
+from lib.clients import write_messages
+from lib.runner import case
+
+from .clients import create_topic, wait_routed
+from .store import tool
+from .way_back import batch_part
+
+JAVA = ["mappedFileSizeCommitLog=4096", "mappedFileSizeConsumeQueue=2000", "mapperFileSizeBatchConsumeQueue=368", "maxHashSlotNum=200", "maxIndexNum=800", "fileReservedTime=87600",
+        "diskMaxUsedSpaceRatio=95", "cleanFileForciblyEnable=false", "timerWheelEnable=false"]
+SEND_BACK, SEARCH_OFFSET = 36, 29
+QUEUES = [("Batches", 0), ("Batches", 1), ("Batches", 2), ("Mixed", 0), ("Unused", 0)]
+
+
+def create_batch_topic(c, topic, queues):
+    a = c.call(remoting.UPDATE_TOPIC, {"topic": topic, "defaultTopic": "TBW102", "readQueueNums": queues, "writeQueueNums": queues, "perm": 6, "topicFilterType": "SINGLE_TAG",
+                                       "topicSysFlag": 0, "order": "false", "attributes": "+queue.type=BatchCQ"})
+    assert a.code == 0, (a.code, a.remark)
+
+
+def send_batch(c, topic, queue, count):
+    """As a 5.x client does: with a unique key of the whole. @return its queue offset"""
+    time.sleep(0.002)  # a store time of its own
+    key = f"U{time.time_ns()}"
+    a = c.call(remoting.SEND_BATCH, c.send_header(topic, queue, {"UNIQ_KEY": key}, batch=True), b"".join(batch_part(b"part %d" % i, {"TAGS": "T"}) for i in range(count)))
+    assert a.code == 0, (a.code, a.remark)
+    offset = int(a.ext["queueOffset"])
+    clusters.wait_for("the dispatch", lambda: c.offset(remoting.MAX_OFFSET, topic, queue) == offset + count)
+    return offset
+
+
+def answers(c, queues):
+    """What a broker says of each queue, and to pulls from each of its offsets."""
+    out = {}
+    for where in queues:
+        out[where, "bounds"] = low, high = c.offset(remoting.MIN_OFFSET, *where), c.offset(remoting.MAX_OFFSET, *where)
+        records = c.read_queue(*where)
+        out[where, "records"] = [r.raw for r in records]
+        out[where, "times"] = [c.offset(SEARCH_OFFSET, *where, timestamp=r.stored) for r in records if "INNER_NUM" in r.props]
+        for at in range(low, high):
+            a = c.pull(*where, at, count=1)
+            out[where, at] = a.code, a.ext["nextBeginOffset"], a.body
+    a = c.pull("Batches", 0, 0, count=9)
+    out["as many as fit"] = a.ext["nextBeginOffset"], a.body
+    a = c.call(SEND_BACK, {"offset": 0, "group": "BatchGroup", "delayLevel": 0, "originTopic": "Batches", "unitMode": "false", "maxReconsumeTimes": 16})
+    out["send back"] = a.code, a.remark
+    return out
+
+
+def differences(theirs, ours):
+    return [f"{k}: Java {theirs.get(k)!r:.200}, Tenon {ours.get(k)!r:.200}" for k in {**theirs, **ours} if theirs.get(k) != ours.get(k)]
+
+
+def write_with_java(ctx, messages):
+    """Leaves the folder that is recorded as tests/data/store/v5-batch. @return the stopped broker, its answers"""
+    java = ctx.keep(clusters.Java(ctx.temp("java"), version="5.3.3", settings=JAVA).start())
+    with remoting.Client(java.broker) as c:
+        for topic, queues in (("Batches", 2), ("Mixed", 1), ("Unused", 1), ("OfClient", 1)):
+            create_batch_topic(c, topic, queues)
+        for i in range(40):
+            send_batch(c, "Batches", 0, i % 5 + 1)
+        send_batch(c, "Batches", 1, 70)
+        for _ in range(2):
+            send_batch(c, "Mixed", 0, 3)
+            assert c.send("Mixed", b"single", 0).code == 0
+    wait_routed(java, "OfClient")
+    run = ctx.client("java-5.3.3", "produce", java.namesrv, messages=write_messages(ctx.folder, messages), batch=1)
+    assert run.wait(60) == 0, run.describe()
+    with remoting.Client(java.broker) as c:
+        assert [r.props.get("INNER_NUM") for r in c.read_queue("OfClient", 0)] == [str(len(messages))]
+        said = answers(c, [("Batches", 0), ("Batches", 1), ("Mixed", 0)])
+    java.stop()
+    return java, said
+
+
+@case("batch-queues", needs=("java",))
+def batch_queues(ctx):
+    """Both brokers give the same answers on each other's batch queues, and go on in them."""
+    messages = [msg.Message("OfClient", f"m{i}", f"text:body{i}", tags="TagA", keys=f"k{i}") for i in range(8)]
+    java, said = write_with_java(ctx, messages)
+    tenon = clusters.Tenon(ctx.temp("tenon"))
+    clusters.copy_store(java.store, tenon.store)
+    ctx.keep(tenon.start())
+    with remoting.Client(tenon.broker) as c:
+        ctx.sub("tenon-serves", differences(said, answers(c, [("Batches", 0), ("Batches", 1), ("Mixed", 0)])))
+        run = ctx.client("java-5.3.3", "consume", tenon.namesrv, group="OfClientGroup", topic="OfClient", count=len(messages), timeout=60)
+        run.wait(70)
+        ctx.sub("java-client-unwraps", msg.compare(messages, run.received()))
+        create_topic(tenon, "Batches", 3)
+        assert [send_batch(c, *where, 10) for where in QUEUES] == [120, 70, 0, 8, 0]
+        assert all(c.send(topic, b"single", queue).code == 0 for topic, queue in QUEUES)
+        said = answers(c, QUEUES)
+    tenon.kill()
+    back = clusters.Java(ctx.temp("back"), version="5.3.3", namesrv=f"127.0.0.1:{clusters.free_port()}", settings=JAVA)
+    os.rename(tenon.store, back.store)
+    ctx.keep(back.start())
+    with remoting.Client(back.broker) as c:
+        ctx.sub("java-serves", differences(answers(c, QUEUES), said))
+        assert [send_batch(c, *where, 4) for where in QUEUES] == [131, 81, 11, 19, 11]
+        said = answers(c, QUEUES)
+    back.kill()
+    os.rename(back.store, tenon.store)
+    tenon.start()
+    with remoting.Client(tenon.broker) as c:
+        ctx.sub("tenon-serves-again", differences(said, answers(c, QUEUES)))
+    tenon.stop()
+    assert "all is well" in tool("check", tenon.store)
