@@ -46,6 +46,8 @@ struct MessageBlock {
 
   /// A view of each slot; together they own the block.
   static std::vector<MessageView> share(std::unique_ptr<MessageBlock> block);
+  /// The messages of a well-formed inner batch; of any other record, itself.
+  static std::vector<MessageView> messages_in(const MessageView& record);
   static const MessageSlot& slot_of(const MessageView& v) noexcept { return *v.slot_; }
 };
 
@@ -55,5 +57,9 @@ std::vector<MessageView> decode_messages(std::span<const std::byte> bytes,
                                          std::shared_ptr<const void> keep,
                                          std::string_view broker,
                                          const NameSpace& names = {});
+
+/// Replaces each inner batch of a 5.x topic with queue.type=BatchCQ by its messages, as the Java client
+/// does (spec: store §5.5).
+void unwrap_batches(std::vector<MessageView>& pulled);
 
 }  // namespace tenon::sdk::detail

@@ -5,6 +5,8 @@
 #include "tenon/proto/properties.h"
 #include "tenon/sdk/message.h"
 
+#include <algorithm>
+
 namespace tenon::sdk {
 namespace detail {
 
@@ -40,6 +42,12 @@ std::size_t count_records(std::span<const std::byte> bytes) noexcept {
     ++n;
   }
   return n;
+}
+
+constexpr std::int32_t kWrapped = proto::sys_flag::kInnerBatch | proto::sys_flag::kNeedUnwrap;
+
+bool is_wrapped(const MessageView& record) noexcept {
+  return (MessageBlock::slot_of(record).m.sys_flag & kWrapped) == kWrapped;
 }
 
 }  // namespace
@@ -85,6 +93,46 @@ std::vector<MessageView> decode_messages(std::span<const std::byte> bytes,
     block->size = i + 1;
   }
   return MessageBlock::share(std::move(block));
+}
+
+std::vector<MessageView> MessageBlock::messages_in(const MessageView& record) {
+  std::vector<proto::BatchEntry> entries;
+  proto::BatchReader reader(is_wrapped(record) ? record.body_bytes()
+                                               : std::span<const std::byte>());
+  for (proto::BatchEntry entry; reader.next(entry);) {
+    entries.push_back(entry);
+  }
+  if (entries.empty() || !reader.ok()) {
+    return {record};
+  }
+  auto block = std::make_unique<MessageBlock>();
+  block->keep = std::make_shared<MessageView>(record);
+  block->broker = record.block_->broker;
+  block->names = record.block_->names;
+  block->slots = std::make_unique<MessageSlot[]>(entries.size());
+  for (const proto::BatchEntry& entry : entries) {
+    MessageSlot& slot = block->slots[block->size];
+    slot.topic = record.slot_->topic;
+    slot.m = record.slot_->m;
+    slot.m.queue_offset += static_cast<std::int64_t>(block->size++);
+    slot.m.sys_flag &= ~(kWrapped | proto::sys_flag::kCompressed);
+    slot.m.flag = entry.flag;
+    slot.m.body = entry.body;
+    slot.m.properties = entry.properties;
+  }
+  return share(std::move(block));
+}
+
+void unwrap_batches(std::vector<MessageView>& pulled) {
+  if (std::none_of(pulled.begin(), pulled.end(), is_wrapped)) {
+    return;
+  }
+  std::vector<MessageView> messages;
+  for (const MessageView& record : pulled) {
+    const std::vector<MessageView> inner = MessageBlock::messages_in(record);
+    messages.insert(messages.end(), inner.begin(), inner.end());
+  }
+  pulled = std::move(messages);
 }
 
 }  // namespace detail

@@ -184,6 +184,7 @@ void ConsumerCore::on_found(const QueueStatePtr& state,
                             const net::BufferRef& keep) {
   std::vector<MessageView> messages =
       decode_messages(response.body, keep, state->queue.broker, client_.names());
+  unwrap_batches(messages);
   if (const SubscriptionPtr wanted = subscription(state->queue.topic)) {
     filter_by_tag(wanted->tags, messages);
   }

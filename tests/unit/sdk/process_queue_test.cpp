@@ -234,6 +234,31 @@ TEST_SUITE("sdk/message_view") {
     CHECK(all[0].body().empty());
   }
 
+  TEST_CASE("an inner batch is taken apart, one that is cut short stays whole") {
+    std::string body;
+    proto::append_batch_entry(body, 0, "one", "");
+    proto::append_batch_entry(body, 0, "two", "TAGS\x01second");
+    for (const bool whole : {true, false}) {
+      proto::MessageRecord r;
+      r.topic = "T";
+      r.queue_offset = 5;
+      r.sys_flag = proto::sys_flag::kInnerBatch | proto::sys_flag::kNeedUnwrap;
+      r.body = tenon::as_bytes(body).first(body.size() - (whole ? 0 : 1));
+      auto bytes = std::make_shared<std::string>(proto::encoded_message_bytes(r), '\0');
+      proto::encode_message(r, reinterpret_cast<std::byte*>(bytes->data()));
+      *bytes += encoded({7});
+      auto all = detail::decode_messages(tenon::as_bytes(*bytes), bytes, "b");
+      bytes.reset();
+      detail::unwrap_batches(all);
+      REQUIRE(all.size() == (whole ? 3 : 2));
+      CHECK(all.back().queue_offset() == 7);
+      all.pop_back();
+      CHECK(all.back().queue_offset() == (whole ? 6 : 5));
+      CHECK(all.back().tag() == (whole ? "second" : ""));
+      CHECK(all.back().body() == (whole ? "two" : tenon::as_text(r.body)));
+    }
+  }
+
   TEST_CASE("records behind a damaged one are left out") {
     auto good = messages({1});
     std::string text;
