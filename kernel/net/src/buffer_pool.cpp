@@ -10,6 +10,30 @@ constexpr std::array<std::size_t, 3> kClassBytes = {
 
 }  // namespace
 
+/// The allocator of a control block that lies in its buffer. Trap: the deleter runs while the block is
+/// still in use, so the buffer goes back only with the block.
+template <class Block>
+struct BufferPool::InBuffer {
+  using value_type = Block;
+
+  InBuffer(ReadBuffer* in, std::shared_ptr<Core> of) noexcept
+      : buffer(in),
+        core(std::move(of)) {}
+  template <class Other>
+  explicit InBuffer(const InBuffer<Other>& other) noexcept
+      : InBuffer(other.buffer, other.core) {}
+  bool operator==(const InBuffer&) const = default;
+
+  Block* allocate(std::size_t) noexcept {
+    static_assert(sizeof(Block) <= sizeof(ReadBuffer::control));
+    return static_cast<Block*>(static_cast<void*>(buffer->control.data()));
+  }
+  void deallocate(Block*, std::size_t) { core->give_back(std::unique_ptr<ReadBuffer>(buffer)); }
+
+  ReadBuffer* buffer;
+  std::shared_ptr<Core> core;
+};
+
 BufferPool::BufferPool(std::size_t keep_bytes)
     : core_(std::make_shared<Core>()) {
   core_->keep_bytes_max = keep_bytes;
@@ -35,8 +59,8 @@ std::shared_ptr<ReadBuffer> BufferPool::take(std::size_t bytes) {
     buffer->data = std::make_unique_for_overwrite<std::byte[]>(capacity);
     buffer->capacity = capacity;
   }
-  return {buffer.release(),
-          [core = core_](ReadBuffer* b) { core->give_back(std::unique_ptr<ReadBuffer>(b)); }};
+  ReadBuffer* const taken = buffer.release();
+  return {taken, [](ReadBuffer*) {}, InBuffer<ReadBuffer>(taken, core_)};
 }
 
 std::size_t BufferPool::kept_bytes() const {

@@ -13,6 +13,8 @@ namespace tenon::net {
 struct ReadBuffer {
   std::unique_ptr<std::byte[]> data{};
   std::size_t capacity = 0;
+  /// Room for the control block of the shared_ptr, so that a buffer from the pool costs no allocation.
+  alignas(std::max_align_t) std::array<std::byte, 64> control{};
 };
 
 /// One per I/O thread. Buffers may outlive the pool. Thread: take() the owner, release by any.
@@ -39,6 +41,9 @@ class BufferPool {
     void give_back(std::unique_ptr<ReadBuffer> buffer);
     void make_room(std::size_t index);
   };
+  template <class Block>
+  struct InBuffer;
+
   std::shared_ptr<Core> core_;
 };
 

@@ -6,7 +6,7 @@
 namespace tenon::net {
 namespace {
 
-constexpr std::size_t kSpareMinBytes = 512;
+constexpr std::size_t kSpareMinBytes = 256;
 constexpr std::size_t kSpareMaxBytes = 256u * 1024;
 
 std::span<const std::byte> piece_of(const OutFrame& frame, std::size_t index) noexcept {

@@ -106,11 +106,13 @@ void RpcClientImpl::oneway_within(std::string_view address,
                                   std::chrono::milliseconds connect_wait,
                                   RpcCallback done,
                                   std::size_t lane) {
-  RpcTimes times;
-  times.now_ms = steady_ms();
-  times.connect_wait_ms = std::max<std::int64_t>(connect_wait.count(), 1);
-  times.deadline_ms = times.now_ms + times.connect_wait_ms;
-  hand_over(address, encode, times, std::move(done), lane, &RpcSession::oneway_within);
+  const auto wait = std::max(connect_wait, std::chrono::milliseconds(1));
+  hand_over(address,
+            encode,
+            times_from_now(wait, wait),
+            std::move(done),
+            lane,
+            &RpcSession::oneway_within);
 }
 
 void RpcClientImpl::hand_over(std::string_view address,

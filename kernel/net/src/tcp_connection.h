@@ -101,7 +101,7 @@ class TcpConnection final : public Connection, public Closable {
   /// Appends one encoded request to what is queued. On an I/O thread it is written at the end of
   /// the event, elsewhere by whoever finds the socket idle. Thread: any.
   Append append(const RpcEncoder& encode, std::int32_t opaque);
-  void pump_appended() { pump(Writer::kCaller); }
+  void pump_appended();
 
   /// The I/O thread stops watching the socket, until end_loan() or until it has to wait for room to
   /// write. Null: not now. Thread: its I/O thread, in on_commands.
@@ -149,6 +149,7 @@ class TcpConnection final : public Connection, public Closable {
   void stamp() noexcept { last_io_ms_.store(coarse_ms(), std::memory_order_relaxed); }
   void mark(IoThreadImpl& here);
   void write_queued(Writer who);
+  void write_unqueued(std::string& bytes, Writer who);
   void pump(Writer who);
   int write_active();
   bool next_active(Writer who);
@@ -200,6 +201,7 @@ class TcpConnection final : public Connection, public Closable {
   bool serve_posted_ = false;          ///< guarded by out_mutex_: our thread will call serve()
   bool out_closed_ = false;            ///< guarded by out_mutex_
   OutBatch active_{};                  ///< of the writer
+  std::string request_{};              ///< of a caller that is the writer and found nothing queued
 };
 
 }  // namespace tenon::net

@@ -20,11 +20,13 @@ constexpr std::size_t kPlainMaxBytes = 256u * 1024;  ///< a new string is begun 
 constexpr int kPumpRoundsMax = 32;
 
 int send_some(int fd, std::span<iovec> pieces, std::size_t& written) noexcept {
+  constexpr int kFlags = MSG_NOSIGNAL | MSG_DONTWAIT;
   msghdr message{};
   message.msg_iov = pieces.data();
   message.msg_iovlen = pieces.size();
   for (;;) {
-    const ssize_t n = ::sendmsg(fd, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
+    const ssize_t n = pieces.size() == 1 ? ::send(fd, pieces[0].iov_base, pieces[0].iov_len, kFlags)
+                                         : ::sendmsg(fd, &message, kFlags);
     if (n >= 0) {
       written = static_cast<std::size_t>(n);
       return 0;
@@ -64,28 +66,51 @@ void TcpConnection::flush() {
     }
     writer_ = Writer::kIoThread;
   }
-  iovec all{out_.data(), out_.size()};
+  write_unqueued(out_, Writer::kIoThread);
+  if (kind_ == Kind::kServer) {
+    thread_->give_string(std::move(out_));
+    out_ = std::string{};
+  }
+}
+
+/// As the writer, with nothing before them: bytes that the socket takes at once never become a frame of
+/// the queue. Leaves `bytes` empty before it leaves the writer's place.
+void TcpConnection::write_unqueued(std::string& bytes, Writer who) {
+  iovec all{bytes.data(), bytes.size()};
   std::size_t written = 0;
   const int error = send_some(fd_, {&all, 1}, written);
   if (error == 0) {
     stamp();
   }
-  if (written < out_.size()) {
-    last_write_ms_.store(coarse_ms(), std::memory_order_relaxed);
-    added(out_.size() - written);
-    active_.push(QueuedFrame(OutFrame{out_.substr(written), {}, {}}));
-    if (error == 0 || error == EAGAIN) {
-      blocked(Writer::kIoThread);
-    } else {
-      write_failed(Writer::kIoThread, error);
+  if (written == bytes.size()) {
+    bytes.clear();
+    if (who == Writer::kCaller && bytes.capacity() > kPlainMaxBytes) {
+      bytes.shrink_to_fit();
     }
-  } else if (next_active(Writer::kIoThread)) {
-    pump(Writer::kIoThread);
+    if (next_active(who)) {
+      pump(who);
+    }
+    return;
   }
-  out_.clear();
-  if (kind_ == Kind::kServer) {
-    thread_->give_string(std::move(out_));
-    out_ = std::string{};
+  last_write_ms_.store(coarse_ms(), std::memory_order_relaxed);
+  added(bytes.size() - written);
+  if (kind_ == Kind::kServer) {  // a slow reader holds no more memory than is counted against it
+    bytes.erase(0, std::exchange(written, 0)).shrink_to_fit();
+  }
+  active_.push(QueuedFrame(OutFrame{std::exchange(bytes, {}), {}, {}}));
+  active_.advance(written);
+  if (error == 0 || error == EAGAIN) {
+    blocked(who);
+  } else {
+    write_failed(who, error);
+  }
+}
+
+void TcpConnection::pump_appended() {
+  if (request_.empty()) {
+    pump(Writer::kCaller);
+  } else {
+    write_unqueued(request_, Writer::kCaller);
   }
 }
 
@@ -127,6 +152,11 @@ TcpConnection::Append TcpConnection::append(const RpcEncoder& encode, std::int32
     const std::scoped_lock lock(out_mutex_);
     if (out_closed_) {
       return Append::kClosed;
+    }
+    if (!in_event && writer_ == Writer::kNone && queued_.empty()) {
+      encode(request_, opaque);
+      writer_ = Writer::kCaller;
+      return Append::kPump;
     }
     std::string& tail = plain_tail_locked();
     const std::size_t before = tail.size();
