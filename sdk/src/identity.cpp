@@ -3,6 +3,7 @@
 #include "tenon/proto/message.h"
 
 #include <chrono>
+#include <cstring>
 #include <ctime>
 
 #include <arpa/inet.h>
@@ -130,9 +131,7 @@ std::uint32_t MessageIds::month_ms(std::int64_t now_ms) noexcept {
 }
 
 void MessageIds::next(std::int64_t now_ms, char* out) noexcept {
-  for (std::size_t i = 0; i < prefix_.size(); ++i) {
-    out[i] = prefix_[i];
-  }
+  std::memcpy(out, prefix_.data(), prefix_.size());
   put_hex(out + 20, month_ms(now_ms), 8);
   put_hex(out + 28, counter_.fetch_add(1, std::memory_order_relaxed) & 0xffff, 4);
 }

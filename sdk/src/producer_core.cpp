@@ -46,7 +46,7 @@ Result<Receipt> wait_for_receipt(Start&& start_it) {
   }
   Waiter& waiter = this_waiter;
   waiter.ready.store(0, std::memory_order_relaxed);
-  start_it([&waiter](Result<Receipt> r) {
+  start_it([&waiter](Result<Receipt>&& r) {
     waiter.result.emplace(std::move(r));
     // Not release only: notify_one() looks whether anybody waits, and that must not be before the
     // waiter can see the value. A wake-up would be lost and the caller hang.
@@ -214,7 +214,7 @@ Result<std::string> ProducerCore::wire_topic(std::string_view topic) const {
 
 SendOp* ProducerCore::begin(SendForm form,
                             std::string_view topic,
-                            Callback done,
+                            Callback&& done,
                             const SendOptions& how,
                             std::size_t body_bytes) {
   SendOp* op = pool_.acquire();
@@ -282,8 +282,8 @@ Result<void> ProducerCore::fill(SendOp& op, Message&& message) {
   return {};
 }
 
-void ProducerCore::start(Message message,
-                         Callback done,
+void ProducerCore::start(Message&& message,
+                         Callback&& done,
                          const SendOptions& how,
                          SendForm form,
                          const SendExtras* extras) {
@@ -394,7 +394,7 @@ void ProducerCore::choose_by_callable(SendOp* op) {
   attempt(op);
 }
 
-Result<Receipt> ProducerCore::send(Message message,
+Result<Receipt> ProducerCore::send(Message&& message,
                                    const SendOptions& how,
                                    const SendExtras* extras) {
   return wait_for_receipt([&](Callback done) {

@@ -49,12 +49,14 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   const std::string& group() const noexcept { return options_.group; }
   const ProducerOptions& options() const noexcept { return options_; }
 
-  void start(Message message,
-             Callback done,
+  void start(Message&& message,
+             Callback&& done,
              const SendOptions& how,
              SendForm form,
              const SendExtras* extras = nullptr);
-  Result<Receipt> send(Message message, const SendOptions& how, const SendExtras* extras = nullptr);
+  Result<Receipt> send(Message&& message,
+                       const SendOptions& how,
+                       const SendExtras* extras = nullptr);
   Result<void> send_oneway(Message message, const SendOptions& how);
   Result<Receipt> send_raw(RawMessage message);
   Result<std::string> recall(std::string_view topic, std::string_view handle);
@@ -127,7 +129,7 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   TopicSlotPtr make_slot(const TopicInfoPtr& info);
   SendOp* begin(SendForm form,
                 std::string_view topic,
-                Callback done,
+                Callback&& done,
                 const SendOptions& how,
                 std::size_t body_bytes);
   Result<void> check_room(std::size_t body_bytes) const;
@@ -169,7 +171,7 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
     return op.shown_topic.empty() ? op.topic : op.shown_topic;
   }
 
-  void complete(SendOp* op, Result<Receipt> result);
+  void complete(SendOp* op, Result<Receipt>&& result);
   struct Cancelled {
     Callback done;
     Error error;
@@ -180,7 +182,7 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   bool is_quiet();
   bool has_open();
   void wait_for_others();
-  void run_callback(Callback done, Result<Receipt> result);
+  void run_callback(Callback&& done, Result<Receipt>&& result);
   void post(Function<void()> callback);
   bool run_posted();
   struct PendingRequest;

@@ -65,7 +65,7 @@ void ProducerCore::wait_for_others() {
   inside_.fetch_sub(waits);
 }
 
-void ProducerCore::run_callback(Callback done, Result<Receipt> result) {
+void ProducerCore::run_callback(Callback&& done, Result<Receipt>&& result) {
   if (done) {  // the caller of a one-way send may have returned long ago
     const Inside inside(*this);
     guarded_hook([&] { done(std::move(result)); }, "a send callback");
@@ -103,7 +103,7 @@ bool ProducerCore::run_posted() {
   return true;
 }
 
-void ProducerCore::complete(SendOp* op, Result<Receipt> result) {
+void ProducerCore::complete(SendOp* op, Result<Receipt>&& result) {
   const Inside inside(*this);  // first, or stop() would see neither the operation nor its callback
   std::uint8_t expected = SendOp::kActive;
   if (!op->state.compare_exchange_strong(expected, SendOp::kCompleting)) {

@@ -184,7 +184,9 @@ void ProducerCore::attempt(SendOp* op) {
     see_begin(*op);
   }
   op->may_switch = may_switch(*op, remaining);
-  op->attempt_ns = client_.clock().mono_ns();
+  if (faults_ || selector_ || op->seen) {  // who asks how long it took
+    op->attempt_ns = client_.clock().mono_ns();
+  }
   op->outcome_unknown = true;
   if (op->state.load() != SendOp::kActive) {
     release(op);  // stop() has said that nothing was sent, so nothing is
@@ -347,7 +349,9 @@ void ProducerCore::on_response(SendOp* op, const proto::CommandView& response) {
 
 Receipt ProducerCore::make_receipt(const SendOp& op, const proto::CommandView& response) const {
   using Code = proto::ResponseCode;
-  Receipt r;
+  Receipt r{.id = op.id,
+            .offset_id = std::string(response.field("msgId").value_or("")),
+            .queue = {shown_topic(op), broker_name(op), op.header.queue_id}};
   if (response.code == Code::kFlushDiskTimeout) {
     r.status = SendStatus::kFlushDiskTimeout;
   } else if (response.code == Code::kFlushSlaveTimeout) {
@@ -355,12 +359,8 @@ Receipt ProducerCore::make_receipt(const SendOp& op, const proto::CommandView& r
   } else if (response.code == Code::kSlaveNotAvailable) {
     r.status = SendStatus::kSlaveNotAvailable;
   }
-  r.id = op.id;
-  r.queue = {shown_topic(op), broker_name(op), op.header.queue_id};
   for (const proto::Field& f : response.fields) {
-    if (f.key == "msgId") {
-      r.offset_id = f.value;
-    } else if (f.key == "queueId") {
+    if (f.key == "queueId") {
       r.queue.id = proto::parse_int(f.value).value_or(r.queue.id);
     } else if (f.key == "queueOffset") {
       r.queue_offset = proto::parse_long(f.value).value_or(-1);

@@ -3,6 +3,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/proto/command.h"
 
+#include <algorithm>
 #include <charconv>
 
 namespace tenon::sdk {
@@ -10,24 +11,26 @@ namespace {
 
 // -- binary header: entries of key length i16, key, value length i32, value --
 
-void put_entry(std::string& out, std::string_view key, std::string_view value) {
-  char lengths[4];
-  store_be(lengths, static_cast<std::uint16_t>(key.size()));
-  out.append(lengths, 2);
-  out.append(key);
-  store_be(lengths, static_cast<std::uint32_t>(value.size()));
-  out.append(lengths, 4);
-  out.append(value);
+constexpr std::size_t kEntryHeadBytes = 7;  ///< all keys of a send are one letter
+constexpr std::size_t kDigitsMax = 20;
+
+/// These three write at `at`, where there is room, and return the end.
+char* put_entry_head(char* at, char key, std::size_t value_bytes) noexcept {
+  store_be(at, std::uint16_t{1});
+  at[2] = key;
+  store_be(at + 3, static_cast<std::uint32_t>(value_bytes));
+  return at + kEntryHeadBytes;
 }
 
-std::string_view digits(char (&room)[24], std::int64_t value) noexcept {
-  const auto end = std::to_chars(room, room + sizeof room, value).ptr;
-  return {room, static_cast<std::size_t>(end - room)};
+char* put_entry(char* at, char key, std::string_view value) noexcept {
+  return std::copy(value.begin(), value.end(), put_entry_head(at, key, value.size()));
 }
 
-void put_entry(std::string& out, char key, std::int64_t value) {
-  char room[24];
-  put_entry(out, std::string_view(&key, 1), digits(room, value));
+char* put_entry(char* at, char key, std::int64_t value) noexcept {
+  char* const text = at + kEntryHeadBytes;
+  char* const end = std::to_chars(text, text + kDigitsMax, value).ptr;
+  put_entry_head(at, key, static_cast<std::size_t>(end - text));
+  return end;
 }
 
 void encode_binary(std::string& out,
@@ -36,20 +39,23 @@ void encode_binary(std::string& out,
                    const SendHeader& h,
                    std::span<const std::byte> body) {
   constexpr std::size_t kPlain = 21;  // code … remark length, ext length
+  constexpr std::size_t kEntriesMaxBytes = 8 * (kEntryHeadBytes + kDigitsMax);
   const std::size_t start = out.size();
-  out.resize(start + 8 + kPlain);
-  out.append(fixed.fields);
-  put_entry(out, 'e', h.queue_id);
-  put_entry(out, 'f', h.sys_flag);
-  put_entry(out, 'g', h.born_ms);
-  put_entry(out, 'h', h.flag);
-  put_entry(out, "i", h.properties);
-  put_entry(out, 'j', h.reconsume_times);
+  out.resize(start + 8 + kPlain + fixed.fields.size() + kEntriesMaxBytes + h.properties.size());
+  char* const header = out.data() + start + 8;
+  char* at = std::copy(fixed.fields.begin(), fixed.fields.end(), header + kPlain);
+  at = put_entry(at, 'e', h.queue_id);
+  at = put_entry(at, 'f', h.sys_flag);
+  at = put_entry(at, 'g', h.born_ms);
+  at = put_entry(at, 'h', h.flag);
+  at = put_entry(at, 'i', h.properties);
+  at = put_entry(at, 'j', h.reconsume_times);
   if (h.max_reconsume_times >= 0) {
-    put_entry(out, 'l', h.max_reconsume_times);
+    at = put_entry(at, 'l', h.max_reconsume_times);
   }
-  put_entry(out, "m", h.batch ? "true" : "false");
-  const std::size_t header_bytes = out.size() - start - 8;
+  at = put_entry(at, 'm', h.batch ? "true" : "false");
+  const auto header_bytes = static_cast<std::size_t>(at - header);
+  out.resize(start + 8 + header_bytes);
   out.append(as_text(body));
   char* p = out.data() + start;
   store_be(p, static_cast<std::uint32_t>(out.size() - start - 4));
@@ -64,6 +70,11 @@ void encode_binary(std::string& out,
 }
 
 // -- JSON header --
+
+std::string_view digits(char (&room)[24], std::int64_t value) noexcept {
+  const auto end = std::to_chars(room, room + sizeof room, value).ptr;
+  return {room, static_cast<std::size_t>(end - room)};
+}
 
 void put_json(std::string& out, std::string_view text) {
   out += '"';
@@ -162,7 +173,9 @@ SendHeaderFixed::SendHeaderFixed(HeaderEncoding how,
       {"a", group}, {"b", topic}, {"c", create_key}, {"d", queues}, {"k", "false"}, {"n", broker}};
   for (const auto& [key, value] : entries) {
     if (encoding == HeaderEncoding::kBinary) {
-      put_entry(fields, key, value);
+      const std::size_t start = fields.size();
+      fields.resize(start + kEntryHeadBytes + value.size());
+      put_entry(fields.data() + start, key.front(), value);
     } else {
       put_json_field(fields, key, value);
     }

@@ -117,7 +117,7 @@ Result<TransactionReceipt> TransactionCore::send(Message message, const SendOpti
     return std::move(r).error();
   }
   const SendExtras extra = extras();
-  auto half = producer_->send(message, how, &extra);
+  auto half = producer_->send(Message(message), how, &extra);
   if (!half) {
     return std::move(half).error();
   }

@@ -90,7 +90,7 @@ constexpr std::array<std::string_view, 55> kReserved{"KEYS",
                                                      "DLQ_ORIGIN_MESSAGE_ID"};
 
 bool has_separator(std::string_view text) noexcept {
-  return text.find_first_of("\x01\x02") != std::string_view::npos;
+  return std::any_of(text.begin(), text.end(), [](char c) { return c == '\x01' || c == '\x02'; });
 }
 
 Result<void> check_delay(const Message& m) {

@@ -69,7 +69,7 @@ TEST_SUITE("sdk/blocking") {
     Fixture f;
     f.on_io_thread([&] {
       Message m = to("T");
-      CHECK(f.producer->send(m, {}).error().is(Errc::kInvalidArgument));
+      CHECK(f.producer->send(Message(m), {}).error().is(Errc::kInvalidArgument));
       CHECK(
           f.producer->send_batch(std::span(&m, 1), {}, nullptr).error().is(Errc::kInvalidArgument));
       CHECK(f.producer->request(m, {}).error().is(Errc::kInvalidArgument));

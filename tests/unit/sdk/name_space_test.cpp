@@ -158,7 +158,7 @@ TEST_SUITE("sdk/name_space") {
     Message m;
     m.topic = "T";
     m.body = "x";
-    CHECK(producer->send(m, {}).has_value());
+    CHECK(producer->send(Message(m), {}).has_value());
     CHECK(producer->send_oneway(m, {}).has_value());
     client->heartbeat_blocking();
     std::size_t seen = 0;

@@ -282,15 +282,15 @@ TEST_SUITE("sdk/delay and keys") {
     Fixture f;
     Message m = question();
     m.delay = 2500ms;
-    f.producer->send(m, {}).value();
+    f.producer->send(Message(m), {}).value();
     m.delay = 0ms;
     m.deliver_at = std::chrono::system_clock::time_point(1'700'000'000'123ms);
-    f.producer->send(m, {}).value();
+    f.producer->send(Message(m), {}).value();
     const auto stored = f.cluster.stored({"T", "a", 0});
     CHECK(proto::find_property(stored[0].properties, "TIMER_DELAY_MS") == "2500");
     CHECK(proto::find_property(stored[1].properties, "TIMER_DELIVER_MS") == "1700000000123");
     m.delay_level = 3;
-    CHECK(f.producer->send(m, {}).error().is(Errc::kInvalidArgument));
+    CHECK(f.producer->send(Message(m), {}).error().is(Errc::kInvalidArgument));
     m.delay_level = 0;
     CHECK(f.producer->send_batch(std::span(&m, 1), {}, nullptr).error().is(Errc::kInvalidArgument));
   }
@@ -301,7 +301,7 @@ TEST_SUITE("sdk/delay and keys") {
     Message m = question();
     m.topic = "K";
     for (const char* key : {"TagA", "TagB", "order-1001", "polygenelubricants"}) {
-      const auto r = f.producer->send(m, {.sharding_key = key});
+      const auto r = f.producer->send(Message(m), {.sharding_key = key});
       const int index = hash_queue(key, 4);
       CHECK(r.value().queue == Queue{"K", index < 2 ? "a" : "b", index % 2});
     }
@@ -310,7 +310,7 @@ TEST_SUITE("sdk/delay and keys") {
                                                            : std::nullopt;
     });
     const auto before = f.cluster.requests(RequestCode::kSendMessageV2).size();
-    CHECK_FALSE(f.producer->send(m, {.sharding_key = "TagA"}).has_value());
+    CHECK_FALSE(f.producer->send(Message(m), {.sharding_key = "TagA"}).has_value());
     CHECK(f.cluster.requests(RequestCode::kSendMessageV2).size() == before + 1);
   }
 }

@@ -89,7 +89,7 @@ static_assert(std::is_trivially_destructible_v<SendOptions>,
 /// close() waits for what is in flight instead. Thread: any.
 class TENON_SDK_API Producer {
  public:
-  using Callback = Function<void(Result<Receipt>)>;
+  using Callback = Function<void(Result<Receipt>&&)>;
   using BatchCallback = Function<void(Result<std::vector<Receipt>>)>;
   using ReplyCallback = Function<void(Result<MessageView>)>;
 
