@@ -366,13 +366,14 @@ Result<> refuse_dledger(const std::string& root, const Layout& layout) {
 
 /// Compacted topics of 5.x have a second log, which outlives the commit log (spec: store §21).
 Result<> note_compacted_topics(const std::string& root, Layout& layout) {
-  return for_each_in(
-      root + "/compaction/compactionLog", [&](const fs::directory_entry& e) -> Result<> {
-        layout.notes.push_back(fmt::format(
-            "{} is left alone: the topic is served from the commit log, without compaction",
-            e.path().string()));
-        return ok();
-      });
+  return for_each_in(root + "/compaction/compactionLog",
+                     [&](const fs::directory_entry& e) -> Result<> {
+                       layout.warnings.push_back(
+                           fmt::format("{} is neither read nor written: the topic is served from "
+                                       "the commit log alone, without compaction",
+                                       e.path().string()));
+                       return ok();
+                     });
 }
 
 /// A log outside of the root: a disk that is not mounted must not look like a log without messages,

@@ -35,6 +35,7 @@ struct Layout {
   bool abort = false;
   bool has_lock_file = false;
   std::vector<std::string> notes{};  ///< lines for the log
+  std::vector<std::string> warnings{};
 };
 
 using store_format::ext_folder;

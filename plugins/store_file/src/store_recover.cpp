@@ -129,6 +129,9 @@ Result<> Store::open_files(const Layout& layout, bool crashed) {
   for (const std::string& note : layout.notes) {
     host_.log(LogLevel::kInfo, "{}", note);
   }
+  for (const std::string& warning : layout.warnings) {
+    host_.log(LogLevel::kWarn, "{}", warning);
+  }
   TENON_TRY(const Checkpoint checkpoint, load_checkpoint(options_.root));
   {
     const std::scoped_lock lock(checkpoint_mutex_);

@@ -346,6 +346,15 @@ TEST_SUITE("store_file/faults") {
     CHECK(!fs::exists(root.path() / "lock"));
   }
 
+  TEST_CASE("the log of a compacted topic is left alone, with a warning that names it") {
+    TempFolder root;
+    fs::create_directories(root.path() / "compaction/compactionLog/Prices/0");
+    FakeHost host(root.path());
+    StoreInstance store(tenon_entry_store_file, kId, host);
+    REQUIRE_MESSAGE(store.start() == TENON_OK, store.error());
+    CHECK(host.log_text().find("compactionLog/Prices is neither read") != std::string::npos);
+  }
+
   TEST_CASE("a folder that may not be written is an error that says so") {
     TempFolder root;
     fs::permissions(root.path(),
