@@ -1,5 +1,7 @@
 """Topics of 5.x with queue.type=BatchCQ: written by the Java broker, taken over by Tenon, given back, taken over again."""
+import json
 import os
+import subprocess
 import time
 
 from lib import cluster as clusters
@@ -92,6 +94,9 @@ def batch_queues(ctx):
         run = ctx.client("java-5.3.3", "consume", tenon.namesrv, group="OfClientGroup", topic="OfClient", count=len(messages), timeout=60)
         run.wait(70)
         ctx.sub("java-client-unwraps", msg.compare(messages, run.received()))
+        ours = subprocess.run([os.path.join(clusters.BIN, "tenon"), "--json", "--namesrv", tenon.namesrv, "consume", "-t", "OfClient", "-n", str(len(messages)), "--timeout", "30s"],
+                              stdout=subprocess.PIPE, text=True, check=True)
+        assert sorted(json.loads(line)["body"].encode() for line in ours.stdout.splitlines()) == [msg.body(m.spec) for m in messages], ours.stdout
         create_topic(tenon, "Batches", 3)
         assert [send_batch(c, *where, 10) for where in QUEUES] == [120, 70, 0, 8, 0]
         assert all(c.send(topic, b"single", queue).code == 0 for topic, queue in QUEUES)
