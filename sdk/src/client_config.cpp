@@ -93,7 +93,7 @@ void describe(config::Visitor& v, File& f) {
   v.choice("header_encoding",
            o.header_encoding,
            {{"json", HeaderEncoding::kJson}, {"binary", HeaderEncoding::kBinary}},
-           text("Of send requests."));
+           text("Of sends and consumers' pulls."));
   v.key("plugin_dirs", &o.plugin_dirs, text("Where strategies are looked for first."));
   v.key("route_refresh_ms", &f.route_refresh_ms, milliseconds("Period."));
   v.key("heartbeat_ms", &f.heartbeat_ms, milliseconds("Period."));

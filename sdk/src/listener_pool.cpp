@@ -61,7 +61,9 @@ void ListenerPool::wake(std::size_t slices) {
   }
   // One is enough to begin with: it wakes the next if the calls are long.
   std::unique_lock lock(mutex_);
-  if (sleeping_ == 0) {
+  if (running_ > 0 && mean_ns_ < kShortNs) {
+    watch();  // who runs is back sooner than another wakes, and two would fight for the locks
+  } else if (sleeping_ == 0) {
     add_thread();
   } else if (!std::exchange(waking_, true)) {
     lock.unlock();  // or it would wake up only to wait for the lock

@@ -77,6 +77,9 @@ void ConsumerCore::send_pull(const QueueStatePtr& state, const SubscriptionState
     proto::FrameWriter::Head head;
     head.code = proto::RequestCode::kPullMessage;
     head.opaque = opaque;
+    if (client_.options().header_encoding == HeaderEncoding::kBinary) {
+      head.kind = proto::HeaderKind::kRocketMq;
+    }
     head.language = proto::Language::kCpp;
     proto::FrameWriter w(out, head);
     w.field("consumerGroup", options_.group);

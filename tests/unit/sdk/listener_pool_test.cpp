@@ -113,7 +113,16 @@ TEST_SUITE("sdk/listener_pool") {
         own_timers);
     pool->submit(messages(kShort), nullptr);
     CHECK(pool->drain(10s));
-    pool->submit(messages(kTogether), std::make_shared<int>());
+    SUBCASE("of one pull") {
+      pool->submit(messages(kTogether), std::make_shared<int>());
+    }
+    SUBCASE("that come while it runs") {
+      pool->submit(messages(1), std::make_shared<int>());
+      inside.wait(0);
+      now.advance_ms(5);
+      own_timers.run_due();  // finds nothing waiting, and looks no more
+      pool->submit(messages(kTogether - 1), std::make_shared<int>());
+    }
     CHECK(test::eventually([&] {
       now.advance_ms(5);
       own_timers.run_due();

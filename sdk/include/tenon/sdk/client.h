@@ -63,7 +63,7 @@ struct ClientOptions {
   /// as those of Java's pull consumers, for services that tell the two kinds apart.
   bool stream_requests = false;
   Executor executor{};  ///< runs send callbacks and listeners; empty: I/O threads and own threads
-  HeaderEncoding header_encoding = HeaderEncoding::kBinary;  ///< of send requests
+  HeaderEncoding header_encoding = HeaderEncoding::kBinary;  ///< of sends and consumers' pulls
   std::vector<std::string>
       plugin_dirs{};                     ///< where selector and allocator plug-ins are looked for,
                                          ///< before TENON_PLUGIN_PATH and the default folders
