@@ -102,7 +102,9 @@ std::vector<MessageView> MessageBlock::messages_in(const MessageView& record) {
   for (proto::BatchEntry entry; reader.next(entry);) {
     entries.push_back(entry);
   }
-  if (entries.empty() || !reader.ok()) {
+  // Trap: parts without queue offsets of their own would hide the messages that have those offsets.
+  if (entries.empty() || !reader.ok() ||
+      std::ssize(entries) != proto::inner_batch_count(record.slot_->m)) {
     return {record};
   }
   auto block = std::make_unique<MessageBlock>();

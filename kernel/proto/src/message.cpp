@@ -17,6 +17,8 @@
 
 #include "tenon/base/crc32.h"
 #include "tenon/base/endian.h"
+#include "tenon/proto/command.h"
+#include "tenon/proto/properties.h"
 
 #include <fmt/format.h>
 
@@ -227,6 +229,18 @@ bool BatchReader::next(BatchEntry& out) noexcept {
   rest_ = rest_.subspan(entry.size());
   ok_ = true;
   return true;
+}
+
+std::int32_t inner_batch_count(const MessageView& m) noexcept {
+  if ((m.sys_flag & sys_flag::kInnerBatch) == 0) {
+    return 0;
+  }
+  const auto property = [&](std::string_view name) {
+    return find_property(m.properties, name).value_or("");
+  };
+  const std::int32_t count = parse_int(property(prop::kInnerNum)).value_or(0);
+  const bool possible = count > 0 && count <= INT16_MAX && m.queue_offset <= INT64_MAX - INT16_MAX;
+  return possible && parse_long(property(prop::kInnerBase)) == m.queue_offset ? count : 0;
 }
 
 void append_batch_entry(std::string& out,

@@ -1,7 +1,6 @@
 #include "tenon/store_format/batch_queue.h"
 
 #include "tenon/proto/json.h"
-#include "tenon/proto/properties.h"
 #include "tenon/store_format/names.h"
 
 #include <fmt/format.h>
@@ -45,17 +44,7 @@ void store_batch_unit(std::uint8_t* p, const PlacedUnit& placed) noexcept {
 }
 
 std::int32_t offsets_taken_by(const proto::MessageView& m, QueueType type) noexcept {
-  if (type == QueueType::kSimple || (m.sys_flag & proto::sys_flag::kInnerBatch) == 0 ||
-      m.queue_offset > kBatchOffsetMax) {
-    return 1;
-  }
-  const auto number = [&](std::string_view name) {
-    return number_of(proto::find_property(m.properties, name).value_or(""));
-  };
-  const std::uint64_t count = number(proto::prop::kInnerNum).value_or(0);
-  // A copy of an inner batch, in another queue, still names the offset of the original.
-  const bool here = number(proto::prop::kInnerBase) == static_cast<std::uint64_t>(m.queue_offset);
-  return here && count > 0 && count <= kInnerCountMax ? static_cast<std::int32_t>(count) : 1;
+  return type == QueueType::kSimple ? 1 : std::max(proto::inner_batch_count(m), 1);
 }
 
 TopicNames configured_batch_topics(const std::string& root) {

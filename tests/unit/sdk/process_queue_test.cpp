@@ -234,28 +234,40 @@ TEST_SUITE("sdk/message_view") {
     CHECK(all[0].body().empty());
   }
 
-  TEST_CASE("an inner batch is taken apart, one that is cut short stays whole") {
+  TEST_CASE(
+      "an inner batch is taken apart if it is whole and has a queue offset for each message") {
     std::string body;
     proto::append_batch_entry(body, 0, "one", "");
     proto::append_batch_entry(body, 0, "two", "TAGS\x01second");
-    for (const bool whole : {true, false}) {
+    struct Case {
+      std::string_view properties;
+      std::size_t cut_bytes;
+      bool apart;
+    };
+    for (const Case& c : {Case{"INNER_NUM\0012\002INNER_BASE\0015", 0, true},
+                          Case{"INNER_NUM\0012\002INNER_BASE\0015", 1, false},
+                          Case{"INNER_NUM\0011\002INNER_BASE\0015", 0, false},
+                          Case{"INNER_NUM\0012\002INNER_BASE\0014", 0, false},
+                          Case{"INNER_NUM\0012", 0, false}}) {
+      CAPTURE(c.properties);
       proto::MessageRecord r;
+      r.properties = c.properties;
       r.topic = "T";
       r.queue_offset = 5;
       r.sys_flag = proto::sys_flag::kInnerBatch | proto::sys_flag::kNeedUnwrap;
-      r.body = tenon::as_bytes(body).first(body.size() - (whole ? 0 : 1));
+      r.body = tenon::as_bytes(body).first(body.size() - c.cut_bytes);
       auto bytes = std::make_shared<std::string>(proto::encoded_message_bytes(r), '\0');
       proto::encode_message(r, reinterpret_cast<std::byte*>(bytes->data()));
       *bytes += encoded({7});
       auto all = detail::decode_messages(tenon::as_bytes(*bytes), bytes, "b");
       bytes.reset();
       detail::unwrap_batches(all);
-      REQUIRE(all.size() == (whole ? 3 : 2));
+      REQUIRE(all.size() == (c.apart ? 3 : 2));
       CHECK(all.back().queue_offset() == 7);
       all.pop_back();
-      CHECK(all.back().queue_offset() == (whole ? 6 : 5));
-      CHECK(all.back().tag() == (whole ? "second" : ""));
-      CHECK(all.back().body() == (whole ? "two" : tenon::as_text(r.body)));
+      CHECK(all.back().queue_offset() == (c.apart ? 6 : 5));
+      CHECK(all.back().tag() == (c.apart ? "second" : ""));
+      CHECK(all.back().body() == (c.apart ? "two" : tenon::as_text(r.body)));
     }
   }
 

@@ -49,6 +49,10 @@ std::optional<Refusal> check_send(const Services& s, const SendHeader& header, c
   if (Topics::not_sendable(header.topic)) {
     return Refusal{Code::kNoPermission, fmt::format(remark::kTopicSendForbidden, header.topic)};
   }
+  // Only a broker makes inner batches: this one would take one queue offset for all of its messages.
+  if ((header.sys_flag & proto::sys_flag::kInnerBatch) != 0) {
+    return Refusal{Code::kMessageIllegal, "a producer must not set sysFlag 0x80 (inner batch)"};
+  }
   return std::nullopt;
 }
 

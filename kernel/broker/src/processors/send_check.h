@@ -16,7 +16,8 @@ struct Refusal {
   std::string remark{};
 };
 
-/// Checks 1 to 4, in Java's order. @param topic  null if there is none of that name. Thread: any.
+/// Checks 1 to 4, in Java's order, then that of 5.x for inner batches.
+/// @param topic  null if there is none of that name. Thread: any.
 /// Does not allocate unless it refuses.
 std::optional<Refusal> check_send(const Services& s, const SendHeader& header, const Topic* topic);
 /// Check 6. @param peer  of the producer, for the remark

@@ -292,25 +292,16 @@ TEST_SUITE("broker/send") {
     CHECK(as_text(messages[2].body) == "\x78\x9c three");
   }
 
-  TEST_CASE("an inner batch of a 5.x client is one message, with its flags and numbers") {
+  TEST_CASE("a message that its producer flags as an inner batch is refused, as by 5.x") {
     TestBroker b;
     Client c(b.port());
     std::string inner;
     proto::append_batch_entry(inner, 0, "one", "");
     proto::append_batch_entry(inner, 0, "two", "");
-    // 0x40 to be unwrapped, 0x80 inner batch: bits of the client (spec remoting §9.3).
-    const auto sent = c.call(send_command({.body = inner,
-                                           .properties = "INNER_NUM\x01"
-                                                         "2",
-                                           .sys_flag = 0x40 | 0x80}));
-    REQUIRE(sent.code == 0);
-    CHECK(text_field(sent, "msgId").size() == 32);
-    const auto pulled = c.call(pull_command({}));
-    const auto messages = messages_of(pulled);
-    REQUIRE(messages.size() == 1);
-    CHECK(messages[0].sys_flag == (0x40 | 0x80));
-    CHECK(as_text(messages[0].body) == inner);
-    CHECK(proto::find_property(messages[0].properties, "INNER_NUM") == "2");
+    // 0x40 to be unwrapped, 0x80 inner batch (spec remoting §9.3).
+    const auto sent = c.call(send_command({.body = inner, .sys_flag = 0x40 | 0x80}));
+    CHECK(sent.code == proto::ResponseCode::kMessageIllegal);
+    CHECK(text_field(c.call(send_command({.body = inner})), "queueOffset") == "0");
   }
 
   TEST_CASE("compressed bodies are stored as they came, with all compression flags") {

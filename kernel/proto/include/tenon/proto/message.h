@@ -140,6 +140,10 @@ void append_batch_entry(std::string& out,
                         std::int32_t flag,
                         std::string_view body,
                         std::string_view properties);
+/// How many queue offsets a 5.x broker has given to an inner batch, 1 to 32767 (spec: store §5.5).
+/// @return 0 for any other record, also for one that merely carries the flag: a copy in another place,
+///         or what a producer flagged itself. Thread: any.
+std::int32_t inner_batch_count(const MessageView& m) noexcept;
 
 /// Offset message id: store host and physical offset in upper-case hex (spec: remoting §9.4).
 std::string offset_message_id(const HostAddr& store_host, std::int64_t phys_offset);
