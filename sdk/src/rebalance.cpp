@@ -30,6 +30,12 @@ proto::Command offset_request(proto::RequestCode::Value code,
   return c;
 }
 
+proto::Command commit_request(std::string_view group, const Queue& queue, std::int64_t offset) {
+  proto::Command c = offset_request(proto::RequestCode::kUpdateConsumerOffset, group, queue);
+  c.set("commitOffset", offset);
+  return c;
+}
+
 bool is_retry_topic(std::string_view topic) noexcept {
   return topic.starts_with("%RETRY%");
 }
@@ -51,11 +57,8 @@ class OffsetCommits : public std::enable_shared_from_this<OffsetCommits> {
       end(false);
       return;
     }
-    proto::Command c =
-        offset_request(proto::RequestCode::kUpdateConsumerOffset, group_, state.queue);
-    c.set("commitOffset", state.memory_offset.load());
     client_.calls().start(address,
-                          std::move(c),
+                          commit_request(group_, state.queue, state.memory_offset.load()),
                           client_.options().api_timeout,
                           [self = shared_from_this()](Result<proto::Command> r) {
                             self->end(r && r->code == proto::ResponseCode::kSuccess);
@@ -465,10 +468,7 @@ void ConsumerCore::persist(QueueState& state) {
   if (address.empty()) {
     return;
   }
-  proto::Command c =
-      offset_request(proto::RequestCode::kUpdateConsumerOffset, options_.group, state.queue);
-  c.set("commitOffset", offset);
-  client_.calls().oneway(address, std::move(c));
+  client_.calls().oneway(address, commit_request(options_.group, state.queue, offset));
 }
 
 void ConsumerCore::persist_all() {
@@ -498,10 +498,9 @@ bool ConsumerCore::persist_now(const Queue& queue, std::int64_t offset) {
   if (address.empty()) {
     return false;
   }
-  proto::Command c =
-      offset_request(proto::RequestCode::kUpdateConsumerOffset, options_.group, queue);
-  c.set("commitOffset", offset);
-  return client_.calls().ask_ok(address, std::move(c), kOffsetTimeout).has_value();
+  return client_.calls()
+      .ask_ok(address, commit_request(options_.group, queue, offset), kOffsetTimeout)
+      .has_value();
 }
 
 /// @return false if a broker has not confirmed
