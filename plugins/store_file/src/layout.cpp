@@ -288,7 +288,7 @@ Result<> scan_queues(const std::string& root, Layout& layout) {
   return ok();
 }
 
-/// After scan_queues(). The files of a topic tell its type, and without any its settings do.
+/// After scan_queues().
 Result<> scan_batch_queues(const std::string& root, Layout& layout) {
   TENON_TRY(const std::vector<std::string> topics, list_topics(root, QueueType::kBatch));
   TopicScan scan;
@@ -296,17 +296,15 @@ Result<> scan_batch_queues(const std::string& root, Layout& layout) {
     TENON_TRY(scan_topic(root, QueueType::kBatch, topic, layout.batch_file_bytes, nullptr, scan));
   }
   std::erase_if(scan.queues, [](const QueueFolder& queue) { return queue.bases.empty(); });
+  store_format::TopicNames batch;
   for (const QueueFolder& queue : scan.queues) {
-    layout.batch_topics.insert(queue.topic);
+    batch.insert(queue.topic);
   }
-  store_format::TopicNames configured = store_format::configured_batch_topics(root);
+  std::vector<std::string_view> simple;
   for (const QueueFolder& queue : layout.queues) {
-    if (layout.batch_topics.contains(queue.topic)) {
-      return store_format::two_types_error(root, queue.topic);
-    }
-    configured.erase(queue.topic);
+    simple.push_back(queue.topic);
   }
-  layout.batch_topics.merge(configured);
+  TENON_TRY(layout.batch_topics, store_format::batch_topics_of(root, std::move(batch), simple));
   if (layout.batch_file_bytes == 0) {
     layout.batch_file_bytes = store_format::kBatchQueueFileBytes;
   }

@@ -23,30 +23,7 @@ std::string text_of_file(const std::string& path) {
   return std::move(text).str();
 }
 
-}  // namespace
-
-PlacedUnit load_batch_unit(const std::uint8_t* p) noexcept {
-  const PlacedUnit placed{.unit = load_unit(p),
-                          .offset = load_be<std::int64_t>(p + 28),
-                          .count = load_be<std::int16_t>(p + 36),
-                          .store_ms = load_be<std::int64_t>(p + 20)};
-  const bool possible = placed.offset >= 0 && placed.offset <= kBatchOffsetMax && placed.count > 0;
-  return possible ? placed : PlacedUnit{};
-}
-
-void store_batch_unit(std::uint8_t* p, const PlacedUnit& placed) noexcept {
-  store_be(p + 20, placed.store_ms);
-  store_be(p + 28, placed.offset);
-  store_be(p + 36, static_cast<std::int16_t>(placed.count));
-  store_be(p + 38, std::int32_t{-1});
-  store_be(p + 42, std::int32_t{0});
-  store_unit(p, placed.unit);
-}
-
-std::int32_t offsets_taken_by(const proto::MessageView& m, QueueType type) noexcept {
-  return type == QueueType::kSimple ? 1 : std::max(proto::inner_batch_count(m), 1);
-}
-
+/// None if neither the file nor its .bak can be read.
 TopicNames configured_batch_topics(const std::string& root) {
   const std::string path = root + "/config/topics.json";
   const std::string texts[] = {text_of_file(path), text_of_file(path + ".bak")};
@@ -71,13 +48,50 @@ TopicNames configured_batch_topics(const std::string& root) {
   return topics;
 }
 
-Error two_types_error(const std::string& root, const std::string& topic) {
-  return Error{Errc::kCorrupt,
-               fmt::format("topic {} has queues in {} and in {}: move away those that do not fit "
-                           "its queue.type in config/topics.json; nothing was changed",
-                           topic,
-                           queues_folder(root, QueueType::kSimple),
-                           queues_folder(root, QueueType::kBatch))};
+}  // namespace
+
+PlacedUnit load_batch_unit(const std::uint8_t* p) noexcept {
+  const PlacedUnit placed{.unit = load_unit(p),
+                          .offset = load_be<std::int64_t>(p + 28),
+                          .count = load_be<std::int16_t>(p + 36),
+                          .store_ms = load_be<std::int64_t>(p + 20)};
+  const bool possible = placed.offset >= 0 && placed.offset <= kBatchOffsetMax && placed.count > 0;
+  return possible ? placed : PlacedUnit{};
+}
+
+void store_batch_unit(std::uint8_t* p, const PlacedUnit& placed) noexcept {
+  store_be(p + 20, placed.store_ms);
+  store_be(p + 28, placed.offset);
+  store_be(p + 36, static_cast<std::int16_t>(placed.count));
+  store_be(p + 38, std::int32_t{-1});
+  store_be(p + 42, std::int32_t{0});
+  store_unit(p, placed.unit);
+}
+
+std::int32_t offsets_taken_by(const proto::MessageView& m, QueueType type) noexcept {
+  return type == QueueType::kSimple ? 1 : std::max(proto::inner_batch_count(m), 1);
+}
+
+Result<TopicNames> batch_topics_of(const std::string& root,
+                                   TopicNames with_batch_files,
+                                   std::span<const std::string_view> with_simple_queues) {
+  TopicNames configured = configured_batch_topics(root);
+  for (const std::string_view topic : with_simple_queues) {
+    if (with_batch_files.contains(topic)) {
+      return Error{
+          Errc::kCorrupt,
+          fmt::format("topic {} has queues in {} and in {}: move away those that do not fit "
+                      "its queue.type in config/topics.json; nothing was changed",
+                      topic,
+                      queues_folder(root, QueueType::kSimple),
+                      queues_folder(root, QueueType::kBatch))};
+    }
+    if (const auto found = configured.find(topic); found != configured.end()) {
+      configured.erase(found);
+    }
+  }
+  configured.merge(with_batch_files);
+  return configured;
 }
 
 }  // namespace tenon::store_format

@@ -337,21 +337,20 @@ Result<std::uint64_t> Folder::list_queues_of(QueueType type, std::uint64_t usual
   return units.winner(usual_bytes);
 }
 
-/// The files of a topic tell its type, and without any its settings do.
 Result<> Folder::list_queues(const OpenOptions& options) {
   TENON_TRY(batch_file_bytes_,
             list_queues_of(QueueType::kBatch, store_format::kBatchQueueFileBytes));
   TENON_TRY(queue_file_bytes_, list_queues_of(QueueType::kSimple, options.queue_file_bytes));
-  store_format::TopicNames configured = store_format::configured_batch_topics(root_);
+  store_format::TopicNames batch;
+  std::vector<std::string_view> simple;
   for (const QueueFiles& queue : queues_) {
     if (queue.type == QueueType::kBatch) {
-      batch_topics_.insert(queue.topic);
-    } else if (batch_topics_.contains(queue.topic)) {
-      return store_format::two_types_error(root_, queue.topic);
+      batch.insert(queue.topic);
+    } else {
+      simple.push_back(queue.topic);
     }
-    configured.erase(queue.topic);
   }
-  batch_topics_.merge(configured);
+  TENON_TRY(batch_topics_, store_format::batch_topics_of(root_, std::move(batch), simple));
   std::sort(queues_.begin(), queues_.end(), [](const QueueFiles& a, const QueueFiles& b) {
     return std::tie(a.topic, a.id) < std::tie(b.topic, b.id);
   });

@@ -16,7 +16,9 @@
 #include <cstdint>
 #include <functional>
 #include <set>
+#include <span>
 #include <string>
+#include <string_view>
 
 namespace tenon::store_format {
 
@@ -61,10 +63,11 @@ std::int32_t offsets_taken_by(const proto::MessageView& m, QueueType type) noexc
 
 using TopicNames = std::set<std::string, std::less<>>;
 
-/// The topics that config/topics.json (or its .bak) gives batch queues, whether they have files or not:
-/// RocketMQ does not start with an ordinary queue of one of them. None if neither file can be read.
-TopicNames configured_batch_topics(const std::string& root);
-/// Why a folder is refused in which a topic has queues of both types.
-Error two_types_error(const std::string& root, const std::string& topic);
+/// The topics of a folder that have batch queues. The files of a topic tell its type, and without any
+/// config/topics.json does: RocketMQ does not start with an ordinary queue of a BatchCQ topic.
+/// @return kCorrupt, with the remedy, if a topic has queues of both types
+Result<TopicNames> batch_topics_of(const std::string& root,
+                                   TopicNames with_batch_files,
+                                   std::span<const std::string_view> with_simple_queues);
 
 }  // namespace tenon::store_format
