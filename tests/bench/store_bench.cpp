@@ -3,7 +3,7 @@
 //   store_bench [--dir FOLDER] [--seconds S]
 //   store_bench roll [--dir FOLDER] [--rolls N] [--file-mib M] [--rate MB_PER_S] [--body B]
 //                    [--batch N] [--keys 1] [--sync 1] [--where 1]
-//   store_bench recover [--dir FOLDER] [--mib N] [--body B] [--checkpoint 0]
+//   store_bench recover [--dir FOLDER] [--mib N] [--body B] [--checkpoint 0] [--batch-queues 1]
 //   store_bench queues [--dir FOLDER] [--queues N] [--per-topic N]
 //   store_bench keys [--dir FOLDER] [--messages N]
 #include "store_bench.h"
@@ -251,6 +251,8 @@ int scale(int argc, char** argv) {
       o.messages = number;
     } else if (key == "--checkpoint") {
       o.checkpoint = number != 0;
+    } else if (key == "--batch-queues") {
+      o.batch_queues = number != 0;
     } else {
       std::fprintf(stderr, "unknown option %s\n", key.c_str());
       return 2;

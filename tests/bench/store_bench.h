@@ -32,7 +32,8 @@ struct ScaleOptions {
   std::uint64_t per_topic = 8;  ///< queues
   std::size_t body = 1024;
   std::uint64_t messages = 2'000'000;
-  bool checkpoint = true;  ///< false: recovery reads the whole log
+  bool checkpoint = true;     ///< false: recovery reads the whole log
+  bool batch_queues = false;  ///< the topic that is recovered has queue.type=BatchCQ
 };
 
 /// Time to open a log of that size after SIGKILL and after a clean stop.

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
+#include <fstream>
 #include <functional>
 #include <random>
 #include <string>
@@ -129,6 +130,11 @@ std::vector<Message> some_messages(std::size_t body) {
 int run_recover(const ScaleOptions& o) {
   const std::filesystem::path folder = o.dir / "store_bench";
   std::filesystem::remove_all(folder);
+  if (o.batch_queues) {
+    std::filesystem::create_directories(folder / "config");
+    std::ofstream(folder / "config/topics.json")
+        << R"({"topicConfigTable":{"TopicTest":{"attributes":{"queue.type":"BatchCQ"}}}})";
+  }
   bool good = in_child([&] {
     Opened s(folder);
     auto messages = some_messages(o.body);

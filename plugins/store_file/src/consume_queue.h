@@ -211,6 +211,7 @@ class ConsumeQueue {
   std::atomic<std::int64_t> max_{0};
   std::atomic<std::int64_t> batch_min_{0};  ///< and these the offsets of a batch queue
   std::atomic<std::int64_t> batch_max_{0};
+  std::atomic<std::int64_t> last_found_{0};  ///< by number_of(), which tries there first
   std::atomic<std::uint64_t> min_phys_{0};
   std::atomic<std::int64_t> last_store_ms_{0};
   std::atomic<bool> dropped_{false};

@@ -14,6 +14,15 @@ Result<std::int64_t> ConsumeQueue::number_of(std::int64_t offset) {
   std::int64_t high = end_unit();
   std::int64_t low =
       std::max(first_stored_unit(), high - 1 - std::max<std::int64_t>(max_offset() - offset, 0));
+  // Recovery and readers go through a queue in order.
+  const std::int64_t last = last_found_.load(std::memory_order_relaxed);
+  for (std::int64_t number = std::min(last + 1, high - 1); number >= std::max(last, low);
+       --number) {
+    TENON_TRY(const auto placed, unit_at(number));
+    if (placed && placed->offset <= offset && offset < placed->end()) {
+      low = high = number;
+    }
+  }
   while (low < high) {
     const std::int64_t middle = low + (high - low) / 2;
     TENON_TRY(const auto placed, unit_at(middle));
@@ -23,6 +32,7 @@ Result<std::int64_t> ConsumeQueue::number_of(std::int64_t offset) {
       high = middle;
     }
   }
+  last_found_.store(low, std::memory_order_relaxed);
   return low;
 }
 

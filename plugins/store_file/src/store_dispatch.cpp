@@ -125,14 +125,17 @@ Result<> Store::dispatch_record(const proto::MessageView& m, std::uint64_t phys)
 Result<bool> Store::is_place_of_another(ConsumeQueue& queue,
                                         std::int64_t offset,
                                         std::uint64_t phys) {
-  Unit before;
-  TENON_TRY(const std::size_t has_unit, queue.read(offset - 1, &before, 1));
-  const bool has_before = has_unit == 1 && !before.is_filler();
   Unit found;
   TENON_TRY(const std::size_t has_found, queue.read(offset, &found, 1));
+  if (has_found == 1 && !found.is_filler() && found.phys == phys) {
+    return false;
+  }
   if (has_found == 1 && found.phys > phys && is_record_of(queue, offset, found)) {
     return true;  // the topic was removed and made again since: the queue is that of the new one
   }
+  Unit before;
+  TENON_TRY(const std::size_t has_unit, queue.read(offset - 1, &before, 1));
+  const bool has_before = has_unit == 1 && !before.is_filler();
   bool taken = has_before && before.phys >= phys && is_record_of(queue, offset - 1, before);
   if (!taken && has_found == 1 && !found.is_filler() && found.phys < phys) {
     taken = (!has_before || before.phys < found.phys) && is_record_of(queue, offset, found);
