@@ -71,6 +71,10 @@ Options read_options(const plugin::Host& host) {
   o.queue_flush_interval_ms = milliseconds(c, "queue_flush_interval", o.queue_flush_interval_ms);
   o.queue_flush_least_pages = count(c, "queue_flush_least_pages", o.queue_flush_least_pages, 0);
   o.queue_flush_thorough_ms = milliseconds(c, "queue_flush_thorough", o.queue_flush_thorough_ms);
+  o.checkpoint_bytes = c.get("checkpoint_every", plugin::ByteSize{o.checkpoint_bytes}).value;
+  if (o.checkpoint_bytes < 1024) {
+    c.reject("checkpoint_every", "must be at least 1KiB");
+  }
   o.check_crc = c.get("check_crc", o.check_crc);
   o.queue_ext = c.get("queue_ext", o.queue_ext);
   o.ext_file_bytes = c.get("queue_ext_file", plugin::ByteSize{o.ext_file_bytes}).value;

@@ -24,6 +24,7 @@ struct Options {
   std::int64_t queue_flush_interval_ms = 1000;    ///< (flushIntervalConsumeQueue)
   std::uint32_t queue_flush_least_pages = 2;      ///< (flushConsumeQueueLeastPages)
   std::int64_t queue_flush_thorough_ms = 60'000;  ///< (flushConsumeQueueThoroughInterval)
+  std::uint64_t checkpoint_bytes = 4ull << 30;    ///< checkpoint_every
   bool check_crc = true;                          ///< (checkCRCOnRecover)
   bool queue_ext = false;                         ///< (enableConsumeQueueExt)
   std::uint64_t ext_file_bytes = 48ull << 20;     ///< (mappedFileSizeConsumeQueueExt)
@@ -70,6 +71,11 @@ inline constexpr tenon_config_key kOptionKeys[] = {
                 TENON_TYPE_DURATION,
                 "60s",
                 "the same for consume queues, with a checkpoint"),
+    plugin::key(
+        "checkpoint_every",
+        TENON_TYPE_BYTES,
+        "4GiB",
+        "a checkpoint also after so much log: a start after a crash reads from the last one on"),
     plugin::key("check_crc", TENON_TYPE_BOOL, "true", "check bodies against their CRC in recovery"),
     plugin::key("queue_ext",
                 TENON_TYPE_BOOL,

@@ -242,8 +242,11 @@ void Store::flush_queues_round(std::uint64_t now_ns) {
     return;
   }
   queue_round_ns_ = now_ns;
-  const bool thorough = now_ns - queue_thorough_ns_ >=
-                        static_cast<std::uint64_t>(options_.queue_flush_thorough_ms) * kMs;
+  const std::uint64_t dispatched = dispatched_.load(std::memory_order_acquire);
+  queue_thorough_phys_ = std::min(queue_thorough_phys_, dispatched);  // the log may have been cut
+  const bool thorough = dispatched - queue_thorough_phys_ >= options_.checkpoint_bytes ||
+                        now_ns - queue_thorough_ns_ >=
+                            static_cast<std::uint64_t>(options_.queue_flush_thorough_ms) * kMs;
   // Sampled before the flush: what it says is on the disk then.
   const std::int64_t dispatched_ms = last_dispatch_ms_.load(std::memory_order_relaxed);
   if (!flush_queues(thorough ? 0 : options_.queue_flush_least_pages)) {
@@ -251,6 +254,7 @@ void Store::flush_queues_round(std::uint64_t now_ns) {
   }
   if (thorough) {
     queue_thorough_ns_ = now_ns;
+    queue_thorough_phys_ = dispatched;
     flush_late_ = false;
     {
       const std::scoped_lock lock(checkpoint_mutex_);

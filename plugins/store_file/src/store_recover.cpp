@@ -477,6 +477,7 @@ Result<> Store::settle(const Layout& layout, Scan& scan, bool crashed) {
   }
   log_.set_durable(durable);
   dispatched_.store(std::min(scan.dispatched, end));
+  queue_thorough_phys_ = end;
   rebuild_counters_to(end);
   TENON_TRY(const std::uint64_t index_from, index_start(crashed));
   indexed_.store(std::min(index_from, dispatched_.load()));

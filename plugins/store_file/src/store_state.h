@@ -102,6 +102,7 @@ class StoreState {
   std::uint64_t log_thorough_ns_ = 0;
   std::uint64_t log_round_ns_ = 0;
   std::uint64_t queue_thorough_ns_ = 0;
+  std::uint64_t queue_thorough_phys_ = 0;  ///< how far the log was dispatched then
   std::uint64_t queue_round_ns_ = 0;
 
   std::atomic<std::uint64_t> window_{1u << 20};  ///< bytes that the helper keeps ready

@@ -3,14 +3,18 @@
 #include "../../../support/fault_disk.h"
 #include "../../../support/store_harness.h"
 
+#include "tenon/store_format/checkpoint.h"
+
 #include <doctest/doctest.h>
 
 #include <cerrno>
 #include <chrono>
 #include <filesystem>
+#include <fstream>
 #include <iterator>
 #include <string>
 #include <thread>
+#include <vector>
 
 extern "C" const tenon_entry tenon_entry_store_file;
 
@@ -56,6 +60,12 @@ bool wait_until(Ready&& ready) {
   return true;
 }
 
+store_format::Checkpoint checkpoint_of(const fs::path& root) {
+  std::ifstream in(root / "checkpoint", std::ios::binary);
+  return store_format::parse_checkpoint(
+      std::vector<std::uint8_t>(std::istreambuf_iterator<char>(in), {}));
+}
+
 /// Appends until the log needs its next file.
 tenon_append_result fill_file(Broken& b) {
   tenon_append_result r{};
@@ -97,6 +107,19 @@ TEST_SUITE("store_file/io") {
     b.store.append(b.message());
     CHECK(wait_until([&] { return b.host.faulted() == TENON_IO; }));
     CHECK(b.store.append(b.message()).status == TENON_IO);
+  }
+
+  TEST_CASE("a log that grows fast gets a checkpoint before the time for one has come") {
+    Broken b;
+    b.host.set("queue_flush_thorough", std::string("1h"));
+    b.host.set("checkpoint_every", 4000);
+    REQUIRE_MESSAGE(b.store.start() == TENON_OK, b.store.error());
+    for (std::int64_t store_ms = 1; store_ms <= 12; ++store_ms) {
+      Message m = b.message(0, 1010);
+      m.store_ms = store_ms;
+      REQUIRE(b.store.append(m).status == TENON_OK);
+      CHECK(wait_until([&] { return checkpoint_of(b.root.path()).logics_ms == store_ms / 4 * 4; }));
+    }
   }
 
   TEST_CASE("the disk fails in a flush of a consume queue: the same") {
