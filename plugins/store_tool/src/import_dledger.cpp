@@ -151,7 +151,8 @@ class LogImport {
     TENON_TRY(old_records(result));
     TENON_TRY(entries(result));
     TENON_TRY(log_.finish());
-    TENON_TRY(empty_queues());
+    TENON_TRY(empty_queues(QueueType::kSimple));
+    TENON_TRY(empty_queues(QueueType::kBatch));
     return copy_config();
   }
 
@@ -249,10 +250,36 @@ class LogImport {
     return ok();
   }
 
-  /// Queues whose messages have all expired: filler keeps their position, or they would begin at 0 again.
-  Result<> empty_queues() const {
+  /// By filler, or the queue would begin at 0 again. A batch queue can have none.
+  Result<> keep_position(const QueueFiles& queue) const {
+    const std::uint64_t file_bytes = queue.units.file_bytes();
+    const std::int64_t end = queue_end(queue);
+    if (end == 0 || file_bytes % unit_bytes_of(queue.type) != 0) {
+      return ok();
+    }
+    if (queue.type == QueueType::kSimple) {
+      QueueBuilder builder(
+          queue_folder(to_, queue.topic, queue.id, queue.type), queue.type, file_bytes);
+      TENON_TRY(builder.put({store_format::kFillerUnit, end - 1}));
+      return builder.finish();
+    }
+    if (options_.sink) {
+      options_.sink({.severity = Severity::kWarning,
+                     .kind = "queue-restarts",
+                     .file = queue.units.path_of(queue.position_of(end - 1)),
+                     .topic = queue.topic,
+                     .queue_id = queue.id,
+                     .text =
+                         "all messages of this batch queue have expired, and it begins at offset 0 "
+                         "again: reset the offsets of its consumers before producers go on"});
+    }
+    return ok();
+  }
+
+  /// Queues whose messages have all expired.
+  Result<> empty_queues(QueueType type) const {
     std::error_code ec;
-    const std::string top = source_.root + "/consumequeue";
+    const std::string top = queues_folder(source_.root, type);
     for (fs::directory_iterator topic(top, ec), none; !ec && topic != none; topic.increment(ec)) {
       std::error_code inner;
       for (fs::directory_iterator id(topic->path(), inner); !inner && id != none;
@@ -266,17 +293,10 @@ class LogImport {
         if (!units || units.value().empty() || seen_.contains(key)) {
           continue;
         }
-        QueueFiles files;
-        files.units = std::move(units).value();
-        const std::uint64_t file_bytes = files.units.file_bytes();
-        const std::int64_t end = queue_end(files);
-        if (end == 0 || file_bytes % store_format::kUnitBytes != 0) {
-          continue;
-        }
-        QueueBuilder builder(
-            queue_folder(to_, key.first, key.second, files.type), files.type, file_bytes);
-        TENON_TRY(builder.put({store_format::kFillerUnit, end - 1}));
-        TENON_TRY(builder.finish());
+        TENON_TRY(keep_position({.topic = key.first,
+                                 .id = key.second,
+                                 .units = std::move(units).value(),
+                                 .type = type}));
       }
     }
     return ok();

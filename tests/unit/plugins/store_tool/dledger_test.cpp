@@ -146,6 +146,21 @@ TEST_SUITE("store_tool/dledger") {
     CHECK(store_tool::queue_end(*queue) == 501);
   }
 
+  TEST_CASE("a batch queue without messages cannot keep its position, which is told") {
+    const GoldenStore store("dledger");
+    const GoldenStore batches("v5-batch");
+    fs::create_directories(store / "batchconsumequeue/Gone");
+    fs::copy(batches / "batchconsumequeue/Batches/0", store / "batchconsumequeue/Gone/3");
+    std::vector<store_tool::Finding> told;
+    store_tool::DledgerOptions options;
+    options.sink = [&](const store_tool::Finding& f) { told.push_back(f); };
+    REQUIRE(store_tool::import_dledger({store.root()}, store.parent() / "to", options).has_value());
+    REQUIRE(told.size() == 1);
+    CHECK(told[0].kind == "queue-restarts");
+    CHECK(told[0].topic == "Gone");
+    CHECK(told[0].queue_id == 3);
+  }
+
   TEST_CASE("a folder without a DLedger log is refused") {
     const GoldenStore store("basic-clean");
     const auto done =
