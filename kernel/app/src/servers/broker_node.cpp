@@ -1,5 +1,7 @@
 #include "servers/broker_node.h"
 
+#include "support/memory.h"
+
 #include "tenon/base/log.h"
 
 #include <algorithm>
@@ -32,6 +34,12 @@ Result<std::unique_ptr<BrokerNode>> BrokerNode::start(BrokerProgram program, Sto
   hooks.on_fault = [&stop](std::string_view what) { stop.request(what); };
   TENON_TRY(node->broker_,
             broker::Broker::start(own.broker, *node->registry_, own.slots(), std::move(hooks)));
+  if (const std::size_t refused = lock_code(); refused > 0) {
+    log_info("broker",
+             "some code is not locked in memory, and may have to wait for a busy disk: raise "
+             "ulimit -l missing_kib={}",
+             refused / 1024);
+  }
   return node;
 }
 

@@ -1,11 +1,13 @@
 #include "support/histogram.h"
 #include "support/json.h"
+#include "support/memory.h"
 #include "support/process_stats.h"
 #include "support/stop_signal.h"
 
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cmath>
 #include <csignal>
 #include <memory>
@@ -13,6 +15,7 @@
 #include <thread>
 #include <vector>
 
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -149,3 +152,20 @@ TEST_SUITE("app/stop_signal") {
           }) == 130);
   }
 }
+
+// The sanitizers make mlock() do nothing.
+#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
+TEST_SUITE("app/memory") {
+  TEST_CASE("code of the program and of libraries is locked, or told to be refused") {
+    const auto is_locked = [](auto* function) {
+      const auto at = reinterpret_cast<std::uintptr_t>(function);
+      const auto page = at - at % static_cast<std::uintptr_t>(::getpagesize());
+      return ::msync(reinterpret_cast<void*>(page), 1, MS_INVALIDATE) != 0 && errno == EBUSY;
+    };
+    REQUIRE_FALSE(is_locked(&lock_code));
+    const std::size_t refused = lock_code();
+    CHECK((refused > 0 || (is_locked(&lock_code) && is_locked(&::getpid))));
+    ::munlockall();
+  }
+}
+#endif
