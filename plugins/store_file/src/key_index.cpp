@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 
 namespace tenon::store_file {
 
@@ -54,12 +55,16 @@ Result<> KeyIndex::load(std::string folder,
     if (!opened && opened.error().code != Errc::kCorrupt) {
       return opened.error();
     }
-    if (!opened || (crashed && unsure(*file))) {
-      host_.log(LogLevel::kInfo, "index file is rebuilt file={}", file->path());
-      static_cast<void>(io().unlink(file->path().c_str()));
-      continue;
+    if (!opened || file->is_empty() || (crashed && unsure(*file))) {
+      break;
     }
     files_.push_back(std::move(file));
+  }
+  // The index grows at its end only, so the later files go too. Newest first: a crash leaves no hole.
+  for (std::size_t n = names.size(); n > files_.size(); --n) {
+    const std::string path = folder_ + "/" + names[n - 1];
+    host_.log(LogLevel::kInfo, "index file is rebuilt file={}", path);
+    static_cast<void>(io().unlink(path.c_str()));
   }
   return ok();
 }
@@ -67,6 +72,11 @@ Result<> KeyIndex::load(std::string folder,
 std::uint64_t KeyIndex::last_phys() const {
   const std::scoped_lock lock(mutex_);
   return files_.empty() ? 0 : files_.back()->header().end_phys;
+}
+
+bool KeyIndex::ends_full() const {
+  const std::scoped_lock lock(mutex_);
+  return !files_.empty() && files_.back()->is_full();
 }
 
 KeyIndex::LastUpdate KeyIndex::last_update() const {
@@ -194,9 +204,11 @@ void KeyIndex::clear(bool delete_files) {
 Result<> KeyIndex::sync() const {
   const std::scoped_lock lock(mutex_);
   if (!files_.empty()) {
-    return files_.back()->sync();
+    TENON_TRY(files_.back()->sync());
   }
-  return ok();
+  // Trap: a file that was cut off and comes back would be taken for the end of the index.
+  auto named = sync_directory(folder_);
+  return !named && named.error().os_errno == ENOENT ? ok() : named;  // made with the first key
 }
 
 void KeyIndex::forget_pages() const {

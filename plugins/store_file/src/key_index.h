@@ -33,8 +33,8 @@ class KeyIndex {
                                        std::uint64_t file_bytes,
                                        IndexShape configured);
 
-  /// Opens the files. After a crash, files that are newer than the checkpoint are deleted: they are
-  /// made again from the log (spec: store §13.5).
+  /// Opens the files up to the first that is blank, damaged or, after a crash, newer than the
+  /// checkpoint. The rest is deleted and made again from the log (spec: store §13.5).
   Result<> load(std::string folder,
                 IndexShape shape,
                 const std::vector<std::string>& names,
@@ -42,6 +42,8 @@ class KeyIndex {
                 const Checkpoint& checkpoint);
   /// Log position of the last record with an entry; 0 without any.
   std::uint64_t last_phys() const;
+  /// Whether the newest file is full: more keys of its last record may have been in the next one.
+  bool ends_full() const;
   /// Adds the keys of a record, unless they are there. kFull, kIo: try again later, nothing is
   /// lost as long as the caller keeps its position.
   Result<> insert(const proto::MessageView& record);
@@ -61,6 +63,7 @@ class KeyIndex {
   bool cut(std::uint64_t phys);
   std::uint32_t remove_expired(std::uint64_t log_min);
   void clear(bool delete_files);
+  /// Brings the newest file to the disk, and the names of all.
   Result<> sync() const;
   void forget_pages() const;
   std::size_t count() const;

@@ -337,7 +337,9 @@ bool Store::flush_everything() {
     return false;
   }
   if (const auto synced = index_.sync(); !synced) {
-    fail(synced.error());
+    if (!was_not_tried(synced.error())) {
+      fail(synced.error());
+    }
     return false;
   }
   // The index takes the checkpoint's lock under its own, so never the other way round.

@@ -408,9 +408,9 @@ Result<std::uint64_t> Store::index_start(bool crashed) {
   if (!options_.key_index) {
     return log_.end();
   }
-  if (crashed) {
-    TENON_TRY(
-        cut_index(newest, true));  // a part of the record's keys may be missing: all once more
+  if (crashed || index_.ends_full()) {
+    // A part of the record's keys may be missing: all once more.
+    TENON_TRY(cut_index(newest, true));
     return last;
   }
   // Files of the index that somebody took away are made again.

@@ -202,6 +202,9 @@ class Life {
 
   /// As a replica does whose log went another way than its master's.
   void cut_last(StoreInstance& store) {
+    if (random_() % 2 == 0) {
+      store.query("TopicTest", "k0");  // waits for the index, so that there is something to cut
+    }
     for (auto n = random_() % 10; n > 0 && phys_.size() > 1; --n) {
       phys_.erase(std::prev(phys_.end()));
     }
@@ -270,6 +273,28 @@ TEST_SUITE("store_file/power") {
       s.queues_own = s.ext = true;
     }
     cut_again_and_again(s, env_number("TENON_ROUNDS", 40) / 20);
+  }
+
+  TEST_CASE("index files that were cut off stay away after a clean stop and a power cut") {
+    FaultDisk disk;
+    TempFolder root;
+    FakeHost host(root.path());
+    configure(host, root.path(), {});
+    StoreInstance store(tenon_entry_store_file, "tenon.store.file", host);
+    REQUIRE_MESSAGE(store.start() == TENON_OK, store.error());
+    Message m;
+    m.properties = properties_of({{"KEYS", "a b c d e f g h i j"}});
+    REQUIRE(store.append(m).status == TENON_OK);
+    const std::uint64_t second = store.append(m).phys;  // begins the second index file
+    REQUIRE(store.query("TopicTest", "j").size() == 2);
+    REQUIRE(store.table().truncate(store.self(), second, 0, nullptr) == TENON_OK);
+    store.stop();
+    std::mt19937 random(seed_of_run());
+    for (int cut = 0; cut < 20; ++cut) {
+      TempFolder after;
+      disk.power_cut(root.path(), after.path(), random);
+      REQUIRE(std::distance(fs::directory_iterator(after.path() / "index"), {}) == 1);
+    }
   }
 
   TEST_CASE("the file system that is synced is that of the queues") {

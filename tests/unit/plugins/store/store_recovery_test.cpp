@@ -125,6 +125,12 @@ class Life {
     const std::string digits = std::to_string(base);
     return folder_->path() / "commitlog" / (std::string(20 - digits.size(), '0') + digits);
   }
+  /// The oldest first.
+  std::vector<fs::path> index_files() const {
+    std::vector<fs::path> files(fs::directory_iterator(path("index")), {});
+    std::sort(files.begin(), files.end());
+    return files;
+  }
   void overwrite(std::uint64_t phys, const std::string& bytes) {
     std::fstream file(log_file(phys / kFile * kFile),
                       std::ios::in | std::ios::out | std::ios::binary);
@@ -496,15 +502,44 @@ TEST_SUITE("store_file/recovery") {
         if (whole) {
           fs::remove_all(life.path("index"));
         } else {
-          std::vector<fs::path> files;
-          for (const auto& e : fs::directory_iterator(life.path("index"))) {
-            files.push_back(e.path());
-          }
-          std::sort(files.begin(), files.end());
-          fs::remove(files.back());
+          fs::remove(life.index_files().back());
         }
         life.open();
         life.check_for_good(up_to(kCount));
+      }
+    }
+  }
+
+  TEST_CASE("the keys of a record went on in an index file that is missing: all are found") {
+    Life life;
+    life.append(0, 14);  // room for one more key
+    Message m = numbered(14);
+    m.properties = properties_of({{"KEYS", "fits spills"}});
+    REQUIRE(life.store().append(m).status == TENON_OK);
+    life.stop();
+    REQUIRE(life.index_files().size() == 2);
+    fs::remove(life.index_files().back());
+    life.open();
+    CHECK(life.store().query("TopicTest", "fits").size() == 1);
+    CHECK(life.store().query("TopicTest", "spills").size() == 1);
+  }
+
+  TEST_CASE("an index file has a blank or an impossible header: each key is found once") {
+    for (const bool crashed : {true, false}) {
+      for (const char byte : {'\0', '\x7f'}) {
+        for (const std::size_t file : {0u, 1u, 3u}) {
+          CAPTURE(crashed);
+          CAPTURE(int{byte});
+          CAPTURE(file);
+          Life life;
+          life.append(0, kCount);
+          crashed ? life.crash() : life.stop();
+          REQUIRE(life.index_files().size() == 4);
+          std::fstream(life.index_files()[file], std::ios::in | std::ios::out | std::ios::binary)
+              << std::string(40, byte);
+          life.open();
+          life.check_for_good(up_to(kCount));
+        }
       }
     }
   }
