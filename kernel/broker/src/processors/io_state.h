@@ -99,6 +99,7 @@ struct IoState {
   bool retry_armed = false;
   net::IoThread* thread = nullptr;  ///< once requests came
   InputLag lag;
+  std::uint64_t read_ns = 0;      ///< when this read came
   std::int64_t late_ms = 0;       ///< age of the sends of this read, if they are to be refused
   std::uint64_t late_log_ns = 0;  ///< not logged before
   std::int64_t late_text_ms = 0;  ///< age that the refusals tell

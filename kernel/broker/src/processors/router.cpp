@@ -105,22 +105,21 @@ void Router::on_commands(const net::ConnectionPtr& connection,
 }
 
 void Router::count_input(IoState& io, std::size_t requests) {
-  if (s_.config.fast_failure && io.lag.input(requests)) {
-    io.lag.begin(system_clock().mono_ns());  // what a loop really took
+  if (s_.config.fast_failure && io.lag.input(requests, io.read_ns)) {
     arm_mark(io);
   }
 }
 
 bool Router::screens(const net::ConnectionPtr& connection) {
   IoState& io = state_of(connection->io_thread());
+  io.read_ns = system_clock().mono_ns();  // what a loop really took
   if (!io.lag.crowded()) {
     io.late_ms = 0;
     return false;
   }
-  const std::uint64_t now_ns = system_clock().mono_ns();
-  io.late_ms = io.lag.refused_age_ms(now_ns, io.next_random());
-  if (io.late_ms != 0 && now_ns >= io.late_log_ns) {
-    io.late_log_ns = now_ns + kLateLogNs;
+  io.late_ms = io.lag.refused_age_ms(io.read_ns, io.next_random());
+  if (io.late_ms != 0 && io.read_ns >= io.late_log_ns) {
+    io.late_log_ns = io.read_ns + kLateLogNs;
     log_warn("broker",
              "more sends than can be stored, some are refused waited_ms={} io_thread={}",
              io.late_ms,

@@ -3,6 +3,10 @@
 // once a lap marks the laps. This is where sends wait when more comes in than can be done: Java has
 // a queue with times instead (BrokerFastFailure, spec: broker §3.3).
 //
+// Trap: until the timer is due the loop may go round many times, so only the requests that keep it
+// waiting are known to be of one lap. With the others, a fast producer with few sends in flight would
+// look like a full queue, and any pause of the machine like overload.
+//
 // Refusing takes a fraction of the time of storing. So the length of the laps settles where the part
 // that is refused makes both fit: nothing is refused in short laps, everything in those of half the
 // limit (two of them: input of that age), in between a part that grows with the length. It begins
@@ -25,16 +29,18 @@ class InputLag {
       : limit_ns_(static_cast<std::uint64_t>(limit_ms) * 1'000'000u),
         queue_max_(std::max(queue_max, kManyRequests)) {}
 
-  /// Requests came. @return true if the marks have to be started: call begin() now and mark() in
-  /// kMarkMs
-  bool input(std::size_t requests) noexcept {
+  /// Requests came. @return true if the marks have to be started: call mark() in kMarkMs
+  bool input(std::size_t requests, std::uint64_t now_ns) noexcept {
     busy_ = true;
-    requests_ += requests;
-    return !running_;
-  }
-  void begin(std::uint64_t now_ns) noexcept {
-    running_ = true;
-    last_ = before_ = now_ns;
+    if (!running_) {
+      running_ = true;
+      last_ = before_ = now_ns;
+      return true;
+    }
+    if (now_ns >= last_ + kMarkMs * 1'000'000u) {
+      requests_ += requests;
+    }
+    return false;
   }
   /// The timer's turn. @return true if it is to come again in kMarkMs, false after an idle while
   bool mark(std::uint64_t now_ns) noexcept {

@@ -13,6 +13,7 @@
 #include <algorithm>
 #include <atomic>
 #include <condition_variable>
+#include <deque>
 #include <latch>
 #include <mutex>
 #include <optional>
@@ -48,6 +49,9 @@ class Blocker final : public ArrivalListener {
       tenon_append_result result{};
       rig_.log->append({&record, 1}, {&result, 1});
     });
+    wait_until_entered();
+  }
+  void wait_until_entered() {
     std::unique_lock lock(mutex_);
     changed_.wait(lock, [this] { return inside_; });
   }
@@ -389,9 +393,8 @@ TEST_SUITE("broker/overload") {
     constexpr std::uint64_t kMs = 1'000'000;
     InputLag lag(200, 10'000);
     std::uint64_t now = 5'000 * kMs;
-    CHECK(lag.input(1));
-    lag.begin(now);
-    CHECK_FALSE(lag.input(1));
+    CHECK(lag.input(1, now));
+    CHECK_FALSE(lag.input(1, now));
     CHECK_FALSE(lag.crowded());
     /// Of 1024 reads that come `after` the last mark.
     const auto refused = [&](std::uint64_t after_ms) {
@@ -401,28 +404,39 @@ TEST_SUITE("broker/overload") {
       }
       return count;
     };
+    const auto wait_together = [&](std::size_t requests) {
+      lag.input(requests, now + InputLag::kMarkMs * kMs);
+    };
     CHECK(refused(1'000) == 0);
+    SUBCASE("a fast producer with few sends in flight, and a pause") {
+      for (std::uint64_t turn = 0; turn < 100; ++turn) {
+        lag.input(128, now + turn * kMs / 10);
+      }
+      lag.input(128, now + 150 * kMs);
+      CHECK(refused(150) == 0);
+      CHECK(lag.mark(now += 150 * kMs));
+      CHECK(refused(0) == 0);
+    }
     SUBCASE("idle: the marks end, and a pause counts nothing") {
       CHECK(lag.mark(now += 10 * kMs));
       CHECK_FALSE(lag.mark(now += 10 * kMs));
       now += 60'000 * kMs;
-      CHECK(lag.input(1));
-      lag.begin(now);
+      CHECK(lag.input(1, now));
       CHECK_FALSE(lag.crowded());
       CHECK(refused(0) == 0);
     }
     SUBCASE("one long lap") {
       CHECK(lag.mark(now += 10 * kMs));
-      lag.input(998);
+      wait_together(998);
       CHECK(refused(900) == 0);
-      lag.input(2);  // not a pause: there is too much to do
+      wait_together(2);  // not a pause: there is too much to do
       CHECK(lag.crowded());
       CHECK(refused(80) == 0);
       CHECK(refused(100) == 1024);
       CHECK(lag.refused_age_ms(now + 900 * kMs, 1'023) == 910);
       CHECK(lag.mark(now += 900 * kMs));
       CHECK(refused(0) == 1024);  // what comes now waited meanwhile
-      lag.input(1'000);
+      wait_together(1'000);
       CHECK(lag.mark(now += 10 * kMs));  // caught up
       CHECK(refused(0) == 0);
       CHECK(refused(80) == 0);
@@ -444,7 +458,7 @@ TEST_SUITE("broker/overload") {
                             Case{10'000, 35, 512},
                             Case{50'000, 50, 1024},
                             Case{50'000, 10, 0}}) {
-        lag.input(c.requests);
+        wait_together(c.requests);
         CHECK(lag.mark(now += c.lap_ms * kMs));
         CAPTURE(c.requests);
         CAPTURE(c.lap_ms);
@@ -453,7 +467,7 @@ TEST_SUITE("broker/overload") {
     }
     SUBCASE("long laps of a machine that has no time, with little to do") {
       for (int i = 0; i < 5; ++i) {
-        lag.input(100);
+        wait_together(100);
         CHECK(lag.mark(now += 300 * kMs));
         CHECK(refused(200) == 0);
       }
@@ -464,25 +478,44 @@ TEST_SUITE("broker/overload") {
     BrokerConfig config = test_config("");
     config.wait_in_send_queue_ms = 1;  // laps of a crowd are longer
     Node node(config);
-    Client c(node.server->port());
-    const auto deadline = std::chrono::steady_clock::now() + 20s;
-    std::optional<proto::Command> refused;
-    while (!refused && std::chrono::steady_clock::now() < deadline) {
-      std::vector<std::int32_t> sends;
-      for (int i = 0; i < 3'000; ++i) {
+    REQUIRE(node.rig.topics.create_for_send("Block", "TBW102", 4, 0) != nullptr);
+    std::deque<Client> crowd;
+    for (int i = 0; i < 60; ++i) {
+      crowd.emplace_back(node.server->port()).call(pull_command({}));  // is accepted
+    }
+    // The I/O thread finds all sockets filled at once, and its mark falls due in the first append.
+    std::latch standing(1);
+    std::latch filled(1);
+    node.rig.pool->at(0).post([&] {
+      standing.count_down();
+      filled.wait();
+    });
+    standing.wait();
+    crowd.front().send(send_command({.topic = "Block"}));
+    std::vector<std::pair<Client*, std::int32_t>> sends;
+    std::vector<std::pair<Client*, std::int32_t>> beats;
+    for (Client& c : crowd) {
+      for (int i = 0; i < 50; ++i) {
         auto command = send_command({});
         command.kind = i % 2 == 0 ? proto::HeaderKind::kJson : proto::HeaderKind::kRocketMq;
-        sends.push_back(c.send(command));
+        sends.emplace_back(&c, c.send(command));
       }
-      const auto beat = c.send(heartbeat_command(consumer_beat("id", "CG", "T")));
-      for (const std::int32_t opaque : sends) {
-        const auto answer = c.receive(opaque);
-        REQUIRE((answer.code == 0 || answer.code == 2));
-        if (answer.code == 2) {
-          refused = answer;
-        }
+      beats.emplace_back(&c, c.send(heartbeat_command(consumer_beat("id", "CG", "T"))));
+    }
+    filled.count_down();
+    node.blocker.wait_until_entered();
+    std::this_thread::sleep_for(std::chrono::milliseconds(InputLag::kMarkMs));  // the real clock
+    node.blocker.open();
+    std::optional<proto::Command> refused;
+    for (const auto& [client, opaque] : sends) {
+      const auto answer = client->receive(opaque);
+      REQUIRE((answer.code == 0 || answer.code == 2));
+      if (answer.code == 2) {
+        refused = answer;
       }
-      CHECK(c.receive(beat).code == 0);
+    }
+    for (const auto& [client, opaque] : beats) {
+      CHECK(client->receive(opaque).code == 0);
     }
     REQUIRE(refused.has_value());
     CHECK(refused->remark.find("[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while, "
