@@ -191,6 +191,7 @@ TEST_SUITE("broker/retention") {
     CHECK(aged.kept_for_a_round());
     const int update = proto::RequestCode::kUpdateBrokerConfig;
     CHECK(aged.call(update, "deleteWhen=12;5\ncleanFileForciblyEnable=false\n").code == 0);
+    REQUIRE(aged.kept_for_a_round());  // one that has begun may still delete by force
     g_used_pct = 89;
     CHECK(aged.kept_for_a_round());
     CHECK(aged.call(update, "fileReservedTime=48\n").code == 0);
@@ -218,10 +219,12 @@ TEST_SUITE("broker/retention") {
   // store §26.26: disk > 90 %: puts get code 14, CQ dispatch continues.
   TEST_CASE("a disk above the limit: messages are refused with Java's answer until there is room") {
     Aged aged(12, 1);
-    g_used_pct = 90;
     CHECK(
         aged.call(proto::RequestCode::kUpdateBrokerConfig, "cleanFileForciblyEnable=false").code ==
         0);
+    REQUIRE(aged.kept_for_a_round());  // one that has begun may still delete by force
+    g_used_pct = 90;
+    CHECK(aged.kept_for_a_round());
     CHECK(aged.send().code == 0);
     g_used_pct = 91;
     proto::Command answer;
