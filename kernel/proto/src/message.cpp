@@ -239,7 +239,7 @@ std::int32_t inner_batch_count(const MessageView& m) noexcept {
     return find_property(m.properties, name).value_or("");
   };
   const std::int32_t count = parse_int(property(prop::kInnerNum)).value_or(0);
-  const bool possible = count > 0 && count <= INT16_MAX && m.queue_offset <= INT64_MAX - INT16_MAX;
+  const bool possible = is_inner_batch_range(m.queue_offset, count);
   return possible && parse_long(property(prop::kInnerBase)) == m.queue_offset ? count : 0;
 }
 

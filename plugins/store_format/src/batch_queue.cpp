@@ -13,8 +13,6 @@ namespace tenon::store_format {
 
 namespace {
 
-constexpr std::int16_t kInnerCountMax = std::numeric_limits<std::int16_t>::max();
-constexpr std::int64_t kBatchOffsetMax = std::numeric_limits<std::int64_t>::max() - kInnerCountMax;
 constexpr std::string_view kBatchQueueType = "BatchCQ";
 
 std::string text_of_file(const std::string& path) {
@@ -55,8 +53,7 @@ PlacedUnit load_batch_unit(const std::uint8_t* p) noexcept {
                           .offset = load_be<std::int64_t>(p + 28),
                           .count = load_be<std::int16_t>(p + 36),
                           .store_ms = load_be<std::int64_t>(p + 20)};
-  const bool possible = placed.offset >= 0 && placed.offset <= kBatchOffsetMax && placed.count > 0;
-  return possible ? placed : PlacedUnit{};
+  return proto::is_inner_batch_range(placed.offset, placed.count) ? placed : PlacedUnit{};
 }
 
 void store_batch_unit(std::uint8_t* p, const PlacedUnit& placed) noexcept {

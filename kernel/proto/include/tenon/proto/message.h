@@ -140,6 +140,10 @@ void append_batch_entry(std::string& out,
                         std::int32_t flag,
                         std::string_view body,
                         std::string_view properties);
+/// Whether an inner batch can have so many messages from that queue offset on (spec: store §5.5).
+constexpr bool is_inner_batch_range(std::int64_t offset, std::int32_t count) noexcept {
+  return count > 0 && count <= INT16_MAX && offset >= 0 && offset <= INT64_MAX - INT16_MAX;
+}
 /// How many queue offsets a 5.x broker has given to an inner batch, 1 to 32767 (spec: store §5.5).
 /// @return 0 for any other record, also for one that merely carries the flag: a copy in another place,
 ///         or what a producer flagged itself. Thread: any.
