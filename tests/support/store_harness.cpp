@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <chrono>
 #include <cstring>
+#include <fstream>
+#include <iterator>
 #include <stdexcept>
 
 #include <dlfcn.h>
@@ -23,6 +25,12 @@ TempFolder::TempFolder() {
 TempFolder::~TempFolder() {
   std::error_code ec;
   fs::remove_all(path_, ec);
+}
+
+store_format::Checkpoint checkpoint_of(const fs::path& root) {
+  std::ifstream in(root / "checkpoint", std::ios::binary);
+  return store_format::parse_checkpoint(
+      std::vector<std::uint8_t>(std::istreambuf_iterator<char>(in), {}));
 }
 
 /// The service functions; ctx is the FakeHost.

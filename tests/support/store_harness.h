@@ -5,6 +5,7 @@
 #include "tenon/abi/plugin.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
+#include "tenon/store_format/checkpoint.h"
 
 #include <atomic>
 #include <condition_variable>
@@ -34,6 +35,9 @@ class TempFolder {
  private:
   std::filesystem::path path_;
 };
+
+/// What the checkpoint file of a store says now.
+store_format::Checkpoint checkpoint_of(const std::filesystem::path& root);
 
 struct Arrival {
   std::string topic{};

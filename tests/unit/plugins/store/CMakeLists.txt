@@ -2,7 +2,7 @@ find_package(OpenSSL REQUIRED)
 
 add_library(tenon_store_harness STATIC ../../../support/store_harness.cpp)
 tenon_compile_options(tenon_store_harness)
-target_link_libraries(tenon_store_harness PUBLIC tenon::api tenon::proto ${CMAKE_DL_LIBS})
+target_link_libraries(tenon_store_harness PUBLIC tenon::api tenon::proto tenon::store_format ${CMAKE_DL_LIBS})
 
 tenon_test(unit_store_file
   SOURCES ../../../support/fault_disk.cpp store_audit.cpp store_ahead_test.cpp store_cold_test.cpp store_contract_test.cpp store_crash_test.cpp

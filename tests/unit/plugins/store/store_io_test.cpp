@@ -3,15 +3,11 @@
 #include "../../../support/fault_disk.h"
 #include "../../../support/store_harness.h"
 
-#include "tenon/store_format/checkpoint.h"
-
 #include <doctest/doctest.h>
 
 #include <cerrno>
 #include <chrono>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
 #include <string>
 #include <thread>
 #include <vector>
@@ -58,12 +54,6 @@ bool wait_until(Ready&& ready) {
     std::this_thread::yield();
   }
   return true;
-}
-
-store_format::Checkpoint checkpoint_of(const fs::path& root) {
-  std::ifstream in(root / "checkpoint", std::ios::binary);
-  return store_format::parse_checkpoint(
-      std::vector<std::uint8_t>(std::istreambuf_iterator<char>(in), {}));
 }
 
 /// Appends until the log needs its next file.

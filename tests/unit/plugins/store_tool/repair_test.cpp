@@ -168,9 +168,7 @@ TEST_SUITE("store_tool/repair") {
       fs::remove_all(store / "consumequeue/TopicB/2");  // something to do
       options.index = index;
       REQUIRE(store_tool::repair(store.root(), options).has_value());
-      const std::string bytes = slurp(store / "checkpoint");
-      return store_format::parse_checkpoint(
-          {reinterpret_cast<const std::uint8_t*>(bytes.data()), bytes.size()});
+      return checkpoint_of(store.root());
     };
     const store_format::Checkpoint made = repair_with(true);
     const auto after = store_tool::Folder::open(store.root(), options.open);
