@@ -93,7 +93,7 @@ std::string KeyIndex::new_name() const {
   return store_format::index_name_of(host_.wall_ms(), last.substr(last.rfind('/') + 1));
 }
 
-Result<> KeyIndex::add_file() {
+Result<> KeyIndex::add_file(Files& completed) {
   if (files_.empty()) {
     TENON_TRY(make_directories(folder_));
   }
@@ -103,14 +103,23 @@ Result<> KeyIndex::add_file() {
     static_cast<void>(io().unlink(file->path().c_str()));
     return created.error();
   }
-  if (before != nullptr && on_complete) {
-    on_complete(*files_.back());
+  if (before != nullptr) {
+    completed.push_back(files_.back());
   }
   files_.push_back(std::move(file));
   return ok();
 }
 
 Result<> KeyIndex::insert(const proto::MessageView& record) {
+  Files completed;
+  Result<> result = add_keys(record, completed);
+  for (const auto& file : completed) {
+    on_complete(*file);
+  }
+  return result;
+}
+
+Result<> KeyIndex::add_keys(const proto::MessageView& record, Files& completed) {
   const std::scoped_lock lock(mutex_);
   const auto phys = static_cast<std::uint64_t>(record.phys_offset);
   if (!files_.empty() && !files_.back()->is_empty()) {
@@ -126,7 +135,7 @@ Result<> KeyIndex::insert(const proto::MessageView& record) {
       return;
     }
     if (files_.empty() || files_.back()->is_full()) {
-      result = add_file();
+      result = add_file(completed);
     }
     if (result) {
       result = files_.back()->insert(
@@ -181,14 +190,14 @@ bool KeyIndex::cut(std::uint64_t phys) {
 }
 
 std::uint32_t KeyIndex::remove_expired(std::uint64_t log_min) {
+  Files gone;  // destroyed after the lock
   const std::scoped_lock lock(mutex_);
-  std::uint32_t removed = 0;
   while (files_.size() > 1 && files_.front()->header().end_phys < log_min) {
     static_cast<void>(io().unlink(files_.front()->path().c_str()));
+    gone.push_back(std::move(files_.front()));
     files_.erase(files_.begin());
-    ++removed;
   }
-  return removed;
+  return static_cast<std::uint32_t>(gone.size());
 }
 
 void KeyIndex::clear(bool delete_files) {

@@ -19,7 +19,8 @@
 namespace tenon::store_file {
 
 /// Thread: any; one lock, held over page faults, so not for I/O threads. Records are inserted by
-/// one thread in log order.
+/// one thread in log order. Trap: a full file takes seconds to write or to free, and who prepares the
+/// log's pages takes the lock too: both are done without it.
 class KeyIndex {
  public:
   explicit KeyIndex(const store::HostServices& host)
@@ -69,18 +70,21 @@ class KeyIndex {
   std::size_t count() const;
   std::uint64_t mapped_bytes() const;
 
-  /// Called with a file that became full, once: brings it to the disk.
+  /// Called by insert() with a file that became full, once, without the lock: brings it to the disk.
   std::function<void(const IndexFile& full)> on_complete{};
 
  private:
-  Result<> add_file();
+  using Files = std::vector<std::shared_ptr<IndexFile>>;
+
+  Result<> add_keys(const proto::MessageView& record, Files& completed);
+  Result<> add_file(Files& completed);
   std::string new_name() const;
 
   const store::HostServices& host_;
   mutable std::mutex mutex_{};
   std::string folder_{};
   IndexShape shape_{};
-  std::vector<std::unique_ptr<IndexFile>> files_{};
+  Files files_{};
   std::string scratch_{};
 };
 

@@ -363,6 +363,7 @@ void Store::run_follower() {
     bool moved = pump();
     for (int i = 0; i < 16 && index_some(); ++i) {
       moved = true;
+      turn.end_if_long();  // each key may cost a page fault
     }
     if (stop_follower_.load(std::memory_order_acquire)) {
       // What is not dispatched at a stop costs a recovery: try, but not for ever.

@@ -342,7 +342,6 @@ bool Store::flush_everything() {
     }
     return false;
   }
-  // The index takes the checkpoint's lock under its own, so never the other way round.
   const std::uint64_t index_last = index_.last_phys();
   const std::scoped_lock lock(checkpoint_mutex_);
   checkpoint_.physic_ms =

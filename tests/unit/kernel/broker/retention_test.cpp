@@ -3,17 +3,16 @@
 #include "append/retention.h"
 
 #include "../../../../plugins/store_file/src/io.h"
+#include "../../../support/wait_until.h"
 #include "broker_harness.h"
 
 #include <doctest/doctest.h>
 
 #include <atomic>
-#include <chrono>
 #include <ctime>
 #include <filesystem>
 #include <memory>
 #include <string>
-#include <thread>
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -25,6 +24,7 @@ using namespace tenon::broker::test;
 namespace {
 
 namespace fs = std::filesystem;
+using tenon::test::wait_until;
 constexpr std::int64_t kFileBytes = 64 * 1024;
 constexpr int kMessages = 12;  ///< three of 20 000 bytes in a file: four files
 
@@ -57,18 +57,6 @@ std::int64_t at_hour(int hour) {
     ::localtime_r(&seconds, &local);
   } while (local.tm_hour != hour);
   return std::int64_t{seconds} * 1000;
-}
-
-template <class Ready>
-bool soon(Ready&& ready) {
-  const auto give_up = std::chrono::steady_clock::now() + std::chrono::seconds(10);
-  while (!ready()) {
-    if (std::chrono::steady_clock::now() > give_up) {
-      return false;
-    }
-    std::this_thread::yield();
-  }
-  return true;
 }
 
 /// A broker with four log files of the given age.
@@ -113,14 +101,15 @@ struct Aged {
   }
   /// The three files behind which the log goes on; the queue begins at the next one.
   bool all_deleted_soon() {
-    return soon([&] { return !fs::exists(log_file(2)); }) && fs::exists(log_file(3)) && soon([&] {
+    return wait_until([&] { return !fs::exists(log_file(2)); }) && fs::exists(log_file(3)) &&
+           wait_until([&] {
              const auto answer = client.call(pull_command({.queue_id = 0, .offset = 0}));
              return answer.code == 21 && long_field(answer, "nextBeginOffset") == 9;
            });
   }
   bool kept_for_a_round() {
     const int seen = g_looks;
-    return soon([&] { return g_looks >= seen + 2; }) && fs::exists(log_file(0));
+    return wait_until([&] { return g_looks >= seen + 2; }) && fs::exists(log_file(0));
   }
 
   FakeDisk disk{};
@@ -228,12 +217,12 @@ TEST_SUITE("broker/retention") {
     CHECK(aged.send().code == 0);
     g_used_pct = 91;
     proto::Command answer;
-    REQUIRE(soon([&] { return (answer = aged.send()).code != 0; }));
+    REQUIRE(wait_until([&] { return (answer = aged.send()).code != 0; }));
     CHECK(answer.code == 14);
     CHECK(answer.remark.find("the broker's disk is full [CL: ") != std::string::npos);
     CHECK(aged.send().code == 14);
     CHECK(aged.client.call(pull_command({.queue_id = 0, .offset = 3})).code == 0);
     g_used_pct = 90;
-    CHECK(soon([&] { return aged.send().code == 0; }));
+    CHECK(wait_until([&] { return aged.send().code == 0; }));
   }
 }

@@ -1,6 +1,10 @@
 // What is done ahead of a log that grows fast, and behind it, so that no append waits for the disk.
 #include "../../../support/store_harness.h"
+#include "../../../support/wait_until.h"
 #include "io.h"
+#include "small_store.h"
+
+#include "tenon/store_format/names.h"
 
 #include <doctest/doctest.h>
 
@@ -71,6 +75,26 @@ struct FastLog {
   StoreInstance store{tenon_entry_store_file, "tenon.store.file", host};
 };
 
+/// The sync of an index file takes until the end of this. Around the store's work.
+struct SlowIndexSync {
+  static constexpr std::size_t kFileBytes = 40 + 4 * 10 + 20 * 40;  // of SmallStore
+
+  SlowIndexSync() {
+    begun = ended = false;
+    store_file::io().msync = [](void* at, std::size_t bytes, int flags) {
+      if (bytes == kFileBytes) {
+        begun = true;
+        wait_until([] { return ended.load(); });
+        ended = true;
+      }
+      return store_file::system_io().msync(at, bytes, flags);
+    };
+  }
+  ~SlowIndexSync() { store_file::io() = store_file::system_io(); }
+
+  inline static std::atomic<bool> begun{}, ended{};
+};
+
 TEST_SUITE("store_file/ahead") {
   TEST_CASE("pages go to the disk in small steps before a sync, and are not durable by that") {
     FastLog f;
@@ -91,6 +115,22 @@ TEST_SUITE("store_file/ahead") {
     FastLog f(100u << 20);
     f.append_until([] { return WatchedDisk::looks >= 6; });
     CHECK(f.disk.allocations == 0);
+  }
+
+  TEST_CASE("files are made ahead while a full index file goes to the disk") {
+    const SlowIndexSync disk;
+    SmallStore s;
+    s.open();
+    Message m;
+    m.body = std::string(3'000, 'b');  // one in a file
+    m.properties = properties_of({{"KEYS", "a b c d"}});
+    for (int i = 1; i <= 200; ++i) {
+      const tenon_append_result r = s.store->append(m);
+      REQUIRE(r.status == TENON_OK);
+      const auto next = s.root.path() / "commitlog" / store_format::file_name_of(r.phys + 4096);
+      REQUIRE(wait_until([&] { return std::filesystem::exists(next) && (i < 10 || disk.begun); }));
+    }
+    CHECK_FALSE(disk.ended.exchange(true));
   }
 }
 

@@ -2,14 +2,13 @@
 // be tried again is, and what cannot stops the store (spec: store §2.1, §9).
 #include "../../../support/fault_disk.h"
 #include "../../../support/store_harness.h"
+#include "../../../support/wait_until.h"
 
 #include <doctest/doctest.h>
 
 #include <cerrno>
-#include <chrono>
 #include <filesystem>
 #include <string>
-#include <thread>
 #include <vector>
 
 extern "C" const tenon_entry tenon_entry_store_file;
@@ -42,19 +41,6 @@ struct Broken {
   StoreInstance store{tenon_entry_store_file, "tenon.store.file", host};
   int count = 0;
 };
-
-/// Not every change is an event of the host.
-template <class Ready>
-bool wait_until(Ready&& ready) {
-  const auto give_up = std::chrono::steady_clock::now() + std::chrono::seconds(10);
-  while (!ready()) {
-    if (std::chrono::steady_clock::now() > give_up) {
-      return false;
-    }
-    std::this_thread::yield();
-  }
-  return true;
-}
 
 /// Appends until the log needs its next file.
 tenon_append_result fill_file(Broken& b) {

@@ -1,0 +1,22 @@
+// Waiting for a change that is no event of anybody.
+#pragma once
+
+#include <chrono>
+#include <thread>
+
+namespace tenon::test {
+
+/// @return false if ready() has not said true within 10 s
+template <class Ready>
+bool wait_until(Ready&& ready) {
+  const auto give_up = std::chrono::steady_clock::now() + std::chrono::seconds(10);
+  while (!ready()) {
+    if (std::chrono::steady_clock::now() > give_up) {
+      return false;
+    }
+    std::this_thread::yield();
+  }
+  return true;
+}
+
+}  // namespace tenon::test
