@@ -182,26 +182,12 @@ Result<> CommitLog::append_raw(const std::uint8_t* from, std::size_t bytes) {
   return ok();
 }
 
-Result<FilePin> CommitLog::pin_or_make(std::uint64_t pos) {
-  FilePin pin = files_.pin(pos);
-  if (!pin) {
-    if (auto made = files_.ensure(files_.base_of(pos)); !made) {
-      return made.error();
-    }
-    pin = files_.pin(pos);
-  }
-  if (!pin) {
-    return Error{Errc::kIo, "map the next file of " + files_.folder()};
-  }
-  return pin;
-}
-
 Result<bool> CommitLog::reserve_ahead(std::uint64_t upto, std::uint64_t step) {
   const std::uint64_t pos = std::max(reserved(), end());
   if (pos >= upto) {
     return false;
   }
-  TENON_TRY(const FilePin pin, pin_or_make(pos));
+  TENON_TRY(const FilePin pin, files_.pin_or_make(pos));
   const std::uint64_t stop = std::min({upto, pos + step, pin->end()});
   TENON_TRY(pin->reserve(pos, stop));
   raise_reserved(stop);
@@ -216,7 +202,7 @@ void CommitLog::allocate_ahead(std::uint64_t bytes) {
   const std::uint64_t limit = files_.base_of(pos == 0 ? 0 : pos - 1) + 2 * file_bytes();
   std::uint64_t from = std::max(allocated_.load(), pos);
   while (from < std::min(pos + bytes, limit)) {
-    const auto pin = pin_or_make(from);
+    const auto pin = files_.pin_or_make(from);
     if (!pin) {
       return;
     }

@@ -84,7 +84,6 @@ class CommitLog {
  private:
   Result<std::uint8_t*> room_slow(std::size_t bytes);
   Result<MappedFile*> begin_file(std::uint64_t base, std::size_t bytes);
-  Result<FilePin> pin_or_make(std::uint64_t pos);
   Result<> roll(std::size_t bytes);
   Result<> reserve_here(std::uint64_t upto);
   void raise_reserved(std::uint64_t pos) noexcept;

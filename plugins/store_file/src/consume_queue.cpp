@@ -183,13 +183,9 @@ Result<> ConsumeQueue::make_room(std::int64_t number) {
   // A page at a time: a full disk is an error here and not a SIGBUS at the store.
   const std::uint64_t in_file = pos - file->base();
   std::uint64_t stop = std::min(page_up(in_file + unit_bytes()), file->bytes());
-  TENON_TRY(file->reserve(pos, file->base() + stop));
+  TENON_TRY(ahead_.reserve(*file, pos, file->base() + stop));
   tail_at_ = file->at(pos);
   room_ = static_cast<std::uint32_t>((stop - in_file) / unit_bytes());
-  if (in_file + (file->bytes() / 8) > file->bytes() && files_.last_end() == file->end()) {
-    nearly_full_.store(true, std::memory_order_relaxed);
-    shared_.nearly_full.store(true, std::memory_order_relaxed);
-  }
   return ok();
 }
 
@@ -206,20 +202,11 @@ bool ConsumeQueue::take_used() noexcept {
   return files_.take_used() || ext_used;
 }
 
-void ConsumeQueue::prepare_next_file() noexcept {
-  nearly_full_.store(false, std::memory_order_relaxed);
-  if (!files_.empty()) {
-    const std::uint64_t end = files_.last_end();
-    const std::uint64_t used = position_of(end_unit());
-    if (used + files_.file_bytes() / 8 < end) {
-      return;  // the queue needed the file before this thread came to it
-    }
-    if (const FilePin before =
-            end < 2 * files_.file_bytes() ? FilePin{} : files_.pin(end - 2 * files_.file_bytes())) {
-      before->expect_reads();
-    }
-    // A failure shows when the file is needed.
-    static_cast<void>(files_.ensure(files_.last_end()).has_value());
+void ConsumeQueue::cancel_ahead() {
+  forget_tail();
+  ahead_.cancel();
+  if (ext_ != nullptr) {
+    ext_->cancel_ahead();
   }
 }
 
@@ -262,7 +249,7 @@ Result<> ConsumeQueue::cut_units(std::int64_t end) {
     max_phys = !last || last->unit.is_filler() ? 0 : last->unit.phys + last->unit.bytes;
   }
   TENON_TRY(const std::int64_t offset, offset_of(end));
-  forget_tail();
+  cancel_ahead();
   const std::uint64_t cut = position_of(end);
   // The file of the cut stays, even when empty: its name carries the queue's position.
   if (!files_.remove_from(end == 0 ? 0 : cut + 1)) {

@@ -4,6 +4,7 @@
 
 #include "consume_queue_ext.h"
 #include "mapped_file.h"
+#include "pages_ahead.h"
 
 #include "tenon/base/result.h"
 #include "tenon/store_format/batch_queue.h"
@@ -29,7 +30,7 @@ using store_format::Unit;
 /// What all queues of a store share.
 struct QueueShared {
   MappingCount mappings{};
-  std::atomic<bool> nearly_full{false};  ///< some queue is: look at nearly_full() of each
+  PageOrders orders{};
 };
 
 /// What a flush of a queue came to.
@@ -58,7 +59,8 @@ class ConsumeQueue {
   ConsumeQueueExt* ext() const noexcept { return ext_.get(); }
   /// Gives the queue an extension in that folder. Dispatch role, before use.
   void extend(std::string folder, std::uint64_t file_bytes) {
-    ext_ = std::make_unique<ConsumeQueueExt>(std::move(folder), file_bytes, shared_.mappings);
+    ext_ = std::make_unique<ConsumeQueueExt>(
+        std::move(folder), file_bytes, shared_.mappings, shared_.orders);
   }
   /// Cuts the extension behind what the queue refers to. Dispatch role.
   Result<> settle_ext();
@@ -134,10 +136,8 @@ class ConsumeQueue {
   void unmap_unheld();
   /// Whether files were looked for since the last call.
   bool take_used() noexcept;
-  /// True if the next file should be made soon.
-  bool nearly_full() const noexcept { return nearly_full_.load(std::memory_order_relaxed); }
-  /// Makes the file after the current one. Thread: helper.
-  void prepare_next_file() noexcept;
+  /// Before files of the queue or its extension are cut or removed: see PagesAhead. Dispatch role.
+  void cancel_ahead();
 
   /// Reads up to n units from offset on, to the end of the file of that unit. A batch queue gives
   /// the unit of a record once for each of its offsets, and filler for a hole.
@@ -205,6 +205,7 @@ class ConsumeQueue {
   const QueueType type_;
   QueueShared& shared_;
   FileSet files_;
+  PagesAhead ahead_{files_, shared_.orders};
   std::unique_ptr<ConsumeQueueExt> ext_{};
 
   std::atomic<std::int64_t> min_{0};  ///< these two are numbers of units
@@ -215,7 +216,6 @@ class ConsumeQueue {
   std::atomic<std::uint64_t> min_phys_{0};
   std::atomic<std::int64_t> last_store_ms_{0};
   std::atomic<bool> dropped_{false};
-  std::atomic<bool> nearly_full_{false};
 
   std::int64_t next_ = 0;
   std::uint64_t max_phys_ = 0;

@@ -64,7 +64,7 @@ Result<std::int64_t> ConsumeQueueExt::put(const ExtUnit& unit) {
   }
   if (at + bytes > reserved_ || reserved_ <= base) {
     const std::uint64_t stop = std::min(page_up(at - base + bytes), files_.file_bytes());
-    TENON_TRY(file->reserve(at, base + stop));
+    TENON_TRY(ahead_.reserve(*file, at, base + stop));
     reserved_ = base + stop;
   }
   std::uint8_t* p = file->at(at);
@@ -99,7 +99,13 @@ std::optional<ExtUnit> ConsumeQueueExt::read(std::int64_t address, FilePin& pin)
   return parse_ext_unit({pin->at(at), static_cast<std::size_t>(pin->end() - at)});
 }
 
+void ConsumeQueueExt::cancel_ahead() {
+  reserved_ = 0;
+  ahead_.cancel();
+}
+
 Result<> ConsumeQueueExt::settle(std::int64_t last) {
+  cancel_ahead();
   const std::uint64_t at = store_format::ext_position_of(last);
   std::uint64_t end = end_.load(std::memory_order_relaxed);
   if (at >= end) {
@@ -124,17 +130,16 @@ Result<> ConsumeQueueExt::settle(std::int64_t last) {
   if (MappedFile* file = files_.find(end); file != nullptr && end < file->end()) {
     TENON_TRY(file->erase_from(end));
   }
-  reserved_ = 0;
   end_.store(end, std::memory_order_release);
   forget_flushed(end);
   return ok();
 }
 
 Result<> ConsumeQueueExt::clear() {
+  cancel_ahead();
   if (!files_.remove_from(0)) {
     return Error{Errc::kBusy, files_.folder() + " is in use"};
   }
-  reserved_ = 0;
   end_.store(0, std::memory_order_release);
   forget_flushed(0);
   return ok();

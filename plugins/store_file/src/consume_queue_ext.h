@@ -3,6 +3,7 @@
 #pragma once
 
 #include "mapped_file.h"
+#include "pages_ahead.h"
 
 #include "tenon/base/result.h"
 #include "tenon/store_format/unit.h"
@@ -25,8 +26,12 @@ using store_format::parse_ext_unit;
 /// Threads: put(), truncate() and recover() belong to the dispatch role; reads are for any thread.
 class ConsumeQueueExt {
  public:
-  ConsumeQueueExt(std::string folder, std::uint64_t file_bytes, MappingCount& mappings)
-      : files_(std::move(folder), file_bytes, &mappings) {}
+  ConsumeQueueExt(std::string folder,
+                  std::uint64_t file_bytes,
+                  MappingCount& mappings,
+                  PageOrders& orders)
+      : files_(std::move(folder), file_bytes, &mappings),
+        ahead_(files_, orders) {}
   FileSet& files() noexcept { return files_; }
 
   /// Finds the end: behind the last whole unit.
@@ -41,6 +46,8 @@ class ConsumeQueueExt {
   /// end was lost in a crash: its place is not used again.
   Result<> settle(std::int64_t last);
   Result<> clear();  ///< the queue refers to nothing any more
+  /// Before its files are cut or removed: nothing counts as reserved, and none is made ahead.
+  void cancel_ahead();
   /// Removes files that lie wholly before the first address of the queue.
   void remove_expired(std::int64_t first);
   /// Writes dirty pages. @return false if a file cannot be mapped now. Thread: flusher.
@@ -53,6 +60,7 @@ class ConsumeQueueExt {
   std::uint64_t find_end(MappedFile& file) const;
 
   FileSet files_;
+  PagesAhead ahead_;
   std::atomic<std::uint64_t> end_{0};
   std::uint64_t reserved_ = 0;  ///< pages up to here take a write without a fault; dispatch role
   void forget_flushed(std::uint64_t end);

@@ -244,6 +244,20 @@ Result<FilePin> FileSet::pin_readable(std::uint64_t pos) {
   return pin_locked(file);
 }
 
+Result<FilePin> FileSet::pin_or_make(std::uint64_t pos) {
+  FilePin file = pin(pos);
+  if (!file) {
+    if (auto made = ensure(base_of(pos)); !made) {
+      return made.error();
+    }
+    file = pin(pos);
+  }
+  if (!file) {
+    return Error{Errc::kIo, "map the next file of " + folder_};
+  }
+  return file;
+}
+
 Result<std::uint64_t> FileSet::sync(std::uint64_t from, std::uint64_t to) {
   while (from < to) {
     const auto pin = pin_readable(from);

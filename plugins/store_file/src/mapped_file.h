@@ -164,6 +164,8 @@ class FileSet {
   FilePin pin(std::uint64_t pos);
   /// The same, but kIo for a file that is there and cannot be mapped now: no descriptor may be left.
   Result<FilePin> pin_readable(std::uint64_t pos);
+  /// The same, but makes the file if it is the one after the last; never empty.
+  Result<FilePin> pin_or_make(std::uint64_t pos);
   FilePin pin_first();
   FilePin pin_last();
   /// Writes the pages of [from, to) to the disk, file after file.

@@ -102,6 +102,7 @@ bool QueueTable::clear() {
       return false;
     }
   }
+  shared_.orders.clear();
   names_.clear();
   count_.store(0, std::memory_order_release);
   lights_.store(0, std::memory_order_relaxed);

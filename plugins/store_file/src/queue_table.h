@@ -82,10 +82,7 @@ class QueueTable {
   }
   /// Sum of the ends of all queues: differs once one of them has lost something.
   std::uint64_t units() const;
-  /// Whether a queue asked for its next file since the last call.
-  bool take_nearly_full() noexcept {
-    return shared_.nearly_full.exchange(false, std::memory_order_relaxed);
-  }
+  PageOrders& page_orders() noexcept { return shared_.orders; }
   /// Removes a queue from the names; its handle answers STALE from now on.
   void drop(ConsumeQueue& queue);
   std::size_t size() const;

@@ -199,6 +199,7 @@ class Store : private StoreState {
   // store_flush.cpp
   void run_flusher();
   void run_helper();
+  void wake_helper_if_due();
   void flush_log_round(std::uint64_t now_ns);
   void flush_queues_round(std::uint64_t now_ns);
   bool flush_many_queues(std::uint32_t least_pages);

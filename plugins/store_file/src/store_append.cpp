@@ -230,17 +230,13 @@ tenon_status Store::append(const tenon_record* recs,
 
 void Store::finish_append(Batch& batch) {
   appended_records_.fetch_add(batch.records, std::memory_order_relaxed);
-  const std::uint64_t end = log_.end();
   if (!batch.in_line) {
     follower_waker_.wake();
   }
   if (options_.sync_flush && batch.wants_durable) {
-    request_flush(end);
+    request_flush(log_.end());
   }
-  const std::uint64_t window = window_.load(std::memory_order_relaxed);
-  if (log_.reserved() < end + window / 2 || queues_.has_many_mappings()) {
-    helper_waker_.wake();
-  }
+  wake_helper_if_due();
   std::uint32_t changed = TENON_CHANGED_END;
   if (batch.in_line) {
     changed |= TENON_CHANGED_DISPATCHED;

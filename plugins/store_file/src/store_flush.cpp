@@ -2,10 +2,10 @@
 // (spec: store §9, §7).
 #include "store.h"
 #include "turn.h"
+#include "window.h"
 
 #include <algorithm>
 #include <chrono>
-#include <utility>
 #include <vector>
 
 #include <fcntl.h>
@@ -17,7 +17,6 @@ constexpr std::uint64_t kMs = 1'000'000;
 constexpr std::uint64_t kWindowMin = 1u << 20;
 constexpr std::uint64_t kWindowMax = 32u << 20;
 constexpr std::uint64_t kAllocatedWindows = 8;
-constexpr std::uint64_t kReserveStep = 256u * 1024;
 /// Pages this far behind the end stay mapped: consumers that keep up read them.
 constexpr std::uint64_t kKeepBehind = 16u << 20;
 constexpr std::uint64_t kGiveBackStep = 8u << 20;
@@ -27,35 +26,8 @@ constexpr std::size_t kManyQueues = 64;
 constexpr std::size_t kUnmapStep = 128;  ///< queues
 /// A reader that goes on where a sweep took its pages pays a fault for each 64 KiB.
 constexpr std::uint64_t kSweepPauseNs = 60'000 * kMs;
-/// Helper rounds: they come as fast as the log grows, and so do the pages of the key index.
-constexpr std::uint64_t kIndexSweepEvery = 60;
-
-/// How much is kept ready ahead of the log. It follows the speed: half of it has to last 50 ms.
-class Window {
- public:
-  Window(std::uint64_t end, std::uint64_t now_ns)
-      : end_(end),
-        since_ns_(now_ns) {}
-
-  /// @return bytes
-  std::uint64_t follow(std::uint64_t end, std::uint64_t now_ns) {
-    if (end < end_ || end - end_ >= bytes_ / 2) {
-      end_ = end;
-      const std::uint64_t lasted_ns = now_ns - std::exchange(since_ns_, now_ns);
-      if (lasted_ns < 50 * kMs) {
-        bytes_ = std::min(bytes_ * 2, kWindowMax);
-      } else if (lasted_ns > 1000 * kMs) {
-        bytes_ = std::max(bytes_ / 2, kWindowMin);
-      }
-    }
-    return bytes_;
-  }
-
- private:
-  std::uint64_t bytes_ = kWindowMin;
-  std::uint64_t end_;  ///< of the log at since_ns_
-  std::uint64_t since_ns_;
-};
+/// Of the log: the pages of the key index grow with it.
+constexpr std::uint64_t kIndexSweepEvery = 256u << 20;
 
 /// The one that a folder is in: a disk of its own may be mounted there.
 bool sync_file_system(const std::string& folder) {
@@ -376,7 +348,9 @@ void Store::give_back_pages() {
     }
     from = stop;
   }
-  given_back_ = upto;
+  if (given_back_.exchange(upto) / kIndexSweepEvery != upto / kIndexSweepEvery) {
+    index_.forget_pages();
+  }
   flusher_waker_.wake();
 }
 
@@ -396,6 +370,7 @@ bool Store::sweep_pages(std::uint64_t now_ns) {
       return true;
     }
   }
+  index_.forget_pages();
   swept_ = 0;
   sweep_due_ns_ = now_ns + kSweepPauseNs;
   return false;
@@ -414,15 +389,22 @@ void Store::unmap_queues() {
   }
 }
 
+void Store::wake_helper_if_due() {
+  if (log_.reserved() < log_.end() + window_.load(std::memory_order_relaxed) / 2 ||
+      queues_.page_orders().has_new() || queues_.has_many_mappings()) {
+    helper_waker_.wake();
+  }
+}
+
 void Store::run_helper() {
   store::prepare_thread("store-ahead");
   sweep_due_ns_ = host_.mono_ns() + kSweepPauseNs;
-  std::uint64_t round = 0;
-  Window window(log_.end(), host_.mono_ns());
+  Window<kWindowMin, kWindowMax> window(log_.end(), host_.mono_ns());
   bool reported = false;
   while (!stop_others_.load(std::memory_order_acquire)) {
     for (Turn turn; !stop_others_.load(std::memory_order_acquire); turn.end_if_long()) {
-      const std::uint64_t bytes = window.follow(log_.end(), host_.mono_ns());
+      const std::uint64_t now_ns = host_.mono_ns();
+      const std::uint64_t bytes = window.follow(log_.end(), now_ns);
       window_.store(bytes, std::memory_order_relaxed);
       const std::uint64_t ahead = std::min(bytes, log_.file_bytes() / 2);
       const auto moved = log_.reserve_ahead(log_.end() + ahead, kReserveStep);
@@ -430,25 +412,17 @@ void Store::run_helper() {
         host_.log(LogLevel::kError, "no space ahead of the log: {}", moved.error().detail);
       }
       reported = !moved;
-      if (!moved || !moved.value()) {
+      if (queues_.page_orders().serve_one(now_ns)) {
+        unmap_queues();  // it may have mapped one more
+      } else if (!moved || !moved.value()) {
         break;
       }
       give_back_pages();
-    }
-    if (queues_.take_nearly_full()) {
-      queues_.for_each([](ConsumeQueue& queue) {
-        if (queue.nearly_full()) {
-          queue.prepare_next_file();
-        }
-      });
     }
     unmap_queues();
     if (sweep_pages(host_.mono_ns())) {
       std::this_thread::yield();
       continue;
-    }
-    if (++round % kIndexSweepEvery == 0) {
-      index_.forget_pages();
     }
     helper_waker_.wait_for(kHelperPause);
   }

@@ -470,6 +470,7 @@ Result<> Store::settle(const Layout& layout, Scan& scan, bool crashed) {
   const std::vector<ConsumeQueue*> queues = queues_.all();
   TENON_TRY(for_each_in_parallel(
       queues.size(), [&](std::size_t i) { return settle_queue(*queues[i], end, crashed); }));
+  queues_.page_orders().clear();  // a queue that was made anew is not busy for that
   TENON_TRY(cut_index(end, crashed));
   std::uint64_t durable = end;
   if (crashed) {

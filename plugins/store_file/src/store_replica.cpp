@@ -67,9 +67,7 @@ tenon_status Store::append_raw(std::uint64_t phys,
   if (!pump()) {
     follower_waker_.wake();
   }
-  if (log_.reserved() < log_.end() + window_.load(std::memory_order_relaxed) / 2) {
-    helper_waker_.wake();
-  }
+  wake_helper_if_due();
   publish(TENON_CHANGED_END);
   return TENON_OK;
 }
@@ -282,6 +280,7 @@ tenon_status Store::drop_topics(const tenon_str* keep,
       continue;
     }
     queues_.drop(*queue);
+    queue->cancel_ahead();
     ++*dropped;
     // The files go at once; what a reader still maps goes with the store.
     std::error_code ec;
