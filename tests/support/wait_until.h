@@ -6,10 +6,10 @@
 
 namespace tenon::test {
 
-/// @return false if ready() has not said true within 10 s
+/// @return false if ready() has not said true in time
 template <class Ready>
-bool wait_until(Ready&& ready) {
-  const auto give_up = std::chrono::steady_clock::now() + std::chrono::seconds(10);
+bool wait_until(Ready&& ready, std::chrono::seconds limit = std::chrono::seconds(10)) {
+  const auto give_up = std::chrono::steady_clock::now() + limit;
   while (!ready()) {
     if (std::chrono::steady_clock::now() > give_up) {
       return false;

@@ -1,6 +1,8 @@
 // A broker with a client, as application tests have them.
 #pragma once
 
+#include "../../support/wait_until.h"
+
 #include "tenon/sdk.h"
 #include "tenon/testing.h"
 
@@ -15,14 +17,7 @@ namespace fixture {
 /// Waits for a condition, thirty seconds at most.
 template <class F>
 bool eventually(F condition) {
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(30);
-  while (!condition()) {
-    if (std::chrono::steady_clock::now() > deadline) {
-      return false;
-    }
-    std::this_thread::yield();
-  }
-  return true;
+  return tenon::test::wait_until(condition, std::chrono::seconds(30));
 }
 
 inline tenon::sdk::Message message(std::string topic, std::string body = "body") {
