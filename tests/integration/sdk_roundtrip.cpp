@@ -398,19 +398,18 @@ void query(const Setup& s) {
   const auto sent = producer.send(m);
   REQUIRE_OK(sent);
   for (int i = 0; i < 3; ++i) {
-    m.keys = {"hay"};
+    m.keys = {"hay", "oFedle"};  // has the hash of "needle": brokers answer with these, too
     REQUIRE_OK(producer.send(m));
   }
   const auto by_offset = admin.message_by_id(sent->offset_id);
   REQUIRE_OK(by_offset);
   CHECK_THAT(by_offset && by_offset->id() == sent->id && by_offset->body() == "find me");
-  CHECK_THAT(eventually([&] { return admin.messages_by_key(topic, "needle").has_value(); }));
-  const auto by_key = admin.messages_by_key(topic, "needle");
-  CHECK_THAT(by_key && by_key->size() == 1 && by_key->front().id() == sent->id);
   CHECK_THAT(eventually([&] {
     const auto hay = admin.messages_by_key(topic, "hay");
     return hay && hay->size() == 3;
   }));
+  const auto by_key = admin.messages_by_key(topic, "needle");
+  CHECK_THAT(by_key && by_key->size() == 1 && by_key->front().id() == sent->id);
   const auto by_unique = admin.message_by_id(sent->id, topic);
   REQUIRE_OK(by_unique);
   CHECK_THAT(by_unique && by_unique->offset_id() == sent->offset_id);
