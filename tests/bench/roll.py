@@ -16,6 +16,7 @@ from lib import cluster, remoting  # noqa: E402
 
 GET_BROKER_RUNTIME_INFO = 28
 ROLLS, BAR_MS = 20, 5
+DELETE_AT_ONCE = f'[retention]\nfile_reserved_hours = 0\ndelete_when = "{";".join(map(str, range(24)))}"\ndelete_files_max = 1000\nround_ms = 2000\n'
 
 
 def stolen_ms():
@@ -24,7 +25,7 @@ def stolen_ms():
 
 
 def longest_append_ms(a, folder):
-    server = cluster.Tenon(folder, config=f'[storage.options]\ncommitlog_file = "{a.file_mib}MiB"\n').start()
+    server = cluster.Tenon(folder, config=f'[storage.options]\ncommitlog_file = "{a.file_mib}MiB"\n{DELETE_AT_ONCE if a.delete else ""}').start()
     try:
         with remoting.Client(server.namesrv) as client:
             cluster.wait_for("registration of the broker", lambda: client.route("TBW102"))
@@ -35,7 +36,8 @@ def longest_append_ms(a, folder):
             sys.exit(f"FAIL: {sent['error']}; {stolen_ms() - before} ms taken by the host")
         with remoting.Client(server.broker) as client:
             longest = int(json.loads(client.call(GET_BROKER_RUNTIME_INFO).body)["table"]["putMessageEntireTimeMax"])
-        print(f"{sent['mb_per_s']:.0f} MB/s, {len(os.listdir(os.path.join(server.store, 'commitlog')))} files: longest append below {longest + 1} ms; "
+        files = [int(name) // (a.file_mib << 20) for name in os.listdir(os.path.join(server.store, "commitlog"))]
+        print(f"{sent['mb_per_s']:.0f} MB/s, {max(files) + 1} files, {min(files)} deleted: longest append below {longest + 1} ms; "
               f"sends p99 {sent['p99_us'] / 1000:.1f} ms; {stolen_ms() - before} ms taken by the host", flush=True)
         return longest
     finally:
@@ -47,6 +49,7 @@ def main():
     p.add_argument("--mb-per-s", type=int, default=200, help="of bodies; 0: as fast as they are answered (200)")
     p.add_argument("--size", type=int, default=4000, help="bytes of a body (4000)")
     p.add_argument("--file-mib", type=int, default=64, help="of a log file (64)")
+    p.add_argument("--delete", action="store_true", help="retention deletes the full files every 2 s")
     p.add_argument("--runs", type=int, default=3, help="each on a new store (3)")
     a = p.parse_args()
     longest = 0
