@@ -227,5 +227,37 @@ def way_back(ctx, version):
     return f"{sum(len(r) for r in end.records.values())} records in {len(end.records)} queues"
 
 
+def files_ahead(ctx, version):
+    """Tenon is killed with an empty file ahead of a queue and of its extension; Java goes on over the end of both, then Tenon."""
+    config = '[storage.options]\ncommitlog_file = "8MiB"\nqueue_file_bytes = 40000\nqueue_ext = true\nqueue_ext_file = "40000B"\n'
+    topic, bodies = unique("Ahead_"), []
+
+    def go_on(broker, count):
+        with remoting.Client(broker.broker) as c:
+            for _ in range(count):
+                bodies.append(str(len(bodies)).encode())
+                assert c.send(topic, bodies[-1], 0, {"TAGS": "T"}).code == 0
+            clusters.wait_for("the dispatch", lambda: c.offset(remoting.MAX_OFFSET, topic, 0) == len(bodies))
+            assert [(r.offset, r.body) for r in c.read_queue(topic, 0)] == list(enumerate(bodies))
+
+    tenon = ctx.keep(clusters.Tenon(ctx.temp("tenon"), config=config).start())
+    create_topic(tenon, topic, 1)
+    go_on(tenon, 1900)  # 2000 fill a file
+    clusters.wait_for("the files ahead", lambda: all(len(os.listdir(os.path.join(tenon.store, f, topic, "0"))) == 2 for f in ("consumequeue", "consumequeue_ext")))
+    tenon.kill()
+    java = clusters.Java(ctx.temp("java"), version=version, namesrv=f"127.0.0.1:{clusters.free_port()}", settings=[
+        "mappedFileSizeCommitLog=8388608", "mappedFileSizeConsumeQueue=40000", "enableConsumeQueueExt=true", "mappedFileSizeConsumeQueueExt=40000"])
+    clusters.copy_store(tenon.store, java.store)
+    go_on(ctx.keep(java.start()), 200)
+    java.stop()
+    back = clusters.Tenon(ctx.temp("back"), config=config)
+    os.rename(java.store, back.store)
+    go_on(ctx.keep(back.start()), 10)
+    back.stop()
+    report = tool("check", back.store)
+    assert "all is well" in report, report
+
+
 for _version in ("4.9.7", "5.3.3"):
+    case(f"way-back-files-ahead-{_version}", needs=("java",))(lambda ctx, version=_version: files_ahead(ctx, version))
     case(f"way-back-{_version}", needs=("java",))(lambda ctx, version=_version: way_back(ctx, version))
