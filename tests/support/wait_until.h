@@ -8,7 +8,7 @@ namespace tenon::test {
 
 /// @return false if ready() has not said true in time
 template <class Ready>
-bool wait_until(Ready&& ready, std::chrono::seconds limit = std::chrono::seconds(10)) {
+bool wait_until(Ready&& ready, std::chrono::milliseconds limit = std::chrono::seconds(10)) {
   const auto give_up = std::chrono::steady_clock::now() + limit;
   while (!ready()) {
     if (std::chrono::steady_clock::now() > give_up) {

@@ -504,7 +504,8 @@ TEST_SUITE("broker/overload") {
     }
     filled.count_down();
     node.blocker.wait_until_entered();
-    std::this_thread::sleep_for(std::chrono::milliseconds(InputLag::kMarkMs));  // the real clock
+    // Laps are measured by the system's clock, which no test can move. A longer sleep does no harm.
+    std::this_thread::sleep_for(std::chrono::milliseconds(InputLag::kMarkMs));
     node.blocker.open();
     std::optional<proto::Command> refused;
     for (const auto& [client, opaque] : sends) {

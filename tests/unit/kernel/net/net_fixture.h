@@ -2,6 +2,8 @@
 // is a function.
 #pragma once
 
+#include "../../../support/wait_until.h"
+
 #include "tenon/base/log.h"
 #include "tenon/net/connection.h"
 #include "tenon/net/io_pool.h"
@@ -48,14 +50,7 @@ class Waiter {
   /// For conditions that nobody announces.
   template <class F>
   static bool poll(F condition, std::chrono::milliseconds limit = 20s) {
-    const auto end = std::chrono::steady_clock::now() + limit;
-    while (!condition()) {
-      if (std::chrono::steady_clock::now() > end) {
-        return false;
-      }
-      std::this_thread::yield();
-    }
-    return true;
+    return tenon::test::wait_until(condition, limit);
   }
 
  private:
