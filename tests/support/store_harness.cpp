@@ -411,15 +411,9 @@ std::vector<Entry> StoreInstance::entries(std::string_view topic,
     std::size_t n = 0;
     std::int64_t next = from;
     tenon_hold hold{};
-    if (keep(table_->index_read(self(),
-                                q,
-                                from,
-                                chunk.data(),
-                                sizeof(tenon_index_entry),
-                                chunk.size(),
-                                &n,
-                                &next,
-                                &hold)) < 0) {
+    const tenon_status status = keep(table_->index_read(
+        self(), q, from, chunk.data(), sizeof(tenon_index_entry), chunk.size(), &n, &next, &hold));
+    if (status < 0 && (status != TENON_GAP || next <= from)) {
       break;
     }
     for (std::size_t i = 0; i < n; ++i) {

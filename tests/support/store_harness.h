@@ -167,7 +167,7 @@ class StoreInstance {
   tenon_queue queue(std::string_view topic, std::uint32_t id, bool create = false);
   Bounds bounds(std::string_view topic, std::uint32_t id);
   tenon_log_bounds log();
-  /// All entries from `from` on, over file ends.
+  /// All entries from `from` on, over file ends and gaps, as a consumer reads them.
   std::vector<Entry> entries(std::string_view topic, std::uint32_t id, std::int64_t from);
   /// The record bytes of an extent; empty if it was removed.
   std::string fetch(std::uint64_t phys, std::uint32_t bytes);

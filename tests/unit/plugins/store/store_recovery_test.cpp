@@ -271,6 +271,13 @@ TEST_SUITE("store_file/recovery") {
     }
   }
 
+  TEST_CASE("flipped bit in a queue offset: the queue is read on behind the gap") {
+    static_assert(47 % kQueues == 2000 % kQueues);  // the next message goes to that queue
+    for (const int bit : {4, 5, 6}) {
+      flip_and_check(phys_of(47) + proto::kRecordQueueOffsetAt + 7, bit, true);
+    }
+  }
+
   TEST_CASE("consume queues are missing: all, or one, after a crash or a clean stop") {
     bool key_index = true;
     SUBCASE("with a key index") {}
