@@ -8,10 +8,16 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
+#include <memory>
 #include <optional>
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <sys/stat.h>
 
 namespace tenon::store_file {
 
@@ -24,10 +30,6 @@ constexpr std::string_view kRemedy =
 
 using store_format::number_of;
 
-Error list_error(const std::string& folder, const std::error_code& ec) {
-  return os_error("read folder " + folder, ec.value());
-}
-
 struct Entry {
   std::string name{};
   std::uint64_t bytes = 0;
@@ -36,36 +38,52 @@ struct Entry {
   std::string path() const { return *folder + "/" + name; }
 };
 
-/// Calls use(entry) for what is in a folder, until an error; absent folder = nothing. Trap: a folder that
-/// cannot be read on looks like its end to the iterator, and `for (entry : folder)` throws.
+/// Calls use(name, status) for what is in a folder, until an error; absent folder = nothing. A link counts
+/// as what it points to. Of a folder the status has the type alone, of a link to nothing it is zero. Not std::filesystem: with tens of
+/// thousands of queues its paths and further calls are a tenth of the start.
 template <class Use>
 Result<> for_each_in(const std::string& folder, Use&& use) {
-  std::error_code ec;
-  fs::directory_iterator it(folder, ec);
-  if (ec == std::errc::no_such_file_or_directory) {
-    return ok();
+  const std::unique_ptr<DIR, int (*)(DIR*)> listing(::opendir(folder.c_str()), ::closedir);
+  if (listing == nullptr) {
+    return errno == ENOENT ? ok() : Result<>(os_error("read folder " + folder, errno));
   }
-  for (; !ec && it != fs::directory_iterator(); it.increment(ec)) {
-    TENON_TRY(use(*it));
+  while (true) {
+    errno = 0;  // Trap: a folder that cannot be read on looks like its end
+    const dirent* entry = ::readdir(listing.get());
+    if (entry == nullptr) {
+      return errno == 0 ? ok() : Result<>(os_error("read folder " + folder, errno));
+    }
+    const std::string name = entry->d_name;
+    if (name == "." || name == "..") {
+      continue;
+    }
+    struct stat status {};
+    if (entry->d_type == DT_DIR) {
+      status.st_mode = S_IFDIR;
+    } else if (::fstatat(::dirfd(listing.get()), entry->d_name, &status, 0) != 0 &&
+               errno != ENOENT) {
+      const int error = errno;
+      return os_error(fmt::format("read folder {}: {}", folder, name), error);
+    }
+    TENON_TRY(use(name, status));
   }
-  return ec ? Result<>(list_error(folder, ec)) : ok();
 }
 
 /// Names and sizes of the plain files of a folder. Sub-folders are left alone, as 5.x does.
 Result<std::vector<Entry>> list_files(const std::string& folder) {
   std::vector<Entry> entries;
-  TENON_TRY(for_each_in(folder, [&](const fs::directory_entry& e) -> Result<> {
-    std::error_code ec;
-    if (e.is_directory(ec)) {
-      return ok();
-    }
-    const std::uint64_t bytes = e.is_regular_file(ec) ? e.file_size(ec) : 0;
-    if (ec) {
-      return list_error(e.path().string(), ec);
-    }
-    entries.push_back({e.path().filename().string(), bytes, &folder});
-    return ok();
-  }));
+  TENON_TRY(
+      for_each_in(folder, [&](const std::string& name, const struct stat& status) -> Result<> {
+        if (status.st_mode == 0) {
+          return os_error(fmt::format("read folder {}: {}", folder, name), ENOENT);
+        }
+        if (!S_ISDIR(status.st_mode)) {
+          const auto bytes =
+              static_cast<std::uint64_t>(S_ISREG(status.st_mode) ? status.st_size : 0);
+          entries.push_back({name, bytes, &folder});
+        }
+        return ok();
+      }));
   std::sort(
       entries.begin(), entries.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
   return entries;
@@ -215,38 +233,38 @@ Result<> scan_topic(const std::string& root,
                     std::uint64_t& queue_file_bytes,
                     std::uint64_t* ext_file_bytes,
                     TopicScan& scan) {
-  return for_each_in(
-      queues_folder(root, type) + "/" + topic, [&](const fs::directory_entry& id) -> Result<> {
-        std::error_code ec;
-        const auto number = number_of(id.path().filename().string());
-        if (!id.is_directory(ec) || !number || *number > 0x7fff'ffffu) {
-          return ok();  // ignored by the Java broker too
-        }
-        QueueFolder queue;
-        queue.topic = topic;
-        queue.id = static_cast<std::uint32_t>(*number);
-        TENON_TRY(queue.bases,
-                  scan_sequence(
-                      id.path().string(), queue_file_bytes, unit_bytes_of(type), scan.empty_files));
-        if (ext_file_bytes != nullptr) {
-          TENON_TRY(
-              queue.ext_bases,
-              scan_sequence(
-                  ext_folder(root, queue.topic, queue.id), *ext_file_bytes, 1, scan.empty_files));
-        }
-        scan.queues.push_back(std::move(queue));
-        return ok();
-      });
+  const std::string folder = queues_folder(root, type) + "/" + topic;
+  return for_each_in(folder, [&](const std::string& id, const struct stat& status) -> Result<> {
+    const auto number = number_of(id);
+    if (!S_ISDIR(status.st_mode) || !number || *number > 0x7fff'ffffu) {
+      return ok();  // ignored by the Java broker too
+    }
+    QueueFolder queue;
+    queue.topic = topic;
+    queue.id = static_cast<std::uint32_t>(*number);
+    TENON_TRY(
+        queue.bases,
+        scan_sequence(folder + "/" + id, queue_file_bytes, unit_bytes_of(type), scan.empty_files));
+    if (ext_file_bytes != nullptr) {
+      TENON_TRY(queue.ext_bases,
+                scan_sequence(
+                    ext_folder(root, queue.topic, queue.id), *ext_file_bytes, 1, scan.empty_files));
+    }
+    scan.queues.push_back(std::move(queue));
+    return ok();
+  });
 }
 
 Result<std::vector<std::string>> list_topics(const std::string& root, QueueType type) {
   std::vector<std::string> topics;
-  TENON_TRY(for_each_in(queues_folder(root, type), [&](const fs::directory_entry& e) -> Result<> {
-    if (std::error_code ec; e.is_directory(ec)) {  // a RocksDB store keeps its own files here
-      topics.push_back(e.path().filename().string());
-    }
-    return ok();
-  }));
+  TENON_TRY(
+      for_each_in(queues_folder(root, type),
+                  [&](const std::string& name, const struct stat& status) -> Result<> {
+                    if (S_ISDIR(status.st_mode)) {  // a RocksDB store keeps its own files here
+                      topics.push_back(name);
+                    }
+                    return ok();
+                  }));
   return topics;
 }
 
@@ -347,16 +365,17 @@ Result<> refuse_dledger(const std::string& root, const Layout& layout) {
   if (!layout.log_bases.empty()) {
     return ok();
   }
-  return for_each_in(root, [&](const fs::directory_entry& e) -> Result<> {
-    if (!e.path().filename().string().starts_with("dledger-")) {
+  return for_each_in(root, [&](const std::string& name, const struct stat&) -> Result<> {
+    if (!name.starts_with("dledger-")) {
       return ok();
     }
-    TENON_TRY(const std::vector<Entry> data, list_files((e.path() / "data").string()));
+    const std::string folder = root + "/" + name;
+    TENON_TRY(const std::vector<Entry> data, list_files(folder + "/data"));
     if (!data.empty()) {
       return Error{Errc::kIncompatible,
                    fmt::format("{} holds the log of a DLedger broker; tenon store import-dledger "
                                "makes a folder of it that can be served",
-                               e.path().string())};
+                               folder)};
     }
     return ok();
   });
@@ -364,14 +383,15 @@ Result<> refuse_dledger(const std::string& root, const Layout& layout) {
 
 /// Compacted topics of 5.x have a second log, which outlives the commit log (spec: store §21).
 Result<> note_compacted_topics(const std::string& root, Layout& layout) {
-  return for_each_in(root + "/compaction/compactionLog",
-                     [&](const fs::directory_entry& e) -> Result<> {
-                       layout.warnings.push_back(
-                           fmt::format("{} is neither read nor written: the topic is served from "
-                                       "the commit log alone, without compaction",
-                                       e.path().string()));
-                       return ok();
-                     });
+  const std::string folder = root + "/compaction/compactionLog";
+  return for_each_in(folder, [&](const std::string& topic, const struct stat&) -> Result<> {
+    layout.warnings.push_back(
+        fmt::format("{}/{} is neither read nor written: the topic is served from "
+                    "the commit log alone, without compaction",
+                    folder,
+                    topic));
+    return ok();
+  });
 }
 
 /// A log outside of the root: a disk that is not mounted must not look like a log without messages,

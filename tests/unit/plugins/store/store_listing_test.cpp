@@ -92,7 +92,17 @@ TEST_SUITE("store_file/listing") {
     }
   }
 
-  TEST_CASE("the same when it is one of many, which several threads read") {
+  TEST_CASE("a link to nothing in place of the last log file is no empty file") {
+    Listed s;
+    const fs::path link = s.root.path() / "commitlog" / "00000000000000016384";
+    fs::remove(link);
+    fs::create_symlink(s.root.path() / "not mounted", link);
+    CHECK(s.try_open() == TENON_IO);
+    CHECK_MESSAGE(s.store->error().find("16384") != std::string::npos, s.store->error());
+    CHECK(fs::is_symlink(link));
+  }
+
+  TEST_CASE("a folder that cannot be read among many, which several threads read") {
     Listed s;
     for (int topic = 0; topic < 200; ++topic) {
       const fs::path folder = s.root.path() / "consumequeue" / ("Topic" + std::to_string(topic));
