@@ -14,6 +14,7 @@ tenon_library(store_file LAYER 5
     src/options.cpp
     src/page_run.cpp
     src/pages_ahead.cpp
+    src/queue_survey.cpp
     src/queue_table.cpp
     src/store.cpp
     src/store_append.cpp

@@ -2,9 +2,9 @@
 """A broker with very many queues: how long it takes to start (bar 2 s), what it takes when idle (bar 100 MB RssAnon). Exit
 code 1 if a bar is missed.
 
-    many_queues.py [--topics 6250] [--queues 8]
+    many_queues.py [--topics 6250] [--queues 8] [--messages 1]
 
-Topics are written into topics.json, every queue gets a message by raw frames, then the broker starts again after SIGTERM
+Topics are written into topics.json, every queue gets its messages by raw frames, then the broker starts again after SIGTERM
 and after SIGKILL. TMPDIR names the disk; the page cache is warm. See README.md.
 """
 import argparse
@@ -55,6 +55,7 @@ def main():
     p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     p.add_argument("--topics", type=int, default=6250)
     p.add_argument("--queues", type=int, default=8, help="of each topic")
+    p.add_argument("--messages", type=int, default=1, help="in each queue")
     a = p.parse_args()
     with tempfile.TemporaryDirectory(prefix="tenon-many-queues-") as folder:
         server = cluster.Tenon(folder)
@@ -63,8 +64,9 @@ def main():
         try:
             t0 = time.monotonic()
             with remoting.Client(server.broker, timeout=120) as c:
-                fill(c, a.topics, a.queues)
-            print(f"{a.topics * a.queues} queues: a message to each in {time.monotonic() - t0:.1f} s", flush=True)
+                for _ in range(a.messages):
+                    fill(c, a.topics, a.queues)
+            print(f"{a.topics * a.queues} queues: {a.messages} to each in {time.monotonic() - t0:.1f} s", flush=True)
             t0 = time.monotonic()
             process, server.process = server.process, None
             process.stop(600)

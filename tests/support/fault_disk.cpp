@@ -103,6 +103,14 @@ struct FaultDisk::Hooks {
     }
     return done;
   }
+  static ssize_t pread(int fd, void* to, std::size_t bytes, off_t offset) {
+    const int error = g_disk->verdict(Call::kPread, g_disk->path_of(fd));
+    if (error > 0) {
+      errno = error;
+      return -1;
+    }
+    return store_file::system_io().pread(fd, to, error == 0 ? (bytes + 1) / 2 : bytes, offset);
+  }
   static ssize_t pwrite(int fd, const void* from, std::size_t bytes, off_t offset) {
     const int error = g_disk->verdict(Call::kPwrite, g_disk->path_of(fd));
     if (error > 0) {
@@ -140,6 +148,7 @@ FaultDisk::FaultDisk() {
   io.syncfs = &Hooks::syncfs;
   io.sync_names = &Hooks::sync_names;
   io.unlink = &Hooks::unlink;
+  io.pread = &Hooks::pread;
   io.pwrite = &Hooks::pwrite;
   io.populate = &Hooks::populate;
   io.fallocate = &Hooks::fallocate;

@@ -28,6 +28,7 @@ class FaultDisk {
     kSyncfs,
     kSyncNames,
     kUnlink,
+    kPread,
     kPwrite,
     kPopulate,
     kFallocate,
@@ -39,8 +40,8 @@ class FaultDisk {
   FaultDisk(const FaultDisk&) = delete;
   FaultDisk& operator=(const FaultDisk&) = delete;
 
-  /// From now on the call fails with that error for files whose path contains the part. A pwrite
-  /// that fails with 0 writes half of what it should.
+  /// From now on the call fails with that error for files whose path contains the part. A pread or
+  /// pwrite that fails with 0 does half of what it should.
   void fail(Call call, int error, std::string path_part = {});
   void heal();
   int calls(Call call) const { return calls_[static_cast<std::size_t>(call)].load(); }

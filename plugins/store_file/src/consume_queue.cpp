@@ -25,74 +25,39 @@ ConsumeQueue::ConsumeQueue(std::string topic,
       shared_(shared),
       files_(std::move(folder), file_bytes, &shared.mappings) {}
 
-/// Whether the end has to be looked for in the file before this one, too. A batch queue ends at the first
-/// page that a power cut took, as its units are found by searching. A file that cannot be mapped says
-/// no: whoever reads it next says why.
-bool ConsumeQueue::may_end_before(std::uint64_t base, std::int64_t synced_ms) {
-  const MappedFile* file = files_.find(base);
-  if (file == nullptr) {
-    return false;
-  }
-  const PlacedUnit first = load_placed_unit(type_, file->data(), number_at(base));
-  return first.unit.is_end() || (type_ == QueueType::kBatch && first.store_ms >= synced_ms);
-}
-
-/// What recovery has seen of the files so far.
-struct ConsumeQueue::Survey {
-  std::int64_t end = 0;
-  std::optional<PlacedUnit> last{};  ///< of a batch queue
-  bool blank_behind = false;         ///< a unit of zeros follows
-};
-
-void ConsumeQueue::survey_file(const MappedFile& file, Survey& survey) {
-  for (const std::int64_t stop = number_at(file.end()); survey.end < stop; ++survey.end) {
-    const std::uint8_t* at = file.at(position_of(survey.end));
-    const PlacedUnit placed = load_placed_unit(type_, at, survey.end);
-    if (placed.unit.is_end() || (survey.last && !placed.follows(*survey.last))) {
-      const Unit behind = load_unit(at);
-      survey.blank_behind = behind.phys == 0 && behind.bytes == 0;
-      return;
-    }
-    // Trap: filler says nothing about the log; its length must not count (spec: store §13.2).
-    if (!placed.unit.is_filler()) {
-      max_phys_ = std::max(max_phys_, placed.unit.phys + placed.unit.bytes);
-      if (survey.end == first_unit()) {
-        min_phys_.store(placed.unit.phys, std::memory_order_relaxed);
-      }
-    }
-    if (type_ == QueueType::kBatch) {
-      survey.last = placed;
-    }
-  }
-}
-
-Result<> ConsumeQueue::recover(bool crashed, std::int64_t synced_ms) {
-  const std::vector<std::uint64_t> bases = files_.bases();
-  if (bases.empty()) {
+Result<> ConsumeQueue::recover(const Opening& opening) {
+  if (files_.empty()) {
     return ok();
   }
-  min_.store(number_at(bases.front()), std::memory_order_release);
-  std::size_t i = bases.size() > 3 ? bases.size() - 3 : 0;
-  while (i > 0 && may_end_before(bases[i], synced_ms)) {
-    --i;
-  }
-  Survey survey{.end = number_at(bases[i])};
-  for (; i < bases.size() && position_of(survey.end) == bases[i]; ++i) {
-    const MappedFile* file = files_.find(bases[i]);
-    if (file == nullptr) {
-      return Error{Errc::kIo, fmt::format("map {}/{}", files_.folder(), file_name_of(bases[i]))};
-    }
-    survey_file(*file, survey);
-  }
+  TENON_TRY(QueueSurvey survey, survey_queue(files_, type_, opening));
+  const std::uint64_t begin = files_.first_base();
   const std::uint64_t end = position_of(survey.end);
   // The first file stays even when empty: its name carries the queue's position.
-  if (!files_.remove_from(end == bases.front() ? end + 1 : end)) {
+  if (!files_.remove_from(end == begin ? end + 1 : end)) {
     return Error{Errc::kBusy, files_.folder() + " is in use"};
   }
+  min_.store(number_at(begin), std::memory_order_release);
   max_.store(survey.end, std::memory_order_release);
-  blank_behind_ = survey.blank_behind ? survey.end : -1;
-  flushed_ = crashed ? bases.front() : end;  // after a crash nobody knows what the disk has
+  min_phys_.store(survey.first_phys, std::memory_order_relaxed);
+  max_phys_ = survey.max_phys;
+  flushed_ = opening.crashed ? begin : end;  // after a crash nobody knows what the disk has
+  survey_ = std::make_unique<const QueueSurvey>(std::move(survey));
   return settle_offsets(0);
+}
+
+Result<> ConsumeQueue::settle(const Opening& opening) {
+  TENON_TRY(settle_ext());
+  if (survey_ == nullptr || !survey_->blank_behind) {
+    TENON_TRY(erase_tail(opening.crashed));
+  }
+  if (survey_ != nullptr && survey_->first_live && ext_ == nullptr) {
+    min_phys_.store(survey_->first_live_phys, std::memory_order_relaxed);
+    TENON_TRY(set_first_unit(*survey_->first_live));
+  } else {
+    TENON_TRY(correct_min(opening.log_min));
+  }
+  forget_survey();
+  return ok();
 }
 
 Result<> ConsumeQueue::put_slow(const PlacedUnit& placed) {
@@ -125,19 +90,18 @@ Result<> ConsumeQueue::put_slow(const PlacedUnit& placed) {
 }
 
 Result<> ConsumeQueue::repair(std::int64_t offset, const Unit& unit) {
-  const std::uint64_t pos = position_of(offset);
-  if (offset >= max_.load(std::memory_order_relaxed) || pos < files_.first_base()) {
+  TENON_TRY(const auto there, unit_at(offset));
+  if (!there) {
     return ok();
   }
-  MappedFile* file = files_.find(pos);
-  if (file == nullptr) {
-    return Error{Errc::kIo, "map a file of " + files_.folder()};
-  }
-  const Unit found = load_unit(file->at(pos));
+  const Unit& found = there->unit;
   const bool same_tags = found.tags_code == unit.tags_code || extends(found, unit.tags_code);
   if (found.phys == unit.phys && found.bytes == unit.bytes && same_tags) {
     return ok();
   }
+  forget_survey();
+  const std::uint64_t pos = position_of(offset);
+  TENON_TRY(const FilePin file, files_.pin_readable(pos));
   TENON_TRY(file->reserve(pos, pos + kUnitBytes));
   store_unit(file->at(pos), unit);
   min_phys_.store(0, std::memory_order_relaxed);  // perhaps of what stood there
@@ -177,6 +141,7 @@ Result<> ConsumeQueue::make_room(std::int64_t number) {
   if (room_ > 0) {
     return ok();
   }
+  forget_survey();
   const std::uint64_t pos = position_of(number);
   TENON_TRY(MappedFile * file, files_.ensure(files_.base_of(pos)));
   file->expect_appends();
@@ -250,6 +215,7 @@ Result<> ConsumeQueue::cut_units(std::int64_t end) {
   }
   TENON_TRY(const std::int64_t offset, offset_of(end));
   cancel_ahead();
+  forget_survey();
   const std::uint64_t cut = position_of(end);
   // The file of the cut stays, even when empty: its name carries the queue's position.
   if (!files_.remove_from(end == 0 ? 0 : cut + 1)) {
@@ -290,9 +256,6 @@ Result<> ConsumeQueue::settle_ext() {
 }
 
 Result<> ConsumeQueue::erase_tail(bool always) {
-  if (!always && max_.load(std::memory_order_relaxed) == blank_behind_) {
-    return ok();
-  }
   const std::int64_t end = max_.load(std::memory_order_relaxed);
   const std::uint8_t* at = nullptr;
   TENON_TRY(const FilePin pin, pin_unit(end, at));
@@ -395,7 +358,10 @@ Result<FilePin> ConsumeQueue::pin_unit(std::int64_t number, const std::uint8_t*&
 
 Result<std::optional<PlacedUnit>> ConsumeQueue::unit_at(std::int64_t number) {
   std::optional<PlacedUnit> placed;
-  if (number >= 0 && number < end_unit()) {
+  if (survey_ != nullptr) [[unlikely]] {
+    placed = survey_->unit_at(type_, number);
+  }
+  if (!placed && number >= 0 && number < end_unit()) {
     const std::uint8_t* at = nullptr;
     TENON_TRY(const FilePin pin, pin_unit(number, at));
     if (pin) {

@@ -5,6 +5,7 @@
 #include "consume_queue_ext.h"
 #include "mapped_file.h"
 #include "pages_ahead.h"
+#include "queue_survey.h"
 
 #include "tenon/base/result.h"
 #include "tenon/store_format/batch_queue.h"
@@ -62,8 +63,6 @@ class ConsumeQueue {
     ext_ = std::make_unique<ConsumeQueueExt>(
         std::move(folder), file_bytes, shared_.mappings, shared_.orders);
   }
-  /// Cuts the extension behind what the queue refers to. Dispatch role.
-  Result<> settle_ext();
 
   std::int64_t min_offset() const noexcept {
     return (type_ == QueueType::kBatch ? batch_min_ : min_).load(std::memory_order_acquire);
@@ -95,8 +94,11 @@ class ConsumeQueue {
   void raise_next(std::int64_t offset) noexcept { next_ = std::max(next_, offset); }
 
   /// Loads what the files say: end, last physical offset. Dispatch role, before use.
-  /// @param synced_ms  the disk is known to have the units of records that were stored before
-  Result<> recover(bool crashed, std::int64_t synced_ms);
+  Result<> recover(const Opening& opening);
+  /// Ends what recover() began, once the queue agrees with the log: nothing stale stays behind its end
+  /// (spec: store §13.3) or that of the extension, and it begins with the first message that the log has.
+  /// Dispatch role, while nobody else knows the queue.
+  Result<> settle(const Opening& opening);
   /// Adds the unit of a record, unless the queue has it already. A gap is padded with filler (a batch
   /// queue needs none), so that offsets never shift (spec: store §5.2 trap). Dispatch role. Does not
   /// allocate, except when a file is full.
@@ -124,9 +126,6 @@ class ConsumeQueue {
   Result<> truncate(std::uint64_t phys);
   /// Removes the units from number `end` on, likewise.
   Result<> cut_units(std::int64_t end);
-  /// Zeroes whatever lies behind the end (spec: store §13.3: stale units must not reappear); if not
-  /// `always`, only when there is something right behind it.
-  Result<> erase_tail(bool always);
   /// Moves the minimum to the first unit of a record at or behind log_min, never backwards. It stays
   /// if a file cannot be read now. Any one thread at a time.
   Result<> correct_min(std::uint64_t log_min);
@@ -166,8 +165,6 @@ class ConsumeQueue {
   void drop() noexcept { dropped_.store(true, std::memory_order_release); }
 
  private:
-  struct Survey;
-
   std::uint64_t unit_bytes() const noexcept { return store_format::unit_bytes_of(type_); }
   std::int64_t number_at(std::uint64_t position) const noexcept {
     return static_cast<std::int64_t>(position / unit_bytes());
@@ -186,8 +183,16 @@ class ConsumeQueue {
     max_phys_ = unit.phys + unit.bytes;
     last_store_ms_.store(store_ms, std::memory_order_relaxed);
   }
-  bool may_end_before(std::uint64_t base, std::int64_t synced_ms);
-  void survey_file(const MappedFile& file, Survey& survey);
+  /// Cuts the extension behind what the queue refers to.
+  Result<> settle_ext();
+  /// Zeroes whatever lies behind the end; if not `always`, only when there is something right behind it.
+  Result<> erase_tail(bool always);
+  /// Before the files are written.
+  void forget_survey() noexcept {
+    if (survey_ != nullptr) {  // no store once there are readers
+      survey_.reset();
+    }
+  }
   bool is_expired(std::uint64_t base, std::uint64_t log_min);
   Result<std::uint64_t> phys_from(std::int64_t& number, std::int64_t max);
   Result<> pad_to(std::int64_t offset);
@@ -207,6 +212,8 @@ class ConsumeQueue {
   FileSet files_;
   PagesAhead ahead_{files_, shared_.orders};
   std::unique_ptr<ConsumeQueueExt> ext_{};
+  /// From recover() to settle() or the first change: a queue that needs none is not mapped at a start.
+  std::unique_ptr<const QueueSurvey> survey_{};
 
   std::atomic<std::int64_t> min_{0};  ///< these two are numbers of units
   std::atomic<std::int64_t> max_{0};
@@ -219,7 +226,6 @@ class ConsumeQueue {
 
   std::int64_t next_ = 0;
   std::uint64_t max_phys_ = 0;
-  std::int64_t blank_behind_ = -1;   ///< recovery saw that no unit follows the one before this
   std::uint8_t* tail_at_ = nullptr;  ///< where the next unit goes
   std::uint32_t room_ = 0;           ///< units that fit into the reserved page
 

@@ -75,6 +75,7 @@ constexpr IoTable kSystem = {system_open,
                              ::syncfs,
                              system_sync_names,
                              ::unlink,
+                             ::pread,
                              ::pwrite,
                              system_populate,
                              system_load,
@@ -131,19 +132,26 @@ bool was_not_tried(const Error& error) noexcept {
   return error.os_errno == EMFILE || error.os_errno == ENFILE || error.os_errno == ENOMEM;
 }
 
+bool is_zero(std::span<const std::uint8_t> bytes) noexcept {
+  // Each byte equals the one before it: the library compares many at a time.
+  return bytes.empty() ||
+         (bytes[0] == 0 && std::memcmp(bytes.data(), bytes.data() + 1, bytes.size() - 1) == 0);
+}
+
+bool is_hole_from(int fd, std::uint64_t from) noexcept {
+  return ::lseek(fd, static_cast<off_t>(from), SEEK_DATA) < 0 && errno == ENXIO;
+}
+
 Result<> erase_range(int fd, std::uint8_t* data, std::uint64_t from, std::uint64_t to) {
   if (from >= to) {
     return ok();
   }
   const std::uint64_t first_page = std::min(page_up(from), to);
-  if (std::any_of(data + from, data + first_page, [](std::uint8_t b) { return b != 0; })) {
+  if (!is_zero({data + from, data + first_page})) {
     std::memset(data + from, 0, first_page - from);
   }
-  if (first_page >= to) {
+  if (first_page >= to || is_hole_from(fd, first_page)) {
     return ok();
-  }
-  if (::lseek(fd, static_cast<off_t>(first_page), SEEK_DATA) < 0 && errno == ENXIO) {
-    return ok();  // only a hole, as mostly
   }
 #ifdef FALLOC_FL_PUNCH_HOLE
   if (io().fallocate(fd,

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -26,6 +27,7 @@ struct IoTable {
   /// The names in a folder.
   int (*sync_names)(const char* folder);
   int (*unlink)(const char* path);
+  ssize_t (*pread)(int fd, void* to, std::size_t bytes, off_t offset);
   ssize_t (*pwrite)(int fd, const void* from, std::size_t bytes, off_t offset);
   /// Makes pages of a shared mapping present and writable; -1 with ENOSPC or EFAULT when the disk
   /// is full, instead of the SIGBUS that a plain write would get (spec: store §2.1).
@@ -84,6 +86,9 @@ Result<> make_directories(const std::string& path);
 Result<> sync_directory(const std::string& path);
 /// Whether a call failed as no descriptor or memory was left: it did nothing and may succeed later.
 bool was_not_tried(const Error& error) noexcept;
+bool is_zero(std::span<const std::uint8_t> bytes) noexcept;
+/// Whether a file has no blocks from there to its end; false where the file system does not tell.
+bool is_hole_from(int fd, std::uint64_t from) noexcept;
 /// Zeroes [from, to) of a mapped file and gives its blocks back where the file system can.
 /// `data` is the mapping from byte 0 of the file.
 Result<> erase_range(int fd, std::uint8_t* data, std::uint64_t from, std::uint64_t to);

@@ -116,21 +116,18 @@ class Store : private StoreState {
   struct Scan;
   Result<> open_folder(Layout& layout);
   Result<> open_log_folders() const;
-  Result<> open_files(const Layout& layout, bool crashed);
-  Result<> recover_queue(const Layout& layout,
-                         const QueueFolder& folder,
-                         ConsumeQueue& queue,
-                         bool crashed);
+  Result<> open_files(const Layout& layout);
+  Result<> recover_queue(const Layout& layout, const QueueFolder& folder, ConsumeQueue& queue);
   Error lost_files(const ConsumeQueue& queue);
-  std::size_t choose_start(const std::vector<std::uint64_t>& bases, bool crashed);
+  std::size_t choose_start(const std::vector<std::uint64_t>& bases);
   Result<> scan_log(const tenon_recover_opts* o,
                     const std::vector<std::uint64_t>& bases,
                     std::size_t start,
                     Scan& scan);
   Result<> scan_files(const tenon_recover_opts* o, Scan& scan);
   Result<> scan_file(const tenon_recover_opts* o, MappedFile& file, Scan& scan);
-  Result<> settle(const Layout& layout, Scan& scan, bool crashed);
-  Result<> settle_queue(ConsumeQueue& queue, std::uint64_t end, bool crashed);
+  Result<> settle(const Layout& layout, Scan& scan);
+  Result<> settle_queue(ConsumeQueue& queue, std::uint64_t end);
   Result<> drop_ghosts(ConsumeQueue& queue);
   bool is_record_of(const ConsumeQueue& queue,
                     std::int64_t offset,
@@ -138,7 +135,7 @@ class Store : private StoreState {
                     std::int64_t* store_ms = nullptr);
   Result<> cut_if_unsound(ConsumeQueue& queue, const PlacedUnit& wanted);
   Result<bool> is_place_of_another(ConsumeQueue& queue, std::int64_t offset, std::uint64_t phys);
-  Result<std::uint64_t> index_start(bool crashed);
+  Result<std::uint64_t> index_start();
   void limit_mappings();
   void relieve(ConsumeQueue& queue);
   bool forget_all();  ///< false while a reader holds a file

@@ -125,20 +125,21 @@ Result<> Store::dispatch_record(const proto::MessageView& m, std::uint64_t phys)
 Result<bool> Store::is_place_of_another(ConsumeQueue& queue,
                                         std::int64_t offset,
                                         std::uint64_t phys) {
-  Unit found;
-  TENON_TRY(const std::size_t has_found, queue.read(offset, &found, 1));
-  if (has_found == 1 && !found.is_filler() && found.phys == phys) {
+  const auto message_at = [&](std::int64_t number) -> Result<std::optional<Unit>> {
+    TENON_TRY(const auto there, queue.unit_at(number));
+    return there && !there->unit.is_filler() ? std::optional(there->unit) : std::nullopt;
+  };
+  TENON_TRY(const auto found, message_at(offset));
+  if (found && found->phys == phys) {
     return false;
   }
-  if (has_found == 1 && found.phys > phys && is_record_of(queue, offset, found)) {
+  if (found && found->phys > phys && is_record_of(queue, offset, *found)) {
     return true;  // the topic was removed and made again since: the queue is that of the new one
   }
-  Unit before;
-  TENON_TRY(const std::size_t has_unit, queue.read(offset - 1, &before, 1));
-  const bool has_before = has_unit == 1 && !before.is_filler();
-  bool taken = has_before && before.phys >= phys && is_record_of(queue, offset - 1, before);
-  if (!taken && has_found == 1 && !found.is_filler() && found.phys < phys) {
-    taken = (!has_before || before.phys < found.phys) && is_record_of(queue, offset, found);
+  TENON_TRY(const auto before, message_at(offset - 1));
+  bool taken = before && before->phys >= phys && is_record_of(queue, offset - 1, *before);
+  if (!taken && found && found->phys < phys) {
+    taken = (!before || before->phys < found->phys) && is_record_of(queue, offset, *found);
   }
   if (taken) {
     host_.log(LogLevel::kError,
@@ -169,7 +170,7 @@ Result<bool> Store::is_removed(ConsumeQueue& queue,
   // The queue has no file, and the record is older than all that the other queues have. Trap: the first
   // message of a new queue may be so, too, if a power cut took the file.
   const bool unmade = topic->second != 0 && queue.files().empty();
-  if (unmade && unit.phys < topic->second && (offset > 0 || store_ms <= covered_ms_)) {
+  if (unmade && unit.phys < topic->second && (offset > 0 || store_ms <= opening_.synced_ms)) {
     return true;
   }
   if (offset > queue.max_offset() && (unmade || !gaps_are_real_)) {
@@ -221,7 +222,7 @@ Result<> Store::dispatch_entry(ConsumeQueue& queue,
   }
   if (queue.type() == QueueType::kBatch) {
     TENON_TRY(cut_if_unsound(queue, placed));
-  } else if (after_crash_ && offset < queue.max_offset()) {
+  } else if (opening_.crashed && offset < queue.max_offset()) {
     last_dispatch_ms_.store(m.store_ms, std::memory_order_relaxed);
     TENON_TRY(const bool taken, is_place_of_another(queue, offset, unit.phys));
     return taken ? ok() : queue.repair(offset, unit);

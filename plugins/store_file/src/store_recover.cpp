@@ -119,7 +119,7 @@ Result<> Store::open_log_folders() const {
   return ok();
 }
 
-Result<> Store::open_files(const Layout& layout, bool crashed) {
+Result<> Store::open_files(const Layout& layout) {
   IndexShape shape{options_.index_slots, options_.index_items};
   if (!layout.index_names.empty()) {
     TENON_TRY(shape,
@@ -141,7 +141,10 @@ Result<> Store::open_files(const Layout& layout, bool crashed) {
   queues_.configure(
       options_.root, layout.queue_file_bytes, options_.queue_ext ? layout.ext_file_bytes : 0);
   queues_.configure_batches(layout.batch_topics, layout.batch_file_bytes);
-  covered_ms_ = checkpoint.min_ms();
+  if (opening_.crashed) {
+    opening_.synced_ms = checkpoint.min_ms();
+  }
+  opening_.log_min = layout.log_bases.empty() ? 0 : layout.log_bases.front();
   for (std::size_t i = 0; i < layout.log_bases.size(); ++i) {
     log_.files().adopt(layout.log_bases[i], layout.log_places[i]);
     // All stay mapped from here on.
@@ -168,17 +171,17 @@ Result<> Store::open_files(const Layout& layout, bool crashed) {
     }
   }
   TENON_TRY(for_each_in_parallel(queues.size(), [&](std::size_t i) -> Result<> {
-    TENON_TRY(recover_queue(layout, layout.queues[i], *queues[i], crashed));
+    TENON_TRY(recover_queue(layout, layout.queues[i], *queues[i]));
     relieve(*queues[i]);
     return ok();
   }));
-  return index_.load(index_folder(options_.root), shape, layout.index_names, crashed, checkpoint);
+  return index_.load(
+      index_folder(options_.root), shape, layout.index_names, opening_.crashed, checkpoint);
 }
 
 Result<> Store::recover_queue(const Layout& layout,
                               const QueueFolder& folder,
-                              ConsumeQueue& queue,
-                              bool crashed) {
+                              ConsumeQueue& queue) {
   for (const std::uint64_t base : folder.bases) {
     queue.files().adopt(base);
   }
@@ -191,8 +194,9 @@ Result<> Store::recover_queue(const Layout& layout,
     }
     TENON_TRY(queue.ext()->recover());
   }
-  TENON_TRY(queue.recover(crashed, crashed ? covered_ms_ : INT64_MAX));
-  if (options_.log_folders.several() && !crashed && queue.max_phys() > log_.files().last_end()) {
+  TENON_TRY(queue.recover(opening_));
+  if (options_.log_folders.several() && !opening_.crashed &&
+      queue.max_phys() > log_.files().last_end()) {
     return lost_files(queue);
   }
   return drop_ghosts(queue);
@@ -202,7 +206,7 @@ Result<> Store::recover_queue(const Layout& layout,
 /// stop, or the first one if they have lost something since. After a crash: the newest one that the
 /// checkpoint covers. In any case not behind what the queues know. One of them may know less than the
 /// others: see scan_log().
-std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases, bool crashed) {
+std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases) {
   Checkpoint checkpoint;
   {
     const std::scoped_lock lock(checkpoint_mutex_);
@@ -215,7 +219,7 @@ std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases, bool cr
     known = std::max(known, queue->max_phys());
     // A topic that is older than the log was not made again since.
     const std::uint64_t first =
-        crashed && queue->min_phys() > bases.front() ? queue->min_phys() : 0;
+        opening_.crashed && queue->min_phys() > bases.front() ? queue->min_phys() : 0;
     const auto [topic, is_new] = found_topics_.emplace(queue->topic(), first);
     topic->second = std::min(topic->second, first);
   }
@@ -223,17 +227,17 @@ std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases, bool cr
   // Another broker may have written here since: then the log goes on behind what was indexed. Without a
   // key index nobody knows, and the number of entries alone has to tell.
   const bool ours = checkpoint.queue_units != 0 &&
-                    (known <= checkpoint.indexed || (checkpoint.indexed == 0 && !crashed));
+                    (known <= checkpoint.indexed || (checkpoint.indexed == 0 && !opening_.crashed));
   if (ours && queues_.units() < checkpoint.queue_units) {
     return 0;
   }
   gaps_are_real_ = ours && queues_.units() == checkpoint.queue_units;
-  if (gaps_are_real_ && !crashed) {
+  if (gaps_are_real_ && !opening_.crashed) {
     settled_ = std::max(known, checkpoint.indexed);
   }
   const std::size_t files = gaps_are_real_ ? 1 : 3;
   std::size_t start = bases.size() > files ? bases.size() - files : 0;
-  if (crashed) {
+  if (opening_.crashed) {
     const std::int64_t covered = checkpoint.min_ms();
     for (start = bases.size() - 1; start > 0; --start) {
       const MappedFile* file = log_.files().find(bases[start]);
@@ -395,7 +399,7 @@ Result<> Store::drop_ghosts(ConsumeQueue& queue) {
   return queue.cut_units(end);
 }
 
-Result<std::uint64_t> Store::index_start(bool crashed) {
+Result<std::uint64_t> Store::index_start() {
   const std::uint64_t newest = index_.last_phys();
   const std::uint64_t last = std::max(newest, log_.min());
   std::uint64_t saved = 0;
@@ -408,7 +412,7 @@ Result<std::uint64_t> Store::index_start(bool crashed) {
   if (!options_.key_index) {
     return log_.end();
   }
-  if (crashed || index_.ends_full()) {
+  if (opening_.crashed || index_.ends_full()) {
     // A part of the record's keys may be missing: all once more.
     TENON_TRY(cut_index(newest, true));
     return last;
@@ -428,21 +432,19 @@ Result<std::uint64_t> Store::index_start(bool crashed) {
   return at_frame ? saved : last;
 }
 
-Result<> Store::settle_queue(ConsumeQueue& queue, std::uint64_t end, bool crashed) {
+Result<> Store::settle_queue(ConsumeQueue& queue, std::uint64_t end) {
   const std::int64_t before = queue.max_offset();
   TENON_TRY(queue.truncate(end));
-  if (crashed && queue.max_offset() != before) {
+  if (opening_.crashed && queue.max_offset() != before) {
     TENON_TRY(drop_ghosts(queue));  // what is gone may have vouched for an older one before it
   }
-  TENON_TRY(queue.settle_ext());
-  TENON_TRY(queue.erase_tail(crashed));
-  TENON_TRY(queue.correct_min(log_.min()));
+  TENON_TRY(queue.settle(opening_));
   relieve(queue);
   return ok();
 }
 
 /// Cuts everything back to what the scan found, and settles all positions.
-Result<> Store::settle(const Layout& layout, Scan& scan, bool crashed) {
+Result<> Store::settle(const Layout& layout, Scan& scan) {
   const std::uint64_t end = scan.pos;
   for (const std::uint64_t base : layout.log_bases) {
     const MappedFile* file = log_.files().find(base);
@@ -450,13 +452,12 @@ Result<> Store::settle(const Layout& layout, Scan& scan, bool crashed) {
       scan.cut_bytes += file->bytes();
     }
   }
-  const std::uint64_t keep = layout.log_bases.empty() ? 0 : layout.log_bases.front();
-  if (!log_.files().remove_from(std::max(end, keep + 1))) {
+  if (!log_.files().remove_from(std::max(end, opening_.log_min + 1))) {
     return Error{Errc::kBusy, "a reader holds a file behind the end of the log"};
   }
   if (MappedFile* file = log_.files().find(end); file != nullptr && end < file->end()) {
     const std::uint64_t from = end - file->base();
-    if (crashed || load_be<std::uint32_t>(file->at(end)) != 0) {
+    if (opening_.crashed || load_be<std::uint32_t>(file->at(end)) != 0) {
       scan.cut_bytes += last_data_end(file->fd(), file->data(), from, file->bytes()) - from;
       TENON_TRY(erase_range(file->fd(), file->data(), from, file->bytes()));
     }
@@ -466,21 +467,21 @@ Result<> Store::settle(const Layout& layout, Scan& scan, bool crashed) {
       TENON_TRY(queue->truncate(0));
     }
   }
-  log_.set_positions(layout.log_bases.empty() ? 0 : layout.log_bases.front(), end, 0);
+  log_.set_positions(opening_.log_min, end, 0);
   const std::vector<ConsumeQueue*> queues = queues_.all();
-  TENON_TRY(for_each_in_parallel(
-      queues.size(), [&](std::size_t i) { return settle_queue(*queues[i], end, crashed); }));
+  TENON_TRY(for_each_in_parallel(queues.size(),
+                                 [&](std::size_t i) { return settle_queue(*queues[i], end); }));
   queues_.page_orders().clear();  // a queue that was made anew is not busy for that
-  TENON_TRY(cut_index(end, crashed));
+  TENON_TRY(cut_index(end, opening_.crashed));
   std::uint64_t durable = end;
-  if (crashed) {
+  if (opening_.crashed) {
     TENON_TRY(durable, log_.sync_to(end));  // nobody knows what the disk has
   }
   log_.set_durable(durable);
   dispatched_.store(std::min(scan.dispatched, end));
   queue_thorough_phys_ = end;
   rebuild_counters_to(end);
-  TENON_TRY(const std::uint64_t index_from, index_start(crashed));
+  TENON_TRY(const std::uint64_t index_from, index_start());
   indexed_.store(std::min(index_from, dispatched_.load()));
   last_append_ms_.store(scan.last_ms);
   last_dispatch_ms_.store(scan.last_ms);
@@ -499,23 +500,22 @@ tenon_status Store::recover(const tenon_recover_opts* o,
   }
   Layout layout;
   Scan scan;
-  bool crashed = false;
   const auto run = [&]() -> Result<> {
     TENON_TRY(open_folder(layout));
     const std::uint32_t mode = o == nullptr ? 0 : o->mode;
-    crashed = mode == TENON_RECOVER_CRASHED || (mode == TENON_RECOVER_DECIDE && layout.abort);
-    after_crash_ = crashed;
+    opening_ = {.crashed = mode == TENON_RECOVER_CRASHED ||
+                           (mode == TENON_RECOVER_DECIDE && layout.abort)};
     const std::size_t mappings = mappings_of_process();
-    // After a crash each queue is looked at twice, and nobody else needs mappings in between.
-    queues_.limit_mappings(crashed ? mappings - mappings / 8 : mappings / 4);
-    TENON_TRY(open_files(layout, crashed));
+    // After a crash the scan goes through the busy queues in turns, and nobody else needs mappings yet.
+    queues_.limit_mappings(opening_.crashed ? mappings - mappings / 8 : mappings / 4);
+    TENON_TRY(open_files(layout));
     if (!layout.log_bases.empty()) {
-      const std::size_t start = choose_start(layout.log_bases, crashed);
+      const std::size_t start = choose_start(layout.log_bases);
       TENON_TRY(scan_log(o, layout.log_bases, start, scan));
       found_topics_ = {};
     }
     queues_.limit_mappings(mappings / 4);  // later there are bursts, and other parts
-    TENON_TRY(settle(layout, scan, crashed));
+    TENON_TRY(settle(layout, scan));
     return ok();
   };
   if (const auto done = run(); !done) {
@@ -527,14 +527,14 @@ tenon_status Store::recover(const tenon_recover_opts* o,
   host_.log(LogLevel::kInfo,
             "store opened root={} after={} min={} end={} cut_bytes={} queues={} scanned_records={}",
             options_.root,
-            crashed ? "crash" : "clean stop",
+            opening_.crashed ? "crash" : "clean stop",
             log_.min(),
             log_.end(),
             scan.cut_bytes,
             queues_.size(),
             scan.records);
   tenon_recover_result result{};
-  result.was_abnormal = crashed ? 1 : 0;
+  result.was_abnormal = opening_.crashed ? 1 : 0;
   result.min_phys = log_.min();
   result.end = log_.end();
   result.cut_bytes = scan.cut_bytes;

@@ -59,7 +59,7 @@ class StoreState {
   std::array<tenon_arrival, 256> arrivals_{};  ///< dispatch role
   std::size_t arrival_count_ = 0;
   std::vector<std::uint8_t> bitmap_{};  ///< dispatch role
-  bool after_crash_ = false;            ///< what recovery found
+  Opening opening_{};                   ///< what recovery found
   bool gaps_are_real_ = false;          ///< recovery: no queue misses what lies before the scan
   /// Recovery: the queues are what a clean stop left, with all up to here. What they do not have was
   /// removed with its topic, which may have been made again since.
@@ -67,7 +67,6 @@ class StoreState {
   /// Recovery: topics that have a queue in the folder, and after a crash where the oldest message of
   /// these queues lies; 0 if that tells nothing.
   std::unordered_map<std::string_view, std::uint64_t> found_topics_{};
-  std::int64_t covered_ms_ = 0;  ///< recovery: entries up to this store time were on the disk
 
   std::atomic<std::uint64_t> visible_limit_{TENON_NO_LIMIT};
   std::atomic<std::uint64_t> floor_{TENON_NO_LIMIT};

@@ -1,0 +1,193 @@
+#include "queue_survey.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <span>
+
+#include <fcntl.h>
+
+namespace tenon::store_file {
+
+namespace {
+
+using store_format::PlacedUnit;
+using store_format::QueueType;
+using store_format::Unit;
+using Bytes = std::span<const std::uint8_t>;
+
+/// Reads begin with a page and double: most of a queue's last file is a hole.
+constexpr std::uint64_t kReadMax = 128u * 1024;
+
+/// One file of a queue, open for a scope.
+class QueueFile {
+ public:
+  static Result<QueueFile> open(const FileSet& files, std::uint64_t base) {
+    QueueFile file;
+    file.path_ = files.folder() + "/" + file_name_of(base);
+    // For writing too: a store that cannot write says so at its start.
+    file.fd_ = Fd(io().open(file.path_.c_str(), O_RDWR, 0));
+    if (file.fd_.get() < 0) {
+      return os_error("open " + file.path_, errno);
+    }
+    return file;
+  }
+
+  /// All of [from, to), valid until the next call.
+  Result<Bytes> read(std::uint64_t from, std::uint64_t to) {
+    buffer_.resize(to - from);
+    for (std::size_t have = 0; have < buffer_.size();) {
+      const ssize_t got = io().pread(
+          fd_.get(), &buffer_[have], buffer_.size() - have, static_cast<off_t>(from + have));
+      if (got > 0) {
+        have += static_cast<std::size_t>(got);
+      } else if (got == 0) {
+        return Error{Errc::kIo, fmt::format("read {}: it ends at {}", path_, from + have)};
+      } else if (errno != EINTR) {
+        return os_error("read " + path_, errno);
+      }
+    }
+    return Bytes(buffer_);
+  }
+
+  int fd() const noexcept { return fd_.get(); }
+
+ private:
+  std::string path_{};
+  Fd fd_{};
+  std::vector<std::uint8_t> buffer_{};
+};
+
+class Surveyor {
+ public:
+  Surveyor(const FileSet& files, QueueType type, const Opening& opening)
+      : files_(files),
+        type_(type),
+        opening_(opening) {}
+
+  Result<QueueSurvey> run() && {
+    const std::vector<std::uint64_t> bases = files_.bases();
+    std::size_t i = bases.size() > 3 ? bases.size() - 3 : 0;
+    for (; i > 0; --i) {
+      TENON_TRY(const bool before, may_end_before(bases[i]));
+      if (!before) {
+        break;
+      }
+    }
+    first_ = number_at(bases.front());
+    survey_.end = number_at(bases[i]);
+    seeks_live_ = i == 0;
+    for (; i < bases.size() && survey_.end == number_at(bases[i]); ++i) {
+      TENON_TRY(read_file(bases[i]));
+    }
+    if (seeks_live_) {
+      survey_.first_live = survey_.end;
+    }
+    return std::move(survey_);
+  }
+
+ private:
+  std::int64_t number_at(std::uint64_t position) const noexcept {
+    return static_cast<std::int64_t>(position / unit_bytes_);
+  }
+
+  /// Whether the end has to be looked for in the file before this one, too. A batch queue ends at the first
+  /// page that a power cut took, as its units are found by searching.
+  Result<bool> may_end_before(std::uint64_t base) const {
+    TENON_TRY(QueueFile file, QueueFile::open(files_, base));
+    TENON_TRY(const Bytes bytes, file.read(0, unit_bytes_));
+    const PlacedUnit first = load_placed_unit(type_, bytes.data(), number_at(base));
+    return first.unit.is_end() ||
+           (type_ == QueueType::kBatch && first.store_ms >= opening_.synced_ms);
+  }
+
+  /// Up to its end, or that of the queue.
+  Result<> read_file(std::uint64_t base) {
+    TENON_TRY(QueueFile file, QueueFile::open(files_, base));
+    const std::uint64_t file_bytes = files_.file_bytes();
+    std::uint64_t step = kPageBytes;
+    for (std::uint64_t from = 0; from < file_bytes; step = std::min(2 * step, kReadMax)) {
+      const std::uint64_t to = std::min(page_down(from + step), file_bytes);
+      TENON_TRY(const Bytes bytes, file.read(from, to));
+      const std::size_t taken = take_units(bytes);
+      keep_tail(bytes.first(taken));
+      if (const Bytes rest = bytes.subspan(taken); rest.size() >= unit_bytes_) {
+        const Unit behind = store_format::load_unit(rest.data());
+        survey_.blank_behind = opening_.crashed ? is_zero(rest) && is_hole_from(file.fd(), to)
+                                                : behind.phys == 0 && behind.bytes == 0;
+        break;
+      }
+      from += taken;
+    }
+    return ok();
+  }
+
+  /// @return the bytes of the whole units that continue the queue
+  std::size_t take_units(Bytes bytes) {
+    std::size_t at = 0;
+    for (; at + unit_bytes_ <= bytes.size(); at += unit_bytes_, ++survey_.end) {
+      const PlacedUnit placed = load_placed_unit(type_, &bytes[at], survey_.end);
+      if (placed.unit.is_end() || (last_batch_ && !placed.follows(*last_batch_))) {
+        break;
+      }
+      // Trap: filler says nothing about the log; its length must not count (spec: store §13.2).
+      if (!placed.unit.is_filler()) {
+        note_message(placed.unit);
+      }
+      if (type_ == QueueType::kBatch) {
+        last_batch_ = placed;
+      }
+    }
+    return at;
+  }
+
+  void note_message(const Unit& unit) noexcept {
+    survey_.max_phys = std::max(survey_.max_phys, unit.phys + unit.bytes);
+    if (survey_.end == first_) {
+      survey_.first_phys = unit.phys;
+    }
+    if (unit.phys < opening_.log_min) {
+      seeks_live_ = true;
+    } else if (seeks_live_) {
+      seeks_live_ = false;
+      survey_.first_live = survey_.end;
+      survey_.first_live_phys = unit.phys;
+    }
+  }
+
+  void keep_tail(Bytes units) {
+    const std::size_t most = (opening_.crashed ? QueueSurvey::kTailUnits : 1) * unit_bytes_;
+    const Bytes newest = units.last(std::min(units.size(), most));
+    std::vector<std::uint8_t>& tail = survey_.tail;
+    const std::size_t older = std::min(tail.size(), most - newest.size());
+    tail.erase(tail.begin(), tail.end() - static_cast<std::ptrdiff_t>(older));
+    tail.insert(tail.end(), newest.begin(), newest.end());
+  }
+
+  const FileSet& files_;
+  const QueueType type_;
+  const Opening opening_;
+  const std::uint64_t unit_bytes_ = store_format::unit_bytes_of(type_);
+  QueueSurvey survey_{};
+  std::int64_t first_ = 0;
+  bool seeks_live_ = false;  ///< no message before survey_.end is in the log
+  std::optional<PlacedUnit> last_batch_{};
+};
+
+}  // namespace
+
+std::optional<PlacedUnit> QueueSurvey::unit_at(QueueType type, std::int64_t number) const noexcept {
+  const std::uint64_t back =
+      static_cast<std::uint64_t>(end - number) * store_format::unit_bytes_of(type);
+  if (number >= end || back > tail.size()) {
+    return std::nullopt;
+  }
+  return load_placed_unit(type, &tail[tail.size() - back], number);
+}
+
+Result<QueueSurvey> survey_queue(const FileSet& files, QueueType type, const Opening& opening) {
+  return Surveyor(files, type, opening).run();
+}
+
+}  // namespace tenon::store_file
