@@ -60,7 +60,8 @@ class PagesAhead {
   std::atomic<std::uint64_t> used_{0};      ///< end of the last reserve(); 0: none
   std::atomic<std::uint64_t> ready_{0};     ///< end of what the helper has reserved
   std::atomic<std::uint64_t> order_at_{0};  ///< who comes beyond this orders more
-  Window<kPageBytes, 1u << 20> window_{};   ///< helper
+  /// Helper. Half a second: to make the next file may wait for a busy disk, and units are small.
+  Window<kPageBytes, 1u << 20, 500> window_{};
   std::atomic<bool> ordered_{false};
   PagesAhead* next_order_ = nullptr;  ///< while ordered_
 };

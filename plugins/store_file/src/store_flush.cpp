@@ -16,6 +16,7 @@ namespace {
 constexpr std::uint64_t kMs = 1'000'000;
 constexpr std::uint64_t kWindowMin = 1u << 20;
 constexpr std::uint64_t kWindowMax = 32u << 20;
+constexpr std::uint64_t kWindowLastsMs = 50;
 constexpr std::uint64_t kAllocatedWindows = 8;
 /// Pages this far behind the end stay mapped: consumers that keep up read them.
 constexpr std::uint64_t kKeepBehind = 16u << 20;
@@ -399,7 +400,7 @@ void Store::wake_helper_if_due() {
 void Store::run_helper() {
   store::prepare_thread("store-ahead");
   sweep_due_ns_ = host_.mono_ns() + kSweepPauseNs;
-  Window<kWindowMin, kWindowMax> window(log_.end(), host_.mono_ns());
+  Window<kWindowMin, kWindowMax, kWindowLastsMs> window(log_.end(), host_.mono_ns());
   bool reported = false;
   while (!stop_others_.load(std::memory_order_acquire)) {
     for (Turn turn; !stop_others_.load(std::memory_order_acquire); turn.end_if_long()) {

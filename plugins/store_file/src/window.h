@@ -10,8 +10,8 @@ namespace tenon::store_file {
 /// Pages are made ready in steps of this size: between two, the thread may let go of its core.
 inline constexpr std::uint64_t kReserveStep = 256u * 1024;
 
-/// Follows the speed: half of it has to last 50 ms. Thread: one at a time.
-template <std::uint64_t kMinBytes, std::uint64_t kMaxBytes>
+/// Follows the speed: half of it has to last kLastsMs. Thread: one at a time.
+template <std::uint64_t kMinBytes, std::uint64_t kMaxBytes, std::uint64_t kLastsMs>
 class Window {
  public:
   Window() = default;
@@ -24,9 +24,9 @@ class Window {
     if (end < end_ || end - end_ >= bytes_ / 2) {
       end_ = end;
       const std::uint64_t lasted_ms = (now_ns - std::exchange(since_ns_, now_ns)) / 1'000'000;
-      if (lasted_ms < 50) {
+      if (lasted_ms < kLastsMs) {
         bytes_ = std::min(bytes_ * 2, kMaxBytes);
-      } else if (lasted_ms > 1000) {
+      } else if (lasted_ms > kLastsMs + 1000) {
         bytes_ = std::max(bytes_ / 2, kMinBytes);
       }
     }

@@ -88,6 +88,11 @@ TEST_SUITE("store_file/pages_ahead") {
     CHECK(pages_ready() == 1);
   }
 
+  TEST_CASE_FIXTURE(Growing, "what is ready outlasts a helper that waits 400 ms for the disk") {
+    grow(200, 50'000'000);
+    CHECK(pages_ready() >= 8);
+  }
+
   TEST_CASE_FIXTURE(Growing, "after a cancel nothing is made, and nothing counts as ready") {
     grow(10, 1'000);
     pages_ready();
