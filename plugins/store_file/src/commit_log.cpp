@@ -195,20 +195,25 @@ Result<bool> CommitLog::reserve_ahead(std::uint64_t upto, std::uint64_t step) {
 }
 
 /// Trap: a page without a block is reserved under a lock of the file, which ext4 holds for writeback
-/// while it waits for the disk: 100 ms and more. A page that has its block needs no lock.
+/// while it waits for the disk: 100 ms and more. A page that has its block mostly needs no lock. To allocate
+/// holds that lock, too: so it is done a file ahead, where nobody reserves yet.
 void CommitLog::allocate_ahead(std::uint64_t bytes) {
   const std::uint64_t pos = end();
   // Trap: one empty file at most. Java recovers from the third last, which must not be one.
   const std::uint64_t limit = files_.base_of(pos == 0 ? 0 : pos - 1) + 2 * file_bytes();
   std::uint64_t from = std::max(allocated_.load(), pos);
-  while (from < std::min(pos + bytes, limit)) {
+  while (from < std::min(pos + bytes + file_bytes(), limit)) {
     const auto pin = files_.pin_or_make(from);
     if (!pin) {
       return;
     }
     const MappedFile& file = *pin.value().get();
+    const std::uint64_t spare = free_bytes(file.path()) / kFreePerAllocated;
+    if (from >= pos + bytes && spare < bytes + file_bytes()) {
+      return;
+    }
     const std::uint64_t stop = std::min(from + bytes / 2, file.end());
-    if (free_bytes(file.path()) >= bytes * kFreePerAllocated) {
+    if (spare >= bytes) {
       static_cast<void>(io().fallocate(
           file.fd(), 0, static_cast<off_t>(from - file.base()), static_cast<off_t>(stop - from)));
     }

@@ -65,8 +65,8 @@ class CommitLog {
   /// file when it comes near. True if something was done. Thread: helper.
   Result<bool> reserve_ahead(std::uint64_t upto, std::uint64_t step);
 
-  /// Has blocks allocated for `bytes` behind end(), and up to half as many more, as far as the next
-  /// file goes. May wait for the disk. A full one is left to who reserves. Thread: as sync_to().
+  /// Has blocks allocated for `bytes` behind end(), and for a file more if the disk has plenty of room, as
+  /// far as the next file goes. May wait for the disk. A full one is left to who reserves. Thread: as sync_to().
   void allocate_ahead(std::uint64_t bytes);
 
   /// Hands the next `step` bytes below `upto` to the disk, so that a sync finds little left to do.

@@ -56,6 +56,10 @@ void system_forget(void* at, std::size_t bytes) {
   static_cast<void>(::madvise(at, bytes, MADV_DONTNEED));
 }
 
+void system_evict(int fd, off_t from, off_t bytes) {
+  static_cast<void>(::posix_fadvise(fd, from, bytes, POSIX_FADV_DONTNEED));
+}
+
 /// Trap: with a flag that waits, the call would take the error of a write away from the next sync.
 void system_start_writeback(int fd, off_t from, off_t bytes) {
   static_cast<void>(::sync_file_range(fd, from, bytes, SYNC_FILE_RANGE_WRITE));
@@ -80,6 +84,7 @@ constexpr IoTable kSystem = {system_open,
                              system_populate,
                              system_load,
                              system_forget,
+                             system_evict,
                              ::fallocate,
                              ::mincore,
                              ::statvfs};

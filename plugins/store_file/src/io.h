@@ -36,6 +36,8 @@ struct IoTable {
   void (*load)(void* at, std::size_t bytes);
   /// Takes pages out of a mapping; they stay in the page cache. Takes time for each that was mapped.
   void (*forget)(void* at, std::size_t bytes);
+  /// Drops pages that nobody has mapped from the page cache. Takes time for each.
+  void (*evict)(int fd, off_t from, off_t bytes);
   /// Allocates blocks without touching them.
   int (*fallocate)(int fd, int mode, off_t from, off_t bytes);
   /// Which pages of a mapping are in memory.

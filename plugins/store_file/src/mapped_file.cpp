@@ -1,5 +1,7 @@
 #include "mapped_file.h"
 
+#include "turn.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,6 +12,21 @@
 #include <sys/stat.h>
 
 namespace tenon::store_file {
+
+namespace {
+constexpr std::uint64_t kEvictStep = 2u << 20;
+
+/// Ends a file that has lost its name. Trap: else its last close frees all pages in one call, which keeps
+/// its core for 200 ms a GiB. Not by cutting the file: somebody else may have it mapped.
+void dispose_of(std::unique_ptr<MappedFile> file) noexcept {
+  Turn turn;
+  for (std::uint64_t at = 0; file->fd() >= 0 && at < file->bytes(); at += kEvictStep) {
+    file->forget(file->base() + at, file->base() + at + kEvictStep);
+    io().evict(file->fd(), static_cast<off_t>(at), kEvictStep);
+    turn.end_if_long();
+  }
+}
+}  // namespace
 
 MappedFile::~MappedFile() {
   unmap();
@@ -348,26 +365,32 @@ bool FileSet::remove_first() {
   if (spread_ != nullptr) {
     static_cast<void>(sync_directory(store_format::folder_of_file(path)).has_value());
   }
-  std::unique_ptr<MappedFile> gone;  // destroyed after the lock
-  const std::scoped_lock lock(mutex_);
-  gone = std::move(files_.front());
-  files_.erase(files_.begin());
-  if (gone->is_pinned()) {
-    removed_.push_back(std::move(gone));
+  {
+    const std::scoped_lock lock(mutex_);
+    removed_.push_back(std::move(files_.front()));
+    files_.erase(files_.begin());
   }
+  reap();
   return true;
 }
 
 std::size_t FileSet::reap() {
-  std::vector<std::unique_ptr<MappedFile>> gone;  // destroyed after the lock
-  const std::scoped_lock lock(mutex_);
-  for (auto& file : removed_) {
-    if (!file->is_pinned()) {
-      gone.push_back(std::move(file));
+  std::vector<std::unique_ptr<MappedFile>> gone;
+  std::size_t held = 0;
+  {
+    const std::scoped_lock lock(mutex_);
+    for (auto& file : removed_) {
+      if (!file->is_pinned()) {
+        gone.push_back(std::move(file));
+      }
     }
+    std::erase(removed_, nullptr);
+    held = removed_.size();
   }
-  std::erase(removed_, nullptr);
-  return removed_.size();
+  for (auto& file : gone) {
+    dispose_of(std::move(file));
+  }
+  return held;
 }
 
 bool FileSet::remove_from(std::uint64_t pos) {

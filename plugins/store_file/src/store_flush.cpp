@@ -399,6 +399,7 @@ void Store::wake_helper_if_due() {
 
 void Store::run_helper() {
   store::prepare_thread("store-ahead");
+  wake_up_gently();
   sweep_due_ns_ = host_.mono_ns() + kSweepPauseNs;
   Window<kWindowMin, kWindowMax, kWindowLastsMs> window(log_.end(), host_.mono_ns());
   bool reported = false;

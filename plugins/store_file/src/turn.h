@@ -6,7 +6,19 @@
 #include <chrono>
 #include <thread>
 
+#include <sched.h>
+
 namespace tenon::store_file {
+
+/// From now on the calling thread does not take the core from who wakes it, which may be an append with
+/// its lock. It gets the same share of the time, up to a tick later. Nothing where the system refuses, or
+/// the operator has chosen a policy.
+inline void wake_up_gently() noexcept {
+  if (::sched_getscheduler(0) == SCHED_OTHER) {
+    const sched_param none{};
+    static_cast<void>(::sched_setscheduler(0, SCHED_BATCH, &none));
+  }
+}
 
 /// The time for which a thread has been at work. Thread: that one.
 class Turn {

@@ -1,6 +1,7 @@
 // What is done ahead of a log that grows fast, and behind it, so that no append waits for the disk.
 #include "../../../support/store_harness.h"
 #include "../../../support/wait_until.h"
+#include "commit_log.h"
 #include "io.h"
 #include "small_store.h"
 
@@ -25,7 +26,7 @@ constexpr std::uint64_t kLogFileBytes = 8u << 20;
 struct WatchedDisk {
   explicit WatchedDisk(std::uint64_t free) {
     free_bytes = free;
-    looks = allocations = written_back = 0;
+    looks = allocations = allocated = written_back = evicted = 0;
     appender = std::this_thread::get_id();
     store_file::io().statvfs = [](const char*, struct statvfs* out) {
       ++looks;
@@ -33,9 +34,10 @@ struct WatchedDisk {
       out->f_blocks = out->f_bfree = out->f_bavail = free_bytes;
       return 0;
     };
-    store_file::io().fallocate = [](int, int, off_t, off_t) {
+    store_file::io().fallocate = [](int, int, off_t, off_t bytes) {
       CHECK(std::this_thread::get_id() != appender);
       ++allocations;
+      allocated += static_cast<std::uint64_t>(bytes);
       errno = ENOSPC;
       return -1;
     };
@@ -45,11 +47,16 @@ struct WatchedDisk {
       CHECK(from + bytes <= kLogFileBytes);
       written_back += static_cast<std::uint64_t>(bytes);
     };
+    store_file::io().evict = [](int, off_t, off_t bytes) {
+      CHECK(bytes < kLogFileBytes);
+      evicted += static_cast<std::uint64_t>(bytes);
+    };
   }
   ~WatchedDisk() { store_file::io() = store_file::system_io(); }
 
   inline static std::thread::id appender{};
-  inline static std::atomic<std::uint64_t> free_bytes{}, looks{}, allocations{}, written_back{};
+  inline static std::atomic<std::uint64_t> free_bytes{}, looks{}, allocations{}, allocated{},
+      written_back{}, evicted{};
 };
 
 struct FastLog {
@@ -115,6 +122,35 @@ TEST_SUITE("store_file/ahead") {
     FastLog f(100u << 20);
     f.append_until([] { return WatchedDisk::looks >= 6; });
     CHECK(f.disk.allocations == 0);
+  }
+
+  TEST_CASE("with plenty of room the blocks are a file ahead, where no append needs the lock") {
+    constexpr std::uint64_t kLead = 1u << 20;
+    for (const bool plenty : {true, false}) {
+      const WatchedDisk disk(plenty ? 1ull << 40 : 32 * kLead);
+      const TempFolder folder;
+      store_file::CommitLog log;
+      log.configure({.growing = {folder / "commitlog"}}, kLogFileBytes);
+      std::thread([&] { log.allocate_ahead(kLead); }).join();
+      CHECK(disk.allocated == (plenty ? kLogFileBytes + kLead : kLead));
+    }
+  }
+
+  TEST_CASE("the pages of a deleted file go in steps, once no reader holds it") {
+    const WatchedDisk disk(0);
+    const TempFolder folder;
+    store_file::FileSet files(folder / "commitlog", kLogFileBytes);
+    for (const std::uint64_t n : {0u, 1u, 2u}) {
+      REQUIRE(files.ensure(n * kLogFileBytes).has_value());
+    }
+    store_file::FilePin reader = files.pin(0);
+    REQUIRE(files.remove_first());
+    CHECK(disk.evicted == 0);
+    REQUIRE(files.remove_first());
+    CHECK(disk.evicted == kLogFileBytes);
+    reader = store_file::FilePin{};
+    CHECK(files.reap() == 0);
+    CHECK(disk.evicted == 2 * kLogFileBytes);
   }
 
   TEST_CASE("files are made ahead while a full index file goes to the disk") {
