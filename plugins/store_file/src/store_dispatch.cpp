@@ -224,6 +224,10 @@ Result<> Store::dispatch_entry(ConsumeQueue& queue,
     TENON_TRY(cut_if_unsound(queue, placed));
   } else if (opening_.crashed && offset < queue.max_offset()) {
     last_dispatch_ms_.store(m.store_ms, std::memory_order_relaxed);
+    TENON_TRY(const auto there, queue.unit_at(offset));
+    if (there && there->unit == unit) [[likely]] {
+      return ok();
+    }
     TENON_TRY(const bool taken, is_place_of_another(queue, offset, unit.phys));
     return taken ? ok() : queue.repair(offset, unit);
   }
