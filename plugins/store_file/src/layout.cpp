@@ -39,8 +39,8 @@ struct Entry {
 };
 
 /// Calls use(name, status) for what is in a folder, until an error; absent folder = nothing. A link counts
-/// as what it points to. Of a folder the status has the type alone, of a link to nothing it is zero. Not std::filesystem: with tens of
-/// thousands of queues its paths and further calls are a tenth of the start.
+/// as what it points to. Of a folder the status has the type alone, of a link to nothing it is zero. Not
+/// std::filesystem: with many queues its paths and further calls are a tenth of the start.
 template <class Use>
 Result<> for_each_in(const std::string& folder, Use&& use) {
   const std::unique_ptr<DIR, int (*)(DIR*)> listing(::opendir(folder.c_str()), ::closedir);
