@@ -92,11 +92,10 @@ Result<std::vector<Entry>> list_files(const std::string& folder) {
 /// Whether a file was made but never written.
 bool is_blank(const std::string& path) {
   std::ifstream in(path, std::ios::binary);
-  std::vector<char> part(1u << 20);
+  std::vector<std::uint8_t> part(1u << 20);
   while (in) {
-    in.read(part.data(), static_cast<std::streamsize>(part.size()));
-    const auto end = part.begin() + in.gcount();
-    if (std::any_of(part.begin(), end, [](char c) { return c != 0; })) {
+    in.read(reinterpret_cast<char*>(part.data()), static_cast<std::streamsize>(part.size()));
+    if (!is_zero({part.data(), static_cast<std::size_t>(in.gcount())})) {
       return false;
     }
   }
