@@ -89,18 +89,14 @@ Result<> ConsumeQueue::put_slow(const PlacedUnit& placed) {
   return ok();
 }
 
-Result<> ConsumeQueue::repair(std::int64_t offset, const Unit& unit) {
-  TENON_TRY(const auto there, unit_at(offset));
-  if (!there) {
-    return ok();
-  }
-  const Unit& found = there->unit;
+Result<> ConsumeQueue::repair(const PlacedUnit& there, const Unit& unit) {
+  const Unit& found = there.unit;
   const bool same_tags = found.tags_code == unit.tags_code || extends(found, unit.tags_code);
   if (found.phys == unit.phys && found.bytes == unit.bytes && same_tags) {
     return ok();
   }
   forget_survey();
-  const std::uint64_t pos = position_of(offset);
+  const std::uint64_t pos = position_of(there.offset);
   TENON_TRY(const FilePin file, files_.pin_readable(pos));
   TENON_TRY(file->reserve(pos, pos + kUnitBytes));
   store_unit(file->at(pos), unit);

@@ -115,10 +115,10 @@ class ConsumeQueue {
     }
     return put_slow(placed);
   }
-  /// Makes the unit at an offset that the queue has say what its record says: after a power cut a
+  /// Makes a unit that unit_at() has given say what its record says: after a power cut a
   /// page may be an older one, or zero. Dispatch role, while nobody else knows the queue. Not for
   /// batch queues.
-  Result<> repair(std::int64_t offset, const Unit& unit);
+  Result<> repair(const PlacedUnit& there, const Unit& unit);
   /// End of the last record that the queue knows. Dispatch role.
   std::uint64_t max_phys() const noexcept { return max_phys_; }
   /// Removes the units of records at or behind phys, zeroing them. kBusy while a reader holds a

@@ -134,7 +134,9 @@ class Store : private StoreState {
                     const Unit& unit,
                     std::int64_t* store_ms = nullptr);
   Result<> cut_if_unsound(ConsumeQueue& queue, const PlacedUnit& wanted);
-  Result<bool> is_place_of_another(ConsumeQueue& queue, std::int64_t offset, std::uint64_t phys);
+  Result<bool> is_place_of_another(ConsumeQueue& queue,
+                                   const PlacedUnit& there,
+                                   std::uint64_t phys);
   Result<std::uint64_t> index_start();
   void limit_mappings();
   void relieve(ConsumeQueue& queue);

@@ -122,21 +122,23 @@ Result<> Store::dispatch_record(const proto::MessageView& m, std::uint64_t phys)
 
 /// A queue offset has no checksum: a damaged one may name the place of a record that is sound. The order
 /// of the log tells whose place it is, then who was there first.
+/// @param there  what the queue has at that offset
 Result<bool> Store::is_place_of_another(ConsumeQueue& queue,
-                                        std::int64_t offset,
+                                        const PlacedUnit& there,
                                         std::uint64_t phys) {
-  const auto message_at = [&](std::int64_t number) -> Result<std::optional<Unit>> {
-    TENON_TRY(const auto there, queue.unit_at(number));
-    return there && !there->unit.is_filler() ? std::optional(there->unit) : std::nullopt;
+  const auto message_of = [](const std::optional<PlacedUnit>& placed) {
+    return placed && !placed->unit.is_filler() ? std::optional(placed->unit) : std::nullopt;
   };
-  TENON_TRY(const auto found, message_at(offset));
+  const std::int64_t offset = there.offset;
+  const std::optional<Unit> found = message_of(there);
   if (found && found->phys == phys) {
     return false;
   }
   if (found && found->phys > phys && is_record_of(queue, offset, *found)) {
     return true;  // the topic was removed and made again since: the queue is that of the new one
   }
-  TENON_TRY(const auto before, message_at(offset - 1));
+  TENON_TRY(const auto previous, queue.unit_at(offset - 1));
+  const std::optional<Unit> before = message_of(previous);
   bool taken = before && before->phys >= phys && is_record_of(queue, offset - 1, *before);
   if (!taken && found && found->phys < phys) {
     taken = (!before || before->phys < found->phys) && is_record_of(queue, offset, *found);
@@ -225,11 +227,11 @@ Result<> Store::dispatch_entry(ConsumeQueue& queue,
   } else if (opening_.crashed && offset < queue.max_offset()) {
     last_dispatch_ms_.store(m.store_ms, std::memory_order_relaxed);
     TENON_TRY(const auto there, queue.unit_at(offset));
-    if (there && there->unit == unit) [[likely]] {
-      return ok();
+    if (!there) {
+      return ok();  // its file has expired
     }
-    TENON_TRY(const bool taken, is_place_of_another(queue, offset, unit.phys));
-    return taken ? ok() : queue.repair(offset, unit);
+    TENON_TRY(const bool taken, is_place_of_another(queue, *there, unit.phys));
+    return taken ? ok() : queue.repair(*there, unit);
   }
   if (options_.queue_ext) {
     placed.unit.tags_code =

@@ -83,7 +83,7 @@ TEST_SUITE("store_file/survey") {
     REQUIRE(queue.recover({.crashed = true}).has_value());
     const Unit other{1'000, 100, 77};
     SUBCASE("a unit is mended") {
-      REQUIRE(queue.repair(9, other).has_value());
+      REQUIRE(queue.repair(*queue.unit_at(9).value(), other).has_value());
     }
     SUBCASE("a unit is cut and comes again") {
       REQUIRE(queue.cut_units(9).has_value());
