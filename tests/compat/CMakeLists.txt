@@ -1,11 +1,23 @@
 # Programs written against a release keep working, and what it stored opens whole. record.py makes the data of a release.
 # A library with a sanitizer cannot be linked by a program without.
 if(NOT TENON_SANITIZE AND NOT TENON_FUZZ)
-  foreach(release 1.0 1.0.1)
-    foreach(check store config_files config_keys flags json_members symbols layout abi plugins programs)
-      add_test(NAME compat_${release}_${check}
-        COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/check.py ${PROJECT_BINARY_DIR} ${PROJECT_SOURCE_DIR}/tests/data/release-${release} ${check})
-      set_tests_properties(compat_${release}_${check} PROPERTIES TIMEOUT 600 LABELS integration)
+  function(tenon_compat_test name check)
+    list(TRANSFORM ARGN PREPEND ${PROJECT_SOURCE_DIR}/tests/data/release- OUTPUT_VARIABLE recordings)
+    add_test(NAME compat_${name} COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/check.py ${PROJECT_BINARY_DIR} ${recordings} ${check})
+    set_tests_properties(compat_${name} PROPERTIES TIMEOUT 600 LABELS integration)
+  endfunction()
+
+  set(releases_since_1_1 1.1.0)
+  set(releases 1.0 1.0.1 ${releases_since_1_1})
+  foreach(check config_files config_keys flags json_members symbols layout abi)
+    tenon_compat_test(${check} ${check} ${releases})
+  endforeach()
+  foreach(check helm_values served checksums checkpoints)
+    tenon_compat_test(${check} ${check} ${releases_since_1_1})
+  endforeach()
+  foreach(release ${releases})
+    foreach(check store plugins programs)
+      tenon_compat_test(${release}_${check} ${check} ${release})
     endforeach()
   endforeach()
   add_test(NAME compat_stored_bytes COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/stored_bytes.py --bin ${PROJECT_BINARY_DIR}/bin)
@@ -13,8 +25,8 @@ if(NOT TENON_SANITIZE AND NOT TENON_FUZZ)
 endif()
 
 if(NOT TENON_SANITIZE AND NOT TENON_FUZZ AND TARGET tenon_plugin_replication_raft)
-  add_test(NAME compat_group COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/released_group.py --bin ${PROJECT_BINARY_DIR}/bin --jobs 3)
+  add_test(NAME compat_group COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/released_group.py --bin ${PROJECT_BINARY_DIR}/bin --jobs 4)
   add_test(NAME compat_accounts COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/released_accounts.py --bin ${PROJECT_BINARY_DIR}/bin --jobs 2)
-  # With TENON_FULL=1 the first of them builds the release.
-  set_tests_properties(compat_group compat_accounts PROPERTIES TIMEOUT 3600 LABELS cluster RESOURCE_LOCK release_build)
+  # With TENON_FULL=1 the first of them builds the releases.
+  set_tests_properties(compat_group compat_accounts PROPERTIES TIMEOUT 5400 LABELS cluster RESOURCE_LOCK release_build)
 endif()

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
-"""Checks a build against what record.py recorded of a release: check.py BUILD_DIRECTORY RECORDING CHECK
+"""Checks a build against what record.py recorded of releases: check.py BUILD_DIRECTORY RECORDING... CHECK
 
 Programs written against the release keep working, and what it stored opens whole.
 """
+import concurrent.futures
 import json
 import os
+import shutil
 import sys
 import tempfile
 from pathlib import Path
@@ -17,16 +19,32 @@ HERE = Path(__file__).resolve().parent
 SOURCE = HERE.parent.parent
 
 
+def stopped_and_crashed(recording, scratch, check):
+    """Checks the store after a clean stop and through crash recovery; side by side, since both mostly wait."""
+    directories = [released_store.unpack(recording / "store.tar.gz", scratch / name) for name in ("stopped", "crashed")]
+    (directories[1] / "store" / "abort").touch()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(check, directories))
+
+
 def store(build, recording, scratch):
-    """After a clean stop, and through crash recovery."""
-    for name in ("stopped", "crashed"):
-        directory = released_store.unpack(recording / "store.tar.gz", scratch / name)
-        if name == "crashed":
-            (directory / "store" / "abort").touch()
+    def check(directory):
         check_files = [build / "bin" / "tenon", "store", "check", directory / "store", *released_store.INDEX_FLAGS]
         output_of(*check_files)
         released_store.check(directory, json.loads((recording / "store.json").read_text()))
         output_of(*check_files)
+    stopped_and_crashed(recording, scratch, check)
+
+
+def checksums(build, recording, scratch):
+    stopped_and_crashed(recording, scratch, released_store.check_checksums)
+
+
+def checkpoints(build, recording, scratch):
+    old = released_store.unpack(recording / "sources.tar.gz", scratch)
+    shutil.copy(HERE / "print_checkpoints.cpp", old)
+    printer = compiled(old, "print_checkpoints.cpp", "printer.tenon.so", "-shared")
+    stopped_and_crashed(recording, scratch, lambda directory: released_store.check_checkpoints(directory, printer))
 
 
 def config_files(build, recording, scratch):
@@ -39,25 +57,45 @@ def abi(build, recording, scratch):
     assert (recording / "abi.txt").read_bytes() in [path.read_bytes() for path in (SOURCE / "api/abi/baseline").iterdir()], "a released baseline was edited"
 
 
+def compiled(old, source, output, *link_options):
+    """Of a source below `old`, with the headers there. Relative paths and a separate link let ccache serve every later run."""
+    compiler = ["cc"] if source.endswith(".c") else ["c++", "-std=c++20"]
+    options = ["-fPIC", "-fvisibility=hidden", "-Iapi/include", "-Iapi/cpp/include"] if "-shared" in link_options else ["-pthread", "-Isdk/include"]
+    output_of(*filter(shutil.which, ["ccache"]), *compiler, *options, "-c", source, "-o", f"{output}.o", cwd=old)
+    output_of(*compiler, f"{output}.o", *link_options, "-o", output, cwd=old)
+    return old / output
+
+
 def plugins(build, recording, scratch):
     """Built with the released headers, loaded by this build."""
     old = released_store.unpack(recording / "sources.tar.gz", scratch)
-    options = ["-shared", "-fPIC", "-fvisibility=hidden", f"-I{old}/api/include", f"-I{old}/api/cpp/include"]
-    selector, txn_check = scratch / "org.example.last-queue.tenon.so", scratch / "org.example.txn-file.tenon.so"
-    output_of("cc", *options, old / "tests/examples/plugin_min/last_queue.c", "-o", selector)
+    templates = Path("sdk/kit/templates")
+    has_templates = (old / templates).exists()  # since ABI 1.3, like features and storage wrappers
+
+    def example(source, name):
+        return compiled(old, f"tests/examples/{source}", f"org.example.{name}.tenon.so", "-shared")
+
+    def template(name):
+        text = ((old if has_templates else SOURCE) / templates / f"{name}.cpp").read_text()
+        (old / f"{name}.cpp").write_text(text.replace("org.example.template", f"org.example.{name}"))
+        return compiled(old, f"{name}.cpp", f"{name}.tenon.so", "-shared")
+
+    selector, txn_check = example("plugin_min/last_queue.c", "last-queue"), example("txn_file/txn_file.cpp", "txn-file")
     output_of(build / "tests" / "example_plugin_min_check", selector)
-    output_of("c++", "-std=c++20", *options, old / "tests/examples/txn_file/txn_file.cpp", "-o", txn_check)
     (scratch / "outcomes.txt").write_text("undecided commit\n")
-    prefix_filter, allocator = scratch / "filter.tenon.so", scratch / "allocator.tenon.so"
-    for template, file in (("filter.cpp", prefix_filter), ("allocator.cpp", allocator)):
-        output_of("c++", "-std=c++20", *options, SOURCE / "sdk/kit/templates" / template, "-o", file)
-    for file, *flags in ([selector], [allocator], [prefix_filter], [txn_check, "--option", f"file={scratch}/outcomes.txt"]):
+    prefix_filter, allocator = template("filter"), template("allocator")
+    checked = [[selector], [allocator], [prefix_filter], [txn_check, "--option", f"file={scratch}/outcomes.txt"]]
+    if has_templates:
+        feature, wrapper = template("feature"), template("wrapper")
+        checked += [[feature], [wrapper]]
+    for file, *flags in checked:
         output_of(build / "bin" / "tenon", "plugin", "check", "--strict", "--timeout", "120s", file, *flags)
     config = f'[transactions]\ntransaction_commit_exhausted = true\n[txn_check]\nplugin = "{txn_check}"\noptions.file = "{scratch}/outcomes.txt"\n'
     config += f'[topics]\nproperty_filter = true\n[[filter]]\nplugin = "{prefix_filter}"\n'
-    if (source := old / "tests/examples/rate_limit/rate_limit.cpp").exists():  # interceptors exist since ABI 1.2
-        interceptor = scratch / "org.example.rate-limit.tenon.so"
-        output_of("c++", "-std=c++20", *options, source, "-o", interceptor)
+    if has_templates:
+        config += f'[[feature]]\nplugin = "{feature}"\n[[storage_wrapper]]\nplugin = "{wrapper}"\noptions.frozen = "Frozen"\n'
+    if (old / "tests/examples/rate_limit").exists():  # interceptors exist since ABI 1.2
+        interceptor = example("rate_limit/rate_limit.cpp", "rate-limit")
         config += f'[[interceptor]]\nplugin = "{interceptor}"\n'
     cluster = released_store.clusters.Tenon(str(scratch), memory=True, config=config).start()
     try:
@@ -65,6 +103,10 @@ def plugins(build, recording, scratch):
             released_store.ok(c.send("Orders", b"half", 0, {"UNIQ_KEY": "undecided", "TRAN_MSG": "true", "PGROUP": "Payments"}, sys_flag=4))
             released_store.clusters.wait_for("the commit by the plug-in", lambda: released_store.bodies(c, "Orders") == ["half"], 60)
             released_store.ok(c.send("Orders", b"from Europe", 0, {"region": "eu-west"}))
+            if has_templates:
+                released_store.ok(c.send("Orders", b"risky", 0, {"RISK": 9}))
+                released_store.clusters.wait_for("the feature diverts it", lambda: released_store.bodies(c, "Quarantine") == ["risky"], 60)
+                assert [c.send(topic, b"x", 0).code for topic in ("Thawed", "Frozen")] == [0, 13], "the wrapper is not asked"
         consume = ["consume", "-t", "Orders", "--filter-type", "PREFIX", "--filter", "eu", "-n", 1, "--timeout", "120s"]
         assert json.loads(output_of(build / "bin" / "tenon", "--json", "--namesrv", cluster.namesrv, *consume))["body"] == "from Europe"
     finally:
@@ -74,15 +116,17 @@ def plugins(build, recording, scratch):
 def programs(build, recording, scratch):
     """Built with the released headers, run with this build's libtenon.so.1 and servers."""
     old = released_store.unpack(recording / "sources.tar.gz", scratch)
-    options = [f"-I{old}/sdk/include", f"-L{build}/lib", f"-Wl,-rpath,{build}/lib", "-ltenon", "-pthread"]
-    output_of("c++", "-std=c++20", old / "sdk/examples/pull.cpp", *options, "-o", scratch / "pull")
-    output_of("cc", old / "sdk/examples/c_client.c", *options, "-o", scratch / "c_client")
-    output_of("c++", "-std=c++20", HERE / "read_client_toml.cpp", *options, "-o", scratch / "read_client_toml")
+    shutil.copy(HERE / "read_client_toml.cpp", old / "sdk/examples")
+    for source in (old / "sdk/examples").iterdir():
+        compiled(old, f"sdk/examples/{source.name}", source.stem, f"-L{build}/lib", f"-Wl,-rpath,{build}/lib", "-ltenon", "-pthread")
+    runs = {"Orders": [scratch / "pull"], "FromC": [scratch / "c_client", "FromC"]}
+    if (scratch / "pop").exists():
+        runs["Invoices"] = [scratch / "pop"]
     for path in (recording / "client.toml", HERE / "client_keys.toml"):
         assert output_of(scratch / "read_client_toml", path) == "10.0.0.1:9876;10.0.0.2:9876 1000 /etc/app/ca.pem\n"
     cluster = released_store.clusters.Tenon(str(scratch), memory=True).start()
     try:
-        for topic, argv in (("Orders", [scratch / "pull"]), ("FromC", [scratch / "c_client", "FromC"])):
+        for topic, argv in runs.items():
             output_of(build / "bin" / "tenon", "--namesrv", cluster.namesrv, "topic", "create", topic)
             output_of(*argv, env=dict(os.environ, NAMESRV_ADDR=cluster.namesrv))
     finally:
@@ -90,16 +134,19 @@ def programs(build, recording, scratch):
 
 
 def main():
-    checks = {check.__name__: check for check in (store, config_files, abi, plugins, programs)}
-    if len(sys.argv) != 4 or sys.argv[3] not in {*checks, *interfaces.ALL}:
+    checks = {check.__name__: check for check in (store, checksums, checkpoints, config_files, abi, plugins, programs)}
+    if len(sys.argv) < 4 or sys.argv[-1] not in {*checks, *interfaces.ALL}:
         sys.exit(f"{__doc__}\nCHECK: {', '.join([*checks, *interfaces.ALL])}")
-    build, recording, name = Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve(), sys.argv[3]
+    (build, *recordings), name = (Path(word).resolve() for word in sys.argv[1:-1]), sys.argv[-1]
     released_store.clusters.BIN = str(build / "bin")
     with tempfile.TemporaryDirectory(prefix="tenon-compat-") as scratch:
         if name in checks:
-            checks[name](build, recording, Path(scratch))
-        elif lost := set((recording / f"{name}.txt").read_text().splitlines()) - set(interfaces.ALL[name](SOURCE, build, Path(scratch))):
-            sys.exit("\n".join(f"ERROR: released, and now missing or changed: {line}" for line in sorted(lost)))
+            for recording in recordings:
+                checks[name](build, recording, Path(tempfile.mkdtemp(dir=scratch)))
+            return
+        found = set(interfaces.ALL[name](SOURCE, build, Path(scratch)))
+    if lost := [(recording.name, line) for recording in recordings for line in (recording / f"{name}.txt").read_text().splitlines() if line not in found]:
+        sys.exit("\n".join(f"ERROR: in {release}, and now missing or changed: {line}" for release, line in lost))
 
 
 if __name__ == "__main__":

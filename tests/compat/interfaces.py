@@ -1,11 +1,18 @@
 """What programs and scripts see of a build, as sets of lines. A later build may add lines and must keep all the others."""
+import functools
 import json
 import re
 import subprocess
 from pathlib import Path
 
 import released_store
-from released_store import clusters
+from released_store import clusters, ok
+
+import grpc_wire
+import harness
+import pop_client
+import raft_group
+import web
 
 
 def output_of(*argv, **options):
@@ -59,7 +66,7 @@ def members(value, path=""):
     if isinstance(value, dict):
         yield f"{path or '.'} object"
         for name, member in value.items():
-            yield from members(member, f"{path}.{name}")
+            yield from members(member, f"{path}.{re.sub('_/.*', '_DIRECTORY', name)}")
     elif isinstance(value, list):
         yield f"{path or '.'} array"
         for item in value:
@@ -68,19 +75,21 @@ def members(value, path=""):
         yield f"{path} {'boolean' if isinstance(value, bool) else 'string' if isinstance(value, str) else 'number'}"
 
 
+def note_json(build, namesrv, found, command, *arguments, succeeds=True):
+    """Runs the tool, adds the members of its output to `found`, and returns that output."""
+    argv = [build / "bin" / "tenon", "--json", "--namesrv", namesrv, *command.split(), *arguments]
+    done = subprocess.run([str(word) for word in argv], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
+    assert (done.returncode == 0) == succeeds, f"tenon {command} ended with {done.returncode}: {done.stdout}{done.stderr}"
+    values = list(json_values(done.stdout))
+    found.update(f"{command}: {member}" for value in values for member in members(value))
+    return values
+
+
 def json_members(source, build, scratch):
     """The members of what each command prints with --json, and their types."""
     found = set()
     broker = released_store.broker(scratch)
-
-    def tenon(command, *arguments, succeeds=True):
-        argv = [build / "bin" / "tenon", "--json", "--namesrv", broker.namesrv, *command.split(), *arguments]
-        done = subprocess.run([str(word) for word in argv], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
-        assert (done.returncode == 0) == succeeds, f"tenon {command} ended with {done.returncode}: {done.stdout}{done.stderr}"
-        values = list(json_values(done.stdout))
-        found.update(f"{command}: {member}" for value in values for member in members(value))
-        return values
-
+    tenon = functools.partial(note_json, build, broker.namesrv, found)
     broker.process = clusters.Process([*broker.argv(), "--json"], scratch / "dev.log", seconds=60)
     try:
         ready = clusters.wait_for("the start of tenon dev", lambda: re.search(r"^\{.*\}$", broker.process.text(), re.MULTILINE), 60)
@@ -124,6 +133,103 @@ def json_members(source, build, scratch):
     (scratch / "wrong.toml").write_text("[broker]\nport = 'many'\n")
     tenon("config check", "broker", scratch / "wrong.toml", succeeds=False)
     return found
+
+
+def metrics(site, server):
+    scrape = site.scrape()
+    yield from (f"metric of {server}: {name_and_type}" for name_and_type in re.findall(r"^# TYPE (.*)", scrape.text, re.MULTILINE))
+    yield from (f"metric of {server}: {name} by {label}" for name, series in scrape.series.items() for labels, _ in series for label in labels)
+    yield from (f"GET {path} of {server}" for path in ("/", "/healthz", "/readyz", "/metrics") if site.get(path).status == 200)
+
+
+def http_calls(source, site, offset_id):
+    """The members of each response, and those of the documented request members that the server takes."""
+    topic, group, user = {"topic": "Orders"}, {"group": "Billing"}, {"user": "visitor"}
+    right = user | {"resource": "Topic:Orders"}
+    calls = {
+        **dict.fromkeys(("session", "overview", "cluster", "topics", "groups", "plugins", "v1/session", "v1/cluster/overview", "v1/cluster/nodes",
+                         "v1/cluster/plugins", "v1/topics/list", "v1/groups/list", "v1/clients/list", "v1/users/list"), {}),
+        **dict.fromkeys(("topic", "browse", "v1/topics/get", "v1/messages/browse"), topic),
+        **dict.fromkeys(("group", "v1/groups/get", "v1/groups/settings", "v1/dead-letters/list"), group),
+        "find-id": {"id": offset_id}, "find-key": topic | {"key": "key-0"}, "v1/messages/trace": topic | {"key": "key-0"},
+        "send": topic | {"body": "x"}, "v1/messages/send": topic | {"body": "x"}, "resend": group | {"queue": 0, "offset": 2},
+        "v1/dead-letters/resend": group | {"ids": ["id-3"]}, "v1/dead-letters/discard": group | {"all": True},
+        "v1/groups/skip": group | topic | {"queue_id": 0}, "reset": group | topic | {"time": -1}, "v1/groups/reset": group | topic | {"to": "start"},
+        "v1/users/set": user | {"password": "visitor-secret"}, "v1/users/grant": right | {"actions": ["Sub"], "from": ["10.0.0.0/8"]},
+        "v1/users/rights": user, "v1/users/explain": right | {"action": "Sub"}, "v1/users/revoke": right, "v1/users/delete": user,
+        "v1/groups/set": group | {"retry_max": 3}, "v1/groups/delete": group, "v1/topics/set": topic | {"queues": 8}, "v1/topics/delete": topic}
+    for name, arguments in calls.items():
+        yield from (f"POST /api/{name}: {member}" for member in members(site.api(name, web.ADMIN, **arguments)))
+    for name, documented in re.findall(r"^\| `([a-z/-]+)` \|([^|]*)\|", (source / "docs/http-api.md").read_text(), re.MULTILINE):
+        for member in (*re.findall(r"\w+", documented), "dry_run", "allow_missing"):
+            response = site.post(f"v1/{name}", web.ADMIN, **{member: None, "unheard_of": None})
+            if response.status == 400 and "unheard_of" in response.text:  # it names the first member that it does not know
+                yield f"POST /api/v1/{name} takes {member}"
+
+
+def operator_commands(tenon, broker, scratch):
+    (scratch / "secret").write_text("clerk-secret")
+    (scratch / "broker.conf").write_text("brokerName=broker-a\n")
+    for command in ("broker status", "broker reload", "raft status", "plugin status"):
+        tenon(command, "--broker", broker.address)
+    tenon("config convert", scratch / "broker.conf")
+    tenon("user create", "clerk", "--password-file", scratch / "secret")
+    tenon("user update", "clerk", "--password-file", scratch / "secret")
+    for command, arguments in (("cluster status", ""), ("clients", ""), ("topic show", "Orders"), ("peek", "-t Orders"), ("trace", "key-0"),
+                               ("dlq list", ""), ("dlq list", "Billing"), ("dlq resend", "Billing --id id-0"), ("dlq discard", "Billing --id id-1"),
+                               ("group skip", "Billing --topic Orders --queue 0"), ("acl allow", "clerk pub Topic:Orders"), ("acl deny", "clerk pub Topic:Audit"),
+                               ("acl list", ""), ("acl explain", "clerk pub Topic:Orders"), ("acl delete", "clerk Topic:Audit"), ("user list", ""), ("user delete", "clerk")):
+        tenon(command, *arguments.split())
+
+
+def served(source, build, scratch):
+    """Of a Raft group with access control and every service: metrics, HTTP routes, and the JSON of the commands that json_members lacks."""
+    ctx, grpc = harness.runner.Context(None, "served", str(scratch)), f"127.0.0.1:{harness.free_port()}"
+    try:
+        names = web.WebNameServer(harness.NameServer(ctx))
+        config = web.PEER | {"feature": [{"plugin": "tenon.feature.dedup"}]}
+        group = raft_group.Group(ctx, 3, config, names.server.start(), allow_unprotected_port=True, **raft_group.STEADY)
+        broker, (site, *_) = group[1], [web.Web(node, acl=True, writable=True) for node in group.nodes.values()]
+        broker.config["service"] = [{"plugin": "tenon.service.grpc", "options": {"listen": grpc}}]
+        group.form().wait_routed()
+        with broker.client() as c, grpc_wire.Client(grpc, web.ADMIN) as grpc_client:
+            grpc_client.route("Orders")
+            web.join(c, "member", "Billing", "Orders")
+            ok(c.call(harness.remoting.HEARTBEAT, body=json.dumps({"clientID": "member", "producerDataSet": [{"groupName": "Shop"}]}).encode()))
+            for n in range(5):
+                sent, = pop_client.send(broker, [n], "Orders", UNIQ_KEY=f"id-{n}", KEYS=f"key-{n}", TAGS="new")
+                web.give_up(c, "Billing", sent)
+            ok(c.pull("Orders", 0, 0, group="Billing"))
+            web.commit(c, "Billing", "Orders", 0, 1)
+            pop_client.Consumer(broker, "Workers", "Orders").take(1)
+            assert c.pull("Missing", 0, 0).code != 0
+            with names.server.client() as routes:
+                harness.wait_for("the dead letters", lambda: c.query("%DLQ%Billing", "key-4")[1] and routes.route("%DLQ%Billing"))
+            group.settle()
+            site.until("all nodes", "cluster/nodes", lambda nodes: len(nodes["brokers"]) == 3, web.ADMIN)
+            harness.wait_for("the POP gauge", lambda: site.scrape().all("tenon_pop_unsettled_messages"))
+            found = {*metrics(site, "broker"), *metrics(names, "namesrv")}
+            operator_commands(functools.partial(note_json, build, names.server.address, found), broker, scratch)
+            return found | set(http_calls(source, site, sent.ext["msgId"]))
+    finally:
+        ctx.close()
+
+
+def helm_values(source, build, scratch):
+    """What the chart's schema takes; Helm rejects every other value."""
+    schema = json.loads((source / "configs/helm/tenon/values.schema.json").read_text())
+
+    def values(node, path):
+        node = schema["definitions"][node["$ref"].split("/")[-1]] if "$ref" in node else node
+        yield f"{path or '.'} {node.get('type', '')}".strip()
+        yield from (f"{path} = {word}" for word in node.get("enum", []))
+        for part in node.get("allOf", []):
+            yield from values(part, path)
+        if "items" in node:
+            yield from values(node["items"], path + "[]")
+        for name, member in node.get("properties", {}).items():
+            yield from values(member, f"{path}.{name}")
+    return values(schema, "")
 
 
 def symbols(source, build, scratch):
@@ -174,4 +280,4 @@ def layout(source, build, scratch):
     return [*output_of(scratch / "probe").splitlines(), *(text for text, value in facts if not value)]
 
 
-ALL = {function.__name__: function for function in (flags, config_keys, json_members, symbols, layout)}
+ALL = {function.__name__: function for function in (flags, config_keys, json_members, served, helm_values, symbols, layout)}

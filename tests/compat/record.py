@@ -3,7 +3,6 @@
 import json
 import shutil
 import sys
-import tarfile
 import tempfile
 from pathlib import Path
 
@@ -12,7 +11,8 @@ import released_store
 
 # Programs and plug-ins of the release, with the headers that they were written against.
 SOURCES = ("api/include", "api/cpp/include", "sdk/include", "sdk/examples/pull.cpp", "sdk/examples/c_client.c",
-           "tests/examples/plugin_min/last_queue.c", "tests/examples/txn_file/txn_file.cpp", "tests/examples/rate_limit/rate_limit.cpp")
+           "tests/examples/plugin_min/last_queue.c", "tests/examples/txn_file/txn_file.cpp", "tests/examples/rate_limit/rate_limit.cpp",
+           "sdk/examples/pop.cpp", *(f"sdk/kit/templates/{name}.cpp" for name in ("allocator", "feature", "filter", "wrapper")))
 FILES = ("configs/broker.toml", "configs/namesrv.toml", "sdk/examples/client.toml")
 
 
@@ -28,12 +28,10 @@ def main():
     for path in FILES:
         shutil.copy(source / path, output)
     shutil.copy(max((source / "api/abi/baseline").iterdir()), output / "abi.txt")
-    with tarfile.open(output / "sources.tar.gz", "w:gz") as tar:
-        for path in SOURCES:
-            tar.add(source / path, path)
-    with tempfile.TemporaryDirectory() as scratch, tarfile.open(output / "store.tar.gz", "w:gz") as tar:
+    released_store.pack(output / "sources.tar.gz", {path: source / path for path in SOURCES})
+    with tempfile.TemporaryDirectory() as scratch:
         store, contents = released_store.write(Path(scratch))
-        tar.add(store, "store")
+        released_store.pack(output / "store.tar.gz", {"store": store})
         (output / "store.json").write_text(json.dumps(contents, indent=1) + "\n")
 
 

@@ -1,17 +1,20 @@
 #!/usr/bin/env python3
 """Records a stopped Raft group of a release, for released_group.py: record_group.py BIN_DIRECTORY OUTPUT_DIRECTORY"""
+import contextlib
+import gzip
 import json
 import sys
-import tarfile
 import tempfile
 import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
 
+import released_features  # noqa: E402
 import released_group as released  # noqa: E402
+from proxy import Proxy  # noqa: E402
 from released_group import DELETED, EVENTS, GROUP, RECREATED, cluster, commit, harness, wait_for  # noqa: E402
-from released_store import COMMIT, PRODUCERS, ROLLBACK, UPDATE_GROUP, bodies, end_transaction, ok  # noqa: E402
+from released_store import COMMIT, PRODUCERS, ROLLBACK, UPDATE_GROUP, bodies, end_transaction, ok, pack  # noqa: E402
 
 
 def send(c, body, sys_flag=0, **properties):
@@ -40,6 +43,9 @@ def write(group):
         half(c, "rolled back half", ROLLBACK)
         wait_for("what is due", lambda: len(bodies(c, EVENTS)) == 3)
     commit(group[2], 0, 3)
+    group.wait_routed()
+    features = released_features.write(group[2], group.namesrv.address)
+    released.add_user(group[2], released.USERS[0])
     leader = released.lead(group, 1)
     group.settle()
     group[3].kill()
@@ -49,6 +55,8 @@ def write(group):
     group.call(released.DELETE_GROUP, {"groupName": "Gone"})
     group.call(released.PUT_ACCOUNT, released.account_fields(released.ADDED))
     group.call(released.DELETE_ACCOUNT, {"accessKey": released.REVOKED[0]})
+    released.add_user(leader, released.USERS[1])
+    group.call(*released.guarded.user_request(released.guarded.UPDATE_USER, released.USERS[1][0], userStatus="disable"))
     group.fill(20)
     for queue, offset in enumerate((20, 7, 0)):
         commit(leader, queue, offset)
@@ -63,7 +71,35 @@ def write(group):
     released.wait_equal("the follower has it all", lambda: released.contents(group[2]), written)
     for i in (2, 1):
         group[i].stop()
-    return written
+    return written | {"features": features}
+
+
+class Tap(Proxy):
+    """Keeps what each connection carries to the target."""
+
+    def __init__(self, ctx, target):
+        self.streams = []
+        super().__init__(ctx, target)
+
+    def _pump(self, source, sink, direction):
+        self.streams.append(stream := bytearray())
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 16):
+                stream += data if direction == "to" else b""
+                sink.sendall(data)
+
+
+def record_wire(ctx, output):
+    """The connection on which node 3 of the recorded group gets the entries that it lacks."""
+    group, written, _ = released.unpack_group(ctx, output)
+    tap = Tap(ctx, group[3].peer_address)
+    group[3].start()
+    for i in (1, 2):
+        group.links[i, 3] = tap
+        group.configure(i)
+    group.start().settle()
+    released.wait_recorded(group[3], written)
+    (output / "wire.gz").write_bytes(gzip.compress(bytes(max(tap.streams, key=len))))
 
 
 def main():
@@ -74,15 +110,13 @@ def main():
     with tempfile.TemporaryDirectory() as scratch:
         ctx = harness.runner.Context(None, "record", scratch)
         try:
-            group = released.new_group(ctx)
+            group = released.new_group(ctx, config=released.WITH_LITE_TOPICS)
             written = write(group)
+            pack(output / "group.tar.gz", {f"{i}/{path.name}": path for i, node in group.nodes.items() for path in (Path(node.store), node.file)})
+            (output / "group.json").write_text(json.dumps(written) + "\n")
+            record_wire(ctx, output)
         finally:
             ctx.close()
-        with tarfile.open(output / "group.tar.gz", "w:gz") as tar:
-            for i, node in group.nodes.items():
-                tar.add(node.store, f"{i}/store")
-                tar.add(node.file, f"{i}/{node.file.name}")
-    (output / "group.json").write_text(json.dumps(written) + "\n")
 
 
 if __name__ == "__main__":

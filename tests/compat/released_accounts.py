@@ -8,14 +8,14 @@ import json
 import os
 import sys
 
-from released_group import ACCOUNTS, ADDED, CONFIG, PATIENT, RECORDING, REVOKED, Member, account_fields, harness, lead, new_group, ok, release_bin
+from released_group import ACCOUNTS, ADDED, CONFIG, DATA, FIRST, PATIENT, REVOKED, Member, account_fields, harness, lead, new_group, ok, release_bin
 
 from guarded import CREATE_ACL, CREATE_USER, DELETE_USER, acl_request, entry, refusal, user_request
 from harness import case, wait_for
 from lib import runner
 
 runner.CASES.clear()  # released_group has registered its own
-VERDICTS = RECORDING / "account_verdicts.json"
+VERDICTS = DATA / f"release-{FIRST}" / "account_verdicts.json"
 LISTED = ["Orders", "%DLQ%listed", "RMQ_SYS_TRACE_TOPIC", "SCHEDULE_TOPIC_XXXX", "%RETRY%"]
 TOPICS = [*LISTED, "Orders2", "%DLQ%billing", "%DLQ%other", "%RETRY%billing", "%RETRY%other", "rmq_sys_wheel_timer"]
 # Each lacks a field, or reads only, so that those which pass change nothing.
@@ -74,7 +74,7 @@ def as_recorded(ctx):
 @case("accounts/the-release-itself", full=True)
 def the_release_itself(ctx):
     """The recording is what the release decides, also with the file as this build writes it."""
-    old = broker_with_accounts(ctx, release_bin())
+    old = broker_with_accounts(ctx, release_bin(FIRST))
     if os.environ.get("TENON_RECORD") == "1":
         VERDICTS.write_text(json.dumps(verdicts(old), indent=0) + "\n")
     assert_as_recorded(verdicts(old))
@@ -109,7 +109,7 @@ def mixed_pair(ctx):
     """A change that the release could not read is rejected, and a revocation is not."""
     namesrv = harness.NameServer(ctx).start()
     master, slave = (Member(ctx, namesrv, i, "tenon.replication.sync", dict(PATIENT, allow_unprotected_port=True), CONFIG) for i in (0, 1))
-    slave.bin = release_bin()
+    slave.bin = release_bin(FIRST)
     master.start().create_topic("Orders")
     slave.start().wait_serving()
     wait_for("the slave is in sync", lambda: [peer["state"] for peer in master.status()["peers"]] == ["in-sync"])
@@ -122,7 +122,7 @@ def mixed_pair(ctx):
 def mixed_raft(ctx):
     """The same for a Raft follower."""
     group = new_group(ctx)
-    group[3].bin = release_bin()
+    group[3].bin = release_bin(FIRST)
     group.form()
     leader = lead(group, 1)
     with leader.client() as c:

@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
-"""Replicated brokers of release 1.0.1: what they stored opens whole, and they are upgraded one at a time while they serve.
+"""Replicated brokers of each release: what they stored opens whole, and they are upgraded one at a time while they serve.
 
-The upgrades take the release's programs from the directory TENON_RELEASE_BIN, or build them from the git history.
+The upgrades take a release's programs from the directory in a variable such as TENON_RELEASE_BIN_1_1_0, or build them from the git history.
 """
 import contextlib
+import functools
+import gzip
 import json
 import os
 import shutil
+import socket
 import subprocess
 import sys
 import threading
@@ -18,6 +21,8 @@ sys.path.insert(0, str(SOURCE / "tests" / "cluster"))
 
 import guarded  # noqa: E402
 import harness  # noqa: E402
+import pop_client  # noqa: E402
+import released_features  # noqa: E402
 from audit import Producer, audit  # noqa: E402
 from harness import case, cluster, remoting, wait_for  # noqa: E402
 from lib import popping  # noqa: E402
@@ -25,30 +30,34 @@ from pair import GROUP, MODES, PATIENT, SERVICE_NOT_AVAILABLE, TOPIC, Pair, comm
 from raft_group import Group, Node, raft  # noqa: E402
 from released_store import ALL_GROUPS, CHECK_TRANSACTION, COMMIT, PRODUCERS, UPDATE_GROUP, bodies, end_transaction, ok, unpack  # noqa: E402
 
-RELEASE = "83c9898"
-RECORDING = SOURCE / "tests" / "data" / "release-1.0.1"
+COMMITS = {"1.0.1": "83c9898", "1.1.0": "5be6fb6"}
+FIRST = "1.0.1"  # has no POP, forwarding or ACL 2.0, and does not tell its peers whether it has access control
+DATA = SOURCE / "tests" / "data"
 LOCK, PUT_ACCOUNT, DELETE_ACCOUNT, DELETE_GROUP, DELETE_TOPIC = 41, 50, 51, 207, 215
 EVENTS, DELETED, RECREATED = "Events", "Deleted", "Recreated"
 PENDING = ["pending delay", "pending half", "pending timer"]
 REVOKED, ADDED = ("revoked-key", "revoked-secret"), ("added-key", "added-secret")
+USERS = ("enabled-user", "enabled-secret"), ("disabled-user", "disabled-secret")
 # The test and the brokers need no account; a caller from another address does.
 ACCOUNTS = f"globalWhiteRemoteAddresses:\n- 127.0.0.1\naccounts:\n- {{accessKey: {REVOKED[0]}, secretKey: {REVOKED[1]}, defaultTopicPerm: SUB, defaultGroupPerm: SUB}}\n"
 CONFIG = {"txn_check": {"plugin": "tenon.txn.default", "options": {"interval": "1s", "timeout": "1s", "reserved": "87600h", "max_checks": 100000}}}
+WITH_LITE_TOPICS = CONFIG | {"storage": {"options": {"multi_dispatch": True}}}
 building = threading.Lock()
 
 
-def release_bin():
-    if named := os.environ.get("TENON_RELEASE_BIN"):
+def release_bin(release):
+    variable, revision = "TENON_RELEASE_BIN_" + release.replace(".", "_"), COMMITS[release]
+    if named := os.environ.get(variable):
         return Path(named)
-    tree = Path(cluster.BIN).parent / f"release-{RELEASE}"
+    tree = Path(cluster.BIN).parent / f"release-{revision}"
     with building:
         if not (tree / "built").exists():
             tree.mkdir(exist_ok=True)
-            archive = subprocess.run(["git", "-C", SOURCE, "archive", RELEASE], capture_output=True, check=False)
-            assert archive.returncode == 0, f"commit {RELEASE} is not in this clone: fetch the history, or set TENON_RELEASE_BIN"
+            archive = subprocess.run(["git", "-C", SOURCE, "archive", revision], capture_output=True, check=False)
+            assert archive.returncode == 0, f"commit {revision} is not in this clone: fetch the history, or set {variable}"
             subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)
             plugins = [f"tenon_plugin_{name}" for name in ("store_file", "txn_default", "auth_acl", "filter_tag", "filter_sql92",
-                                                           "replication_async", "replication_sync", "replication_raft")]
+                                                           "replication_async", "replication_sync", "replication_raft")] if release == FIRST else ["plugins/all"]
             for argv in (["cmake", "--preset", "release"],
                          ["cmake", "--build", "build/release", "-j", os.environ.get("JOBS", "2"), "--target", "tenon-broker", *plugins]):
                 succeeds(subprocess.run(argv, cwd=tree, capture_output=True, text=True, check=False))
@@ -89,10 +98,10 @@ class Member(guarded.Guarded, Node):
         return bool(json.loads(ok(self.call(LOCK, body=json.dumps(body).encode())).body)["lockOKMQSet"])
 
 
-def new_group(ctx, programs=None):
+def new_group(ctx, programs=None, config=CONFIG):
     """Elections come late, so that a loaded machine causes none."""
     group = Group(ctx, allow_unprotected_port=True, election_timeout="5s")
-    group.nodes = {i: Member(ctx, group.namesrv, config=CONFIG) for i in group.nodes}
+    group.nodes = {i: Member(ctx, group.namesrv, config=config) for i in group.nodes}
     for i, node in group.nodes.items():
         node.bin = programs
         group.configure(i)
@@ -101,6 +110,22 @@ def new_group(ctx, programs=None):
 
 def account_fields(account):
     return {"accessKey": account[0], "secretKey": account[1], "defaultTopicPerm": "SUB", "defaultGroupPerm": "SUB"}
+
+
+def add_user(node, user):
+    """With rights that only ACL 2.0 can express."""
+    entries = guarded.entry("Topic:*", "Sub", sources=["127.0.0.2"]), guarded.entry("Topic:Eve*", "Sub", "Deny"), guarded.entry("Group:*", "Sub")
+    wait_for("a new user", lambda: node.call(*guarded.user_request(guarded.CREATE_USER, user[0], password=user[1])).code == 0)
+    ok(node.call(*guarded.acl_request(guarded.CREATE_ACL, user[0], *entries)))
+
+
+def check_users(node):
+    enabled, disabled = USERS
+    wait_for("the disabled user", lambda: b'"disable"' in node.call(guarded.GET_USER, {"username": disabled[0]}).body)
+    assert node.admits(enabled) and not node.admits(disabled) and not node.admits((enabled[0], "wrong-secret"))
+    with node.caller(enabled, source="127.0.0.2") as c, node.caller(enabled, source="127.0.0.3") as elsewhere:
+        for response in (c.pull(EVENTS, 0, 0), c.send(TOPIC, b"denied", 0), elsewhere.pull(TOPIC, 0, 0)):
+            guarded.refused(response)
 
 
 def lead(group, i):
@@ -134,27 +159,39 @@ def wait_equal(what, get, expected):
     assert found == expected, f"{what}: { {key: found[key] for key in expected if found[key] != expected[key]} }"
 
 
-def open_recording(ctx, first):
-    """Node 3 was killed before the last changes, so it gets entries that the release wrote."""
-    recorded, written = unpack(RECORDING / "group.tar.gz", Path(ctx.temp("recording"))), json.loads((RECORDING / "group.json").read_text())
-    group = new_group(ctx)
+def wait_recorded(node, written):
+    node.wait_serving()
+    wait_equal(f"{node.address} has what was recorded", lambda: old_contents(node, written), written)
+
+
+def unpack_group(ctx, recording):
+    """The stopped group, what it served, and what released_features recorded, if the release has those."""
+    recorded, written = unpack(recording / "group.tar.gz", Path(ctx.temp("recording"))), json.loads((recording / "group.json").read_text())
+    features = written.pop("features", None)
+    group = new_group(ctx, config=WITH_LITE_TOPICS if features else CONFIG)
     for i, node in group.nodes.items():
         shutil.move(recorded / str(i) / "store", node.store)
         node.write((recorded / str(i) / node.file.name).read_text())
+    return group, written, features
+
+
+def open_recording(ctx, release, first):
+    """Node 3 was killed before the last changes, so it gets entries that the release wrote."""
+    group, written, features = unpack_group(ctx, DATA / f"release-{release}")
     for i in first:
         group[i].start()
     group.leader()
     group.start().settle()
-    for i, node in group.nodes.items():
-        node.wait_serving()
-        wait_equal(f"node {i} has what was recorded", lambda node=node: old_contents(node, written), written)
-    return group, written
+    for node in group.nodes.values():
+        wait_recorded(node, written)
+        if features:
+            check_users(node)
+    return group, written, features
 
 
-@case("recorded/whole")
-def recorded_whole(ctx):
+def recorded_whole(ctx, release):
     """Messages, tables, offsets and accounts are there whoever leads, and what was pending comes exactly once."""
-    group, written = open_recording(ctx, (1, 2))
+    group, written, features = open_recording(ctx, release, (1, 2))
     leader = group[group.leader()]
     with leader.client() as c, leader.client() as producer:
         def arrived(client):
@@ -171,15 +208,49 @@ def recorded_whole(ctx):
             assert not group[i].lock("rival") and group[i].lock("holder")
             assert int(ok(c.send(TOPIC, b"new", 1)).ext["queueOffset"]) == len(written["records"][f"{TOPIC} 1"]) + n
             assert arrived(c) == PENDING, arrived(c)
+        if features:
+            group.wait_routed()
+            released_features.check(group[i], group.namesrv.address, features)
+    if features:
+        released_features.carry_on(group[1], features)
 
 
-@case("recorded/without-the-last-leader")
-def recorded_without_leader(ctx):
+def recorded_without_leader(ctx, release):
     """A follower's files alone have everything."""
-    open_recording(ctx, (2, 3))
+    open_recording(ctx, release, (2, 3))
 
 
-def change_everything(writer, readers, step, modes):
+def recorded_wire(ctx, release):
+    """Node 3, running alone, catches up from the bytes that the release's leader sent to it."""
+    group, written, _ = unpack_group(ctx, recording := DATA / f"release-{release}")
+    node, stream = group[3].start(), gzip.decompress((recording / "wire.gz").read_bytes())
+
+    def replay():  # a node may drop entries, which a leader then repeats
+        with socket.create_connection(("127.0.0.1", node.port + 1), harness.HANG) as link:
+            link.sendall(stream)
+            link.shutdown(socket.SHUT_WR)
+            assert not (rejection := link.recv(1000)), rejection
+        return node.call(ALL_GROUPS).code == 0 and [committed(node, queue) for queue in range(4)] == written["offsets"]
+    wait_for("the last offsets arrive", replay, every=0.3)
+    wait_recorded(node, written)
+    check_users(node)
+
+
+def pop_one_more(writer, step):
+    """The first message stays in flight, so each master must learn from the journal that the others are acknowledged."""
+    if step == 1:
+        writer.create_topic("Jobs", 1)
+    pop_client.send(writer, [step], "Jobs")
+    with contextlib.closing(pop_client.Consumer(writer, "Workers", "Jobs")) as worker:
+        wait_for("the replay of the POP journal", lambda: worker.about(pop_client.STATE, 0).code != SERVICE_NOT_AVAILABLE)
+        jobs = worker.take(1)
+        assert pop_client.numbers(jobs) == [step]
+        if step > 1:
+            worker.ack(*jobs)
+        assert [worker.state(n) for n in range(step)] == ["IN_FLIGHT"] + ["SETTLED"] * (step - 1)
+
+
+def change_everything(release, writer, readers, step, modes):
     """Changes of every kind that `writer` accepts arrive at all `readers`. modes: the request modes that were set so far."""
     account, topic, name = (f"key-of-{step}", f"secret-of-{step}"), f"Topic{step}", f"Group{step}"
     writer.create_topic(topic)
@@ -187,11 +258,15 @@ def change_everything(writer, readers, step, modes):
     ok(writer.call(PUT_ACCOUNT, account_fields(account)))
     if step > 1:
         ok(writer.call(DELETE_TOPIC, {"topic": f"Topic{step - 1}"}))
-    if not writer.bin:  # an old node must keep and pass on what it does not know
+    if release != FIRST or not writer.bin:  # an old node must keep and pass on what it does not know
         with writer.client() as c:
             ok(popping.set_mode(c, name, EVENTS))
             modes.add((name, EVENTS))
             assert set(popping.modes(c)) == modes
+    if release != FIRST:
+        add_user(writer, user := (f"user-of-{step}", "its-secret"))
+        wait_for("the user reaches all", lambda: all(node.admits(user) for node in readers))
+        pop_one_more(writer, step)
     commit(writer, 0, step)
     assert writer.lock("holder") and not writer.lock("rival")
     with writer.client() as c:
@@ -208,10 +283,9 @@ def change_everything(writer, readers, step, modes):
                                                                   "groups": {f"Group{n}" for n in steps}, "delayed": [f"delayed {n}" for n in steps]})
 
 
-@case("upgrade/raft", full=True)
-def upgrade_raft(ctx):
+def upgrade_raft(ctx, release):
     """After each node's upgrade every node leads once, so old and new ones serve each other in both directions."""
-    group = new_group(ctx, release_bin()).form()
+    group = new_group(ctx, release_bin(release)).form()
     group.create_topic(EVENTS)
     producer, step, modes = group.produce(pause=0.05), 0, set()
     for upgraded in (None, 1, 2, 3):
@@ -221,10 +295,10 @@ def upgrade_raft(ctx):
             group.ledger.wait_for_more(10)
             leader = lead(group, i)
             assert step == 0 or (committed(leader, 0) == step and not leader.lock("rival")), f"node {i} lost an offset or a lock"
-            change_everything(leader, group.nodes.values(), step := step + 1, modes)
+            change_everything(release, leader, group.nodes.values(), step := step + 1, modes)
             for follower in (node for node in group.nodes.values() if node is not leader):
                 with follower.client() as c:
-                    if follower.bin or leader.bin:
+                    if release == FIRST and (follower.bin or leader.bin):
                         assert group.ledger.send(c).code == SERVICE_NOT_AVAILABLE, "forwarding takes two upgraded nodes"
                     else:
                         wait_for("the follower forwards", lambda c=c: group.ledger.send(c).code == 0)
@@ -236,7 +310,7 @@ def upgrade_raft(ctx):
     group.verify()
 
 
-def upgrade_pair(ctx, mode):
+def upgrade_pair(ctx, release, mode):
     """The slave is upgraded and promoted, and the old master follows it before it is upgraded too."""
     def with_release(pair):
         pair.master, pair.slave = (Member(ctx, pair.namesrv, i, f"tenon.replication.{mode}", dict(PATIENT, allow_unprotected_port=True), CONFIG) for i in (0, 1))
@@ -247,7 +321,7 @@ def upgrade_pair(ctx, mode):
         succeeds(pair.slave.tool("promote"))
         pair.swap()
         pair.wait_routed(pair.master)
-    programs = release_bin()
+    programs = release_bin(release)
     pair = Pair(ctx, mode, before_start=with_release)
     pair.slave.start().wait_serving()
     pair.settle()
@@ -257,18 +331,18 @@ def upgrade_pair(ctx, mode):
         action()
         wait_tables(pair.slave)
         pair.ledger.wait_for_more(20)
-        change_everything(pair.master, (pair.master, pair.slave), step, modes)
+        change_everything(release, pair.master, (pair.master, pair.slave), step, modes)
     producer.stop()
     pair.verify()
     return f"{audit(pair.ledger, pair.master)} messages"
 
 
-@case("upgrade/open-slave", full=True)
+@case(f"{FIRST}/upgrade/open-slave", full=True)
 def upgrade_open_slave(ctx):
     """A slave of the release is named only if it has no access control, and must be upgraded before the master requires that."""
     namesrv = harness.NameServer(ctx).start()
     master, slave = (Member(ctx, namesrv, i, "tenon.replication.async", dict(PATIENT, allow_unprotected_port=True), CONFIG) for i in (0, 1))
-    slave.bin, guard, slave.interceptors = release_bin(), slave.interceptors, []
+    slave.bin, guard, slave.interceptors = release_bin(FIRST), slave.interceptors, []
     master.start().create_topic(TOPIC)
     slave.start()
     wait_for("the master names it", lambda: slave.address in master.status()["details"].get("without_access_control", ""))
@@ -286,10 +360,10 @@ def upgrade_open_slave(ctx):
     wait_for("it follows", lambda: slave.end() == master.end())
 
 
-@case("upgrade/requiring-raft", full=True)
+@case(f"{FIRST}/upgrade/requiring-raft", full=True)
 def upgrade_requiring_raft(ctx):
     """A node of the release cannot say that it has access control, so it gets nothing until it is upgraded."""
-    group = new_group(ctx, release_bin()).form()
+    group = new_group(ctx, release_bin(FIRST)).form()
     group.settle()
     for i in (1, 2):
         group[i].stop()
@@ -304,8 +378,19 @@ def upgrade_requiring_raft(ctx):
     group.verify()
 
 
-for each in MODES:
-    case(f"upgrade/{each}", full=True)(lambda ctx, mode=each: upgrade_pair(ctx, mode))
+def add_case(release, name, function, **arguments):
+    bound = functools.update_wrapper(functools.partial(function, release=release, **arguments), function)
+    case(f"{release}/{name}", full=name.startswith("upgrade/"))(bound)
+
+
+for each in COMMITS:
+    add_case(each, "recorded/whole", recorded_whole)
+    add_case(each, "recorded/without-the-last-leader", recorded_without_leader)
+    if each != FIRST:
+        add_case(each, "recorded/wire", recorded_wire)
+    add_case(each, "upgrade/raft", upgrade_raft)
+    for kind in MODES:
+        add_case(each, f"upgrade/{kind}", upgrade_pair, mode=kind)
 
 if __name__ == "__main__":
     sys.exit(harness.main(__doc__))

@@ -2,16 +2,16 @@
 import collections
 import contextlib
 import json
+import re
 import struct
-import sys
 import tarfile
 import time
 import zlib
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "interop"))
-from lib import cluster as clusters
-from lib import remoting
+import released_features
+from harness import Broker, remoting
+from harness import cluster as clusters
 
 UPDATE_CONFIG, GET_CONFIG, ALL_TOPICS, SEND_BACK, END_TRANSACTION, CHECK_TRANSACTION = 25, 26, 21, 36, 37, 39
 UPDATE_GROUP, ALL_GROUPS, RECALL = 200, 201, 370
@@ -45,8 +45,25 @@ max_checks = 1000
 """
 
 
+class Dev(clusters.Tenon):
+    call = Broker.call
+
+    def client(self, timeout=60):
+        return remoting.Client(self.broker, timeout)
+
+
 def broker(scratch):
-    return clusters.Tenon(str(scratch), config=CONFIG)
+    return Dev(str(scratch), config=CONFIG)
+
+
+def pack(archive, paths):
+    """paths: by their names in the archive."""
+    def anonymous(member):
+        member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
+        return member
+    with tarfile.open(archive, "w:gz") as tar:
+        for name, path in paths.items():
+            tar.add(path, name, filter=anonymous)
 
 
 def unpack(archive, directory):
@@ -86,7 +103,7 @@ def bodies(c, topic, queue=0):
 
 def contents(cluster, c):
     """What the broker serves: records by queue, topics, groups, offsets and the messages that the SQL92 filter lets through."""
-    queues = sorted((path.parent.name, int(path.name)) for path in Path(cluster.store).glob("consumequeue/*/*"))
+    queues = sorted((path.parent.name, int(path.name)) for path in Path(cluster.store).glob("consumequeue/*/*") if path.parent.name != "TENON_POP_JOURNAL")
     topics = remoting.java_json(ok(c.call(ALL_TOPICS)).body.decode())["topicConfigTable"]
     groups = remoting.java_json(ok(c.call(ALL_GROUPS)).body.decode())["subscriptionGroupTable"]
     with member_of(cluster, SQL_GROUP, TOPIC, SQL, "SQL92") as member:
@@ -147,6 +164,7 @@ def write(scratch):
             for queue, offset in enumerate((2, 7)):
                 ok(c.call(remoting.UPDATE_OFFSET, {"consumerGroup": GROUP, "topic": TOPIC, "queueId": queue, "commitOffset": offset}))
             clusters.wait_for("what is due", lambda: {"delivered delay", "delivered timer", "committed half"} <= set(bodies(c, TOPIC)) and bodies(c, RETRY))
+            features = released_features.write(cluster, cluster.namesrv)
             ok(c.call(UPDATE_CONFIG, body="".join(f"{key}={value}\n" for key, value in CHANGED_SETTINGS.items()).encode()))
             ok(c.call(RECALL, {"producerGroup": PRODUCERS, "topic": TOPIC, "recallHandle": timer("recalled timer", 4).ext["recallHandle"]}))
             timer("pending timer", 5)
@@ -157,7 +175,35 @@ def write(scratch):
             assert not any(body in bodies(c, topic) for topic, body in PENDING) and bodies(c, DEAD) == ["plain 2"]
     finally:
         cluster.stop()
-    return Path(cluster.store), written
+    return Path(cluster.store), written | {"features": features}
+
+
+def check_checksums(scratch):
+    """A property is changed before the start. No record's CRC covers it, so only the release's checksums can tell."""
+    segment = min((scratch / "store" / "commitlog").iterdir())
+    segment.write_bytes(segment.read_bytes().replace(b"filler-50", b"filler-5O"))
+    cluster = broker(scratch).start()
+    try:
+        with cluster.client() as c:
+            for sound in (40, 60, 119):
+                ok(c.pull(TOPIC, 2, sound, 1))
+            assert "is damaged" in (c.pull(TOPIC, 2, 50, 1).remark or ""), "the release's checksums are not used"
+    finally:
+        cluster.stop()
+
+
+def check_checkpoints(scratch, printer):
+    """A feature that gets no checkpoint reads the log instead, which no client can see. So print_checkpoints.cpp takes their place."""
+    saved = [line.split() for line in (scratch / "store/config/serviceProgress").read_text().splitlines()[1:]]
+    assert {name for name, *_ in saved} >= {"delay", "pop", "timer", "transactions"}, saved
+    kinds = " ".join(f"{name} {len(values)}" for name, _position, _sum, *values in saved)
+    without = [f"tenon.feature.{name}" for name in ("delay", "pop", "timer", "transaction")]
+    cluster = Dev(str(scratch), config=f'{CONFIG}[plugins]\nwithout = {without}\n[[feature]]\nplugin = "{printer}"\noptions.kinds = "{kinds}"\n').start()
+    try:
+        restored = clusters.wait_for("the checkpoints", lambda: re.findall("^restored (.*)", cluster.process.text(), re.MULTILINE), 60)
+        assert [line.split() for line in restored] == saved, f"{restored} instead of {saved}"
+    finally:
+        cluster.stop()
 
 
 def check(scratch, written):
@@ -170,7 +216,7 @@ def check(scratch, written):
 
             found = contents(cluster, c)
             found["records"] = {queue: found["records"].get(queue, [])[:len(old)] for queue, old in written["records"].items()}
-            for name in written:
+            for name in written.keys() - {"features"}:
                 assert found[name] == written[name], f"{name}: {found[name]} instead of {written[name]}"
             settings = set(ok(c.call(GET_CONFIG)).body.decode().splitlines())
             assert settings >= {f"{key}={value}" for key, value in CHANGED_SETTINGS.items()}, "the changed settings are lost"
@@ -187,6 +233,10 @@ def check(scratch, written):
             time.sleep(2)  # for what would come a second time
             assert arrived() == sorted(PENDING), arrived()
             assert ok(c.send(TOPIC, b"new", 1)).ext["queueOffset"] == str(len(written["records"][f"{TOPIC} 1"]))
+        if "features" in written:
+            assert "serviceProgress" not in cluster.process.text(), "the features do not take their checkpoints"
+            released_features.check(cluster, cluster.namesrv, written["features"])
+            released_features.carry_on(cluster, written["features"])
     finally:
         cluster.stop()
     assert SQL in Path(cluster.store, "config", "consumerFilter.json").read_text(), "the stored filter is lost"
