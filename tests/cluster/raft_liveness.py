@@ -148,6 +148,26 @@ def route_without_a_majority(ctx):
     assert len(route_of(group.namesrv)) == 3 and not route_of(group.namesrv, "Gone")
 
 
+@case("liveness-name-server-dies-after-its-response")
+def name_server_dies_after_its_response(ctx):
+    """A follower sees the end of the connection before it acts on the last response. The next name server still gets its topics."""
+    group = Group(ctx, **STEADY)
+    survivor, switch = group[3], inject_faults(group[3], "slow_shim.c")
+    group.form().wait_routed()
+    group.settle()
+    for i in (2, 1):
+        group[i].kill()
+    switch("registrar-starves")
+    wait_for("it has a response", lambda: "the registrar starves" in survivor.output())
+    group.namesrv.kill()
+    survivor.status()  # through the I/O thread that sees the connection end
+    failures = survivor.output().count("not registered")
+    switch("registrar-starves", False)
+    wait_for("it misses the name server", lambda: survivor.output().count("not registered") > failures)
+    group.namesrv.start()
+    wait_for("the survivor has a route", lambda: route_of(group.namesrv) == {3: survivor.address})
+
+
 def route_at_a_java_name_server(ctx):
     """The name server of RocketMQ 5 takes the follower's topics too."""
     group = Group(ctx, **STEADY)
@@ -156,7 +176,6 @@ def route_at_a_java_name_server(ctx):
         node.config["broker"]["namesrv"] = [way.address]
     group.form().fill(4)
     group.settle()
-    wait_for("it has the topic", lambda: TOPIC in group[3].topics())
     for i in (2, 1):
         group[i].kill()
     way.target = ctx.keep(cluster.JavaNameServer(ctx.temp("java"), "5.3.3")).namesrv

@@ -1,12 +1,15 @@
-/* Preloaded into a program: a resolver that knows only names under .test, and a slow disk. A fault
- * is on while a file of its name exists in the directory $FAULTS. */
+/* Preloaded into a program: a resolver that knows only names under .test, a slow disk, and a
+ * thread that gets no processor. A fault is on while a file of its name exists in the directory
+ * $FAULTS. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <netdb.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -43,6 +46,23 @@ int getaddrinfo(const char* name,
     return status != 0 ? status : real("127.0.0.3", service, hints, end);
   }
   return strcmp(name, "missing.test") == 0 ? EAI_NONAME : real("127.0.0.1", service, hints, found);
+}
+
+/* The thread that talks to a name server is woken by the response, and does not run. */
+int pthread_cond_wait(pthread_cond_t* condition, pthread_mutex_t* mutex) {
+  const struct timespec never = {.tv_sec = (time_t)1 << 33};
+  const int status = pthread_cond_timedwait(condition, mutex, &never);
+  char thread[16] = "";
+  prctl(PR_GET_NAME, thread);
+  if (strcmp(thread, "registrar") == 0 && is_on("registrar-starves")) {
+    pthread_mutex_unlock(mutex);
+    fputs("the registrar starves\n", stderr);
+    while (is_on("registrar-starves")) {
+      usleep(10000);
+    }
+    pthread_mutex_lock(mutex);
+  }
+  return status;
 }
 
 static void wait_for_the_disk(void) {

@@ -101,6 +101,7 @@ struct Registrar::Round {
   bool whole = false;    ///< all topics, as news
   bool refresh = false;  ///< all topics, for a name server that has lost some
   bool probe = false;
+  bool fresh = false;      ///< taken from the link, which gets it back if the round fails
   bool stands_in = false;  ///< a slave tells its topics
   bool denied = false;     ///< by access control
   bool listed = false;     ///< a request was taken
@@ -390,7 +391,7 @@ Registrar::Outcome Registrar::play(Link& link, Round& round) {
     round.standing = standing_;
     round.whole = std::exchange(link.whole, false);
     round.changed = std::exchange(link.changed, {});
-    link.fresh = link.fresh && standing_.id != 0;
+    round.fresh = std::exchange(link.fresh, false);
   }
   if (!round.standing.listed) {
     return withdraw(link, round);
@@ -414,12 +415,8 @@ Registrar::Outcome Registrar::play(Link& link, Round& round) {
 /// route to the messages that the slaves can serve.
 Registrar::Outcome Registrar::play_slave(Link& link, Round& round) {
   const Outcome outcome = send(link, round, {});
-  {
-    const std::scoped_lock lock(mutex_);
-    if (outcome != Outcome::kTaken || !std::exchange(link.fresh, false) ||
-        !round.master.address.empty()) {
-      return outcome;
-    }
+  if (outcome != Outcome::kTaken || !round.fresh || !round.master.address.empty()) {
+    return outcome;
   }
   round.whole = round.stands_in = true;
   return send(link, round, topics_.routes());
@@ -427,6 +424,7 @@ Registrar::Outcome Registrar::play_slave(Link& link, Round& round) {
 
 Registrar::Outcome Registrar::withdraw(Link& link, Round& round) {
   round.problem = "this broker is no member of its group";
+  round.fresh = true;  // a name server forgets the topics with the last broker of a group
   if (link.lists_us &&
       !call(link, command_of(proto::RequestCode::kUnregisterBroker, round.standing))) {
     return Outcome::kUnreachable;
@@ -520,6 +518,8 @@ void Registrar::finish_round(Link& link, const Round& round, Outcome outcome) {
     log_warn("broker", "not registered name_server={} reason=\"{}\"", link.address, link.problem);
   }
   link.whole = link.whole || outcome != Outcome::kTaken;
+  const bool complete = outcome == Outcome::kTaken && standing_ == round.standing;
+  link.fresh = link.fresh || (round.fresh && !complete);
   // Whatever else it objects to, it would object to in any master of the group.
   link.welcome = responded || (outcome == Outcome::kRejected && !round.denied);
   if (!responded && outcome != Outcome::kUnlisted) {
