@@ -1,21 +1,26 @@
 """Name servers and brokers as processes on loopback, and the command line of a program of cases."""
 import argparse
+import collections
+import glob
 import json
 import os
 import signal
 import subprocess
 import sys
+import time
+import traceback
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "interop"))
 
-from lib import cluster, remoting, runner  # noqa: E402
+from lib import clients, cluster, remoting, runner  # noqa: E402
 
 case = runner.case
 free_port = cluster.free_port
 
 FULL = os.environ.get("TENON_FULL") == "1"
 HANG = 90  # seconds after which something that should have happened is taken for a hang
+TAIL_LINES = 40  # of each log of a failed case
 STATUS, CHANGE_ROLE, COMMAND = 9001, 9002, 9003
 GONE = (OSError, remoting.Closed)  # what a call to a dead or unreachable server raises
 arguments = argparse.Namespace(minutes=0)
@@ -209,6 +214,29 @@ def topic_fields(topic, queues=4):
             "topicFilterType": "SINGLE_TAG", "topicSysFlag": 0, "order": "false"}
 
 
+def log_tails(ctx):
+    addresses = {server.log_path: server.address for server in ctx.cleanup if isinstance(server, Server)}
+    for path in sorted(glob.glob(os.path.join(glob.escape(ctx.folder), "*", "*.log"))):
+        yield f"--- {os.path.relpath(path, ctx.folder)} {addresses.get(path, '')}"
+        with open(path, errors="replace") as f:
+            yield from (line.rstrip()[:500] for line in collections.deque(f, TAIL_LINES))
+
+
+def explaining(function):
+    """A case that fails prints where, and the ends of its logs before the stop of the servers adds to them."""
+    def run(ctx):
+        try:
+            return function(ctx)
+        except clients.Missing:
+            raise
+        except Exception:
+            lines = [f"{ctx.name} fails at {time.strftime('%T')}:", *traceback.format_exc().splitlines(), *log_tails(ctx)]
+            with ctx.runner.lock:
+                print("\n  | ".join(lines), flush=True)
+            raise
+    return run
+
+
 def main(description):
     """Runs the cases that are registered."""
     p = argparse.ArgumentParser(description=description)
@@ -230,4 +258,5 @@ def main(description):
         os._exit(130)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, interrupted)
+    runner.CASES[:] = [c._replace(function=explaining(c.function)) for c in runner.CASES]
     return runner.Runner(against="tenon", selected=arguments.names, keep=arguments.keep, no_skip=False, jobs=arguments.jobs).run()
