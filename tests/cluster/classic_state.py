@@ -2,7 +2,9 @@
 import os
 
 from harness import case, wait_for
-from pair import MODES, TOPIC, Pair, commit, committed, succeeds
+from pair import MODES, TOPIC, Pair, commit, committed, node, remembers, succeeds
+
+REPLICA_STATE = 9004
 
 
 def damaged_master(ctx, mode):
@@ -37,6 +39,17 @@ def damaged_master(ctx, mode):
 
 for each in MODES:
     case(f"{each}/damaged-master")(lambda ctx, mode=each: damaged_master(ctx, mode))
+
+
+@case("async/stop-after-the-first-poll")
+def stop_after_the_first_poll(ctx):
+    """A master that stops right after a slave's first request remembers that slave."""
+    master = node(ctx, None, 0, "async")
+    for i in range(1, 5):  # its periodic save may come between the two by chance
+        slave = node(ctx, None, i, "async")
+        a = master.start().call(REPLICA_STATE, {"brokerName": "broker-a", "brokerAddr": slave.address, "brokerId": i, "epoch": 0})
+        master.stop()
+        assert a.code == 0 and remembers(master, slave), (i, a.code, a.remark)
 
 
 @case("sync/answered-changes")

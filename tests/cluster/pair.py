@@ -44,6 +44,12 @@ def wait_tables(slave):
     wait_for("the slave has the master's tables", lambda: slave.status().get("metadata_age_ms", -1) != -1)
 
 
+def remembers(master, slave):
+    """Whether it would ask that slave, at its next start, for lost tables and for a successor."""
+    with open(os.path.join(master.store, "config", "role.json")) as f:
+        return f':{slave.port}"' in f.read()
+
+
 def problem(slave):
     return slave.status()["details"].get("problem", "")
 

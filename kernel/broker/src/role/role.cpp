@@ -41,6 +41,9 @@ void Role::run() {
     status_.sample_end();
     guard_.step();
   } while (node_.sleep(kRoleTick));
+  if (!node_.elects()) {
+    failover_.step();  // stores the slaves and the epoch that the last tick has not seen
+  }
 }
 
 void Role::hand_over() {
