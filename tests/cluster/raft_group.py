@@ -133,12 +133,14 @@ class Group:
         self.absent.clear()
 
     def settle(self):
-        """Waits until all running nodes have committed the whole log; returns its end."""
+        """Waits until all running nodes have committed and applied the whole log; returns its end. Changes of topics, offsets
+        and members take no room in the commit log, so only the numbers of Raft's entries show them."""
         def level():
             self.leader()
-            logs = [self[i].status()["log"] for i in self.running()]
-            ends = {log[key] for log in logs for key in ("end", "committed")}
-            return len(ends) == 1 and [ends.pop()]
+            statuses = [self[i].status() for i in self.running()]
+            ends = {status["log"][key] for status in statuses for key in ("end", "committed")}
+            entries = {status["details"].get(key) for status in statuses for key in ("last_index", "commit")}
+            return len(ends) == len(entries) == 1 and [ends.pop()]
         return wait_for("all nodes have committed the same log", level)[0]
 
     def verify(self):
