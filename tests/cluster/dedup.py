@@ -21,6 +21,7 @@ from web import Scrape, Web  # noqa: E402
 
 END_TRANSACTION = 37
 KINDS = ("plain", "batch", "delayed", "scheduled", "half")
+PRODUCER_CONNECTIONS = 204
 DEDUP = {"feature": [{"plugin": "tenon.feature.dedup", "options": {"window": "1h", "keys_max": 200_000}}], "send": {"message_delay_level": "1s"}}
 
 
@@ -191,7 +192,7 @@ def kill_pair(ctx):
     load.audit(pair.master)
 
 
-def lose_the_response(ctx, produce):
+def lose_the_response(ctx, produce, settled=lambda broker: True):
     """produce(name server) sends one message with a client library, whose connection breaks once the message is stored."""
     namesrv = harness.NameServer(ctx).start()
     broker = harness.Broker(ctx, namesrv, config=DEDUP)
@@ -204,6 +205,7 @@ def lose_the_response(ctx, produce):
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         sending = pool.submit(produce, namesrv.address)
         wait_for("the message is stored", lambda: broker.end() > 0, every=0.01)
+        wait_for("the client only waits", lambda: settled(broker), every=0.01)
         proxy.disconnect()
         proxy.heal()
         sending.result()
@@ -223,7 +225,11 @@ def java_retries(ctx):
     def produce(namesrv):
         run = ctx.client("java-5.3.3", "produce", namesrv, group="Writers", topic=TOPIC, count=1)
         assert run.wait() == 0 and len(run.acknowledged()) == 1, run.describe()
-    lose_the_response(ctx, produce)
+
+    def has_heartbeat(broker):
+        """It sends one on a new connection. If that finds the connection broken, it makes another, and the send is never woken."""
+        return broker.call(PRODUCER_CONNECTIONS, {"producerGroup": "Writers"}).code == 0
+    lose_the_response(ctx, produce, has_heartbeat)
 
 
 @case("retry-through-a-follower")
