@@ -165,6 +165,17 @@ TEST_SUITE("broker/registrar") {
     }
   }
 
+  TEST_CASE("a lone slave that is listed again tells its topics again") {
+    Routes routes;
+    Member b(routes, "b:1");
+    for (const bool listed : {true, false, true}) {
+      b.registrar.announce({.id = 1, .listed = listed});
+      b.registrar.start();
+      CHECK(b.registrar.register_and_wait() == listed);
+      CHECK(routes.members() == (listed ? Members{{1, "b:1"}} : Members{}));
+    }
+  }
+
   TEST_CASE("a change of master, and the old one's return") {
     Routes routes;
     Member a(routes, "a:1");
