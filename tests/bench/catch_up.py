@@ -25,7 +25,7 @@ from harness import Broker, NameServer, runner, wait_for
 class Figures:
     catch_up: float = 0  # bytes a second
     copy: float = 0
-    slave_bytes: int = 0  # anonymous memory, the most that was seen
+    slave_bytes: int = 0  # anonymous memory and copies of plug-ins, the most that was seen
 
 
 def broker(ctx: Any, namesrv: Any, broker_id: int) -> Any:
@@ -62,7 +62,7 @@ def measure(ctx: Any, count: int, best: Figures) -> None:
     end, began = master.end(), time.monotonic()  # the slave's start counts, too
     slave.start()
     while slave.end() < end:
-        memory.append(clusters.memory_kb(slave.pid))
+        memory.append(clusters.memory_kb(slave.pid) + clusters.copies_kb(slave.pid))
         time.sleep(0.01)
     best.catch_up = max(best.catch_up, end / (time.monotonic() - began))
     best.slave_bytes = max(best.slave_bytes, 1024 * max(memory))
@@ -74,7 +74,7 @@ def report(best: Figures) -> bool:
     fast, small = best.catch_up / best.copy >= 0.5, best.slave_bytes < 64e6
     table("", "measured", "against", "ratio", "target", "")
     row("catch-up : plain copy, MB/s", f"{best.catch_up / 1e6:,.0f}", f"{best.copy / 1e6:,.0f}", f"{best.catch_up / best.copy:.2f}", ">= 0.5", "met" if fast else "**missed**")
-    row("anonymous memory of the slave, MB", f"{best.slave_bytes / 1e6:.1f}", "", "", "< 64", "met" if small else "**missed**")
+    row("memory of the slave, MB", f"{best.slave_bytes / 1e6:.1f}", "", "", "< 64", "met" if small else "**missed**")
     return fast and small
 
 

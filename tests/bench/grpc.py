@@ -4,7 +4,7 @@
 The official Go client, with its default of TLS, sends --messages from --callers goroutines that each wait for the response. Then it
 receives them, up to 32 in a call, and acknowledges each by itself. The servers run one after the other. Rounds of warming up, for
 Java's compilers, are not counted; every figure is the median of --runs further rounds. CPU is that of the whole broker process, and
-memory its RssAnon. Prints Markdown; exit code 1 if a target is missed.
+memory its RssAnon and its copies of plug-ins. Prints Markdown; exit code 1 if a target is missed.
 """
 import argparse
 import base64
@@ -22,7 +22,8 @@ CPU_TARGET, MEMORY_TARGET_MB = 0.1, 32
 
 
 def measure(ctx: runner.Context, site: grpc_sites.Site, pid: int, a: argparse.Namespace) -> dict[str, float]:
-    at_start = cluster.memory_kb(pid)
+    copies = cluster.copies_kb(pid)
+    at_start = cluster.memory_kb(pid) + copies
     driver, topic = ctx.keep(Driver("go", ctx.temp("go"))), site.create_topic("Bench")
     producer, consumer = driver.open("producer", site.endpoints, topic), driver.open("simple", site.endpoints, topic, site.create_group("bench"))
     producer.send("first")  # gives the new group its position
@@ -40,7 +41,7 @@ def measure(ctx: runner.Context, site: grpc_sites.Site, pid: int, a: argparse.Na
         say(", ".join(f"{name} {value:.0f}" for name, value in figures.items()))
         rounds.append(figures)
     medians = {name: statistics.median(one[name] for one in rounds[a.warm_up:]) for name in rounds[0]}
-    return medians | {"start": at_start * 1024 / 1e6, "end": cluster.memory_kb(pid) * 1024 / 1e6}
+    return medians | {"start": at_start * 1024 / 1e6, "end": (cluster.memory_kb(pid) + copies) * 1024 / 1e6}
 
 
 def tenon(ctx: runner.Context) -> tuple[grpc_sites.Site, int]:

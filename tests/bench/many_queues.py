@@ -74,8 +74,8 @@ def main():
             slowest = start(server, "after SIGTERM")
             before = cpu_seconds(server.pid)
             time.sleep(10)
-            anon = cluster.memory_kb(server.pid) / 1024
-            print(f"idle: RssAnon {anon:.1f} MiB, {(cpu_seconds(server.pid) - before) * 100:.0f} ms of CPU a second", flush=True)
+            anon = (cluster.memory_kb(server.pid) + cluster.copies_kb(server.pid)) / 1024
+            print(f"idle: RssAnon and copies of plug-ins {anon:.1f} MiB, {(cpu_seconds(server.pid) - before) * 100:.0f} ms of CPU a second", flush=True)
             server.kill()
             slowest = max(slowest, start(server, "after SIGKILL"))
         finally:

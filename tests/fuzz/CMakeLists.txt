@@ -30,6 +30,7 @@ tenon_fuzz(fuzz_envelope SOURCES fuzz_envelope.cpp LINK tenon::broker tenon::net
 tenon_fuzz(fuzz_acl SOURCES fuzz_acl.cpp LINK tenon::auth_acl CORPUS corpus/acl)
 tenon_fuzz(fuzz_java_properties SOURCES fuzz_java_properties.cpp LINK tenon::app_broker CORPUS corpus/java_properties)
 tenon_fuzz(fuzz_interceptor_state SOURCES fuzz_interceptor_state.cpp LINK tenon::host CORPUS corpus/interceptor_state)
+tenon_fuzz(fuzz_elf SOURCES fuzz_elf.cpp LINK tenon::host CORPUS corpus/elf INCLUDE ../../kernel/host/src)
 tenon_fuzz(fuzz_http_headers SOURCES fuzz_http_headers.cpp LINK tenon::service_http_headers tenon::base CORPUS corpus/http_headers)
 if(TARGET tenon_service_grpc_wire)
   tenon_fuzz(fuzz_grpc SOURCES fuzz_grpc.cpp LINK tenon::service_grpc_wire CORPUS corpus/grpc)

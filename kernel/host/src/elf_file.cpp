@@ -197,4 +197,40 @@ Result<std::vector<std::string>> exported_symbols(const std::filesystem::path& p
   return names;
 }
 
+Result<std::vector<DebugSection>> debug_sections(const std::filesystem::path& path) {
+  TENON_TRY(auto file, Mapping::open(path));
+  TENON_TRY(auto header, read_header(file));
+  TENON_TRY(check_complete(file, header));
+
+  std::vector<DebugSection> found;
+  if (header.e_shstrndx >= header.e_shnum) {
+    return found;
+  }
+  const auto names = file.read<Elf64_Shdr>(header.e_shoff + header.e_shstrndx * sizeof(Elf64_Shdr));
+  if (!file.contains(names.sh_offset, names.sh_size)) {
+    return truncated(file.size());
+  }
+  const auto is_mapped = [&](const Elf64_Shdr& section) {
+    for (std::uint64_t i = 0; i < header.e_phnum; ++i) {
+      const auto p = file.read<Elf64_Phdr>(header.e_phoff + i * sizeof(Elf64_Phdr));
+      if (p.p_offset < section.sh_offset + section.sh_size &&
+          section.sh_offset < p.p_offset + p.p_filesz) {
+        return true;
+      }
+    }
+    return false;
+  };
+  for (std::uint64_t i = 0; i < header.e_shnum; ++i) {
+    const std::uint64_t at = header.e_shoff + i * sizeof(Elf64_Shdr);
+    const auto s = file.read<Elf64_Shdr>(at);
+    if (s.sh_type == SHT_PROGBITS && s.sh_name < names.sh_size &&
+        file.text(names.sh_offset + s.sh_name, names.sh_size - s.sh_name).starts_with(".debug_") &&
+        file.contains(s.sh_offset, s.sh_size) && !is_mapped(s) &&
+        (found.empty() || s.sh_offset >= found.back().end)) {
+      found.push_back({s.sh_offset, s.sh_offset + s.sh_size, at});
+    }
+  }
+  return found;
+}
+
 }  // namespace tenon::host

@@ -4,6 +4,7 @@
 
 #include "tenon/base/result.h"
 
+#include <cstdint>
 #include <filesystem>
 #include <string>
 #include <vector>
@@ -14,5 +15,15 @@ namespace tenon::host {
 /// @return kNotFound, kDenied or kIo if it cannot be opened; kInvalid if it is not a shared object for this
 ///         machine; kCorrupt if it is shorter than its tables say. The texts carry a remedy, not the file name.
 Result<std::vector<std::string>> exported_symbols(const std::filesystem::path& file);
+
+struct DebugSection {
+  std::uint64_t begin = 0;
+  std::uint64_t end = 0;
+  std::uint64_t header = 0;  ///< offset of its Elf64_Shdr
+};
+
+/// The debug information that the loader does not map, in the order of the file and without
+/// overlaps. Errors as above.
+Result<std::vector<DebugSection>> debug_sections(const std::filesystem::path& file);
 
 }  // namespace tenon::host

@@ -1,5 +1,6 @@
 // A plug-in file copied into memory. The loader takes it for a new library even if it has mapped
 // that path before, and nothing that is done to the file afterwards reaches the running code.
+// Debug information, most of a file, is left out; debuggers still find the names of functions.
 #pragma once
 
 #include "tenon/base/result.h"

@@ -33,10 +33,11 @@ class Plan:
 
 def peak_memory_kb(pids: list[int], done: threading.Event) -> int:
     """The most that one of the processes has until done is set."""
+    copies = {pid: clusters.copies_kb(pid) for pid in pids}
     peak = 0
     while True:
         last = done.wait(0.1)
-        peak = max(peak, *map(clusters.memory_kb, pids))
+        peak = max(peak, *(clusters.memory_kb(pid) + copies[pid] for pid in pids))
         if last:
             return peak
 

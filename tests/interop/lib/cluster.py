@@ -1,4 +1,5 @@
 """Clusters under test: Tenon's own programs and the official Java ones, on loopback, in temporary folders."""
+import contextlib
 import fcntl
 import functools
 import os
@@ -81,6 +82,21 @@ def listening(address):
 def memory_kb(pid, name="RssAnon"):
     with open(f"/proc/{pid}/status") as f:
         return next(int(l.split()[1]) for l in f if l.startswith(name + ":"))
+
+
+def plugin_copies(pid):
+    """{path: name of the plug-in's file} of the copies that a server keeps in memory."""
+    found = {}
+    for entry in os.scandir(f"/proc/{pid}/fd"):
+        with contextlib.suppress(FileNotFoundError):  # a connection has just closed
+            if (target := os.readlink(entry)).startswith("/memfd:"):
+                found[entry.path] = target.removeprefix("/memfd:").removesuffix(" (deleted)")
+    return found
+
+
+def copies_kb(pid):
+    """The memory of those copies, which RssAnon does not show."""
+    return sum(os.stat(path).st_blocks for path in plugin_copies(pid)) // 2
 
 
 class Process:
