@@ -21,3 +21,6 @@ add_test(NAME layering_broker COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/inc
   util tables log stats pull client feature role requests admin service)
 add_test(NAME layering_includes COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/includes_test.py)
 set_tests_properties(layering_broker layering_includes PROPERTIES TIMEOUT 60)
+
+add_test(NAME kernel_size COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/kernel_size.py)
+set_tests_properties(kernel_size PROPERTIES TIMEOUT 60)
