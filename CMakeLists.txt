@@ -22,7 +22,8 @@ endif()
 find_program(CCACHE ccache)
 if(CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_C_COMPILER_LAUNCHER ${CCACHE})
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CCACHE})
+  # Without this, ccache passes over whatever uses a precompiled header.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_DEPEND=1 ${CCACHE})
 endif()
 if(PROJECT_IS_TOP_LEVEL) # objects do not depend on where the checkout is, so ccache serves all checkouts
   add_compile_options(-fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
@@ -42,6 +43,7 @@ list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/kernel/cmake)
 include(GNUInstallDirs)
 include(TenonLayers)
 include(TenonExternal)
+tenon_prepare_batches()
 
 set(TENON_PLUGIN_OUTPUT_DIR ${PROJECT_BINARY_DIR}/plugins)
 set(TENON_PLUGIN_INSTALL_DIR ${CMAKE_INSTALL_LIBDIR}/tenon/plugins)

@@ -2,6 +2,7 @@
 # everything else hidden for applications.
 tenon_library(sdk_static LAYER 4
   PRIVATE tenon::net tenon::proto tenon::config tenon::base tenon::host_loader tenon::api
+  ALONE src/c/c_pull.cpp # the plug-in ABI, which other sources include, has another struct tenon_pull
   SOURCES
     src/admin/admin.cpp
     src/admin/admin_calls.cpp
@@ -98,9 +99,6 @@ tenon_library(sdk_static LAYER 4
     include/tenon/sdk/task.h
     include/tenon/sdk/tls.h
     include/tenon/sdk/transaction.h)
-if(TENON_FUZZ) # the build with clang: wants to know that it compiles, soon
-  set_target_properties(tenon_sdk_static PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 6)
-endif()
 set_source_files_properties(src/c/c_client.cpp PROPERTIES COMPILE_DEFINITIONS TENON_SDK_VERSION="${PROJECT_VERSION}")
 
 # libtenon.so: the same objects, everything hidden except the API, own SONAME.

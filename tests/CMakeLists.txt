@@ -1,4 +1,5 @@
 find_package(doctest REQUIRED)
+include(support/TenonTests.cmake)
 add_library(tenon_test_main STATIC support/main.cpp support/paths.cpp)
 target_include_directories(tenon_test_main PUBLIC support)
 set_source_files_properties(support/paths.cpp PROPERTIES COMPILE_DEFINITIONS

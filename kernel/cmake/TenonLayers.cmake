@@ -7,6 +7,7 @@
 # A library may depend on libraries of a lower layer only. Public headers live in include/ and are compiled alone by the target
 # all_verify_interface_header_sets; private ones live in src/ and are out of reach for others.
 
+include(${CMAKE_CURRENT_LIST_DIR}/TenonBatches.cmake)
 set(CMAKE_VERIFY_INTERFACE_HEADER_SETS ON)
 
 function(tenon_check_layer name layer)
@@ -22,33 +23,16 @@ function(tenon_check_layer name layer)
   endforeach()
 endfunction()
 
+# tenon_compile_options(<target> [PLAIN]): PLAIN is without the precompiled header.
 function(tenon_compile_options target)
+  if(NOT "PLAIN" IN_LIST ARGN)
+    tenon_use_precompiled(${target} tenon_headers)
+  endif()
   target_compile_features(${target} PUBLIC cxx_std_20)
   target_compile_options(${target} PRIVATE
     -Wall -Wextra -Wpedantic -Wconversion -Wshadow -Wundef $<$<COMPILE_LANGUAGE:CXX>:-Wnon-virtual-dtor> -Werror=unused-result
     $<$<BOOL:${TENON_WERROR}>:-Werror>)
   set_target_properties(${target} PROPERTIES CXX_EXTENSIONS OFF POSITION_INDEPENDENT_CODE ON CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
-endfunction()
-
-# Several sources in one compilation, where TENON_UNITY asks for it (all presets but dev): a build from nothing takes
-# less than half the time. Sources in ALONE, whose names clash with those of others, stay by themselves. A test program says
-# UNITY if its fixtures have names of their own, and else names its batches with tenon_unity_batch().
-function(tenon_unity target)
-  if(TENON_UNITY)
-    set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 6)
-    if(ARGN)
-      set_source_files_properties(${ARGN} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-    endif()
-  endif()
-endfunction()
-
-# tenon_unity_batch(<target> <sources>): these sources are one compilation; those in no batch stay by themselves.
-function(tenon_unity_batch target first)
-  if(TENON_UNITY)
-    set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
-    cmake_path(GET first STEM batch)
-    set_source_files_properties(${first} ${ARGN} PROPERTIES UNITY_GROUP ${batch})
-  endif()
 endfunction()
 
 function(tenon_library name)
@@ -84,37 +68,8 @@ function(tenon_program name)
   tenon_check_layer(${name} ${arg_LAYER} ${arg_LINK})
   add_executable(${name} ${arg_SOURCES})
   tenon_compile_options(${name})
+  tenon_unity(${name})
   target_link_libraries(${name} PRIVATE ${arg_LINK} CLI11::CLI11)
   target_include_directories(${name} PRIVATE src)
   install(TARGETS ${name} RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
-endfunction()
-
-# tenon_test(<name> SOURCES <files> LINK <targets> [TIMEOUT <s>] [LABELS <labels>] [UNITY]): a doctest executable below
-# build/<preset>/tests. Unless its labels say "cluster" or "integration" it is a unit test: it gets the label "unit" and belongs to the
-# target unit_tests, which is all that the test run builds with AddressSanitizer.
-function(tenon_test name)
-  cmake_parse_arguments(arg "UNITY" "TIMEOUT" "SOURCES;LINK;LABELS;ENVIRONMENT" ${ARGN})
-  add_executable(${name} ${arg_SOURCES})
-  tenon_compile_options(${name})
-  # Test cases are half of a build, and most run once. What they link is optimised as the preset says.
-  target_compile_options(${name} PRIVATE $<$<NOT:$<CONFIG:Debug>>:-Og>)
-  # Checks of every pointer use are a third of the compile time with sanitizers; the code under test keeps them.
-  if(TENON_SANITIZE MATCHES "address,undefined" AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-    target_compile_options(${name} PRIVATE
-      -fno-sanitize=null,alignment,pointer-overflow,object-size,vptr --param=asan-instrumentation-with-call-threshold=0)
-  endif()
-  if(arg_UNITY)
-    tenon_unity(${name})
-  endif()
-  target_link_libraries(${name} PRIVATE ${arg_LINK} tenon_test_main)
-  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
-  if(NOT arg_TIMEOUT)
-    set(arg_TIMEOUT 900)  # a hang, not a slow machine
-  endif()
-  if(NOT arg_LABELS MATCHES "cluster|integration")
-    list(APPEND arg_LABELS unit)
-    add_dependencies(unit_tests ${name})
-  endif()
-  add_test(NAME ${name} COMMAND ${name})
-  set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT} LABELS "${arg_LABELS}" ENVIRONMENT "${arg_ENVIRONMENT}")
 endfunction()

@@ -2,7 +2,6 @@
 tenon_library(host_loader LAYER 3
   PUBLIC tenon::api tenon::base
   PRIVATE tenon::asio tenon::proto
-  ALONE src/dispatcher.cpp
   EXTERNAL_PRIVATE tenon_ext_dll
   SOURCES src/config_service.cpp src/elf_file.cpp src/error_buffer.cpp src/exec_core.cpp src/exec_service.cpp src/instance.cpp
     src/library.cpp src/metrics_service.cpp src/probe.cpp src/registry.cpp src/required_members.cpp src/service_tables.cpp
@@ -27,5 +26,4 @@ target_compile_definitions(tenon_host_loader PRIVATE TENON_HOST_VERSION="${PROJE
 tenon_library(host LAYER 3
   PRIVATE tenon::asio tenon::proto
   EXTERNAL tenon::host_loader
-  ALONE src/interceptors.cpp src/process_metrics.cpp
   SOURCES src/interceptors.cpp src/process_metrics.cpp src/plugin_list.cpp src/storage_chain.cpp src/watchdog.cpp)

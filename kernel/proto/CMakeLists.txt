@@ -2,8 +2,8 @@ tenon_library(proto LAYER 2
   PUBLIC tenon::base
   EXTERNAL tenon_ext_boost
   EXTERNAL_PRIVATE ZLIB::ZLIB ${TENON_LZ4} ${TENON_ZSTD} OpenSSL::Crypto
-  # Objects of their own, so that a plug-in that does not call them does not need OpenSSL.
-  ALONE src/acl.cpp src/base64.cpp
+  # Objects of their own, so that a plug-in that does not call them does not need OpenSSL or the compressors.
+  ALONE src/acl.cpp src/base64.cpp src/compression.cpp
   SOURCES
     src/acl.cpp
     src/base64.cpp

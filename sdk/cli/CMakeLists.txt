@@ -24,47 +24,35 @@ tenon_library(app_work LAYER 5
     src/remote/link.cpp
     src/remote/topic_summary.cpp)
 
-# The commands that need clients only.
-tenon_library(app_cli LAYER 6
-  PUBLIC tenon::app_work tenon::host
-  PRIVATE tenon::kit tenon::config
-  EXTERNAL CLI11::CLI11
-  SOURCES
-    src/commands/bench.cpp
-    src/commands/bench_consume.cpp
-    src/commands/bench_send.cpp
-    src/commands/consume.cpp
-    src/commands/context.cpp
-    src/commands/group.cpp
-    src/commands/messages.cpp
-    src/commands/peek.cpp
-    src/commands/plugin.cpp
-    src/commands/query.cpp
-    src/commands/send.cpp
-    src/commands/topic.cpp
-    src/commands/changes.cpp
-    src/commands/bench_listener.cpp)
-
-# The commands for operators, which speak to brokers by their addresses.
-tenon_library(app_roles LAYER 7
-  PUBLIC tenon::app_cli tenon::net tenon::proto
-  PRIVATE tenon::config
+# The commands are one batch, so that CLI11 is compiled once.
+tenon_program(tenon LAYER 6
   SOURCES
     src/commands/accounts.cpp
+    src/commands/bench.cpp
+    src/commands/bench_consume.cpp
+    src/commands/bench_listener.cpp
+    src/commands/bench_send.cpp
     src/commands/broker_link.cpp
     src/commands/broker_role.cpp
+    src/commands/changes.cpp
     src/commands/cluster_status.cpp
+    src/commands/config.cpp
+    src/commands/consume.cpp
+    src/commands/context.cpp
+    src/commands/dev.cpp
     src/commands/dev_group.cpp
     src/commands/dlq.cpp
+    src/commands/group.cpp
+    src/commands/messages.cpp
     src/commands/migrate.cpp
-    src/commands/plugin_live.cpp)
-
-tenon_program(tenon LAYER 8
-  SOURCES
-    src/main.cpp
-    src/commands/config.cpp
-    src/commands/dev.cpp
+    src/commands/peek.cpp
+    src/commands/plugin.cpp
+    src/commands/plugin_live.cpp
+    src/commands/query.cpp
+    src/commands/send.cpp
     src/commands/store.cpp
     src/commands/store_change.cpp
     src/commands/store_dump.cpp
-  LINK tenon::store_tool tenon::app_roles tenon::app_broker tenon::app_namesrv)
+    src/commands/topic.cpp
+    src/main.cpp
+  LINK tenon::app_work tenon::kit tenon::store_tool tenon::app_broker tenon::app_namesrv)

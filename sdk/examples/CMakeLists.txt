@@ -3,7 +3,7 @@ set(examples send consume send_async order transact delay request_reply pull pop
 foreach(name IN LISTS examples)
   add_executable(example_${name} ${name}.cpp)
   target_link_libraries(example_${name} PRIVATE tenon::sdk)
-  target_compile_options(example_${name} PRIVATE -Wall -Wextra -Wpedantic -Werror=unused-result)
+  target_compile_options(example_${name} PRIVATE -O0 -Wall -Wextra -Wpedantic -Werror=unused-result)
   set_target_properties(example_${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/examples)
 endforeach()
 target_link_libraries(example_test_your_code PRIVATE tenon::testing)

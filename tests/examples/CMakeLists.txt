@@ -2,9 +2,8 @@
 
 # A plug-in in C, out of tree against an installed package.
 add_executable(example_plugin_min_check plugin_min/check.cpp)
-tenon_compile_options(example_plugin_min_check)
+tenon_test_options(example_plugin_min_check)
 target_link_libraries(example_plugin_min_check PRIVATE tenon::host)
-set_target_properties(example_plugin_min_check PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 add_test(NAME example_plugin_min COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/plugin_min/build_and_check.sh
   ${PROJECT_BINARY_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/plugin_min $<TARGET_FILE:example_plugin_min_check>)
 set_tests_properties(example_plugin_min PROPERTIES TIMEOUT 120)

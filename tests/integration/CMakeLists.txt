@@ -1,11 +1,11 @@
 # Programs that need servers; the scripts beside them start what they need.
 foreach(program sdk_roundtrip sdk_features sdk_compression sdk_batching sdk_pop)
   add_executable(${program} ${program}.cpp)
-  tenon_compile_options(${program})
+  tenon_test_options(${program})
   target_link_libraries(${program} PRIVATE tenon::sdk_static)
-  set_target_properties(${program} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 endforeach()
 target_sources(sdk_features PRIVATE sdk_consuming.cpp)
+tenon_unity(sdk_features)
 
 # The programs as a user meets them.
 add_test(NAME cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_test.sh ${PROJECT_BINARY_DIR}/bin)
@@ -33,9 +33,8 @@ endif()
 
 # The examples of the SDK, each on a broker of its own.
 add_executable(with_broker ../support/with_broker.cpp)
-tenon_compile_options(with_broker)
+tenon_test_options(with_broker)
 target_link_libraries(with_broker PRIVATE tenon::testing_static)
-set_target_properties(with_broker PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 function(tenon_example_test name)
   add_test(NAME example_${name} COMMAND with_broker --limit 50 ${ARGN})
   set_tests_properties(example_${name} PROPERTIES TIMEOUT 60 LABELS integration)

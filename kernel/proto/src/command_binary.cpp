@@ -18,7 +18,7 @@
 namespace tenon::proto::detail {
 namespace {
 
-Error invalid(std::string_view what, std::int64_t length) {
+Error bad_length(std::string_view what, std::int64_t length) {
   return Error{Errc::kInvalid, fmt::format("binary header: {} length {}", what, length)};
 }
 
@@ -74,7 +74,7 @@ Result<> decode_binary_header(std::span<const std::byte> header, CommandView& ou
   std::int16_t version = 0;
   if (!in.integer(code) || !in.integer(language) || !in.integer(version) ||
       !in.integer(out.opaque) || !in.integer(out.flag)) {
-    return invalid("header", static_cast<std::int64_t>(header.size()));
+    return bad_length("header", static_cast<std::int64_t>(header.size()));
   }
   out.code = code;
   out.version = version;
@@ -83,20 +83,20 @@ Result<> decode_binary_header(std::span<const std::byte> header, CommandView& ou
                      : Language::kOther;
   std::int64_t length = 0;
   if (!in.text<std::int32_t>(out.remark, length)) {
-    return invalid("remark", length);
+    return bad_length("remark", length);
   }
   std::string_view map;
   if (!in.text<std::int32_t>(map, length)) {
-    return invalid("map", length);
+    return bad_length("map", length);
   }
   Reader entries(as_bytes(map));
   while (entries.left() != 0) {
     Field f;
     if (!entries.text<std::int16_t>(f.key, length)) {
-      return invalid("key", length);
+      return bad_length("key", length);
     }
     if (!entries.text<std::int32_t>(f.value, length)) {
-      return invalid("value", length);
+      return bad_length("value", length);
     }
     // Trap: a string of length zero decodes to null, so such an entry is absent (spec remoting
     // §1.4).

@@ -10,12 +10,12 @@
 namespace tenon::proto {
 namespace {
 
-constexpr char kHex[] = "0123456789ABCDEF";
+constexpr char kIdDigits[] = "0123456789ABCDEF";
 
 void append_hex(std::string& out, const std::uint8_t* bytes, std::size_t n) {
   for (std::size_t i = 0; i < n; ++i) {
-    out.push_back(kHex[bytes[i] >> 4]);
-    out.push_back(kHex[bytes[i] & 0xF]);
+    out.push_back(kIdDigits[bytes[i] >> 4]);
+    out.push_back(kIdDigits[bytes[i] & 0xF]);
   }
 }
 

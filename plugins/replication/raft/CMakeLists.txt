@@ -71,7 +71,6 @@ tenon_library(replication_raft LAYER 5
     src/options.cpp
     src/raft_plugin.cpp
     src/transport.cpp
-    src/stream.cpp
-  ALONE src/transport.cpp src/stream.cpp)
+    src/stream.cpp)
 tenon_add_builtin_plugin(tenon.replication.raft
   LIB tenon::replication_raft ENTRY src/entry.cpp ENTRY_SYMBOL tenon_entry_replication_raft)

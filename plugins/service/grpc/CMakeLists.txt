@@ -51,8 +51,7 @@ tenon_library(service_grpc LAYER 4
     src/consumer_calls.cpp
     src/session_calls.cpp
     src/messaging.cpp
-    src/server.cpp
-  ALONE src/server.cpp)
+    src/server.cpp)
 # In a unity batch GCC takes the frame of a coroutine for a class in a header.
 target_compile_options(tenon_service_grpc PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
 

@@ -44,7 +44,7 @@ tenon_library(service_http LAYER 4
     src/api_unversioned.cpp
     src/http_server.cpp
     ${assets}
-  ALONE src/http_server.cpp ${assets})
+  ALONE ${assets})
 target_include_directories(tenon_service_http SYSTEM PRIVATE ${TENON_PROMETHEUS_INCLUDE})
 
 tenon_add_plugin(tenon.service.http src/entry.cpp LINK tenon::service_http)

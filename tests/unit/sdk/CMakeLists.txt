@@ -8,6 +8,7 @@ tenon_test(unit_sdk
     client_test.cpp
     consumer_test.cpp
     credentials_test.cpp
+    failover_test.cpp
     failure_matrix_test.cpp
     fake_cluster.cpp
     hooks_test.cpp
@@ -34,13 +35,9 @@ tenon_test(unit_sdk
     transaction_test.cpp
     traps_test.cpp
     validate_test.cpp
+  OWN Fixture Sender kQueueA kQueueB
   LINK tenon::sdk_static tenon::net tenon::proto tenon::host tenon::base)
 target_include_directories(unit_sdk PRIVATE ${PROJECT_SOURCE_DIR}/sdk/src)
-
-# Changes of master.
-tenon_test(unit_sdk_failover SOURCES failover_test.cpp fake_cluster.cpp
-  LINK tenon::sdk_static tenon::net tenon::proto tenon::host tenon::base)
-target_include_directories(unit_sdk_failover PRIVATE ${PROJECT_SOURCE_DIR}/sdk/src)
 
 # Strategies in files, as users have them.
 foreach(strategy selector_hash selector_latency selector_least_in_flight selector_random selector_round_robin
@@ -53,13 +50,3 @@ block(SCOPE_FOR VARIABLES)
   tenon_add_plugin(org.example.last-queue ${PROJECT_SOURCE_DIR}/tests/examples/plugin_min/last_queue.c)
 endblock()
 add_dependencies(unit_sdk tenon_plugin_org_example_last_queue)
-
-# Many of the sources have a struct Fixture; within a batch each gets a name of its own.
-set_target_properties(unit_sdk PROPERTIES UNITY_BUILD_UNIQUE_ID TENON_SOURCE_ID UNITY_BUILD_CODE_BEFORE_INCLUDE
-  "#define TENON_PASTE(a, b) a##b\n#define TENON_JOIN(a, b) TENON_PASTE(a, b)\n#define Fixture TENON_JOIN(Fixture_, TENON_SOURCE_ID)")
-tenon_unity_batch(unit_sdk allocation_test.cpp blocking_test.cpp checklist_test.cpp client_config_test.cpp client_test.cpp consumer_test.cpp)
-tenon_unity_batch(unit_sdk credentials_test.cpp failure_matrix_test.cpp hooks_test.cpp identity_test.cpp latency_faults_test.cpp listener_pool_test.cpp)
-tenon_unity_batch(unit_sdk message_text_test.cpp name_space_test.cpp orderly_test.cpp process_queue_test.cpp producer_test.cpp)
-tenon_unity_batch(unit_sdk public_types_test.cpp pull_consumer_test.cpp request_reply_test.cpp retry_test.cpp rpc_hook_test.cpp scheduler_test.cpp)
-tenon_unity_batch(unit_sdk socket_test.cpp strategies_test.cpp switch_test.cpp topic_info_test.cpp)
-tenon_unity_batch(unit_sdk stop_test.cpp transaction_test.cpp traps_test.cpp validate_test.cpp)

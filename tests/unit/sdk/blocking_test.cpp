@@ -24,7 +24,7 @@ using proto::RequestCode;
 
 namespace {
 
-Message to(std::string topic) {
+Message addressed_to(std::string topic) {
   Message m;
   m.topic = std::move(topic);
   m.body = "body";
@@ -46,7 +46,7 @@ struct Fixture {
   void on_io_thread(const std::function<void()>& fn) {
     std::atomic<bool> done{false};
     producer->start(
-        to("T"),
+        addressed_to("T"),
         [&](Result<Receipt> r) {
           CHECK(r.has_value());
           fn();
@@ -68,7 +68,7 @@ TEST_SUITE("sdk/blocking") {
   TEST_CASE("on an I/O thread every call that waits for an answer is refused") {
     Fixture f;
     f.on_io_thread([&] {
-      Message m = to("T");
+      Message m = addressed_to("T");
       CHECK(f.producer->send(Message(m), {}).error().is(Errc::kInvalidArgument));
       CHECK(
           f.producer->send_batch(std::span(&m, 1), {}, nullptr).error().is(Errc::kInvalidArgument));
@@ -91,9 +91,9 @@ TEST_SUITE("sdk/blocking") {
   TEST_CASE("a one-way send arrives from there too, also to a topic whose route is not known") {
     Fixture f;
     f.on_io_thread([&] {
-      CHECK(f.producer->send_oneway(to("T"), {}).has_value());
-      CHECK(f.producer->send_oneway(to("New"), {}).has_value());
-      CHECK(f.producer->send_oneway(to("a b"), {}).error().is(Errc::kInvalidArgument));
+      CHECK(f.producer->send_oneway(addressed_to("T"), {}).has_value());
+      CHECK(f.producer->send_oneway(addressed_to("New"), {}).has_value());
+      CHECK(f.producer->send_oneway(addressed_to("a b"), {}).error().is(Errc::kInvalidArgument));
     });
     CHECK(eventually([&] { return f.cluster.stored({"New", "a", 0}).size() == 1; }));
     CHECK(f.cluster.stored({"T", "a", 0}).size() == 2);
@@ -103,7 +103,7 @@ TEST_SUITE("sdk/blocking") {
     Fixture f;
     std::atomic<bool> done{false};
     f.client->worker().post([&] {
-      CHECK(f.producer->send(to("T"), {}).has_value());
+      CHECK(f.producer->send(addressed_to("T"), {}).has_value());
       CHECK(may_block().error().is(Errc::kInvalidArgument));
       done = true;
     });

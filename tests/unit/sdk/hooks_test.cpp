@@ -27,7 +27,7 @@ using proto::RequestCode;
 
 namespace {
 
-const Queue kQueue{"T", "a", 0};
+const Queue kHooked{"T", "a", 0};
 constexpr const char* kTraceTopic = "RMQ_SYS_TRACE_TOPIC";
 
 Message text(std::string body, std::string tag = {}) {
@@ -242,7 +242,7 @@ TEST_SUITE("sdk/hooks") {
     f.options.hooks.push_back(hook);
     f.options.threads = 1;
     for (const char* body : {"good", "unwanted", "bad", "throw"}) {
-      f.cluster.put(kQueue, body);
+      f.cluster.put(kHooked, body);
     }
     std::vector<std::string> delivered;
     f.consume([&](std::span<const MessageView> batch) {
@@ -265,7 +265,7 @@ TEST_SUITE("sdk/hooks") {
                                             "before throw T",
                                             "after throw 2 0"};
     CHECK(seen == expected);
-    CHECK(f.cluster.offset("g", kQueue) == 4);
+    CHECK(f.cluster.offset("g", kHooked) == 4);
   }
 
   TEST_CASE("the listener for queues hears of new queues and of other shares, once each") {

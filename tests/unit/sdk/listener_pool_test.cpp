@@ -20,7 +20,7 @@ using detail::ListenerPool;
 
 namespace {
 
-std::vector<MessageView> messages(std::size_t n) {
+std::vector<MessageView> views(std::size_t n) {
   auto bytes = std::make_shared<std::string>();
   for (std::size_t i = 0; i < n; ++i) {
     tenon::proto::MessageRecord r;
@@ -59,7 +59,7 @@ TEST_SUITE("sdk/listener_pool") {
             seen.insert(m.queue_offset());
           }
         });
-    pool->submit(messages(100), nullptr);
+    pool->submit(views(100), nullptr);
     pool->submit({}, nullptr);
     CHECK(pool->drain(10s));
     pool->stop();
@@ -77,7 +77,7 @@ TEST_SUITE("sdk/listener_pool") {
           inside.notify_all();
           release.wait(false);
         });
-    pool->submit(messages(8), nullptr);
+    pool->submit(views(8), nullptr);
     for (int n = inside.load(); n != 5; n = inside.load()) {
       inside.wait(n);
     }
@@ -111,17 +111,17 @@ TEST_SUITE("sdk/listener_pool") {
           ++calls;
         },
         own_timers);
-    pool->submit(messages(kShort), nullptr);
+    pool->submit(views(kShort), nullptr);
     CHECK(pool->drain(10s));
     SUBCASE("of one pull") {
-      pool->submit(messages(kTogether), std::make_shared<int>());
+      pool->submit(views(kTogether), std::make_shared<int>());
     }
     SUBCASE("that come while it runs") {
-      pool->submit(messages(1), std::make_shared<int>());
+      pool->submit(views(1), std::make_shared<int>());
       inside.wait(0);
       now.advance_ms(5);
       own_timers.run_due();  // finds nothing waiting, and looks no more
-      pool->submit(messages(kTogether - 1), std::make_shared<int>());
+      pool->submit(views(kTogether - 1), std::make_shared<int>());
     }
     CHECK(test::eventually([&] {
       now.advance_ms(5);
@@ -197,7 +197,7 @@ TEST_SUITE("sdk/listener_pool") {
           release.wait(false);
           ++ended;
         });
-    pool->submit(messages(10), nullptr);
+    pool->submit(views(10), nullptr);
     begun.wait(0);
     std::thread helper([&] {
       release = true;
@@ -206,7 +206,7 @@ TEST_SUITE("sdk/listener_pool") {
     pool->stop();
     helper.join();
     CHECK(begun.load() == ended.load());
-    pool->submit(messages(3), nullptr);
+    pool->submit(views(3), nullptr);
     CHECK(begun.load() == ended.load());
   }
 
@@ -219,7 +219,7 @@ TEST_SUITE("sdk/listener_pool") {
           done = true;
           done.notify_all();
         });
-    pool->submit(messages(1), nullptr);
+    pool->submit(views(1), nullptr);
     done.wait(false);
     CHECK(done.load());
   }
@@ -232,7 +232,7 @@ TEST_SUITE("sdk/listener_pool") {
         1,
         [&](std::function<void()> task) { tasks.push_back(std::move(task)); },
         [&](const std::shared_ptr<void>&, std::span<const MessageView>) { order += 'm'; });
-    pool->submit(messages(3), nullptr);
+    pool->submit(views(3), nullptr);
     CHECK(pool->post([&] { order += 'p'; }));
     REQUIRE(tasks.size() == 4);
     tasks[0]();
@@ -253,7 +253,7 @@ TEST_SUITE("sdk/listener_pool") {
         2,
         [&](std::function<void()> task) { tasks.push_back(std::move(task)); },
         [&](const std::shared_ptr<void>&, std::span<const MessageView>) { ++calls; });
-    pool->submit(messages(5), nullptr);
+    pool->submit(views(5), nullptr);
     REQUIRE(tasks.size() == 3);
     tasks[0]();
     tasks[1]();

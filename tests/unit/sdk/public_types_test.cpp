@@ -62,7 +62,7 @@ Task<> waits(Task<int> t, std::string& log) {
   co_await t;
   log += 'w';
 }
-Task<> nothing(bool* ran) {
+Task<> mark_run(bool* ran) {
   *ran = true;
   co_return;
 }
@@ -124,7 +124,7 @@ TEST_SUITE("sdk/task") {
 
   TEST_CASE("a dropped task runs to its end") {
     bool ran = false;
-    { static_cast<void>(nothing(&ran)); }
+    { static_cast<void>(mark_run(&ran)); }
     CHECK(ran);
     auto state = new_state();
     { static_cast<void>(add_one(Task<int>(state))); }

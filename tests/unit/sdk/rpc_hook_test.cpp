@@ -21,7 +21,7 @@ using proto::RequestCode;
 
 namespace {
 
-Message message() {
+Message hooked_message() {
   Message m;
   m.topic = "T";
   m.body = "body";
@@ -87,13 +87,13 @@ TEST_SUITE("sdk/rpc_hook") {
       clock.advance_ms(7);
       return std::nullopt;
     });
-    REQUIRE(f.producer->send(message(), {}).has_value());
+    REQUIRE(f.producer->send(hooked_message(), {}).has_value());
     f.cluster.set_hook([&](const Request& r) -> std::optional<Outcome> {
       clock.advance_ms(7);
       return r.oneway ? std::nullopt : std::optional(Outcome::code(13, "no"));
     });
-    CHECK(f.producer->send(message(), {}).error().response == 13);
-    CHECK(f.producer->send_oneway(message(), {}).has_value());
+    CHECK(f.producer->send(hooked_message(), {}).error().response == 13);
+    CHECK(f.producer->send_oneway(hooked_message(), {}).has_value());
     const std::scoped_lock lock(mutex);
     const std::vector<std::string> expected{"before 105 ns:9876 - ",
                                             "after 105 0  -",
@@ -126,7 +126,7 @@ TEST_SUITE("sdk/rpc_hook") {
     for (const auto encoding : {HeaderEncoding::kBinary, HeaderEncoding::kJson}) {
       options.header_encoding = encoding;
       Fixture f(options);
-      REQUIRE(f.producer->send(message(), {}).has_value());
+      REQUIRE(f.producer->send(hooked_message(), {}).has_value());
       const auto route = f.cluster.requests(RequestCode::kGetRouteinfoByTopic).at(0).command;
       CHECK(route.field("topic") == "T");
       const auto send = f.cluster.requests(RequestCode::kSendMessageV2).at(0).command;
@@ -146,7 +146,7 @@ TEST_SUITE("sdk/rpc_hook") {
     options.credentials = {"key", "secret", ""};
     options.name_space_v2 = "shop";
     Fixture f(options);
-    REQUIRE(f.producer->send(message(), {}).has_value());
+    REQUIRE(f.producer->send(hooked_message(), {}).has_value());
     for (const int code : {RequestCode::kGetRouteinfoByTopic, RequestCode::kSendMessageV2}) {
       const auto c = f.cluster.requests(code).at(0).command;
       CHECK(c.field(code == RequestCode::kSendMessageV2 ? "b" : "topic") == "T");
@@ -177,14 +177,14 @@ TEST_SUITE("sdk/rpc_hook") {
                                        throw 1;
                                      }});
     Fixture f(options);
-    REQUIRE(f.producer->send(message(), {}).has_value());
+    REQUIRE(f.producer->send(hooked_message(), {}).has_value());
     CHECK(f.cluster.requests(RequestCode::kSendMessageV2).at(0).command.field("kept") == "yes");
     f.cluster.set_hook([](const Request& r) -> std::optional<Outcome> {
       return r.command.code == RequestCode::kSendMessageV2
                  ? std::optional(Outcome::fail(tenon::Errc::kClosed))
                  : std::nullopt;
     });
-    CHECK(f.producer->send(message(), {}).error().is(Errc::kClosed));
+    CHECK(f.producer->send(hooked_message(), {}).error().is(Errc::kClosed));
     CHECK(failed == 1);
   }
 }

@@ -27,7 +27,7 @@ using proto::RequestCode;
 
 namespace {
 
-Message message(std::string topic = "T") {
+Message message_for(std::string topic = "T") {
   Message m;
   m.topic = std::move(topic);
   m.body = "body";
@@ -70,7 +70,7 @@ struct Fixture {
     return eventually([&] { return !cluster.requests(code).empty(); });
   }
   void send(std::function<void(Result<Receipt>)> done) {
-    producer->start(message(), std::move(done), {}, SendForm::kAsync);
+    producer->start(message_for(), std::move(done), {}, SendForm::kAsync);
   }
 
   FakeCluster cluster;
@@ -91,7 +91,7 @@ TEST_SUITE("sdk/stop") {
     int replied = 0;
     f.send([&](Result<Receipt> r) { sent += r.has_value() ? 1 : 100; });
     REQUIRE(eventually([&] { return tasks.size() == 1; }));
-    f.producer->start_request(message("%RETRY%none"),
+    f.producer->start_request(message_for("%RETRY%none"),
                               [&](Result<MessageView> r) { replied += r.has_value() ? 100 : 1; },
                               {});  // the topic has no route
     REQUIRE(eventually([&] { return tasks.size() == 2; }));
@@ -113,12 +113,12 @@ TEST_SUITE("sdk/stop") {
     options.executor = tasks.executor();
     Fixture f({.group = "pg"}, options);
     f.client->add(f.producer).value();
-    CHECK(f.producer->send(message(), {}).has_value());
+    CHECK(f.producer->send(message_for(), {}).has_value());
     f.cluster.set_hook([](const Request& r) -> std::optional<Outcome> {
       return r.command.code == RequestCode::kSendMessageV2 ? std::optional(Outcome::code(13))
                                                            : std::nullopt;
     });
-    CHECK(f.producer->request(message(), {}).error().response == 13);
+    CHECK(f.producer->request(message_for(), {}).error().response == 13);
     CHECK(tasks.size() == 0);
   }
 
@@ -194,7 +194,7 @@ TEST_SUITE("sdk/stop") {
       std::atomic<int> called{0};
       for (int k = 0; k < 8; ++k) {
         producer->start(
-            message(),
+            message_for(),
             [&](const Result<Receipt>&) {
               late += stopped ? 1 : 0;
               ++called;
@@ -224,7 +224,7 @@ TEST_SUITE("sdk/stop") {
       std::thread asker([&] {
         while (!stopped) {
           ++begun;
-          producer->start_request(message(), [&](const Result<MessageView>&) { ++ended; }, {});
+          producer->start_request(message_for(), [&](const Result<MessageView>&) { ++ended; }, {});
         }
       });
       while (begun <= i % 8) {
@@ -245,7 +245,7 @@ TEST_SUITE("sdk/stop") {
       const auto producer = ProducerCore::create(*client, {}).value();
       std::atomic<int> sent{0};
       std::thread sender([&] {
-        while (producer->send_oneway(message(), {})) {
+        while (producer->send_oneway(message_for(), {})) {
           ++sent;
         }
       });
@@ -298,7 +298,7 @@ TEST_SUITE("sdk/stop") {
     options.hooks.push_back(hook);
     Fixture f(options);
     f.client->add(f.producer).value();
-    f.producer->start_request(message(),
+    f.producer->start_request(message_for(),
                               [&](const Result<MessageView>& r) {
                                 CHECK(r.error().is(Errc::kCancelled));  // called by stop()
                                 let_go = true;
@@ -395,7 +395,7 @@ TEST_SUITE("sdk/stop") {
                                     },
                                     [](const MessageView&) { return TxState::kUnknown; })
                                     .value();
-      transactions->start(message(), [](const Result<TransactionReceipt>&) {}, {});
+      transactions->start(message_for(), [](const Result<TransactionReceipt>&) {}, {});
       stop = [transactions] { transactions->stop(); };
     }
     REQUIRE(eventually([&] { return inside.load(); }));
@@ -456,15 +456,18 @@ TEST_SUITE("sdk/stop") {
         cancelled += e.is(Errc::kCancelled) && e.outcome_unknown == written ? 1 : 100;
       };
       f.producer->start(
-          message(), [&](const Result<Receipt>& r) { count(r.error()); }, how, SendForm::kAsync);
+          message_for(),
+          [&](const Result<Receipt>& r) { count(r.error()); },
+          how,
+          SendForm::kAsync);
       f.producer->start_request(
-          message(), [&](const Result<MessageView>& r) { count(r.error()); }, how);
-      std::thread sender([&] { count(f.producer->send(message(), how).error()); });
+          message_for(), [&](const Result<MessageView>& r) { count(r.error()); }, how);
+      std::thread sender([&] { count(f.producer->send(message_for(), how).error()); });
       REQUIRE(eventually([&] { return f.cluster.requests(held).size() == (written ? 3 : 1); }));
       source.request_stop();
       sender.join();
       CHECK(eventually([&] { return cancelled.load() == 3; }));
-      count(f.producer->send(message(), how).error());  // asked for before: nothing is sent
+      count(f.producer->send(message_for(), how).error());  // asked for before: nothing is sent
       CHECK(cancelled.load() == (written ? 103 : 4));
       f.cluster.release_held(tenon::Errc::kTimeout);
       CHECK(f.producer->drain(10s));  // late news of operations that are over
@@ -485,9 +488,9 @@ TEST_SUITE("sdk/stop") {
       called += std::this_thread::get_id() == asker ? 100 : 1;
     };
     f.producer->start(
-        message(), [&](const Result<Receipt>&) { count(); }, how, SendForm::kAsync);
+        message_for(), [&](const Result<Receipt>&) { count(); }, how, SendForm::kAsync);
     f.producer->start_request(
-        message(), [&](const Result<MessageView>&) { count(); }, how);
+        message_for(), [&](const Result<MessageView>&) { count(); }, how);
     REQUIRE(
         eventually([&] { return f.cluster.requests(RequestCode::kSendMessageV2).size() == 2; }));
     source.request_stop();
@@ -532,7 +535,7 @@ TEST_SUITE("sdk/stop") {
         f.client->add(f.producer).value();
         f.hold(held);
         f.producer->start_request(
-            message(), [&](Result<MessageView> r) { error = r.error(); }, {.timeout = 1h});
+            message_for(), [&](Result<MessageView> r) { error = r.error(); }, {.timeout = 1h});
         REQUIRE(f.asked(held));
         f.producer->stop();
         REQUIRE(error.has_value());

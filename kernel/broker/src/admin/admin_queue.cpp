@@ -26,7 +26,7 @@ namespace {
 
 using Code = proto::ResponseCode;
 
-constexpr std::size_t kEntriesMax = 10'000;  ///< of one answer
+constexpr std::size_t kListedMax = 10'000;  ///< of one answer
 
 std::vector<tenon_index_entry> read_entries(const QueueAdminDeps& s,
                                             tenon_queue queue,
@@ -130,7 +130,7 @@ Reply query_queue(const QueueAdminDeps& s, const Request& request) {
       s,
       queue,
       d.index,
-      std::min<std::size_t>(static_cast<std::size_t>(std::max(d.count, 0)), kEntriesMax));
+      std::min<std::size_t>(static_cast<std::size_t>(std::max(d.count, 0)), kListedMax));
   SubscriptionPtr subscription;
   if (!d.group.empty()) {
     subscription = s.consumers.pull_view(d.group, d.topic).subscription;

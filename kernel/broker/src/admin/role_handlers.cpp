@@ -289,57 +289,57 @@ Reply commit_offset(const RoleDeps& s, const Request& request, const Handler& co
 
 /// Makes what a handler changed reach the other members of the group.
 void share_changes(Handlers& table, const RoleDeps& s) {
-  using C = proto::RequestCode;
+  using proto::RequestCode;
   wrap_handlers(table,
                 s,
                 change_tables,
-                {C::kUpdateAndCreateTopic,
-                 C::kUpdateAndCreateTopicList,
-                 C::kDeleteTopicInBroker,
-                 C::kUpdateAndCreateSubscriptiongroup,
-                 C::kUpdateAndCreateSubscriptiongroupList,
-                 C::kDeleteSubscriptiongroup,
-                 C::kInvokeBrokerToResetOffset,
-                 C::kCloneGroupOffset});
+                {RequestCode::kUpdateAndCreateTopic,
+                 RequestCode::kUpdateAndCreateTopicList,
+                 RequestCode::kDeleteTopicInBroker,
+                 RequestCode::kUpdateAndCreateSubscriptiongroup,
+                 RequestCode::kUpdateAndCreateSubscriptiongroupList,
+                 RequestCode::kDeleteSubscriptiongroup,
+                 RequestCode::kInvokeBrokerToResetOffset,
+                 RequestCode::kCloneGroupOffset});
   wrap_handlers(table,
                 s,
                 change_accounts,
-                {C::kUpdateAndCreateAclConfig,
-                 C::kDeleteAclConfig,
-                 C::kUpdateGlobalWhiteAddrsConfig,
-                 C::kAuthDeleteUser});
+                {RequestCode::kUpdateAndCreateAclConfig,
+                 RequestCode::kDeleteAclConfig,
+                 RequestCode::kUpdateGlobalWhiteAddrsConfig,
+                 RequestCode::kAuthDeleteUser});
   wrap_handlers(table,
                 s,
                 change_users,
-                {C::kAuthCreateUser,
-                 C::kAuthUpdateUser,
-                 C::kAuthCreateAcl,
-                 C::kAuthUpdateAcl,
-                 C::kAuthDeleteAcl});
-  wrap_handlers(table, s, commit_offset, {C::kUpdateConsumerOffset});
+                {RequestCode::kAuthCreateUser,
+                 RequestCode::kAuthUpdateUser,
+                 RequestCode::kAuthCreateAcl,
+                 RequestCode::kAuthUpdateAcl,
+                 RequestCode::kAuthDeleteAcl});
+  wrap_handlers(table, s, commit_offset, {RequestCode::kUpdateConsumerOffset});
 }
 
 }  // namespace
 
 void add_role_handlers(Handlers& table, const RoleDeps& s) {
-  using C = proto::RequestCode;
-  table[C::kGetRoleStatus] = {Run::kQuery,
-                              [s](const Request&) { return status_after(s, ok()); },
-                              OnReplica::kServe,
-                              Needs::kNothing};
-  table[C::kChangeRole] = {
+  using proto::RequestCode;
+  table[RequestCode::kGetRoleStatus] = {Run::kQuery,
+                                        [s](const Request&) { return status_after(s, ok()); },
+                                        OnReplica::kServe,
+                                        Needs::kNothing};
+  table[RequestCode::kChangeRole] = {
       Run::kAdmin,
       [s](const Request& r) { return status_after(s, change_role(s, r.command)); },
       OnReplica::kServe,
       Needs::kNothing};
-  table[C::kFenceMaster] = {
+  table[RequestCode::kFenceMaster] = {
       Run::kAdmin,
       [s](const Request& r) { return status_after(s, fence_master(s, r.command)); },
       OnReplica::kServe,
       Needs::kNothing};
-  table[C::kReplicationCommand] = {
+  table[RequestCode::kReplicationCommand] = {
       Run::kAdmin, handler(s, replication_command), OnReplica::kServe, Needs::kNothing};
-  table[C::kGetReplicaState] = {
+  table[RequestCode::kGetReplicaState] = {
       Run::kQuery, handler(s, poll_replica_state), OnReplica::kServe, Needs::kNothing};
   if (s.role.replicated()) {
     share_changes(table, s);

@@ -12,7 +12,7 @@
 namespace tenon::broker {
 namespace {
 
-constexpr std::chrono::milliseconds kStatusTimeout{2'000};
+constexpr std::chrono::milliseconds kRoleStatusTimeout{2'000};
 constexpr std::chrono::milliseconds kTablesTimeout{10'000};
 constexpr std::chrono::milliseconds kWatchPeriod{1'000};
 /// A slave polls every second. One that is silent for longer may have been promoted.
@@ -36,7 +36,7 @@ struct PeerRole {
 std::optional<PeerRole> ask_role(PeerClient& rpc, const std::string& address) {
   proto::Command request;
   request.code = proto::RequestCode::kGetRoleStatus;
-  const auto response = rpc.call_blocking(address, std::move(request), kStatusTimeout);
+  const auto response = rpc.call_blocking(address, std::move(request), kRoleStatusTimeout);
   if (response.has_error()) {
     return std::nullopt;
   }
@@ -408,7 +408,7 @@ Result<> Failover::promote(bool force) {
         .set("epoch", static_cast<std::int64_t>(stored_.epoch));
     request.set("freeId", before.slave_id);
     (void)node_.rpc()
-        .call_blocking(before.master_address, std::move(request), kStatusTimeout)
+        .call_blocking(before.master_address, std::move(request), kRoleStatusTimeout)
         .has_value();
   }
   {

@@ -14,7 +14,7 @@ namespace tenon::app {
 
 namespace {
 
-constexpr std::size_t kShownBytes = 200;
+constexpr std::size_t kDumpedBytes = 200;
 
 struct DumpOptions : StoreOptions {
   std::string topic{};
@@ -108,8 +108,8 @@ void message_text(const proto::MessageView& m, bool with_body) {
   bool plain = true;
   const std::string body = with_body ? body_of(m, plain) : std::string();
   if (with_body && plain && is_utf8(body)) {
-    const bool cut = body.size() > kShownBytes;
-    line += " body=" + quote_json(std::string_view(body).substr(0, kShownBytes));
+    const bool cut = body.size() > kDumpedBytes;
+    line += " body=" + quote_json(std::string_view(body).substr(0, kDumpedBytes));
     line += cut ? fmt::format("… {} bytes", body.size()) : "";
   } else {
     line += fmt::format(" body={} bytes", m.body.size());

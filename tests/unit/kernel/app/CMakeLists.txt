@@ -1,4 +1,4 @@
-tenon_test(unit_app UNITY
+tenon_test(unit_app
   SOURCES config_test.cpp support_test.cpp
   LINK tenon::app_report tenon::app_support tenon::app_broker tenon::app_namesrv)
 target_compile_definitions(unit_app PRIVATE TENON_CONFIGS="${PROJECT_SOURCE_DIR}/configs")

@@ -1,13 +1,13 @@
 # Real brokers on loopback, for all test programs of the broker.
 add_library(broker_harness STATIC broker_harness.cpp txn_harness.cpp)
-tenon_compile_options(broker_harness)
-target_compile_options(broker_harness PRIVATE $<$<NOT:$<CONFIG:Debug>>:-Og>)
+tenon_test_options(broker_harness)
+tenon_unity(broker_harness)
 target_include_directories(broker_harness PUBLIC . ${PROJECT_SOURCE_DIR}/kernel/broker/src)
 target_link_libraries(broker_harness PUBLIC tenon::broker tenon::net tenon::proto tenon::host tenon_test_main
   tenon::plugin_static_store_file tenon::plugin_static_filter_sql92 tenon::plugin_static_txn_default
   tenon::plugin_static_feature_delay tenon::plugin_static_feature_pop tenon::plugin_static_feature_timer tenon::plugin_static_feature_transaction)
 
-tenon_test(unit_broker UNITY
+tenon_test(unit_broker
   SOURCES
     waiters_test.cpp
     golden_test.cpp
@@ -24,10 +24,11 @@ tenon_test(unit_broker UNITY
     start_stop_test.cpp
     unreadable_queue_test.cpp
     channel_test.cpp
+  OWN kMessages
   LINK broker_harness tenon::feature_delay tenon::feature_transaction)
 
 # Delayed, scheduled, retried and transactional messages.
-tenon_test(unit_broker_scheduling UNITY
+tenon_test(unit_broker_scheduling
   SOURCES
     delay_test.cpp
     retry_test.cpp
@@ -44,7 +45,7 @@ tenon_test(unit_broker_scheduling UNITY
 add_dependencies(unit_broker_scheduling tenon_plugin_org_example_txn_file)
 
 # Topics, groups, offsets, settings and their administration.
-tenon_test(unit_broker_meta UNITY
+tenon_test(unit_broker_meta
   SOURCES
     admin_test.cpp
     clients_test.cpp
@@ -56,10 +57,8 @@ tenon_test(unit_broker_meta UNITY
     deletion_test.cpp
     rejection_test.cpp
     table_file_test.cpp
+    tools5_test.cpp
   LINK broker_harness)
-
-# What the clients and tools of RocketMQ 5.5.0 expect.
-tenon_test(unit_broker_tools5 SOURCES tools5_test.cpp LINK broker_harness)
 
 # Counts allocations by replacing operator new: an executable of its own.
 tenon_test(unit_broker_alloc SOURCES alloc_test.cpp LINK broker_harness tenon::plugin)

@@ -1,1 +1,1 @@
-tenon_test(unit_config UNITY SOURCES reader_test.cpp toml_test.cpp LINK tenon::config)
+tenon_test(unit_config SOURCES reader_test.cpp toml_test.cpp LINK tenon::config)

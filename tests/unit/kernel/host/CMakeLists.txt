@@ -52,12 +52,10 @@ set_target_properties(test_host_no_entry test_host_undefined PROPERTIES PREFIX "
 tenon_test(unit_host
   SOURCES config_service_test.cpp exec_test.cpp instance_test.cpp probe_test.cpp refusal_test.cpp registry_test.cpp
     services_plugin.cpp
+  ALONE probe_test.cpp services_plugin.cpp
   LINK tenon::host tenon::plugin)
 target_include_directories(unit_host PRIVATE ${PROJECT_SOURCE_DIR}/kernel/host/src)
 target_compile_definitions(unit_host PRIVATE TENON_TEST_PLUGINS="${TENON_PLUGIN_OUTPUT_DIR}")
 get_property(modules GLOBAL PROPERTY TENON_HOST_TEST_PLUGINS)
 add_dependencies(unit_host ${modules} tenon_plugin_test_host_glue tenon_plugin_test_host_throwinginit test_host_no_entry
   test_host_undefined)
-
-tenon_unity_batch(unit_host config_service_test.cpp exec_test.cpp probe_test.cpp)
-tenon_unity_batch(unit_host instance_test.cpp refusal_test.cpp registry_test.cpp)

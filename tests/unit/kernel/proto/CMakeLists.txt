@@ -1,4 +1,4 @@
-tenon_test(unit_proto UNITY
+tenon_test(unit_proto
   SOURCES
     acl_test.cpp
     allocation_test.cpp

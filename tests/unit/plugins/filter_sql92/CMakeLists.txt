@@ -1,4 +1,4 @@
-tenon_test(unit_plugin_filter_sql92 UNITY
+tenon_test(unit_plugin_filter_sql92
   SOURCES alloc_test.cpp golden_test.cpp limits_test.cpp plugin_test.cpp
   LINK
     tenon::config

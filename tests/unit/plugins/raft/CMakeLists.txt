@@ -3,7 +3,7 @@ if(NOT TARGET tenon::raft_driver)
 endif()
 
 tenon_library(raft_models LAYER 5 PUBLIC tenon::raft_driver SOURCES model_disk.cpp model_group.cpp schedule.cpp)
-tenon_test(raft_test UNITY TIMEOUT 900
+tenon_test(raft_test COMPUTES TIMEOUT 900
   SOURCES damage_test.cpp formats_test.cpp liveness_test.cpp scripted_test.cpp simulator_test.cpp joining_test.cpp
   LINK tenon::raft_models)
 if(TENON_SANITIZE OR CMAKE_BUILD_TYPE STREQUAL "Debug")

@@ -4,7 +4,7 @@ add_library(tenon_store_harness STATIC ../../../support/store_harness.cpp)
 tenon_compile_options(tenon_store_harness)
 target_link_libraries(tenon_store_harness PUBLIC tenon::api tenon::proto tenon::store_format ${CMAKE_DL_LIBS})
 
-tenon_test(unit_store_file
+tenon_test(unit_store_file COMPUTES
   SOURCES ../../../support/fault_disk.cpp pages_ahead_test.cpp queue_survey_test.cpp
           store_audit.cpp store_ahead_test.cpp store_cold_test.cpp store_contract_test.cpp store_crash_test.cpp
           store_edge_test.cpp store_ext_test.cpp
@@ -14,6 +14,8 @@ tenon_test(unit_store_file
           store_retention_test.cpp store_scale_test.cpp store_spread_test.cpp
           store_contract_replica_test.cpp store_kernel_test.cpp store_scrub_test.cpp store_write_test.cpp
           store_batch_keys_test.cpp
+  ALONE store_contract_replica_test.cpp store_golden_test.cpp
+  OWN Life Small kFile kId kQueues numbered sized slurp
   LINK tenon_store_harness tenon::plugin_static_store_file tenon::plugin_static_store_memory tenon::store_file
        tenon_ext_boost OpenSSL::Crypto)
 target_include_directories(unit_store_file PRIVATE ${PROJECT_SOURCE_DIR}/plugins/storage/file/src)
@@ -25,10 +27,3 @@ add_dependencies(store_crash_1000 unit_store_file)
 tenon_test(unit_store_alloc
   SOURCES store_alloc_test.cpp
   LINK tenon_store_harness tenon::plugin_static_store_file)
-
-tenon_unity_batch(unit_store_file store_edge_test.cpp store_contract_test.cpp store_light_test.cpp store_ahead_test.cpp)
-tenon_unity_batch(unit_store_file store_ext_test.cpp store_crash_test.cpp store_cold_test.cpp store_io_test.cpp)
-tenon_unity_batch(unit_store_file store_fault_test.cpp store_recovery_test.cpp store_folder_test.cpp)
-tenon_unity_batch(unit_store_file store_file_test.cpp store_retention_test.cpp store_power_test.cpp store_scale_test.cpp)
-tenon_unity_batch(unit_store_file store_golden_test.cpp store_spread_test.cpp store_model_test.cpp)
-tenon_unity_batch(unit_store_file pages_ahead_test.cpp queue_survey_test.cpp store_audit.cpp)

@@ -75,7 +75,7 @@ struct Shared {
   std::atomic<std::uint64_t> deleting_below;  ///< files that end up to here may have been deleted
   std::atomic<std::uint64_t> phys[kMax];      ///< 1 + position of what was acknowledged, by number
 };
-constexpr std::uint64_t kNothing = ~std::uint64_t{0};
+constexpr std::uint64_t kNoCut = ~std::uint64_t{0};
 
 /// Dies at a system call of the store that was drawn before.
 std::atomic<int> g_calls_left{0};
@@ -216,7 +216,7 @@ class Victim {
     for (int i = last; i < shared_.next; ++i) {
       shared_.phys[i] = 0;
     }
-    shared_.cutting = kNothing;
+    shared_.cutting = kNoCut;
   }
 
   Shared& shared_;
@@ -272,7 +272,7 @@ class Judge {
     }
     first_ = found.empty() ? shared_.next.load() : found.begin()->first;
     judged_ = shared_.next;
-    shared_.cutting = kNothing;
+    shared_.cutting = kNoCut;
     messages_ += found.size();
     deletions_ += min > 0 ? 1 : 0;
   }
@@ -296,7 +296,7 @@ void kill_again_and_again(bool spread, int rounds) {
       ::mmap(nullptr, sizeof(Shared), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   REQUIRE(memory != MAP_FAILED);
   auto* shared = new (memory) Shared{};
-  shared->cutting = kNothing;
+  shared->cutting = kNoCut;
   TempFolder root;
   Judge judge(root.path(), spread, *shared);
   for (int round = 0; round < rounds; ++round) {

@@ -1,5 +1,6 @@
 tenon_test(unit_plugin_strategies
   SOURCES allocator_test.cpp filter_tag_test.cpp selector_test.cpp txn_default_test.cpp
+  ALONE selector_test.cpp
   LINK
     tenon::config
     tenon::host
@@ -19,5 +20,3 @@ tenon_test(unit_plugin_strategies
     tenon::plugin_static_allocator_config
     tenon::plugin_static_allocator_machine_room
     tenon::plugin_static_allocator_machine_room_nearby)
-
-tenon_unity_batch(unit_plugin_strategies allocator_test.cpp filter_tag_test.cpp txn_default_test.cpp)
