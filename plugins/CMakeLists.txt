@@ -23,3 +23,21 @@ add_subdirectory(feature/dedup)
 add_subdirectory(service/common)
 add_subdirectory(service/http)
 add_subdirectory(service/grpc)
+
+# What `tenon dev` loads unless it is told otherwise, and with --memory: all that tests/quickstart.sh builds.
+add_custom_target(default_plugins)
+foreach(name store_file store_memory filter_tag filter_sql92 txn_default
+    feature_delay feature_pop feature_timer feature_transaction service_http service_grpc)
+  if(TARGET tenon_plugin_${name})
+    add_dependencies(default_plugins tenon_plugin_${name})
+  endif()
+endforeach()
+
+# The host names the command to whoever asks for a plug-in that is not built yet.
+get_property(ids GLOBAL PROPERTY TENON_PLUGIN_IDS)
+set(commands "")
+foreach(id IN LISTS ids)
+  _tenon_plugin_suffix(${id} name)
+  string(APPEND commands "${id} cmake --build '${PROJECT_BINARY_DIR}' --target tenon_plugin_${name}\n")
+endforeach()
+file(CONFIGURE OUTPUT ${TENON_PLUGIN_OUTPUT_DIR}/build_commands.txt CONTENT "@commands@" @ONLY)

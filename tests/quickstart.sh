@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # From nothing to a message that went from a producer onto disk and to a consumer: installs the build
-# packages that are missing, builds the release, starts name server and broker, runs the example, stops.
+# packages that are missing, builds what `tenon dev` serves, starts name server and broker, runs the example, stops.
 #
 #   bash tests/quickstart.sh [MESSAGES]        5 messages unless told otherwise; may be run again
 #
@@ -34,6 +34,13 @@ stop() {
     [ $code = 0 ] || [ $code = 143 ] || give_up "the server ended with code $code; its output is in $folder/tenon.log"
   fi
 }
+show_progress() { # of Ninja's output: a line for each compilation that has finished
+  local line compiled='^\[([0-9]+)/([0-9]+)\] Building .*CMakeFiles/(tenon_)?([^/]+)\.dir/'
+  while IFS= read -r line; do
+    [[ $line =~ $compiled ]] || continue
+    printf '  step %3d of %d, %4d s: %s\n' "${BASH_REMATCH[1]}" "${BASH_REMATCH[2]}" $((SECONDS - began)) "${BASH_REMATCH[4]}"
+  done
+}
 trap 'stop || true' EXIT
 trap 'exit 130' INT TERM
 
@@ -41,9 +48,10 @@ trap 'exit 130' INT TERM
 bash tests/install_packages.sh build || give_up "packages are missing (see above)"
 
 mkdir -p "$folder"
-export CCACHE_BASEDIR=$PWD CCACHE_NOHASHDIR=1
+export CCACHE_BASEDIR=$PWD CCACHE_NOHASHDIR=1 NINJA_STATUS='[%f/%t] '
 [ -x build/release/bin/example_quickstart ] || echo "building the release, which takes some minutes the first time (log: build/quickstart/build.log)"
-if ! { cmake --preset release && cmake --build --preset release --target tenon tenon-broker tenon-namesrv plugins/all example_quickstart; } >"$folder/build.log" 2>&1; then
+if ! { cmake --preset release && cmake --build --preset release -j "${JOBS:-$(nproc)}" --target tenon tenon-broker tenon-namesrv default_plugins example_quickstart; } 2>&1 |
+  tee "$folder/build.log" | show_progress; then
   grep -m 1 -A 15 -E 'error:|Error|FAILED' "$folder/build.log" >&2 || tail -n 25 "$folder/build.log" >&2
   give_up "the build failed; all of its output is in $folder/build.log"
 fi
@@ -72,4 +80,7 @@ Try next:
   build/release/bin/tenon consume --topic Hello                       in a third one
   build/release/bin/tenon --help                                      topics, queries, benchmarks, plug-ins
 Any RocketMQ client works as well: give it 127.0.0.1:9876 as its name server. README.md goes on from here.
+
+Replication, access control, the other plug-ins and the SDK's libraries are built on request:
+  cmake --build --preset release --target plugins/all sdk/all
 TEXT

@@ -43,6 +43,7 @@ function(_tenon_plugin_suffix id out)
 endfunction()
 
 function(_tenon_plugin_module target id)
+  set_property(GLOBAL APPEND PROPERTY TENON_PLUGIN_IDS ${id})
   set_target_properties(${target} PROPERTIES
     PREFIX "" OUTPUT_NAME "${id}.tenon" SUFFIX ".so"
     C_VISIBILITY_PRESET hidden CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON

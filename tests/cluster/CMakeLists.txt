@@ -35,6 +35,11 @@ if(TARGET tenon_plugin_service_http)
   endforeach()
 endif()
 
+if(TARGET tenon_plugin_service_http AND TARGET tenon_plugin_service_grpc AND CMAKE_GENERATOR STREQUAL "Ninja")
+  add_test(NAME plugin_files COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/plugin_files.py --bin ${PROJECT_BINARY_DIR}/bin)
+  set_tests_properties(plugin_files PROPERTIES LABELS cluster TIMEOUT 600)
+endif()
+
 set(modes sync) # matches async too
 set(groups pair/)
 if(TARGET tenon_plugin_replication_raft)
@@ -47,9 +52,8 @@ set_tests_properties(dev_groups secured_groups PROPERTIES LABELS cluster TIMEOUT
 
 if(TARGET tenon_plugin_replication_raft)
   add_executable(raft_traffic raft_traffic.cpp)
-  tenon_compile_options(raft_traffic)
+  tenon_test_options(raft_traffic)
   target_link_libraries(raft_traffic PRIVATE tenon::client)
-  set_target_properties(raft_traffic PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
   tenon_cluster_test(raft raft.py)
   add_test(NAME assignment COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/assignment.py --bin ${PROJECT_BINARY_DIR}/bin --jobs 3)
   set_tests_properties(assignment PROPERTIES LABELS cluster TIMEOUT 900)

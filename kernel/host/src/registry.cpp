@@ -66,6 +66,17 @@ std::vector<fs::path> split_paths(std::string_view text) {
   return out;
 }
 
+/// The command that builds a bundled plug-in, if this is the plug-in directory of a build tree.
+std::string build_command(const fs::path& dir, std::string_view id) {
+  std::ifstream commands(dir / "build_commands.txt");
+  for (std::string name, command; std::getline(commands >> name >> std::ws, command);) {
+    if (name == id) {
+      return command;
+    }
+  }
+  return {};
+}
+
 using LibraryPtr = std::shared_ptr<const Library>;
 
 struct Found {
@@ -294,6 +305,10 @@ Error RegistryImpl::not_found(std::string_view id,
   }
   std::string where;
   for (const fs::path& d : directories()) {
+    if (const std::string command = build_command(d, id); !command.empty()) {
+      return Error{Errc::kNotFound,
+                   fmt::format("no plug-in \"{}\": it is not built yet; run: {}", id, command)};
+    }
     std::error_code ec;
     where += (where.empty() ? "" : ", ") + d.string() +
              (fs::is_directory(d, ec) ? "" : " (does not exist)");
