@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Builds everything and runs the tests. Prints each step with its time, ends with "N passed, N failed, N skipped", and fails
-# if anything failed.
+# Builds everything and runs the tests. Prints each step with its duration and CPU time, ends with "N passed, N failed, N skipped",
+# and fails if anything failed.
 #
-#   tests/run.sh                 steps: format build tests cluster interop asan-build lint asan-tests
+#   tests/run.sh                 steps: format build tests cluster clients
 #   tests/run.sh --no-interop    without Java, Go and Node
 #   tests/run.sh --quick         only: format build tests
-#   tests/run.sh --full          sets TENON_FULL=1 (fresh seeds, slow cases, more Java versions) and adds:
-#                                package benchmarks tsan-build tsan-tests fuzz-build fuzz-tests long-loops soak
+#   tests/run.sh --further       what CI runs afterwards: benchmarks fuzz-targets interop asan-build lint asan-tests
+#   tests/run.sh --full          all of those with TENON_FULL=1 (fresh seeds, slow cases, more Java versions), and:
+#                                package tsan-build tsan-tests fuzz-build fuzz-tests long-loops soak
 #   tests/run.sh STEP...         only these steps, on what was built before
 #   tests/run.sh --repeat N      builds, then runs each test of the release build N times in a row beside a busy loop
 #
@@ -14,24 +15,26 @@
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
 
-usage() { sed -n '2,13s/^# \?//p' tests/run.sh; exit 2; }
-default_steps=(format build tests cluster interop asan-build lint asan-tests)
-full_steps=(package benchmarks tsan-build tsan-tests fuzz-build fuzz-tests long-loops soak)
+usage() { sed -n '2,14s/^# \?//p' tests/run.sh; exit 2; }
+default_steps=(format build tests cluster clients)
+further_steps=(benchmarks fuzz-targets interop asan-build lint asan-tests)
+full_steps=(package tsan-build tsan-tests fuzz-build fuzz-tests long-loops soak)
 steps=() interop=yes quick=no repeat=
 while [ $# -gt 0 ]; do
   case $1 in
   --no-interop) interop=no ;;
   --quick) quick=yes ;;
+  --further) steps+=("${further_steps[@]}") ;;
   --full) export TENON_FULL=1 ;;
   --repeat) [[ ${2:-} =~ ^[1-9][0-9]*$ ]] || usage; repeat=$2; shift ;;
-  *) printf '%s\n' "${default_steps[@]}" "${full_steps[@]}" | grep -qxF -- "$1" || usage; steps+=("$1") ;;
+  *) printf '%s\n' "${default_steps[@]}" "${further_steps[@]}" "${full_steps[@]}" | grep -qxF -- "$1" || usage; steps+=("$1") ;;
   esac
   shift
 done
 if [ ${#steps[@]} -gt 0 ]; then :
 elif [ -n "$repeat" ]; then steps=(build tests cluster)
 elif [ $quick = yes ]; then steps=(format build tests)
-elif [ "${TENON_FULL:-}" = 1 ]; then steps=("${default_steps[@]}" "${full_steps[@]}")
+elif [ "${TENON_FULL:-}" = 1 ]; then steps=("${default_steps[@]}" "${further_steps[@]}" "${full_steps[@]}")
 else steps=("${default_steps[@]}")
 fi
 
@@ -39,7 +42,6 @@ export CCACHE_BASEDIR=$PWD CCACHE_NOHASHDIR=1 PYTHONDONTWRITEBYTECODE=1 UBSAN_OP
 jobs=${JOBS:-$(nproc)}
 logs=build/logs
 results=$(mktemp -d) # a file for each finished step: "passed failed skipped"
-usable=              # a step whose output serves later ones even if it fails
 children=()          # process groups that end with this script
 trap 'kill -- "${children[@]/#/-}" 2>/dev/null; rm -rf "$results"' EXIT
 trap 'exit 130' INT TERM
@@ -52,21 +54,23 @@ indent() { sed 's/^/    /'; }
 skip() { echo "SKIP $1: $2"; echo "0 0 1" >"$results/$1"; }
 
 # step NAME NEEDS COMMAND...: runs the command with its output in $log, unless the step NEEDS ("-": none) has failed. A command
-# that runs many tests sets $counts, and one that knows what matters in its log sets $findings.
-step() {
-  local name=$1 needs=$2 log=$logs/$1.log began=$SECONDS counts='' findings='' outcome=PASS
+# that runs many tests sets $counts, and one that knows what matters in its log sets $findings. It runs in a subshell, so that
+# it is not charged the CPU time of steps beside it.
+step() (
+  local name=$1 needs=$2 log=$logs/$1.log TIMEFORMAT='%0R %0U %0S' seconds user system counts='' findings='' outcome=PASS
   shift 2
   chosen "$name" || return 0
-  if [ "$needs" != "$usable" ] && { failed "$needs" || left_out "$needs"; }; then skip "$name" "it needs $needs"; return; fi
-  "$@" >"$log" 2>&1 </dev/null || outcome=FAIL
+  if [ ! -e "$results/.usable-$needs" ] && { failed "$needs" || left_out "$needs"; }; then skip "$name" "it needs $needs"; return; fi
+  { time "$@" >"$log" 2>&1 </dev/null || outcome=FAIL; } 2>"$results/.time-$name"
+  read -r seconds user system < <(tail -n 1 "$results/.time-$name")
   local pass=0 fail=0 skipped=0
   if [ -n "$counts" ]; then read -r pass fail skipped <<<"$counts"; elif [ $outcome = PASS ]; then pass=1; fi
   [ $outcome = PASS ] || [ "$fail" != 0 ] || fail=1
-  echo "$outcome $name $((SECONDS - began)) s${counts:+ (passed $pass, failed $fail, skipped $skipped)}"
+  echo "$outcome $name $seconds s, CPU $((user + system)) s${counts:+ (passed $pass, failed $fail, skipped $skipped)}"
   grep -a '^SKIP ' "$log"
   [ $outcome = PASS ] || { echo "from $log:"; echo "${findings:-$(tail -n 60 "$log")}"; } | indent
   echo "$pass $fail $skipped" >"$results/$name"
-}
+)
 
 format() {
   find . \( -path ./build -o -name .git -o -name node_modules -o -name target \) -prune -o -regex '.*\.\(h\|hpp\|c\|cpp\)' -print0 |
@@ -86,7 +90,7 @@ build_without_warnings() {
   [ ! -e $clean ] || unseen=(-newer "$clean")
   [ ! -d build/release ] || find build/release -path '*/CMakeFiles/*.dir/*' -name '*.o' "${unseen[@]}" -delete
   build release "$@" || return
-  usable=build
+  touch "$results/.usable-$name" # it serves later steps even if there are warnings
   warnings=$(grep -aE ':[0-9]+: warning: |warning: .*\[-W' "$log" | sort -u)
   if [ -n "$warnings" ]; then findings=$(head -n 100 <<<"$warnings"); return 1; fi
   touch $clean
@@ -97,7 +101,8 @@ run_tests() { # PRESET CTEST_OPTION...
   ctest --test-dir "build/$1" --output-on-failure --no-tests=error ${repeat:+--repeat "until-fail:$repeat"} "${@:2}" || rc=1
   read -r lost total < <(sed -nE 's/.* tests passed, ([0-9]+) tests failed out of ([0-9]+)$/\1 \2/p' "$log" | tail -n 1) || return 1
   findings=$(sed -n '/^The following tests FAILED/,$p' "$log"
-    grep -aE -B 3 -A 6 'ERROR|^FAIL|Error: |WARNING: ThreadSanitizer' "$log" | grep -avE '^ *(Start +[0-9]+:|[0-9]+/[0-9]+ Test )|^$' | cut -c 1-300 | head -n 120)
+    grep -aE -B 3 -A 6 'ERROR|^FAIL|Error: |WARNING: ThreadSanitizer' "$log" | grep -avE '^ *(Start +[0-9]+:|[0-9]+/[0-9]+ Test )|^$|^  \| ' | cut -c 1-300 | head -n 120
+    grep -a '^  | ' "$log" | cut -c 1-300 | head -n 300) # the logs of failed cluster cases
   # Programs name the cases that they skip (tests/support/skip.h); ctest names the programs that skip everything.
   left_out=$(grep -acE '\*\*\*(Skipped|Not Run \(Disabled\))' "$log")
   skips=$(grep -a '^SKIP ' "$output" | sort -u | grep . || sed -nE 's/.*Test +#[0-9]+: ([^ ]+) .*\*\*\*(Skipped|Not Run \(Disabled\)).*/SKIP \1/p' "$log")
@@ -109,9 +114,9 @@ run_tests() { # PRESET CTEST_OPTION...
   return $rc
 }
 
-run_interop() {
+run_interop() { # PART
   local rc=0
-  python3 tests/interop/run.py || rc=1
+  python3 tests/interop/run.py --part "$1" || rc=1
   counts=$(sed -nE 's/^([0-9]+) passed, ([0-9]+) failed, ([0-9]+) skipped$/\1 \2 \3/p' "$log" | tail -n 1)
   findings=$(grep -a '^FAIL ' "$log")
   return $rc
@@ -139,23 +144,29 @@ idle_time_steps() {
 groups=(build test)
 ! chosen lint || groups+=(lint)
 ! chosen package || groups+=(deb release deb-test)
-! chosen interop || [ $interop = no ] || groups+=(interop)
+! { chosen clients || chosen interop; } || [ $interop = no ] || groups+=(interop)
 bash tests/install_packages.sh "${groups[@]}" || exit 1
 
 step format - format
 step build - build_without_warnings all
+step benchmarks build build_without_warnings tests/bench/all
+step fuzz-targets build build_without_warnings fuzzers
 [ -z "$repeat" ] || in_background busy_loop
 in_background idle_time_steps
 idle=$!
 step tests build run_tests release -j "$jobs" -LE '^(cluster|package)$'
 step cluster build run_tests release -j $((2 * jobs)) -L '^cluster$'
-if [ $interop = yes ]; then step interop build run_interop; elif chosen interop; then skip interop --no-interop; fi
+if [ $interop = yes ]; then
+  step clients build run_interop basic
+  step interop build run_interop rest
+else
+  for name in clients interop; do ! chosen $name || skip $name --no-interop; done
+fi
 while chosen asan-build && [ ! -s "$results/asan-build" ] && kill -0 $idle 2>/dev/null; do sleep 1; done
 step asan-tests asan-build run_tests asan -j "$jobs" -L '^unit$'
 wait $idle
 
 step package build run_tests release -L '^package$'
-step benchmarks build build_without_warnings tests/bench/all
 step tsan-build - build tsan all
 step tsan-tests tsan-build run_tests tsan -j "$jobs" -LE '^cluster$'
 step fuzz-build - build fuzz fuzzers tenon_sdk_static # the SDK has to build with clang too

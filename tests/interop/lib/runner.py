@@ -122,7 +122,7 @@ class Runner:
             outcome, text = "SKIP", str(e)
         except AssertionError as e:
             frame = traceback.extract_tb(e.__traceback__)[-1]
-            outcome, text = "FAIL", f"{e or 'assertion'} ({os.path.basename(frame.filename)}:{frame.lineno} {frame.line})"
+            outcome, text = "FAIL", f"{str(e) or 'assertion'} ({os.path.basename(frame.filename)}:{frame.lineno} {frame.line})"
         except Exception as e:
             frames = traceback.extract_tb(e.__traceback__)
             frame = next((f for f in reversed(frames) if "interop" in f.filename), frames[-1])
