@@ -4,13 +4,18 @@
 # For the calling directory and those below it.
 function(tenon_prepare_batches)
   # A batch is one object. Of that, a program or plug-in takes only the functions that it calls.
-  add_compile_options(-ffunction-sections -fdata-sections)
-  add_link_options(LINKER:--gc-sections)
+  if(NOT TENON_SANITIZE AND NOT TENON_FUZZ) # there it would only slow the linker
+    add_compile_options(-ffunction-sections -fdata-sections)
+    add_link_options(LINKER:--gc-sections)
+  endif()
   if(NOT TENON_UNITY)
     return()
   endif()
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     add_compile_options(--param=ggc-min-heapsize=524288) # KiB; the compiler collects its garbage less often
+    if(TENON_SANITIZE MATCHES "address") # the same checks as calls, which compile quicker
+      add_compile_options(--param=asan-instrumentation-with-call-threshold=0)
+    endif()
   endif()
   # However many cores there are, Ninja runs no more compilers than fit into memory.
   cmake_host_system_information(RESULT mebibytes QUERY TOTAL_PHYSICAL_MEMORY)

@@ -55,6 +55,7 @@ if(TARGET tenon_plugin_replication_raft)
   tenon_test_options(raft_traffic)
   target_link_libraries(raft_traffic PRIVATE tenon::client)
   tenon_cluster_test(raft raft.py)
+  set_tests_properties(cluster_raft PROPERTIES COST 1000) # the longest starts first
   add_test(NAME assignment COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/assignment.py --bin ${PROJECT_BINARY_DIR}/bin --jobs 3)
   set_tests_properties(assignment PROPERTIES LABELS cluster TIMEOUT 900)
   add_test(NAME forwarding COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/forwarding.py --bin ${PROJECT_BINARY_DIR}/bin --jobs 4)

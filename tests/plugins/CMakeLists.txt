@@ -21,3 +21,4 @@ foreach(case IN LISTS cases)
   add_test(NAME plugins_${name} COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/authors.py ${case})
   set_tests_properties(plugins_${name} PROPERTIES TIMEOUT 900 LABELS integration ENVIRONMENT TENON_BUILD=${PROJECT_BINARY_DIR})
 endforeach()
+set_tests_properties(plugins_templates PROPERTIES COST 1000) # the longest starts first

@@ -2,8 +2,7 @@
 set(TENON_TEST_OPTIONS -DDOCTEST_CONFIG_SUPER_FAST_ASSERTS)
 # Checks of every pointer use are a third of the compile time with sanitizers; the code under test keeps them.
 if(TENON_SANITIZE MATCHES "address,undefined" AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  list(APPEND TENON_TEST_OPTIONS
-    -fno-sanitize=null,alignment,pointer-overflow,object-size,vptr --param=asan-instrumentation-with-call-threshold=0)
+  list(APPEND TENON_TEST_OPTIONS -fno-sanitize=null,alignment,pointer-overflow,object-size,vptr)
 endif()
 tenon_precompile(tenon_test_headers ${TENON_TEST_OPTIONS} -O0)
 
