@@ -3,7 +3,7 @@
 # and fails if anything failed.
 #
 #   tests/run.sh                 steps: format build tests cluster clients
-#   tests/run.sh --no-interop    without Java, Go and Node
+#   tests/run.sh --no-interop    skips the steps clients and interop
 #   tests/run.sh --quick         only: format build tests
 #   tests/run.sh --further       what CI runs afterwards: benchmarks fuzz-targets interop asan-build lint asan-tests
 #   tests/run.sh --full          all of those with TENON_FULL=1 (fresh seeds, slow cases, more Java versions), and:

@@ -48,6 +48,9 @@ def quickstart_tree(ctx):
     assert command == ["cmake", "--build", str(build), "--target"], command
     assert "plugins/tenon.replication.sync.tenon.so" in output_of("ninja", "-C", build, "-t", "query", target)
 
+    misspelt = subprocess.run([dev[0], "plugin", "describe", "tenon.feature.dedupe"], capture_output=True, text=True, timeout=HANG)
+    assert 'did you mean "tenon.feature.dedup"' in misspelt.stderr, misspelt.stderr
+
 
 if __name__ == "__main__":
     sys.exit(main(__doc__))

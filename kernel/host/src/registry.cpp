@@ -66,15 +66,14 @@ std::vector<fs::path> split_paths(std::string_view text) {
   return out;
 }
 
-/// The command that builds a bundled plug-in, if this is the plug-in directory of a build tree.
-std::string build_command(const fs::path& dir, std::string_view id) {
-  std::ifstream commands(dir / "build_commands.txt");
-  for (std::string name, command; std::getline(commands >> name >> std::ws, command);) {
-    if (name == id) {
-      return command;
-    }
+/// In the plug-in directory of a build tree: each bundled plug-in, and the command that builds it.
+std::map<std::string, std::string> build_commands(const fs::path& dir) {
+  std::map<std::string, std::string> commands;
+  std::ifstream file(dir / "build_commands.txt");
+  for (std::string id; file >> id >> std::ws;) {
+    std::getline(file, commands[id]);
   }
-  return {};
+  return commands;
 }
 
 using LibraryPtr = std::shared_ptr<const Library>;
@@ -114,7 +113,7 @@ class RegistryImpl final : public PluginRegistry {
                 Search how,
                 std::vector<Error>& refusals);
   Error not_found(std::string_view id,
-                  const std::vector<std::string>& others,
+                  std::vector<std::string> others,
                   const std::vector<Error>& refusals) const;
   void keep(const LibraryPtr& library);
 
@@ -294,20 +293,23 @@ Result<Found> RegistryImpl::resolve(std::string_view id, Search how) {
       }
     }
   }
-  return not_found(id, others, refusals);
+  return not_found(id, std::move(others), refusals);
 }
 
 Error RegistryImpl::not_found(std::string_view id,
-                              const std::vector<std::string>& others,
+                              std::vector<std::string> others,
                               const std::vector<Error>& refusals) const {
   if (!refusals.empty()) {
     return refusals.front();
   }
   std::string where;
   for (const fs::path& d : directories()) {
-    if (const std::string command = build_command(d, id); !command.empty()) {
-      return Error{Errc::kNotFound,
-                   fmt::format("no plug-in \"{}\": it is not built yet; run: {}", id, command)};
+    for (const auto& [bundled, command] : build_commands(d)) {
+      if (bundled == id) {
+        return Error{Errc::kNotFound,
+                     fmt::format("no plug-in \"{}\": it is not built yet; run: {}", id, command)};
+      }
+      others.push_back(bundled);
     }
     std::error_code ec;
     where += (where.empty() ? "" : ", ") + d.string() +
