@@ -37,7 +37,7 @@ for group in "$@"; do
     tool clang-14 clang-14; tool clang-format-14 clang-format-14; tool python3 python3; tool make make
     tool zsh zsh; tool groff groff-base
     tool chromium chromium; tool chromedriver chromium-driver; needs_promtool=true
-    package libclang-rt-14-dev ;;
+    package libclang-rt-14-dev e2fsprogs xfsprogs mount ;;
   lint)
     tool clang-tidy-14 clang-tidy-14; tool shellcheck shellcheck; tool python3 python3; package ca-certificates
     python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
