@@ -158,6 +158,7 @@ class Disk:
         The blocks become the only holes of the image, and the memory that holds it has no room to fill them."""
         with opened(path) as fd:
             self._assert_own(fd)
+        pathlib.Path(path).read_bytes()  # into the page cache, which hides the zeros
         with opened(self.image, os.O_RDWR) as image:
             os.posix_fallocate(image, 0, self.size)
             saved = {at: os.pread(image, length, at) for at, length in extents(path)}

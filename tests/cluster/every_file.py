@@ -1,0 +1,195 @@
+#!/usr/bin/env python3
+"""Every file of one node's store, with every damage: the node starts, leads and takes sends, and all nodes pass the audit.
+
+The files are those that the store has after messages of every kind, so none is listed here. A run makes a few trials that its seed
+picks; with --minutes it goes on, through each kind of file before a second one of a kind. TENON_TRIALS=REGEX makes just those
+whose names match."""
+import collections
+import copy
+import functools
+import os
+import random
+import re
+import shutil
+import sys
+import time
+from pathlib import Path
+
+sys.dont_write_bytecode = True
+
+import harness  # noqa: E402
+from harness import GONE, arguments, case, remoting, runner  # noqa: E402
+from pop_client import Consumer, ok  # noqa: E402
+from setups import Alone, RaftGroup, SyncPair  # noqa: E402
+from workload import BUSY, Workload, eventually, expect  # noqa: E402
+
+CONFIG = {"query": {"flush_consumer_offset_ms": 100},
+          "storage": {"options": {"queue_file_bytes": 1000, "index_items": 150, "checksum_interval": "50ms", "scrub_interval": "200ms",
+                                  "queue_flush_interval": "50ms", "queue_ext_file": "64KiB"}}}
+# The setup, the node that is damaged, the number of trials in a short run, and the files that it has no other source for.
+Target = collections.namedtuple("Target", "setup node trials originals")
+TARGETS = {
+    "alone": Target(Alone, 0, 6, r"commitlog/.*|config/(topics|subscriptionGroup|consumerOffset|lmqConsumerOffset)\.json"),
+    "master": Target(SyncPair, 0, 2, r"commitlog/.*"),
+    "slave": Target(SyncPair, 1, 2, ""),
+    "raft": Target(RaftGroup, 1, 3, ""),
+}
+NOT_DERIVED = r"commitlog/.*|queue_origins|config/role\.json"
+DAMAGES = ("delete", "truncate", "zero-tail", "flip", "older")
+ENDINGS = ("killed", "stopped")
+LATE_TOPIC, COMMITTED = "Late", 17
+
+
+def damaged(content, older, damage, rng):
+    """The new content; None for no file. Files are made at their full size, so this aims at the part before the last zeros."""
+    used = len(content.rstrip(b"\0"))
+    if damage in ("delete", "older"):
+        return None if damage == "delete" else older
+    if not used:
+        return content
+    at = rng.randrange(used)
+    if damage == "flip":
+        return content[:at] + bytes([content[at] ^ 1 << rng.randrange(8)]) + content[at + 1:]
+    kept = content[:rng.choice((0, at, at, max(used - 20, 0), max(used - 20, 0)))]
+    return kept if damage == "truncate" else kept.ljust(len(content), b"\0")
+
+
+def contents(store):
+    return {str(path.relative_to(store)): path.read_bytes() for path in sorted(Path(store).rglob("*")) if path.is_file()}
+
+
+def kind_of(file):
+    return re.sub(r"\d{10,}", "*", file)
+
+
+class Bench:
+    """A setup with a history, and copies of its stores from which each trial begins."""
+
+    def __init__(self, ctx, target, seed):
+        self.target, self.seed = target, seed
+        self.setup = target.setup(ctx, harness.merged(CONFIG, {"storage": {"options": {"queue_ext": seed % 2 == 0}}}))
+        self.victim, self.workload, self.copies = self.setup.nodes[target.node], Workload(), {}
+        rng = random.Random(seed)
+        self.setup.set_clock("hour-behind")
+        self.setup.form()
+        self.setup.settle()
+        self.workload.prepare(self.setup.master())
+        self.live(rng, rounds=2, offset=3)
+        self.stop()
+        self.older = contents(self.victim.store)
+        self.live(rng, rounds=10, offset=9)
+        self.setup.master().create_topic(LATE_TOPIC)
+        self.setup.set_clock(None)
+        self.live(rng, rounds=1, offset=COMMITTED, quiet_too=False)
+        self.stop()
+        self.keep_copies("stopped")
+        self.live(rng, rounds=1, offset=COMMITTED, quiet_too=False)
+        self.setup.kill()
+        self.keep_copies("killed")
+
+    def live(self, rng, rounds, offset, quiet_too=True):
+        self.setup.start()
+        self.setup.settle()
+        master = self.setup.master()
+        for i in range(rounds):
+            self.workload.send_each_kind(master, rng, quiet_too and i < 2)
+        consumer = Consumer(master, "Popping", BUSY)
+        self.workload.pop_on(consumer)
+        consumer.close()
+        ok(master.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Rejecting", "topic": BUSY, "queueId": 0, "commitOffset": offset}))
+        self.setup.settle()
+        for n in self.setup.nodes:  # until then only a record's body has a check
+            end = n.end()
+            harness.wait_for("the log has checksums", lambda: int(n.runtime()["storeChecksumOffset"]) >= end)
+
+    def stop(self):
+        master = self.setup.master()
+        for n in sorted(self.setup.nodes, key=lambda n: n is master):
+            n.stop()
+
+    def keep_copies(self, ending):
+        stores = {n: shutil.copytree(n.store, f"{n.store}-{ending}") for n in self.setup.nodes}
+        self.copies[ending] = (stores, copy.deepcopy(self.workload))
+
+    def trials(self):
+        """(name, ending, file, new content) of each that changes something."""
+        found = []
+        for ending in ENDINGS:
+            numbers = collections.Counter()
+            for file, content in contents(self.copies[ending][0][self.victim]).items():
+                numbers[kind_of(file)] += 1
+                for damage in () if re.fullmatch(self.target.originals, file) else DAMAGES:
+                    name = f"{ending}:{damage}:{kind_of(file).replace('*', f'#{numbers[kind_of(file)]}')}"
+                    rng = random.Random(f"{self.seed} {type(self.setup).__name__} {self.target.node} {name}")
+                    if (new := damaged(content, self.older.get(file, content), damage, rng)) != content:
+                        found.append((rng.random(), (damage, re.sub(r"/.*/", "/", kind_of(file))), (name, ending, file, new)))
+        turns, ordered = collections.Counter(), []
+        for lot, kind, trial in sorted(found):
+            turns[kind] += 1
+            ordered.append((turns[kind], lot, trial))
+        return [trial for _, _, trial in sorted(ordered)]
+
+    def attempt(self, name, ending, file, content):
+        stores, workload = self.copies[ending][0], copy.deepcopy(self.copies[ending][1])
+        for n, store in stores.items():
+            shutil.rmtree(n.store)
+            shutil.copytree(store, n.store)
+            os.truncate(n.log_path, 0)
+        path = Path(self.victim.store, file)
+        path.unlink() if content is None else path.write_bytes(content)
+        # A start cannot read everything. All other damage it must find without the scrub.
+        self.victim.config["storage"]["options"]["scrub_rate"] = "8MiB" if ":flip:" in name or file.startswith("commitlog") else "0B"
+        self.setup.set_clock(None)
+        for n in self.setup.nodes:
+            if n is not self.victim:
+                n.start()
+        self.start_victim(file)
+        self.setup.settle()
+        self.setup.lead(self.victim)
+        workload.send_each_kind(self.victim, random.Random(name))
+        eventually("the tables", self.audit_tables)
+        self.setup.audit_to_the_end(workload)
+
+    def start_victim(self, file):
+        """It may refuse only for a file that cannot be derived, and must then say what to move away."""
+        while True:
+            try:
+                return self.victim.start()
+            except AssertionError:
+                refusal = self.victim.output().splitlines()[-1].replace(self.victim.store + "/", "")
+            assert re.fullmatch(NOT_DERIVED, file), f"it does not start: {refusal}"
+            named = [other for other in contents(self.victim.store) if kind_of(other) == kind_of(file) and other in refusal]
+            assert named and "move" in refusal, f"it does not start, and names no remedy: {refusal}"
+            Path(self.victim.store, named[-1]).unlink()
+
+    def audit_tables(self):
+        for i, n in enumerate(self.setup.nodes, 1):
+            expect(LATE_TOPIC in n.topics(), f"node {i} lacks a topic")
+            a = n.call(remoting.QUERY_OFFSET, {"consumerGroup": "Rejecting", "topic": BUSY, "queueId": 0})
+            expect(a.ext.get("offset") == str(COMMITTED), f"node {i} has the offset {a.ext} {a.remark}, not {COMMITTED}")
+
+
+def every_file(ctx, target):
+    end, pattern = time.monotonic() + 60 * arguments.minutes, os.environ.get("TENON_TRIALS", "")
+    bench = Bench(ctx, target, runner.seed_of_run())
+    trials, made = [trial for trial in bench.trials() if re.search(pattern, trial[0])], 0
+    assert trials, f"no trial matches {pattern}"
+    for trial in trials:
+        began = time.monotonic()
+        if began > end if arguments.minutes else made == target.trials and not pattern:
+            break
+        made, complaints = made + 1, []
+        try:
+            harness.explaining(lambda _: bench.attempt(*trial))(ctx)
+        except (AssertionError, *GONE) as e:
+            complaints = [f"TENON_SEED={bench.seed}: {e!r}"]
+            bench.setup.kill()
+        ctx.sub(trial[0], complaints, time.monotonic() - began)
+    return f"made {made} of {len(trials)} trials"
+
+
+for label, chosen in TARGETS.items():
+    case(label)(functools.partial(every_file, target=chosen))
+
+if __name__ == "__main__":
+    sys.exit(harness.main(__doc__))
