@@ -13,6 +13,7 @@
 #include "tables/topics.h"
 
 #include "tenon/base/clock.h"
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/broker/config.h"
 #include "tenon/net/rpc_client.h"
@@ -115,8 +116,8 @@ void push_reset(const GroupOffsetDeps& s,
     s.calls.oneway(member.connection, std::move(c));
   }
   log_info("broker",
-           "offsets reset group=\"{}\" topic={} timestamp={} members={}",
-           reset.group,
+           "offsets reset group={} topic={} timestamp={} members={}",
+           quote_text(reset.group),
            reset.topic,
            reset.time_ms,
            members.size());
@@ -260,9 +261,9 @@ Reply clone_offset(const GroupOffsetDeps& s, const Request& request) {
     const bool wanted = offline || !s.consumers.has_left(from.value(), topic);
     if (!known || !wanted) {
       log_info("broker",
-               "offsets not cloned from=\"{}\" to=\"{}\" topic={} known={}",
-               excerpt(from.value()),
-               to.value(),
+               "offsets not cloned from={} to={} topic={} known={}",
+               quote_text(excerpt(from.value())),
+               quote_text(to.value()),
                excerpt(topic),
                known);
       continue;

@@ -8,6 +8,7 @@
 #include "requests/store_view.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/broker/config.h"
 #include "tenon/net/rpc_client.h"
@@ -129,7 +130,8 @@ class StatusRound {
   void answered(const std::string& client_id, const Result<net::RpcAnswer>& answer) {
     const std::scoped_lock lock(mutex_);
     if (answer.has_error() || answer.value().command->code != Code::kSuccess) {
-      log_info("broker", "a consumer did not tell its offsets client={}", client_id);
+      log_info(
+          "broker", "a consumer did not tell its offsets client={}", quote_if_needed(client_id));
     } else if (auto one = proto::decode_consumer_status(as_text(answer.value().command->body));
                one.has_value()) {
       status_.clients[client_id] = std::move(one.value().queues);

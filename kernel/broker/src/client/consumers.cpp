@@ -4,6 +4,7 @@
 #include "client/client_ids.h"
 #include "tables/limits.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 
 #include <fmt/format.h>
@@ -161,9 +162,9 @@ bool Consumers::update_channel(Group& group, std::string_view name, const Regist
       twin != group.channels.end()) {
     log_warn("broker",
              "two members of a group have one client id, so both consume the same queues; give "
-             "each its own instance name group=\"{}\" client={} peer={} other={}",
-             name,
-             who.client_id,
+             "each its own instance name group={} client={} peer={} other={}",
+             quote_text(name),
+             quote_if_needed(who.client_id),
              proto::to_string(who.connection->peer()),
              proto::to_string(twin->second.connection->peer()));
   }
@@ -208,18 +209,18 @@ std::string Consumers::check_mismatch(std::string_view name, Group& group) {
   group.mismatch = mismatch;
   if (!mismatch) {
     mismatched_.fetch_sub(1, std::memory_order_relaxed);
-    return fmt::format("members of a group subscribe the same again group=\"{}\"", name);
+    return fmt::format("members of a group subscribe the same again group={}", quote_text(name));
   }
   mismatched_.fetch_add(1, std::memory_order_relaxed);
   mismatch_total_.fetch_add(1, std::memory_order_relaxed);
   return fmt::format(
-      "members of a group subscribe differently and take messages from each other group=\"{}\" "
-      "client={} wants=\"{}\" other={} wants=\"{}\"",
-      name,
-      first->client_id,
-      excerpt(describe(*first->wanted), 1024),
-      other->client_id,
-      excerpt(describe(*other->wanted), 1024));
+      "members of a group subscribe differently and take messages from each other group={} "
+      "client={} wants={} other={} wants={}",
+      quote_text(name),
+      quote_if_needed(first->client_id),
+      quote_text(excerpt(describe(*first->wanted), 1024)),
+      quote_if_needed(other->client_id),
+      quote_text(excerpt(describe(*other->wanted), 1024)));
 }
 
 void Consumers::add_members(const Group& group, Targets& targets) {
@@ -259,12 +260,14 @@ Consumers::SubscriptionChange Consumers::update_subscriptions(Group& group,
       subscription->filter = std::move(filter).value();
     } else {
       subscription->filter_broken = true;
-      log_warn("broker",
-               "subscription with an unusable expression, its pulls are rejected group=\"{}\" "
-               "topic={} reason=\"{}\"",
-               data.group,
-               wanted.topic,
-               std::string_view(filter.error().detail).substr(0, filter.error().detail.find('\n')));
+      log_warn(
+          "broker",
+          "subscription with an unusable expression, its pulls are rejected group={} "
+          "topic={} reason={}",
+          quote_text(data.group),
+          quote_if_needed(wanted.topic),
+          quote_text(
+              std::string_view(filter.error().detail).substr(0, filter.error().detail.find('\n'))));
     }
     group.subscriptions.insert_or_assign(wanted.topic, std::move(subscription));
     change.topics = change.topics || !known;
@@ -411,9 +414,9 @@ std::vector<net::ConnectionPtr> Consumers::expire(std::int64_t before_ms, bool n
         if (channel.last_update_ms < before_ms) {
           log_warn("broker",
                    "consumer dropped: no heartbeat for channel_expired_ms; check whether the "
-                   "client hangs or its network is down group=\"{}\" client={}",
-                   name,
-                   channel.client_id);
+                   "client hangs or its network is down group={} client={}",
+                   quote_text(name),
+                   quote_if_needed(channel.client_id));
           expired.push_back(channel.connection);
         }
       }

@@ -3,6 +3,7 @@
 #include "tables/light_topics.h"
 #include "tables/limits.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 
 #include <algorithm>
@@ -44,9 +45,9 @@ void fit_offsets(const Log& log, const Topics& topics, Offsets& offsets) {
       if (++fitted <= kFittedOffsetsLogged) {
         log_warn("broker",
                  "a committed offset is beyond the end of its queue, which has lost messages or "
-                 "was deleted; the group continues at the end group=\"{}\" topic={} queue={} "
+                 "was deleted; the group continues at the end group={} topic={} queue={} "
                  "offset={} end={}",
-                 excerpt(group),
+                 quote_text(excerpt(group)),
                  excerpt(topic),
                  queue_id,
                  offset,
@@ -71,8 +72,8 @@ void drop_earlier_offsets(const Log& log, std::string_view topic, Offsets& offse
         })) {
       offsets.remove(group, topic);
       log_warn("broker",
-               "offsets of an earlier topic of this name are dropped group=\"{}\" topic={}",
-               excerpt(group),
+               "offsets of an earlier topic of this name are dropped group={} topic={}",
+               quote_text(excerpt(group)),
                excerpt(topic));
     }
   }

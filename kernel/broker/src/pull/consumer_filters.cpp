@@ -2,6 +2,7 @@
 
 #include "tables/limits.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/properties.h"
@@ -209,11 +210,11 @@ Result<FilterPtr> ConsumerFilters::subscribe(std::string_view group,
     next->bits = bloom_.positions(group, data.topic);
     next->compiled = std::move(compiled).value();
     log_info("broker",
-             "expression of a group group=\"{}\" topic={} type={} text=\"{}\"",
-             group,
-             data.topic,
-             data.expression_type,
-             excerpt(data.sub_string, 1024));
+             "expression of a group group={} topic={} type={} text={}",
+             quote_text(group),
+             quote_if_needed(data.topic),
+             quote_if_needed(data.expression_type),
+             quote_text(excerpt(data.sub_string, 1024)));
   }
   put_locked(next);
   publish_locked();
@@ -410,10 +411,10 @@ Result<> ConsumerFilters::read(std::string_view text) {
       auto compiled = filters_.compile(filter->type, filter->expression);
       if (compiled.has_error() || is_tag(filter->type)) {
         log_warn("broker",
-                 "expression of a group forgotten group=\"{}\" topic={} reason=\"{}\"",
-                 group,
+                 "expression of a group forgotten group={} topic={} reason={}",
+                 quote_text(group),
                  topic,
-                 compiled.has_error() ? compiled.error().detail : "only tags");
+                 quote_text(compiled.has_error() ? compiled.error().detail : "only tags"));
         continue;
       }
       filter->compiled = std::move(compiled).value();

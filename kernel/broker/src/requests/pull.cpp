@@ -4,6 +4,7 @@
 #include "tables/limits.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/json.h"
@@ -581,7 +582,7 @@ void PullProcessor::report_moved(const PullHeader& header, std::int64_t next_off
         s_.log.put(m);
       });
   if (!taken) {
-    log_debug("broker", "offset event dropped group=\"{}\"", header.group);
+    log_debug("broker", "offset event dropped group={}", quote_text(header.group));
   }
 }
 

@@ -4,6 +4,7 @@
 #include "tables/limits.h"
 #include "tables/table_load.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 
 #include <array>
@@ -143,7 +144,7 @@ GroupPtr Groups::find_or_create(std::string_view name) {
     }
     created = change_own_locked({.name = std::string(name)});
   }
-  log_info("broker", "consumer group created group=\"{}\"", name);
+  log_info("broker", "consumer group created group={}", quote_text(name));
   if (listener_) {
     listener_();
   }
@@ -162,8 +163,9 @@ Result<> Groups::update(std::vector<proto::SubscriptionGroupConfig> configs) {
       }
     }
     for (proto::SubscriptionGroupConfig& config : configs) {
-      log_info(
-          "broker", "consumer group set group=\"{}\"", excerpt(config.name, limit::kGroupBytes));
+      log_info("broker",
+               "consumer group set group={}",
+               quote_text(excerpt(config.name, limit::kGroupBytes)));
       change_own_locked(std::move(config));
     }
   }
@@ -182,9 +184,9 @@ Result<> Groups::change_attributes(std::string_view name, std::string_view chang
     TENON_TRY(apply_attribute_changes(parsed, config));
     TENON_TRY(check_group_settings(config));
     log_info("broker",
-             "consumer group changed group=\"{}\" attributes=\"{}\"",
-             excerpt(name, limit::kGroupBytes),
-             excerpt(changes, limit::kGroupBytes));
+             "consumer group changed group={} attributes={}",
+             quote_text(excerpt(name, limit::kGroupBytes)),
+             quote_text(excerpt(changes, limit::kGroupBytes)));
     change_own_locked(std::move(config));
   }
   return persist();
@@ -198,7 +200,9 @@ Result<bool> Groups::remove(std::string_view name) {
     if (old != nullptr) {
       groups_.erase(name);
       commit_locked('-', *old);
-      log_info("broker", "consumer group deleted group=\"{}\"", excerpt(name, limit::kGroupBytes));
+      log_info("broker",
+               "consumer group deleted group={}",
+               quote_text(excerpt(name, limit::kGroupBytes)));
     }
   }
   TENON_TRY(persist());  // also when a removal that failed here is repeated

@@ -1,5 +1,6 @@
 #include "core.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/base/memory.h"
 #include "tenon/feature/put.h"
@@ -153,10 +154,10 @@ bool Core::expire(Window& window, std::int64_t min_offset, std::string_view caus
   totals.expired += unsettled + static_cast<std::uint64_t>(unread);
   if (may_log(expired_quiet_ms_)) {
     log_warn("broker",
-             "{} messages that a POP group had not acknowledged group=\"{}\" "
+             "{} messages that a POP group had not acknowledged group={} "
              "topic={} queue={} delivered={} not_delivered={}",
              cause,
-             window.place().group,
+             quote_text(window.place().group),
              window.stored_topic(),
              window.place().source.queue_id,
              unsettled,

@@ -3,6 +3,7 @@
 #include "host_calls.h"
 #include "pop_service.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/topics.h"
 
@@ -79,8 +80,10 @@ Result<> JavaImport::adopt(const Unacknowledged& found, PopService& service) con
   }
   std::erase_if(by_group, [](const auto& entry) { return entry.second == 0; });
   for (const auto& [group, count] : by_group) {
-    log_info(
-        "pop", "unacknowledged messages taken over from RocketMQ group={} count={}", group, count);
+    log_info("pop",
+             "unacknowledged messages taken over from RocketMQ group={} count={}",
+             quote_if_needed(group),
+             count);
   }
   return by_group.empty() ? ok() : service.flush();
 }

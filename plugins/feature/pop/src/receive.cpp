@@ -3,6 +3,7 @@
 #include "batch.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/properties.h"
@@ -245,14 +246,13 @@ class Harvest {
     delivery.due_ms = core_.now_ms + kRetryUnreadableMs;
     ledger_.hold(window, offset, delivery);
     if (core_.may_log(core_.unreadable_quiet_ms)) {
-      log_error(
-          "broker",
-          "a message cannot be {} and stays unsettled group=\"{}\" topic={} queue={} offset={}",
-          why == TENON_FULL ? "stored as a dead letter" : "read for a pop",
-          request_.group,
-          window.stored_topic(),
-          window.place().source.queue_id,
-          offset);
+      log_error("broker",
+                "a message cannot be {} and stays unsettled group={} topic={} queue={} offset={}",
+                why == TENON_FULL ? "stored as a dead letter" : "read for a pop",
+                quote_text(request_.group),
+                window.stored_topic(),
+                window.place().source.queue_id,
+                offset);
     }
   }
 

@@ -1,5 +1,6 @@
 #include "settle.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 
 #include <fmt/format.h>
@@ -65,8 +66,8 @@ Outcome skip(Core& core, Window& window, std::int64_t offset) {
   core.ledger->advance(window, offset + 1);
   core.wake(window.place());
   log_info("broker",
-           "a message is skipped group=\"{}\" topic={} queue={} offset={}",
-           window.place().group,
+           "a message is skipped group={} topic={} queue={} offset={}",
+           quote_text(window.place().group),
            window.stored_topic(),
            window.place().source.queue_id,
            offset);

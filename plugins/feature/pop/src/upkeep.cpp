@@ -2,6 +2,7 @@
 
 #include "lite.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 
 #include <algorithm>
@@ -82,8 +83,8 @@ void sweep(Core& core) {
       // A pull consumer begins at the oldest unsettled message, so its commits leave out none.
       if (committed >= 0 && idle_ms >= core.options.lease_ms) {
         log_info("broker",
-                 "a group has changed from POP to pulls group=\"{}\" topic={} queue={}",
-                 window->place().group,
+                 "a group has changed from POP to pulls group={} topic={} queue={}",
+                 quote_text(window->place().group),
                  window->stored_topic(),
                  window->place().source.queue_id);
         core.ledger->retire(*window);

@@ -1,5 +1,6 @@
 #include "txn_requests.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/fields.h"
 #include "tenon/proto/message.h"
@@ -73,7 +74,7 @@ Reply end_transaction(TxnService& service, const Request& request) {
   if (done.result != EndResult::kDone) {
     log_debug("broker",
               "decision about a transaction refused group={} half_offset={} phys={} result={}",
-              end.group,
+              quote_if_needed(end.group),
               end.table_offset,
               end.log_offset,
               static_cast<int>(done.result));

@@ -2,6 +2,7 @@
 // (spec: broker §13.3 to §13.5; plug-in ABI §17).
 #include "txn_service.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/put.h"
 
@@ -182,7 +183,7 @@ bool TxnService::give_up(Round& round, const Candidate& c, std::uint32_t what) {
              "a check plug-in may not commit by itself, transaction moved aside instead topic={} "
              "group={} half_offset={}",
              c.half.real_topic,
-             c.half.group,
+             quote_if_needed(c.half.group),
              c.offset);
     what = TENON_EXHAUSTED_TOPIC;
   }
@@ -212,7 +213,7 @@ bool TxnService::give_up(Round& round, const Candidate& c, std::uint32_t what) {
            "transaction given up how={} topic={} group={} half_offset={} checks={}",
            what,
            c.half.real_topic,
-           c.half.group,
+           quote_if_needed(c.half.group),
            c.offset,
            c.half.checks);
   if (what == TENON_EXHAUSTED_TOPIC) {
