@@ -278,8 +278,8 @@ class Client(Connection):
     def send(self, topic, body=b"hello", properties=None, system=None):
         return self.call("SendMessage", {1: message(topic, body, properties, system)})
 
-    def end_transaction(self, topic, transaction_id, commit=True):
-        return self.call("EndTransaction", {1: {2: topic}, 2: "ID", 3: transaction_id, 4: 1 if commit else 2, 5: 1})
+    def end_transaction(self, topic, transaction_id, commit=True, message_id=""):
+        return self.call("EndTransaction", {1: {2: topic}, 2: message_id, 3: transaction_id, 4: 1 if commit else 2, 5: 1})
 
     def start_receive(self, topic, group, wait=0, count=32, broker="broker-a", lease=False, more=None, headers=None):
         invisible = {6: 1} if lease else {5: duration(3600)}

@@ -194,7 +194,7 @@ def check_checksums(scratch):
 
 def check_checkpoints(scratch, printer):
     """A feature that gets no checkpoint reads the log instead, which no client can see. So print_checkpoints.cpp takes their place."""
-    saved = [line.split() for line in (scratch / "store/config/serviceProgress").read_text().splitlines()[1:]]
+    saved = [line.split() for line in (scratch / "store/config/serviceProgress").read_text().splitlines()[1:] if not line.startswith("#")]
     assert {name for name, *_ in saved} >= {"delay", "pop", "timer", "transactions"}, saved
     kinds = " ".join(f"{name} {len(values)}" for name, _position, _sum, *values in saved)
     without = [f"tenon.feature.{name}" for name in ("delay", "pop", "timer", "transaction")]

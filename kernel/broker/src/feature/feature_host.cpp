@@ -98,6 +98,9 @@ tenon_status FeatureHost::topic(std::string_view name,
   if (mode == TENON_TOPIC_CREATE_DURABLY) {
     if (const auto written = d_.topics.persist(); written.has_error()) {
       log_error("broker", "topics not written reason=\"{}\"", written.error().detail);
+      if (!d_.log.commits()) {  // else the log has it ahead of its messages
+        return TENON_IO;
+      }
     }
   }
   info.queue_count = found->config().write_queue_count;

@@ -1,5 +1,7 @@
 #include "feature/progress_file.h"
 
+#include "tenon/base/crc32.h"
+#include "tenon/base/endian.h"
 #include "tenon/base/json_file.h"
 #include "tenon/base/log.h"
 #include "tenon/host/call.h"
@@ -27,6 +29,13 @@ bool is_worth_saving(const CheckpointKind& kind, const Checkpoint& safe, const P
   }
   return (kind.flags & TENON_CHECKPOINT_LAZY) != 0 ? before->second.at != safe.at
                                                    : before->second != safe;
+}
+
+/// The last line of the file. Releases up to 1.1.0 write none, and take it for an unknown feature's.
+constexpr std::string_view kProgressSeal = "#crc32 ";
+
+std::string sealed_progress(std::string_view text) {
+  return fmt::format("{}{}{:08x}\n", text, kProgressSeal, crc32(as_bytes(text)));
 }
 
 }  // namespace
@@ -59,7 +68,11 @@ Result<> ProgressFile::add(const Feature& feature) {
 void ProgressFile::load() {
   const std::scoped_lock lock(mutex_);
   const auto loaded = load_json_file(file_, [this](std::string_view text) -> Result<> {
-    TENON_TRY(written_, decode_progress(text, kinds_));
+    const std::string_view lines = text.substr(0, text.find(kProgressSeal));
+    if (lines != text && sealed_progress(lines) != text) {
+      return Error{Errc::kCorrupt, "it does not fit its checksum"};
+    }
+    TENON_TRY(written_, decode_progress(lines, kinds_));
     return ok();
   });
   if (loaded.has_error()) {
@@ -136,7 +149,8 @@ void ProgressFile::persist() {
     fresh.push_back(is_new ? &(now.checkpoints[line.kind.name] = std::move(*safe)) : nullptr);
   }
   if (now != written_) {
-    if (const auto written = save_json_file(file_, encode_progress(now)); written.has_error()) {
+    if (const auto written = save_json_file(file_, sealed_progress(encode_progress(now)));
+        written.has_error()) {
       log_error("broker",
                 "the progress of delays, timers and transactions is not written, the next start "
                 "reads more of the log reason=\"{}\"",

@@ -68,13 +68,19 @@ bool Broker::has_topic(std::string_view name) const noexcept {
   return api_.topic(api_.ctx, plugin::str(name), TENON_TOPIC_FIND, &info) >= 0;
 }
 
-tenon_topic_info Broker::ensure_topic(std::string_view name,
-                                      std::uint32_t mode,
-                                      std::int32_t queue_count,
-                                      std::int32_t sys_flag) const noexcept {
-  tenon_topic_info info{sizeof info, queue_count, proto::kPermRead | proto::kPermWrite, sys_flag};
+tenon_topic_info Broker::ensure_topic(std::string_view name, std::uint32_t mode) const noexcept {
+  tenon_topic_info info{sizeof info, 1, proto::kPermRead | proto::kPermWrite, 0};
   api_.topic(api_.ctx, plugin::str(name), mode, &info);
   return info;
+}
+
+std::optional<tenon_topic_info> Broker::durable_topic(std::string_view name,
+                                                      std::int32_t queue_count,
+                                                      std::int32_t sys_flag) const noexcept {
+  tenon_topic_info info{sizeof info, queue_count, proto::kPermRead | proto::kPermWrite, sys_flag};
+  const tenon_status status =
+      api_.topic(api_.ctx, plugin::str(name), TENON_TOPIC_CREATE_DURABLY, &info);
+  return status < 0 ? std::nullopt : std::optional(info);
 }
 
 void Broker::count(std::string_view item,

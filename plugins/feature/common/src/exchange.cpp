@@ -1,6 +1,7 @@
 #include "tenon/feature/exchange.h"
 
 #include "tenon/feature/broker.h"
+#include "tenon/proto/properties.h"
 #include "tenon/record/convert.h"
 
 #include <span>
@@ -20,6 +21,21 @@ Request::Request(const tenon_exchange& exchange)
 
 bool Request::may_use(std::int64_t phys) const noexcept {
   return exchange_.authorize(exchange_.ctx, static_cast<std::uint64_t>(phys)) >= 0;
+}
+
+bool is_id_of(std::string_view id, const proto::MessageView& message) {
+  bool has_key = false;
+  for (proto::PropertyIterator it(message.properties); it.next();) {
+    const bool is_key = it.name() == proto::prop::kUniqKey;
+    if ((is_key || it.name() == proto::prop::kOriginMessageId) && it.value() == id) {
+      return true;
+    }
+    has_key = has_key || is_key;
+  }
+  // Trap: some clients name the offset message id, which only repeats the position.
+  const auto position = proto::parse_offset_message_id(id);
+  return !has_key || id.empty() ||
+         (position.has_value() && position.value().phys_offset == message.phys_offset);
 }
 
 tenon_status respond(tenon_exchange& exchange, const Reply& reply) noexcept {

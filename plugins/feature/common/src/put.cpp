@@ -60,7 +60,9 @@ tenon_status set_aside(Broker& broker,
   if (!log.writable()) {
     return TENON_NOT_LEADER;
   }
-  broker.ensure_topic(kUndeliverableTopic, TENON_TOPIC_CREATE_DURABLY);
+  if (!broker.durable_topic(kUndeliverableTopic)) {
+    return TENON_IO;
+  }
   proto::MessageRecord m = copy_of(message);
   m.topic = kUndeliverableTopic;
   m.prepared_offset = mark;

@@ -46,14 +46,15 @@ Result<SendBack> parse(const Request& request) {
 struct Target {
   std::string name{};
   tenon_topic_info info{};
+  bool durable = false;
 };
 
 Target ensure_target(const Broker& broker,
                      std::string name,
                      std::int32_t queue_count,
                      std::int32_t sys_flag) {
-  const auto info = broker.ensure_topic(name, TENON_TOPIC_CREATE_DURABLY, queue_count, sys_flag);
-  return {std::move(name), info};
+  const auto info = broker.durable_topic(name, queue_count, sys_flag);
+  return {std::move(name), info.value_or(tenon_topic_info{}), info.has_value()};
 }
 
 /// Java's PutMessageStatus.
@@ -218,7 +219,7 @@ std::optional<Reply> check(const Broker& broker,
                         std::string(proto::kRetryPrefix).append(back.group),
                         group.retry_queue_count,
                         back.unit_mode ? kUnitSub : 0);
-  if ((topic.info.perm & proto::kPermWrite) == 0) {
+  if (topic.durable && (topic.info.perm & proto::kPermWrite) == 0) {
     return Reply{Code::kNoPermission,
                  fmt::format("the topic[{}] sending message is forbidden", topic.name)};
   }
@@ -250,6 +251,11 @@ Reply send_back(Broker& broker, const record::DelayLevels& levels, const Request
   if ((original->sys_flag & proto::sys_flag::kInnerBatch) != 0) {
     return {Code::kSystemError, "MESSAGE_ILLEGAL"};
   }
+  if (!is_id_of(request.command.field("originMsgId").value_or(""), *original)) {
+    return {Code::kSystemError,
+            fmt::format("look message by offset failed, {}: the message there has another id",
+                        back.offset)};
+  }
   const std::int32_t max = request.command.version >= kVersionWithMax && back.max_reconsume_times
                                ? *back.max_reconsume_times
                                : group.retry_max_times;
@@ -270,6 +276,10 @@ Reply send_back(Broker& broker, const record::DelayLevels& levels, const Request
                          std::clamp(original->reconsume_times, 0, levels.max_level()));
   } else {
     level = levels.clamp(back.delay_level);
+  }
+  if (!topic.durable) {
+    return {Code::kSystemError,
+            fmt::format("the topic {} cannot be written to the broker's disk", topic.name)};
   }
   const tenon_append_result result = RetryCopy(broker.log(), *original, topic).store(level);
   if (result.status < 0) {

@@ -125,8 +125,8 @@ tenon_status Core::bury(Window& window, const Stored& record) {
       earlier_attempts(window, original) + window.find(record.offset)->attempts, INT32_MAX));
   tenon_status status = TENON_INVALID;
   if (record::can_store_topic(topic)) {
-    if (catalog.topic(topic) == nullptr) {
-      broker.ensure_topic(topic, TENON_TOPIC_CREATE_DURABLY);
+    if (catalog.topic(topic) == nullptr && !broker.durable_topic(topic)) {
+      return TENON_IO;
     }
     status = feature::put_message(broker.log(), copy).status;
   }

@@ -4,6 +4,7 @@
 
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
+#include "tenon/feature/exchange.h"
 #include "tenon/feature/put.h"
 #include "tenon/proto/properties.h"
 
@@ -45,6 +46,9 @@ EndAnswer TxnService::end(const EndTransaction& request) {
   }
   if (record->phys_offset != request.log_offset) {
     return {EndResult::kLogOffsetWrong, 0, false};
+  }
+  if (!is_id_of(request.message_id, *record)) {
+    return {EndResult::kIdWrong, 0, false};
   }
   EndAnswer answer;
   tenon_half told{};

@@ -28,6 +28,8 @@ Reply answer(const EndAnswer& end) {
       return {Code::kSystemError, "The transaction state table offset wrong"};
     case EndResult::kLogOffsetWrong:
       return {Code::kSystemError, "The commit log offset wrong"};
+    case EndResult::kIdWrong:
+      return {Code::kSystemError, "the half message at this position has another msgId"};
     case EndResult::kPutFailed:
       break;
   }
@@ -49,8 +51,7 @@ Reply end_transaction(TxnService& service, const Request& request) {
     TENON_TRY(end.table_offset, need_long(c, "tranStateTableOffset"));
     TENON_TRY(end.log_offset, need_long(c, "commitLogOffset"));
     TENON_TRY(const auto state, need_int(c, "commitOrRollback"));
-    TENON_TRY(const auto id, need_text(c, "msgId"));
-    static_cast<void>(id);
+    TENON_TRY(end.message_id, need_text(c, "msgId"));
     return state;
   };
   const auto state = parse();

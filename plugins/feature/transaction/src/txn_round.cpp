@@ -226,7 +226,9 @@ bool TxnService::give_up(Round& round, const Candidate& c, std::uint32_t what) {
 
 /// With all its properties to the topic for given-up transactions (DefaultTransactionalMessageCheckListener).
 tenon_status TxnService::move_aside(const Half& half) {
-  broker_.ensure_topic(kCheckMaxTopic, TENON_TOPIC_CREATE);
+  if (!broker_.durable_topic(kCheckMaxTopic)) {
+    return TENON_IO;
+  }
   proto::MessageRecord m = record_of(half.record);
   m.properties = half.record.properties;
   m.topic = kCheckMaxTopic;

@@ -34,6 +34,7 @@ struct EndTransaction {
   std::int64_t table_offset = 0;  ///< queue offset of the half
   std::int64_t log_offset = 0;    ///< its position in the log
   bool commit = false;
+  std::string_view message_id{};
 };
 enum class EndResult : std::uint8_t {
   kDone,              ///< also when it was decided before
@@ -41,6 +42,7 @@ enum class EndResult : std::uint8_t {
   kGroupWrong,        ///< of another producer group
   kTableOffsetWrong,  ///< the half has another queue offset
   kLogOffsetWrong,
+  kIdWrong,   ///< the half message is lost, and another has its place
   kPutFailed  ///< the message could not be stored, see status; the transaction stays undecided
 };
 struct EndAnswer {
@@ -111,9 +113,9 @@ class TxnService {
   void find_commits_without_op(const ByPhys& undecided, std::uint64_t commits_from);
   // txn_decide.cpp; with the lock held
   EndAnswer decide(const Half& half, bool commit);
-  tenon_status store_commit(const Half& half, std::int64_t latest);
-  tenon_status note_decision(std::int64_t latest);
-  tenon_status write_ops(const std::vector<std::int64_t>& halves);
+  [[nodiscard]] tenon_status store_commit(const Half& half, std::int64_t latest);
+  [[nodiscard]] tenon_status note_decision(std::int64_t latest);
+  [[nodiscard]] tenon_status write_ops(const std::vector<std::int64_t>& halves);
   proto::MessageRecord op_record(std::string_view body) const;
   void op_stored(const tenon_append_result& result, std::int64_t highest_half);
   void write_op_later(std::int64_t latest);
@@ -139,7 +141,7 @@ class TxnService {
   bool online(Round& round, std::string_view group) const;
   void judge(Round& round, Candidate& c, std::uint32_t verdict, const tenon_half& half);
   bool give_up(Round& round, const Candidate& c, std::uint32_t what);
-  tenon_status move_aside(const Half& half);
+  [[nodiscard]] tenon_status move_aside(const Half& half);
   void pass_over(std::int64_t offset, const std::optional<proto::MessageView>& record);
   void requeue(Round& round, std::vector<Candidate>& list);
 

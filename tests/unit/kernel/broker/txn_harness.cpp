@@ -100,7 +100,7 @@ SentHalf send_half(Client& c, const TxnBroker&, std::int64_t born_ms, const Half
   CHECK(long_field(r, "queueId") == s.queue_id);
   const auto id = proto::parse_offset_message_id(text_field(r, "msgId"));
   REQUIRE(id.has_value());
-  return {long_field(r, "queueOffset"), id.value().phys_offset};
+  return {long_field(r, "queueOffset"), id.value().phys_offset, s.uniq_key};
 }
 
 proto::Command end_command(const SentHalf& half, std::int32_t state, std::string_view group) {
@@ -108,7 +108,7 @@ proto::Command end_command(const SentHalf& half, std::int32_t state, std::string
   c.code = proto::RequestCode::kEndTransaction;
   c.set("producerGroup", group).set("tranStateTableOffset", half.queue_offset);
   c.set("commitLogOffset", half.phys).set("commitOrRollback", std::int64_t{state});
-  c.set("fromTransactionCheck", "false").set("msgId", "0123456789ABCDEF");
+  c.set("fromTransactionCheck", "false").set("msgId", half.id);
   return c;
 }
 
@@ -137,7 +137,9 @@ std::optional<Question> question(Client& c, milliseconds limit) {
   }
   REQUIRE(notice->code == proto::RequestCode::kCheckTransactionState);
   Question q;
-  q.half = {long_field(*notice, "tranStateTableOffset"), long_field(*notice, "commitLogOffset")};
+  q.half = {long_field(*notice, "tranStateTableOffset"),
+            long_field(*notice, "commitLogOffset"),
+            text_field(*notice, "msgId")};
   q.body = notice->body;
   q.command = std::move(*notice);
   return q;

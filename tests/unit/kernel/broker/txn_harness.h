@@ -58,6 +58,7 @@ class TxnBroker {
 struct SentHalf {
   std::int64_t queue_offset = 0;
   std::int64_t phys = 0;
+  std::string id{};
 };
 struct HalfSpec {
   std::string topic = "T";

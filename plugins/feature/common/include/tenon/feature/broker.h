@@ -44,10 +44,12 @@ class Broker final : public Clock {
 
   bool has_topic(std::string_view name) const noexcept;
   /// The topic, created readable and writable if there is none. @param mode  TENON_TOPIC_CREATE...
-  tenon_topic_info ensure_topic(std::string_view name,
-                                std::uint32_t mode,
-                                std::int32_t queue_count = 1,
-                                std::int32_t sys_flag = 0) const noexcept;
+  tenon_topic_info ensure_topic(std::string_view name, std::uint32_t mode) const noexcept;
+  /// The same, durably. @return nothing if that fails: no message may be put there yet
+  [[nodiscard]] std::optional<tenon_topic_info> durable_topic(
+      std::string_view name,
+      std::int32_t queue_count = 1,
+      std::int32_t sys_flag = 0) const noexcept;
   void count(std::string_view item,
              std::string_view key,
              std::uint64_t value,

@@ -30,6 +30,10 @@ class Request {
   const tenon_exchange& exchange_;
 };
 
+/// Whether `id`, which a request names beside a log position, fits the message there. After a power
+/// cut or a fail-over another message may have taken the position. True if nothing can be compared.
+bool is_id_of(std::string_view id, const proto::MessageView& message);
+
 /// The members after `body` are those of tenon_exchange.
 struct Reply {
   std::int32_t code = proto::ResponseCode::kSuccess;

@@ -38,8 +38,8 @@ class Log : public record::LogReader {
               std::span<tenon_append_result> results,
               std::uint32_t flags = 0) noexcept;
   /// @return false: the next master may or may not have the records up to `end`
-  bool await_kept(std::uint64_t end) const noexcept;
-  bool wait_safe(std::uint64_t end, std::chrono::milliseconds timeout) const noexcept;
+  [[nodiscard]] bool await_kept(std::uint64_t end) const noexcept;
+  [[nodiscard]] bool wait_safe(std::uint64_t end, std::chrono::milliseconds timeout) const noexcept;
   /// @return nothing if the log does not have the bytes in front of the position
   std::optional<LogPoint> point_at(std::uint64_t position) const noexcept;
 

@@ -18,7 +18,9 @@ inline constexpr std::string_view kUndeliverableTopic = "TENON_UNDELIVERABLE";
 
 /// Appends one message to m.topic, which need not be in the table. Offsets and store time of `m` are
 /// ignored. Blocks while others append. @param flags  TENON_APPEND_...
-tenon_append_result put_message(Log& log, const proto::MessageRecord& m, std::uint32_t flags = 0);
+[[nodiscard]] tenon_append_result put_message(Log& log,
+                                              const proto::MessageRecord& m,
+                                              std::uint32_t flags = 0);
 
 /// The fields that a copy of a stored record takes over; topic, queue and properties are the caller's.
 proto::MessageRecord copy_of(const proto::MessageView& view) noexcept;
@@ -38,10 +40,10 @@ std::string_view aim_at_real_topic(proto::MessageRecord& m) noexcept;
 /// logged. Thread: one that may block on the disk.
 /// @param mark  prepared offset of the copy
 /// @return negative: nothing happened, try again later
-tenon_status set_aside(Broker& broker,
-                       const proto::MessageView& message,
-                       std::int64_t mark,
-                       std::string_view reason);
+[[nodiscard]] tenon_status set_aside(Broker& broker,
+                                     const proto::MessageView& message,
+                                     std::int64_t mark,
+                                     std::string_view reason);
 /// The reason for a put that was refused for good.
 inline constexpr std::string_view kRefusedByStore =
     "the store refuses it: too large for a log file, or its properties are too long";
