@@ -471,7 +471,10 @@ Result<Exchanged> import_topics(const std::string& root,
     // Without the lock a broker was started meanwhile, and has the messages already.
     if (const auto lock = WriteLock::take(root)) {
       import.take_back();
-      settings.put_back();
+      if (const auto restored = settings.put_back(); restored.has_error()) {
+        settled.error().detail +=
+            "; the former topics are not restored: " + restored.error().detail;
+      }
     }
   }
   return settled.error();

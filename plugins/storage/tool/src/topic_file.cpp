@@ -105,15 +105,17 @@ SavedSettings::SavedSettings(const std::string& root) {
   }
 }
 
-void SavedSettings::put_back() const {
+Result<> SavedSettings::put_back() const {
+  Result<> all = ok();
   for (const File& file : files_) {
     std::error_code ec;
     if (!file.content) {
       fs::remove(file.path, ec);
-    } else {
-      static_cast<void>(replace_file(file.path, *file.content));
+    } else if (auto written = replace_file(file.path, *file.content); written.has_error()) {
+      all = std::move(written);
     }
   }
+  return all;
 }
 
 }  // namespace tenon::store_tool

@@ -25,7 +25,7 @@ class SavedSettings {
  public:
   explicit SavedSettings(const std::string& root);
   /// What fails here leaves settings of topics without messages, which do no harm.
-  void put_back() const;
+  Result<> put_back() const;
 
  private:
   struct File {
