@@ -60,6 +60,7 @@ tenon_library(broker LAYER 4
     src/requests/send_answer.cpp
     src/requests/send_batch.cpp
     src/requests/send_check.cpp
+    src/requests/send_create.cpp
     src/requests/send_header.cpp
     src/requests/send_wait.cpp
     src/requests/store_view.cpp

@@ -21,7 +21,7 @@ def ha_status_and_delete(ctx):
     wait_for("they name the leader", lambda: all(status(f)["haClientRuntimeInfo"]["masterAddr"] == leader.address for f in followers))
     assert [status(node)["master"] for node in (leader, *followers)] == [True, False, False]
     done(followers[0].call(DELETE_TOPIC, {"topic": TOPIC}))
-    assert TOPIC in leader.topics()
+    assert TOPIC not in leader.topics()
     for node in (leader, followers[1]):
         done(node.call(DELETE_TOPIC, {"topic": TOPIC}))
     wait_for("the followers delete it", lambda: not any(TOPIC in f.topics() for f in followers))

@@ -544,6 +544,7 @@ void BrokerImpl::persist_soon() {
 }
 
 void BrokerImpl::persist_tables() {
+  metadata_->offset_check().repeat();
   log_unwritten({topics_.persist(),
                  groups_.persist(),
                  offsets_.persist(),

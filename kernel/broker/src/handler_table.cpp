@@ -52,7 +52,9 @@ Handlers handler_table(const Services& s) {
   add_summary_handler(table, s);
   add_locate_handler(table, s);
   add_position_handlers(table, s);
-  add_role_handlers(table, {s.config, s.clock, s.log, s.offsets, s.workers, s.metadata, s.role});
+  add_role_handlers(
+      table,
+      {s.config, s.clock, s.log, s.topics, s.offsets, s.consumers, s.workers, s.metadata, s.role});
   return table;
 }
 

@@ -64,6 +64,7 @@ Result<> set_offset(const GroupOffsetDeps& s,
                     std::int64_t offset) {
   s.offsets.clear_mark(group, topic, queue_id);
   TENON_TRY(s.offsets.commit_checked(group, topic, queue_id, offset));
+  s.offsets.note_reset({group, topic, queue_id});
   return s.features.offset_set({group, topic, queue_id}, offset);
 }
 

@@ -126,12 +126,6 @@ Reply delete_topic(const TopicDeps& s, const Request& request) {
   if (auto refused = refuse_name(s, name)) {
     return std::move(*refused);
   }
-  // Trap: 5.x tools ask every member of the group, in any order, and stop at the first error.
-  if (s.log.is_replica()) {
-    Reply reply;
-    reply.remark = "this broker is a slave; it deletes the topic when its master does";
-    return reply;
-  }
   const auto recorded = s.metadata.delete_topic(std::string(name));
   if (recorded.has_error()) {
     return system_error(recorded.error());
@@ -180,7 +174,9 @@ void add_topic_handlers(Handlers& table, const TopicDeps& s) {
   table[C::kUpdateAndCreateTopic] = {Run::kAdmin, handler(s, update_topic)};
   table[C::kUpdateAndCreateTopicList] = {Run::kAdmin, handler(s, update_topic_list)};
   table[C::kGetAllTopicConfig] = {Run::kAdmin, handler(s, all_topics), OnReplica::kServe};
-  table[C::kDeleteTopicInBroker] = {Run::kAdmin, handler(s, delete_topic), OnReplica::kServe};
+  // Trap: 5.x tools ask every member of the group, in any order, and stop at the first error.
+  table[C::kDeleteTopicInBroker] = {
+      Run::kAdmin, handler(s, delete_topic), OnReplica::kForwardOrServe};
   table[C::kGetSystemTopicListFromBroker] = {
       Run::kAdmin, handler(s, system_topics), OnReplica::kServe};
   table[C::kGetTopicConfig] = {Run::kAdmin, handler(s, get_topic), OnReplica::kServe};

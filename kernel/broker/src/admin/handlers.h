@@ -124,7 +124,9 @@ struct RoleDeps {
   const BrokerConfig& config;
   const Clock& clock;
   Log& log;
+  Topics& topics;
   Offsets& offsets;
+  Consumers& consumers;
   Workers& workers;
   Metadata& metadata;
   Role& role;

@@ -1,5 +1,6 @@
 // Requests about the role, and how the changes of other requests reach the group.
 #include "admin/handlers.h"
+#include "client/consumers.h"
 #include "log/log.h"
 #include "requests/remarks.h"
 #include "requests/replica.h"
@@ -253,41 +254,107 @@ Reply change_users(const RoleDeps& s, const Request& request, const Handler& cha
   return change_accounts(s, request, change);
 }
 
-/// What an administrator is told is done survives a fail-over.
+/// What an administrator is told is done survives a crash and a fail-over.
 Reply change_tables(const RoleDeps& s, const Request& request, const Handler& change) {
   const Tenure tenure = s.log.tenure();
-  const bool master = !s.log.is_replica();
+  if (s.log.is_replica()) {
+    // Trap: a Java master takes no forwarded request, and after an error here its tools would not
+    // get to it.
+    if (request.command.code == proto::RequestCode::kDeleteTopicInBroker && s.role.follows_java()) {
+      return {.remark = "this broker is a slave; it deletes the topic when its master does"};
+    }
+    return Reply::error(proto::ResponseCode::kSystemError, not_master_remark(s.role));
+  }
   Reply reply = change(request);
-  if (!master || reply.code != proto::ResponseCode::kSuccess) {
+  if (reply.code != proto::ResponseCode::kSuccess) {
     return reply;
   }
-  const auto kept = s.role.await_replicas(tenure);
+  const auto kept = s.role.await_tables(tenure);
   return kept.has_error() ? system_error(kept.error()) : reply;
+}
+
+GroupQueue named_group_queue(const proto::CommandView& c) {
+  return {c.field("consumerGroup").value_or(""),
+          c.field("topic").value_or(""),
+          c.field_int("queueId").value_or(0)};
+}
+
+Reply offsets_unknown() {
+  return Reply::error(proto::ResponseCode::kServiceNotAvailable,
+                      "this broker does not know the offset: it is no member of its group, or has "
+                      "not caught up yet");
+}
+
+Reply need_group_offset(const RoleDeps& s, const Request& request, const Handler& serve) {
+  if (!s.log.is_replica()) {
+    return serve(request);
+  }
+  const GroupQueue q = named_group_queue(request.command);
+  const bool known = !s.role.is_outsider() &&
+                     (s.offsets.query(q.group, q.topic, q.queue_id) >= 0 || s.role.knows_offsets());
+  return known ? serve(request) : offsets_unknown();
+}
+
+Reply need_queue_offset(const RoleDeps& s, const Request& request, const Handler& serve) {
+  const bool unknown =
+      s.role.is_outsider() && s.topics.find(request.command.field("topic").value_or("")) == nullptr;
+  return unknown ? offsets_unknown() : serve(request);
+}
+
+Reply reply_once_stored(const RoleDeps& s, const Request& request, Reply reply, Tenure tenure) {
+  const bool taken = s.workers.post(
+      Workers::Lane::kAdmin,
+      [&s, held = std::make_shared<const HeldRequest>(request), reply = std::move(reply), tenure] {
+        const Result<> stored = s.role.await_tables(tenure);
+        send_reply(held->connection,
+                   held->command,
+                   stored.has_error() ? system_error(stored.error()) : reply);
+      });
+  return taken ? Reply::nothing()
+               : Reply::error(proto::ResponseCode::kSystemBusy, std::string(remark::kOverload));
 }
 
 Reply commit_offset(const RoleDeps& s, const Request& request, const Handler& commit) {
   const proto::CommandView& c = request.command;
   const Tenure tenure = s.log.tenure();
+  const bool began_as_replica = s.log.is_replica();
+  if (c.is_oneway() && !began_as_replica) {
+    return commit(request);
+  }
+  const GroupQueue q = named_group_queue(c);
+  const std::int64_t before = s.offsets.query(q.group, q.topic, q.queue_id);
   Reply reply = commit(request);
-  if (reply.code != proto::ResponseCode::kSuccess) {
+  const std::int64_t after = s.offsets.query(q.group, q.topic, q.queue_id);
+  if (reply.code != proto::ResponseCode::kSuccess || after < 0) {
     return reply;
   }
-  if (s.log.is_replica()) {
-    const std::string_view topic = c.field("topic").value_or("");
-    const std::string_view group = c.field("consumerGroup").value_or("");
-    const std::int32_t queue_id = c.field_int("queueId").value_or(0);
-    if (const std::int64_t offset = s.offsets.query(group, topic, queue_id); offset >= 0) {
-      s.metadata.local_commits().note({std::string(topic), std::string(group), queue_id, offset});
-    }
-  } else if (s.metadata.ordered() && !c.is_oneway()) {  // tools reset offsets this way too
+  if (began_as_replica && s.log.is_replica()) {
+    s.metadata.local_commits().note({.topic = std::string(q.topic),
+                                     .group = std::string(q.group),
+                                     .queue_id = q.queue_id,
+                                     .offset = after,
+                                     .base = before,
+                                     .taken_ns = s.clock.mono_ns(),
+                                     .any_base = !s.metadata.ordered()});
+    return reply;
+  }
+  // Tools reset offsets this way too. A consumer's progress does not wait for the disk.
+  const bool progress =
+      after >= before && (c.field(LocalCommits::kOfReplica) ||
+                          s.offsets.positions().puller(q) == request.connection->id() ||
+                          s.consumers.is_member(request.connection, q.group));
+  if (!progress) {
+    s.offsets.note_reset(q);
+  }
+  if (s.metadata.ordered()) {
     s.metadata.proposals().when_offsets_committed(
         tenure, reply_once_committed(request, std::move(reply), s.role));
     return Reply::nothing();
   }
-  return reply;
+  return progress ? reply : reply_once_stored(s, request, std::move(reply), tenure);
 }
 
-/// Makes what a handler changed reach the other members of the group.
+/// Makes what a handler changed durable, and reach the other members of the group.
 void share_changes(Handlers& table, const RoleDeps& s) {
   using proto::RequestCode;
   wrap_handlers(table,
@@ -301,6 +368,20 @@ void share_changes(Handlers& table, const RoleDeps& s) {
                  RequestCode::kDeleteSubscriptiongroup,
                  RequestCode::kInvokeBrokerToResetOffset,
                  RequestCode::kCloneGroupOffset});
+  wrap_handlers(table, s, commit_offset, {RequestCode::kUpdateConsumerOffset});
+  if (!s.role.replicated()) {
+    return;
+  }
+  wrap_handlers(table,
+                s,
+                need_group_offset,
+                {RequestCode::kQueryConsumerOffset, RequestCode::kUpdateConsumerOffset});
+  wrap_handlers(table,
+                s,
+                need_queue_offset,
+                {RequestCode::kGetMaxOffset,
+                 RequestCode::kGetMinOffset,
+                 RequestCode::kSearchOffsetByTimestamp});
   wrap_handlers(table,
                 s,
                 change_accounts,
@@ -316,7 +397,6 @@ void share_changes(Handlers& table, const RoleDeps& s) {
                  RequestCode::kAuthCreateAcl,
                  RequestCode::kAuthUpdateAcl,
                  RequestCode::kAuthDeleteAcl});
-  wrap_handlers(table, s, commit_offset, {RequestCode::kUpdateConsumerOffset});
 }
 
 }  // namespace
@@ -341,9 +421,7 @@ void add_role_handlers(Handlers& table, const RoleDeps& s) {
       Run::kAdmin, handler(s, replication_command), OnReplica::kServe, Needs::kNothing};
   table[RequestCode::kGetReplicaState] = {
       Run::kQuery, handler(s, poll_replica_state), OnReplica::kServe, Needs::kNothing};
-  if (s.role.replicated()) {
-    share_changes(table, s);
-  }
+  share_changes(table, s);
 }
 
 }  // namespace tenon::broker

@@ -117,13 +117,14 @@ class Log final : public LogView, public host::StorageEvents {
               Tenure tenure) noexcept;
   /// The same for one message in the current tenure. Offsets and store time of `m` are ignored.
   /// @param queue  of m.topic; 0 = by its name
-  tenon_append_result put(const proto::MessageRecord& m, tenon_queue queue = 0) noexcept;
+  [[nodiscard]] tenon_append_result put(const proto::MessageRecord& m,
+                                        tenon_queue queue = 0) noexcept;
   /// The same for sends of clients, but gives up if others have the lock for `patience`, the gate is
   /// paused or too much is uncommitted. @return false: nothing happened
-  bool try_append(std::span<tenon_record> records,
-                  std::span<tenon_append_result> results,
-                  std::chrono::microseconds patience,
-                  Admission* admission = nullptr) noexcept;
+  [[nodiscard]] bool try_append(std::span<tenon_record> records,
+                                std::span<tenon_append_result> results,
+                                std::chrono::microseconds patience,
+                                Admission* admission = nullptr) noexcept;
   /// Whether one append has held the lock for longer than the limit (spec: broker §3.2).
   bool page_cache_busy() const noexcept;
 
@@ -144,7 +145,8 @@ class Log final : public LogView, public host::StorageEvents {
                     Tenure tenure,
                     std::function<void(PutOutcome)> done,
                     std::size_t puts = 1);
-  PutOutcome await(std::uint64_t end, Tenure tenure);  ///< the same, blocking; not on an I/O thread
+  [[nodiscard]] PutOutcome await(std::uint64_t end,
+                                 Tenure tenure);  ///< the same, blocking; not on an I/O thread
   std::size_t waiting_puts() const noexcept {
     return waiting_puts_.load(std::memory_order_relaxed);
   }
@@ -153,7 +155,7 @@ class Log final : public LogView, public host::StorageEvents {
   /// Up to here the log is durable and, where it commits, committed.
   std::uint64_t safe_end() const noexcept;
   /// Asks for a flush and waits for safe_end(). @return false: timed out, or the tenure ended
-  bool wait_safe(std::uint64_t end, std::chrono::milliseconds timeout) const;
+  [[nodiscard]] bool wait_safe(std::uint64_t end, std::chrono::milliseconds timeout) const;
   /// Waits until the records in front of `position` are in their queues.
   /// @return kStale if the tenure ends first, kTimeout if the dispatcher stands still for `patience`
   Result<> wait_dispatched(std::uint64_t position,

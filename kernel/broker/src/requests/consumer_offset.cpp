@@ -3,6 +3,7 @@
 #include "pull/pull_engine.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
+#include "role/local_commits.h"
 #include "tables/groups.h"
 #include "tables/light_topics.h"
 #include "tables/limits.h"
@@ -66,10 +67,14 @@ Reply query(const ConsumerOffsetDeps& s, const Request& request) {
     return system_error(parsed.error());
   }
   const GroupQueue& q = parsed.value();
-  if (topic_exists(s, q.topic)) {
+  Reply reply;
+  if (request.command.field(LocalCommits::kOfReplica)) {
+    if (const auto age_ms = s.offsets.ms_since_reset(q)) {
+      reply.field(LocalCommits::kResetAge, *age_ms);
+    }
+  } else if (topic_exists(s, q.topic)) {
     s.offsets.clear_mark(q.group, q.topic, q.queue_id);
   }
-  Reply reply;
   const std::int64_t offset = s.offsets.query(q.group, q.topic, q.queue_id);
   if (offset >= 0) {
     reply.field("offset", offset);

@@ -2,8 +2,10 @@
 // memory.
 #pragma once
 
+#include "requests/request.h"
 #include "requests/services.h"
 #include "util/arena.h"
+#include "util/hashing.h"
 #include "util/input_lag.h"
 #include "util/published.h"
 
@@ -81,6 +83,13 @@ struct WaitingSends {
   GatePass pass{};
 };
 
+/// The sends to one topic, in their order, from one on for which a worker creates a topic.
+struct SendLine {
+  std::deque<HeldRequest> sends{};
+  bool creating = false;  ///< false while they are served
+  GatePass pass{};
+};
+
 /// Thread: its I/O thread.
 struct IoState {
   /// @param threads  how many I/O threads share what there is room for
@@ -116,6 +125,8 @@ struct IoState {
   StatsView items;
   SendBatch batch{};
   std::deque<WaitingSends> waiting{};
+  TextMap<SendLine> lines{};  ///< by the topic that the sends name
+  std::size_t lined_up = 0;   ///< sends in all lines
   bool retry_armed = false;
   net::IoThread* thread = nullptr;  ///< once requests came
   InputLag lag;

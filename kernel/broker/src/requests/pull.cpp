@@ -579,7 +579,9 @@ void PullProcessor::report_moved(const PullHeader& header, std::int64_t next_off
         m.body = as_bytes(body);
         m.properties = properties;
         m.topic = topic->name();
-        s_.log.put(m);
+        if (const tenon_status status = s_.log.put(m).status; status < 0) {
+          log_debug("broker", "offset event not stored status={}", status);
+        }
       });
   if (!taken) {
     log_debug("broker", "offset event dropped group={}", quote_text(header.group));

@@ -73,8 +73,16 @@ Reply unlock_queues(const LockDeps& s, const Request& r) {
   if (given.has_error()) {
     return system_error(given.error());
   }
-  s.locks.unlock(given.value());
-  return {};
+  const Tenure tenure = s.log.tenure();
+  s.locks.unlock(given.value());  // on a replica too, which may be promoted
+  if (s.log.is_replica()) {
+    return Reply::error(proto::ResponseCode::kServiceNotAvailable, not_master_remark(s.role));
+  }
+  if (!s.metadata.ordered() || r.command.is_oneway()) {
+    return {};
+  }
+  s.metadata.proposals().propose({}, tenure, reply_once_committed(r, {}, s.role));
+  return Reply::nothing();
 }
 
 }  // namespace

@@ -141,10 +141,7 @@ Router::Router(const Services& services,
                net::ConnectionHandler& main_port,
                Forwarding* forwarding)
     : s_(services),
-      sends_(send_deps(services),
-             [this](std::shared_ptr<const HeldRequest> held, int attempt) {
-               send_again(held, attempt);
-             }),
+      sends_(send_deps(services)),
       pulls_(pull_deps(services),
              [this](net::IoThread& thread) -> IoState& { return state_of(thread); }),
       replies_(reply_deps(services)),
@@ -421,19 +418,6 @@ void Router::to_worker(const HandlerEntry& entry, const Request& request) {
         request.command,
         noted(s_, request, Reply::error(Code::kSystemBusy, std::string(remark::kOverload))));
   }
-}
-
-void Router::send_again(const std::shared_ptr<const HeldRequest>& held, int attempt) {
-  held->connection->io_thread().post([this, held, attempt] {
-    IoState& io = state_of(held->connection->io_thread());
-    io.refresh();
-    const Request request = held->view();
-    sends_.add(io, request, attempt);
-    sends_.flush(io, held->connection, held->keep);
-    if (held->connection->is_open()) {
-      held->connection->flush();
-    }
-  });
 }
 
 void Router::on_close(const net::ConnectionPtr& connection) {

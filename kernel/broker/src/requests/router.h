@@ -67,7 +67,6 @@ class Router {
   void one(IoState& io, const Request& request, bool pulls_served);
   void other(const Request& request, bool pulls_served);
   void to_worker(const HandlerEntry& entry, const Request& request);
-  void send_again(const std::shared_ptr<const HeldRequest>& held, int attempt);
 
   const Services& s_;
   std::vector<std::unique_ptr<IoState>> states_{};

@@ -27,9 +27,8 @@ std::int32_t stored_sys_flag(std::int32_t sys_flag, const Topic& topic) noexcept
 
 }  // namespace
 
-SendProcessor::SendProcessor(const SendDeps& deps, Again again)
+SendProcessor::SendProcessor(const SendDeps& deps)
     : s_(deps),
-      again_(std::move(again)),
       store_host_(record::to_abi(deps.advertised.store_host)) {}
 
 void SendProcessor::refuse(const Request& request,
@@ -78,6 +77,9 @@ void SendProcessor::add(IoState& io, const Request& request, int attempt) {
     fail(request, parsed.error().detail);
     return;
   }
+  if (!io.lines.empty() && lines_up(io, request, header.topic)) {
+    return;
+  }
   Target target;
   if (!check(io, request, header, target, attempt)) {
     return;
@@ -101,7 +103,7 @@ bool SendProcessor::check(
     if (attempt > 0) {
       refuse(request, Code::kTopicNotExist, topic_not_exist(header.topic).remark);
     } else {
-      create_topic_then_again(request, header, attempt);
+      create_topic_then_again(io, request, header, attempt);
     }
     return false;
   }
@@ -153,7 +155,7 @@ bool SendProcessor::redirect_retry(
     if (attempt > 1) {
       refuse(request, Code::kSystemError, fmt::format(remark::kTopicUnknown, name));
     } else {
-      create_dlq_then_again(request, std::move(name), attempt);
+      create_dlq_then_again(io, request, header, std::move(name), attempt);
     }
     return false;
   }

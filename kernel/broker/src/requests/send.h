@@ -45,9 +45,7 @@ struct SendDeps : SendCheckDeps {
 
 class SendProcessor {
  public:
-  /// @param again  runs a held send once more on its I/O thread, after a topic was created for it
-  using Again = std::function<void(std::shared_ptr<const HeldRequest>, int attempt)>;
-  SendProcessor(const SendDeps& deps, Again again);
+  explicit SendProcessor(const SendDeps& deps);
 
   /// Checks one send and adds it to the batch, or answers it at once into connection.out().
   /// @param attempt  how many topics were created for it before; the second one may be its DLQ. Thread: I/O.
@@ -100,8 +98,22 @@ class SendProcessor {
             const Target& target,
             const tenon_record& record,
             bool wait);
-  void create_topic_then_again(const Request& request, const SendHeader& header, int attempt);
-  void create_dlq_then_again(const Request& request, std::string topic, int attempt);
+
+  // send_create.cpp
+  void create_topic_then_again(IoState& io,
+                               const Request& request,
+                               const SendHeader& header,
+                               int attempt);
+  void create_dlq_then_again(
+      IoState& io, const Request& request, const SendHeader& header, std::string dlq, int attempt);
+  void create_then_again(IoState& io,
+                         const Request& request,
+                         std::string_view topic,
+                         int attempt,
+                         std::function<void()> create);
+  /// True: an earlier send to the topic waits for a creation, and this one is taken care of.
+  bool lines_up(IoState& io, const Request& request, std::string_view topic) const;
+  void serve_line(IoState& io, const std::string& topic, int attempt);
 
   // send_wait.cpp
   void wait(IoState& io, const net::ConnectionPtr& connection, const net::BufferRef& keep);
@@ -146,7 +158,6 @@ class SendProcessor {
                     std::int32_t code) const;
 
   const SendDeps s_;
-  Again again_;
   tenon_addr store_host_{};
   std::atomic<std::size_t> waiting_count_{0};
   std::atomic<std::size_t> waiting_bytes_{0};

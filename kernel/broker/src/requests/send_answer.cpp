@@ -254,43 +254,4 @@ void SendProcessor::answer_failed(const net::ConnectionPtr& connection,
   writer.finish();
 }
 
-void SendProcessor::create_topic_then_again(const Request& request,
-                                            const SendHeader& header,
-                                            int attempt) {
-  std::int32_t sys_flag = 0;
-  if (header.unit_mode) {
-    sys_flag = header.topic.starts_with(kRetryPrefix) ? 2 : 1;
-  }
-  auto held = std::make_shared<const HeldRequest>(request);
-  const bool taken =
-      s_.workers.post(Workers::Lane::kAdmin, [this, held, header, sys_flag, attempt] {
-        // The views of the header live in the held buffer.
-        s_.topics.create_for_send(
-            header.topic, header.default_topic, header.default_queue_count, sys_flag);
-        again_(held, attempt + 1);
-      });
-  if (!taken) {
-    refuse(request, Code::kSystemBusy, remark::kOverload);
-  }
-}
-
-void SendProcessor::create_dlq_then_again(const Request& request, std::string topic, int attempt) {
-  auto held = std::make_shared<const HeldRequest>(request);
-  const bool taken =
-      s_.workers.post(Workers::Lane::kAdmin, [this, held, topic = std::move(topic), attempt] {
-        proto::TopicConfig config;
-        config.name = topic;
-        config.read_queue_count = 1;
-        config.write_queue_count = 1;
-        s_.topics.add_if_absent(std::move(config));
-        if (auto written = s_.topics.persist(); written.has_error()) {
-          log_error("broker", "topics not written reason=\"{}\"", written.error().detail);
-        }
-        again_(held, attempt + 1);
-      });
-  if (!taken) {
-    refuse(request, Code::kSystemBusy, remark::kOverload);
-  }
-}
-
 }  // namespace tenon::broker

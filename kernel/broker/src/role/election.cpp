@@ -2,6 +2,7 @@
 
 #include "tenon/base/log.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -18,6 +19,13 @@ constexpr int kProgressShare = 10;
 /// and leaves it without a master, until the leader registers again. The responses also show
 /// which nodes of the group clients can find.
 constexpr std::chrono::milliseconds kElectedRegistrationPeriod{2'000};
+
+/// A follower of release 1.0.1 does, and is known by saying nothing of its access control. One that
+/// is absent gets everything when it connects.
+bool skips_logged_offsets(const PeerState& peer) {
+  return peer.streams() &&
+         (peer.flags & (TENON_PEER_ACCESS_CONTROL | TENON_PEER_NO_ACCESS_CONTROL)) == 0;
+}
 
 }  // namespace
 
@@ -104,12 +112,13 @@ void Election::push_progress() {
     next_push_ = began + kProgressPeriod;
   }
   SectionWriter sections;
-  metadata_.export_progress(sections);
+  metadata_.export_progress(sections,
+                            std::ranges::any_of(node_.replication().peers(), skips_logged_offsets));
   if (std::string progress = sections.take();
       progress != pushed_progress_ || began > pushed_at_ + kProgressRepeat) {
     pushed_at_ = began;
-    node_.replication().push_progress(progress);
-    pushed_progress_ = std::move(progress);
+    pushed_progress_ =
+        node_.replication().push_progress(progress) ? std::move(progress) : std::string();
   }
   const Steady::duration pause = (Steady::now() - began) * kProgressShare;
   if (pause > kProgressPeriod) {

@@ -76,7 +76,7 @@ Error promotion_refused(std::string_view why) {
 
 Result<> Failover::start() {
   TENON_TRY(stored_, load_role(d_.config.store_root, d_.config.id));
-  TENON_TRY(save_role(d_.config.store_root, stored_));
+  TENON_TRY(save());
   if (stored_.id != d_.config.id) {
     log_info("broker",
              "config/role.json keeps a change of role, which wins over the configured id id={} "
@@ -154,7 +154,7 @@ Result<> Failover::become_master() {
         std::max(node_.follower().state().synced_phys, d_.log.log_bounds().min_phys)));
     TENON_TRY(d_.log.flush());
     stored_.id = 0;
-    TENON_TRY(save_role(d_.config.store_root, stored_));
+    TENON_TRY(save());
   }
   node_.set_current(role);
   TENON_TRY(node_.open_as_master(d_.log.tenure(), role.epoch));
@@ -176,7 +176,7 @@ Result<> Failover::become_slave(std::int64_t id, const MasterInfo& master) {
   node_.close_as_master();
   stored_.id = id;
   stored_.slave_id = id;
-  auto saved = save_role(d_.config.store_root, stored_);
+  auto saved = save();
   TENON_TRY(node_.replication().set_role(role));
   log_info("broker", "role changed role=slave id={} epoch={}", id, role.epoch);
   announce();
@@ -231,6 +231,22 @@ std::optional<MasterInfo> Failover::find_successor(std::chrono::milliseconds sil
   return std::nullopt;
 }
 
+Result<> Failover::save() {
+  TENON_TRY(save_role(d_.config.store_root, stored_));
+  saved_ = stored_;
+  return ok();
+}
+
+void Failover::add_polled(StoredRole& role) const {
+  for (const auto& [address, poll] : polls_) {
+    // A slave that has moved keeps its id.
+    std::erase_if(role.replicas, [&, id = poll.id](const auto& r) {
+      return r.second == id && !polls_.contains(r.first);
+    });
+    role.replicas[address] = poll.id;
+  }
+}
+
 void Failover::step() {
   const auto sequence = node_.begin_sequence();
   std::optional<MasterInfo> told;
@@ -242,13 +258,7 @@ void Failover::step() {
     if (later_epoch_ > stored_.epoch && !(told && told->rejected) && stored_.id == 0) {
       told = MasterInfo{.epoch = later_epoch_, .rejected = true};
     }
-    for (const auto& [address, poll] : polls_) {
-      // A slave that has moved keeps its id.
-      std::erase_if(next.replicas, [&, id = poll.id](const auto& r) {
-        return r.second == id && !polls_.contains(r.first);
-      });
-      next.replicas[address] = poll.id;
-    }
+    add_polled(next);
   }
   const bool watch = Steady::now() >= next_watch_;
   if (watch) {
@@ -292,9 +302,9 @@ void Failover::step() {
       node_.registrar().trigger();  // the response names the master
     }
   }
-  if (done.has_value() && next != stored_) {
+  if (done.has_value() && (next != stored_ || (watch && next != saved_))) {
     stored_ = std::move(next);
-    done = save_role(d_.config.store_root, stored_);
+    done = save();
   }
   if (done.has_error()) {
     log_error(
@@ -306,7 +316,7 @@ Result<std::uint64_t> Failover::replica_polled(const std::string& address,
                                                std::int64_t id,
                                                std::uint64_t epoch) {
   const RoleChange role = node_.current();
-  const std::scoped_lock lock(mutex_);
+  std::unique_lock lock(mutex_);
   if (!node_.replicated() || node_.elects() || !role.master || epoch > role.epoch) {
     later_epoch_ = std::max(later_epoch_, epoch);
     return Error{Errc::kNotLeader, "this broker is not the master of slaves that poll"};
@@ -315,7 +325,26 @@ Result<std::uint64_t> Failover::replica_polled(const std::string& address,
     polls_.erase(
         std::ranges::min_element(polls_, {}, [](const auto& poll) { return poll.second.at; }));
   }
-  polls_[address] = {id, Steady::now()};
+  Poll& last = polls_[address];
+  last = {id, Steady::now(), last.stored && last.id == id};
+  if (last.stored) {
+    return role.epoch;
+  }
+  lock.unlock();
+  const auto sequence = node_.begin_sequence();
+  if (stored_.id != 0) {
+    return Error{Errc::kNotLeader, "this broker has become a slave"};
+  }
+  lock.lock();
+  add_polled(stored_);
+  lock.unlock();
+  if (stored_ != saved_) {
+    TENON_TRY(save());
+  }
+  lock.lock();
+  if (const auto it = polls_.find(address); it != polls_.end()) {
+    it->second.stored = true;
+  }
   return role.epoch;
 }
 
@@ -470,7 +499,9 @@ Result<> Failover::demote(std::int64_t id, bool force) {
         "not demoted: no slave is connected that could take over; --force demotes all the same"};
   }
   const Tenure tenure = d_.log.tenure();
-  d_.log.open_gate(Gate::kBroker, tenure);
+  if (!d_.log.open_gate(Gate::kBroker, tenure)) {
+    return Error{Errc::kClosed, "not demoted: the store has failed, and the broker stops"};
+  }
   node_.stop_serving();
   if (followed && !drain() && !force) {
     TENON_TRY(node_.open_as_master(tenure, stored_.epoch));

@@ -30,7 +30,8 @@ class Failover {
   Result<> promote(bool force);
   /// Steps down if the group has a later epoch than ours.
   Result<> fence(const MasterInfo& successor);
-  /// A Tenon slave has asked for metadata. @return our epoch; kNotLeader unless we are its master
+  /// A Tenon slave has asked for metadata, with which it can be promoted. So it is stored first.
+  /// @return our epoch; kNotLeader unless we are its master
   Result<std::uint64_t> replica_polled(const std::string& address,
                                        std::int64_t id,
                                        std::uint64_t epoch);
@@ -41,9 +42,12 @@ class Failover {
   struct Poll {
     std::int64_t id = 0;
     Steady::time_point at{};
+    bool stored = false;
   };
 
   Result<> need_assigned() const;
+  Result<> save();
+  void add_polled(StoredRole& role) const;  ///< with mutex_
   Result<> restore_tables();
   Result<> become_master();
   Result<> become_slave(std::int64_t id, const MasterInfo& master);
@@ -59,6 +63,7 @@ class Failover {
   Metadata& metadata_;
   // Within a sequence.
   StoredRole stored_{};
+  StoredRole saved_{};            ///< what the file has
   std::uint64_t told_epoch_ = 0;  ///< what a slave tells the name servers
   Steady::time_point next_watch_{};
 

@@ -130,8 +130,8 @@ void Follower::run() {
 }
 
 Result<> Follower::round(Session& session, bool hurry) {
-  TENON_TRY(return_commits(session));
   if (metadata_.ordered()) {
+    TENON_TRY(return_commits(session));
     if (metadata_.lacks_state() && !session.asked_for_state) {
       proto::Command request = request_of(proto::RequestCode::kReplicationCommand);
       TENON_TRY(body_of(session, std::move(request.set("verb", Metadata::kRepeatState))));
@@ -147,10 +147,13 @@ Result<> Follower::round(Session& session, bool hurry) {
     TENON_TRY(fetch_from_java(session));
   }
   metadata_.accounts().heard_from_master();
-  const std::scoped_lock lock(mutex_);
-  state_.synced_ms = d_.clock.wall_ms();
-  state_.synced_phys = phys;
-  return ok();
+  {
+    const std::scoped_lock lock(mutex_);
+    state_.synced_ms = d_.clock.wall_ms();
+    state_.synced_phys = phys;
+    state_.java_master = session.java;
+  }
+  return return_commits(session);  // but for those of topics that have turned out to be deleted
 }
 
 Result<proto::Command> Follower::call(const Session& session, proto::Command request) {
@@ -222,23 +225,46 @@ void Follower::settle_locked() {
 
 Result<> Follower::return_commits(const Session& session) {
   for (const LocalCommits::Commit& commit : metadata_.local_commits().all()) {
-    proto::Command request = request_of(proto::RequestCode::kQueryConsumerOffset);
-    request.set("consumerGroup", commit.group)
-        .set("topic", commit.topic)
-        .set("queueId", commit.queue_id);
-    TENON_TRY(const auto theirs, call(session, request));
-    const bool known = theirs.code == proto::ResponseCode::kSuccess;
-    if (!known && theirs.code != proto::ResponseCode::kQueryNotFound) {
-      return rejection(request.code, theirs);
-    }
-    if (!known || theirs.field_long("offset").value_or(0) < commit.offset) {
-      request.code = proto::RequestCode::kUpdateConsumerOffset;
-      // A rejection is final: the topic or group is gone.
-      TENON_TRY(call(session, std::move(request.set("commitOffset", commit.offset))));
-    }
-    metadata_.local_commits().forget(commit);
+    TENON_TRY(return_commit(session, commit));
   }
   return ok();
+}
+
+Result<> Follower::return_commit(const Session& session, const LocalCommits::Commit& commit) {
+  using Response = proto::ResponseCode;
+  proto::Command request = request_of(proto::RequestCode::kQueryConsumerOffset);
+  request.set("consumerGroup", commit.group)
+      .set("topic", commit.topic)
+      .set("queueId", commit.queue_id);
+  request.set("setZeroIfNotFound", "false").set(LocalCommits::kOfReplica, "true");
+  TENON_TRY(const auto theirs, call(session, request));
+  if (theirs.code != Response::kSuccess && theirs.code != Response::kQueryNotFound) {
+    return rejection(request.code, theirs);
+  }
+  std::int64_t offset = theirs.field_long("offset").value_or(-1);
+  const auto reset_age_ms = theirs.field_long(LocalCommits::kResetAge);
+  const bool reset_since =
+      reset_age_ms &&
+      (!commit.taken_ns ||
+       std::cmp_less_equal(*reset_age_ms, (d_.clock.mono_ns() - *commit.taken_ns) / 1'000'000));
+  if (!reset_since && commit.advances(offset)) {
+    request.code = proto::RequestCode::kUpdateConsumerOffset;
+    TENON_TRY(const auto done, call(session, request.set("commitOffset", commit.offset)));
+    // Any other rejection is final: the topic or group is gone.
+    if (done.code == Response::kServiceNotAvailable || done.code == Response::kSystemBusy) {
+      return rejection(request.code, done);
+    }
+    offset = done.code == Response::kSuccess ? commit.offset : offset;
+  }
+  return while_current(session, [&]() -> Result<> {
+    metadata_.local_commits().forget(commit);
+    // Not forwards: this log may lack messages that the master's offset has passed.
+    if (offset < commit.offset &&
+        d_.offsets.query(commit.group, commit.topic, commit.queue_id) == commit.offset) {
+      d_.offsets.commit(commit.group, commit.topic, commit.queue_id, offset);
+    }
+    return ok();
+  });
 }
 
 Result<> Follower::fetch_from_tenon(Session& session, bool hurry) {

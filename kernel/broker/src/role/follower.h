@@ -33,6 +33,7 @@ class Follower {
     std::int64_t synced_ms = 0;      ///< when the tables were last fetched; 0 = never
     std::uint64_t synced_phys = 0;   ///< they list every topic that has a message below this
     bool seeds_missing = false;      ///< the log began late, and some queues do not know where
+    bool java_master = false;
   };
 
   /// @param access_control  of this broker, which the master is told
@@ -73,6 +74,7 @@ class Follower {
   Result<> fetch_from_java(Session& session);
   Result<std::string> fetch_java_seeds(const Session& session);
   Result<> return_commits(const Session& session);
+  Result<> return_commit(const Session& session, const LocalCommits::Commit& commit);
   Result<proto::Command> call(const Session& session, proto::Command request);
   Result<std::string> body_of(const Session& session, proto::Command request);
   /// Runs `apply` unless the target has changed.

@@ -1,7 +1,6 @@
 #include "role/mastership.h"
 
 #include "feature/features.h"
-#include "log/offset_check.h"
 
 #include <utility>
 
@@ -52,8 +51,7 @@ Result<> Mastership::open_as_master(Tenure tenure, std::uint64_t epoch) {
   }
   TENON_TRY(metadata_.accounts().lead(epoch));
   d_.log.set_storage_role(TENON_ROLE_MASTER);
-  metadata_.local_commits().clear();
-  fit_offsets(d_.log, d_.topics, d_.offsets);
+  metadata_.own_offsets();
   if (!d_.log.open_gate(Gate::kBroker, tenure)) {
     return overtaken;
   }
@@ -120,7 +118,7 @@ Registration Mastership::registration() const {
 }
 
 Result<> Mastership::open_alone() {
-  fit_offsets(d_.log, d_.topics, d_.offsets);
+  metadata_.own_offsets();
   serving_ = true;
   return d_.services.start();
 }

@@ -1,6 +1,7 @@
 #include "role/metadata.h"
 
 #include "feature/features.h"
+#include "log/held_topic.h"
 
 #include "tenon/base/log.h"
 
@@ -15,22 +16,6 @@ namespace {
 
 /// Less than the five seconds for which mqadmin waits.
 constexpr std::chrono::seconds kSlaveAccountsTimeout{3};
-
-class HeldTopic {
- public:
-  HeldTopic(Log& log, std::string name)
-      : log_(log),
-        name_(std::move(name)) {
-    log_.hold_topic(name_, true);
-  }
-  ~HeldTopic() { log_.hold_topic(name_, false); }
-  HeldTopic(const HeldTopic&) = delete;
-  HeldTopic& operator=(const HeldTopic&) = delete;
-
- private:
-  Log& log_;
-  const std::string name_;
-};
 
 }  // namespace
 
@@ -48,9 +33,10 @@ Result<> Metadata::replicate(Proposals::Propose propose, bool state_kept) {
   if (ordered()) {
     d_.locks.on_change([this](const proto::LockRequest& locks, bool granted) {
       const SectionKind kind = granted ? SectionKind::kLock : SectionKind::kUnlock;
-      proposals_.propose(SectionWriter().add(kind, proto::encode(locks)).take());
+      proposals_.propose_ahead(SectionWriter().add(kind, proto::encode(locks)).take());
     });
   }
+  has_offsets_ = !state_kept_ && d_.offsets.origin() != TableOrigin::kNowhere;
   if (const auto loaded = local_commits_.load(); loaded.has_error()) {
     log_warn("broker",
              "offsets that were committed on this replica are lost, so their messages come again "
@@ -62,7 +48,7 @@ Result<> Metadata::replicate(Proposals::Propose propose, bool state_kept) {
 
 void Metadata::changed_here(SectionKind kind, std::string_view body) {
   if (ordered()) {
-    proposals_.propose(SectionWriter().add(kind, body).take());
+    proposals_.propose_ahead(SectionWriter().add(kind, body).take());
   }
   wake_watchers();
 }
@@ -147,12 +133,14 @@ void Metadata::export_seeds(SectionWriter& out, std::uint64_t phys) const {
   });
 }
 
-void Metadata::export_progress(SectionWriter& out) const {
-  out.add(SectionKind::kOffsets, proto::encode(d_.offsets.table()));
-  out.add(SectionKind::kServices, d_.services.progress());
-  for (const proto::LockRequest& held : d_.locks.held(d_.clock.wall_ms())) {
-    out.add(SectionKind::kHeldLocks, proto::encode(held));
+void Metadata::export_progress(SectionWriter& out, bool with_logged) const {
+  if (with_logged || !founded_ || state_owed_) {
+    out.add(SectionKind::kOffsets, proto::encode(d_.offsets.table()));
+    for (const proto::LockRequest& held : d_.locks.held(d_.clock.wall_ms())) {
+      out.add(SectionKind::kHeldLocks, proto::encode(held));
+    }
   }
+  out.add(SectionKind::kServices, d_.services.progress());
   if (ordered()) {  // a follower that starts cannot tell from its log that it has the latest
     accounts_.export_to(out);
     out.add(SectionKind::kRepeatsState, "");

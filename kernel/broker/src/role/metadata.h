@@ -15,6 +15,7 @@
 
 #include "client/queue_locks.h"
 #include "log/log.h"
+#include "log/offset_check.h"
 #include "role/accounts.h"
 #include "role/group_state.h"
 #include "role/local_commits.h"
@@ -82,6 +83,9 @@ class Metadata {
 
   // On a master.
 
+  /// Before it takes sends: from here on its offsets are the group's.
+  void own_offsets();
+  OffsetCheck& offset_check() noexcept { return offset_check_; }
   /// Removes the topic with its messages and offsets. @return false if the storage cannot record a
   /// deletion, so that the caller has to drop the queues
   Result<bool> delete_topic(const std::string& name);
@@ -97,7 +101,8 @@ class Metadata {
   void export_tables(SectionWriter& out) const;
   void export_deletions(SectionWriter& out) const;
   void export_seeds(SectionWriter& out, std::uint64_t phys) const;
-  void export_progress(SectionWriter& out) const;
+  /// @param with_logged  false: without offsets and locks, if the followers have them from the log
+  void export_progress(SectionWriter& out, bool with_logged = true) const;
   void export_snapshot(SectionWriter& out, std::uint64_t phys);
   /// Differs whenever a table does. Thread: any.
   std::string tables_version() const;
@@ -126,6 +131,8 @@ class Metadata {
 
   // On a replica.
 
+  /// False until the group's offsets have arrived in this store. Thread: any
+  bool has_offsets() const noexcept { return has_offsets_.load(); }
   /// A committed change at log position `phys`. @param token  not 0 on the broker that proposed it
   Result<> apply_change(std::string_view change, std::uint64_t phys, tenon_token token);
   Result<> adopt(std::string_view sections);
@@ -157,6 +164,7 @@ class Metadata {
   LocalCommits local_commits_;
   Accounts accounts_;
   Proposals proposals_;
+  OffsetCheck offset_check_{d_.log, d_.topics, d_.offsets};
   bool state_kept_ = false;
   Forget forget_topic_{};
   Forget forget_group_{};
@@ -166,6 +174,9 @@ class Metadata {
   enum class Source : std::uint8_t { kNone, kFiles, kGroup, kAwaited };
   Source source_ = Source::kNone;  ///< of state_
   std::atomic<bool> lacks_state_{false};
+  std::atomic<bool> has_offsets_{false};
+  std::atomic<bool> founded_{false};     ///< of state_, on a leader
+  std::atomic<bool> state_owed_{false};  ///< a follower has asked for it in vain
   Result<> files_ = ok();
   std::map<std::int32_t, TableOrigin> lacking_{};  ///< by the request code that gets the table
 

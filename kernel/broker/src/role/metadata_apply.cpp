@@ -71,6 +71,7 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
       return forget_group_ ? copied(forget_group_(body)) : ok();
     }
     case SectionKind::kDeleteGroupOffsets:
+      local_commits_.forget_group(body);
       d_.offsets.remove_group(body);
       return copied(d_.offsets.sync());
     case SectionKind::kLock:
@@ -89,11 +90,12 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
       TENON_TRY(auto table, proto::decode_consumer_offset_table(body));
       local_commits_.overlay(table);
       d_.offsets.replace(table);
+      has_offsets_ = true;
       return ok();
     }
     case SectionKind::kPutOffsets: {
       TENON_TRY(auto table, proto::decode_consumer_offset_table(body));
-      local_commits_.overlay(table);
+      local_commits_.forget_changed(table);
       d_.offsets.merge(table);
       return ok();
     }
@@ -168,6 +170,7 @@ Result<> Metadata::apply_change(std::string_view change, std::uint64_t phys, ten
                             section.kind == SectionKind::kDeleteGroup ||
                             section.kind == SectionKind::kDeleteGroupOffsets;
       TENON_TRY(state_.apply(section));
+      founded_ = state_.founded;
       if (token == 0 || deletion) {
         TENON_TRY(apply(section, phys));
       } else if (section.kind <= SectionKind::kPutGroup) {

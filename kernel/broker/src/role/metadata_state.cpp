@@ -88,6 +88,7 @@ Result<> Metadata::recovered() {
     take_state_from_tables();  // for its readers, until the snapshot comes
     return ok();
   }
+  has_offsets_ = state_.founded || d_.offsets.origin() != TableOrigin::kNowhere;
   if (state_.founded && !state_.accounts.empty()) {
     TENON_TRY(apply({SectionKind::kAccounts, state_.accounts}, 0));
   }
@@ -159,13 +160,20 @@ Result<> Metadata::begin_term() {
   const std::vector<LocalCommits::Commit> commits = local_commits_.all();
   local_commits_.clear();
   TENON_TRY(follow_state());
+  founded_ = state_.founded;
   d_.offsets.track_changes(true);
   for (const LocalCommits::Commit& commit : commits) {
-    if (d_.offsets.query(commit.group, commit.topic, commit.queue_id) < commit.offset) {
+    if (commit.advances(d_.offsets.query(commit.group, commit.topic, commit.queue_id))) {
       d_.offsets.commit(commit.group, commit.topic, commit.queue_id, commit.offset);
     }
   }
   return ok();
+}
+
+void Metadata::own_offsets() {
+  has_offsets_ = true;
+  local_commits_.clear();
+  offset_check_.run();
 }
 
 void Metadata::found_state() {
@@ -173,10 +181,11 @@ void Metadata::found_state() {
   const bool founded = state_.founded;
   const bool knows_accounts = accounts_.in_force_are(state_.accounts);
   lock.unlock();
+  proposals_.propose_offsets_now();  // those that were moved back come before the next message
   if (founded && !knows_accounts) {
     SectionWriter accounts;
     accounts_.export_to(accounts);
-    proposals_.propose(accounts.take());
+    proposals_.propose_ahead(accounts.take());
   }
   // An entry that is created between the copy and its proposal would be wiped out by it.
   for (std::string proposed; !founded && proposed != tables_version() && d_.log.writable();) {
@@ -189,12 +198,13 @@ void Metadata::found_state() {
       whole.add(SectionKind::kLock, proto::encode(held));
     }
     accounts_.export_to(whole);
-    proposals_.propose(whole.add(SectionKind::kFounded, "").take());
+    proposals_.propose_ahead(whole.add(SectionKind::kFounded, "").take());
   }
 }
 
 Result<> Metadata::repeat_state() {
   const Tenure tenure = d_.log.tenure();
+  state_owed_ = true;
   TENON_TRY(proposals_.propose_and_wait({}, tenure));
   const std::scoped_lock lock(state_mutex_);
   SectionWriter whole;
@@ -202,6 +212,7 @@ Result<> Metadata::repeat_state() {
   if (!state_.founded || !proposals_.propose_if_idle(whole.take(), tenure)) {
     return Error{Errc::kBusy, "other changes are under way"};
   }
+  state_owed_ = false;
   return ok();
 }
 

@@ -2,6 +2,8 @@
 
 #include "role/sections.h"
 
+#include <fmt/format.h>
+
 #include <chrono>
 #include <future>
 
@@ -43,12 +45,18 @@ std::uint64_t Proposals::deadline() const {
 
 tenon_token Proposals::enqueue(std::string_view change, Tenure tenure) {
   const std::scoped_lock lock(mutex_);
-  return enqueue_locked(change, tenure);
+  const tenon_status status = enqueue_locked(change, tenure);
+  if (status < 0 && status != TENON_NOT_LEADER) {
+    log_.fail(fmt::format("the replication rejects a change of the tables of {} bytes ({})",
+                          change.size(),
+                          to_string(static_cast<Errc>(status))));
+  }
+  return status < 0 ? 0 : last_token_;
 }
 
 bool Proposals::propose_if_idle(std::string_view change, Tenure tenure) {
   const std::scoped_lock lock(mutex_);
-  return committed_ == last_token_ && enqueue_locked(change, tenure) != 0;
+  return committed_ == last_token_ && enqueue_locked(change, tenure) >= 0;
 }
 
 void Proposals::committed(tenon_token token) {
@@ -56,10 +64,13 @@ void Proposals::committed(tenon_token token) {
   waiters_.moved(token);
 }
 
-tenon_token Proposals::enqueue_locked(std::string_view change, Tenure tenure) {
-  const bool taken = connected() && log_.writable() && log_.tenure() == tenure &&
-                     propose_(change, last_token_ + 1) >= 0;
-  return taken ? ++last_token_ : 0;
+tenon_status Proposals::enqueue_locked(std::string_view change, Tenure tenure) {
+  if (!connected() || !log_.writable() || log_.tenure() != tenure) {
+    return TENON_NOT_LEADER;
+  }
+  const tenon_status status = propose_(change, last_token_ + 1);
+  last_token_ += status < 0 ? 0U : 1U;
+  return status;
 }
 
 void Proposals::watch(tenon_token token,

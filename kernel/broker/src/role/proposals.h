@@ -19,12 +19,17 @@
 namespace tenon::broker {
 
 /// An empty change is done when all earlier ones are committed and this broker has been seen to lead
-/// since. Each `done` hears once whether that was so in time. Thread: any, unless a function waits.
+/// since. Each `done` hears once whether that was so in time.
+///
+/// A leader's tables run ahead of the log, and each confirmation vouches for all earlier changes. So
+/// if the replication rejects one of a broker that still leads, the log fails and nothing follows it.
+///
+/// Thread: any, unless a function waits.
 class Proposals {
  public:
   using Propose = std::function<tenon_status(std::string_view change, tenon_token token)>;
 
-  Proposals(const Log& log, Offsets& offsets, const Clock& clock)
+  Proposals(Log& log, Offsets& offsets, const Clock& clock)
       : log_(log),
         offsets_(offsets),
         clock_(clock) {}
@@ -32,11 +37,12 @@ class Proposals {
   void connect(Propose propose) { propose_ = std::move(propose); }  ///< Thread: start
   bool connected() const noexcept { return static_cast<bool>(propose_); }
 
-  /// Does nothing unless this broker leads.
-  void propose(std::string_view change) { enqueue(change, log_.tenure()); }
+  /// For a change that a later proposal confirms. Does nothing unless this broker leads: a replica's
+  /// tables return to the committed state before it does.
+  void propose_ahead(std::string_view change) { static_cast<void>(enqueue(change, log_.tenure())); }
   void propose(std::string_view change, Tenure tenure, Waiters::Done done);
-  /// Only if all that was proposed before is committed.
-  bool propose_if_idle(std::string_view change, Tenure tenure);
+  /// Only if all that was proposed before is committed. It must change nothing, and may be rejected.
+  [[nodiscard]] bool propose_if_idle(std::string_view change, Tenure tenure);
   /// @param kept  released when the outcome is known, also if that is after the return
   Result<> propose_and_wait(std::string_view change,
                             Tenure tenure,
@@ -55,13 +61,13 @@ class Proposals {
 
  private:
   /// @return its token, or 0 if this broker does not lead in that tenure
-  tenon_token enqueue(std::string_view change, Tenure tenure);
-  tenon_token enqueue_locked(std::string_view change, Tenure tenure);
+  [[nodiscard]] tenon_token enqueue(std::string_view change, Tenure tenure);
+  [[nodiscard]] tenon_status enqueue_locked(std::string_view change, Tenure tenure);
   void watch(tenon_token token, std::uint64_t deadline_ns, Tenure tenure, Waiters::Done done);
   std::uint64_t deadline() const;
   void propose_offsets(bool even_if_busy);
 
-  const Log& log_;
+  Log& log_;
   Offsets& offsets_;
   const Clock& clock_;
   Propose propose_{};

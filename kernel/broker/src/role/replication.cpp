@@ -169,9 +169,9 @@ Result<proto::KvTable> Replication::command(std::string_view verb, const proto::
   return results;
 }
 
-void Replication::push_progress(std::string_view progress) {
+bool Replication::push_progress(std::string_view progress) {
   const host::ControlScope control;
-  table_->metadata(table_.self, TENON_META_PROGRESS, bytes_of_text(progress), nullptr);
+  return table_->metadata(table_.self, TENON_META_PROGRESS, bytes_of_text(progress), nullptr) >= 0;
 }
 
 std::optional<RoleChange> Replication::take_role() {

@@ -73,7 +73,7 @@ class Replication final : public host::ReplicationEvents, public host::Completio
   std::vector<PeerState> peers() const;
   std::vector<std::pair<std::string, std::string>> status() const { return instance_->status(); }
   Result<proto::KvTable> command(std::string_view verb, const proto::KvTable& args);
-  void push_progress(std::string_view progress);
+  [[nodiscard]] bool push_progress(std::string_view progress);
 
   /// The newest of what the plug-in has told since the last call.
   std::optional<RoleChange> take_role();

@@ -2,6 +2,7 @@
 
 #include "tenon/base/worker_pool.h"
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -66,12 +67,26 @@ void Role::resign() {
   }
 }
 
-Result<> Role::await_replicas(Tenure tenure) {
+bool Role::knows_offsets() const {
+  const auto is_ahead = [](const PeerState& peer) {
+    return peer.is_master() && peer.state == TENON_PEER_CATCHING_UP;
+  };
+  return node_.metadata().has_offsets() &&
+         !(node_.metadata().ordered() && node_.started() &&
+           std::ranges::any_of(node_.replication().peers(), is_ahead));
+}
+
+bool Role::follows_java() const {
+  return node_.following().value_or(Follower::State{}).java_master;
+}
+
+Result<> Role::await_tables(Tenure tenure) {
   if (node_.metadata().ordered()) {
     return node_.metadata().proposals().await_offsets(tenure);
   }
+  TENON_TRY(node_.deps().offsets.sync());
   node_.metadata().wake_watchers();
-  if (node_.replication().has(TENON_REPLICATION_WAITS)) {
+  if (replicated() && node_.replication().has(TENON_REPLICATION_WAITS)) {
     failover_.await_polls();
   }
   return ok();

@@ -46,9 +46,14 @@ class Role {
   const RoleStatus& status() const noexcept { return status_; }
 
   Result<proto::KvTable> command(std::string_view verb, const proto::KvTable& args);
-  /// On a master: returns when tables and offsets, as they are now, are committed, or with
-  /// synchronous replication on the slaves that follow.
-  Result<> await_replicas(Tenure tenure);
+  /// On a master: returns when tables and resets of offsets, as they are now, are committed, or else
+  /// on this disk and with synchronous replication on the slaves that follow.
+  Result<> await_tables(Tenure tenure);
+  /// Of a replica: whether an offset that it lacks is one that the group lacks, as far as it can
+  /// tell. Thread: any
+  bool knows_offsets() const;
+  bool is_outsider() const { return node_.current().outsider; }  ///< Thread: any
+  bool follows_java() const;                                     ///< Thread: any
 
  private:
   void run();

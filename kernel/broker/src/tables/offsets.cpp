@@ -137,12 +137,29 @@ Offsets::QueueOffsets Offsets::erase_locked(std::string_view key) {
   by_group_.erase({group, topic});
   QueueOffsets queues = std::move(it->second);
   count_ -= queues.size();
+  reset_ns_.erase(it->first);
   if (s.tracked) {
     s.changed.erase(it->first);
     s.dropped.insert(it->first);
   }
   s.offsets.erase(it);
   return queues;
+}
+
+/// A record is {"removed": key}, or a table of the offsets that were reset.
+void Offsets::replay_locked(std::string_view record) {
+  if (const auto parsed = proto::JsonDocument::parse(record);
+      parsed.has_value() && !parsed.value().root()["removed"].string().empty()) {
+    erase_locked(parsed.value().root()["removed"].string());
+  } else if (const auto reset = proto::decode_consumer_offset_table(record); reset.has_value()) {
+    adopt_locked(reset.value(), true);
+  }
+}
+
+void Offsets::record_locked(std::string_view record) {
+  file_.record(record);
+  ++records_;
+  light_file_.changed();
 }
 
 Result<> Offsets::load() {
@@ -164,9 +181,8 @@ Result<> Offsets::load() {
   };
   TENON_TRY(const auto journal, file_.load(parse));
   for (const std::string& record : journal.records) {
-    if (const auto removed = proto::JsonDocument::parse(record);
-        removed.has_value() && !journal.foreign) {
-      erase_locked(removed.value().root()["removed"].string());
+    if (!journal.foreign) {
+      replay_locked(record);
     }
   }
   if (light_) {
@@ -357,6 +373,28 @@ void Offsets::move_back(std::string_view group,
   any_mark_.store(true, std::memory_order_release);
 }
 
+void Offsets::note_reset(const GroupQueue& queue) {
+  const std::scoped_lock lock(keys_mutex_);
+  if (const std::int64_t offset = query(queue.group, queue.topic, queue.queue_id); offset >= 0) {
+    const std::string key(key_of(queue.group, queue.topic));
+    reset_ns_[key][queue.queue_id] = clock_.mono_ns();
+    proto::ConsumerOffsetTable one;
+    one.offsets[key][queue.queue_id] = offset;
+    put_locked(
+        key, one.offsets[key], true);  // a change for replicas, even if the value is the same
+    record_locked(proto::encode(one));
+  }
+}
+
+std::optional<std::int64_t> Offsets::ms_since_reset(const GroupQueue& queue) const {
+  const std::scoped_lock lock(keys_mutex_);
+  const auto it = reset_ns_.find(key_of(queue.group, queue.topic));
+  if (it == reset_ns_.end() || !it->second.contains(queue.queue_id)) {
+    return std::nullopt;
+  }
+  return static_cast<std::int64_t>((clock_.mono_ns() - it->second.at(queue.queue_id)) / 1'000'000);
+}
+
 void Offsets::sweep_marks() {
   const std::uint64_t now_ns = clock_.mono_ns();
   const std::scoped_lock keys(keys_mutex_);
@@ -430,9 +468,7 @@ void Offsets::remove_locked(const std::string& key, bool mark) {
   }
   std::string record;
   proto::JsonWriter(record).begin_object().member("removed", key).end_object();
-  file_.record(record);
-  ++removals_;
-  light_file_.changed();
+  record_locked(record);
 }
 
 void Offsets::remove(std::string_view group, std::string_view topic) {
@@ -516,8 +552,8 @@ std::string Offsets::text() const {
 Result<> Offsets::sync() {
   std::unique_lock lock(keys_mutex_);
   const std::size_t keys = by_topic_.size();
-  const std::uint64_t removals = removals_;
-  const bool both = light_ && light_removals_ < removals;
+  const std::uint64_t records = records_;
+  const bool both = light_ && light_records_ < records;
   lock.unlock();
   if (!both) {
     return file_.sync(keys, [this] { return text(); });
@@ -525,7 +561,7 @@ Result<> Offsets::sync() {
   // The second file has no journal, and would bring back what the first has dropped.
   TENON_TRY(persist());
   lock.lock();
-  light_removals_ = std::max(light_removals_, removals);
+  light_records_ = std::max(light_records_, records);
   return ok();
 }
 

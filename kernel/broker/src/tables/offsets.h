@@ -72,6 +72,10 @@ class Offsets {
                  std::string_view topic,
                  std::int32_t queue_id,
                  std::int64_t offset);
+  /// The present offset is no consumer's progress but a reset. The next sync() makes it durable.
+  void note_reset(const GroupQueue& queue);
+  /// @return nothing if this process has seen none
+  std::optional<std::int64_t> ms_since_reset(const GroupQueue& queue) const;
   /// Whether remove_group() was called for it within the last day.
   bool was_removed(std::string_view group) const;
 
@@ -106,7 +110,7 @@ class Offsets {
   proto::ConsumerOffsetTable table() const;
   /// Writes the files if something changed since the last write; blocks on the disk.
   Result<> persist();
-  /// Makes removals durable; the cost does not grow with the table (see TableFile).
+  /// Makes removals and resets durable; the cost does not grow with the table (see TableFile).
   Result<> sync();
 
  private:
@@ -142,6 +146,8 @@ class Offsets {
                                          std::int32_t queue_id,
                                          std::int64_t offset,
                                          bool topic_exists);
+  void record_locked(std::string_view record);
+  void replay_locked(std::string_view record);
   void sweep_marks();
   std::set<std::string> partners(const Index& index, std::string_view name) const;
   std::string text() const;
@@ -161,8 +167,9 @@ class Offsets {
       keys_mutex_{};  ///< adding and removing entries, and the rest; before a shard's
   Index by_topic_{};
   Index by_group_{};
-  std::uint64_t removals_ = 0;
-  std::uint64_t light_removals_ = 0;         ///< those that the second file has
+  TextMap<std::map<std::int32_t, std::uint64_t>> reset_ns_{};
+  std::uint64_t records_ = 0;
+  std::uint64_t light_records_ = 0;          ///< those that the second file has
   std::size_t count_ = 0;                    ///< offsets
   TextMap<std::uint64_t> removed_groups_{};  ///< until when they are remembered
   std::map<std::string, std::string> extra_{};

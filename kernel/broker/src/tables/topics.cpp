@@ -294,7 +294,7 @@ TopicPtr Topics::create_for_send(std::string_view topic,
   return created;
 }
 
-TopicPtr Topics::add_if_absent(proto::TopicConfig config) {
+TopicPtr Topics::add_if_absent(proto::TopicConfig config, Publish publish) {
   TopicPtr result;
   {
     const std::scoped_lock lock(mutex_);
@@ -305,6 +305,9 @@ TopicPtr Topics::add_if_absent(proto::TopicConfig config) {
         check_room_locked(0, addressable_queues(config)).has_error()) {
       config.read_queue_count = 1;
       config.write_queue_count = 1;
+    }
+    if (publish == Publish::kOnceDurable) {
+      not_durable_.insert(config.name);
     }
     result = change_own_locked(std::move(config));
   }

@@ -89,9 +89,10 @@ class Topics {
                            std::string_view default_topic,
                            std::int32_t wanted_queues,
                            std::int32_t sys_flag);
+  enum class Publish : std::uint8_t { kAtOnce, kOnceDurable };
   /// Adds a topic of the broker's own if there is none of that name, also beyond the limits, but then
   /// with one queue. Does not persist: see persist().
-  TopicPtr add_if_absent(proto::TopicConfig config);
+  TopicPtr add_if_absent(proto::TopicConfig config, Publish publish = Publish::kAtOnce);
   struct Update {
     proto::TopicConfig config{};
     AttributeChanges attributes{};

@@ -20,9 +20,9 @@ class Workers {
   explicit Workers(const BrokerConfig& config);
   /// @return false if the lane is full or the pool stopped: the task will not run. What a task
   /// throws is logged.
-  bool post(Lane lane, std::function<void()> task);
+  [[nodiscard]] bool post(Lane lane, std::function<void()> task);
   /// The same for a pull or the end of a transaction, which expire() may take while it waits.
-  bool post_ageing(Lane lane, WorkerPool::AgeingTask task, std::uint64_t now_ns);
+  [[nodiscard]] bool post_ageing(Lane lane, WorkerPool::AgeingTask task, std::uint64_t now_ns);
   /// Tells what has waited too long for a thread. Every few milliseconds (spec: broker §3.3).
   void expire(std::uint64_t now_ns);
   std::size_t queued(Lane lane) const;

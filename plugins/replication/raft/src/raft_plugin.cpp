@@ -13,7 +13,8 @@ namespace tenon::raft {
 
 namespace {
 
-constexpr std::size_t kMaxChangeBytes = 64U << 20;
+/// The change that founds a group holds all its tables. It must fit into a message with other entries.
+constexpr std::size_t kMaxChangeBytes = std::size_t{wire::kMaxPayloadBytes} / 4 * 3;
 constexpr std::uint64_t kLoopThread = Workers::kLanes;
 
 Bytes copy_of(tenon_bytes bytes) {

@@ -29,6 +29,9 @@ struct Ordered : Rig {
     REQUIRE(groups.load().has_value());
     const auto propose = [this](std::string_view change, tenon_token token) {
       const std::scoped_lock lock(mutex);
+      if (change.size() > change_max_bytes) {
+        return tenon_status{TENON_LIMIT};
+      }
       proposed.emplace_back(change, token);
       return tenon_status{TENON_OK};
     };
@@ -51,6 +54,7 @@ struct Ordered : Rig {
   }
 
   std::mutex mutex;
+  std::size_t change_max_bytes = SIZE_MAX;
   std::vector<std::pair<std::string, tenon_token>> proposed;
 };
 
@@ -213,6 +217,19 @@ TEST_SUITE("broker/role") {
     CHECK(restarted.locks.lock({"G", "rival", request.queues}, system_clock().wall_ms()).empty());
   }
 
+  TEST_CASE("nothing is confirmed behind a change that the replication has rejected") {
+    Ordered a;
+    Ordered b;
+    a.change_max_bytes = 100;
+    REQUIRE(a.metadata.begin_term().has_value());
+    a.metadata.found_state();
+    bool confirmed = true;
+    a.metadata.proposals().propose({}, a.log->tenure(), [&](bool ok) { confirmed = ok; });
+    a.commit(b);
+    CHECK_FALSE(confirmed);
+    CHECK(put_one(*a.log, "T").status < 0);
+  }
+
   TEST_CASE("a follower that passed over the founding gets the state again") {
     Ordered leader;
     Ordered bystander;
@@ -274,7 +291,7 @@ TEST_SUITE("broker/role") {
     master.offsets.commit("G", "T", 0, 10);
     master.offsets.commit("G", "T", 1, 10);
     REQUIRE(replica.metadata.adopt(progress_of(master)).has_value());
-    replica.metadata.local_commits().note({"T", "G", 1, 15});
+    replica.metadata.local_commits().note({"T", "G", 1, 15, 10});
     REQUIRE(replica.metadata.local_commits().persist().has_value());
     master.offsets.commit("G", "T", 0, 2);  // a reset to the past
     REQUIRE(replica.metadata.adopt(progress_of(master)).has_value());
@@ -282,7 +299,9 @@ TEST_SUITE("broker/role") {
     CHECK(replica.offsets.query("G", "T", 1) == 15);
     LocalCommits restarted(replica.config.store_root);
     REQUIRE(restarted.load().has_value());
-    CHECK(restarted.all().size() == 1);
+    REQUIRE(restarted.all().size() == 1);
+    CHECK(restarted.all()[0].advances(10));
+    CHECK_FALSE(restarted.all()[0].advances(3));
     master.offsets.commit("G", "T", 1, 15);
     REQUIRE(replica.metadata.adopt(progress_of(master)).has_value());
     CHECK(replica.metadata.local_commits().all().empty());
