@@ -18,7 +18,7 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 
 import harness  # noqa: E402
-from harness import GONE, arguments, case, remoting, runner  # noqa: E402
+from harness import arguments, case, remoting, runner  # noqa: E402
 from pop_client import Consumer, ok  # noqa: E402
 from setups import Alone, RaftGroup, SyncPair  # noqa: E402
 from workload import BUSY, Workload, eventually, expect  # noqa: E402
@@ -181,7 +181,7 @@ def every_file(ctx, target):
         made, complaints = made + 1, []
         try:
             harness.explaining(lambda _: bench.attempt(*trial))(ctx)
-        except (AssertionError, *GONE) as e:
+        except Exception as e:
             complaints = [f"TENON_SEED={bench.seed}: {e!r}"]
             bench.setup.kill()
         ctx.sub(trial[0], complaints, time.monotonic() - began)

@@ -182,7 +182,7 @@ def power_cuts(ctx, name, kind):
         life = Life(ctx, name, kind, seed)
         try:
             life.run()
-        except (AssertionError, *GONE) as e:
+        except Exception as e:
             life.setup.kill()
             raise AssertionError(f"TENON_SEED={seed}: {e!r}; after {', '.join(life.story)}") from e
         ctx.close()
