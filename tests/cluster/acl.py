@@ -3,8 +3,10 @@
 import sys
 
 import acl_accounts  # noqa: F401
+import acl_derived  # noqa: F401
 import acl_indirect  # noqa: F401
 import acl_matrix  # noqa: F401
+import acl_mistakes  # noqa: F401
 import acl_users  # noqa: F401
 import harness
 

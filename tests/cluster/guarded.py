@@ -61,6 +61,14 @@ def acl_request(code, name, *entries, policy=None):
     return code, {"subject": f"User:{name}"}, json.dumps({"subject": f"User:{name}", "policies": [{"policyType": policy, "entries": entries}]}).encode()
 
 
+def add_user(server, name, *entries):
+    """Returns the account."""
+    done(server.ask(ADMIN, *user_request(CREATE_USER, name, password="the-secret")))
+    if entries:
+        done(server.ask(ADMIN, *acl_request(CREATE_ACL, name, *entries)))
+    return name, "the-secret"
+
+
 class Caller(remoting.Client):
     """Signs with account, unless that is None. source: another loopback address to connect from."""
 

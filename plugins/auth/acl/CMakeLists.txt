@@ -14,6 +14,8 @@ tenon_library(auth_acl LAYER 3
     src/authenticate.cpp
     src/authorize.cpp
     src/decision.cpp
+    src/lineage.cpp
+    src/mistakes.cpp
     src/plain_rights.cpp
     src/policies.cpp
     src/rules.cpp

@@ -1,5 +1,7 @@
 #include "account_commands.h"
 
+#include "mistakes.h"
+
 #include "tenon/base/text.h"
 #include "tenon/proto/json.h"
 
@@ -41,8 +43,8 @@ void write_account(proto::JsonWriter& json, const Account& account) {
 
 Result<> update_account(Accounts& accounts, const proto::CommandView& request) {
   const std::string_view name = request.field("accessKey").value_or("");
-  Account& account =
-      accounts.by_key.try_emplace(std::string(name), Account{.plain = PlainRights{}}).first->second;
+  const Account* const known = accounts.find(name);
+  Account account = known != nullptr ? *known : Account{.plain = PlainRights{}};
   if (!account.plain) {
     return Error{Errc::kInvalid,
                  "this account has settings of ACL 2.0; change it with updateUser and updateAcl"};
@@ -68,6 +70,12 @@ Result<> update_account(Accounts& accounts, const proto::CommandView& request) {
     return Error{Errc::kInvalid, "a new account needs a secretKey"};
   }
   account.translate();
+  for (const Entry& entry : account.policies.entries()) {
+    if (request.field(entry.resource.kind == Kind::kTopic ? "topicPerms" : "groupPerms")) {
+      TENON_TRY(check_meaning(entry));
+    }
+  }
+  accounts.put(std::move(account));
   return ok();
 }
 
@@ -76,7 +84,7 @@ Result<> delete_account(Accounts& accounts, const proto::CommandView& request) {
   if (name.empty()) {
     return Error{Errc::kInvalid, "accessKey is missing"};
   }
-  accounts.by_key.erase(std::string(name));
+  accounts.by_key.erase(name);
   return ok();
 }
 
@@ -105,7 +113,7 @@ std::string accounts_json(const Accounts& accounts) {
   }
   json.end_array().key("plainAccessConfigs").begin_array();
   for (const auto& [key, account] : accounts.by_key) {
-    write_account(json, account);
+    write_account(json, *account);
   }
   json.end_array().end_object();
   return out;

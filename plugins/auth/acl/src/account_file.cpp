@@ -2,6 +2,7 @@
 
 #include "accounts_text.h"
 
+#include <algorithm>
 #include <limits>
 
 namespace tenon::acl {
@@ -52,21 +53,29 @@ Result<bool> AccountFile::poll() {
 
 Result<> AccountFile::change(const std::function<Result<>(Accounts&)>& edit, std::int64_t now_ms) {
   const std::scoped_lock lock(file_mutex_);
-  if (!unwritten_) {
+  if (!unwritten_ && (store_.has_several_files() || changed_ != store_.stamp())) {
     TENON_TRY(read_locked());  // somebody's edit is neither overwritten nor lost
   }
   const auto old = current();
   Accounts accounts = old->accounts;
   TENON_TRY(edit(accounts));
-  if (print_accounts(accounts) == print_accounts(old->accounts)) {
+  const Accounts changed = accounts.changed_since(old->accounts);
+  if (changed.by_key.empty() && accounts.by_key.size() == old->accounts.by_key.size() &&
+      std::ranges::equal(accounts.trusted,
+                         old->accounts.trusted,
+                         {},
+                         &AddressPattern::text,
+                         &AddressPattern::text)) {
     return ok();
   }
   accounts.version.counter =
       accounts.version.counter % std::numeric_limits<std::int64_t>::max() + 1;
   accounts.version.timestamp = now_ms;
+  TENON_TRY(SnapshotPtr snapshot, store_.print(std::move(accounts)));
   // Parsed, so that nothing is written that a restart or a replica would reject.
-  TENON_TRY(SnapshotPtr snapshot, store_.parse(print_accounts(accounts), old));
+  TENON_TRY(store_.parse(print_accounts(changed), old));
   TENON_TRY(store_.write(snapshot));
+  changed_ = store_.stamp();
   unwritten_ = false;
   publish(std::move(snapshot));
   return ok();

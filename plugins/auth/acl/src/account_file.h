@@ -54,9 +54,10 @@ class AccountFile {
   std::mutex file_mutex_;
   AccountStore store_;
   Stamp polled_{};
-  std::optional<Stamp> read_{};  ///< of the version that poll() is done with
-  bool unreadable_ = false;      ///< but that one could not be read, and is tried again
-  bool unwritten_ = false;       ///< what is in force is newer than the file
+  std::optional<Stamp> changed_{};  ///< of what change() has written, and need not read again
+  std::optional<Stamp> read_{};     ///< of the version that poll() is done with
+  bool unreadable_ = false;         ///< but that one could not be read, and is tried again
+  bool unwritten_ = false;          ///< what is in force is newer than the file
 
   mutable std::mutex current_mutex_;
   SnapshotPtr current_ = std::make_shared<const Snapshot>();

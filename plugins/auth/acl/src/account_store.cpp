@@ -120,6 +120,14 @@ Result<SnapshotPtr> AccountStore::parse(std::string text, const SnapshotPtr& ear
   return parse_file(file_, std::move(text), earlier);
 }
 
+Result<SnapshotPtr> AccountStore::print(Accounts accounts) const {
+  std::string text = print_accounts(accounts);
+  if (text.size() > kFileMaxBytes) {
+    return too_large(file_);
+  }
+  return std::make_shared<const Snapshot>(Snapshot{std::move(text), std::move(accounts)});
+}
+
 Result<SnapshotPtr> AccountStore::read() {
   TENON_TRY(const std::vector<fs::path> all, paths());
   std::vector<Part> parts;
@@ -159,7 +167,7 @@ Result<SnapshotPtr> AccountStore::merge(const std::vector<Part>& parts) {
     const Accounts& own = part.content->accounts;
     for (const auto& named : own.by_key) {
       if (const auto [there, fresh] = all.by_key.insert(named);
-          !fresh && print_account(there->second) != print_account(named.second)) {
+          !fresh && there->second->printed != named.second->printed) {
         const auto first = std::ranges::find_if(
             parts, [&](const Part& p) { return p.content->accounts.by_key.contains(named.first); });
         return Error{Errc::kInvalid,

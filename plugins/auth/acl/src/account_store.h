@@ -32,9 +32,12 @@ class AccountStore {
 
   const std::filesystem::path& file() const noexcept { return file_; }  ///< Thread: any
   bool exists() const;
+  bool has_several_files() const noexcept { return parts_.size() > 1; }
   Stamp stamp() const;
   /// @param earlier  is returned if it has this text, and else spares parsing what it shares
   Result<SnapshotPtr> parse(std::string text, const SnapshotPtr& earlier) const;
+  /// @return kLimit if the text could not be read again
+  Result<SnapshotPtr> print(Accounts accounts) const;
   /// @return null if the files are as they were last read or written
   Result<SnapshotPtr> read();
   /// Durably, and all or nothing for each file. An account stays in its file, and a new one goes to

@@ -1,5 +1,7 @@
 #include "accounts.h"
 
+#include "accounts_text.h"
+
 #include "tenon/base/text.h"
 #include "tenon/proto/json.h"
 
@@ -84,6 +86,35 @@ void Account::choose_form() {
   } else if (!plain && policies.entries().empty()) {
     plain.emplace();
   }
+}
+
+const Account* Accounts::find(std::string_view name) const noexcept {
+  const auto found = by_key.find(name);
+  return found != by_key.end() ? found->second.get() : nullptr;
+}
+
+void Accounts::put(Account account) {
+  account.printed = print_account(account);
+  const auto shared = std::make_shared<const Account>(std::move(account));
+  by_key.erase(shared->access_key);
+  by_key.emplace(shared->access_key, shared);
+}
+
+Accounts Accounts::changed_since(const Accounts& earlier) const {
+  Accounts changed{.trusted = trusted, .version = version};
+  auto old = earlier.by_key.begin();
+  for (const auto& named : by_key) {
+    if (old != earlier.by_key.end() && old->second == named.second) {
+      ++old;
+      continue;
+    }
+    if (const Account* was = earlier.find(named.first);
+        was == nullptr || was->printed != named.second->printed) {
+      changed.by_key.insert(named);
+    }
+    old = earlier.by_key.upper_bound(named.first);
+  }
+  return changed;
 }
 
 }  // namespace tenon::acl

@@ -9,8 +9,8 @@
 #include "tenon/proto/bodies.h"
 
 #include <array>
-#include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -41,6 +41,7 @@ struct Account {
   Policies policies{};
   /// While it has RocketMQ 4's form: what `limited` and `policies` were translated from.
   std::optional<PlainRights> plain{};
+  std::string printed{};  ///< its item in the file; set by Accounts::put()
 
   /// Sets one of kAccountKeys, which need `plain`, or of kUserKeys but the entries. To a list it adds
   /// one item. @return kInvalid; the reason never repeats the value, which might be a secret
@@ -56,10 +57,20 @@ struct Account {
   }
 };
 
+using AccountPtr = std::shared_ptr<const Account>;
+
+/// Copies share their accounts, so that a change copies, prints and checks only what it touches.
 struct Accounts {
-  std::vector<AddressPattern> trusted{};  ///< from there, anybody may do anything
-  std::map<std::string, Account, std::less<>> by_key{};
+  std::vector<AddressPattern> trusted{};            ///< from there, anybody may do anything
+  std::map<std::string_view, AccountPtr> by_key{};  ///< a key is a view into its account
   proto::DataVersion version{};
+
+  /// Null if there is none.
+  const Account* find(std::string_view name) const noexcept;
+  /// In the place of the one with its name.
+  void put(Account account);
+  /// With only the accounts that `earlier` lacks or has otherwise.
+  Accounts changed_since(const Accounts& earlier) const;
 };
 
 }  // namespace tenon::acl

@@ -2,15 +2,13 @@
 // fixed layout of single-quoted texts without control characters, in which only the quote is special.
 #include "accounts_text.h"
 
-#include "accounts_yaml.h"
-
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <cstddef>
 #include <optional>
+#include <span>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -38,18 +36,6 @@ void print_rights(std::string& out, std::string_view heading, const RightsByName
   }
 }
 
-void print_entry(std::string& out, const Entry& entry) {
-  print_text(out, "  - resource: ", entry.resource.text());
-  out += fmt::format("    actions: [{}]\n    decision: {}\n",
-                     fmt::join(action_names(entry.actions), ", "),
-                     entry.decision());
-  out += entry.sources.empty() ? "" : "    sourceIps:\n";
-  for (const AddressPattern& source : entry.sources) {
-    print_text(out, "    - ", source.text());
-  }
-  out += entry.policy == Policy::kDefault ? "    policyType: Default\n" : "";
-}
-
 /// Removes a line and the indented ones that follow it.
 std::string_view take_block(std::string_view& text) {
   std::size_t end = 0;
@@ -59,7 +45,61 @@ std::string_view take_block(std::string_view& text) {
   return std::exchange(text, text.substr(end)).substr(0, end);
 }
 
+/// The earlier account that the first line of a block names, or null.
+AccountPtr namesake_of(std::string_view block, const Accounts& earlier) {
+  const std::string_view line = block.substr(0, block.find('\n'));
+  const std::size_t colon = line.find(": '");
+  if (colon == std::string_view::npos) {
+    return nullptr;
+  }
+  std::string name;
+  for (std::size_t i = colon + 3; i + 1 < line.size(); i += line[i] == '\'' ? 2U : 1U) {
+    name += line[i];
+  }
+  const auto found = earlier.by_key.find(name);
+  return found != earlier.by_key.end() ? found->second : nullptr;
+}
+
+/// Appends a block to `rest` without the entries that the account had. @return those
+std::vector<Entry> take_known_entries(std::string_view block,
+                                      const Account& was,
+                                      std::string& rest) {
+  constexpr std::string_view kEntryStart = "\n  - resource: ";
+  // A longer run of removed entries makes the others count as new, which is only slower.
+  constexpr std::size_t kRemovedMax = 64;
+  std::vector<Entry> known;
+  std::span<const Entry> left = was.policies.entries();
+  while (!block.empty()) {
+    const std::size_t end = std::min(block.find(kEntryStart), block.size() - 1) + 1;
+    const std::string_view item = std::exchange(block, block.substr(end)).substr(0, end);
+    const auto near = left.first(std::min(left.size(), kRemovedMax));
+    const auto found =
+        std::ranges::find_if(near, [item](const Entry& e) { return *e.printed == item; });
+    if (found == near.end()) {
+      rest += item;
+    } else {
+      known.push_back(*found);
+      left = left.subspan(static_cast<std::size_t>(found - near.begin()) + 1);
+    }
+  }
+  return known;
+}
+
 }  // namespace
+
+std::string print_entry(const Entry& entry) {
+  std::string out;
+  print_text(out, "  - resource: ", entry.resource.text());
+  out += fmt::format("    actions: [{}]\n    decision: {}\n",
+                     fmt::join(action_names(entry.actions), ", "),
+                     entry.decision());
+  out += entry.sources.empty() ? "" : "    sourceIps:\n";
+  for (const AddressPattern& source : entry.sources) {
+    out.append("    - ").append(in_quotes(source.text())) += '\n';
+  }
+  out += entry.policy == Policy::kDefault ? "    policyType: Default\n" : "";
+  return out;
+}
 
 std::string print_account(const Account& account) {
   std::string out;
@@ -80,7 +120,7 @@ std::string print_account(const Account& account) {
   out += account.enabled ? "" : "  userStatus: disable\n";
   out += account.policies.entries().empty() ? "" : "  entries:\n";
   for (const Entry& entry : account.policies.entries()) {
-    print_entry(out, entry);
+    out += *entry.printed;
   }
   return out;
 }
@@ -93,7 +133,7 @@ std::string print_accounts(const Accounts& accounts) {
   std::string plain;
   std::string users;
   for (const auto& [key, account] : accounts.by_key) {
-    (account.plain ? plain : users) += print_account(account);
+    (account->plain ? plain : users) += account->printed;
   }
   out += plain.empty() ? "accounts: []\n" : "accounts:\n" + plain;
   out += users.empty() ? "" : "users:\n" + users;
@@ -102,35 +142,45 @@ std::string print_accounts(const Accounts& accounts) {
                            accounts.version.timestamp);
 }
 
-Result<Accounts> parse_changed_accounts(const std::string& text, const Accounts& earlier) {
-  std::unordered_map<std::string, const Account*> by_block;
-  for (const auto& [key, account] : earlier.by_key) {
-    by_block.emplace(print_account(account), &account);
-  }
-  std::vector<const Account*> unchanged;
+Result<Accounts> parse_changed_accounts(
+    const std::string& text,
+    const Accounts& earlier,
+    const std::function<Result<Accounts>(const std::string&)>& parse) {
+  std::vector<AccountPtr> unchanged;
+  std::vector<std::pair<std::string_view, std::vector<Entry>>> known_entries;
   std::string rest;
   for (std::string_view left = text; !left.empty();) {
-    const std::string block(take_block(left));
-    if (const auto found = by_block.find(block); found != by_block.end()) {
-      unchanged.push_back(found->second);
-      by_block.erase(found);
-    } else {
+    const std::string_view block = take_block(left);
+    if (AccountPtr was = namesake_of(block, earlier); was == nullptr) {
       rest += block;
+    } else if (was->printed == block) {
+      unchanged.push_back(std::move(was));
+    } else {
+      known_entries.emplace_back(was->access_key, take_known_entries(block, *was, rest));
     }
   }
-  if (unchanged.empty()) {
-    return parse_accounts(text);
+  auto parsed = parse(rest);
+  if (rest.size() == text.size()) {
+    return parsed;
   }
-  if (auto accounts = parse_accounts(rest)) {
-    for (const Account* account : unchanged) {
-      accounts.value().by_key.emplace(account->access_key, *account);
+  if (parsed) {
+    Accounts& accounts = parsed.value();
+    for (auto& [name, entries] : known_entries) {
+      if (const Account* const part = accounts.find(name); part != nullptr && !part->plain) {
+        Account whole = *part;
+        whole.policies.put(std::move(entries));
+        accounts.put(std::move(whole));
+      }
+    }
+    for (const AccountPtr& account : unchanged) {
+      accounts.by_key.emplace_hint(accounts.by_key.end(), account->access_key, account);
     }
     // Only this proves that the blocks meant in their place what they mean alone.
-    if (print_accounts(accounts.value()) == text) {
-      return accounts;
+    if (print_accounts(accounts) == text) {
+      return parsed;
     }
   }
-  return parse_accounts(text);
+  return parse(text);
 }
 
 }  // namespace tenon::acl

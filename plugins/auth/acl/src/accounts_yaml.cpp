@@ -173,6 +173,10 @@ class AccountsReader {
     for (const auto& [key, value] : members) {
       const bool list = key.ends_with('s');
       TENON_TRY(const std::vector<YAML::Node> items, scalars_of(key, value, list));
+      // As a template leaves it when a variable is not set. Only [] says that there is no list.
+      if (key == "sourceIps" && items.empty() && (!value.IsSequence() || value.size() > 0)) {
+        text.sources.emplace_back();
+      }
       for (const YAML::Node& item : items) {
         if (list) {
           (key == "actions" ? text.actions : text.sources).push_back(scalar_text(item));
@@ -226,10 +230,10 @@ class AccountsReader {
     if (account.plain) {
       account.translate();
     }
-    std::string name = account.access_key;
-    if (!accounts_.by_key.emplace(std::move(name), std::move(account)).second) {
+    if (accounts_.by_key.contains(account.access_key)) {
       return at_line(node.Mark(), fmt::format("an earlier account has the same {}", keys.front()));
     }
+    accounts_.put(std::move(account));
     return ok();
   }
 

@@ -4,6 +4,7 @@
 #include "audit.h"
 #include "authenticate.h"
 #include "authorize.h"
+#include "mistakes.h"
 #include "rules.h"
 #include "user_commands.h"
 
@@ -16,6 +17,8 @@
 #include <cstdint>
 #include <exception>
 #include <filesystem>
+#include <memory>
+#include <mutex>
 #include <span>
 #include <string>
 #include <string_view>
@@ -80,6 +83,20 @@ bool is_user_command(std::int32_t code) noexcept {
          code == Request::kExplainAccess;
 }
 
+/// RocketMQ has one response code for a lack of rights and for all of these.
+std::string_view cause_of(tenon_status status) noexcept {
+  switch (status) {
+    case TENON_INVALID:
+      return "invalid";
+    case TENON_NOT_FOUND:
+      return "not_found";
+    case TENON_CONFLICT:
+      return "conflict";
+    default:
+      return "failed";
+  }
+}
+
 using Login = std::pair<std::string, std::string>;
 
 std::vector<Login> super_users_option(const plugin::Config& config) {
@@ -142,6 +159,13 @@ class Acl {
         rule_of_(host.api.side == TENON_SIDE_NAMESRV ? namesrv_rule : broker_rule) {
     using IfMissing = AccountFile::IfMissing;
     must_work(file_.load(super_users_.empty() ? IfMissing::kFail : IfMissing::kStartEmpty));
+    warn_of_mistakes();
+    for (const auto& [name, password] : super_users_) {
+      if (std::ranges::find(super_users_, name, &Login::first)->second != password) {
+        host_.warn("super_users gives one user two passwords; only the first counts",
+                   {{"account", shown(name)}});
+      }
+    }
   }
 
   void activate() {
@@ -176,7 +200,7 @@ class Acl {
     if (!allowed && is_user_command(request->code)) {
       *response_code = Response::kNoPermission;
     }
-    if (allowed && rule != nullptr && is_audited(*rule)) {
+    if (allowed && rule != nullptr && is_audited(*rule, view)) {
       // From there nobody has checked the name.
       const bool trusted = is_trusted(file_.current()->accounts, request->peer);
       const std::string_view account =
@@ -197,7 +221,7 @@ class Acl {
                               tenon_error* err) const {
     return verdict_of(authorize_message(file_.current()->accounts,
                                         view_of(*request),
-                                        request->peer,
+                                        {request->peer, cluster()},
                                         plugin::text(topic),
                                         text_of(properties)),
                       err);
@@ -210,7 +234,11 @@ class Acl {
     const proto::CommandView view = view_of(*request);
     if (is_user_command(request->code)) {
       *response_code = Response::kNoPermission;
-      return serve_user_command(view, response, err);
+      const tenon_status status = serve_user_command(view, response, err);
+      if (status < 0) {
+        put(response, "cause", cause_of(status));
+      }
+      return status;
     }
     switch (request->code) {
       case Request::kUpdateAndCreateAclConfig:
@@ -303,10 +331,17 @@ class Acl {
       return plugin::fail(err, TENON_INVALID, "the only ACL file is " + file_.path().string());
     }
     const std::uint64_t earlier = file_.changes();
-    const auto changed =
-        file_.change([&](Accounts& accounts) { return edit(accounts, request); }, host_.wall_ms());
+    Result<> edited = ok();
+    const auto changed = file_.change(
+        [&](Accounts& accounts) {
+          edited = edit(accounts, request);
+          return edited;
+        },
+        host_.wall_ms());
     if (!changed) {
-      return status_of(changed.error(), err);
+      // A broken file is not the fault of the request.
+      return edited ? plugin::fail(err, TENON_IO, changed.error().detail, changed.error().os_errno)
+                    : status_of(changed.error(), err);
     }
     if (file_.changes() != earlier) {
       log_in_force("accounts changed by an administrator");
@@ -325,6 +360,7 @@ class Acl {
   void poll() noexcept {
     try {
       const auto polled = file_.poll();
+      warn_of_mistakes();
       if (!polled) {
         host_.error("the accounts stay as they were", {{"reason", polled.error().detail}});
       } else if (polled.value()) {
@@ -344,6 +380,28 @@ class Acl {
     warn_of_white_lists(now->accounts);
   }
 
+  /// In the accounts that have changed since the last call, in whichever way.
+  void warn_of_mistakes() {
+    const std::scoped_lock lock(checked_mutex_);
+    const SnapshotPtr earlier = std::exchange(checked_, file_.current());
+    if (earlier == checked_) {
+      return;
+    }
+    const Accounts changed = checked_->accounts.changed_since(earlier->accounts);
+    for (const auto& [name, account] : changed.by_key) {
+      for (const Entry& entry : account->policies.entries()) {
+        if (const auto meant = check_meaning(entry); !meant) {
+          host_.warn("an entry matches nothing that it seems to mean",
+                     {{"file", file_.path().string()},
+                      {"account", shown(name)},
+                      {"decision", entry.decision()},
+                      {"resource", shown(entry.resource.text())},
+                      {"reason", meant.error().detail}});
+        }
+      }
+    }
+  }
+
   void warn_of_white_lists(const Accounts& accounts) const {
     const std::string file = file_.path().string();
     if (std::ranges::any_of(accounts.trusted, &AddressPattern::covers_everybody)) {
@@ -352,7 +410,7 @@ class Acl {
           "administrator and can fetch every secret (docs/security.md)",
           {{"door", "white_list"}, {"file", file}});
     }
-    const auto is_open = [](const auto& named) { return named.second.trusted.covers_everybody(); };
+    const auto is_open = [](const auto& named) { return named.second->trusted.covers_everybody(); };
     if (const auto first = std::ranges::find_if(accounts.by_key, is_open);
         first != accounts.by_key.end()) {
       host_.warn(
@@ -371,6 +429,8 @@ class Acl {
   const std::vector<Login> super_users_;
   const Rule* (*const rule_of_)(std::int32_t) noexcept;
   std::uint64_t timer_ = 0;
+  std::mutex checked_mutex_;
+  SnapshotPtr checked_ = std::make_shared<const Snapshot>();
 };
 
 }  // namespace

@@ -15,7 +15,10 @@
 
 namespace tenon::acl {
 
-bool is_audited(const Rule& rule) noexcept {
+bool is_audited(const Rule& rule, const proto::CommandView& request) {
+  if (rule.need == Need::kSend) {
+    return !journaled_groups(rule, request).empty();
+  }
   // Consumers commit all the time.
   return (rule.actions & (kCreate | kUpdate | kDelete)) != 0 &&
          rule.code != proto::RequestCode::kUpdateConsumerOffset;
@@ -34,6 +37,9 @@ std::string audited_object(const Rule& rule, const proto::CommandView& request) 
     if (const auto name = request.field(field); name && !field.empty()) {
       names.emplace_back(*name);
     }
+  }
+  for (const std::string_view group : journaled_groups(rule, request)) {
+    names.emplace_back(group);
   }
   return shown(fmt::format("{}", fmt::join(names, ",")));
 }

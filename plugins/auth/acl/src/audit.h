@@ -11,7 +11,7 @@
 namespace tenon::acl {
 
 /// Whether it changes topics, groups, offsets, settings or accounts, as operators do and clients do not.
-bool is_audited(const Rule& rule) noexcept;
+bool is_audited(const Rule& rule, const proto::CommandView& request);
 /// The topics, groups or accounts that it names. Never a secret.
 std::string audited_object(const Rule& rule, const proto::CommandView& request);
 std::string address_text(const tenon_addr& peer);

@@ -105,14 +105,14 @@ Result<const Account*> claimed_account(const Accounts& accounts,
   if (!key) {
     return denied("No accessKey is configured");
   }
-  const auto found = accounts.by_key.find(*key);
-  if (found == accounts.by_key.end()) {
+  const Account* const found = accounts.find(*key);
+  if (found == nullptr) {
     return denied(fmt::format("No acl config for {}", shown(*key)));
   }
-  if (!found->second.enabled) {
+  if (!found->enabled) {
     return denied(fmt::format("The user {} is disabled", shown(*key)));
   }
-  return &found->second;
+  return found;
 }
 
 Result<const Account*> authenticate(const Accounts& accounts,

@@ -2,14 +2,17 @@
 
 #include "authenticate.h"
 #include "decision.h"
+#include "lineage.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/base/text.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/limits.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
 
@@ -26,12 +29,22 @@ using Code = proto::RequestCode;
 
 struct Caller {
   const Account& account;
-  const tenon_addr& peer;
+  const Origin& origin;
 
+  Access access(Kind kind, std::string_view name, Actions actions) const noexcept {
+    return {kind, name, actions, origin.peer, origin.cluster};
+  }
   bool may(Kind kind, std::string_view name, Actions actions) const {
-    return decide(account, {kind, name, actions, peer}).allowed;
+    return decide(account, access(kind, name, actions)).allowed;
   }
 };
+
+/// Nobody's rights are known yet, and a parsed value takes many times the memory of its text.
+Result<proto::JsonDocument> parse_bounded(std::string_view body,
+                                          std::size_t values_max = proto::kRequestJsonValuesMax) {
+  TENON_TRY(proto::check_json_size(body, values_max));
+  return proto::JsonDocument::parse(body);
+}
 
 Result<> need_group(const Caller& caller, std::string_view group, Actions actions) {
   if (!caller.may(Kind::kGroup, group, actions)) {
@@ -40,25 +53,34 @@ Result<> need_group(const Caller& caller, std::string_view group, Actions action
   return ok();
 }
 
-Result<> need_topic(const Caller& caller, std::string_view topic, Actions actions) {
-  if (caller.may(Kind::kTopic, topic, actions)) {
+Result<> topic_verdict(const Decision& decision, std::string_view topic) {
+  if (decision.allowed) {
     return ok();
+  }
+  if (decision.basis == Decision::Basis::kOrigin && decision.entry != nullptr) {
+    return denied(fmt::format("No default permission for topic:{}, because {} is denied",
+                              shown(topic),
+                              shown(decision.entry->resource.text())));
   }
   return denied(topic.starts_with(kRetryPrefix)
                     ? "No default permission for group:" + shown(topic.substr(kRetryPrefix.size()))
                     : "No default permission for topic:" + shown(topic));
 }
 
+Result<> need_topic(const Caller& caller, std::string_view topic, Actions actions) {
+  return topic_verdict(decide(caller.account, caller.access(Kind::kTopic, topic, actions)), topic);
+}
+
+/// For what needs no right on the topic, but must not get around a denial of its messages.
+Result<> need_no_denial(const Caller& caller, std::string_view topic) {
+  const Entry* const denial =
+      explicit_denial(caller.account.policies, caller.access(Kind::kTopic, topic, kSub));
+  return topic_verdict({denial == nullptr}, topic);
+}
+
 /// A rule without a field must not read one that a client has sent with an empty name.
 std::string_view named_by(std::string_view field, const proto::CommandView& request) {
   return field.empty() ? "" : request.field(field).value_or("");
-}
-
-/// Removes the first name from a list of light queues. Split exactly as the storage does it.
-std::string_view take_light_queue(std::string_view& list) noexcept {
-  const std::string_view name = list.substr(0, list.find(','));
-  list.remove_prefix(std::min(name.size() + 1, list.size()));
-  return name;
 }
 
 /// The properties with which a message reaches beyond its topic.
@@ -67,6 +89,10 @@ Result<> check_properties(const Caller& caller, std::string_view properties) {
     if (it.name() == proto::prop::kTimerDelUniqKey) {
       return denied(
           fmt::format("No permission for the property {}; use a recall request", it.name()));
+    }
+    // Consumers take a retry for a message of that topic. They set it when a send-back has failed.
+    if (it.name() == proto::prop::kRetryTopic) {
+      TENON_TRY(need_no_denial(caller, it.value()));
     }
     if (it.name() == proto::prop::kInnerMultiDispatch) {
       for (std::string_view list = it.value(); !list.empty();) {
@@ -77,18 +103,28 @@ Result<> check_properties(const Caller& caller, std::string_view properties) {
   return ok();
 }
 
-/// Any send is a batch if its header says so, whatever its code.
-Result<> check_send(const Caller& caller, const Rule& rule, const proto::CommandView& request) {
+/// Those of the header and of each message. Any send is a batch if its header says so.
+template <class Use>
+Result<> for_each_properties(const Rule& rule, const proto::CommandView& request, const Use& use) {
   const bool long_names = rule.topic == "topic";
-  TENON_TRY(need_topic(caller, request.field(rule.topic).value_or(""), rule.actions));
-  TENON_TRY(check_properties(caller, request.field(long_names ? "properties" : "i").value_or("")));
+  TENON_TRY(use(request.field(long_names ? "properties" : "i").value_or("")));
   if (request.field_bool(long_names ? "batch" : "m").value_or(false)) {
     proto::BatchEntry entry;
     for (proto::BatchReader reader(request.body); reader.next(entry);) {
-      TENON_TRY(check_properties(caller, entry.properties));
+      TENON_TRY(use(entry.properties));
     }
   }
   return ok();
+}
+
+Result<> check_send(const Caller& caller, const Rule& rule, const proto::CommandView& request) {
+  TENON_TRY(need_topic(caller, named_by(rule.topic, request), rule.actions));
+  for (const std::string_view group : journaled_groups(rule, request)) {
+    TENON_TRY(need_group(caller, group, kSub));
+    TENON_TRY(need_topic(caller, std::string(proto::kDlqPrefix).append(group), kSub));
+  }
+  return for_each_properties(
+      rule, request, [&caller](std::string_view text) { return check_properties(caller, text); });
 }
 
 Result<> check_heartbeat(const Caller& caller, const proto::CommandView& request) {
@@ -113,11 +149,8 @@ Result<> check_locks(const Caller& caller, const proto::CommandView& request) {
 
 /// Java's clients name "%RETRY%group_topic" or "%RETRY%group+topic" for a message from there.
 Result<> check_ack(const Caller& caller, std::string_view group, std::string_view topic) {
-  if (const std::size_t end = kRetryPrefix.size() + group.size();
-      topic.size() > end + 1 && topic.starts_with(kRetryPrefix) &&
-      topic.substr(kRetryPrefix.size()).starts_with(group) &&
-      (topic[end] == '_' || topic[end] == '+') &&
-      caller.may(Kind::kTopic, topic.substr(end + 1), kSub)) {
+  if (const std::string_view popped = popped_topic(topic, group);
+      !popped.empty() && caller.may(Kind::kTopic, popped, kSub)) {
     return need_group(caller, group, kSub);
   }
   TENON_TRY(need_topic(caller, topic, kSub));
@@ -139,7 +172,7 @@ std::vector<std::string> names_in(const proto::JsonNode& entry,
 }
 
 Result<> check_entries(const Caller& caller, Need need, const proto::CommandView& request) {
-  TENON_TRY(const auto body, proto::JsonDocument::parse(as_text(request.body)));
+  TENON_TRY(const auto body, parse_bounded(as_text(request.body)));
   const bool acks = need == Need::kAckList;
   const proto::JsonNode list = body.root()[acks ? "acks" : "subscriptionSet"];
   for (std::size_t i = 0; i < list.size(); ++i) {
@@ -159,9 +192,30 @@ Result<> check_entries(const Caller& caller, Need need, const proto::CommandView
 }
 
 Result<> check_assignment(const Caller& caller, const proto::CommandView& request) {
-  TENON_TRY(const auto body, proto::JsonDocument::parse(as_text(request.body)));
+  constexpr std::size_t kAssignmentValuesMax = 4096;
+  TENON_TRY(const auto body, parse_bounded(as_text(request.body), kAssignmentValuesMax));
   TENON_TRY(need_topic(caller, body.root()["topic"].string(), kSub));
   return need_group(caller, body.root()["consumerGroup"].string(), kSub);
+}
+
+/// What a request changes for another group than the one that it names.
+Result<> check_other_group(const Caller& caller,
+                           const Rule& rule,
+                           const proto::CommandView& request) {
+  const std::string_view group = named_by(rule.group, request);
+  if (group == kLetterKeeper && (rule.actions & kGet) == 0) {
+    if (const Lineage of = lineage_of(named_by(rule.topic, request));
+        of.form == Lineage::Form::kDeadLetters) {
+      return need_group(caller, of.group, rule.actions);
+    }
+  }
+  if (rule.code == Code::kConsumerSendMsgBack) {
+    const std::string retries = std::string(kRetryPrefix).append(group);
+    if (lineage_of(retries).group != group) {
+      return need_topic(caller, retries, kPub);
+    }
+  }
+  return ok();
 }
 
 Result<> check_names(const Caller& caller, const Rule& rule, const proto::CommandView& request) {
@@ -179,7 +233,7 @@ Result<> check_names(const Caller& caller, const Rule& rule, const proto::Comman
       !rule.group.empty() && !(group.empty() && rule.code == Code::kUnregisterClient)) {
     TENON_TRY(need_group(caller, group, rule.actions));
   }
-  return ok();
+  return check_other_group(caller, rule, request);
 }
 
 Result<> check_use(const Caller& caller, const Rule& rule, const proto::CommandView& request) {
@@ -208,7 +262,7 @@ Result<std::vector<std::string>> configured_names(Need need, std::string_view bo
     TENON_TRY(auto group, proto::decode_subscription_group(body));
     return std::vector{std::move(group.name)};
   }
-  TENON_TRY(const auto document, proto::JsonDocument::parse(body));
+  TENON_TRY(const auto document, parse_bounded(body));
   const bool topics = need == Need::kTopicList;
   const proto::JsonNode list = document.root()[topics ? "topicConfigList" : "groupConfigList"];
   std::vector<std::string> names;
@@ -232,8 +286,7 @@ bool is_about(const Account& account, const proto::CommandView& request) {
 
 Result<> check_administration(const Caller& caller,
                               const Rule* rule,
-                              const proto::CommandView& request,
-                              std::string_view cluster) {
+                              const proto::CommandView& request) {
   const Account& account = caller.account;
   if (account.admin ||
       (rule != nullptr && rule->need == Need::kOwnAccount && is_about(account, request))) {
@@ -242,7 +295,7 @@ Result<> check_administration(const Caller& caller,
   std::string hint = rule != nullptr ? "" : "; the code is unknown";
   // RocketMQ 4's form has no action that would help.
   if (rule != nullptr && !account.plain) {
-    const std::vector<Resource> needed = administered(*rule, request, cluster);
+    const std::vector<Resource> needed = administered(*rule, request, caller.origin.cluster);
     const auto lacking = std::ranges::find_if(
         needed, [&](const Resource& r) { return !caller.may(r.kind, r.name, rule->actions); });
     if (lacking != needed.end()) {
@@ -258,7 +311,50 @@ Result<> check_administration(const Caller& caller,
                             hint));
 }
 
+/// Through the topic that the request names, or else through any that has the message.
+Result<> check_reading(const Caller& caller,
+                       const proto::CommandView& request,
+                       std::string_view topic,
+                       std::string_view properties) {
+  const bool shows = request.code == Code::kViewMessageById ||
+                     request.code == Code::kQueryMessage || request.code == Code::kLocateMessage ||
+                     request.code == Code::kGetTransactionState;
+  const auto through = [&](std::string_view name) {
+    const Access access = caller.access(Kind::kTopic, name, shows ? kSub | kGet : kSub);
+    return topic_verdict(decide_message(caller.account, access, topic, properties), name);
+  };
+  if (const Rule* const rule = broker_rule(request.code); rule != nullptr && !rule->topic.empty()) {
+    return through(named_by(rule->topic, request));
+  }
+  // A consumer of an LMQ needs no right on the topic that carries its messages.
+  for (auto list = proto::find_property(properties, proto::prop::kInnerMultiDispatch).value_or("");
+       !list.empty();) {
+    const std::string_view queue = take_light_queue(list);
+    if (lineage_of(queue).form == Lineage::Form::kLight && through(queue)) {
+      return ok();
+    }
+  }
+  return through(topic) ? Result<>(ok()) : through(target_of(topic, properties));
+}
+
 }  // namespace
+
+std::vector<std::string_view> journaled_groups(const Rule& rule,
+                                               const proto::CommandView& request) {
+  std::vector<std::string_view> groups;
+  const auto note = [&groups](std::string_view properties) -> Result<> {
+    for (proto::PropertyIterator it(properties); it.next();) {
+      if (it.name() == proto::prop::kTags && (groups.empty() || groups.back() != it.value())) {
+        groups.push_back(it.value());
+      }
+    }
+    return ok();
+  };
+  if (rule.need == Need::kSend && named_by(rule.topic, request) == kLetterJournal) {
+    static_cast<void>(for_each_properties(rule, request, note).has_value());
+  }
+  return groups;
+}
 
 std::vector<Resource> administered(const Rule& rule,
                                    const proto::CommandView& request,
@@ -296,18 +392,18 @@ Result<> authorize(const Accounts& accounts,
   if (account->unrestricted()) {
     return ok();
   }
-  const Caller caller{*account, origin.peer};
+  const Caller caller{*account, origin};
   return rule == nullptr || is_administration(rule->need)
-             ? check_administration(caller, rule, request, origin.cluster)
+             ? check_administration(caller, rule, request)
              : check_use(caller, *rule, request);
 }
 
 Result<> authorize_message(const Accounts& accounts,
                            const proto::CommandView& request,
-                           const tenon_addr& peer,
+                           const Origin& origin,
                            std::string_view topic,
                            std::string_view properties) {
-  if (is_trusted(accounts, peer)) {
+  if (is_trusted(accounts, origin.peer)) {
     return ok();
   }
   TENON_TRY(const Account* const account, claimed_account(accounts, request));
@@ -317,28 +413,13 @@ Result<> authorize_message(const Accounts& accounts,
   if (topic.empty()) {
     return denied("No permission for a message that is in no queue");
   }
-  const Caller caller{*account, peer};
-  // Only in these topics is REAL_TOPIC the broker's word and not the producer's.
-  const std::string_view real_topic =
-      is_waiting_topic(topic)
-          ? proto::find_property(properties, proto::prop::kRealTopic).value_or(topic)
-          : topic;
+  const Caller caller{*account, origin};
   if (request.code == Code::kEndTransaction || request.code == Code::kHeartBeat) {
-    return need_topic(caller, real_topic, kPub);
+    return need_topic(caller, target_of(topic, properties), kPub);
   }
-  const bool shows = request.code == Code::kViewMessageById ||
-                     request.code == Code::kLocateMessage ||
-                     request.code == Code::kGetTransactionState;
-  const Actions reading = shows ? kSub | kGet : kSub;
-  // A consumer of a light queue needs no right on the topic that carries its messages.
-  for (auto list = proto::find_property(properties, proto::prop::kInnerMultiDispatch).value_or("");
-       !list.empty();) {
-    const std::string_view queue = take_light_queue(list);
-    if (queue.starts_with("%LMQ%") && caller.may(Kind::kTopic, queue, reading)) {
-      return ok();
-    }
-  }
-  return need_topic(caller, caller.may(Kind::kTopic, topic, reading) ? topic : real_topic, reading);
+  return request.code == Code::kPushReplyMessageToClient
+             ? need_no_denial(caller, topic)
+             : check_reading(caller, request, topic, properties);
 }
 
 }  // namespace tenon::acl

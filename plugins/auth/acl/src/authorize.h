@@ -25,6 +25,9 @@ std::vector<Resource> administered(const Rule& rule,
                                    const proto::CommandView& request,
                                    std::string_view cluster);
 
+/// The groups of whose dead letters a send tells in the journal. Empty for any other request.
+std::vector<std::string_view> journaled_groups(const Rule& rule, const proto::CommandView& request);
+
 /// @param rule     null: the code has none
 /// @param request  its fields may get sorted
 /// @return kDenied with the reason, in RocketMQ's words where it has any
@@ -33,11 +36,11 @@ Result<> authorize(const Accounts& accounts,
                    proto::CommandView& request,
                    const Origin& origin);
 
-/// For a request that authorize() has let pass and that would use this stored message.
+/// For a request that authorize() has let pass and that would use or deliver this message.
 /// @param topic  empty: the message is in no queue
 Result<> authorize_message(const Accounts& accounts,
                            const proto::CommandView& request,
-                           const tenon_addr& peer,
+                           const Origin& origin,
                            std::string_view topic,
                            std::string_view properties);
 

@@ -1,5 +1,9 @@
 #include "decision.h"
 
+#include "lineage.h"
+
+#include "tenon/proto/topics.h"
+
 #include <fmt/format.h>
 
 #include <vector>
@@ -9,15 +13,16 @@ namespace {
 
 using Basis = Decision::Basis;
 using Patterns = Policies::Patterns;
+using Form = Lineage::Form;
 
-constexpr std::string_view kDeadLetterPrefix = "%DLQ%";
+/// The same caller's access to another topic.
+Access to_topic(Access access, std::string_view topic) noexcept {
+  access.name = topic;
+  return access;
+}
 
-/// Holds messages of other topics or tells of them, so that no pattern opens it.
-bool is_shared_topic(std::string_view topic) noexcept {
-  return is_waiting_topic(topic) || topic == kTraceTopic ||
-         topic == "RMQ_SYS_TRANS_OP_HALF_TOPIC" || topic == "TRANS_CHECK_MAX_TIME_TOPIC" ||
-         topic == "TENON_UNDELIVERABLE" || topic == "TENON_POP_JOURNAL" ||
-         topic == "OFFSET_MOVED_EVENT";
+Access to_group(const Access& access, std::string_view group) noexcept {
+  return {Kind::kGroup, group, on_group(access.actions), access.from};
 }
 
 Decision by_entry(const Entry* entry, Basis basis = Basis::kEntries) {
@@ -30,38 +35,78 @@ Decision decide_group(const Policies& policies, const Access& access, Basis basi
                                             : by_entry(policies.deciding(access), basis);
 }
 
-Decision decide_topic(const Policies& policies, const Access& access) {
-  const auto by_group = [&](std::string_view prefix) {
-    return decide_group(
-        policies,
-        {Kind::kGroup, access.name.substr(prefix.size()), on_group(access.actions), access.from},
-        Basis::kGroupOfTopic);
+Decision grant_on_retries(const Policies& policies, const Access& access, std::string_view group) {
+  const auto by_name = [&](std::string_view name) {
+    const Entry* const named = policies.deciding(to_topic(access, name), Patterns::kNone);
+    return named != nullptr ? by_entry(named)
+                            : decide_group(policies,
+                                           to_group(access, name.substr(kRetryPrefix.size())),
+                                           Basis::kGroupOfTopic);
   };
-  if (access.name.starts_with(kRetryPrefix)) {
-    // %RETRY%group+topic feeds the POP consumers of that group.
-    if (const std::size_t plus = access.name.find('+'); plus != std::string_view::npos) {
-      Access of_group = access;
-      of_group.name = access.name.substr(0, plus);
-      const Decision decision = decide_topic(policies, of_group);
-      if ((access.actions & kSub) == 0 || (decision.entry != nullptr && !decision.allowed)) {
-        return decision;
-      }
-    }
-    const Entry* const named = policies.deciding(access, Patterns::kNone);
-    return named != nullptr ? by_entry(named) : by_group(kRetryPrefix);
+  // %RETRY%group+topic feeds the POP consumers of that group.
+  const std::string_view of_group = access.name.substr(0, kRetryPrefix.size() + group.size());
+  const Decision decision = by_name(of_group);
+  const bool settled = of_group == access.name || (access.actions & kSub) == 0 ||
+                       (decision.entry != nullptr && !decision.allowed);
+  return settled ? decision : by_name(access.name);
+}
+
+/// Without regard to the denials of its origins.
+Decision grant_on_topic(const Policies& policies, const Access& access, const Lineage& lineage) {
+  if (lineage.form == Form::kRetries) {
+    return grant_on_retries(policies, access, lineage.group);
   }
-  if (is_shared_topic(access.name)) {
+  const bool reads = (access.actions & kPub) == 0 && (access.actions & (kSub | kGet)) != 0;
+  if (lineage.form == Form::kWaiting || lineage.form == Form::kShared ||
+      (lineage.form == Form::kReplies && reads)) {
     const Entry* const entry = policies.deciding(access, Patterns::kDenying);
     const bool traces = access.name == kTraceTopic && (access.actions & kPub) != 0;
     return entry == nullptr && traces ? Decision{true, Basis::kTracing}
                                       : by_entry(entry, Basis::kSharedTopic);
   }
-  const Decision decision = by_entry(policies.deciding(access));
-  if (decision.allowed && access.name.starts_with(kDeadLetterPrefix) &&
-      !decision.entry->resource.name.starts_with(kDeadLetterPrefix)) {
-    return by_group(kDeadLetterPrefix);
+  const Entry* const entry = policies.deciding(access);
+  if (entry == nullptr && !lineage.topic.empty()) {
+    return by_entry(policies.deciding(to_topic(access, lineage.topic)), Basis::kOrigin);
   }
-  return decision;
+  if (entry != nullptr && entry->allow && lineage.form == Form::kDeadLetters &&
+      !entry->resource.name.starts_with(proto::kDlqPrefix)) {
+    return decide_group(policies, to_group(access, lineage.group), Basis::kGroupOfTopic);
+  }
+  return by_entry(entry);
+}
+
+Decision unless_denied(const Decision& grant, const Policies& policies, const Access& origin) {
+  if (!grant.allowed || origin.name.empty()) {
+    return grant;
+  }
+  const bool by_default = grant.entry != nullptr && grant.entry->policy == Policy::kDefault &&
+                          grant.entry->resource.kind != Kind::kGroup;
+  const Entry* const denial = explicit_denial(policies, origin, by_default);
+  return denial != nullptr ? by_entry(denial, Basis::kOrigin) : grant;
+}
+
+Decision decide_topic(const Policies& policies, const Access& access) {
+  const Lineage lineage = lineage_of(access.name, access.cluster);
+  Decision decision = grant_on_topic(policies, access, lineage);
+  decision = unless_denied(decision, policies, to_group(access, lineage.group));
+  return unless_denied(decision, policies, to_topic(access, lineage.topic));
+}
+
+/// A denial of sending leaves consumers their offsets, and one of consuming leaves producers the
+/// topic's settings. Only a denial of Get hides them from somebody who has another right.
+Decision decide_inspection(const Policies& policies, Access access) {
+  const Decision together = decide_topic(policies, access);
+  if (together.allowed || together.entry == nullptr) {
+    return together;
+  }
+  for (const Actions action : {kGet, kSub, kPub}) {
+    access.actions = action;
+    if (const Decision alone = decide_topic(policies, access);
+        alone.allowed || (action == kGet && alone.entry != nullptr)) {
+      return alone;
+    }
+  }
+  return together;
 }
 
 std::string entry_clause(const Entry* entry, const Access& access) {
@@ -85,9 +130,21 @@ std::string entry_clause(const Entry* entry, const Access& access) {
 
 }  // namespace
 
-bool is_waiting_topic(std::string_view topic) noexcept {
-  return topic == "SCHEDULE_TOPIC_XXXX" || topic == "RMQ_SYS_TRANS_HALF_TOPIC" ||
-         topic == "rmq_sys_wheel_timer";
+const Entry* explicit_denial(const Policies& policies, const Access& access, bool of_default) {
+  const Entry* const entry = policies.deciding(access);
+  if (entry == nullptr || entry->allow || entry->resource.name.empty()) {
+    return nullptr;
+  }
+  if (entry->policy == Policy::kDefault && !of_default) {
+    // What "name=PUB" is translated to: it takes away defaultTopicPerm, and no other grant.
+    Access other = access;
+    other.actions = (kPub | kSub) & ~entry->actions;
+    const Entry* const listed = policies.deciding(other, Patterns::kNone);
+    if (listed != nullptr && listed->allow && listed->policy == Policy::kCustom) {
+      return nullptr;
+    }
+  }
+  return entry;
 }
 
 Decision decide(const Account& account, const Access& access) {
@@ -100,10 +157,29 @@ Decision decide(const Account& account, const Access& access) {
     return {true, Basis::kSuper};
   }
   if (access.kind == Kind::kTopic) {
-    return decide_topic(account.policies, access);
+    return access.actions == kInspect ? decide_inspection(account.policies, access)
+                                      : decide_topic(account.policies, access);
   }
   return access.kind == Kind::kGroup ? decide_group(account.policies, access, Basis::kEntries)
                                      : by_entry(account.policies.deciding(access));
+}
+
+Decision decide_message(const Account& account,
+                        const Access& access,
+                        std::string_view topic,
+                        std::string_view properties) {
+  Decision decision = decide(account, access);
+  for (const std::string_view origin : origins_of(topic, properties)) {
+    if (const Lineage lineage = lineage_of(origin); origin != access.name &&
+                                                    lineage.form != Form::kWaiting &&
+                                                    decision.basis != Basis::kSuper) {
+      // The patterns for topics say nothing about a retry topic.
+      const std::string_view named = lineage.form == Form::kRetries ? lineage.topic : origin;
+      decision = unless_denied(decision, account.policies, to_topic(access, named));
+      decision = unless_denied(decision, account.policies, to_group(access, lineage.group));
+    }
+  }
+  return decision;
 }
 
 std::string explain(const Decision& decision, const Access& access) {
@@ -118,6 +194,8 @@ std::string explain(const Decision& decision, const Access& access) {
       return "every user may send traces unless an entry denies it";
     case Basis::kGroupOfTopic:
       return "this topic follows the rights on its group: " + entry_clause(decision.entry, access);
+    case Basis::kOrigin:
+      return "this topic follows what it is derived from: " + entry_clause(decision.entry, access);
     case Basis::kSharedTopic:
       return "only an entry with its whole name opens this system topic: " +
              entry_clause(decision.entry, access);

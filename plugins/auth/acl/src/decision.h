@@ -19,6 +19,7 @@ struct Decision {
     kGroupOfTopic,  ///< a retry or dead-letter topic, judged by the entries on its group
     kSharedTopic,   ///< judged without the patterns that allow
     kTracing,
+    kOrigin,  ///< judged by the entries on what the name or the message is derived from
   };
   bool allowed = false;
   Basis basis = Basis::kEntries;
@@ -26,6 +27,18 @@ struct Decision {
 };
 
 Decision decide(const Account& account, const Access& access);
+/// For a stored message that is reached through `access`, which an explicit denial of one of the
+/// message's origins overrides.
+Decision decide_message(const Account& account,
+                        const Access& access,
+                        std::string_view topic,
+                        std::string_view properties);
+/// The entry that decides against the access by a name or a prefix, or null. A lack of rights is
+/// no such denial, nor is one of all topics or groups.
+/// @param of_default  the grant at stake is one on topics of the policy Default
+const Entry* explicit_denial(const Policies& policies,
+                             const Access& access,
+                             bool of_default = false);
 /// The reason as a sentence.
 std::string explain(const Decision& decision, const Access& access);
 
@@ -33,7 +46,5 @@ std::string explain(const Decision& decision, const Access& access);
 constexpr Actions on_group(Actions actions) noexcept {
   return (actions & kPub) != 0 ? (actions & ~kPub) | kSub : actions;
 }
-/// One of the broker's topics in which messages wait to enter the topic named by REAL_TOPIC.
-bool is_waiting_topic(std::string_view topic) noexcept;
 
 }  // namespace tenon::acl

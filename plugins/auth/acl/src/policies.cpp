@@ -1,5 +1,7 @@
 #include "policies.h"
 
+#include "accounts_text.h"
+
 #include "tenon/base/text.h"
 #include "tenon/proto/json.h"
 
@@ -9,7 +11,6 @@
 #include <array>
 #include <cstddef>
 #include <iterator>
-#include <set>
 #include <tuple>
 #include <utility>
 
@@ -53,6 +54,10 @@ bool outranks(const Entry& a, const Entry& b) {
                       !e.allow);
   };
   return rank(a) > rank(b);
+}
+
+bool is_listed_before(const Entry& a, const Entry& b) noexcept {
+  return std::tie(a.resource, a.policy) < std::tie(b.resource, b.policy);
 }
 
 }  // namespace
@@ -138,27 +143,20 @@ Result<Entry> parse_entry(const EntryText& text) {
     TENON_TRY(AddressPattern network, AddressPattern::parse_network(source));
     entry.sources.push_back(std::move(network));
   }
-  if (entry.sources.empty() && !text.sources.empty()) {
-    return Error{Errc::kInvalid, "sourceIps has a blank item; for any address, leave it out"};
-  }
   const std::string decision = ascii_lower(trim_blanks(text.decision));
   if (decision != "allow" && decision != "deny") {
     return Error{Errc::kInvalid, "decision must be Allow or Deny"};
   }
   entry.allow = decision == "allow";
+  if (entry.allow && entry.sources.empty() && !text.sources.empty()) {
+    entry.sources.emplace_back();
+  }
   return entry;
 }
 
 bool has_control_character(std::string_view text) noexcept {
   return std::any_of(
       text.begin(), text.end(), [](unsigned char c) { return c < 0x20 || c == 0x7f; });
-}
-
-Policies::Policies(std::vector<Entry> entries)
-    : entries_(std::move(entries)) {
-  std::stable_sort(entries_.begin(), entries_.end(), [](const Entry& a, const Entry& b) {
-    return std::tie(a.resource, a.policy) < std::tie(b.resource, b.policy);
-  });
 }
 
 const Entry* Policies::deciding(const Access& access, Patterns counted) const {
@@ -190,14 +188,20 @@ const Entry* Policies::deciding(const Access& access, Patterns counted) const {
 }
 
 void Policies::put(std::vector<Entry> fresh) {
-  std::set<std::pair<Policy, Resource>> replaced;
-  for (const Entry& entry : fresh) {
-    replaced.emplace(entry.policy, entry.resource);
+  for (Entry& entry : fresh) {
+    if (entry.printed == nullptr) {
+      entry.printed = std::make_shared<const std::string>(print_entry(entry));
+    }
   }
-  std::ranges::copy_if(entries_, std::back_inserter(fresh), [&](const Entry& entry) {
-    return !replaced.contains({entry.policy, entry.resource});
+  if (!std::is_sorted(fresh.begin(), fresh.end(), is_listed_before)) {
+    std::stable_sort(fresh.begin(), fresh.end(), is_listed_before);
+  }
+  std::erase_if(entries_, [&fresh](const Entry& entry) {
+    return std::binary_search(fresh.begin(), fresh.end(), entry, is_listed_before);
   });
-  *this = Policies(std::move(fresh));
+  const auto added = entries_.insert(
+      entries_.end(), std::move_iterator(fresh.begin()), std::move_iterator(fresh.end()));
+  std::inplace_merge(entries_.begin(), added, entries_.end(), is_listed_before);
 }
 
 bool Policies::erase(Policy policy, const Resource& resource) {

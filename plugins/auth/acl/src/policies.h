@@ -9,9 +9,11 @@
 
 #include <compare>
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace tenon::acl {
@@ -26,6 +28,8 @@ inline constexpr Actions kDelete = 16;
 inline constexpr Actions kGet = 32;
 inline constexpr Actions kList = 64;
 inline constexpr Actions kAllActions = 127;
+/// For the offsets and settings of a topic, which producers and consumers both need.
+inline constexpr Actions kInspect = kPub | kSub | kGet;
 
 /// "Pub", or several with commas or bars between, in any letter case.
 Result<Actions> parse_actions(std::string_view text);
@@ -54,6 +58,7 @@ struct Entry {
   Actions actions = kNoAction;
   std::vector<AddressPattern> sources{};  ///< none: any address
   bool allow = false;
+  std::shared_ptr<const std::string> printed{};  ///< its item in the file; set by Policies
 
   std::string_view decision() const noexcept { return allow ? "Allow" : "Deny"; }
 };
@@ -66,6 +71,7 @@ struct EntryText {
   std::vector<std::string_view> sources{};
   std::string_view decision{};
 };
+/// With only blank sources, an Allow applies nowhere and a Deny everywhere.
 Result<Entry> parse_entry(const EntryText& text);
 
 bool has_control_character(std::string_view text) noexcept;
@@ -76,6 +82,7 @@ struct Access {
   std::string_view name{};
   Actions actions = kNoAction;  ///< any one of them
   tenon_addr from{};            ///< family 0: unknown
+  std::string_view cluster{};   ///< the server's
 };
 
 class Policies {
@@ -83,7 +90,7 @@ class Policies {
   enum class Patterns : std::uint8_t { kAll, kDenying, kNone };
 
   Policies() = default;
-  explicit Policies(std::vector<Entry> entries);
+  explicit Policies(std::vector<Entry> entries) { put(std::move(entries)); }
 
   /// Of the entries that match: Custom before Default, a name before the longest prefix before `*`,
   /// Deny before Allow. @return null if none matches

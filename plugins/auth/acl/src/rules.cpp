@@ -15,7 +15,6 @@ constexpr Need kAccount = Need::kAccount;
 constexpr Need kSend = Need::kSend;
 constexpr Actions kRead = kSub | kGet;
 constexpr Actions kCommit = kSub | kUpdate;
-constexpr Actions kInspect = kPub | kSub | kGet;
 
 // Served by tenon.feature.pop.
 constexpr std::int32_t kDeadLetterByHandle = 9030;

@@ -2,10 +2,12 @@
 
 #include "authenticate.h"
 #include "decision.h"
+#include "mistakes.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/base/text.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/limits.h"
 
 #include <fmt/format.h>
 
@@ -37,17 +39,17 @@ Result<std::string_view> subject_of(const proto::CommandView& request) {
   return subject.substr(kSubjectPrefix.size());
 }
 
-template <class Table>
-auto existing(Table& by_key, std::string_view name) -> Result<decltype(&by_key.begin()->second)> {
-  const auto found = by_key.find(name);
-  if (found == by_key.end()) {
+Result<const Account*> existing(const Accounts& accounts, std::string_view name) {
+  const Account* const found = accounts.find(name);
+  if (found == nullptr) {
     return Error{Errc::kNotFound, fmt::format("the user {} does not exist", shown(name))};
   }
-  return &found->second;
+  return found;
 }
 
 /// The parser's own reason might quote the body.
 Result<proto::JsonDocument> object_in(const proto::CommandView& request) {
+  TENON_TRY(proto::check_json_size(as_text(request.body)));
   auto body = proto::JsonDocument::parse(as_text(request.body));
   if (!body || !body.value().root().is_object()) {
     return Error{Errc::kInvalid, "the body is no JSON object"};
@@ -73,7 +75,7 @@ bool is_working_super(const Account& account) noexcept {
 
 Result<> keep_a_super(const Accounts& accounts) {
   if (std::ranges::none_of(accounts.by_key,
-                           [](const auto& named) { return is_working_super(named.second); })) {
+                           [](const auto& named) { return is_working_super(*named.second); })) {
     return Error{Errc::kConflict, "this is the last enabled Super; create another one first"};
   }
   return ok();
@@ -98,12 +100,17 @@ Result<std::vector<Entry>> entries_in(const proto::JsonNode& policies) {
     const proto::JsonNode list = policies.at(p)["entries"];
     for (std::size_t e = 0; e < list.size(); ++e) {
       const proto::JsonNode node = list.at(e);
+      const std::vector<std::string_view> sources = texts_of(node["sourceIps"]);
+      if (std::ranges::any_of(sources, [](auto text) { return split_list(text, ",").empty(); })) {
+        return Error{Errc::kInvalid, "sourceIps has a blank item; for any address, leave it out"};
+      }
       TENON_TRY(Entry entry,
                 parse_entry({.policy = policies.at(p)["policyType"].string(),
                              .resource = node["resource"].string(),
                              .actions = texts_of(node["actions"]),
-                             .sources = texts_of(node["sourceIps"]),
+                             .sources = sources,
                              .decision = node["decision"].string()}));
+      TENON_TRY(check_meaning(entry));
       entries.push_back(std::move(entry));
     }
   }
@@ -195,9 +202,10 @@ Result<> create_user(Accounts& accounts, const proto::CommandView& request) {
     return Error{Errc::kInvalid, "a new user needs a password"};
   }
   // The very same user is no conflict: mqadmin repeats the command on each replica.
-  const Account& there = accounts.by_key.try_emplace(std::string(name), account).first->second;
-  if (there.secret_key != account.secret_key || there.admin != account.admin ||
-      there.enabled != account.enabled) {
+  if (const Account* const there = accounts.find(name); there == nullptr) {
+    accounts.put(std::move(account));
+  } else if (there->secret_key != account.secret_key || there->admin != account.admin ||
+             there->enabled != account.enabled) {
     return Error{Errc::kConflict, fmt::format("the user {} exists already", shown(name))};
   }
   return ok();
@@ -205,47 +213,56 @@ Result<> create_user(Accounts& accounts, const proto::CommandView& request) {
 
 Result<> update_user(Accounts& accounts, const proto::CommandView& request) {
   TENON_TRY(const std::string_view name, user_of(request));
-  TENON_TRY(Account* const account, existing(accounts.by_key, name));
-  const bool was_super = is_working_super(*account);
-  TENON_TRY(set_from_body(*account, request));
+  TENON_TRY(const Account* const known, existing(accounts, name));
+  Account account = *known;
+  const bool was_super = is_working_super(account);
+  TENON_TRY(set_from_body(account, request));
+  accounts.put(std::move(account));
   return was_super ? keep_a_super(accounts) : Result<>(ok());
 }
 
 Result<> delete_user(Accounts& accounts, const proto::CommandView& request) {
   TENON_TRY(const std::string_view name, user_of(request));
-  const auto removed = accounts.by_key.extract(std::string(name));
-  return removed && is_working_super(removed.mapped()) ? keep_a_super(accounts) : Result<>(ok());
+  const auto removed = accounts.by_key.extract(name);
+  return removed && is_working_super(*removed.mapped()) ? keep_a_super(accounts) : Result<>(ok());
 }
 
 Result<> put_acl(Accounts& accounts, const proto::CommandView& request) {
   TENON_TRY(const std::string_view name, subject_of(request));
-  TENON_TRY(Account* const account, existing(accounts.by_key, name));
+  TENON_TRY(const Account* const known, existing(accounts, name));
+  Account account = *known;
   TENON_TRY(const auto body, object_in(request));
   TENON_TRY(std::vector<Entry> entries, entries_in(body.root()["policies"]));
-  account->policies.put(std::move(entries));
-  account->plain.reset();
+  if (account.unrestricted() && !std::ranges::all_of(entries, &Entry::allow)) {
+    return Error{Errc::kInvalid, "no denial applies to a Super; make the user Normal first"};
+  }
+  account.policies.put(std::move(entries));
+  account.plain.reset();
+  accounts.put(std::move(account));
   return ok();
 }
 
 Result<> delete_acl(Accounts& accounts, const proto::CommandView& request) {
   TENON_TRY(const std::string_view name, subject_of(request));
-  TENON_TRY(Account* const account, existing(accounts.by_key, name));
+  TENON_TRY(const Account* const known, existing(accounts, name));
+  Account account = *known;
   if (const std::string_view text = request.field("resource").value_or(""); text.empty()) {
-    account->policies = {};
+    account.policies = {};
   } else {
     TENON_TRY(const Resource resource, Resource::parse(text));
     const std::string_view type = request.field("policyType").value_or("");
     TENON_TRY(const Policy policy, parse_policy(type));
-    if (!account->policies.erase(policy, resource)) {
+    if (!account.policies.erase(policy, resource)) {
       // Success would let somebody believe that a right is gone.
-      if (type.empty() && Policies(account->policies).erase(Policy::kDefault, resource)) {
+      if (type.empty() && Policies(account.policies).erase(Policy::kDefault, resource)) {
         return Error{Errc::kNotFound, "that entry is of the policy Default; name the policyType"};
       }
-      return ok();
+      return check_meaning(resource);
     }
   }
-  account->plain.reset();
-  account->choose_form();
+  account.plain.reset();
+  account.choose_form();
+  accounts.put(std::move(account));
   return ok();
 }
 
@@ -254,16 +271,18 @@ Result<> add_super_user(Accounts& accounts, std::string_view name, std::string_v
   TENON_TRY(account.set("username", name));
   TENON_TRY(account.set("password", password));
   account.choose_form();
-  accounts.by_key.try_emplace(std::string(name), std::move(account));
+  if (!accounts.by_key.contains(name)) {
+    accounts.put(std::move(account));
+  }
   return ok();
 }
 
 Result<std::string> get_user(const Accounts& accounts, const proto::CommandView& request) {
   TENON_TRY(const std::string_view name, user_of(request));
   std::string out;
-  if (const auto found = accounts.by_key.find(name); found != accounts.by_key.end()) {
+  if (const Account* const found = accounts.find(name)) {
     proto::JsonWriter json(out);
-    write_user(json, found->second);
+    write_user(json, *found);
   }
   return out;
 }
@@ -275,7 +294,7 @@ Result<std::string> list_users(const Accounts& accounts, const proto::CommandVie
   json.begin_array();
   for (const auto& [name, account] : accounts.by_key) {
     if (name.find(filter) != std::string::npos) {
-      write_user(json, account);
+      write_user(json, *account);
     }
   }
   json.end_array();
@@ -284,7 +303,7 @@ Result<std::string> list_users(const Accounts& accounts, const proto::CommandVie
 
 Result<std::string> get_acl(const Accounts& accounts, const proto::CommandView& request) {
   TENON_TRY(const std::string_view name, subject_of(request));
-  TENON_TRY(const Account* const account, existing(accounts.by_key, name));
+  TENON_TRY(const Account* const account, existing(accounts, name));
   return acl_json(*account, "");
 }
 
@@ -293,10 +312,10 @@ Result<std::string> list_acls(const Accounts& accounts, const proto::CommandView
   const std::string_view resources = request.field("resourceFilter").value_or("");
   std::string out;
   for (const auto& [name, account] : accounts.by_key) {
-    if ((std::string(kSubjectPrefix) + name).find(subjects) == std::string::npos) {
+    if (std::string(kSubjectPrefix).append(name).find(subjects) == std::string::npos) {
       continue;
     }
-    if (const std::string acl = acl_json(account, resources); !acl.empty()) {
+    if (const std::string acl = acl_json(*account, resources); !acl.empty()) {
       out.append(out.empty() ? "[" : ",").append(acl);
     }
   }
@@ -307,12 +326,13 @@ Result<std::string> explain_access(const Accounts& accounts,
                                    const proto::CommandView& request,
                                    std::string_view cluster) {
   TENON_TRY(const std::string_view name, user_of(request));
-  TENON_TRY(const Account* const account, existing(accounts.by_key, name));
+  TENON_TRY(const Account* const account, existing(accounts, name));
   TENON_TRY(const Resource resource, Resource::parse(request.field("resource").value_or("")));
   if (resource.kind == Kind::kAny || (!resource.exact && !resource.name.empty())) {
     return Error{Errc::kInvalid, "resource must be one topic, group or cluster, or all of a kind"};
   }
-  Access access{.kind = resource.kind, .name = resource.name};
+  TENON_TRY(check_meaning(resource));
+  Access access{.kind = resource.kind, .name = resource.name, .cluster = cluster};
   if (resource.kind == Kind::kCluster && !resource.exact) {
     access.name = cluster;
   }

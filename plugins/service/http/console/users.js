@@ -111,7 +111,7 @@ function userDetail(user) {
     { title: "Resource", value: (e) => e.resource, show: (resource, e) => [mono(resource), " ", e.policy === "Default" && badge("default")] },
     { title: "Decision", value: (e) => e.decision, show: (decision) => badge(decision.toLowerCase(), decision === "Allow" ? "good" : "bad") },
     { title: "Actions", value: (e) => e.actions.join(", "), rest: true },
-    { title: "From", value: (e) => e.sourceIps?.join(", ") || "anywhere" },
+    { title: "From", value: (e) => (e.sourceIps?.length ? e.sourceIps.join(", ") || "nowhere" : "anywhere") },
     brokersColumn,
     { title: "", value: (e) => e, show: (e) => action("Remove", () => revoke(e)), fixed: true },
   ], { whenEmpty: "No entries. A normal user may do nothing without one, a super user anything." });

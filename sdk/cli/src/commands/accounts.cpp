@@ -185,11 +185,22 @@ void put_texts(Json& json, std::string_view key, const std::vector<std::string>&
   json.end_array();
 }
 
+/// With the blank items, which a broker rejects: without them an unset variable would mean anywhere.
+std::vector<std::string> sources_in(const std::vector<std::string>& lists) {
+  std::vector<std::string> sources;
+  for (const std::string& list : lists) {
+    for (std::size_t begin = 0; begin <= list.size(); begin += sources.back().size() + 1) {
+      sources.push_back(list.substr(begin, list.find(',', begin) - begin));
+    }
+  }
+  return sources;
+}
+
 int put_entries(const Context& context, const AccountCommand& o, std::string_view decision) {
   const ops::Request request = ops::rights_request({o.user,
                                                     o.resources,
                                                     split_list(o.actions, ",|"),
-                                                    o.sources,
+                                                    sources_in(o.sources),
                                                     decision == "Allow",
                                                     o.default_policy});
   return change_account(context, o, {request.code, request.fields, request.body});
@@ -258,7 +269,9 @@ void show_acl(const std::string& broker, const proto::JsonNode& acl, Table& tabl
                 decision,
                 fmt::join(actions, ","),
                 entry["resource"].string(),
-                sources.empty() ? "anywhere" : fmt::to_string(fmt::join(sources, ",")));
+                sources.empty()           ? "anywhere"
+                : sources.front().empty() ? "nowhere"
+                                          : fmt::to_string(fmt::join(sources, ",")));
       json.begin_object().field("broker", broker).field("user", user).field("policy", type);
       json.field("decision", decision).field("resource", entry["resource"].string());
       put_texts(json, "actions", actions);
@@ -385,7 +398,6 @@ void add_acl(CLI::App& app, Context& context) {
             "RESOURCE", o.resources, "Topic:NAME, Group:NAME, Cluster:NAME or *; NAME may end in *")
         ->required();
     command.add_option("--from", o.sources, "Only from these addresses or networks, with commas")
-        ->delimiter(',')
         ->allow_extra_args(false);
     command.add_flag("--default", o.default_policy, "Applies only where no other entry does");
   }

@@ -1,6 +1,8 @@
 // What the test of the real servers (tests/cluster/acl.py) cannot reach from loopback IPv4.
 #include "tenon/proto/acl.h"
 
+#include "account_file.h"
+#include "accounts_text.h"
 #include "address_pattern.h"
 
 #include "tenon/base/text.h"
@@ -17,6 +19,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include <arpa/inet.h>
 
@@ -152,6 +155,43 @@ TEST_CASE("imported accounts are in force even while they cannot be written") {
   std::filesystem::create_directory(replica.folder);
   CHECK(replica.interceptors.import_state(state).has_value());
   CHECK(std::filesystem::exists(replica.file()));
+}
+
+TEST_CASE("a change neither copies other accounts nor has a replica parse what it knows") {
+  const GuardedServer server("current");
+  AccountFile file(server.file(), {});
+  REQUIRE(file.load(AccountFile::IfMissing::kFail).has_value());
+  const auto grant = [](Accounts& all, const std::string& name, int topic) -> Result<> {
+    const Account* const known = all.find(name);
+    Account account = known != nullptr ? *known : Account{name, "pw"};
+    account.policies.put(
+        {{.resource = {true, Kind::kTopic, "t" + std::to_string(topic)}, .actions = kPub}});
+    all.put(std::move(account));
+    return ok();
+  };
+  const auto fill = [&](Accounts& all) -> Result<> {
+    for (int i = 0; i < 200; ++i) {
+      TENON_TRY(grant(all, "user's " + std::to_string(i), i));
+      TENON_TRY(grant(all, "large", 2 * i));
+    }
+    return ok();
+  };
+  REQUIRE(file.change(fill, 1).has_value());
+  for (const char* name : {"large", "new"}) {
+    const SnapshotPtr before = file.current();
+    REQUIRE(file.change([&](Accounts& all) { return grant(all, name, 201); }, 2).has_value());
+    const SnapshotPtr after = file.current();
+    CHECK(after->accounts.find("user's 7") == before->accounts.find("user's 7"));
+    std::size_t parsed_bytes = 0;
+    const auto replica =
+        parse_changed_accounts(after->text, before->accounts, [&](const auto& text) {
+          parsed_bytes += text.size();
+          return parse_accounts(text);
+        });
+    CHECK(parsed_bytes < 250);
+    CHECK(replica.value().find("large")->policies.entries().size() == 201);
+    CHECK(replica.value().changed_since(parse_accounts(after->text).value()).by_key.empty());
+  }
 }
 
 TEST_CASE("a chain is replaced as a whole, or not at all") {

@@ -1,0 +1,97 @@
+#include "lineage.h"
+
+#include "plain_rights.h"
+
+#include "tenon/proto/properties.h"
+#include "tenon/proto/topics.h"
+
+#include <algorithm>
+#include <cstddef>
+
+namespace tenon::acl {
+namespace {
+
+/// Of the shared topics, those in which a message keeps the properties that the broker gave it.
+bool holds_abandoned_messages(std::string_view topic) noexcept {
+  return topic == "TRANS_CHECK_MAX_TIME_TOPIC" || topic == "TENON_UNDELIVERABLE";
+}
+
+}  // namespace
+
+Lineage lineage_of(std::string_view topic, std::string_view cluster) noexcept {
+  using enum Lineage::Form;
+  constexpr std::string_view kLitePrefix = "%LMQ%$";
+  if (topic.starts_with(kRetryPrefix)) {
+    const std::string_view rest = topic.substr(kRetryPrefix.size());
+    const std::size_t plus = rest.find('+');
+    return {kRetries,
+            rest.substr(0, plus),
+            plus != std::string_view::npos ? rest.substr(plus + 1) : ""};
+  }
+  if (topic.starts_with(proto::kDlqPrefix)) {
+    return {kDeadLetters, topic.substr(proto::kDlqPrefix.size())};
+  }
+  if (topic.starts_with("%LMQ%")) {
+    const std::size_t end = topic.find('$', kLitePrefix.size());
+    const bool lite = topic.starts_with(kLitePrefix) && end != std::string_view::npos;
+    return {kLight, {}, lite ? topic.substr(0, end).substr(kLitePrefix.size()) : ""};
+  }
+  if (topic == proto::kScheduleTopic || topic == proto::kHalfTopic || topic == proto::kTimerTopic) {
+    return {kWaiting};
+  }
+  if (holds_abandoned_messages(topic) || topic.starts_with("rmq_sys_") || topic == kTraceTopic ||
+      topic == "RMQ_SYS_TRANS_OP_HALF_TOPIC" || topic == "TENON_POP_JOURNAL" ||
+      topic == "OFFSET_MOVED_EVENT") {
+    return {kShared};
+  }
+  const bool replies = topic.starts_with(cluster) && topic.substr(cluster.size()) == "_REPLY_TOPIC";
+  return {replies ? kReplies : kOrdinary};
+}
+
+std::string_view popped_topic(std::string_view name, std::string_view group) noexcept {
+  const std::size_t end = kRetryPrefix.size() + group.size();
+  const bool popped = name.size() > end && name.starts_with(kRetryPrefix) &&
+                      name.substr(kRetryPrefix.size()).starts_with(group) &&
+                      (name[end] == '_' || name[end] == '+');
+  return popped ? name.substr(end + 1) : "";
+}
+
+std::string_view target_of(std::string_view topic, std::string_view properties) noexcept {
+  // Only there is REAL_TOPIC the broker's word and not the producer's.
+  return lineage_of(topic).form == Lineage::Form::kWaiting
+             ? proto::find_property(properties, proto::prop::kRealTopic).value_or(topic)
+             : topic;
+}
+
+TopicNames origins_of(std::string_view topic, std::string_view properties) {
+  TopicNames names{topic};
+  const auto add = [&](std::string_view property) {
+    const auto name = proto::find_property(properties, property);
+    if (name) {
+      names.push_back(*name);
+    }
+    return name.has_value();
+  };
+  const bool abandoned = holds_abandoned_messages(topic);
+  if (abandoned || lineage_of(topic).form == Lineage::Form::kWaiting) {
+    add(proto::prop::kRealTopic);
+  }
+  const Lineage target = lineage_of(names.back());
+  const bool told = (abandoned || !target.group.empty()) && add(proto::prop::kRetryTopic);
+  if (!told && target.form == Lineage::Form::kRetries && target.topic.empty()) {
+    // A Java broker's retry for POP, in %RETRY%group_topic. Either name may have underscores.
+    for (std::string_view rest = target.group; rest.find('_') != std::string_view::npos;) {
+      rest.remove_prefix(rest.find('_') + 1);
+      names.push_back(rest);
+    }
+  }
+  return names;
+}
+
+std::string_view take_light_queue(std::string_view& list) noexcept {
+  const std::string_view name = list.substr(0, list.find(','));
+  list.remove_prefix(std::min(name.size() + 1, list.size()));
+  return name;
+}
+
+}  // namespace tenon::acl
