@@ -4,8 +4,8 @@
 
 namespace tenon {
 
-std::uint32_t crc32(std::span<const std::byte> bytes) noexcept {
-  return libdeflate_crc32(0, bytes.data(), bytes.size());
+std::uint32_t crc32(std::span<const std::byte> bytes, std::uint32_t before) noexcept {
+  return libdeflate_crc32(before, bytes.data(), bytes.size());
 }
 
 }  // namespace tenon

@@ -6,6 +6,7 @@ tenon_library(store_file LAYER 5
     src/consume_queue.cpp
     src/consume_queue_batch.cpp
     src/consume_queue_ext.cpp
+    src/file_sums.cpp
     src/index_file.cpp
     src/io.cpp
     src/key_index.cpp
@@ -23,10 +24,14 @@ tenon_library(store_file LAYER 5
     src/store_flush.cpp
     src/store_inner_batch.cpp
     src/store_light.cpp
+    src/store_lower_offset.cpp
+    src/store_manifest.cpp
+    src/store_proof.cpp
     src/store_read.cpp
     src/store_recover.cpp
     src/store_replica.cpp
     src/store_retention.cpp
+    src/log_tail.cpp
     src/commit_log_raw.cpp
     src/commit_log_write.cpp
     src/origin_journal.cpp

@@ -112,6 +112,7 @@ Result<> ConsumeQueue::repair(const PlacedUnit& there, const Unit& unit) {
   TENON_TRY(const FilePin file, files_.pin_readable(pos));
   TENON_TRY(file->reserve(pos, pos + kUnitBytes));
   store_unit(file->at(pos), unit);
+  forget_flushed(pos);
   min_phys_.store(0, std::memory_order_relaxed);  // perhaps of what stood there
   return ok();
 }
@@ -169,8 +170,7 @@ void ConsumeQueue::forget_flushed(std::uint64_t from) {
   ++cuts_;
 }
 
-bool ConsumeQueue::begin_anew(std::int64_t offset) {
-  const bool had_files = !files_.empty();
+void ConsumeQueue::begin_anew(std::int64_t offset) {
   const std::int64_t number = type_ == QueueType::kBatch ? 0 : offset;
   cancel_ahead();
   forget_survey();
@@ -186,7 +186,6 @@ bool ConsumeQueue::begin_anew(std::int64_t offset) {
     ext_->clear();
   }
   forget_flushed(0);
-  return had_files;
 }
 
 Result<> ConsumeQueue::make_room(std::int64_t number) {
@@ -320,7 +319,17 @@ Result<> ConsumeQueue::erase_tail(bool always) {
   if (!always && next.phys == 0 && next.bytes == 0) {
     return ok();
   }
+  erased_ = true;
   return pin->erase_from(position_of(end));
+}
+
+Result<> ConsumeQueue::sync_erasure(bool written) {
+  if (std::exchange(erased_, false) && !written) {
+    TENON_TRY(const FilePin pin, files_.pin_readable(position_of(end_unit())));
+    TENON_TRY(pin ? pin->sync(pin->base(), pin->end()) : ok());
+  }
+  TENON_TRY(files_.sync_removals());
+  return ext_ != nullptr ? ext_->files().sync_removals() : ok();
 }
 
 /// Of the first message in [number, max), to which `number` moves; the highest there is if only filler
@@ -478,6 +487,11 @@ Unflushed ConsumeQueue::unflushed(std::uint32_t least_pages) {
   const std::uint64_t end = position_of(end_unit());
   const bool enough = end > flushed_ && end / kPageBytes - flushed_ / kPageBytes >= least_pages;
   return {enough ? end : 0, cuts_};
+}
+
+Unflushed ConsumeQueue::extent() {
+  const std::scoped_lock lock(flush_mutex_);
+  return {position_of(end_unit()), cuts_};
 }
 
 void ConsumeQueue::mark_flushed(const Unflushed& written) {

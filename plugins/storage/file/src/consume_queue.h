@@ -78,6 +78,9 @@ class ConsumeQueue {
   std::uint64_t position_of(std::int64_t number) const noexcept {
     return static_cast<std::uint64_t>(number) * unit_bytes();
   }
+  std::int64_t number_at(std::uint64_t position) const noexcept {
+    return static_cast<std::int64_t>(position / unit_bytes());
+  }
   std::uint64_t min_phys() const noexcept { return min_phys_.load(std::memory_order_relaxed); }
   std::int64_t last_store_ms() const noexcept {
     return last_store_ms_.load(std::memory_order_relaxed);
@@ -127,15 +130,19 @@ class ConsumeQueue {
   }
   /// Makes the page of the next unit writable, once in each round. Thread: any.
   void prepare_put(std::uint32_t round);
+  /// Adds filler up to that offset. Dispatch role; not for batch queues.
+  Result<> pad_to(std::int64_t offset);
   /// Whether put() would pad up to that offset; a longer gap is damage, unless the queue is new.
   bool can_reach(std::int64_t offset) const noexcept;
   /// Removes all units and files, whoever reads them; the next unit is to have that offset. next() stays.
-  /// Dispatch role. @return whether there were files
-  bool begin_anew(std::int64_t offset);
+  /// Dispatch role.
+  void begin_anew(std::int64_t offset);
   /// Makes a unit that unit_at() has given say what its record says: after a power cut a
   /// page may be an older one, or zero. Dispatch role; a reader may see it half written. Not for
   /// batch queues.
   Result<> repair(const PlacedUnit& there, const Unit& unit);
+  /// The same for the unit with that number in a batch queue.
+  Result<> repair_batch(std::int64_t number, const PlacedUnit& placed);
   /// Whether the unit has an extension that says this tags code.
   bool extends(const Unit& unit, std::int64_t tags_code);
   /// End of the last record that the queue knows. Dispatch role.
@@ -145,6 +152,11 @@ class ConsumeQueue {
   Result<> truncate(std::uint64_t phys);
   /// Removes the units from number `end` on, likewise.
   Result<> cut_units(std::int64_t end);
+  /// Whether units were zeroed that a power cut could bring back.
+  bool has_erasure() const noexcept { return erased_; }
+  /// Makes that and the removal of files durable. Dispatch role.
+  /// @param written  a sync of the file system has taken the zeros along
+  Result<> sync_erasure(bool written);
   /// Moves the minimum to the first unit of a record at or behind log_min, never backwards. It stays
   /// if a file cannot be read now. Any one thread at a time.
   Result<> correct_min(std::uint64_t log_min);
@@ -183,6 +195,9 @@ class ConsumeQueue {
   /// afterwards. Thread: flusher.
   Unflushed unflushed(std::uint32_t least_pages);
   void mark_flushed(const Unflushed& written);
+  /// How far its files are written, and their checksums, for the manifest. Thread: flusher.
+  Unflushed extent();
+  GrowingSums& sums() noexcept { return sums_; }
 
   /// Whether a reader holds one of its files, or the helper has an order for them.
   bool is_held() const {
@@ -199,9 +214,6 @@ class ConsumeQueue {
 
  private:
   std::uint64_t unit_bytes() const noexcept { return store_format::unit_bytes_of(type_); }
-  std::int64_t number_at(std::uint64_t position) const noexcept {
-    return static_cast<std::int64_t>(position / unit_bytes());
-  }
   /// Where the first file begins; the units from there to first_unit() have expired.
   std::int64_t first_stored_unit() const { return number_at(files_.first_base()); }
   Result<> put_batch(const PlacedUnit& placed);
@@ -227,7 +239,6 @@ class ConsumeQueue {
   }
   bool is_expired(std::uint64_t base, std::uint64_t log_min);
   Result<std::uint64_t> phys_from(std::int64_t& number, std::int64_t max);
-  Result<> pad_to(std::int64_t offset);
   Result<> begin_files(std::int64_t offset);
   Result<> put_filler(std::int64_t number);
   void forget_flushed(std::uint64_t from);
@@ -259,6 +270,8 @@ class ConsumeQueue {
   std::atomic<bool> dropped_{false};
   std::atomic<std::uint32_t> prepared_round_{0};
 
+  GrowingSums sums_{};
+  bool erased_ = false;
   std::int64_t next_ = 0;
   std::uint64_t max_phys_ = 0;
   std::uint8_t* tail_at_ = nullptr;  ///< where the next unit goes

@@ -97,6 +97,15 @@ Result<> ConsumeQueue::put_batch(const PlacedUnit& placed) {
   return ok();
 }
 
+Result<> ConsumeQueue::repair_batch(std::int64_t number, const PlacedUnit& placed) {
+  const std::uint64_t pos = position_of(number);
+  TENON_TRY(const FilePin file, files_.pin_readable(pos));
+  TENON_TRY(file->reserve(pos, pos + unit_bytes()));
+  store_format::store_batch_unit(file->at(pos), placed);
+  forget_flushed(pos);
+  return ok();
+}
+
 Result<> ConsumeQueue::settle_offsets(std::int64_t if_empty) {
   if (type_ == QueueType::kBatch) {
     TENON_TRY(const auto last, unit_at(end_unit() - 1));

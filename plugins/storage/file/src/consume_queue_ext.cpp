@@ -162,6 +162,11 @@ Unflushed ConsumeQueueExt::unflushed() {
   return {end > flushed_ ? end : 0, cuts_};
 }
 
+Unflushed ConsumeQueueExt::extent() {
+  const std::scoped_lock lock(flush_mutex_);
+  return {files_.empty() ? 0 : end_.load(std::memory_order_acquire), cuts_};
+}
+
 void ConsumeQueueExt::mark_flushed(const Unflushed& written) {
   const std::scoped_lock lock(flush_mutex_);
   if (cuts_ == written.cuts) {

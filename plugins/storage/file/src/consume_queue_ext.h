@@ -2,6 +2,7 @@
 // map; the queue unit holds the position here in place of a tags code (spec: store §5.4).
 #pragma once
 
+#include "file_sums.h"
 #include "mapped_file.h"
 #include "pages_ahead.h"
 
@@ -56,12 +57,16 @@ class ConsumeQueueExt {
   /// For a sync of many files at once, as for the queues.
   Unflushed unflushed();
   void mark_flushed(const Unflushed& written);
+  /// For the manifest, as for the queues.
+  Unflushed extent();
+  GrowingSums& sums() noexcept { return sums_; }
 
  private:
   std::uint64_t find_end(MappedFile& file) const;
 
   FileSet files_;
   PagesAhead ahead_;
+  GrowingSums sums_{};
   std::atomic<std::uint64_t> end_{0};
   std::uint64_t reserved_ = 0;  ///< pages up to here take a write without a fault; dispatch role
   void forget_flushed(std::uint64_t end);

@@ -1,5 +1,7 @@
 #include "index_file.h"
 
+#include "file_sums.h"
+
 #include "tenon/base/endian.h"
 
 #include <fmt/format.h>
@@ -49,7 +51,22 @@ Result<> IndexFile::insert(std::int32_t hash, std::uint64_t phys, std::int64_t s
   return ok();
 }
 
+Result<std::uint32_t> IndexFile::checksum() {
+  if (checksum_) {
+    return *checksum_;
+  }
+  constexpr std::uint64_t kOfFullFile = 64u << 10;  // at each end: a start reads this of them all
+  const std::uint64_t end = shape_.item_at(header_.next_item);
+  const std::uint64_t head = is_full() ? std::min(end, kOfFullFile) : shape_.item_at(0);
+  const std::uint64_t tail = std::min(end - head, is_full() ? kOfFullFile : kSummedBytes);
+  TENON_TRY(std::uint32_t crc, crc_of_file(path(), 0, head, 0));
+  TENON_TRY(crc, crc_of_file(path(), end - tail, end, crc));
+  checksum_ = is_full() ? std::optional(crc) : std::nullopt;
+  return crc;
+}
+
 bool IndexFile::cut(std::uint64_t phys) {
+  checksum_.reset();
   bool changed = false;
   while (header_.next_item > 1) {
     const std::uint32_t n = header_.next_item - 1;

@@ -6,7 +6,9 @@
 #include "tenon/base/result.h"
 #include "tenon/store_format/index.h"
 
+#include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <string>
 
 namespace tenon::store_file {
@@ -18,6 +20,9 @@ using store_format::IndexShape;
 /// Not synchronised: KeyIndex holds its lock.
 class IndexFile {
  public:
+  /// Store times follow the log, except that a clock may have been set back: by this much at most.
+  static constexpr std::int64_t kClockStepMs = 86'400'000;
+
   IndexFile(std::string path, IndexShape shape)
       : file_(std::move(path), 0, shape.file_bytes()),
         shape_(shape) {}
@@ -41,12 +46,15 @@ class IndexFile {
   /// false.
   template <class Found>
   void search(std::int32_t hash, std::int64_t begin_ms, std::int64_t end_ms, Found&& found) const;
-  /// True if the times of the file and of the query meet.
+  /// True if the times of the file and of the query may meet.
   bool overlaps(std::int64_t begin_ms, std::int64_t end_ms) const noexcept {
-    return begin_ms <= header_.end_ms && end_ms >= header_.begin_ms;
+    return begin_ms - kClockStepMs <= header_.end_ms &&
+           end_ms >= std::max(header_.begin_ms, kClockStepMs) - kClockStepMs;
   }
   /// Takes back the entries at or behind phys.
   bool cut(std::uint64_t phys);
+  /// Of the header and the last items; of a file that is not full, also of the slots and more items.
+  Result<std::uint32_t> checksum();
   Result<> sync() const { return file_.sync(0, file_.bytes()); }
   /// Gives back the pages of the items that are not written any more.
   void forget_items() const noexcept;
@@ -67,7 +75,8 @@ class IndexFile {
   MappedFile file_;
   IndexShape shape_;
   IndexHeader header_{};
-  std::uint64_t allocated_ = 0;  ///< items up to this byte have blocks
+  std::optional<std::uint32_t> checksum_{};  ///< while the file is full
+  std::uint64_t allocated_ = 0;              ///< items up to this byte have blocks
 };
 
 template <class Found>
@@ -85,11 +94,13 @@ void IndexFile::search(std::int32_t hash,
       return;
     }
     const std::int64_t time = header_.begin_ms + std::int64_t{item.seconds} * 1000;
-    if (item.hash == hash && time >= begin_ms && time <= end_ms && !found(item.phys)) {
+    // An item from before the first of its file has 0 seconds too.
+    if (item.hash == hash && time >= begin_ms && (time <= end_ms || item.seconds == 0) &&
+        !found(item.phys)) {
       return;
     }
     // Chains run backwards in the file; anything else is damage and would not end.
-    if (item.previous >= at || time < begin_ms) {
+    if (item.previous >= at || time < begin_ms - kClockStepMs) {
       return;
     }
     at = item.previous;

@@ -137,6 +137,38 @@ Result<> sync_directory(const std::string& path) {
   return os_error("sync folder " + path, errno);
 }
 
+Result<> write_durably(const std::string& path, int flags, std::size_t at, std::string_view bytes) {
+  const Fd fd(io().open(path.c_str(), O_RDWR | flags, 0644));
+  if (fd.get() < 0) {
+    return os_error("open " + path, errno);
+  }
+  const ssize_t written = io().pwrite(fd.get(), bytes.data(), bytes.size(), static_cast<off_t>(at));
+  if (written != static_cast<ssize_t>(bytes.size())) {
+    const int error = written < 0 ? errno : ENOSPC;
+    return os_error("write " + path, error, error == ENOSPC ? Errc::kFull : Errc::kIo);
+  }
+  if (io().fdatasync(fd.get()) != 0) {
+    return os_error("sync " + path, errno);
+  }
+  return ok();
+}
+
+Result<> replace_durably(const std::string& path, std::string_view bytes) {
+  const std::string draft = path + ".tmp";
+  TENON_TRY(write_durably(draft, O_CREAT | O_TRUNC, 0, bytes));
+  if (std::rename(draft.c_str(), path.c_str()) != 0) {
+    return os_error("rename " + draft, errno);
+  }
+  return sync_directory(path.substr(0, path.rfind('/')));
+}
+
+Result<> remove_durably(const std::string& path) {
+  if (io().unlink(path.c_str()) != 0) {
+    return errno == ENOENT ? ok() : Result<>(os_error("remove " + path, errno));
+  }
+  return sync_directory(path.substr(0, path.rfind('/')));
+}
+
 bool sync_file_system(const std::string& folder) {
   const Fd fd(io().open(folder.c_str(), O_RDONLY | O_DIRECTORY, 0));
   return fd.get() >= 0 && io().syncfs(fd.get()) == 0;

@@ -92,8 +92,14 @@ Result<> make_directories(const std::string& path);
 /// fsync of a directory, so that created and removed names survive a power cut. OK where the file
 /// system cannot.
 Result<> sync_directory(const std::string& path);
+/// @param flags  of open(), besides O_RDWR
+Result<> write_durably(const std::string& path, int flags, std::size_t at, std::string_view bytes);
+/// A power cut leaves the old file or the new one.
+Result<> replace_durably(const std::string& path, std::string_view bytes);
+/// OK if there is no such file.
+Result<> remove_durably(const std::string& path);
 /// Writes all of the file system that a folder is in: a disk of its own may be mounted there.
-bool sync_file_system(const std::string& folder);
+[[nodiscard]] bool sync_file_system(const std::string& folder);
 /// Whether a call failed as no descriptor or memory was left: it did nothing and may succeed later.
 bool was_not_tried(const Error& error) noexcept;
 bool is_zero(std::span<const std::uint8_t> bytes) noexcept;

@@ -38,13 +38,7 @@ Result<> KeyIndex::load(std::string folder,
                         IndexShape shape,
                         const std::vector<std::string>& names,
                         bool crashed,
-                        const Checkpoint& checkpoint) {
-  // What was not full is on the disk in parts. Several files may be full in one millisecond, so
-  // the time alone does not say which.
-  const auto unsure = [&](const IndexFile& file) {
-    return file.header().end_ms > checkpoint.index_ms || !file.is_full() ||
-           (checkpoint.index_done != 0 && file.header().end_phys > checkpoint.index_done);
-  };
+                        std::span<const store_format::ManifestIndexFile> listed) {
   const std::scoped_lock lock(mutex_);
   folder_ = std::move(folder);
   shape_ = shape;
@@ -55,7 +49,16 @@ Result<> KeyIndex::load(std::string folder,
     if (!opened && opened.error().code != Errc::kCorrupt) {
       return opened.error();
     }
-    if (!opened || file->is_empty() || (crashed && unsure(*file))) {
+    if (!opened || file->is_empty() || (crashed && !file->is_full())) {
+      break;
+    }
+    if (!listed.empty() && name >= listed.front().name) {
+      TENON_TRY(const std::uint32_t crc, file->checksum());
+      if (name != listed.front().name || crc != listed.front().crc) {
+        break;
+      }
+      listed = listed.subspan(1);
+    } else if (crashed && listed.empty()) {
       break;
     }
     files_.push_back(std::move(file));
@@ -64,9 +67,22 @@ Result<> KeyIndex::load(std::string folder,
   for (std::size_t n = names.size(); n > files_.size(); --n) {
     const std::string path = folder_ + "/" + names[n - 1];
     host_.log(LogLevel::kInfo, "index file is rebuilt file={}", path);
-    static_cast<void>(io().unlink(path.c_str()));
+    TENON_TRY(remove_durably(path));
   }
   return ok();
+}
+
+Result<std::vector<store_format::ManifestIndexFile>> KeyIndex::describe(std::uint64_t synced) {
+  std::vector<store_format::ManifestIndexFile> listed;
+  const std::scoped_lock lock(mutex_);
+  for (const auto& file : files_) {
+    if (synced != TENON_NO_LIMIT && (file == files_.back() || file->header().end_phys > synced)) {
+      break;
+    }
+    TENON_TRY(const std::uint32_t crc, file->checksum());
+    listed.push_back({file->path().substr(folder_.size() + 1), file->header().end_phys, crc});
+  }
+  return listed;
 }
 
 std::uint64_t KeyIndex::last_phys() const {
@@ -192,7 +208,7 @@ std::vector<std::uint64_t> KeyIndex::query(std::string_view topic,
         return hits.size() < max;
       });
     }
-    if (file.header().begin_ms < begin_ms) {
+    if (file.header().begin_ms < begin_ms - IndexFile::kClockStepMs) {
       break;
     }
   }

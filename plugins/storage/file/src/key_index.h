@@ -2,11 +2,11 @@
 #pragma once
 
 #include "index_file.h"
-#include "markers.h"
 
 #include "tenon/base/result.h"
 #include "tenon/proto/message.h"
 #include "tenon/store/host_services.h"
+#include "tenon/store_format/manifest.h"
 
 #include <cstdint>
 #include <functional>
@@ -49,13 +49,15 @@ class KeyIndex {
                                        std::uint64_t file_bytes,
                                        IndexShape configured);
 
-  /// Opens the files up to the first that is blank, damaged or, after a crash, newer than the
-  /// checkpoint. The rest is deleted and made again from the log (spec: store §13.5).
+  /// Opens the files up to the first that is blank, damaged, not as listed or, after a crash, not
+  /// listed. The rest is deleted and made again from the log (spec: store §13.5).
   Result<> load(std::string folder,
                 IndexShape shape,
                 const std::vector<std::string>& names,
                 bool crashed,
-                const Checkpoint& checkpoint);
+                std::span<const store_format::ManifestIndexFile> listed);
+  /// For the manifest: the full files that end up to that position; all files for TENON_NO_LIMIT.
+  Result<std::vector<store_format::ManifestIndexFile>> describe(std::uint64_t synced);
   /// Log position of the last record with an entry; 0 without any.
   std::uint64_t last_phys() const;
   /// Whether the newest file is full: more keys of its last record may have been in the next one.

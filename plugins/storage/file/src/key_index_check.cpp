@@ -49,7 +49,12 @@ bool is_item_of(const IndexFile& file,
 std::optional<std::string> KeyIndex::file_that_lacks(const proto::MessageView& record) {
   const auto phys = static_cast<std::uint64_t>(record.phys_offset);
   const std::scoped_lock lock(mutex_);
-  if (files_.empty() || phys <= files_.front()->header().begin_phys) {
+  if (files_.empty() || phys < files_.front()->header().begin_phys) {
+    bool has_key = false;
+    store::for_each_own_key(record, [&](std::string_view) { has_key = true; });
+    return has_key ? std::optional(folder_) : std::nullopt;  // sorts before all its files
+  }
+  if (phys == files_.front()->header().begin_phys) {
     return std::nullopt;  // some of its keys may have expired with their file
   }
   auto file = std::find_if(files_.begin(), files_.end() - 1, [phys](const auto& one) {

@@ -160,9 +160,11 @@ Result<> check_sequence(const std::vector<Entry>& entries,
       return Error{
           Errc::kCorrupt,
           fmt::format("{} does not continue the file before it (files of {} bytes): a file "
-                      "is missing or misplaced; {}",
+                      "is missing or misplaced, {} is expected; {}",
                       path,
                       file_bytes,
+                      store_format::file_name_of(before ? *before + file_bytes
+                                                        : *base - *base % file_bytes),
                       kRemedy)};
     }
     before = *base;
@@ -172,11 +174,22 @@ Result<> check_sequence(const std::vector<Entry>& entries,
 }
 
 /// Checks a folder of files named by position.
+/// @param rebuilds  a file of a wrong size or behind a hole is to be removed, with all later ones
 Result<std::vector<std::uint64_t>> scan_sequence(const std::string& folder,
                                                  std::uint64_t& file_bytes,
                                                  std::uint64_t unit,
+                                                 bool rebuilds,
                                                  std::vector<std::string>& empty_files) {
-  TENON_TRY(const std::vector<Entry> entries, list_files(folder));
+  TENON_TRY(std::vector<Entry> entries, list_files(folder));
+  const auto base_of = [&](std::size_t i) { return store_format::base_of_name(entries[i].name); };
+  std::size_t sound = rebuilds ? 0 : entries.size();
+  while (sound < entries.size() && entries[sound].bytes == file_bytes &&
+         base_of(sound) == base_of(0).value_or(0) + sound * file_bytes) {
+    ++sound;
+  }
+  for (; entries.size() > sound && base_of(entries.size() - 1); entries.pop_back()) {
+    empty_files.push_back(entries.back().path());
+  }
   std::vector<std::uint64_t> bases;
   TENON_TRY(
       check_sequence(entries, file_bytes, unit, empty_files, [&](std::uint64_t base, const Entry&) {
@@ -235,6 +248,7 @@ Result<> scan_log(const std::vector<std::string>& folders, Layout& layout) {
 
 /// What lies in the folder of a topic.
 struct TopicScan {
+  bool rebuilds = false;
   std::vector<QueueFolder> queues{};
   std::vector<std::string> empty_files{};
 };
@@ -255,13 +269,19 @@ Result<> scan_topic(const std::string& root,
     QueueFolder queue;
     queue.topic = topic;
     queue.id = static_cast<std::uint32_t>(*number);
-    TENON_TRY(
-        queue.bases,
-        scan_sequence(folder + "/" + id, queue_file_bytes, unit_bytes_of(type), scan.empty_files));
+    TENON_TRY(queue.bases,
+              scan_sequence(folder + "/" + id,
+                            queue_file_bytes,
+                            unit_bytes_of(type),
+                            scan.rebuilds,
+                            scan.empty_files));
     if (ext_file_bytes != nullptr) {
       TENON_TRY(queue.ext_bases,
-                scan_sequence(
-                    ext_folder(root, queue.topic, queue.id), *ext_file_bytes, 1, scan.empty_files));
+                scan_sequence(ext_folder(root, queue.topic, queue.id),
+                              *ext_file_bytes,
+                              1,
+                              scan.rebuilds,
+                              scan.empty_files));
     }
     scan.queues.push_back(std::move(queue));
     return ok();
@@ -291,7 +311,7 @@ Result<> scan_queues(const std::string& root, Layout& layout) {
   std::error_code ec;
   TENON_TRY(const std::vector<std::string> topics, list_topics(root, QueueType::kSimple));
   const bool has_ext = fs::exists(root + "/consumequeue_ext", ec);
-  std::vector<TopicScan> scans(topics.size());
+  std::vector<TopicScan> scans(topics.size(), {layout.rebuilds});
   std::size_t first = 0;  // that need not look for the sizes
   for (; first < topics.size() &&
          (layout.queue_file_bytes == 0 || (has_ext && layout.ext_file_bytes == 0));
@@ -322,7 +342,7 @@ Result<> scan_queues(const std::string& root, Layout& layout) {
 /// After scan_queues().
 Result<> scan_batch_queues(const std::string& root, Layout& layout) {
   TENON_TRY(const std::vector<std::string> topics, list_topics(root, QueueType::kBatch));
-  TopicScan scan;
+  TopicScan scan{layout.rebuilds};
   for (const std::string& topic : topics) {
     TENON_TRY(scan_topic(root, QueueType::kBatch, topic, layout.batch_file_bytes, nullptr, scan));
   }
@@ -346,6 +366,7 @@ Result<> scan_batch_queues(const std::string& root, Layout& layout) {
 Result<> scan_index(const std::string& root, Layout& layout) {
   const std::string folder = index_folder(root);
   TENON_TRY(const std::vector<Entry> entries, list_files(folder));
+  bool damaged = false;
   for (const Entry& e : entries) {
     if (!number_of(e.name)) {
       layout.notes.push_back(fmt::format("ignoring {}/{}: no index file", folder, e.name));
@@ -354,7 +375,8 @@ Result<> scan_index(const std::string& root, Layout& layout) {
     if (layout.index_file_bytes == 0) {
       layout.index_file_bytes = e.bytes;
     }
-    if (e.bytes == 0 && &e == &entries.back()) {
+    damaged = damaged || (layout.rebuilds && e.bytes != layout.index_file_bytes);
+    if (damaged || (e.bytes == 0 && &e == &entries.back())) {
       layout.empty_files.push_back(folder + "/" + e.name);
       continue;
     }
@@ -456,9 +478,17 @@ std::uint64_t find_log_file_bytes(const Options& options) {
   return options.log_file_bytes;
 }
 
-Result<Layout> scan_layout(const Options& options) {
+Result<Layout> scan_layout(const Options& options, const store_format::Manifest* manifest) {
   Layout layout;
   std::error_code ec;
+  if (manifest != nullptr) {
+    const auto has = [&](const char* folder) { return fs::exists(options.root + folder, ec); };
+    layout.rebuilds = true;
+    layout.queue_file_bytes = has("/consumequeue") ? manifest->queue_file_bytes : 0;
+    layout.ext_file_bytes = has("/consumequeue_ext") ? manifest->ext_file_bytes : 0;
+    layout.batch_file_bytes = manifest->batch_file_bytes;
+    layout.index_file_bytes = manifest->index_file_bytes;
+  }
   if (fs::exists(options.root, ec) && !fs::is_directory(options.root, ec)) {
     return Error{Errc::kInvalid, fmt::format("store root {} is no folder", options.root)};
   }

@@ -5,6 +5,7 @@
 #include "options.h"
 
 #include "tenon/base/result.h"
+#include "tenon/store_format/manifest.h"
 #include "tenon/store_format/names.h"
 
 #include <cstdint>
@@ -31,7 +32,9 @@ struct Layout {
   std::vector<QueueFolder> queues{};
   std::vector<std::string> index_names{};  ///< ascending
   std::uint64_t index_file_bytes = 0;      ///< 0 without files
-  std::vector<std::string> empty_files{};  ///< left by a crash between two calls, to be removed
+  std::vector<std::string>
+      empty_files{};      ///< left by a crash between two calls, or damaged: to be removed
+  bool rebuilds = false;  ///< there is a manifest
   bool abort = false;
   bool has_lock_file = false;
   std::vector<std::string> notes{};  ///< lines for the log
@@ -47,7 +50,9 @@ using store_format::QueueType;
 /// Reads the folder. File sizes come from the existing files, else from the options.
 /// @return kCorrupt for a foreign or damaged file, kIncompatible for a store of another kind; the
 /// text names the file and what to do. Nothing is changed.
-Result<Layout> scan_layout(const Options& options);
+/// @param manifest  knows the sizes of derived files, so that damaged ones are left out to be rebuilt
+Result<Layout> scan_layout(const Options& options,
+                           const store_format::Manifest* manifest = nullptr);
 /// The size of the log's files as scan_layout() will find it, by a look at the log's folders alone.
 std::uint64_t find_log_file_bytes(const Options& options);
 

@@ -397,8 +397,8 @@ bool FileSet::remove_first() {
   if (io().unlink(path.c_str()) != 0 && errno != ENOENT) {
     return false;
   }
-  if (spread_ != nullptr) {
-    static_cast<void>(sync_directory(store_format::folder_of_file(path)).has_value());
+  if (spread_ != nullptr && !sync_directory(store_format::folder_of_file(path))) {
+    return false;
   }
   {
     const std::scoped_lock lock(mutex_);
@@ -428,6 +428,28 @@ std::size_t FileSet::reap() {
   return held;
 }
 
+/// With the lock.
+void FileSet::unlink_last() {
+  has_removals_ = true;
+  if (io().unlink(files_.back()->path().c_str()) != 0 && errno != ENOENT) {
+    removal_errno_ = errno;
+  }
+}
+
+Result<> FileSet::sync_removals() {
+  if (const int error = removal_errno_.exchange(0); error != 0) {
+    return os_error("remove a file of " + folder_, error);
+  }
+  if (has_removals_) {
+    for (const std::string& folder :
+         spread_ == nullptr ? std::vector{folder_} : spread_->folders()) {
+      TENON_TRY(sync_directory(folder));
+    }
+    has_removals_ = false;
+  }
+  return ok();
+}
+
 bool FileSet::remove_from(std::uint64_t pos) {
   std::vector<std::unique_ptr<MappedFile>> gone;  // destroyed after the lock
   const std::scoped_lock lock(mutex_);
@@ -439,12 +461,14 @@ bool FileSet::remove_from(std::uint64_t pos) {
   // Newest first: a crash in between leaves no hole. Trap: the names go with the lock held, else
   // ensure() adopts a file by the name that is about to go.
   while (!files_.empty() && files_.back()->base() >= pos) {
-    static_cast<void>(io().unlink(files_.back()->path().c_str()));
+    unlink_last();
     gone.push_back(std::move(files_.back()));
     files_.pop_back();
     if (spread_ != nullptr && !files_.empty() && files_.back()->base() >= pos) {
       const std::string folder = store_format::folder_of_file(gone.back()->path());
-      static_cast<void>(sync_directory(folder).has_value());
+      if (const auto synced = sync_directory(folder); !synced) {
+        removal_errno_ = synced.error().os_errno;
+      }
     }
   }
   return true;
@@ -454,7 +478,7 @@ void FileSet::retire_from(std::uint64_t pos) {
   {
     const std::scoped_lock lock(mutex_);
     for (; !files_.empty() && files_.back()->base() >= pos; files_.pop_back()) {
-      static_cast<void>(io().unlink(files_.back()->path().c_str()));
+      unlink_last();
       removed_.push_back(std::move(files_.back()));
     }
   }

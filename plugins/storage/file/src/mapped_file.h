@@ -199,6 +199,8 @@ class FileSet {
   bool remove_from(std::uint64_t pos);
   /// The same whoever holds them: those stay mapped until reap(), as with remove_first().
   void retire_from(std::uint64_t pos);
+  /// Makes what these two have removed stay away after a power cut. Fails if a name could not be removed.
+  Result<> sync_removals();
   /// Ends the mappings that no reader holds. Thread: the one that alone removes files.
   void unmap_unheld();
   /// Whether the set was used since the last call.
@@ -215,12 +217,15 @@ class FileSet {
   MappedFile* find_locked(std::uint64_t pos);
   static FilePin pin_locked(MappedFile* file);
   bool has_pins_locked() const;
+  void unlink_last();
 
   std::string folder_{};
   std::uint64_t file_bytes_ = 0;
   MappingCount* count_ = nullptr;
   const store_format::FolderSpread* spread_ = nullptr;  ///< null: all files lie in folder_
   std::atomic<bool> used_{false};
+  std::atomic<bool> has_removals_{false};  ///< that are not synced
+  std::atomic<int> removal_errno_{0};
   std::mutex making_{};  ///< held while a file is made; before mutex_
   mutable std::mutex mutex_{};
   std::vector<std::unique_ptr<MappedFile>> files_{};

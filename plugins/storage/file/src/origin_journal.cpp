@@ -15,22 +15,6 @@ namespace {
 /// So many outdated entries are no reason to write the file anew.
 constexpr std::size_t kOutdatedOriginsMin = 256;
 
-Result<> write_durably(const std::string& path, int flags, std::size_t at, std::string_view bytes) {
-  const Fd fd(io().open(path.c_str(), O_RDWR | flags, 0644));
-  if (fd.get() < 0) {
-    return os_error("open " + path, errno);
-  }
-  const ssize_t written = io().pwrite(fd.get(), bytes.data(), bytes.size(), static_cast<off_t>(at));
-  if (written != static_cast<ssize_t>(bytes.size())) {
-    const int error = written < 0 ? errno : ENOSPC;
-    return os_error("write " + path, error, error == ENOSPC ? Errc::kFull : Errc::kIo);
-  }
-  if (io().fdatasync(fd.get()) != 0) {
-    return os_error("sync " + path, errno);
-  }
-  return ok();
-}
-
 }  // namespace
 
 void OriginJournal::open(const std::string& root, store_format::OriginsFile file) {
@@ -76,16 +60,6 @@ void OriginJournal::clear() {
   highest_.store(0, std::memory_order_release);
 }
 
-Result<> OriginJournal::replace_file(std::string_view bytes) const {
-  const std::string path = store_format::origins_path(root_);
-  const std::string draft = path + ".tmp";
-  TENON_TRY(write_durably(draft, O_CREAT | O_TRUNC, 0, bytes));
-  if (std::rename(draft.c_str(), path.c_str()) != 0) {
-    return os_error("rename " + draft, errno);
-  }
-  return sync_directory(root_);
-}
-
 Result<> OriginJournal::commit() {
   const std::scoped_lock writing(file_mutex_);
   std::unique_lock lock(mutex_);
@@ -101,7 +75,7 @@ Result<> OriginJournal::commit() {
     file_bytes_ = 0;
   }
   lock.unlock();
-  auto written = anew ? replace_file(bytes)
+  auto written = anew ? replace_durably(store_format::origins_path(root_), bytes)
                       : write_durably(store_format::origins_path(root_), 0, file_bytes_, bytes);
   file_bytes_ += bytes.size();
   if (!written) {

@@ -42,8 +42,6 @@ class OriginJournal {
   store_format::QueueOrigins snapshot() const;
 
  private:
-  Result<> replace_file(std::string_view bytes) const;
-
   std::string root_{};
   std::atomic<std::uint64_t> highest_{0};
 

@@ -100,7 +100,7 @@ class Surveyor {
     TENON_TRY(const Bytes bytes, file.read(0, unit_bytes_));
     const PlacedUnit first = load_placed_unit(type_, bytes.data(), number_at(base));
     return first.unit.is_end() ||
-           (type_ == QueueType::kBatch && first.store_ms >= opening_.synced_ms);
+           (type_ == QueueType::kBatch && first.unit.phys >= opening_.proven);
   }
 
   /// Up to its end, or that of the queue.

@@ -18,8 +18,9 @@ namespace tenon::store_file {
 /// What is known of a store before its queues are looked at.
 struct Opening {
   bool crashed = false;
-  /// The disk has the units of records that were stored before.
-  std::int64_t synced_ms = std::numeric_limits<std::int64_t>::max();
+  /// The units of records from this position on have to be compared with them. Without a manifest, those of
+  /// a clean stop are taken as they are.
+  std::uint64_t proven = std::numeric_limits<std::uint64_t>::max();
   std::uint64_t log_min = 0;
 };
 

@@ -42,6 +42,10 @@ void Store::activate() {
   if (const auto created = create_abort(options_.root); !created) {
     store::raise(created.error());
   }
+  if (log_.end() == 0 && manifest_is_due_.exchange(false)) {
+    save_marks();
+    save_manifest(draft_manifest());
+  }
   stop_follower_.store(false);
   stop_others_.store(false);
   phase_.store(Phase::kActive, std::memory_order_release);
@@ -68,6 +72,9 @@ void Store::deactivate() {
     }
   };
   scrubber_.stop();
+  if (shows_only_synced()) {
+    sync_log(log_.end());
+  }
   stop_follower_.store(true, std::memory_order_release);
   join(follower_, follower_waker_);
   stop_others_.store(true, std::memory_order_release);
@@ -87,6 +94,7 @@ void Store::deactivate() {
   if (clean) {
     scrubber_.seal_rest();
     save_marks();
+    save_manifest(draft_manifest());
     remove_abort(options_.root);
   } else {
     host_.log(LogLevel::kWarn, "store stops with the abort marker: the next start recovers");

@@ -126,6 +126,7 @@ class Store : private StoreState {
   tenon_status repair(std::uint64_t phys, tenon_bytes copy, tenon_error* err);
   tenon_status report_damage(const tenon_extent* range, const std::uint32_t* crc);
   void prepare_append(tenon_queue q);
+  tenon_status set_deletions_told(std::uint64_t from, std::uint64_t to);
 
  private:
   /// Waits for the dispatch role and has it for a scope.
@@ -145,11 +146,45 @@ class Store : private StoreState {
 
   // store_origins.cpp
   void drop_queue(ConsumeQueue& queue);
-  void restart_queue(ConsumeQueue& queue, std::int64_t offset);
+  Result<> restart_queue(ConsumeQueue& queue, std::int64_t offset);
   Result<> apply_origin(ConsumeQueue& queue, bool sound);
   std::uint32_t drop_queues_of(std::string_view topic, std::uint64_t phys);
-  Result<> open_origins(store_format::OriginsFile file);
+  void open_origins(store_format::OriginsFile file);
+  Result<> apply_origins();
+
+  // store_lower_offset.cpp
+  enum class LowerOffset : std::uint8_t { kBeginsAnew, kDamage, kNotKnown };
+  LowerOffset judge_lower_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
   Result<> follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
+
+  // store_manifest.cpp
+  /// A manifest without its checksums, and what they are to cover for each of its queues.
+  struct ManifestDraft {
+    struct Source {
+      ConsumeQueue* queue = nullptr;
+      Unflushed entries{};
+      Unflushed extension{};
+    };
+    Manifest manifest{};
+    std::vector<Source> sources{};
+    std::uint64_t withdrawals = 0;
+  };
+  std::optional<std::uint32_t> log_crc_before(std::uint64_t position);
+  std::optional<ManifestDraft> draft_manifest();
+  Result<> write_manifest(ManifestDraft draft);
+  void save_manifest(std::optional<ManifestDraft> draft);
+  Result<> withdraw_manifest();
+
+  // store_proof.cpp
+  void read_manifest(const Checkpoint& checkpoint);
+  void distrust_manifest(std::string_view why);
+  void open_manifest();
+  Result<std::uint64_t> sound_end_of(ConsumeQueue& queue, const ManifestQueue& listed);
+  Result<> prove_queue(ConsumeQueue& queue);
+  bool is_wanted(std::string_view topic, std::uint32_t queue_id, const Unit& unit) const;
+  const ManifestQueue* proven_part_of(const ConsumeQueue& queue) const;
+  void plan_rebuilds();
+  Result<> restore_next_offsets(std::uint64_t log_end);
 
   // store_recover.cpp
   struct Scan;
@@ -167,6 +202,7 @@ class Store : private StoreState {
   bool goes_on_behind(const MappedFile& file);
   Result<> scan_file(const tenon_recover_opts* o, MappedFile& file, Scan& scan);
   Result<> settle(const Layout& layout, Scan& scan);
+  Result<> settle_log(const Layout& layout, Scan& scan);
   Result<> settle_queue(ConsumeQueue& queue, std::uint64_t end);
   Result<> drop_ghosts(ConsumeQueue& queue);
   bool is_record_of(const ConsumeQueue& queue,
@@ -237,16 +273,17 @@ class Store : private StoreState {
   /// unit holds in place of the tags code; that itself, if it cannot be kept.
   std::int64_t extend_unit(ConsumeQueue& queue, const tenon_arrival& entry, std::uint32_t bytes);
   Result<> dispatch_record(const proto::MessageView& m, std::uint64_t phys);
-  Result<bool> is_removed(ConsumeQueue& queue,
-                          std::int64_t offset,
-                          const Unit& unit,
-                          std::int64_t store_ms);
+  Result<> check_ends(ConsumeQueue& queue, const PlacedUnit& placed);
   Result<> dispatch_entry(ConsumeQueue& queue,
                           tenon_queue handle,
                           std::int64_t offset,
                           Unit unit,
                           const proto::MessageView& m);
   void flush_arrivals(std::uint64_t dispatched);
+  bool shows_only_synced() const noexcept {
+    return options_.sync_flush && visible_limit_.load(std::memory_order_acquire) == TENON_NO_LIMIT;
+  }
+  void dispatch_synced();
   std::uint64_t dispatch_limit() const noexcept;
   enum class Pumped : std::uint8_t { kNothing, kMoved, kRoleTaken };
   Pumped pump();
@@ -263,13 +300,15 @@ class Store : private StoreState {
   void wake_helper_if_due();
   void flush_log_round(std::uint64_t now_ns);
   void flush_queues_round(std::uint64_t now_ns);
-  bool flush_many_queues(std::uint32_t least_pages);
-  bool flush_queues(std::uint32_t least_pages);
+  void flush_many_queues(std::uint32_t least_pages);
+  [[nodiscard]] bool flush_queues(std::uint32_t least_pages);
   void allocate_ahead();
   void write_back(std::uint64_t upto);
-  bool sync_log(std::uint64_t target);
+  /// A failure stops the store or is tried again; log_.durable() tells how far it came.
+  void sync_log(std::uint64_t target);
+  Result<> sync_erasures();
   void flush_is_late();
-  bool flush_everything();
+  [[nodiscard]] bool flush_everything();
   bool commit_origins();
   void save_marks();
   void fail(const Error& error);
@@ -301,6 +340,9 @@ class Store : private StoreState {
   std::uint32_t verify(Verifier& verifier, const std::uint8_t* at, const tenon_extent& e);
   void suspect_entry(ConsumeQueue& queue, std::int64_t offset);
   bool check_derived(const proto::MessageView& m);
+  bool check_batch_entry(ConsumeQueue& queue, const PlacedUnit& wanted);
+  bool add_missing_entry(ConsumeQueue& queue, const proto::MessageView& m);
+  void report_rebuilt(const ConsumeQueue& queue, const PlacedUnit& entry);
   bool check_parts(const proto::MessageView& m);
   bool check_entry(const proto::MessageView& m, std::string_view topic, std::int64_t offset);
   void rebuild_index(const std::optional<std::string>& path);

@@ -1,4 +1,5 @@
 // The append sequence: records into the log, offsets, and the queue units in line.
+#include "log_tail.h"
 #include "store.h"
 
 #include "tenon/base/endian.h"
@@ -16,13 +17,28 @@ namespace {
 bool is_store_wide(tenon_status s) noexcept {
   return s == TENON_FULL || s == TENON_IO || s == TENON_CLOSED || s == TENON_NOMEM;
 }
+
+tenon_record counting_zeros(tenon_record r, std::string& text) {
+  text = with_zeros_counted(as_text(std::as_bytes(plugin::bytes(r.properties))));
+  r.properties = {reinterpret_cast<const std::uint8_t*>(text.data()), text.size()};
+  return r;
+}
+
+bool has_item_that_looks_torn(const tenon_record& batch) noexcept {
+  store::BatchItem item;
+  for (std::size_t pos = 0; store::next_batch_item(batch.body, pos, item);) {
+    if (looks_torn(item.properties)) {
+      return true;
+    }
+  }
+  return false;
+}
 }  // namespace
 
 /// One call of append.
 struct Store::Batch {
   std::int64_t now_ms = 0;
-  bool in_line = false;  ///< this call holds the dispatch role
-  bool wants_durable = false;
+  bool in_line = false;          ///< this call holds the dispatch role
   std::uint64_t dispatched = 0;  ///< up to here, while in_line
   std::uint64_t records = 0;
   tenon_error* err = nullptr;
@@ -73,6 +89,12 @@ tenon_status Store::append_one(const tenon_record& r, Batch& batch, tenon_append
   if ((r.flags & TENON_RECORD_BATCH) != 0) {
     if (options_.multi_dispatch && store::claims_light_offsets(r)) [[unlikely]] {
       return plugin::fail(batch.err, TENON_INVALID, "a message of the batch has queue offsets");
+    }
+    if (has_item_that_looks_torn(r)) [[unlikely]] {
+      return plugin::fail(batch.err,
+                          TENON_INVALID,
+                          "the properties of a message in the batch end in a zero byte or have 512 "
+                          "in a row; send it by itself");
     }
     return append_batch(r, *queue, handle, batch, out);
   }
@@ -260,7 +282,8 @@ tenon_status Store::append(const tenon_record* recs,
   }
   const QueueTable::Visit visit(queues_);
   append_since_ms_.store(batch.now_ms, std::memory_order_relaxed);
-  if (whole == TENON_OK && visible_limit_.load(std::memory_order_acquire) == TENON_NO_LIMIT &&
+  if (whole == TENON_OK && !options_.sync_flush &&
+      visible_limit_.load(std::memory_order_acquire) == TENON_NO_LIMIT &&
       dispatched_.load(std::memory_order_acquire) == log_.end() &&
       !queue_error_.load(std::memory_order_relaxed) && take_dispatch_role()) {
     batch.dispatched = dispatched_.load(std::memory_order_relaxed);
@@ -282,13 +305,15 @@ tenon_status Store::append(const tenon_record* recs,
   for (std::size_t i = 0; i < n; ++i) {
     const tenon_record& r = *TENON_AT(tenon_record, recs, stride, i);
     tenon_append_result result{};
-    result.status = whole != TENON_OK ? whole : append_one(r, batch, result);
+    result.status = whole != TENON_OK ? whole
+                    : looks_torn(as_text(std::as_bytes(plugin::bytes(r.properties))))
+                        ? append_one(counting_zeros(r, counted_text_), batch, result)
+                        : append_one(r, batch, result);
     if (whole == TENON_OK && result.status < 0 && is_store_wide(result.status)) {
       whole = result.status;
     }
     if (result.status >= 0) {
       last_append_ms_.store(result.store_ms, std::memory_order_relaxed);
-      batch.wants_durable |= (r.flags & TENON_RECORD_WANT_DURABLE) != 0;
     }
     *TENON_AT_MUT(tenon_append_result, out, out_stride, i) = result;
   }
@@ -312,11 +337,11 @@ tenon_status Store::append(const tenon_record* recs,
 void Store::finish_append(Batch& batch) {
   appended_records_.fetch_add(batch.records, std::memory_order_relaxed);
   // Under a visible limit mostly nothing can be dispatched yet; who moves it wakes the follower.
-  if (!batch.in_line && dispatched_.load() < visible_limit_.load()) {
+  if (!batch.in_line && dispatched_.load() < dispatch_limit()) {
     follower_waker_.wake();
   }
-  if (options_.sync_flush && batch.wants_durable) {
-    request_flush(log_.end());
+  if (options_.sync_flush) {
+    request_flush(log_.end());  // readers wait for it, whether the sender does or not
   }
   wake_helper_if_due();
   std::uint32_t changed = TENON_CHANGED_END;

@@ -126,7 +126,7 @@ Result<> Store::dispatch_record(const proto::MessageView& m, std::uint64_t phys)
   const Unit unit{
       phys, static_cast<std::uint32_t>(m.total_bytes), store::stored_tags_code(m, host_)};
   // A light queue is a topic of its own: its offsets stay when the topic of a record is deleted.
-  if (const auto id = static_cast<std::uint32_t>(m.queue_id); !origins_.hides(m.topic, id, phys)) {
+  if (const auto id = static_cast<std::uint32_t>(m.queue_id); is_wanted(m.topic, id, unit)) {
     tenon_queue handle = 0;
     ConsumeQueue* queue = queues_.find_or_create(m.topic, id, handle);
     if (queue == nullptr) {
@@ -172,36 +172,28 @@ Result<bool> Store::is_place_of_another(ConsumeQueue& queue,
   return taken;
 }
 
-/// Recovery: whether a record belongs to an earlier life of its topic, which was removed and made again.
+/// Recovery: a record lies before the first entry of its queue, or behind a gap, if files were lost.
 /// @return kGap if the queue misses messages that lie before the scan
-Result<bool> Store::is_removed(ConsumeQueue& queue,
-                               std::int64_t offset,
-                               const Unit& unit,
-                               std::int64_t store_ms) {
-  if (unit.phys + unit.bytes <= queue.max_phys()) {
-    return false;
+Result<> Store::check_ends(ConsumeQueue& queue, const PlacedUnit& placed) {
+  const std::uint64_t phys = placed.unit.phys;
+  if (phys >= opening_.proven && placed.offset < queue.min_offset()) {
+    TENON_TRY(const auto first, queue.unit_at(queue.first_unit()));
+    if (first && phys < first->unit.phys) {
+      return restart_queue(queue, placed.offset);  // the scan brings all that it had
+    }
   }
   // A topic without any queue was removed: its records stay in the log, and nothing is lost.
-  const auto topic = found_topics_.find(queue.topic());
-  if (topic == found_topics_.end()) {
-    return false;
-  }
-  // The queue has no file, and the record is older than all that the other queues have. Trap: the first
-  // message of a new queue may be so, too, if a power cut took the file.
-  const bool unmade = topic->second != 0 && queue.files().empty();
-  if (unmade && unit.phys < topic->second && (offset > 0 || store_ms <= opening_.synced_ms)) {
-    return true;
-  }
-  if (offset > queue.max_offset() && (unmade || !gaps_are_real_)) {
+  if (!gaps_are_real_ && phys >= queue.max_phys() && placed.offset > queue.max_offset() &&
+      found_topics_.contains(queue.topic())) {
     return Error{Errc::kGap,
                  fmt::format("queue {}/{} ends at {}, the log goes on with {} at {}",
                              queue.topic(),
                              queue.id(),
                              queue.max_offset(),
-                             offset,
-                             unit.phys)};
+                             placed.offset,
+                             phys)};
   }
-  return false;
+  return ok();
 }
 
 /// Recovery of a batch queue, whose units cannot be mended one by one: cuts it at the unit of this offset
@@ -251,17 +243,14 @@ Result<> Store::dispatch_entry(ConsumeQueue& queue,
     }
     return ok();
   }
-  TENON_TRY(const bool removed, is_removed(queue, offset, unit, m.store_ms));
-  if (removed) {
-    return ok();
-  }
+  TENON_TRY(check_ends(queue, placed));
   TENON_TRY(follow_offset(queue, placed, own));
-  if (!own && offset < queue.max_offset()) {
+  if (!own && offset < queue.max_offset() && unit.phys >= queue.max_phys()) {
     return ok();
   }
   if (queue.type() == QueueType::kBatch) {
     TENON_TRY(cut_if_unsound(queue, placed));
-  } else if (opening_.crashed && offset < queue.max_offset()) {
+  } else if (unit.phys >= opening_.proven && offset < queue.max_offset()) {
     last_dispatch_ms_.store(m.store_ms, std::memory_order_relaxed);
     TENON_TRY(const auto there, queue.unit_at(offset));
     if (!there) {
@@ -325,7 +314,9 @@ std::uint64_t Store::pump_file(MappedFile& file, std::uint64_t pos, std::uint64_
       return stop;
     }
     if (const auto done = dispatch_record(m.value(), pos); !done) {
-      index_failed(done.error());
+      if (done.error().code != Errc::kNotReady) {
+        index_failed(done.error());
+      }
       return pos;
     }
     pos += head.bytes;
@@ -334,7 +325,21 @@ std::uint64_t Store::pump_file(MappedFile& file, std::uint64_t pos, std::uint64_
 }
 
 std::uint64_t Store::dispatch_limit() const noexcept {
-  return std::min(log_.frame_end(), visible_limit_.load(std::memory_order_acquire));
+  return std::min(log_.frame_end(),
+                  (shows_only_synced() ? synced_ : visible_limit_).load(std::memory_order_acquire));
+}
+
+/// Before their sends are acknowledged, so that a producer can read what it has sent. Not for long: who
+/// has the dispatch role may be waiting for this sync to end.
+void Store::dispatch_synced() {
+  constexpr int kTries = 250;
+  for (int tries = 0; pump() == Pumped::kRoleTaken; ++tries) {
+    if (tries == kTries) {
+      follower_waker_.wake();
+      return;
+    }
+    std::this_thread::sleep_for(kRolePause);
+  }
 }
 
 /// One round of dispatch.
@@ -439,8 +444,9 @@ bool Store::index_some() {
 }
 
 bool Store::is_drained() const noexcept {
-  return dispatched_.load(std::memory_order_acquire) >= dispatch_limit() &&
-         indexed_.load(std::memory_order_acquire) >= dispatched_.load(std::memory_order_acquire);
+  const std::uint64_t dispatched = dispatched_.load(std::memory_order_acquire);
+  return (dispatched >= dispatch_limit() || dispatched == waits_at_.load()) &&
+         indexed_.load(std::memory_order_acquire) >= dispatched;
 }
 
 void Store::run_follower() {

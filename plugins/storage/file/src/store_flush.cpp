@@ -87,36 +87,39 @@ void Store::write_back(std::uint64_t upto) {
 }
 
 /// One group: whatever is written by now reaches the disk together.
-bool Store::sync_log(std::uint64_t target) {
+void Store::sync_log(std::uint64_t target) {
   {
     const std::scoped_lock lock(sync_mutex_);
     if (failed_.load(std::memory_order_acquire) != TENON_OK) {
-      return false;
+      return;
     }
     target = std::min(target, log_.end());
     if (log_.durable() >= target) {
-      return true;
+      return;
     }
     const std::int64_t newest_ms = last_append_ms_.load(std::memory_order_relaxed);
     const auto synced = log_.sync_to(target);
     if (!synced) {
       fail(synced.error());
-      return false;
+      return;
+    }
+    synced_.store(synced.value(), std::memory_order_release);
+    if (shows_only_synced()) {
+      dispatch_synced();
     }
     log_.set_durable(synced.value());
     if (synced.value() < target) {
       flush_is_late();
-      return false;
+      return;
     }
     const std::scoped_lock marks(checkpoint_mutex_);
-    checkpoint_.physic_ms = std::max(checkpoint_.physic_ms, newest_ms);
+    checkpoint_.physic_ms = newest_ms;
   }
   {
     const std::scoped_lock lock(durable_mutex_);
     durable_cv_.notify_all();
   }
   publish(TENON_CHANGED_DURABLE);
-  return true;
 }
 
 void Store::flush_log_round(std::uint64_t now_ns) {
@@ -146,8 +149,7 @@ void Store::flush_log_round(std::uint64_t now_ns) {
 }
 
 /// One sync of the file system in place of very many of single files, which take milliseconds each.
-/// False: nothing is known to be written.
-bool Store::flush_many_queues(std::uint32_t least_pages) {
+void Store::flush_many_queues(std::uint32_t least_pages) {
   struct Dirty {
     ConsumeQueue* queue = nullptr;
     Unflushed units{};
@@ -166,11 +168,11 @@ bool Store::flush_many_queues(std::uint32_t least_pages) {
     }
   });
   if (dirty.size() < kManyQueues) {
-    return false;
+    return;
   }
   if (!sync_file_system(options_.root + "/consumequeue") ||
       (with_ext && !sync_file_system(options_.root + "/consumequeue_ext"))) {
-    return false;  // one after another then, and an error there counts
+    return;  // one after another then, and an error there counts
   }
   for (const Dirty& d : dirty) {
     if (d.ext.end != 0) {
@@ -178,7 +180,20 @@ bool Store::flush_many_queues(std::uint32_t least_pages) {
     }
     d.queue->mark_flushed(d.units);
   }
-  return true;
+}
+
+/// Entries that were cut off must not come back beside the records that take their place. Dispatch role.
+Result<> Store::sync_erasures() {
+  const std::vector<ConsumeQueue*> queues = queues_.all();
+  const bool written =
+      std::cmp_greater_equal(std::ranges::count_if(queues, &ConsumeQueue::has_erasure),
+                             kManyQueues) &&
+      sync_file_system(options_.root + "/consumequeue");
+  for (ConsumeQueue* queue : queues) {
+    TENON_TRY(queue->sync_erasure(written && queue->type() == QueueType::kSimple));
+    relieve(*queue);
+  }
+  return ok();
 }
 
 /// Queues with that many dirty pages. False: not all of them are on the disk.
@@ -211,11 +226,14 @@ void Store::flush_queues_round(std::uint64_t now_ns) {
   queue_round_ns_ = now_ns;
   const std::uint64_t dispatched = dispatched_.load(std::memory_order_acquire);
   queue_thorough_phys_ = std::min(queue_thorough_phys_, dispatched);  // the log may have been cut
-  const bool thorough = dispatched - queue_thorough_phys_ >= options_.checkpoint_bytes ||
+  const bool thorough = manifest_is_due_.exchange(false) ||
+                        dispatched - queue_thorough_phys_ >= options_.checkpoint_bytes ||
                         now_ns - queue_thorough_ns_ >=
                             static_cast<std::uint64_t>(options_.queue_flush_thorough_ms) * kMs;
   // Sampled before the flush: what it says is on the disk then.
   const std::int64_t dispatched_ms = last_dispatch_ms_.load(std::memory_order_relaxed);
+  const QueueTable::Visit visit(queues_);
+  auto draft = thorough ? draft_manifest() : std::nullopt;
   const bool flushed = flush_queues(thorough ? 0 : options_.queue_flush_least_pages);
   queue_rounds_.fetch_add(1, std::memory_order_relaxed);
   if (!flushed) {
@@ -227,9 +245,15 @@ void Store::flush_queues_round(std::uint64_t now_ns) {
     flush_late_ = false;
     {
       const std::scoped_lock lock(checkpoint_mutex_);
-      checkpoint_.logics_ms = std::max(checkpoint_.logics_ms, dispatched_ms);
+      checkpoint_.logics_ms = dispatched_ms;
     }
+    const std::uint64_t position = draft ? draft->manifest.position : 0;
+    write_back(position);
+    sync_log(position);
     save_marks();
+    if (log_.durable() >= position) {
+      save_manifest(std::move(draft));
+    }
   }
 }
 
@@ -316,7 +340,8 @@ tenon_status Store::flush_now(std::uint64_t upto, std::uint32_t timeout_ms, teno
 /// Everything to the disk, at a stop. False: not all of it is there.
 bool Store::flush_everything() {
   const std::int64_t dispatched_ms = last_dispatch_ms_.load(std::memory_order_relaxed);
-  if (!sync_log(log_.end()) || !flush_queues(0)) {
+  sync_log(log_.end());
+  if (log_.durable() < log_.end() || !flush_queues(0)) {
     return false;
   }
   if (const auto synced = index_.sync(); !synced) {
@@ -327,9 +352,8 @@ bool Store::flush_everything() {
   }
   const std::uint64_t index_last = index_.last_phys();
   const std::scoped_lock lock(checkpoint_mutex_);
-  checkpoint_.physic_ms =
-      std::max(checkpoint_.physic_ms, last_append_ms_.load(std::memory_order_relaxed));
-  checkpoint_.logics_ms = std::max(checkpoint_.logics_ms, dispatched_ms);
+  checkpoint_.physic_ms = last_append_ms_.load(std::memory_order_relaxed);
+  checkpoint_.logics_ms = dispatched_ms;
   checkpoint_.indexed = options_.key_index ? indexed_.load(std::memory_order_acquire) : 0;
   checkpoint_.index_last = index_last;
   checkpoint_.queue_units = queues_.units();

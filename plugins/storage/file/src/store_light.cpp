@@ -75,11 +75,11 @@ Result<> Store::dispatch_light_record(const proto::MessageView& m, const Unit& u
   const bool whole = store::for_each_light(texts, [&](std::string_view name, std::int64_t offset) {
     tenon_queue handle = 0;
     const bool wanted = done && offset <= store_format::kQueueOffsetMax &&
-                        !origins_.hides(name, store::kLightQueueId, unit.phys);
+                        is_wanted(name, store::kLightQueueId, unit);
     ConsumeQueue* queue = wanted ? light_queue(name, handle) : nullptr;
-    if (queue != nullptr &&
-        (offset >= queue->max_offset() ||
-         (unit.phys >= queue->max_phys() && store::enters_light_queues(m.topic)))) {
+    if (queue != nullptr && (offset >= queue->max_offset() ||
+                             ((unit.phys >= queue->max_phys() || phase_.load() == Phase::kIdle) &&
+                              store::enters_light_queues(m.topic)))) {
       done = dispatch_entry(*queue, handle, offset, unit, m);
     }
   });

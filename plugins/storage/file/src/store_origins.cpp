@@ -15,10 +15,11 @@ namespace {
 
 /// Removes the folder of a topic if no queue is left in it, and brings what was removed to the disk.
 /// Trap: an old file that a power cut brings back beside new ones makes a hole in its queue.
-void settle_topic_folder(const std::filesystem::path& folder) {
+Result<> settle_topic_folder(const std::filesystem::path& folder) {
   std::error_code ec;
   const bool gone = std::filesystem::remove(folder, ec);
-  static_cast<void>(sync_directory(gone ? folder.parent_path() : folder).has_value());
+  auto synced = sync_directory(gone ? folder.parent_path() : folder);
+  return !synced && synced.error().os_errno == ENOENT ? ok() : synced;
 }
 
 }  // namespace
@@ -34,11 +35,10 @@ void Store::drop_queue(ConsumeQueue& queue) {
 }
 
 /// Empties a queue that stays in the table. Dispatch role.
-void Store::restart_queue(ConsumeQueue& queue, std::int64_t offset) {
+Result<> Store::restart_queue(ConsumeQueue& queue, std::int64_t offset) {
   const std::scoped_lock lock(trim_mutex_);
-  if (queue.begin_anew(offset)) {
-    static_cast<void>(sync_directory(queue.files().folder()).has_value());
-  }
+  queue.begin_anew(offset);
+  return queue.sync_erasure(false);
 }
 
 /// Makes a queue agree with its origin, if it has one. Dispatch role.
@@ -49,8 +49,7 @@ Result<> Store::apply_origin(ConsumeQueue& queue, bool sound) {
     return ok();
   }
   if (queue.max_phys() <= origin->phys) {
-    restart_queue(queue, origin->offset);
-    return ok();
+    return restart_queue(queue, origin->offset);
   }
   const std::scoped_lock lock(trim_mutex_);
   return sound ? queue.correct_min(origin->phys) : ok();
@@ -75,7 +74,12 @@ std::uint32_t Store::drop_queues_of(std::string_view topic, std::uint64_t phys) 
   if (dropped > 0) {
     for (const std::filesystem::path folder :
          {queues.front()->files().folder(), ext_folder(options_.root, topic, 0)}) {
-      settle_topic_folder(folder.parent_path());
+      if (const auto settled = settle_topic_folder(folder.parent_path()); !settled) {
+        host_.log(
+            LogLevel::kWarn,
+            "the queues of a deleted topic may have to be removed again at the next start: {}",
+            settled.error().detail);
+      }
     }
   }
   if (dropped == queues.size() && (dropped > 0 || opened)) {
@@ -84,8 +88,7 @@ std::uint32_t Store::drop_queues_of(std::string_view topic, std::uint64_t phys) 
   return dropped;
 }
 
-/// Recovery: a crash may have come between an entry of the file and what follows from it.
-Result<> Store::open_origins(store_format::OriginsFile file) {
+void Store::open_origins(store_format::OriginsFile file) {
   if (file.damaged_bytes > 0) {
     host_.log(LogLevel::kWarn,
               "bytes of {} are no sound entry and are left out, as is normal for its end after a "
@@ -96,8 +99,12 @@ Result<> Store::open_origins(store_format::OriginsFile file) {
               file.damaged_bytes,
               file.bytes);
   }
-  const store_format::QueueOrigins origins = file.origins;
   origins_.open(options_.root, std::move(file));
+}
+
+/// Recovery: a crash may have come between an entry of the file and what follows from it.
+Result<> Store::apply_origins() {
+  const store_format::QueueOrigins origins = origins_.snapshot();
   Result<> done = ok();
   origins.for_each([&](const std::string& topic, std::uint32_t id, QueueOrigin origin) {
     if (!done || !store::is_readable_topic(topic)) {
@@ -113,40 +120,6 @@ Result<> Store::open_origins(store_format::OriginsFile file) {
     }
   });
   return done;
-}
-
-/// A record that is newer than all of its queue and has an offset that the queue has given away shows
-/// that the topic was deleted and created again. Trap: a queue offset has no checksum. So only this queue
-/// begins anew, and the recovery of a store that is no replica believes offset 0 alone.
-/// @param own  the queue is that of the record, and no light one that it names
-Result<> Store::follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own) {
-  if (placed.offset == queue.max_offset() || placed.unit.phys < queue.max_phys()) [[likely]] {
-    return ok();
-  }
-  const bool is_empty = queue.max_phys() <= log_.files().first_base();
-  if (placed.offset > queue.max_offset()) {
-    if (is_empty && !queue.can_reach(placed.offset)) {
-      restart_queue(queue, placed.offset);
-    }
-    return ok();
-  }
-  const bool follows = phase_.load() != Phase::kIdle || replica_.load();
-  const bool believed = own ? follows || placed.offset == 0 : follows && placed.offset == 0;
-  if (!believed && !queue.files().empty()) {
-    return ok();
-  }
-  origins_.add(queue.topic(), queue.id(), {placed.unit.phys, placed.offset});
-  TENON_TRY(origins_.commit());
-  host_.log(LogLevel::kInfo,
-            "queue begins anew, as after its topic was deleted and created again queue={}/{} "
-            "next_offset={} new_offset={} phys={}",
-            queue.topic(),
-            queue.id(),
-            queue.max_offset(),
-            placed.offset,
-            placed.unit.phys);
-  restart_queue(queue, placed.offset);
-  return ok();
 }
 
 tenon_status Store::drop_topic(tenon_str topic, std::uint64_t phys, tenon_error* err) {
@@ -175,6 +148,7 @@ tenon_status Store::drop_topic(tenon_str topic, std::uint64_t phys, tenon_error*
     const DispatchRole role(*this);
     drop_queues_of(name, phys);
     count_undispatched(phys, name);
+    follower_waker_.wake();
     queues_.reclaim();
   }
   if (!committed) {
@@ -271,9 +245,9 @@ tenon_status Store::seed_queue(tenon_str topic,
       return store::report(err, committed.error());
     }
   }
-  restart_queue(*queue, next);
+  const auto restarted = restart_queue(*queue, next);
   queue->set_next(std::max(queue->next(), next));
-  return TENON_OK;
+  return restarted ? TENON_OK : store::report(err, restarted.error());
 }
 
 }  // namespace tenon::store_file

@@ -519,8 +519,7 @@ tenon_status Store::message_at(std::uint64_t phys,
   *out = {};
   *hold = {};
   out->fd = -1;
-  const std::uint64_t limit =
-      std::min(log_.frame_end(), visible_limit_.load(std::memory_order_acquire));
+  const std::uint64_t limit = dispatch_limit();
   const std::uint8_t* at = nullptr;
   FilePin pin = phys < limit ? log_.pin_range(phys, store::kBlankBytes, at) : FilePin{};
   if (!pin) {
@@ -727,6 +726,7 @@ tenon_status Store::query_keys(const tenon_key_query* q,
       return indexed_.load(std::memory_order_acquire) >= target || index_error_ || !is_active();
     });
   }
+  const bool rebuilding = indexed_.load() < std::min(target, reindex_to_.load());
   // The index knows hashes and whole seconds: ask it for more until enough records match.
   const std::string_view topic = plugin::text(q->topic);
   const std::uint64_t oldest =
@@ -746,6 +746,9 @@ tenon_status Store::query_keys(const tenon_key_query* q,
     if (hits.size() < ask || below < oldest) {
       break;
     }
+  }
+  if (rebuilding && count == 0) {
+    return plugin::fail(err, TENON_NOT_READY, "the key index is being rebuilt");
   }
   const KeyIndex::LastUpdate last = index_.last_update();
   r->count = count;
@@ -782,7 +785,7 @@ tenon_status Store::log_bounds(tenon_log_bounds* out) {
   // Ascending: each is read before one that is never smaller, so the order holds in the snapshot.
   out->min_phys = log_.min();
   out->dispatched = dispatched_.load(std::memory_order_acquire);
-  out->durable = log_.durable();
+  out->durable = std::max(log_.durable(), shows_only_synced() ? out->dispatched : 0);
   out->visible_limit = visible_limit_.load(std::memory_order_acquire);
   out->frame_end = log_.frame_end();
   out->end = log_.end();

@@ -1,4 +1,5 @@
 // Opening a folder: what is in it, where the log ends, what the queues lack (spec: store §13, §25).
+#include "log_tail.h"
 #include "store.h"
 
 #include "tenon/base/endian.h"
@@ -18,6 +19,8 @@ namespace tenon::store_file {
 
 namespace {
 constexpr std::uint64_t kReportNs = 5'000'000'000;
+/// Of a log without manifest or checksums, this much may have missed the disk in a crash.
+constexpr std::uint64_t kForeignTailBytes = 1u << 30;
 
 bool is_entry_of(const proto::MessageView& m, const ConsumeQueue& queue, std::int64_t offset) {
   return offset >= m.queue_offset && m.queue_offset >= 0 &&
@@ -70,6 +73,11 @@ bool Store::forget_all() {
   wanted_.store(0);
   raw_end_.store(0);
   stuck_at_ = TENON_NO_LIMIT;
+  waits_at_ = TENON_NO_LIMIT;
+  opening_ = {};
+  proof_ = {};
+  manifest_hash_ = 0;
+  queues_are_short_ = false;
   last_append_ms_.store(0);
   last_dispatch_ms_.store(0);
   given_back_ = 0;
@@ -93,7 +101,10 @@ void Store::limit_mappings() {
 /// Lock and look; nothing is changed before everything that lies there is understood.
 Result<> Store::open_folder(Layout& layout) {
   TENON_TRY(lock_.lock(options_.root, false));
-  TENON_TRY(layout, scan_layout(options_));
+  if (const auto checkpoint = load_checkpoint(options_.root)) {  // else open_files() says why
+    read_manifest(checkpoint.value());
+  }
+  TENON_TRY(layout, scan_layout(options_, proof_.manifest ? &*proof_.manifest : nullptr));
   if (::access(options_.root.c_str(), F_OK) != 0) {
     TENON_TRY(make_directories(options_.root));
   }
@@ -150,9 +161,10 @@ Result<> Store::open_files(const Layout& layout) {
   queues_.configure(
       options_.root, layout.queue_file_bytes, options_.queue_ext ? layout.ext_file_bytes : 0);
   queues_.configure_batches(layout.batch_topics, layout.batch_file_bytes);
-  if (opening_.crashed) {
-    opening_.synced_ms = checkpoint.min_ms();
-  }
+  blank_manifest_ = {.queue_file_bytes = layout.queue_file_bytes,
+                     .ext_file_bytes = layout.ext_file_bytes,
+                     .batch_file_bytes = layout.batch_file_bytes,
+                     .index_file_bytes = shape.file_bytes()};
   opening_.log_min = layout.log_bases.empty() ? 0 : layout.log_bases.front();
   for (std::size_t i = 0; i < layout.log_bases.size(); ++i) {
     log_.files().adopt(layout.log_bases[i], layout.log_places[i]);
@@ -168,8 +180,10 @@ Result<> Store::open_files(const Layout& layout) {
     }
   }
   for (const std::string& path : layout.empty_files) {
-    static_cast<void>(io().unlink(path.c_str()));
+    TENON_TRY(remove_durably(path));
   }
+  open_origins(std::move(origins));
+  open_manifest();
   std::vector<ConsumeQueue*> queues;
   queues.reserve(layout.queues.size());
   for (const QueueFolder& folder : layout.queues) {
@@ -184,9 +198,14 @@ Result<> Store::open_files(const Layout& layout) {
     relieve(*queues[i]);
     return ok();
   }));
-  TENON_TRY(open_origins(std::move(origins)));
+  TENON_TRY(apply_origins());
+  std::vector<store_format::ManifestIndexFile> listed;
+  if (proof_.manifest) {
+    listed = proof_.manifest->index;
+    std::erase_if(listed, [&](const auto& file) { return file.last_phys < opening_.log_min; });
+  }
   return index_.load(
-      index_folder(options_.root), shape, layout.index_names, opening_.crashed, checkpoint);
+      index_folder(options_.root), shape, layout.index_names, opening_.crashed, listed);
 }
 
 Result<> Store::recover_queue(const Layout& layout,
@@ -209,6 +228,7 @@ Result<> Store::recover_queue(const Layout& layout,
       queue.max_phys() > log_.files().last_end()) {
     return lost_files(queue);
   }
+  TENON_TRY(prove_queue(queue));
   const bool damaged = queue.ends_at_damage();
   TENON_TRY(const auto last, queue.unit_at(queue.end_unit() - 1));
   TENON_TRY(drop_ghosts(queue));
@@ -222,10 +242,9 @@ Result<> Store::recover_queue(const Layout& layout,
   return ok();
 }
 
-/// Index of the first file to scan. Clean: the third-last, or the last one if the queues are those of the
-/// stop, or the first one if they have lost something since. After a crash: the newest one that the
-/// checkpoint covers. In any case not behind what the queues know. One of them may know less than the
-/// others: see scan_log().
+/// Index of the first file to scan: that of the manifest's position, or an earlier one for a rebuild.
+/// Without a manifest it is the first after a crash. After a clean stop it is the third-last, or the last if
+/// the queues have as many entries as at the stop, or the first if they have fewer; see also scan_log().
 std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases) {
   Checkpoint checkpoint;
   {
@@ -237,41 +256,37 @@ std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases) {
   found_topics_.clear();
   for (const ConsumeQueue* queue : queues_.all()) {
     known = std::max(known, queue->max_phys());
-    // A topic that is older than the log was not made again since.
-    const std::uint64_t first =
-        opening_.crashed && queue->min_phys() > bases.front() ? queue->min_phys() : 0;
-    const auto [topic, is_new] = found_topics_.emplace(queue->topic(), first);
-    topic->second = std::min(topic->second, first);
+    found_topics_.insert(queue->topic());
   }
-  settled_ = 0;
-  once_visible_ = known;
+  settled_ = opened_manifest_position_;
+  once_visible_ = std::max(known, settled_);
   trusted_ = visible_limit_.load();  // what lies beyond one is for the replication to judge
   if (trusted_ == TENON_NO_LIMIT) {
-    trusted_ = std::max(integrity_.sealed(), opening_.crashed ? 0 : known);
+    trusted_ = std::max({integrity_.sealed(), settled_, opening_.crashed ? 0 : known});
+  }
+  synced_ = std::max(integrity_.sealed(), settled_);
+  if (synced_ == 0) {
+    synced_ = known - std::min(known, kForeignTailBytes);
+  }
+  if (opening_.proven != TENON_NO_LIMIT) {
+    gaps_are_real_ = true;
+    plan_rebuilds();
+    const std::uint64_t from = std::min(std::max<std::uint64_t>(settled_, 1) - 1, rescan_from_);
+    return (std::clamp(from, bases.front(), bases.back()) - bases.front()) / log_.file_bytes();
   }
   // Another broker may have written here since: then the log goes on behind what was indexed. Without a
   // key index nobody knows, and the number of entries alone has to tell.
-  const bool ours = checkpoint.queue_units != 0 &&
-                    (known <= checkpoint.indexed || (checkpoint.indexed == 0 && !opening_.crashed));
+  const bool ours =
+      checkpoint.queue_units != 0 && (known <= checkpoint.indexed || checkpoint.indexed == 0);
   if (ours && queues_.units() < checkpoint.queue_units) {
     return 0;
   }
   gaps_are_real_ = ours && queues_.units() == checkpoint.queue_units;
-  if (gaps_are_real_ && !opening_.crashed) {
+  if (gaps_are_real_) {
     settled_ = std::max(known, checkpoint.indexed);
   }
   const std::size_t files = gaps_are_real_ ? 1 : 3;
   std::size_t start = bases.size() > files ? bases.size() - files : 0;
-  if (opening_.crashed) {
-    const std::int64_t covered = checkpoint.min_ms();
-    for (start = bases.size() - 1; start > 0; --start) {
-      const MappedFile* file = log_.files().find(bases[start]);
-      const auto m = store::parse_record({file->data(), file->bytes()}, false);
-      if (m && m.value().store_ms != 0 && m.value().store_ms <= covered) {
-        break;
-      }
-    }
-  }
   while (start > 0 && bases[start] > std::min(known, rescan_from_)) {
     --start;
   }
@@ -286,7 +301,7 @@ bool Store::goes_on_behind(const MappedFile& file) {
 
 Result<> Store::scan_file(const tenon_recover_opts* o, MappedFile& file, Scan& scan) {
   Verifier verifier(integrity_, true);
-  const std::uint64_t limit = visible_limit_.load(std::memory_order_relaxed);
+  std::uint64_t limit = std::min(visible_limit_.load(), waits_at_.load());
   while (scan.pos < file.end()) {
     const std::span<const std::uint8_t> rest{file.at(scan.pos),
                                              static_cast<std::size_t>(file.end() - scan.pos)};
@@ -310,13 +325,19 @@ Result<> Store::scan_file(const tenon_recover_opts* o, MappedFile& file, Scan& s
     }
     const bool cut = m && o != nullptr && TENON_HAS(o, tenon_recover_opts, judge_frame) &&
                      o->judge_frame(o->ctx, scan.pos, {rest.data(), head.bytes}) == TENON_FRAME_CUT;
-    if (!m || cut) {
+    if (!m || cut ||
+        (opening_.crashed && scan.pos >= std::max(trusted_, synced_.load()) &&
+         is_torn(file, m.value()))) {
       scan.stopped = true;
       return ok();
     }
     const std::uint64_t next = scan.pos + head.bytes;
-    if (next > settled_ && next <= std::max(limit, once_visible_)) {
-      TENON_TRY(dispatch_record(m.value(), scan.pos));
+    if (next > std::min(settled_, rescan_from_) && next <= std::max(limit, once_visible_)) {
+      if (auto done = dispatch_record(m.value(), scan.pos);
+          !done && done.error().code != Errc::kNotReady) {
+        return done;
+      }
+      limit = std::min(limit, waits_at_.load());
       limit_mappings();
     }
     if (next <= limit) {
@@ -357,9 +378,6 @@ Result<> Store::scan_log(const tenon_recover_opts* o,
     const auto done = scan_files(o, scan);
     if (done || done.error().code != Errc::kGap) {
       return done;
-    }
-    for (auto& [topic, first] : found_topics_) {
-      first = 0;  // a queue was lost, and not with a topic that was removed
     }
     const std::size_t back = 2 * (bases.size() - start);
     start = back < bases.size() ? bases.size() - back : 0;
@@ -403,9 +421,10 @@ bool Store::is_record_of(const ConsumeQueue& queue,
   if (unit.is_filler() || file == nullptr || unit.phys + unit.bytes > file->end()) {
     return false;
   }
-  const auto m = store::parse_record({file->at(unit.phys), unit.bytes}, false);
-  if (!m || (!is_entry_of(m.value(), queue, offset) &&
-             store::light_offset_of(m.value().properties, queue.topic()) != offset)) {
+  const auto m = sound_record({file->at(unit.phys), unit.bytes}, unit.phys, false);
+  if (!m || std::cmp_not_equal(m.value().total_bytes, unit.bytes) ||
+      (!is_entry_of(m.value(), queue, offset) &&
+       store::light_offset_of(m.value().properties, queue.topic()) != offset)) {
     return false;
   }
   if (store_ms != nullptr) {
@@ -417,6 +436,9 @@ bool Store::is_record_of(const ConsumeQueue& queue,
 /// Units whose record says something else come from an earlier life of the log (spec: store §13.3).
 Result<> Store::drop_ghosts(ConsumeQueue& queue) {
   const std::uint64_t log_min = log_.files().first_base();
+  const ManifestQueue* listed = proven_part_of(queue);
+  const std::int64_t proven = listed != nullptr ? queue.number_at(listed->entries.end) : 0;
+  const bool rebuilt = listed == nullptr && proof_.queues.contains({queue.topic(), queue.id()});
   std::int64_t end = queue.end_unit();
   for (; end > queue.first_unit(); --end) {
     TENON_TRY(const auto last, queue.unit_at(end - 1));
@@ -425,7 +447,8 @@ Result<> Store::drop_ghosts(ConsumeQueue& queue) {
     }
     const Unit& unit = last->unit;
     // Trap: zeros are a page that a power cut took, not a message at the beginning of the log.
-    if (!unit.is_filler() && !unit.is_end() && unit.phys < log_min) {
+    if (!unit.is_filler() && !unit.is_end() && unit.phys < log_min &&
+        (!proof_.manifest || rebuilt || unit.phys >= opening_.proven)) {
       break;  // expired: the unit is all that keeps the queue's position
     }
     std::int64_t store_ms = 0;
@@ -433,7 +456,7 @@ Result<> Store::drop_ghosts(ConsumeQueue& queue) {
       queue.set_last_store_ms(store_ms);
       break;
     }
-    if (is_damaged(unit)) {
+    if (end <= proven || is_damaged(unit)) {
       break;  // its offset must not be used again
     }
   }
@@ -485,8 +508,8 @@ Result<> Store::settle_queue(ConsumeQueue& queue, std::uint64_t end) {
   return ok();
 }
 
-/// Cuts everything back to what the scan found, and settles all positions.
-Result<> Store::settle(const Layout& layout, Scan& scan) {
+/// Durably erases what lies behind the end that the scan found.
+Result<> Store::settle_log(const Layout& layout, Scan& scan) {
   const std::uint64_t end = scan.pos;
   for (const std::uint64_t base : layout.log_bases) {
     const MappedFile* file = log_.files().find(base);
@@ -504,8 +527,26 @@ Result<> Store::settle(const Layout& layout, Scan& scan) {
         !is_zero({file->at(end), std::min<std::size_t>(store::kBlankBytes, file->end() - end)})) {
       scan.cut_bytes += last_data_end(file->fd(), file->data(), from, file->bytes()) - from;
       TENON_TRY(erase_range(file->fd(), file->data(), from, file->bytes()));
+      TENON_TRY(file->sync(end, file->end()));
     }
   }
+  for (std::uint64_t from = std::max(synced_.load(), opening_.log_min);
+       opening_.crashed && from < end;) {
+    const MappedFile* file = log_.files().find(from);
+    TENON_TRY(write_again(*file, from, std::min(end, file->end())));
+    from = file->end();
+  }
+  return log_.files().sync_removals();
+}
+
+/// Cuts everything back to what the scan found, and settles all positions.
+Result<> Store::settle(const Layout& layout, Scan& scan) {
+  const std::uint64_t end = scan.pos;
+  if (!proof_.manifest || end < opened_manifest_position_) {
+    TENON_TRY(withdraw_manifest());
+  }
+  TENON_TRY(settle_log(layout, scan));
+  TENON_TRY(restore_next_offsets(end));
   if (layout.log_bases.empty()) {
     for (ConsumeQueue* queue : queues_.all()) {
       TENON_TRY(queue->truncate(0));
@@ -516,6 +557,9 @@ Result<> Store::settle(const Layout& layout, Scan& scan) {
   const std::vector<ConsumeQueue*> queues = queues_.all();
   TENON_TRY(for_each_in_parallel(queues.size(),
                                  [&](std::size_t i) { return settle_queue(*queues[i], end); }));
+  TENON_TRY(sync_erasures());
+  proof_ = {};
+  settled_ = 0;
   queues_.page_orders().clear();  // a queue that was made anew is not busy for that
   TENON_TRY(cut_index(end, opening_.crashed));
   std::uint64_t durable = end;
@@ -523,12 +567,14 @@ Result<> Store::settle(const Layout& layout, Scan& scan) {
     TENON_TRY(durable, log_.sync_to(end));  // nobody knows what the disk has
   }
   log_.set_positions(opening_.log_min, end, durable);
+  synced_ = durable;
   TENON_TRY(integrity_.opened(scan.from));
   dispatched_.store(std::min(scan.dispatched, end));
-  queue_thorough_phys_ = end;
+  queue_thorough_phys_ = opened_manifest_position_;
   rebuild_counters_now();
   TENON_TRY(const std::uint64_t index_from, index_start());
   indexed_.store(std::min(index_from, dispatched_.load()));
+  reindex_to_ = dispatched_.load();
   last_append_ms_.store(scan.last_ms);
   last_dispatch_ms_.store(scan.last_ms);
   return ok();
@@ -549,8 +595,8 @@ tenon_status Store::recover(const tenon_recover_opts* o,
   const auto run = [&]() -> Result<> {
     TENON_TRY(open_folder(layout));
     const std::uint32_t mode = o == nullptr ? 0 : o->mode;
-    opening_ = {.crashed = mode == TENON_RECOVER_CRASHED ||
-                           (mode == TENON_RECOVER_DECIDE && layout.abort)};
+    opening_.crashed =
+        mode == TENON_RECOVER_CRASHED || (mode == TENON_RECOVER_DECIDE && layout.abort);
     const std::size_t mappings = mappings_of_process();
     // After a crash the scan goes through the busy queues in turns, and nobody else needs mappings yet.
     queues_.limit_mappings(opening_.crashed ? mappings - mappings / 8 : mappings / 4);

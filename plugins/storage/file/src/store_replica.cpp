@@ -47,6 +47,9 @@ tenon_status Store::append_raw(std::uint64_t phys,
   if (pump() == Pumped::kRoleTaken) {
     follower_waker_.wake();
   }
+  if (shows_only_synced()) {
+    request_flush(log_.end());
+  }
   wake_helper_if_due();
   publish(TENON_CHANGED_END);
   return TENON_OK;
@@ -90,6 +93,9 @@ Result<> Store::remove_log_from(std::uint64_t phys) {
 }
 
 Result<> Store::cut_to(std::uint64_t phys, bool durably) {
+  if (phys < std::max(dispatched_.load(), opened_manifest_position_)) {
+    TENON_TRY(withdraw_manifest());
+  }
   TENON_TRY(integrity_.cut(phys));
   // Later files first: nothing behind the cut may survive a crash in between.
   TENON_TRY(remove_log_from(std::max(phys, log_.files().first_base() + 1)));
@@ -100,9 +106,9 @@ Result<> Store::cut_to(std::uint64_t phys, bool durably) {
       if (io().fdatasync(file->fd()) != 0) {
         return os_error("sync " + file->path(), errno);
       }
-      TENON_TRY(log_.sync_folders());
     }
   }
+  TENON_TRY(durably ? log_.files().sync_removals() : ok());
   TENON_TRY(origins_.follow_end(phys));
   for (ConsumeQueue* queue : queues_.all()) {
     if (queue->max_phys() == 0 || queue->max_phys() > phys) {
@@ -114,8 +120,10 @@ Result<> Store::cut_to(std::uint64_t phys, bool durably) {
       limit_mappings();
     }
   }
+  TENON_TRY(durably ? sync_erasures() : ok());
   TENON_TRY(cut_index(phys, durably));
   log_.set_durable(std::min(log_.durable(), phys));
+  synced_ = log_.durable();
   log_.set_end(phys);
   dispatched_.store(std::min(dispatched_.load(), phys), std::memory_order_release);
   key_handover_.clear();
@@ -249,6 +257,7 @@ tenon_status Store::cut_log(std::uint64_t phys, bool durably, tenon_error* err) 
 /// Of a store whose log has no file any more.
 Result<> Store::begin_at(std::uint64_t start) {
   log_.set_positions(start, start, start);
+  synced_.store(start);
   dispatched_.store(start);
   key_handover_.clear();
   indexed_.store(start);
@@ -302,6 +311,9 @@ tenon_status Store::reset(std::uint64_t start, tenon_error* err) {
     const std::scoped_lock others(retention_mutex_, origins_mutex_);
     const DispatchRole role(*this);
     const std::scoped_lock lock(index_step_mutex_, sync_mutex_, ahead_mutex_);
+    if (const auto withdrawn = withdraw_manifest(); !withdrawn) {
+      return store::report(err, withdrawn.error());
+    }
     if (const auto dropped = integrity_.cut(0); !dropped) {
       return store::report(err, dropped.error());
     }
@@ -337,6 +349,7 @@ tenon_status Store::set_role(std::uint32_t role) {
   if (role != TENON_ROLE_MASTER && role != TENON_ROLE_REPLICA) {
     return TENON_INVALID;
   }
+  const DispatchRole waiting(*this);  // for add_missing_entry()
   replica_.store(role == TENON_ROLE_REPLICA, std::memory_order_relaxed);
   return TENON_OK;
 }

@@ -67,7 +67,7 @@ Result<std::uint64_t> Store::step_over(MappedFile& file, Verifier& verifier, std
     integrity_.note({.from = pos, .to = next, .proof = Damage::Proof::kRecords});
   }
   // Its queue and offset may be what is damaged: they are believed if they continue the queue.
-  if (m && next > settled_) {
+  if (m && next > std::min(settled_, rescan_from_)) {
     tenon_queue handle = 0;
     const ConsumeQueue* queue =
         queues_.find(m.value().topic, static_cast<std::uint32_t>(m.value().queue_id), handle);
@@ -141,8 +141,9 @@ bool Store::check_parts(const proto::MessageView& m) {
     tenon_queue handle = 0;
     const ConsumeQueue* queue =
         queues_.find(m.topic, static_cast<std::uint32_t>(m.queue_id), handle);
-    if (queue == nullptr || queue->type() != QueueType::kSimple) {
-      return false;
+    if (queue == nullptr || queue->type() != QueueType::kSimple ||
+        m.queue_offset >= queue->max_offset()) {
+      return check_entry(m, m.topic, m.queue_offset);
     }
   }
   bool rebuilt = false;
@@ -174,8 +175,18 @@ bool Store::check_entry(const proto::MessageView& m, std::string_view topic, std
                            queue->extends(found, wanted.tags_code);
     return !same_tags || found.phys != wanted.phys || found.bytes != wanted.bytes;
   };
+  if (queue == nullptr || origins_.hides(topic, queue_id, wanted.phys)) {
+    return false;
+  }
+  if (offset >= queue->max_offset()) {
+    return topic == m.topic && add_missing_entry(*queue, m);
+  }
+  if (queue->type() == QueueType::kBatch) {
+    return check_batch_entry(*queue,
+                             {wanted, offset, offsets_taken_by(m, QueueType::kBatch), m.store_ms});
+  }
   Unit found;
-  if (queue == nullptr || queue->type() != QueueType::kSimple || !differs(found)) {
+  if (!differs(found)) {
     return false;
   }
   const std::scoped_lock others(retention_mutex_, origins_mutex_);
@@ -195,15 +206,88 @@ bool Store::check_entry(const proto::MessageView& m, std::string_view topic, std
   if (const auto synced = queue->files().sync(position, position + kUnitBytes); !synced) {
     fail(synced.error());
   }
+  report_rebuilt(*queue, {wanted, offset});
+  return true;
+}
+
+void Store::report_rebuilt(const ConsumeQueue& queue, const PlacedUnit& entry) {
   ++rebuilds_;
+  manifest_is_due_ = true;
   host_.log(LogLevel::kWarn,
             "a damaged consume queue entry is rebuilt from the log; check the disk queue={}/{} "
             "queue_offset={} phys={}",
-            topic,
-            queue_id,
-            offset,
-            wanted.phys);
+            queue.topic(),
+            queue.id(),
+            entry.offset,
+            entry.unit.phys);
+}
+
+/// The entry's own offset may be what is damaged, so it is found as the one after its predecessor.
+bool Store::check_batch_entry(ConsumeQueue& queue, const PlacedUnit& wanted) {
+  const auto damaged_number = [&]() -> Result<std::optional<std::int64_t>> {
+    std::optional<std::int64_t> damaged;
+    std::int64_t number = queue.first_unit();
+    if (wanted.offset != queue.min_offset()) {
+      TENON_TRY(number, queue.number_of(wanted.offset - 1));
+      TENON_TRY(const auto before, queue.unit_at(number++));
+      if (!before || before->end() != wanted.offset || before->unit.phys >= wanted.unit.phys) {
+        return damaged;
+      }
+    }
+    TENON_TRY(const auto there, queue.unit_at(number));
+    if (there && *there != wanted &&
+        (there->unit.phys == wanted.unit.phys ||
+         !is_record_of(queue, there->offset, there->unit))) {
+      damaged = number;
+    }
+    return damaged;
+  };
+  const std::scoped_lock others(retention_mutex_, origins_mutex_);
+  if (const auto seen = damaged_number(); !seen || !seen.value()) {
+    return false;
+  }
+  const DispatchRole role(*this);
+  const std::scoped_lock lock(trim_mutex_);
+  const auto number = damaged_number();
+  if (!number || !number.value() || !queue.repair_batch(number.value().value_or(0), wanted)) {
+    return false;
+  }
+  report_rebuilt(queue, wanted);
   return true;
+}
+
+/// For a record that would continue its queue: it was damaged when it was dispatched, or the queue was
+/// short when the store got its first manifest.
+bool Store::add_missing_entry(ConsumeQueue& queue, const proto::MessageView& m) {
+  const auto phys = static_cast<std::uint64_t>(m.phys_offset);
+  if (m.queue_offset != queue.max_offset()) {
+    return false;
+  }
+  const DispatchRole role(*this);
+  // A queue without any entry may be that of a topic which RocketMQ has deleted.
+  if (m.queue_offset != queue.max_offset() || queue.max_phys() == 0 || phys < queue.max_phys()) {
+    return false;
+  }
+  if (!replica_.load()) {  // an append may be giving that offset away
+    if (!queues_are_short_.exchange(true)) {
+      manifest_is_due_ = true;
+      host_.log(LogLevel::kError,
+                "a consume queue lacks its last entries; restart the broker, which rebuilds them "
+                "queue={}/{} queue_offset={} phys={}",
+                queue.topic(),
+                queue.id(),
+                m.queue_offset,
+                phys);
+    }
+    return false;
+  }
+  const bool added = dispatch_record(m, phys).has_value();
+  flush_arrivals(dispatched_.load());
+  queue.set_next(std::max(queue.next(), queue.max_offset()));
+  if (added) {
+    report_rebuilt(queue, {{.phys = phys}, m.queue_offset});
+  }
+  return added;
 }
 
 /// From that file on; the dispatcher indexes the log again.
@@ -216,6 +300,7 @@ void Store::rebuild_index(const std::optional<std::string>& path) {
             "the key index differs from the log and is rebuilt; check the disk file={}",
             *path);
   const std::scoped_lock lock(index_step_mutex_);
+  reindex_to_ = dispatched_.load();
   index_.remove_from(*path);
   const std::uint64_t newest = index_.last_phys();  // more of its keys may have been in that file
   {

@@ -20,13 +20,18 @@
 #include <atomic>
 #include <condition_variable>
 #include <cstdint>
+#include <map>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
-#include <unordered_map>
+#include <unordered_set>
 #include <vector>
 
 namespace tenon::store_file {
+
+using store_format::Manifest;
+using store_format::ManifestQueue;
 
 /// The base of Store, for nobody else. Who may touch what: see the threads in store.h.
 class StoreState {
@@ -37,6 +42,16 @@ class StoreState {
     ConsumeQueue* queue = nullptr;
     tenon_queue handle = 0;
     std::int64_t offset = 0;
+  };
+
+  /// Recovery: the manifest, and how its queues compare with their files.
+  struct Proof {
+    struct Queue {
+      const ManifestQueue* listed;
+      std::uint64_t rebuild_from;  ///< log position; TENON_NO_LIMIT: it agrees
+    };
+    std::optional<Manifest> manifest;
+    std::map<std::pair<std::string_view, std::uint32_t>, Queue> queues;
   };
 
   explicit StoreState(plugin::Host& host)
@@ -69,6 +84,19 @@ class StoreState {
   std::mutex checkpoint_mutex_{};
   Checkpoint checkpoint_{};
 
+  std::mutex manifest_mutex_{};    ///< one writes or removes its file; after all others
+  Manifest blank_manifest_{};      ///< has the sizes of files, and vouches for nothing
+  std::size_t manifest_hash_ = 0;  ///< of the bytes that were written last
+  std::uint64_t opened_manifest_position_ = 0;  ///< dispatch role
+  std::atomic<std::uint64_t> manifest_withdrawals_{0};
+  std::atomic<bool> manifest_is_due_{false};
+  std::atomic<bool> queues_are_short_{false};  ///< of entries that only a start can add
+
+  std::mutex told_mutex_{};  ///< for the next two: see set_deletions_told()
+  std::uint64_t deletions_told_from_ = TENON_NO_LIMIT;
+  std::uint64_t deletions_told_to_ = TENON_NO_LIMIT;
+  std::atomic<std::uint64_t> waits_at_{TENON_NO_LIMIT};  ///< the record that waits to be told
+
   alignas(64) std::atomic<bool> dispatch_role_{false};
   std::atomic<std::uint64_t> dispatched_{0};
   std::atomic<std::int64_t> last_dispatch_ms_{0};
@@ -76,8 +104,9 @@ class StoreState {
   std::size_t arrival_count_ = 0;
   std::vector<std::uint8_t> bitmap_{};  ///< dispatch role
   Opening opening_{};                   ///< what recovery found
-  bool gaps_are_real_ = false;          ///< recovery: no queue misses what lies before the scan
-  /// Recovery: the queues are what a clean stop left, with all up to here. What they do not have was
+  Proof proof_{};
+  bool gaps_are_real_ = false;  ///< recovery: no queue misses what lies before the scan
+  /// Recovery: sound queues have all up to here. What they do not have was
   /// removed with its topic, which may have been made again since.
   std::uint64_t settled_ = 0;
   /// Recovery: up to here the log was on the disk, so a bad record is damage and not its torn end.
@@ -86,11 +115,12 @@ class StoreState {
   std::uint64_t rescan_from_ = TENON_NO_LIMIT;
   /// Recovery: the end of what the queues know. It stays in them also behind a lower visible limit.
   std::uint64_t once_visible_ = 0;
-  /// Recovery: topics that have a queue in the folder, and after a crash where the oldest message of
-  /// these queues lies; 0 if that tells nothing.
-  std::unordered_map<std::string_view, std::uint64_t> found_topics_{};
+  /// Recovery: topics that have a queue in the folder.
+  std::unordered_set<std::string_view> found_topics_{};
 
   std::atomic<std::uint64_t> visible_limit_{TENON_NO_LIMIT};
+  /// As log_.durable(), which follows once synchronous flush has dispatched the records.
+  std::atomic<std::uint64_t> synced_{0};
   std::atomic<std::uint64_t> floor_{TENON_NO_LIMIT};
   std::atomic<std::int64_t> last_append_ms_{0};
   std::atomic<std::int64_t> append_since_ms_{0};  ///< 0 = no append is running
@@ -109,7 +139,8 @@ class StoreState {
   std::atomic<bool> origins_error_{false};   ///< told that their file cannot be written
   std::atomic<std::uint64_t> appended_records_{0};
 
-  std::string inner_text_{};                    ///< properties of the inner batch that is appended
+  std::string counted_text_{};  ///< properties of the record that is appended: see log_tail.h
+  std::string inner_text_{};    ///< properties of the inner batch that is appended
   std::atomic<std::uint32_t> queue_rounds_{0};  ///< of the flusher
 
   std::vector<LightTarget> light_targets_{};  ///< of the record that is appended
@@ -121,6 +152,7 @@ class StoreState {
   KeyGroup key_group_{};           ///< under index_step_mutex_
   KeyHandover key_handover_{};     ///< taken from under index_step_mutex_
   std::atomic<std::uint64_t> indexed_{0};
+  std::atomic<std::uint64_t> reindex_to_{0};  ///< below this the index is being rebuilt
   std::mutex indexed_mutex_{};
   std::condition_variable indexed_cv_{};
 

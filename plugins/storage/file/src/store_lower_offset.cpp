@@ -1,0 +1,85 @@
+// A record that is newer than all of its queue, and has an offset that the queue has given away. Either
+// its topic was deleted and created again, or its writer's queue was damaged.
+#include "store.h"
+
+namespace tenon::store_file {
+
+/// @param own  the queue is that of the record, and no light one that it names
+Store::LowerOffset Store::judge_lower_offset(ConsumeQueue& queue,
+                                             const PlacedUnit& placed,
+                                             bool own) {
+  if (queue.files().empty() ||
+      (queue.max_phys() <= log_.files().first_base() && (own || placed.offset == 0))) {
+    return LowerOffset::kBeginsAnew;  // which drops nothing
+  }
+  if (placed.offset > 0) {
+    return LowerOffset::kDamage;
+  }
+  const std::uint64_t phys = placed.unit.phys;
+  if (phase_.load() == Phase::kIdle &&
+      (!replica_.load() || phys + placed.unit.bytes < once_visible_)) {
+    // This store has met the record before. Had it begun the queue anew, the old entries would be gone.
+    const bool deleted = proven_part_of(queue) == nullptr && (own || replica_.load());
+    return deleted ? LowerOffset::kBeginsAnew : LowerOffset::kDamage;
+  }
+  const std::scoped_lock lock(told_mutex_);
+  return phys < deletions_told_from_ ? LowerOffset::kBeginsAnew
+         : phys < deletions_told_to_ ? LowerOffset::kDamage
+                                     : LowerOffset::kNotKnown;
+}
+
+/// Makes a queue ready for a record that does not continue it. Dispatch role.
+/// @return kNotReady: dispatch has to wait before this record
+Result<> Store::follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own) {
+  const std::uint64_t phys = placed.unit.phys;
+  if (placed.offset == queue.max_offset() || phys < queue.max_phys()) [[likely]] {
+    return ok();
+  }
+  const bool is_empty = queue.max_phys() <= log_.files().first_base();
+  if (placed.offset > queue.max_offset()) {
+    return is_empty && !queue.can_reach(placed.offset) ? restart_queue(queue, placed.offset) : ok();
+  }
+  const auto say = [&](LogLevel level, std::string_view what) {
+    host_.log(level,
+              "{} queue={}/{} next_offset={} new_offset={} phys={}",
+              what,
+              queue.topic(),
+              queue.id(),
+              queue.max_offset(),
+              placed.offset,
+              phys);
+  };
+  const LowerOffset verdict = judge_lower_offset(queue, placed, own);
+  if (verdict == LowerOffset::kNotKnown) {
+    if (waits_at_.exchange(phys) != phys) {
+      say(LogLevel::kInfo, "later messages wait until the master says whether a topic was deleted");
+    }
+    return Error{Errc::kNotReady, "the master's deletions are not known"};
+  }
+  if (verdict == LowerOffset::kDamage) {
+    if (own) {  // a broker without light queues stores any offsets that a producer claims
+      say(LogLevel::kError,
+          "a record has an offset that its queue has given away, so the broker that stored it had "
+          "a damaged queue; "
+          "the queue is kept, and this message is found only by its key or id");
+    }
+    return ok();
+  }
+  origins_.add(queue.topic(), queue.id(), {phys, placed.offset});
+  TENON_TRY(origins_.commit());
+  say(is_empty ? LogLevel::kInfo : LogLevel::kWarn,
+      "queue begins anew, as after its topic was deleted and created again");
+  return restart_queue(queue, placed.offset);
+}
+
+tenon_status Store::set_deletions_told(std::uint64_t from, std::uint64_t to) {
+  const std::scoped_lock lock(told_mutex_);
+  deletions_told_from_ = from;
+  deletions_told_to_ = to;
+  if (waits_at_.load() == dispatched_.load()) {
+    follower_waker_.wake();
+  }
+  return TENON_OK;
+}
+
+}  // namespace tenon::store_file

@@ -1,0 +1,190 @@
+// Recovery holds each queue against the manifest. One that agrees needs the log only from the manifest's
+// position on; any other is cut back to what is sound, and rebuilt.
+#include "store.h"
+
+#include <algorithm>
+#include <fstream>
+#include <sstream>
+
+namespace tenon::store_file {
+
+/// Changes no file.
+void Store::read_manifest(const Checkpoint& checkpoint) {
+  const std::ifstream in(store_format::manifest_path(options_.root), std::ios::binary);
+  // RocketMQ and Tenon 1.0 delete topics without a record: after them a missing queue proves nothing.
+  if (!in || !checkpoint.checksums) {
+    return;
+  }
+  std::ostringstream bytes;
+  bytes << in.rdbuf();
+  if (auto parsed = store_format::parse_manifest(bytes.view())) {
+    proof_.manifest = std::move(parsed).value();
+  } else {
+    distrust_manifest(parsed.error().detail);
+  }
+}
+
+void Store::distrust_manifest(std::string_view why) {
+  host_.log(LogLevel::kWarn,
+            "{} is not used, and the queues are compared with the whole log: {}",
+            store_format::manifest_path(options_.root),
+            why);
+  proof_.manifest.reset();
+  opening_.proven = 0;
+}
+
+/// Once the log's files and the origins are open, and before the queues are.
+void Store::open_manifest() {
+  if (proof_.manifest && proof_.manifest->position > opening_.log_min &&
+      log_crc_before(proof_.manifest->position) != proof_.manifest->log_crc) {
+    distrust_manifest(
+        fmt::format("the log lacks what it had before position {}", proof_.manifest->position));
+  }
+  if (!proof_.manifest) {
+    opening_.proven = opening_.crashed ? 0 : opening_.proven;
+    opened_manifest_position_ = 0;
+    return;
+  }
+  const Manifest& manifest = *proof_.manifest;
+  opening_.proven = opened_manifest_position_ = manifest.position;
+  if (const auto copy = store_format::parse_origins(manifest.origins)) {
+    copy.value().origins.for_each([&](std::string_view topic, std::uint32_t id, QueueOrigin kept) {
+      const auto known = origins_.find(topic, id);
+      const bool matters =
+          kept.phys <= manifest.position && (kept.phys > opening_.log_min || kept.offset > 0);
+      if (matters && (!known || known->phys < kept.phys)) {
+        origins_.add(topic, id, kept);
+      }
+    });
+  }
+  for (const ManifestQueue& listed : manifest.queues) {
+    if (!origins_.hides(listed.topic, listed.id, listed.max_phys - 1)) {
+      // Until prove_queue() finds its files.
+      proof_.queues[{listed.topic, listed.id}] = {&listed, listed.min_phys};
+    }
+  }
+}
+
+/// The position in its files up to which a queue is what the manifest says; 0 if nothing of it can stay.
+Result<std::uint64_t> Store::sound_end_of(ConsumeQueue& queue, const ManifestQueue& listed) {
+  const bool live = listed.max_phys > opening_.log_min;
+  // Retention may have taken the first files since, but none with an entry that the log still has.
+  if (live && queue.files().first_base() > listed.begin) {
+    TENON_TRY(const auto first, queue.unit_at(queue.first_unit()));
+    if (!first || first->unit.phys >= opening_.log_min) {
+      return std::uint64_t{0};
+    }
+  }
+  if (ConsumeQueueExt* ext = queue.ext(); ext != nullptr && live) {
+    TENON_TRY(const std::uint64_t end, first_difference(ext->files(), listed.extension));
+    if (end < listed.extension.end) {
+      return std::uint64_t{0};
+    }
+  }
+  TENON_TRY(std::uint64_t end, first_difference(queue.files(), listed.entries));
+  end = std::min(end, queue.position_of(queue.end_unit()));
+  return end == listed.entries.end || end > queue.files().first_base() ? end : 0;
+}
+
+/// Right after the queue's recover(). Thread: several, each with queues of its own.
+Result<> Store::prove_queue(ConsumeQueue& queue) {
+  std::int64_t proven = 0;
+  if (const auto found = proof_.queues.find({queue.topic(), queue.id()});
+      found != proof_.queues.end()) {
+    Proof::Queue& proof = found->second;
+    TENON_TRY(const std::uint64_t end, sound_end_of(queue, *proof.listed));
+    if (end == 0) {
+      queue.begin_anew(0);
+      return ok();
+    }
+    proven = queue.number_at(end);
+    if (end < proof.listed->entries.end) {
+      TENON_TRY(queue.cut_units(proven));
+      TENON_TRY(drop_ghosts(queue));
+      proof.rebuild_from = std::max(
+          proof.rebuild_from, queue.max_phys() - std::min<std::uint64_t>(queue.max_phys(), 1));
+      return ok();
+    }
+    proof.rebuild_from = TENON_NO_LIMIT;
+    queue.sums().adopt(proof.listed->entries);
+  }
+  // The log cannot confirm a bit map, and the address of one that a power cut took would be given again.
+  const bool unconfirmed = proof_.manifest && opening_.crashed && queue.ext() != nullptr &&
+                           opening_.proven >= opening_.log_min;
+  return unconfirmed ? queue.cut_units(proven) : ok();
+}
+
+/// Whether the scan has to put a record into a queue, or to compare it.
+bool Store::is_wanted(std::string_view topic, std::uint32_t queue_id, const Unit& unit) const {
+  if (origins_.hides(topic, queue_id, unit.phys)) {
+    return false;
+  }
+  if (unit.phys >= settled_) [[likely]] {
+    return true;
+  }
+  const auto found = proof_.queues.find({topic, queue_id});
+  return found != proof_.queues.end() && unit.phys + unit.bytes > found->second.rebuild_from;
+}
+
+/// What the manifest says of a queue that agrees with it; null for any other, and after recovery.
+const ManifestQueue* Store::proven_part_of(const ConsumeQueue& queue) const {
+  const auto found = proof_.queues.find({queue.topic(), queue.id()});
+  return found != proof_.queues.end() && found->second.rebuild_from == TENON_NO_LIMIT
+             ? found->second.listed
+             : nullptr;
+}
+
+/// Says which queues are rebuilt, and sets rescan_from_ for them.
+void Store::plan_rebuilds() {
+  constexpr std::uint64_t kNamedMax = 20;
+  rescan_from_ = TENON_NO_LIMIT;
+  std::uint64_t count = 0;
+  for (const auto& [name, proof] : proof_.queues) {
+    if (proof.rebuild_from == TENON_NO_LIMIT) {
+      continue;
+    }
+    if (proof.listed->max_phys > opening_.log_min) {
+      rescan_from_ = std::min(rescan_from_, proof.rebuild_from);
+    }
+    if (++count <= kNamedMax) {
+      host_.log(LogLevel::kWarn,
+                "a consume queue is missing or damaged, and is rebuilt from the log; check the "
+                "disk queue={}/{} from_phys={}{}",
+                name.first,
+                name.second,
+                proof.rebuild_from,
+                count == kNamedMax ? " (no more are named)" : "");
+    }
+    manifest_is_due_ = true;
+  }
+  rebuilds_ += count;
+}
+
+/// After the scan. An offset is not given again because its record has expired or cannot be read.
+Result<> Store::restore_next_offsets(std::uint64_t log_end) {
+  for (const auto& [name, proof] : proof_.queues) {
+    const ManifestQueue& listed = *proof.listed;
+    if (proof.rebuild_from == TENON_NO_LIMIT || listed.max_phys > log_end ||
+        origins_.hides(listed.topic, listed.id, listed.max_phys - 1)) {
+      continue;
+    }
+    tenon_queue handle = 0;
+    ConsumeQueue* queue = queues_.find_or_create(listed.topic, listed.id, handle);
+    if (queue == nullptr) {
+      return too_many_queues();
+    }
+    if (queue->max_offset() >= listed.next_offset || queue->max_phys() > listed.max_phys) {
+      continue;
+    }
+    if (queue->max_phys() <= opening_.log_min) {
+      const QueueOrigin before = origins_.find(listed.topic, listed.id).value_or(QueueOrigin{});
+      origins_.add(
+          listed.topic, listed.id, {std::max(before.phys, opening_.log_min), listed.next_offset});
+    } else if (queue->type() == QueueType::kSimple) {
+      TENON_TRY(queue->pad_to(listed.next_offset));
+    }
+  }
+  return ok();
+}
+
+}  // namespace tenon::store_file
