@@ -89,6 +89,7 @@ bool index_fits(std::span<const std::uint8_t> content, IndexShape shape) noexcep
     return false;
   }
   const std::uint32_t looked_at = std::min(header.next_item, 64u);
+  std::uint32_t witnesses = 0;
   for (std::uint32_t i = 1; i < looked_at; ++i) {
     const IndexItem item = load_index_item(content.data() + shape.item_at(i));
     if (item.hash < 0 || item.previous >= i || item.phys < header.begin_phys ||
@@ -100,8 +101,20 @@ bool index_fits(std::span<const std::uint8_t> content, IndexShape shape) noexcep
     if (newest < i || newest >= header.next_item) {
       return false;
     }
+    // Trap: zeros pass for entries, and in a full table every slot has a plausible number.
+    const auto shares_slot = [&](std::uint32_t n) {
+      const std::int32_t hash = load_index_item(content.data() + shape.item_at(n)).hash;
+      return hash >= 0 && shape.slot_of(hash) == shape.slot_of(item.hash);
+    };
+    if (item.hash > 0 && shares_slot(newest)) {
+      std::uint32_t previous = i - 1;
+      while (previous > 0 && !shares_slot(previous)) {
+        --previous;
+      }
+      witnesses += previous == item.previous ? 1u : 0u;
+    }
   }
-  return true;
+  return 2 * witnesses >= looked_at;  // not all: the file may be damaged
 }
 
 std::optional<IndexShape> find_index_shape(std::span<const std::uint8_t> content,

@@ -11,6 +11,7 @@
 
 #include <algorithm>
 #include <fstream>
+#include <random>
 #include <string>
 #include <utility>
 #include <vector>
@@ -67,6 +68,25 @@ TEST_SUITE("store_tool/check") {
     CHECK(checked.result.records > 0);
     CHECK(checked.result.index_items > 0);
     CHECK_FALSE(checked.result.cut.has_value());
+  }
+
+  TEST_CASE("the shape of a key index is found from its content, however full it is") {
+    for (const std::uint32_t slots : {7U, 100U, 1000U, 1003U, 5000U}) {
+      const store_format::IndexShape shape{slots, 4000};
+      std::vector<std::uint8_t> file(shape.file_bytes());
+      store_format::IndexHeader header;
+      std::minstd_rand hashes(slots);
+      for (std::uint64_t n = 1; n < shape.items; ++n) {
+        store_format::add_index_item(
+            file.data(), shape, header, static_cast<std::int32_t>(hashes()), (n - 1) * 300, 1);
+        if (n < 4 || n % 129 == 0) {
+          INFO(n, " entries");
+          CHECK(
+              store_format::find_index_shape(file, {}).value_or(store_format::IndexShape{}).slots ==
+              slots);
+        }
+      }
+    }
   }
 
   TEST_CASE("a flipped bit of a body is found at its record") {
