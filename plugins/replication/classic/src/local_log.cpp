@@ -71,8 +71,8 @@ void LocalLog::append(std::uint64_t offset, Bytes bytes) {
   plugin::ErrorText err;
   const tenon_bytes piece = plugin::bytes(bytes);
   err.check(storage_.append_raw(self_, offset, &piece, 1, err.raw()));
-  if (sync_flush_) {
-    storage_.request_flush(self_, offset + bytes.size());
+  if (sync_flush_ && storage_.request_flush(self_, offset + bytes.size()) < 0) {
+    throw plugin::Failure(TENON_IO, "the storage does not flush");
   }
 }
 

@@ -27,6 +27,15 @@ std::uint64_t bodies_end(const StoredEntry& entry) {
   return entry.body_offset + (entry.in_log() ? 0 : entry.length);
 }
 
+/// Linux marks a page clean when its write fails, so a sync alone would leave it in memory only.
+void rewrite_from(Files& files, const std::string& name, std::uint64_t offset) {
+  constexpr std::size_t kStepBytes = 1U << 20;
+  for (std::string bytes; !(bytes = files.read(name, offset, kStepBytes)).empty();
+       offset += bytes.size()) {
+    files.write(name, offset, bytes);
+  }
+}
+
 }  // namespace
 
 std::optional<std::string> StoredEntry::read_body(Files& files) const {
@@ -138,7 +147,6 @@ void EntryIndex::recover(std::uint64_t applied,
       break;
     }
     remember(*next);
-    dirty_.insert({index_name(last_.segment), bodies_name(last_.segment)});
   }
   for (const std::string& name : strays) {
     disk_.remove(name);
@@ -149,6 +157,14 @@ void EntryIndex::recover(std::uint64_t applied,
     files_.pop_back();
   }
   cut(last());
+  for (std::uint64_t segment = known->segment; segment <= last_segment();
+       segment += options_.segment_bytes) {
+    const bool partly = segment == known->segment;
+    rewrite_from(
+        disk_, index_name(segment), partly ? (applied - from.before.index) * kRecordBytes : 0);
+    rewrite_from(disk_, bodies_name(segment), partly ? bodies_end(*known) : 0);
+    dirty_.insert({index_name(segment), bodies_name(segment)});
+  }
 }
 
 void EntryIndex::clear() {

@@ -49,7 +49,8 @@ class EntryIndex {
 
   EntryIndex(Files& files, Options options);
 
-  /// Keeps the entries up to `applied` and those after it as long as they are `intact`.
+  /// Keeps the entries up to `applied` and those after it as long as they are `intact`. The latter
+  /// are written again, and are durable once take_dirty() is synced.
   void recover(std::uint64_t applied, const std::function<bool(const StoredEntry&)>& intact);
   /// Whether a call has thrown because a file is damaged.
   bool damaged() const { return damaged_; }

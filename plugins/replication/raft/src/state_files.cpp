@@ -162,7 +162,6 @@ std::optional<std::string> SlotFile::load() {
     }
   }
   const auto copy = copy_exists_ ? read_slot(files_, copy_) : std::nullopt;
-  const bool agree = copy_.empty() || (copy && newest && copy->sequence == newest->sequence);
   if (copy && (!newest || copy->sequence > newest->sequence)) {
     newest = copy;
   }
@@ -171,13 +170,9 @@ std::optional<std::string> SlotFile::load() {
     throw Failure(TENON_CORRUPT,
                   fmt::format("the Raft file '{}' is damaged; replace this node", name_));
   }
-  if (exists_) {
-    sync();  // a process that was killed may have left it in the page cache only
-  }
-  next_ = newest->sequence + (agree ? 1 : 0);
-  if (!agree) {
-    save(newest->value);
-  }
+  // It may be in the page cache only, and after a failed write in a page that no sync would write.
+  next_ = newest->sequence;
+  save(newest->value);
   return newest->value;
 }
 

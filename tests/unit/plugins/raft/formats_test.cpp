@@ -124,6 +124,36 @@ TEST_SUITE("raft/formats") {
                       "the Raft file 'state' is damaged; replace this node");
   }
 
+  TEST_CASE("what a start reads after a failed write is on the disk afterwards") {
+    Hazards hazards;
+    ModelFiles files(hazards);
+    SlotFile state(files, "state", 64);
+    state.save("no vote");
+    state.write("vote");
+    const EntryIndex::Options options{1024, 4, 0, true};
+    EntryIndex written(files, options);
+    written.restart(1, 1, 0);
+    written.append({2, 1, 0, 2, crc_of("ab"), Kind::kChange, 0}, "ab");
+    written.append({3, 1, 0, 1024, 0, Kind::kFiller, 0}, {});
+    written.append({4, 1, 0, 2, crc_of("cd"), Kind::kChange, 0}, "cd");
+    for (const std::string& name : files.list()) {
+      hazards.calls_to_live = 1;
+      CHECK_THROWS_AS(files.sync(name), Death);
+    }
+    Dice dice(1);
+    for (int start = 0; start < 2; ++start) {
+      CHECK(SlotFile(files, "state", 64).load().value_or("") == "vote");
+      EntryIndex index(files, options);
+      index.recover(
+          1, [&](const StoredEntry& e) { return e.in_log() || e.read_body(files).has_value(); });
+      CHECK(index.last() == 4);
+      for (const std::string& name : index.take_dirty()) {
+        files.sync(name);
+      }
+      files.cut_power(dice);
+    }
+  }
+
   TEST_CASE("files of a later version are refused") {
     Hazards hazards;
     ModelFiles files(hazards);

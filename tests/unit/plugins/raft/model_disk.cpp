@@ -13,6 +13,17 @@ namespace {
 constexpr std::uint32_t kRecordMagic = 0xdaa320a7;
 constexpr std::uint32_t kFieldBytes = 24;
 constexpr std::size_t kPageBytes = 8;
+
+/// What the disk has once all dirty pages are written.
+std::string written_back(const ModelFiles::File& file) {
+  std::string bytes = file.cached;
+  for (const std::size_t at : file.failed) {
+    if (at < bytes.size()) {
+      bytes[at] = at < file.durable.size() ? file.durable[at] : '\0';
+    }
+  }
+  return bytes;
+}
 }  // namespace
 
 void expect(bool condition, const char* otherwise) {
@@ -55,6 +66,8 @@ void ModelFiles::cut_power(Dice& dice) {
   std::erase_if(files, [&](const auto& named) { return !named.second.listed && dice.one_in(2); });
   for (auto& named : files) {
     File& file = named.second;
+    file.cached = written_back(file);
+    file.failed.clear();
     if (file.cached == file.durable) {
       continue;
     }
@@ -112,6 +125,8 @@ void ModelFiles::write(const std::string& name, std::uint64_t offset, std::strin
     cached.resize(offset + bytes.size());
   }
   cached.replace(offset, bytes.size(), bytes);
+  std::set<std::size_t>& failed = files.at(name).failed;
+  failed.erase(failed.lower_bound(offset), failed.lower_bound(offset + bytes.size()));
 }
 
 void ModelFiles::truncate(const std::string& name, std::uint64_t size) {
@@ -120,6 +135,14 @@ void ModelFiles::truncate(const std::string& name, std::uint64_t size) {
 }
 
 void ModelFiles::sync(const std::string& name) {
+  if (hazards_.calls_to_live == 1 && name != kDirectory) {  // it dies of a failed write
+    File& file = files.at(name);
+    for (std::size_t at = 0; at < file.cached.size(); ++at) {
+      if (at >= file.durable.size() || file.cached[at] != file.durable[at]) {
+        file.failed.insert(at);
+      }
+    }
+  }
   hazards_.may_die();
   ++hazards_.syncs;
   if (name == kDirectory) {
@@ -129,7 +152,7 @@ void ModelFiles::sync(const std::string& name) {
     return;
   }
   File& file = files.at(name);
-  file.durable = file.cached;
+  file.durable = written_back(file);
 }
 
 std::size_t walk_records(std::string_view bytes, const std::function<void(std::uint64_t)>& visit) {

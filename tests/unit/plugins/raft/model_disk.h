@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <random>
+#include <set>
 #include <stdexcept>
 #include <string>
 
@@ -49,6 +50,8 @@ class ModelFiles final : public Files {
   struct File {
     std::string cached, durable;
     bool listed = true;  ///< durably, in the directory
+    /// Bytes whose write has failed: they can be read, and no sync takes them to the disk.
+    std::set<std::size_t> failed{};
   };
 
   explicit ModelFiles(Hazards& hazards)
