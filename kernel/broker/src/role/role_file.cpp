@@ -72,7 +72,16 @@ Result<StoredRole> load_role(const std::filesystem::path& store_root, std::int64
 }
 
 Result<> save_role(const std::filesystem::path& store_root, const StoredRole& role) {
-  return save_json_file(role_path(store_root), encode(role));
+  const std::string text = encode(role);
+  auto saved = save_json_file(role_path(store_root), text);
+  // A full disk must not prevent a start in the same role.
+  if (!saved && saved.error().code == Errc::kFull) {
+    if (const auto stored = read_text_file(role_path(store_root));
+        stored && stored.value() == text) {
+      return ok();
+    }
+  }
+  return saved;
 }
 
 }  // namespace tenon::broker

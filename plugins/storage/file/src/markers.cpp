@@ -123,9 +123,15 @@ Result<> save_checkpoint(const std::string& root, const Checkpoint& c) {
 
 Result<> create_abort(const std::string& root) {
   const std::string path = root + "/abort";
-  const Fd fd(io().open(path.c_str(), O_RDWR | O_CREAT, 0644));
-  if (fd.get() < 0) {
-    return os_error("create " + path, errno);
+  // A full disk has no new file, but a second name for the lock. Trap: so a marker that exists is not
+  // opened, since closing it would drop the lock.
+  if (::access(path.c_str(), F_OK) != 0 &&
+      Fd(io().open(path.c_str(), O_RDWR | O_CREAT, 0644)).get() < 0) {
+    const int error = errno;
+    if ((error != ENOSPC && error != EDQUOT) ||
+        ::link((root + "/lock").c_str(), path.c_str()) != 0) {
+      return os_error("create " + path, error);
+    }
   }
   return sync_directory(root);
 }

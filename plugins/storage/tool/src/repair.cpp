@@ -286,7 +286,10 @@ store_format::Checkpoint Work::new_checkpoint() const {
 
 Result<> Work::swap() {
   // From here on a death is a crash, and without a checkpoint its recovery reads the whole log.
-  TENON_TRY(write_file(root_ + "/abort", {}));
+  // Trap: the marker may be a link to the lock, which closing it would drop.
+  if (std::error_code unknown; !fs::exists(root_ + "/abort", unknown)) {
+    TENON_TRY(write_file(root_ + "/abort", {}));
+  }
   TENON_TRY(move_path(root_ + "/checkpoint", side_ + "/checkpoint"));
   TENON_TRY(sync_folder(root_));
   TENON_TRY(cut_log());
