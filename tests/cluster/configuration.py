@@ -150,6 +150,36 @@ def conf_mapping(ctx):
     assert "# store_root is ~/store of the user who converted this file, and does not exist" in text, text
 
 
+@case("missing-quotes")
+def missing_quotes(ctx):
+    """The first mistake is named with its line, however many dots follow."""
+    folder, many = ctx.temp("files"), [f"127.0.0.{n}:9876" for n in range(1, 8)]
+    for line, words in (('name = "a', "not closed"), ("name = 'a", "not closed"), ('name = a"', "not closed"), ('name = """a', "not closed"),
+                        ('store_root = "C:\\"', "not closed"), ('x = ["a, "b"]', "not closed"), ("x = " + ";".join(many), "while parsing"),
+                        ('port = = 1\nname = "a', "while parsing")):
+        refused(folder, "b.toml", f"[broker]\n{line}\nnamesrv = {json.dumps(many)}\n", "b.toml:2:", words)
+
+
+@case("conf-accounts-that-cannot-work")
+def conf_accounts(ctx):
+    """Users that only a proxy checked, and one user with two passwords."""
+    folder = ctx.temp("files")
+
+    def notes(text):
+        result = run("tenon", "config", "check", "broker", write(folder, "broker.conf", text), env={"HOME": folder})
+        assert result.returncode == 0 and "hidden" not in result.stderr, result
+        return result.stderr
+    first = 'initAuthenticationUser={"username":"root","password":"hidden-1"}\n'
+    for text in (first, "authenticationEnabled=false\nauthenticationMetadataProvider=org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider"):
+        assert "nobody is checked" in notes(text)
+    checking = first + f'authenticationEnabled=true\nauthorizationEnabled=true\nauthConfigPath={folder}\ntenon.replication.options.allowed_slaves=["127.0.0.1"]\n'
+    same, other = (checking + f'innerClientAuthenticationCredentials={{"accessKey":"root","secretKey":"hidden-{n}"}}' for n in (1, 2))
+    assert "note:" not in notes(same) + notes("brokerName=b")
+    refused(folder, "broker.conf", other, "broker.conf:6:", "a second password")
+    write(folder, "accounts.yml", guarded.ACCOUNTS)
+    assert "a second password" in notes(other), "a broker that has run with this file still starts"
+
+
 @case("deep-files")
 def deep_files(ctx):
     """No depth of a key or a value, in any format, overflows the stack."""

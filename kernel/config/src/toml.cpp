@@ -44,40 +44,75 @@ void place(ConfigNode& node, const toml::source_region& at, std::string_view nam
   node.column = at.begin.column;
 }
 
-/// The end of the string or comment that begins at `at`.
-std::size_t skip_text(std::string_view text, std::size_t at) {
+/// The end of the string or comment that begins at `at`; nullopt if the string has none.
+std::optional<std::size_t> skip_text(std::string_view text, std::size_t at) {
   if (text[at] == '#') {
     return text.find('\n', at);
   }
   const char quote = text[at];
   const std::string end(text.substr(at, 3) == std::string(3, quote) ? 3 : 1, quote);
-  for (at += end.size(); at < text.size() && text.substr(at, end.size()) != end; ++at) {
-    at += quote == '"' && text[at] == '\\' ? 1U : 0U;
+  bool escaped = false;
+  for (at += end.size(); at < text.size() && (end.size() > 1 || text[at] != '\n'); ++at) {
+    if (!escaped && text.substr(at, end.size()) == end) {
+      // Up to two quotes before the closing three belong to the string.
+      return end.size() == 1 ? at + 1 : text.find_first_not_of(quote, at);
+    }
+    escaped = !escaped && quote == '"' && text[at] == '\\';
   }
-  // Up to two quotes before the closing three belong to the string.
-  return end.size() == 1 ? at + 1 : text.find_first_not_of(quote, at);
+  return std::nullopt;
 }
 
+constexpr std::size_t kKeyPartsMax = 16;
+
 /// Trap: the parser bounds the nesting of values but not the parts of a key, and its tables recurse.
-Result<> check_key_depth(std::string_view text, std::string_view name) {
-  constexpr std::size_t kPartsMax = 16;
+/// @return how much it may be given: all, or up to a dot too many or a quote that is not closed
+std::size_t safe_length(std::string_view text) {
   std::size_t parts = 1;
   for (std::size_t at = 0; at < text.size();) {
     const char c = text[at];
-    if (c == '.' && ++parts > kPartsMax) {
-      return Error{Errc::kInvalid,
-                   fmt::format("{}:{}: a key has more than {} dotted parts",
-                               name,
-                               std::ranges::count(text.substr(0, at), '\n') + 1,
-                               kPartsMax)};
+    const auto next = c == '#' || c == '"' || c == '\'' ? skip_text(text, at) : at + 1;
+    if (!next || (c == '.' && ++parts > kKeyPartsMax)) {
+      return at;
     }
     parts = c == '\n' || c == '=' || c == ',' ? 1 : parts;
-    at = c == '#' || c == '"' || c == '\'' ? skip_text(text, at) : at + 1;
+    at = *next;
   }
-  return ok();
+  return text.size();
 }
 
-/// Depth is bounded by check_key_depth() and TOML_MAX_NESTED_VALUES.
+/// Reports the first mistake: many dots may also be addresses that lack their quotes.
+Result<toml::table> parse_bounded(std::string_view text, std::string_view name) {
+  const std::string_view safe = text.substr(0, safe_length(text));
+  const bool whole = safe.size() == text.size();
+  const bool dots = !whole && text[safe.size()] == '.';
+  const auto line = static_cast<std::size_t>(std::ranges::count(safe, '\n')) + 1;
+  try {
+    toml::table root = toml::parse(safe, name);
+    if (whole) {
+      return root;
+    }
+  } catch (const toml::parse_error& error) {
+    std::string reason(error.description());
+    std::replace(reason.begin(), reason.end(), '\n', ' ');
+    const bool at_the_cut = reason.ends_with("end-of-file");
+    if (whole || (!at_the_cut && (dots || error.source().begin.line < line))) {
+      return Error{Errc::kInvalid, fmt::format("{}: {}", position(name, error.source()), reason)};
+    }
+  } catch (const std::logic_error& error) {
+    if (whole) {
+      return Error{
+          Errc::kInvalid,
+          fmt::format("{}: not TOML, and the parser cannot say where ({})", name, error.what())};
+    }
+  }
+  return Error{
+      Errc::kInvalid,
+      dots ? fmt::format("{}:{}: a key has more than {} dotted parts", name, line, kKeyPartsMax)
+           : fmt::format(
+                 "{}:{}: a quote ({}) in this line is not closed", name, line, text[safe.size()])};
+}
+
+/// Depth is bounded by safe_length() and TOML_MAX_NESTED_VALUES.
 Result<ConfigNode> convert(const toml::node& in,
                            const toml::source_region& at,
                            std::string_view name);
@@ -162,20 +197,8 @@ Result<ConfigNode> parse_toml(std::string_view text, std::string_view name) {
         fmt::format(
             "{}: {} bytes, a configuration has at most {}", name, text.size(), kTomlMaxBytes)};
   }
-  TENON_TRY(check_key_depth(text, name));
-  std::optional<toml::table> root;
-  try {
-    root = toml::parse(text, name);
-  } catch (const toml::parse_error& error) {
-    std::string reason(error.description());
-    std::replace(reason.begin(), reason.end(), '\n', ' ');
-    return Error{Errc::kInvalid, fmt::format("{}: {}", position(name, error.source()), reason)};
-  } catch (const std::logic_error& error) {
-    return Error{
-        Errc::kInvalid,
-        fmt::format("{}: not TOML, and the parser cannot say where ({})", name, error.what())};
-  }
-  TENON_TRY(auto table, convert_table(*root, name));
+  TENON_TRY(const toml::table root, parse_bounded(text, name));
+  TENON_TRY(auto table, convert_table(root, name));
   ConfigNode out;
   out.file = name;
   out.line = 1;

@@ -45,8 +45,8 @@ std::optional<Login> login_in(RocketmqFile& file,
   return std::nullopt;
 }
 
-/// Where a Java broker finds plain_acl.yml, and since 4.9.3 further files.
-void derive_plain_files(RocketmqFile& file, std::string_view key) {
+/// Where a Java broker finds plain_acl.yml, and since 4.9.3 further files. @return the first
+std::string derive_plain_files(RocketmqFile& file, std::string_view key) {
   namespace fs = std::filesystem;
   const char* variable = std::getenv("ROCKETMQ_HOME");
   const std::string home = file.text("rocketmqHome").value_or(variable != nullptr ? variable : "");
@@ -60,6 +60,7 @@ void derive_plain_files(RocketmqFile& file, std::string_view key) {
   if (std::error_code ignored; !home.empty() && fs::is_directory(further, ignored)) {
     file.set(key, "interceptor.0.options.directory", further.lexically_normal().string());
   }
+  return accounts.string();
 }
 
 /// What would make a Java broker decide otherwise than by its users and ACLs.
@@ -80,11 +81,12 @@ void refuse_other_deciders(RocketmqFile& file) {
 }
 
 /// @return the file for the accounts, beside the databases in which Java has them
-std::string derive_users(RocketmqFile& file, const std::optional<Login>& peer) {
+std::string derive_users(RocketmqFile& file,
+                         const std::optional<Login>& first,
+                         const std::optional<Login>& peer) {
   refuse_other_deciders(file);
   ConfigNode::Array users;
-  for (const auto& login :
-       {login_in(file, "initAuthenticationUser", "username", "password"), peer}) {
+  for (const auto& login : {first, peer}) {
     if (login) {
       ConfigNode& user = users.emplace_back();
       user.set("username", {.value = login->name});
@@ -108,6 +110,33 @@ std::string derive_users(RocketmqFile& file, const std::optional<Login>& peer) {
   return (found / "accounts.yml").string();
 }
 
+/// Behind RocketMQ's proxy, a broker keeps the users and the proxy checks them.
+void note_unchecked_users(RocketmqFile& file) {
+  for (const std::string_view key : {"authenticationMetadataProvider",
+                                     "authorizationMetadataProvider",
+                                     "initAuthenticationUser"}) {
+    if (file.text(key)) {
+      file.note(fmt::format(
+          "nobody is checked, although {} is set. If RocketMQ's proxy did the checking, this "
+          "broker has to do it: set authenticationEnabled=true and authorizationEnabled=true",
+          key));
+      return;
+    }
+  }
+}
+
+/// Once there are accounts, the first password may have been changed to the second.
+void report_two_passwords(RocketmqFile& file, const std::string& accounts) {
+  constexpr std::string_view kProblem =
+      "gives the user of initAuthenticationUser a second password; write the same in both, or name "
+      "two users";
+  if (std::error_code ignored; std::filesystem::exists(accounts, ignored)) {
+    file.note(fmt::format("{} {}", kPeerLoginKey, kProblem));
+  } else {
+    file.refuse(kPeerLoginKey, kProblem);
+  }
+}
+
 }  // namespace
 
 void derive_access_control(RocketmqFile& file) {
@@ -126,15 +155,23 @@ void derive_access_control(RocketmqFile& file) {
     file.set(kPeerLoginKey, "peer.secret_key", peer->secret);
   }
   if (!plain && !authenticates) {
+    note_unchecked_users(file);
     return;
   }
   const std::string_view key = authenticates ? "authenticationEnabled" : "aclEnable";
   file.set(key, "interceptor.0.plugin", std::string("tenon.auth.acl"));
+  std::optional<Login> first;
+  std::string accounts;
   if (authenticates) {
-    file.set(key, kAclFileOption, derive_users(file, peer));
+    first = login_in(file, "initAuthenticationUser", "username", "password");
+    accounts = derive_users(file, first, peer);
+    file.set(key, kAclFileOption, accounts);
   }
   if (file.flag("migrateAuthFromV1Enabled").value_or(false) || plain) {
-    derive_plain_files(file, key);
+    accounts = derive_plain_files(file, key);
+  }
+  if (first && peer && first->name == peer->name && first->secret != peer->secret) {
+    report_two_passwords(file, accounts);
   }
 }
 
