@@ -12,7 +12,8 @@ namespace tenon::net {
 inline std::string_view foreign_protocol(std::string_view first) noexcept {
   if (first.starts_with("PRI ")) {
     return "the peer speaks gRPC (HTTP/2), as the clients of the rocketmq-clients project do; this "
-           "port serves the remoting protocol: use a remoting client or a RocketMQ proxy";
+           "port serves the remoting protocol: give such a client the gRPC port of a broker "
+           "(tenon.service.grpc, 8081 by default) as its endpoint";
   }
   constexpr std::array<std::string_view, 10> kHttp{
       "GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC", "CONN", "TRAC", "HTTP"};

@@ -47,6 +47,7 @@ TEST_SUITE("net/bad_peer") {
   TEST_CASE("a client of another protocol is named, once") {
     const std::vector<std::pair<std::string, std::string>> peers{
         {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "speaks gRPC"},
+        {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "the gRPC port of a broker"},
         {"GET /health HTTP/1.1\r\n\r\n", "speaks HTTP;"},
         {"\x16\x03\x01\x02\x10\x01", "speaks TLS"},
         {"PROXY TCP4 ", "speaks the PROXY protocol"},
