@@ -5,4 +5,5 @@ tenon_library(tls LAYER 2
   HEADERS
     include/tenon/tls/context.h
     include/tenon/tls/options.h
-    include/tenon/tls/session.h)
+    include/tenon/tls/session.h
+    include/tenon/tls/settings.h)

@@ -70,6 +70,7 @@ void put_statistics(const tenon_metric_sink& out, const namesrv::Statistics& now
 
 NamesrvPlugins::NamesrvPlugins(const NamesrvProgram& program)
     : log_file_(program.log.file),
+      settings_(tls::settings_of(program.namesrv.tls)),
       registry_(host::PluginRegistry::create(program.plugins.options(TENON_SIDE_NAMESRV))) {}
 
 std::vector<host::PluginSpec> NamesrvPlugins::prepare(std::span<const config::Slot> slots,
@@ -119,6 +120,13 @@ Result<> NamesrvPlugins::metrics(std::uint32_t, const tenon_metric_sink& out) {
   put_statistics(out, now);
   host::read_process_metrics([&out](const tenon_metric& metric) { put_labelled(out, metric, {}); });
   return ok();
+}
+
+void NamesrvPlugins::settings(const tenon_sink& out) {
+  for (const auto& [key, value] : settings_) {
+    const tenon_kv pair{host::abi_str(key), host::abi_str(value)};
+    out.put(out.ctx, &pair, 1);
+  }
 }
 
 Result<> NamesrvPlugins::plugins(const tenon_sink&) {

@@ -8,6 +8,7 @@
 #include "tenon/host/interceptors.h"
 #include "tenon/host/plugin_list.h"
 #include "tenon/host/watchdog.h"
+#include "tenon/tls/settings.h"
 
 #include <filesystem>
 #include <memory>
@@ -37,13 +38,14 @@ class NamesrvPlugins final : host::BrokerAccess {
   Result<> metrics(std::uint32_t detail, const tenon_metric_sink& out) override;
   Result<> plugins(const tenon_sink& out) override;
   Result<bool> controls_access() override { return interceptors_.controls_access(); }
-  void settings(const tenon_sink&) override {}
+  void settings(const tenon_sink& out) override;
   Result<std::int32_t> invoke(const tenon_invoke&, const tenon_sink&, std::stop_token) override;
   Result<std::unique_ptr<host::BrokerChannel>> open_channel(const tenon_channel_options&,
                                                             const tenon_channel_events&,
                                                             std::stop_token) override;
 
   const std::filesystem::path log_file_;
+  const tls::Settings settings_;
   std::optional<host::Watchdog> watchdog_{};  ///< from the first plug-in on
   std::unique_ptr<host::PluginRegistry> registry_{};
   host::Interceptors interceptors_{};

@@ -5,6 +5,7 @@
 #include "service/service_channel.h"
 
 #include "tenon/host/interceptors.h"
+#include "tenon/tls/settings.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -232,23 +233,14 @@ Result<bool> ServiceHost::controls_access() {
 }
 
 void ServiceHost::settings(const tenon_sink& out) {
-  const tls::ServerOptions& tls = config_.tls;
-  const char* const mode = tls.mode == tls::Mode::kDisabled     ? "disabled"
-                           : tls.mode == tls::Mode::kPermissive ? "permissive"
-                                                                : "enforcing";
   const std::uint32_t message_max_bytes = config_.message_max_bytes;
-  put_text_pairs(out,
-                 {{"cluster", config_.cluster},
-                  {"broker", config_.name},
-                  {"namesrv", fmt::format("{}", fmt::join(config_.namesrv, ";"))},
-                  {"message_max_bytes", std::to_string(message_max_bytes)},
-                  {"delay_max_ms", std::to_string(config_.timer_max_delay_sec * 1000)},
-                  {"tls.mode", mode},
-                  {"tls.certificate", tls.certificate.string()},
-                  {"tls.key", tls.key.string()},
-                  {"tls.key_password", tls.key_password},
-                  {"tls.client_ca", tls.client_ca.string()},
-                  {"tls.handshake_timeout_ms", std::to_string(tls.handshake_timeout_ms)}});
+  tls::Settings all = tls::settings_of(config_.tls);
+  all["cluster"] = config_.cluster;
+  all["broker"] = config_.name;
+  all["namesrv"] = fmt::format("{}", fmt::join(config_.namesrv, ";"));
+  all["message_max_bytes"] = std::to_string(message_max_bytes);
+  all["delay_max_ms"] = std::to_string(config_.timer_max_delay_sec * 1000);
+  put_text_pairs(out, {all.begin(), all.end()});
 }
 
 Result<std::shared_ptr<net::ConnectionHandler>> ServiceHost::far_end(
