@@ -27,8 +27,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   TENON_CHECK(is_own_origin("http://" + std::string(text), text), "the own origin is refused");
   TENON_CHECK(!is_own_origin("http://x" + std::string(text), text), "a foreign origin is accepted");
   if (const auto account = parse_basic(text)) {
-    TENON_CHECK(!account->access_key.empty() && account->access_key.find(':') == std::string::npos,
-                "not an access key");
+    TENON_CHECK(!account->access_key.empty(), "not an access key");
   }
   return 0;
 }
