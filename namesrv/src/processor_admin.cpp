@@ -44,7 +44,7 @@ bool Processor::handle_admin(Request request, Answer& answer) {
     }
     case RequestCode::kDeleteTopicInNamesrv: {
       const std::unique_lock lock(mutex_);
-      table_.delete_topic(field("topic"), field("clusterName"));
+      table_.delete_topic(field("topic"), field("clusterName"), field("brokerNames"));
       return true;
     }
     case RequestCode::kPutKvConfig:

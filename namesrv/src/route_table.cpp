@@ -2,6 +2,8 @@
 
 #include "tenon/proto/frame.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <stdexcept>
 #include <utility>
@@ -515,16 +517,21 @@ int RouteTable::add_write_permission(std::string_view broker_name) {
                        [](proto::QueueData& q) { q.perm = proto::kPermRead | proto::kPermWrite; });
 }
 
-void RouteTable::delete_topic(std::string_view topic, std::string_view cluster) {
+void RouteTable::delete_topic(std::string_view topic,
+                              std::string_view cluster,
+                              std::string_view names) {
   const auto found = topics_.find(topic);
   if (found == topics_.end()) {
     return;
   }
+  const std::string lines = fmt::format("\n{}\n", names);
   Queues& queues = found->second;
   for (auto it = queues.begin(); it != queues.end();) {
     const auto broker = brokers_.find(it->first);
     const bool ours = broker != brokers_.end();
-    if (cluster.empty() || (ours && broker->second.cluster == cluster)) {
+    const bool in_cluster = cluster.empty() || (ours && broker->second.cluster == cluster);
+    if (names.empty() ? in_cluster
+                      : lines.find(fmt::format("\n{}\n", it->first)) != std::string::npos) {
       bytes_ -= queues_bytes(it->first);
       // Without room for the note, the topic is back with the broker's next registration of it.
       if (ours && bytes_ <= limits_.bytes_max && broker->second.deleted.emplace(topic).second) {

@@ -121,7 +121,8 @@ class RouteTable {
   /// Sets their permission to read and write, whatever it was.
   int add_write_permission(std::string_view broker_name);
   /// @param cluster  empty: on all brokers
-  void delete_topic(std::string_view topic, std::string_view cluster);
+  /// @param names  one on each line; if there are any, on these brokers, whatever the cluster
+  void delete_topic(std::string_view topic, std::string_view cluster, std::string_view names = {});
   /// Adds queues on brokers that are known (217). @return false if some did not fit
   bool register_topic(std::string_view topic, const std::vector<proto::QueueData>& queues);
 
