@@ -46,6 +46,7 @@ tenon_library(proto LAYER 2
     include/tenon/proto/frame.h
     include/tenon/proto/inner_batch.h
     include/tenon/proto/json.h
+    include/tenon/proto/json_check.h
     include/tenon/proto/limits.h
     include/tenon/proto/message.h
     include/tenon/proto/peek.h

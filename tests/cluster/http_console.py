@@ -11,6 +11,7 @@ from raft_group import STEADY, Group
 from raft_group import raft as raft_command
 from web import ADMIN, PEER, READER, Web, commit, committed, done, fail, give_up, join, serve
 
+UPDATE_USER = 3002
 MARKUP = '<img src=x onerror="document.title=1"><script>document.title=1</script><b>bold</b>'
 
 
@@ -191,6 +192,13 @@ def accounts(ctx):
     b.wait_text(".tile", "Consumer lag", "16")
     b.open(web.url + "#/messages?topic=Salaries")
     b.wait_text("tr", "secret")
+    b.open(web.url + "#/messages?topic=Salaries&by=offset&value=ten")
+    b.wait_text("#problem", "must be a whole number")
+
+    b.click("nav a", "Overview")
+    b.wait_text(".tile", "Consumer lag", "16")
+    done(web.broker.call(UPDATE_USER, {"username": ADMIN[0]}, f'{{"username": "{ADMIN[0]}", "password": "another-secret"}}'.encode()))
+    b.wait_text(".card", "Log in with")
     assert b.errors() == []
 
 

@@ -4,6 +4,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/json_check.h"
 
 #include <cstdint>
 #include <string>
@@ -129,6 +130,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       check_admin_body(which, text);
       break;
     default:
+      (void)check_unambiguous_json(text);
       stable(
           text,
           [](std::string_view t) { return JsonDocument::parse(t); },

@@ -3,7 +3,12 @@
 #include "json_escape.h"
 #include "json_scan.h"
 
+#include "tenon/base/escape.h"
+#include "tenon/proto/json_check.h"
+
 #include <fmt/format.h>
+
+#include <set>
 
 namespace tenon::proto::detail {
 namespace {
@@ -18,10 +23,12 @@ bool is_name_char(char c) noexcept {
 
 class Normalizer {
  public:
-  explicit Normalizer(std::string_view text) noexcept
+  /// @param exact  see check_unambiguous_json()
+  Normalizer(std::string_view text, bool exact) noexcept
       : begin_(text.data()),
         p_(text.data()),
-        end_(text.data() + text.size()) {}
+        end_(text.data() + text.size()),
+        exact_(exact) {}
 
   bool document(std::string& out) {
     if (!value(out, 0)) {
@@ -31,7 +38,10 @@ class Normalizer {
     return p_ == end_ || fail("data after the document");
   }
   Error error() const {
-    return Error{Errc::kInvalid, fmt::format("JSON: {} at byte {}", reason_, p_ - begin_)};
+    const std::string near = member_.empty() ? "" : ", near the member " + member_;
+    return Error{
+        Errc::kInvalid,
+        fmt::format("{}{} at byte {}{}", exact_ ? "" : "JSON: ", reason_, p_ - begin_, near)};
   }
 
  private:
@@ -101,7 +111,7 @@ class Normalizer {
     }
     if (name == "NaN" || name == "undefined") {
       out.append("null");
-      return true;
+      return !exact_ || fail("NaN or undefined in place of a value");
     }
     if ((name == "Set" || name == "TreeSet") && peek() == '[') {
       return array(out, depth + 1);
@@ -148,6 +158,7 @@ class Normalizer {
   bool object(std::string& out, int depth) {
     ++p_;
     out.push_back('{');
+    std::set<std::string> names;
     bool first = true;
     for (;;) {
       skip_space_and_commas();
@@ -163,8 +174,16 @@ class Normalizer {
         out.push_back(',');
       }
       first = false;
+      const std::size_t key_at = out.size();
       if (!key(out, depth)) {
         return false;
+      }
+      if (exact_) {
+        const auto [name, added] = names.insert(out.substr(key_at));
+        member_ = excerpt(*name);
+        if (!added) {
+          return fail("repeated name");
+        }
       }
       if (peek() != ':') {
         return fail("colon expected");
@@ -264,7 +283,8 @@ class Normalizer {
         ++p_;
       }
       out.append(start, p_);
-    } else if (p_ != end_ && std::string_view("LSBFD").find(*p_) != std::string_view::npos) {
+    } else if (!exact_ && p_ != end_ &&
+               std::string_view("LSBFD").find(*p_) != std::string_view::npos) {
       ++p_;  // Type suffix of Java.
     }
     return p_ == end_ || !is_name_char(*p_) || fail("character in a number");
@@ -310,7 +330,7 @@ class Normalizer {
       }
       p_ = next;
       n = static_cast<std::size_t>(write_utf8(text, code_point) - text);
-    } else if (c >= '0' && c <= '7') {
+    } else if (!exact_ && c >= '0' && c <= '7') {
       text[0] = static_cast<char>(c - '0');
     } else {
       constexpr std::string_view kLetters = "\"'\\/bfFnrtv";
@@ -328,6 +348,8 @@ class Normalizer {
   const char* begin_;
   const char* p_;
   const char* end_;
+  const bool exact_;
+  std::string member_{};  ///< if exact: the last name, in quotes
   const char* reason_ = "";
   int key_nesting_ = 0;
 };
@@ -337,7 +359,7 @@ class Normalizer {
 Result<std::string> normalize_json(std::string_view text) {
   std::string out;
   out.reserve(text.size() + text.size() / 8);
-  Normalizer normalizer(text);
+  Normalizer normalizer(text, false);
   if (!normalizer.document(out)) {
     return normalizer.error();
   }
@@ -345,3 +367,13 @@ Result<std::string> normalize_json(std::string_view text) {
 }
 
 }  // namespace tenon::proto::detail
+
+namespace tenon::proto {
+
+Result<> check_unambiguous_json(std::string_view text) {
+  std::string out;
+  detail::Normalizer normalizer(text, true);
+  return normalizer.document(out) ? Result<>(ok()) : normalizer.error();
+}
+
+}  // namespace tenon::proto

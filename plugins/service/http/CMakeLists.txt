@@ -27,7 +27,7 @@ add_custom_command(OUTPUT ${assets}
   COMMENT "Embedding the console's files" VERBATIM)
 
 tenon_library(service_http LAYER 4
-  PUBLIC tenon::plugin tenon::base tenon::proto tenon::ops tenon::service_http_headers
+  PUBLIC tenon::plugin tenon::base tenon::proto tenon::ops tenon::tls tenon::service_http_headers
   PRIVATE tenon::asio tenon::service_common
   EXTERNAL_PRIVATE ${TENON_PROMETHEUS}
   SOURCES
@@ -42,10 +42,11 @@ tenon_library(service_http LAYER 4
     src/api_change.cpp
     src/api_accounts.cpp
     src/api_unversioned.cpp
+    src/client_stream.cpp
     src/http_server.cpp
     ${assets}
   ALONE ${assets})
 target_include_directories(tenon_service_http SYSTEM PRIVATE ${TENON_PROMETHEUS_INCLUDE})
 
-tenon_add_plugin(tenon.service.http src/entry.cpp LINK tenon::service_http)
+tenon_add_plugin(tenon.service.http src/entry.cpp LINK tenon::service_http tenon::feature_common)
 tenon_compile_options(tenon_plugin_service_http)

@@ -110,6 +110,40 @@ std::vector<std::string> present_brokers(const Cluster& cluster) {
   return names;
 }
 
+using RouteAnswer = Result<std::optional<proto::TopicRoute>>;
+
+bool leads_to_any(const RouteAnswer& route, const std::vector<std::string>& brokers) {
+  return route.has_value() && route.value() &&
+         std::ranges::any_of(route.value()->brokers, [&](const auto& data) {
+           return std::ranges::count(brokers, data.broker_name) > 0;
+         });
+}
+
+/// Trap: name servers do not know each other, and a broker does not tell them. Those of RocketMQ and
+/// of Tenon 1.1 ignore brokerNames; where a missing broker has to stay, they get a cluster that
+/// nobody has.
+Result<> take_out_of_route(const Cluster& cluster,
+                           const std::string& cluster_name,
+                           const std::string& topic,
+                           Outcome& outcome) {
+  const std::vector<std::string> present = present_brokers(cluster);
+  std::vector<std::string> missing;
+  for (const auto& entry : cluster.missing()) {
+    missing.push_back(entry.first);
+  }
+  Transport& transport = cluster.transport();
+  const RouteAnswer route = transport.route(topic);
+  const bool partly = route.has_error() ? !missing.empty() : leads_to_any(route, missing);
+  TENON_TRY(transport.delete_route({{"topic", topic},
+                                    {"clusterName", partly ? "(see brokerNames)" : cluster_name},
+                                    {"brokerNames", fmt::to_string(fmt::join(present, "\n"))}}));
+  if (partly && leads_to_any(transport.route(topic), present)) {
+    outcome.warnings.emplace_back(
+        "the name server keeps the whole route; repeat this when no broker is missing");
+  }
+  return ok();
+}
+
 using GroupConfigs = std::map<std::string, proto::SubscriptionGroupConfig>;
 
 /// Not by the request for one group, which creates it.
@@ -239,21 +273,19 @@ Result<TopicPlan> plan_topic(Cluster& cluster,
   return plan;
 }
 
-Result<Plan> plan_topic_deletion(Cluster& cluster, const std::string& topic) {
+Result<Plan> plan_topic_deletion(Cluster& cluster,
+                                 const std::string& cluster_name,
+                                 const std::string& topic) {
   TENON_TRY(const auto queues, find_queues(cluster, topic));
   TENON_TRY(const auto configs, topic_configs(cluster, topic));
-  const auto route = cluster.transport().route(topic);
-  const bool routed =
-      route.has_value() && route.value() &&
-      std::ranges::any_of(route.value()->brokers, [&](const auto& data) {
-        return std::ranges::count(cluster.brokers(), data.broker_name, &Broker::name) > 0;
-      });
+  const std::vector<std::string> present = present_brokers(cluster);
+  const bool routed = leads_to_any(cluster.transport().route(topic), present);
   if (configs.empty() && !routed) {
     return cluster.not_found(fmt::format("topic {} does not exist", topic));
   }
   Plan plan{.action = "delete-topic", .object = topic};
   // Also where it is not: that each broker takes the request proves the user's right to it.
-  for (const std::string& broker : present_brokers(cluster)) {
+  for (const std::string& broker : present) {
     std::int64_t count = 0;
     std::int64_t messages = 0;
     for (const QueueRange& range : queues) {
@@ -267,10 +299,12 @@ Result<Plan> plan_topic_deletion(Cluster& cluster, const std::string& topic) {
                  : "",
              {proto::RequestCode::kDeleteTopicInBroker, {{"topic", topic}}});
   }
-  // Trap: name servers do not know each other, and a broker does not tell them.
-  plan.steps.push_back({"", routed ? "delete its route" : "", [topic](Cluster& c, Outcome&) {
-                          return c.transport().delete_route(topic);
-                        }});
+  plan.steps.push_back(
+      {"",
+       routed ? fmt::format("delete its route to {}", fmt::join(present, ", ")) : "",
+       [cluster_name, topic](Cluster& c, Outcome& outcome) {
+         return take_out_of_route(c, cluster_name, topic, outcome);
+       }});
   plan.warnings.emplace_back("its messages and the offsets of all groups on it are lost for good");
   return plan;
 }

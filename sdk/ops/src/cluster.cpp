@@ -48,6 +48,11 @@ Failure failure_of(const proto::Command& response, std::string broker) {
               response.remark.substr(0, response.remark.find("\nSee http"))};
   if (const std::size_t at = error.detail.find(kAclRemark); at != std::string::npos) {
     error = {Errc::kDenied, error.detail.substr(at + kAclRemark.size())};
+  } else if (const auto cause = response.field("cause")) {
+    // RocketMQ has one code for every rejected command about users; tenon.auth.acl adds this field.
+    error.code = cause == "invalid"     ? Errc::kInvalid
+                 : cause == "not_found" ? Errc::kNotFound
+                                        : Errc::kConflict;
   } else if (error.detail.empty()) {
     error.detail = fmt::format("response code {}", response.code);
   }

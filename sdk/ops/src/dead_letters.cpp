@@ -341,7 +341,7 @@ Result<std::vector<DeadLetterQueue>> dead_letter_queues(Cluster& cluster,
     const auto queue = std::ranges::find_if(queues, [&](const DeadLetterQueue& q) {
       return q.range.broker == entry.broker && q.range.queue == root["queue"].integer();
     });
-    if (queue == queues.end()) {
+    if (queue == queues.end() || entry.property(proto::prop::kTags) != group) {
       return ok();
     }
     if (!first_phys.contains(&*queue)) {
@@ -361,7 +361,8 @@ Result<std::vector<DeadLetterQueue>> dead_letter_queues(Cluster& cluster,
     return ok();
   };
   if (!queues.empty()) {
-    TENON_TRY(read_journal(cluster, group, take));
+    // As a filter, the name a||b would mean the groups a and b.
+    TENON_TRY(read_journal(cluster, group.find("||") == std::string::npos ? group : "*", take));
   }
   return queues;
 }

@@ -89,12 +89,18 @@ Result<std::vector<std::pair<QueueRange, QueueProgress>>> queues_to_move(
   TENON_TRY(const auto progress, group_progress(cluster, change.group, change.topic));
   std::vector<std::pair<QueueRange, QueueProgress>> queues;
   for (const QueueRange& range : ranges) {
+    if (cluster.missing().contains(range.broker)) {
+      continue;  // it has told its queues, but not where the group stands
+    }
     const auto found = std::ranges::find_if(progress, [&](const QueueProgress& p) {
       return p.broker == range.broker && p.queue == range.queue;
     });
     QueueProgress& p =
         queues.emplace_back(range, found == progress.end() ? QueueProgress{} : *found).second;
     p.next = std::clamp(p.next, range.begin, std::max(range.begin, range.end));
+  }
+  if (queues.empty()) {
+    TENON_TRY(cluster.demand_all());
   }
   return queues;
 }
@@ -126,8 +132,8 @@ Result<Plan> plan_reset(Cluster& cluster, const OffsetChange& change) {
     std::int64_t repeated = 0;
     std::int64_t from = 0;
   };
-  TENON_TRY(const auto queues, queues_to_move(cluster, change));
   TENON_TRY(const auto consumed, group_progress(cluster, change.group));
+  TENON_TRY(const auto queues, queues_to_move(cluster, change));
   std::map<std::string, Move> moves;
   for (const auto& [range, progress] : queues) {
     TENON_TRY(const std::int64_t target, reset_target(cluster, change, range));

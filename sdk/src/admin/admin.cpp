@@ -237,6 +237,7 @@ Result<void> Admin::delete_topic(std::string_view cluster, std::string_view name
   // Trap: name servers do not know each other, and a broker does not tell them (remoting §7.1).
   c = make_request(proto::RequestCode::kDeleteTopicInNamesrv);
   c.set("topic", topic);
+  c.set("clusterName", cluster);
   for (const std::string& address : each_name_server(client_->routes().name_servers(), kTimeout)) {
     if (auto r = client_->calls().ask_ok(address, c, kTimeout); !r) {
       return std::move(r).error();

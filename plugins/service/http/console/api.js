@@ -23,13 +23,16 @@ export function forgetAccount() {
   sessionStorage.removeItem(STORAGE_KEY);
 }
 
+/** JSON.stringify() writes NaN as null, which would count as absent. As text, the server rejects it. */
+const keepNaN = (_, value) => (typeof value === "number" && !Number.isFinite(value) ? String(value) : value);
+
 export async function call(name, args = {}) {
   const headers = { "Content-Type": "application/json" };
   const authorization = sessionStorage.getItem(STORAGE_KEY);
   if (authorization) headers.Authorization = authorization;
   let response, text;
   try {
-    response = await fetch(`api/v1/${name}`, { method: "POST", headers, body: JSON.stringify(args), signal: AbortSignal.timeout(60_000) });
+    response = await fetch(`api/v1/${name}`, { method: "POST", headers, body: JSON.stringify(args, keepNaN), signal: AbortSignal.timeout(60_000) });
     text = await response.text();
   } catch {
     throw new ApiError(0, "the broker does not respond");

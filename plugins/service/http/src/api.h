@@ -51,8 +51,7 @@ std::span<const Endpoint> unversioned_endpoints();
 // What several of them share.
 ops::Result<> show_session(const ApiCall& call);
 ops::Result<> list_plugins(const ApiCall& call);
-/// @param of_any_group  also the status of groups that have not admitted the user themselves
-ops::Result<> show_nodes(const ApiCall& call, bool of_any_group);
+ops::Result<> show_nodes(const ApiCall& call);
 /// Writes the body of a response as the member `key`, in strict JSON; null if there is none.
 void copy_json(proto::JsonWriter& out, std::string_view key, std::string_view body);
 

@@ -25,7 +25,8 @@ ops::Result<> set_topic(const ApiCall& call) {
 
 ops::Result<> delete_topic(const ApiCall& call) {
   TENON_TRY(const std::string topic, call.in.name("topic"));
-  TENON_TRY(ops::Plan plan, ops::plan_topic_deletion(call.cluster, topic));
+  TENON_TRY(ops::Plan plan,
+            ops::plan_topic_deletion(call.cluster, call.broker.setting("cluster"), topic));
   return carry_out(call, std::move(plan));
 }
 
@@ -60,8 +61,6 @@ ops::Result<ops::OffsetChange> offset_change(const Arguments& in) {
 }
 
 ops::Result<> reset_group(const ApiCall& call) {
-  // A number of seconds would mean 1970, and so the start.
-  constexpr std::int64_t kEarliestMs = 100'000'000'000;
   TENON_TRY(ops::OffsetChange change, offset_change(call.in));
   TENON_TRY(const std::string to, call.in.text("to"));
   TENON_TRY(const auto time_ms, call.in.number("time_ms", kEarliestMs));
@@ -90,6 +89,12 @@ ops::Result<> change_letters(const ApiCall& call, ops::LetterState to) {
   TENON_TRY(const auto ids, in.texts("ids"));
   change.again = again.value_or(false);
   change.until_ms = until_ms.value_or(change.until_ms);
+  if (in["letters"].present() && !in["letters"].is_array()) {
+    return Error{Errc::kInvalid, "letters must be an array"};
+  }
+  if (until_ms && !all.value_or(false)) {
+    return Error{Errc::kInvalid, "until_ms goes only with all"};
+  }
   if (all.value_or(false) + !ids.empty() + (in["letters"].size() > 0) != 1) {
     return Error{Errc::kInvalid, "say which dead letters: one of all, ids and letters"};
   }

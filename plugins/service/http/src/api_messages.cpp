@@ -182,6 +182,10 @@ ops::Result<std::string> properties_of(const Arguments& in, const std::string& i
   for (const auto& [member, name] : {std::pair{"delay_ms", prop::kTimerDelayMs},
                                      std::pair{"deliver_ms", prop::kTimerDeliverMs}}) {
     TENON_TRY(const auto ms, in.number(member, 0));
+    if (name == prop::kTimerDeliverMs && ms && *ms > 0 && *ms < kEarliestMs) {
+      return Error{Errc::kInvalid,
+                   "deliver_ms must be milliseconds since 1970, not seconds or a delay"};
+    }
     proto::append_property(text, name, ms ? std::to_string(*ms) : "");
   }
   proto::append_property(text, prop::kUniqKey, id);

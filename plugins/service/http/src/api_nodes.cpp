@@ -1,6 +1,7 @@
 // The brokers that the name servers know, each with the role that it reports itself.
 #include "api.h"
 
+#include "tenon/base/log.h"
 #include "tenon/base/text.h"
 #include "tenon/base/worker_pool.h"
 #include "tenon/proto/bodies.h"
@@ -26,8 +27,8 @@ void call_all(const BrokerLink& broker, std::int32_t code, std::vector<ServerCal
     (void)pool.try_post([&broker, &one, code] {
       try {
         one.response = broker.call_server(one.address, code);
-      } catch (const std::exception&) {
-        // Out of memory: it stays "not asked".
+      } catch (const std::exception& e) {
+        log_error("http", "a server was not asked address={} reason=\"{}\"", one.address, e.what());
       }
     });
   }
@@ -83,7 +84,7 @@ std::map<std::string, ClusterMember> ask_name_servers(const ApiCall& call) {
 
 }  // namespace
 
-ops::Result<> show_nodes(const ApiCall& call, bool of_any_group) {
+ops::Result<> show_nodes(const ApiCall& call) {
   // Other nodes are asked with the broker's account, so the user's must pass here first, and then at
   // the master of their group.
   TENON_TRY(const auto own_role, call.broker.call(proto::RequestCode::kGetRoleStatus));
@@ -97,7 +98,10 @@ ops::Result<> show_nodes(const ApiCall& call, bool of_any_group) {
   std::vector<ServerCall> calls;
   std::vector<ServerCall> not_asked;
   for (const auto& [address, member] : members) {
-    const bool may = of_any_group || !call.broker.account() || member.name == own_name ||
+    const auto missing = call.cluster.missing().find(member.name);
+    const bool denied =
+        missing != call.cluster.missing().end() && missing->second.code == Errc::kDenied;
+    const bool may = (!call.broker.account() && !denied) || member.name == own_name ||
                      (admitted.has_value() && admitted.value().contains(member.name));
     (may ? calls : not_asked)
         .push_back({address,

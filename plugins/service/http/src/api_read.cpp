@@ -180,7 +180,7 @@ std::span<const Endpoint> reading_endpoints() {
   static constexpr std::array kEndpoints{
       Endpoint{"session", show_session},
       Endpoint{"cluster/overview", show_overview, "broker"},
-      Endpoint{"cluster/nodes", [](const ApiCall& c) { return show_nodes(c, false); }},
+      Endpoint{"cluster/nodes", show_nodes},
       Endpoint{"cluster/plugins", list_plugins},
       Endpoint{"topics/list",
                [](const ApiCall& c) {

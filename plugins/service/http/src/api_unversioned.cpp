@@ -90,6 +90,13 @@ ops::Result<> own_overview(const ApiCall& call) {
   return ok();
 }
 
+/// The one call that looks beyond this broker, so the other groups judge the user too.
+ops::Result<> all_nodes(const ApiCall& call) {
+  UserTransport transport(call.broker, call.known, true);
+  ops::Cluster cluster(transport, call.known.list());
+  return show_nodes({call.broker, call.known, cluster, call.in, call.out});
+}
+
 ops::Result<> own_topics(const ApiCall& call) {
   TENON_TRY(const auto topics, ops::list_topics(call.cluster, {}));
   proto::JsonWriter& out = call.out.key("topics").begin_array();
@@ -299,21 +306,20 @@ ops::Result<> own_reset(const ApiCall& call) {
 }  // namespace
 
 std::span<const Endpoint> unversioned_endpoints() {
-  static constexpr std::array kEndpoints{
-      Endpoint{"session", show_session},
-      Endpoint{"overview", own_overview},
-      Endpoint{"cluster", [](const ApiCall& c) { return show_nodes(c, true); }},
-      Endpoint{"topics", own_topics},
-      Endpoint{"topic", own_topic},
-      Endpoint{"groups", own_groups},
-      Endpoint{"group", own_group},
-      Endpoint{"plugins", list_plugins},
-      Endpoint{"browse", own_browse},
-      Endpoint{"find-id", find_by_id},
-      Endpoint{"find-key", find_by_key},
-      Endpoint{"send", own_send, "", Effect::kWrites},
-      Endpoint{"resend", own_resend, "", Effect::kWrites},
-      Endpoint{"reset", own_reset, "", Effect::kWrites}};
+  static constexpr std::array kEndpoints{Endpoint{"session", show_session},
+                                         Endpoint{"overview", own_overview},
+                                         Endpoint{"cluster", all_nodes},
+                                         Endpoint{"topics", own_topics},
+                                         Endpoint{"topic", own_topic},
+                                         Endpoint{"groups", own_groups},
+                                         Endpoint{"group", own_group},
+                                         Endpoint{"plugins", list_plugins},
+                                         Endpoint{"browse", own_browse},
+                                         Endpoint{"find-id", find_by_id},
+                                         Endpoint{"find-key", find_by_key},
+                                         Endpoint{"send", own_send, "", Effect::kWrites},
+                                         Endpoint{"resend", own_resend, "", Effect::kWrites},
+                                         Endpoint{"reset", own_reset, "", Effect::kWrites}};
   return kEndpoints;
 }
 

@@ -2,6 +2,7 @@
 
 #include "tenon/base/similar.h"
 #include "tenon/base/text.h"
+#include "tenon/proto/json_check.h"
 
 #include <fmt/format.h>
 
@@ -16,6 +17,27 @@ Error must_be(std::string_view key, std::string_view what) {
 }
 
 }  // namespace
+
+Result<proto::JsonDocument> parse_arguments(std::string_view body) {
+  auto document = [body]() -> Result<proto::JsonDocument> {
+    // Decoding would also change the line ends inside of a string.
+    const bool as_it_is = body.starts_with('{') && body.find('\0') == std::string_view::npos;
+    TENON_TRY(const std::string text,
+              as_it_is ? Result<std::string>(std::string(body)) : decode_text(body));
+    if (!proto::is_utf8(text)) {
+      return Error{Errc::kInvalid, "it is not UTF-8"};
+    }
+    TENON_TRY(proto::check_unambiguous_json(text));
+    return proto::JsonDocument::parse(text);
+  }();
+  if (document.has_error()) {
+    return must_be("the body", "a JSON object: " + document.error().detail);
+  }
+  if (!document.value().root().is_object()) {
+    return must_be("the body", "a JSON object");
+  }
+  return document;
+}
 
 proto::JsonNode Arguments::operator[](std::string_view key) const {
   return object_[key].is_null() ? proto::JsonNode() : object_[key];

@@ -14,6 +14,12 @@
 
 namespace tenon::service_http {
 
+/// A time below this is probably in seconds, and would mean 1970.
+inline constexpr std::int64_t kEarliestMs = 100'000'000'000;
+
+/// A request's body, in any encoding of Unicode. @return a document whose root is an object
+Result<proto::JsonDocument> parse_arguments(std::string_view body);
+
 class Arguments {
  public:
   explicit Arguments(proto::JsonNode object)

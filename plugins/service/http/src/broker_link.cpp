@@ -170,18 +170,15 @@ Result<proto::Command> BrokerLink::call_name_server(std::int32_t code, Pairs fie
   return successful(submit({.code = code, .fields = std::move(fields)}, TENON_CHANNEL_NAMESRV, {}));
 }
 
-std::string BrokerLink::setting(std::string_view key) const {
+std::map<std::string, std::string> BrokerLink::settings() const {
   Reports reports;
   api_.settings(host_.ctx(), reports.sink());
   const auto all = reports.take();
+  std::map<std::string, std::string> found;
   for (std::size_t i = 0; all.has_value() && i < all.value().size(); ++i) {
-    for (const auto& [name, value] : all.value()[i]) {
-      if (name == key) {
-        return value;
-      }
-    }
+    found.insert(all.value()[i].begin(), all.value()[i].end());
   }
-  return {};
+  return found;
 }
 
 std::vector<std::string> BrokerLink::name_servers() const {

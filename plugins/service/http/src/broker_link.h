@@ -11,6 +11,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -55,8 +56,9 @@ class BrokerLink {
   /// For what does not come by a request: the account must be allowed this one, which tells as much.
   Result<> demand_right_to(std::int32_t code) const;
 
+  std::map<std::string, std::string> settings() const;
   /// "cluster" and "broker" are its names.
-  std::string setting(std::string_view key) const;
+  std::string setting(const std::string& key) const { return settings()[key]; }
   std::vector<std::string> name_servers() const;
   Result<> ready() const;
   Result<> metrics(std::uint32_t detail, const tenon_metric_sink& out) const;

@@ -4,14 +4,18 @@
 #include "site.h"
 
 #include "tenon/base/text.h"
+#include "tenon/feature/log_route.h"
 #include "tenon/plugin.hpp"
+#include "tenon/tls/settings.h"
 
 #include <fmt/format.h>
 
 #include <cstddef>
 #include <cstdint>
+#include <filesystem>
 #include <memory>
 #include <string>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -47,6 +51,24 @@ std::vector<std::string> read_hosts(const plugin::Config& config) {
   return hosts;
 }
 
+/// @return null if [tls] gives this port none
+std::shared_ptr<tls::ServerContext> https_context(const tls::ServerOptions& options) {
+  bool usable = options.mode != tls::Mode::kDisabled;
+  for (const auto& file : {options.certificate, options.key, options.client_ca}) {
+    // A pipe can be read once, and the port of the clients needs it.
+    std::error_code ignored;
+    usable = usable && !std::filesystem::is_other(file, ignored);
+  }
+  if (!usable) {
+    return nullptr;
+  }
+  auto context = tls::ServerContext::create(options);
+  if (context.has_error()) {
+    throw plugin::Failure(TENON_INVALID, context.error().detail + "; see [tls]");
+  }
+  return std::move(context).value();
+}
+
 class HttpService {
  public:
   static constexpr plugin::About kAbout{
@@ -69,6 +91,10 @@ class HttpService {
                   TENON_TYPE_BOOL,
                   "false",
                   "console and API may send messages and make changes"),
+      plugin::key("require_tls",
+                  TENON_TYPE_BOOL,
+                  "false",
+                  "console, API and protected metrics take only HTTPS, with the files of [tls]"),
       plugin::key("queue_metrics", TENON_TYPE_BOOL, "true", "export the lag of each queue"),
       plugin::key("protect_metrics",
                   TENON_TYPE_BOOL,
@@ -84,6 +110,7 @@ class HttpService {
             .writable = host.config().get("writable", false),
             .queue_metrics = host.config().get("queue_metrics", true),
             .protect_metrics = host.config().get("protect_metrics", false),
+            .require_tls = host.config().get("require_tls", false),
             .loopback = is_loopback(listen_.host),
             .hosts = read_hosts(host.config())},
         known_(host, api_),
@@ -93,7 +120,11 @@ class HttpService {
     }
     host.take(api_.broker, TENON_HOST_BROKER_IID);
     host.take(api_.channels, TENON_HOST_CHANNEL_IID);
+    feature::route_log_to(host_);
   }
+  HttpService(const HttpService&) = delete;
+  HttpService& operator=(const HttpService&) = delete;
+  ~HttpService() { feature::end_log_route(host_); }
 
   void activate() {
     if (!TENON_HAS(&api_.broker, tenon_host_broker, settings) ||
@@ -101,9 +132,16 @@ class HttpService {
       throw plugin::Failure(TENON_INCOMPATIBLE,
                             "it runs only as a [[service]] of a broker with plug-in ABI 1.3");
     }
-    auto server = HttpServer::listen(listen_.host, *listen_.port, site_);
+    const auto https =
+        https_context(tls::server_options_of(BrokerLink(host_, api_, {}).settings()));
+    if (options_.require_tls && https == nullptr) {
+      throw plugin::Failure(
+          TENON_INVALID,
+          "require_tls is set, but [tls] is disabled or names a pipe in place of a file");
+    }
+    auto server = HttpServer::listen(listen_.host, *listen_.port, https, site_);
     if (port_fallback_ && server.has_error() && server.error().code == Errc::kConflict) {
-      server = HttpServer::listen(listen_.host, 0, site_);
+      server = HttpServer::listen(listen_.host, 0, https, site_);
     }
     if (server.has_error()) {
       throw plugin::Failure(static_cast<tenon_status>(server.error().code),
@@ -111,8 +149,10 @@ class HttpService {
     }
     server_ = std::move(server).value();
     const bool v6 = listen_.host.find(':') != std::string::npos;
-    url_ =
-        fmt::format("http://{}:{}/", v6 ? "[" + listen_.host + "]" : listen_.host, server_->port());
+    url_ = fmt::format("{}://{}:{}/",
+                       options_.require_tls ? "https" : "http",
+                       v6 ? "[" + listen_.host + "]" : listen_.host,
+                       server_->port());
     host_.info("serving HTTP", {{"url", url_}, {"console", console_mode()}});
     warn_if_open();
     if (options_.console) {
@@ -143,8 +183,15 @@ class HttpService {
   void warn_if_open() const {
     std::uint32_t controls = 0;
     plugin::ErrorText error;
-    if (api_.broker.controls_access(host_.ctx(), &controls, error.raw()) != TENON_OK ||
-        controls != 0) {
+    if (api_.broker.controls_access(host_.ctx(), &controls, error.raw()) != TENON_OK) {
+      return;
+    }
+    if (controls != 0) {
+      if ((options_.console || options_.protect_metrics) && !options_.loopback &&
+          !options_.require_tls) {
+        host_.warn("this port takes passwords in the clear; set require_tls = true",
+                   {{"url", url_}});
+      }
       return;
     }
     if (options_.console && !options_.loopback) {

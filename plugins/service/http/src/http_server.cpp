@@ -1,5 +1,8 @@
 #include "http_server.h"
 
+#include "client_stream.h"
+
+#include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
 #include "tenon/service/client_address.h"
 
@@ -8,7 +11,7 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/beast/http/basic_parser.hpp>
-#include <boost/beast/http/string_body.hpp>
+#include <boost/beast/http/message.hpp>
 #include <boost/beast/http/write.hpp>
 #include <fmt/format.h>
 
@@ -19,6 +22,7 @@
 #include <cstddef>
 #include <exception>
 #include <list>
+#include <sstream>
 #include <thread>
 #include <utility>
 
@@ -58,6 +62,7 @@ auto guarded(const Respond& respond) -> decltype(respond()) {
   try {
     return respond();
   } catch (const std::exception& e) {
+    log_error("http", "a request failed reason=\"{}\"", e.what());
     return plain(500, e.what());
   }
 }
@@ -92,16 +97,23 @@ class RequestParser final : public http::basic_parser<true> {
   }
   std::size_t held_bytes() const noexcept { return header_bytes_ + request.body.capacity(); }
 
+  /// True once, if the client holds back the body until it is asked for it.
+  bool take_expectation() noexcept { return is_header_done() && std::exchange(expects_, false); }
+
   HttpRequest request{};
 
  private:
   using Text = boost::beast::string_view;
 
-  void on_request_impl(http::verb, Text method, Text target, int, error_code&) override {
+  void on_request_impl(http::verb, Text method, Text target, int version, error_code&) override {
+    may_expect_ = version >= 11;
     request.method = std::string(method);
     request.path = std::string(target.substr(0, target.find('?')));
   }
   void on_field_impl(http::field name, Text, Text value, error_code&) override {
+    if (name == http::field::expect && may_expect_ && !is_header_done()) {
+      expects_ = boost::beast::iequals(value, "100-continue");
+    }
     std::string* const kept = name == http::field::host            ? &request.host
                               : name == http::field::origin        ? &request.origin
                               : name == http::field::authorization ? &request.authorization
@@ -125,15 +137,19 @@ class RequestParser final : public http::basic_parser<true> {
   void on_finish_impl(error_code&) override {}
 
   std::size_t header_bytes_ = 0;
+  bool may_expect_ = false;
+  bool expects_ = false;
 };
 
 class Session;
 
 /// What the sessions of a server have in common. Thread: the I/O thread, unless said otherwise.
 struct Shared {
-  explicit Shared(HttpHandler& http_handler)
-      : handler(http_handler) {}
+  Shared(std::shared_ptr<tls::ServerContext> context, HttpHandler& http_handler)
+      : https(std::move(context)),
+        handler(http_handler) {}
 
+  const std::shared_ptr<tls::ServerContext> https;  ///< may be null
   HttpHandler& handler;
   std::list<Session*> sessions{};  ///< the one that has waited longest for a request first
   std::size_t received_bytes = 0;
@@ -148,7 +164,7 @@ class Session : public std::enable_shared_from_this<Session> {
  public:
   Session(Shared& shared, Tcp::socket socket)
       : shared_(shared),
-        socket_(std::move(socket)),
+        stream_(std::move(socket)),
         timer_(shared.io),
         place_(shared.sessions.insert(shared.sessions.end(), this)) {}
   ~Session() {
@@ -159,13 +175,33 @@ class Session : public std::enable_shared_from_this<Session> {
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
 
-  bool reading() const noexcept { return reading_ && socket_.is_open(); }
+  bool reading() const noexcept { return reading_ && stream_.is_open(); }
   void close() {
     error_code ignored;
-    socket_.close(ignored);
+    stream_.socket().close(ignored);
     if (reading_) {
       forget_input();
     }
+  }
+
+  void start() {
+    if (shared_.https == nullptr) {
+      read();
+      return;
+    }
+    reading_ = true;
+    close_after(kTransferTimeout);
+    stream_.detect(*shared_.https, [self = shared_from_this()] { self->on_first_byte(); });
+  }
+
+ private:
+  void on_first_byte() {
+    if (!stream_.has_tls()) {
+      read();
+      return;
+    }
+    close_after(std::chrono::milliseconds(shared_.https->options().handshake_timeout_ms));
+    stream_.handshake([self = shared_from_this()] { self->read(); });
   }
 
   void read() {
@@ -176,8 +212,7 @@ class Session : public std::enable_shared_from_this<Session> {
     parse();
   }
 
- private:
-  void close_after(std::chrono::seconds timeout) {
+  void close_after(std::chrono::milliseconds timeout) {
     timer_.expires_after(timeout);
     timer_.async_wait([weak = weak_from_this()](error_code cancelled) {
       if (const auto self = weak.lock(); self != nullptr && !cancelled) {
@@ -187,13 +222,10 @@ class Session : public std::enable_shared_from_this<Session> {
   }
 
   void receive() {
-    socket_.async_read_some(asio::buffer(piece_),
-                            [self = shared_from_this()](error_code error, std::size_t bytes) {
-                              if (!error && self->socket_.is_open()) {
-                                self->input_.append(self->piece_.data(), bytes);
-                                self->parse();
-                              }
-                            });
+    stream_.read_some(piece_, [self = shared_from_this()](std::size_t bytes) {
+      self->input_.append(self->piece_.data(), bytes);
+      self->parse();
+    });
   }
 
   void parse() {
@@ -204,11 +236,14 @@ class Session : public std::enable_shared_from_this<Session> {
     } else if (error == http::error::header_limit) {
       reject(431, "the request's header is larger than 32 KiB");
     } else if (error) {
-      reject(400, "this port speaks HTTP/1.1 without TLS: " + error.message());
+      reject(400, "this port speaks HTTP/1.1: " + error.message());
     } else if (!make_room_to_receive()) {
       reject(503, "too many large requests are waiting; try again");
     } else if (parser_->is_done()) {
       dispatch(take_request());
+    } else if (parser_->take_expectation()) {
+      stream_.write(
+          "HTTP/1.1 100 Continue\r\n\r\n", {}, [self = shared_from_this()] { self->receive(); });
     } else {
       receive();
     }
@@ -266,7 +301,8 @@ class Session : public std::enable_shared_from_this<Session> {
       request.method = "GET";
     }
     error_code ignored;
-    request.client = service::client_address(socket_.remote_endpoint(ignored).address());
+    request.client = service::client_address(stream_.socket().remote_endpoint(ignored).address());
+    request.https = stream_.has_tls();
     return request;
   }
 
@@ -298,59 +334,58 @@ class Session : public std::enable_shared_from_this<Session> {
 
   void write(HttpResponse response) {
     hold(input_.capacity());
-    response_ = {};
-    response_.result(response.status);
-    response_.set(http::field::content_type, response.content_type);
+    http::response_header<> header;
+    header.result(response.status);
+    header.set(http::field::content_type, response.content_type);
     for (const auto& [name, value] : response.headers) {
-      response_.set(name, value);
+      header.set(name, value);
     }
-    response_.keep_alive(keep_alive_);
-    response_.content_length(response.body.size());
+    if (!keep_alive_) {
+      header.set(http::field::connection, "close");
+    }
+    header.set(http::field::content_length, std::to_string(response.body.size()));
+    std::ostringstream text;
+    text << header;
+    head_ = text.str();
     if (!head_only_) {
-      response_.body() = std::move(response.body);
+      body_ = std::move(response.body);
     }
-    unsent_bytes_ = response_.body().size();
+    unsent_bytes_ = body_.size();
     shared_.unsent_bytes += unsent_bytes_;
     write_began_ = std::chrono::steady_clock::now();
     close_after(kTransferTimeout);
-    http::async_write(
-        socket_, response_, [self = shared_from_this()](error_code error, std::size_t) {
-          self->on_written(error);
-        });
+    stream_.write(head_, body_, [self = shared_from_this()] { self->on_written(); });
   }
 
-  void on_written(error_code error) {
+  void on_written() {
     shared_.unsent_bytes -= std::exchange(unsent_bytes_, 0);
-    std::string().swap(response_.body());
-    if (!error && keep_alive_) {
+    std::string().swap(body_);
+    if (keep_alive_) {
       read();
-    } else if (!error) {
-      socket_.shutdown(Tcp::socket::shutdown_send, error);
-      close_after(kLingerTimeout);
-      reading_ = true;
-      drain();
+      return;
     }
+    error_code ignored;
+    stream_.socket().shutdown(Tcp::socket::shutdown_send, ignored);
+    close_after(kLingerTimeout);
+    reading_ = true;
+    drain();
   }
 
   /// Closing with unread input resets the connection, and the client would lose the response.
   void drain() {
-    socket_.async_read_some(asio::buffer(piece_),
-                            [self = shared_from_this()](error_code error, std::size_t) {
-                              if (!error) {
-                                self->drain();
-                              }
-                            });
+    stream_.read_some(piece_, [self = shared_from_this()](std::size_t) { self->drain(); });
   }
 
   Shared& shared_;
-  Tcp::socket socket_;
+  ClientStream stream_;
   asio::steady_timer timer_;
   std::list<Session*>::iterator place_;
   std::array<char, 4096> piece_{};
   std::string input_{};  ///< received and not parsed yet
   std::optional<RequestParser> parser_{};
   std::size_t held_bytes_ = 0;  ///< counted in received_bytes
-  http::response<http::string_body> response_{};
+  std::string head_{};          ///< of the response, like the next
+  std::string body_{};
   std::size_t unsent_bytes_ = 0;
   std::chrono::steady_clock::time_point write_began_{};
   bool reading_ = false;
@@ -360,8 +395,8 @@ class Session : public std::enable_shared_from_this<Session> {
 
 class BeastServer final : public HttpServer {
  public:
-  explicit BeastServer(HttpHandler& handler)
-      : shared_(handler) {}
+  BeastServer(std::shared_ptr<tls::ServerContext> context, HttpHandler& handler)
+      : shared_(std::move(context), handler) {}
   ~BeastServer() override {
     shared_.stopping = true;
     shared_.io.stop();
@@ -389,8 +424,8 @@ class BeastServer final : public HttpServer {
     while (!shared_.io.stopped()) {
       try {
         shared_.io.run();
-      } catch (const std::exception&) {
-        // Out of memory: the connection at work is gone, the others go on.
+      } catch (const std::exception& e) {
+        log_error("http", "a connection is dropped reason=\"{}\"", e.what());
       }
     }
   }
@@ -405,7 +440,7 @@ class BeastServer final : public HttpServer {
       accept();
       if (make_room()) {
         socket.set_option(Tcp::no_delay(true), error);
-        std::make_shared<Session>(shared_, std::move(socket))->read();
+        std::make_shared<Session>(shared_, std::move(socket))->start();
       }
     });
   }
@@ -434,8 +469,9 @@ class BeastServer final : public HttpServer {
 
 Result<std::unique_ptr<HttpServer>> HttpServer::listen(const std::string& ip,
                                                        std::uint16_t port,
+                                                       std::shared_ptr<tls::ServerContext> context,
                                                        HttpHandler& handler) {
-  auto server = std::make_unique<BeastServer>(handler);
+  auto server = std::make_unique<BeastServer>(std::move(context), handler);
   if (const error_code error = server->open(ip, port)) {
     return Error{error == asio::error::address_in_use ? Errc::kConflict : Errc::kIo,
                  fmt::format("cannot listen on port {} of {}: {}", port, ip, error.message())};

@@ -3,6 +3,7 @@
 
 #include "tenon/abi/types.h"
 #include "tenon/base/result.h"
+#include "tenon/tls/context.h"
 
 #include <cstdint>
 #include <memory>
@@ -23,6 +24,7 @@ struct HttpRequest {
   std::string content_type{};
   std::string body{};
   tenon_addr client{};
+  bool https = false;
 };
 
 struct HttpResponse {
@@ -44,9 +46,11 @@ class HttpHandler {
 /// Serves from listen() to the destructor, which waits for running handlers.
 class HttpServer {
  public:
-  /// @param ip  numeric. @param port  0 = any. @return kConflict if the port is taken
+  /// @param ip  numeric. @param port  0 = any. @param context  null: no HTTPS
+  /// @return kConflict if the port is taken
   static Result<std::unique_ptr<HttpServer>> listen(const std::string& ip,
                                                     std::uint16_t port,
+                                                    std::shared_ptr<tls::ServerContext> context,
                                                     HttpHandler& handler);
   virtual ~HttpServer() = default;
   virtual std::uint16_t port() const noexcept = 0;

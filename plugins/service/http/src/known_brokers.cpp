@@ -1,5 +1,6 @@
 #include "known_brokers.h"
 
+#include "tenon/base/log.h"
 #include "tenon/base/name_servers.h"
 #include "tenon/base/worker_pool.h"
 #include "tenon/proto/registration.h"
@@ -30,8 +31,8 @@ void KnownBrokers::start() {
       lock.unlock();
       try {
         look();
-      } catch (const std::exception&) {
-        // Out of memory: the next look may succeed.
+      } catch (const std::exception& e) {
+        log_error("http", "the name servers were not asked reason=\"{}\"", e.what());
       }
       lock.lock();
     }
@@ -157,12 +158,12 @@ ops::Result<std::optional<proto::TopicRoute>> UserTransport::route(const std::st
   return found;
 }
 
-ops::Result<> UserTransport::delete_route(const std::string& topic) {
+ops::Result<> UserTransport::delete_route(const proto::KvTable& fields) {
   const std::vector<std::string> names = link_.name_servers();
   ops::Result<> result = ok();
   for (const std::string& address : each_name_server(names, std::chrono::seconds(2))) {
-    const auto deleted =
-        link_.call_server(address, proto::RequestCode::kDeleteTopicInNamesrv, {{"topic", topic}});
+    const auto deleted = link_.call_server(
+        address, proto::RequestCode::kDeleteTopicInNamesrv, {fields.begin(), fields.end()});
     if (deleted.has_error()) {
       result =
           Error{deleted.error().code,

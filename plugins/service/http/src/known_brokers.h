@@ -70,8 +70,8 @@ class UserTransport final : public ops::Transport {
 
   ops::Result<proto::Command> call(const ops::Broker& broker, proto::Command request) override;
   ops::Result<std::optional<proto::TopicRoute>> route(const std::string& topic) override;
-  /// With this broker's account: only a deletion that the brokers have allowed the user gets here.
-  ops::Result<> delete_route(const std::string& topic) override;
+  /// With this broker's account: the fields name only brokers that have let the user delete it.
+  ops::Result<> delete_route(const proto::KvTable& fields) override;
 
  private:
   const BrokerLink& link_;

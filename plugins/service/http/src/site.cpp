@@ -40,6 +40,23 @@ const Endpoint* find_endpoint(std::string_view name) {
   return nullptr;
 }
 
+/// What was meant to limit a change is never dropped.
+Result<> check_arguments(const Endpoint& endpoint, const Arguments& in, bool versioned) {
+  if (!versioned) {
+    if (endpoint.effect != Effect::kReads && in["dry_run"].present()) {
+      return Error{Errc::kInvalid, "dry_run works only below /api/v1/"};
+    }
+    return ok();
+  }
+  const bool planned = endpoint.effect == Effect::kPlanned;
+  TENON_TRY(in.check_members(
+      fmt::format("{} {}", endpoint.members, planned ? "dry_run allow_missing" : "")));
+  if (planned && in["broker"].text() == "") {
+    return Error{Errc::kInvalid, "broker is empty; leave it out to mean all"};
+  }
+  return ok();
+}
+
 HttpResponse text_response(unsigned status, std::string_view text) {
   return {.status = status, .body = fmt::format("{}\n", text)};
 }
@@ -84,6 +101,18 @@ HttpResponse as_json_error(HttpResponse response) {
   out.begin_object().member("error", trim_blanks(text)).end_object();
   response.content_type = "application/json";
   return response;
+}
+
+/// Only a browser is led on. A script that followed would keep sending its password in the clear.
+HttpResponse demand_https(const HttpRequest& request) {
+  HttpResponse response =
+      text_response(403, "this needs TLS (require_tls); use https:// with the same port");
+  if (request.path == "/") {
+    response.status = 307;
+    response.headers.emplace_back("Location", fmt::format("https://{}/", request.host));
+  }
+  const bool as_json = request.path.starts_with(fmt::format("{}{}", kApiPrefix, kVersionPrefix));
+  return as_json ? as_json_error(std::move(response)) : response;
 }
 
 HttpResponse asset_response(const Asset& asset) {
@@ -142,6 +171,9 @@ HttpResponse Site::route(const HttpRequest& request) const {
     return text_response(403,
                          "requests from other origins are not allowed; a proxy must pass on the "
                          "Host header unchanged");
+  }
+  if (options_.require_tls && !request.https && (!scrape || options_.protect_metrics)) {
+    return demand_https(request);
   }
   if (scrape) {
     return request.method == "GET" ? or_error(metrics(request)) : only_method("GET");
@@ -205,24 +237,15 @@ Result<HttpResponse> Site::api(const HttpRequest& request, std::string_view name
   if (endpoint->effect != Effect::kReads && !options_.writable) {
     return text_response(403, "the console is read-only; set writable = true in its options");
   }
-  const auto arguments = proto::JsonDocument::parse(request.body);
-  if (arguments.has_error() || !arguments.value().root().is_object()) {
-    return text_response(400, "the body must be a JSON object");
-  }
-  return run(
-      *endpoint, broker, Arguments(arguments.value().root()), name.starts_with(kVersionPrefix));
+  TENON_TRY(const proto::JsonDocument arguments, parse_arguments(request.body));
+  return run(*endpoint, broker, Arguments(arguments.root()), name.starts_with(kVersionPrefix));
 }
 
 Result<HttpResponse> Site::run(const Endpoint& endpoint,
                                const BrokerLink& broker,
                                Arguments in,
                                bool versioned) const {
-  if (versioned) {
-    TENON_TRY(in.check_members(
-        fmt::format("{} {}",
-                    endpoint.members,
-                    endpoint.effect == Effect::kPlanned ? "dry_run allow_missing" : "")));
-  }
+  TENON_TRY(check_arguments(endpoint, in, versioned));
   UserTransport transport(broker, known_, versioned);
   ops::Cluster cluster(
       transport, versioned ? known_.list() : std::vector<ops::Broker>{{broker.setting("broker")}});

@@ -19,6 +19,7 @@ struct SiteOptions {
   bool writable = false;
   bool queue_metrics = true;
   bool protect_metrics = false;
+  bool require_tls = false;
   bool loopback = true;              ///< the port is not reachable from other machines
   std::vector<std::string> hosts{};  ///< in lower case
 };

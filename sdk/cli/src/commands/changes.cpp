@@ -53,6 +53,12 @@ void add_consent(CLI::App& command, Consent& consent) {
   command.add_flag("--ask", consent.ask, "Show that, and ask first")->excludes(dry_run);
 }
 
+void add_scope(CLI::App& command, const char* flag, std::string& name, const char* help) {
+  command.add_option(flag, name, help)->check([](const std::string& text) {
+    return std::string(text.empty() ? "it is empty; leave it out to mean all" : "");
+  });
+}
+
 void add_consent_by_default(CLI::App& command, Consent& consent) {
   command.add_flag("--dry-run", consent.dry_run, kDryRunHelp);
   command.add_flag("--yes,-y", consent.yes, "Do not ask, as it does at a terminal");

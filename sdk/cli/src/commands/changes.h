@@ -33,4 +33,7 @@ std::optional<ops::Outcome> carry_out(const Context& context,
 /// Names each missing broker on standard error. @return kExitFailed if there is one
 int report_missing(const Context& context, const ops::Cluster& brokers);
 
+/// An option that limits a change. Its value must not be empty, as that of an unset variable is.
+void add_scope(CLI::App& command, const char* flag, std::string& name, const char* help);
+
 }  // namespace tenon::app

@@ -18,6 +18,7 @@ namespace {
 
 struct DlqCommand {
   std::string group{};
+  std::string cluster{};
   std::vector<std::string> ids{};
   bool all = false;
   bool with_resent = false;
@@ -27,15 +28,16 @@ struct DlqCommand {
 };
 
 /// Those that have dead letters of the group, or else all. Fails for an unknown group.
-ops::Cluster brokers_with_letters(Cluster& cluster, const std::string& group) {
+ops::Cluster brokers_with_letters(Cluster& cluster, const DlqCommand& o) {
+  const std::string& group = o.group;
   const std::string topic = ops::dead_letter_topic(group);
   if (cluster.find_route(topic)) {
-    return cluster.brokers_of_topic(topic);
+    return cluster.brokers_of_topic(topic, o.cluster);
   }
   if (!cluster.find_route("%RETRY%" + group) && cluster.admin().progress(group).value().empty()) {
     fail(sdk::Errc::kNotFound, fmt::format("group {} has never consumed anything", group));
   }
-  return cluster.brokers();
+  return cluster.brokers(o.cluster.empty() ? "" : cluster.choose(o.cluster));
 }
 
 int list_dlq_groups(const Context& context, Cluster& cluster) {
@@ -67,7 +69,7 @@ int list_dlq(const Context& context, const DlqCommand& o) {
   if (o.group.empty()) {
     return list_dlq_groups(context, cluster);
   }
-  ops::Cluster brokers = brokers_with_letters(cluster, o.group);
+  ops::Cluster brokers = brokers_with_letters(cluster, o);
   const auto queues = must(ops::dead_letter_queues(brokers, o.group));
   std::vector<ops::QueueRange> ranges;
   for (const ops::DeadLetterQueue& queue : queues) {
@@ -102,7 +104,7 @@ int change_letters(const Context& context, const DlqCommand& o, ops::LetterState
   const bool resends = to == ops::LetterState::kResent;
   const std::string_view done = ops::to_string(to);
   Cluster cluster(connect(context).value(), context.access);
-  ops::Cluster brokers = brokers_with_letters(cluster, o.group);
+  ops::Cluster brokers = brokers_with_letters(cluster, o);
   ops::LetterChange change{.group = o.group,
                            .to = to,
                            .again = resends && !o.record,
@@ -139,6 +141,7 @@ CLI::App* add_letter_change(CLI::App& dlq, const char* name, const char* help, D
   one->add_option("GROUP", o.group, "Consumer group")->required();
   one->add_flag("--all", o.all, "All that are neither resent nor discarded");
   one->add_option("--id", o.ids, "The message with this id; may be repeated");
+  add_scope(*one, "--cluster", o.cluster, "Only in this cluster");
   return one;
 }
 

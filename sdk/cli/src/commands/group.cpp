@@ -214,7 +214,7 @@ int move_group(const Context& context,
                const Consent& consent,
                ops::Result<ops::Plan> (*plan)(ops::Cluster&, const ops::OffsetChange&)) {
   Cluster cluster(connect(context).value(), context.access);
-  ops::Cluster brokers = cluster.brokers_of_topic(o.move.topic);
+  ops::Cluster brokers = cluster.brokers_of_topic(o.move.topic, o.cluster);
   must(brokers.narrow(o.broker));
   ops::OffsetChange change = o.move;
   change.group = o.name;
@@ -270,7 +270,8 @@ void add_switch(CLI::App& command,
 /// @return --queue
 CLI::Option* add_queue_options(CLI::App& command, GroupOptions& o) {
   command.add_option("--topic", o.move.topic, "Topic")->required();
-  command.add_option("--broker-name", o.broker, "Only on this broker");
+  add_scope(command, "--cluster", o.cluster, "Only in this cluster");
+  add_scope(command, "--broker-name", o.broker, "Only on this broker");
   return command.add_option("--queue,-q", o.move.queue, "Only this queue")
       ->check(CLI::Range(0, INT32_MAX));
 }

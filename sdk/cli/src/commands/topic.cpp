@@ -46,8 +46,10 @@ int create_topic(const Context& context, const TopicOptions& o) {
 
 int remove_topic(const Context& context, const TopicOptions& o) {
   Cluster cluster(connect(context).value(), context.access);
-  ops::Cluster brokers = cluster.brokers(cluster.choose(o.cluster));
-  if (!carry_out(context, o.consent, brokers, must(ops::plan_topic_deletion(brokers, o.name)))) {
+  const std::string cluster_name = cluster.choose(o.cluster);
+  ops::Cluster brokers = cluster.brokers(cluster_name);
+  const ops::Plan plan = must(ops::plan_topic_deletion(brokers, cluster_name, o.name));
+  if (!carry_out(context, o.consent, brokers, plan)) {
     return kExitOk;
   }
   return print_line(context.json

@@ -88,8 +88,12 @@ ops::Cluster Cluster::brokers(const std::string& cluster) {
   return among(admin_.brokers().value(), cluster);
 }
 
-ops::Cluster Cluster::brokers_of_topic(const std::string& topic) {
-  return among(admin_.route(topic).value().brokers, {});
+ops::Cluster Cluster::brokers_of_topic(const std::string& topic, const std::string& cluster) {
+  ops::Cluster found = among(admin_.route(topic).value().brokers, cluster);
+  if (found.brokers().empty() && !cluster.empty()) {
+    fail(sdk::Errc::kNotFound, fmt::format("cluster {} has no topic {}", choose(cluster), topic));
+  }
+  return found;
 }
 
 ops::Cluster Cluster::among(const std::vector<sdk::BrokerInfo>& brokers,
@@ -133,11 +137,11 @@ ops::Result<std::optional<proto::TopicRoute>> Cluster::route(const std::string& 
   return found;
 }
 
-ops::Result<> Cluster::delete_route(const std::string& topic) {
+ops::Result<> Cluster::delete_route(const proto::KvTable& fields) {
   const std::vector<std::string> names = split_name_servers(access_.namesrv);
   for (const std::string& address : each_name_server(names, BrokerLink::kTimeout)) {
     const auto response = link_.exchange(
-        address, proto::RequestCode::kDeleteTopicInNamesrv, {{"topic", topic}}, {}, kAdminTimeout);
+        address, proto::RequestCode::kDeleteTopicInNamesrv, fields, {}, kAdminTimeout);
     if (response.has_error()) {
       return ops::Failure(response.error(), address);
     }

@@ -50,13 +50,13 @@ class Cluster final : private ops::Transport {
   // The results must not outlive this object.
   /// @param cluster  empty: of all clusters
   ops::Cluster brokers(const std::string& cluster = {});
-  ops::Cluster brokers_of_topic(const std::string& topic);
+  ops::Cluster brokers_of_topic(const std::string& topic, const std::string& cluster = {});
 
  private:
   ops::Cluster among(const std::vector<sdk::BrokerInfo>& brokers, const std::string& cluster);
   ops::Result<proto::Command> call(const ops::Broker& broker, proto::Command request) override;
   ops::Result<std::optional<proto::TopicRoute>> route(const std::string& topic) override;
-  ops::Result<> delete_route(const std::string& topic) override;
+  ops::Result<> delete_route(const proto::KvTable& fields) override;
 
   const Access access_;
   sdk::Client client_;

@@ -60,8 +60,11 @@ struct TopicPlan : Plan {
 };
 /// Creates the topic where it is missing, and waits for its route.
 Result<TopicPlan> plan_topic(Cluster& cluster, const std::string& topic, const TopicChange& change);
+/// Missing brokers and other clusters stay in its route.
 /// @return kNotFound if neither a broker nor the name server knows it
-Result<Plan> plan_topic_deletion(Cluster& cluster, const std::string& topic);
+Result<Plan> plan_topic_deletion(Cluster& cluster,
+                                 const std::string& cluster_name,
+                                 const std::string& topic);
 
 struct GroupChange {
   std::optional<std::int32_t> retry_max{};

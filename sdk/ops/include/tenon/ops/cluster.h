@@ -50,8 +50,8 @@ class Transport {
   virtual Result<proto::Command> call(const Broker& broker, proto::Command request) = 0;
   /// nullopt if the name servers do not know the topic. @return kUnsupported if there is none
   virtual Result<std::optional<proto::TopicRoute>> route(const std::string& topic) = 0;
-  /// At every name server.
-  virtual Result<> delete_route(const std::string& topic) = 0;
+  /// Sends DELETE_TOPIC_IN_NAMESRV with these fields to every name server.
+  virtual Result<> delete_route(const proto::KvTable& fields) = 0;
 };
 
 struct Request {
