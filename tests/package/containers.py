@@ -200,6 +200,13 @@ def values(_):
                             ([*outside, *two, "outside.type=LoadBalancer"], "port 30911 of h, which is taken")):
         result = render(*settings)
         assert result.returncode != 0 and words in result.stderr, (settings, result.stderr)
+    for empty in ("cluster=", "clusterDomain=", *(f"{key}=null" for key in (
+            "cluster", "clusterDomain", "console", "console.enabled", "image.repository", "namesrv.replicas", "broker.replicas", "broker.storage.size", "outside.type"))):
+        result = render(empty)
+        assert result.returncode != 0 and "schema" in result.stderr and re.split("[.=]", empty)[-2] in result.stderr, (empty, result.stderr)
+    assert render("broker.podAnnotations=null").returncode == 0
+    assert "needs tls.secretName" in render("console.requireTls=true").stderr and "require_tls" not in render("tls.secretName=a").stdout
+    assert re.search(r'require_tls = true\s+options.hosts = \["t-broker-a-0[-.a-z]*",', render("console.requireTls=true", "tls.secretName=a").stdout)
     assert '"[::1]:30911"' in render(*outside, *two, "outside.type=LoadBalancer", "groups[1].outsideHost=[::1]").stdout
     assert render("metrics.podMonitor=true", "metrics.labels.release=p").stdout.count("kind: PodMonitor") == 2
 

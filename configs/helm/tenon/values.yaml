@@ -55,6 +55,8 @@ grpc:
 # The console shares port 5557 with metrics and probes. It is read-only.
 console:
   enabled: true
+  # Console and API take only HTTPS, also under the names of the pods. Needs tls.
+  requireTls: false
 
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. With it, the ports of clients and of Raft take only TLS.

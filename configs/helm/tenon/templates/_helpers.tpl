@@ -113,7 +113,7 @@ spec:
     metadata:
       labels:
         {{- include "tenon.selector" . | nindent 8 }}
-      annotations: {{ merge (dict "checksum/config" (sha256sum .config)) .values.podAnnotations | toJson }}
+      annotations: {{ merge (dict "checksum/config" (sha256sum .config)) (.values.podAnnotations | default dict) | toJson }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

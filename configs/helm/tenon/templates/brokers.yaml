@@ -40,6 +40,10 @@ options.file = "/var/lib/tenon/plain_acl.yml"
 plugin = "tenon.service.http"
 options.listen = "0.0.0.0:5557"
 options.console = {{ $all.console.enabled }}
+{{- if $all.console.requireTls }}
+options.require_tls = true
+options.hosts = {{ toJson $peers | replace ":10912" "" }}
+{{- end }}
 {{- if $all.grpc.enabled }}
 [[service]]
 plugin = "tenon.service.grpc"
@@ -49,6 +53,9 @@ options.listen = "0.0.0.0:8081"
 
 {{- if and .Values.accounts.secretName (not .Values.tls.secretName) }}
 {{- fail "accounts.secretName needs tls.secretName: without TLS, the Raft port would admit anybody" }}
+{{- end }}
+{{- if and .Values.console.requireTls (not .Values.tls.secretName) }}
+{{- fail "console.requireTls needs tls.secretName" }}
 {{- end }}
 {{- $taken := list "namesrv" "grpc" }}
 {{- $outside := .Values.outside }}
