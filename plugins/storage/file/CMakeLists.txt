@@ -11,6 +11,7 @@ tenon_library(store_file LAYER 5
     src/io.cpp
     src/key_index.cpp
     src/layout.cpp
+    src/lost_segments.cpp
     src/mapped_file.cpp
     src/markers.cpp
     src/options.cpp

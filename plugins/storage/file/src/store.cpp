@@ -54,6 +54,13 @@ void Store::activate() {
     flusher_ = std::thread([this] { run_flusher(); });
     helper_ = std::thread([this] { run_helper(); });
     start_scrubber();
+    // A segment that was lost is fetched before somebody needs it.
+    for (std::uint64_t at = log_.min(); at + log_.file_bytes() <= log_.end();
+         at += log_.file_bytes()) {
+      if (const FilePin file = log_.files().pin(at); file && is_hole_from(file->fd(), 0)) {
+        scrubber_.revisit(at);
+      }
+    }
   } catch (...) {
     deactivate();
     throw plugin::Failure(TENON_NOMEM, "the store's threads cannot be started");

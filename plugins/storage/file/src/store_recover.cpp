@@ -1,5 +1,6 @@
 // Opening a folder: what is in it, where the log ends, what the queues lack (spec: store §13, §25).
 #include "log_tail.h"
+#include "lost_segments.h"
 #include "store.h"
 
 #include "tenon/base/endian.h"
@@ -103,6 +104,9 @@ Result<> Store::open_folder(Layout& layout) {
   TENON_TRY(lock_.lock(options_.root, false));
   if (const auto checkpoint = load_checkpoint(options_.root)) {  // else open_files() says why
     read_manifest(checkpoint.value());
+  }
+  if (replica_.load()) {
+    TENON_TRY(replace_lost_segments(options_, host_));
   }
   TENON_TRY(layout, scan_layout(options_, proof_.manifest ? &*proof_.manifest : nullptr));
   if (::access(options_.root.c_str(), F_OK) != 0) {

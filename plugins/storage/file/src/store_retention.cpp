@@ -105,6 +105,12 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
     }
     // Trap: the minimum moves first, so that no new reader starts in a file that goes.
     log_.set_min(base + log_.file_bytes());
+    // Checksums that outlive their segment would say that it was lost. Room matters more than that.
+    integrity_.sums().remove_below(log_.min());
+    if (const auto synced = sync_directory(options_.root + "/checksums");
+        !synced && synced.error().os_errno != ENOENT) {
+      host_.log(LogLevel::kWarn, "deleted checksums may come back: {}", synced.error().detail);
+    }
     if (!log_.files().remove_first()) {
       host_.log(LogLevel::kWarn,
                 "log file cannot be deleted, trying again: {}",
