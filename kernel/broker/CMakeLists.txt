@@ -119,6 +119,7 @@ tenon_library(broker LAYER 4
     src/requests/master_link.cpp
     src/requests/relayed_clients.cpp
     src/admin/admin_log_range.cpp
+    src/role/group_survey.cpp
     src/role/log_repair.cpp
     src/role/routed_members.cpp
     src/requests/pull_check.cpp

@@ -26,7 +26,7 @@ import released_features  # noqa: E402
 from audit import Producer, audit  # noqa: E402
 from harness import case, cluster, remoting, wait_for  # noqa: E402
 from lib import popping  # noqa: E402
-from pair import GROUP, MODES, PATIENT, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, succeeds, wait_tables  # noqa: E402
+from pair import GROUP, MODES, PATIENT, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, inject_faults, succeeds, wait_tables  # noqa: E402
 from raft_group import Group, Node, raft  # noqa: E402
 from released_store import ALL_GROUPS, CHECK_TRANSACTION, COMMIT, PRODUCERS, UPDATE_GROUP, bodies, end_transaction, ok, unpack  # noqa: E402
 
@@ -378,6 +378,22 @@ def upgrade_requiring_raft(ctx):
     group.verify()
 
 
+def upgrade_short_of_room(ctx, release):
+    """An upgraded node that is short of room deletes nothing until the nodes of the release are short too."""
+    group = new_group(ctx, release_bin(release))
+    group[3].bin = None
+    group[3].config["retention"].update(round_ms=100, clean_forcibly=True, disk_force_pct=85)
+    switch = {i: inject_faults(node) for i, node in group.nodes.items()}
+    group.form().fill(40, 20000)
+    group.settle()
+    switch[3]("disk-full")
+    wait_for("it names a node with room", lambda: 'has room"' in group[3].output())
+    assert group[3].status()["log"]["min"] == 0
+    for i in (1, 2):
+        switch[i]("disk-full")
+    wait_for("it cleans by force", lambda: group[3].status()["log"]["min"] > 0)
+
+
 def add_case(release, name, function, **arguments):
     bound = functools.update_wrapper(functools.partial(function, release=release, **arguments), function)
     case(f"{release}/{name}", full=name.startswith("upgrade/"))(bound)
@@ -388,6 +404,7 @@ for each in COMMITS:
     add_case(each, "recorded/without-the-last-leader", recorded_without_leader)
     if each != FIRST:
         add_case(each, "recorded/wire", recorded_wire)
+        add_case(each, "upgrade/short-of-room", upgrade_short_of_room)
     add_case(each, "upgrade/raft", upgrade_raft)
     for kind in MODES:
         add_case(each, f"upgrade/{kind}", upgrade_pair, mode=kind)

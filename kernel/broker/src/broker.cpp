@@ -7,6 +7,7 @@
 #include "log/offset_check.h"
 #include "requests/router.h"
 #include "requests/services.h"
+#include "role/group_survey.h"
 #include "role/log_repair.h"
 #include "role/peer_client.h"
 #include "role/registrar.h"
@@ -226,6 +227,7 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
   persist_tables();
   TENON_TRY(role_->start(*registrar_, *rpc_, advertised_.address));
   if (role_->replicated()) {
+    retention_.consult(group_surveyor(config_, *rpc_, *role_, advertised_.address));
     repair_ = std::make_unique<LogRepair>(
         config_, *log_, *rpc_, advertised_.address, [this] { return role_->master_address(); });
   }
@@ -483,7 +485,8 @@ void BrokerImpl::start_timers() {
   every_on_worker(milliseconds(std::clamp<std::int64_t>(
                       config_.channel_expired_ms / kExpireScansPerLife, 1, kExpireScanMaxMs)),
                   [this] { expire_clients(); });
-  every_on_worker(milliseconds(config_.retention.round_ms), [this] { retention_.round(*log_); });
+  every_on_worker(milliseconds(config_.retention.round_ms),
+                  [this] { retention_.round(*log_, offsets_); });
   pool_->at(0).every(kSamplePeriod, [this] { sample(); });
   every_on_worker(kItemsPeriod, [this] { stats_.sample_items(clock_.wall_ms(), config_.cluster); });
   if (config_.fast_failure) {
@@ -641,6 +644,7 @@ void BrokerImpl::stop() {
   if (rpc_ != nullptr) {
     rpc_->stop();
     repair_.reset();
+    retention_.consult({});
   }
   if (pool_ != nullptr) {
     pool_->stop();

@@ -1,5 +1,8 @@
 #include "log/retention.h"
 
+#include "tables/limits.h"
+#include "tables/offsets.h"
+
 #include "tenon/base/log.h"
 
 #include <fmt/format.h>
@@ -7,17 +10,58 @@
 #include <algorithm>
 #include <charconv>
 #include <ctime>
+#include <utility>
 
 namespace tenon::broker {
 
 namespace {
 
 constexpr std::int64_t kHourMs = 3'600'000;
+constexpr std::int64_t kClockSlackMs = 60'000;
+/// A broker that is silent for the shorter of these is not just restarting, and stops counting.
+constexpr std::int64_t kSilentRounds = 30;
+constexpr std::int64_t kSilentMaxMs = 300'000;
 
 std::string_view trim(std::string_view text) {
   const std::size_t begin = std::min(text.find_first_not_of(' '), text.size());
   text.remove_prefix(begin);
   return text.substr(0, text.find_last_not_of(' ') + 1);
+}
+
+/// Above this use, the storage cleans by force.
+std::uint32_t short_pct_of(const tenon_retention& policy) {
+  return policy.disk_force_pct == 0 ? 100 : std::min(policy.disk_force_pct, policy.disk_full_pct);
+}
+
+/// Runs `clean` and logs the unread messages that it took from each consumer group.
+void account_for(const Log& log, const Offsets& offsets, const std::function<void()>& clean) {
+  auto unread_from = offsets.table().offsets;
+  const auto skip_deleted = [&](std::string_view topic, auto& queues) {
+    std::int64_t skipped = 0;
+    for (auto& [id, offset] : queues) {
+      const auto first =
+          log.bounds(log.find_queue(topic, static_cast<std::uint32_t>(id))).min_offset;
+      skipped += first - std::clamp<std::int64_t>(offset, 0, first);
+      offset = std::max(offset, first);
+    }
+    return skipped;
+  };
+  for (auto& [key, queues] : unread_from) {
+    skip_deleted(split_offset_key(key).first, queues);
+  }
+  clean();
+  for (auto& [key, queues] : unread_from) {
+    const auto [topic, group] = split_offset_key(key);
+    // The features count their own waiting messages.
+    if (const auto lost = skip_deleted(topic, queues);
+        lost > 0 && !topic.starts_with("RMQ_SYS_TRANS_")) {
+      log_error("broker",
+                "forced cleaning has deleted unread messages group=\"{}\" topic={} count={}",
+                excerpt(group),
+                excerpt(topic),
+                lost);
+    }
+  }
 }
 
 }  // namespace
@@ -78,8 +122,65 @@ bool Retention::take_manual_round() noexcept {
   return left > 0;
 }
 
-void Retention::round(const Log& log) {
-  if (running_.exchange(true, std::memory_order_acquire)) {
+/// What a round may delete.
+struct Retention::Consent {
+  std::int64_t now_ms = 0;
+  std::uint32_t expired_files = 0;
+  std::uint32_t forced_files = 0;
+  std::string objection{};  ///< to forcing more
+};
+
+void Retention::consult(std::function<GroupSurvey()> survey) {
+  const std::scoped_lock lock(running_);
+  survey_ = {};
+  surveyor_ = std::move(survey);
+}
+
+Retention::Consent Retention::group_consent(const Log& log, const tenon_retention& policy) {
+  if (!survey_.valid() || survey_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
+    return {policy.now_ms, 0, 0, objection_};
+  }
+  const GroupSurvey group = survey_.get();
+  silent_ms_ = group.silence.empty() ? 0 : silent_ms_ + config_.round_ms;
+  const bool waits =
+      silent_ms_ > 0 && silent_ms_ <= std::min(kSilentRounds * config_.round_ms, kSilentMaxMs);
+  Consent consent{policy.now_ms, policy.max_files, policy.max_files, group.silence};
+  if (waits || (group.members.empty() && !group.alone)) {
+    consent.forced_files = 0;
+  }
+  if (group.members.empty()) {
+    consent.expired_files =
+        waits && (policy.flags & TENON_RETENTION_MANUAL) == 0 ? 0 : policy.max_files;
+    return consent;
+  }
+  const auto min = static_cast<std::int64_t>(log.log_bounds().min_phys);
+  const auto now_ms = static_cast<double>(policy.now_ms);
+  double latest_ms = 0;
+  for (const GroupSurvey::Member& member : group.members) {
+    latest_ms = std::max(latest_ms, member.wall_ms.value_or(now_ms));
+    // Trap: the first to clean has room again. The others may delete as much as it has.
+    const auto gone =
+        static_cast<std::uint64_t>(std::max(member.log_min, min) - min) / log.info().segment_bytes;
+    if (member.disk_ratio <= short_pct_of(policy) / 100.0 && member.log_end >= min &&
+        gone < consent.forced_files) {
+      consent.forced_files = static_cast<std::uint32_t>(gone);
+      consent.objection = member.address + " has room";
+    }
+  }
+  const bool ahead = now_ms - latest_ms > static_cast<double>(config_.round_ms + kClockSlackMs);
+  consent.now_ms = ahead ? static_cast<std::int64_t>(latest_ms) : policy.now_ms;
+  if (!std::exchange(clock_ahead_, ahead) && ahead) {
+    log_warn(
+        "broker",
+        "this clock is ahead of all others in the group, and retention goes by theirs seconds={}",
+        (policy.now_ms - consent.now_ms) / 1000);
+  }
+  return consent;
+}
+
+void Retention::round(const Log& log, const Offsets& offsets) {
+  const std::unique_lock lock(running_, std::try_to_lock);
+  if (!lock) {
     return;
   }
   tenon_retention policy{};
@@ -96,10 +197,48 @@ void Retention::round(const Log& log) {
   if (take_manual_round()) {
     policy.flags |= TENON_RETENTION_MANUAL;
   }
+  const Consent consent = log.is_replicated()
+                              ? group_consent(log, policy)
+                              : Consent{policy.now_ms, policy.max_files, policy.max_files};
+  policy.now_ms = consent.now_ms;
+  const std::uint32_t short_pct = short_pct_of(policy);
+
+  // What has expired goes first, and may be enough.
+  tenon_retention expiry = policy;
+  expiry.max_files = consent.expired_files;
+  expiry.disk_clean_pct = std::min(policy.disk_clean_pct, short_pct);
+  expiry.disk_force_pct = 0;
   tenon_retention_result result{};
   result.size = sizeof result;
-  report(log.retention(&policy, &result, nullptr), result);
-  running_.store(false, std::memory_order_release);
+  tenon_status status = log.retention(&expiry, &result, nullptr);
+
+  const bool is_short = result.disk_pct_x100 > short_pct * 100;
+  policy.max_files =
+      is_short ? consent.forced_files - std::min(consent.forced_files, result.files) : 0;
+  const auto force = [&] {
+    tenon_retention_result forced = result;
+    status = std::min(status, log.retention(&policy, &forced, nullptr));
+  };
+  if (policy.max_files > 0) {
+    account_for(log, offsets, force);
+  } else if (policy.disk_force_pct > 0) {
+    force();  // the threshold also keeps new segments off the fuller of several disks
+  }
+  report(status, result);
+
+  const std::string objection = is_short && consent.forced_files == 0 ? consent.objection : "";
+  if (std::exchange(objection_, objection) != objection && !objection.empty()) {
+    log_warn("broker",
+             "this disk is short of room, but unexpired messages stay until the whole group is; "
+             "make room "
+             "reason=\"{}\"",
+             objection);
+  }
+  if (policy.flags == 0 && result.disk_pct_x100 <= expiry.disk_clean_pct * 100) {
+    silent_ms_ = 0;
+  } else if (surveyor_ && !survey_.valid()) {
+    survey_ = std::async(std::launch::async, std::ref(surveyor_));
+  }
 }
 
 void Retention::report(tenon_status status, const tenon_retention_result& result) {

@@ -1,5 +1,6 @@
 // When the storage deletes what has expired: hour of the day, age, disk use, or because somebody
-// asked (spec: store §10.3, §11). The storage knows which files that are.
+// asked (spec: store §10.3, §11). The storage knows which files that are. In a group, neither the disk
+// nor the clock of one broker alone deletes anything.
 #pragma once
 
 #include "log/log.h"
@@ -10,8 +11,13 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
+#include <future>
+#include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace tenon::broker {
 
@@ -24,6 +30,23 @@ Result<HourMask> parse_hours(std::string_view text);
 /// As RocketMQ writes them: "04;16".
 std::string format_hours(HourMask hours);
 
+class Offsets;
+
+/// What the other brokers of the group say of themselves.
+struct GroupSurvey {
+  struct Member {
+    std::string address{};
+    std::int64_t log_min = 0;
+    std::int64_t log_end = 0;
+    double disk_ratio = 0;
+    std::optional<double> wall_ms{};
+  };
+
+  std::vector<Member> members{};  ///< those that have responded
+  std::string silence{};          ///< empty if all have, and there is one
+  bool alone = false;             ///< this is a master that no replica follows
+};
+
 /// Thread: round() one call at a time, on a worker; the rest any.
 class Retention {
  public:
@@ -32,7 +55,10 @@ class Retention {
 
   /// Lets the storage delete what has expired, and tells it how full the disk may be. Blocks on the
   /// disk. A round that comes while one runs does nothing.
-  void round(const Log& log);
+  void round(const Log& log, const Offsets& offsets);
+  /// Nothing of a replicated log is deleted without `survey`, which runs on a thread of its own between
+  /// two rounds. Waits for a running one.
+  void consult(std::function<GroupSurvey()> survey);
   /// Expired files go at any hour for the next 20 rounds [DELETE_EXPIRED_COMMITLOG].
   void trigger() noexcept { manual_rounds_.store(kManualRounds, std::memory_order_relaxed); }
 
@@ -43,6 +69,9 @@ class Retention {
  private:
   static constexpr int kManualRounds = 20;
 
+  struct Consent;
+
+  Consent group_consent(const Log& log, const tenon_retention& policy);
   bool is_hour(std::int64_t now_ms) const;
   bool take_manual_round() noexcept;
   void report(tenon_status status, const tenon_retention_result& result);
@@ -51,8 +80,13 @@ class Retention {
   const Clock& clock_;
   std::atomic<HourMask> hours_;
   std::atomic<int> manual_rounds_{0};
-  std::atomic<bool> running_{false};
-  bool failed_ = false;  ///< the last round; logged on change
+  std::mutex running_{};        ///< for the rest
+  bool failed_ = false;         ///< the last round; logged on change
+  std::string objection_{};     ///< the same
+  bool clock_ahead_ = false;    ///< the same
+  std::int64_t silent_ms_ = 0;  ///< for so long, surveys have been incomplete
+  std::function<GroupSurvey()> surveyor_{};
+  std::future<GroupSurvey> survey_{};
 };
 
 }  // namespace tenon::broker

@@ -238,7 +238,8 @@ bool DelayService::settle() {
 }
 
 DelayService::Left DelayService::deliver_level(Level& level) {
-  if (has_to_wait(level.head_store_ms, level.head_due_ms, clock_.wall_ms())) {
+  if (has_to_wait(level.head_store_ms, level.head_due_ms, clock_.wall_ms()) &&
+      level.next >= log_.bounds(level.queue).min_offset) {
     next_due_ms_ = std::min(next_due_ms_, level.head_due_ms);
     return Left::kWaiting;
   }

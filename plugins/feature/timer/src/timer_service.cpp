@@ -242,7 +242,18 @@ std::optional<TimerCheck> TimerService::check_for_slaves() const {
 
 bool TimerService::read_queue() {
   const std::int64_t roll_ms = roll_window_ms();
-  read_offset_ = std::max(read_offset_, queue_.bounds().min_offset);
+  const std::int64_t min = queue_.bounds().min_offset;
+  if (min > std::max(deleted_below_, done_.oldest)) {
+    std::int64_t lost = std::max<std::int64_t>(min - read_offset_, 0);
+    wheel_.for_each([&](std::int64_t, std::int64_t offset) {
+      lost += offset >= deleted_below_ && offset < min ? 1 : 0;
+    });
+    if (lost > 0) {
+      log_error("broker", "retention has deleted waiting scheduled messages count={}", lost);
+    }
+  }
+  deleted_below_ = min;
+  read_offset_ = std::max(read_offset_, min);
   for (int round = 0; round < kReadRounds; ++round) {
     const std::int64_t next =
         queue_.read(read_offset_, [&](std::span<const TimerQueue::Item> items) {

@@ -111,6 +111,7 @@ class TimerService {
   TimerQueue queue_;
   TimerWheel wheel_{0};
   std::int64_t read_offset_ = 0;
+  std::int64_t deleted_below_ = 0;  ///< the queue's minimum when losses were last counted
   std::unordered_map<std::string, Recall> recalls_{};  ///< by recall_key(), of the last seconds
   std::unordered_set<std::int64_t> damaged_{};         ///< offsets that were logged as such
   std::vector<std::int64_t> slot_{};

@@ -31,7 +31,11 @@ void TxnService::check_round() {
   while (!round.stop && !stopping_.load()) {
     {
       const std::scoped_lock lock(mutex_);
+      const std::int64_t pending = table_.pending(round.end);
       table_.drop_below(bounds.min_offset);
+      if (const std::int64_t lost = pending - table_.pending(round.end); lost > 0) {
+        log_error("broker", "retention has deleted pending half messages count={}", lost);
+      }
       at = table_.next_undecided(at);
     }
     if (at >= round.end || !read_entries(log_, queue, at, slice)) {

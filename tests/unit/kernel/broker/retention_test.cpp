@@ -109,7 +109,7 @@ struct Aged {
   }
   bool kept_for_a_round() {
     const int seen = g_looks;
-    return wait_until([&] { return g_looks >= seen + 2; }) && fs::exists(log_file(0));
+    return wait_until([&] { return g_looks >= seen + 8; }) && fs::exists(log_file(0));
   }
 
   FakeDisk disk{};

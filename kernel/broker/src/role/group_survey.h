@@ -1,0 +1,21 @@
+// Asks the other brokers of the group what retention must know of them. It is all in the runtime table,
+// which every release and RocketMQ serve.
+#pragma once
+
+#include "log/retention.h"
+#include "role/peer_client.h"
+#include "role/role.h"
+
+#include <functional>
+#include <string>
+
+namespace tenon::broker {
+
+/// For Retention::consult(): asks the master and the brokers in the routes.
+/// @param self  this broker's address in routes
+std::function<GroupSurvey()> group_surveyor(const BrokerConfig& config,
+                                            PeerClient& rpc,
+                                            const Role& role,
+                                            const std::string& self);
+
+}  // namespace tenon::broker
