@@ -2,8 +2,8 @@ tenon_library(net LAYER 3
   PUBLIC tenon::tls tenon::proto tenon::base
   PRIVATE tenon::asio
   EXTERNAL_PRIVATE OpenSSL::SSL OpenSSL::Crypto
-  # Only clients need Beast.
-  ALONE src/http_get.cpp
+  # Only clients need Beast, and a plug-in needs only the PROXY header.
+  ALONE src/http_get.cpp src/proxy_protocol.cpp
   SOURCES
     src/asio_ssl_impl.cpp
     src/buffer_pool.cpp

@@ -17,87 +17,20 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 
+import grpc_access  # noqa: E402, F401  (registers its cases)
 import grpc_wire as wire  # noqa: E402
 import guarded  # noqa: E402
 import harness  # noqa: E402
+from grpc_site import (ATTEMPT, CHECK, CONSUME_DIRECTLY, CONSUMERS, DELIVERY, GROUP, HALF, HANDLE, ID, KEYS, LARGE, LITE, MIB, PRIORITY, PRODUCERS,  # noqa: E402
+                       QUEUE, RUNNING_INFO, SETTINGS, TAG, TYPE, UPDATE_GROUP, closed_by_server, connect, create, lone, members, metric, stored, topic,
+                       turned_away, wait_parked, with_grpc)
 from grpc_wire import NO_MESSAGE, OK, TOO_MANY_REQUESTS, UNAUTHORIZED, Client, duration, expect, message  # noqa: E402
 from guarded import ADMIN, APP, OTHER, done  # noqa: E402
 from harness import GONE, HANG, Broker, NameServer, case, cluster, free_port, merged, remoting, topic_fields, wait_for  # noqa: E402
 from lib.certificates import authority, issue  # noqa: E402
 from raft_group import BRISK, Group  # noqa: E402
-from web import Scrape, fetch  # noqa: E402
 
-MIB = 1 << 20
 PLUGIN_FILE = "tenon.service.grpc.tenon.so"
-TAG, KEYS, ID, TYPE, DELIVERY, HANDLE, QUEUE, ATTEMPT, GROUP, LITE, PRIORITY = 1, 2, 3, 6, 11, 12, 13, 16, 17, 21, 22
-HALF = {TYPE: 4}
-SETTINGS, CHECK = 2, 5  # of a TelemetryCommand
-UPDATE_GROUP, CONSUMERS, PRODUCERS, RUNNING_INFO, CONSUME_DIRECTLY, POLLING_INFO = 200, 203, 204, 307, 309, 200055
-LARGE = {"send": {"message_max_bytes": "4MiB"}, "storage": {"options": {"commitlog_file": "64MiB"}}}
-
-
-def with_grpc(broker, **options):
-    broker.grpc, broker.http = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
-    broker.config["service"] = [{"plugin": "tenon.service.grpc", "options": {"listen": broker.grpc, **options}},
-                                {"plugin": "tenon.service.http", "options": {"listen": broker.http}}]
-    return broker
-
-
-def lone(ctx, config=None, **options):
-    namesrv = NameServer(ctx).start()
-    broker = with_grpc(Broker(ctx, namesrv, config=config), **options).start()
-    broker.namesrv = namesrv
-    return broker
-
-
-def create(namesrv, brokers, topic, kind=None, queues=4, account=None):
-    fields = topic_fields(topic, queues) | ({"attributes": f"+message.type={kind}"} if kind else {})
-    for broker in brokers:
-        done(broker.call(remoting.UPDATE_TOPIC, guarded.signed(account, fields) if account else fields))
-    with namesrv.client() as c:
-        wait_for(f"the route of {topic}", lambda: len((c.route(topic) or {}).get("queueDatas", ())) == len(brokers))
-    return topic
-
-
-def topic(broker, name, kind=None, queues=4):
-    return create(broker.namesrv, [broker], name, kind, queues)
-
-
-def connect(ctx, broker, **how):
-    return ctx.keep(Client(broker.grpc, **how))
-
-
-def stored(broker, name, queues=4):
-    with broker.client() as c:
-        return [record for queue in range(queues) for record in c.read_queue(name, queue)]
-
-
-def metric(broker, name, **labels):
-    return sum(Scrape(fetch(broker.http, "/metrics").text).all(name, **labels))
-
-
-def wait_parked(broker, name, group, count=1):
-    fields = {"consumerGroup": group, "topic": name, "queueId": -1}
-    wait_for(f"{count} receives wait", lambda: broker.call(POLLING_INFO, fields).ext.get("pollingNum") == str(count))
-
-
-def members(broker, code, group):
-    answer = broker.call(code, {"consumerGroup": group, "producerGroup": group})
-    return {one["clientId"]: one["language"] for one in json.loads(answer.body)["connectionSet"]} if answer.code == 0 else {}
-
-
-def closed_by_server(connection):
-    with contextlib.suppress(remoting.Closed, ConnectionError):
-        while True:
-            connection.read()
-
-
-def turned_away(address, **how):
-    try:
-        Client(address, **how).close()
-    except (remoting.Closed, ConnectionError, ssl.SSLError):
-        return True
-    return False
 
 
 @case("calls/both-directions")

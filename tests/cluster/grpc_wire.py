@@ -128,11 +128,12 @@ class Stream:
 
 
 class Connection:
-    """window: what the server may send on a stream; with 0 its responses stay with it."""
+    """window: what the server may send on a stream; with 0 its responses stay with it. first: bytes before all others."""
 
-    def __init__(self, address, tls=None, window=LARGEST_WINDOW):
+    def __init__(self, address, tls=None, window=LARGEST_WINDOW, source=None, first=b""):
         host, port = address.rsplit(":", 1)
-        self.socket = socket.create_connection((host, int(port)), HANG)
+        self.socket = socket.create_connection((host, int(port)), HANG, source and (source, 0))
+        self.socket.sendall(first)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
             tls.set_alpn_protocols(["h2"])

@@ -39,7 +39,7 @@ if(TENON_FUZZ)
 endif()
 
 tenon_library(service_grpc LAYER 4
-  PUBLIC tenon::plugin tenon::tls tenon::service_grpc_wire
+  PUBLIC tenon::plugin tenon::net tenon::tls tenon::service_grpc_wire
   PRIVATE tenon::asio tenon::service_common
   SOURCES
     src/link.cpp

@@ -34,6 +34,16 @@ void write(Call& call, const google::protobuf::MessageLite& message) {
   }
 }
 
+void end_if_unauthorized(Call& stream, const Command& response) {
+  if (const Status status = status_of(response.code, response.remark);
+      status.code == pb::UNAUTHORIZED) {
+    pb::StatusResponse last;
+    status.write_to(*last.mutable_status());
+    write(stream, last);
+    stream.finish(GrpcStatus::kOk);
+  }
+}
+
 Client::Client(Links& links, const tenon_addr& address, BudgetPtr budget, const Metadata& metadata)
     : all_links_(links),
       address_(address),
@@ -53,7 +63,7 @@ Exchange Client::ask(std::string_view broker_name,
     Link::Target target{TENON_CHANNEL_BROKER, std::string(broker_name), address_, language_};
     target.on_request = [weak = weak_from_this()](Link& from, const Command& command) {
       if (const ClientPtr self = weak.lock()) {
-        self->on_request(from, command);
+        screen_request(self, from.shared_from_this(), command);
       }
     };
     link = links_.emplace(broker_name, std::make_shared<Link>(all_links_, std::move(target))).first;
@@ -169,9 +179,24 @@ void Client::stop_publishing(const Credentials& credentials) {
   }
 }
 
-void Client::on_request(Link& link, const Command& request) {
+/// The broker goes by the last heartbeat, whose credentials may be newer than those of the stream.
+Detached Client::screen_request(ClientPtr self, std::shared_ptr<Link> link, Command request) {
+  CallPtr stream = self->telemetry();
+  if (stream != nullptr && !request.body.empty() && !self->access_key_.empty() &&
+      self->budget_->has_room(request.body.size())) {
+    const Charge held(self->budget_, request.body.size());
+    const Command judged =
+        co_await self->ask(link->broker_name(), self->heartbeat(), stream->metadata().credentials);
+    end_if_unauthorized(*stream, judged);
+    if (judged.code != proto::ResponseCode::kSuccess || !stream->is_open()) {
+      stream.reset();
+    }
+  }
+  self->on_request(*link, request, stream.get());
+}
+
+void Client::on_request(Link& link, const Command& request, Call* stream) {
   using Code = proto::RequestCode;
-  const CallPtr stream = telemetry();
   const bool can_write =
       stream != nullptr && !request.is_hollow && budget_->has_room(request.body.size());
   const bool shows_message = request.code == Code::kConsumeMessageDirectly;

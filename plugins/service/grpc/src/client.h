@@ -5,6 +5,7 @@
 
 #include "link.h"
 #include "status.h"
+#include "task.h"
 
 #include "tenon/proto/bodies.h"
 
@@ -25,6 +26,9 @@ inline constexpr std::size_t kClientTopicsMax = 1024;
 
 /// Adds a message to the response, if the call is still open.
 void write(Call& call, const google::protobuf::MessageLite& message);
+
+/// Ends a Telemetry stream if access control has rejected a request with its credentials.
+void end_if_unauthorized(Call& stream, const Command& response);
 
 class Client : public std::enable_shared_from_this<Client> {
  public:
@@ -71,7 +75,10 @@ class Client : public std::enable_shared_from_this<Client> {
   bool finding_brokers = false;
 
  private:
-  void on_request(Link& link, const Command& request);
+  static Detached screen_request(std::shared_ptr<Client> self,
+                                 std::shared_ptr<Link> link,
+                                 Command request);
+  void on_request(Link& link, const Command& request, Call* stream);
   void check_transaction(const Link& link, const Command& request, Call& stream);
   std::string running_info(const std::string* stack) const;
 

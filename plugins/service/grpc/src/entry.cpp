@@ -14,6 +14,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include <sys/resource.h>
 
@@ -41,6 +42,19 @@ proto::HostAddr read_listen(const plugin::Config& config) {
   return address.value();
 }
 
+net::AddressRanges read_balancers(const plugin::Config& config) {
+  std::vector<std::string> texts;
+  const auto list = config.array("proxy_protocol_from");
+  for (std::size_t i = 0; list && i < list->size(); ++i) {
+    texts.push_back(list->at(i).require<std::string>(""));
+  }
+  auto ranges = net::AddressRanges::parse(texts);
+  if (ranges.has_error()) {
+    config.reject("proxy_protocol_from", "is wrong: " + ranges.error().detail);
+  }
+  return std::move(ranges).value();
+}
+
 std::uint64_t limit_on(int resource) {
   rlimit limit{};
   return ::getrlimit(resource, &limit) == 0 ? limit.rlim_cur : RLIM_INFINITY;
@@ -56,7 +70,8 @@ ServerOptions read_options(const plugin::Config& config, const proto::HostAddr& 
   ServerOptions options{.ip = unbracketed(address.substr(0, address.rfind(':'))),
                         .port = listen.port,
                         .connections_max = config.get("max_connections", connections),
-                        .memory_max_bytes = config.get("max_memory", memory).value};
+                        .memory_max_bytes = config.get("max_memory", memory).value,
+                        .balancers = read_balancers(config)};
   if (options.connections_max == 0) {
     config.reject("max_connections", "must be at least 1");
   }
@@ -110,6 +125,10 @@ class GrpcService {
           TENON_TYPE_INT,
           "10000",
           "by default at most one for each MiB of memory; never above a quarter of the open files"),
+      plugin::key("proxy_protocol_from",
+                  TENON_TYPE_ARRAY,
+                  "",
+                  "addresses and networks of load balancers, which must send a PROXY header"),
       plugin::key("max_memory",
                   TENON_TYPE_BYTES,
                   "256MiB",

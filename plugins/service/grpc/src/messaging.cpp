@@ -137,6 +137,11 @@ Detached serve(Context& context,
   }
 }
 
+Detached announce_for_stream(Context& context, Caller caller) {
+  const Command joined = co_await announce(context, caller);
+  end_if_unauthorized(*caller.call, joined);
+}
+
 /// The clients of one connection. Some libraries, and proxies, send several through one.
 class Peer final : public CallHandler {
  public:
@@ -194,7 +199,7 @@ class Peer final : public CallHandler {
       const CallPtr stream = client->telemetry();
       if (stream != nullptr && client->group.empty() &&
           now_ms - client->announced_ms > kOwnHeartbeatMs) {
-        announce(context_, {client, stream});
+        announce_for_stream(context_, {client, stream});
       }
       return stream == nullptr && now_ms - client->called_ms > kClientIdleMs;
     });

@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <chrono>
 #include <exception>
@@ -41,6 +42,20 @@ constexpr std::int64_t kLingerMs = 2000;
 
 bool would_block() {
   return errno == EAGAIN || errno == EINTR;
+}
+
+proto::HostAddr host_addr_of(const tenon_addr& address) {
+  proto::HostAddr out{.v6 = address.family == 6};
+  std::ranges::copy(address.ip, out.ip.begin());
+  return out;
+}
+
+asio::ip::address ip_of(const proto::HostAddr& address) {
+  const auto& ip = address.ip;
+  if (address.v6) {
+    return asio::ip::address_v6(ip);
+  }
+  return asio::ip::address_v4({ip[0], ip[1], ip[2], ip[3]});
 }
 
 class Connection;
@@ -77,6 +92,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
         handler_(std::move(handler)) {}
 
   void start() { await(Tcp::socket::wait_read, &Connection::choose_protocol); }
+  void start_behind_balancer() { await(Tcp::socket::wait_read, &Connection::read_proxy_header); }
   std::size_t call_count() const { return session_ != nullptr ? session_->call_count() : 0; }
 
   std::int64_t opened_ms() const noexcept { return opened_ms_; }
@@ -152,15 +168,49 @@ class Connection : public std::enable_shared_from_this<Connection> {
     });
   }
 
+  /// Takes not a byte more, because TLS reads from the socket itself.
+  void read_proxy_header() {
+    std::array<char, 512> piece{};
+    const int fd = socket_.native_handle();
+    const ssize_t n = ::recv(fd, piece.data(), piece.size(), MSG_PEEK | MSG_DONTWAIT);
+    if (n <= 0) {
+      return n < 0 && would_block() ? start_behind_balancer() : close();
+    }
+    const std::size_t before = proxy_header_.size();
+    const auto header =
+        net::parse_proxy_header(proxy_header_.append(piece.data(), static_cast<std::size_t>(n)));
+    if (header.has_error()) {
+      return close("it is listed in proxy_protocol_from: " + header.error().detail);
+    }
+    const bool complete = header.value().bytes != 0;
+    const std::size_t ours = (complete ? header.value().bytes : proxy_header_.size()) - before;
+    if (::recv(fd, piece.data(), ours, MSG_DONTWAIT) != static_cast<ssize_t>(ours)) {
+      return close();
+    }
+    if (!complete) {
+      return start_behind_balancer();
+    }
+    std::string().swap(proxy_header_);
+    if (const auto& client = header.value().client) {
+      peer_ = proto::to_string(*client);
+      handler_ = shared_.frontend->connect(service::client_address(ip_of(*client)), budget_);
+    }
+    handler_ != nullptr ? start() : close();
+  }
+
   void choose_protocol() {
-    std::byte first{};
-    const ssize_t n = ::recv(socket_.native_handle(), &first, 1, MSG_PEEK | MSG_DONTWAIT);
+    std::array<char, 4> first{};
+    const ssize_t n =
+        ::recv(socket_.native_handle(), first.data(), first.size(), MSG_PEEK | MSG_DONTWAIT);
     const tls::Mode mode = shared_.options.tls->options().mode;
     if (n < 0 && would_block()) {
       start();
     } else if (n <= 0) {
       close();
-    } else if (first != tls::kHandshakeRecord) {
+    } else if (const std::string_view text(first.data(), first.size());
+               text == "PROX" || text == "\r\n\r\n") {
+      close("it sends a PROXY header, and is not in the plug-in's option proxy_protocol_from");
+    } else if (static_cast<std::byte>(first[0]) != tls::kHandshakeRecord) {
       mode == tls::Mode::kEnforcing ? close("the client uses no TLS, and tls.mode is enforcing")
                                     : begin_http2();
     } else if (mode == tls::Mode::kDisabled) {
@@ -257,7 +307,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   Shared& shared_;
   Tcp::socket socket_;
-  const std::string peer_;
+  std::string peer_;
+  std::string proxy_header_{};  ///< as far as it has come
   const BudgetPtr budget_;
   std::unique_ptr<CallHandler> handler_;
   std::unique_ptr<tls::Session> tls_{};
@@ -433,7 +484,8 @@ class AsioServer final : public Server {
       return;
     }
     auto budget = std::make_shared<Budget>(shared_.memory);
-    auto handler = shared_.frontend->connect(service::client_address(remote.address()), budget);
+    const tenon_addr address = service::client_address(remote.address());
+    auto handler = shared_.frontend->connect(address, budget);
     if (handler == nullptr) {
       return;  // a client with several addresses tries the next
     }
@@ -443,7 +495,8 @@ class AsioServer final : public Server {
     const auto connection = std::make_shared<Connection>(
         shared_, std::move(socket), std::move(peer), std::move(budget), std::move(handler));
     shared_.connections.insert(connection);
-    connection->start();
+    shared_.options.balancers.contains(host_addr_of(address)) ? connection->start_behind_balancer()
+                                                              : connection->start();
   }
 
   Shared shared_;

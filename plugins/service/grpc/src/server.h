@@ -5,6 +5,7 @@
 
 #include "tenon/abi/types.h"
 #include "tenon/base/result.h"
+#include "tenon/net/proxy_protocol.h"
 #include "tenon/tls/context.h"
 
 #include <cstddef>
@@ -44,6 +45,7 @@ struct ServerOptions {
   std::size_t connections_max = 0;
   std::size_t memory_max_bytes = 0;
   std::shared_ptr<tls::ServerContext> tls{};
+  net::AddressRanges balancers{};  ///< their connections begin with a PROXY header
 };
 
 /// Life cycle: listen() → start() → perhaps drain() → stop(), on one thread.
