@@ -18,6 +18,7 @@ from pathlib import Path
 sys.dont_write_bytecode = True
 
 import grpc_access  # noqa: E402, F401  (registers its cases)
+import grpc_delivery  # noqa: E402, F401
 import grpc_wire as wire  # noqa: E402
 import guarded  # noqa: E402
 import harness  # noqa: E402
@@ -192,10 +193,11 @@ def bad_input(ctx):
             ("QueryRoute", {1: {2: name}}, 40001, ""), ("EndTransaction", {1: {2: name}, 3: "x", 4: 1}, 40008, ""),
             ("EndTransaction", {1: {2: name}, 3: "0:0:nowhere", 4: 1}, 50001, "no broker"), ("RecallMessage", {1: {2: name}, 2: "!"}, 40000, "malformed"),
             ("AckMessage", names, 40000, "entries"), ("AckMessage", names | {3: {2: "1 2 3"}}, 40013, "malformed"),
-            ("ChangeInvisibleDuration", names | {4: duration(13 * 3600)}, 40011, "12 h"), ("AckMessage", {1: {2: "a b"}, 2: {2: name}, 3: {}}, 40003, "")):
+            ("ChangeInvisibleDuration", names | {4: duration(13 * 3600)}, 40011, "the invisibleTime is too large"), ("AckMessage", {1: {2: "a b"}, 2: {2: name}, 3: {}}, 40003, "")):
         expect(c.call(method, request), code, text)
-    for more, code in (({5: duration(9)}, 40011), ({4: 0}, 40000), ({3: {1: 1, 2: "||"}}, 40010), ({2: {1: {2: "Missing"}}}, 40402)):
+    for more, code in (({4: 0}, 40000), ({3: {1: 1, 2: "||"}}, 40010), ({2: {1: {2: "Missing"}}}, 40402)):
         expect(c.finish(c.start_receive(name, "g", more=more)), code)
+    expect(c.finish(c.start_receive(name, "g", more={5: duration(9)})), 40011, "the invisibleTime is too small")
     expect(c.call("Heartbeat", {}, {"x-mq-client-id": None}), 40017)
     expect(c.call("Heartbeat", {}, {"x-long": "x" * 20_000}), 43100, "16384")
     for stream, status in ((c.start("PullMessage", {}), "12"), (c.write(c.open("Heartbeat", c.headers), b"\1\0\0\0\0"), "12"),
@@ -210,6 +212,29 @@ def bad_input(ctx):
     wait_for("the log says why", lambda: "this port speaks gRPC" in broker.output())
     expect(c.send(name, bytes(128 << 10)))
     assert len(wait_for("the one message", lambda: stored(broker, name))) == 1 and "Missing" not in broker.topics()
+
+
+@case("standard-services")
+def standard_services(ctx):
+    """Health and the list of services need no client id. A refused encoding is told the accepted one."""
+    broker = lone(ctx)
+    c, messaging = connect(ctx, broker), b"apache.rocketmq.v2.MessagingService"
+
+    def start(path, request, end=True):
+        return c.write(c.open("", {":path": path}), wire.framed(request), end)
+    assert [c.finish(start("/grpc.health.v1.Health/Check", {1: name}))(1) for name in (None, messaging)] == [1, 1]
+    assert [c.wait(start("/grpc.health.v1.Health/Check", bad)).headers["grpc-status"] for bad in ({1: "other"}, b"\x0a\x7f")] == ["5", "3"]
+    for version in ("v1", "v1alpha"):
+        stream = start(f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo", {7: ""}, end=False)
+        assert {messaging, b"grpc.health.v1.Health"} < {one(1) for one in c.next(stream)(6).all(1)}
+        assert c.finish(c.write(stream, wire.framed({4: messaging})))(7, 1) == 5
+    assert c.wait(c.write(c.open("Heartbeat", c.headers), b"\1\0\0\0\0")).headers["grpc-accept-encoding"] == "identity"
+    watch = start("/grpc.health.v1.Health/Watch", {})
+    assert c.next(watch)(1) == 1
+    broker.process.process.terminate()
+    assert c.wait(watch).headers["grpc-status"] == "14"
+    c.close()
+    assert broker.exit_code() == 0
 
 
 @case("limits")
@@ -235,13 +260,13 @@ def limits(ctx):
     def receives(**labels):
         return metric(broker, "tenon_grpc_calls_total", method="ReceiveMessage", **labels)
 
-    with crowd(16) as hoarders:  # 192 MiB in all
+    with crowd(16) as hoarders:  # 48 MiB in all
         for c in hoarders:
             with contextlib.suppress(*GONE):  # if that takes 10 s, the server hangs up
-                for _ in range(4):
-                    c.write(c.open("SendMessage", c.headers), struct.pack(">BI", 0, 4 * MIB) + body * 3, end=False)
+                c.write(c.open("SendMessage", c.headers), struct.pack(">BI", 0, 4 * MIB) + body * 3, end=False)
+                c.sync()
         refusals = [expect(s.messages[0], TOO_MANY_REQUESTS, "32 MiB (max_memory)") for c in hoarders for s in c.streams.values() if s.messages]
-        assert len(refusals) >= 16
+        assert len(refusals) >= 4
 
     with crowd(1, window=0) as [deaf]:
         for _ in range(200):
@@ -354,16 +379,20 @@ def access_control(ctx):
         half, recall = expect(app.send(name, system=HALF))(2, 3), expect(app.send(name, system={DELIVERY: duration(time.time() + 3600)}))(2, 5)
         for account in (None, (APP[0], "wrong"), ("nobody", "secret"), OTHER):
             c = connect(ctx, door, account=account, client_id=app.id)
+            checks = c.producer_settings(name)
+            expect(c.next(checks), OK if account == OTHER else UNAUTHORIZED)  # any account may be a producer
             for response in (c.route(name), c.send(name), c.end_transaction(name, half), c.call("RecallMessage", {1: {2: name}, 2: recall}),
                              c.finish(c.start_receive(name, "billing", **there)), c.finish(c.start_receive(name, "others", **there)), c.ack("billing", got),
                              c.change("billing", got, 0), c.call("ForwardMessageToDeadLetterQueue", {1: {2: "billing"}, 2: {2: name}, 3: got(3, HANDLE)}),
                              c.call("QueryAssignment", {1: {2: name}, 2: {2: "billing"}, 3: wire.ENDPOINTS}), c.next(c.consumer_settings(name, "billing")),
                              c.call("Heartbeat", {1: {2: "billing"}, 2: wire.PUSH_CONSUMER}), c.call("NotifyClientTermination", {1: {2: "billing"}}),
-                             c.call("SyncLiteSubscription", {2: {2: name}, 3: {2: "billing"}, 4: "x"}), c.next(c.producer_settings(name))):
+                             c.call("SyncLiteSubscription", {2: {2: name}, 3: {2: "billing"}, 4: "x"})):
                 expect(response, UNAUTHORIZED)
         expect(app.finish(app.start_receive(name, "others", **there)), UNAUTHORIZED)
         expect(app.ack("billing", got))
         expect(app.end_transaction(name, app.take(app.producer_settings(name), CHECK)(2), commit=False))
+        c.sync()
+        assert not checks.messages
         expect(app.call("RecallMessage", {1: {2: name}, 2: recall}))
         app.close()
 

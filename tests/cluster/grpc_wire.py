@@ -175,6 +175,8 @@ class Connection:
             (stream or self).window += int.from_bytes(payload, "big")
         elif kind == GOAWAY:
             self.goaway = struct.unpack_from(">II", payload)
+        elif kind == PING and not flags:
+            self.socket.sendall(frame(PING, 1, 0, payload))
         elif kind == PING:
             self.pongs += 1
         elif kind == RST_STREAM:

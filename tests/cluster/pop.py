@@ -143,7 +143,10 @@ def fifo(ctx):
     waiting = a.start(poll=POLL)
     b.wait_parked(1)
     b.ack(*remoting.records(again.body))
-    assert numbers(a.finish(waiting)) == [2, 3, 4, 5]
+    repeated = a.finish(waiting)
+    assert numbers(repeated) == [2], "a repetition has no new messages"
+    a.ack(*repeated)
+    assert numbers(a.pop()) == [3, 4, 5]
 
 
 @case("dead-letters")
@@ -229,6 +232,8 @@ def limits(ctx):
     a.change(held[0])
     a.ack(held[1])
     assert numbers(a.pop()) == [0, 5]
+    broker.create_topic("Wide", 3)
+    refused(Consumer(broker, topic="Wide").ask(), "windows_max")  # and keeps none
     c, d = Consumer(broker, "C", "Empty"), Consumer(broker, "D", "Empty")
     for consumer in (c, c, d):
         consumer.start(poll=POLL)

@@ -6,8 +6,8 @@ import socket
 from audit import segment_path, segments
 from harness import case, remoting, topic_fields, wait_for
 from pair import EXPIRING, SEGMENT, TOPIC, Pair, expire_all_but_the_last_segment, inject_faults, succeeds
-from pop_client import (ACK, FEATURE, LEASE, LITE_SUBSCRIPTIONS, POLL, POP_LITE, STALE, Consumer, lone_broker, numbers, ok, put_group, send, texts,
-                        typed_topic)
+from pop_client import (ACK, FEATURE, LEASE, LITE_SUBSCRIPTIONS, POLL, POP_LITE, STALE, STATE, Consumer, lone_broker, numbers, ok, put_group, send, texts,
+                        typed_topic, with_options)
 from raft_group import Group
 from web import Web
 
@@ -67,6 +67,25 @@ def sigkill(ctx):
         end()
         broker.start()
     goes_on(broker, *held)
+
+
+@case("fault-unconfirmed-delivery")
+def unconfirmed(ctx):
+    """The next master knows which messages of a lease have arrived, and takes a late confirmation, but only the owner's and not after a doubt."""
+    broker = lone_broker(ctx, with_options(lease="1h"))
+    send(broker, range(4))
+    c = Consumer(broker, leaseOwner="a", confirm="true")
+    held = c.pop()
+    ok(c.by_handle(LEASE, held[0], leaseOwner="a"))
+    broker.kill()
+    c = Consumer(broker.start())
+    ok(c.by_handle(LEASE, held[1], leaseOwner="a"))
+    ok(c.by_handle(LEASE, held[2], leaseOwner="b"))
+    ok(broker.call(LEASE, {"consumerGroup": "G", "leaseOwner": "a", "doubt": "true"}))
+    ok(c.by_handle(LEASE, held[3], leaseOwner="a"))
+    states = [ok(c.about(STATE, offset)).ext for offset in range(4)]
+    assert [(int(s["visibleTime"]) - int(s["popTime"])) / 3_600_000 for s in states] == [3, 3, 1, 1]
+    c.ack(*held)
 
 
 @case("fault-sigkill-after-a-rewrite")
@@ -322,12 +341,15 @@ def retention(ctx):
     broker.create_topic("Filler", 1)
     send(broker, range(5))
     Consumer(broker).pop(3)
+    ok(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Away", "topic": "T", "queueId": 0, "commitOffset": 1}))
     send(broker, ["x" * 100_000] * 6, "Filler")
     broker.stop()
     broker.config["retention"].update(EXPIRING["retention"])
+    web = Web(broker)
     expire_all_but_the_last_segment(broker.start())
     c = Consumer(broker)
     wait_for("the window moves on", lambda: c.committed() == 5 and "delivered=3 not_delivered=2" in broker.output())
+    assert Consumer(broker, "Away").pop() == [] and web.scrape().one("tenon_pop_expired_total") == 5 + 4
     while broker.end() % SEGMENT < SEGMENT - 60_000:
         send(broker, ["x" * 20_000], "Filler")
     send(broker, ["x" * 100_000], "Filler")

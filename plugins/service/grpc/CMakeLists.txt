@@ -29,7 +29,7 @@ target_link_libraries(tenon_grpc_messages PUBLIC ${TENON_PROTOBUF_LITE})
 tenon_library(service_grpc_wire LAYER 3
   PUBLIC tenon::base tenon::proto
   EXTERNAL tenon_grpc_messages
-  EXTERNAL_PRIVATE ${TENON_NGHTTP2} OpenSSL::Crypto
+  EXTERNAL_PRIVATE ${TENON_NGHTTP2} OpenSSL::Crypto ZLIB::ZLIB
   SOURCES src/metadata.cpp src/http2_session.cpp src/status.cpp src/convert.cpp)
 target_include_directories(tenon_service_grpc_wire INTERFACE src)
 # MD5(), which unlike its successor loads no provider.
@@ -44,12 +44,15 @@ tenon_library(service_grpc LAYER 4
   SOURCES
     src/link.cpp
     src/client.cpp
+    src/client_table.cpp
+    src/leases.cpp
     src/catalog.cpp
     src/queue_choice.cpp
     src/route_calls.cpp
     src/producer_calls.cpp
     src/consumer_calls.cpp
     src/session_calls.cpp
+    src/standard_calls.cpp
     src/messaging.cpp
     src/server.cpp)
 # In a unity batch GCC takes the frame of a coroutine for a class in a header.

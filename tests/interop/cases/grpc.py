@@ -4,11 +4,12 @@ import os
 import re
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 from lib import balancer, cluster, grpc_driver, grpc_sites, remoting
 from lib.grpc_driver import LANGUAGES, Driver
-from lib.grpc_scenarios import FAIL_OVER, LEASES, NO_ROUTE, SCENARIOS, SECURED, Stage
+from lib.grpc_scenarios import FAIL_OVER, LEASES, NO_ROUTE, SCENARIOS, SECURED, Stage, eventually
 from lib.runner import FULL, case
 
 BEYOND_THE_PROXY = ("lite_simple_consumer",)  # a type of client that 5.5.0 does not know
@@ -48,6 +49,25 @@ def fail_over(ctx, language):
         config = f"global\n  maxconn 200\nlisten grpc\n  bind {site.endpoints}\n  timeout connect 30s\n  timeout client 10m\n  timeout server 10m\n{servers}"
         ctx.keep(balancer.HAProxy(ctx.temp("haproxy"), config, site.endpoints))
     play(ctx, site, [language], FAIL_OVER)
+
+
+@case("grpc-fifo-fail-overs", needs=("go",), full=True, waits=True)
+def fifo_fail_overs(ctx):
+    """The leader is killed five times under Java's and Go's FIFO push consumers, and no queue stays behind."""
+    site = grpc_sites.tenon_raft(ctx)
+    stages = [Stage(ctx, driver_for(ctx, language, site), site) for language in ("java", "go")]
+    topic, sent = stages[0].topic("FIFO", 8), set()
+    producer, consumers = stages[0].open("producer", topic), [s.open("push", topic, s.group(fifo=True)) for s in stages]
+    for _ in range(5):
+        leader = site.group[site.group.leader()]
+        for n in range(64):
+            sent.add(eventually(lambda n=n: producer.send("step", group=f"order-{n}"))["id"])
+            if n == 48:
+                leader.kill()
+        leader.start()
+    began = time.monotonic()
+    cluster.wait_for("all is consumed", lambda: all(sent <= {m.id for m in c.shown} for c in consumers), 2 * cluster.PATIENCE, every=0.5)
+    return f"the last message came after {time.monotonic() - began:.0f} s"
 
 
 def leases(ctx, language):

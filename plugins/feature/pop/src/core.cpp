@@ -2,7 +2,6 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
-#include "tenon/base/memory.h"
 #include "tenon/feature/put.h"
 #include "tenon/plugin/views.hpp"
 #include "tenon/proto/properties.h"
@@ -14,8 +13,6 @@ namespace tenon::pop {
 namespace {
 
 constexpr std::int64_t kLogEveryMs = 10'000;
-/// The share of the memory that RocketMQ takes to hold the end of the log.
-constexpr std::uint64_t kRecentPct = 40;
 
 std::uint32_t queue_of(const Place& place) noexcept {
   return static_cast<std::uint32_t>(place.source.queue_id);
@@ -29,8 +26,7 @@ Core::Core(
       options(o),
       catalog(c),
       totals(t),
-      ledger(std::move(replayed)),
-      recent_bytes_(usable_memory() / 100 * kRecentPct) {}
+      ledger(std::move(replayed)) {}
 
 tenon_queue_bounds Core::bounds(Window& window) const {
   if (window.queue == 0) {
@@ -54,11 +50,10 @@ std::int64_t Core::start_of(const Place& place, bool from_oldest) const {
     return std::clamp(offset, queue.min_offset, queue.max_offset);
   }
   const bool retries = place.source.kind == Kind::kRetry || place.source.kind == Kind::kRetryV2;
-  const bool young =
-      queue.min_offset == 0 && log.log_bounds().end <= queue.min_phys + recent_bytes_;
   // RocketMQ's rule, which takes in the last message: a notification may have announced it.
-  return from_oldest || retries || young ? queue.min_offset
-                                         : std::max(queue.min_offset, queue.max_offset - 1);
+  return from_oldest || retries || queue.min_offset == 0
+             ? queue.min_offset
+             : std::max(queue.min_offset, queue.max_offset - 1);
 }
 
 Window* Core::open(Place place, std::int64_t next) {
@@ -69,6 +64,16 @@ Window* Core::open(Place place, std::int64_t next) {
   window.used_ms = now_ms;
   commit(window);
   return &window;
+}
+
+Window* Core::resume(const Place& place, bool from_oldest) {
+  const std::int64_t start = start_of(place, from_oldest);
+  const std::int64_t left_at = place.source.kind == Kind::kLite ? -1 : committed(place);
+  Window* const window = open(place, left_at >= 0 ? std::min(left_at, start) : start);
+  if (window != nullptr) {
+    expire(*window, start);
+  }
+  return window;
 }
 
 void Core::commit(Window& window) const {

@@ -27,7 +27,7 @@ struct Options {
   std::size_t windows_max = 100'000;
   std::size_t parked_max = 100'000;
   std::size_t group_parked_max = 4096;
-  std::int64_t lease_ms = 30'000;
+  std::int64_t lease_ms = 45'000;
   std::int64_t idle_ms = 600'000;
 };
 
@@ -66,6 +66,8 @@ class Core {
   std::int64_t start_of(const Place& place, bool from_oldest) const;
   /// In place of any window that the queue has. @return null if there are too many
   Window* open(Place place, std::int64_t next);
+  /// A window at start_of(). What has expired since the committed offset is logged and counted.
+  Window* resume(const Place& place, bool from_oldest);
   /// Gives the table of offsets the oldest unsettled one.
   void commit(Window& window) const;
   void commit(const Place& place, std::int64_t offset) const;
@@ -95,7 +97,6 @@ class Core {
   bool failed = false;  ///< an exception may have left an event half written
 
  private:
-  const std::uint64_t recent_bytes_;
   std::int64_t expired_quiet_ms_ = 0;
 };
 

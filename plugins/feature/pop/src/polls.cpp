@@ -117,6 +117,22 @@ void Polls::cancel(tenon_token ticket) {
   }
 }
 
+void Polls::cancel_all_of(std::string_view group, std::string_view client) {
+  std::vector<tenon_token> tickets;
+  for (auto& [topic, groups] : lines_) {
+    if (const Line* const line = find_in(groups, group)) {
+      for (const Parked& parked : line->parked) {
+        if (parked.request.client == client) {
+          tickets.push_back(parked.ticket);
+        }
+      }
+    }
+  }
+  for (const tenon_token ticket : tickets) {
+    cancel(ticket);
+  }
+}
+
 Polls::Line* Polls::find(std::string_view topic, std::string_view group) {
   auto* const groups = find_in(lines_, topic);
   return groups != nullptr ? find_in(*groups, group) : nullptr;

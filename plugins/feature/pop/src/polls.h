@@ -35,6 +35,7 @@ class Polls {
   /// Responds to it, now or later.
   void receive(tenon_token ticket, Receive request);
   void cancel(tenon_token ticket);
+  void cancel_all_of(std::string_view group, std::string_view client);
   void wake(std::string_view topic);
   void wake(std::string_view topic, std::string_view group);
   /// For changed settings, queues that were added, and whatever has no arrival. Renews the leases of

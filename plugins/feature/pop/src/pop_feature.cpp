@@ -68,7 +68,7 @@ class PopFeature {
       plugin::key("parked_max", TENON_TYPE_INT, "100000", "waiting receives in all"),
       plugin::key("lease",
                   TENON_TYPE_DURATION,
-                  "30s",
+                  "45s",
                   "how long a silent push consumer keeps its messages, 1s to 1d"),
       plugin::key(
           "idle",

@@ -20,6 +20,8 @@ namespace {
 
 constexpr std::int64_t kSweepEveryMs = 1'000;
 constexpr std::int64_t kIdleWaitMs = 3'600'000;
+/// For the owners of leases to find a new master.
+constexpr std::int64_t kPromotionGraceMs = 15'000;
 constexpr std::size_t kOutboxBytes = std::size_t{4} << 20;
 constexpr std::chrono::milliseconds kAdoptionSafeWait{30'000};
 
@@ -28,12 +30,33 @@ feature::Reply not_master() {
           "this broker is not the master, or is stopping; try again"};
 }
 
-Outcome renew_lease(Core& core, LiteSubscribers& lite, const RenewLease& request) {
+/// Fills in what depends on the settings of the feature and of the group.
+void complete_receive(Core& core, Receive& request) {
+  if (request.awaits_confirmation) {
+    request.invisible_ms = std::min(core.options.lease_ms, kLeaseMs);
+  }
+  if (request.fifo_queue_id != kAnyQueue && core.catalog.has_group(request.group)) {
+    const auto group = core.catalog.group(request.group);
+    const auto topic = core.catalog.topic(request.topic);
+    if (group != nullptr && group->ordered && topic != nullptr &&
+        request.fifo_queue_id < topic->read_queues) {
+      request.queue_id = request.fifo_queue_id;
+    }
+  }
+}
+
+Outcome renew_lease(Core& core, LiteSubscribers& lite, Polls& polls, const RenewLease& request) {
   if (request.end) {
+    polls.cancel_all_of(request.group, request.owner);
     lite.forget(request.group, request.owner);
   }
   Lease* const lease = core.ledger->find_lease(request.group, request.owner);
-  if (lease != nullptr && !request.end) {
+  if (request.arrived) {
+    return confirm_arrival(core, lease, *request.arrived);
+  }
+  if (lease != nullptr && request.doubt) {
+    lease->doubted_ms = core.now_ms;
+  } else if (lease != nullptr && !request.end) {
     lease->until_ms = std::max(lease->until_ms, core.now_ms + core.options.lease_ms);
   } else if (lease != nullptr) {
     lease->until_ms = core.now_ms;
@@ -57,7 +80,8 @@ std::int64_t PopService::now_ms() const noexcept {
 }
 
 void PopService::replay() {
-  auto ledger = journal_.replay(now_ms(), now_ms() + 2 * options_.lease_ms);
+  auto ledger = journal_.replay(
+      now_ms(), now_ms() + options_.lease_ms + std::min(options_.lease_ms, kPromotionGraceMs));
   const std::scoped_lock lock(mutex_);
   Core& core = core_.emplace(broker_, options_, catalog_, totals_, std::move(ledger));
   core.now_ms = now_ms();
@@ -298,6 +322,7 @@ void PopService::handle(Job& job) {
 void PopService::handle(Asked& asked) {
   Request& request = asked.request;
   if (auto* const receive = std::get_if<Receive>(&request)) {
+    complete_receive(*core_, *receive);
     polls_->receive(asked.ticket, std::move(*receive));
   } else if (const auto* const ack = std::get_if<Acknowledge>(&request)) {
     enqueue(asked.ticket, acknowledge(*core_, *ack));
@@ -306,7 +331,7 @@ void PopService::handle(Asked& asked) {
   } else if (const auto* const dead = std::get_if<DeadLetter>(&request)) {
     enqueue(asked.ticket, dead_letter(*core_, *dead));
   } else if (const auto* const lease = std::get_if<RenewLease>(&request)) {
-    enqueue(asked.ticket, renew_lease(*core_, *lite_, *lease));
+    enqueue(asked.ticket, renew_lease(*core_, *lite_, *polls_, *lease));
   } else if (const auto* const message = std::get_if<Inspect>(&request)) {
     enqueue(asked.ticket, inspect(*core_, *message));
   } else {

@@ -52,7 +52,7 @@ std::vector<Source> sources_of(Core& core,
   add(Kind::kTopic, topic.read_queues);
   // A queue that the topic has lost is served until nothing of it is unsettled.
   Subscription* const open = core.ledger->find(request.group, request.topic);
-  if (open != nullptr && request.queue_id == kAnyQueue) {
+  if (open != nullptr && (request.queue_id == kAnyQueue || request.fifo_queue_id == 0)) {
     const auto end = open->lower_bound({Kind::kRetry, 0});
     for (auto it = open->lower_bound({Kind::kTopic, topic.read_queues}); it != end; ++it) {
       if (!it->second->unsettled().empty()) {
@@ -97,8 +97,10 @@ class Harvest {
     may_block_ = std::exchange(window.disk, Window::Disk::kUnknown) != Window::Disk::kUnknown;
     const std::size_t before = batch.count();
     const bool held_up = !redeliver(window);
-    // In order, only what this very pop has taken may be unsettled in front of a new message.
-    if (!held_up && (!ordered_ || window.unsettled().size() == batch.count() - before)) {
+    // In order, a repetition comes without new messages; that of a lite topic may have them behind it.
+    const std::size_t in_front =
+        window.place().source.kind == Kind::kLite ? batch.count() - before : 0;
+    if (!held_up && (!ordered_ || window.unsettled().size() == in_front)) {
       deliver_new(window, bounds.max_offset);
     }
     if (window.disk != Window::Disk::kLoading) {
@@ -334,19 +336,24 @@ Look pop(Core& core,
   const bool ordered = request.ordered || group.ordered;
   std::vector<Window*> windows;
   Place place{request.group, request.topic};
-  for (Source& source : sources) {
-    place.source = std::move(source);
-    Window* window = core.ledger->find(place);
-    window =
-        window != nullptr ? window : core.open(place, core.start_of(place, request.from_oldest));
-    if (window == nullptr) {
-      return {Outcome::refusal(code::kPollingFull,
-                               fmt::format("groups pop {} queues of this broker, the limit "
-                                           "windows_max of tenon.feature.pop",
-                                           core.options.windows_max))};
+  for (const Source& source : sources) {
+    place.source = source;
+    windows.push_back(core.ledger->find(place));
+  }
+  if (const auto missing = static_cast<std::size_t>(std::ranges::count(windows, nullptr));
+      missing > 0 && core.ledger->windows().size() + missing > core.options.windows_max) {
+    return {Outcome::refusal(
+        code::kPollingFull,
+        fmt::format("groups would pop more than {} queues of this broker, the limit "
+                    "windows_max of tenon.feature.pop",
+                    core.options.windows_max))};
+  }
+  for (std::size_t i = 0; i < windows.size(); ++i) {
+    if (windows[i] == nullptr) {
+      place.source = std::move(sources[i]);
+      windows[i] = core.resume(place, request.from_oldest);
     }
-    window->used_ms = core.now_ms;
-    windows.push_back(window);
+    windows[i]->used_ms = core.now_ms;
   }
   if (first && request.attempt_id != 0) {
     take_back_attempt(core, request, ordered, windows);

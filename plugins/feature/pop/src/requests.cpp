@@ -26,7 +26,6 @@ constexpr std::size_t kLiteNameBytesMax = 64;
 constexpr std::size_t kBatchOffsetsMax = 65'536;
 constexpr std::int64_t kPopCountMax = 32;
 constexpr std::int64_t kPollMaxMs = 60'000;
-constexpr std::int64_t kLeaseMs = std::int64_t{3} * 3'600'000;
 constexpr std::int64_t kOffsetMax = INT64_MAX / 8;
 
 /// Keeps the first complaint, and gives harmless values from then on.
@@ -120,6 +119,11 @@ Receive read_receive(HeaderReader& in, Receive::Mode mode) {
   if (mode == Receive::Mode::kPop) {
     r.from_oldest = in.command.field_int("initMode") == 0;
     r.lease_owner = in.text("leaseOwner", in.raw("leaseOwner"));
+    r.awaits_confirmation = !r.lease_owner.empty() && in.flag("confirm");
+    r.client = r.lease_owner.empty() ? in.text("clientId", in.raw("clientId")) : r.lease_owner;
+    if (in.command.field("fifoQueueId")) {
+      r.fifo_queue_id = static_cast<std::int32_t>(in.within("fifoQueueId", 0, INT32_MAX));
+    }
     r.invisible_ms =
         r.lease_owner.empty() ? in.within("invisibleTime", 1, kInvisibleMaxMs) : kLeaseMs;
     if (in.command.field("maxAttempts")) {
@@ -162,6 +166,15 @@ ChangeInvisible read_change(HeaderReader& in) {
     change.invisible_ms = in.within("invisibleTime", 0, kInvisibleMaxMs);
   }
   return change;
+}
+
+RenewLease read_lease(HeaderReader& in) {
+  RenewLease lease{
+      in.needed("consumerGroup"), in.needed("leaseOwner"), in.flag("end"), in.flag("doubt")};
+  if (in.command.field("extraInfo")) {
+    lease.arrived = read_receipt(in);
+  }
+  return lease;
 }
 
 Inspect read_inspect(HeaderReader& in) {
@@ -280,7 +293,7 @@ Request read_request(HeaderReader& in) {
     case code::kDeadLetter:
       return DeadLetter{read_receipt(in)};
     case code::kLease:
-      return RenewLease{in.needed("consumerGroup"), in.needed("leaseOwner"), in.flag("end")};
+      return read_lease(in);
     case code::kMessageState:
     case code::kSkipMessage:
       return read_inspect(in);

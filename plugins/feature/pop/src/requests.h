@@ -32,6 +32,8 @@ inline constexpr std::int32_t kLiteQuotaExceeded = 2018;
 }  // namespace code
 
 inline constexpr std::int32_t kAnyQueue = -1;
+/// How long a lease holds a message that is known to have arrived.
+inline constexpr std::int64_t kLeaseMs = std::int64_t{3} * 3'600'000;
 
 /// A pop, or one of its relatives that take nothing.
 struct Receive {
@@ -40,6 +42,7 @@ struct Receive {
   std::string group{};
   std::string topic{};
   std::int32_t queue_id = kAnyQueue;
+  std::int32_t fifo_queue_id = kAnyQueue;  ///< takes the place of queue_id in a FIFO group
   std::size_t count_max = 1;
   std::int64_t invisible_ms = 0;
   std::int64_t poll_ms = 0;
@@ -48,6 +51,8 @@ struct Receive {
   Filter filter{};
   std::uint64_t attempt_id = 0;
   std::string lease_owner{};
+  bool awaits_confirmation = false;  ///< until then, the lease holds its messages only briefly
+  std::string client{};              ///< the end of whose lease ends the wait
   std::optional<std::int64_t> attempts_max{};  ///< 0 = no limit
   std::string lite_client{};                   ///< not empty: of this client's lite topics
 };
@@ -79,6 +84,8 @@ struct RenewLease {
   std::string group{};
   std::string owner{};
   bool end = false;
+  bool doubt = false;
+  std::optional<Receipt> arrived{};
 };
 
 /// An administrator's request about one message.

@@ -135,6 +135,23 @@ Outcome change_invisible(Core& core, const ChangeInvisible& request) {
           .durable = true};
 }
 
+Outcome confirm_arrival(Core& core, const Lease* lease, const Receipt& receipt) {
+  const std::int64_t offset = receipt.offsets.front();
+  const Held held = find_held(core, receipt, offset);
+  if (held.state != Held::State::kCurrent || lease == nullptr) {
+    return {};
+  }
+  Delivery delivery = *held.window->find(offset);
+  const std::int64_t delivered_ms = delivery.due_ms - delivery.invisible_ms;
+  if (delivery.lease != lease || delivered_ms <= lease->doubted_ms) {
+    return {};
+  }
+  delivery.invisible_ms = kLeaseMs;
+  delivery.due_ms = delivered_ms + kLeaseMs;
+  core.ledger->hold(*held.window, offset, delivery);
+  return {.durable = true};
+}
+
 Outcome dead_letter(Core& core, const DeadLetter& request) {
   const std::int64_t offset = request.receipt.offsets.front();
   const Held held = find_held(core, request.receipt, offset);

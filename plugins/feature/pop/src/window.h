@@ -19,7 +19,8 @@ namespace tenon::pop {
 /// Messages that a client holds for as long as it is heard of.
 struct Lease {
   std::string owner{};
-  std::int64_t until_ms = 0;  ///< monotonic
+  std::int64_t until_ms = 0;            ///< monotonic
+  std::int64_t doubted_ms = INT64_MIN;  ///< monotonic; no delivery until then can be confirmed
   /// The attempt ids that were last served, by topic; none is known after a replay.
   std::map<std::string, std::uint64_t, std::less<>> served{};
 };

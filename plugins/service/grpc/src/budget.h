@@ -30,6 +30,13 @@ class Budget {
     return after <= pool_.max_bytes / 4 && pool_.used_bytes + bytes <= pool_.max_bytes &&
            (after <= kLittleBytes || !pool_.is_tight(bytes));
   }
+  /// As has_room(), but a message that may never fit a share can exceed it, one at a time.
+  /// @param held  of its bytes, those that are charged already
+  bool has_room_for_message(std::size_t bytes, std::size_t held = 0) const noexcept {
+    const std::size_t half_share = pool_.max_bytes / 8;
+    return has_room(bytes - held) || (bytes > half_share && used_bytes_ - held <= half_share &&
+                                      pool_.used_bytes - held <= pool_.max_bytes / 2);
+  }
   const MemoryPool& pool() const noexcept { return pool_; }
 
  private:

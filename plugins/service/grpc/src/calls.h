@@ -118,6 +118,9 @@ Task<Status> notify_termination(Context& context,
                                 pb::HeartbeatRequest& request,
                                 pb::StatusResponse& response);
 
+/// For a method beyond Method::kUnknown.
+void serve_standard_call(Call& call, std::string_view request);
+
 /// Sends the client's heartbeat to this broker and to those of its topics, and renews its leases.
 /// @return the one to this broker
 Exchange announce(Context& context, const Caller& caller);

@@ -57,17 +57,21 @@ Client::Client(Links& links, const tenon_addr& address, BudgetPtr budget, const 
 
 Exchange Client::ask(std::string_view broker_name,
                      Request request,
-                     const Credentials& credentials) {
+                     const Credentials& credentials,
+                     const BudgetPtr& payer) {
   auto link = links_.find(broker_name);
   if (link == links_.end()) {
+    link = links_.emplace(broker_name, nullptr).first;
+    charge_.set(charge_.bytes() + (links_.size() > 1 ? kBaseBytes / 2 : 0));
+  }
+  if (link->second == nullptr) {
     Link::Target target{TENON_CHANNEL_BROKER, std::string(broker_name), address_, language_};
     target.on_request = [weak = weak_from_this()](Link& from, const Command& command) {
       if (const ClientPtr self = weak.lock()) {
         screen_request(self, from.shared_from_this(), command);
       }
     };
-    link = links_.emplace(broker_name, std::make_shared<Link>(all_links_, std::move(target))).first;
-    charge_.set(charge_.bytes() + (links_.size() > 1 ? kBaseBytes / 2 : 0));
+    link->second = std::make_shared<Link>(all_links_, std::move(target));
   }
   if (!credentials.access_key.empty()) {
     request.set("AccessKey", credentials.access_key);
@@ -79,7 +83,13 @@ Exchange Client::ask(std::string_view broker_name,
       kRequestBytes + credentials.access_key.size() + credentials.date.size() +
       credentials.signature.size() +
       (request.code == proto::RequestCode::kHeartBeat ? request.body.size() : 0);
-  return link->second->ask(std::move(request), Charge(budget_, bytes));
+  return link->second->ask(std::move(request), Charge(payer != nullptr ? payer : budget_, bytes));
+}
+
+void Client::close_links() noexcept {
+  for (auto& [name, link] : links_) {
+    link.reset();
+  }
 }
 
 std::vector<std::string> Client::linked_brokers() const {
@@ -131,10 +141,14 @@ std::vector<std::string> Client::topics() const {
 }
 
 void Client::attach(const CallPtr& telemetry) {
+  if (const CallPtr earlier = this->telemetry(); earlier != nullptr && earlier != telemetry) {
+    leases.doubt(telemetry->metadata().credentials);
+  }
   telemetry_ = telemetry;
   // The call is alive whenever this runs.
   telemetry->on_cancel = [weak = weak_from_this(), call = telemetry.get()] {
     if (const ClientPtr self = weak.lock(); self != nullptr && self->telemetry() == nullptr) {
+      self->leases.doubt(call->metadata().credentials);
       self->stop_publishing(call->metadata().credentials);
     }
   };
@@ -183,8 +197,8 @@ void Client::stop_publishing(const Credentials& credentials) {
 Detached Client::screen_request(ClientPtr self, std::shared_ptr<Link> link, Command request) {
   CallPtr stream = self->telemetry();
   if (stream != nullptr && !request.body.empty() && !self->access_key_.empty() &&
-      self->budget_->has_room(request.body.size())) {
-    const Charge held(self->budget_, request.body.size());
+      stream->budget()->has_room_for_message(request.body.size())) {
+    const Charge held(stream->budget(), request.body.size());
     const Command judged =
         co_await self->ask(link->broker_name(), self->heartbeat(), stream->metadata().credentials);
     end_if_unauthorized(*stream, judged);
@@ -197,8 +211,8 @@ Detached Client::screen_request(ClientPtr self, std::shared_ptr<Link> link, Comm
 
 void Client::on_request(Link& link, const Command& request, Call* stream) {
   using Code = proto::RequestCode;
-  const bool can_write =
-      stream != nullptr && !request.is_hollow && budget_->has_room(request.body.size());
+  const bool can_write = stream != nullptr && !request.is_hollow &&
+                         stream->budget()->has_room_for_message(request.body.size());
   const bool shows_message = request.code == Code::kConsumeMessageDirectly;
   if (request.code == Code::kCheckTransactionState && can_write) {
     check_transaction(link, request, *stream);
@@ -247,7 +261,7 @@ void Client::take_answer(const pb::TelemetryCommand& answer) {
   const std::size_t blank = nonce.find(' ');
   const auto id = proto::parse_int(nonce.substr(0, blank));
   const auto link = links_.find(nonce.substr(blank + 1));
-  if (!id || link == links_.end()) {
+  if (!id || link == links_.end() || link->second == nullptr) {
     return;
   }
   const pb::Code code = answer.status().code();

@@ -1,8 +1,9 @@
-// A client of one connection: its channels, and what it has told about itself. No call needs the
+// A client of this node: its channels, and what it has told about itself. No call needs the
 // latter, since some clients do not repeat their settings on a new connection.
 // Thread: the plug-in's.
 #pragma once
 
+#include "leases.h"
 #include "link.h"
 #include "status.h"
 #include "task.h"
@@ -40,10 +41,19 @@ class Client : public std::enable_shared_from_this<Client> {
   const std::string& id() const noexcept { return id_; }
   const std::string& access_key() const noexcept { return access_key_; }
   bool is_node_js() const noexcept { return language_ == "NODE_JS"; }
+  /// That of its first connection.
   const BudgetPtr& budget() const noexcept { return budget_; }
 
   /// @param broker_name  of this broker or from a route: each name takes a channel
-  Exchange ask(std::string_view broker_name, Request request, const Credentials& credentials);
+  Exchange ask(std::string_view broker_name, Request request, const Call& call) {
+    return ask(broker_name, std::move(request), call.metadata().credentials, call.budget());
+  }
+  Exchange ask(std::string_view broker_name,
+               Request request,
+               const Credentials& credentials,
+               const BudgetPtr& payer = nullptr);
+  /// Their brokers stay known.
+  void close_links() noexcept;
   bool has_link(std::string_view broker_name) const { return links_.contains(broker_name); }
   std::vector<std::string> linked_brokers() const;
 
@@ -73,6 +83,8 @@ class Client : public std::enable_shared_from_this<Client> {
   std::int64_t called_ms = 0;     ///< its last call, in mono_ms()
   std::int64_t announced_ms = 0;  ///< its last heartbeat
   bool finding_brokers = false;
+  bool terminated = false;
+  Leases leases{*this};
 
  private:
   static Detached screen_request(std::shared_ptr<Client> self,
@@ -101,7 +113,7 @@ using ClientPtr = std::shared_ptr<Client>;
 /// Who asks: a client, with the credentials of one of its calls.
 struct Caller {
   Exchange ask(std::string_view broker_name, Request request) const {
-    return client->ask(broker_name, std::move(request), call->metadata().credentials);
+    return client->ask(broker_name, std::move(request), *call);
   }
 
   ClientPtr client;

@@ -64,6 +64,33 @@ Status status_of_settling(const Command& response) {
   return status;
 }
 
+bool is_reachable(Context& context,
+                  const Caller& caller,
+                  const std::string& topic,
+                  std::string_view broker_name) {
+  if (!caller.client->has_link(broker_name)) {
+    return false;
+  }
+  const TopicPtr route = broker_name != context.catalog.own_broker()
+                             ? context.catalog.known_topic(caller, topic)
+                             : nullptr;
+  return route == nullptr || route->find(broker_name) != nullptr;
+}
+
+/// For a handle. Clients repeat a call for ever unless they are told that its handle is invalid.
+Task<Status> find_broker(Context& context,
+                         const Caller& caller,
+                         const std::string& topic,
+                         std::string_view broker_name) {
+  Status status = co_await context.catalog.check_broker(caller, topic, broker_name);
+  if (status.code == pb::INTERNAL_SERVER_ERROR &&
+      context.catalog.known_topic(caller, topic) != nullptr &&
+      caller.client->leases.forfeit(broker_name, mono_ms())) {
+    status.code = pb::INVALID_RECEIPT_HANDLE;
+  }
+  co_return status;
+}
+
 /// @param request  gets the fields that name the message, before its own
 Task<Status> settle(Context& context,
                     const Caller& caller,
@@ -74,9 +101,12 @@ Task<Status> settle(Context& context,
   if (!handle) {
     co_return malformed_handle();
   }
-  if (!caller.client->has_link(handle->broker_name)) {
-    Status found =
-        co_await context.catalog.check_broker(caller, delivery.topic, handle->broker_name);
+  caller.client->leases.forget(delivery.handle);
+  if (!is_reachable(context, caller, delivery.topic, handle->broker_name)) {
+    Status found = co_await find_broker(context, caller, delivery.topic, handle->broker_name);
+    if (found.code == pb::INVALID_RECEIPT_HANDLE) {
+      response.code = proto::ResponseCode::kNoMessage;
+    }
     if (found.failed()) {
       co_return found;
     }
@@ -87,10 +117,23 @@ Task<Status> settle(Context& context,
   co_return status_of_settling(response);
 }
 
+/// RocketMQ's end-to-end tests look for the first words.
+Status check_invisible(std::int64_t ms, std::int64_t min_ms) {
+  if (ms >= min_ms && ms <= kInvisibleMaxMs) {
+    return {};
+  }
+  return {pb::ILLEGAL_INVISIBLE_TIME,
+          fmt::format("the invisibleTime is too {}; it must be {} s to 12 h",
+                      ms < min_ms ? "small" : "large",
+                      min_ms / 1000)};
+}
+
 Status check_receive(const pb::ReceiveMessageRequest& request) {
   const std::int64_t invisible_ms = to_ms(request.invisible_duration());
-  if (!request.auto_renew() && (invisible_ms < kInvisibleMinMs || invisible_ms > kInvisibleMaxMs)) {
-    return {pb::ILLEGAL_INVISIBLE_TIME, "the invisible duration must be 10 s to 12 h"};
+  if (Status status =
+          request.auto_renew() ? Status() : check_invisible(invisible_ms, kInvisibleMinMs);
+      status.failed()) {
+    return status;
   }
   if (request.batch_size() < 1) {
     return {pb::BAD_REQUEST, "the batch size must be at least 1"};
@@ -102,34 +145,42 @@ Status check_receive(const pb::ReceiveMessageRequest& request) {
   return status.failed() ? std::move(status) : check_group(request.group().name());
 }
 
-Request pop_request(const Caller& caller, const pb::ReceiveMessageRequest& request, bool lite) {
+std::int64_t poll_ms_of(const Caller& caller, const pb::ReceiveMessageRequest& request) {
   const Client& client = *caller.client;
   const std::int64_t remaining_ms = caller.call->remaining_ms();
   // Go's simple consumer tells its waiting time only by the deadline.
   const std::int64_t wanted_ms = request.has_long_polling_timeout()
                                      ? to_ms(request.long_polling_timeout())
                                      : remaining_ms - client.request_timeout_ms;
-  const std::int64_t poll_ms =
-      std::clamp<std::int64_t>(std::min(wanted_ms, remaining_ms - kPollMarginMs), 0, kPollMaxMs);
+  return std::clamp<std::int64_t>(std::min(wanted_ms, remaining_ms - kPollMarginMs), 0, kPollMaxMs);
+}
+
+Request pop_request(const Client& client,
+                    const pb::ReceiveMessageRequest& request,
+                    std::int64_t poll_ms,
+                    bool lite) {
   const std::int32_t count = std::min(request.batch_size(), kReceiveBatchMax);
   Request pop(lite ? kPopLite : proto::RequestCode::kPopMessage);
   pop.timeout_ms += poll_ms;
-  pop.set("consumerGroup", request.group().name());
+  pop.set("consumerGroup", request.group().name()).set("clientId", client.id());
   pop.set("topic", request.message_queue().topic().name()).set("pollTime", poll_ms);
   pop.set("invisibleTime",
           request.auto_renew() ? kLeaseInvisibleMs : to_ms(request.invisible_duration()));
   if (request.auto_renew()) {
-    pop.set("leaseOwner", client.id());
+    pop.set("leaseOwner", client.id()).set("confirm", "true");
   }
   if (!request.attempt_id().empty()) {
     pop.set("attemptId", request.attempt_id());
   }
   if (lite) {
-    pop.set("clientId", client.id()).set("maxMsgNum", count);
+    pop.set("maxMsgNum", count);
     return pop;
   }
   // Any queue: the one that a simple consumer names is only its way to name a broker.
   pop.set("queueId", -1).set("maxMsgNums", count).set("initMode", 1);
+  if (request.auto_renew() && request.message_queue().id() >= 0) {
+    pop.set("fifoQueueId", request.message_queue().id());
+  }
   const pb::FilterExpression& filter = request.filter_expression();
   const bool sql = filter.type() == pb::FilterExpression::SQL;
   pop.set("expType", sql ? "SQL92" : "TAG");
@@ -170,8 +221,9 @@ Status deliver(const Context& context,
                const Caller& caller,
                const pb::ReceiveMessageRequest& request,
                const Command& popped) {
-  const Budget& budget = *caller.client->budget();
+  const Budget& budget = *caller.call->budget();
   std::size_t written = 0;
+  std::shared_ptr<Handout> handout;
   bool can_write = caller.call->is_open() && !popped.is_hollow;
   proto::MessageView record;
   for (auto rest = as_bytes(popped.body); !rest.empty() && proto::decode_message(rest, record);
@@ -179,7 +231,7 @@ Status deliver(const Context& context,
     CallArena arena;
     auto& element = arena.make<pb::ReceiveMessageResponse>();
     pb::Message& message = *element.mutable_message();
-    can_write = can_write && budget.has_room(record.body.size());
+    can_write = can_write && budget.has_room_for_message(record.body.size());
     if (!can_write) {
       record.body = {};  // only its handle is needed
     }
@@ -190,7 +242,7 @@ Status deliver(const Context& context,
       system.set_receipt_handle(handle_of(record, popped, request.message_queue().broker().name()));
     }
     // After the first that does not fit none is written, which keeps their order.
-    can_write = can_write && budget.has_room(element.ByteSizeLong());
+    can_write = can_write && budget.has_room_for_message(element.ByteSizeLong());
     if (!can_write) {
       give_back(caller, request, system);
       continue;
@@ -199,6 +251,15 @@ Status deliver(const Context& context,
       pb::StatusResponse first;
       Status().write_to(*first.mutable_status());
       write(*caller.call, first);
+      if (request.auto_renew()) {
+        handout = std::make_shared<Handout>(*caller.call,
+                                            request.group().name(),
+                                            message.topic().name(),
+                                            popped.number("invisibleTime"));
+      }
+    }
+    if (handout != nullptr) {
+      caller.client->leases.add(handout, system.receipt_handle(), system.lite_topic());
     }
     write(*caller.call, element);
   }
@@ -209,6 +270,71 @@ Status deliver(const Context& context,
   set_ms(*last.mutable_delivery_timestamp(), context.host.wall_ms());
   write(*caller.call, last);
   return {};
+}
+
+/// The pops of one receive. The first that brings messages ends the call, and the others give theirs back.
+struct Pops {
+  void cancel() const {
+    for (const auto& one : cancellers) {
+      one();
+    }
+  }
+
+  std::vector<std::function<void()>> cancellers{};
+  bool delivered_elsewhere = false;
+};
+
+Detached pop_elsewhere(Context& context,
+                       Caller caller,
+                       pb::ReceiveMessageRequest request,
+                       std::string broker_name,
+                       std::shared_ptr<Pops> pops) {
+  request.mutable_message_queue()->mutable_broker()->set_name(broker_name);
+  Charge held(caller.call->budget());
+  if (!held.try_set(2 * request.ByteSizeLong() + sizeof(CallArena))) {
+    co_return;
+  }
+  Exchange exchange = caller.ask(
+      broker_name, pop_request(*caller.client, request, poll_ms_of(caller, request), false));
+  pops->cancellers.push_back(exchange.canceller());
+  const Command popped = co_await std::move(exchange);
+  if (popped.code == proto::ResponseCode::kSuccess &&
+      !deliver(context, caller, request, popped).failed()) {
+    pops->delivered_elsewhere = true;
+    caller.call->finish(GrpcStatus::kOk);
+  }
+}
+
+/// A simple consumer asks one broker group at a time, so its receive waits at all of them.
+Task<Command> pop_for(Context& context,
+                      const Caller& caller,
+                      const pb::ReceiveMessageRequest& request,
+                      const Topic& topic,
+                      bool lite,
+                      const std::shared_ptr<Pops>& pops) {
+  const std::string& named = request.message_queue().broker().name();
+  if (!lite && !request.auto_renew() && topic.brokers.size() > 1 &&
+      poll_ms_of(caller, request) > 0) {
+    Command at_once = co_await caller.ask(named, pop_request(*caller.client, request, 0, lite));
+    if (at_once.code != kPollingTimeout || caller.client->terminated) {
+      co_return at_once;
+    }
+    for (const BrokerQueues& broker : topic.brokers) {
+      if (broker.broker_name != named && broker.has_master && broker.read_count > 0) {
+        pop_elsewhere(context, caller, request, broker.broker_name, pops);
+      }
+    }
+  }
+  Exchange exchange =
+      caller.ask(named, pop_request(*caller.client, request, poll_ms_of(caller, request), lite));
+  pops->cancellers.push_back(exchange.canceller());
+  caller.call->on_cancel = [pops] { pops->cancel(); };
+  if (caller.call->is_cancelled()) {
+    pops->cancel();
+  }
+  Command popped = co_await std::move(exchange);
+  pops->cancellers.pop_back();
+  co_return popped;
 }
 
 std::string lite_subscription_json(const Client& client,
@@ -264,21 +390,24 @@ Task<Status> receive_message(Context& context,
   if (status.failed() || !caller.call->is_open()) {
     co_return status;
   }
-  Exchange exchange = caller.ask(broker_name, pop_request(caller, request, lite));
-  caller.call->on_cancel = exchange.canceller();
-  if (caller.call->is_cancelled()) {
-    caller.call->on_cancel();
+  if (client.terminated) {
+    co_return Status{pb::BAD_REQUEST, "the client has announced its termination"};
   }
-  const Command popped = co_await std::move(exchange);
-  caller.call->on_cancel = nullptr;
+  const auto pops = std::make_shared<Pops>();
+  const Command popped = co_await pop_for(context, caller, request, *topic, lite, pops);
   if (popped.code != proto::ResponseCode::kSuccess && popped.code != kPollingTimeout) {
     co_return status_of(popped.code, popped.remark);
   }
-  if (client.group.empty() || client.group == request.group().name()) {
+  client.leases.in_use = client.leases.in_use || request.auto_renew();
+  if (!client.terminated && (client.group.empty() || client.group == request.group().name())) {
     client.group = request.group().name();
     client.add_subscription(name, request.filter_expression(), context.host.wall_ms());
   }
-  co_return deliver(context, caller, request, popped);
+  status = deliver(context, caller, request, popped);
+  if (pops->delivered_elsewhere) {
+    status = Status();
+  }
+  co_return status;
 }
 
 Task<Status> ack_message(Context& context,
@@ -299,11 +428,12 @@ Task<Status> ack_message(Context& context,
     pb::AckMessageResponse::Entry& result = *response.add_entries();
     const auto handle = parse_receipt_handle(entry.receipt_handle());
     status = handle ? Status() : malformed_handle();
-    if (handle && !caller.client->has_link(handle->broker_name)) {
-      status = co_await context.catalog.check_broker(caller, topic, handle->broker_name);
+    caller.client->leases.forget(entry.receipt_handle());
+    if (handle && !is_reachable(context, caller, topic, handle->broker_name)) {
+      status = co_await find_broker(context, caller, topic, handle->broker_name);
     }
-    if (!status.failed() && !caller.client->budget()->has_room(0)) {
-      status = memory_is_full(*caller.client->budget());
+    if (!status.failed() && !caller.call->budget()->has_room(0)) {
+      status = memory_is_full(*caller.call->budget());
     }
     if (status.failed()) {
       status.write_to(*result.mutable_status());
@@ -331,8 +461,8 @@ Task<Status> change_invisible_duration(Context& context,
                                        pb::ChangeInvisibleDurationResponse& response) {
   const std::int64_t invisible_ms = to_ms(request.invisible_duration());
   Status status = check_names(request);
-  if (!status.failed() && (invisible_ms < 0 || invisible_ms > kInvisibleMaxMs)) {
-    status = {pb::ILLEGAL_INVISIBLE_TIME, "the invisible duration must be 0 s to 12 h"};
+  if (!status.failed()) {
+    status = check_invisible(invisible_ms, 0);
   }
   Command changed;
   if (!status.failed()) {

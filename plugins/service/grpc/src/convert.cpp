@@ -11,9 +11,11 @@
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
+#include <zlib.h>
 
 #include <algorithm>
 #include <array>
+#include <new>
 #include <unordered_set>
 
 #include <google/protobuf/io/coded_stream.h>
@@ -31,6 +33,8 @@ constexpr std::size_t kUserPropertiesMaxBytes = 16'384;  ///< with tag and keys
 constexpr std::size_t kMessageGroupMaxBytes = 63;
 constexpr std::size_t kHandleMaxBytes = 1024;
 constexpr std::int64_t kRecoveryMaxMs = 3'600'000;
+/// What gRPC's libraries take by default, less room for the digest, the handle and a namespace.
+constexpr std::size_t kInflatedMessageMaxBytes = (std::size_t{4} << 20) - 2048;
 constexpr std::size_t kUsualPropertiesBytes = 256;
 
 constexpr std::string_view kMessageGroup = "__SHARDINGKEY";
@@ -254,6 +258,32 @@ pb::MessageType take_property(std::string_view name, std::string value, pb::Mess
   return pb::NORMAL;
 }
 
+std::string gzipped(std::string plain) {
+  constexpr int kWithGzipHeader = MAX_WBITS + 16;
+  constexpr int kMemoryLevel = 8;
+  constexpr std::size_t kWrapperBytes = 32;
+  std::string packed(::compressBound(plain.size()) + kWrapperBytes, '\0');
+  z_stream stream{};
+  if (::deflateInit2_(&stream,
+                      Z_BEST_SPEED,
+                      Z_DEFLATED,
+                      kWithGzipHeader,
+                      kMemoryLevel,
+                      Z_DEFAULT_STRATEGY,
+                      ZLIB_VERSION,
+                      sizeof stream) != Z_OK) {
+    throw std::bad_alloc();
+  }
+  stream.next_in = reinterpret_cast<Bytef*>(plain.data());
+  stream.avail_in = static_cast<uInt>(plain.size());
+  stream.next_out = reinterpret_cast<Bytef*>(packed.data());
+  stream.avail_out = static_cast<uInt>(packed.size());
+  ::deflate(&stream, Z_FINISH);  // it has room for the worst case
+  packed.resize(stream.total_out);
+  ::deflateEnd(&stream);
+  return packed;
+}
+
 void set_body(const proto::MessageView& record, std::size_t inflated_max_bytes, pb::Message& out) {
   pb::SystemProperties& system = *out.mutable_system_properties();
   system.set_body_encoding(pb::SystemProperties::IDENTITY);
@@ -262,6 +292,10 @@ void set_body(const proto::MessageView& record, std::size_t inflated_max_bytes, 
     out.set_body(record.body.data(), record.body.size());
   } else if (auto plain = proto::decompress(record.body, record.sys_flag, inflated_max_bytes)) {
     out.set_body(std::move(plain).value());
+    if (out.ByteSizeLong() > kInflatedMessageMaxBytes) {
+      out.set_body(gzipped(std::move(*out.mutable_body())));
+      system.set_body_encoding(pb::SystemProperties::GZIP);
+    }
   } else {
     out.set_body(record.body.data(), record.body.size());
     system.set_body_encoding(pb::SystemProperties::GZIP);

@@ -1,6 +1,7 @@
 #include "http2_session.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/base/log.h"
 
 #include <fmt/format.h>
 
@@ -19,7 +20,12 @@ namespace {
 constexpr std::size_t kPrefixBytes = 5;
 /// What a call holds besides its headers and messages, here and in the broker.
 constexpr std::size_t kCallBytes = 4096;
-constexpr std::uint32_t kStreamWindowBytes = 1u << 20;
+constexpr std::uint32_t kStreamWindowBytes = 64u << 10;
+/// A send beyond that window waits for its turn, and then gets this one.
+constexpr std::int32_t kTurnWindowBytes = 1 << 20;
+/// The sends of a connection that have their turn take at most this part of all memory.
+constexpr std::size_t kTurnDivisor = 32;
+constexpr std::int64_t kTrailersHeldMs = 2000;
 constexpr std::int32_t kConnectionWindowBytes = 16 << 20;
 /// More wait only for a client that provokes frames and does not read them.
 constexpr std::size_t kQueuedFramesMax = std::size_t{8} * kStreamsMax;
@@ -77,7 +83,8 @@ struct Http2Session::Callbacks {
     try {
       action(*static_cast<Http2Session*>(self));
       return 0;
-    } catch (const std::exception&) {
+    } catch (const std::exception& e) {
+      log_error("grpc", "a call has failed reason=\"{}\"", e.what());
       return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
   }
@@ -124,6 +131,13 @@ struct Http2Session::Callbacks {
                             void* self) noexcept {
     return guarded(self, [session, frame](Http2Session& s) {
       s.greeted_ = true;
+      if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0) {
+        s.on_pong(load_be<std::uint64_t>(frame->ping.opaque_data));
+      } else if (frame->hd.type == NGHTTP2_RST_STREAM && frame->rst_stream.error_code != 0) {
+        // It has crossed the response, which the client reads and drops.
+        std::erase_if(s.unproven_,
+                      [frame](const auto& one) { return one.stream_id == frame->hd.stream_id; });
+      }
       Call* const call = open_call(session, frame->hd.stream_id);
       if (call != nullptr && is_request(*frame)) {
         s.on_headers(*call);
@@ -140,17 +154,28 @@ struct Http2Session::Callbacks {
                   std::size_t size,
                   void* self) noexcept {
     Call* const call = open_call(session, stream_id);
-    return call == nullptr
-               ? 0
-               : guarded(self, [&](Http2Session& s) { s.on_data(*call, text_at(bytes, size)); });
+    return guarded(self, [&](Http2Session& s) {
+      nghttp2_session_consume_connection(session, size);
+      if (call != nullptr) {
+        s.on_data(*call, text_at(bytes, size));
+      }
+      if (call != nullptr && s.waiting_.contains(stream_id)) {
+        call->withheld_bytes_ += size;
+      } else {
+        nghttp2_session_consume_stream(session, stream_id, size);
+      }
+    });
   }
   /// After the response, a client that is still sending is told to stop.
-  static int frame_sent(nghttp2_session* session, const nghttp2_frame* frame, void*) noexcept {
+  static int frame_sent(nghttp2_session* session, const nghttp2_frame* frame, void* self) noexcept {
     const std::int32_t id = frame->hd.stream_id;
     if (ends_stream(*frame) && nghttp2_session_get_stream_remote_close(session, id) == 0) {
       nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
     }
-    return 0;
+    auto* const call = ends_stream(*frame)
+                           ? static_cast<Call*>(nghttp2_session_get_stream_user_data(session, id))
+                           : nullptr;
+    return call == nullptr ? 0 : guarded(self, [call](Http2Session& s) { s.expect_proof(*call); });
   }
   static int stream_closed(nghttp2_session*, std::int32_t id, std::uint32_t, void* self) noexcept {
     return guarded(self, [id](Http2Session& s) { s.close(id); });
@@ -162,7 +187,7 @@ struct Http2Session::Callbacks {
                              std::size_t room,
                              std::uint32_t* flags,
                              nghttp2_data_source* source,
-                             void*) noexcept {
+                             void* self) noexcept {
     Call& call = *static_cast<Call*>(source->ptr);
     const std::size_t n = call.output_.copy(reinterpret_cast<char*>(out), room, call.output_taken_);
     call.output_taken_ += n;
@@ -172,7 +197,14 @@ struct Http2Session::Callbacks {
     std::string().swap(call.output_);
     call.output_taken_ = 0;
     call.output_charge_.set(0);
-    if (!call.finished_) {
+    if (call.finished_ && !call.arrival_.expired() && !call.shares_connection()) {
+      guarded(self, [&call](Http2Session& s) {
+        s.expect_proof(call);
+        s.ping();
+        call.trailers_held_ms_ = mono_ms();
+      });
+    }
+    if (!call.finished_ || call.trailers_held_ms_ != Call::kNever) {
       call.output_since_ms_ = Call::kNever;
       return n > 0 ? static_cast<ssize_t>(n) : ssize_t{NGHTTP2_ERR_DEFERRED};
     }
@@ -198,6 +230,7 @@ struct Http2Session::Callbacks {
       nghttp2_session_callbacks_set_on_frame_send_callback(table, frame_sent);
       nghttp2_session_callbacks_set_on_stream_close_callback(table, stream_closed);
       nghttp2_option_set_no_closed_streams(options, 1);
+      nghttp2_option_set_no_auto_window_update(options, 1);
       // Node.js resets streams that have ended well. A call that is reset stays charged until the
       // broker has answered it, so resets win no work beyond the budget.
       nghttp2_option_set_stream_reset_rate_limit(options, 1'000'000, 1'000'000);
@@ -214,6 +247,7 @@ struct Http2Session::Callbacks {
 Call::Call(Http2Session& session, std::int32_t stream_id)
     : session_(&session),
       stream_id_(stream_id),
+      budget_(session.budget_),
       own_charge_(session.budget_),
       input_charge_(session.budget_),
       input_since_ms_(mono_ms()),
@@ -243,6 +277,16 @@ void Call::finish(GrpcStatus status, std::string_view text) {
   start_output();
 }
 
+std::shared_ptr<const bool> Call::watch_arrival() {
+  auto arrived = std::make_shared<bool>(false);
+  arrival_ = arrived;
+  return arrived;
+}
+
+bool Call::shares_connection() const noexcept {
+  return session_ != nullptr && session_->multiplexed_;
+}
+
 void Call::start_output() {
   if (output_since_ms_ != kNever) {
     return;  // under way
@@ -252,7 +296,8 @@ void Call::start_output() {
     nghttp2_session_resume_data(session_->session_, stream_id_);
   } else {
     const std::array headers{header_of(":status", metadata_.is_grpc ? "200" : "415"),
-                             header_of("content-type", "application/grpc")};
+                             header_of("content-type", "application/grpc"),
+                             header_of("grpc-accept-encoding", "identity")};
     const nghttp2_data_provider body{{.ptr = this}, Http2Session::Callbacks::read_output};
     // If this fails, the response never leaves, and tick() ends the connection.
     nghttp2_submit_response(session_->session_, stream_id_, headers.data(), headers.size(), &body);
@@ -325,7 +370,10 @@ std::string_view Http2Session::tick(std::int64_t now_ms) {
       now_ms - (budget_->pool().is_tight() ? kTightTransferMs : kTransferMs);
   for (const auto& [id, call] : calls_) {
     busy_ms_ = now_ms;
-    if (call->input_since_ms_ < stalled_ms) {
+    if (call->trailers_held_ms_ < now_ms - kTrailersHeldMs) {
+      release_trailers(*call);
+    }
+    if (call->input_since_ms_ < stalled_ms && !waiting_.contains(id)) {
       return "the client does not complete its request";
     }
     if (call->output_since_ms_ < stalled_ms) {
@@ -335,6 +383,10 @@ std::string_view Http2Session::tick(std::int64_t now_ms) {
       call->finish(GrpcStatus::kDeadlineExceeded);
       call->cancel();
     }
+  }
+  std::erase_if(unproven_, [](const Unproven& one) { return one.arrival.expired(); });
+  if (!unproven_.empty() && unproven_.back().ping > pings_) {
+    ping();
   }
   if (now_ms - busy_ms_ > kIdleMs) {
     drain();
@@ -349,7 +401,8 @@ void Http2Session::drain() {
   const std::int32_t last = nghttp2_session_get_last_proc_stream_id(session_);
   nghttp2_submit_goaway(session_, NGHTTP2_FLAG_NONE, last, NGHTTP2_NO_ERROR, nullptr, 0);
   for (const auto& [id, call] : calls_) {
-    if (call->metadata_.method == Method::kTelemetry) {
+    if (const Method method = call->metadata_.method;
+        streams_requests(method) || method == Method::kHealthWatch) {
       call->finish(GrpcStatus::kUnavailable, "the server is stopping");
     }
     call->cancel();
@@ -364,6 +417,7 @@ bool Http2Session::is_over() const {
 void Http2Session::open(std::int32_t stream_id) {
   const CallPtr call = std::make_shared<Call>(*this, stream_id);
   calls_.emplace(stream_id, call);
+  multiplexed_ = multiplexed_ || calls_.size() > 1;
   nghttp2_session_set_stream_user_data(session_, stream_id, call.get());
 }
 
@@ -401,35 +455,101 @@ void Http2Session::on_data(Call& call, std::string_view bytes) {
     const bool measured = input.size() >= kPrefixBytes;
     const std::size_t whole = measured ? framed_bytes(input) : kPrefixBytes;
     const std::string_view part = bytes.substr(0, whole - input.size());
-    if (input.size() + part.size() > input.capacity()) {
-      // Memory follows the bytes that have come, not those that were announced.
-      const std::size_t capacity = std::min(whole, 2 * (input.size() + part.size()));
-      if (!call.input_charge_.try_set(capacity)) {
-        refuse(call, Excess::kMemory);
-        return;
-      }
-      std::string larger;
-      larger.reserve(capacity);
-      larger.append(input).swap(input);
+    if (!grow_input(call, input.size() + part.size(), whole)) {
+      refuse(call, Excess::kMemory);
+      return;
     }
     input += part;
     bytes.remove_prefix(part.size());
     if (!measured && input.size() == kPrefixBytes && !admit_message(call)) {
       return;
     }
-    if (call.metadata_.method == Method::kTelemetry && is_whole(input)) {
+    if (streams_requests(call.metadata_.method) && is_whole(input)) {
       deliver(call);
     }
+  }
+}
+
+/// Memory follows the bytes that have come, not those that were announced.
+bool Http2Session::grow_input(Call& call, std::size_t needed, std::size_t whole) {
+  if (needed <= call.input_.capacity()) {
+    return true;
+  }
+  const std::size_t expected = waiting_.contains(call.stream_id_) ? kStreamWindowBytes : whole;
+  const std::size_t capacity = std::max(needed, std::min(expected, 2 * needed));
+  if (!budget_->has_room_for_message(capacity, call.input_charge_.bytes())) {
+    return false;
+  }
+  call.input_charge_.set(capacity);
+  std::string larger;
+  larger.reserve(capacity);
+  larger.append(call.input_).swap(call.input_);
+  return true;
+}
+
+void Http2Session::give_turns() {
+  for (; !waiting_.empty(); waiting_.erase(waiting_.begin())) {
+    Call& call = *calls_.at(*waiting_.begin());
+    if (!call.is_open() || call.input_.size() < kPrefixBytes) {
+      continue;
+    }
+    const std::size_t bytes = framed_bytes(call.input_);
+    if (turn_bytes_ > 0 && (turn_bytes_ + bytes > budget_->pool().max_bytes / kTurnDivisor ||
+                            !budget_->has_room(turn_bytes_ + bytes))) {
+      return;
+    }
+    call.turn_bytes_ = bytes;
+    turn_bytes_ += bytes;
+    call.input_since_ms_ = mono_ms();
+    nghttp2_session_consume_stream(session_, call.stream_id_, call.withheld_bytes_);
+    nghttp2_session_set_local_window_size(
+        session_, NGHTTP2_FLAG_NONE, call.stream_id_, kTurnWindowBytes);
+  }
+}
+
+void Http2Session::expect_proof(Call& call) {
+  if (!call.arrival_.expired()) {
+    unproven_.push_back({pings_ + 1, call.stream_id_, std::exchange(call.arrival_, {})});
+  }
+}
+
+void Http2Session::ping() {
+  std::array<std::uint8_t, sizeof pings_> number{};
+  store_be(number.data(), ++pings_);
+  nghttp2_submit_ping(session_, NGHTTP2_FLAG_NONE, number.data());
+  has_output_();
+}
+
+void Http2Session::on_pong(std::uint64_t number) {
+  auto one = unproven_.begin();
+  for (; one != unproven_.end() && one->ping <= number; ++one) {
+    if (const auto arrived = one->arrival.lock()) {
+      *arrived = true;
+    }
+    if (const auto held = calls_.find(one->stream_id); held != calls_.end()) {
+      release_trailers(*held->second);
+    }
+  }
+  unproven_.erase(unproven_.begin(), one);
+}
+
+void Http2Session::release_trailers(Call& call) {
+  if (std::exchange(call.trailers_held_ms_, Call::kNever) != Call::kNever) {
+    call.start_output();
   }
 }
 
 bool Http2Session::admit_message(Call& call) {
   const bool sends = call.metadata_.method == Method::kSendMessage;
   if (call.input_[0] != 0) {
-    call.finish(GrpcStatus::kUnimplemented, "compressed requests are not supported");
+    call.finish(GrpcStatus::kUnimplemented,
+                "compressed requests are not supported; the accepted encoding is identity");
   } else if (framed_bytes(call.input_) - kPrefixBytes >
              (sends ? handler_.send_max_bytes() : kRequestMaxBytes)) {
     refuse(call, Excess::kRequest);
+  } else if (sends && framed_bytes(call.input_) > kStreamWindowBytes) {
+    waiting_.insert(call.stream_id_);
+    give_turns();
   }
   return call.is_open();
 }
@@ -437,7 +557,7 @@ bool Http2Session::admit_message(Call& call) {
 void Http2Session::on_end_of_input(Call& call) {
   if (is_whole(call.input_)) {
     deliver(call);
-  } else if (call.metadata_.method == Method::kTelemetry && call.input_.empty()) {
+  } else if (streams_requests(call.metadata_.method) && call.input_.empty()) {
     call.finish(GrpcStatus::kOk);
     call.cancel();
   } else {
@@ -449,7 +569,7 @@ void Http2Session::deliver(Call& call) {
   const std::string input = std::exchange(call.input_, {});
   call.input_since_ms_ = Call::kNever;
   Charge charge = std::exchange(call.input_charge_, Charge(budget_));
-  if (call.metadata_.method == Method::kTelemetry && !charge.try_set(charge.bytes() + kCallBytes)) {
+  if (streams_requests(call.metadata_.method) && !charge.try_set(charge.bytes() + kCallBytes)) {
     refuse(call, Excess::kMemory);
     return;
   }
@@ -465,6 +585,9 @@ void Http2Session::refuse(Call& call, Excess excess) {
 void Http2Session::close(std::int32_t stream_id) {
   if (const auto node = calls_.extract(stream_id)) {
     node.mapped()->session_ = nullptr;
+    waiting_.erase(stream_id);
+    turn_bytes_ -= node.mapped()->turn_bytes_;
+    give_turns();
     node.mapped()->cancel();
   }
 }

@@ -9,9 +9,11 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <vector>
 
 struct nghttp2_session;
 
@@ -29,6 +31,8 @@ enum class GrpcStatus : std::uint8_t {
   kOk = 0,
   kInvalidArgument = 3,
   kDeadlineExceeded = 4,
+  kNotFound = 5,
+  kResourceExhausted = 8,
   kUnimplemented = 12,
   kInternal = 13,
   kUnavailable = 14
@@ -42,6 +46,7 @@ class Call {
   Call(Http2Session& session, std::int32_t stream_id);
 
   const Metadata& metadata() const noexcept { return metadata_; }
+  const BudgetPtr& budget() const noexcept { return budget_; }
   /// Until the client's deadline; very long without one.
   std::int64_t remaining_ms() const noexcept { return deadline_ms_ - mono_ms(); }
   bool is_open() const noexcept { return session_ != nullptr && !finished_; }
@@ -53,6 +58,12 @@ class Call {
   /// @return where to put its bytes, at once
   std::uint8_t* add_message(std::size_t bytes);
   void finish(GrpcStatus status, std::string_view text = {});
+
+  /// Before finish(). @return becomes true when the peer has shown that it has read the response
+  std::shared_ptr<const bool> watch_arrival();
+  /// Whether its connection has had several calls at once, as that of a client has. A proxy such as
+  /// nginx opens one for each call, and closes it at the trailers.
+  bool shares_connection() const noexcept;
 
   /// Runs once if the client gives up, the deadline passes or the server drains. It must not throw.
   std::function<void()> on_cancel{};
@@ -66,6 +77,7 @@ class Call {
 
   Http2Session* session_;
   const std::int32_t stream_id_;
+  const BudgetPtr budget_;
   Metadata metadata_{};
   std::size_t header_bytes_ = 0;
   std::int64_t deadline_ms_ = kNever;
@@ -74,11 +86,15 @@ class Call {
   std::string input_{};  ///< one message with its prefix, as far as it has come
   Charge input_charge_;
   std::int64_t input_since_ms_;
+  std::size_t withheld_bytes_ = 0;  ///< of its flow-control window, while it waits for its turn
+  std::size_t turn_bytes_ = 0;      ///< its part of Http2Session::turn_bytes_
 
   std::string output_{};
   std::size_t output_taken_ = 0;
   Charge output_charge_;
   std::int64_t output_since_ms_ = kNever;
+  std::weak_ptr<bool> arrival_{};
+  std::int64_t trailers_held_ms_ = kNever;  ///< since when they wait for the answer to a PING
   bool responding_ = false;
   bool finished_ = false;
   bool cancelled_ = false;
@@ -93,7 +109,7 @@ enum class Excess : std::uint8_t { kHeaders, kRequest, kMemory };
 class CallHandler {
  public:
   virtual ~CallHandler() = default;
-  /// Once for a call, or for each message of a Telemetry stream.
+  /// Once for a call, or for each message of a stream of requests.
   /// @param charge  for the memory of the request
   virtual void on_request(const CallPtr& call, std::string_view request, Charge charge) = 0;
   /// The call is over a limit, and must be finished with a refusal.
@@ -129,11 +145,23 @@ class Http2Session {
  private:
   friend class Call;
   struct Callbacks;
+  /// A response that has arrived once the PING of that number is answered.
+  struct Unproven {
+    std::uint64_t ping = 0;
+    std::int32_t stream_id = 0;
+    std::weak_ptr<bool> arrival{};
+  };
 
   void open(std::int32_t stream_id);
   void on_headers(Call& call);
   void on_data(Call& call, std::string_view bytes);
   bool admit_message(Call& call);
+  bool grow_input(Call& call, std::size_t needed, std::size_t whole);
+  void give_turns();
+  void expect_proof(Call& call);
+  void ping();
+  void on_pong(std::uint64_t number);
+  void release_trailers(Call& call);
   void on_end_of_input(Call& call);
   void deliver(Call& call);
   void refuse(Call& call, Excess excess);
@@ -144,6 +172,11 @@ class Http2Session {
   const std::function<void()> has_output_;
   nghttp2_session* session_ = nullptr;
   std::unordered_map<std::int32_t, CallPtr> calls_{};
+  std::set<std::int32_t> waiting_{};  ///< large sends that have not had their turn
+  std::size_t turn_bytes_ = 0;        ///< of those that have
+  std::vector<Unproven> unproven_{};
+  std::uint64_t pings_ = 0;
+  bool multiplexed_ = false;
   const std::int64_t opened_ms_ = mono_ms();
   std::int64_t busy_ms_ = opened_ms_;  ///< when it last had a call
   bool greeted_ = false;               ///< the client's SETTINGS have come

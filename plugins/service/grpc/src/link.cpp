@@ -3,6 +3,7 @@
 #include "status.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/base/log.h"
 #include "tenon/plugin/views.hpp"
 #include "tenon/proto/codes.h"
 #include "tenon/proto/command.h"
@@ -329,8 +330,8 @@ void Links::enqueue(void* link, EventKind kind, const tenon_command* command) no
       lock.unlock();
       links.server_.post([&links] { links.dispatch(); });
     }
-  } catch (const std::exception&) {
-    // Out of memory: the request times out.
+  } catch (const std::exception& e) {
+    log_error("grpc", "a response of the broker is lost reason=\"{}\"", e.what());
   }
 }
 

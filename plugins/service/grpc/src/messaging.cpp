@@ -1,6 +1,7 @@
 #include "messaging.h"
 
 #include "calls.h"
+#include "client_table.h"
 
 #include "tenon/proto/command.h"
 
@@ -15,9 +16,7 @@
 namespace tenon::service_grpc {
 namespace {
 
-/// A client without calls is forgotten after this long, as the broker forgets one without heartbeats.
-constexpr std::int64_t kClientIdleMs = 120'000;
-/// Behind a proxy, the heartbeats of a producer may take another connection than its stream.
+/// Behind a proxy, the heartbeats of a producer may take another node than its stream.
 constexpr std::int64_t kOwnHeartbeatMs = 30'000;
 constexpr std::int64_t kWarningPauseMs = 10'000;
 
@@ -80,6 +79,9 @@ class Metrics {
 /// Ends a call with a response that has only a status.
 void refuse(Metrics& metrics, Call& call, const Status& status) {
   const Method method = call.metadata().method;
+  if (method > Method::kUnknown) {
+    return call.finish(GrpcStatus::kResourceExhausted, status.text);
+  }
   metrics.count_call(method, status.code);
   pb::StatusResponse response;
   status.write_to(*response.mutable_status());
@@ -113,12 +115,15 @@ Detached serve(Context& context,
   try {
     if (!request.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
       status = {pb::BAD_REQUEST, "the request cannot be parsed"};
-    } else if (!held.try_set(held.bytes() + arena.grown_bytes())) {
-      status = memory_is_full(*caller.client->budget());
+    } else if (arena.grown_bytes() > 0 && !call.budget()->has_room_for_message(
+                                              held.bytes() + arena.grown_bytes(), held.bytes())) {
+      status = memory_is_full(*caller.call->budget());
     } else {
+      held.set(held.bytes() + arena.grown_bytes());
       status = co_await method(context, caller, request, response);
     }
   } catch (const std::exception& e) {
+    log_error("grpc", "a call has failed reason=\"{}\"", e.what());
     status = {pb::INTERNAL_SERVER_ERROR, e.what()};
   }
   constexpr bool kIsTelemetry = std::is_same_v<In, pb::TelemetryCommand>;
@@ -145,24 +150,36 @@ Detached announce_for_stream(Context& context, Caller caller) {
 /// The clients of one connection. Some libraries, and proxies, send several through one.
 class Peer final : public CallHandler {
  public:
-  Peer(
-      Context& context, Metrics& metrics, Links& links, const tenon_addr& address, BudgetPtr budget)
+  Peer(Context& context,
+       Metrics& metrics,
+       ClientTable& table,
+       const tenon_addr& address,
+       BudgetPtr budget)
       : context_(context),
         metrics_(metrics),
-        links_(links),
+        table_(table),
         address_(address),
         budget_(std::move(budget)) {}
+  Peer(const Peer&) = delete;
+  Peer& operator=(const Peer&) = delete;
+  ~Peer() override {
+    for (const auto& [key, client] : clients_) {
+      table_.leave(address_, *client);
+    }
+  }
 
   void on_request(const CallPtr& call, std::string_view request, Charge charge) override {
     const Metadata& metadata = call->metadata();
-    if (metadata.client_id.empty() || metadata.client_id.size() > kClientIdMaxBytes) {
+    if (metadata.method > Method::kUnknown) {
+      serve_standard_call(*call, request);
+    } else if (metadata.client_id.empty() || metadata.client_id.size() > kClientIdMaxBytes) {
       refuse(metrics_,
              *call,
              {pb::CLIENT_ID_REQUIRED, "the header x-mq-client-id must have 1 to 255 bytes"});
     } else if (request.size() > kRequestMaxBytes &&
                bytes_beside_bodies(request) > kRequestMaxBytes) {
       refuse(metrics_, *call, request_too_large());
-    } else if (ClientPtr client = client_of(metadata)) {
+    } else if (ClientPtr client = client_of(*call)) {
       client->called_ms = mono_ms();
       dispatch({std::move(client), call}, request, std::move(charge));
     } else {
@@ -201,7 +218,11 @@ class Peer final : public CallHandler {
           now_ms - client->announced_ms > kOwnHeartbeatMs) {
         announce_for_stream(context_, {client, stream});
       }
-      return stream == nullptr && now_ms - client->called_ms > kClientIdleMs;
+      const bool idle = stream == nullptr && now_ms - client->called_ms > kClientIdleMs;
+      if (idle) {
+        table_.leave(address_, *client);
+      }
+      return idle;
     });
   }
 
@@ -213,16 +234,16 @@ class Peer final : public CallHandler {
   }
 
   /// @return null if there is no memory for a new one
-  ClientPtr client_of(const Metadata& metadata) {
+  ClientPtr client_of(const Call& call) {
+    const Metadata& metadata = call.metadata();
     const auto found = clients_.find({metadata.client_id, metadata.credentials.access_key});
     if (found != clients_.end()) {
       return found->second;
     }
-    if (!budget_->has_room(Client::kBaseBytes)) {
-      return nullptr;
+    ClientPtr client = table_.join(address_, call);
+    if (client != nullptr) {
+      clients_.emplace(Key(client->id(), client->access_key()), client);
     }
-    auto client = std::make_shared<Client>(links_, address_, budget_, metadata);
-    clients_.emplace(Key(client->id(), client->access_key()), client);
     return client;
   }
 
@@ -257,7 +278,10 @@ class Peer final : public CallHandler {
         return run(notify_termination);
       case Method::kSyncLiteSubscription:
         return run(sync_lite_subscription);
-      case Method::kUnknown:  // the session has answered it
+      case Method::kUnknown:  // these have been answered
+      case Method::kHealthCheck:
+      case Method::kHealthWatch:
+      case Method::kReflection:
         return;
     }
   }
@@ -266,7 +290,7 @@ class Peer final : public CallHandler {
 
   Context& context_;
   Metrics& metrics_;
-  Links& links_;
+  ClientTable& table_;
   const tenon_addr address_;
   const BudgetPtr budget_;
   std::map<Key, ClientPtr> clients_{};
@@ -288,7 +312,7 @@ class Messaging final : public Frontend {
     if (!broker_serves_) {
       return nullptr;
     }
-    return std::make_unique<Peer>(context_, metrics_, links_, peer, std::move(budget));
+    return std::make_unique<Peer>(context_, metrics_, clients_, peer, std::move(budget));
   }
 
   void on_dropped(std::string_view peer, std::string_view reason) override {
@@ -309,6 +333,7 @@ class Messaging final : public Frontend {
   void tick(std::int64_t now_ms, const Load& load) override {
     metrics_.set(load);
     links_.tick(now_ms);
+    clients_.tick(now_ms);
     context_.catalog.tick(now_ms);
     read_limits();  // they can change while the broker runs
   }
@@ -328,6 +353,7 @@ class Messaging final : public Frontend {
   const BrokerApi& api_;
   Metrics metrics_;
   Links links_;
+  ClientTable clients_{links_};
   Context context_;
   bool broker_serves_ = false;
   std::int64_t quiet_until_ms_ = 0;

@@ -24,9 +24,21 @@ constexpr std::array<std::string_view, 14> kMethodNames{"SendMessage",
                                                         "unknown"};
 static_assert(kMethodNames.size() == static_cast<std::size_t>(Method::kUnknown) + 1);
 
+Method standard_method_at(std::string_view path) {
+  if (path == "/grpc.health.v1.Health/Check") {
+    return Method::kHealthCheck;
+  }
+  if (path == "/grpc.health.v1.Health/Watch") {
+    return Method::kHealthWatch;
+  }
+  const bool reflects = path == "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo" ||
+                        path == "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo";
+  return reflects ? Method::kReflection : Method::kUnknown;
+}
+
 Method method_at(std::string_view path) {
   if (!path.starts_with(kServicePath)) {
-    return Method::kUnknown;
+    return standard_method_at(path);
   }
   const auto found =
       std::find(kMethodNames.begin(), kMethodNames.end() - 1, path.substr(kServicePath.size()));
@@ -77,7 +89,7 @@ std::string_view parameter(std::string_view authorization, std::string_view name
 }  // namespace
 
 std::string_view to_string(Method method) noexcept {
-  return kMethodNames[static_cast<std::size_t>(method)];
+  return kMethodNames[static_cast<std::size_t>(std::min(method, Method::kUnknown))];
 }
 
 void Metadata::add(std::string_view name, std::string_view value) {

@@ -23,8 +23,16 @@ enum class Method : std::uint8_t {
   kTelemetry,
   kNotifyClientTermination,
   kSyncLiteSubscription,
-  kUnknown
+  kUnknown,
+  // Of gRPC's standard services.
+  kHealthCheck,
+  kHealthWatch,
+  kReflection
 };
+constexpr bool streams_requests(Method method) noexcept {
+  return method == Method::kTelemetry || method == Method::kReflection;
+}
+/// "unknown" unless it is one of RocketMQ's.
 std::string_view to_string(Method method) noexcept;
 
 /// A client signs only the date. All are empty without an account.

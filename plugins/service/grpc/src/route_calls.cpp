@@ -23,7 +23,7 @@ bool has_room_for_route(const Caller& caller, const Topic& topic, std::size_t re
   for (const BrokerQueues& broker : topic.brokers) {
     queues += static_cast<std::size_t>(std::max({broker.read_count, broker.write_count, 1}));
   }
-  return caller.client->budget()->has_room(queues * (kQueueBytes + request_bytes));
+  return caller.call->budget()->has_room(queues * (kQueueBytes + request_bytes));
 }
 
 /// @param id  -1 stands for all queues
@@ -60,7 +60,7 @@ Task<Status> query_route(Context& context,
     co_return status;
   }
   if (!has_room_for_route(caller, *topic, request.ByteSizeLong())) {
-    co_return memory_is_full(*caller.client->budget());
+    co_return memory_is_full(*caller.call->budget());
   }
   for (const BrokerQueues& broker : topic->brokers) {
     const std::int32_t count = std::max(std::max(broker.read_count, broker.write_count), 1);
@@ -95,10 +95,15 @@ Task<Status> query_assignment(Context& context,
     co_return status;
   }
   if (!has_room_for_route(caller, *topic, request.ByteSizeLong())) {
-    co_return memory_is_full(*caller.client->budget());
+    co_return memory_is_full(*caller.call->budget());
   }
   const bool by_queue = group->fifo && !topic->accepts(pb::LITE);
+  caller.client->leases.in_use = true;
   for (const BrokerQueues& broker : topic->brokers) {
+    // Its heartbeats may come to this node though its settings and receives went to another.
+    if (!caller.client->has_link(broker.broker_name)) {
+      caller.client->leases.renew(broker.broker_name, request.group().name(), *caller.call);
+    }
     for (std::int32_t id = 0; id < (by_queue ? broker.read_count : std::min(broker.read_count, 1));
          ++id) {
       describe_queue(request,

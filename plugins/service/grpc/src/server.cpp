@@ -1,5 +1,6 @@
 #include "server.h"
 
+#include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
 #include "tenon/service/client_address.h"
 #include "tenon/tls/session.h"
@@ -150,7 +151,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
  private:
-  /// An exception, which means that memory has run out, costs this connection only.
+  /// An exception costs this connection only.
   void await(Tcp::socket::wait_type event, void (Connection::*step)()) {
     if (!socket_.is_open()) {
       return;
@@ -401,8 +402,8 @@ class AsioServer final : public Server {
     while (!shared_.io.stopped()) {
       try {
         shared_.io.run();
-      } catch (const std::exception&) {
-        // Out of memory: the call at work is lost, the others go on.
+      } catch (const std::exception& e) {
+        log_error("grpc", "a call is lost reason=\"{}\"", e.what());
       }
     }
   }

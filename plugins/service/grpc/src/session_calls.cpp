@@ -11,7 +11,6 @@
 namespace tenon::service_grpc {
 namespace {
 
-constexpr std::int32_t kLease = 9031;
 constexpr std::int32_t kLiteSubscriptionsMax = 2000;
 
 bool is_consumer(pb::ClientType type) {
@@ -19,16 +18,10 @@ bool is_consumer(pb::ClientType type) {
          type == pb::LITE_PUSH_CONSUMER || type == pb::LITE_SIMPLE_CONSUMER;
 }
 
-Request lease_request(const Client& client, const std::string& group) {
-  Request request(kLease);
-  request.set("consumerGroup", group).set("leaseOwner", client.id());
-  return request;
-}
-
-Exchange announce_to(const Caller& caller, std::string_view broker_name) {
-  const Client& client = *caller.client;
+Exchange announce_to(const Caller& caller, const std::string& broker_name) {
+  Client& client = *caller.client;
   if (!client.group.empty() && client.type != pb::SIMPLE_CONSUMER) {
-    caller.ask(broker_name, lease_request(client, client.group));
+    client.leases.renew(broker_name, client.group, *caller.call);
   }
   return caller.ask(broker_name, client.heartbeat());
 }
@@ -84,6 +77,7 @@ Status check_settings(const pb::Settings& settings) {
 }
 
 void adopt_settings(const pb::Settings& settings, std::int64_t now_ms, Client& client) {
+  client.terminated = false;
   client.type = settings.client_type();
   client.group = settings.subscription().group().name();
   if (settings.has_request_timeout()) {
@@ -133,7 +127,7 @@ void complete_for_consumer(const Group& group, const Client& client, pb::Setting
 /// does not finish its start for five minutes.
 void repeat_for_node_js(Server& server, const Caller& caller, const pb::TelemetryCommand& answer) {
   const auto kept = std::make_shared<std::pair<std::string, Charge>>(
-      answer.SerializeAsString(), Charge(caller.client->budget(), 5 * answer.ByteSizeLong()));
+      answer.SerializeAsString(), Charge(caller.call->budget(), 5 * answer.ByteSizeLong()));
   for (const std::int64_t delay_ms : {250, 1000, 3000, 10'000}) {
     server.after(delay_ms, [weak = std::weak_ptr(caller.call), kept] {
       if (const CallPtr call = weak.lock(); call != nullptr && call->is_open()) {
@@ -221,15 +215,19 @@ Task<Status> heartbeat(Context& context,
   const pb::ClientType type = request.client_type();
   if (is_consumer(type)) {
     Status status = check_group(request.group().name());
+    // Anybody can name the client, so nothing of it changes before the caller has been judged.
+    if (!status.failed() && !client.access_key().empty() &&
+        (client.group != request.group().name() || client.type == pb::CLIENT_TYPE_UNSPECIFIED)) {
+      std::optional<Group> group;
+      status = co_await context.catalog.load_group(caller, request.group().name(), nullptr, group);
+    }
     if (status.failed()) {
       co_return status;
     }
     client.group = request.group().name();
+    client.type = client.type == pb::CLIENT_TYPE_UNSPECIFIED ? type : client.type;
   } else if (type != pb::PRODUCER && type != pb::CLIENT_TYPE_UNSPECIFIED) {
     co_return Status{pb::UNRECOGNIZED_CLIENT_TYPE, "this type of client is not served"};
-  }
-  if (client.type == pb::CLIENT_TYPE_UNSPECIFIED) {
-    client.type = type;
   }
   const Command joined = co_await announce(context, caller);
   co_return status_of(joined.code, joined.remark);
@@ -240,7 +238,7 @@ Task<Status> notify_termination(Context& context,
                                 pb::HeartbeatRequest& request,
                                 pb::StatusResponse& /*response*/) {
   Client& client = *caller.client;
-  const std::string& group = request.group().name();
+  const std::string group = request.group().name().empty() ? client.group : request.group().name();
   Request leave(proto::RequestCode::kUnregisterClient);
   leave.set("clientID", client.id());
   if (!group.empty()) {
@@ -258,14 +256,17 @@ Task<Status> notify_termination(Context& context,
   client.forget_published();
   client.forget_subscriptions();
   client.group.clear();
+  client.terminated = true;
+  std::vector<Exchange> ends;
   for (const std::string& broker_name : client.linked_brokers()) {
     if (!group.empty()) {
-      Request end = lease_request(client, group);
-      end.set("end", "true");
-      caller.ask(broker_name, std::move(end));
+      ends.push_back(client.leases.end(broker_name, group, *caller.call));
       caller.ask(broker_name, leave);
     }
     caller.ask(broker_name, client.heartbeat());  // the last one is repeated to a new master
+  }
+  for (Exchange& end : ends) {
+    co_await std::move(end);  // if it fails, the lease runs out
   }
   co_return Status();
 }

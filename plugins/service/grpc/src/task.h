@@ -2,6 +2,8 @@
 // ends, at the latest when the plug-in stops. Thread: the plug-in's.
 #pragma once
 
+#include "tenon/base/log.h"
+
 #include <coroutine>
 #include <exception>
 #include <optional>
@@ -67,7 +69,13 @@ struct Detached {
     std::suspend_never initial_suspend() noexcept { return {}; }
     std::suspend_never final_suspend() noexcept { return {}; }
     void return_void() noexcept {}
-    void unhandled_exception() noexcept {}  // out of memory; destructors have ended its work
+    void unhandled_exception() noexcept {
+      try {
+        throw;
+      } catch (const std::exception& e) {
+        log_error("grpc", "a task has failed reason=\"{}\"", e.what());
+      }
+    }
   };
 };
 
