@@ -69,7 +69,9 @@ def taken_away(ctx):
             witness.take(checks, CHECK)
         new.sync()
         old.start(HEARTBEAT, body=heartbeat())
-        assert b"secret" not in b"".join(stream.messages) and old.read().flag & 1, "a check-back has come"
+        assert b"secret" not in b"".join(stream.messages)
+        while not (frame := old.read()).flag & 1:
+            assert frame.code != CHECK_BACK
         return witness.close()
 
     check("changed", user_request(UPDATE_USER, "changed", password="second-secret"))

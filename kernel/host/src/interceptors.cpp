@@ -119,9 +119,14 @@ Result<std::string_view> take_counted(std::string_view& rest) {
 }  // namespace
 
 std::optional<Refusal> InterceptorChain::before(const proto::CommandView& request,
-                                                const proto::HostAddr& peer) const {
+                                                const proto::HostAddr& peer,
+                                                bool again) const {
   InterceptedCall call(request, peer);
   for (const Link& link : links_) {
+    if (again &&
+        ((link.api->caps & TENON_INTERCEPTOR_ACCESS_CONTROL) == 0 || !has_state(link.api))) {
+      continue;
+    }
     const Call in(link.api.meter, "before");
     const tenon_status status =
         in.result(link.api->before(link.api.self, call.request(), call.code(), call.error()));

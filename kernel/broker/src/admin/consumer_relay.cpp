@@ -3,6 +3,7 @@
 // broker §11.1, §15.3; remoting §5.1, §7.5).
 #include "admin/handlers.h"
 #include "client/consumers.h"
+#include "client/permit.h"
 #include "log/log.h"
 #include "requests/remarks.h"
 #include "requests/store_view.h"
@@ -58,7 +59,7 @@ Reply relay(const ConsumerRelayDeps& s,
             std::string_view client_id,
             proto::Command command) {
   const auto member = s.consumers.channel(group, client_id);
-  if (!member) {
+  if (!member || revocation_of(member->permit)) {
     return Reply::error(Code::kSystemError,
                         fmt::format(remark::kConsumerNotOnline, group, client_id));
   }

@@ -143,6 +143,7 @@ bool Consumers::update_channel(Group& group, std::string_view name, const Regist
   const auto [it, added] = group.channels.try_emplace(who.connection->id());
   ClientChannel& channel = it->second;
   channel.last_update_ms = who.now_ms;
+  channel.permit = who.permit;
   if (!added && channel.client_id == who.client_id) {
     return false;
   }

@@ -29,6 +29,8 @@
 
 namespace tenon::broker {
 
+struct Permit;
+
 /// Whether a client may be shown a message.
 using Clearance = std::function<bool(const proto::MessageView&)>;
 using ClearancePtr = std::shared_ptr<const Clearance>;
@@ -42,7 +44,8 @@ struct ClientChannel {
   std::int64_t last_update_ms = 0;
   WantedPtr wanted{};  ///< of a consumer: what it subscribes itself
   Charge charge{};
-  ClearancePtr clearance{};  ///< of a producer; null: it may see all
+  ClearancePtr clearance{};                ///< of a producer; null: it may see all
+  std::shared_ptr<const Permit> permit{};  ///< of its last heartbeat
 };
 
 /// Keeps a client that replicas relay only if it is not there otherwise, and then once.
@@ -84,6 +87,7 @@ class Consumers {
     std::int32_t version = 0;
     std::int64_t now_ms = 0;
     bool notify = true;  ///< of the group and of the broker
+    std::shared_ptr<const Permit> permit{};
   };
   /// A heartbeat of one group. Tells all members, the sender included, when the membership or the
   /// set of topics changed. Off the connection's I/O thread, the caller has to call

@@ -1,5 +1,7 @@
 #include "client/producers.h"
 
+#include "client/permit.h"
+
 #include <utility>
 
 namespace tenon::broker {
@@ -93,7 +95,7 @@ std::optional<ClientChannel> Producers::find_client(std::string_view client_id) 
   const std::scoped_lock lock(mutex_);
   for (const auto& [group, channels] : groups_) {
     for (const auto& [id, c] : channels) {
-      if (c.client_id == client_id && c.connection->is_open()) {
+      if (c.client_id == client_id && c.connection->is_open() && !revocation_of(c.permit)) {
         return c;
       }
     }

@@ -1,5 +1,6 @@
 #include "feature/feature_host.h"
 
+#include "client/permit.h"
 #include "client/producers.h"
 #include "pull/pull_engine.h"
 #include "tables/groups.h"
@@ -129,7 +130,8 @@ tenon_status FeatureHost::producer(std::string_view group,
                                       static_cast<std::uint32_t>(message->reconsume_times);
   for (std::size_t i = 0; i < channels.size(); ++i) {
     const ClientChannel& channel = channels[(first + i) % channels.size()];
-    if (!channel.connection->is_open() || (channel.clearance && !(*channel.clearance)(shown))) {
+    if (!channel.connection->is_open() || revocation_of(channel.permit) ||
+        (channel.clearance && !(*channel.clearance)(shown))) {
       continue;
     }
     if (channel.connection->queued_bytes() < kUnreadMax) {

@@ -37,6 +37,10 @@ tenon_status PendingRequests::respond(tenon_token ticket, const tenon_response& 
   if (!request || !request->connection->is_open()) {
     return TENON_CLOSED;
   }
+  if (auto revoked = revocation_of(request->permit)) {
+    request->respond(request->connection, {revoked->code, std::move(revoked->remark)});
+    return TENON_CLOSED;
+  }
   Served served{.code = response.code,
                 .remark = std::string(host::text(response.remark)),
                 .body = std::string(record::text_of(response.body)),
@@ -51,12 +55,17 @@ tenon_status PendingRequests::respond(tenon_token ticket, const tenon_response& 
 }
 
 tenon_status PendingRequests::can_respond(tenon_token ticket) const {
-  const std::scoped_lock lock(mutex_);
+  std::unique_lock lock(mutex_);
   const auto found = requests_.find(ticket);
   if (found == requests_.end() || !found->second.connection->is_open()) {
     return TENON_CLOSED;
   }
-  return found->second.connection->queued_bytes() < kUnsentResponsesMax ? TENON_OK : TENON_BUSY;
+  if (found->second.connection->queued_bytes() >= kUnsentResponsesMax) {
+    return TENON_BUSY;
+  }
+  const PermitPtr permit = found->second.permit;
+  lock.unlock();
+  return revocation_of(permit) ? TENON_CLOSED : TENON_OK;
 }
 
 void PendingRequests::cancel(const net::Connection& connection,

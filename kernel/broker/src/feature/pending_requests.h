@@ -1,6 +1,7 @@
 // Claimed requests whose response a feature gives later (tenon_exchange.ticket).
 #pragma once
 
+#include "client/permit.h"
 #include "feature/feature.h"
 #include "feature/send_hooks.h"
 
@@ -35,6 +36,7 @@ struct PendingRequest {
   std::int32_t opaque = 0;
   std::function<void(const net::ConnectionPtr&, Served)> respond{};
   const Feature* feature = nullptr;
+  PermitPtr permit{};  ///< of a long poll
 };
 
 /// Thread: any.

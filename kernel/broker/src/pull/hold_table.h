@@ -25,6 +25,8 @@
 
 namespace tenon::broker {
 
+struct Permit;
+
 /// A pull without an answer. Everything but `taken` and `offset` is constant after park(); who took
 /// the pull may read `offset`.
 struct ParkedPull {
@@ -44,6 +46,7 @@ struct ParkedPull {
   std::string expression_type{};
   std::int64_t sub_version = 0;
   Charge charge{};  ///< for a long expression
+  std::shared_ptr<const Permit> permit{};
 
   tenon_queue queue = 0;
   FilterPtr filter{};

@@ -94,7 +94,11 @@ Reply serve_deferrable(const ClaimDeps& s, const Request& request) {
     }
     send_reply(connection, head, claimed_reply(s, {connection, head, {}}, std::move(served)));
   };
-  return serve_claimed(s, request, {request.connection, c.opaque, std::move(respond)});
+  PendingRequest later{request.connection, c.opaque, std::move(respond)};
+  if (s.features.claims().at(c.code).claim.polls) {
+    later.permit = permit_of(s.interceptors, c, request.connection->peer());
+  }
+  return serve_claimed(s, request, std::move(later));
 }
 
 Reply cancel_claimed(const ClaimDeps& s, const Request& request) {

@@ -1,5 +1,6 @@
 // Heartbeats and membership of clients (spec: broker §10, remoting §5.2 to §5.6).
 #include "client/consumers.h"
+#include "client/permit.h"
 #include "client/producers.h"
 #include "pull/filter.h"
 #include "requests/handlers.h"
@@ -88,6 +89,7 @@ Result<> join_as_producer(const ClientDeps& s,
   ClientChannel channel{
       who.connection, std::string(who.client_id), who.language, who.version, who.now_ms};
   channel.clearance = clearance;
+  channel.permit = who.permit;
   if (auto rejected = s.producers.heartbeat(group, std::move(channel), s.consumers.budget())) {
     return std::move(*rejected);
   }
@@ -102,12 +104,15 @@ Result<> join_groups(const ClientDeps& s,
   TENON_TRY(check_count("groups in one heartbeat",
                         beat.consumers.size() + beat.producer_groups.size(),
                         limit::kGroupsPerHeartbeat));
-  const Consumers::Registration who{request.connection,
-                                    beat.client_id,
-                                    request.command.language,
-                                    request.command.version,
-                                    s.clock.wall_ms(),
-                                    s.config.notify_consumer_ids_changed};
+  const Consumers::Registration who{
+      request.connection,
+      beat.client_id,
+      request.command.language,
+      request.command.version,
+      s.clock.wall_ms(),
+      s.config.notify_consumer_ids_changed,
+      permit_of(
+          s.interceptors, request.command, request.connection->peer(), &s.consumers.budget())};
   Result<> first = ok();
   const auto note = [&first](Result<> joined) {
     if (first.has_value()) {

@@ -1,5 +1,6 @@
 #include "requests/pull.h"
 
+#include "client/permit.h"
 #include "requests/remarks.h"
 #include "tables/limits.h"
 
@@ -242,6 +243,7 @@ void PullProcessor::park(const Request& request,
   pull->sub_version = header.sub_version;
   pull->queue = queue;
   pull->filter = checked.filter;
+  pull->permit = permit_of(s_.interceptors, request.command, request.connection->peer());
 
   auto& state = request.connection->user_state;
   if (state == nullptr) {
@@ -291,6 +293,10 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
     return;
   }
   const Caller caller{pull->connection, pull->opaque, pull->kind, true};
+  if (const auto revoked = revocation_of(pull->permit)) {
+    answer_error(caller, revoked->code, revoked->remark);
+    return;
+  }
   PullHeader header;
   header.group = pull->group;
   header.topic = pull->topic;

@@ -56,6 +56,7 @@ struct PullDeps {
   HoldTable& holds;
   Workers& workers;
   Stats& stats;
+  const host::Interceptors& interceptors;
 };
 
 class PullProcessor {

@@ -130,7 +130,8 @@ PullDeps pull_deps(const Services& s) {
           s.pulls,
           s.holds,
           s.workers,
-          s.stats};
+          s.stats,
+          s.interceptors};
 }
 
 }  // namespace

@@ -43,8 +43,10 @@ struct Refusal {
 /// tenon_interceptor says for the function of the same name.
 class InterceptorChain {
  public:
+  /// @param again  it has passed once: only access controls with state are asked
   std::optional<Refusal> before(const proto::CommandView& request,
-                                const proto::HostAddr& peer) const;
+                                const proto::HostAddr& peer,
+                                bool again = false) const;
   std::optional<Refusal> before_message(const proto::CommandView& request,
                                         const proto::HostAddr& peer,
                                         const proto::MessageView& message) const;
