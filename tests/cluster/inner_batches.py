@@ -370,6 +370,21 @@ def raft(ctx):
         check_serves(group[i], positions + again[10:])
 
 
+@case("own-properties")
+def own_properties(ctx):
+    """Those of a batch override none of a message, and the keys that Java's automatic batch gathers go to no other message."""
+    for fields in (BATCH_CQ, topic_fields(TOPIC, 1)):
+        with Broker(ctx, None).start().client() as c:
+            done(c.call(remoting.UPDATE_TOPIC, fields))
+            positions = send(c, [0, 1], props={"KEYS": "key0 key1", "TAGS": "all", "colour": "red"}) + send(c, [2, 3], props={"n": "all", "colour": "red"})
+            check(read(c), range(4), positions)
+            assert {r.props["colour"] for r in read(c)} == {"red"}
+            check(wait_for("the index", lambda c=c: c.query(TOPIC, "key1")[1]), [1], positions)
+            done(c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True, props={"KEYS": "k", "n": "all"}), guarded.batch({"KEYS": "k", "n": "own"}, {})))
+            wait_for("the dispatch", lambda c=c: c.offset(remoting.MAX_OFFSET, TOPIC, 0) == 6)
+            assert [(r.props.get("KEYS"), r.props["n"]) for r in read(c)[4:]] == [("k", "own"), (None, "all")]
+
+
 @case("pair")
 def pair(ctx):
     """A slave that gets the records before or after it learns of the topic serves the same."""

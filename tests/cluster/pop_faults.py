@@ -362,6 +362,39 @@ def retention(ctx):
     assert numbers(Consumer(broker.start()).pop()) == [8]
 
 
+@case("fault-queue-added-while-away")
+def queue_added(ctx):
+    """A group of the topic begins it at its oldest message, by POP or by pulls, though the first has expired. A new group does not."""
+    broker = lone_broker(ctx)
+    broker.create_topic("Filler", 1)
+    assert Consumer(broker).pop(initMode=1) == []
+    ok(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Pulls", "topic": "T", "queueId": 0, "commitOffset": 0}))
+    broker.create_topic("T", 2)
+    send(broker, [0], queue=1)
+    send(broker, ["x" * 100_000] * 6, "Filler")
+    send(broker, range(1, 11), queue=1)
+    broker.kill()
+    broker.config["retention"].update(EXPIRING["retention"])
+    expire_all_but_the_last_segment(broker.start())
+    c = Consumer(broker)
+    wait_for("the queue is cut", lambda: c.client.offset(remoting.MIN_OFFSET, "T", 1) == 1)
+    assert numbers(c.pop(initMode=1, poll=POLL)) == list(range(1, 11)) and numbers(Consumer(broker, "New").pop(initMode=1, poll=POLL)) == [10]
+    assert c.client.pull("T", 1, c.client.offset(remoting.QUERY_OFFSET, "T", 1, consumerGroup="Pulls"), group="Pulls").ext["nextBeginOffset"] == "1"
+    assert broker.call(remoting.QUERY_OFFSET, {"consumerGroup": "NewPulls", "topic": "T", "queueId": 1}).code == 22
+
+
+@case("fault-resent-before-a-deletion")
+def resent_before_deletion(ctx):
+    """A dead letter that waits for its group goes with its topic."""
+    broker = lone_broker(ctx)
+    c = Consumer(broker)
+    send(broker, ["taken", "waits"], "%RETRY%G+T")
+    c.change(c.take(1)[0])
+    ok(broker.call(215, {"topic": "T"}))
+    broker.create_topic("T", 1)
+    assert c.pop() == []
+
+
 @case("fault-damaged-journal")
 def damaged_journal(ctx):
     """Whatever is not below the committed offset comes again."""

@@ -4,6 +4,7 @@
 #include "requests/remarks.h"
 #include "role/metadata.h"
 #include "tables/limits.h"
+#include "tables/offsets.h"
 #include "tables/topics.h"
 
 #include "tenon/base/log.h"
@@ -67,6 +68,31 @@ Result<Topics::Update> parse_topic(const proto::CommandView& c) {
   return update;
 }
 
+/// A group that consumes a topic gets an offset in each queue that is added. Without one it would
+/// count as new there, and skip the queue's messages once the first has expired.
+Result<> update_topics(const TopicDeps& s, std::vector<Topics::Update> updates) {
+  std::vector<std::pair<TopicPtr, std::int32_t>> grown;  // as it was, and its new count
+  for (const Topics::Update& update : updates) {
+    const TopicPtr old = s.topics.find(update.config.name);
+    if (old != nullptr && old->config().read_queue_count < update.config.read_queue_count) {
+      grown.emplace_back(old, update.config.read_queue_count);
+    }
+  }
+  TENON_TRY(s.topics.update(std::move(updates)));
+  for (const auto& [old, count] : grown) {
+    for (const std::string& group : s.offsets.groups_of(old->name())) {
+      for (std::int32_t id = old->config().read_queue_count; id < count; ++id) {
+        const tenon_queue queue = s.log.find_queue(old->name(), static_cast<std::uint32_t>(id));
+        if (s.offsets.query(group, old->name(), id) < 0 &&
+            s.offsets.commit_checked(group, old->name(), id, s.log.bounds(queue).min_offset)) {
+          s.offsets.note_reset({group, old->name(), id});
+        }
+      }
+    }
+  }
+  return grown.empty() ? ok() : s.offsets.sync();
+}
+
 Reply update_topic(const TopicDeps& s, const Request& request) {
   if (auto refused = refuse_name(s, request.command.field("topic").value_or(""))) {
     return std::move(*refused);
@@ -75,7 +101,8 @@ Reply update_topic(const TopicDeps& s, const Request& request) {
   if (config.has_error()) {
     return system_error(config.error());
   }
-  if (auto written = s.topics.update(std::vector{std::move(config).value()}); written.has_error()) {
+  if (auto written = update_topics(s, std::vector{std::move(config).value()});
+      written.has_error()) {
     return system_error(written.error());
   }
   Reply reply;
@@ -115,7 +142,7 @@ Reply update_topic_list(const TopicDeps& s, const Request& request) {
     }
     topics.push_back(std::move(topic).value());
   }
-  if (auto written = s.topics.update(std::move(topics)); written.has_error()) {
+  if (auto written = update_topics(s, std::move(topics)); written.has_error()) {
     return system_error(written.error());
   }
   return {};
@@ -125,6 +152,14 @@ Reply delete_topic(const TopicDeps& s, const Request& request) {
   const std::string_view name = request.command.field("topic").value_or("");
   if (auto refused = refuse_name(s, name)) {
     return std::move(*refused);
+  }
+  // What waits in these is delivered as of the topic, and would be of a later one with its name.
+  for (const std::string& group : s.offsets.groups_of(name)) {
+    if (const auto gone =
+            s.metadata.delete_topic(fmt::format("{}{}+{}", kRetryPrefix, group, name));
+        !gone) {
+      return system_error(gone.error());
+    }
   }
   const auto recorded = s.metadata.delete_topic(std::string(name));
   if (recorded.has_error()) {

@@ -26,6 +26,7 @@ class Workers;
 struct TopicDeps {
   Log& log;
   Topics& topics;
+  Offsets& offsets;
   Metadata& metadata;
 };
 void add_topic_handlers(Handlers& table, const TopicDeps& s);  ///< 17 18 21 215 305 351

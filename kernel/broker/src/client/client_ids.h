@@ -10,9 +10,11 @@
 namespace tenon::broker {
 
 /// Whether two connections are two members under one id. One client may also come through another
-/// node, or through the group's address.
+/// node, or through the group's address. Those of a service plug-in, whose port is 0, divide no
+/// queues.
 inline bool share_client_id(const ClientChannel& a, const ClientChannel& b) noexcept {
   return a.connection != b.connection && a.client_id == b.client_id &&
+         a.connection->peer().port != 0 && b.connection->peer().port != 0 &&
          a.connection->entrance() == b.connection->entrance() && !is_relayed(*a.connection) &&
          !is_relayed(*b.connection);
 }

@@ -166,11 +166,6 @@ PullEngine::PullEngine(const BrokerConfig& config, const Log& log)
       memory_bytes_((config.memory_bytes != 0 ? config.memory_bytes : usable_memory()) / 100 *
                     config.memory_ratio_pct) {}
 
-bool PullEngine::is_cold(std::uint64_t phys) const noexcept {
-  const std::uint64_t end = log_.log_bounds().end;
-  return end > phys && end - phys > memory_bytes_;
-}
-
 bool PullEngine::is_index_cold(const PullRead& request, std::size_t entries) const {
   std::uint32_t flags = 0;
   return request.queue != 0 &&

@@ -79,8 +79,6 @@ class PullEngine {
  public:
   PullEngine(const BrokerConfig& config, const Log& log);
   void read(const PullRead& request, PullResult& out) const;
-  /// Whether a record at `phys` counts as "only on disk" (distance to the end of the log).
-  bool is_cold(std::uint64_t phys) const noexcept;
 
  private:
   struct Scan;

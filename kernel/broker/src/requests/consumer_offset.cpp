@@ -1,6 +1,5 @@
 // Committed offsets: 14, 15, 43 (spec: broker §11, remoting §6.4).
 #include "log/log.h"
-#include "pull/pull_engine.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
 #include "role/local_commits.h"
@@ -25,18 +24,15 @@ Result<GroupQueue> parse(const Request& request) {
   return q;
 }
 
-/// Whether a group without an offset starts at 0: the queue is whole and its first message is in
-/// memory. Trap: this decides, before consumeFromWhere, where a new group starts (broker §11).
+/// Whether a group without an offset starts at 0: the queue still has its first message.
+/// Trap: this decides, before consumeFromWhere, where a new group starts (broker §11).
 bool starts_at_zero(const ConsumerOffsetDeps& s, const GroupQueue& q) {
   if (q.queue_id < 0 || (s.topics.find(q.topic) == nullptr && !is_light_name(q.topic))) {
     return true;
   }
   const tenon_queue_bounds bounds =
       s.log.bounds(s.log.find_queue(q.topic, static_cast<std::uint32_t>(q.queue_id)));
-  if (bounds.max_offset == 0) {
-    return true;
-  }
-  return bounds.min_offset <= 0 && !s.pulls.is_cold(bounds.min_phys);
+  return bounds.min_offset <= 0;
 }
 
 bool topic_exists(const ConsumerOffsetDeps& s, std::string_view topic) {

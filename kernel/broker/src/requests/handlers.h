@@ -105,7 +105,6 @@ struct ConsumerOffsetDeps {
   Topics& topics;
   Groups& groups;
   Offsets& offsets;
-  PullEngine& pulls;
 };
 void add_consumer_offset_handlers(Handlers& table, const ConsumerOffsetDeps& s);  ///< 14 15 43
 

@@ -14,6 +14,7 @@
 #include <cstring>
 #include <optional>
 #include <string>
+#include <vector>
 
 namespace tenon::broker {
 
@@ -42,6 +43,46 @@ std::string_view merge(std::string_view element, std::string_view outer, char* b
   std::memcpy(at, outer.data(), outer.size());
   at += outer.size();
   return {begin, static_cast<std::size_t>(at - begin)};
+}
+
+/// The names that a producer has set, sorted; without those that every batch and message has.
+std::vector<std::string_view> chosen_names(std::string_view properties) {
+  namespace prop = proto::prop;
+  std::vector<std::string_view> names;
+  for (proto::PropertyIterator it(properties); it.next();) {
+    const std::string_view name = it.name();
+    if (name != prop::kCluster && name != prop::kMsgRegion && name != prop::kTraceSwitch &&
+        name != prop::kUniqKey && name != "WAIT") {
+      names.push_back(name);
+    }
+  }
+  std::ranges::sort(names);
+  return names;
+}
+
+/// Whether a message of the batch has a property of its own with one of these names.
+bool any_entry_has(std::span<const std::byte> body, std::span<const std::string_view> sorted) {
+  proto::BatchReader reader(body);
+  for (proto::BatchEntry entry; !sorted.empty() && reader.next(entry);) {
+    for (proto::PropertyIterator it(entry.properties); it.next();) {
+      if (std::ranges::binary_search(sorted, it.name())) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
+/// Those properties of the batch that a message lacks.
+std::string inherited(std::string_view outer, std::string_view own) {
+  const std::vector<std::string_view> names = chosen_names(own);
+  std::string text;
+  for (proto::PropertyIterator it(outer); it.next();) {
+    if (!std::ranges::binary_search(names, it.name())) {
+      proto::append_property(text, it.name(), it.value());
+    }
+  }
+  return text;
 }
 
 BatchSurvey survey_batch(std::span<const std::byte> body) noexcept {
@@ -118,7 +159,8 @@ bool SendProcessor::add_batch(IoState& io,
                        (header.sys_flag & proto::sys_flag::kTransactionMask) != 0 ||
                        request.command.body.size() > s_.config.message_max_bytes;
   const bool as_one = target.topic->keeps_batches() && s_.log.takes_inner_batches() &&
-                      fits_one_record(header, survey, shared, s_.config.properties_max_bytes);
+                      fits_one_record(header, survey, shared, s_.config.properties_max_bytes) &&
+                      !any_entry_has(request.command.body, chosen_names(shared));
   if (illegal || !(as_one ? keep_batch(io, request, shared, survey, target, record)
                           : encode_batch(io, request, shared, survey, record))) {
     refuse(request,
@@ -184,6 +226,14 @@ bool SendProcessor::encode_batch(IoState& io,
   std::byte* const begin =
       arena.take(request.command.body.size() + count * (fixed - kEntryOverhead));
   std::byte* at = begin;
+  // Trap: Java 5's automatic batch has the keys of all its messages, which are not for one without.
+  std::string without_keys;
+  if (proto::find_property(outer, proto::prop::kKeys) &&
+      any_entry_has(request.command.body, {&proto::prop::kKeys, 1})) {
+    without_keys = proto::without_property(outer, proto::prop::kKeys);
+    outer = without_keys;
+  }
+  const bool overlaps = any_entry_has(request.command.body, chosen_names(outer));
   // Trap: Java 5 gives the batch an id too, and clients take the last property of a name.
   std::optional<std::string> without_id;
   if (proto::find_property(outer, proto::prop::kUniqKey)) {
@@ -194,7 +244,9 @@ bool SendProcessor::encode_batch(IoState& io,
     m.flag = entry.flag;
     m.body = entry.body;
     const bool own_id = without_id && proto::find_property(entry.properties, proto::prop::kUniqKey);
-    m.properties = merge(entry.properties, own_id ? *without_id : outer, merged);
+    const std::string_view shared = own_id ? *without_id : outer;
+    m.properties = overlaps ? merge(entry.properties, inherited(shared, entry.properties), merged)
+                            : merge(entry.properties, shared, merged);
     if (m.properties.size() > s_.config.properties_max_bytes) {
       return false;
     }
