@@ -136,7 +136,7 @@ def sessions(ctx):
     check = producer.take(stream, CHECK)
     assert (check(1, 4), check(1, 1, 2)) == (b"orphan", name.encode())
     for _ in range(2):
-        expect(producer.end_transaction(name, check(2)))
+        expect(producer.answer_check(check))
     assert list(members(broker, PRODUCERS, name)) == [producer.id]
     producer.cancel(stream)
     wait_for("without a stream it is asked no more", lambda: not members(broker, PRODUCERS, name))
@@ -390,7 +390,7 @@ def access_control(ctx):
                 expect(response, UNAUTHORIZED)
         expect(app.finish(app.start_receive(name, "others", **there)), UNAUTHORIZED)
         expect(app.ack("billing", got))
-        expect(app.end_transaction(name, app.take(app.producer_settings(name), CHECK)(2), commit=False))
+        expect(app.answer_check(app.take(app.producer_settings(name), CHECK), commit=False))
         c.sync()
         assert not checks.messages
         expect(app.call("RecallMessage", {1: {2: name}, 2: recall}))
@@ -429,7 +429,7 @@ def two_groups(ctx):
     via_a.cancel(waiting)
     wait_parked(b, far, "g", 0)
     expect(via_b.send(far, b"orphan", system=HALF))
-    expect(via_a.end_transaction(far, via_a.take(via_a.producer_settings(far), CHECK)(2)))
+    expect(via_a.answer_check(via_a.take(via_a.producer_settings(far), CHECK)))
     [got] = via_a.receive_all(far, "g", 1, broker="broker-b")
     expect(connect(ctx, a).ack("g", got))
 

@@ -9,6 +9,7 @@ import itertools
 import socket
 import ssl
 import struct
+import threading
 
 from harness import HANG, remoting
 
@@ -20,6 +21,7 @@ PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 ENDPOINTS = {1: 3, 2: {1: "mq.example.org", 2: 443}}
 FRAME_BYTES, LARGEST_WINDOW = 16384, (1 << 31) - 1
 _numbers = itertools.count()
+_half_ids = threading.local()  # by transaction id, for the case that runs on this thread
 
 
 def varint(n):
@@ -279,10 +281,17 @@ class Client(Connection):
         return self.call("QueryRoute", {1: {2: topic}, 2: ENDPOINTS})
 
     def send(self, topic, body=b"hello", properties=None, system=None):
-        return self.call("SendMessage", {1: message(topic, body, properties, system)})
+        response = self.call("SendMessage", {1: message(topic, body, properties, system)})
+        vars(_half_ids)[response(2, 3).decode()] = response(2, 2)
+        return response
 
-    def end_transaction(self, topic, transaction_id, commit=True, message_id=""):
+    def end_transaction(self, topic, transaction_id, commit=True, message_id=None):
+        """Without message_id, the transaction id must be from the response to a send."""
+        message_id = message_id or vars(_half_ids)[transaction_id.decode()]
         return self.call("EndTransaction", {1: {2: topic}, 2: message_id, 3: transaction_id, 4: 1 if commit else 2, 5: 1})
+
+    def answer_check(self, check, commit=True):
+        return self.end_transaction(check(1, 1, 2), check(2), commit, check(1, 3, 3))
 
     def start_receive(self, topic, group, wait=0, count=32, broker="broker-a", lease=False, more=None, headers=None):
         invisible = {6: 1} if lease else {5: duration(3600)}
