@@ -113,7 +113,7 @@ Result<> Failover::start() {
 
 /// Slaves copy the master's tables, so a master must not start with less than they have.
 Result<> Failover::restore_tables() {
-  if (stored_.replicas.empty() || !metadata_.lacks_files()) {
+  if (stored_.replicas.empty()) {
     return ok();
   }
   for (const auto& replica : stored_.replicas) {

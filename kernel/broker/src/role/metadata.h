@@ -90,10 +90,8 @@ class Metadata {
   /// deletion, so that the caller has to drop the queues
   Result<bool> delete_topic(const std::string& name);
   Result<> delete_group(std::string_view name, bool with_offsets);
-  /// Whether a table's file was missing or damaged at the start.
-  bool lacks_files() const noexcept { return !lacking_.empty(); }
   bool used_backup() const;  ///< for topics or groups
-  /// Takes those tables from a slave, if it has later ones. @param ask  the body for a request code
+  /// Takes the tables from a slave, if it has later ones. @param ask  the body for a request code
   Result<> restore_files(const std::function<Result<std::string>(std::int32_t)>& ask);
   /// Waits until a fail-over cannot lose these accounts: a majority, or every slave, has them.
   Result<> await_accounts(Accounts::Version version);
@@ -178,7 +176,7 @@ class Metadata {
   std::atomic<bool> founded_{false};     ///< of state_, on a leader
   std::atomic<bool> state_owed_{false};  ///< a follower has asked for it in vain
   Result<> files_ = ok();
-  std::map<std::int32_t, TableOrigin> lacking_{};  ///< by the request code that gets the table
+  std::map<std::int32_t, TableOrigin> to_compare_{};  ///< by the request code that gets the table
 
   std::mutex mutex_;
   std::vector<std::function<void()>> watchers_{};

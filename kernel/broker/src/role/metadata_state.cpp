@@ -9,38 +9,54 @@
 #include <utility>
 
 namespace tenon::broker {
+namespace {
+
+/// A sound file may be an older copy. But a slave also counts the entries that it creates itself, so
+/// it only adds to such a file.
+template <class Own, class Table, class Entries>
+Result<> take_if_later(Own& own, Table table, Entries Table::*entries, std::string_view what) {
+  if (table.version.counter <= own.version().counter) {
+    return ok();
+  }
+  if (own.origin() == TableOrigin::kFile) {
+    Entries of_slave = std::exchange(table.*entries, own.table().*entries);
+    (table.*entries).merge(of_slave);
+    table.version.counter = next_counter(table.version.counter);
+  }
+  log_warn("broker", "the {} are taken from a slave, which has later ones", what);
+  return own.replace(std::move(table));
+}
+
+}  // namespace
 
 void Metadata::files_loaded(Result<> outcome) {
   using C = proto::RequestCode;
   files_ = std::move(outcome);
-  lacking_ = {{C::kGetAllTopicConfig, d_.topics.origin()},
-              {C::kGetAllSubscriptiongroupConfig, d_.groups.origin()},
-              {C::kGetAllConsumerOffset, d_.offsets.origin()}};
-  std::erase_if(lacking_, [](const auto& table) { return table.second == TableOrigin::kFile; });
+  to_compare_ = {{C::kGetAllTopicConfig, d_.topics.origin()},
+                 {C::kGetAllSubscriptiongroupConfig, d_.groups.origin()},
+                 {C::kGetAllConsumerOffset, d_.offsets.origin()}};
+  if (d_.offsets.origin() == TableOrigin::kFile) {
+    to_compare_.erase(C::kGetAllConsumerOffset);  // they have no version to compare
+  }
 }
 
 bool Metadata::used_backup() const {
-  return std::ranges::any_of(lacking_, [](const auto& table) {
+  return std::ranges::any_of(to_compare_, [](const auto& table) {
     return table.second == TableOrigin::kBackup &&
            table.first != proto::RequestCode::kGetAllConsumerOffset;
   });
 }
 
 Result<> Metadata::restore_files(const std::function<Result<std::string>(std::int32_t)>& ask) {
-  for (const auto& [code, origin] : lacking_) {
+  for (const auto& [code, origin] : to_compare_) {
     TENON_TRY(const std::string json, ask(code));
     if (code == proto::RequestCode::kGetAllTopicConfig) {
       TENON_TRY(auto table, proto::decode_topic_table(json));
-      if (table.version.counter > d_.topics.version().counter) {
-        log_warn("broker", "the topics are taken from a slave, which has later ones");
-        TENON_TRY(d_.topics.replace(std::move(table)));
-      }
+      TENON_TRY(take_if_later(d_.topics, std::move(table), &proto::TopicTable::topics, "topics"));
     } else if (code == proto::RequestCode::kGetAllSubscriptiongroupConfig) {
       TENON_TRY(auto table, proto::decode_subscription_group_table(json));
-      if (table.version.counter > d_.groups.version().counter) {
-        log_warn("broker", "the consumer groups are taken from a slave, which has later ones");
-        TENON_TRY(d_.groups.replace(std::move(table)));
-      }
+      TENON_TRY(take_if_later(
+          d_.groups, std::move(table), &proto::SubscriptionGroupTable::groups, "consumer groups"));
     } else {
       TENON_TRY(const auto table, proto::decode_consumer_offset_table(json));
       d_.offsets.merge(table);

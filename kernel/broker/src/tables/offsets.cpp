@@ -203,7 +203,11 @@ Result<> Offsets::load() {
 /// Of the two files the younger one counts: another broker, or this one without light queues, may
 /// have gone on with one of them alone. What only the older one has is kept.
 Result<> Offsets::load_light() {
-  const bool younger = written_at(config_ / kLightFile) >= written_at(config_ / kFile);
+  const auto light = read_text_file(config_ / kLightFile);
+  const bool sound =
+      light.has_value() && proto::decode_consumer_offset_table(light.value()).has_value();
+  // A damaged file's time says nothing of its backup.
+  const bool younger = sound && written_at(config_ / kLightFile) >= written_at(config_ / kFile);
   const auto take = [&](const std::string& key, const QueueOffsets& queues) {
     if (younger || !by_topic_.contains(split_offset_key(key))) {
       put_locked(key, queues, false);

@@ -3,6 +3,7 @@
 #include "delay_service.h"
 #include "send_back.h"
 
+#include "tenon/base/log.h"
 #include "tenon/plugin.hpp"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
@@ -52,7 +53,9 @@ class DelayFeature {
 
   void activate() {
     if (const auto loaded = service_ ? service_->load() : ok(); loaded.has_error()) {
-      throw plugin::Failure(static_cast<tenon_status>(loaded.error().code), loaded.error().detail);
+      log_warn("broker",
+               "the positions of delayed messages are taken from the log reason=\"{}\"",
+               loaded.error().detail);
     }
   }
 
