@@ -7,7 +7,7 @@
 #   tests/run.sh --quick         only: format build tests
 #   tests/run.sh --further       what CI runs afterwards: benchmarks fuzz-targets interop asan-build lint asan-tests
 #   tests/run.sh --full          all of those with TENON_FULL=1 (fresh seeds, slow cases, more Java versions), and:
-#                                package tsan-build tsan-tests fuzz-build fuzz-tests long-loops soak
+#                                package tsan-build tsan-tests fuzz-build fuzz-tests long-loops disk-faults soak
 #   tests/run.sh STEP...         only these steps, on what was built before
 #   tests/run.sh --repeat N      builds, then runs each test of the release build N times in a row beside a busy loop
 #
@@ -18,7 +18,7 @@ cd "$(dirname "$0")/.." || exit 1
 usage() { sed -n '2,14s/^# \?//p' tests/run.sh; exit 2; }
 default_steps=(format build tests cluster clients)
 further_steps=(benchmarks fuzz-targets interop asan-build lint asan-tests)
-full_steps=(package tsan-build tsan-tests fuzz-build fuzz-tests long-loops soak)
+full_steps=(package tsan-build tsan-tests fuzz-build fuzz-tests long-loops disk-faults soak)
 steps=() interop=yes quick=no repeat=
 while [ $# -gt 0 ]; do
   case $1 in
@@ -127,6 +127,15 @@ long_loops() {
     TENON_ROUNDS=1000 build/release/tests/unit_store_file -ts=store_file/crash,store_file/power
 }
 
+disk_faults() {
+  local program rc=0
+  for program in power_cuts every_file; do
+    TENON_FULL=1 python3 tests/cluster/$program.py --bin build/release/bin --jobs 4 --minutes "${MINUTES:-10}" || rc=1
+  done
+  findings=$(grep -a '^FAIL ' "$log")
+  return $rc
+}
+
 in_background() { # COMMAND...: in a process group of its own
   set -m
   "$@" </dev/null &
@@ -172,6 +181,7 @@ step tsan-tests tsan-build run_tests tsan -j "$jobs" -LE '^cluster$'
 step fuzz-build - build fuzz fuzzers tenon_sdk_static # the SDK has to build with clang too
 step fuzz-tests fuzz-build run_tests fuzz -j "$jobs" -L '^fuzz$'
 step long-loops build long_loops
+step disk-faults build disk_faults
 step soak build python3 tests/soak/soak.py --seconds "${SOAK_SECONDS:-140}"
 [ $quick = no ] || skip others --quick
 

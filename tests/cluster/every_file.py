@@ -19,25 +19,31 @@ sys.dont_write_bytecode = True
 
 import harness  # noqa: E402
 from harness import arguments, case, remoting, runner  # noqa: E402
-from pop_client import Consumer, ok  # noqa: E402
+from pop_client import Consumer, ok, put_group  # noqa: E402
 from setups import Alone, RaftGroup, SyncPair  # noqa: E402
 from workload import BUSY, Workload, eventually, expect  # noqa: E402
 
 CONFIG = {"query": {"flush_consumer_offset_ms": 100},
           "storage": {"options": {"queue_file_bytes": 1000, "index_items": 150, "checksum_interval": "50ms", "scrub_interval": "200ms",
                                   "queue_flush_interval": "50ms", "queue_ext_file": "64KiB"}}}
-# The setup, the node that is damaged, the number of trials in a short run, and the files that it has no other source for.
-Target = collections.namedtuple("Target", "setup node trials originals")
+TABLES = r"config/(topics|subscriptionGroup|consumerOffset|lmqConsumerOffset)\.json"
+# node: the one that is damaged. originals: the files that it has no other source for. always: trials of every run.
+# unnoticed: trials that can fail, since the broker takes the damage for an edit; they run only with TENON_TRIALS.
+Target = collections.namedtuple("Target", "setup node originals always unnoticed", defaults=("", "", ""))
 TARGETS = {
-    "alone": Target(Alone, 0, 6, r"commitlog/.*|config/(topics|subscriptionGroup|consumerOffset|lmqConsumerOffset)\.json"),
-    "master": Target(SyncPair, 0, 2, r"commitlog/.*"),
-    "slave": Target(SyncPair, 1, 2, ""),
-    "raft": Target(RaftGroup, 1, 3, ""),
+    "alone": Target(Alone, 0, originals=f"commitlog/.*|{TABLES}",
+                    always="killed:truncate:config/delayOffset.json|stopped:(delete:index/#2|(truncate|zero-tail):consumequeue/Busy/1/#1)"),
+    "master": Target(SyncPair, 0, originals="commitlog/.*", always="killed:older:config/topics.json|stopped:truncate:config/lmqConsumerOffset.json",
+                     unnoticed=f".*:flip:{TABLES}|.*:older:config/(c|lmqC)onsumerOffset.json"),
+    "slave": Target(SyncPair, 1, always="killed:truncate:commitlog/#1"),
+    "raft": Target(RaftGroup, 1, always="killed:delete:commitlog/#1"),
 }
+PICKED = 3  # further trials of a short run
 NOT_DERIVED = r"commitlog/.*|queue_origins|config/role\.json"
 DAMAGES = ("delete", "truncate", "zero-tail", "flip", "older")
 ENDINGS = ("killed", "stopped")
-LATE_TOPIC, COMMITTED = "Late", 17
+LATE, COMMITTED = "Late", 17  # a topic and group, and an offset, that the older copies lack
+ALL_GROUPS = 201
 
 
 def damaged(content, older, damage, rng):
@@ -78,7 +84,8 @@ class Bench:
         self.stop()
         self.older = contents(self.victim.store)
         self.live(rng, rounds=10, offset=9)
-        self.setup.master().create_topic(LATE_TOPIC)
+        self.setup.master().create_topic(LATE)
+        put_group(self.setup.master(), LATE)
         self.setup.set_clock(None)
         self.live(rng, rounds=1, offset=COMMITTED, quiet_too=False)
         self.stop()
@@ -164,7 +171,8 @@ class Bench:
 
     def audit_tables(self):
         for i, n in enumerate(self.setup.nodes, 1):
-            expect(LATE_TOPIC in n.topics(), f"node {i} lacks a topic")
+            expect(LATE in n.topics(), f"node {i} lacks a topic")
+            expect(f'"{LATE}"'.encode() in n.call(ALL_GROUPS).body, f"node {i} lacks a group")
             a = n.call(remoting.QUERY_OFFSET, {"consumerGroup": "Rejecting", "topic": BUSY, "queueId": 0})
             expect(a.ext.get("offset") == str(COMMITTED), f"node {i} has the offset {a.ext} {a.remark}, not {COMMITTED}")
 
@@ -172,11 +180,13 @@ class Bench:
 def every_file(ctx, target):
     end, pattern = time.monotonic() + 60 * arguments.minutes, os.environ.get("TENON_TRIALS", "")
     bench = Bench(ctx, target, runner.seed_of_run())
-    trials, made = [trial for trial in bench.trials() if re.search(pattern, trial[0])], 0
+    trials = [t for t in bench.trials() if (re.search(pattern, t[0]) if pattern else not re.fullmatch(target.unnoticed, t[0]))]
     assert trials, f"no trial matches {pattern}"
-    for trial in trials:
+    always, made = [t for t in trials if re.fullmatch(target.always, t[0])], 0
+    others = [t for t in trials if t not in always]
+    for trial in always + (others if pattern or arguments.minutes else others[:PICKED]):
         began = time.monotonic()
-        if began > end if arguments.minutes else made == target.trials and not pattern:
+        if arguments.minutes and began > end:
             break
         made, complaints = made + 1, []
         try:

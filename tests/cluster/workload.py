@@ -132,7 +132,8 @@ class Workload:
         if kind in ("committed", "rolled-back"):
             self._end(client, first)
         elif kind == "rejected":
-            first.ended = client.call(SEND_BACK, {"offset": first.position, "group": "Rejecting", "delayLevel": 1, "originTopic": topic}).code == 0
+            first.ended = client.call(SEND_BACK, {"offset": first.position, "group": "Rejecting", "delayLevel": 1, "originTopic": topic,
+                                                  "originMsgId": f"id-{first.name}"}).code == 0
         return True
 
     def send_each_kind(self, master, rng, quiet_too=True):
