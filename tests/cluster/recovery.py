@@ -2,6 +2,7 @@
 """Single, exact faults after which a queue, a checkpoint or the page cache disagrees with the log on the disk. The log counts."""
 import contextlib
 import functools
+import json
 import os
 import sys
 import time
@@ -13,7 +14,7 @@ import harness  # noqa: E402
 from audit import Ledger, audit, read_all, segment_path  # noqa: E402
 from disk_image import KINDS, PAGE, Disk  # noqa: E402
 from harness import GONE, Broker, case, remoting, wait_for  # noqa: E402
-from pair import SEGMENT, TOPIC, Pair, inject_faults, succeeds  # noqa: E402
+from pair import SEGMENT, TOPIC, Pair, inject_faults, remembers, succeeds  # noqa: E402
 from pop_client import ok  # noqa: E402
 from raft_group import STEADY, Group, raft  # noqa: E402
 
@@ -90,7 +91,8 @@ def change_roles(pair):
 
 
 def transfer(group, to):
-    wait_for(f"node {to} leads", lambda: group.leader() == to or raft(group[group.leader()], "transfer", "--to", to) is None)
+    wait_for("the transfer", lambda: raft(group[group.leader()], "transfer", "--to", to).returncode == 0)
+    wait_for(f"node {to} leads", lambda: group.leader() == to)
 
 
 @case("short-queue/raft")
@@ -142,6 +144,21 @@ def created_again(ctx, length):
     assert_whole(new, pair.master)
     audit(new, pair.settle().slave)
     assert has_only_the_new(pair.master) and has_only_the_new(pair.slave)
+
+
+@case("deleted-while-away")
+def deleted_while_away(ctx):
+    """A master that starts takes the topics that it lacks from a slave with a later table, but none that it has deleted."""
+    pair = Pair(ctx, "async").join()
+    pair.fill(4)
+    wait_for("the master knows its slave", lambda: remembers(pair.master, pair.slave))
+    pair.settle().slave.stop()
+    ok(pair.master.call(DELETE_TOPIC, {"topic": TOPIC}))
+    pair.master.stop()
+    groups = [{"groupName": f"G{i}", "subscriptionDataSet": []} for i in range(5)]
+    ok(pair.slave.start().call(remoting.HEARTBEAT, body=json.dumps({"clientID": "reader@1", "consumerDataSet": groups}).encode()))
+    topics = pair.master.start().topics()
+    assert "%RETRY%G4" in topics and TOPIC not in topics, sorted(topics)
 
 
 @for_each("entry-without-record", KINDS)

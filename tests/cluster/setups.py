@@ -105,7 +105,7 @@ class SyncPair(Setup):
 
 class RaftGroup(Setup):
     def __init__(self, ctx, config):
-        self.group = Group(ctx, config=merged(CONFIG, config), put_timeout="3s")
+        self.group = Group(ctx, config=merged(CONFIG, config), election_timeout="2s", put_timeout="5s")
         super().__init__(list(self.group.nodes.values()))
 
     def form(self):

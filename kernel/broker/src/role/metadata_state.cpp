@@ -52,6 +52,11 @@ Result<> Metadata::restore_files(const std::function<Result<std::string>(std::in
     TENON_TRY(const std::string json, ask(code));
     if (code == proto::RequestCode::kGetAllTopicConfig) {
       TENON_TRY(auto table, proto::decode_topic_table(json));
+      if (origin == TableOrigin::kFile) {  // the slave may have missed a deletion
+        d_.log.list_dropped([&](std::string_view topic, std::uint32_t, std::int64_t) {
+          table.topics.erase(std::string(topic));
+        });
+      }
       TENON_TRY(take_if_later(d_.topics, std::move(table), &proto::TopicTable::topics, "topics"));
     } else if (code == proto::RequestCode::kGetAllSubscriptiongroupConfig) {
       TENON_TRY(auto table, proto::decode_subscription_group_table(json));
