@@ -467,15 +467,16 @@ Result<> check_log_folders(const Options& options, const Layout& layout) {
 }  // namespace
 
 std::uint64_t find_log_file_bytes(const Options& options) {
+  std::uint64_t largest = 0;  // one may be cut short
   for (const std::string& folder : options.log_folders.all()) {
     const auto entries = list_files(folder);
     for (const Entry& entry : entries ? entries.value() : std::vector<Entry>{}) {
-      if (entry.bytes > 0 && store_format::base_of_name(entry.name)) {
-        return entry.bytes;
+      if (store_format::base_of_name(entry.name)) {
+        largest = std::max(largest, entry.bytes);
       }
     }
   }
-  return options.log_file_bytes;
+  return largest > 0 ? largest : options.log_file_bytes;
 }
 
 Result<Layout> scan_layout(const Options& options, const store_format::Manifest* manifest) {

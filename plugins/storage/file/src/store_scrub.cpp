@@ -57,9 +57,15 @@ Result<std::uint64_t> Store::step_over(MappedFile& file, Verifier& verifier, std
       m ? pos + static_cast<std::uint64_t>(m.value().total_bytes)
         : SegmentReader(file, SegmentReader::From::kCache).next_frame(pos, limit);
   // Every record has bytes other than zero near its end. Without them the end of the log is gone.
-  const bool goes_on = limit == file.end()
-                           ? goes_on_behind(file)
-                           : !is_zero({file.at(std::max(limit, pos + 8) - 8), file.at(limit)});
+  bool goes_on = limit == file.end()
+                     ? goes_on_behind(file)
+                     : !is_zero({file.at(std::max(limit, pos + 8) - 8), file.at(limit)});
+  // Several segments in a row may be lost.
+  for (const MappedFile* later = log_.files().find(file.end());
+       !goes_on && later != nullptr && later->end() <= trusted_;
+       later = log_.files().find(later->end())) {
+    goes_on = goes_on_behind(*later);
+  }
   if (!m && next == limit && !goes_on) {
     return pos;
   }
