@@ -15,9 +15,9 @@ from pathlib import Path
 import harness
 from harness import HANG, Broker, NameServer, case, merged, remoting, toml, wait_for
 from lib.certificates import authority, issue
-from web import ADMIN, PEER, Web, WebNameServer, commit, committed, done, fetch, give_up, join, serve
+from web import ACCOUNTS, ADMIN, PEER, Web, WebNameServer, commit, committed, done, fetch, give_up, join, serve
 
-ROUTE = 105
+RUNTIME, ROUTE = 28, 105
 CLERK = ("the-clerk", "clerk-secret")
 
 
@@ -112,6 +112,35 @@ def odd_group_names(ctx):
             join(c, name, name, "Pay")
         assert {f"group={name}", f"client={name}"} <= set(shlex.split(logged(web.broker, "one client id").split("instance name")[1]))
     assert f"group={name}" in shlex.split(logged(web.broker, "consumer group created", "root"))
+
+
+@case("discard-is-logged")
+def discard_is_logged(ctx):
+    namesrv = NameServer(ctx).start()
+    web = serve(ctx, namesrv, PEER, acl=True)
+    create(namesrv, "Pay", web)
+    dead_letter(web, "Billing", ADMIN)
+    wait_for("the route of the dead letters", lambda: routed(namesrv, "%DLQ%Billing"))
+    Path(web.broker.folder, "accounts.yml").write_text(ACCOUNTS.replace("127.0.0.1", "127.0.0.2"))
+    wait_for("the white list ends", lambda: web.broker.call(RUNTIME).code != 0)
+    succeeds(namesrv, "dlq", "discard", "Billing", "--all", "--access-key", ADMIN[0], "--secret-key", ADMIN[1])
+    logged(web.broker, f"account={ADMIN[0]}", "TENON_DLQ_JOURNAL,Billing")
+
+
+@case("wrong-values-of-users")
+def wrong_values_of_users(ctx):
+    """Only a missing right gives 403."""
+    web = serve(ctx, acl=True, writable=True)
+    web.v1("users/set", ADMIN, user=CLERK[0], password=CLERK[1])
+    entry = {"user": CLERK[0], "resource": "Topic:Pay"}
+    for wrong in ({"resource": "Pay"}, {"resource": "Topic:A,Topic:B"}, {"actions": ["Publish"]}, {"from": ["10.0.0"]}, {"from": [""]}):
+        web.refusal(400, "users/grant", ADMIN, **{**entry, "actions": ["Pub"], **wrong})
+    for wrong in ({"resource": "Pay"}, {"action": "Publish"}, {"from": "here"}):
+        web.refusal(400, "users/explain", ADMIN, **{**entry, "action": "Pub", **wrong})
+    for wrong in ({"type": "Admin"}, {"password": "x" * 300}):
+        web.refusal(400, "users/set", ADMIN, user=CLERK[0], **wrong)
+    assert "last enabled Super" in web.refusal(409, "users/delete", ADMIN, user=ADMIN[0])
+    web.refusal(403, "users/grant", CLERK, **entry, actions=["Pub"])
 
 
 def call(connection, name, account, **arguments):
