@@ -1,8 +1,11 @@
 """Every kind of account, and every kind of node with these accounts, for the matrices of access control."""
+import json
+
 import guarded
 import harness
+import web
 from guarded import ADMIN, APP, OTHER
-from harness import HANG, wait_for
+from harness import HANG, free_port, merged, wait_for
 from pair import PATIENT, states, succeeds
 from raft_group import STEADY, Group, Node
 
@@ -50,6 +53,21 @@ class Member(guarded.Guarded, Node):
 
     def tool(self, noun, verb, *args):
         succeeds(harness.tool(noun, verb, "--broker", self.address, "--access-key", ADMIN[0], "--secret-key", ADMIN[1], *args))
+
+
+class Served(Member):
+    def __init__(self, *args):
+        super().__init__(*args)
+        self.grpc, self.http = (f"127.0.0.1:{free_port()}" for _ in range(2))
+        self.config = merged(self.config, {"timer": {"recall_message": True}, "service": [
+            {"plugin": "tenon.service.grpc", "options": {"listen": self.grpc}},
+            {"plugin": "tenon.service.http", "options": {"listen": self.http, "writable": True, "protect_metrics": True}}]})
+
+    def post(self, route, account, arguments):
+        def attempt():
+            response = web.fetch(self.http, "/api/" + route, "POST", json.dumps(arguments), account, Content_Type="application/json")
+            return response.status != 503 and response
+        return wait_for(f"a response of {route} in time", attempt)
 
 
 def start_pair(ctx, mode, member=Member):

@@ -26,7 +26,7 @@ def tool(broker, *args):
 def in_commands(ctx):
     """Each is rejected with its cause, which a lack of rights does not have, and changes nothing."""
     broker = guarded.Broker(ctx).start()
-    unusual = ("Topic:%LMQ%$Lite$s1", "Topic:%LMQ%$Li*", "Topic:%LMQ%home%a.b%+%", "Topic:%RETRY%g+T", "Topic:%DLQ%*", "Topic:ns%a|b", "Group:com.shop", "Cluster:eu.live")
+    unusual = ("Topic:%LMQ%$Lite$s1", "Topic:%LMQ%$Li*", "Topic:%LMQ%home%a.b%+%", "Topic:%RETRY%g+T", "Topic:%DLQ%*", "Topic:ns%a|b", "Group:com.shop", "Cluster:Default*")
     shop = add_user(broker, "shop", *(entry(name, "All", "Deny") for name in unusual))
     text = broker.file.read_text()
     for resource, words in TYPOS.items():
@@ -34,6 +34,7 @@ def in_commands(ctx):
             rejected(broker.ask(ADMIN, *request), words)
     rejected(broker.ask(ADMIN, EXPLAIN, {"username": "shop", "resource": "Topic:a,b", "actions": "Pub"}), "is a list")
     for user, bad, words in [("shop", entry("Group:g", "Pub", "Deny"), "nothing needs Pub"), ("shop", entry("Cluster:*", "Pub,Sub", "Deny"), "only Get and Update"),
+                             ("shop", entry("Cluster:Wrong", "All", "Deny"), "this one is DefaultCluster"),
                              ("shop", entry("Topic:a", "Pub", "Deny", ["10.0.0.1", ""]), "blank item"), (ADMIN[0], entry("Topic:a", "Pub", "Deny"), "applies to a Super")]:
         rejected(broker.ask(ADMIN, *acl_request(CREATE_ACL, user, bad)), words)
     assert "a quote" in broker.ask(ADMIN, 50, {"accessKey": APP[0], "topicPerms": "'Secret'=DENY"}).remark
@@ -41,6 +42,7 @@ def in_commands(ctx):
                         *((("allow", "shop", "pub", "Topic:Open", "--from", blank), "blank item") for blank in ("", ",", "10.0.0.1,"))]:
         said = tool(broker, *args)
         assert said.returncode == 1 and words in said.stderr, said
+    assert "--broker: is empty" in harness.tool("--namesrv", broker.address, "user", "delete", "shop", "--broker", "").stderr
     assert broker.file.read_text() == text
     rejected(broker.ask(ADMIN, *acl_request(CREATE_ACL, "nobody", entry("*", "All"))), "does not exist", "not_found")
     again = user_request(guarded.CREATE_USER, "shop", password="other")
@@ -83,7 +85,10 @@ def large_bodies(ctx):
 
     def peak_mib():
         return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{broker.pid}/status").read_text())[1]) >> 10
+    idle = peak_mib()
+    refused(broker.ask(nobody, 26, {}, body))
+    unparsed = peak_mib() - idle  # several times the body with a sanitizer
     for code in (18, 200, 225, 34, 41, 400, 200071, 200151):
         before = peak_mib()
         refused(broker.ask(nobody, code, {}, body), "Need admin permission" if code in (18, 200, 225) else "members and elements, the limit is")
-        assert peak_mib() - before < 150, (code, before, peak_mib())
+        assert peak_mib() - before < 100 + 2 * unparsed, (code, before, peak_mib())

@@ -12,28 +12,13 @@ import grpc_wire as wire  # noqa: E402
 import guarded  # noqa: E402
 import harness  # noqa: E402
 import web  # noqa: E402
-from acl_callers import ACCOUNT, ADMINISTRATOR, ANYBODY, CALLERS, MANAGER, READER, RIGHT, Member, start_pair, start_raft  # noqa: E402
+from acl_callers import ACCOUNT, ADMINISTRATOR, ANYBODY, CALLERS, MANAGER, READER, RIGHT, Served, start_pair, start_raft  # noqa: E402
 from guarded import ADMIN, APP, done  # noqa: E402
-from harness import case, cluster, free_port, merged, topic_fields, wait_for  # noqa: E402
+from harness import case, cluster, topic_fields, wait_for  # noqa: E402
 
 SERVICES = Path(cluster.ROOT, "plugins", "service")
 LOOKERS, SUPER = RIGHT | {"reader"}, {"administrator"}
 ORDERS, BILLING = {"topic": "Orders"}, {"group": "billing"}
-
-
-class Served(Member):
-    def __init__(self, *args):
-        super().__init__(*args)
-        self.grpc, self.http = (f"127.0.0.1:{free_port()}" for _ in range(2))
-        self.config = merged(self.config, {"timer": {"recall_message": True}, "service": [
-            {"plugin": "tenon.service.grpc", "options": {"listen": self.grpc}},
-            {"plugin": "tenon.service.http", "options": {"listen": self.http, "writable": True, "protect_metrics": True}}]})
-
-    def post(self, route, account, arguments):
-        def attempt():
-            response = web.fetch(self.http, "/api/" + route, "POST", json.dumps(arguments), account, Content_Type="application/json")
-            return response.status != 503 and response
-        return wait_for(f"a response of {route} in time", attempt)
 
 
 def served_routes():

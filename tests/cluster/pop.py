@@ -326,18 +326,22 @@ def statistics(ctx):
 @case("java-retry-topic")
 def java_retry_topic(ctx):
     """What a Java broker has left in a group's retry topic is delivered as of the topic, with its attempts.
-    The retries of another group whose name looks the same are not."""
-    broker = lone_broker(ctx)
+    The retries of another group whose name looks the same are not, even when that group is gone."""
+    broker = lone_broker(ctx, {"addresses": {"proxy_protocol_from": ["127.0.0.2"]}})
     broker.create_topic("%RETRY%G_T", 1)
     c = Consumer(broker)
-    for body in (b"a", b"b"):
-        ok(c.client.call(remoting.SEND, dict(c.client.send_header("%RETRY%G_T", 0), j=3), body))
+    send(broker, ["of the group G_T"], "%RETRY%G_T")
+    with remoting.Client(broker.address, source="127.0.0.2") as java:  # which is the born host of its own retries
+        java.socket.sendall(f"PROXY TCP4 127.0.0.1 127.0.0.1 {broker.port} {broker.port}\r\n".encode())
+        for body in (b"a", b"b"):
+            ok(java.call(remoting.SEND, dict(java.send_header("%RETRY%G_T", 0), j=3), body))
     ok(broker.call(207, {"groupName": "G_T"}))  # the sends have made it; a Java broker's own retries do not
+    assert b"of the group" not in c.ask(code=PEEK).body
     got = c.take(2)
     assert [(r.topic, r.reconsume, r.props["POP_CK"].split()[4]) for r in got] == [("T", 3, "1")] * 2
     c.ack(got[0])
     c.ack(got[1], topic="%RETRY%G_T")
-    wait_for("the commit", lambda: Consumer(broker, topic="%RETRY%G_T").committed() == 2)
+    wait_for("the commit", lambda: Consumer(broker, topic="%RETRY%G_T").committed() == 3)
     put_group(broker, "H_T")
     broker.create_topic("%RETRY%H_T", 1)
     send(broker, ["of another group"], "%RETRY%H_T")

@@ -3,6 +3,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/host/call.h"
+#include "tenon/proto/codes.h"
 #include "tenon/proto/command.h"
 #include "tenon/proto/message.h"
 
@@ -15,6 +16,12 @@
 
 namespace tenon::host {
 namespace {
+
+bool is_delivery(std::int32_t code) noexcept {
+  using C = proto::RequestCode;
+  return code == C::kPullMessage || code == C::kLitePullMessage || code == C::kQueryMessage ||
+         code == C::kPopMessage || code == C::kPeekMessage || code == C::kPushReplyMessageToClient;
+}
 
 tenon_bytes abi_bytes(std::string_view bytes) noexcept {
   return {reinterpret_cast<const std::uint8_t*>(bytes.data()), bytes.size()};
@@ -142,7 +149,8 @@ std::optional<Refusal> InterceptorChain::before_message(const proto::CommandView
                                                         const proto::MessageView& message) const {
   InterceptedCall call(request, peer);
   for (const Link& link : links_) {
-    if (link.api->before_message == nullptr) {
+    if (link.api->before_message == nullptr ||
+        (is_delivery(request.code) && (link.api->caps & TENON_INTERCEPTOR_DELIVERIES) == 0)) {
       continue;
     }
     const Call in(link.api.meter, "before_message");

@@ -174,13 +174,16 @@ Result<> resend_runs(const Cluster& cluster,
                      const QueueRange& range,
                      const std::vector<Mark>& runs,
                      Outcome& outcome) {
+  std::int64_t unseen = 0;  // access control withholds them, so the offset must not pass them
   for (const Mark& run : runs) {
+    std::int64_t next = run.begin;
     Reader reader(cluster,
                   dead_letter_topic(change.group),
                   {{range.broker, range.queue, run.begin, run.end}},
                   {.body = {.as_stored = true}});
     for (;;) {
       TENON_TRY(auto letter, reader.next());
+      unseen += (letter ? letter->offset : run.end) - next;
       if (!letter) {
         break;
       }
@@ -188,10 +191,15 @@ Result<> resend_runs(const Cluster& cluster,
         outcome.more = true;
         return ok();
       }
-      const std::int64_t next = letter->offset + 1;
+      next = letter->offset + 1;
       TENON_TRY(resend(cluster, change.group, *std::move(letter), outcome));
-      TENON_TRY(pass_to(cluster, change.group, range, next));
+      TENON_TRY(unseen == 0 ? pass_to(cluster, change.group, range, next)
+                            : write_journal(cluster, change, range, {{next - 1, next}}));
     }
+  }
+  if (unseen > 0) {
+    outcome.warnings.push_back(
+        fmt::format("letters that this account could not read stay pending: {}", unseen));
   }
   return ok();
 }

@@ -11,7 +11,11 @@ TENON_EXTERN_C_BEGIN
 
 /* tenon_interceptor.caps */
 enum {
-  TENON_INTERCEPTOR_ACCESS_CONTROL = 1 /* it keeps strangers out: the server counts as protected */
+  TENON_INTERCEPTOR_ACCESS_CONTROL = 1, /* it keeps strangers out: the server counts as protected */
+  /* Since 1.4: before_message is also asked, on any thread and without the request's body, about each
+   * message that a pull, pop, peek or query by key finds in a retry, dead-letter, LMQ or system topic.
+   * So it is before a reply is pushed: code 326, with the fields of the receiver's last heartbeat. */
+  TENON_INTERCEPTOR_DELIVERIES = 2
 };
 
 /* A remoting request, whatever its header encoding. Valid until the call returns. */

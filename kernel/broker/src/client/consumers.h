@@ -31,8 +31,7 @@ namespace tenon::broker {
 
 struct Permit;
 
-/// Whether a client may be shown a message.
-using Clearance = std::function<bool(const proto::MessageView&)>;
+class Clearance;
 using ClearancePtr = std::shared_ptr<const Clearance>;
 
 /// One process behind one connection.

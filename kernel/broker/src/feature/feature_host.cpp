@@ -1,5 +1,6 @@
 #include "feature/feature_host.h"
 
+#include "client/clearance.h"
 #include "client/permit.h"
 #include "client/producers.h"
 #include "pull/pull_engine.h"
@@ -131,7 +132,7 @@ tenon_status FeatureHost::producer(std::string_view group,
   for (std::size_t i = 0; i < channels.size(); ++i) {
     const ClientChannel& channel = channels[(first + i) % channels.size()];
     if (!channel.connection->is_open() || revocation_of(channel.permit) ||
-        (channel.clearance && !(*channel.clearance)(shown))) {
+        (channel.clearance && channel.clearance->refusal(shown))) {
       continue;
     }
     if (channel.connection->queued_bytes() < kUnreadMax) {

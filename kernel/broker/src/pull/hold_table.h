@@ -25,6 +25,7 @@
 
 namespace tenon::broker {
 
+class Clearance;
 struct Permit;
 
 /// A pull without an answer. Everything but `taken` and `offset` is constant after park(); who took
@@ -46,6 +47,7 @@ struct ParkedPull {
   std::string expression_type{};
   std::int64_t sub_version = 0;
   Charge charge{};  ///< for a long expression
+  std::shared_ptr<const Clearance> clearance{};
   std::shared_ptr<const Permit> permit{};
 
   tenon_queue queue = 0;

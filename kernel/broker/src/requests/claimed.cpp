@@ -47,9 +47,24 @@ tenon_status authorize_message(const ClaimDeps& s,
   return TENON_DENIED;
 }
 
-Reply claimed_reply(const ClaimDeps& s, const Request& request, Served served) {
+/// The responses to these requests are records, whichever feature serves them.
+ClearancePtr clearance_of_claimed(const ClaimDeps& s, const Request& request) {
+  const proto::CommandView& c = request.command;
+  const bool reads =
+      c.code == proto::RequestCode::kPopMessage || c.code == proto::RequestCode::kPeekMessage;
+  return reads ? clearance_to_read(s.interceptors, request, c.field("topic").value_or(""))
+               : nullptr;
+}
+
+Reply claimed_reply(const ClaimDeps& s,
+                    const Request& request,
+                    const ClearancePtr& clearance,
+                    Served served) {
   if (served.silent) {
     return Reply::nothing();
+  }
+  if (auto refusal = withhold_records(clearance, served.body)) {
+    return Reply::error(refusal->code, std::move(refusal->remark));
   }
   Reply reply = Reply::error(served.code, std::move(served.remark));
   reply.owned_fields = std::move(served.fields);
@@ -73,6 +88,7 @@ Reply serve_claimed(const ClaimDeps& s, const Request& request, PendingRequest l
   return claimed_reply(
       s,
       request,
+      clearance_of_claimed(s, request),
       s.features.serve(request.command, request.connection->peer(), authorize, std::move(later)));
 }
 
@@ -82,8 +98,12 @@ Reply serve_on_worker(const ClaimDeps& s, const Request& request) {
 
 Reply serve_deferrable(const ClaimDeps& s, const Request& request) {
   const proto::CommandView& c = request.command;
-  auto respond = [s, code = c.code, opaque = c.opaque, flag = c.flag, kind = c.kind](
-                     const net::ConnectionPtr& connection, Served served) {
+  auto respond = [s,
+                  clearance = clearance_of_claimed(s, request),
+                  code = c.code,
+                  opaque = c.opaque,
+                  flag = c.flag,
+                  kind = c.kind](const net::ConnectionPtr& connection, Served served) {
     proto::CommandView head;
     head.code = code;
     head.opaque = opaque;
@@ -92,7 +112,8 @@ Reply serve_deferrable(const ClaimDeps& s, const Request& request) {
     if (!served.remark.empty()) {
       s.stats.rejections().note(connection->peer(), code, served.code, served.remark);
     }
-    send_reply(connection, head, claimed_reply(s, {connection, head, {}}, std::move(served)));
+    send_reply(
+        connection, head, claimed_reply(s, {connection, head, {}}, clearance, std::move(served)));
   };
   PendingRequest later{request.connection, c.opaque, std::move(respond)};
   if (s.features.claims().at(c.code).claim.polls) {

@@ -1,10 +1,10 @@
 // Heartbeats and membership of clients (spec: broker §10, remoting §5.2 to §5.6).
+#include "client/clearance.h"
 #include "client/consumers.h"
 #include "client/permit.h"
 #include "client/producers.h"
 #include "pull/filter.h"
 #include "requests/handlers.h"
-#include "requests/interception.h"
 #include "requests/remarks.h"
 #include "tables/groups.h"
 #include "tables/limits.h"
@@ -122,7 +122,8 @@ Result<> join_groups(const ClientDeps& s,
   for (const proto::ConsumerData& data : beat.consumers) {
     note(join_as_consumer(s, who, data));
   }
-  const ClearancePtr clearance = clearance_of(s.interceptors, request);
+  const auto clearance = std::make_shared<const Clearance>(
+      s.interceptors, request.command, request.connection->peer());
   for (const std::string& group : beat.producer_groups) {
     note(join_as_producer(s, who, group, clearance));
   }

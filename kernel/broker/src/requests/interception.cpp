@@ -1,12 +1,15 @@
 #include "requests/interception.h"
 
+#include "client/clearance.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
 #include "util/local_address.h"
 
+#include "tenon/base/endian.h"
 #include "tenon/broker/config.h"
 #include "tenon/host/interceptors.h"
 #include "tenon/proto/inner_batch.h"
+#include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
 
@@ -86,30 +89,63 @@ std::optional<Reply> refuse_message(const host::Interceptors& interceptors,
   return Reply::error(refusal->code, std::move(refusal->remark));
 }
 
-ClearancePtr clearance_of(const host::Interceptors& interceptors, const Request& heartbeat) {
-  // It is kept as long as the producer is, so it must be small.
-  constexpr std::size_t kFieldsMax = 8;
-  constexpr std::size_t kFieldBytesMax = 256;
-  // Also without interceptors: a reload may add some.
-  const bool intercepted = interceptors.chain() != nullptr;
-  proto::Command kept;
-  for (const auto& [key, value] : heartbeat.command.fields) {
-    if (intercepted && kept.fields.size() < kFieldsMax &&
-        key.size() + value.size() <= kFieldBytesMax) {
-      kept.set(key, value);
-    }
+ClearancePtr clearance_to_read(const host::Interceptors& interceptors,
+                               const Request& request,
+                               std::string_view topic) {
+  const bool mixed =
+      topic.starts_with('%') || topic.starts_with("TENON_") || proto::is_system_topic(topic);
+  if (!mixed || interceptors.chain() == nullptr) {
+    return nullptr;
   }
   return std::make_shared<const Clearance>(
-      [&interceptors, fields = std::move(kept.fields), peer = heartbeat.connection->peer()](
-          const proto::MessageView& message) {
-        proto::CommandView request;
-        request.code = proto::RequestCode::kHeartBeat;
-        for (const auto& field : fields) {
-          request.fields.push_back({field.first, field.second});
-        }
-        const auto chain = interceptors.chain();
-        return chain == nullptr || !chain->before_message(request, peer, message);
-      });
+      interceptors, request.command, request.connection->peer());
+}
+
+std::optional<host::Refusal> withhold_records(const ClearancePtr& clearance, std::string& records) {
+  if (clearance == nullptr) {
+    return std::nullopt;
+  }
+  const std::string all = std::exchange(records, {});
+  std::optional<host::Refusal> refusal;
+  proto::MessageView message;
+  for (std::string_view rest = all; !rest.empty() && proto::decode_message(as_bytes(rest), message);
+       rest.remove_prefix(static_cast<std::size_t>(message.total_bytes))) {
+    if (refusal = clearance->refusal(message); !refusal) {
+      records += rest.substr(0, static_cast<std::size_t>(message.total_bytes));
+    }
+  }
+  return records.empty() ? refusal : std::nullopt;
+}
+
+std::optional<host::Refusal> read_cleared(const PullEngine& engine,
+                                          PullRead read,
+                                          std::string_view group,
+                                          const ClearancePtr& clearance,
+                                          PullResult& result) {
+  read.whole_batches = read.whole_batches && clearance == nullptr;
+  engine.read(read, result);
+  if (clearance == nullptr || result.status != PullStatus::kFound) {
+    return std::nullopt;
+  }
+  for (auto view = result.views.begin(); view != result.views.end();) {
+    const auto message = proto::decode_message(std::as_bytes(std::span(view->ptr, view->len)));
+    auto refusal = clearance->refusal(message ? message.value() : proto::MessageView{});
+    if (!refusal) {
+      ++view;
+    } else if (group == "TOOLS_CONSUMER") {
+      result.bytes -= view->len;
+      result.status = --result.count > 0 ? PullStatus::kFound : PullStatus::kNoMatchedMessage;
+      view = result.views.erase(view);
+    } else {
+      // Only the queue knows the offset of a record in an LMQ, so the part in front is read again.
+      read.max_count = static_cast<std::int32_t>(view - result.views.begin());
+      result.release();
+      result.status = PullStatus::kNoMatchedMessage;
+      result.bytes = result.count = 0;
+      return read.max_count > 0 ? read_cleared(engine, read, group, clearance, result) : refusal;
+    }
+  }
+  return std::nullopt;
 }
 
 void add_account_handlers(Handlers& table, const AccountDeps& s) {

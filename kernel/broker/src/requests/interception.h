@@ -3,6 +3,7 @@
 
 #include "client/consumers.h"
 #include "log/log.h"
+#include "pull/pull_engine.h"
 #include "requests/request.h"
 
 #include "tenon/host/interceptors.h"
@@ -10,6 +11,8 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
+#include <string_view>
 
 namespace tenon::broker {
 
@@ -21,7 +24,21 @@ std::optional<Reply> refuse_message(const host::Interceptors& interceptors,
                                     std::int64_t phys,
                                     const proto::MessageView& message);
 
-/// Decides later which messages the sender of a heartbeat may be shown.
-ClearancePtr clearance_of(const host::Interceptors& interceptors, const Request& heartbeat);
+/// For a request that reads `topic`. Null unless there are interceptors and the topic holds messages
+/// of others, as retries, dead letters, LMQs and the broker's own topics do.
+ClearancePtr clearance_to_read(const host::Interceptors& interceptors,
+                               const Request& request,
+                               std::string_view topic);
+
+/// Removes the records that must not be shown. @return the response if that was all of them
+std::optional<host::Refusal> withhold_records(const ClearancePtr& clearance, std::string& records);
+
+/// Reads for a pull. The group of the tools passes over a message that must not be shown. Any other
+/// would lose it by that, so its read ends there. @return the response if the read begins with one
+std::optional<host::Refusal> read_cleared(const PullEngine& engine,
+                                          PullRead read,
+                                          std::string_view group,
+                                          const ClearancePtr& clearance,
+                                          PullResult& result);
 
 }  // namespace tenon::broker

@@ -1,6 +1,7 @@
 #include "requests/pull.h"
 
 #include "client/permit.h"
+#include "requests/interception.h"
 #include "requests/remarks.h"
 #include "tables/limits.h"
 
@@ -125,6 +126,7 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
     return;
   }
   header.puller = request.connection->id();
+  header.clearance = clearance_to_read(s_.interceptors, request, header.topic);
   const Checked checked = check(io, header, request.connection);
   if (checked.code != 0) {
     answer_error(caller, checked.code, checked.remark);
@@ -134,7 +136,8 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
       s_.log.queue_of(*checked.topic, static_cast<std::uint32_t>(header.queue_id));
   const std::uint64_t since_ns = system_clock().mono_ns();
   PullResult result;
-  s_.pulls.read(read_of(header, queue, checked.filter), result);
+  const auto refusal = read_cleared(
+      s_.pulls, read_of(header, queue, checked.filter), header.group, header.clearance, result);
   const auto reset = s_.offsets.positions().correct_pull(
       {header.group, header.topic, header.queue_id}, header.offset, s_.log.tenure());
   if (redirect(caller, header, checked, result, reset)) {
@@ -169,6 +172,9 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
                                  Code::kSystemError,
                                  committed.error().detail);
     }
+  }
+  if (refusal) {
+    return answer_error(caller, refusal->code, refusal->remark);
   }
   if (result.need_worker) {
     s_.offsets.positions().advance(
@@ -241,6 +247,7 @@ void PullProcessor::park(const Request& request,
   pull->charge = bytes > 0 ? s_.consumers.budget().charge(bytes) : Charge();
   pull->expression_type = header.expression_type;
   pull->sub_version = header.sub_version;
+  pull->clearance = header.clearance;
   pull->queue = queue;
   pull->filter = checked.filter;
   pull->permit = permit_of(s_.interceptors, request.command, request.connection->peer());
@@ -309,6 +316,7 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
   header.subscription = pull->expression;
   header.expression_type = pull->expression_type;
   header.sub_version = pull->sub_version;
+  header.clearance = pull->clearance;
   const Checked checked = check(io, header, pull->connection);
   if (checked.code != 0) {
     answer_error(caller, checked.code, checked.remark);
@@ -317,9 +325,13 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
   const tenon_queue queue =
       s_.log.queue_of(*checked.topic, static_cast<std::uint32_t>(header.queue_id));
   PullResult result;
-  s_.pulls.read(read_of(header, queue, checked.filter), result);
+  const auto refusal = read_cleared(
+      s_.pulls, read_of(header, queue, checked.filter), header.group, header.clearance, result);
   if (redirect(caller, header, checked, result)) {
     return;
+  }
+  if (refusal) {
+    return answer_error(caller, refusal->code, refusal->remark);
   }
   if (result.need_worker) {
     to_worker(caller, header, checked, queue);
@@ -396,6 +408,7 @@ void PullProcessor::to_worker(const Caller& caller,
        read = read_of(header, queue, checked.filter),
        filter = checked.filter,  // keeps that of `read`
        group = checked.group,
+       clearance = header.clearance,
        topic = std::string(header.topic),
        queue_id = header.queue_id,
        since_ns](const WorkerPool::Overdue* overdue) {
@@ -410,7 +423,9 @@ void PullProcessor::to_worker(const Caller& caller,
         PullResult result;
         PullRead blocking = read;
         blocking.may_block = true;
-        s_.pulls.read(blocking, result);
+        if (const auto refusal = read_cleared(s_.pulls, blocking, group->name, clearance, result)) {
+          return answer_error(later, refusal->code, refusal->remark);
+        }
         const std::uint64_t took_us = (s_.clock.mono_ns() - since_ns) / 1'000u;
         worker_stats_.pull_latency.observe(took_us);
         count_shared({group->name, topic, queue_id, result.count, result.bytes, 0, true},

@@ -34,6 +34,7 @@ struct PullHeader {
   std::int32_t max_bytes = 0;  ///< of 5.x clients; 0 = no bound of their own
   bool whole_batches = false;
   std::uint64_t puller = 0;  ///< id of the connection of a new pull
+  ClearancePtr clearance{};  ///< null: every message of the topic may be shown
 
   static constexpr std::int32_t kCommit = 1;
   static constexpr std::int32_t kSuspend = 2;

@@ -1,5 +1,6 @@
 #include "requests/reply.h"
 
+#include "client/clearance.h"
 #include "requests/remarks.h"
 #include "requests/send_check.h"
 #include "util/message_id.h"
@@ -104,7 +105,11 @@ void ReplyProcessor::push(const std::shared_ptr<Pending>& reply) {
     return;
   }
   const auto client = s_.producers.find_client(*requester);
-  if (!client) {
+  proto::MessageView shown;
+  shown.topic = reply->header.topic;
+  shown.properties = reply->header.properties;
+  if (!client || (client->clearance && client->clearance->refusal(
+                                           shown, proto::RequestCode::kPushReplyMessageToClient))) {
     finish(*reply, {false, fmt::format(remark::kReplyClientNotFound, *requester)});
     return;
   }

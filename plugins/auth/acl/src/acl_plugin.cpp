@@ -148,7 +148,8 @@ class Acl {
           "tables of username and password: each is created at a start unless the name is taken, "
           "and the file too",
           TENON_KEY_SECRET)};
-  static constexpr std::uint32_t kInterceptorCaps = TENON_INTERCEPTOR_ACCESS_CONTROL;
+  static constexpr std::uint32_t kInterceptorCaps =
+      TENON_INTERCEPTOR_ACCESS_CONTROL | TENON_INTERCEPTOR_DELIVERIES;
   using Interfaces = plugin::Offers<plugin::Interceptor>;
 
   explicit Acl(plugin::Host& host)
@@ -309,6 +310,9 @@ class Acl {
         return change(request, delete_user, err);
       case Request::kAuthCreateAcl:
       case Request::kAuthUpdateAcl:
+        if (const auto here = check_denied_clusters(request, cluster()); !here) {
+          return status_of(here.error(), err);
+        }
         return change(request, put_acl, err);
       case Request::kAuthDeleteAcl:
         return change(request, delete_acl, err);

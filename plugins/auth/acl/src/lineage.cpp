@@ -66,21 +66,25 @@ std::string_view target_of(std::string_view topic, std::string_view properties) 
 TopicNames origins_of(std::string_view topic, std::string_view properties) {
   TopicNames names{topic};
   const auto add = [&](std::string_view property) {
-    const auto name = proto::find_property(properties, property);
-    if (name) {
+    if (const auto name = proto::find_property(properties, property)) {
       names.push_back(*name);
     }
-    return name.has_value();
   };
-  const bool abandoned = holds_abandoned_messages(topic);
-  if (abandoned || lineage_of(topic).form == Lineage::Form::kWaiting) {
-    add(proto::prop::kRealTopic);
+  const auto add_destination = [&] {
+    if (holds_abandoned_messages(names.back()) ||
+        lineage_of(names.back()).form == Lineage::Form::kWaiting) {
+      add(proto::prop::kRealTopic);
+    }
+  };
+  add_destination();
+  if (holds_abandoned_messages(topic) || !lineage_of(names.back()).group.empty()) {
+    add(proto::prop::kRetryTopic);
+    add_destination();  // a dead letter of somebody who pops one of the broker's topics
   }
-  const Lineage target = lineage_of(names.back());
-  const bool told = (abandoned || !target.group.empty()) && add(proto::prop::kRetryTopic);
-  if (!told && target.form == Lineage::Form::kRetries && target.topic.empty()) {
+  if (const Lineage first = lineage_of(names.back());
+      first.form == Lineage::Form::kRetries && first.topic.empty()) {
     // A Java broker's retry for POP, in %RETRY%group_topic. Either name may have underscores.
-    for (std::string_view rest = target.group; rest.find('_') != std::string_view::npos;) {
+    for (std::string_view rest = first.group; rest.find('_') != std::string_view::npos;) {
       rest.remove_prefix(rest.find('_') + 1);
       names.push_back(rest);
     }

@@ -242,6 +242,19 @@ Result<> put_acl(Accounts& accounts, const proto::CommandView& request) {
   return ok();
 }
 
+Result<> check_denied_clusters(const proto::CommandView& request, std::string_view cluster) {
+  TENON_TRY(const auto body, object_in(request));
+  TENON_TRY(const std::vector<Entry> entries, entries_in(body.root()["policies"]));
+  for (const Entry& entry : entries) {
+    const Resource& denied_on = entry.resource;
+    if (!entry.allow && denied_on.kind == Kind::kCluster &&
+        !(denied_on.exact ? cluster == denied_on.name : cluster.starts_with(denied_on.name))) {
+      return Error{Errc::kInvalid, "resource names another cluster; this one is " + shown(cluster)};
+    }
+  }
+  return ok();
+}
+
 Result<> delete_acl(Accounts& accounts, const proto::CommandView& request) {
   TENON_TRY(const std::string_view name, subject_of(request));
   TENON_TRY(const Account* const known, existing(accounts, name));

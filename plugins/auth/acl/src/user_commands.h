@@ -20,6 +20,8 @@ Result<> update_user(Accounts& accounts, const proto::CommandView& request);
 Result<> delete_user(Accounts& accounts, const proto::CommandView& request);
 /// createAcl and updateAcl: each entry takes the place of those with its policy and resource.
 Result<> put_acl(Accounts& accounts, const proto::CommandView& request);
+/// Fails if put_acl() would deny something on another cluster, which no request here is about.
+Result<> check_denied_clusters(const proto::CommandView& request, std::string_view cluster);
 /// Removes the entries of one resource, or without one all of them.
 Result<> delete_acl(Accounts& accounts, const proto::CommandView& request);
 

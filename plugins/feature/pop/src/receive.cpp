@@ -66,6 +66,12 @@ std::vector<Source> sources_of(Core& core,
   return sources;
 }
 
+/// A Java broker names itself as the producer of what it puts into %RETRY%a_b for a group a. All else
+/// there was of a group a_b, whose members need no right on the topic b.
+bool is_of_another_group(const Source& source, const Stored& record) noexcept {
+  return source.kind == Kind::kRetry && record.message.born_host != record.message.store_host;
+}
+
 /// Takes messages from windows into one batch.
 class Harvest {
  public:
@@ -119,7 +125,10 @@ class Harvest {
   }
 
   /// The broker's filter compares hashes of tags.
-  bool wanted(const Stored& record) const {
+  bool wanted(const Window& window, const Stored& record) const {
+    if (is_of_another_group(window.place().source, record)) {
+      return false;
+    }
     if (!tags_ || tags_->matches_all()) {
       return true;
     }
@@ -171,7 +180,7 @@ class Harvest {
     read.may_block = may_block_;
     std::optional<tenon_status> outcome;
     const ReadResult result = read_queue(core_.broker, read, [&](const Stored& record) {
-      if (record.offset != offset || (read.filter != nullptr && !wanted(record))) {
+      if (record.offset != offset || (read.filter != nullptr && !wanted(window, record))) {
         return;
       }
       const std::int64_t attempts = earlier_attempts(window, record.message) + earlier.attempts;
@@ -211,7 +220,7 @@ class Harvest {
       read.may_block = std::exchange(may_block_, false);
       const std::size_t before = batch.count();
       const ReadResult result = read_queue(core_.broker, read, [&](const Stored& record) {
-        if (wanted(record)) {
+        if (wanted(window, record)) {
           deliver(window, record, {}, start_offset);
         }
       });
@@ -429,8 +438,10 @@ Look peek(Core& core, const Receive& request, std::vector<Source> sources) {
     if (count < request.count_max && reply.body.size() < kPeekBytes) {
       read.count_max = request.count_max - count;
       read.offset = read_queue(core.broker, read, [&](const Stored& record) {
-                      reply.body.append(as_text(record.bytes));
-                      ++count;
+                      if (!is_of_another_group(place.source, record)) {
+                        reply.body.append(as_text(record.bytes));
+                        ++count;
+                      }
                     }).next;
     }
     rest += std::max<std::int64_t>(bounds.max_offset - read.offset, 0);

@@ -331,9 +331,15 @@ class AccountCommands {
 
   CLI::App& add(const std::string& name, const std::string& help, Run run) {
     CLI::App& command = *parent_.add_subcommand(name, help);
+    const auto named = [](const std::string& text) {
+      return std::string(text.empty() ? "is empty" : "");
+    };
     command.add_option("--cluster", options_->cluster, "Needed if there are several")
-        ->excludes(command.add_option(
-            "--broker", options_->broker, "Only the group of this broker, host:port"));
+        ->check(named)
+        ->excludes(command
+                       .add_option(
+                           "--broker", options_->broker, "Only the group of this broker, host:port")
+                       ->check(named));
     set_run(command, context_, options_, std::move(run));
     return command;
   }
