@@ -123,6 +123,34 @@ def short_queue_in_a_pair(ctx, victim):
     assert audit(quiet, pair.slave) == audit(quiet, pair.master) == 101
 
 
+@for_each("offset-used-again", ("raft", "pair"))
+def offset_used_again(ctx, kind):
+    """A master whose store vouches for a queue that it has lost, as one of RocketMQ's may, sends offset 0. Its replicas keep their queue."""
+    group, quiet = Group(ctx, **STEADY).form() if kind == "raft" else Pair(ctx, "sync").join(), Ledger(QUIET, 1)
+    damaged, sound = (group[1], [group[2], group[3]]) if kind == "raft" else (group.master, [group.slave])
+    take_lead = functools.partial(transfer, group, 1) if kind == "raft" else group.settle
+    take_lead()
+    damaged.create_topic(QUIET, 1)
+    quiet.fill(damaged, 20)
+    group.fill(16, SEGMENT // 4)
+    group.settle()
+    damaged.stop()
+    os.remove(queue_file(damaged))
+    os.truncate(os.path.join(damaged.store, "checkpoint"), 24)
+    damaged.start()
+    group.settle()
+    take_lead()
+    assert Ledger(QUIET, 1).fill(damaged, 1).offset == 0
+    group.fill(3)
+    for node in sound:
+        wait_for("the damage is reported", lambda node=node: "had a damaged queue" in Path(node.log_path).read_text())
+        node.kill()
+        node.start()
+        group.settle()
+        assert audit(quiet, node) == 20
+        audit(group.ledger, node)
+
+
 @for_each("created-again", ("shorter", "longer"))
 def created_again(ctx, length):
     """A topic is deleted and created again while the slave is away. It serves only the new messages, also after a crash and as master."""

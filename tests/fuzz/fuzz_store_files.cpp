@@ -1,10 +1,12 @@
-// Key index files, checkpoints, DLedger entries, queue units, exported topics and queue origins. The
-// first byte chooses.
+// Key index files, checkpoints, DLedger entries, queue units, exported topics, queue origins and manifests.
+// The first byte chooses.
 #include "tenon/base/check.h"
+#include "tenon/base/crc32.h"
 #include "tenon/store_format/batch_queue.h"
 #include "tenon/store_format/checkpoint.h"
 #include "tenon/store_format/dledger.h"
 #include "tenon/store_format/index.h"
+#include "tenon/store_format/manifest.h"
 #include "tenon/store_format/queue_origins.h"
 #include "tenon/store_format/unit.h"
 #include "tenon/store_tool/exchange.h"
@@ -111,6 +113,16 @@ void origins(std::span<const std::uint8_t> in) {
   TENON_CHECK(again.entries == file.value().origins.size(), "origins are miscounted");
 }
 
+/// With a right checksum, which no mutation would find.
+void manifest(std::span<const std::uint8_t> in) {
+  std::string bytes(in.begin(), in.end());
+  bytes.resize(in.size() + 4);
+  tenon::store_be(&bytes[in.size()], tenon::crc32(std::as_bytes(in)));
+  if (const auto parsed = parse_manifest(bytes)) {
+    TENON_CHECK(encode_manifest(parsed.value()) == bytes, "manifests differ");
+  }
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
@@ -133,6 +145,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       break;
     case 5:
       origins(rest);
+      manifest(rest);
       break;
     default:
       exported(rest);

@@ -80,7 +80,8 @@ Result<> StorageChain::wrap(Instance& wrapper) {
        &S::list_damage,
        &S::repair,
        &S::report_damage,
-       &S::prepare_append>(link);
+       &S::prepare_append,
+       &S::set_deletions_told>(link);
   return ok();
 }
 

@@ -225,9 +225,15 @@ typedef struct tenon_storage {
   /* 35 [io] Hint, before the host takes the append lock: a record of this queue follows. The storage
    * may take page faults here that would otherwise hold up all appends. */
   TENON_FN(void, prepare_append, void* self, tenon_queue q);
+  /* 36 [any-thread, after init] Optional, since 1.4. For a copied record with offset 0 in a queue that
+   * has messages: drop_topic was or will be called for each deletion before a record in [from, to) is
+   * visible, so there it is damage. Below `from` it shows a deletion that nobody recorded. From `to`
+   * on, dispatch waits before it. Both are TENON_NO_LIMIT at first; any other `to` follows the end
+   * when the log gets shorter. */
+  TENON_FN(tenon_status, set_deletions_told, void* self, uint64_t from, uint64_t to);
 } tenon_storage;
 
-TENON_ASSERT_SIZE(tenon_storage, 288);
+TENON_ASSERT_SIZE(tenon_storage, 296);
 
 TENON_EXTERN_C_END
 

@@ -184,6 +184,8 @@ class Locator {
     if (status < 0 || (count > 0 && !reader.fetch({extents.data(), count}))) {
       problem_ = status == TENON_UNSUPPORTED
                      ? "this broker keeps no key index (option key_index of its storage)"
+                 : status == TENON_NOT_READY
+                     ? "the key index is being rebuilt; try again"
                      : "a record with this key cannot be read; see the broker's log";
       return false;
     }

@@ -127,6 +127,7 @@ Result<> Log::recover() {
   }
   if (replicated_) {
     set_storage_role(TENON_ROLE_REPLICA);
+    set_deletions_told(0, 0);
   }
   tenon_recover_result& result = recovered_;
   result.size = sizeof result;

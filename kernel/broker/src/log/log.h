@@ -184,6 +184,8 @@ class Log final : public LogView, public host::StorageEvents {
   /// @return kStale if the tenure ended first
   Result<> catch_up(Tenure tenure);
   void set_storage_role(std::uint32_t role);
+  /// See the storage's function. A replication that orders deletions in the log calls that itself.
+  void set_deletions_told(std::uint64_t from, std::uint64_t to);
   void set_put_timeout(std::chrono::milliseconds timeout) noexcept;
   void replication_progress(const tenon_progress& p) noexcept;
 

@@ -120,6 +120,7 @@ Result<> Log::wait_dispatched(std::uint64_t position,
 
 Result<> Log::catch_up(Tenure tenure) {
   TENON_CHECK(tenure <= this->tenure(), "tenure {} has not begun", tenure);
+  set_deletions_told(TENON_NO_LIMIT, TENON_NO_LIMIT);  // no master is left to ask
   for (tenon_log_bounds b = log_bounds(); b.dispatched < b.frame_end; b = log_bounds()) {
     TENON_TRY(wait_dispatched(b.frame_end, tenure));
   }
@@ -139,6 +140,12 @@ void Log::set_storage_role(std::uint32_t role) {
               "the gate closes before the log may take the records of another broker");
   const host::ControlScope control;
   call(storage_->set_role, role);
+}
+
+void Log::set_deletions_told(std::uint64_t from, std::uint64_t to) {
+  if (!has(TENON_REPLICATION_METADATA)) {
+    call(storage_->set_deletions_told, from, to);
+  }
 }
 
 void Log::set_put_timeout(std::chrono::milliseconds timeout) noexcept {

@@ -107,7 +107,10 @@ Result<KeyMatches> find_by_key(const QueryDeps& s, const tenon_key_query& asked)
   constexpr std::size_t kBytesMax = (16 << 20) - 4096;  // clients take no larger frame
   const auto failed = [](tenon_status status) {
     const auto code = static_cast<Errc>(status);
-    return Error{code, fmt::format("the storage cannot search by key: {}", to_string(code))};
+    return Error{code,
+                 fmt::format("the storage cannot search by key: {}",
+                             code == Errc::kNotReady ? "its index is being rebuilt; try again"
+                                                     : to_string(code))};
   };
   KeyMatches out;
   out.found.size = sizeof out.found;

@@ -66,6 +66,7 @@ void Follower::follow(const Target& target) {
   following_ = !target.master.empty();
   if (following_) {
     metadata_.forget_late_deletions();  // it tells its own
+    d_.log.set_deletions_told(0, 0);
   }
   const std::scoped_lock lock(mutex_);
   target_ = target;
@@ -269,6 +270,7 @@ Result<> Follower::return_commit(const Session& session, const LocalCommits::Com
 
 Result<> Follower::fetch_from_tenon(Session& session, bool hurry) {
   const std::uint64_t min_phys = d_.log.log_bounds().min_phys;
+  const std::uint64_t copied = d_.log.log_bounds().frame_end;
   proto::Command request = request_of(proto::RequestCode::kGetReplicaState);
   request.set("brokerName", d_.config.name)
       .set("brokerAddr", session.target.self)
@@ -287,6 +289,7 @@ Result<> Follower::fetch_from_tenon(Session& session, bool hurry) {
   TENON_TRY(auto response, call(session, std::move(request)));
   if (response.code == proto::ResponseCode::kRequestCodeNotSupported) {
     session.java = true;
+    recorded_from_ = TENON_NO_LIMIT;
     return ok();
   }
   if (response.code != proto::ResponseCode::kSuccess) {
@@ -297,12 +300,18 @@ Result<> Follower::fetch_from_tenon(Session& session, bool hurry) {
   if (split > response.body.size()) {
     return Error{Errc::kCorrupt, "the master's state has no valid progressAt"};
   }
-  TENON_TRY(while_current(session, [&] {
+  const auto log_end = static_cast<std::uint64_t>(response.field_long("logEnd").value_or(0));
+  const bool was_cut = std::exchange(copied_, copied) > copied;
+  recorded_from_ = was_cut ? log_end : std::min(recorded_from_, log_end);
+  TENON_TRY(while_current(session, [&]() -> Result<> {
     if (split < response.body.size()) {
-      defer({static_cast<std::uint64_t>(response.field_long("logEnd").value_or(0)),
+      defer({log_end,
              [this, progress = response.body.substr(split)] { return metadata_.adopt(progress); }});
     }
-    return metadata_.adopt(std::string_view(response.body).substr(0, split));
+    TENON_TRY(metadata_.adopt(std::string_view(response.body).substr(0, split)));
+    d_.log.set_deletions_told(recorded_from_,
+                              metadata_.has_late_deletions() ? 0 : std::min(copied, log_end));
+    return ok();
   }));
   session.tables_version = response.field("tables").value_or("");
   session.progress_version = response.field("progress").value_or("");
@@ -347,6 +356,7 @@ Result<> Follower::fetch_from_java(Session& session) {
   TENON_TRY(auto group_table, proto::decode_subscription_group_table(groups));
   TENON_TRY(while_current(session, [&]() -> Result<> {
     TENON_TRY(metadata_.adopt_java_topics(topics, before.frame_end));
+    d_.log.set_deletions_told(TENON_NO_LIMIT, TENON_NO_LIMIT);
     return group_table.version == d_.groups.version() ? ok()
                                                       : d_.groups.replace(std::move(group_table));
   }));

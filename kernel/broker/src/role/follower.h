@@ -102,6 +102,9 @@ class Follower {
   std::uint64_t served_ = 0;
   bool stopping_ = false;
   State state_{};
+  /// What a master had at the first contact may be the work of a broker that recorded no deletions.
+  std::uint64_t recorded_from_ = TENON_NO_LIMIT;
+  std::uint64_t copied_ = 0;  ///< our log's end before the last request
   std::thread thread_{};
 };
 

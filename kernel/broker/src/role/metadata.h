@@ -142,6 +142,7 @@ class Metadata {
   /// Applies the deletions that were told before the log had got to them. @param all  also those
   /// that it never will get to
   Result<> apply_late_deletions(bool all);
+  bool has_late_deletions();
   void forget_late_deletions();  ///< their positions mean nothing in another master's log
   /// Lists the topics that have messages from `phys` on but whose creation was never told.
   Result<> recover_topics(std::uint64_t phys);

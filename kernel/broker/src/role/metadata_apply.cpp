@@ -250,6 +250,11 @@ Result<> Metadata::apply_late_deletions(bool all) {
   return ok();
 }
 
+bool Metadata::has_late_deletions() {
+  const std::scoped_lock lock(mutex_);
+  return !late_deletions_.empty();
+}
+
 void Metadata::forget_late_deletions() {
   const std::scoped_lock lock(mutex_);
   late_deletions_.clear();

@@ -48,6 +48,13 @@ Range LocalLog::range() const noexcept {
   return {bounds.min_phys, bounds.frame_end};
 }
 
+std::uint64_t LocalLog::sendable_end() const noexcept {
+  tenon_log_bounds bounds{};
+  bounds.size = sizeof bounds;
+  storage_.log_bounds(self_, &bounds);
+  return sync_flush_ ? std::min(bounds.durable, bounds.frame_end) : bounds.frame_end;
+}
+
 std::optional<Range> LocalLog::last_record(Range within) const {
   std::optional<Range> last;
   while (!last && within.begin < within.end) {

@@ -272,7 +272,7 @@ void Master::write(const LinkPtr& link) {
   if (!link->frames->in_frame() && !link->channel.has_output()) {
     // First the flag, then the look at the log: an append in between is seen by one of the two sides.
     waits_for_log_.exchange(true);
-    if (link->frames->next() >= log_.range().end) {
+    if (link->frames->next() >= log_.sendable_end()) {
       return;
     }
   }
@@ -321,9 +321,12 @@ bool Master::take_report(Link& link, std::uint64_t offset) {
 bool Master::write_frames(Link& link) {
   FrameWriter& frames = *link.frames;
   std::optional<LocalLog::Slice> slice;
-  if (frames.next() < log_.range().end) {
+  if (const std::uint64_t end = log_.sendable_end(); frames.next() < end) {
     try {
-      slice.emplace(log_, frames.next(), frames.window(), TENON_READ_VERIFIED);
+      slice.emplace(log_,
+                    frames.next(),
+                    std::min<std::uint64_t>(frames.window(), end - frames.next()),
+                    TENON_READ_VERIFIED);
     } catch (const plugin::Failure& failure) {
       reject(link.from,
              TENON_PEER_REFUSED,

@@ -94,7 +94,7 @@ tenon_status Replicator::set_role(const tenon_role* role, tenon_error* err) {
 }
 
 void Replicator::notify(const tenon_progress* progress) noexcept {
-  if ((progress->changed & TENON_CHANGED_END) != 0) {
+  if ((progress->changed & (TENON_CHANGED_END | TENON_CHANGED_DURABLE)) != 0) {
     master_.notify();
   }
 }

@@ -233,6 +233,9 @@ bool Driver::apply() {
   const std::uint64_t published = published_;
   while (!applying_ && applied_.index < commit_) {
     const StoredEntry entry = index_.at(applied_.index + 1);
+    if (entry.term > 1) {  // the first term is the log that the group was founded on
+      env_.log.note_written_by_group(entry.start);
+    }
     if (entry.kind == Kind::kChange) {
       publish();  // the broker dispatches up to the place of the change first
       if (now_ >= apply_again_) {

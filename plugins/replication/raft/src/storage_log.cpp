@@ -132,6 +132,20 @@ bool StorageLog::has_damage() {
 void StorageLog::reset(std::uint64_t start) {
   plugin::ErrorText error;
   check_storage(api_.reset(self_, start, error.raw()), error, "reset", start);
+  set_written_by_group(TENON_NO_LIMIT);
+}
+
+void StorageLog::note_written_by_group(std::uint64_t offset) {
+  if (offset < written_by_group_) {
+    set_written_by_group(offset);
+  }
+}
+
+void StorageLog::set_written_by_group(std::uint64_t offset) {
+  written_by_group_ = offset;
+  if (api_.set_deletions_told != nullptr) {
+    api_.set_deletions_told(self_, offset, TENON_NO_LIMIT);
+  }
 }
 
 }  // namespace tenon::raft

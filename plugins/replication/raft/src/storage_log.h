@@ -28,15 +28,18 @@ class StorageLog final : public Log {
   void reset(std::uint64_t start) override;
   void set_floor(std::uint64_t offset) override { api_.set_floor(self_, offset); }
   void set_visible_limit(std::uint64_t offset) override { api_.set_visible_limit(self_, offset); }
+  void note_written_by_group(std::uint64_t offset) override;
   void report_damage(std::uint64_t start, std::uint32_t length, std::uint32_t crc) override;
   bool has_damage() override;
 
  private:
   tenon_log_bounds raw_bounds() const;
+  void set_written_by_group(std::uint64_t offset);
 
   tenon_storage api_{};
   void* self_;
   std::uint64_t segment_bytes_ = 0;
+  std::uint64_t written_by_group_ = TENON_NO_LIMIT;
 };
 
 }  // namespace tenon::raft

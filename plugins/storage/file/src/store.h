@@ -154,6 +154,7 @@ class Store : private StoreState {
 
   // store_lower_offset.cpp
   enum class LowerOffset : std::uint8_t { kBeginsAnew, kDamage, kNotKnown };
+  void forget_deletions_told(std::uint64_t phys);
   LowerOffset judge_lower_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
   Result<> follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
 
@@ -183,6 +184,7 @@ class Store : private StoreState {
   Result<> prove_queue(ConsumeQueue& queue);
   bool is_wanted(std::string_view topic, std::uint32_t queue_id, const Unit& unit) const;
   const ManifestQueue* proven_part_of(const ConsumeQueue& queue) const;
+  bool is_rebuilt(const ConsumeQueue& queue) const;
   void plan_rebuilds();
   Result<> restore_next_offsets(std::uint64_t log_end);
 

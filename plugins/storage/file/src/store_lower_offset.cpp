@@ -17,9 +17,10 @@ Store::LowerOffset Store::judge_lower_offset(ConsumeQueue& queue,
   }
   const std::uint64_t phys = placed.unit.phys;
   if (phase_.load() == Phase::kIdle &&
-      (!replica_.load() || phys + placed.unit.bytes < once_visible_)) {
-    // This store has met the record before. Had it begun the queue anew, the old entries would be gone.
-    const bool deleted = proven_part_of(queue) == nullptr && (own || replica_.load());
+      (!replica_.load() || phys < settled_ || phys + placed.unit.bytes < once_visible_)) {
+    // This store has met the record before, and would have recorded a new beginning. If it has lost
+    // that too, the queue differs from the manifest.
+    const bool deleted = (!proof_.manifest || is_rebuilt(queue)) && (own || replica_.load());
     return deleted ? LowerOffset::kBeginsAnew : LowerOffset::kDamage;
   }
   const std::scoped_lock lock(told_mutex_);
@@ -70,6 +71,15 @@ Result<> Store::follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, boo
   say(is_empty ? LogLevel::kInfo : LogLevel::kWarn,
       "queue begins anew, as after its topic was deleted and created again");
   return restart_queue(queue, placed.offset);
+}
+
+/// For a log that is cut there.
+void Store::forget_deletions_told(std::uint64_t phys) {
+  const std::scoped_lock lock(told_mutex_);
+  if (deletions_told_to_ != TENON_NO_LIMIT) {
+    deletions_told_to_ = std::min(deletions_told_to_, phys);
+  }
+  waits_at_ = TENON_NO_LIMIT;
 }
 
 tenon_status Store::set_deletions_told(std::uint64_t from, std::uint64_t to) {

@@ -13,6 +13,9 @@ void Store::read_manifest(const Checkpoint& checkpoint) {
   const std::ifstream in(store_format::manifest_path(options_.root), std::ios::binary);
   // RocketMQ and Tenon 1.0 delete topics without a record: after them a missing queue proves nothing.
   if (!in || !checkpoint.checksums) {
+    if (checkpoint.physic_ms == 0) {
+      opening_.proven = 0;  // nor does anybody else vouch for the queues
+    }
     return;
   }
   std::ostringstream bytes;
@@ -132,6 +135,10 @@ const ManifestQueue* Store::proven_part_of(const ConsumeQueue& queue) const {
   return found != proof_.queues.end() && found->second.rebuild_from == TENON_NO_LIMIT
              ? found->second.listed
              : nullptr;
+}
+
+bool Store::is_rebuilt(const ConsumeQueue& queue) const {
+  return proof_.queues.contains({queue.topic(), queue.id()}) && proven_part_of(queue) == nullptr;
 }
 
 /// Says which queues are rebuilt, and sets rescan_from_ for them.

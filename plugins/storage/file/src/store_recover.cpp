@@ -29,6 +29,11 @@ bool is_entry_of(const proto::MessageView& m, const ConsumeQueue& queue, std::in
          m.queue_id == static_cast<std::int32_t>(queue.id()) && m.topic == queue.topic();
 }
 
+/// A master has to be asked first, or retention has to make room.
+bool can_be_left_to_dispatcher(const Error& error) noexcept {
+  return error.code == Errc::kNotReady || error.os_errno == ENOSPC || error.os_errno == EDQUOT;
+}
+
 std::size_t mappings_of_process() {
   std::ifstream in("/proc/sys/vm/max_map_count");
   std::size_t most = 0;
@@ -45,7 +50,8 @@ void copy_out(T* out, T& result) noexcept {
 struct Store::Scan {
   std::uint64_t pos = 0;  ///< end of the last good frame
   std::uint64_t from = 0;
-  std::uint64_t dispatched = 0;  ///< up to here
+  std::uint64_t dispatched = 0;             ///< up to here
+  std::uint64_t waits_at = TENON_NO_LIMIT;  ///< the records from here on are left to the dispatcher
   std::uint64_t cut_bytes = 0;
   std::int64_t last_ms = 0;
   std::uint64_t records = 0;
@@ -305,7 +311,7 @@ bool Store::goes_on_behind(const MappedFile& file) {
 
 Result<> Store::scan_file(const tenon_recover_opts* o, MappedFile& file, Scan& scan) {
   Verifier verifier(integrity_, true);
-  std::uint64_t limit = std::min(visible_limit_.load(), waits_at_.load());
+  std::uint64_t limit = std::min(visible_limit_.load(), scan.waits_at);
   while (scan.pos < file.end()) {
     const std::span<const std::uint8_t> rest{file.at(scan.pos),
                                              static_cast<std::size_t>(file.end() - scan.pos)};
@@ -337,11 +343,13 @@ Result<> Store::scan_file(const tenon_recover_opts* o, MappedFile& file, Scan& s
     }
     const std::uint64_t next = scan.pos + head.bytes;
     if (next > std::min(settled_, rescan_from_) && next <= std::max(limit, once_visible_)) {
-      if (auto done = dispatch_record(m.value(), scan.pos);
-          !done && done.error().code != Errc::kNotReady) {
-        return done;
+      if (auto done = dispatch_record(m.value(), scan.pos); !done) {
+        if (scan.pos < settled_ || !can_be_left_to_dispatcher(done.error())) {
+          return done;
+        }
+        once_visible_ = scan.waits_at = scan.pos;
+        limit = std::min(limit, scan.pos);
       }
-      limit = std::min(limit, waits_at_.load());
       limit_mappings();
     }
     if (next <= limit) {
@@ -442,7 +450,6 @@ Result<> Store::drop_ghosts(ConsumeQueue& queue) {
   const std::uint64_t log_min = log_.files().first_base();
   const ManifestQueue* listed = proven_part_of(queue);
   const std::int64_t proven = listed != nullptr ? queue.number_at(listed->entries.end) : 0;
-  const bool rebuilt = listed == nullptr && proof_.queues.contains({queue.topic(), queue.id()});
   std::int64_t end = queue.end_unit();
   for (; end > queue.first_unit(); --end) {
     TENON_TRY(const auto last, queue.unit_at(end - 1));
@@ -452,7 +459,7 @@ Result<> Store::drop_ghosts(ConsumeQueue& queue) {
     const Unit& unit = last->unit;
     // Trap: zeros are a page that a power cut took, not a message at the beginning of the log.
     if (!unit.is_filler() && !unit.is_end() && unit.phys < log_min &&
-        (!proof_.manifest || rebuilt || unit.phys >= opening_.proven)) {
+        (!proof_.manifest || is_rebuilt(queue) || unit.phys >= opening_.proven)) {
       break;  // expired: the unit is all that keeps the queue's position
     }
     std::int64_t store_ms = 0;
@@ -559,8 +566,9 @@ Result<> Store::settle(const Layout& layout, Scan& scan) {
   log_.set_positions(opening_.log_min, end, 0);
   TENON_TRY(origins_.follow_end(end));
   const std::vector<ConsumeQueue*> queues = queues_.all();
-  TENON_TRY(for_each_in_parallel(queues.size(),
-                                 [&](std::size_t i) { return settle_queue(*queues[i], end); }));
+  TENON_TRY(for_each_in_parallel(queues.size(), [&](std::size_t i) {
+    return settle_queue(*queues[i], std::min(end, scan.waits_at));
+  }));
   TENON_TRY(sync_erasures());
   proof_ = {};
   settled_ = 0;
@@ -573,7 +581,7 @@ Result<> Store::settle(const Layout& layout, Scan& scan) {
   log_.set_positions(opening_.log_min, end, durable);
   synced_ = durable;
   TENON_TRY(integrity_.opened(scan.from));
-  dispatched_.store(std::min(scan.dispatched, end));
+  dispatched_.store(std::min({scan.dispatched, scan.waits_at, end}));
   queue_thorough_phys_ = opened_manifest_position_;
   rebuild_counters_now();
   TENON_TRY(const std::uint64_t index_from, index_start());

@@ -124,6 +124,7 @@ Result<> Store::cut_to(std::uint64_t phys, bool durably) {
   TENON_TRY(cut_index(phys, durably));
   log_.set_durable(std::min(log_.durable(), phys));
   synced_ = log_.durable();
+  forget_deletions_told(phys);
   log_.set_end(phys);
   dispatched_.store(std::min(dispatched_.load(), phys), std::memory_order_release);
   key_handover_.clear();
@@ -258,6 +259,7 @@ tenon_status Store::cut_log(std::uint64_t phys, bool durably, tenon_error* err) 
 Result<> Store::begin_at(std::uint64_t start) {
   log_.set_positions(start, start, start);
   synced_.store(start);
+  forget_deletions_told(0);
   dispatched_.store(start);
   key_handover_.clear();
   indexed_.store(start);

@@ -475,6 +475,7 @@ TEST_SUITE("store/contract/replica") {
           .put(byte);
     };
     overwrite(8 + 26 + 24, 9);
+    fs::remove(n.root->path() / "manifest");  // has a copy
     n.open();
     CHECK(n.dropped() == Listed{{"A/0", kMessage}, {"T/0", kMessage}});
     CHECK(n.host->log_text().find("queue_origins are no sound entry") != std::string::npos);
@@ -594,6 +595,75 @@ TEST_SUITE("store/contract/replica") {
     });
     replica.put(1);
     CHECK(replica.last_offset == 3);
+  }
+
+  TEST_CASE("offset 0 in a copied log drops nothing before the master's deletions are known") {
+    Node master(kFileStore);
+    Node replica(kFileStore);
+    const auto tell = [&](std::uint64_t from, std::uint64_t to) {
+      REQUIRE(replica.call(&tenon_storage::set_deletions_told, from, to) == TENON_OK);
+    };
+    replica.before_recovery = [&] {
+      replica.call(&tenon_storage::set_role, std::uint32_t{TENON_ROLE_REPLICA});
+      tell(0, 0);
+    };
+    replica.before_recovery();
+    Positions expected = master.put(5);
+    REQUIRE(master.drop("T", master.end()) == TENON_OK);
+    const Positions again = master.put(2);
+    const Positions other = master.put(1, "Other");
+    replica.follow(master);
+    for (const Reopen how : {Reopen::kCrash, Reopen::kStop, Reopen::kCrash}) {
+      CHECK(replica.store->log().dispatched == again[0]);
+      CHECK(replica.store->bounds("T", 0).max == 5);
+      CHECK(replica.store->log().health == 0);
+      replica.reopen(how);
+    }
+    SUBCASE("there was one") {
+      REQUIRE(replica.drop("T", again[0]) == TENON_OK);
+      expected = again;
+    }
+    SUBCASE("none is recorded that far back") {
+      tell(master.end(), 0);
+      expected = again;
+    }
+    SUBCASE("there was none") {
+      tell(0, master.end());
+      replica.settle();
+      CHECK(replica.host->log_text().find("had a damaged queue") != std::string::npos);
+    }
+    for (const Reopen how : {Reopen::kCrash, Reopen::kStop, Reopen::kCrash}) {
+      CHECK(replica.served() == expected);
+      CHECK(replica.served("Other") == other);
+      replica.reopen(how);
+    }
+  }
+
+  TEST_CASE("a lower offset above 0 never empties a queue") {
+    Node master(kFileStore);
+    Node replica(kFileStore);
+    const Positions put = master.put(5);
+    REQUIRE(master.drop("T", master.end()) == TENON_OK);
+    REQUIRE(master.seed("T", 0, 4) == TENON_OK);
+    master.put(1);
+    replica.follow(master);
+    replica.always([&] { CHECK(replica.served() == put); });
+  }
+
+  TEST_CASE("the manifest keeps deletions, and the offsets of queues that have expired") {
+    Node n(kFileStore);
+    n.put(13, "Idle");
+    n.put(kPerFile);
+    n.expire();
+    REQUIRE(n.drop("T", n.end()) == TENON_OK);
+    n.close(Reopen::kRebuild);
+    fs::remove(n.root->path() / "queue_origins");
+    n.open();
+    n.always([&] {
+      CHECK(n.range("Idle") == Range{13, 13});
+      CHECK(n.range() == Range{0, 0});
+      CHECK(n.found().empty());
+    });
   }
 
   TEST_CASE("a record far from where an empty queue stands starts it there") {

@@ -285,6 +285,11 @@ TEST_SUITE("store_file/ext") {
       out.seekp(10 * 22);
       out << std::string(10 * 22, '\0');
     }
+    bool rebuilt = true;
+    SUBCASE("it is rebuilt") {}
+    SUBCASE("without a manifest") {
+      rebuilt = !fs::remove(small.folder.path() / "manifest");
+    }
     StoreInstance store(tenon_entry_store_file, kId, small.host);
     REQUIRE_MESSAGE(store.start() == TENON_OK, store.error());
     small.fill(store, 5);
@@ -292,7 +297,7 @@ TEST_SUITE("store_file/ext") {
     REQUIRE(entries.size() == 25);
     for (const Entry& e : entries) {
       CAPTURE(e.offset);
-      const bool lost = e.offset >= 10 && e.offset < 20;
+      const bool lost = !rebuilt && e.offset >= 10 && e.offset < 20;
       CHECK(e.extended == !lost);
       CHECK(store_file::is_ext_address(e.tags_code) == lost);  // filters take it as "may match"
       if (!lost) {

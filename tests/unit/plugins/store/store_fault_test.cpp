@@ -69,8 +69,11 @@ std::atomic<int> g_writers{0};
 std::atomic<int> g_writers_most{0};
 std::atomic<int> g_writes{0};
 
-/// Of the checkpoint: nothing else is written so.
+/// Of the checkpoint: nothing else has its size.
 ssize_t slow_pwrite(int fd, const void* from, std::size_t bytes, off_t offset) {
+  if (bytes != store_format::kCheckpointBytes) {
+    return store_file::system_io().pwrite(fd, from, bytes, offset);
+  }
   const int writers = ++g_writers;
   g_writers_most = std::max<int>(g_writers_most, writers);
   std::this_thread::sleep_for(std::chrono::milliseconds(1));
@@ -316,7 +319,8 @@ TEST_SUITE("store_file/faults") {
     SUBCASE("short log file") {
       culprit = "commitlog/00000000000000004096";
     }
-    SUBCASE("short queue file") {
+    SUBCASE("short queue file, and no manifest that knows the right size") {
+      fs::remove(root / "manifest");
       culprit = "consumequeue/TopicTest/0/00000000000006000000";
     }
     SUBCASE("hole in the log") {

@@ -263,8 +263,8 @@ TEST_SUITE("store_file/scale") {
     }
     SUBCASE("somebody else wrote the checkpoint") {
       std::fstream file(root / "checkpoint", std::ios::in | std::ios::out | std::ios::binary);
-      file.seekp(4056);
-      file << std::string(8, '\0');
+      file.seekp(4048);
+      file << std::string(16, '\0');
     }
     CHECK(open_and_stop(0) == expected);
     CHECK(open_and_stop(0) == kMessages % 8);

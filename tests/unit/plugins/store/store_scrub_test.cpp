@@ -296,6 +296,53 @@ TEST_SUITE("store_file/scrub") {
     }
   }
 
+  TEST_CASE("an entry of a batch queue is rebuilt too") {
+    Aged s;
+    std::filesystem::create_directories(s.root.path() / "config");
+    std::ofstream(s.root.path() / "config/topics.json")
+        << R"({"topicConfigTable":{"B":{"attributes":{"queue.type":"BatchCQ"}}}})";
+    s.host.set("checksum_interval", 10);
+    s.open();
+    for (int i = 0; i < 9; ++i) {
+      REQUIRE(s.store->append({.topic = "B"}).status == TENON_OK);
+    }
+    s.open_scrubbing();
+    const Entry sound = s.store->entries("B", 0, 0).at(3);
+    std::int64_t rebuilds = 0;
+    for (const std::uint64_t byte : {7u, 11u, 19u, 27u, 35u, 37u}) {  // the last of each field
+      CAPTURE(byte);
+      Aged::flip(s.file("batchconsumequeue/B/0", 0), 3 * 46 + byte, 1);
+      ++rebuilds;
+      REQUIRE(wait_until([&] { return s.stat("storeRebuilds") == rebuilds; }));
+      const std::vector<Entry> entries = s.store->entries("B", 0, 0);
+      REQUIRE(entries.size() == 9);
+      CHECK(std::tie(entries[3].phys, entries[3].bytes) == std::tie(sound.phys, sound.bytes));
+    }
+  }
+
+  TEST_CASE("the scrubber finds a queue that was short when RocketMQ left the store") {
+    Aged s;
+    s.open();
+    for (int i = 0; i < 40; ++i) {
+      REQUIRE(s.store->append({.topic = "Busy", .body = std::string(1000, 'b')}).status ==
+              TENON_OK);
+    }
+    s.store.reset();
+    std::filesystem::resize_file(s.root.path() / "checkpoint", 24);
+    std::filesystem::remove(s.file("consumequeue/TopicTest/0", 320));
+    s.open_scrubbing();
+    REQUIRE(s.store->bounds("TopicTest", 0).max == 16);
+    CHECK(s.host.log_text().find("lacks its last entries; restart") != std::string::npos);
+    SUBCASE("a master has it rebuilt by its next start") {
+      s.open();
+    }
+    SUBCASE("a replica rebuilds it at once") {
+      s.store->table().set_role(s.store->self(), TENON_ROLE_REPLICA);
+      REQUIRE(wait_until([&] { return s.stat("storeRebuilds") == 1; }));
+    }
+    CHECK(s.store->append(Aged::message(0)).queue_offset == 17);
+  }
+
   TEST_CASE("a start keeps every offset of a quiet queue that has a damaged entry") {
     for (const std::uint64_t at : {20u, 23u, 28u, 40u, 43u, 47u}) {  // the middle one, the last one
       CAPTURE(at);
@@ -329,8 +376,8 @@ TEST_SUITE("store_file/scrub") {
       CAPTURE(at);
       std::vector<std::filesystem::path> files(
           std::filesystem::directory_iterator(s.root.path() / "index"), {});
-      Aged::flip(*std::ranges::min_element(files), at, 0);
       s.open_scrubbing();
+      Aged::flip(*std::ranges::min_element(files), at, 0);
       REQUIRE(wait_until([&] { return s.stat("storeRebuilds") == 1; }));
       s.check_whole();
       s.store.reset();

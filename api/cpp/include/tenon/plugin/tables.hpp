@@ -86,6 +86,7 @@ struct Storage {
     TENON_BIND_OPTIONAL(repair);
     TENON_BIND_OPTIONAL(report_damage);
     TENON_BIND_OPTIONAL(prepare_append);
+    TENON_BIND_OPTIONAL(set_deletions_told);
     return t;
   }
 };
