@@ -28,13 +28,12 @@ CONFIG = {"query": {"flush_consumer_offset_ms": 100},
                                   "queue_flush_interval": "50ms", "queue_ext_file": "64KiB"}}}
 TABLES = r"config/(topics|subscriptionGroup|consumerOffset|lmqConsumerOffset)\.json"
 # node: the one that is damaged. originals: the files that it has no other source for. always: trials of every run.
-# unnoticed: trials that can fail, since the broker takes the damage for an edit; they run only with TENON_TRIALS.
-Target = collections.namedtuple("Target", "setup node originals always unnoticed", defaults=("", "", ""))
+Target = collections.namedtuple("Target", "setup node originals always", defaults=("", ""))
 TARGETS = {
     "alone": Target(Alone, 0, originals=f"commitlog/.*|{TABLES}",
                     always="killed:truncate:config/delayOffset.json|stopped:(delete:index/#2|(truncate|zero-tail):consumequeue/Busy/1/#1)"),
-    "master": Target(SyncPair, 0, originals="commitlog/.*", always="killed:older:config/topics.json|stopped:truncate:config/lmqConsumerOffset.json",
-                     unnoticed=f".*:flip:{TABLES}|.*:older:config/(c|lmqC)onsumerOffset.json"),
+    "master": Target(SyncPair, 0, originals="commitlog/.*",
+                     always="killed:(older|flip):config/(topics|consumerOffset).json|stopped:truncate:config/lmqConsumerOffset.json"),
     "slave": Target(SyncPair, 1, always="killed:truncate:commitlog/#1"),
     "raft": Target(RaftGroup, 1, always="killed:delete:commitlog/#1"),
 }
@@ -43,6 +42,7 @@ NOT_DERIVED = r"commitlog/.*|queue_origins|config/role\.json"
 DAMAGES = ("delete", "truncate", "zero-tail", "flip", "older")
 ENDINGS = ("killed", "stopped")
 LATE, COMMITTED = "Late", 17  # a topic and group, and an offset, that the older copies lack
+OLDER = 3  # the offset that they have
 ALL_GROUPS = 201
 
 
@@ -80,7 +80,7 @@ class Bench:
         self.setup.form()
         self.setup.settle()
         self.workload.prepare(self.setup.master())
-        self.live(rng, rounds=2, offset=3)
+        self.live(rng, rounds=2, offset=OLDER)
         self.stop()
         self.older = contents(self.victim.store)
         self.live(rng, rounds=10, offset=9)
@@ -143,7 +143,10 @@ class Bench:
             shutil.copytree(store, n.store)
             os.truncate(n.log_path, 0)
         path = Path(self.victim.store, file)
+        before = path.stat()
         path.unlink() if content is None else path.write_bytes(content)
+        if ":flip:" in name:  # as a disk does it
+            os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
         # A start cannot read everything. All other damage it must find without the scrub.
         self.victim.config["storage"]["options"]["scrub_rate"] = "8MiB" if ":flip:" in name or file.startswith("commitlog") else "0B"
         self.setup.set_clock(None)
@@ -154,7 +157,9 @@ class Bench:
         self.setup.settle()
         self.setup.lead(self.victim)
         workload.send_each_kind(self.victim, random.Random(name))
-        eventually("the tables", self.audit_tables)
+        # Offsets have no version, so on a pair's master an older file is a restored backup: its groups repeat messages.
+        restored = self.target is TARGETS["master"] and re.search(r"older:config/(c|lmqC)onsumerOffset.json$", name)
+        eventually("the tables", lambda: self.audit_tables(OLDER if restored else COMMITTED))
         self.setup.audit_to_the_end(workload)
 
     def start_victim(self, file):
@@ -169,18 +174,18 @@ class Bench:
             assert named and "move" in refusal, f"it does not start, and names no remedy: {refusal}"
             Path(self.victim.store, named[-1]).unlink()
 
-    def audit_tables(self):
+    def audit_tables(self, offset):
         for i, n in enumerate(self.setup.nodes, 1):
             expect(LATE in n.topics(), f"node {i} lacks a topic")
             expect(f'"{LATE}"'.encode() in n.call(ALL_GROUPS).body, f"node {i} lacks a group")
             a = n.call(remoting.QUERY_OFFSET, {"consumerGroup": "Rejecting", "topic": BUSY, "queueId": 0})
-            expect(a.ext.get("offset") == str(COMMITTED), f"node {i} has the offset {a.ext} {a.remark}, not {COMMITTED}")
+            expect(a.ext.get("offset") == str(offset), f"node {i} has the offset {a.ext} {a.remark}, not {offset}")
 
 
 def every_file(ctx, target):
     end, pattern = time.monotonic() + 60 * arguments.minutes, os.environ.get("TENON_TRIALS", "")
     bench = Bench(ctx, target, runner.seed_of_run())
-    trials = [t for t in bench.trials() if (re.search(pattern, t[0]) if pattern else not re.fullmatch(target.unnoticed, t[0]))]
+    trials = [t for t in bench.trials() if re.search(pattern, t[0])]
     assert trials, f"no trial matches {pattern}"
     always, made = [t for t in trials if re.fullmatch(target.always, t[0])], 0
     others = [t for t in trials if t not in always]

@@ -1,13 +1,38 @@
 #include "tenon/base/json_file.h"
 
+#include "tenon/base/crc32.h"
 #include "tenon/base/log.h"
 
 #include <fmt/format.h>
 
+#include <array>
 #include <string>
+
+#include <sys/xattr.h>
 
 namespace tenon {
 namespace {
+
+/// RocketMQ's format has no place for a checksum, and operators edit these files. So an extended attribute
+/// holds the modification time and the CRC: an edit changes both, a failing disk only the CRC.
+constexpr const char* kChecksumAttribute = "user.tenon.checksum";
+
+std::string checksum_attribute_of(const std::filesystem::path& path, std::string_view text) {
+  std::error_code ec;
+  return fmt::format("{} {:08x}",
+                     std::filesystem::last_write_time(path, ec).time_since_epoch().count(),
+                     crc32(std::as_bytes(std::span(text))));
+}
+
+bool has_changed_unwritten(const std::filesystem::path& path, std::string_view text) {
+  std::array<char, 64> bytes{};
+  if (::getxattr(path.c_str(), kChecksumAttribute, bytes.data(), bytes.size() - 1) <= 0) {
+    return false;
+  }
+  const std::string_view saved = bytes.data();
+  const std::string now = checksum_attribute_of(path, text);
+  return saved != now && saved.starts_with(now.substr(0, now.find(' ') + 1));
+}
 
 /// @return kNotFound, kEmpty, or kCorrupt or kIo with the cause
 Result<> parse_file(const std::filesystem::path& path,
@@ -30,6 +55,10 @@ Result<> parse_file(const std::filesystem::path& path,
 
 Result<std::string> read_text_file(const std::filesystem::path& path) {
   TENON_TRY(auto text, read_whole_file(path));
+  if (!text.empty() && has_changed_unwritten(path, text)) {
+    return Error{Errc::kCorrupt,
+                 "its checksum differs, though nobody has written it; check the disk"};
+  }
   if (text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff")) {
     return Error{Errc::kCorrupt, fmt::format("{} is in UTF-16; save it as UTF-8", path.string())};
   }
@@ -75,7 +104,11 @@ Result<> load_json_file(const std::filesystem::path& path,
 }
 
 Result<> save_json_file(const std::filesystem::path& path, std::string_view text) {
-  return replace_file(path, text, {.make_directory = true, .keep_backup = true});
+  TENON_TRY(replace_file(path, text, {.make_directory = true, .keep_backup = true}));
+  const std::string value = checksum_attribute_of(path, text);
+  // Where the file system takes none, the file is read unchecked, like one of RocketMQ's.
+  static_cast<void>(::setxattr(path.c_str(), kChecksumAttribute, value.data(), value.size(), 0));
+  return ok();
 }
 
 Result<> JsonFile::load(const std::function<Result<>(std::string_view)>& parse) const {
