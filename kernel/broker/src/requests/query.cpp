@@ -172,6 +172,8 @@ Reply query_message(const QueryDeps& s, const Request& request) {
   tenon_key_result found{};
   if (!no_index) {
     reply.body = std::move(matches.value().records);
+    withhold_records(clearance_to_read(s.interceptors, request, host::text(parsed.value().topic)),
+                     reply.body);
     s.advertised.show_records(*request.connection, reply.body);
     found = matches.value().found;
   }
