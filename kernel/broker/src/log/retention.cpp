@@ -3,6 +3,7 @@
 #include "tables/limits.h"
 #include "tables/offsets.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 
 #include <fmt/format.h>
@@ -56,8 +57,8 @@ void account_for(const Log& log, const Offsets& offsets, const std::function<voi
     if (const auto lost = skip_deleted(topic, queues);
         lost > 0 && !topic.starts_with("RMQ_SYS_TRANS_")) {
       log_error("broker",
-                "forced cleaning has deleted unread messages group=\"{}\" topic={} count={}",
-                excerpt(group),
+                "forced cleaning has deleted unread messages group={} topic={} count={}",
+                quote_text(excerpt(group)),
                 excerpt(topic),
                 lost);
     }
@@ -230,8 +231,7 @@ void Retention::round(const Log& log, const Offsets& offsets) {
   if (std::exchange(objection_, objection) != objection && !objection.empty()) {
     log_warn("broker",
              "this disk is short of room, but unexpired messages stay until the whole group is; "
-             "make room "
-             "reason=\"{}\"",
+             "make room reason=\"{}\"",
              objection);
   }
   if (policy.flags == 0 && result.disk_pct_x100 <= expiry.disk_clean_pct * 100) {
