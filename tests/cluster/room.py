@@ -171,13 +171,15 @@ def wait_repaired(broker, other):
 
 @case("lost-segment-raft")
 def lost_segment_raft(ctx):
-    """A node fetches its oldest segment again, and serves everything when it leads."""
-    group = Group(ctx, **STEADY).form()
+    """A node fetches its oldest segments again, and serves everything when it leads."""
+    group = Group(ctx, config={"storage": {"options": {"scrub_interval": "1s"}}}, **STEADY).form()
     group.fill(40, 20000)
-    wait_for("checksums", lambda: int(group[3].runtime()["storeChecksumOffset"]) >= SEGMENT)
+    group.settle()
+    wait_for("checksums", lambda: int(group[3].runtime()["storeChecksumOffset"]) >= 2 * SEGMENT)
     group[3].kill()
-    os.unlink(segment_path(group[3].store, 0))
-    group[3].start()
+    os.truncate(segment_path(group[3].store, 0), 5000)
+    os.unlink(segment_path(group[3].store, SEGMENT))
+    assert "the log is cut" not in group[3].start().output()
     transfer(group, 3)
     group.fill(4)
     wait_repaired(group[3], group[1])
@@ -243,6 +245,24 @@ def full_start(ctx, kind, mode):
 
 for variant in itertools.product(KINDS, ("lone", "master", "raft")):
     case("full-start-" + "-".join(variant))(lambda ctx, variant=variant: full_start(ctx, *variant))
+
+
+@case("full-start-slave")
+def full_start_slave(ctx):
+    """A slave has a record for whose queue its disk had no room. It starts all the same, and builds the queue later."""
+    pair, late = Pair(ctx, "async", {"storage": {"options": {"key_index": False}}}), Ledger("Late", 1)
+    disk = Disk(ctx).holds(pair.slave)
+    pair.master.create_topic("Late")
+    pair.fill(4, 100)
+    pair.join()
+    fill_up(disk)
+    late.fill(pair.master, 1, 100)
+    wait_logged(pair.slave, "consume queue cannot be written")
+    pair.slave.kill()
+    fill_up(disk)
+    assert audit(pair.ledger, pair.slave.start()) == 4
+    os.unlink(os.path.join(disk.folder, "filler"))
+    assert audit(late, pair.slave) == 1
 
 
 @case("failed-write-raft")
