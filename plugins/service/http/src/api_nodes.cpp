@@ -38,7 +38,7 @@ void call_all(const BrokerLink& broker, std::int32_t code, std::vector<ServerCal
 /// Of the text of GET_BROKER_CONFIG, which has one name=value on each line.
 std::string setting_of(std::string_view config, std::string_view name) {
   for (const std::string& line : split_list(config, "\n")) {
-    if (line.starts_with(std::string(name) + "=")) {
+    if (line.starts_with(name) && line[name.size()] == '=') {
       return line.substr(name.size() + 1);
     }
   }
