@@ -63,7 +63,7 @@ void Store::open_manifest() {
   for (const ManifestQueue& listed : manifest.queues) {
     if (!origins_.hides(listed.topic, listed.id, listed.max_phys - 1)) {
       // Until prove_queue() finds its files.
-      proof_.queues[{listed.topic, listed.id}] = {&listed, listed.min_phys};
+      proof_.queues[{listed.topic, listed.id}] = {&listed, 0};
     }
   }
 }
@@ -104,8 +104,7 @@ Result<> Store::prove_queue(ConsumeQueue& queue) {
     if (end < proof.listed->entries.end) {
       TENON_TRY(queue.cut_units(proven));
       TENON_TRY(drop_ghosts(queue));
-      proof.rebuild_from = std::max(
-          proof.rebuild_from, queue.max_phys() - std::min<std::uint64_t>(queue.max_phys(), 1));
+      proof.rebuild_from = std::max<std::uint64_t>(queue.max_phys(), 1) - 1;
       return ok();
     }
     proof.rebuild_from = TENON_NO_LIMIT;
@@ -146,9 +145,15 @@ void Store::plan_rebuilds() {
   constexpr std::uint64_t kNamedMax = 20;
   rescan_from_ = TENON_NO_LIMIT;
   std::uint64_t count = 0;
-  for (const auto& [name, proof] : proof_.queues) {
+  for (auto& [name, proof] : proof_.queues) {
     if (proof.rebuild_from == TENON_NO_LIMIT) {
       continue;
+    }
+    // The position comes from the queue's first entry, which may have been damaged even then.
+    const std::uint64_t first = proof.listed->min_phys;
+    if (const MappedFile* file = log_.files().find(first);
+        file != nullptr && sound_record({file->at(first), file->end() - first}, first, false)) {
+      proof.rebuild_from = std::max(proof.rebuild_from, first);
     }
     if (proof.listed->max_phys > opening_.log_min) {
       rescan_from_ = std::min(rescan_from_, proof.rebuild_from);
