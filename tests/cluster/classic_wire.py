@@ -243,7 +243,7 @@ def send_statuses(ctx):
 
 @case("wire-flush-and-slave")
 def flush_and_slave(ctx):
-    """With a disk that hangs, the slave's failure is the one that is told, and the disk's only if the slave has the message."""
+    """With a disk that hangs, a missing slave is the failure that is told. A slave that is there gets nothing, and is not blamed."""
     config = {"storage": {"options": {"flush": "sync"}}, "send": {"sync_flush": True, "sync_flush_timeout_ms": 500}}
     master = node(ctx, None, 0, "sync", config, slave_timeout_ms=4000)
     switch = inject_faults(master)
@@ -254,12 +254,12 @@ def flush_and_slave(ctx):
         try:
             codes = [c.send(TOPIC, b"x", 0).code, c.send(TOPIC, b"x", 0, {"WAIT": "false"}).code]
             slave = attach(ctx, master)
-            opaque = c.start(remoting.SEND, c.send_header(TOPIC, 0), b"x")
-            at, body = slave.frames_to(0)[0]
-            slave.report(at + len(body))
-            codes += [c.wait(opaque).code, c.send(TOPIC, b"x", 0).code]
+            codes.append(c.send(TOPIC, b"unflushed", 0).code)
+            assert slave.frame()[1] == b"", "more than a heartbeat"
         finally:
             switch("disk-hangs", False)
+        assert b"unflushed" in slave.frames_to(0)[0][1]
+        codes.append(c.send(TOPIC, b"x", 0).code)
     assert codes == [SLAVE_NOT_AVAILABLE, OK, FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT], codes
 
 
