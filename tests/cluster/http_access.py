@@ -112,6 +112,7 @@ def odd_group_names(ctx):
             join(c, name, name, "Pay")
         assert {f"group={name}", f"client={name}"} <= set(shlex.split(logged(web.broker, "one client id").split("instance name")[1]))
     assert f"group={name}" in shlex.split(logged(web.broker, "consumer group created", "root"))
+    assert f"topic=%RETRY%{name}" in shlex.split(logged(web.broker, "topic created", "root"))
 
 
 @case("discard-is-logged")

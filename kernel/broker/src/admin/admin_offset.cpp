@@ -119,7 +119,7 @@ void push_reset(const GroupOffsetDeps& s,
   log_info("broker",
            "offsets reset group={} topic={} timestamp={} members={}",
            quote_text(reset.group),
-           reset.topic,
+           quote_if_needed(reset.topic),
            reset.time_ms,
            members.size());
 }
@@ -265,7 +265,7 @@ Reply clone_offset(const GroupOffsetDeps& s, const Request& request) {
                "offsets not cloned from={} to={} topic={} known={}",
                quote_text(excerpt(from.value())),
                quote_text(to.value()),
-               excerpt(topic),
+               quote_if_needed(excerpt(topic)),
                known);
       continue;
     }

@@ -62,7 +62,7 @@ void OffsetCheck::fit(std::chrono::milliseconds timeout) {
                  "was deleted; the group continues at the end group={} topic={} queue={} "
                  "offset={} end={}",
                  quote_text(excerpt(group)),
-                 excerpt(topic),
+                 quote_if_needed(excerpt(topic)),
                  queue_id,
                  offset,
                  end);
@@ -83,7 +83,7 @@ void OffsetCheck::fit(std::chrono::milliseconds timeout) {
             "topics take no messages until the offsets beyond their ends are moved back count={} "
             "first={} reason=\"{}\"",
             held_.size(),
-            excerpt(held_.begin()->first),
+            quote_if_needed(excerpt(held_.begin()->first)),
             done.error().detail);
 }
 
@@ -97,7 +97,7 @@ void drop_earlier_offsets(const Log& log, std::string_view topic, Offsets& offse
       log_warn("broker",
                "offsets of an earlier topic of this name are dropped group={} topic={}",
                quote_text(excerpt(group)),
-               excerpt(topic));
+               quote_if_needed(excerpt(topic)));
     }
   }
 }

@@ -59,7 +59,7 @@ void account_for(const Log& log, const Offsets& offsets, const std::function<voi
       log_error("broker",
                 "forced cleaning has deleted unread messages group={} topic={} count={}",
                 quote_text(excerpt(group)),
-                excerpt(topic),
+                quote_if_needed(excerpt(topic)),
                 lost);
     }
   }

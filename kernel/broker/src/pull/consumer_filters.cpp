@@ -413,7 +413,7 @@ Result<> ConsumerFilters::read(std::string_view text) {
         log_warn("broker",
                  "expression of a group forgotten group={} topic={} reason={}",
                  quote_text(group),
-                 topic,
+                 quote_if_needed(topic),
                  quote_text(compiled.has_error() ? compiled.error().detail : "only tags"));
         continue;
       }

@@ -2,6 +2,7 @@
 #include "role/metadata.h"
 #include "tables/light_topics.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 
 #include <algorithm>
@@ -281,7 +282,7 @@ Result<> Metadata::recover_topics(std::uint64_t phys) {
     log_warn("broker",
              "the old master never told the settings of a topic that has messages here; it is "
              "created with the queues that are in use, check them topic={} queues={}",
-             topic,
+             quote_if_needed(topic),
              queues);
     proto::TopicConfig config;
     config.name = topic;

@@ -1,5 +1,6 @@
 #include "tables/light_topics.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/message.h"
 
@@ -29,7 +30,7 @@ const Topic* LightTopics::find(std::string_view name) {
                "pulls of further LMQ queues are rejected; raise the storage option "
                "light_queues_max = {} topic={}",
                max_,
-               name);
+               quote_if_needed(name));
     }
     return nullptr;
   }

@@ -3,6 +3,7 @@
 #include "tables/limits.h"
 #include "tables/table_load.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/topics.h"
 
@@ -142,7 +143,7 @@ void Topics::warn_of_excess() const {
             "broker",
             "a stored topic is beyond a limit; change or delete it file={} topic={} reason=\"{}\"",
             file_.path().string(),
-            excerpt(topic->name()),
+            quote_if_needed(excerpt(topic->name())),
             excerpt(fits.error().detail, 400));
       }
     }
@@ -313,7 +314,7 @@ TopicPtr Topics::add_if_absent(proto::TopicConfig config, Publish publish) {
   }
   log_info("broker",
            "topic created topic={} queues={}",
-           excerpt(result->name(), limit::kConsumedTopicBytes),
+           quote_if_needed(excerpt(result->name(), limit::kConsumedTopicBytes)),
            result->config().write_queue_count);
   if (listener_) {
     listener_();
@@ -368,7 +369,9 @@ Result<bool> Topics::remove(std::string_view name) {
         changed_->erase(old->name());
       }
       commit_locked('-', &old->config());
-      log_info("broker", "topic deleted topic={}", excerpt(name, limit::kConsumedTopicBytes));
+      log_info("broker",
+               "topic deleted topic={}",
+               quote_if_needed(excerpt(name, limit::kConsumedTopicBytes)));
     }
   }
   TENON_TRY(persist());  // also when a removal that failed here is repeated

@@ -163,7 +163,7 @@ bool Core::expire(Window& window, std::int64_t min_offset, std::string_view caus
              "topic={} queue={} delivered={} not_delivered={}",
              cause,
              quote_text(window.place().group),
-             window.stored_topic(),
+             quote_if_needed(window.stored_topic()),
              window.place().source.queue_id,
              unsettled,
              unread);

@@ -261,7 +261,7 @@ class Harvest {
                 "a message cannot be {} and stays unsettled group={} topic={} queue={} offset={}",
                 why == TENON_FULL ? "stored as a dead letter" : "read for a pop",
                 quote_text(request_.group),
-                window.stored_topic(),
+                quote_if_needed(window.stored_topic()),
                 window.place().source.queue_id,
                 offset);
     }

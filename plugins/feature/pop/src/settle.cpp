@@ -68,7 +68,7 @@ Outcome skip(Core& core, Window& window, std::int64_t offset) {
   log_info("broker",
            "a message is skipped group={} topic={} queue={} offset={}",
            quote_text(window.place().group),
-           window.stored_topic(),
+           quote_if_needed(window.stored_topic()),
            window.place().source.queue_id,
            offset);
   return {.durable = true};

@@ -85,7 +85,7 @@ void sweep(Core& core) {
         log_info("broker",
                  "a group has changed from POP to pulls group={} topic={} queue={}",
                  quote_text(window->place().group),
-                 window->stored_topic(),
+                 quote_if_needed(window->stored_topic()),
                  window->place().source.queue_id);
         core.ledger->retire(*window);
         continue;
