@@ -166,8 +166,8 @@ class Life:
     def fail_writes(self, victims):
         """A node restarts on the page cache that its failed writes have left, and loses its power only later."""
         n = victims[0]
-        segment = segment_path(n.store, (n.end() - 1) // SEGMENT * SEGMENT)
         with self.load(0) as load:
+            segment = segment_path(n.store, (n.end() - 1) // SEGMENT * SEGMENT)
             n.freeze()
             with self.disks[n].failing_writes(segment):
                 n.thaw()

@@ -12,7 +12,7 @@ sys.dont_write_bytecode = True
 
 import harness  # noqa: E402
 from audit import Ledger, audit, read_all, segment_path  # noqa: E402
-from disk_image import KINDS, PAGE, Disk  # noqa: E402
+from disk_image import KINDS, PAGE, Disk, extents  # noqa: E402
 from harness import GONE, Broker, case, remoting, wait_for  # noqa: E402
 from pair import SEGMENT, TOPIC, Pair, inject_faults, remembers, succeeds  # noqa: E402
 from pop_client import ok  # noqa: E402
@@ -215,6 +215,22 @@ def failed_write(ctx, kind):
             assert ledger.send(c, 3 * PAGE).code != 0
         assert broker.exit_code() != 0
     ledger.fill(broker.start(), 5)
+    broker.kill()
+    disk.remount()
+    assert_whole(ledger, broker.start())
+
+
+@for_each("failed-write-back", KINDS)
+def failed_write_back(ctx, kind):
+    """The kernel fails to write what a killed broker has left. The next start is told so, and writes it again."""
+    broker, disk, ledger = lone(ctx, kind)
+    ledger.fill(start_with_flush(broker, "async"), 1)
+    with disk.failing_writes(segment_path(broker.store, 0)):
+        ledger.fill(broker, 1, 3 * PAGE)
+        broker.kill()
+        with contextlib.suppress(OSError):
+            extents(segment_path(broker.store, 0))  # writes back, and leaves the error to the next sync
+    assert "a write before the crash has failed" in broker.start().output()
     broker.kill()
     disk.remount()
     assert_whole(ledger, broker.start())

@@ -527,6 +527,14 @@ Result<> Store::settle_log(const Layout& layout, Scan& scan) {
     if (base >= end && load_be<std::uint32_t>(file->data()) != 0) {
       scan.cut_bytes += file->bytes();
     }
+    // A failed write that the last process did not live to hear of is reported to the next sync.
+    if (opening_.crashed && base <= end && file->end() > synced_.load()) {
+      if (const auto synced = file->sync(base, file->end()); !synced) {
+        host_.log(LogLevel::kWarn,
+                  "a write before the crash has failed, and is repeated; check the disk: {}",
+                  synced.error().detail);
+      }
+    }
   }
   if (!log_.files().remove_from(std::max(end, opening_.log_min + 1))) {
     return Error{Errc::kBusy, "a reader holds a file behind the end of the log"};
