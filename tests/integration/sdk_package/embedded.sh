@@ -22,7 +22,7 @@ odd=$(grep -iE '^[^/#=]*(cargo|protoc|cli11|spdlog|systemd|yaml|prometheus|chart
 
 compiled() { ninja -C "$out" -t commands "$1" | sed -nE 's|.* -o _deps/tenon-build/([^ ]*)/CMakeFiles/[^ ]*\.o -c .*|\1|p' | LC_ALL=C sort -u | xargs; }
 parts=$(compiled all)
-[ "$parts" = "kernel/asio kernel/base kernel/config kernel/host kernel/net kernel/proto kernel/tls sdk" ] || fail "tenon::client compiles in: $parts"
+[ "$parts" = "kernel/host kernel/lib/asio kernel/lib/base kernel/lib/config kernel/lib/net kernel/lib/proto kernel/lib/tls sdk" ] || fail "tenon::client compiles in: $parts"
 [[ $(compiled app_test) == *kernel/broker*sdk/testing ]] || fail "tenon::testing compiles in: $(compiled app_test)"
 [[ $(compiled tenon_plugin_selector_hash) == *plugins/selector/hash ]] || fail "the plug-ins of clients cannot be built"
 
