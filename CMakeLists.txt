@@ -39,7 +39,7 @@ endif()
 
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
 set(CMAKE_ARCHIVE_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib)
-list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/kernel/cmake)
+list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/kernel/lib/cmake)
 include(GNUInstallDirs)
 include(TenonLayers)
 include(TenonExternal)

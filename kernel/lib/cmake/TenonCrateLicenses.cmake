@@ -25,7 +25,7 @@ function(tenon_install_crate_licenses lock_file cargo_home destination)
       if(NOT terms MATCHES "Apache-2\\.0" OR terms MATCHES " AND ")
         message(FATAL_ERROR "The crate ${crate} has no licence text, and Apache 2.0 does not cover it: ${terms}")
       endif()
-      file(INSTALL "${source}/Cargo.toml" "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/../../LICENSE"
+      file(INSTALL "${source}/Cargo.toml" "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/../../../LICENSE"
         DESTINATION "${destination}/${crate}" MESSAGE_NEVER)
     endif()
   endforeach()
