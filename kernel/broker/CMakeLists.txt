@@ -45,7 +45,7 @@ tenon_library(broker LAYER 4
     src/admin/admin_stats.cpp
     src/admin/admin_topic.cpp
     src/requests/claimed.cpp
-    src/admin/ha_status.cpp
+    ../cluster/src/roles/ha_status.cpp
     src/requests/client_manage.cpp
     src/requests/consumer_offset.cpp
     src/admin/consumer_relay.cpp
@@ -79,55 +79,55 @@ tenon_library(broker LAYER 4
     src/util/workers.cpp
     src/log/log_role.cpp
     src/log/log_view.cpp
-    src/admin/role_handlers.cpp
-    src/role/follower.cpp
-    src/role/local_commits.cpp
-    src/role/metadata.cpp
-    src/role/metadata_apply.cpp
-    src/role/metadata_lmq.cpp
-    src/role/metadata_state.cpp
-    src/role/group_state.cpp
-    src/role/proposals.cpp
-    src/role/replication.cpp
-    src/role/role.cpp
-    src/role/mastership.cpp
+    ../cluster/src/roles/role_handlers.cpp
+    ../cluster/src/state/follower.cpp
+    ../cluster/src/state/local_commits.cpp
+    ../cluster/src/state/metadata.cpp
+    ../cluster/src/state/metadata_apply.cpp
+    ../cluster/src/state/metadata_lmq.cpp
+    ../cluster/src/state/metadata_state.cpp
+    ../cluster/src/state/group_state.cpp
+    ../cluster/src/state/proposals.cpp
+    ../cluster/src/roles/replication.cpp
+    ../cluster/src/roles/role.cpp
+    ../cluster/src/roles/mastership.cpp
     src/role/draining.cpp
-    src/role/election.cpp
-    src/role/failover.cpp
-    src/role/role_file.cpp
-    src/role/role_status.cpp
-    src/role/sections.cpp
+    ../cluster/src/roles/election.cpp
+    ../cluster/src/roles/failover.cpp
+    ../cluster/src/roles/role_file.cpp
+    ../cluster/src/roles/role_status.cpp
+    ../cluster/src/state/sections.cpp
     src/log/offset_check.cpp
     src/tables/limits.cpp
     src/tables/table_file.cpp
     src/tables/attributes.cpp
     src/stats/rejection_log.cpp
     src/requests/interception.cpp
-    src/role/accounts.cpp
+    ../cluster/src/state/accounts.cpp
     src/role/peer_client.cpp
-    src/role/account_sharing.cpp
-    src/role/group_guard.cpp
+    ../cluster/src/state/account_sharing.cpp
+    ../cluster/src/roles/group_guard.cpp
     src/stats/metric_writer.cpp
     src/admin/broker_metrics.cpp
     src/admin/store_times.cpp
     src/admin/topic_metrics.cpp
-    src/service/group_directory.cpp
+    ../cluster/src/forwarding/group_directory.cpp
     src/service/name_servers.cpp
-    src/service/other_groups.cpp
+    ../cluster/src/forwarding/other_groups.cpp
     src/service/service_channel.cpp
     src/service/service_host.cpp
     src/pull/plugin_filters.cpp
     src/admin/admin_plugins.cpp
-    src/role/absent_consumers.cpp
+    ../cluster/src/state/absent_consumers.cpp
     src/client/channel.cpp
-    src/requests/forward_wire.cpp
-    src/requests/forwarder.cpp
-    src/requests/forwarding.cpp
-    src/requests/master_link.cpp
-    src/requests/relayed_clients.cpp
-    src/admin/admin_log_range.cpp
-    src/role/group_survey.cpp
-    src/role/log_repair.cpp
+    ../cluster/src/forwarding/forward_wire.cpp
+    ../cluster/src/forwarding/forwarder.cpp
+    ../cluster/src/forwarding/forwarding.cpp
+    ../cluster/src/forwarding/master_link.cpp
+    ../cluster/src/forwarding/relayed_clients.cpp
+    ../cluster/src/roles/admin_log_range.cpp
+    ../cluster/src/roles/group_survey.cpp
+    ../cluster/src/roles/log_repair.cpp
     src/role/routed_members.cpp
     src/requests/pull_check.cpp
     src/admin/inspect_locate.cpp
@@ -138,3 +138,4 @@ tenon_library(broker LAYER 4
     include/tenon/broker/check.h
     include/tenon/broker/config.h
     include/tenon/broker/keys.h)
+target_include_directories(tenon_broker PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/../cluster/src>)

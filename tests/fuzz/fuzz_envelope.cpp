@@ -1,6 +1,6 @@
 // What the nodes of a group send each other to forward requests.
 #include "client/channel.h"
-#include "requests/forward_wire.h"
+#include "forwarding/forward_wire.h"
 
 #include "tenon/base/check.h"
 #include "tenon/base/endian.h"

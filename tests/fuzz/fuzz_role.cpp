@@ -1,8 +1,8 @@
 // What a replica reads from its master and from config/role.json.
-#include "role/accounts.h"
-#include "role/group_state.h"
-#include "role/role_file.h"
-#include "role/sections.h"
+#include "roles/role_file.h"
+#include "state/accounts.h"
+#include "state/group_state.h"
+#include "state/sections.h"
 
 #include "tenon/base/check.h"
 

@@ -2,7 +2,7 @@
 #include "admin/handlers.h"
 #include "admin/inspect.h"
 #include "requests/services.h"
-#include "role/role.h"
+#include "roles/role.h"
 
 namespace tenon::broker {
 

@@ -4,7 +4,7 @@
 #include "client/consumers.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
-#include "role/metadata.h"
+#include "state/metadata.h"
 #include "tables/groups.h"
 #include "tables/limits.h"
 #include "tables/offsets.h"

@@ -2,7 +2,7 @@
 #include "admin/handlers.h"
 #include "log/log.h"
 #include "requests/remarks.h"
-#include "role/metadata.h"
+#include "state/metadata.h"
 #include "tables/limits.h"
 #include "tables/offsets.h"
 #include "tables/topics.h"

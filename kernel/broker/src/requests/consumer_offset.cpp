@@ -2,7 +2,7 @@
 #include "log/log.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
-#include "role/local_commits.h"
+#include "state/local_commits.h"
 #include "tables/groups.h"
 #include "tables/light_topics.h"
 #include "tables/limits.h"

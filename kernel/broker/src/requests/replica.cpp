@@ -1,6 +1,6 @@
 #include "requests/replica.h"
 
-#include "role/role.h"
+#include "roles/role.h"
 
 #include <memory>
 #include <utility>

@@ -4,8 +4,8 @@
 #include "requests/parking.h"
 #include "requests/remarks.h"
 #include "requests/replica.h"
-#include "role/metadata.h"
-#include "role/role.h"
+#include "roles/role.h"
+#include "state/metadata.h"
 
 #include "tenon/base/log.h"
 #include "tenon/proto/peek.h"

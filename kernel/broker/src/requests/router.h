@@ -2,11 +2,11 @@
 // at once, everything else goes where its handler belongs.
 #pragma once
 
-#include "requests/forwarding.h"
+#include "forwarding/forwarding.h"
+#include "forwarding/relayed_clients.h"
 #include "requests/handlers.h"
 #include "requests/io_state.h"
 #include "requests/pull.h"
-#include "requests/relayed_clients.h"
 #include "requests/reply.h"
 #include "requests/send.h"
 #include "requests/services.h"

@@ -1,11 +1,11 @@
 // The broker's service plug-ins, and the broker as they see it (tenon/abi/service.h).
 #pragma once
 
-#include "requests/forwarding.h"
+#include "forwarding/forwarding.h"
+#include "forwarding/other_groups.h"
 #include "requests/services.h"
 #include "role/peer_client.h"
 #include "service/name_servers.h"
-#include "service/other_groups.h"
 
 #include "tenon/base/gate.h"
 #include "tenon/broker/broker.h"

@@ -7,7 +7,7 @@
 #include "feature/route_lookup.h"
 #include "log/log.h"
 #include "requests/services.h"
-#include "role/role.h"
+#include "roles/role.h"
 
 #include "tenon/host/interceptors.h"
 #include "tenon/net/io_pool.h"

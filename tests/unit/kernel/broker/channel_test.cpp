@@ -1,6 +1,6 @@
 #include "client/channel.h"
 
-#include "requests/forward_wire.h"
+#include "forwarding/forward_wire.h"
 
 #include "tenon/proto/sign.h"
 

@@ -1,0 +1,160 @@
+// A replica's side of forwarding: takes the requests that only the master may serve, holds them while
+// there is none, and brings the responses back.
+//
+// A client has at most one envelope under way, and the master takes all of an envelope or nothing.
+// That keeps the client's order over any change of master. What cannot be forwarded in time is served
+// here after all, which for a write means that it is rejected.
+//
+// The clients of service plug-ins reach the masters of other groups in the same way.
+#pragma once
+
+#include "forwarding/master_link.h"
+#include "log/log.h"
+#include "requests/request.h"
+#include "stats/rejection_log.h"
+#include "util/budget.h"
+
+#include "tenon/broker/config.h"
+#include "tenon/net/rpc_client.h"
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+namespace tenon::broker {
+
+/// The time base of forwarding.
+inline std::int64_t forward_clock_ms() noexcept {
+  return static_cast<std::int64_t>(system_clock().mono_ns() / 1'000'000);
+}
+
+struct ForwardDeps {
+  const BrokerConfig& config;
+  std::string group;
+  Log* log = nullptr;  ///< null for another group than this broker's
+  net::ReverseCalls& calls;
+  RejectionLog& rejections;
+  const Budget& client_memory;
+  std::function<std::string()> master_address{};  ///< empty: none is known, or this broker is it
+  std::function<std::unique_ptr<net::RpcClient>(net::ConnectionHandler&)> connect{};
+  /// Serves a request that has passed the interceptors. Thread: that of its connection.
+  std::function<void(const Request&)> serve{};
+};
+
+/// What the forwarders of all I/O threads have in common. Thread: any.
+struct ForwardTotals {
+  const Budget memory;
+  std::atomic<std::int64_t> pending{0};    ///< requests that are held or under way, reads apart
+  std::atomic<std::int64_t> producers{0};  ///< open connections that have sent a message
+  std::atomic<bool> closing{false};  ///< the ports close soon: a response might not get through
+  std::atomic<bool> reads_stay{false};
+  std::atomic<std::uint64_t> forwarded{0};
+  std::atomic<std::uint64_t> unknown{0};
+};
+
+/// One for each I/O thread. Thread: that one.
+class Forwarder {
+ public:
+  Forwarder(const ForwardDeps& deps, ForwardTotals& totals, net::IoThread& thread)
+      : d_(deps),
+        totals_(totals),
+        thread_(thread) {}
+
+  /// @param admitted  the request could be served here now (Log::admit())
+  /// @param polls  it may be parked for long, and repeated at a new master
+  /// @return false if it is to be served here. Otherwise call flush() at the end of the read.
+  bool take(const Request& request, bool admitted, bool polls);
+  /// Keeps a heartbeat or an unregistration, which is served here too, for this and every later
+  /// master: a new one knows the consumers and producers at once. Call flush() afterwards.
+  void introduce(const Request& request);
+  void flush(const net::Connection& connection);
+  /// Whether the master is told of this connection.
+  bool knows(const net::Connection& connection) const;
+  void note_producer(const net::ConnectionPtr& connection);
+  void on_close(const net::Connection& connection);
+
+  bool has_clients() const noexcept { return !clients_.empty(); }
+  /// Whether no master takes requests, for so short a time that it may be an election.
+  bool awaits_master() const { return outage_ms_ != 0 && has_hope(forward_clock_ms()); }
+
+  /// Looks at who leads and at the deadlines. To be called every kTickMs.
+  void tick();
+  static constexpr std::int64_t kTickMs = 25;
+  /// Nothing is forwarded afterwards. @return the links, to be stopped on another thread
+  std::vector<MasterLink*> stop();
+
+ private:
+  struct Held {
+    std::string frame{};
+    std::int32_t opaque = 0;
+    proto::HeaderKind kind = proto::HeaderKind::kJson;
+    bool oneway = false;
+    bool read = false;  ///< may be repeated, and may be parked for long
+    std::int64_t since_ms = 0;
+    Charge charge{};
+  };
+  struct Client {
+    net::ConnectionPtr connection{};
+    bool closed = false;
+    bool produces = false;
+    std::vector<Held> introduction{};
+    std::size_t told = 0;  ///< of the introduction, on this channel
+    std::list<Held> queue{};
+    bool sending = false;                         ///< an envelope is under way
+    std::list<Held> sent{};                       ///< in it
+    std::multimap<std::int32_t, Held> awaited{};  ///< taken by the master, by opaque
+    MasterLink* link = nullptr;
+    std::int64_t channel = 0;
+    std::int64_t replaced_ms = 0;  ///< since when another node than that of `link` leads
+  };
+
+  static Envelope envelope_of(const Client& client, const ForwardDeps& deps);
+  Client& client_of(const net::ConnectionPtr& connection);
+  Client* on_channel(std::int64_t channel);
+  MasterLink& link_to_master();
+  std::size_t envelope_max_bytes() const;
+  void advance(Client& client);
+  void advance_all();
+  void step(Client& client, std::int64_t now_ms);
+  bool leaves_old_master(Client& client, std::int64_t now_ms) const;
+  void send_envelope(Client& client, MasterLink& link);
+  void envelope_done(std::int64_t channel, MasterLink::Outcome outcome);
+  void delivered(std::int64_t channel, const std::string& frames);
+  void ask_client(const Client& client, const proto::CommandView& request);
+  void link_lost(const MasterLink* link);
+  void detach(Client& client);
+  void give_up(Client& client, std::list<Held> requests);
+  void give_up_awaited(Client& client, std::int64_t until_ms);
+  void recall_reads(Client& client);
+  void serve_here(const Client& client, Held held);
+  void serve_here(Client& client, std::int64_t until_ms);
+  bool has_hope(std::int64_t now_ms) const;
+  void finished(const Held& held) { totals_.pending -= held.read ? 0 : 1; }
+
+  const ForwardDeps& d_;
+  ForwardTotals& totals_;
+  net::IoThread& thread_;
+  std::unordered_map<std::uint64_t, Client> clients_{};  ///< by id of the connection
+  std::unordered_map<std::int64_t, Client*> channels_{};
+  std::set<std::uint64_t> busy_{};  ///< clients that have requests held or in an envelope
+  std::map<std::string, std::unique_ptr<MasterLink>> links_{};
+  std::int64_t last_channel_ = 0;
+  std::string master_{};
+  bool leads_ = false;
+  std::int64_t outage_ms_ =
+      forward_clock_ms();  ///< since when no master takes requests; 0: one does
+  std::int64_t next_sweep_ms_ = 0;
+  std::uint64_t last_producer_ = ~std::uint64_t{0};  ///< spares each send a look-up
+  bool stopped_ = false;
+};
+
+}  // namespace tenon::broker

@@ -1,0 +1,74 @@
+#include "forwarding/forwarding.h"
+
+#include <algorithm>
+#include <chrono>
+#include <future>
+#include <thread>
+#include <utility>
+#include <vector>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::int64_t kIntroductionsMs = 500;
+constexpr std::int64_t kForwardDrainMs = 3'000;
+
+}  // namespace
+
+Forwarding::Forwarding(ForwardDeps deps, net::IoPool& pool)
+    : deps_(std::move(deps)),
+      totals_{Budget(deps_.config.hold_bytes_max)} {
+  for (std::size_t i = 0; i < pool.size(); ++i) {
+    Forwarder& forwarder = threads_.emplace_back(*this, pool.at(i)).forwarder;
+    pool.at(i).every(std::chrono::milliseconds(Forwarder::kTickMs), [this, &forwarder] {
+      note_role();
+      forwarder.tick();
+    });
+  }
+}
+
+void Forwarding::note_role() noexcept {
+  (deps_.log->is_replica() ? followed_ms_ : led_ms_) = forward_clock_ms();
+}
+
+std::int64_t Forwarding::introductions_due_in_ms() const noexcept {
+  return deps_.log->is_replica()
+             ? 0
+             : std::max<std::int64_t>(followed_ms_ + kIntroductionsMs - forward_clock_ms(), 0);
+}
+
+std::int64_t Forwarding::routed_for_ms() const noexcept {
+  return led_ms_ == 0 || !deps_.log->is_replica()
+             ? 0
+             : std::max<std::int64_t>(led_ms_ + deps_.config.linger_ms - forward_clock_ms(), 0);
+}
+
+void Forwarding::write_metrics(MetricWriter& out) const {
+  out.counter({"tenon_forwarded_requests_total", "Requests that the master took from this node."},
+              totals_.forwarded.load());
+  out.counter({"tenon_forwarded_unknown_total",
+               "Forwarded requests whose outcome is unknown, because the master was lost."},
+              totals_.unknown.load());
+  out.gauge({"tenon_forwarding_requests", "Writes that wait for a master or for its response."},
+            totals_.pending.load());
+}
+
+void Forwarding::drain() {
+  totals_.closing = true;
+  const std::int64_t deadline_ms = forward_clock_ms() + kForwardDrainMs;
+  while (totals_.pending > 0 && forward_clock_ms() < deadline_ms) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  }
+}
+
+void Forwarding::stop() {
+  for (OfThread& one : threads_) {
+    const auto links = std::make_shared<std::promise<std::vector<MasterLink*>>>();
+    one.thread.post([&one, links] { links->set_value(one.forwarder.stop()); });
+    for (MasterLink* link : links->get_future().get()) {
+      link->stop();
+    }
+  }
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,59 @@
+// Forwarding between the nodes of a replicated group, as the router and the broker see it: a forwarder
+// for each I/O thread, and when a broker that is told to stop may go.
+#pragma once
+
+#include "forwarding/forwarder.h"
+#include "stats/metric_writer.h"
+
+#include "tenon/net/io_pool.h"
+
+#include <atomic>
+#include <cstdint>
+#include <deque>
+
+namespace tenon::broker {
+
+/// Life cycle: constructor → stop(), before the pool stops. Thread: any, except where a function says
+/// otherwise.
+class Forwarding {
+ public:
+  Forwarding(ForwardDeps deps, net::IoPool& pool);
+
+  /// Thread: `thread`, as for the result.
+  Forwarder& forwarder(const net::IoThread& thread) { return threads_[thread.index()].forwarder; }
+
+  /// Notes whether this broker leads, as every tick does.
+  void note_role() noexcept;
+  /// How long a new master still gives the other nodes to introduce their clients. Until then its
+  /// list of a group's members may be incomplete, and would make them swap their queues.
+  std::int64_t introductions_due_in_ms() const noexcept;
+  /// How long producers may still take this broker for the master, which it no longer is.
+  std::int64_t routed_for_ms() const noexcept;
+  bool has_senders() const noexcept { return totals_.producers > 0; }
+  void write_metrics(MetricWriter& out) const;
+
+  /// Reads are served here from now on, also the long polls that wait at the master.
+  void recall_reads() noexcept { totals_.reads_stay = true; }
+  /// Takes no further requests, and waits for a bounded time until no write is held or under way.
+  /// Thread: any but an I/O thread.
+  void drain();
+  void stop();  ///< Thread: any but an I/O thread
+
+ private:
+  struct OfThread {
+    OfThread(Forwarding& all, net::IoThread& io)
+        : thread(io),
+          forwarder(all.deps_, all.totals_, io) {}
+
+    net::IoThread& thread;
+    Forwarder forwarder;
+  };
+
+  const ForwardDeps deps_;
+  ForwardTotals totals_;
+  std::deque<OfThread> threads_{};
+  std::atomic<std::int64_t> led_ms_{0};  ///< when it was last seen as the master; 0: never
+  std::atomic<std::int64_t> followed_ms_{0};
+};
+
+}  // namespace tenon::broker

@@ -1,0 +1,190 @@
+#include "forwarding/other_groups.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <future>
+#include <utility>
+#include <vector>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::int64_t kDirectoryAgeMs = 1'000;
+constexpr std::int64_t kDirectoryAgeInOutageMs = 100;
+constexpr std::size_t kUnaddressedMax = 4'096;
+
+void refuse_unreachable(const Request& request, std::string_view group, std::string_view reason) {
+  send_reply(request.connection,
+             request.command,
+             Reply::error(proto::ResponseCode::kServiceNotAvailable,
+                          fmt::format("broker group {:.127} {}", group, reason)));
+}
+
+ForwardDeps deps_for_group(ForwardDeps deps,
+                           const std::string& name,
+                           const GroupDirectory& directory) {
+  deps.group = name;
+  deps.log = nullptr;
+  deps.master_address = [&directory, name] { return directory.address_of(name); };
+  deps.serve = [name](const Request& request) {
+    refuse_unreachable(
+        request, name, "does not respond, or does not take this broker's [peer] account");
+  };
+  return deps;
+}
+
+}  // namespace
+
+class OtherGroups::Way final : public net::ConnectionHandler {
+ public:
+  Way(OtherGroups& all, std::string group)
+      : all_(all),
+        group_(std::move(group)) {}
+
+  void on_commands(const net::ConnectionPtr& connection,
+                   std::span<const proto::CommandView> commands,
+                   const net::BufferRef& keep) override {
+    for (const proto::CommandView& command : commands) {
+      if (command.is_response()) {
+        all_.own_.calls.on_response(connection, command, keep);
+      } else {
+        all_.on_request(thread_of(*connection), group_, {connection, command, keep});
+      }
+    }
+    if (Forwarder* const forwarder = forwarder_of(*connection)) {
+      forwarder->flush(*connection);
+    }
+  }
+  void on_close(const net::ConnectionPtr& connection, net::CloseReason /*reason*/) override {
+    all_.own_.calls.on_close(connection);
+    if (Forwarder* const forwarder = forwarder_of(*connection)) {
+      forwarder->on_close(*connection);
+    }
+  }
+
+ private:
+  OfThread& thread_of(net::Connection& connection) {
+    return all_.threads_[connection.io_thread().index()];
+  }
+  Forwarder* forwarder_of(net::Connection& connection) {
+    auto& groups = thread_of(connection).groups;
+    const auto found = groups.find(group_);
+    return found == groups.end() ? nullptr : &found->second.forwarder;
+  }
+
+  OtherGroups& all_;
+  const std::string group_;
+};
+
+OtherGroups::Group::Group(OtherGroups& all, const std::string& name, net::IoThread& thread)
+    : deps(deps_for_group(all.own_, name, all.directory_)),
+      forwarder(deps, all.totals_, thread) {
+  forwarder.tick();  // learns the address
+}
+
+OtherGroups::OtherGroups(ForwardDeps own,
+                         std::function<bool(std::int32_t)> polls,
+                         net::IoPool& pool,
+                         NameServers& name_servers)
+    : own_(std::move(own)),
+      polls_(std::move(polls)),
+      totals_{Budget(own_.config.hold_bytes_max)},
+      directory_(name_servers) {
+  for (std::size_t i = 0; i < pool.size(); ++i) {
+    threads_.push_back({pool.at(i)});
+  }
+}
+
+std::shared_ptr<net::ConnectionHandler> OtherGroups::handler_for(std::string group) {
+  return std::make_shared<Way>(*this, std::move(group));
+}
+
+void OtherGroups::on_request(OfThread& here, const std::string& group, const Request& request) {
+  if (const auto found = here.groups.find(group); found != here.groups.end()) {
+    pass_on(found->second.forwarder, request);
+    return;
+  }
+  if (here.unaddressed.size() == kUnaddressedMax) {
+    refuse_unreachable(request, group, "has not been found yet");
+    return;
+  }
+  here.unaddressed.push_back({group, HeldRequest(request), directory_.look_ups()});
+  if (!std::exchange(here.ticks, true)) {
+    here.thread.every(std::chrono::milliseconds(Forwarder::kTickMs), [this, &here] { tick(here); });
+  }
+  directory_.refresh(kDirectoryAgeInOutageMs);
+}
+
+void OtherGroups::pass_on(Forwarder& forwarder, const Request& request) const {
+  const std::int32_t code = request.command.code;
+  if (code == proto::RequestCode::kHeartBeat || code == proto::RequestCode::kUnregisterClient) {
+    forwarder.introduce(request);
+  }
+  forwarder.take(request, false, polls_(code));
+}
+
+void OtherGroups::tick(OfThread& here) {
+  if (here.stopped) {
+    return;
+  }
+  address(here);
+  for (auto& [name, group] : here.groups) {
+    group.forwarder.tick();
+    if (group.forwarder.has_clients()) {
+      directory_.refresh(group.forwarder.awaits_master() ? kDirectoryAgeInOutageMs
+                                                         : kDirectoryAgeMs);
+    }
+  }
+}
+
+/// In the order of their coming. The first look-up to end may have begun before a request came.
+void OtherGroups::address(OfThread& here) {
+  const std::uint64_t look_ups = directory_.look_ups();
+  for (const Unaddressed& one : here.unaddressed) {
+    if (!directory_.address_of(one.group).empty()) {
+      here.groups.try_emplace(one.group, *this, one.group, here.thread);
+    }
+  }
+  here.unaddressed.remove_if([&](const Unaddressed& one) {
+    const net::ConnectionPtr& connection = one.request.connection;
+    if (!connection->is_open()) {
+      return true;
+    }
+    if (const auto found = here.groups.find(one.group); found != here.groups.end()) {
+      pass_on(found->second.forwarder, one.request.view());
+      connection->flush();
+      return true;
+    }
+    if (look_ups >= one.look_ups + 2) {
+      refuse_unreachable(
+          one.request.view(), one.group, "is not known to any name server that responds");
+      return true;
+    }
+    return false;
+  });
+  if (!here.unaddressed.empty()) {
+    directory_.refresh(kDirectoryAgeInOutageMs);
+  }
+}
+
+void OtherGroups::stop() {
+  for (OfThread& here : threads_) {
+    const auto links = std::make_shared<std::promise<std::vector<MasterLink*>>>();
+    here.thread.post([&here, links] {
+      here.stopped = true;
+      std::vector<MasterLink*> all;
+      for (auto& [name, group] : here.groups) {
+        std::ranges::copy(group.forwarder.stop(), std::back_inserter(all));
+      }
+      links->set_value(std::move(all));
+    });
+    for (MasterLink* link : links->get_future().get()) {
+      link->stop();
+    }
+  }
+}
+
+}  // namespace tenon::broker

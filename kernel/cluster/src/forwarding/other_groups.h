@@ -1,0 +1,69 @@
+// The far end of channels to other broker groups: a forwarder for each group and I/O thread.
+#pragma once
+
+#include "forwarding/forwarder.h"
+#include "forwarding/group_directory.h"
+
+#include "tenon/net/connection.h"
+#include "tenon/net/io_pool.h"
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <list>
+#include <map>
+#include <memory>
+#include <string>
+
+namespace tenon::broker {
+
+/// Names are the words of clients, so only a group that the name servers list gets a forwarder.
+/// Life cycle: constructor → stop(), before the pool stops. Thread: any but an I/O thread.
+class OtherGroups {
+ public:
+  /// @param own    those of this broker's own forwarding
+  /// @param polls  whether requests of a code are as HandlerEntry::polls says
+  OtherGroups(ForwardDeps own,
+              std::function<bool(std::int32_t)> polls,
+              net::IoPool& pool,
+              NameServers& name_servers);
+
+  /// For one channel. Thread: any.
+  std::shared_ptr<net::ConnectionHandler> handler_for(std::string group);
+  void stop();
+
+ private:
+  class Way;
+  struct Group {
+    Group(OtherGroups& all, const std::string& name, net::IoThread& thread);
+    const ForwardDeps deps;
+    Forwarder forwarder;
+  };
+  /// A request to a group that has not been found yet.
+  struct Unaddressed {
+    std::string group;
+    HeldRequest request;
+    std::uint64_t look_ups = 0;  ///< that had ended when it came
+  };
+  struct OfThread {
+    net::IoThread& thread;
+    std::map<std::string, Group, std::less<>> groups{};
+    std::list<Unaddressed> unaddressed{};
+    bool ticks = false;
+    bool stopped = false;
+  };
+
+  // Thread: that of `here`.
+  void on_request(OfThread& here, const std::string& group, const Request& request);
+  void pass_on(Forwarder& forwarder, const Request& request) const;
+  void tick(OfThread& here);
+  void address(OfThread& here);
+
+  const ForwardDeps own_;
+  const std::function<bool(std::int32_t)> polls_;
+  ForwardTotals totals_;
+  GroupDirectory directory_;
+  std::deque<OfThread> threads_{};
+};
+
+}  // namespace tenon::broker

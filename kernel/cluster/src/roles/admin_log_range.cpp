@@ -1,0 +1,56 @@
+// Bytes of the commit log for a broker of the same group that repairs its own: 9020. They span topics,
+// so access control admits administrators only.
+#include "admin/handlers.h"
+#include "roles/log_repair.h"
+
+#include <fmt/format.h>
+
+namespace tenon::broker {
+namespace {
+
+Result<std::string> log_range(const LogRangeDeps& s, const proto::CommandView& c) {
+  TENON_TRY(const auto name, need_text(c, "brokerName"));
+  TENON_TRY(const std::int64_t offset, need_long(c, "offset"));
+  TENON_TRY(const std::int64_t bytes, need_long(c, "bytes"));
+  if (!s.log.is_replicated() || name != s.config.name) {
+    return Error{Errc::kConflict, fmt::format("this broker is no replica of group {:.127}", name)};
+  }
+  if (offset < 0 || bytes <= 0 || bytes > kLogRangeMaxBytes) {
+    return Error{
+        Errc::kInvalid,
+        fmt::format("offset must not be negative, and bytes from 1 to {}", kLogRangeMaxBytes)};
+  }
+  const auto phys = static_cast<std::uint64_t>(offset);
+  const auto length = static_cast<std::uint32_t>(bytes);
+  if (const auto log = s.log.log_bounds(); phys < log.min_phys || phys + length > log.dispatched) {
+    return Error{Errc::kNotFound, "the range is outside its log"};
+  }
+  tenon_view view{};
+  tenon_hold hold{};
+  const tenon_status status = s.log.read_log(phys, length, TENON_READ_VERIFIED, &view, &hold);
+  std::string copy;
+  if (status >= 0) {
+    copy.assign(reinterpret_cast<const char*>(view.ptr), view.len);
+  }
+  if (hold.release != nullptr) {
+    hold.release(hold.owner, hold.id);
+  }
+  if (copy.size() != length) {
+    return Error{Errc::kCorrupt, "its log is damaged there too, or the range spans two segments"};
+  }
+  return copy;
+}
+
+Reply read_log_range(const LogRangeDeps& s, const Request& request) {
+  auto copy = log_range(s, request.command);
+  return copy ? Reply::with_body(std::move(copy).value()) : system_error(copy.error());
+}
+
+}  // namespace
+
+void add_log_range_handlers(Handlers& table, const LogRangeDeps& s) {
+  table[proto::RequestCode::kReadLogRange] = {
+      Run::kQuery, handler(s, read_log_range), OnReplica::kServe};
+}
+
+}  // namespace tenon::broker

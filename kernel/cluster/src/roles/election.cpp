@@ -1,0 +1,130 @@
+#include "roles/election.h"
+
+#include "tenon/base/log.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::chrono::milliseconds kOffsetsPeriod{200};
+/// The same progress is sent again, or the locks that a follower of release 1.0.1 knows would lapse.
+constexpr std::chrono::milliseconds kProgressRepeat{10'000};
+constexpr std::chrono::milliseconds kProgressPeriod{1'000};
+/// Pushing progress takes at most this part of the time, however many offsets there are.
+constexpr int kProgressShare = 10;
+/// A Java name server knows no epochs: a deposed leader that wakes up takes the route for a moment
+/// and leaves it without a master, until the leader registers again. The responses also show
+/// which nodes of the group clients can find.
+constexpr std::chrono::milliseconds kElectedRegistrationPeriod{2'000};
+
+/// A follower of release 1.0.1 does, and is known by saying nothing of its access control. One that
+/// is absent gets everything when it connects.
+bool skips_logged_offsets(const PeerState& peer) {
+  return peer.streams() &&
+         (peer.flags & (TENON_PEER_ACCESS_CONTROL | TENON_PEER_NO_ACCESS_CONTROL)) == 0;
+}
+
+}  // namespace
+
+void Election::step() {
+  const auto sequence = node_.begin_sequence();
+  std::optional<RoleChange> next = node_.replication().take_role();
+  const RoleChange before = node_.current();
+  if (before.master && before.tenure != d_.log.tenure()) {
+    RoleChange deposed = before;
+    deposed.master = false;
+    deposed.master_address.clear();
+    node_.set_current(deposed);
+    node_.announce();
+    node_.close_as_master();
+  }
+  // What the last leader told comes before our own term.
+  if (const auto progress = node_.replication().take_progress(); progress && !node_.serving()) {
+    if (const auto adopted = metadata_.adopt_progress(*progress); adopted.has_error()) {
+      log_warn(
+          "broker", "the leader's offsets were not applied reason=\"{}\"", adopted.error().detail);
+    } else {
+      metadata_.accounts().heard_from_master();
+    }
+  }
+  if (next && next->master) {
+    node_.follower().follow({});
+    if (const auto opened =
+            node_.serving() ? ok() : node_.open_as_master(next->tenure, next->epoch);
+        opened.has_error()) {
+      if (d_.log.tenure() ==
+          next->tenure) {  // a leader that cannot serve must make room for another
+        node_.replication().fault(static_cast<tenon_status>(opened.error().code),
+                                  opened.error().detail);
+      }
+      node_.close_as_master();
+      return;
+    }
+    pushed_progress_.clear();
+  }
+  if (next) {
+    if (!next->master) {
+      node_.follower().follow({.master = next->master_address});
+    }
+    node_.set_current(*next);
+    (void)node_.replication()
+        .set_role(*next)
+        .has_value();  // only an echo, which a later term overtakes
+    log_info("broker",
+             "role changed role={} epoch={} master={}",
+             next->master ? "master" : "slave",
+             next->epoch,
+             next->master ? node_.address() : next->master_address);
+    node_.announce();
+  }
+  if (node_.serving()) {
+    if (Steady::now() >= next_offsets_) {
+      next_offsets_ = Steady::now() + kOffsetsPeriod;
+      metadata_.proposals().propose_offsets();
+    }
+    push_progress();
+  }
+  if (Steady::now() >= next_registration_) {
+    next_registration_ = Steady::now() + kElectedRegistrationPeriod;
+    node_.registrar().trigger();
+  }
+  node_.replication().set_registered(node_.registrar().registered());
+}
+
+void Election::push_progress_soon() {
+  {
+    const std::scoped_lock lock(mutex_);
+    next_push_ = {};
+  }
+  node_.wake();
+}
+
+void Election::push_progress() {
+  const Steady::time_point began = Steady::now();
+  {
+    const std::scoped_lock lock(mutex_);
+    if (!metadata_.ordered() || began < next_push_) {
+      return;
+    }
+    next_push_ = began + kProgressPeriod;
+  }
+  SectionWriter sections;
+  metadata_.export_progress(sections,
+                            std::ranges::any_of(node_.replication().peers(), skips_logged_offsets));
+  if (std::string progress = sections.take();
+      progress != pushed_progress_ || began > pushed_at_ + kProgressRepeat) {
+    pushed_at_ = began;
+    pushed_progress_ =
+        node_.replication().push_progress(progress) ? std::move(progress) : std::string();
+  }
+  const Steady::duration pause = (Steady::now() - began) * kProgressShare;
+  if (pause > kProgressPeriod) {
+    const std::scoped_lock lock(mutex_);
+    next_push_ = began + pause;
+  }
+}
+
+}  // namespace tenon::broker

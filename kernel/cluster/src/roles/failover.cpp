@@ -1,0 +1,528 @@
+#include "roles/failover.h"
+
+#include "tenon/base/log.h"
+#include "tenon/proto/json.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <thread>
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::chrono::milliseconds kRoleStatusTimeout{2'000};
+constexpr std::chrono::milliseconds kTablesTimeout{10'000};
+constexpr std::chrono::milliseconds kWatchPeriod{1'000};
+/// A slave polls every second. One that is silent for longer may have been promoted.
+constexpr std::chrono::milliseconds kSilentSlave{1'500};
+constexpr std::chrono::milliseconds kDrainTimeout{5'000};
+constexpr std::chrono::milliseconds kDrainPoll{10};
+constexpr std::size_t kKnownReplicasMax = 16;
+
+/// What another broker says of its role.
+struct PeerRole {
+  bool master = true;  ///< also for a Java broker, which does not say
+  std::string name{};
+  std::uint64_t epoch = 0;
+  std::uint64_t log_end = 0;
+  std::int64_t slave_id = 0;
+  std::string follows{};  ///< the master that it is connected to
+  std::string ha_address{};
+};
+
+/// @return nothing if it does not respond
+std::optional<PeerRole> ask_role(PeerClient& rpc, const std::string& address) {
+  proto::Command request;
+  request.code = proto::RequestCode::kGetRoleStatus;
+  const auto response = rpc.call_blocking(address, std::move(request), kRoleStatusTimeout);
+  if (response.has_error()) {
+    return std::nullopt;
+  }
+  PeerRole role;
+  const auto document = proto::JsonDocument::parse(response.value().body);
+  if (response.value().code != proto::ResponseCode::kSuccess || document.has_error()) {
+    return role;
+  }
+  const proto::JsonNode root = document.value().root();
+  role.master = root["role"].string() == "master";
+  role.name = root["name"].string();
+  role.epoch = static_cast<std::uint64_t>(root["epoch"].integer().value_or(0));
+  role.log_end = static_cast<std::uint64_t>(root["log"]["end"].integer().value_or(0));
+  role.slave_id = root["slave_id"].integer().value_or(0);
+  role.ha_address = root["ha_address"].string();
+  const std::string_view state = root["peers"].at(0)["state"].string();
+  if (!role.master && (state == "in-sync" || state == "catching-up")) {
+    role.follows = root["master"].string();
+  }
+  return role;
+}
+
+std::optional<PeerState> master_of(const Replication& replication) {
+  for (PeerState& peer : replication.peers()) {
+    if (peer.is_master()) {
+      return std::move(peer);
+    }
+  }
+  return std::nullopt;
+}
+
+Error promotion_refused(std::string_view why) {
+  return {Errc::kConflict, fmt::format("not promoted: {}; --force promotes all the same", why)};
+}
+
+}  // namespace
+
+Result<> Failover::start() {
+  TENON_TRY(stored_, load_role(d_.config.store_root, d_.config.id));
+  TENON_TRY(save());
+  if (stored_.id != d_.config.id) {
+    log_info("broker",
+             "config/role.json keeps a change of role, which wins over the configured id id={} "
+             "configured_id={}",
+             stored_.id,
+             d_.config.id);
+  }
+  node_.registrar().on_master([this](const MasterInfo& master) {
+    {
+      const std::scoped_lock lock(mutex_);
+      if (!told_master_ || !told_master_->rejected) {
+        told_master_ = master;
+      }
+    }
+    node_.wake();
+  });
+  if (stored_.id != 0) {
+    metadata_.offsets_are_as_of(0);  // until its master tells, it may have missed any deletion
+    return become_slave(stored_.id, {});
+  }
+  // Whether somebody has taken over is asked before the first write is taken.
+  if (const auto successor = find_successor({})) {
+    return step_down_for(*successor);
+  }
+  TENON_TRY(restore_tables());
+  node_.set_current({.master = true, .epoch = stored_.epoch, .slave_id = stored_.slave_id});
+  announce();
+  std::optional<MasterInfo> told;
+  {
+    const std::scoped_lock lock(mutex_);
+    told.swap(told_master_);
+  }
+  return told && told->rejected ? step_down_for(*told) : become_master();
+}
+
+/// Slaves copy the master's tables, so a master must not start with less than they have.
+Result<> Failover::restore_tables() {
+  if (stored_.replicas.empty()) {
+    return ok();
+  }
+  for (const auto& replica : stored_.replicas) {
+    const std::string& address = replica.first;
+    const auto body_of = [&](std::int32_t code) -> Result<std::string> {
+      proto::Command request;
+      request.code = code;
+      TENON_TRY(auto response,
+                node_.rpc().call_blocking(address, std::move(request), kTablesTimeout));
+      if (response.code != proto::ResponseCode::kSuccess) {
+        return Error{Errc::kNotReady, response.remark};
+      }
+      return std::move(response.body);
+    };
+    const auto role = ask_role(node_.rpc(), address);
+    if (role && role->name == d_.config.name && metadata_.restore_files(body_of).has_value()) {
+      return ok();
+    }
+  }
+  if (!metadata_.used_backup()) {
+    return ok();  // a file that is missing may never have been written
+  }
+  return Error{
+      Errc::kCorrupt,
+      "config/topics.json or config/subscriptionGroup.json is damaged, its backup may lack "
+      "the last changes, and no slave responds that has them; start a slave first, or copy "
+      "the .bak file over the damaged one to go on without them"};
+}
+
+Result<> Failover::become_master() {
+  node_.follower().follow({});
+  const RoleChange role{.master = true, .epoch = stored_.epoch, .slave_id = stored_.slave_id};
+  TENON_TRY(node_.replication().set_role(role));
+  if (stored_.id != 0) {
+    TENON_TRY(d_.log.catch_up(d_.log.tenure()));
+    TENON_TRY(metadata_.apply_late_deletions(true));
+    TENON_TRY(metadata_.recover_topics(
+        std::max(node_.follower().state().synced_phys, d_.log.log_bounds().min_phys)));
+    TENON_TRY(d_.log.flush());
+    stored_.id = 0;
+    TENON_TRY(save());
+  }
+  node_.set_current(role);
+  TENON_TRY(node_.open_as_master(d_.log.tenure(), role.epoch));
+  log_info("broker",
+           "role changed role=master epoch={} log_end={}",
+           role.epoch,
+           d_.log.log_bounds().end);
+  announce();
+  return ok();
+}
+
+Result<> Failover::become_slave(std::int64_t id, const MasterInfo& master) {
+  node_.replication().close_gate(stored_.epoch, TENON_NOT_LEADER);
+  const RoleChange role{.epoch = stored_.epoch,
+                        .slave_id = id,
+                        .master_address = master.address,
+                        .ha_address = master.ha_address};
+  node_.set_current(role);
+  node_.close_as_master();
+  stored_.id = id;
+  stored_.slave_id = id;
+  auto saved = save();
+  TENON_TRY(node_.replication().set_role(role));
+  log_info("broker", "role changed role=slave id={} epoch={}", id, role.epoch);
+  announce();
+  return saved;
+}
+
+std::int64_t Failover::free_slave_id() const {
+  if (stored_.slave_id != 0 && std::ranges::none_of(stored_.replicas, [this](const auto& r) {
+        return r.second == stored_.slave_id;
+      })) {
+    return stored_.slave_id;
+  }
+  // A Java slave does not tell its id.
+  auto highest = static_cast<std::int64_t>(node_.replication().peers().size());
+  for (const auto& replica : stored_.replicas) {
+    highest = std::max(highest, replica.second);
+  }
+  return highest + 1;
+}
+
+Result<> Failover::step_down_for(const MasterInfo& successor) {
+  log_warn(
+      "broker",
+      "another broker was promoted, this one goes on as its slave epoch={} own_epoch={} master={}",
+      successor.epoch,
+      stored_.epoch,
+      successor.address.empty() ? "unknown" : successor.address);
+  metadata_.accounts().distrust();
+  stored_.epoch = std::max(stored_.epoch, successor.epoch);
+  told_epoch_ = stored_.epoch;
+  return become_slave(successor.free_id > 0 ? successor.free_id : free_slave_id(), successor);
+}
+
+/// Asks the slaves that we once had and that have not polled for so long.
+std::optional<MasterInfo> Failover::find_successor(std::chrono::milliseconds silent_for) {
+  for (const auto& replica : stored_.replicas) {
+    const std::string& address = replica.first;
+    {
+      const std::scoped_lock lock(mutex_);
+      const auto poll = polls_.find(address);
+      if (node_.stopping() ||
+          (poll != polls_.end() && Steady::now() - poll->second.at < silent_for)) {
+        continue;
+      }
+    }
+    const auto role = ask_role(node_.rpc(), address);
+    if (role && role->name == d_.config.name && role->epoch > stored_.epoch) {
+      return role->master ? MasterInfo{address, role->ha_address, role->epoch, true, role->slave_id}
+                          : MasterInfo{.epoch = role->epoch, .rejected = true};
+    }
+  }
+  return std::nullopt;
+}
+
+Result<> Failover::save() {
+  TENON_TRY(save_role(d_.config.store_root, stored_));
+  saved_ = stored_;
+  return ok();
+}
+
+void Failover::add_polled(StoredRole& role) const {
+  for (const auto& [address, poll] : polls_) {
+    // A slave that has moved keeps its id.
+    std::erase_if(role.replicas, [&, id = poll.id](const auto& r) {
+      return r.second == id && !polls_.contains(r.first);
+    });
+    role.replicas[address] = poll.id;
+  }
+}
+
+void Failover::write_slaves(proto::JsonWriter& out) const {
+  const std::scoped_lock lock(mutex_);
+  for (const auto& [address, poll] : polls_) {
+    const std::int64_t silent_ms = (Steady::now() - poll.at) / std::chrono::milliseconds(1);
+    out.begin_object().member("id", poll.id).member("address", address);
+    out.member("last_seen_ms", d_.clock.wall_ms() - silent_ms).end_object();
+  }
+}
+
+void Failover::step() {
+  const auto sequence = node_.begin_sequence();
+  std::optional<MasterInfo> told;
+  StoredRole next = stored_;
+  {
+    const std::scoped_lock lock(mutex_);
+    told.swap(told_master_);
+    later_epoch_ = std::max(later_epoch_, told ? told->epoch : 0);
+    if (later_epoch_ > stored_.epoch && !(told && told->rejected) && stored_.id == 0) {
+      told = MasterInfo{.epoch = later_epoch_, .rejected = true};
+    }
+    add_polled(next);
+  }
+  const bool watch = Steady::now() >= next_watch_;
+  if (watch) {
+    next_watch_ = Steady::now() + kWatchPeriod;
+  }
+  Result<> done = ok();
+  if (stored_.id == 0) {
+    if (!(told && told->rejected && told->epoch > stored_.epoch)) {
+      told = watch ? find_successor(kSilentSlave) : std::nullopt;
+    }
+    if (told) {
+      done = step_down_for(*told);
+      next = stored_;
+    }
+  } else {
+    RoleChange role = node_.current();
+    const auto master = master_of(node_.replication());
+    const bool streams = master && master->streams();
+    if (streams && node_.follower().state().synced_ms != 0) {
+      told_epoch_ = node_.follower().state().master_epoch;
+      next.epoch = std::max(next.epoch, told_epoch_);
+    }
+    role.epoch = next.epoch;
+    if (told && !told->address.empty() && told->address != node_.address()) {
+      role.master_address = told->address;
+      role.ha_address = told->ha_address;
+    }
+    if (role != node_.current()) {
+      if (role.master_address != node_.current().master_address) {
+        node_.follower().follow({});  // before a byte of the other master arrives
+      }
+      node_.set_current(role);
+      done = node_.replication().set_role(role);
+    }
+    // Positions in the master's metadata mean nothing for a log that has diverged from its log.
+    node_.follower().follow(
+        streams ? Follower::Target{role.master_address, node_.address(), role.slave_id, role.epoch}
+                : Follower::Target{});
+    announce();
+    if (watch && (!streams || role.master_address.empty())) {
+      node_.registrar().trigger();  // the response names the master
+    }
+  }
+  if (done.has_value() && (next != stored_ || (watch && next != saved_))) {
+    stored_ = std::move(next);
+    done = save();
+  }
+  if (done.has_error()) {
+    log_error(
+        "broker", "the role could not be changed or saved reason=\"{}\"", done.error().detail);
+  }
+}
+
+Result<std::uint64_t> Failover::replica_polled(const std::string& address,
+                                               std::int64_t id,
+                                               std::uint64_t epoch) {
+  const RoleChange role = node_.current();
+  std::unique_lock lock(mutex_);
+  if (!node_.replicated() || node_.elects() || !role.master || epoch > role.epoch) {
+    later_epoch_ = std::max(later_epoch_, epoch);
+    return Error{Errc::kNotLeader, "this broker is not the master of slaves that poll"};
+  }
+  if (polls_.size() >= kKnownReplicasMax && !polls_.contains(address)) {
+    polls_.erase(
+        std::ranges::min_element(polls_, {}, [](const auto& poll) { return poll.second.at; }));
+  }
+  Poll& last = polls_[address];
+  last = {id, Steady::now(), last.stored && last.id == id};
+  if (last.stored) {
+    return role.epoch;
+  }
+  lock.unlock();
+  const auto sequence = node_.begin_sequence();
+  if (stored_.id != 0) {
+    return Error{Errc::kNotLeader, "this broker has become a slave"};
+  }
+  lock.lock();
+  add_polled(stored_);
+  lock.unlock();
+  if (stored_ != saved_) {
+    TENON_TRY(save());
+  }
+  lock.lock();
+  if (const auto it = polls_.find(address); it != polls_.end()) {
+    it->second.stored = true;
+  }
+  return role.epoch;
+}
+
+Result<> Failover::need_assigned() const {
+  if (!node_.replicated()) {
+    return Error{Errc::kUnsupported,
+                 "this broker does not replicate: its configuration has no [replication]"};
+  }
+  if (node_.elects()) {
+    return Error{Errc::kUnsupported,
+                 "plug-in " + node_.replication().id() +
+                     " elects the master by itself; `tenon raft transfer` moves it"};
+  }
+  if (node_.stopping() || !node_.started()) {
+    return Error{Errc::kNotReady, "the broker is starting or stopping"};
+  }
+  return ok();
+}
+
+Result<> Failover::fence(const MasterInfo& successor) {
+  const auto sequence = node_.begin_sequence();
+  TENON_TRY(need_assigned());
+  return stored_.id == 0 && successor.epoch > stored_.epoch ? step_down_for(successor) : ok();
+}
+
+/// @param epoch  raised to the latest that is known
+Result<> Failover::check_promotion(std::uint64_t& epoch, bool force) {
+  const std::string address = node_.master_address();
+  const auto old = address.empty() ? std::nullopt : ask_role(node_.rpc(), address);
+  epoch = std::max({epoch, node_.follower().state().master_epoch, old ? old->epoch : 0});
+  if (force) {
+    return ok();
+  }
+  if (old && old->master) {
+    return promotion_refused(
+        fmt::format("the master {} is running; demote or stop it first", address));
+  }
+  if (old && !old->follows.empty()) {
+    return promotion_refused(fmt::format("the group has a master at {}", old->follows));
+  }
+  const auto master = master_of(node_.replication());
+  const std::uint64_t end = d_.log.log_bounds().end;
+  if (master && master->state == TENON_PEER_DIVERGED) {
+    return promotion_refused("this log has diverged from the master's");
+  }
+  if (!old && (!master || master->last_seen_ms == 0)) {
+    return promotion_refused(
+        "this broker has not reached its master since it started, so it cannot tell what it lacks");
+  }
+  if (const std::uint64_t lag =
+          old ? old->log_end - std::min(end, old->log_end) : master->lag_bytes;
+      lag > 0) {
+    return promotion_refused(
+        fmt::format("this log lacks {} bytes of the master's, whose messages would be lost", lag));
+  }
+  node_.follower().settle();
+  if (node_.follower().state().synced_ms == 0) {
+    return promotion_refused(
+        "the master's topics, groups and offsets have not arrived since this broker started");
+  }
+  if (metadata_.accounts().outdated()) {
+    return promotion_refused(
+        "the master's accounts have not arrived, so revoked ones might return");
+  }
+  if (node_.follower().state().seeds_missing) {
+    return promotion_refused("the offsets of the master's empty queues have not arrived yet");
+  }
+  return ok();
+}
+
+Result<> Failover::promote(bool force) {
+  const auto sequence = node_.begin_sequence();
+  TENON_TRY(need_assigned());
+  if (stored_.id == 0) {
+    return ok();
+  }
+  const RoleChange before = node_.current();
+  std::uint64_t epoch = stored_.epoch;
+  {
+    const std::scoped_lock lock(mutex_);
+    epoch = std::max(epoch, later_epoch_);
+  }
+  TENON_TRY(check_promotion(epoch, force));
+  stored_.epoch = epoch + 1;
+  stored_.replicas.clear();
+  if (force && !before.master_address.empty()) {  // a Tenon master that lives stops before we begin
+    proto::Command request;
+    request.code = proto::RequestCode::kFenceMaster;
+    request.set("brokerName", d_.config.name)
+        .set("epoch", static_cast<std::int64_t>(stored_.epoch));
+    request.set("freeId", before.slave_id);
+    (void)node_.rpc()
+        .call_blocking(before.master_address, std::move(request), kRoleStatusTimeout)
+        .has_value();
+  }
+  {
+    const std::scoped_lock lock(mutex_);
+    polls_.clear();
+    told_master_.reset();
+  }
+  auto promoted = become_master();
+  if (promoted.has_error()) {
+    stored_.epoch = epoch;
+    TENON_TRY(become_slave(before.slave_id, {before.master_address, before.ha_address}));
+  }
+  return promoted;
+}
+
+/// With no more appends. @return whether a slave has the whole log
+bool Failover::drain() {
+  const auto has_all = [end = d_.log.log_bounds().end](const PeerState& p) {
+    return p.streams() && p.acked >= end;
+  };
+  const Steady::time_point deadline = Steady::now() + kDrainTimeout;
+  while (std::ranges::none_of(node_.replication().peers(), has_all)) {
+    if (Steady::now() > deadline) {
+      return false;
+    }
+    std::this_thread::sleep_for(kDrainPoll);
+  }
+  await_polls();
+  return true;
+}
+
+/// The second poll from now shows that a Tenon slave has got the last tables, offsets and positions.
+void Failover::await_polls() {
+  for (int round = 0; round < 2; ++round) {
+    const Steady::time_point since = Steady::now();
+    const auto waits = [&] {
+      const std::scoped_lock lock(mutex_);
+      return std::ranges::any_of(polls_, [&](const auto& p) {
+        return p.second.at < since && since - p.second.at < kSilentSlave;
+      });
+    };
+    for (; waits() && Steady::now() < since + kSilentSlave;
+         std::this_thread::sleep_for(kDrainPoll)) {
+      metadata_.wake_watchers();
+    }
+  }
+}
+
+Result<> Failover::demote(std::int64_t id, bool force) {
+  const auto sequence = node_.begin_sequence();
+  TENON_TRY(need_assigned());
+  if (stored_.id != 0) {
+    return ok();
+  }
+  const bool followed = std::ranges::any_of(node_.replication().peers(), &PeerState::streams);
+  if (!followed && !force) {
+    return Error{
+        Errc::kConflict,
+        "not demoted: no slave is connected that could take over; --force demotes all the same"};
+  }
+  const Tenure tenure = d_.log.tenure();
+  if (!d_.log.open_gate(Gate::kBroker, tenure)) {
+    return Error{Errc::kClosed, "not demoted: the store has failed, and the broker stops"};
+  }
+  node_.stop_serving();
+  if (followed && !drain() && !force) {
+    TENON_TRY(node_.open_as_master(tenure, stored_.epoch));
+    return Error{
+        Errc::kTimeout,
+        fmt::format(
+            "not demoted: no slave had the whole log within {} ms; --force demotes all the same",
+            kDrainTimeout.count())};
+  }
+  told_epoch_ = 0;  // whoever comes next may be a Java broker, which has no epoch
+  return become_slave(id > 0 ? id : free_slave_id(), {});
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,180 @@
+#include "roles/group_guard.h"
+
+#include "feature/features.h"
+#include "tables/groups.h"
+#include "tables/topics.h"
+
+#include "tenon/base/log.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <set>
+#include <sstream>
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::size_t kGuardPollsMax = 64;
+constexpr std::chrono::seconds kPollRemembered{30};
+/// A slave of release 1.0.1 speaks only in its polls, which may begin later than its stream.
+constexpr std::chrono::seconds kMuteAfter{10};
+
+}  // namespace
+
+Result<> GroupGuard::note_poll(const std::string& address,
+                               const std::string& ip,
+                               std::optional<bool> access_control,
+                               std::string_view capabilities) {
+  review_needs();
+  const std::scoped_lock lock(mutex_);
+  if (polls_.size() < kGuardPollsMax || polls_.contains(address)) {
+    polls_[address] = {ip, access_control, Steady::now(), std::string(capabilities)};
+  }
+  if (node_.deps().config.peer.require_access_control && access_control != true) {
+    return Error{Errc::kDenied, "the slave has no access control, and the master requires it"};
+  }
+  // Every release refuses to promote a slave that has not got the tables.
+  const std::string lack = lack_of("the slave " + address, capabilities);
+  return lack.empty() ? Result<>(ok()) : Error{Errc::kDenied, lack + "; upgrade it"};
+}
+
+const std::string& GroupGuard::own_capabilities() const {
+  return node_.deps().services.capabilities().text();
+}
+
+void GroupGuard::review_needs() {
+  const MetadataDeps& d = node_.deps();
+  const std::scoped_lock lock(mutex_);
+  const auto generation = d.topics.published().generation() + d.groups.published().generation();
+  if (std::exchange(reviewed_, generation) == generation) {
+    return;
+  }
+  needs_.clear();
+  d.topics.published().get()->for_each(
+      [&](const TopicPtr& one) { d.topics.attribute_rules().add_needs(one->config(), needs_); });
+  d.groups.published().get()->for_each(
+      [&](const GroupPtr& one) { d.groups.attribute_rules().add_needs(*one, needs_); });
+  if (node_.elects()) {
+    proto::KvTable all;
+    std::istringstream names(own_capabilities());
+    for (std::string name; names >> name;) {
+      all[name] = needs_.contains(name) ? "needed" : "";
+    }
+    (void)node_.replication().command(kCapabilitiesVerb, all).has_value();  // it may not know it
+  }
+}
+
+std::string GroupGuard::lack_of(const std::string& who, std::string_view capabilities) const {
+  std::set<std::string> names = needs_;
+  std::erase_if(names, [&](const std::string& name) { return has_word(capabilities, name); });
+  return names.empty() ? "" : fmt::format("{} does not support {}", who, fmt::join(names, ", "));
+}
+
+std::string GroupGuard::lacking_nodes() const {
+  const auto of_master = node_.following().value_or(Follower::State{}).master_capabilities;
+  const RoleChange role = node_.current();
+  const std::scoped_lock lock(mutex_);
+  if (!role.master) {
+    return of_master ? lack_of("the master " + role.master_address, *of_master) : "";
+  }
+  std::set<std::string> all;
+  for (const auto& [address, poll] : polls_) {
+    all.insert(lack_of("the slave " + address, poll.capabilities));
+  }
+  for (const auto& [ip, since] : mute_) {
+    all.insert(Steady::now() - since > kMuteAfter ? lack_of("the slave at " + ip, "") : "");
+  }
+  all.erase("");
+  return fmt::format("{}", fmt::join(all, "; "));
+}
+
+void GroupGuard::note_mute_slaves(const std::vector<PeerState>& peers) {
+  const auto now = Steady::now();
+  const std::scoped_lock lock(mutex_);
+  std::erase_if(polls_, [now](const auto& poll) { return now - poll.second.at > kPollRemembered; });
+  std::map<std::string, Steady::time_point> mute;
+  for (const PeerState& peer : peers) {
+    const auto from_there = [&peer](const auto& poll) { return poll.second.ip == peer.id; };
+    if (peer.streams() && !peer.is_master() && (peer.flags & TENON_PEER_ACCESS_CONTROL) == 0 &&
+        std::ranges::none_of(polls_, from_there)) {
+      const auto known = mute_.find(peer.id);
+      mute[peer.id] = known != mute_.end() ? known->second : now;
+    }
+  }
+  mute_ = std::move(mute);
+}
+
+std::vector<std::string> GroupGuard::open_nodes() const {
+  if (!node_.started()) {
+    return {};
+  }
+  std::vector<std::string> open;
+  std::set<std::string> named_ips;
+  bool others_have_it = false;
+  if (node_.current().master) {
+    const std::scoped_lock lock(mutex_);
+    for (const auto& [address, poll] : polls_) {
+      others_have_it = others_have_it || poll.access_control == true;
+      if (poll.access_control == false) {
+        open.push_back(address);
+        named_ips.insert(poll.ip);
+      }
+    }
+    for (const auto& [ip, since] : mute_) {
+      if (Steady::now() - since > kMuteAfter) {
+        open.push_back(ip + " (takes the log, but not the accounts)");
+      }
+    }
+  }
+  for (const PeerState& peer : node_.replication().peers()) {
+    others_have_it = others_have_it || (peer.flags & TENON_PEER_ACCESS_CONTROL) != 0;
+    if ((peer.flags & TENON_PEER_NO_ACCESS_CONTROL) != 0 && !named_ips.contains(peer.id)) {
+      open.push_back(node_.elects()     ? "node " + peer.id
+                     : peer.is_master() ? peer.address
+                                        : peer.id);
+    }
+  }
+  if (node_.replication().has_access_control()) {
+    return open;
+  }
+  return others_have_it ? std::vector<std::string>{"this broker"} : std::vector<std::string>{};
+}
+
+void GroupGuard::step() {
+  if (!node_.elects()) {
+    note_mute_slaves(node_.replication().peers());
+  }
+  review_needs();
+  if (const auto now = lacking_nodes(); std::exchange(logged_lacks_, now) != now && !now.empty()) {
+    log_warn("broker", "a node must not be the master until it is upgraded reason=\"{}\"", now);
+  }
+  std::vector<std::string> open = open_nodes();
+  if (open == logged_) {
+    return;
+  }
+  if (open.empty()) {
+    log_info("broker", "no node of the group is known to lack access control any more");
+  } else {
+    log_warn("broker",
+             "open node: the group has access control, but a node without it gives its messages to "
+             "anybody; add the interceptor there (docs/security.md) door=node nodes=\"{}\"",
+             fmt::join(open, ", "));
+  }
+  logged_ = std::move(open);
+}
+
+Result<> GroupGuard::check_covered() const {
+  const std::vector<std::string> open = open_nodes();
+  if (open.empty()) {
+    return ok();
+  }
+  return Error{Errc::kDenied,
+               fmt::format("the change is in force, but not on {}: a node without access control "
+                           "gives its messages to anybody; add the interceptor there",
+                           fmt::join(open, ", "))};
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,70 @@
+// A group's messages are on all of its nodes, so one node without access control opens them all.
+// This finds such nodes, from either side, as long as another node of the group has it.
+// It also finds the nodes that would ignore a guarded attribute that is in force.
+#pragma once
+
+#include "roles/mastership.h"
+
+#include <chrono>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace tenon::broker {
+
+/// Thread: any.
+class GroupGuard {
+ public:
+  /// Tells an electing plug-in this node's capabilities, and which of them a master needs.
+  static constexpr std::string_view kCapabilitiesVerb = "capabilities";
+
+  explicit GroupGuard(Mastership& node)
+      : node_(node) {}
+
+  /// A slave has polled this master from `ip`. @param access_control  its own, if that is known
+  /// @return kDenied if it may have no data
+  Result<> note_poll(const std::string& address,
+                     const std::string& ip,
+                     std::optional<bool> access_control,
+                     std::string_view capabilities);
+  const std::string& own_capabilities() const;  ///< of this node
+  /// Looks at the tables, if they have changed. First before the replication is activated.
+  void review_needs();
+  /// Names the other nodes that lack a needed capability; an electing plug-in does that itself.
+  std::string lacking_nodes() const;
+  /// Logs changes of open_nodes() and lacking_nodes(). At each step of the role.
+  void step();
+  /// As an operator knows them; this broker may be one of them.
+  std::vector<std::string> open_nodes() const;
+  /// @return kDenied if a change of accounts is without effect on some node
+  Result<> check_covered() const;
+
+ private:
+  using Steady = std::chrono::steady_clock;
+  struct Poll {
+    std::string ip{};
+    std::optional<bool> access_control{};
+    Steady::time_point at{};
+    std::string capabilities{};
+  };
+
+  /// With mutex_. @return empty if it has all that are needed
+  std::string lack_of(const std::string& who, std::string_view capabilities) const;
+  void note_mute_slaves(const std::vector<PeerState>& peers);
+
+  Mastership& node_;
+  mutable std::mutex mutex_;
+  std::map<std::string, Poll> polls_{};  ///< by the slave's address
+  /// By IP address, since when: slaves that take the log and say nothing, as those of RocketMQ do.
+  std::map<std::string, Steady::time_point> mute_{};
+  std::vector<std::string> logged_{};  ///< of step()
+  std::string logged_lacks_{};
+  std::set<std::string> needs_{};
+  std::optional<std::uint64_t> reviewed_{};  ///< the generation of the tables
+};
+
+}  // namespace tenon::broker

@@ -1,0 +1,164 @@
+#include "roles/group_survey.h"
+
+#include "role/routed_members.h"
+
+#include "tenon/host/thread_tag.h"
+#include "tenon/proto/bodies.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <sstream>
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::chrono::milliseconds kSurveyTimeout{5'000};
+/// An operator's request waits for it.
+constexpr std::chrono::milliseconds kCapabilityTimeout{1'000};
+
+/// From its start and "[ 0 days, 1 hours, 2 minutes, 3 seconds ]".
+std::optional<double> wall_ms_in(proto::KvTable& table) {
+  std::istringstream in(table["bootTimestamp"] + " " + table["runtime"]);
+  double sum_ms = 0;
+  for (const double unit_ms : {1, 86'400'000, 3'600'000, 60'000, 1'000}) {
+    double count = 0;
+    std::string word;
+    in >> count >> word;
+    sum_ms += count * unit_ms;
+  }
+  return in && sum_ms >= 0 ? std::optional(sum_ms) : std::nullopt;
+}
+
+Result<proto::KvTable> runtime_table_of(PeerClient& rpc,
+                                        const std::string& address,
+                                        std::chrono::milliseconds timeout) {
+  proto::Command request;
+  request.code = proto::RequestCode::kGetBrokerRuntimeInfo;
+  TENON_TRY(const auto response, rpc.call_blocking(address, std::move(request), timeout));
+  if (response.code != proto::ResponseCode::kSuccess) {
+    return Error{Errc::kDenied, fmt::format("code {}, {:.200}", response.code, response.remark)};
+  }
+  return proto::decode_kv_table(response.body);
+}
+
+Result<GroupSurvey::Member> survey_member(PeerClient& rpc, const std::string& address) {
+  TENON_TRY(auto table, runtime_table_of(rpc, address, kSurveyTimeout));
+  const auto read = [&](const char* key, auto& value) {
+    return !(std::istringstream(table[key]) >> value).fail();
+  };
+  GroupSurvey::Member member{.address = address, .wall_ms = wall_ms_in(table)};
+  double queues_ratio = 0;
+  if (!read("commitLogMinOffset", member.log_min) || !read("commitLogMaxOffset", member.log_end) ||
+      !read("commitLogDiskRatio", member.disk_ratio) ||
+      !read("consumeQueueDiskRatio", queues_ratio)) {
+    return Error{Errc::kInvalid, "its runtime table lacks the bounds of its log or its disk use"};
+  }
+  member.disk_ratio = std::max(member.disk_ratio, queues_ratio);
+  return member;
+}
+
+/// A master's replicas as an operator knows them, each with its address; empty if it is in no route.
+using NamedReplicas = std::map<std::string, std::string>;
+
+NamedReplicas elected_replicas(const Mastership& node) {
+  const auto routed = routed_member_ids(node.deps().config, node.rpc(), kCapabilityTimeout);
+  NamedReplicas all;
+  for (const PeerState& peer : node.replication().peers()) {
+    const auto it = std::ranges::find_if(
+        routed, [&peer](const auto& one) { return std::to_string(one.second) == peer.id; });
+    all[fmt::format("node {} ({})", peer.id, peer.address)] = it == routed.end() ? "" : it->first;
+  }
+  return all;
+}
+
+Result<NamedReplicas> assigned_replicas(const Mastership& node) {
+  const BrokerConfig& config = node.deps().config;
+  TENON_TRY(StoredRole role, load_role(config.store_root, config.id));
+  role.replicas.merge(routed_member_ids(config, node.rpc(), kCapabilityTimeout));
+  role.replicas.erase(node.address());
+  NamedReplicas all;
+  for (const auto& [address, id] : role.replicas) {
+    all["the slave " + address] = address;
+  }
+  if (const auto peers = node.replication().peers();
+      std::ranges::count_if(peers, &PeerState::streams) > std::ssize(all)) {
+    all.emplace("a slave that takes the log (see tenon broker status)", "");
+  } else if (all.empty() && role.slave_id != 0) {
+    all.emplace("the former master", "");
+  }
+  return all;
+}
+
+/// @param said  the last answer of each replica
+Result<> survey_capability(const Mastership& node,
+                           std::string_view name,
+                           std::map<std::string, std::string>& said) {
+  const Tenure tenure = node.deps().log.tenure();
+  const Error not_master{Errc::kNotLeader, "this broker is not the master"};
+  if (!node.started() || !node.current().master || node.deps().log.is_replica()) {
+    return not_master;
+  }
+  TENON_TRY(const auto replicas, node.elects() ? elected_replicas(node) : assigned_replicas(node));
+  for (const auto& [who, address] : replicas) {
+    auto table = address.empty() ? Error{Errc::kNotFound, "no name server lists it"}
+                                 : runtime_table_of(node.rpc(), address, kCapabilityTimeout);
+    if (table) {
+      said[who] = table.value()[Capabilities::kRuntimeKey];
+    }
+    if (has_word(said[who], name)) {
+      continue;
+    }
+    return table ? Error{Errc::kUnsupported,
+                         fmt::format(
+                             "{} does not support {}; upgrade it, and give it the same plug-ins",
+                             who,
+                             name)}
+                 : Error{Errc::kNotReady,
+                         fmt::format("{} is not known to support {} ({}); start it, or remove it "
+                                     "(docs/plugins/attributes.md)",
+                                     who,
+                                     name,
+                                     table.error().detail)};
+  }
+  // A deposed leader lists only its successor, and must not change its tables.
+  return tenure == node.deps().log.tenure() ? Result<>(ok()) : not_master;
+}
+
+}  // namespace
+
+Capabilities::Survey capability_surveyor(const Mastership& node) {
+  return [&node, said = std::map<std::string, std::string>()](std::string_view name) mutable {
+    return survey_capability(node, name, said);
+  };
+}
+
+std::function<GroupSurvey()> group_surveyor(const BrokerConfig& config,
+                                            PeerClient& rpc,
+                                            const Role& role,
+                                            const std::string& self) {
+  return [&config, &rpc, &role, self, known = std::set<std::string>()]() mutable {
+    const host::ThreadTag worker(TENON_AT_WORKER);
+    if (auto routed = routed_members(config, rpc, kSurveyTimeout); !routed.empty()) {
+      known = std::move(routed);
+    }
+    proto::KvTable own = role.status().runtime_keys();
+    known.insert(role.master_address());
+    known.erase("");
+    known.erase(self);
+    GroupSurvey survey{.silence = known.empty() ? "no other broker of the group is known" : "",
+                       .alone = own["brokerRole"] != "SLAVE" && own["haConnectionCount"] == "0"};
+    for (const std::string& address : known) {
+      if (auto member = survey_member(rpc, address)) {
+        survey.members.push_back(std::move(member).value());
+      } else {
+        survey.silence = fmt::format("{} does not say: {}", address, member.error().detail);
+      }
+    }
+    return survey;
+  };
+}
+
+}  // namespace tenon::broker

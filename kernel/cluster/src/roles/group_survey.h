@@ -1,0 +1,25 @@
+// Asks the other brokers of the group what retention and features must know of them. It is all in the
+// runtime table, which every release and RocketMQ serve.
+#pragma once
+
+#include "feature/capabilities.h"
+#include "log/retention.h"
+#include "role/peer_client.h"
+#include "roles/role.h"
+
+#include <functional>
+#include <string>
+
+namespace tenon::broker {
+
+/// For Retention::consult(): asks the master and the brokers in the routes.
+/// @param self  this broker's address in routes
+std::function<GroupSurvey()> group_surveyor(const BrokerConfig& config,
+                                            PeerClient& rpc,
+                                            const Role& role,
+                                            const std::string& self);
+
+/// For Capabilities::consult().
+Capabilities::Survey capability_surveyor(const Mastership& node);
+
+}  // namespace tenon::broker

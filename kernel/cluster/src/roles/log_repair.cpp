@@ -1,0 +1,126 @@
+#include "roles/log_repair.h"
+
+#include "role/routed_members.h"
+
+#include "tenon/base/log.h"
+#include "tenon/host/thread_tag.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include <pthread.h>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::chrono::milliseconds kRepairPoll{250};
+constexpr std::chrono::milliseconds kRepairRetryMax{8'000};
+constexpr std::chrono::milliseconds kRepairCallTimeout{10'000};
+
+}  // namespace
+
+LogRepair::LogRepair(const BrokerConfig& config,
+                     Log& log,
+                     PeerClient& rpc,
+                     std::string self,
+                     std::function<std::string()> master)
+    : config_(config),
+      log_(log),
+      rpc_(rpc),
+      self_(std::move(self)),
+      master_(std::move(master)),
+      thread_([this] { run(); }) {}
+
+LogRepair::~LogRepair() {
+  {
+    const std::scoped_lock lock(mutex_);
+    stopping_ = true;
+  }
+  stop_.notify_one();
+  thread_.join();
+}
+
+void LogRepair::run() {
+  ::pthread_setname_np(::pthread_self(), "log-repair");
+  const host::ThreadTag worker(TENON_AT_WORKER);
+  std::chrono::milliseconds pause = kRepairPoll;
+  std::unique_lock lock(mutex_);
+  while (!stop_.wait_for(lock, pause, [this] { return stopping_; })) {
+    lock.unlock();
+    const std::vector<tenon_extent> damage = log_.damage();
+    pause = damage.empty() || round(damage) ? kRepairPoll : std::min(2 * pause, kRepairRetryMax);
+    lock.lock();
+  }
+}
+
+bool LogRepair::round(const std::vector<tenon_extent>& damage) {
+  std::set<std::string> asked = peers();
+  std::string problem = asked.empty() ? "no other broker of the group is known" : "";
+  std::size_t repaired = 0;
+  for (const tenon_extent& range : damage) {
+    std::string reasons;
+    for (auto peer = asked.begin(); peer != asked.end();) {
+      const auto copy = copy_from(*peer, range);
+      const auto done = copy ? log_.repair(range.phys, copy.value()) : copy.error();
+      if (done) {
+        log_warn("broker",
+                 "a damaged range of the log is repaired phys={} bytes={} from={}",
+                 range.phys,
+                 range.bytes,
+                 *peer);
+        ++repaired;
+        reasons.clear();
+        break;
+      }
+      reasons += fmt::format("{}{}: {}", reasons.empty() ? "" : "; ", *peer, done.error().detail);
+      // One that does not respond is not waited for again for each range.
+      peer = copy || copy.error().code == Errc::kDenied ? std::next(peer) : asked.erase(peer);
+    }
+    problem = problem.empty() ? reasons : problem;
+  }
+  if (std::exchange(told_, problem) != problem && !problem.empty()) {
+    log_error("broker",
+              "no sound copy of a damaged range of the log is found, trying again ranges={} "
+              "reason=\"{}\"",
+              damage.size() - repaired,
+              problem);
+  }
+  return repaired > 0;
+}
+
+std::set<std::string> LogRepair::peers() {
+  std::set<std::string> routed = routed_members(config_, rpc_, kRepairCallTimeout);
+  if (!routed.empty()) {
+    routed_ = std::move(routed);
+  }
+  std::set<std::string> all = routed_;
+  all.insert(master_());
+  all.erase("");
+  all.erase(self_);
+  return all;
+}
+
+/// @return kDenied if the peer responds without the bytes
+Result<std::string> LogRepair::copy_from(const std::string& peer, const tenon_extent& range) {
+  std::string copy;
+  while (copy.size() < range.bytes) {
+    const auto wanted = std::min<std::size_t>(range.bytes - copy.size(), kLogRangeMaxBytes);
+    proto::Command request;
+    request.code = proto::RequestCode::kReadLogRange;
+    request.set("brokerName", config_.name)
+        .set("offset", static_cast<std::int64_t>(range.phys + copy.size()))
+        .set("bytes", static_cast<std::int64_t>(wanted));
+    TENON_TRY(const auto response,
+              rpc_.call_blocking(peer, std::move(request), kRepairCallTimeout));
+    if (response.code != proto::ResponseCode::kSuccess || response.body.size() != wanted) {
+      return Error{Errc::kDenied, fmt::format("code {}, {:.200}", response.code, response.remark)};
+    }
+    copy += response.body;
+  }
+  return copy;
+}
+
+}  // namespace tenon::broker

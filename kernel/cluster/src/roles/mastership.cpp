@@ -1,0 +1,164 @@
+#include "roles/mastership.h"
+
+#include "feature/features.h"
+
+#include <utility>
+
+namespace tenon::broker {
+
+Result<> Mastership::bind(host::PluginRegistry& registry, const PluginSlot& slot) {
+  if (slot.plugin.empty()) {
+    current_.master = true;
+    return ok();
+  }
+  TENON_TRY(replication_, Replication::open(d_, metadata_, registry, slot, [this] { wake(); }));
+  return ok();
+}
+
+RoleChange Mastership::current() const {
+  const std::scoped_lock lock(mutex_);
+  return current_;
+}
+
+void Mastership::set_current(const RoleChange& role) {
+  const std::scoped_lock lock(mutex_);
+  current_ = role;
+}
+
+std::string Mastership::master_address() const {
+  const std::scoped_lock lock(mutex_);
+  return current_.master ? std::string() : current_.master_address;
+}
+
+void Mastership::announce(std::uint64_t followed_epoch) {
+  const RoleChange role = current();
+  const std::uint64_t epoch = role.master || elects() ? role.epoch : followed_epoch;
+  registrar_->announce({role.master ? 0 : role.slave_id,
+                        epoch,
+                        replicated() ? replication_->port() : std::uint16_t{0},
+                        role.slave_id,
+                        !role.outsider});
+  if (!std::exchange(registering_, true)) {
+    registrar_->start();
+  }
+}
+
+Result<> Mastership::open_as_master(Tenure tenure, std::uint64_t epoch) {
+  const Error overtaken{Errc::kStale, "the role changed again"};
+  TENON_TRY(d_.log.catch_up(tenure));
+  if (metadata_.ordered()) {
+    TENON_TRY(metadata_.begin_term());
+  }
+  TENON_TRY(metadata_.accounts().lead(epoch));
+  d_.log.set_storage_role(TENON_ROLE_MASTER);
+  metadata_.own_offsets();
+  if (!d_.log.open_gate(Gate::kBroker, tenure)) {
+    return overtaken;
+  }
+  serving_ = true;
+  TENON_TRY(d_.services.start());
+  if (metadata_.ordered()) {
+    metadata_.found_state();
+  }
+  return d_.log.open_gate(Gate::kOpen, tenure) ? ok() : Result<>(overtaken);
+}
+
+void Mastership::close_as_master() {
+  stop_serving();
+  if (metadata_.ordered()) {
+    metadata_.end_term();
+  }
+  metadata_.accounts().stop_leading();
+  d_.log.set_storage_role(TENON_ROLE_REPLICA);
+}
+
+void Mastership::wake() {
+  {
+    const std::scoped_lock lock(mutex_);
+    woken_ = true;
+  }
+  wake_.notify_all();
+}
+
+bool Mastership::sleep(std::chrono::milliseconds longest) {
+  std::unique_lock lock(mutex_);
+  wake_.wait_for(lock, longest, [this] { return woken_ || stopping_; });
+  woken_ = false;
+  return !stopping_;
+}
+
+void Mastership::end_steps() {
+  {
+    const std::scoped_lock lock(mutex_);
+    stopping_ = true;
+  }
+  wake_.notify_all();
+}
+
+bool Mastership::stopping() const {
+  const std::scoped_lock lock(mutex_);
+  return stopping_;
+}
+
+bool Mastership::started() const {
+  const std::scoped_lock lock(mutex_);
+  return follower_ != nullptr;
+}
+
+std::optional<Follower::State> Mastership::following() const {
+  const std::scoped_lock lock(mutex_);
+  return follower_ == nullptr ? std::nullopt : std::optional(follower_->state());
+}
+
+Registration Mastership::registration() const {
+  std::unique_lock lock(mutex_);
+  Registrar* const registrar = registrar_;
+  lock.unlock();
+  return registrar == nullptr ? Registration{} : registrar->registration();
+}
+
+Result<> Mastership::open_alone() {
+  d_.log.set_storage_role(TENON_ROLE_MASTER);
+  metadata_.own_offsets();
+  serving_ = true;
+  return d_.services.start();
+}
+
+Result<> Mastership::start(Registrar& registrar, PeerClient& rpc, std::string address) {
+  {
+    const std::scoped_lock lock(mutex_);
+    registrar_ = &registrar;
+  }
+  rpc_ = &rpc;
+  address_ = std::move(address);
+  if (!replicated()) {
+    announce();
+    return ok();
+  }
+  auto follower =
+      std::make_unique<Follower>(d_, metadata_, rpc, replication_->has_access_control());
+  {
+    const std::scoped_lock lock(mutex_);
+    follower_ = std::move(follower);
+  }
+  return replication_->activate(rpc, address_);
+}
+
+void Mastership::stop_serving() {
+  if (std::exchange(serving_, false)) {
+    d_.services.stop();
+  }
+}
+
+void Mastership::stop() {
+  stop_serving();
+  if (replicated()) {
+    replication_->close_gate(0, TENON_CLOSED);
+    replication_->deactivate();
+    std::unique_ptr<Follower> follower;  // joined without the lock
+    const std::scoped_lock lock(mutex_);
+    follower.swap(follower_);
+  }
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,89 @@
+// Whether this broker is its group's master, and the sequences that change that. A demotion closes the
+// gate first and a promotion opens it last. An Election or a Failover decides when.
+#pragma once
+
+#include "role/registrar.h"
+#include "roles/replication.h"
+#include "state/follower.h"
+
+#include <chrono>
+#include <condition_variable>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+
+namespace tenon::broker {
+
+/// Life cycle: bind() → the log recovers → start() → stop(). Thread: any that may block, unless a
+/// function says more.
+class Mastership {
+ public:
+  Mastership(MetadataDeps deps, Metadata& metadata)
+      : d_(deps),
+        metadata_(metadata) {}
+
+  Result<> bind(host::PluginRegistry& registry, const PluginSlot& slot);
+  const MetadataDeps& deps() const noexcept { return d_; }
+  Metadata& metadata() const noexcept { return metadata_; }
+  bool replicated() const noexcept { return replication_ != nullptr; }
+  bool elects() const noexcept {
+    return replicated() && replication_->has(TENON_REPLICATION_ELECTS);
+  }
+  Replication& replication() const noexcept { return *replication_; }
+
+  // Thread: any.
+  RoleChange current() const;
+  std::string master_address() const;  ///< of a replica; empty if unknown
+  bool started() const;                ///< a replicated broker, between start() and stop()
+  std::optional<Follower::State> following() const;  ///< nothing unless started()
+  Registration registration() const;
+
+  // After start().
+  Registrar& registrar() const noexcept { return *registrar_; }
+  PeerClient& rpc() const noexcept { return *rpc_; }
+  Follower& follower() const noexcept { return *follower_; }
+  const std::string& address() const noexcept { return address_; }
+
+  /// Held through a change of role, and for all the functions from here to stop().
+  std::unique_lock<std::mutex> begin_sequence() { return std::unique_lock(sequence_mutex_); }
+  Result<> open_alone();
+  Result<> start(Registrar& registrar, PeerClient& rpc, std::string address);
+  void set_current(const RoleChange& role);
+  /// Tells the name servers. @param followed_epoch  what a slave that nobody elected tells
+  void announce(std::uint64_t followed_epoch = 0);
+  Result<> open_as_master(Tenure tenure, std::uint64_t epoch);
+  bool serving() const noexcept { return serving_; }  ///< the features lead
+  void stop_serving();
+  void close_as_master();  ///< with the gate closed
+  void stop();
+
+  /// The thread that steps the role sleeps here. @return false once it is to end
+  bool sleep(std::chrono::milliseconds longest);
+  void wake();  ///< Thread: any
+  void end_steps();
+  bool stopping() const;
+
+ private:
+  MetadataDeps d_;
+  Metadata& metadata_;
+  Registrar* registrar_ = nullptr;
+  PeerClient* rpc_ = nullptr;
+  std::string address_{};
+
+  std::mutex sequence_mutex_;  ///< taken before mutex_
+  bool serving_ = false;
+  bool registering_ = false;
+
+  mutable std::mutex mutex_;
+  std::condition_variable wake_;
+  bool woken_ = false;
+  bool stopping_ = false;
+  RoleChange current_{};
+
+  std::unique_ptr<Replication> replication_{};
+  std::unique_ptr<Follower> follower_{};
+};
+
+}  // namespace tenon::broker

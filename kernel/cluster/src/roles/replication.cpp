@@ -1,0 +1,317 @@
+#include "roles/replication.h"
+
+#include "tenon/base/endian.h"
+#include "tenon/base/log.h"
+#include "tenon/broker/check.h"
+#include "tenon/host/thread_tag.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::chrono::seconds kHandOverTimeout{5};
+constexpr std::chrono::milliseconds kDefaultPutTimeout{3'000};
+constexpr std::size_t kPeersMax = 256;
+
+tenon_bytes bytes_of_text(std::string_view text) noexcept {
+  return {reinterpret_cast<const std::uint8_t*>(text.data()), text.size()};
+}
+
+void put_pair(const tenon_sink& out, std::string_view key, std::string_view value) {
+  const tenon_kv pair{host::abi_str(key), host::abi_str(value)};
+  out.put(out.ctx, &pair, 1);
+}
+
+tenon_status logged_status(const Result<>& result, std::string_view what) {
+  if (result.has_value()) {
+    return TENON_OK;
+  }
+  log_error("broker", "{} not applied reason=\"{}\"", what, result.error().detail);
+  return static_cast<tenon_status>(result.error().code);
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Replication>> Replication::open(MetadataDeps deps,
+                                                       Metadata& metadata,
+                                                       host::PluginRegistry& registry,
+                                                       const PluginSlot& slot,
+                                                       std::function<void()> wake) {
+  std::unique_ptr<Replication> self(new Replication(deps, metadata, std::move(wake)));
+  host::InstanceOptions options = instance_options(deps.config, deps.clock, "replication", slot);
+  options.replication_events = self.get();
+  options.completion_events = self.get();
+  options.in_place = true;
+  TENON_TRY(self->instance_, registry.create(slot.plugin, options));
+  TENON_TRY(self->instance_->init());
+  TENON_TRY(self->table_, self->instance_->interface<tenon_replication>(TENON_REPLICATION_IID));
+  const host::Interface<tenon_replication>& table = self->table_;
+  Proposals::Propose propose;
+  const bool keeps_state = self->has(TENON_REPLICATION_KEEPS_STATE);
+  if (self->has(TENON_REPLICATION_METADATA)) {
+    if (table->propose == nullptr || table->metadata == nullptr) {
+      return Error{Errc::kInvalid,
+                   "plug-in " + self->id() + " says METADATA but lacks propose or metadata"};
+    }
+    propose = [&table, keeps_state, nothing = SectionWriter().take()](std::string_view change,
+                                                                      tenon_token token) {
+      return table->propose(
+          table.self, bytes_of_text(change.empty() && !keeps_state ? nothing : change), token);
+    };
+  }
+  TENON_TRY(metadata.replicate(std::move(propose), keeps_state));
+  TENON_TRY(deps.log.bind(table));
+  return self;
+}
+
+Result<> Replication::activate(PeerClient& rpc, std::string address) {
+  rpc_ = &rpc;
+  address_ = std::move(address);
+  TENON_TRY(instance_->activate());
+  tenon_replication_info info{};
+  info.size = sizeof info;
+  if (table_->describe != nullptr) {
+    table_->describe(table_.self, &info);
+  }
+  port_ = static_cast<std::uint16_t>(info.port);
+  d_.log.set_put_timeout(info.put_timeout_ms == 0 ? kDefaultPutTimeout
+                                                  : std::chrono::milliseconds(info.put_timeout_ms));
+  return ok();
+}
+
+void Replication::hand_over() {
+  std::future<void> done;
+  {
+    const std::scoped_lock lock(mutex_);
+    done = quiesced_.emplace().get_future();
+  }
+  const auto finished = instance_->quiesce(1);
+  if (finished.has_value() && !finished.value() &&
+      done.wait_for(kHandOverTimeout) != std::future_status::ready) {
+    log_warn("broker",
+             "the replication did not hand over within {} s; stopping without",
+             kHandOverTimeout.count());
+  }
+}
+
+void Replication::complete(const tenon_completion*, std::size_t, std::size_t) noexcept {
+  const std::scoped_lock lock(mutex_);
+  if (quiesced_) {
+    quiesced_->set_value();
+    quiesced_.reset();
+  }
+}
+
+Result<> Replication::set_role(const RoleChange& role) {
+  const std::string self_id = std::to_string(role.slave_id);
+  tenon_role r{};
+  r.size = sizeof r;
+  r.role = role.master ? TENON_ROLE_MASTER : TENON_ROLE_REPLICA;
+  r.epoch = role.epoch;
+  r.self_id = host::abi_str(self_id);
+  r.leader_id = host::abi_str(role.leader_id);
+  r.leader_addr = host::abi_str(role.master_address);
+  r.ha_addr = host::abi_str(role.ha_address);
+  const host::ControlScope control;
+  host::ErrorBuffer error;
+  const tenon_status status = table_->set_role(table_.self, &r, error.raw());
+  return status < 0 ? Result<>(error.make_error(status, "change the role of the replication"))
+                    : ok();
+}
+
+std::vector<PeerState> Replication::peers() const {
+  tenon_peer blank{};
+  blank.size = sizeof blank;
+  std::vector<tenon_peer> raw(kPeersMax, blank);
+  std::size_t n = 0;
+  if (table_->peers(table_.self, raw.data(), sizeof blank, raw.size(), &n) < 0) {
+    return {};
+  }
+  std::vector<PeerState> out;
+  for (const tenon_peer& p : std::span(raw).first(std::min(n, raw.size()))) {
+    out.push_back({std::string(host::text(p.id)),
+                   std::string(host::text(p.addr)),
+                   p.state,
+                   p.flags,
+                   p.acked,
+                   p.lag_bytes,
+                   p.last_seen_ms});
+  }
+  return out;
+}
+
+Result<proto::KvTable> Replication::command(std::string_view verb, const proto::KvTable& args) {
+  if (table_->command == nullptr) {
+    return Error{Errc::kUnsupported, "plug-in " + id() + " takes no commands"};
+  }
+  std::vector<tenon_kv> pairs;
+  for (const auto& [key, value] : args) {
+    pairs.push_back({host::abi_str(key), host::abi_str(value)});
+  }
+  proto::KvTable results;
+  tenon_sink sink{};
+  sink.size = sizeof sink;
+  sink.ctx = &results;
+  sink.put = [](void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
+    for (const tenon_kv& pair : std::span(kv, n)) {
+      (*static_cast<proto::KvTable*>(ctx))[std::string(host::text(pair.key))] =
+          host::text(pair.value);
+    }
+  };
+  host::ErrorBuffer error;
+  const tenon_status status = table_->command(
+      table_.self, host::abi_str(verb), pairs.data(), pairs.size(), &sink, error.raw());
+  if (status < 0) {
+    return error.make_error(status, status == TENON_UNSUPPORTED ? id() : std::string());
+  }
+  return results;
+}
+
+bool Replication::push_progress(std::string_view progress) {
+  const host::ControlScope control;
+  return table_->metadata(table_.self, TENON_META_PROGRESS, bytes_of_text(progress), nullptr) >= 0;
+}
+
+std::optional<RoleChange> Replication::take_role() {
+  const std::scoped_lock lock(mutex_);
+  return std::exchange(role_, std::nullopt);
+}
+
+std::optional<std::string> Replication::take_progress() {
+  const std::scoped_lock lock(mutex_);
+  return std::exchange(progress_, std::nullopt);
+}
+
+tenon_status Replication::close_gate(std::uint64_t, tenon_status) noexcept {
+  d_.log.close_gate();
+  metadata_.proposals().gate_closed(d_.log.tenure());
+  wake_();
+  return TENON_OK;
+}
+
+void Replication::pause_gate(bool on) noexcept {
+  d_.log.pause_gate(on);
+  if (on) {
+    metadata_.proposals().propose_offsets_now();  // the successor gets the very last ones
+  }
+}
+
+tenon_status Replication::role_changed(const tenon_role& role) noexcept {
+  const auto id = proto::parse_long(host::text(role.self_id));
+  if (!has(TENON_REPLICATION_ELECTS) || id.value_or(0) <= 0) {
+    return TENON_INVALID;
+  }
+  {
+    const std::scoped_lock lock(mutex_);
+    role_ = RoleChange{role.role == TENON_ROLE_MASTER,
+                       role.epoch,
+                       *id,
+                       std::string(host::text(role.leader_id)),
+                       std::string(host::text(role.leader_addr)),
+                       std::string(host::text(role.ha_addr)),
+                       d_.log.tenure(),
+                       role.role == TENON_ROLE_OUTSIDER};
+  }
+  wake_();
+  return TENON_OK;
+}
+
+tenon_status Replication::metadata_in(std::uint32_t kind,
+                                      std::span<const std::byte> body) noexcept {
+  if (kind == TENON_META_SNAPSHOT) {
+    return logged_status(metadata_.adopt_snapshot(as_text(body)), "the leader's snapshot");
+  }
+  if (kind == TENON_META_STATE) {
+    return logged_status(metadata_.restore(as_text(body)), "the stored state");
+  }
+  if (kind == TENON_META_REPLAY) {
+    return logged_status(metadata_.replay(as_text(body)), "a stored change");
+  }
+  if (kind != TENON_META_PROGRESS) {
+    return TENON_UNSUPPORTED;
+  }
+  {
+    const std::scoped_lock lock(mutex_);
+    progress_ = as_text(body);
+  }
+  wake_();
+  return TENON_OK;
+}
+
+void Replication::fault(tenon_status why, std::string_view what) noexcept {
+  log_error("broker",
+            "replication failed, nothing is accepted any more status={} reason=\"{}\"",
+            why,
+            what);
+  d_.log.fail(what);
+  close_gate(0, why);
+}
+
+tenon_node_info Replication::broker() noexcept {
+  tenon_node_info info = node_info(d_.config);
+  info.address = host::abi_str(address_);
+  info.flags |= access_control_ ? std::uint32_t{TENON_NODE_ACCESS_CONTROL} : 0U;
+  info.flags |= registered_ ? std::uint32_t{TENON_NODE_REGISTERED} : 0U;
+  return info;
+}
+
+tenon_status Replication::apply_change(std::string_view change,
+                                       std::uint64_t phys,
+                                       tenon_token token) noexcept {
+  return logged_status(metadata_.apply_change(change, phys, token), "a committed change");
+}
+
+tenon_status Replication::export_metadata(std::uint32_t kind,
+                                          std::uint64_t phys,
+                                          const tenon_sink& out) noexcept {
+  if (kind == TENON_META_STATE) {
+    std::string state;
+    const auto exported = metadata_.export_state(state);
+    put_pair(out, "", state);
+    return exported.has_error() ? TENON_CORRUPT : TENON_OK;
+  }
+  SectionWriter sections;
+  if (kind == TENON_META_SNAPSHOT) {
+    metadata_.export_snapshot(sections, phys);
+  } else if (kind != TENON_META_PROGRESS) {
+    return TENON_UNSUPPORTED;
+  } else if (metadata_.accounts().outdated()) {
+    return TENON_NOT_READY;  // a follower would take progress without accounts for approval of its own
+  } else {
+    metadata_.export_progress(sections);
+  }
+  put_pair(out, "", sections.take());
+  return TENON_OK;
+}
+
+tenon_status Replication::call_peer(const tenon_peer_request& request,
+                                    std::int32_t& code,
+                                    const tenon_sink& out,
+                                    tenon_error* error) noexcept {
+  if (rpc_ == nullptr) {
+    return tenon_fail(error, TENON_NOT_READY, "the plug-in is not active");
+  }
+  proto::Command command;
+  command.code = request.code;
+  for (const tenon_kv& field : std::span(request.fields, request.field_count)) {
+    command.set(host::text(field.key), host::text(field.value));
+  }
+  const auto response = rpc_->call_blocking(host::text(request.address),
+                                            std::move(command),
+                                            std::chrono::milliseconds(request.timeout_ms));
+  if (response.has_error()) {
+    return tenon_fail(
+        error, static_cast<tenon_status>(response.error().code), response.error().detail.c_str());
+  }
+  code = response.value().code;
+  for (const auto& [key, value] : response.value().fields) {
+    put_pair(out, key, value);
+  }
+  put_pair(out, ":remark", response.value().remark);
+  put_pair(out, ":body", response.value().body);
+  return TENON_OK;
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,127 @@
+// The instance of the replication plug-in, and the host's side of its interface.
+#pragma once
+
+#include "role/peer_client.h"
+#include "state/metadata.h"
+
+#include "tenon/proto/bodies.h"
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <future>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace tenon::broker {
+
+/// tenon_role with texts of its own.
+struct RoleChange {
+  bool master = false;
+  std::uint64_t epoch = 0;
+  std::int64_t slave_id = 0;
+  std::string leader_id{};
+  std::string master_address{};
+  std::string ha_address{};
+  Tenure tenure = 0;  ///< when the plug-in told it
+  bool outsider = false;
+  friend bool operator==(const RoleChange&, const RoleChange&) = default;
+};
+
+/// tenon_peer with texts of its own.
+struct PeerState {
+  std::string id{};
+  std::string address{};
+  std::uint32_t state = 0;
+  std::uint32_t flags = 0;
+  std::uint64_t acked = 0;
+  std::uint64_t lag_bytes = 0;
+  std::int64_t last_seen_ms = 0;
+
+  bool is_master() const noexcept { return (flags & TENON_PEER_MASTER) != 0; }
+  bool streams() const noexcept {
+    return state == TENON_PEER_IN_SYNC || state == TENON_PEER_CATCHING_UP;
+  }
+};
+
+/// Life cycle: open() → the log recovers → activate() → hand_over() → deactivate(). Thread: any.
+class Replication final : public host::ReplicationEvents, public host::CompletionEvents {
+ public:
+  /// @param wake  called, on any thread, when take_role() or take_progress() has something
+  static Result<std::unique_ptr<Replication>> open(MetadataDeps deps,
+                                                   Metadata& metadata,
+                                                   host::PluginRegistry& registry,
+                                                   const PluginSlot& slot,
+                                                   std::function<void()> wake);
+  void demand_protected_port() noexcept { access_control_ = true; }  ///< before activate()
+  bool has_access_control() const noexcept { return access_control_; }
+  /// @param address  of this broker, as clients know it
+  Result<> activate(PeerClient& rpc, std::string address);
+  void set_registered(bool registered) noexcept { registered_ = registered; }
+  void hand_over();  ///< lets the plug-in finish its work, some seconds at most
+  void deactivate() { instance_->deactivate(); }
+
+  const std::string& id() const noexcept { return instance_->id(); }
+  bool has(std::uint32_t caps) const noexcept { return (table_->caps & caps) != 0; }
+  std::uint16_t port() const noexcept { return port_.load(); }
+  Result<> set_role(const RoleChange& role);
+  std::vector<PeerState> peers() const;
+  std::vector<std::pair<std::string, std::string>> status() const { return instance_->status(); }
+  Result<proto::KvTable> command(std::string_view verb, const proto::KvTable& args);
+  [[nodiscard]] bool push_progress(std::string_view progress);
+
+  /// The newest of what the plug-in has told since the last call.
+  std::optional<RoleChange> take_role();
+  std::optional<std::string> take_progress();
+
+  // host::ReplicationEvents
+  void progress(const tenon_progress& p) noexcept override { d_.log.replication_progress(p); }
+  tenon_status close_gate(std::uint64_t epoch, tenon_status why) noexcept override;
+  tenon_status role_changed(const tenon_role& role) noexcept override;
+  tenon_status metadata_in(std::uint32_t kind, std::span<const std::byte> body) noexcept override;
+  void fault(tenon_status why, std::string_view what) noexcept override;
+  tenon_node_info broker() noexcept override;
+  void pause_gate(bool on) noexcept override;
+  tenon_status apply_change(std::string_view change,
+                            std::uint64_t phys,
+                            tenon_token token) noexcept override;
+  tenon_status export_metadata(std::uint32_t kind,
+                               std::uint64_t phys,
+                               const tenon_sink& out) noexcept override;
+  tenon_status call_peer(const tenon_peer_request& request,
+                         std::int32_t& code,
+                         const tenon_sink& out,
+                         tenon_error* error) noexcept override;
+  // host::CompletionEvents
+  void complete(const tenon_completion* first, std::size_t stride, std::size_t n) noexcept override;
+
+ private:
+  Replication(MetadataDeps deps, Metadata& metadata, std::function<void()> wake)
+      : d_(deps),
+        metadata_(metadata),
+        wake_(std::move(wake)) {}
+
+  MetadataDeps d_;
+  Metadata& metadata_;
+  std::function<void()> wake_;
+  PeerClient* rpc_ = nullptr;
+  std::string address_{};
+  bool access_control_ = false;
+  std::atomic<std::uint16_t> port_{0};
+  std::atomic<bool> registered_{false};
+
+  std::mutex mutex_;
+  std::optional<RoleChange> role_{};
+  std::optional<std::string> progress_{};
+  std::optional<std::promise<void>> quiesced_{};
+
+  host::Interface<tenon_replication> table_{};
+  std::unique_ptr<host::Instance> instance_{};  ///< last: its threads use the rest
+};
+
+}  // namespace tenon::broker

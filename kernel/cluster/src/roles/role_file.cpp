@@ -1,0 +1,87 @@
+#include "roles/role_file.h"
+
+#include "tenon/base/json_file.h"
+#include "tenon/proto/json.h"
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::int64_t kRoleFileVersion = 1;
+
+std::filesystem::path role_path(const std::filesystem::path& store_root) {
+  return store_root / "config" / "role.json";
+}
+
+Result<std::int64_t> role_number(const proto::JsonNode& node, std::string_view name) {
+  const auto value = node.integer();
+  if (!value || *value < 0) {
+    return Error{Errc::kCorrupt, std::string(name) + " is missing or no number from 0 on"};
+  }
+  return *value;
+}
+
+}  // namespace
+
+std::string encode(const StoredRole& role) {
+  std::string out;
+  proto::JsonWriter w(out, {.layout = proto::JsonLayout::kPretty});
+  w.begin_object().member("version", kRoleFileVersion).member("configuredId", role.configured_id);
+  w.member("id", role.id).member("slaveId", role.slave_id).member("epoch", role.epoch);
+  w.key("replicas").begin_object();
+  for (const auto& [address, id] : role.replicas) {
+    w.member(address, id);
+  }
+  w.end_object().end_object();
+  return out;
+}
+
+Result<StoredRole> decode_stored_role(std::string_view json) {
+  TENON_TRY(const auto document, proto::JsonDocument::parse(json));
+  const proto::JsonNode root = document.root();
+  if (root["version"].integer() != kRoleFileVersion) {
+    return Error{Errc::kIncompatible, "its version is not 1; a later release has written it"};
+  }
+  StoredRole role;
+  TENON_TRY(role.configured_id, role_number(root["configuredId"], "configuredId"));
+  TENON_TRY(role.id, role_number(root["id"], "id"));
+  TENON_TRY(role.slave_id, role_number(root["slaveId"], "slaveId"));
+  TENON_TRY(const auto epoch, role_number(root["epoch"], "epoch"));
+  role.epoch = static_cast<std::uint64_t>(epoch);
+  const proto::JsonNode replicas = root["replicas"];
+  for (std::size_t i = 0; replicas.is_object() && i < replicas.size(); ++i) {
+    const auto member = replicas.member(i);
+    TENON_TRY(const auto id, role_number(member.second, "the id of a replica"));
+    role.replicas[std::string(member.first)] = id;
+  }
+  return role;
+}
+
+Result<StoredRole> load_role(const std::filesystem::path& store_root, std::int64_t configured_id) {
+  StoredRole role{.configured_id = configured_id, .id = configured_id, .slave_id = configured_id};
+  TENON_TRY(load_json_file(role_path(store_root), [&](std::string_view text) -> Result<> {
+    TENON_TRY(role, decode_stored_role(text));
+    return ok();
+  }));
+  if (role.configured_id != configured_id) {
+    role.epoch += configured_id == 0 && role.id != 0 ? 1 : 0;
+    role.configured_id = configured_id;
+    role.id = configured_id;
+    role.slave_id = configured_id != 0 ? configured_id : role.slave_id;
+  }
+  return role;
+}
+
+Result<> save_role(const std::filesystem::path& store_root, const StoredRole& role) {
+  const std::string text = encode(role);
+  auto saved = save_json_file(role_path(store_root), text);
+  // A full disk must not prevent a start in the same role.
+  if (!saved && saved.error().code == Errc::kFull) {
+    if (const auto stored = read_text_file(role_path(store_root));
+        stored && stored.value() == text) {
+      return ok();
+    }
+  }
+  return saved;
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,267 @@
+#include "roles/role_status.h"
+
+#include "role/draining.h"
+#include "stats/metric_writer.h"
+
+#include "tenon/proto/json.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::size_t kEndSamplesMax = 1024;
+
+std::string_view peer_state_name(std::uint32_t state) {
+  switch (state) {
+    case TENON_PEER_CATCHING_UP:
+      return "catching-up";
+    case TENON_PEER_IN_SYNC:
+      return "in-sync";
+    case TENON_PEER_DIVERGED:
+      return "diverged";
+    case TENON_PEER_REFUSED:
+      return "refused";
+    default:
+      return "connecting";
+  }
+}
+
+}  // namespace
+
+/// Notes when the master's log was how long; older samples are thinned out.
+void RoleStatus::sample_end() {
+  std::uint64_t end = d_.log.log_bounds().end;
+  if (d_.log.is_replica()) {
+    for (const PeerState& peer : node_.replication().peers()) {
+      end = std::max(end, peer.is_master() ? peer.acked + peer.lag_bytes : 0);
+    }
+  }
+  const std::scoped_lock lock(mutex_);
+  while (!samples_.empty() && samples_.back().end > end) {
+    samples_.pop_back();
+  }
+  if (samples_.empty() || samples_.back().end < end) {
+    samples_.push_back({d_.clock.wall_ms(), end});
+  }
+  if (samples_.size() > kEndSamplesMax) {
+    std::size_t i = 0;
+    std::erase_if(samples_, [&i](const Sample&) { return ++i < kEndSamplesMax / 2 && i % 2 == 0; });
+  }
+}
+
+/// How long the master has had the first byte that the peer lacks.
+std::int64_t RoleStatus::lag_ms(const PeerState& peer) const {
+  const std::scoped_lock lock(mutex_);
+  const auto first = std::ranges::upper_bound(samples_, peer.acked, {}, &Sample::end);
+  return peer.lag_bytes == 0 || first == samples_.end()
+             ? 0
+             : std::max<std::int64_t>(d_.clock.wall_ms() - first->ms, 0);
+}
+
+std::string RoleStatus::json() const {
+  const RoleChange role = node_.current();
+  const tenon_log_bounds log = d_.log.log_bounds();
+  std::string out;
+  proto::JsonWriter w(out);
+  w.begin_object().member("name", d_.config.name).member("cluster", d_.config.cluster);
+  w.member("role", role.master ? "master" : "slave").member("id", role.master ? 0 : role.slave_id);
+  w.member("slave_id", role.slave_id).member("epoch", role.epoch);
+  w.member("plugin", node_.replicated() ? node_.replication().id() : std::string());
+  w.member("master", node_.master_address()).member("now_ms", d_.clock.wall_ms());
+  w.member("draining_since_ms", draining_since_ms(d_.config, d_.topics));
+  w.key("log")
+      .begin_object()
+      .member("min", log.min_phys)
+      .member("end", log.end)
+      .member("durable", log.durable);
+  w.member("committed", std::min(log.frame_end, log.visible_limit)).end_object();
+  w.key("damage").begin_array();
+  for (const tenon_extent& range : d_.log.damage()) {
+    w.begin_object().member("offset", range.phys).member("bytes", range.bytes).end_object();
+  }
+  w.end_array();
+  const std::optional<Follower::State> following = node_.following();
+  if (following) {
+    w.member("ha_address",
+             node_.address().substr(0, node_.address().rfind(':') + 1) +
+                 std::to_string(node_.replication().port()));
+    if (!role.master && !metadata_.ordered()) {
+      w.member("metadata_age_ms",
+               following->synced_ms == 0 ? -1 : d_.clock.wall_ms() - following->synced_ms);
+      w.member("seeds_missing", following->seeds_missing);
+    }
+  }
+  w.key("peers").begin_array();
+  for (const PeerState& peer : following ? node_.replication().peers() : std::vector<PeerState>{}) {
+    w.begin_object()
+        .member("id", peer.id)
+        .member("address", peer.address)
+        .member("state", peer_state_name(peer.state));
+    w.member("acked", peer.acked)
+        .member("lag_bytes", peer.lag_bytes)
+        .member("lag_ms", lag_ms(peer))
+        .member("lag_known", peer.last_seen_ms != 0);
+    w.member("last_seen_ms", peer.last_seen_ms).member("master", peer.is_master());
+    w.member("learner", (peer.flags & TENON_PEER_LEARNER) != 0).end_object();
+  }
+  failover_.write_slaves(w.end_array().key("known_slaves").begin_array());
+  w.end_array().key("details").begin_object();
+  if (following) {
+    for (const auto& [key, value] : node_.replication().status()) {
+      w.member(key, value);
+    }
+  }
+  if (metadata_.lacks_state()) {
+    w.member("offsets", "beside the log, until the leader has sent the group's state");
+  }
+  write_guards(w);
+  w.end_object().end_object();
+  return out;
+}
+
+void RoleStatus::write_guards(proto::JsonWriter& details) const {
+  if (metadata_.accounts().used()) {
+    details.member("accounts",
+                   metadata_.accounts().outdated() ? "waiting for the master" : "current");
+  }
+  if (const std::vector<std::string> open = guard_.open_nodes(); !open.empty()) {
+    details.member("without_access_control", fmt::format("{}", fmt::join(open, ", ")));
+  }
+  if (const std::string lacking = guard_.lacking_nodes(); !lacking.empty()) {
+    details.member("must_not_be_master", lacking);
+  }
+  if (const Registration registration = node_.registration(); !registration.problem.empty()) {
+    details.member("not_registered", registration.problem);
+  }
+}
+
+std::map<std::string, std::function<std::string()>> RoleStatus::settings() const {
+  const auto role_name = [this] {
+    if (node_.replicated() && !node_.current().master) {
+      return "SLAVE";
+    }
+    const bool waits = node_.replicated() &&
+                       node_.replication().has(TENON_REPLICATION_WAITS | TENON_REPLICATION_COMMITS);
+    return waits ? "SYNC_MASTER" : "ASYNC_MASTER";
+  };
+  const auto id = [this] {
+    const RoleChange role = node_.current();
+    return std::to_string(role.master ? 0 : role.slave_id);
+  };
+  const auto segment_bytes = [this] { return std::to_string(d_.log.info().segment_bytes); };
+  const auto ha_port = [this] {
+    return std::to_string(node_.replicated() ? node_.replication().port() : d_.config.port + 1);
+  };
+  return {{"brokerRole", role_name},
+          {"brokerId", id},
+          {"mappedFileSizeCommitLog", segment_bytes},
+          {"haListenPort", ha_port}};
+}
+
+std::vector<PeerState> RoleStatus::peers() const {
+  return node_.started() ? node_.replication().peers() : std::vector<PeerState>{};
+}
+
+Result<> RoleStatus::ready() const {
+  TENON_TRY(serves());
+  if (const Registration registration = node_.registration(); registration.shut_out) {
+    return Error{Errc::kNotReady,
+                 "no name server has admitted this broker" +
+                     (registration.problem.empty() ? "" : ": " + registration.problem)};
+  }
+  return ok();
+}
+
+Result<> RoleStatus::serves() const {
+  if (!d_.log.is_replica()) {
+    return d_.log.writable() ? Result<>(ok()) : Error{Errc::kNotReady, "the storage has failed"};
+  }
+  const std::vector<PeerState> all = peers();
+  const auto master = std::ranges::find_if(all, &PeerState::is_master);
+  if (master == all.end()) {
+    Error error{Errc::kNotReady, "this replica knows no master"};
+    if (node_.started()) {
+      for (const auto& [key, value] : node_.replication().status()) {
+        error.detail += key == "waiting_for" && !value.empty() ? "; it waits for " + value : "";
+      }
+    }
+    return error;
+  }
+  if (master->state != TENON_PEER_IN_SYNC) {
+    return Error{Errc::kNotReady,
+                 "this replica is not in sync with its master: " +
+                     std::string(peer_state_name(master->state))};
+  }
+  if (metadata_.accounts().outdated()) {
+    return Error{Errc::kNotReady, "this replica waits for the accounts of its master"};
+  }
+  return ok();
+}
+
+void RoleStatus::write_metrics(MetricWriter& out) const {
+  out.gauge({"tenon_broker_master", "1 on a master, 0 on a replica."}, !d_.log.is_replica());
+  out.gauge({"tenon_broker_ready",
+             "1 on a master and on a replica in sync, once a name server has admitted it."},
+            ready().has_value());
+  const Registration registration = node_.registration();
+  out.gauge({"tenon_name_servers", "Name servers with which this broker registers."},
+            registration.known);
+  out.gauge({"tenon_name_servers_registered", "Those that have taken its last registration."},
+            registration.admitting);
+  if (!node_.replicated()) {
+    return;
+  }
+  out.gauge({"tenon_nodes_without_access_control",
+             "Nodes that lack it in a group that has it, as far as this broker knows."},
+            guard_.open_nodes().size());
+  out.gauge({"tenon_replication_epoch", "Rises with each change of master."},
+            node_.current().epoch);
+  std::map<std::string, PeerState> by_label;  // two connections may claim to be the same peer
+  for (const PeerState& peer : peers()) {
+    by_label[peer.id] = peer;
+  }
+  std::size_t in_sync = 0;
+  for (const auto& [id, peer] : by_label) {
+    const MetricWriter::Labels labels{{"peer", id}};
+    in_sync += peer.state == TENON_PEER_IN_SYNC ? 1u : 0u;
+    out.gauge({"tenon_replication_peer_in_sync", "1 if the peer is connected and in sync."},
+              peer.state == TENON_PEER_IN_SYNC,
+              labels);
+    out.gauge({"tenon_replication_lag_bytes", "Bytes of the master's log that the replica lacks."},
+              peer.lag_bytes,
+              labels);
+    out.gauge({"tenon_replication_lag_seconds", "Age of the first byte that the replica lacks."},
+              static_cast<double>(lag_ms(peer)) / 1000,
+              labels);
+  }
+  out.gauge({"tenon_replication_peers_in_sync", "Peers that are connected and in sync."}, in_sync);
+}
+
+proto::KvTable RoleStatus::runtime_keys() const {
+  proto::KvTable t;
+  for (const auto& [key, get] : settings()) {
+    t[key] = get();
+  }
+  if (node_.replicated()) {
+    std::uint64_t lag = 0;
+    std::size_t streaming = 0;
+    for (const PeerState& peer : node_.replication().peers()) {
+      lag = std::max(lag, peer.lag_bytes);
+      streaming += peer.streams() ? 1u : 0u;
+    }
+    t["accessControl"] = d_.config.peer.require_access_control      ? "required"
+                         : node_.replication().has_access_control() ? "true"
+                                                                    : "false";
+    t["brokerEpoch"] = std::to_string(node_.current().epoch);
+    t["masterAddr"] = node_.master_address();
+    t["haConnectionCount"] = std::to_string(streaming);
+    t["slaveFallBehindMuch"] = std::to_string(lag);
+  }
+  return t;
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,128 @@
+#include "state/absent_consumers.h"
+
+#include "tenon/base/escape.h"
+#include "tenon/base/log.h"
+#include "tenon/host/thread_tag.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::chrono::minutes kAbsentConsumersPeriod{5};
+constexpr std::chrono::seconds kAbsentConsumersTimeout{10};
+
+}  // namespace
+
+void AbsentConsumers::look() {
+  const std::unique_lock lock(mutex_, std::try_to_lock);
+  if (!lock || d_.config.namesrv.empty() ||
+      (asking_.valid() && asking_.wait_for(std::chrono::seconds(0)) != std::future_status::ready)) {
+    return;
+  }
+  const auto now = std::chrono::steady_clock::now();
+  const bool period_over = now - asked_at_ >= kAbsentConsumersPeriod;
+  asked_at_ = period_over ? now : asked_at_;
+  const bool leads = !d_.log.is_replica();
+  std::map<std::string, bool> due;
+  std::erase_if(watched_, [this](const auto& name) { return d_.topics.find(name) == nullptr; });
+  d_.topics.published().get()->for_each([&](const TopicPtr& topic) {
+    if (topic->name().starts_with(kRetryPrefix) || d_.topics.is_system(topic->name())) {
+      return;
+    }
+    bool whole = true;
+    bool used = false;
+    for (std::uint32_t id = 0; whole && id < topic->queue_count(); ++id) {
+      const tenon_queue_bounds bounds = d_.log.bounds(d_.log.find_queue(topic->name(), id));
+      whole = bounds.min_offset <= 0;
+      used = used || bounds.max_offset > 0;
+    }
+    if (whole) {
+      watched_.insert(topic->name());
+    } else if (!leads) {
+      watched_.erase(topic->name());
+    }
+    if (leads && (whole ? used && period_over : watched_.contains(topic->name()))) {
+      due.emplace(topic->name(), whole);
+    }
+  });
+  if (!due.empty()) {
+    asking_ = std::async(std::launch::async, &AbsentConsumers::ask, this, std::move(due));
+  }
+}
+
+void AbsentConsumers::ask(const std::map<std::string, bool>& is_whole) {
+  const host::ThreadTag worker(TENON_AT_WORKER);
+  Tables tables;
+  std::string failure;
+  for (const auto& [topic, whole] : is_whole) {
+    if (const auto adopted = adopt_consumers(topic, tables); adopted.has_error()) {
+      failure = adopted.error().detail;
+    } else if (!whole) {
+      watched_.erase(topic);
+    }
+  }
+  if (const auto written = d_.offsets.sync(); written.has_error()) {
+    failure = written.error().detail;
+  }
+  if (!std::exchange(failed_, !failure.empty()) && failed_) {
+    log_warn("broker",
+             "cannot learn who consumes in other broker groups; a consumer group that is away "
+             "may count as new here reason={}",
+             quote_text(failure));
+  }
+}
+
+Result<> AbsentConsumers::adopt_consumers(const std::string& topic, Tables& tables) {
+  TENON_TRY(const std::string json, d_.routes.route_of(topic));
+  TENON_TRY(const auto route, proto::decode_topic_route(json));
+  const std::string prefix = topic + "@";
+  Result<> outcome = ok();
+  for (const proto::BrokerData& broker : route.brokers) {
+    if (broker.broker_name == d_.config.name || broker.addrs.empty()) {
+      continue;
+    }
+    if (!tables.contains(broker.broker_name)) {
+      tables.emplace(broker.broker_name, offsets_at(broker));
+    }
+    const auto& table = tables.at(broker.broker_name);
+    if (table.has_error()) {
+      outcome = table.error();
+      continue;
+    }
+    const auto& offsets = table.value().offsets;
+    for (auto it = offsets.lower_bound(prefix);
+         it != offsets.end() && it->first.starts_with(prefix);
+         ++it) {
+      give_offsets(split_offset_key(it->first).second, topic);
+    }
+  }
+  return outcome;
+}
+
+Result<proto::ConsumerOffsetTable> AbsentConsumers::offsets_at(const proto::BrokerData& broker) {
+  TENON_TRY(const auto response,
+            d_.rpc.call_blocking(broker.addrs.begin()->second,
+                                 {.code = proto::RequestCode::kGetAllConsumerOffset},
+                                 kAbsentConsumersTimeout));
+  if (response.code != proto::ResponseCode::kSuccess) {
+    return Error{Errc::kDenied, fmt::format("{}: {:.200}", broker.broker_name, response.remark)};
+  }
+  return proto::decode_consumer_offset_table(response.body);
+}
+
+void AbsentConsumers::give_offsets(std::string_view group, const std::string& topic) {
+  const TopicPtr known = d_.topics.find(topic);
+  if (known == nullptr || d_.log.is_replica() || d_.offsets.was_removed(group)) {
+    return;
+  }
+  for (std::int32_t id = 0; id < known->config().read_queue_count; ++id) {
+    if (d_.offsets.query(group, topic, id) < 0 && d_.offsets.commit_checked(group, topic, id, 0)) {
+      d_.offsets.note_reset({group, topic, id});
+    }
+  }
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,124 @@
+#include "state/account_sharing.h"
+
+#include "role/routed_members.h"
+
+#include "tenon/base/log.h"
+#include "tenon/host/interceptors.h"
+
+#include <fmt/format.h>
+
+#include <set>
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+/// Longer than the master waits for its replicas.
+constexpr std::chrono::milliseconds kAccountsOfferTimeout{10'000};
+
+}  // namespace
+
+void AccountSharing::connect(const host::Interceptors& interceptors) {
+  if (!node_.replicated()) {
+    return;
+  }
+  metadata_.accounts().connect(interceptors);
+  if (interceptors.controls_access()) {
+    node_.replication().demand_protected_port();
+  }
+}
+
+void AccountSharing::watch() {
+  if (!metadata_.accounts().take_change()) {
+    return;
+  }
+  if (const auto shared = changed(); shared.has_error()) {
+    log_error("broker",
+              "changed accounts have not reached the group reason=\"{}\"",
+              shared.error().detail);
+  }
+}
+
+Result<> AccountSharing::changed() {
+  if (!metadata_.accounts().used()) {
+    return ok();
+  }
+  if (const auto version = metadata_.accounts().publish()) {
+    return spread(*version);
+  }
+  auto passed = offer_to_master();
+  if (passed.has_value() || passed.error().code == Errc::kDenied) {
+    return passed;
+  }
+  metadata_.accounts().offer_failed();
+  return Error{passed.error().code,
+               fmt::format("the change is in force on this replica only until the master's "
+                           "accounts replace it; repeat it: {}",
+                           passed.error().detail)};
+}
+
+Result<> AccountSharing::offered(std::string_view offer) {
+  TENON_TRY(metadata_.accounts().accept(offer));
+  const auto version = metadata_.accounts().publish();
+  return version ? spread(*version) : Error{Errc::kNotLeader, "it is no longer the master"};
+}
+
+std::string AccountSharing::member_without_users() const {
+  constexpr std::chrono::milliseconds kProbeTimeout{2'000};
+  if (!node_.started()) {
+    return {};
+  }
+  const auto ask = [&](const std::string& address, std::int32_t code) {
+    return node_.rpc().call_blocking(address, {.code = code}, kProbeTimeout);
+  };
+  std::set<std::string> members = routed_members(d_.config, node_.rpc(), kProbeTimeout);
+  members.insert(node_.master_address());
+  members.erase("");
+  members.erase(node_.address());
+  for (const std::string& member : members) {
+    constexpr std::int32_t kUnknown = proto::ResponseCode::kRequestCodeNotSupported;
+    if (const auto users = ask(member, proto::RequestCode::kAuthGetUser);
+        users && users.value().code == kUnknown) {
+      const auto accounts = ask(member, proto::RequestCode::kGetBrokerClusterAclInfo);
+      if (!accounts || accounts.value().code != kUnknown) {
+        return member;
+      }
+    }
+  }
+  return {};
+}
+
+Result<> AccountSharing::spread(Accounts::Version version) {
+  election_.push_progress_soon();
+  metadata_.wake_watchers();
+  TENON_TRY(metadata_.await_accounts(version));
+  return guard_.check_covered();
+}
+
+Result<> AccountSharing::offer_to_master() {
+  const std::string master = node_.master_address();  // known only after start()
+  if (master.empty()) {
+    return Error{Errc::kNotLeader, "no master is known"};
+  }
+  proto::Command request;
+  request.code = proto::RequestCode::kReplicationCommand;
+  request.set("verb", kOfferAccounts).set("brokerName", d_.config.name);
+  request.body = metadata_.accounts().offer();
+  const auto response =
+      node_.rpc().call_blocking(master, std::move(request), kAccountsOfferTimeout);
+  if (response.has_error()) {
+    return Error{
+        response.error().code,
+        fmt::format("the master {} does not respond: {}", master, response.error().detail)};
+  }
+  if (response.value().field("openNodes")) {
+    return Error{Errc::kDenied, response.value().remark};
+  }
+  if (response.value().code != proto::ResponseCode::kSuccess) {
+    return Error{Errc::kConflict,
+                 fmt::format("the master {} responds: {}", master, response.value().remark)};
+  }
+  return ok();
+}
+
+}  // namespace tenon::broker

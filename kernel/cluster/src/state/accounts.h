@@ -1,0 +1,120 @@
+// The state of the interceptors, which for access control is its accounts, as one value of the whole
+// group: the master numbers each change and replicas adopt what it has. The kernel does not look into
+// it.
+//
+// A broker that starts, or hears that it was deposed, may hold accounts that were revoked meanwhile.
+// They count as outdated until it has heard from the master or become that.
+#pragma once
+
+#include "state/sections.h"
+
+#include "tenon/base/clock.h"
+#include "tenon/base/result.h"
+
+#include <atomic>
+#include <chrono>
+#include <compare>
+#include <condition_variable>
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace tenon::host {
+class Interceptors;
+}
+
+namespace tenon::broker {
+
+/// Thread: any that may block, unless a function says more.
+class Accounts {
+ public:
+  /// Rises with every change, as long as the epochs do.
+  struct Version {
+    std::uint64_t epoch = 0;
+    std::uint64_t count = 0;
+    friend auto operator<=>(const Version&, const Version&) = default;
+  };
+  struct Value {
+    Version version{};
+    std::string state{};
+  };
+  /// Whether values can arrive out of order, as by the log and by the leader's progress.
+  enum class Take : std::uint8_t { kAny, kNewer };
+
+  static std::string encode(const Value& value);
+  static Result<Value> decode(std::string_view bytes);
+
+  explicit Accounts(const Clock& clock)
+      : clock_(clock) {}
+
+  /// Without it, or if none of them has a state, nothing is replicated. Thread: start
+  void connect(const host::Interceptors& interceptors);
+  bool used() const noexcept { return interceptors_ != nullptr; }
+  /// Whether the state has changed here, by a command or in a file, since this was last asked.
+  bool take_change();
+  /// Thread: any
+  bool outdated() const noexcept { return outdated_.load(std::memory_order_relaxed); }
+  /// What a slave tells its master that it has; empty if it needs the value whatever its version.
+  std::string version_text() const;
+
+  // On a master.
+
+  Result<> lead(std::uint64_t epoch);
+  void stop_leading();
+  /// Numbers the interceptors' present state. @return nothing unless this broker leads
+  std::optional<Version> publish();
+  /// Whether the body of a section kAccounts has this state, whatever its version; true without one.
+  bool in_force_are(std::string_view value) const;
+  void export_to(SectionWriter& out) const;
+  /// Takes the offer() of a replica; publish() follows. @return kConflict if it began from another
+  /// version, kNotLeader
+  Result<> accept(std::string_view offer);
+  /// A slave has told its version_text().
+  void note_slave(const std::string& address, std::int64_t id, std::string_view version);
+  /// @return the addresses of the slaves that lack this version after the timeout
+  std::vector<std::string> await_slaves(Version version, std::chrono::milliseconds timeout);
+
+  // On a replica.
+
+  /// @param value  the body of a section kAccounts
+  Result<> adopt(std::string_view value, Take take);
+  /// All that the present master has to tell about accounts has been given to adopt().
+  void heard_from_master();
+  void distrust();
+  /// The interceptors' present state, as a change of the version that was adopted last.
+  std::string offer() const;
+  /// The master has not taken the offer: its value is to replace ours.
+  void offer_failed();
+  /// Counts the changes made here that adopt() has replaced before the master had them.
+  std::uint64_t lost_changes() const noexcept { return lost_changes_.load(); }
+
+ private:
+  struct Slave {
+    std::string address{};
+    Version has{};
+  };
+
+  static std::string text_of(Version version);
+  Result<> put_in_force(const std::string& state);
+  void number(std::uint64_t epoch);
+
+  const Clock& clock_;
+  const host::Interceptors* interceptors_ = nullptr;
+  std::atomic<bool> outdated_{false};
+  std::atomic<std::uint64_t> lost_changes_{0};
+
+  mutable std::mutex mutex_;
+  std::condition_variable confirmed_;
+  Value value_{};
+  std::uint64_t seen_change_ = 0;  ///< state_version() of the interceptors
+  bool leading_ = false;
+  bool refused_ = false;                    ///< the interceptors have not taken value_
+  bool differs_ = false;                    ///< they have a change that the master has not
+  std::map<std::int64_t, Slave> slaves_{};  ///< by id: all that have polled in this term
+};
+
+}  // namespace tenon::broker

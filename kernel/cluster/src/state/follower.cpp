@@ -1,0 +1,425 @@
+#include "state/follower.h"
+
+#include "feature/features.h"
+
+#include "tenon/base/log.h"
+#include "tenon/base/worker_pool.h"
+#include "tenon/proto/bodies_admin.h"
+
+#include <fmt/format.h>
+
+#include <future>
+#include <map>
+#include <memory>
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::chrono::milliseconds kFollowerCallTimeout{10'000};
+constexpr std::chrono::milliseconds kFollowerTick{100};
+constexpr std::chrono::milliseconds kFollowerRetry{1'000};
+constexpr std::chrono::milliseconds kJavaMasterPeriod{10'000};
+
+proto::Command request_of(std::int32_t code) {
+  proto::Command request;
+  request.code = code;
+  return request;
+}
+
+Error rejection(std::int32_t request, const proto::Command& response) {
+  return {Errc::kConflict,
+          fmt::format("request {} got code {}: {}", request, response.code, response.remark)};
+}
+
+}  // namespace
+
+Follower::Follower(MetadataDeps deps, Metadata& metadata, PeerClient& rpc, bool access_control)
+    : d_(deps),
+      metadata_(metadata),
+      rpc_(rpc),
+      access_control_(access_control) {
+  thread_ = start_thread("follow-master", [this] { run(); });
+}
+
+Follower::~Follower() {
+  {
+    const std::scoped_lock lock(mutex_);
+    stopping_ = true;
+    ++serial_;
+  }
+  changed_.notify_all();
+  thread_.join();
+}
+
+void Follower::follow(const Target& target) {
+  {
+    const std::scoped_lock lock(mutex_);
+    if (target == target_) {
+      return;
+    }
+  }
+  const std::scoped_lock applying(apply_mutex_);
+  settle_locked();
+  oldest_.reset();
+  newest_.reset();
+  following_ = !target.master.empty();
+  if (following_) {
+    metadata_.forget_late_deletions();  // it tells its own
+    d_.log.set_deletions_told(0, 0);
+    metadata_.offsets_are_as_of(
+        std::min(metadata_.offsets_as_of(), d_.log.log_bounds().dispatched));
+  }
+  const std::scoped_lock lock(mutex_);
+  target_ = target;
+  state_.master_capabilities.reset();
+  ++serial_;
+  changed_.notify_all();
+}
+
+bool Follower::sync_now(std::chrono::milliseconds timeout) {
+  std::unique_lock lock(mutex_);
+  const std::uint64_t mine = ++wanted_;
+  changed_.notify_all();
+  return changed_.wait_for(lock, timeout, [&] { return served_ >= mine; });
+}
+
+Follower::State Follower::state() const {
+  const std::scoped_lock lock(mutex_);
+  return state_;
+}
+
+void Follower::run() {
+  Session session;
+  std::string last_failure;
+  std::uint64_t tried = 0;
+  auto next = std::chrono::steady_clock::now();
+  std::unique_lock lock(mutex_);
+  while (!stopping_) {
+    if (session.serial != serial_) {
+      session = Session{.target = target_, .serial = serial_};
+      next = std::chrono::steady_clock::now();
+    }
+    const std::uint64_t wanted = wanted_;
+    const bool due = !session.target.master.empty() &&
+                     (wanted > tried || std::chrono::steady_clock::now() >= next);
+    lock.unlock();
+    Result<> done = ok();
+    if (due) {
+      done = round(session, wanted > std::exchange(tried, wanted));
+      const bool long_poll = !session.java && !metadata_.ordered();
+      next = std::chrono::steady_clock::now() + (done.has_error() || metadata_.ordered()
+                                                     ? kFollowerRetry
+                                                 : long_poll ? std::chrono::milliseconds(0)
+                                                             : kJavaMasterPeriod);
+      const std::string failure =
+          done.has_error() && session.serial == serial_ ? done.error().detail : "";
+      if (std::exchange(last_failure, failure) != failure && !failure.empty()) {
+        log_warn("broker",
+                 "cannot exchange metadata with the master, trying again master={} reason=\"{}\"",
+                 session.target.master,
+                 failure);
+      }
+    }
+    settle();
+    lock.lock();
+    if (due && done.has_value()) {
+      served_ = wanted;
+      changed_.notify_all();
+    }
+    if (!due && !stopping_) {
+      changed_.wait_for(lock, kFollowerTick);
+    }
+  }
+}
+
+Result<> Follower::round(Session& session, bool hurry) {
+  if (metadata_.ordered()) {
+    TENON_TRY(return_commits(session));
+    if (metadata_.lacks_state() && !session.asked_for_state) {
+      proto::Command request = request_of(proto::RequestCode::kReplicationCommand);
+      TENON_TRY(body_of(session, std::move(request.set("verb", Metadata::kRepeatState))));
+      session.asked_for_state = true;
+    }
+    return ok();
+  }
+  const std::uint64_t phys = d_.log.log_bounds().frame_end;
+  if (!session.java) {
+    TENON_TRY(fetch_from_tenon(session, hurry));
+  }
+  if (session.java) {
+    TENON_TRY(fetch_from_java(session));
+  }
+  metadata_.accounts().heard_from_master();
+  {
+    const std::scoped_lock lock(mutex_);
+    state_.synced_ms = d_.clock.wall_ms();
+    state_.synced_phys = phys;
+    state_.java_master = session.java;
+  }
+  return return_commits(session);  // but for those of topics that have turned out to be deleted
+}
+
+Result<proto::Command> Follower::call(const Session& session, proto::Command request) {
+  auto promise = std::make_shared<std::promise<Result<proto::Command>>>();
+  auto response = promise->get_future();
+  rpc_.call(session.target.master,
+            std::move(request),
+            kFollowerCallTimeout * patience_,
+            [promise](Result<net::RpcAnswer> answer) {
+              if (answer.has_error()) {
+                promise->set_value(std::move(answer).error());
+              } else {
+                promise->set_value(proto::Command::from(*answer.value().command));
+              }
+            });
+  while (response.wait_for(kFollowerTick) != std::future_status::ready) {
+    if (session.serial != serial_) {
+      return Error{Errc::kCancelled, "the master changed"};
+    }
+    settle();
+  }
+  Result<proto::Command> result = response.get();
+  // Large tables on a narrow link would otherwise run out of time at every attempt.
+  const bool late = result.has_error() && result.error().code == Errc::kTimeout;
+  patience_ = late ? std::min(2 * patience_, 8) : std::max(patience_ - 1, 1);
+  return result;
+}
+
+Result<std::string> Follower::body_of(const Session& session, proto::Command request) {
+  const std::int32_t code = request.code;
+  TENON_TRY(auto response, call(session, std::move(request)));
+  if (response.code != proto::ResponseCode::kSuccess) {
+    return rejection(code, response);
+  }
+  return std::move(response.body);
+}
+
+Result<> Follower::while_current(const Session& session, const std::function<Result<>()>& apply) {
+  const std::scoped_lock applying(apply_mutex_);
+  if (session.serial != serial_) {
+    return Error{Errc::kCancelled, "the master changed"};
+  }
+  return apply();
+}
+
+void Follower::defer(Deferred deferred) {
+  (oldest_ ? newest_ : oldest_) = std::move(deferred);
+}
+
+Result<> Follower::apply_deferred() {
+  while (oldest_ && oldest_->log_end <= d_.log.log_bounds().dispatched) {
+    const Deferred due = *std::exchange(oldest_, std::exchange(newest_, std::nullopt));
+    TENON_TRY(due.apply());
+  }
+  return ok();
+}
+
+void Follower::settle() {
+  const std::scoped_lock applying(apply_mutex_);
+  settle_locked();
+}
+
+void Follower::settle_locked() {
+  if (!following_) {
+    return;
+  }
+  for (const auto& done : {metadata_.apply_late_deletions(false), apply_deferred()}) {
+    if (done.has_error()) {
+      log_warn("broker", "metadata of the master not applied reason=\"{}\"", done.error().detail);
+    }
+  }
+}
+
+Result<> Follower::return_commits(const Session& session) {
+  for (const LocalCommits::Commit& commit : metadata_.local_commits().all()) {
+    TENON_TRY(return_commit(session, commit));
+  }
+  return ok();
+}
+
+Result<> Follower::return_commit(const Session& session, const LocalCommits::Commit& commit) {
+  using Response = proto::ResponseCode;
+  proto::Command request = request_of(proto::RequestCode::kQueryConsumerOffset);
+  request.set("consumerGroup", commit.group)
+      .set("topic", commit.topic)
+      .set("queueId", commit.queue_id);
+  request.set("setZeroIfNotFound", "false").set(LocalCommits::kOfReplica, "true");
+  TENON_TRY(const auto theirs, call(session, request));
+  if (theirs.code != Response::kSuccess && theirs.code != Response::kQueryNotFound) {
+    return rejection(request.code, theirs);
+  }
+  std::int64_t offset = theirs.field_long("offset").value_or(-1);
+  const auto reset_age_ms = theirs.field_long(LocalCommits::kResetAge);
+  const bool reset_since =
+      reset_age_ms &&
+      (!commit.taken_ns ||
+       std::cmp_less_equal(*reset_age_ms, (d_.clock.mono_ns() - *commit.taken_ns) / 1'000'000));
+  if (!reset_since && commit.advances(offset)) {
+    request.code = proto::RequestCode::kUpdateConsumerOffset;
+    TENON_TRY(const auto done, call(session, request.set("commitOffset", commit.offset)));
+    // Any other rejection is final: the topic or group is gone.
+    if (done.code == Response::kServiceNotAvailable || done.code == Response::kSystemBusy) {
+      return rejection(request.code, done);
+    }
+    offset = done.code == Response::kSuccess ? commit.offset : offset;
+  }
+  return while_current(session, [&]() -> Result<> {
+    metadata_.local_commits().forget(commit);
+    // Not forwards: this log may lack messages that the master's offset has passed.
+    if (offset < commit.offset &&
+        d_.offsets.query(commit.group, commit.topic, commit.queue_id) == commit.offset) {
+      d_.offsets.commit(commit.group, commit.topic, commit.queue_id, offset);
+    }
+    return ok();
+  });
+}
+
+Result<> Follower::fetch_from_tenon(Session& session, bool hurry) {
+  const std::uint64_t min_phys = d_.log.log_bounds().min_phys;
+  const std::uint64_t copied = d_.log.log_bounds().frame_end;
+  proto::Command request = request_of(proto::RequestCode::kGetReplicaState);
+  request.set("brokerName", d_.config.name)
+      .set("brokerAddr", session.target.self)
+      .set("brokerId", session.target.id);
+  request.set("epoch", static_cast<std::int64_t>(session.target.epoch));
+  request.set("tables", session.tables_version).set("progress", session.progress_version);
+  request.set("lmqs", session.lmqs_version);
+  request.set("capabilities", d_.services.capabilities().text());
+  request.set("accessControl", access_control_ ? "true" : "false");
+  if (metadata_.accounts().used()) {
+    request.set("accounts", metadata_.accounts().version_text());
+  }
+  if (min_phys != session.seeded_from) {
+    request.set("seedsFrom", static_cast<std::int64_t>(min_phys));
+  } else if (!hurry) {
+    request.set("wait", "true");
+  }
+  TENON_TRY(auto response, call(session, std::move(request)));
+  if (response.code == proto::ResponseCode::kRequestCodeNotSupported) {
+    session.java = true;
+    recorded_from_ = TENON_NO_LIMIT;
+    return ok();
+  }
+  if (response.code != proto::ResponseCode::kSuccess) {
+    return rejection(proto::RequestCode::kGetReplicaState, response);
+  }
+  // The body is two lists of sections: what counts at once, then the progress.
+  const auto split = static_cast<std::uint64_t>(response.field_long("progressAt").value_or(-1));
+  if (split > response.body.size()) {
+    return Error{Errc::kCorrupt, "the master's state has no valid progressAt"};
+  }
+  const auto log_end = static_cast<std::uint64_t>(response.field_long("logEnd").value_or(0));
+  const bool was_cut = std::exchange(copied_, copied) > copied;
+  recorded_from_ = was_cut ? log_end : std::min(recorded_from_, log_end);
+  TENON_TRY(while_current(session, [&]() -> Result<> {
+    if (split < response.body.size()) {
+      defer({log_end, [this, copied, progress = response.body.substr(split)] {
+               metadata_.offsets_are_as_of(copied);
+               return metadata_.adopt(progress);
+             }});
+    }
+    TENON_TRY(metadata_.adopt(std::string_view(response.body).substr(0, split)));
+    d_.log.set_deletions_told(recorded_from_,
+                              metadata_.has_late_deletions() ? 0 : std::min(copied, log_end));
+    return ok();
+  }));
+  session.tables_version = response.field("tables").value_or("");
+  session.progress_version = response.field("progress").value_or("");
+  session.lmqs_version = response.field("lmqs").value_or("none");
+  session.seeded_from = min_phys;
+  const std::scoped_lock lock(mutex_);
+  state_.master_epoch = static_cast<std::uint64_t>(response.field_long("epoch").value_or(0));
+  state_.master_capabilities = response.field("capabilities").value_or("");
+  state_.seeds_missing = false;
+  return ok();
+}
+
+/// The next offset of every queue. Once our log is as long as the master's was after this, a queue
+/// that is still empty has lost its messages to retention, or had them before our log begins.
+Result<std::string> Follower::fetch_java_seeds(const Session& session) {
+  SectionWriter seeds;
+  const proto::TopicTable table = d_.topics.table();
+  for (const auto& entry : table.topics) {
+    proto::Command request = request_of(proto::RequestCode::kGetTopicStatsInfo);
+    TENON_TRY(const auto response, call(session, std::move(request.set("topic", entry.first))));
+    if (response.code == proto::ResponseCode::kTopicNotExist) {
+      continue;
+    }
+    if (response.code != proto::ResponseCode::kSuccess) {
+      return rejection(proto::RequestCode::kGetTopicStatsInfo, response);
+    }
+    TENON_TRY(const auto stats, proto::decode_topic_stats(response.body));
+    for (const auto& [queue, offsets] : stats.offsets) {
+      if (offsets.max_offset > 0 && queue.queue_id >= 0) {
+        seeds.add(SectionKind::kSeed,
+                  QueueValue{
+                      entry.first, static_cast<std::uint32_t>(queue.queue_id), offsets.max_offset});
+      }
+    }
+  }
+  return seeds.take();
+}
+
+Result<> Follower::fetch_from_java(Session& session) {
+  using C = proto::RequestCode;
+  const tenon_log_bounds before = d_.log.log_bounds();
+  TENON_TRY(const auto topics, body_of(session, request_of(C::kGetAllTopicConfig)));
+  TENON_TRY(const auto groups, body_of(session, request_of(C::kGetAllSubscriptiongroupConfig)));
+  TENON_TRY(auto group_table, proto::decode_subscription_group_table(groups));
+  TENON_TRY(while_current(session, [&]() -> Result<> {
+    TENON_TRY(metadata_.adopt_java_topics(topics, before.frame_end));
+    d_.log.set_deletions_told(TENON_NO_LIMIT, TENON_NO_LIMIT);
+    return group_table.version == d_.groups.version() ? ok()
+                                                      : d_.groups.replace(std::move(group_table));
+  }));
+
+  std::string seeds;
+  const bool seeding = before.min_phys > 0 && session.seeded_from == 0;
+  if (seeding) {
+    TENON_TRY(seeds, fetch_java_seeds(session));
+  }
+  TENON_TRY(const auto offsets, body_of(session, request_of(C::kGetAllConsumerOffset)));
+  std::map<std::int32_t, std::string> mirrored;
+  for (const std::int32_t code : d_.services.mirrored_codes()) {
+    // A master that has nothing to say about a feature may reject the request.
+    TENON_TRY(auto response, call(session, request_of(code)));
+    if (response.code == proto::ResponseCode::kSuccess && !response.body.empty()) {
+      mirrored[code] = std::move(response.body);
+    }
+  }
+  TENON_TRY(const auto runtime, body_of(session, request_of(C::kGetBrokerRuntimeInfo)));
+  TENON_TRY(auto info, proto::decode_kv_table(runtime));
+  const auto log_end = proto::parse_long(info["commitLogMaxOffset"]);
+  if (!log_end || *log_end < 0) {
+    return Error{Errc::kCorrupt, "the master's runtime table has no commitLogMaxOffset"};
+  }
+  auto apply = [this, seeds, offsets, mirrored]() -> Result<> {
+    if (!seeds.empty()) {
+      TENON_TRY(metadata_.adopt(seeds));
+      const std::scoped_lock lock(mutex_);
+      state_.seeds_missing = false;
+    }
+    TENON_TRY(metadata_.adopt(SectionWriter().add(SectionKind::kOffsets, offsets).take()));
+    for (const auto& [code, body] : mirrored) {
+      TENON_TRY(d_.services.mirror(code, body));
+    }
+    return ok();
+  };
+  return while_current(session, [&] {
+    if (seeding) {  // as the oldest, which no later one replaces
+      oldest_.reset();
+      newest_.reset();
+      session.seeded_from = before.min_phys;
+    }
+    defer({static_cast<std::uint64_t>(*log_end), std::move(apply)});
+    {
+      const std::scoped_lock lock(mutex_);
+      state_.master_epoch = 0;
+      state_.seeds_missing = state_.seeds_missing || seeding;
+    }
+    return apply_deferred();
+  });
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,36 @@
+// The sum of the committed changes of a group whose replication orders them in its log: topics,
+// consumer groups, offsets, queue locks and accounts. It is the same on every node at the same place
+// in the log. The tables that requests use follow it, and on the leader run ahead of it.
+#pragma once
+
+#include "state/sections.h"
+
+#include "tenon/base/result.h"
+#include "tenon/proto/bodies.h"
+
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace tenon::broker {
+
+/// Applying a run of changes once more gives the same state. One thread at a time.
+struct GroupState {
+  proto::TopicTable topics{};
+  proto::SubscriptionGroupTable groups{};
+  proto::ConsumerOffsetTable offsets{};
+  std::map<std::string, std::map<proto::MessageQueue, std::string>> lock_owners{};  ///< by group
+  std::string accounts{};  ///< the body of a section kAccounts, or empty
+  /// False in a new group, and under a leader of release 1.0.1, which sends offsets beside the log.
+  /// Only topics and groups are known then, and the next leader proposes the whole state.
+  bool founded = false;
+
+  /// Skips sections that are no part of the state. @return kCorrupt
+  Result<> apply(const Section& section);
+  Result<> apply(std::string_view sections);
+  void export_to(SectionWriter& out) const;
+  std::vector<proto::LockRequest> locks() const;  ///< by group and owner
+};
+
+}  // namespace tenon::broker

@@ -1,0 +1,176 @@
+#include "state/metadata.h"
+
+#include "feature/features.h"
+#include "log/held_topic.h"
+#include "tables/light_topics.h"
+
+#include "tenon/base/log.h"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <memory>
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+/// Less than the five seconds for which mqadmin waits.
+constexpr std::chrono::seconds kSlaveAccountsTimeout{3};
+
+}  // namespace
+
+Result<> Metadata::replicate(Proposals::Propose propose, bool state_kept) {
+  proposals_.connect(std::move(propose));
+  state_kept_ = state_kept && ordered();
+  d_.topics.on_put([this](const proto::TopicConfig& config) {
+    proto::TopicTable one;
+    one.topics.emplace(config.name, config);
+    changed_here(SectionKind::kPutTopics, proto::encode(one));
+  });
+  d_.groups.on_put([this](const proto::SubscriptionGroupConfig& config) {
+    changed_here(SectionKind::kPutGroup, proto::encode(config));
+  });
+  if (ordered()) {
+    d_.locks.on_change([this](const proto::LockRequest& locks, bool granted) {
+      const SectionKind kind = granted ? SectionKind::kLock : SectionKind::kUnlock;
+      proposals_.propose_ahead(SectionWriter().add(kind, proto::encode(locks)).take());
+    });
+  }
+  has_offsets_ = !state_kept_ && d_.offsets.origin() != TableOrigin::kNowhere;
+  if (const auto loaded = local_commits_.load(); loaded.has_error()) {
+    log_warn("broker",
+             "offsets that were committed on this replica are lost, so their messages come again "
+             "reason=\"{}\"",
+             loaded.error().detail);
+  }
+  return ok();
+}
+
+void Metadata::changed_here(SectionKind kind, std::string_view body) {
+  if (ordered()) {
+    proposals_.propose_ahead(SectionWriter().add(kind, body).take());
+  }
+  wake_watchers();
+}
+
+Result<> Metadata::await_accounts(Accounts::Version version) {
+  if (ordered()) {
+    SectionWriter change;
+    accounts_.export_to(change);
+    return proposals_.propose_and_wait(change.take(), d_.log.tenure());
+  }
+  const std::vector<std::string> lacking = accounts_.await_slaves(version, kSlaveAccountsTimeout);
+  if (!lacking.empty()) {
+    return Error{Errc::kTimeout,
+                 fmt::format("the change is in force on the master, but not yet on the slave {}, "
+                             "which gets it when it follows again; do not promote it before",
+                             fmt::join(lacking, ", "))};
+  }
+  return ok();
+}
+
+Result<bool> Metadata::delete_topic(const std::string& name) {
+  if (d_.topics.find(name) == nullptr) {
+    return true;
+  }
+  // A put behind the deletion's place would carry a queue offset of the old topic. So the topic is
+  // held until the outcome is known, also when the caller has stopped waiting.
+  const Tenure tenure = d_.log.tenure();
+  auto held = std::make_shared<const HeldTopic>(d_.log, name);
+  if (ordered()) {
+    TENON_TRY(proposals_.propose_and_wait(
+        SectionWriter().add(SectionKind::kDeleteTopic, name).take(), tenure, std::move(held)));
+    const Result<> told = d_.services.topic_deleted(name);
+    d_.offsets.remove_topic(name);  // what a feature has committed until it was told
+    TENON_TRY(told);
+    return true;
+  }
+  const auto dropped = d_.log.drop_topic(name, d_.log.log_bounds().end);
+  if (dropped.has_error() && dropped.error().code != Errc::kUnsupported) {
+    return dropped.error();
+  }
+  TENON_TRY(d_.topics.remove(name));
+  const Result<> told = d_.services.topic_deleted(name);
+  TENON_TRY(forget_offsets(name));
+  wake_watchers();
+  TENON_TRY(told);
+  return dropped.has_value();
+}
+
+Result<> Metadata::delete_group(std::string_view name, bool with_offsets) {
+  SectionWriter change;
+  change.add(SectionKind::kDeleteGroup, name);
+  if (with_offsets) {
+    change.add(SectionKind::kDeleteGroupOffsets, name);
+  }
+  if (ordered()) {
+    TENON_TRY(proposals_.propose_and_wait(change.take(), d_.log.tenure()));
+  } else {
+    TENON_TRY(adopt(change.take()));
+  }
+  Result<> told = d_.services.group_deleted(name);
+  if (with_offsets) {
+    d_.offsets.remove_group(name);  // what a feature has committed until it was told
+  }
+  wake_watchers();
+  return told;
+}
+
+void Metadata::export_tables(SectionWriter& out) const {
+  out.add(SectionKind::kTopics, proto::encode(d_.topics.table()));
+  out.add(SectionKind::kGroups, proto::encode(d_.groups.table()));
+}
+
+void Metadata::export_deletions(SectionWriter& out) const {
+  d_.log.list_dropped([&](std::string_view topic, std::uint32_t, std::int64_t phys) {
+    if (topic != kOtherLmqs && !is_lite_lmq(topic)) {
+      out.add(SectionKind::kDropped, QueueValue{topic, 0, phys});
+    }
+  });
+}
+
+void Metadata::export_seeds(SectionWriter& out, std::uint64_t phys) const {
+  d_.log.list_queues(phys, [&](std::string_view topic, std::uint32_t id, std::int64_t next) {
+    out.add(SectionKind::kSeed, QueueValue{topic, id, next});
+  });
+}
+
+void Metadata::export_progress(SectionWriter& out, bool with_logged) const {
+  if (with_logged || !founded_ || state_owed_) {
+    out.add(SectionKind::kOffsets, proto::encode(d_.offsets.table()));
+    for (const proto::LockRequest& held : d_.locks.held(d_.clock.wall_ms())) {
+      out.add(SectionKind::kHeldLocks, proto::encode(held));
+    }
+  }
+  out.add(SectionKind::kServices, d_.services.progress());
+  if (ordered()) {  // a follower that starts cannot tell from its log that it has the latest
+    accounts_.export_to(out);
+    out.add(SectionKind::kRepeatsState, "");
+  }
+}
+
+std::string Metadata::tables_version() const {
+  const proto::DataVersion topics = d_.topics.version();
+  const proto::DataVersion groups = d_.groups.version();
+  return fmt::format(
+      "{}.{}-{}.{}", topics.timestamp, topics.counter, groups.timestamp, groups.counter);
+}
+
+void Metadata::watch(std::function<void()> wake) {
+  const std::scoped_lock lock(mutex_);
+  watchers_.push_back(std::move(wake));
+}
+
+void Metadata::wake_watchers() {
+  std::vector<std::function<void()>> woken;
+  {
+    const std::scoped_lock lock(mutex_);
+    woken.swap(watchers_);
+  }
+  for (const auto& wake : woken) {
+    wake();
+  }
+}
+
+}  // namespace tenon::broker

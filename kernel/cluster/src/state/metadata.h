@@ -1,0 +1,203 @@
+// All that a replica needs beside the log: topics, groups, their deletion, consumer offsets, queue
+// locks, accounts, the progress of the master's services and where queues begin. Exports it on a
+// master and applies it on a replica (sections.h).
+//
+// Where the replication orders changes in its log, a creation or update takes effect on the leader at
+// once and is proposed before anybody can use it, so no message is committed ahead of its topic. A
+// deletion cannot be taken back, so it takes effect only once it is committed, on the leader too. At
+// a start and at each change of role the tables are set to the committed state (group_state.h), so
+// neither this node's files nor what a deposed leader had not got committed ever reach the group.
+//
+//   metadata.cpp        a master's changes and exports
+//   metadata_apply.cpp  what a replica is told
+//   metadata_lmq.cpp    the deletion of LMQs, which have no entry in a table
+//   metadata_state.cpp  between the committed state and the tables
+#pragma once
+
+#include "client/queue_locks.h"
+#include "log/log.h"
+#include "log/offset_check.h"
+#include "state/accounts.h"
+#include "state/group_state.h"
+#include "state/local_commits.h"
+#include "state/proposals.h"
+#include "state/sections.h"
+#include "tables/groups.h"
+#include "tables/offsets.h"
+#include "tables/topics.h"
+
+#include "tenon/base/clock.h"
+#include "tenon/base/result.h"
+
+#include <atomic>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace tenon::broker {
+
+class Features;
+
+struct MetadataDeps {
+  const BrokerConfig& config;
+  const Clock& clock;
+  Log& log;
+  Topics& topics;
+  Groups& groups;
+  Offsets& offsets;
+  QueueLocks& locks;
+  Features& services;
+};
+
+/// Thread: any that may block on the disk, unless a function says more.
+class Metadata {
+ public:
+  explicit Metadata(MetadataDeps deps)
+      : d_(deps),
+        local_commits_(deps.config.store_root),
+        accounts_(deps.clock),
+        proposals_(deps.log, deps.offsets, deps.clock) {}
+
+  /// Makes it the metadata of a replicated broker. @param propose  empty: replicas poll
+  /// @param state_kept  by the replication, so the files of the tables are only copies. Thread: start
+  Result<> replicate(Proposals::Propose propose, bool state_kept);
+  bool ordered() const noexcept { return proposals_.connected(); }
+
+  Proposals& proposals() noexcept { return proposals_; }
+  Accounts& accounts() noexcept { return accounts_; }
+
+  /// How the tables' own files were read. Before the log recovers.
+  void files_loaded(Result<> outcome);
+
+  /// Who removes what else belongs to a deleted topic or group, on masters and replicas. Thread: start
+  using Forget = std::function<Result<>(std::string_view name)>;
+  void on_deleted(Forget topic, Forget group) {
+    forget_topic_ = std::move(topic);
+    forget_group_ = std::move(group);
+  }
+
+  // On a master.
+
+  /// Before it takes sends: from here on its offsets are the group's.
+  void own_offsets();
+  OffsetCheck& offset_check() noexcept { return offset_check_; }
+  /// Removes the topic with its messages and offsets. @return false if the storage cannot record a
+  /// deletion, so that the caller has to drop the queues
+  Result<bool> delete_topic(const std::string& name);
+  Result<> delete_group(std::string_view name, bool with_offsets);
+  /// As tenon_host_feature.delete_lmqs.
+  Result<> delete_lmqs(std::span<tenon_lmq_state> lmqs, Tenure tenure);
+  bool used_backup() const;  ///< for topics or groups
+  /// Takes the tables from a slave, if it has later ones. @param ask  the body for a request code
+  Result<> restore_files(const std::function<Result<std::string>(std::int32_t)>& ask);
+  /// Waits until a fail-over cannot lose these accounts: a majority, or every slave, has them.
+  Result<> await_accounts(Accounts::Version version);
+
+  void export_tables(SectionWriter& out) const;
+  void export_deletions(SectionWriter& out) const;  ///< but for lite topics
+  /// @param known  what the last call for this slave has returned, if there was one
+  std::string export_lmq_deletions(SectionWriter& out, std::string_view known);
+  void export_seeds(SectionWriter& out, std::uint64_t phys) const;
+  /// @param with_logged  false: without offsets and locks, if the followers have them from the log
+  void export_progress(SectionWriter& out, bool with_logged = true) const;
+  void export_snapshot(SectionWriter& out, std::uint64_t phys);
+  /// Differs whenever a table does. Thread: any.
+  std::string tables_version() const;
+  /// Runs `wake` once, at the next change of a table or wake_watchers(); it must not block or use
+  /// the tables. Thread: any.
+  void watch(std::function<void()> wake);
+  void wake_watchers();
+
+  // With ordered().
+
+  /// The stored state, empty if a snapshot will bring it, and the changes after it. During recovery.
+  Result<> restore(std::string_view state);
+  Result<> replay(std::string_view change);
+  /// After recovery. @return the error of files_loaded(), unless the group's state makes up for it
+  Result<> recovered();
+  /// @return kCorrupt if it is made of files that were damaged; `out` stays empty if it is useless
+  Result<> export_state(std::string& out);
+  Result<> begin_term();  ///< before the gate opens
+  void found_state();     ///< with the gate open, before clients are let in
+  void end_term();
+  /// A follower that was upgraded has passed over the founding while it ran the earlier release. It
+  /// sends the verb kRepeatState to the leader.
+  static constexpr std::string_view kRepeatState = "repeat-state";
+  bool lacks_state() const noexcept { return lacks_state_.load(); }
+  Result<> repeat_state();
+
+  // On a replica.
+
+  /// False until the group's offsets have arrived in this store. Thread: any
+  bool has_offsets() const noexcept { return has_offsets_.load(); }
+  /// A committed change at log position `phys`. @param token  not 0 on the broker that proposed it
+  Result<> apply_change(std::string_view change, std::uint64_t phys, tenon_token token);
+  Result<> adopt(std::string_view sections);
+  Result<> adopt_progress(std::string_view sections);
+  Result<> adopt_snapshot(std::string_view sections);
+  /// A Java master tells no deletions: what its table has lost is deleted as of `phys`, our end of
+  /// the log before the table was asked for.
+  Result<> adopt_java_topics(std::string_view json, std::uint64_t phys);
+  /// Applies the deletions that were told before the log had got to them. @param all  also those
+  /// that it never will get to
+  Result<> apply_late_deletions(bool all);
+  /// The offsets here reflect the master's deletions below that log position.
+  void offsets_are_as_of(std::uint64_t phys) noexcept { offsets_as_of_ = phys; }
+  std::uint64_t offsets_as_of() const noexcept { return offsets_as_of_; }
+  bool has_late_deletions();
+  void forget_late_deletions();  ///< their positions mean nothing in another master's log
+  /// Lists the topics that have messages from `phys` on but whose creation was never told.
+  Result<> recover_topics(std::uint64_t phys);
+  LocalCommits& local_commits() noexcept { return local_commits_; }
+
+ private:
+  void changed_here(SectionKind kind, std::string_view body);
+  Result<> apply(const Section& section, std::uint64_t phys);
+  Result<> confirm(const Section& section);
+  Result<bool> drop_messages(std::string_view topic, std::uint64_t phys);
+  Result<> forget_offsets(std::string_view topic);
+  Result<> drop_lmqs(std::span<tenon_lmq_deletion> lmqs);
+  void forget_outlived_offsets();
+  Result<> copied(Result<> written) const;
+  // With state_mutex_.
+  void take_state_from_tables();
+  Result<> follow_state();
+
+  MetadataDeps d_;
+  LocalCommits local_commits_;
+  Accounts accounts_;
+  Proposals proposals_;
+  OffsetCheck offset_check_{d_.log, d_.topics, d_.offsets};
+  bool state_kept_ = false;
+  Forget forget_topic_{};
+  Forget forget_group_{};
+
+  std::mutex state_mutex_;  ///< held while a change is applied, to the state and to the tables
+  GroupState state_{};
+  enum class Source : std::uint8_t { kNone, kFiles, kGroup, kAwaited };
+  Source source_ = Source::kNone;  ///< of state_
+  std::atomic<bool> lacks_state_{false};
+  std::atomic<bool> has_offsets_{false};
+  std::atomic<bool> founded_{false};     ///< of state_, on a leader
+  std::atomic<bool> state_owed_{false};  ///< a follower has asked for it in vain
+  Result<> files_ = ok();
+  std::map<std::int32_t, TableOrigin> to_compare_{};  ///< by the request code that gets the table
+
+  std::mutex mutex_;
+  std::vector<std::function<void()>> watchers_{};
+  std::map<std::string, std::uint64_t> late_deletions_{};
+  std::deque<std::pair<std::string, std::uint64_t>> recent_lmqs_{};  ///< deleted, and where
+  std::uint64_t lmqs_deleted_ = 0;
+  const std::uint64_t started_ns_ = d_.clock.mono_ns();  ///< tells this process from others
+  std::atomic<std::uint64_t> offsets_as_of_{TENON_NO_LIMIT};
+};
+
+}  // namespace tenon::broker

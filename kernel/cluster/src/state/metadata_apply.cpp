@@ -1,0 +1,310 @@
+#include "feature/features.h"
+#include "state/metadata.h"
+#include "tables/light_topics.h"
+
+#include "tenon/base/escape.h"
+#include "tenon/base/log.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace tenon::broker {
+
+/// The table has changed in memory, and its file is written again later.
+Result<> Metadata::copied(Result<> written) const {
+  if (written.has_value() || !state_kept_) {
+    return written;
+  }
+  log_warn("broker",
+           "a table is not written, the replication has it reason=\"{}\"",
+           written.error().detail);
+  return ok();
+}
+
+Result<> Metadata::forget_offsets(std::string_view topic) {
+  local_commits_.forget_topic(topic);
+  d_.offsets.remove_topic(topic);
+  TENON_TRY(copied(d_.offsets.sync()));
+  return forget_topic_ ? copied(forget_topic_(topic)) : ok();
+}
+
+/// A deletion that is repeated leaves the offsets alone, which may be those of a later topic, unless
+/// the log brings these again too.
+Result<bool> Metadata::drop_messages(std::string_view topic, std::uint64_t phys) {
+  TENON_TRY(const bool fresh, d_.log.drop_topic(topic, phys));
+  if (fresh || state_.founded) {
+    TENON_TRY(forget_offsets(topic));
+  }
+  return fresh;
+}
+
+Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
+  const std::string_view body = section.body;
+  switch (section.kind) {
+    case SectionKind::kTopics: {
+      TENON_TRY(auto table, proto::decode_topic_table(body));
+      return copied(d_.topics.replace(std::move(table)));
+    }
+    case SectionKind::kGroups: {
+      TENON_TRY(auto table, proto::decode_subscription_group_table(body));
+      return copied(d_.groups.replace(std::move(table)));
+    }
+    case SectionKind::kPutTopics: {
+      TENON_TRY(auto table, proto::decode_topic_table(body));
+      for (auto& entry : table.topics) {
+        TENON_TRY(copied(d_.topics.adopt(std::move(entry.second))));
+      }
+      return ok();
+    }
+    case SectionKind::kPutGroup: {
+      TENON_TRY(auto group, proto::decode_subscription_group(body));
+      return copied(d_.groups.adopt(std::move(group)));
+    }
+    case SectionKind::kDeleteTopic: {
+      TENON_TRY(drop_messages(body, phys));
+      const auto removed = d_.topics.remove(body);
+      return removed.has_error() ? copied(removed.error()) : ok();
+    }
+    case SectionKind::kDeleteGroup: {
+      if (const auto removed = d_.groups.remove(body); removed.has_error()) {
+        TENON_TRY(copied(removed.error()));
+      }
+      return forget_group_ ? copied(forget_group_(body)) : ok();
+    }
+    case SectionKind::kDeleteGroupOffsets:
+      local_commits_.forget_group(body);
+      d_.offsets.remove_group(body);
+      return copied(d_.offsets.sync());
+    case SectionKind::kLock:
+    case SectionKind::kHeldLocks: {
+      // Where grants are ordered, a list of a recent moment only fills what a restart has forgotten.
+      TENON_TRY(const auto held, proto::decode_lock_request(body));
+      d_.locks.adopt(held, d_.clock.wall_ms(), section.kind == SectionKind::kLock || !ordered());
+      return ok();
+    }
+    case SectionKind::kUnlock: {
+      TENON_TRY(const auto given, proto::decode_lock_request(body));
+      d_.locks.unlock(given);
+      return ok();
+    }
+    case SectionKind::kOffsets: {
+      TENON_TRY(auto table, proto::decode_consumer_offset_table(body));
+      local_commits_.overlay(table);
+      d_.offsets.replace(table);
+      has_offsets_ = true;
+      return ok();
+    }
+    case SectionKind::kPutOffsets: {
+      TENON_TRY(auto table, proto::decode_consumer_offset_table(body));
+      local_commits_.forget_changed(table);
+      d_.offsets.merge(table);
+      return ok();
+    }
+    case SectionKind::kDropOffsets:
+      if (const auto [topic, group] = split_offset_key(body);
+          !d_.offsets.queues_of(group, topic).empty()) {
+        d_.offsets.remove(group, topic);
+      }
+      return ok();
+    case SectionKind::kRepeatsState:
+      lacks_state_ = !state_.founded;
+      return ok();
+    case SectionKind::kFounded:
+      lacks_state_ = false;
+      return ok();
+    case SectionKind::kWholeState:
+      return ok();
+    case SectionKind::kServices:
+      return d_.services.adopt_progress(body);
+    case SectionKind::kDropped: {
+      TENON_TRY(const QueueValue dropped, read_queue_value(body));
+      const std::scoped_lock lock(mutex_);
+      late_deletions_[std::string(dropped.topic)] = static_cast<std::uint64_t>(dropped.value);
+      return ok();
+    }
+    case SectionKind::kSeed: {
+      TENON_TRY(const QueueValue seed, read_queue_value(body));
+      return d_.log.seed_queue(seed.topic, seed.queue_id, seed.value);
+    }
+    case SectionKind::kAccounts: {
+      if (!ordered()) {
+        return accounts_.adopt(body, Accounts::Take::kAny);
+      }
+      // The log goes on without them, and clients are turned away until they are in force.
+      if (const auto adopted = accounts_.adopt(body, Accounts::Take::kNewer); adopted.has_error()) {
+        log_error("broker",
+                  "the leader's accounts were not applied reason=\"{}\"",
+                  adopted.error().detail);
+      }
+      return ok();
+    }
+  }
+  return ok();
+}
+
+/// Our own creation or update is committed. It is in our tables already, unless a deletion that was
+/// proposed earlier has removed it since, but perhaps not in their files, and will not be told again.
+Result<> Metadata::confirm(const Section& section) {
+  if (section.kind == SectionKind::kPutTopics) {
+    TENON_TRY(auto table, proto::decode_topic_table(section.body));
+    for (auto& entry : table.topics) {
+      if (d_.topics.find(entry.first) == nullptr) {
+        TENON_TRY(copied(d_.topics.adopt(std::move(entry.second))));
+      }
+    }
+  } else if (section.kind == SectionKind::kPutGroup) {
+    TENON_TRY(auto group, proto::decode_subscription_group(section.body));
+    if (d_.groups.find(group.name) == nullptr) {
+      TENON_TRY(copied(d_.groups.adopt(std::move(group))));
+    }
+  }
+  TENON_TRY(copied(d_.topics.persist()));
+  return copied(d_.groups.persist());
+}
+
+Result<> Metadata::apply_change(std::string_view change, std::uint64_t phys, tenon_token token) {
+  if (!change.empty()) {
+    TENON_TRY(const auto sections, read_sections(change));
+    const std::scoped_lock lock(state_mutex_);
+    std::vector<tenon_lmq_deletion> lmqs;
+    for (const Section& section : sections) {
+      const bool deletion = section.kind == SectionKind::kDeleteTopic ||
+                            section.kind == SectionKind::kDeleteGroup ||
+                            section.kind == SectionKind::kDeleteGroupOffsets;
+      TENON_TRY(state_.apply(section));
+      founded_ = state_.founded;
+      if (section.kind == SectionKind::kDeleteTopic && is_light_name(section.body) &&
+          d_.topics.find(section.body) == nullptr) {
+        lmqs.push_back({host::abi_str(section.body), phys, TENON_OK, 0});
+      } else if (token == 0 || deletion) {
+        TENON_TRY(apply(section, phys));
+      } else if (section.kind <= SectionKind::kPutGroup) {
+        TENON_TRY(confirm(section));
+      }
+    }
+    TENON_TRY(drop_lmqs(lmqs));
+  }
+  if (token != 0) {
+    proposals_.committed(token);
+  }
+  return ok();
+}
+
+/// Offsets and locks in it are for followers of release 1.0.1, once the log has them.
+Result<> Metadata::adopt_progress(std::string_view sections) {
+  TENON_TRY(const auto parts, read_sections(sections));
+  const std::scoped_lock lock(state_mutex_);
+  for (const Section& section : parts) {
+    const bool logged =
+        section.kind == SectionKind::kOffsets || section.kind == SectionKind::kHeldLocks;
+    if (!logged || !state_.founded) {
+      TENON_TRY(apply(section, d_.log.log_bounds().end));
+    }
+  }
+  return ok();
+}
+
+Result<> Metadata::adopt_snapshot(std::string_view sections) {
+  const std::scoped_lock lock(state_mutex_);
+  state_ = {};
+  source_ = Source::kGroup;
+  TENON_TRY(state_.apply(sections));
+  TENON_TRY(adopt(sections));
+  return copied(d_.offsets.persist());
+}
+
+Result<> Metadata::adopt(std::string_view sections) {
+  TENON_TRY(const auto parts, read_sections(sections));
+  bool seeded = false;
+  for (const Section& section : parts) {
+    TENON_TRY(apply(section, d_.log.log_bounds().end));
+    seeded = seeded || section.kind == SectionKind::kSeed;
+  }
+  TENON_TRY(apply_late_deletions(false));
+  return seeded ? d_.log.flush() : ok();
+}
+
+Result<> Metadata::adopt_java_topics(std::string_view json, std::uint64_t phys) {
+  TENON_TRY(auto table, proto::decode_topic_table(json));
+  if (table.version == d_.topics.version()) {
+    return ok();
+  }
+  const proto::TopicTable before = d_.topics.table();
+  for (const auto& [name, config] : before.topics) {
+    if (!table.topics.contains(name) && !d_.topics.is_system(name)) {
+      TENON_TRY(drop_messages(name, phys));
+    }
+  }
+  return d_.topics.replace(std::move(table));
+}
+
+Result<> Metadata::apply_late_deletions(bool all) {
+  const std::uint64_t end = d_.log.log_bounds().end;
+  std::map<std::string, std::uint64_t> due;
+  {
+    const std::scoped_lock lock(mutex_);
+    // The deletion of all other LMQs needs its exceptions beside it.
+    const auto others = late_deletions_.find(std::string(kOtherLmqs));
+    const bool lmqs_wait = others != late_deletions_.end() && others->second > end;
+    for (auto it = late_deletions_.begin(); it != late_deletions_.end();) {
+      const auto deletion = it++;
+      if (all ||
+          (deletion->second <= end && !(lmqs_wait && deletion->first.starts_with(kLightPrefix)))) {
+        due.insert(late_deletions_.extract(deletion));
+      }
+    }
+  }
+  std::vector<tenon_lmq_deletion> lmqs;
+  for (const auto& [topic, phys] : due) {
+    if (topic.starts_with(kLightPrefix)) {
+      lmqs.push_back({host::abi_str(topic), std::min(phys, end), TENON_OK, 0});
+    } else {
+      TENON_TRY(drop_messages(topic, std::min(phys, end)));
+    }
+  }
+  return drop_lmqs(lmqs);
+}
+
+bool Metadata::has_late_deletions() {
+  const std::scoped_lock lock(mutex_);
+  return !late_deletions_.empty();
+}
+
+void Metadata::forget_late_deletions() {
+  const std::scoped_lock lock(mutex_);
+  late_deletions_.clear();
+}
+
+Result<> Metadata::recover_topics(std::uint64_t phys) {
+  std::map<std::pair<std::string, std::uint32_t>, std::int64_t> growth;
+  d_.log.list_queues(d_.log.log_bounds().end,
+                     [&](std::string_view topic, std::uint32_t id, std::int64_t next) {
+                       growth[{std::string(topic), id}] += next;
+                     });
+  d_.log.list_queues(phys, [&](std::string_view topic, std::uint32_t id, std::int64_t next) {
+    growth[{std::string(topic), id}] -= next;
+  });
+  std::map<std::string, std::int32_t> queue_counts;
+  for (const auto& [queue, grown] : growth) {
+    const std::string& topic = queue.first;
+    if (grown > 0 && !is_light_name(topic) && !d_.topics.is_system(topic) &&
+        !d_.topics.not_sendable(topic) && d_.topics.find(topic) == nullptr) {
+      queue_counts[topic] = static_cast<std::int32_t>(queue.second) + 1;  // ascending
+    }
+  }
+  for (const auto& [topic, queues] : queue_counts) {
+    log_warn("broker",
+             "the old master never told the settings of a topic that has messages here; it is "
+             "created with the queues that are in use, check them topic={} queues={}",
+             quote_if_needed(topic),
+             queues);
+    proto::TopicConfig config;
+    config.name = topic;
+    config.read_queue_count = queues;
+    config.write_queue_count = queues;
+    TENON_TRY(d_.topics.adopt(std::move(config)));
+  }
+  return ok();
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,249 @@
+#include "feature/features.h"
+#include "state/metadata.h"
+#include "tables/table_load.h"
+
+#include "tenon/base/log.h"
+#include "tenon/proto/codes.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+/// A sound file may be an older copy. But a slave also counts the entries that it creates itself, so
+/// it only adds to such a file.
+template <class Own, class Table, class Entries>
+Result<> take_if_later(Own& own, Table table, Entries Table::*entries, std::string_view what) {
+  if (table.version.counter <= own.version().counter) {
+    return ok();
+  }
+  if (own.origin() == TableOrigin::kFile) {
+    Entries of_slave = std::exchange(table.*entries, own.table().*entries);
+    (table.*entries).merge(of_slave);
+    table.version.counter = next_counter(table.version.counter);
+  }
+  log_warn("broker", "the {} are taken from a slave, which has later ones", what);
+  return own.replace(std::move(table));
+}
+
+}  // namespace
+
+void Metadata::files_loaded(Result<> outcome) {
+  using C = proto::RequestCode;
+  files_ = std::move(outcome);
+  to_compare_ = {{C::kGetAllTopicConfig, d_.topics.origin()},
+                 {C::kGetAllSubscriptiongroupConfig, d_.groups.origin()},
+                 {C::kGetAllConsumerOffset, d_.offsets.origin()}};
+  if (d_.offsets.origin() == TableOrigin::kFile) {
+    to_compare_.erase(C::kGetAllConsumerOffset);  // they have no version to compare
+  }
+}
+
+bool Metadata::used_backup() const {
+  return std::ranges::any_of(to_compare_, [](const auto& table) {
+    return table.second == TableOrigin::kBackup &&
+           table.first != proto::RequestCode::kGetAllConsumerOffset;
+  });
+}
+
+Result<> Metadata::restore_files(const std::function<Result<std::string>(std::int32_t)>& ask) {
+  for (const auto& [code, origin] : to_compare_) {
+    TENON_TRY(const std::string json, ask(code));
+    if (code == proto::RequestCode::kGetAllTopicConfig) {
+      TENON_TRY(auto table, proto::decode_topic_table(json));
+      if (origin == TableOrigin::kFile) {  // the slave may have missed a deletion
+        d_.log.list_dropped([&](std::string_view topic, std::uint32_t, std::int64_t) {
+          table.topics.erase(std::string(topic));
+        });
+      }
+      TENON_TRY(take_if_later(d_.topics, std::move(table), &proto::TopicTable::topics, "topics"));
+    } else if (code == proto::RequestCode::kGetAllSubscriptiongroupConfig) {
+      TENON_TRY(auto table, proto::decode_subscription_group_table(json));
+      TENON_TRY(take_if_later(
+          d_.groups, std::move(table), &proto::SubscriptionGroupTable::groups, "consumer groups"));
+    } else {
+      TENON_TRY(const auto table, proto::decode_consumer_offset_table(json));
+      d_.offsets.merge(table);
+    }
+  }
+  return ok();
+}
+
+void Metadata::take_state_from_tables() {
+  state_ = {.topics = d_.topics.table(), .groups = d_.groups.table()};
+  source_ = Source::kFiles;
+}
+
+Result<> Metadata::restore(std::string_view state) {
+  const std::scoped_lock lock(state_mutex_);
+  state_ = {};
+  source_ = state.empty() ? Source::kAwaited : Source::kGroup;
+  return state.empty() ? ok() : state_.apply(state);
+}
+
+Result<> Metadata::replay(std::string_view change) {
+  const std::scoped_lock lock(state_mutex_);
+  return state_.apply(change);
+}
+
+Result<> Metadata::recovered() {
+  if (!ordered()) {
+    return files_;
+  }
+  const std::scoped_lock lock(state_mutex_);
+  if (source_ == Source::kNone || source_ == Source::kFiles) {
+    take_state_from_tables();
+    return files_;
+  }
+  if (files_.has_error() && source_ == Source::kAwaited) {
+    TENON_TRY(copied(d_.topics.replace(d_.topics.table())));  // adds those of every broker
+    TENON_TRY(copied(d_.groups.replace(d_.groups.table())));
+  }
+  if (files_.has_error()) {
+    log_warn("broker",
+             "a table is taken from the group's state reason=\"{}\"",
+             std::exchange(files_, ok()).error().detail);
+  }
+  if (source_ == Source::kAwaited) {
+    take_state_from_tables();  // for its readers, until the snapshot comes
+    return ok();
+  }
+  has_offsets_ = state_.founded || d_.offsets.origin() != TableOrigin::kNowhere;
+  if (state_.founded && !state_.accounts.empty()) {
+    TENON_TRY(apply({SectionKind::kAccounts, state_.accounts}, 0));
+  }
+  return follow_state();
+}
+
+Result<> Metadata::export_state(std::string& out) {
+  const std::scoped_lock lock(state_mutex_);
+  const bool from_files = source_ == Source::kNone;
+  if (from_files) {
+    TENON_TRY(files_);
+    take_state_from_tables();
+  }
+  SectionWriter sections;
+  state_.export_to(sections);
+  out = sections.take();
+  if (from_files && used_backup()) {
+    return Error{Errc::kCorrupt, "a table was read from its backup"};
+  }
+  return ok();
+}
+
+void Metadata::export_snapshot(SectionWriter& out, std::uint64_t phys) {
+  const std::scoped_lock lock(state_mutex_);
+  if (state_.founded) {
+    state_.export_to(out);
+    out.add(SectionKind::kServices, d_.services.progress());
+  } else {
+    export_tables(out);
+    export_progress(out);
+  }
+  export_seeds(out, phys);
+}
+
+/// A table is replaced only if it differs, because that waits for the disk.
+Result<> Metadata::follow_state() {
+  const auto successor = [this](proto::DataVersion version) {
+    return proto::DataVersion{.timestamp = d_.clock.wall_ms(),
+                              .counter = next_counter(version.counter)};
+  };
+  const proto::TopicTable own = d_.topics.table();
+  proto::TopicTable topics = state_.topics;
+  for (const auto& [name, topic] : own.topics) {
+    if (d_.topics.is_system(name)) {  // they follow from this node's configuration
+      topics.topics.try_emplace(name, topic);
+    }
+  }
+  if (topics.topics != own.topics || d_.topics.origin() != TableOrigin::kFile) {
+    topics.version = successor(own.version);
+    TENON_TRY(copied(d_.topics.replace(std::move(topics))));
+  }
+  if (proto::SubscriptionGroupTable groups = state_.groups;
+      groups.groups != d_.groups.table().groups || d_.groups.origin() != TableOrigin::kFile) {
+    groups.version = successor(d_.groups.version());
+    TENON_TRY(copied(d_.groups.replace(std::move(groups))));
+  }
+  if (state_.founded) {
+    proto::ConsumerOffsetTable offsets = state_.offsets;
+    local_commits_.overlay(offsets);
+    d_.offsets.replace(offsets);
+    // Renewals are not in the log, so every lock counts as renewed just now.
+    d_.locks.replace(state_.locks(), d_.clock.wall_ms());
+  }
+  return ok();
+}
+
+Result<> Metadata::begin_term() {
+  const std::scoped_lock lock(state_mutex_);
+  const std::vector<LocalCommits::Commit> commits = local_commits_.all();
+  local_commits_.clear();
+  TENON_TRY(follow_state());
+  founded_ = state_.founded;
+  d_.offsets.track_changes(true);
+  for (const LocalCommits::Commit& commit : commits) {
+    if (commit.advances(d_.offsets.query(commit.group, commit.topic, commit.queue_id))) {
+      d_.offsets.commit(commit.group, commit.topic, commit.queue_id, commit.offset);
+    }
+  }
+  return ok();
+}
+
+void Metadata::own_offsets() {
+  has_offsets_ = true;
+  local_commits_.clear();
+  forget_outlived_offsets();
+  offset_check_.run();
+}
+
+void Metadata::found_state() {
+  std::unique_lock lock(state_mutex_);
+  const bool founded = state_.founded;
+  const bool knows_accounts = accounts_.in_force_are(state_.accounts);
+  lock.unlock();
+  proposals_.propose_offsets_now();  // those that were moved back come before the next message
+  if (founded && !knows_accounts) {
+    SectionWriter accounts;
+    accounts_.export_to(accounts);
+    proposals_.propose_ahead(accounts.take());
+  }
+  // An entry that is created between the copy and its proposal would be wiped out by it.
+  for (std::string proposed; !founded && proposed != tables_version() && d_.log.writable();) {
+    proposed = tables_version();
+    SectionWriter whole;
+    whole.add(SectionKind::kWholeState, "");
+    export_tables(whole);
+    whole.add(SectionKind::kOffsets, proto::encode(d_.offsets.table()));
+    for (const proto::LockRequest& held : d_.locks.held(d_.clock.wall_ms())) {
+      whole.add(SectionKind::kLock, proto::encode(held));
+    }
+    accounts_.export_to(whole);
+    proposals_.propose_ahead(whole.add(SectionKind::kFounded, "").take());
+  }
+}
+
+Result<> Metadata::repeat_state() {
+  const Tenure tenure = d_.log.tenure();
+  state_owed_ = true;
+  TENON_TRY(proposals_.propose_and_wait({}, tenure));
+  const std::scoped_lock lock(state_mutex_);
+  SectionWriter whole;
+  state_.export_to(whole);
+  if (!state_.founded || !proposals_.propose_if_idle(whole.take(), tenure)) {
+    return Error{Errc::kBusy, "other changes are under way"};
+  }
+  state_owed_ = false;
+  return ok();
+}
+
+void Metadata::end_term() {
+  d_.offsets.track_changes(false);
+  const std::scoped_lock lock(state_mutex_);
+  if (const auto followed = follow_state(); followed.has_error()) {
+    log_error("broker", "configuration not written reason=\"{}\"", followed.error().detail);
+  }
+}
+
+}  // namespace tenon::broker

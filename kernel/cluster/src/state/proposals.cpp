@@ -1,0 +1,146 @@
+#include "state/proposals.h"
+
+#include "state/sections.h"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <future>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::uint64_t kProposalTimeoutNs = 3'000'000'000;
+constexpr std::chrono::seconds kLongestCommitWait{10};
+
+Result<> wait_for_commit(const std::function<void(Waiters::Done)>& begin) {
+  auto promise = std::make_shared<std::promise<bool>>();
+  std::future<bool> committed = promise->get_future();
+  begin([promise](bool reached) { promise->set_value(reached); });
+  if (committed.wait_for(kLongestCommitWait) != std::future_status::ready || !committed.get()) {
+    return Error{Errc::kNotLeader,
+                 "the change was not committed in time or this broker lost the leadership; it may "
+                 "or may not take effect, so repeat it at the leader"};
+  }
+  return ok();
+}
+
+/// Empty if nothing has changed.
+std::string encode_changes(const Offsets::Changes& changes) {
+  if (changes.dropped.empty() && changes.table.offsets.empty()) {
+    return {};
+  }
+  SectionWriter out;
+  for (const std::string& key : changes.dropped) {
+    out.add(SectionKind::kDropOffsets, key);
+  }
+  return out.add(SectionKind::kPutOffsets, proto::encode(changes.table)).take();
+}
+
+}  // namespace
+
+std::uint64_t Proposals::deadline() const {
+  return clock_.mono_ns() + kProposalTimeoutNs;
+}
+
+tenon_token Proposals::enqueue(std::string_view change, Tenure tenure) {
+  const std::scoped_lock lock(mutex_);
+  const tenon_status status = enqueue_locked(change, tenure);
+  if (status < 0 && status != TENON_NOT_LEADER) {
+    log_.fail(fmt::format("the replication rejects a change of the tables of {} bytes ({})",
+                          change.size(),
+                          to_string(static_cast<Errc>(status))));
+  }
+  return status < 0 ? 0 : last_token_;
+}
+
+bool Proposals::propose_if_idle(std::string_view change, Tenure tenure) {
+  const std::scoped_lock lock(mutex_);
+  return committed_ == last_token_ && enqueue_locked(change, tenure) >= 0;
+}
+
+void Proposals::committed(tenon_token token) {
+  committed_ = token;
+  waiters_.moved(token);
+}
+
+tenon_status Proposals::enqueue_locked(std::string_view change, Tenure tenure) {
+  if (!connected() || !log_.writable() || log_.tenure() != tenure) {
+    return TENON_NOT_LEADER;
+  }
+  const tenon_status status = propose_(change, last_token_ + 1);
+  last_token_ += status < 0 ? 0U : 1U;
+  return status;
+}
+
+void Proposals::watch(tenon_token token,
+                      std::uint64_t deadline_ns,
+                      Tenure tenure,
+                      Waiters::Done done) {
+  if (token == 0) {
+    done(false);
+  } else {
+    waiters_.add(token, deadline_ns, std::move(done), tenure);
+  }
+}
+
+void Proposals::propose(std::string_view change, Tenure tenure, Waiters::Done done) {
+  watch(enqueue(change, tenure), deadline(), tenure, std::move(done));
+}
+
+Result<> Proposals::propose_and_wait(std::string_view change,
+                                     Tenure tenure,
+                                     std::shared_ptr<const void> kept) {
+  const std::uint64_t deadline_ns = kept ? kNoDeadline : deadline();
+  return wait_for_commit([&](const Waiters::Done& done) {
+    watch(enqueue(change, tenure),
+          deadline_ns,
+          tenure,
+          [done, held = std::move(kept)](bool reached) mutable {
+            held.reset();
+            done(reached);
+          });
+  });
+}
+
+void Proposals::propose_offsets(bool even_if_busy) {
+  std::unique_lock lock(offsets_mutex_);
+  if (offsets_under_way_ > 0 && !even_if_busy) {
+    return;
+  }
+  const Tenure tenure = log_.tenure();
+  const std::string change = encode_changes(offsets_.take_changes());
+  if (change.empty() && offset_waiters_.empty()) {
+    return;
+  }
+  const tenon_token token = enqueue(change, tenure);
+  ++offsets_under_way_;
+  auto done = [this, tenure, waiting = std::exchange(offset_waiters_, {})](bool reached) {
+    for (const auto& [of_tenure, waiter] : waiting) {
+      waiter(reached && of_tenure == tenure);
+    }
+    std::unique_lock again(offsets_mutex_);
+    --offsets_under_way_;
+    if (!offset_waiters_.empty()) {
+      again.unlock();
+      propose_offsets();
+    }
+  };
+  lock.unlock();
+  watch(token, deadline(), tenure, std::move(done));
+}
+
+void Proposals::when_offsets_committed(Tenure tenure, Waiters::Done done) {
+  {
+    const std::scoped_lock lock(offsets_mutex_);
+    offset_waiters_.emplace_back(tenure, std::move(done));
+  }
+  propose_offsets();
+}
+
+Result<> Proposals::await_offsets(Tenure tenure) {
+  return wait_for_commit(
+      [&](Waiters::Done done) { when_offsets_committed(tenure, std::move(done)); });
+}
+
+}  // namespace tenon::broker
