@@ -72,6 +72,11 @@ template <class Deps>
 Handler handler(const Deps& deps, Reply (*serve)(const Deps&, const Request&)) {
   return [deps, serve](const Request& request) { return serve(deps, request); };
 }
+/// An error becomes system_error().
+template <class Deps>
+Handler handler(const Deps& deps, Result<Reply> (*serve)(const Deps&, const Request&)) {
+  return [deps, serve](const Request& request) { return to_reply(serve(deps, request)); };
+}
 template <class Deps>
 Handler handler(const Deps& deps, Reply (*serve)(const Deps&)) {
   return [deps, serve](const Request&) { return serve(deps); };

@@ -23,35 +23,23 @@ Result<tenon_queue> queue_of(const QueueOffsetDeps& s, const Request& request) {
   return existing_queue(s.log, *topic, id);
 }
 
-Reply max_offset(const QueueOffsetDeps& s, const Request& request) {
-  const auto queue = queue_of(s, request);
-  if (queue.has_error()) {
-    return system_error(queue.error());
-  }
+Result<Reply> max_offset(const QueueOffsetDeps& s, const Request& request) {
+  TENON_TRY(const auto queue, queue_of(s, request));
   Reply reply;
-  reply.field("offset", s.log.bounds(queue.value()).max_offset);
+  reply.field("offset", s.log.bounds(queue).max_offset);
   return reply;
 }
 
-Reply min_offset(const QueueOffsetDeps& s, const Request& request) {
-  const auto queue = queue_of(s, request);
-  if (queue.has_error()) {
-    return system_error(queue.error());
-  }
+Result<Reply> min_offset(const QueueOffsetDeps& s, const Request& request) {
+  TENON_TRY(const auto queue, queue_of(s, request));
   Reply reply;
-  reply.field("offset", s.log.bounds(queue.value()).min_offset);
+  reply.field("offset", s.log.bounds(queue).min_offset);
   return reply;
 }
 
-Reply search_by_time(const QueueOffsetDeps& s, const Request& request) {
-  const auto queue = queue_of(s, request);
-  if (queue.has_error()) {
-    return system_error(queue.error());
-  }
-  const auto time = need_long(request.command, "timestamp");
-  if (time.has_error()) {
-    return system_error(time.error());
-  }
+Result<Reply> search_by_time(const QueueOffsetDeps& s, const Request& request) {
+  TENON_TRY(const auto queue, queue_of(s, request));
+  TENON_TRY(const auto time, need_long(request.command, "timestamp"));
   std::uint32_t boundary = TENON_BOUNDARY_NEAREST;
   const std::string_view wanted = request.command.field("boundaryType").value_or("");
   if (wanted == "lower" || wanted == "LOWER") {
@@ -59,29 +47,23 @@ Reply search_by_time(const QueueOffsetDeps& s, const Request& request) {
   } else if (wanted == "upper" || wanted == "UPPER") {
     boundary = TENON_BOUNDARY_UPPER;
   }
-  const auto offset = search_offset(s.log, queue.value(), time.value(), boundary);
-  if (offset.has_error()) {
-    return system_error(offset.error());
-  }
+  TENON_TRY(const auto offset, search_offset(s.log, queue, time, boundary));
   Reply reply;
-  reply.field("offset", offset.value());
+  reply.field("offset", offset);
   return reply;
 }
 
-Reply earliest_time(const QueueOffsetDeps& s, const Request& request) {
-  const auto queue = queue_of(s, request);
-  if (queue.has_error()) {
-    return system_error(queue.error());
-  }
+Result<Reply> earliest_time(const QueueOffsetDeps& s, const Request& request) {
+  TENON_TRY(const auto queue, queue_of(s, request));
   std::int64_t ms = -1;
-  const tenon_queue_bounds bounds = s.log.bounds(queue.value());
+  const tenon_queue_bounds bounds = s.log.bounds(queue);
   const tenon_status status =
-      queue.value() == 0 ? TENON_NOT_FOUND : s.log.time_of(queue.value(), bounds.min_offset, &ms);
+      queue == 0 ? TENON_NOT_FOUND : s.log.time_of(queue, bounds.min_offset, &ms);
   if (status == TENON_IO || status == TENON_NOT_READY) {
     if (host::ReadScope* const reads = host::ReadScope::current()) {
       reads->essential = true;  // the time is all that is asked for
     }
-    return system_error({Errc::kIo, "the queue's first message cannot be read"});
+    return Error{Errc::kIo, "the queue's first message cannot be read"};
   }
   Reply reply;
   reply.field("timestamp", status < 0 ? -1 : ms);

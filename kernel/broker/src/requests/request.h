@@ -101,5 +101,8 @@ std::string overdue_remark(const WorkerPool::Overdue& overdue);
 Result<proto::JsonDocument> parse_json_body(const Request& request);
 /// Answer 1 with the error's text.
 Reply system_error(const Error& error);
+inline Reply to_reply(Result<Reply> result) {
+  return result ? std::move(result).value() : system_error(result.error());
+}
 
 }  // namespace tenon::broker
