@@ -1,5 +1,8 @@
 # One folder for each kind; plug-ins in file form land in build/<preset>/plugins.
 
+# The bundled plug-ins have the version of the project.
+add_compile_definitions(TENON_VERSION="${PROJECT_VERSION}")
+
 # What clients load and what tenon::testing links. These may need no package that the SDK does not.
 foreach(dir
     storage/common storage/format storage/file storage/memory

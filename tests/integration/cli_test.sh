@@ -70,6 +70,8 @@ expect 0 'dev .*start|Start a name server' "$bin/tenon" --help
 expect 0 '^[0-9]+\.[0-9]+\.[0-9]+' "$bin/tenon" --version
 expect 0 '^[0-9]+\.[0-9]+\.[0-9]+' "$bin/tenon-broker" --version
 expect 0 '^[0-9]+\.[0-9]+\.[0-9]+' "$bin/tenon-namesrv" --version
+versions=$("$bin/tenon" plugin list | awk '$1 ~ /^tenon\./ { print $2 }' | sort -u)
+[ "$versions" = "$("$bin/tenon" --version)" ] || fail "the bundled plug-ins do not have the tool's version: $versions"
 expect 0 'Queues on each broker' "$bin/tenon" topic create --help
 expect 2 '.' "$bin/tenon"
 expect 2 'no command "frobnicate"' "$bin/tenon" frobnicate

@@ -6,7 +6,7 @@ namespace {
 
 struct Averagely {
   static constexpr tenon::plugin::About kAbout{.id = "tenon.allocator.averagely",
-                                               .version = "1.0.0",
+                                               .version = TENON_VERSION,
                                                .name = "AVG",
                                                .vendor = "Tenon",
                                                .doc = "consecutive queues in shares of equal size"};

@@ -6,7 +6,7 @@ namespace {
 
 struct Circle {
   static constexpr tenon::plugin::About kAbout{.id = "tenon.allocator.circle",
-                                               .version = "1.0.0",
+                                               .version = TENON_VERSION,
                                                .name = "AVG_BY_CIRCLE",
                                                .vendor = "Tenon",
                                                .doc = "queues dealt out one by one"};

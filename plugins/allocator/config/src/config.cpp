@@ -14,7 +14,7 @@ using tenon::plugin::text;
 
 struct FixedList {
   static constexpr tenon::plugin::About kAbout{.id = "tenon.allocator.config",
-                                               .version = "1.0.0",
+                                               .version = TENON_VERSION,
                                                .name = "CONFIG",
                                                .vendor = "Tenon",
                                                .doc = "a fixed list of queues"};

@@ -16,7 +16,7 @@ using tenon::plugin::text;
 struct ConsistentHash {
   static constexpr tenon::plugin::About kAbout{
       .id = "tenon.allocator.consistent-hash",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "CONSISTENT_HASH",
       .vendor = "Tenon",
       .doc = "ring of members, few queues move when one comes or goes"};

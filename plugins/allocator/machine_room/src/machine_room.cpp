@@ -26,7 +26,7 @@ std::string_view room_of(std::string_view broker) {
 
 struct MachineRoom {
   static constexpr tenon::plugin::About kAbout{.id = "tenon.allocator.machine-room",
-                                               .version = "1.0.0",
+                                               .version = TENON_VERSION,
                                                .name = "MACHINE_ROOM",
                                                .vendor = "Tenon",
                                                .doc = "queues of the named rooms in equal shares"};

@@ -140,7 +140,7 @@ struct Nearby {
 struct NearbyAveragely : Nearby<false> {
   static constexpr tenon::plugin::About kAbout{
       .id = "tenon.allocator.machine-room-nearby",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "MACHINE_ROOM_NEARBY-AVG",
       .vendor = "Tenon",
       .doc = "queues of the own room in consecutive shares, rooms without members shared by all"};
@@ -150,7 +150,7 @@ struct NearbyAveragely : Nearby<false> {
 struct NearbyCircle : Nearby<true> {
   static constexpr tenon::plugin::About kAbout{
       .id = "tenon.allocator.machine-room-nearby-circle",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "MACHINE_ROOM_NEARBY-AVG_BY_CIRCLE",
       .vendor = "Tenon",
       .doc = "queues of the own room dealt out one by one, rooms without members shared by all"};

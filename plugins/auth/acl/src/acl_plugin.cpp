@@ -124,7 +124,7 @@ class Acl {
  public:
   static constexpr plugin::About kAbout{
       .id = "tenon.auth.acl",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "access control",
       .vendor = "Tenon",
       .doc = "signatures, users and their rights, as in RocketMQ's plain_acl.yml and ACL 2.0"};

@@ -31,7 +31,7 @@ tenon::dedup::Options read_options(const tenon::plugin::Config& config) {
 struct DedupPlugin : tenon::dedup::Dedup {
   static constexpr tenon::plugin::About kAbout{
       .id = "tenon.feature.dedup",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "duplicate suppression",
       .vendor = "Tenon",
       .doc = "stores a message once, however often its producer repeats the send"};

@@ -20,7 +20,7 @@ namespace {
 class DelayFeature {
  public:
   static constexpr plugin::About kAbout{.id = "tenon.feature.delay",
-                                        .version = "1.0.0",
+                                        .version = TENON_VERSION,
                                         .name = "delay levels",
                                         .vendor = "Tenon",
                                         .doc = "delay levels, consumer retries and dead letters",

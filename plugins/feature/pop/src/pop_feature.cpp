@@ -56,7 +56,7 @@ class PopFeature {
  public:
   static constexpr plugin::About kAbout{
       .id = "tenon.feature.pop",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "POP consumption",
       .vendor = "Tenon",
       .doc = "consumers share queues and acknowledge each message",

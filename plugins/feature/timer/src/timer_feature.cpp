@@ -23,7 +23,7 @@ using Code = proto::ResponseCode;
 class TimerFeature {
  public:
   static constexpr plugin::About kAbout{.id = "tenon.feature.timer",
-                                        .version = "1.0.0",
+                                        .version = TENON_VERSION,
                                         .name = "scheduled messages",
                                         .vendor = "Tenon",
                                         .doc = "messages for any time, and their recall",

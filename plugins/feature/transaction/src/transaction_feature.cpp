@@ -17,7 +17,7 @@ namespace {
 class TransactionFeature {
  public:
   static constexpr plugin::About kAbout{.id = "tenon.feature.transaction",
-                                        .version = "1.0.0",
+                                        .version = TENON_VERSION,
                                         .name = "transactions",
                                         .vendor = "Tenon",
                                         .doc = "transactional messages and their check-backs",

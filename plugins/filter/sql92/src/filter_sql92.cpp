@@ -22,7 +22,7 @@ const Program& of(const tenon_filter_expr* e) {
 struct Sql92Filter {
   static constexpr tenon::plugin::About kAbout{
       .id = "tenon.filter.sql92",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "SQL92 filter",
       .vendor = "Tenon",
       .doc = "subscriptions such as \"price BETWEEN 10 AND 20 AND region IN ('east')\""};

@@ -19,7 +19,7 @@ const TagExpression& of(const tenon_filter_expr* e) {
 
 struct TagFilter {
   static constexpr tenon::plugin::About kAbout{.id = "tenon.filter.tag",
-                                               .version = "1.0.0",
+                                               .version = TENON_VERSION,
                                                .name = "tag filter",
                                                .vendor = "Tenon",
                                                .doc = "subscriptions such as \"TagA || TagB\""};

@@ -86,7 +86,7 @@ class QuotaPlugin {
  public:
   static constexpr plugin::About kAbout{
       .id = "tenon.quota",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "quotas",
       .vendor = "Tenon",
       .doc = "limits the messages and bytes a second of a topic or an account"};

@@ -8,7 +8,7 @@ namespace {
 struct AsyncReplication : tenon::classic::Replicator {
   static constexpr tenon::plugin::About kAbout{
       .id = "tenon.replication.async",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "asynchronous master/slave replication",
       .vendor = "Tenon",
       .doc = "a send does not wait for a slave, as RocketMQ's ASYNC_MASTER",

@@ -8,7 +8,7 @@ namespace {
 struct SyncReplication : tenon::classic::Replicator {
   static constexpr tenon::plugin::About kAbout{
       .id = "tenon.replication.sync",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "synchronous master/slave replication",
       .vendor = "Tenon",
       .doc = "a send waits until a slave has the message, as RocketMQ's SYNC_MASTER",

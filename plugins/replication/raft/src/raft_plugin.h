@@ -27,7 +27,7 @@ class RaftPlugin {
  public:
   static constexpr plugin::About kAbout{
       .id = "tenon.replication.raft",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "Raft replication",
       .vendor = "Tenon",
       .doc = "Automatic fail-over; a send is acknowledged when a majority has it on disk",

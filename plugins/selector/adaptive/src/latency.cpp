@@ -17,7 +17,7 @@ constexpr std::uint32_t kLatencyMaxMs = 60'000;
 
 struct Latency {
   static constexpr tenon::plugin::About kAbout{.id = "tenon.selector.latency",
-                                               .version = "1.0.0",
+                                               .version = TENON_VERSION,
                                                .name = "latency",
                                                .vendor = "Tenon",
                                                .doc = "the faster of the next two brokers"};

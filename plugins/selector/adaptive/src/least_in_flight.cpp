@@ -11,7 +11,7 @@ using tenon::selector_adaptive::Choice;
 
 struct LeastInFlight {
   static constexpr tenon::plugin::About kAbout{.id = "tenon.selector.least-in-flight",
-                                               .version = "1.0.0",
+                                               .version = TENON_VERSION,
                                                .name = "least in flight",
                                                .vendor = "Tenon",
                                                .doc = "the broker with the fewest open sends"};

@@ -11,7 +11,7 @@ namespace {
 struct Hash {
   static constexpr tenon::plugin::About kAbout{
       .id = "tenon.selector.hash",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "hash of the sharding key",
       .vendor = "Tenon",
       .doc = "Java's hashCode of the sharding key modulo the number of queues"};

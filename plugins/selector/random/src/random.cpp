@@ -17,7 +17,7 @@ std::uint64_t next_random(std::uint64_t& state) noexcept {
 
 struct Random {
   static constexpr tenon::plugin::About kAbout{.id = "tenon.selector.random",
-                                               .version = "1.0.0",
+                                               .version = TENON_VERSION,
                                                .name = "random",
                                                .vendor = "Tenon",
                                                .doc = "any queue with the same probability"};

@@ -15,7 +15,7 @@ struct alignas(64) Turn {
 
 struct RoundRobin {
   static constexpr tenon::plugin::About kAbout{.id = "tenon.selector.round-robin",
-                                               .version = "1.0.0",
+                                               .version = TENON_VERSION,
                                                .name = "round robin",
                                                .vendor = "Tenon",
                                                .doc = "the queues of a topic in turn"};

@@ -95,7 +95,7 @@ class GrpcService {
  public:
   static constexpr plugin::About kAbout{
       .id = "tenon.service.grpc",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "gRPC service",
       .vendor = "Tenon",
       .doc = "Serves the gRPC clients of RocketMQ 5, without a proxy.",

@@ -83,7 +83,7 @@ class HttpService {
  public:
   static constexpr plugin::About kAbout{
       .id = "tenon.service.http",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "HTTP service",
       .vendor = "Tenon",
       .doc = "Prometheus metrics, health checks and a web console.",

@@ -14,7 +14,7 @@ class ArchivePlugin : public OptionKeys {
  public:
   static constexpr plugin::About kAbout{
       .id = "tenon.archive",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "retention by topic",
       .vendor = "Tenon",
       .doc = "expires a topic's messages early, keeps them beyond the local log, or compacts them"};

@@ -31,7 +31,7 @@ class Store : private StoreState {
  public:
   static constexpr plugin::About kAbout{
       .id = "tenon.store.file",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "File store",
       .vendor = "Tenon",
       .url = nullptr,

@@ -44,7 +44,7 @@ inline constexpr tenon_config_key kOptionKeys[] = {
 class Store {
  public:
   static constexpr plugin::About kAbout{.id = "tenon.store.memory",
-                                        .version = "1.0.0",
+                                        .version = TENON_VERSION,
                                         .name = "Memory store",
                                         .vendor = "Tenon",
                                         .url = nullptr,

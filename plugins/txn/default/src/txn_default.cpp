@@ -66,7 +66,7 @@ Options read_options(const tenon::plugin::Config& config) {
 struct TxnDefault {
   static constexpr tenon::plugin::About kAbout{
       .id = "tenon.txn.default",
-      .version = "1.0.0",
+      .version = TENON_VERSION,
       .name = "stock transaction check",
       .vendor = "Tenon",
       .doc = "asks producers about undecided transactions as RocketMQ does"};
