@@ -13,7 +13,7 @@ sys.dont_write_bytecode = True
 import disk_image  # noqa: E402
 import harness  # noqa: E402
 from archive_mixed import SCENARIOS, leave_archive_out  # noqa: E402
-from archive_site import CLEAN_LOG, COMPACT, DELETE_TOPIC, LONG, Bucket, expire, fails_with, log_min, min_offset, read, report, set_topic  # noqa: E402
+from archive_site import CLEAN_LOG, COMPACT, DELETE_TOPIC, LONG, SEGMENT, Bucket, expire, fails_with, log_min, min_offset, read, report, roll, set_topic  # noqa: E402
 from audit import Ledger, Producer, audit  # noqa: E402
 from harness import FULL, Broker, case, wait_for  # noqa: E402
 from pair import TOPIC, Pair, commit, committed, create_group, fails, inject_faults, succeeds  # noqa: E402
@@ -87,6 +87,10 @@ def kills(ctx, kind, power=False):
                 producer.stop()
             setup.settle()
             if kind is SyncPair:
+                # Segments expire at once here. The new master must not end one before the old one follows it.
+                if setup.master().end() % SEGMENT > SEGMENT * 3 // 4:
+                    roll(setup.master())
+                    setup.settle()
                 setup.lead(rng.choice(setup.nodes))
     expire_everywhere(setup.master(), setup.nodes)
     audit_all(ledger, setup.nodes)
