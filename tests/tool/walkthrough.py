@@ -10,6 +10,7 @@ from support import HANG, cluster, environment, harness, program, remoting, wait
 PAGES = ("walkthrough", "sending", "consuming", "delays-and-transactions")
 ANY_PORTS = [word for name in ("namesrv", "broker", "console", "grpc") for word in (f"--{name}-port", "0")]
 READ_ONLY = re.compile(r"tenon (trace|\w+ show|\w+ list)\b")
+EMPTY_RETRY_QUEUE = re.compile(r"%RETRY%\S+( +broker-a)?( +0)+ *")  # listed only if a consumer lived long enough to be given it
 CLIENT_TIMEOUT = 3
 VARYING = {
     "<id>": r"\b[0-9A-F]{32,}\b",
@@ -33,7 +34,7 @@ def steps(page):
 def masked(output):
     for name, pattern in VARYING.items():
         output = re.sub(pattern, name, output, flags=re.M)
-    return [line.rstrip() for line in output.splitlines()]
+    return [line.split() for line in output.splitlines() if not EMPTY_RETRY_QUEUE.fullmatch(line)]
 
 
 class Terminal:
