@@ -2,7 +2,7 @@
 import json
 import os
 
-from harness import merged, remoting, topic_fields, wait_for
+from harness import merged, remoting, topic_fields, verdict, wait_for
 from pop_client import LITE_SUBSCRIPTIONS, POP_LITE, Consumer, numbers, ok, put_group, send
 
 PARENT = "Chats"
@@ -16,10 +16,7 @@ def with_lite(config=None, **options):
 
 
 def put_parent(broker, minutes=-1, parent=PARENT):
-    def outcome():  # Raft leaves it unknown after 3 s, which a slow disk exceeds
-        response = broker.call(remoting.UPDATE_TOPIC, dict(topic_fields(parent, 2), attributes=f"+message.type=LITE,+lite.topic.expiration={minutes}"))
-        return (response.code == 0 or "not committed in time" not in response.remark) and response
-    ok(wait_for("the parent is committed", outcome))
+    ok(verdict(broker, remoting.UPDATE_TOPIC, dict(topic_fields(parent, 2), attributes=f"+message.type=LITE,+lite.topic.expiration={minutes}")))
     return broker
 
 
