@@ -7,6 +7,7 @@ tenon_library(api LAYER 0
     include/tenon/abi/feature_types.h
     include/tenon/abi/filter.h
     include/tenon/abi/host.h
+    include/tenon/abi/inspector.h
     include/tenon/abi/interceptor.h
     include/tenon/abi/options.h
     include/tenon/abi/plugin.h

@@ -1,6 +1,6 @@
 # The binary interface: layout against the baseline, headers in every language, inline helpers.
 set(abi_names types entry host storage_types storage storage_host replication queue_selector queue_allocator filter txn_check
-  service interceptor storage_wrapper channel feature_types feature)
+  service interceptor storage_wrapper channel feature_types inspector feature)
 set(layout ${CMAKE_CURRENT_BINARY_DIR}/layout.c)
 list(TRANSFORM abi_names PREPEND ${PROJECT_SOURCE_DIR}/api/include/tenon/abi/ OUTPUT_VARIABLE abi_headers)
 list(TRANSFORM abi_headers APPEND .h)

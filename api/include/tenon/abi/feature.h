@@ -14,6 +14,7 @@
 #define TENON_ABI_FEATURE_H
 
 #include "tenon/abi/feature_types.h"
+#include "tenon/abi/inspector.h"
 #include "tenon/abi/service.h"
 #include "tenon/abi/storage.h"
 #include "tenon/abi/txn_check.h"
@@ -30,8 +31,9 @@ typedef struct tenon_host_feature {
   uint32_t size;
   uint32_t reserved0;
   void* ctx;
-  /* The storage, with its reading functions and request_flush only; usable from the first lead or
-   * arrival on. A read waits while the storage loads its data, for up to 10 s, and then fails with IO;
+  /* The storage, with its reading functions and request_flush only; usable from the first lead,
+   * arrival, serve or detailed_metrics on.
+   * A read waits while the storage loads its data, for up to 10 s, and then fails with IO;
    * in [io] and [append] it fails at once. See TENON_CLAIM_PARKS and TENON_PULL_PARKS. */
   const tenon_storage* log;
   void* log_self;
@@ -272,10 +274,18 @@ typedef struct tenon_feature {
    * the consumer group, and the broker sets no offset. NOT_FOUND: that is left to the broker. */
   TENON_FN(
       tenon_status, reset_requested, void* self, const tenon_offset_reset* reset, tenon_error* err);
+  /* [worker] Since 1.4. As metrics, for series whose number grows with topics and consumer groups.
+   * detail: TENON_METRICS_TOPICS or TENON_METRICS_QUEUES. */
+  TENON_FN(void,
+           detailed_metrics,
+           void* self,
+           const tenon_inspector* inspector,
+           uint32_t detail,
+           const tenon_metric_sink* out);
 } tenon_feature;
 
 TENON_ASSERT_SIZE(tenon_host_feature, 312);
-TENON_ASSERT_SIZE(tenon_feature, 152);
+TENON_ASSERT_SIZE(tenon_feature, 160);
 
 TENON_EXTERN_C_END
 

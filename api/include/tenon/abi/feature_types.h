@@ -33,6 +33,8 @@ typedef struct tenon_send_receipt {
 
 /* tenon_claim.lane: the workers that serve it, which may block; or the network thread, which may not. */
 enum { TENON_LANE_QUERY = 0, TENON_LANE_ADMIN = 1, TENON_LANE_TRANSACTION = 2, TENON_LANE_IO = 3 };
+/* Since 1.4: workers for searches of old messages, which must not hold up other queries. */
+enum { TENON_LANE_LOOKUP = 4 };
 /* tenon_claim.flags */
 enum {
   TENON_CLAIM_MIRROR = 1, /* a slave of a RocketMQ master asks it this request; see mirror */
@@ -82,6 +84,8 @@ typedef struct tenon_exchange {
   /* In TENON_LANE_IO; else 0. If serve returns PENDING, the rest of this struct is ignored, and the
    * feature owes one call of respond with the ticket, at the latest in resign. */
   tenon_token ticket;
+  /* Since 1.4, set by the broker (inspector.h); NULL in TENON_LANE_IO. */
+  const struct tenon_inspector* inspector;
 } tenon_exchange;
 
 /* The response to a request that serve has left pending. */
@@ -279,7 +283,7 @@ typedef struct tenon_feature_group {
 TENON_ASSERT_SIZE(tenon_verdict, 48);
 TENON_ASSERT_SIZE(tenon_send_receipt, 56);
 TENON_ASSERT_SIZE(tenon_claim, 40);
-TENON_ASSERT_SIZE(tenon_exchange, 80);
+TENON_ASSERT_SIZE(tenon_exchange, 88);
 TENON_ASSERT_SIZE(tenon_response, 80);
 TENON_ASSERT_SIZE(tenon_pull, 80);
 TENON_ASSERT_SIZE(tenon_attribute, 80);

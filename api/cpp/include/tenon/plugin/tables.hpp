@@ -178,6 +178,7 @@ struct Feature {
     TENON_BIND_OPTIONAL(queue_loaded);
     TENON_BIND_OPTIONAL(check_attributes);
     TENON_BIND_OPTIONAL(reset_requested);
+    TENON_BIND_OPTIONAL(detailed_metrics);
     return t;
   }
 };
