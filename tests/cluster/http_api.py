@@ -66,6 +66,7 @@ def whole_cluster(ctx):
     site.b.kill()
     listed = web.until("it is gone", "groups/list", lambda r: any("no longer registered" in m["error"] for m in r["missing"]), search="Billing")
     assert [m["broker"] for m in listed["missing"]] == ["broker-b"] and [b["broker"] for b in listed["groups"][0]["brokers"]] == ["broker-a"]
+    assert listed["missing"][0]["unregistered"] is True
     assert [m["broker"] for m in web.v1("messages/trace", key="b7")["missing"]] == ["broker-b"]
     assert "unless on broker-b" in web.refusal(503, "topics/get", topic="Other")
     assert "nothing was changed" in web.refusal(503, "topics/set", topic="Other") and "Other" not in site.a.topics()

@@ -33,6 +33,7 @@ tenon_library(proto LAYER 2
     src/peek.cpp
     src/properties.cpp
     src/limits.cpp
+    src/remark_kind.cpp
     src/tag_expression.cpp
   HEADERS
     include/tenon/proto/acl.h
@@ -52,4 +53,5 @@ tenon_library(proto LAYER 2
     include/tenon/proto/peek.h
     include/tenon/proto/properties.h
     include/tenon/proto/registration.h
+    include/tenon/proto/remark_kind.h
     include/tenon/proto/tag_expression.h)

@@ -10,7 +10,6 @@
 namespace tenon::ops {
 namespace {
 
-constexpr std::string_view kAclRemark = "AclException: ";
 /// So that brokers that are down do not add up their timeouts.
 constexpr std::size_t kParallelCalls = 16;
 
@@ -39,15 +38,13 @@ Errc errc_of(std::int32_t response) {
 }  // namespace
 
 bool is_denial(const proto::Command& response) {
-  return response.code != 0 && response.remark.find(kAclRemark) != std::string::npos;
+  return response.code != 0 && proto::denial_reason(response.remark).has_value();
 }
 
 Failure failure_of(const proto::Command& response, std::string broker) {
-  // RocketMQ's remarks end with a link to its FAQ.
-  Error error{errc_of(response.code),
-              response.remark.substr(0, response.remark.find("\nSee http"))};
-  if (const std::size_t at = error.detail.find(kAclRemark); at != std::string::npos) {
-    error = {Errc::kDenied, error.detail.substr(at + kAclRemark.size())};
+  Error error{errc_of(response.code), std::string(proto::without_faq_link(response.remark))};
+  if (const auto reason = proto::denial_reason(response.remark)) {
+    error = {Errc::kDenied, std::string(*reason)};
   } else if (const auto cause = response.field("cause")) {
     // RocketMQ has one code for every rejected command about users; tenon.auth.acl adds this field.
     error.code = cause == "invalid"     ? Errc::kInvalid
@@ -56,7 +53,9 @@ Failure failure_of(const proto::Command& response, std::string broker) {
   } else if (error.detail.empty()) {
     error.detail = fmt::format("response code {}", response.code);
   }
-  return {std::move(error), std::move(broker), response.code};
+  Failure failure(std::move(error), std::move(broker), response.code);
+  failure.remark_kind = proto::remark_kind(response.remark);
+  return failure;
 }
 
 Cluster::Cluster(Transport& transport, std::vector<Broker> brokers)
@@ -179,7 +178,12 @@ Failure Cluster::not_found(std::string detail) const {
 void write_missing(proto::JsonWriter& out, const Cluster& cluster) {
   out.key("missing").begin_array();
   for (const auto& [broker, failure] : cluster.missing()) {
-    out.begin_object().member("broker", broker).member("error", failure.detail).end_object();
+    out.begin_object().member("broker", broker).member("error", failure.detail);
+    const auto known = std::ranges::find(cluster.brokers(), broker, &Broker::name);
+    if (known != cluster.brokers().end() && known->unregistered) {
+      out.member("unregistered", true);
+    }
+    out.end_object();
   }
   out.end_array();
 }

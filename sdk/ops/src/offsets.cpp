@@ -43,7 +43,7 @@ Result<> reset_at(const Cluster& cluster,
   }
   const auto response = cluster.call(broker, std::move(request));
   if (response.has_error() &&
-      !(known && response.error().detail.starts_with("THe consumer group"))) {  // sic
+      !(known && response.error().remark_kind == proto::RemarkKind::kNoOffsetsToReset)) {
     return response.error();
   }
   if (response.has_value() && response.value().code == 0) {

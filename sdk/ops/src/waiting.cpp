@@ -159,11 +159,11 @@ Step recall_step(const Timeline& found, const Delivery& delivery) {
       return ok();
     }
     Failure& why = done.error();
-    if (why.detail.ends_with("operation is forbidden")) {
+    if (why.remark_kind == proto::RemarkKind::kRecallDisabled) {
       return Failure({Errc::kConflict, "recall is off; set recall_message = true in [timer]"},
                      broker);
     }
-    why.detail += why.detail.ends_with("timestamp invalid") ? ": it has become due" : "";
+    why.detail += why.remark_kind == proto::RemarkKind::kRecallTooLate ? ": it has become due" : "";
     return why;
   };
   const std::string_view keys = m.property(proto::prop::kKeys);

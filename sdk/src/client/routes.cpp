@@ -6,6 +6,7 @@
 #include "tenon/base/log.h"
 #include "tenon/base/name_servers.h"
 #include "tenon/proto/codes.h"
+#include "tenon/proto/remark_kind.h"
 
 #include <algorithm>
 #include <memory>
@@ -101,7 +102,7 @@ void Routes::try_name_server(const std::shared_ptr<NameServerCall>& call) {
   const std::string address =
       call->behind_names.empty() ? names_.chosen() : call->behind_names[call->tries_left - 1];
   const auto answered = [this, call, address](Result<proto::Command> r) {
-    if (r && r->remark.starts_with(kNameServerNotReady)) {
+    if (r && proto::remark_kind(r->remark) == proto::RemarkKind::kNameServerNotReady) {
       r = from_answer(r->code, r->remark, address);
     }
     if (r || r.error().is(Errc::kCancelled) || r.error().is(Errc::kBusy)) {

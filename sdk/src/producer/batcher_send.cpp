@@ -6,9 +6,9 @@
 
 #include "tenon/proto/codes.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/remark_kind.h"
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 
 namespace tenon::sdk::detail {
@@ -16,10 +16,8 @@ namespace {
 
 /// Code 1 is also how brokers say that they are busy, and how access control rejects.
 bool is_about_all_sends(std::string_view remark) noexcept {
-  constexpr std::array<std::string_view, 3> kMarks{"AclException", "busy", "flow control"};
-  return std::ranges::any_of(kMarks, [remark](std::string_view mark) {
-    return remark.find(mark) != std::string_view::npos;
-  });
+  const proto::RemarkKind kind = proto::remark_kind(remark);
+  return kind == proto::RemarkKind::kOverloaded || kind == proto::RemarkKind::kAccessDenied;
 }
 
 /// Whether the broker may take a part of a batch that has ended so.

@@ -82,7 +82,7 @@ export function clusterPage() {
   async function refresh() {
     const cluster = await call("cluster/nodes");
     const titles = [...new Set(cluster.brokers.map(groupOf))].sort();
-    const gone = cluster.missing.filter((m) => m.error.includes("no longer registered"));
+    const gone = cluster.missing.filter((m) => m.unregistered);
     fill(groups, gone.map(goneCard), titles.map((title) => groupCard(title, cluster.brokers.filter((broker) => groupOf(broker) === title))));
     nameServers.show(cluster.name_servers);
     if (!nameServers.element.isConnected) fill(servers, card("Name servers", nameServers.element));

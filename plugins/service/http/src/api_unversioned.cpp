@@ -8,6 +8,7 @@
 #include "tenon/ops/status.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/remark_kind.h"
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
@@ -192,7 +193,7 @@ ops::Result<Messages> query_index(const ApiCall& call,
                                 {"beginTimestamp", "0"},
                                 {"endTimestamp", std::to_string(INT64_MAX)}},
                                {proto::ResponseCode::kQueryNotFound}}));
-  if (found.remark.find("no key index") != std::string::npos) {
+  if (proto::remark_kind(found.remark) == proto::RemarkKind::kNoKeyIndex) {
     return Error{Errc::kConflict,
                  "this broker keeps no key index (option key_index of its storage)"};
   }

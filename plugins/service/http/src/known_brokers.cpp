@@ -105,6 +105,7 @@ std::vector<ops::Broker> KnownBrokers::list() {
     if (name == own && (!known.registered || !problem_.empty() || link_.ready().has_value())) {
       broker.absence.clear();
     }
+    broker.unregistered = !known.registered && !broker.absence.empty();
     if (broker.absence.empty() && Clock::now() < known.silent_until) {
       broker.absence = known.silence;
     }

@@ -166,9 +166,9 @@ bool Inspector::walk_to_part(const proto::MessageView& m, std::int64_t offset) {
 }
 
 /// Why the unit does not belong to the record; empty if it does.
-std::string Inspector::differs(const QueueFiles& files,
-                               const PlacedUnit& placed,
-                               const proto::MessageView& m) {
+Inspector::Difference Inspector::differs(const QueueFiles& files,
+                                         const PlacedUnit& placed,
+                                         const proto::MessageView& m) {
   const Unit& unit = placed.unit;
   if (is_light_unit(files, m)) {
     return {};
@@ -176,42 +176,43 @@ std::string Inspector::differs(const QueueFiles& files,
   const bool is_part = files.type == QueueType::kSimple && walk_to_part(m, placed.offset);
   if (m.topic != files.topic || m.queue_id != static_cast<std::int32_t>(files.id) ||
       (m.queue_offset != placed.offset && !is_part)) {
-    return fmt::format("points at {}, the record of {}/{} offset {}",
-                       unit.phys,
-                       m.topic,
-                       m.queue_id,
-                       m.queue_offset);
+    return {fmt::format("points at {}, the record of {}/{} offset {}",
+                        unit.phys,
+                        m.topic,
+                        m.queue_id,
+                        m.queue_offset)};
   }
   if (static_cast<std::int32_t>(unit.bytes) != m.total_bytes) {
-    return fmt::format(
-        "says {} bytes, the record at {} has {}", unit.bytes, unit.phys, m.total_bytes);
+    return {fmt::format(
+        "says {} bytes, the record at {} has {}", unit.bytes, unit.phys, m.total_bytes)};
   }
   const std::int32_t count = is_part ? 1 : offsets_taken_by(m, files.type);
   if (files.type == QueueType::kBatch && (placed.count != count || placed.store_ms != m.store_ms)) {
-    return fmt::format("says {} messages stored at {}, the record at {} has {} stored at {}",
-                       placed.count,
-                       placed.store_ms,
-                       unit.phys,
-                       count,
-                       m.store_ms);
+    return {fmt::format("says {} messages stored at {}, the record at {} has {} stored at {}",
+                        placed.count,
+                        placed.store_ms,
+                        unit.phys,
+                        count,
+                        m.store_ms)};
   }
   const std::int64_t tags_code = options_.delays.tags_code(is_part ? parts_->message() : m);
   if (!store_format::is_ext_address(unit.tags_code)) {
-    return unit.tags_code == tags_code
-               ? std::string()
-               : fmt::format("has tags code {}, that of the record at {} is {}",
-                             unit.tags_code,
-                             unit.phys,
-                             tags_code);
+    return {unit.tags_code == tags_code
+                ? std::string()
+                : fmt::format("has tags code {}, that of the record at {} is {}",
+                              unit.tags_code,
+                              unit.phys,
+                              tags_code),
+            true};
   }
   const std::uint64_t at = store_format::ext_position_of(unit.tags_code);
   const auto ext = store_format::parse_ext_unit(files.ext.at(at));
   if (!ext) {
-    return fmt::format("points at {} of the extension, where no unit is", at);
+    return {fmt::format("points at {} of the extension, where no unit is", at)};
   }
-  return ext->tags_code == tags_code && ext->store_ms == m.store_ms
-             ? std::string()
-             : fmt::format("points at {} of the extension, the unit of another message", at);
+  return {ext->tags_code == tags_code && ext->store_ms == m.store_ms
+              ? std::string()
+              : fmt::format("points at {} of the extension, the unit of another message", at)};
 }
 
 void Inspector::check_unit(const QueueFiles& files,
@@ -281,13 +282,13 @@ void Inspector::check_unit(const QueueFiles& files,
           fmt::format("points at {}, where no record begins", unit.phys));
     return;
   }
-  std::string text = differs(files, placed, m);
+  auto [text, only_tags_code] = differs(files, placed, m);
   if (text.empty()) {
     known_ = std::max(known_, unit.phys + unit.bytes);
     return;
   }
   // Delay levels are configured: with others the delivery times only look wrong.
-  if (store::delay_level_of(m) > 0 && text.starts_with("has tags code")) {
+  if (store::delay_level_of(m) > 0 && only_tags_code) {
     known_ = std::max(known_, unit.phys + unit.bytes);
     const bool was_wrong = state.wrong;
     wrong("delay-level", Severity::kWarning, text + " with these delay levels");

@@ -78,9 +78,13 @@ class Inspector {
                   const PlacedUnit& placed);
   void check_hole(const QueueFiles& files, QueueState& state, std::int64_t from, std::int64_t to);
   bool walk_to_part(const proto::MessageView& m, std::int64_t offset);
-  std::string differs(const QueueFiles& files,
-                      const PlacedUnit& placed,
-                      const proto::MessageView& m);
+  struct Difference {
+    std::string text{};  ///< empty if there is none
+    bool only_tags_code = false;
+  };
+  Difference differs(const QueueFiles& files,
+                     const PlacedUnit& placed,
+                     const proto::MessageView& m);
   void check_end(const QueueFiles& files, QueueState& state);
   void missing_queues();
   Finding at_unit(const QueueFiles& files, std::int64_t number, std::string_view kind) const;

@@ -5,6 +5,7 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/ops/timeline.h"
+#include "tenon/proto/message.h"
 #include "tenon/sdk/admin.h"
 
 #include <fmt/format.h>
@@ -92,7 +93,8 @@ int query_id(const Context& context, const QueryCommand& o) {
     return show(context, o, stored ? Findings{{copy_message(*stored), ""}} : found);
   }
   sdk::Error error = stored.error();
-  if (error.remark.starts_with("not an offset id")) {
+  if (proto::parse_offset_message_id(o.id).has_error() &&
+      (o.topic.empty() || error.is(sdk::Errc::kNotFound))) {
     error.remark = fmt::format("no message with the id {} is found{}",
                                o.id,
                                o.topic.empty() ? "; RocketMQ needs --topic for that" : "");

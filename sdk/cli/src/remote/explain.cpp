@@ -3,9 +3,11 @@
 #include "tenon/base/escape.h"
 #include "tenon/base/text.h"
 #include "tenon/proto/codes.h"
+#include "tenon/proto/remark_kind.h"
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string_view>
 #include <utility>
 
@@ -17,11 +19,9 @@ std::string_view first_line(std::string_view remark) {
   return trim_blanks(remark.substr(0, remark.find('\n')));
 }
 
-bool is_about_access(const sdk::Error& error) {
-  const std::string remark = ascii_lower(error.remark);
-  return remark.find("accesskey") != std::string::npos ||
-         remark.find("access key") != std::string::npos ||
-         remark.find("aclexception") != std::string::npos;
+/// OpenSSL's words for an untrusted server, for which sdk::Error has no code; else empty.
+std::string_view certificate_problem(std::string_view remark) {
+  return remark.substr(std::min(remark.find("certificate verify failed"), remark.size()));
 }
 
 std::string plain_words(const sdk::Error& error, const Access& access) {
@@ -30,15 +30,15 @@ std::string plain_words(const sdk::Error& error, const Access& access) {
   const std::string server = error.broker.empty() ? "the server" : error.broker;
   const std::string_view last_word = remark.substr(remark.rfind(' ') + 1);
   const std::string_view tls_hint = access.tls.enabled ? "" : "; if it demands TLS, add --tls";
-  if (const std::size_t tls = remark.find("certificate verify failed");
-      tls != std::string_view::npos) {
+  if (const std::string_view problem = certificate_problem(remark); !problem.empty()) {
     return fmt::format(
-        "{} is not trusted: {}; see --tls-ca and --tls-server-name", server, remark.substr(tls));
+        "{} is not trusted: {}; see --tls-ca and --tls-server-name", server, problem);
   }
-  if (remark == "subString split error") {
+  const proto::RemarkKind kind = proto::remark_kind(remark);
+  if (kind == proto::RemarkKind::kNoTagInFilter) {
     return "the filter names no tag; write it as \"TagA || TagB\"";
   }
-  if (remark.starts_with("THe consumer group")) {  // sic
+  if (kind == proto::RemarkKind::kNoOffsetsToReset) {
     return "the consumer group has no offsets of this topic to reset";
   }
   if (error.is(Errc::kNoNameServer)) {
@@ -48,17 +48,17 @@ std::string plain_words(const sdk::Error& error, const Access& access) {
         remark,
         tls_hint);
   }
-  if (error.is(Errc::kNoRoute) && remark.starts_with("No route info")) {
+  if (error.is(Errc::kNoRoute)) {
     return fmt::format(
         "no broker takes messages for topic {}: it does not exist, is read-only, or has no master",
         last_word);
   }
   if (error.response == proto::ResponseCode::kTopicNotExist &&
-      remark.starts_with("No topic route")) {
+      kind == proto::RemarkKind::kNoTopicRoute) {
     return fmt::format("topic {} does not exist", last_word);
   }
   if (error.response >= 0) {
-    const bool anonymous = access.credentials.empty() && is_about_access(error);
+    const bool anonymous = access.credentials.empty() && proto::asks_for_credentials(error.remark);
     return fmt::format("{} rejected the request (code {}): {}{}",
                        server,
                        error.response,

@@ -9,6 +9,7 @@ tenon_test(unit_proto
     message_test.cpp
     peek_test.cpp
     properties_test.cpp
+    remark_kind_test.cpp
     topics_test.cpp
     limits_test.cpp
   LINK tenon::proto)

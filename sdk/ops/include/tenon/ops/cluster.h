@@ -5,6 +5,7 @@
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/command.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/remark_kind.h"
 
 #include <cstddef>
 #include <cstdint>
@@ -28,6 +29,7 @@ struct Failure : Error {
 
   std::string broker{};
   std::int32_t response = -1;  ///< -1 = it did not respond
+  proto::RemarkKind remark_kind = proto::RemarkKind::kOther;
 };
 
 template <class T = void>
@@ -37,8 +39,9 @@ using Result = BOOST_OUTCOME_V2_NAMESPACE::
 /// A broker group.
 struct Broker {
   std::string name{};
-  std::string address{};  ///< of its master
-  std::string absence{};  ///< why it cannot be asked; empty if it can
+  std::string address{};      ///< of its master
+  std::string absence{};      ///< why it cannot be asked; empty if it can
+  bool unregistered = false;  ///< it is absent because the name servers have dropped it
 };
 inline constexpr std::string_view kNoMaster = "it has no master";
 

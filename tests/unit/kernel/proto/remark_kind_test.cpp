@@ -1,0 +1,39 @@
+#include "tenon/proto/remark_kind.h"
+
+#include <doctest/doctest.h>
+
+namespace tenon::proto {
+
+TEST_SUITE("proto/remark_kind") {
+  TEST_CASE("the remarks of released servers are recognised") {
+    CHECK(remark_kind("name server not ready") == RemarkKind::kNameServerNotReady);
+    CHECK(remark_kind("subString split error") == RemarkKind::kNoTagInFilter);
+    CHECK(remark_kind("recall failed, operation is forbidden") == RemarkKind::kRecallDisabled);
+    CHECK(remark_kind("recall failed, timestamp invalid") == RemarkKind::kRecallTooLate);
+    CHECK(remark_kind("can not find message: this broker keeps no key index (option key_index)") ==
+          RemarkKind::kNoKeyIndex);
+    CHECK(remark_kind("[REJECTREQUEST]system busy, start flow control for a while") ==
+          RemarkKind::kOverloaded);
+    CHECK(remark_kind("recall failed, topic not match") == RemarkKind::kOther);
+    CHECK(remark_kind("") == RemarkKind::kOther);
+  }
+
+  TEST_CASE("a name in a known remark does not change its kind") {
+    CHECK(remark_kind("THe consumer group <busy> not exist") == RemarkKind::kNoOffsetsToReset);
+    CHECK(remark_kind("No topic route info in name server for the topic: AclException") ==
+          RemarkKind::kNoTopicRoute);
+    CHECK(remark_kind("AclException: no right on topic busy") == RemarkKind::kAccessDenied);
+  }
+
+  TEST_CASE("a denial gives its reason without the Java class and the link") {
+    constexpr std::string_view kDenial =
+        "org.apache.rocketmq.acl.common.AclException: no account\nSee http://faq.invalid/";
+    CHECK((denial_reason(kDenial) == "no account"));
+    CHECK_FALSE(denial_reason("no account").has_value());
+    CHECK(asks_for_credentials(kDenial));
+    CHECK(asks_for_credentials("No accessKey is configured"));
+    CHECK_FALSE(asks_for_credentials("the topic is read-only"));
+  }
+}
+
+}  // namespace tenon::proto
