@@ -1,6 +1,6 @@
 tenon_library(replication_classic LAYER 4
-  PUBLIC tenon::asio tenon::plugin tenon::replication_common
-  PRIVATE tenon::base tenon::proto
+  PUBLIC tenon::asio tenon::base tenon::plugin tenon::replication_common
+  PRIVATE tenon::proto
   SOURCES
     src/wire.cpp
     src/address.cpp

@@ -5,7 +5,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstdint>
 #include <cstring>
 
@@ -52,29 +51,11 @@ std::optional<std::chrono::milliseconds> time_since_last_input(int fd) noexcept 
 }
 
 Result<HostPort> split_host_port(std::string_view text) {
-  const auto bad = [text] {
+  const auto address = HostPort::parse(text, HostPort::Brackets::kRequired);
+  if (!address || address->host.starts_with('[')) {
     return Error{Errc::kInvalid, fmt::format("address \"{}\" is not of the form host:port", text)};
-  };
-  const std::size_t colon = text.rfind(':');
-  if (colon == std::string_view::npos || colon == 0) {
-    return bad();
   }
-  std::string_view host = text.substr(0, colon);
-  if (host.front() == '[') {
-    if (host.back() != ']') {
-      return bad();
-    }
-    host = host.substr(1, host.size() - 2);
-  } else if (host.find(':') != std::string_view::npos) {
-    return bad();
-  }
-  const std::string_view digits = text.substr(colon + 1);
-  std::uint16_t port = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), port);
-  if (error != std::errc{} || end != digits.data() + digits.size() || host.empty() || port == 0) {
-    return bad();
-  }
-  return HostPort{std::string(host), port};
+  return *address;
 }
 
 void prepare_socket(boost::asio::ip::tcp::socket& socket) noexcept {

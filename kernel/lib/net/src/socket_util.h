@@ -1,6 +1,7 @@
 // Addresses of sockets.
 #pragma once
 
+#include "tenon/base/host_port.h"
 #include "tenon/base/result.h"
 #include "tenon/proto/message.h"
 
@@ -23,10 +24,6 @@ proto::HostAddr socket_address(int fd, AddressOf which) noexcept;
 /// Since bytes last arrived, whether or not they were read; to a few milliseconds.
 std::optional<std::chrono::milliseconds> time_since_last_input(int fd) noexcept;
 
-struct HostPort {
-  std::string host{};
-  std::uint16_t port = 0;
-};
 /// Splits "host:port" and "[v6]:port".
 Result<HostPort> split_host_port(std::string_view text);
 

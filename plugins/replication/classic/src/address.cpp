@@ -54,25 +54,4 @@ bool is_listed(std::span<const Subnet> list, const IpAddress& ip) {
   return std::ranges::any_of(list, [&ip](const Subnet& subnet) { return subnet.contains(ip); });
 }
 
-std::optional<Endpoint> Endpoint::parse(std::string_view text) {
-  const std::size_t colon = text.rfind(':');
-  if (colon == std::string_view::npos) {
-    return std::nullopt;
-  }
-  std::string_view host = text.substr(0, colon);
-  if (host.starts_with('[') && host.ends_with(']')) {
-    host = host.substr(1, host.size() - 2);
-  }
-  const unsigned port = number_up_to(text.substr(colon + 1), UINT16_MAX).value_or(0);
-  if (host.empty() || port == 0) {
-    return std::nullopt;
-  }
-  return Endpoint{std::string(host), static_cast<std::uint16_t>(port)};
-}
-
-std::string Endpoint::text() const {
-  const bool v6 = host.find(':') != std::string::npos;
-  return (v6 ? "[" + host + "]" : host) + ":" + std::to_string(port);
-}
-
 }  // namespace tenon::classic

@@ -1,6 +1,8 @@
 // Addresses as the options and the name servers write them.
 #pragma once
 
+#include "tenon/base/host_port.h"
+
 #include <boost/asio/ip/address.hpp>
 
 #include <chrono>
@@ -29,14 +31,5 @@ struct Subnet {
 };
 
 bool is_listed(std::span<const Subnet> list, const IpAddress& ip);
-
-struct Endpoint {
-  std::string host;
-  std::uint16_t port = 0;
-
-  /// "host:port"; an IPv6 host may be in brackets.
-  static std::optional<Endpoint> parse(std::string_view text);
-  std::string text() const;
-};
 
 }  // namespace tenon::classic

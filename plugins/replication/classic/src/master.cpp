@@ -70,7 +70,7 @@ Master::Master(const plugin::Host& host,
   await_log();
 }
 
-void Master::open(const Endpoint& at) {
+void Master::open(const HostPort& at) {
   const std::string complaint = "cannot listen for slaves on " + at.text() + ": ";
   const auto address = resolve_host(at.host);
   if (!address) {
@@ -359,7 +359,7 @@ void Master::drop(const LinkPtr& link, const std::string& why) {
   }
 }
 
-void Master::reject(const Endpoint& from,
+void Master::reject(const HostPort& from,
                     std::uint32_t state,
                     const std::string& why,
                     std::uint32_t flags) {

@@ -34,7 +34,7 @@ class Master {
          const LocalLog& log);
 
   /// Takes the port, and closes every connection to it until serve(true).
-  void open(const Endpoint& at);
+  void open(const HostPort& at);
   /// Before it stops serving, the slaves get a few seconds to fetch what they lack.
   void serve(bool on);
   void close() noexcept;
@@ -54,7 +54,7 @@ class Master {
     Channel channel;
     asio::steady_timer timer;
     IpAddress ip;
-    Endpoint from;
+    HostPort from;
     std::optional<FrameWriter> frames;  ///< from the first report on
     std::uint64_t acked = 0;
     Millis last_read;
@@ -66,7 +66,7 @@ class Master {
   using LinkPtr = std::shared_ptr<Link>;
   /// A link as other threads see it.
   struct Shown {
-    Endpoint from;
+    HostPort from;
     std::uint32_t state = TENON_PEER_CONNECTING;
     std::uint64_t acked = 0;
     Millis last_read{};
@@ -93,7 +93,7 @@ class Master {
   bool write_frames(Link& link);
   /// @param why  for the log; empty if it has been told
   void drop(const LinkPtr& link, const std::string& why = {});
-  void reject(const Endpoint& from,
+  void reject(const HostPort& from,
               std::uint32_t state,
               const std::string& why,
               std::uint32_t flags = 0);

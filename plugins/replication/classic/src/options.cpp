@@ -22,7 +22,7 @@ Millis read_duration(const plugin::Config& config, const char* key, Millis absen
 
 std::string read_address(const plugin::Config& config, const char* key) {
   std::string value = config.get(key, "");
-  if (!value.empty() && !Endpoint::parse(value)) {
+  if (!value.empty() && !HostPort::parse(value)) {
     config.reject(key, "must be host:port");
   }
   return value;

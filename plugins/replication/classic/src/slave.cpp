@@ -142,7 +142,7 @@ void Slave::run() {
     const Millis began = now(host_);
     bool reached = false;
     try {
-      const auto endpoint = Endpoint::parse(master.ha_address);
+      const auto endpoint = HostPort::parse(master.ha_address);
       if (!endpoint) {
         throw plugin::Failure(TENON_NOT_READY, "no name server has named the master's HA port");
       }

@@ -65,7 +65,7 @@ std::vector<std::string> Waiter::addresses_of(const std::string& host) {
   return (*answer)->value();
 }
 
-Socket Waiter::connect(const Endpoint& to, Millis timeout) {
+Socket Waiter::connect(const HostPort& to, Millis timeout) {
   error_code error = asio::error::host_not_found;
   for (const std::string& address : addresses_of(to.host)) {
     Socket socket(io_);

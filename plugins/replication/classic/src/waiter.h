@@ -23,7 +23,7 @@ class Waiter {
   bool ready(Socket& socket, Socket::wait_type what, Millis timeout);
   /// Tries each address of the host for `timeout`; the look-up takes as long as it takes. Throws
   /// plugin::Failure.
-  Socket connect(const Endpoint& to, Millis timeout);
+  Socket connect(const HostPort& to, Millis timeout);
 
  private:
   template <class Done>

@@ -80,7 +80,7 @@ void Driver::receive_relayed(const Message& m) {
   }
   const auto verb = static_cast<Command::Verb>(m.relayed.verb);
   const bool complete = (verb == Command::Verb::kTransfer || m.relayed.node != 0) &&
-                        (verb != Command::Verb::kAdd || Address::parse(m.relayed.text));
+                        (verb != Command::Verb::kAdd || parse_address(m.relayed.text));
   if (members().find(m.from) == nullptr || !is_for_the_leader(verb) || !complete) {
     return;
   }

@@ -5,12 +5,23 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <charconv>
 #include <map>
 #include <string>
 
 namespace tenon::raft {
 
 namespace {
+
+/// A decimal number from 1 to 65535.
+std::optional<std::uint16_t> parse_node_id(std::string_view text) {
+  std::uint16_t value = 0;
+  const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), value);
+  if (error != std::errc() || stop != text.data() + text.size() || value == 0) {
+    return std::nullopt;
+  }
+  return value;
+}
 
 /// @param numbered  an entry without an id gets its position, from 1
 std::map<NodeId, std::string> read_peers(const plugin::Config& config, bool numbered) {
@@ -25,9 +36,9 @@ std::map<NodeId, std::string> read_peers(const plugin::Config& config, bool numb
     const std::size_t at = text.find('@');
     const bool by_position = numbered && at == std::string::npos;
     const auto id = by_position ? std::optional(static_cast<NodeId>(i + 1))
-                                : parse_small_number(std::string_view(text).substr(0, at));
+                                : parse_node_id(std::string_view(text).substr(0, at));
     const std::string address = text.substr(at + 1);
-    if (!id || !Address::parse(address)) {
+    if (!id || !parse_address(address)) {
       config.reject(
           "peers",
           fmt::format("has \"{}\", which is not ID@HOST:PORT with an id from 1 to 65535,", text));
@@ -68,7 +79,7 @@ Options Options::read(const plugin::Config& config) {
     config.reject("auto_rejoin", fmt::format("needs node ids below {}", Settings::kNames));
   }
   if (const auto listen = config.find<std::string>("listen")) {
-    options.listen = Address::parse(*listen);
+    options.listen = parse_address(*listen);
     if (!options.listen) {
       config.reject("listen", "must be HOST:PORT");
     }
@@ -125,7 +136,7 @@ Command parse_command(std::string_view verb, std::span<const tenon_kv> arguments
     return found == arguments.end() ? std::string_view() : plugin::text(found->value);
   };
   const auto node = [&](std::string_view key) {
-    const auto id = parse_small_number(argument(key));
+    const auto id = parse_node_id(argument(key));
     if (!id) {
       throw Failure(
           TENON_INVALID,
@@ -143,7 +154,7 @@ Command parse_command(std::string_view verb, std::span<const tenon_kv> arguments
   }
   if (command.verb == Verb::kAdd) {
     command.address = argument("address");
-    if (!Address::parse(command.address)) {
+    if (!parse_address(command.address)) {
       throw Failure(TENON_INVALID,
                     fmt::format("'address' must be HOST:PORT, not '{}'", command.address));
     }

@@ -17,7 +17,7 @@ namespace tenon::raft {
 
 struct Options {
   Settings settings;
-  std::optional<Address> listen;
+  std::optional<HostPort> listen;
   std::chrono::milliseconds heartbeat{};
   std::chrono::milliseconds put_timeout{};
   std::uint64_t max_uncommitted_bytes = 0;

@@ -105,7 +105,7 @@ void RaftPlugin::activate() {
   broker.size = sizeof broker;
   host_.replication.broker(host_.ctx(), &broker);
   if (!options_.listen) {
-    options_.listen = Address::parse(options_.settings.peers.at(options_.settings.node));
+    options_.listen = parse_address(options_.settings.peers.at(options_.settings.node));
     options_.listen->host =
         broker.listen_host.len == 0 ? "0.0.0.0" : plugin::text(broker.listen_host);
   }

@@ -54,7 +54,7 @@ class AsioTransport final : public Transport {
   explicit AsioTransport(Handlers handlers)
       : handlers_(std::move(handlers)) {}
 
-  void listen(const Address& address,
+  void listen(const HostPort& address,
               wire::Hello self,
               std::chrono::milliseconds tick,
               replication::MutualTls tls,
@@ -398,7 +398,7 @@ class AsioTransport final : public Transport {
     hello.bulk = bulk;
     enqueue(*link, {wire::encode(hello), {}});
 
-    const Address target = Address::parse(address).value_or(Address{});
+    const HostPort target = parse_address(address).value_or(HostPort{});
     const std::string source = source_to_try(peer, bulk, target.host);
     link->to_source = !source.empty();
     link->look_up.emplace(link->to_source ? source : target.host,
@@ -453,7 +453,7 @@ class AsioTransport final : public Transport {
             return;
           }
           link->stream.start_tls(
-              tls_.client->connect(Address::parse(link->address).value_or(Address{}).host),
+              tls_.client->connect(parse_address(link->address).value_or(HostPort{}).host),
               [this, link](const error_code& refused, std::size_t) {
                 refused || link->closed ? ended(link) : begin(link);
               });

@@ -37,7 +37,7 @@ class Transport : public Network {
   static std::unique_ptr<Transport> create(Handlers handlers);
 
   /// Before run(). `self` says who this node is, as `from`. Throws Failure.
-  virtual void listen(const Address& address,
+  virtual void listen(const HostPort& address,
                       wire::Hello self,
                       std::chrono::milliseconds tick,
                       replication::MutualTls tls,

@@ -176,11 +176,11 @@ TEST_SUITE("raft/formats") {
   }
 
   TEST_CASE("addresses") {
-    CHECK(Address::parse("raft-1.example:40911").value_or(Address{}).port == 40911);
-    CHECK(Address::parse("[::1]:1").value_or(Address{}).host == "::1");
+    CHECK(parse_address("raft-1.example:40911").value_or(tenon::HostPort{}).port == 40911);
+    CHECK(parse_address("[::1]:1").value_or(tenon::HostPort{}).host == "::1");
     for (const char* bad :
          {"", "host", ":1", "host:", "host:0", "host:65536", "host:1x", "::1:5", "a b:1", "[]:1"}) {
-      CHECK_FALSE_MESSAGE(Address::parse(bad).has_value(), std::string(bad));
+      CHECK_FALSE_MESSAGE(parse_address(bad).has_value(), std::string(bad));
     }
   }
 }

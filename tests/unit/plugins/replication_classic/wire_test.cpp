@@ -181,10 +181,10 @@ TEST_CASE("subnets and endpoints") {
   for (const char* bad : {"", "host", "10.1.2", "10.0.0.0/33", "10.0.0.0/", "::/129", "::/-1"}) {
     CHECK_MESSAGE(!Subnet::parse(bad), bad);
   }
-  CHECK(Endpoint::parse("[::1]:10912").value().host == "::1");
-  CHECK(Endpoint::parse("::1:10912").value().text() == "[::1]:10912");
+  CHECK(tenon::HostPort::parse("[::1]:10912").value().host == "::1");
+  CHECK(tenon::HostPort::parse("::1:10912").value().text() == "[::1]:10912");
   for (const char* bad : {"host", ":1", "host:", "host:0", "host:65536", "host:1x"}) {
-    CHECK_MESSAGE(!Endpoint::parse(bad), bad);
+    CHECK_MESSAGE(!tenon::HostPort::parse(bad), bad);
   }
 }
 
