@@ -7,3 +7,9 @@ tenon_library(tls LAYER 2
     include/tenon/tls/options.h
     include/tenon/tls/session.h
     include/tenon/tls/settings.h)
+
+# Apart from tenon::tls, whose users do not all want Asio.
+tenon_library(tls_stream LAYER 3
+  PUBLIC tenon::tls tenon::asio
+  SOURCES src/stream.cpp
+  HEADERS include/tenon/tls/stream.h)

@@ -1,5 +1,5 @@
 tenon_library(replication_classic LAYER 4
-  PUBLIC tenon::asio tenon::base tenon::plugin tenon::replication_common
+  PUBLIC tenon::asio tenon::base tenon::plugin tenon::replication_common tenon::tls_stream
   PRIVATE tenon::proto
   SOURCES
     src/wire.cpp

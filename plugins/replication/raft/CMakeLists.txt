@@ -55,7 +55,7 @@ tenon_library(raft_driver LAYER 4
 
 tenon_library(replication_raft LAYER 5
   PUBLIC tenon::raft_driver tenon::replication_common
-  EXTERNAL_PRIVATE tenon_ext_asio
+  PRIVATE tenon::tls_stream
   SOURCES
     src/connection.cpp
     src/directory.cpp
@@ -64,7 +64,6 @@ tenon_library(replication_raft LAYER 5
     src/host_broker.cpp
     src/options.cpp
     src/raft_plugin.cpp
-    src/transport.cpp
-    src/stream.cpp)
+    src/transport.cpp)
 tenon_add_builtin_plugin(tenon.replication.raft
   LIB tenon::replication_raft ENTRY src/entry.cpp ENTRY_SYMBOL tenon_entry_replication_raft)

@@ -40,7 +40,7 @@ endif()
 
 tenon_library(service_grpc LAYER 4
   PUBLIC tenon::plugin tenon::net tenon::tls tenon::service_grpc_wire
-  PRIVATE tenon::asio tenon::service_common
+  PRIVATE tenon::asio tenon::service_common tenon::tls_stream
   SOURCES
     src/link.cpp
     src/client.cpp

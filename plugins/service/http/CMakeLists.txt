@@ -31,7 +31,7 @@ add_custom_command(OUTPUT ${assets}
 
 tenon_library(service_http LAYER 4
   PUBLIC tenon::plugin tenon::base tenon::proto tenon::ops tenon::tls tenon::service_http_headers tenon::service_http_history
-  PRIVATE tenon::asio tenon::service_common
+  PRIVATE tenon::asio tenon::service_common tenon::tls_stream
   EXTERNAL_PRIVATE ${TENON_PROMETHEUS}
   SOURCES
     src/broker_link.cpp
@@ -49,7 +49,6 @@ tenon_library(service_http LAYER 4
     src/api_lite.cpp
     src/api_accounts.cpp
     src/api_unversioned.cpp
-    src/client_stream.cpp
     src/http_server.cpp
     ${assets}
   ALONE ${assets})

@@ -25,51 +25,38 @@ T tls_value(Result<T> result) {
 }  // namespace
 
 Channel::Channel(Socket socket, const char* peer)
-    : socket_(std::move(socket)),
+    : stream_(std::move(socket)),
       peer_(peer) {
   error_code reset;  // the first read reports it
-  socket_.non_blocking(true, reset);
-  socket_.set_option(asio::ip::tcp::no_delay(true), reset);
-  ::fcntl(socket_.native_handle(), F_SETFD, FD_CLOEXEC);
+  stream_.socket().set_option(asio::ip::tcp::no_delay(true), reset);
+  ::fcntl(stream_.socket().native_handle(), F_SETFD, FD_CLOEXEC);
 }
 
 void Channel::start_tls(Result<tls::SslPtr> ssl) {
-  session_ = std::make_unique<tls::Session>(tls_value(std::move(ssl)), socket_.native_handle());
+  stream_.start_tls(tls_value(std::move(ssl)));
 }
 
 std::optional<Socket::wait_type> Channel::handshake() {
-  using Handshake = tls::Session::Handshake;
-  const Handshake state = tls_value(session_->handshake());
-  if (state == Handshake::kDone) {
-    return std::nullopt;
-  }
-  return state == Handshake::kWantsRead ? Socket::wait_read : Socket::wait_write;
+  return tls_value(stream_.handshake());
 }
 
 std::size_t Channel::receive(std::span<std::uint8_t> into) {
   error_code error;
-  std::size_t bytes = 0;
-  if (!session_) {
-    bytes = socket_.read_some(asio::buffer(into.data(), into.size()), error);
-  } else if (const ssize_t n = session_->read(std::as_writable_bytes(into)); n > 0) {
-    bytes = static_cast<std::size_t>(n);
-  } else {
-    error = n == 0 ? asio::error::eof : error_code(errno, boost::system::system_category());
-  }
+  const std::size_t bytes = stream_.read_some(std::as_writable_bytes(into), error);
   check(error, "read from");
   return bytes;
 }
 
+std::size_t Channel::write_some(std::span<const iovec> pieces) {
+  error_code error;
+  const std::size_t bytes = stream_.write_some(pieces, error);
+  check(error, "write to");
+  return bytes;
+}
+
 std::size_t Channel::send(std::span<const iovec> pieces) {
-  if (!session_) {
-    buffers_.clear();
-    for (const iovec& piece : pieces) {
-      buffers_.emplace_back(piece.iov_base, piece.iov_len);
-    }
-    error_code error;
-    const std::size_t bytes = socket_.write_some(buffers_, error);
-    check(error, "write to");
-    return bytes;
+  if (!stream_.has_tls()) {
+    return write_some(pieces);
   }
   flush();
   if (has_output()) {
@@ -87,12 +74,11 @@ std::size_t Channel::send(std::span<const iovec> pieces) {
 void Channel::flush() {
   while (!unsent_.empty()) {
     const iovec piece{unsent_.data(), unsent_.size()};
-    const ssize_t written = session_->write({&piece, 1});
-    if (written < 0) {
-      check(error_code(errno, boost::system::system_category()), "write to");
+    const std::size_t written = write_some({&piece, 1});
+    if (written == 0) {
       return;
     }
-    unsent_.erase(0, static_cast<std::size_t>(written));
+    unsent_.erase(0, written);
   }
 }
 
@@ -100,11 +86,11 @@ void Channel::check(const error_code& error, const char* action) const {
   if (error == asio::error::eof) {
     throw plugin::Failure(TENON_CLOSED, std::string(peer_) + " closed the connection");
   }
-  if (error && error != asio::error::would_block) {
-    const bool of_tls = session_ && error.value() == EPROTO;
+  if (error) {
+    const bool of_tls = stream_.has_tls() && error.value() == EPROTO;
     throw plugin::Failure(TENON_IO,
                           std::string("cannot ") + action + " " + peer_ + ": " +
-                              (of_tls ? "TLS: " + session_->failure() : error.message()));
+                              (of_tls ? "TLS: " + stream_.tls_problem() : error.message()));
   }
 }
 

@@ -1,19 +1,17 @@
-// A connection on the HA port, plain or with TLS.
+// A connection on the HA port: a stream that throws, and whose writes need not be repeated.
 #pragma once
 
 #include "address.h"
 
-#include "tenon/tls/session.h"
+#include "tenon/tls/stream.h"
 
 #include <boost/asio/ip/tcp.hpp>
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <span>
 #include <string>
-#include <vector>
 
 #include <sys/uio.h>
 
@@ -30,7 +28,7 @@ class Channel {
   /// @param peer  what messages call the other end; a literal
   Channel(Socket socket, const char* peer);
 
-  Socket& socket() noexcept { return socket_; }
+  Socket& socket() noexcept { return stream_.socket(); }
 
   /// Before the first byte; handshake() follows until it is done.
   void start_tls(Result<tls::SslPtr> ssl);
@@ -42,18 +40,17 @@ class Channel {
   std::size_t send(std::span<const iovec> pieces);
 
   /// Whether receive() has something although the socket is not readable.
-  bool has_input() const noexcept { return session_ && session_->has_input(); }
+  bool has_input() const noexcept { return stream_.has_input(); }
   /// Whether bytes that send() has taken wait for the socket. Sending nothing moves them on.
   bool has_output() const noexcept { return !unsent_.empty(); }
 
  private:
+  std::size_t write_some(std::span<const iovec> pieces);
   void flush();
   void check(const error_code& error, const char* action) const;
 
-  Socket socket_;
+  tls::Stream stream_;
   const char* peer_;
-  std::vector<asio::const_buffer> buffers_{};
-  std::unique_ptr<tls::Session> session_{};
   /// TLS must be given the same bytes again after a partial write, but a frame that is planned anew
   /// grows with the log.
   std::string unsent_{};

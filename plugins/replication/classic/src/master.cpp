@@ -32,8 +32,7 @@ void spawn(asio::io_context& io, asio::awaitable<void> task) {
   });
 }
 
-/// Trap: a wait may have succeeded just before the socket was closed, and a TLS session knows only
-/// the descriptor's number, which may be another connection's by then.
+/// Trap: a wait may have succeeded just before the socket was closed.
 asio::awaitable<void> until_ready(Socket& socket, Socket::wait_type what) {
   error_code error;
   co_await socket.async_wait(what, asio::redirect_error(asio::use_awaitable, error));

@@ -2,10 +2,10 @@
 #pragma once
 
 #include "message.h"
-#include "stream.h"
 #include "wire.h"
 
 #include "tenon/base/resolve.h"
+#include "tenon/tls/stream.h"
 
 #include <array>
 #include <chrono>
@@ -21,15 +21,17 @@
 namespace tenon::raft {
 
 struct Connection {
-  explicit Connection(Stream::Socket s)
+  explicit Connection(tls::Stream::Socket s)
       : stream(std::move(s)) {}
   void close() {
-    boost::system::error_code ignored;
-    stream.socket().close(ignored);
+    stream.close();
     closed = true;
   }
+  /// A peer that vanishes is noticed in seconds, and a healed partition does not wait for the
+  /// back-off of TCP's retransmissions.
+  void set_socket_options();
 
-  Stream stream;
+  tls::Stream stream;
   std::array<char, wire::kHeadBytes> head{};
   std::optional<std::chrono::steady_clock::time_point> deadline;
   std::size_t body_read = 0;  ///< before the read that is under way

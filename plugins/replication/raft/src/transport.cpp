@@ -4,7 +4,6 @@
 #include "connection.h"
 
 #include <boost/asio/connect.hpp>
-#include <boost/asio/impl/src.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
@@ -236,7 +235,7 @@ class AsioTransport final : public Transport {
       in->host = numeric_host(remote);
       in->endpoint = fmt::format("{}:{}", in->host, remote.port());
       in->deadline = Clock::now() + kGreetingTimeout;
-      in->stream.tune();
+      in->set_socket_options();
       inbound_.push_back(in);
       tls_ ? authenticate(in) : receive(in);
       accept();
@@ -244,12 +243,13 @@ class AsioTransport final : public Transport {
   }
 
   void authenticate(const std::shared_ptr<Inbound>& in) {
-    in->stream.start_tls(tls_.server->accept(), [this, in](const error_code& error, std::size_t) {
-      if (!in->stream.tls_problem().empty()) {
-        warn_closed(*in, tls_failed(*in));
-      }
-      error ? in->close() : receive(in);
-    });
+    in->stream.async_handshake(tls_.server->accept(),
+                               [this, in](const error_code& error, std::size_t) {
+                                 if (!in->stream.tls_problem().empty()) {
+                                   warn_closed(*in, tls_failed(*in));
+                                 }
+                                 error ? in->close() : receive(in);
+                               });
   }
 
   static std::string tls_failed(const Connection& c) {
@@ -351,7 +351,7 @@ class AsioTransport final : public Transport {
     in->heard = in->of_group = false;
     in->deadline = Clock::now() + kGreetingTimeout;
     in->scratch = wire::encode_rejection(reason);
-    in->stream.write({asio::buffer(in->scratch)}, [in](const error_code&, std::size_t) {
+    in->stream.async_write({asio::buffer(in->scratch)}, [in](const error_code&, std::size_t) {
       error_code ignored;
       in->stream.socket().shutdown(tcp::socket::shutdown_send, ignored);
       in->scratch.resize(kMaxGreetingBytes);
@@ -446,13 +446,13 @@ class AsioTransport final : public Transport {
             fail(link, kRedialPause);
             return;
           }
-          link->stream.tune();
+          link->set_socket_options();
           link->host = numeric_host(remote);
           if (!tls_) {
             begin(link);
             return;
           }
-          link->stream.start_tls(
+          link->stream.async_handshake(
               tls_.client->connect(parse_address(link->address).value_or(HostPort{}).host),
               [this, link](const error_code& refused, std::size_t) {
                 refused || link->closed ? ended(link) : begin(link);
@@ -517,17 +517,18 @@ class AsioTransport final : public Transport {
       buffers.emplace_back(link->queue[i].head.data(), link->queue[i].head.size());
       buffers.emplace_back(link->queue[i].payload.view.data(), link->queue[i].payload.view.size());
     }
-    link->stream.write(buffers, [this, link, count](const error_code& error, std::size_t written) {
-      if (error || link->closed) {
-        fail(link, kRedialPause);
-        link->queue.clear();
-        return;
-      }
-      link->queued_bytes -= written;
-      link->queue.erase(link->queue.begin(),
-                        link->queue.begin() + static_cast<std::ptrdiff_t>(count));
-      write(link);
-    });
+    link->stream.async_write(
+        buffers, [this, link, count](const error_code& error, std::size_t written) {
+          if (error || link->closed) {
+            fail(link, kRedialPause);
+            link->queue.clear();
+            return;
+          }
+          link->queued_bytes -= written;
+          link->queue.erase(link->queue.begin(),
+                            link->queue.begin() + static_cast<std::ptrdiff_t>(count));
+          write(link);
+        });
   }
 
   void fail(const std::shared_ptr<Outbound>& link, Clock::duration pause) {

@@ -3,7 +3,7 @@
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
 #include "tenon/service/client_address.h"
-#include "tenon/tls/session.h"
+#include "tenon/tls/stream.h"
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
@@ -13,7 +13,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <chrono>
 #include <exception>
 #include <span>
@@ -21,8 +20,6 @@
 #include <unordered_set>
 #include <utility>
 #include <vector>
-
-#include <sys/socket.h>
 
 namespace tenon::service_grpc {
 namespace {
@@ -40,10 +37,6 @@ constexpr std::int64_t kAcceptPauseMs = 100;
 constexpr int kDrainSteps = 20;
 constexpr std::int64_t kDrainStepMs = 100;
 constexpr std::int64_t kLingerMs = 2000;
-
-bool would_block() {
-  return errno == EAGAIN || errno == EINTR;
-}
 
 proto::HostAddr host_addr_of(const tenon_addr& address) {
   proto::HostAddr out{.v6 = address.family == 6};
@@ -87,7 +80,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
              BudgetPtr budget,
              std::unique_ptr<CallHandler> handler)
       : shared_(shared),
-        socket_(std::move(socket)),
+        stream_(std::move(socket)),
         peer_(std::move(peer)),
         budget_(std::move(budget)),
         handler_(std::move(handler)) {}
@@ -120,15 +113,14 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   /// @param reason  empty if there is nothing to tell
   void close(std::string_view reason = {}) {
-    if (!socket_.is_open()) {
+    if (!stream_.is_open()) {
       return;
     }
     const ConnectionPtr self = shared_from_this();
     if (!reason.empty()) {
       shared_.frontend->on_dropped(peer_, reason);
     }
-    error_code ignored;
-    socket_.close(ignored);
+    stream_.close();
     session_.reset();
     handler_.reset();
     shared_.connections.erase(self);
@@ -153,39 +145,40 @@ class Connection : public std::enable_shared_from_this<Connection> {
  private:
   /// An exception costs this connection only.
   void await(Tcp::socket::wait_type event, void (Connection::*step)()) {
-    if (!socket_.is_open()) {
+    if (!stream_.is_open()) {
       return;
     }
-    socket_.async_wait(event, [self = shared_from_this(), step](error_code /*the step sees it*/) {
-      if (!self->socket_.is_open()) {
-        return;
-      }
-      try {
-        ((*self).*step)();
-      } catch (const std::exception& e) {
-        self->close(e.what());
-      }
-      self->shared_.settle();
-    });
+    stream_.socket().async_wait(event,
+                                [self = shared_from_this(), step](error_code /*the step sees it*/) {
+                                  if (!self->stream_.is_open()) {
+                                    return;
+                                  }
+                                  try {
+                                    ((*self).*step)();
+                                  } catch (const std::exception& e) {
+                                    self->close(e.what());
+                                  }
+                                  self->shared_.settle();
+                                });
   }
 
   /// Takes not a byte more, because TLS reads from the socket itself.
   void read_proxy_header() {
     std::array<char, 512> piece{};
-    const int fd = socket_.native_handle();
-    const ssize_t n = ::recv(fd, piece.data(), piece.size(), MSG_PEEK | MSG_DONTWAIT);
-    if (n <= 0) {
-      return n < 0 && would_block() ? start_behind_balancer() : close();
+    const auto room = std::as_writable_bytes(std::span(piece));
+    error_code error;
+    const std::size_t n = stream_.peek(room, error);
+    if (n == 0) {
+      return error ? close() : start_behind_balancer();
     }
     const std::size_t before = proxy_header_.size();
-    const auto header =
-        net::parse_proxy_header(proxy_header_.append(piece.data(), static_cast<std::size_t>(n)));
+    const auto header = net::parse_proxy_header(proxy_header_.append(piece.data(), n));
     if (header.has_error()) {
       return close("it is listed in proxy_protocol_from: " + header.error().detail);
     }
     const bool complete = header.value().bytes != 0;
     const std::size_t ours = (complete ? header.value().bytes : proxy_header_.size()) - before;
-    if (::recv(fd, piece.data(), ours, MSG_DONTWAIT) != static_cast<ssize_t>(ours)) {
+    if (stream_.read_some(room.first(ours), error) != ours) {
       return close();
     }
     if (!complete) {
@@ -201,13 +194,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   void choose_protocol() {
     std::array<char, 4> first{};
-    const ssize_t n =
-        ::recv(socket_.native_handle(), first.data(), first.size(), MSG_PEEK | MSG_DONTWAIT);
     const tls::Mode mode = shared_.options.tls->options().mode;
-    if (n < 0 && would_block()) {
-      start();
-    } else if (n <= 0) {
-      close();
+    if (error_code error; stream_.peek(std::as_writable_bytes(std::span(first)), error) == 0) {
+      error ? close() : start();
     } else if (const std::string_view text(first.data(), first.size());
                text == "PROX" || text == "\r\n\r\n") {
       close("it sends a PROXY header, and is not in the plug-in's option proxy_protocol_from");
@@ -219,21 +208,19 @@ class Connection : public std::enable_shared_from_this<Connection> {
     } else if (auto ssl = shared_.options.tls->accept(); ssl.has_error()) {
       close(ssl.error().detail);
     } else {
-      tls_ = std::make_unique<tls::Session>(std::move(ssl).value(), socket_.native_handle());
-      shake_hands();
+      stream_.start_tls(std::move(ssl).value());
+      handshake();
     }
   }
 
-  void shake_hands() {
-    using Handshake = tls::Session::Handshake;
-    const Result<Handshake> state = tls_->handshake();
-    if (state.has_error()) {
-      close(state.error().code == Errc::kClosed ? "" : "TLS: " + state.error().detail);
-    } else if (state.value() == Handshake::kDone) {
-      begin_http2();
+  void handshake() {
+    const auto wanted = stream_.handshake();
+    if (wanted.has_error()) {
+      close(wanted.error().code == Errc::kClosed ? "" : "TLS: " + wanted.error().detail);
+    } else if (wanted.value()) {
+      await(*wanted.value(), &Connection::handshake);
     } else {
-      const bool reads = state.value() == Handshake::kWantsRead;
-      await(reads ? Tcp::socket::wait_read : Tcp::socket::wait_write, &Connection::shake_hands);
+      begin_http2();
     }
   }
 
@@ -246,22 +233,20 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void read() {
     const std::span<char> buffer(shared_.read_buffer);
     do {
-      const ssize_t n =
-          tls_ != nullptr
-              ? tls_->read(std::as_writable_bytes(buffer))
-              : ::recv(socket_.native_handle(), buffer.data(), buffer.size(), MSG_DONTWAIT);
-      if (n < 0 && would_block()) {
-        break;
-      }
-      if (n <= 0) {
+      error_code error;
+      const std::size_t n = stream_.read_some(std::as_writable_bytes(buffer), error);
+      if (error) {
         return close();
       }
-      const std::string_view bytes(buffer.data(), static_cast<std::size_t>(n));
+      if (n == 0) {
+        break;
+      }
+      const std::string_view bytes(buffer.data(), n);
       if (const std::string_view fault = lingering_ ? "" : session_->receive(bytes);
           !fault.empty()) {
         return close(fault);
       }
-    } while (tls_ != nullptr && tls_->has_input());
+    } while (stream_.has_input());
     await(Tcp::socket::wait_read, &Connection::read);
   }
 
@@ -279,17 +264,13 @@ class Connection : public std::enable_shared_from_this<Connection> {
   /// @return false if the socket takes no more
   bool send_some() {
     const iovec piece{unsent_.data(), unsent_.size()};
-    const ssize_t n = tls_ != nullptr ? tls_->write({&piece, 1})
-                                      : ::send(socket_.native_handle(),
-                                               unsent_.data(),
-                                               unsent_.size(),
-                                               MSG_DONTWAIT | MSG_NOSIGNAL);
-    if (n >= 0) {
-      unsent_.erase(0, static_cast<std::size_t>(n));
-    } else if (!would_block()) {
+    error_code error;
+    const std::size_t n = stream_.write_some({&piece, 1}, error);
+    unsent_.erase(0, n);
+    if (error) {
       close();
     }
-    return n >= 0;
+    return n > 0;
   }
 
   /// Everything is written.
@@ -302,17 +283,16 @@ class Connection : public std::enable_shared_from_this<Connection> {
       lingering_ = true;
       give_up_ms_ = mono_ms() + kLingerMs;
       error_code ignored;
-      socket_.shutdown(Tcp::socket::shutdown_send, ignored);
+      stream_.socket().shutdown(Tcp::socket::shutdown_send, ignored);
     }
   }
 
   Shared& shared_;
-  Tcp::socket socket_;
+  tls::Stream stream_;
   std::string peer_;
   std::string proxy_header_{};  ///< as far as it has come
   const BudgetPtr budget_;
   std::unique_ptr<CallHandler> handler_;
-  std::unique_ptr<tls::Session> tls_{};
   std::unique_ptr<Http2Session> session_{};  ///< between the handshake and close()
   std::string unsent_{};
   const std::int64_t opened_ms_ = mono_ms();

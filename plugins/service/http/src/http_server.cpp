@@ -1,10 +1,9 @@
 #include "http_server.h"
 
-#include "client_stream.h"
-
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
 #include "tenon/service/client_address.h"
+#include "tenon/tls/stream.h"
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
@@ -177,8 +176,7 @@ class Session : public std::enable_shared_from_this<Session> {
 
   bool reading() const noexcept { return reading_ && stream_.is_open(); }
   void close() {
-    error_code ignored;
-    stream_.socket().close(ignored);
+    stream_.close();
     if (reading_) {
       forget_input();
     }
@@ -191,17 +189,47 @@ class Session : public std::enable_shared_from_this<Session> {
     }
     reading_ = true;
     close_after(kTransferTimeout);
-    stream_.detect(*shared_.https, [self = shared_from_this()] { self->on_first_byte(); });
+    await_first_byte();
   }
 
  private:
+  /// Only its pending operation owns a session, which therefore ends if that fails.
+  tls::Stream::Done on_success(void (Session::*step)()) {
+    return [self = shared_from_this(), step](const error_code& error, std::size_t) {
+      if (!error && self->stream_.is_open()) {
+        ((*self).*step)();
+      }
+    };
+  }
+
+  void await_first_byte() {
+    stream_.socket().async_wait(
+        Tcp::socket::wait_read,
+        [self = shared_from_this()](error_code /*peek sees it*/) { self->on_first_byte(); });
+  }
+
   void on_first_byte() {
-    if (!stream_.has_tls()) {
-      read();
-      return;
+    std::byte first{};
+    if (error_code error; stream_.peek({&first, 1}, error) == 1) {
+      first == tls::kHandshakeRecord ? handshake() : read();
+    } else if (!error) {
+      await_first_byte();
     }
+  }
+
+  void handshake() {
     close_after(std::chrono::milliseconds(shared_.https->options().handshake_timeout_ms));
-    stream_.handshake([self = shared_from_this()] { self->read(); });
+    stream_.async_handshake(shared_.https->accept(),
+                            [self = shared_from_this()](const error_code& error, std::size_t) {
+                              if (error) {
+                                const std::string& problem = self->stream_.tls_problem();
+                                log_debug("http",
+                                          "TLS handshake failed reason=\"{}\"",
+                                          problem.empty() ? error.message() : problem);
+                              } else if (self->stream_.is_open()) {
+                                self->read();
+                              }
+                            });
   }
 
   void read() {
@@ -222,10 +250,14 @@ class Session : public std::enable_shared_from_this<Session> {
   }
 
   void receive() {
-    stream_.read_some(piece_, [self = shared_from_this()](std::size_t bytes) {
-      self->input_.append(self->piece_.data(), bytes);
-      self->parse();
-    });
+    stream_.async_read(
+        piece_, 1, [self = shared_from_this()](const error_code& error, std::size_t bytes) {
+          if (error || !self->stream_.is_open()) {
+            return;
+          }
+          self->input_.append(self->piece_.data(), bytes);
+          self->parse();
+        });
   }
 
   void parse() {
@@ -242,8 +274,9 @@ class Session : public std::enable_shared_from_this<Session> {
     } else if (parser_->is_done()) {
       dispatch(take_request());
     } else if (parser_->take_expectation()) {
-      stream_.write(
-          "HTTP/1.1 100 Continue\r\n\r\n", {}, [self = shared_from_this()] { self->receive(); });
+      constexpr std::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
+      stream_.async_write({asio::buffer(kContinue.data(), kContinue.size())},
+                          on_success(&Session::receive));
     } else {
       receive();
     }
@@ -354,7 +387,8 @@ class Session : public std::enable_shared_from_this<Session> {
     shared_.unsent_bytes += unsent_bytes_;
     write_began_ = std::chrono::steady_clock::now();
     close_after(kTransferTimeout);
-    stream_.write(head_, body_, [self = shared_from_this()] { self->on_written(); });
+    stream_.async_write({asio::buffer(head_), asio::buffer(body_)},
+                        on_success(&Session::on_written));
   }
 
   void on_written() {
@@ -372,12 +406,10 @@ class Session : public std::enable_shared_from_this<Session> {
   }
 
   /// Closing with unread input resets the connection, and the client would lose the response.
-  void drain() {
-    stream_.read_some(piece_, [self = shared_from_this()](std::size_t) { self->drain(); });
-  }
+  void drain() { stream_.async_read(piece_, 1, on_success(&Session::drain)); }
 
   Shared& shared_;
-  ClientStream stream_;
+  tls::Stream stream_;
   asio::steady_timer timer_;
   std::list<Session*>::iterator place_;
   std::array<char, 4096> piece_{};
