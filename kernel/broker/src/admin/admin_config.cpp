@@ -20,32 +20,29 @@ Reply get_config(const ConfigDeps& s) {
   return reply;
 }
 
-Reply update_config(const ConfigDeps& s, const Request& request) {
+Result<Reply> update_config(const ConfigDeps& s, const Request& request) {
   if (request.command.body.empty()) {
-    return {};
+    return Reply();
   }
-  const auto updated = s.live.update(as_text(request.command.body));
-  if (updated.has_error()) {
-    return system_error(updated.error());
-  }
-  if (updated.value().blacklisted) {
+  TENON_TRY(const auto updated, s.live.update(as_text(request.command.body)));
+  if (updated.blacklisted) {
     return Reply::error(proto::ResponseCode::kNoPermission, std::string(remark::kBlackListed));
   }
-  settings_changed(s, updated.value());
+  settings_changed(s, updated);
   Reply reply;
-  if (const auto& names = updated.value().without_effect; !names.empty()) {
+  if (const auto& names = updated.without_effect; !names.empty()) {
     reply.remark =
         fmt::format("accepted, but without effect on this broker: {}", fmt::join(names, ", "));
   }
   return reply;
 }
 
-Reply reload_config(const ConfigDeps& s, const Request& request) {
+Result<Reply> reload_config(const ConfigDeps& s, const Request& request) {
   if (!s.reload) {
-    return system_error(Error{Errc::kUnsupported, "this broker has no configuration to reload"});
+    return Error{Errc::kUnsupported, "this broker has no configuration to reload"};
   }
-  auto report = s.reload(request.command.field("slot").value_or(""));
-  return report ? Reply::with_body(std::move(report).value()) : system_error(report.error());
+  TENON_TRY(auto report, s.reload(request.command.field("slot").value_or("")));
+  return Reply::with_body(std::move(report));
 }
 
 }  // namespace

@@ -93,18 +93,12 @@ Result<> update_topics(const TopicDeps& s, std::vector<Topics::Update> updates) 
   return grown.empty() ? ok() : s.offsets.sync();
 }
 
-Reply update_topic(const TopicDeps& s, const Request& request) {
+Result<Reply> update_topic(const TopicDeps& s, const Request& request) {
   if (auto refused = refuse_name(s, request.command.field("topic").value_or(""))) {
     return std::move(*refused);
   }
-  auto config = parse_topic(request.command);
-  if (config.has_error()) {
-    return system_error(config.error());
-  }
-  if (auto written = update_topics(s, std::vector{std::move(config).value()});
-      written.has_error()) {
-    return system_error(written.error());
-  }
+  TENON_TRY(auto config, parse_topic(request.command));
+  TENON_TRY(update_topics(s, std::vector{std::move(config)}));
   Reply reply;
   reply.remark = remark::kNotSet;
   return reply;
@@ -121,51 +115,33 @@ Result<Topics::Update> topic_of(const proto::JsonNode& node) {
   return update;
 }
 
-Reply update_topic_list(const TopicDeps& s, const Request& request) {
-  auto document = parse_json_body(request);
-  if (document.has_error()) {
-    return system_error(document.error());
-  }
-  const proto::JsonNode list = document.value().root()["topicConfigList"];
-  if (auto fits = check_count("topics in one request", list.size(), limit::kListEntries);
-      fits.has_error()) {
-    return system_error(fits.error());
-  }
+Result<Reply> update_topic_list(const TopicDeps& s, const Request& request) {
+  TENON_TRY(auto document, parse_json_body(request));
+  const proto::JsonNode list = document.root()["topicConfigList"];
+  TENON_TRY(check_count("topics in one request", list.size(), limit::kListEntries));
   std::vector<Topics::Update> topics;
   for (std::size_t i = 0; i < list.size(); ++i) {
-    auto topic = topic_of(list.at(i));
-    if (topic.has_error()) {
-      return system_error(topic.error());
-    }
-    if (auto refused = refuse_name(s, topic.value().config.name)) {
+    TENON_TRY(auto topic, topic_of(list.at(i)));
+    if (auto refused = refuse_name(s, topic.config.name)) {
       return std::move(*refused);
     }
-    topics.push_back(std::move(topic).value());
+    topics.push_back(std::move(topic));
   }
-  if (auto written = update_topics(s, std::move(topics)); written.has_error()) {
-    return system_error(written.error());
-  }
-  return {};
+  TENON_TRY(update_topics(s, std::move(topics)));
+  return Reply();
 }
 
-Reply delete_topic(const TopicDeps& s, const Request& request) {
+Result<Reply> delete_topic(const TopicDeps& s, const Request& request) {
   const std::string_view name = request.command.field("topic").value_or("");
   if (auto refused = refuse_name(s, name)) {
     return std::move(*refused);
   }
   // What waits in these is delivered as of the topic, and would be of a later one with its name.
   for (const std::string& group : s.offsets.groups_of(name)) {
-    if (const auto gone =
-            s.metadata.delete_topic(fmt::format("{}{}+{}", kRetryPrefix, group, name));
-        !gone) {
-      return system_error(gone.error());
-    }
+    TENON_TRY(s.metadata.delete_topic(fmt::format("{}{}+{}", kRetryPrefix, group, name)));
   }
-  const auto recorded = s.metadata.delete_topic(std::string(name));
-  if (recorded.has_error()) {
-    return system_error(recorded.error());
-  }
-  if (!recorded.value()) {
+  TENON_TRY(const auto recorded, s.metadata.delete_topic(std::string(name)));
+  if (!recorded) {
     if (const auto dropped = drop_unlisted_topics(s.log, s.topics); dropped.has_error()) {
       log_warn("broker",
                "queues of a deleted topic not dropped topic={} reason=\"{}\"",
@@ -173,17 +149,14 @@ Reply delete_topic(const TopicDeps& s, const Request& request) {
                dropped.error().detail);
     }
   }
-  return {};
+  return Reply();
 }
 
-Reply get_topic(const TopicDeps& s, const Request& request) {
-  const auto name = need_text(request.command, "topic");
-  if (name.has_error()) {
-    return system_error(name.error());
-  }
-  const TopicPtr topic = s.topics.find(name.value());
+Result<Reply> get_topic(const TopicDeps& s, const Request& request) {
+  TENON_TRY(const auto name, need_text(request.command, "topic"));
+  const TopicPtr topic = s.topics.find(name);
   if (topic == nullptr) {
-    return Reply::error(Code::kTopicNotExist, fmt::format(remark::kTopicUnknown, name.value()));
+    return Reply::error(Code::kTopicNotExist, fmt::format(remark::kTopicUnknown, name));
   }
   return Reply::with_body(proto::encode(topic->config()));
 }

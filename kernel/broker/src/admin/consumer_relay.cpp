@@ -90,35 +90,25 @@ Reply relay(const ConsumerRelayDeps& s,
   return Reply::nothing();
 }
 
-Reply running_info(const ConsumerRelayDeps& s, const Request& request) {
-  const auto group = need_text(request.command, "consumerGroup");
-  const auto client = need_text(request.command, "clientId");
-  if (group.has_error() || client.has_error()) {
-    return system_error(group.has_error() ? group.error() : client.error());
-  }
-  return relay(s, request, group.value(), client.value(), copy_of(request.command));
+Result<Reply> running_info(const ConsumerRelayDeps& s, const Request& request) {
+  TENON_TRY(const auto group, need_text(request.command, "consumerGroup"));
+  TENON_TRY(const auto client, need_text(request.command, "clientId"));
+  return relay(s, request, group, client, copy_of(request.command));
 }
 
-Reply consume_directly(const ConsumerRelayDeps& s, const Request& request) {
-  const auto group = need_text(request.command, "consumerGroup");
-  const auto client = need_text(request.command, "clientId");
-  if (group.has_error() || client.has_error()) {
-    return system_error(group.has_error() ? group.error() : client.error());
-  }
+Result<Reply> consume_directly(const ConsumerRelayDeps& s, const Request& request) {
+  TENON_TRY(const auto group, need_text(request.command, "consumerGroup"));
+  TENON_TRY(const auto client, need_text(request.command, "clientId"));
   const std::string_view id = request.command.field("msgId").value_or("");
-  const auto parsed = proto::parse_offset_message_id(id);
-  if (parsed.has_error()) {
-    return system_error(parsed.error());
-  }
-  auto record = record_at(s.log, parsed.value().phys_offset);
+  TENON_TRY(const auto parsed, proto::parse_offset_message_id(id));
+  auto record = record_at(s.log, parsed.phys_offset);
   if (!record) {
-    return Reply::error(Code::kSystemError,
-                        fmt::format(remark::kViewNotFound, parsed.value().phys_offset));
+    return Reply::error(Code::kSystemError, fmt::format(remark::kViewNotFound, parsed.phys_offset));
   }
   proto::Command command = copy_of(request.command);
   command.set("brokerName", s.config.name);
   command.body = std::move(*record);
-  return relay(s, request, group.value(), client.value(), std::move(command));
+  return relay(s, request, group, client, std::move(command));
 }
 
 /// Collects the offsets of members; the last answer, or time-out, answers the administrator.
@@ -151,17 +141,14 @@ class StatusRound {
   proto::ConsumerStatus status_{};
 };
 
-Reply consumer_status(const ConsumerRelayDeps& s, const Request& request) {
-  const auto group = need_text(request.command, "group");
-  const auto topic = need_text(request.command, "topic");
-  if (group.has_error() || topic.has_error()) {
-    return system_error(group.has_error() ? group.error() : topic.error());
-  }
+Result<Reply> consumer_status(const ConsumerRelayDeps& s, const Request& request) {
+  TENON_TRY(const auto group, need_text(request.command, "group"));
+  TENON_TRY(const auto topic, need_text(request.command, "topic"));
   // Trap: clientAddr is a client id (remoting §7.5).
   const std::string_view only = request.command.field("clientAddr").value_or("");
-  std::vector<ClientChannel> members = s.consumers.channels(group.value());
+  std::vector<ClientChannel> members = s.consumers.channels(group);
   if (members.empty()) {
-    return Reply::error(Code::kSystemError, fmt::format(remark::kNobodyOnline, group.value()));
+    return Reply::error(Code::kSystemError, fmt::format(remark::kNobodyOnline, group));
   }
   if (!only.empty()) {
     std::erase_if(members, [&](const ClientChannel& c) { return c.client_id != only; });
@@ -181,7 +168,7 @@ Reply consumer_status(const ConsumerRelayDeps& s, const Request& request) {
   for (const ClientChannel& member : members) {
     proto::Command c;
     c.code = proto::RequestCode::kGetConsumerStatusFromClient;
-    c.set("topic", topic.value()).set("group", group.value());
+    c.set("topic", topic).set("group", group);
     s.calls.call(member.connection,
                  std::move(c),
                  kStatusTimeout,

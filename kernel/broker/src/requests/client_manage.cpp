@@ -134,18 +134,14 @@ Result<> join_groups(const ClientDeps& s,
   return first;
 }
 
-Reply heartbeat(const ClientDeps& s, const Request& request) {
-  auto decoded = proto::decode_heartbeat(as_text(request.command.body));
-  if (decoded.has_error()) {
-    return system_error(decoded.error());
-  }
-  const proto::HeartbeatData& beat = decoded.value();
+Result<Reply> heartbeat(const ClientDeps& s, const Request& request) {
+  TENON_TRY(const auto beat, proto::decode_heartbeat(as_text(request.command.body)));
   // Trap: without subscriptions means unchanged, not none (broker §10.1).
   if (beat.without_sub && !beat.consumers.empty()) {
     return short_heartbeat(s, request, beat);
   }
-  const auto joined = join_groups(s, request, beat);
-  return joined.has_error() ? system_error(joined.error()) : Reply{};
+  TENON_TRY(join_groups(s, request, beat));
+  return Reply();
 }
 
 Reply unregister(const ClientDeps& s, const Request& request) {
@@ -160,19 +156,16 @@ Reply unregister(const ClientDeps& s, const Request& request) {
   return reply;
 }
 
-Reply consumer_list(const ClientDeps& s, const Request& request) {
-  const auto group = need_text(request.command, "consumerGroup");
-  if (group.has_error()) {
-    return system_error(group.error());
-  }
-  const auto ids = s.consumers.client_ids(group.value());
+Result<Reply> consumer_list(const ClientDeps& s, const Request& request) {
+  TENON_TRY(const auto group, need_text(request.command, "consumerGroup"));
+  const auto ids = s.consumers.client_ids(group);
   if (ids.empty() && request.command.language == proto::Language::kGo) {
     // Trap: Go reads any response as a list, and keeps its queues only if the request times out.
     return Reply::nothing();
   }
   if (ids.empty()) {
     // Trap: an empty list would make clients drop all their queues (broker §10.2).
-    return Reply::error(Code::kSystemError, fmt::format(remark::kNoConsumer, group.value()));
+    return Reply::error(Code::kSystemError, fmt::format(remark::kNoConsumer, group));
   }
   Reply reply = Reply::with_body(proto::encode_consumer_ids(ids));
   reply.empty_fields = true;
@@ -180,18 +173,15 @@ Reply consumer_list(const ClientDeps& s, const Request& request) {
 }
 
 /// Push consumers ask at start whether their expressions are understood (spec: broker §9.6).
-Reply check_client(const ClientDeps& s, const Request& request) {
+Result<Reply> check_client(const ClientDeps& s, const Request& request) {
   if (request.command.body.empty()) {
-    return {};
+    return Reply();
   }
-  auto document = parse_json_body(request);
-  if (document.has_error()) {
-    return system_error(document.error());
-  }
-  const proto::JsonNode subscription = document.value().root()["subscriptionData"];
+  TENON_TRY(auto document, parse_json_body(request));
+  const proto::JsonNode subscription = document.root()["subscriptionData"];
   const std::string_view type = subscription["expressionType"].string();
   if (type.empty() || type == kTagType) {
-    return {};
+    return Reply();
   }
   if (!s.config.property_filter) {
     return Reply::error(Code::kSystemError, fmt::format(remark::kFilterNotSupported, type));
@@ -200,7 +190,7 @@ Reply check_client(const ClientDeps& s, const Request& request) {
   if (filter.has_error()) {
     return Reply::error(Code::kSubscriptionParseFailed, filter.error().detail);
   }
-  return {};
+  return Reply();
 }
 
 }  // namespace

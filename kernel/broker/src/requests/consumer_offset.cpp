@@ -57,12 +57,8 @@ Result<> commit_offset(const ConsumerOffsetDeps& s, const GroupQueue& q, std::in
   return s.offsets.commit_checked(q.group, q.topic, q.queue_id, offset, exists);
 }
 
-Reply query(const ConsumerOffsetDeps& s, const Request& request) {
-  auto parsed = parse(request);
-  if (parsed.has_error()) {
-    return system_error(parsed.error());
-  }
-  const GroupQueue& q = parsed.value();
+Result<Reply> query(const ConsumerOffsetDeps& s, const Request& request) {
+  TENON_TRY(const GroupQueue q, parse(request));
   Reply reply;
   if (request.command.field(LocalCommits::kOfReplica)) {
     if (const auto age_ms = s.offsets.ms_since_reset(q)) {
@@ -85,30 +81,22 @@ Reply query(const ConsumerOffsetDeps& s, const Request& request) {
   return Reply::error(Code::kQueryNotFound, std::string(remark::kOffsetNotFound));
 }
 
-Reply update(const ConsumerOffsetDeps& s, const Request& request) {
-  auto parsed = parse(request);
-  if (parsed.has_error()) {
-    return system_error(parsed.error());
-  }
-  const auto offset = need_long(request.command, "commitOffset");
-  if (offset.has_error()) {
-    return system_error(offset.error());
-  }
-  const GroupQueue& q = parsed.value();
+Result<Reply> update(const ConsumerOffsetDeps& s, const Request& request) {
+  TENON_TRY(const GroupQueue q, parse(request));
+  TENON_TRY(const auto offset, need_long(request.command, "commitOffset"));
   Reply reply;
   reply.empty_fields = true;
-  if (offset.value() >= 0 &&
-      !s.offsets.positions().admit_commit(q, offset.value(), s.log.tenure())) {
+  if (offset >= 0 && !s.offsets.positions().admit_commit(q, offset, s.log.tenure())) {
     reply.remark = "the offset has been reset; the new one stays until the group pulls from it";
     return reply;
   }
-  if (auto committed = commit_offset(s, q, offset.value()); committed.has_error()) {
+  if (auto committed = commit_offset(s, q, offset); committed.has_error()) {
     const Error& error = committed.error();
     return Reply::error(
         error.code == Errc::kNotFound ? Code::kSubscriptionGroupNotExist : Code::kSystemError,
         error.detail);
   }
-  if (offset.value() < 0) {
+  if (offset < 0) {
     reply.remark = "a negative offset means none; the committed offset stays";
   }
   return reply;

@@ -34,11 +34,8 @@ Result<proto::LockRequest> decode_locks(const LockDeps& s, const Request& r) {
   return locks;
 }
 
-Reply lock_queues(const LockDeps& s, const Request& r) {
-  auto wanted = decode_locks(s, r);
-  if (wanted.has_error()) {
-    return system_error(wanted.error());
-  }
+Result<Reply> lock_queues(const LockDeps& s, const Request& r) {
+  TENON_TRY(auto granted, decode_locks(s, r));
   const Tenure tenure = s.log.tenure();
   if (s.log.is_replica()) {  // the master knows nothing of a lock that is given here
     return Reply::error(proto::ResponseCode::kServiceNotAvailable, not_master_remark(s.role));
@@ -46,7 +43,6 @@ Reply lock_queues(const LockDeps& s, const Request& r) {
   const auto online = [&s](std::string_view group, std::string_view id) {
     return s.consumers.channel(group, id).has_value();
   };
-  proto::LockRequest& granted = wanted.value();
   const std::size_t asked = granted.queues.size();
   const Budget& budget = s.consumers.budget();
   granted.queues = s.locks.lock(granted, s.clock.wall_ms(), online, &budget);
@@ -68,18 +64,15 @@ Reply lock_queues(const LockDeps& s, const Request& r) {
   return Reply::nothing();
 }
 
-Reply unlock_queues(const LockDeps& s, const Request& r) {
-  auto given = decode_locks(s, r);
-  if (given.has_error()) {
-    return system_error(given.error());
-  }
+Result<Reply> unlock_queues(const LockDeps& s, const Request& r) {
+  TENON_TRY(auto given, decode_locks(s, r));
   const Tenure tenure = s.log.tenure();
-  s.locks.unlock(given.value());  // on a replica too, which may be promoted
+  s.locks.unlock(given);  // on a replica too, which may be promoted
   if (s.log.is_replica()) {
     return Reply::error(proto::ResponseCode::kServiceNotAvailable, not_master_remark(s.role));
   }
   if (!s.metadata.ordered() || r.command.is_oneway()) {
-    return {};
+    return Reply();
   }
   s.metadata.proposals().propose({}, tenure, reply_once_committed(r, {}, s.role));
   return Reply::nothing();
