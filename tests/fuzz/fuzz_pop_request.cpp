@@ -23,9 +23,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
                     {"queueId", "0"},
                     {"offset", "0"},
                     {"extraInfo", text}};
-  for (const std::int32_t code : {std::int32_t{proto::RequestCode::kAckMessage},
-                                  std::int32_t{proto::RequestCode::kBatchAckMessage},
-                                  pop::code::kLiteSubscriptions}) {
+  for (const std::int32_t code : {proto::RequestCode::kAckMessage,
+                                  proto::RequestCode::kBatchAckMessage,
+                                  proto::RequestCode::kLiteSubscriptionCtl}) {
     command.code = code;
     if (const auto request = pop::parse_request(command); request.has_value()) {
       TENON_CHECK(pop::weight_of(request.value()) > 0, "a request without a weight");

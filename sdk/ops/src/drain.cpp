@@ -83,9 +83,8 @@ Result<> visit_lite_topics(Cluster& one,
 /// A lite topic that nobody has subscribed yet is in nobody's lag.
 /// @param left  that of the parent's queues; only what is pulled from those stays in it
 Result<> count_lite_topics(Cluster& one, const std::string& parent, std::vector<Backlog>& left) {
-  constexpr std::int32_t kGetParentTopicInfo = 200075;
-  const auto info =
-      one.call_json(one.brokers().front().name, {kGetParentTopicInfo, {{"topic", parent}}});
+  const auto info = one.call_json(one.brokers().front().name,
+                                  {proto::RequestCode::kGetParentTopicInfo, {{"topic", parent}}});
   if (info.has_error()) {  // without POP or LMQs it is a topic like any other
     const Errc why = info.error().code;
     return why == Errc::kUnsupported || why == Errc::kInvalid ? Result<>(ok()) : info.error();

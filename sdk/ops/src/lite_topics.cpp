@@ -7,12 +7,6 @@
 namespace tenon::ops {
 namespace {
 
-// Of tenon.feature.pop.
-constexpr std::int32_t kSkipLiteMessage = 9033;
-constexpr std::int32_t kListLiteTopics = 9034;
-constexpr std::int32_t kDeleteLiteTopics = 9035;
-constexpr std::int32_t kResetLiteTopics = 9036;
-
 using LiteAnswers = std::vector<std::pair<std::string, proto::JsonDocument>>;
 
 /// Those of the brokers that have the parent topic.
@@ -85,7 +79,7 @@ Result<LitePage> lite_topics(Cluster& cluster, const LiteQuery& query) {
   if (query.waiting && query.group.empty()) {
     return Error{Errc::kInvalid, "waiting needs a consumer group"};
   }
-  const Request request{kListLiteTopics,
+  const Request request{proto::RequestCode::kListLiteTopics,
                         {{"topic", query.topic},
                          {"consumerGroup", query.group},
                          {"liteTopic", query.from},
@@ -151,7 +145,7 @@ Result<Plan> plan_lite_deletion(Cluster& cluster,
       plan.add(lite.broker,
                fmt::format(
                    "delete lite topic {} with {}", name, counted(lite.end - lite.begin, "message")),
-               {kDeleteLiteTopics, {{"topic", topic}, {"liteTopics", name}}});
+               {proto::RequestCode::kDeleteLiteTopics, {{"topic", topic}, {"liteTopics", name}}});
     }
   }
   plan.warnings.emplace_back("the messages stay in the parent topic until retention");
@@ -163,7 +157,7 @@ bool reads_lite_topics(const Cluster& cluster,
                        const OffsetChange& change) {
   const auto json = cluster.call_json(
       broker,
-      {kListLiteTopics,
+      {proto::RequestCode::kListLiteTopics,
        {{"topic", change.topic}, {"consumerGroup", change.group}, {"maxCount", "0"}}});
   return json.has_value() && json.value().root()["reads"].boolean() == true;
 }
@@ -172,7 +166,7 @@ Result<Plan> plan_lite_reset(Cluster& cluster, const OffsetChange& change) {
   if (change.queue) {
     return lite_has_no_queues();
   }
-  Request request{kResetLiteTopics,
+  Request request{proto::RequestCode::kResetLiteTopics,
                   {{"topic", change.topic},
                    {"consumerGroup", change.group},
                    {"liteTopic", change.lite_topic},
@@ -228,7 +222,7 @@ Result<Plan> plan_lite_skip(Cluster& cluster, const OffsetChange& change) {
             .warnings = {"it does not become a dead letter, but stays in the lite topic"}};
   plan.add(lite.broker,
            fmt::format("skip offset {} of lite topic {}", offset, lite.name),
-           {kSkipLiteMessage,
+           {proto::RequestCode::kSkipMessage,
             {{"topic", change.topic},
              {"consumerGroup", change.group},
              {"liteTopic", lite.name},

@@ -12,9 +12,6 @@
 namespace tenon::ops {
 namespace {
 
-/// Of tenon.feature.pop.
-constexpr std::int32_t kSkipPoppedMessage = 9033;
-
 using Targets = std::map<std::int32_t, std::int64_t>;
 
 proto::KvTable queue_fields(const OffsetChange& change, std::int32_t queue) {
@@ -223,7 +220,7 @@ Result<Plan> plan_skip(Cluster& cluster, const OffsetChange& change) {
                                   offset),
             .warnings = {"it does not become a dead letter, but stays in the topic"}};
   if (progress.pop) {
-    Request request{kSkipPoppedMessage, queue_fields(change, range.queue)};
+    Request request{proto::RequestCode::kSkipMessage, queue_fields(change, range.queue)};
     request.fields["offset"] = std::to_string(offset);
     plan.add(range.broker, std::move(effect), std::move(request));
     return plan;

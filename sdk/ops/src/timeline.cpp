@@ -19,9 +19,6 @@
 namespace tenon::ops {
 namespace {
 
-/// Of tenon.feature.pop.
-constexpr std::int32_t kPoppedMessageState = 9032;
-
 /// One copy of a message, as LOCATE_MESSAGE tells it.
 struct Copy {
   std::string broker{};
@@ -292,7 +289,7 @@ Result<GroupView> position_of(const Cluster& cluster, const std::string& group, 
   TENON_TRY(const auto document,
             cluster.call_json(copy.broker, {proto::RequestCode::kGetGroupPosition, fields}));
   const proto::JsonNode at = document.root();
-  const auto popped = cluster.call(copy.broker, {kPoppedMessageState, fields});
+  const auto popped = cluster.call(copy.broker, {proto::RequestCode::kGetMessageState, fields});
   const proto::Command pop = popped.has_value() ? popped.value() : proto::Command{};
   const std::string_view state = pop.field("state").value_or("NOT_POPPED");
   const bool pulls = state == "NOT_POPPED";

@@ -37,7 +37,7 @@ std::string new_attempt_id() {
 /// A response with any code but those for messages and for none is an error.
 Result<proto::Command> polled(Result<proto::Command> response, std::string_view broker) {
   using Code = proto::ResponseCode;
-  if (!response || response->code == Code::kSuccess || response->code == kPollingTimeout ||
+  if (!response || response->code == Code::kSuccess || response->code == Code::kPollingTimeout ||
       response->code == Code::kPullNotFound) {
     return response;
   }

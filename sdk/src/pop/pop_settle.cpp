@@ -70,7 +70,7 @@ bool may_pass(const Error& error) noexcept {
   return error.is(Errc::kConnect) || error.is(Errc::kClosed) || error.is(Errc::kTimeout) ||
          error.is(Errc::kBusy) || error.is(Errc::kBrokerNotExist) ||
          error.response == Code::kSystemBusy || error.response == Code::kServiceNotAvailable ||
-         error.response == kPollingFull;
+         error.response == Code::kPollingFull;
 }
 
 Result<void> acknowledge(ClientCore& client,

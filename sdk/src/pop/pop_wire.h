@@ -16,10 +16,6 @@
 
 namespace tenon::sdk::detail {
 
-// Response codes that mean something else to other requests.
-inline constexpr std::int32_t kPollingFull = 209;
-inline constexpr std::int32_t kPollingTimeout = 210;
-
 /// The parts of Delivery::handle: the subscribed topic, then RocketMQ's receipt handle (POP_CK).
 struct PopHandle {
   std::string topic{};

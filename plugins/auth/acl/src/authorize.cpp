@@ -230,8 +230,8 @@ Result<> check_names(const Caller& caller, const Rule& rule, const proto::Comman
     }
   }
   if (const std::string_view group = named_by(rule.group, request);
-      !rule.group.empty() &&
-      !(group.empty() && (rule.code == Code::kUnregisterClient || rule.code == kListLiteTopics))) {
+      !rule.group.empty() && !(group.empty() && (rule.code == Code::kUnregisterClient ||
+                                                 rule.code == Code::kListLiteTopics))) {
     TENON_TRY(need_group(caller, group, rule.actions));
   }
   return check_other_group(caller, rule, request);

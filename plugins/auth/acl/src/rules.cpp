@@ -16,22 +16,6 @@ constexpr Need kSend = Need::kSend;
 constexpr Actions kRead = kSub | kGet;
 constexpr Actions kCommit = kSub | kUpdate;
 
-// Served by tenon.feature.pop.
-constexpr std::int32_t kDeadLetterByHandle = 9030;
-constexpr std::int32_t kRenewLeases = 9031;
-constexpr std::int32_t kGetMessageState = 9032;
-constexpr std::int32_t kSkipMessage = 9033;
-constexpr std::int32_t kPopLiteMessage = 200070;
-constexpr std::int32_t kLiteSubscriptionCtl = 200071;
-constexpr std::int32_t kDeleteLiteTopics = 9035;
-constexpr std::int32_t kResetLiteTopics = 9036;
-constexpr std::int32_t kGetBrokerLiteInfo = 200074;
-constexpr std::int32_t kGetParentTopicInfo = 200075;
-constexpr std::int32_t kGetLiteTopicInfo = 200076;
-constexpr std::int32_t kGetLiteClientInfo = 200077;
-constexpr std::int32_t kGetLiteGroupInfo = 200078;
-constexpr std::int32_t kTriggerLiteDispatch = 200079;
-
 // The fields are those that the broker's handler reads. The most frequent requests come first.
 constexpr Rule kBrokerRules[] = {
     {R::kSendMessageV2, kSend, kPub, "b"},
@@ -49,25 +33,26 @@ constexpr Rule kBrokerRules[] = {
     // The rest of POP.
     {R::kBatchAckMessage, Need::kAckList},
     {R::kChangeMessageInvisibletime, Need::kAck},
-    {kDeadLetterByHandle, Need::kAck},
+    {R::kDeadLetterByHandle, Need::kAck},
     {R::kPeekMessage, kAccount, kSub, "topic", "consumerGroup"},
     {R::kNotification, kAccount, kSub, "topic", "consumerGroup"},
     {R::kQueryAssignment, Need::kAssignment},
-    {kPopLiteMessage, kAccount, kSub, "topic", "consumerGroup"},
-    {kLiteSubscriptionCtl, Need::kLiteList},
-    {kListLiteTopics, kAccount, kRead, "topic", "consumerGroup"},
-    {kDeleteLiteTopics, Need::kTopic, kDelete, "topic"},
-    {kResetLiteTopics, kAccount, kCommit, "topic", "consumerGroup"},
-    {kGetBrokerLiteInfo, kCluster, kGet},
-    {kGetParentTopicInfo, kAccount, kRead, "topic"},
-    {kGetLiteTopicInfo, kAccount, kRead, "parentTopic"},
-    {kGetLiteClientInfo, kAccount, kRead, "parentTopic", "group"},
-    {kGetLiteGroupInfo, kCluster, kGet},  // it shows lite topics of a parent that it does not name
-    {kTriggerLiteDispatch, kCluster, kUpdate},
-    {kRenewLeases, kAccount, kSub, "", "consumerGroup"},
+    {R::kPopLiteMessage, kAccount, kSub, "topic", "consumerGroup"},
+    {R::kLiteSubscriptionCtl, Need::kLiteList},
+    {R::kListLiteTopics, kAccount, kRead, "topic", "consumerGroup"},
+    {R::kDeleteLiteTopics, Need::kTopic, kDelete, "topic"},
+    {R::kResetLiteTopics, kAccount, kCommit, "topic", "consumerGroup"},
+    {R::kGetBrokerLiteInfo, kCluster, kGet},
+    {R::kGetParentTopicInfo, kAccount, kRead, "topic"},
+    {R::kGetLiteTopicInfo, kAccount, kRead, "parentTopic"},
+    {R::kGetLiteClientInfo, kAccount, kRead, "parentTopic", "group"},
+    // It shows lite topics of a parent that it does not name.
+    {R::kGetLiteGroupInfo, kCluster, kGet},
+    {R::kTriggerLiteDispatch, kCluster, kUpdate},
+    {R::kRenewLeases, kAccount, kSub, "", "consumerGroup"},
     {R::kPollingInfo, kAccount, kRead, "topic", "consumerGroup"},
-    {kGetMessageState, kAccount, kRead, "topic", "consumerGroup"},
-    {kSkipMessage, kAccount, kCommit, "topic", "consumerGroup"},
+    {R::kGetMessageState, kAccount, kRead, "topic", "consumerGroup"},
+    {R::kSkipMessage, kAccount, kCommit, "topic", "consumerGroup"},
 
     // These name a message by its position; authorize_message() judges them by its topic.
     {R::kEndTransaction, kAccount},

@@ -35,9 +35,6 @@ constexpr bool is_administration(Need need) noexcept {
   return need < Need::kAccount;
 }
 
-/// Of tenon.feature.pop. It may leave out its consumer group.
-inline constexpr std::int32_t kListLiteTopics = 9034;
-
 struct Rule {
   std::int32_t code = 0;
   Need need = Need::kAdmin;

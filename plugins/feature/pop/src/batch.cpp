@@ -128,7 +128,7 @@ void Batch::close_queue() {
 Outcome Batch::finish(std::int64_t rest) && {
   close_queue();
   feature::Reply& reply = outcome_.reply;
-  reply.code = count() > 0 ? std::int32_t{proto::ResponseCode::kSuccess} : code::kPollingTimeout;
+  reply.code = count() > 0 ? proto::ResponseCode::kSuccess : proto::ResponseCode::kPollingTimeout;
   reply.fields.reserve(7);
   reply.fields.emplace_back("popTime", std::to_string(outcome_.pop_ms));
   reply.fields.emplace_back("invisibleTime", std::to_string(request_.invisible_ms));

@@ -40,7 +40,7 @@ void tell_unsubscribed(const Core& core, const Place& place, std::string_view cl
        {plugin::str("liteTopic"), plugin::str(place.source.lite)}}};
   tenon_request request{};
   request.size = sizeof request;
-  request.code = code::kLiteUnsubscribed;
+  request.code = proto::RequestCode::kNotifyUnsubscribeLite;
   request.fields = fields.data();
   request.field_count = fields.size();
   if (const tenon_host_feature& api = core.broker.api(); api.notify_consumer != nullptr) {
@@ -165,7 +165,7 @@ Outcome LiteSubscribers::apply(const LiteChange& change) {
       growth > 0 && (reader.names.size() + growth > group->lite_quota ||
                      names_ + growth > core_.options.lite_subscriptions_max)) {
     return Outcome::refusal(
-        code::kLiteQuotaExceeded,
+        proto::ResponseCode::kLiteSubscriptionQuotaExceeded,
         fmt::format("a client may subscribe {} lite topics (lite.sub.client.quota), and all "
                     "together {} (lite_subscriptions_max)",
                     group->lite_quota,

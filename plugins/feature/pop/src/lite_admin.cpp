@@ -14,16 +14,6 @@
 namespace tenon::pop {
 namespace {
 
-constexpr std::int32_t kListLite = 9034;
-constexpr std::int32_t kDeleteLite = 9035;
-constexpr std::int32_t kResetLite = 9036;
-constexpr std::int32_t kBrokerLiteInfo = 200074;
-constexpr std::int32_t kParentTopicInfo = 200075;
-constexpr std::int32_t kLiteTopicInfo = 200076;
-constexpr std::int32_t kLiteClientInfo = 200077;
-constexpr std::int32_t kLiteGroupInfo = 200078;
-constexpr std::int32_t kTriggerLiteDispatch = 200079;
-
 /// With the fields that access control judges it by.
 struct LiteRequest {
   std::int32_t code = 0;
@@ -32,15 +22,15 @@ struct LiteRequest {
   std::uint32_t lane = TENON_LANE_QUERY;
 };
 constexpr std::array<LiteRequest, 9> kLiteRequests{
-    {{kListLite, "topic", "consumerGroup"},
-     {kDeleteLite, "topic", "", TENON_LANE_ADMIN},
-     {kResetLite, "topic", "consumerGroup", TENON_LANE_ADMIN},
-     {kBrokerLiteInfo},
-     {kParentTopicInfo, "topic"},
-     {kLiteTopicInfo, "parentTopic"},
-     {kLiteClientInfo, "parentTopic", "group"},
-     {kLiteGroupInfo, "", "group"},
-     {kTriggerLiteDispatch, "", "group", TENON_LANE_ADMIN}}};
+    {{proto::RequestCode::kListLiteTopics, "topic", "consumerGroup"},
+     {proto::RequestCode::kDeleteLiteTopics, "topic", "", TENON_LANE_ADMIN},
+     {proto::RequestCode::kResetLiteTopics, "topic", "consumerGroup", TENON_LANE_ADMIN},
+     {proto::RequestCode::kGetBrokerLiteInfo},
+     {proto::RequestCode::kGetParentTopicInfo, "topic"},
+     {proto::RequestCode::kGetLiteTopicInfo, "parentTopic"},
+     {proto::RequestCode::kGetLiteClientInfo, "parentTopic", "group"},
+     {proto::RequestCode::kGetLiteGroupInfo, "", "group"},
+     {proto::RequestCode::kTriggerLiteDispatch, "", "group", TENON_LANE_ADMIN}}};
 
 constexpr std::int32_t kLiteRowsMax = 10'000;
 constexpr std::size_t kLiteDeletionsMax = 1'000;
@@ -104,7 +94,7 @@ tenon_status LiteAdmin::serve(tenon_exchange& exchange) {
     return feature::respond(exchange, failure);
   }
   out.end_object();
-  if (request.command.code == kTriggerLiteDispatch) {
+  if (request.command.code == proto::RequestCode::kTriggerLiteDispatch) {
     body.clear();  // mqadmin fails at any
   }
   return feature::respond(exchange, {.body = std::move(body)});
@@ -120,14 +110,15 @@ feature::Reply LiteAdmin::read_names(Call& call) const {
   call.parent = field(kind.parent);
   call.group = field(kind.group);
   call.name = field("liteTopic");
-  if (kind.code == kBrokerLiteInfo) {
+  if (kind.code == proto::RequestCode::kGetBrokerLiteInfo) {
     return {};
   }
-  if (!is_lite_name(call.name) && (!call.name.empty() || kind.code == kLiteTopicInfo)) {
+  if (!is_lite_name(call.name) &&
+      (!call.name.empty() || kind.code == proto::RequestCode::kGetLiteTopicInfo)) {
     return {Response::kInvalidParameter, kLiteNameRule};
   }
   const auto group = service_.catalog().known_group(call.group);
-  if (group == nullptr && !kind.group.empty() && kind.code != kListLite) {
+  if (group == nullptr && !kind.group.empty() && kind.code != proto::RequestCode::kListLiteTopics) {
     return {Response::kSubscriptionGroupNotExist,
             fmt::format("there is no consumer group {}", call.group)};
   }
@@ -157,28 +148,28 @@ feature::Reply LiteAdmin::read_names(Call& call) const {
 
 Result<> LiteAdmin::dispatch(const Call& call) {
   switch (call.command.code) {
-    case kDeleteLite:
+    case proto::RequestCode::kDeleteLiteTopics:
       return remove(call);
-    case kResetLite:
+    case proto::RequestCode::kResetLiteTopics:
       return reset(call);
-    case kTriggerLiteDispatch:
+    case proto::RequestCode::kTriggerLiteDispatch:
       return service_.change([&call](Core&, LiteSubscribers& lite) {
         lite.review(call.parent, call.group);
         return false;
       });
-    case kBrokerLiteInfo:
+    case proto::RequestCode::kGetBrokerLiteInfo:
       broker_info(call);
       break;
-    case kParentTopicInfo:
+    case proto::RequestCode::kGetParentTopicInfo:
       parent_info(call);
       break;
-    case kLiteTopicInfo:
+    case proto::RequestCode::kGetLiteTopicInfo:
       topic_info(call);
       break;
-    case kLiteClientInfo:
+    case proto::RequestCode::kGetLiteClientInfo:
       client_info(call);
       break;
-    case kLiteGroupInfo:
+    case proto::RequestCode::kGetLiteGroupInfo:
       group_info(call);
       break;
     default:

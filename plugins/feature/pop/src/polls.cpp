@@ -71,7 +71,7 @@ void Polls::receive(tenon_token ticket, Receive request) {
   if (parked.request.mode == Receive::Mode::kNotify) {
     reply.fields.back().second = "true";
   } else {
-    reply.code = code::kPollingFull;
+    reply.code = proto::ResponseCode::kPollingFull;
     reply.remark = fmt::format("too many waiting receives: the limit {} of tenon.feature.pop is {}",
                                line_full ? "group_parked_max" : "parked_max",
                                line_full ? limits.group_parked_max : limits.parked_max);

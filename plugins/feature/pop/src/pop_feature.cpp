@@ -118,18 +118,19 @@ class PopFeature {
             {0, request, TENON_LANE_IO, flags, proto::ResponseCode::kServiceNotAvailable, 0, {}});
       }
     };
-    claim(TENON_CLAIM_POLLS, {Requests::kPopMessage, Requests::kNotification, code::kPopLite});
+    claim(TENON_CLAIM_POLLS,
+          {Requests::kPopMessage, Requests::kNotification, Requests::kPopLiteMessage});
     claim(0,
           {Requests::kAckMessage,
            Requests::kBatchAckMessage,
            Requests::kChangeMessageInvisibletime,
            Requests::kPeekMessage,
            Requests::kPollingInfo,
-           code::kDeadLetter,
-           code::kLease,
-           code::kMessageState,
-           code::kSkipMessage,
-           code::kLiteSubscriptions});
+           Requests::kDeadLetterByHandle,
+           Requests::kRenewLeases,
+           Requests::kGetMessageState,
+           Requests::kSkipMessage,
+           Requests::kLiteSubscriptionCtl});
     assignment_.emplace(broker);
     SkipJournal(broker).declare();
     return feature::status_of(import_.emplace(broker).check_store(), err);
@@ -256,7 +257,6 @@ class PopFeature {
                          std::string_view name,
                          tenon_verdict& verdict,
                          tenon_error* err) {
-    constexpr std::int32_t kLmqQuotaExceeded = 2017;
     if (const auto usable = check_lite_parent(*broker_, parent, &topic); usable.has_error()) {
       return refuse(verdict, usable.error().detail, err);
     }
@@ -271,7 +271,7 @@ class PopFeature {
     if (broker_->log().open_queue(lmq, 0) == 0) {
       return feature::reject(
           verdict,
-          kLmqQuotaExceeded,
+          proto::ResponseCode::kLmqQuotaExceeded,
           "too many lite topics; delete some, set lite.topic.expiration, or raise light_queues_max",
           err);
     }

@@ -286,7 +286,7 @@ class Harvest {
 
   void note_full(bool of_queue) {
     trouble = Outcome::refusal(
-        code::kPollingFull,
+        Status::kPollingFull,
         fmt::format(
             "too many unacknowledged messages: {} has {}, the limit {} of tenon.feature.pop",
             of_queue ? "the group, in one queue," : "the broker",
@@ -357,7 +357,7 @@ Look pop(Core& core,
   if (const auto missing = static_cast<std::size_t>(std::ranges::count(windows, nullptr));
       missing > 0 && core.ledger->windows().size() + missing > core.options.windows_max) {
     return {Outcome::refusal(
-        code::kPollingFull,
+        Status::kPollingFull,
         fmt::format("groups would pop more than {} queues of this broker, the limit "
                     "windows_max of tenon.feature.pop",
                     core.options.windows_max))};

@@ -96,7 +96,7 @@ std::uint64_t hash_attempt_id(std::string_view id) {
 }
 
 Receive read_receive(HeaderReader& in, Receive::Mode mode) {
-  const bool lite = in.command.code == code::kPopLite;
+  const bool lite = in.command.code == RequestCode::kPopLiteMessage;
   Receive r{.mode = mode, .group = in.needed("consumerGroup"), .topic = in.topic()};
   if (lite) {
     r.lite_client = in.needed("clientId");
@@ -186,7 +186,7 @@ Inspect read_inspect(HeaderReader& in) {
           ? lite_place(group, topic, in.lite_name(lite))
           : place_of(group, topic, static_cast<std::int32_t>(in.within("queueId", 0, INT32_MAX))),
       in.within("offset", 0, kOffsetMax),
-      in.command.code == code::kSkipMessage};
+      in.command.code == RequestCode::kSkipMessage};
 }
 
 /// The offsets are bits from a start on, the lowest first.
@@ -285,7 +285,7 @@ Request read_request(HeaderReader& in) {
       });
       return batch;
     }
-    case code::kLiteSubscriptions: {
+    case RequestCode::kLiteSubscriptionCtl: {
       SubscribeLite lite;
       read_list(in, "subscriptionSet", [&](const proto::JsonNode& entry) {
         lite.changes.push_back(read_lite_change(in, entry));
@@ -294,12 +294,12 @@ Request read_request(HeaderReader& in) {
     }
     case RequestCode::kChangeMessageInvisibletime:
       return read_change(in);
-    case code::kDeadLetter:
+    case RequestCode::kDeadLetterByHandle:
       return DeadLetter{read_receipt(in)};
-    case code::kLease:
+    case RequestCode::kRenewLeases:
       return read_lease(in);
-    case code::kMessageState:
-    case code::kSkipMessage:
+    case RequestCode::kGetMessageState:
+    case RequestCode::kSkipMessage:
       return read_inspect(in);
     case RequestCode::kNotification:
       return read_receive(in, Receive::Mode::kNotify);

@@ -17,21 +17,6 @@
 
 namespace tenon::pop {
 
-/// Those that tenon/proto/codes.h does not name.
-namespace code {
-inline constexpr std::int32_t kDeadLetter = 9030;
-inline constexpr std::int32_t kLease = 9031;
-inline constexpr std::int32_t kMessageState = 9032;
-inline constexpr std::int32_t kSkipMessage = 9033;
-inline constexpr std::int32_t kPopLite = 200070;
-inline constexpr std::int32_t kLiteSubscriptions = 200071;
-inline constexpr std::int32_t kLiteUnsubscribed = 200073;
-// Responses.
-inline constexpr std::int32_t kPollingFull = 209;
-inline constexpr std::int32_t kPollingTimeout = 210;
-inline constexpr std::int32_t kLiteQuotaExceeded = 2018;
-}  // namespace code
-
 inline constexpr std::int32_t kAnyQueue = -1;
 /// How long a lease holds a message that is known to have arrived.
 inline constexpr std::int64_t kLeaseMs = std::int64_t{3} * 3'600'000;

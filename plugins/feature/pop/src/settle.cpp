@@ -64,7 +64,7 @@ Outcome skip(Core& core, Window& window, std::int64_t offset) {
   if (ahead > 0 && (window.unsettled().size() + ahead > core.options.queue_unsettled_max ||
                     core.ledger->unsettled() + ahead > core.options.unsettled_max)) {
     return Outcome::refusal(
-        code::kPollingFull,
+        proto::ResponseCode::kPollingFull,
         fmt::format("the group is {} messages before that one, too far to skip it alone", ahead));
   }
   while (window.next() < offset) {

@@ -225,8 +225,7 @@ void Client::on_request(Link& link, const Command& request, Call* stream) {
   if (request.code == Code::kCheckTransactionState && can_write) {
     check_transaction(link, request, *stream);
   }
-  constexpr std::int32_t kLiteUnsubscribed = 200073;
-  if (request.code == kLiteUnsubscribed && can_write) {
+  if (request.code == Code::kNotifyUnsubscribeLite && can_write) {
     pb::TelemetryCommand lost;
     lost.mutable_notify_unsubscribe_lite_command()->set_lite_topic(
         std::string(request.field("liteTopic")));

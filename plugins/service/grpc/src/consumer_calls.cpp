@@ -16,11 +16,6 @@
 namespace tenon::service_grpc {
 namespace {
 
-constexpr std::int32_t kPopLite = 200070;
-constexpr std::int32_t kLiteSubscriptionControl = 200071;
-constexpr std::int32_t kDeadLetterByHandle = 9030;
-constexpr std::int32_t kPollingTimeout = 210;
-
 constexpr std::int64_t kInvisibleMinMs = 10'000;
 constexpr std::int64_t kInvisibleMaxMs = 12 * 3'600'000;
 constexpr std::int64_t kLeaseInvisibleMs = 60'000;  ///< for a broker that knows no leases
@@ -160,7 +155,7 @@ Request pop_request(const Client& client,
                     std::int64_t poll_ms,
                     bool lite) {
   const std::int32_t count = std::min(request.batch_size(), kReceiveBatchMax);
-  Request pop(lite ? kPopLite : proto::RequestCode::kPopMessage);
+  Request pop(lite ? proto::RequestCode::kPopLiteMessage : proto::RequestCode::kPopMessage);
   pop.timeout_ms += poll_ms;
   pop.set("consumerGroup", request.group().name()).set("clientId", client.id());
   pop.set("topic", request.message_queue().topic().name()).set("pollTime", poll_ms);
@@ -316,7 +311,7 @@ Task<Command> pop_for(Context& context,
   if (!lite && !request.auto_renew() && topic.brokers.size() > 1 &&
       poll_ms_of(caller, request) > 0) {
     Command at_once = co_await caller.ask(named, pop_request(*caller.client, request, 0, lite));
-    if (at_once.code != kPollingTimeout || caller.client->terminated) {
+    if (at_once.code != proto::ResponseCode::kPollingTimeout || caller.client->terminated) {
       co_return at_once;
     }
     for (const BrokerQueues& broker : topic.brokers) {
@@ -395,7 +390,8 @@ Task<Status> receive_message(Context& context,
   }
   const auto pops = std::make_shared<Pops>();
   const Command popped = co_await pop_for(context, caller, request, *topic, lite, pops);
-  if (popped.code != proto::ResponseCode::kSuccess && popped.code != kPollingTimeout) {
+  if (popped.code != proto::ResponseCode::kSuccess &&
+      popped.code != proto::ResponseCode::kPollingTimeout) {
     co_return status_of(popped.code, popped.remark);
   }
   client.leases.in_use = client.leases.in_use || request.auto_renew();
@@ -497,7 +493,7 @@ Task<Status> forward_to_dead_letters(Context& context,
                           request.topic().name(),
                           request.receipt_handle(),
                           request.lite_topic()};
-  Request forward(kDeadLetterByHandle);
+  Request forward(proto::RequestCode::kDeadLetterByHandle);
   Command forwarded;
   status = co_await settle(context, caller, delivery, std::move(forward), forwarded);
   // Clients repeat this call until it succeeds, and consume nothing meanwhile. A message whose handle
@@ -516,7 +512,7 @@ Task<Status> sync_lite_subscription(Context& context,
   if (status.failed()) {
     co_return status;
   }
-  Request control(kLiteSubscriptionControl);
+  Request control(proto::RequestCode::kLiteSubscriptionCtl);
   control.body = lite_subscription_json(*caller.client, request);
   TopicPtr topic;
   status = co_await context.catalog.load_topic(caller, request.topic().name(), topic);

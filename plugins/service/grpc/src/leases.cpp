@@ -11,7 +11,6 @@
 namespace tenon::service_grpc {
 namespace {
 
-constexpr std::int32_t kLease = 9031;
 /// Most messages are acknowledged by then, and need no confirmation.
 constexpr std::int64_t kConfirmAfterMs = 1000;
 /// A proxy answers a PING itself. By then it has ended the stream of a client that it has lost.
@@ -118,7 +117,7 @@ bool Leases::forfeit(std::string_view broker_name, std::int64_t now_ms) {
 }
 
 Request Leases::request_for(const std::string& group) const {
-  Request request(kLease);
+  Request request(proto::RequestCode::kRenewLeases);
   request.set("consumerGroup", group).set("leaseOwner", owner_.id());
   return request;
 }

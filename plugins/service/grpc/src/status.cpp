@@ -8,9 +8,6 @@
 namespace tenon::service_grpc {
 namespace {
 
-constexpr std::int32_t kPollingFull = 209;
-constexpr std::int32_t kLiteTopicsFull = 2017;
-constexpr std::int32_t kLiteSubscriptionsFull = 2018;
 /// Access control refuses with the code of any error, and a remark that begins so.
 constexpr std::string_view kAccessRefusal = "org.apache.rocketmq.acl.common.AclException: ";
 
@@ -19,7 +16,7 @@ pb::Code code_of(std::int32_t remoting_code) {
   switch (remoting_code) {
     case Code::kSystemBusy:
     case Code::kFlowControl:
-    case kPollingFull:
+    case Code::kPollingFull:
       return pb::TOO_MANY_REQUESTS;
     case Code::kRequestCodeNotSupported:
       return pb::NOT_IMPLEMENTED;
@@ -43,9 +40,9 @@ pb::Code code_of(std::int32_t remoting_code) {
       return pb::CONSUMER_GROUP_NOT_FOUND;
     case Code::kNoMessage:
       return pb::INVALID_RECEIPT_HANDLE;
-    case kLiteTopicsFull:
+    case Code::kLmqQuotaExceeded:
       return pb::LITE_TOPIC_QUOTA_EXCEEDED;
-    case kLiteSubscriptionsFull:
+    case Code::kLiteSubscriptionQuotaExceeded:
       return pb::LITE_SUBSCRIPTION_QUOTA_EXCEEDED;
     case kTimedOut:
       return pb::PROXY_TIMEOUT;

@@ -146,9 +146,8 @@ std::uint64_t consume_pushed(Context& context, const ConsumeCommand& o, const En
 
 bool is_lasting(const sdk::Error& error) {
   using Code = proto::ResponseCode;
-  constexpr int kPollingFull = 209;
   return error.response > 0 && error.response != Code::kSystemBusy &&
-         error.response != Code::kServiceNotAvailable && error.response != kPollingFull &&
+         error.response != Code::kServiceNotAvailable && error.response != Code::kPollingFull &&
          error.response != Code::kTopicNotExist;
 }
 

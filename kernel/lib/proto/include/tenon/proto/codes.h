@@ -166,6 +166,13 @@ struct RequestCode {
     kCancel = 9010,
     kReadLogRange = 9020,
     kSetDraining = 9025,
+    kDeadLetterByHandle = 9030,
+    kRenewLeases = 9031,
+    kGetMessageState = 9032,
+    kSkipMessage = 9033,
+    kListLiteTopics = 9034,
+    kDeleteLiteTopics = 9035,
+    kResetLiteTopics = 9036,
     kGetSummary = 9040,
     kLocateMessage = 9041,
     kGetGroupPosition = 9042,
@@ -183,6 +190,15 @@ struct RequestCode {
     kNotification = 200054,
     kPollingInfo = 200055,
     kPopRollback = 200056,
+    kPopLiteMessage = 200070,
+    kLiteSubscriptionCtl = 200071,
+    kNotifyUnsubscribeLite = 200073,
+    kGetBrokerLiteInfo = 200074,
+    kGetParentTopicInfo = 200075,
+    kGetLiteTopicInfo = 200076,
+    kGetLiteClientInfo = 200077,
+    kGetLiteGroupInfo = 200078,
+    kTriggerLiteDispatch = 200079,
     kBatchAckMessage = 200151,
   };
 };
@@ -232,6 +248,11 @@ struct ResponseCode {
     kNotLeaderForQueue = 501,
     kIllegalOperation = 604,
     kGoAway = 1500,
+    // Of POP. To requests about accounts, 209 and 210 mean what is above.
+    kPollingFull = 209,
+    kPollingTimeout = 210,
+    kLmqQuotaExceeded = 2017,
+    kLiteSubscriptionQuotaExceeded = 2018,
   };
 };
 
