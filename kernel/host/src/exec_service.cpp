@@ -17,10 +17,13 @@ constexpr std::uint64_t kRetryMs = 10;  // a full queue is tried again after thi
 
 }  // namespace
 
-InstanceExec::InstanceExec(std::shared_ptr<ExecCore> core, std::string instance)
+InstanceExec::InstanceExec(std::shared_ptr<ExecCore> core,
+                           std::string instance,
+                           std::function<void(std::string_view)> on_leftovers)
     : instance_(std::move(instance)),
       label_(lasting_text(instance_)),
       workers_(static_cast<std::uint32_t>(core->workers())),
+      on_leftovers_(std::move(on_leftovers)),
       core_(std::move(core)) {}
 
 void InstanceExec::open(std::shared_ptr<ExecCore> core) {
@@ -328,6 +331,13 @@ bool InstanceExec::busy() const {
   return false;
 }
 
+void InstanceExec::report(LogLevel level, std::string_view leftovers) const {
+  if (on_leftovers_) {
+    return on_leftovers_(leftovers);
+  }
+  tenon::log(level, "host", "{}", leftovers);
+}
+
 void InstanceExec::report_leftovers() {
   std::size_t timers = 0;
   std::size_t watches = 0;
@@ -336,13 +346,13 @@ void InstanceExec::report_leftovers() {
     (e->kind == Kind::kTimer ? timers : e->kind == Kind::kWatch ? watches : threads) += 1;
   }
   if (timers + watches + threads > 0) {
-    log_warn(
-        "host",
-        "plug-in left things running after deactivate plugin={} timers={} watches={} threads={}",
-        instance_,
-        timers,
-        watches,
-        threads);
+    report(LogLevel::kWarn,
+           fmt::format("plug-in left things running after deactivate plugin={} timers={} "
+                       "watches={} threads={}",
+                       instance_,
+                       timers,
+                       watches,
+                       threads));
   }
 }
 

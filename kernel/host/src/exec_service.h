@@ -5,10 +5,12 @@
 #include "exec_core.h"
 
 #include "tenon/abi/host.h"
+#include "tenon/base/log.h"
 
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -20,7 +22,9 @@ namespace tenon::host {
 /// Thread: any.
 class InstanceExec : public std::enable_shared_from_this<InstanceExec> {
  public:
-  InstanceExec(std::shared_ptr<ExecCore> core, std::string instance);
+  InstanceExec(std::shared_ptr<ExecCore> core,
+               std::string instance,
+               std::function<void(std::string_view)> on_leftovers);
   InstanceExec(const InstanceExec&) = delete;
   InstanceExec& operator=(const InstanceExec&) = delete;
 
@@ -29,6 +33,8 @@ class InstanceExec : public std::enable_shared_from_this<InstanceExec> {
   /// warning, waits for what runs. False if something of the plug-in still runs after the timeout: the instance
   /// must not be destroyed.
   bool close(std::chrono::milliseconds timeout);
+  /// To RegistryOptions::on_leftovers, or else to the log.
+  void report(LogLevel level, std::string_view leftovers) const;
 
   std::uint32_t workers() const noexcept { return workers_; }
   tenon_status post(std::uint32_t where, tenon_task fn, void* self, std::uint64_t arg);
@@ -83,6 +89,7 @@ class InstanceExec : public std::enable_shared_from_this<InstanceExec> {
   const std::string instance_;
   const char* const label_;  ///< instance_ for a Call
   const std::uint32_t workers_;
+  const std::function<void(std::string_view)> on_leftovers_;
   std::mutex mutex_;
   std::condition_variable changed_;
   std::shared_ptr<ExecCore> core_;

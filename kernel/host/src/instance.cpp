@@ -335,15 +335,18 @@ InstanceImpl::~InstanceImpl() {
   deactivate();
   bool idle = services_->exec->close(timeout_);
   if (!services_->holds.wait_none(timeout_)) {
-    log_error("host",
-              "plug-in instance has open holds and is not destroyed plugin={} holds={}",
-              info_.id,
-              services_->holds.open());
+    services_->exec->report(
+        LogLevel::kError,
+        fmt::format("plug-in instance has open holds and is not destroyed plugin={} holds={}",
+                    info_.id,
+                    services_->holds.open()));
     idle = false;
   } else if (!idle) {
-    log_error("host",
-              "plug-in code still runs after deactivate, the instance is not destroyed plugin={}",
-              info_.id);
+    services_->exec->report(
+        LogLevel::kError,
+        fmt::format(
+            "plug-in code still runs after deactivate, the instance is not destroyed plugin={}",
+            info_.id));
   }
   if (idle) {
     const ControlScope control;

@@ -32,7 +32,7 @@ Services::Services(const InstanceOptions& options,
       cluster(options.cluster),
       config(options.options),
       meter(plugin_id),
-      exec(std::make_shared<InstanceExec>(std::move(core), plugin_id)),
+      exec(std::make_shared<InstanceExec>(std::move(core), plugin_id, registry.on_leftovers)),
       log_table_(tables::kLog),
       exec_table_(tables::kExec) {
   host_.size = sizeof host_;

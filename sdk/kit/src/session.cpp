@@ -1,6 +1,7 @@
 #include "session.h"
 
 #include "store_client.h"
+#include "subject.h"
 
 #include "tenon/host/starting_broker.h"
 #include "tenon/host/thread_tag.h"
@@ -26,6 +27,7 @@ std::unique_ptr<host::PluginRegistry> make_registry(const CheckOptions& options)
   how.side = TENON_SIDE_TEST_KIT;
   how.host_name = "tenon plugin check";
   how.insecure = options.insecure;
+  how.on_leftovers = note_leftovers;
   return host::PluginRegistry::create(std::move(how));
 }
 

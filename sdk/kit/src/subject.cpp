@@ -20,15 +20,18 @@ constexpr tenon_token kQuiesceToken = 0x7e40;
 /// Threads inherit the name of their creator, and those of the host rename themselves.
 constexpr const char* kThreadName = "tenon-check";
 
-/// The host cleans up after a plug-in and logs that it had to.
-class HostComplaints final : public LogSink {
+/// Shows warnings, and keeps what the host had to clean up after a plug-in.
+class HostWarnings final : public LogSink {
  public:
-  static HostComplaints& installed() {
+  static inline std::atomic<bool> in_use{false};
+
+  static HostWarnings& installed() {
     static auto* const sink = [] {
       std::thread([] {}).join();  // a sanitizer starts its own thread with the first one
       ::pthread_setname_np(::pthread_self(), kThreadName);
-      auto* made = new HostComplaints;
+      auto* made = new HostWarnings;
       set_log_sink(made);
+      in_use = true;
       return made;
     }();
     return *sink;
@@ -37,18 +40,18 @@ class HostComplaints final : public LogSink {
     return level >= LogLevel::kWarn;
   }
   void write(LogLevel,
-             std::string_view component,
+             std::string_view,
              std::string_view text,
              const SourceLocation&) noexcept override {
-    const std::scoped_lock lock(mutex_);
-    if (component == "host" &&
-        (text.find("after deactivate") != text.npos || text.find("open holds") != text.npos)) {
-      last_ = text;
-    } else if (!text.starts_with("request rejected")) {  // the kit asks a broker for that
+    if (!text.starts_with("request rejected")) {  // the kit asks a broker for that
       std::fprintf(stderr, "%.*s\n", static_cast<int>(text.size()), text.data());
     }
   }
-  void require_none() {
+  void note_leftovers(std::string_view text) {
+    const std::scoped_lock lock(mutex_);
+    last_ = text;
+  }
+  void require_no_leftovers() {
     const std::scoped_lock lock(mutex_);
     require(last_.empty(), "{}", last_);
   }
@@ -75,7 +78,7 @@ std::size_t inheriting_threads() {
 
 Subject::Subject(const Session& session, host::InstanceOptions how)
     : session_(session) {
-  HostComplaints::installed();
+  HostWarnings::installed();
   how.completion_events = this;
   instance_ = session.create(std::move(how));
   session.calling("init");
@@ -104,13 +107,13 @@ void Subject::finish() {
   }
   session_.calling("deactivate");
   instance_->deactivate();
-  HostComplaints::installed().require_none();
+  HostWarnings::installed().require_no_leftovers();
   require(quiesced_ == (pending ? 1 : 0),
           "the token of quiesce was completed {} times",
           quiesced_.load());
   session_.calling("destroy");
   instance_.reset();
-  HostComplaints::installed().require_none();
+  HostWarnings::installed().require_no_leftovers();
 }
 
 void Subject::complete(const tenon_completion* first, std::size_t stride, std::size_t n) noexcept {
@@ -118,6 +121,14 @@ void Subject::complete(const tenon_completion* first, std::size_t stride, std::s
     if (TENON_AT(tenon_completion, first, stride, i)->token == kQuiesceToken) {
       ++quiesced_;
     }
+  }
+}
+
+void note_leftovers(std::string_view text) {
+  if (HostWarnings::in_use) {
+    HostWarnings::installed().note_leftovers(text);
+  } else {
+    log_warn("host", "{}", text);
   }
 }
 

@@ -36,6 +36,9 @@ class Subject final : private host::CompletionEvents {
   std::unique_ptr<host::Instance> instance_{};
 };
 
+/// For RegistryOptions::on_leftovers: the next Subject::finish() fails with this text.
+void note_leftovers(std::string_view text);
+
 /// Of those that the plug-in has started without the host.
 void await_end_of_threads(const Session& session);
 

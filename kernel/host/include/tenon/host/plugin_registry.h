@@ -187,6 +187,8 @@ struct RegistryOptions {
   /// Maps copies of the files, which may then be overwritten. Otherwise only a file that has replaced
   /// a mapped one is copied.
   bool private_copies = false;
+  /// Told, in place of the log, what a plug-in leaves behind when it is deactivated or destroyed.
+  std::function<void(std::string_view)> on_leftovers{};
 };
 
 /// Directories that hold the plug-ins of this installation: <directory of the
