@@ -5,6 +5,7 @@
 #include "tenon/base/crc32.h"
 #include "tenon/base/log.h"
 #include "tenon/host/interceptors.h"
+#include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/limits.h"
 #include "tenon/proto/registration.h"
@@ -497,13 +498,7 @@ void Processor::member_group(Request request, Answer& answer) {
     group = table_.member_group(request.field("clusterName").value_or(std::string_view{}),
                                 request.field("brokerName").value_or(std::string_view{}));
   }
-  proto::JsonWriter json(answer.body, {.quote_integer_keys = false});
-  json.begin_object().key("brokerMemberGroup").begin_object().key("brokerAddrs").begin_object();
-  for (const auto& [id, address] : group.addrs) {
-    json.key(id).value(address);
-  }
-  json.end_object().member("brokerName", group.broker_name).member("cluster", group.cluster);
-  json.end_object().end_object();
+  answer.body = proto::encode_broker_member_group(group);
 }
 
 void Processor::register_topic(Request request, Answer& answer) {

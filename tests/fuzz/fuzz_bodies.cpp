@@ -1,5 +1,7 @@
 // JSON bodies. The first byte of the input chooses the decoder. What decodes must encode to a text
 // that decodes again and encodes to the same text.
+#include "../support/peer_codecs.h"
+
 #include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 #include "tenon/proto/bodies_admin.h"

@@ -1,4 +1,6 @@
 // Properties texts, tag expressions and hashes.
+#include "../support/peer_codecs.h"
+
 #include "tenon/base/check.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/properties.h"

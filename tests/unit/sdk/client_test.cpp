@@ -2,6 +2,7 @@
 #include "consumer/consumer_core.h"
 #include "fake_cluster.h"
 #include "fake_connection.h"
+#include "peer_codecs.h"
 #include "producer/producer_core.h"
 
 #include "tenon/base/endian.h"

@@ -3,8 +3,6 @@
 
 #include "body_codec.h"
 
-#include <array>
-
 namespace tenon::proto {
 
 using detail::BodyReader;
@@ -13,9 +11,6 @@ using detail::fastjson_style;
 using detail::parse_object;
 
 namespace {
-
-constexpr std::array<std::string_view, 6> kConsumeResults{
-    "CR_SUCCESS", "CR_LATER", "CR_ROLLBACK", "CR_COMMIT", "CR_THROW_EXCEPTION", "CR_RETURN_NULL"};
 
 Language read_language(JsonNode node) {
   if (node.is_string()) {
@@ -67,14 +62,6 @@ std::vector<ClientConnection> read_connections(BodyReader& in, JsonNode root) {
 void write_stats(JsonWriter& w, const StatsItem& s) {
   w.begin_object().member("avgpt", s.average_per_time).member("sum", s.sum);
   w.member("tps", s.tps).end_object();
-}
-
-StatsItem read_stats(BodyReader& in, JsonNode node) {
-  StatsItem s;
-  in.get(node, "avgpt", s.average_per_time);
-  in.get(node, "sum", s.sum);
-  in.get(node, "tps", s.tps);
-  return s;
 }
 
 }  // namespace
@@ -223,31 +210,6 @@ std::string encode_producer_table(const ProducerTable& t) {
   return out;
 }
 
-Result<ProducerTable> decode_producer_table(std::string_view json) {
-  TENON_TRY(const JsonDocument document, parse_object(json, "producer table"));
-  BodyReader in("producer table");
-  ProducerTable t;
-  const JsonNode table = in.object(document.root(), "data");
-  for (std::size_t i = 0; i < table.size(); ++i) {
-    const std::string_view group = table.member(i).first;
-    const JsonNode list = in.array(table, group);
-    auto& producers = t[std::string(group)];
-    for (std::size_t k = 0; k < list.size(); ++k) {
-      const JsonNode node = list.at(k);
-      ProducerInfo& p = producers.emplace_back();
-      in.get(node, "clientId", p.client_id);
-      in.get(node, "remoteIP", p.remote_ip);
-      in.get(node, "version", p.version);
-      in.get(node, "lastUpdateTimestamp", p.last_update_ms);
-      p.language = read_language(node["language"]);
-    }
-  }
-  if (in.failed()) {
-    return in.error();
-  }
-  return t;
-}
-
 std::string encode(const GroupList& g) {
   std::string out;
   JsonWriter w(out, fastjson_style());
@@ -272,29 +234,13 @@ std::string encode(const ConsumeMessageDirectlyResult& r) {
   std::string out;
   JsonWriter w(out, fastjson_style());
   w.begin_object().member("autoCommit", r.auto_commit);
-  w.member("consumeResult", enum_name<ConsumeResult>(kConsumeResults, r.result));
+  w.member("consumeResult", enum_name<ConsumeResult>(detail::kConsumeResults, r.result));
   w.member("order", r.order);
   if (r.remark) {
     w.member("remark", *r.remark);
   }
   w.member("spentTimeMills", r.spent_ms).end_object();
   return out;
-}
-
-Result<ConsumeMessageDirectlyResult> decode_consume_directly_result(std::string_view json) {
-  TENON_TRY(const JsonDocument document, parse_object(json, "consume result"));
-  BodyReader in("consume result");
-  const JsonNode root = document.root();
-  ConsumeMessageDirectlyResult r;
-  in.get(root, "order", r.order);
-  in.get(root, "autoCommit", r.auto_commit);
-  in.get_enum(root, "consumeResult", kConsumeResults, r.result);
-  in.get(root, "remark", r.remark);
-  in.get(root, "spentTimeMills", r.spent_ms);
-  if (in.failed()) {
-    return in.error();
-  }
-  return r;
 }
 
 std::string encode(const ConsumerStatus& s) {
@@ -340,26 +286,6 @@ std::string encode_time_spans(const std::vector<QueueTimeSpan>& spans) {
   return out;
 }
 
-Result<std::vector<QueueTimeSpan>> decode_time_spans(std::string_view json) {
-  TENON_TRY(const JsonDocument document, parse_object(json, "time spans"));
-  BodyReader in("time spans");
-  std::vector<QueueTimeSpan> spans;
-  const JsonNode list = in.array(document.root(), "consumeTimeSpanSet");
-  for (std::size_t i = 0; i < list.size(); ++i) {
-    const JsonNode node = list.at(i);
-    QueueTimeSpan& s = spans.emplace_back();
-    s.queue = in.queue(node["messageQueue"]);
-    in.get(node, "minTimeStamp", s.min_ms);
-    in.get(node, "maxTimeStamp", s.max_ms);
-    in.get(node, "consumeTimeStamp", s.consume_ms);
-    in.get(node, "delayTime", s.delay_ms);
-  }
-  if (in.failed()) {
-    return in.error();
-  }
-  return spans;
-}
-
 std::string encode(const BrokerStatsData& s) {
   std::string out;
   JsonWriter w(out, fastjson_style());
@@ -368,19 +294,6 @@ std::string encode(const BrokerStatsData& s) {
   write_stats(w.key("statsMinute"), s.minute);
   w.end_object();
   return out;
-}
-
-Result<BrokerStatsData> decode_broker_stats_data(std::string_view json) {
-  TENON_TRY(const JsonDocument document, parse_object(json, "stats data"));
-  BodyReader in("stats data");
-  BrokerStatsData s;
-  s.day = read_stats(in, in.object(document.root(), "statsDay"));
-  s.hour = read_stats(in, in.object(document.root(), "statsHour"));
-  s.minute = read_stats(in, in.object(document.root(), "statsMinute"));
-  if (in.failed()) {
-    return in.error();
-  }
-  return s;
 }
 
 }  // namespace tenon::proto

@@ -253,19 +253,4 @@ std::string encode(const CheckClientBody& b) {
   return out;
 }
 
-Result<CheckClientBody> decode_check_client(std::string_view json) {
-  TENON_TRY(const JsonDocument document, parse_object(json, "client check", kRequestJsonValuesMax));
-  BodyReader in("client check");
-  CheckClientBody b;
-  in.get(document.root(), "clientId", b.client_id);
-  in.get(document.root(), "group", b.group);
-  if (const JsonNode node = in.object(document.root(), "subscriptionData")) {
-    b.subscription = in.subscription(node);
-  }
-  if (in.failed()) {
-    return in.error();
-  }
-  return b;
-}
-
 }  // namespace tenon::proto

@@ -251,15 +251,4 @@ std::string encode_correction_offsets(const std::map<std::int32_t, std::int64_t>
   return out;
 }
 
-Result<std::map<std::int32_t, std::int64_t>> decode_correction_offsets(std::string_view json) {
-  TENON_TRY(const JsonDocument document, parse_object(json, "correction offsets"));
-  BodyReader in("correction offsets");
-  std::map<std::int32_t, std::int64_t> offsets;
-  read_int_map(in, in.object(document.root(), "correctionOffsets"), "correctionOffsets", offsets);
-  if (in.failed()) {
-    return in.error();
-  }
-  return offsets;
-}
-
 }  // namespace tenon::proto

@@ -62,12 +62,6 @@ QueueData read_queue_data(BodyReader& in, JsonNode node) {
   return q;
 }
 
-void append_block(std::string& out, std::string_view text) {
-  char length[4];
-  store_be(length, static_cast<std::uint32_t>(text.size()));
-  out.append(length, sizeof length).append(text);
-}
-
 /// Takes length-prefixed blocks off the inflated registration.
 class BlockReader {
  public:
@@ -183,32 +177,6 @@ std::string encode(const RegisterBrokerBody& b) {
   detail::write(w.key("topicConfigSerializeWrapper"), b.topics);
   w.end_object();
   return out;
-}
-
-Result<std::string> encode_compressed(const RegisterBrokerBody& b) {
-  std::string plain;
-  append_block(plain, encode(b.topics.version));
-  char count[4];
-  store_be(count, static_cast<std::uint32_t>(b.topics.topics.size()));
-  plain.append(count, sizeof count);
-  for (const auto& [name, c] : b.topics.topics) {
-    append_block(plain,
-                 fmt::format("{} {} {} {} {}",
-                             name,
-                             c.read_queue_count,
-                             c.write_queue_count,
-                             c.perm,
-                             c.filter_type));
-  }
-  std::string servers;
-  JsonWriter w(servers);
-  w.begin_array();
-  for (const std::string& server : b.filter_servers) {
-    w.value(server);
-  }
-  w.end_array();
-  append_block(plain, servers);
-  return compress(as_bytes(plain), Compression::kZlib);
 }
 
 Result<RegisterBrokerBody> decode_register_broker_body(std::string_view body,
@@ -395,16 +363,6 @@ std::string encode_broker_member_group(const BrokerData& group) {
   write_broker(w.begin_object().key("brokerMemberGroup"), group);
   w.end_object();
   return out;
-}
-
-Result<BrokerData> decode_broker_member_group(std::string_view json) {
-  TENON_TRY(const JsonDocument document, parse_object(json, "member group"));
-  BodyReader in("member group");
-  BrokerData group = read_broker(in, document.root()["brokerMemberGroup"]);
-  if (in.failed()) {
-    return in.error();
-  }
-  return group;
 }
 
 }  // namespace tenon::proto

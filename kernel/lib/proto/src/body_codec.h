@@ -7,6 +7,7 @@
 #include "tenon/proto/json.h"
 #include "tenon/proto/limits.h"
 
+#include <array>
 #include <concepts>
 #include <cstdint>
 #include <initializer_list>
@@ -134,6 +135,8 @@ void write_texts(JsonWriter& w, std::string_view name, std::span<const std::stri
 extern const std::span<const std::string_view> kConsumeTypes;
 extern const std::span<const std::string_view> kMessageModels;
 extern const std::span<const std::string_view> kConsumeFromWheres;
+inline constexpr std::array<std::string_view, 6> kConsumeResults{
+    "CR_SUCCESS", "CR_LATER", "CR_ROLLBACK", "CR_COMMIT", "CR_THROW_EXCEPTION", "CR_RETURN_NULL"};
 
 template <class E>
 std::string_view enum_name(std::span<const std::string_view> names, E value) {

@@ -109,14 +109,6 @@ PropertyList decode_properties(std::string_view text) {
   return list;
 }
 
-std::string encode_properties(const PropertyList& properties) {
-  std::string out;
-  for (const auto& [name, value] : properties) {
-    append_property(out, name, value);
-  }
-  return out;
-}
-
 std::int64_t tags_code_of(std::string_view properties) noexcept {
   const auto tags = find_property(properties, prop::kTags);
   return tags ? std::int64_t{java_hash(*tags)} : 0;

@@ -1,6 +1,7 @@
 // What administrators ask of consumers through the broker: resets, offsets, running info, one
 // message (spec: broker §11.1, §15.3; remoting §5.1, §7.5).
 #include "broker_harness.h"
+#include "peer_codecs.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/proto/bodies_admin.h"

@@ -2,6 +2,7 @@
 #include "stats/stats.h"
 
 #include "broker_harness.h"
+#include "peer_codecs.h"
 
 #include "tenon/proto/bodies_admin.h"
 

@@ -1,6 +1,7 @@
 #include "tenon/proto/bodies.h"
 
 #include "hex.h"
+#include "peer_codecs.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/proto/bodies_admin.h"

@@ -1,6 +1,7 @@
 // Frames and files recorded from official clients and servers (tests/data/wire, tests/data/config).
 #include "hex.h"
 #include "paths.h"
+#include "peer_codecs.h"
 
 #include "tenon/base/crc32.h"
 #include "tenon/base/endian.h"

@@ -1,5 +1,7 @@
 #include "tenon/proto/properties.h"
 
+#include "peer_codecs.h"
+
 #include <doctest/doctest.h>
 
 #include <chrono>

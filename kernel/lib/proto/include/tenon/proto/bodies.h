@@ -99,8 +99,6 @@ struct RegisterBrokerBody {
   std::vector<std::string> filter_servers{};
 };
 std::string encode(const RegisterBrokerBody& b);
-/// The compressed form; topic sysFlag, order and unknown members are not carried by it.
-Result<std::string> encode_compressed(const RegisterBrokerBody& b);
 /// @param compressed       header field `compressed`
 /// @param sender_version   below 37 the body is the bare topic table; from 413 on a compressed body
 /// has a static-topic part

@@ -85,7 +85,6 @@ struct ProducerInfo {
 };
 using ProducerTable = std::map<std::string, std::vector<ProducerInfo>>;
 std::string encode_producer_table(const ProducerTable& t);
-Result<ProducerTable> decode_producer_table(std::string_view json);
 
 /// QUERY_TOPIC_CONSUME_BY_WHO.
 struct GroupList {
@@ -111,7 +110,6 @@ struct ConsumeMessageDirectlyResult {
   std::int64_t spent_ms = 0;
 };
 std::string encode(const ConsumeMessageDirectlyResult& r);
-Result<ConsumeMessageDirectlyResult> decode_consume_directly_result(std::string_view json);
 
 /// GET_CONSUMER_RUNNING_INFO.
 struct ProcessQueueInfo {
@@ -167,7 +165,6 @@ struct QueueTimeSpan {
   std::int64_t delay_ms = 0;
 };
 std::string encode_time_spans(const std::vector<QueueTimeSpan>& spans);
-Result<std::vector<QueueTimeSpan>> decode_time_spans(std::string_view json);
 
 /// VIEW_BROKER_STATS_DATA.
 struct StatsItem {
@@ -181,7 +178,6 @@ struct BrokerStatsData {
   StatsItem day{};
 };
 std::string encode(const BrokerStatsData& s);
-Result<BrokerStatsData> decode_broker_stats_data(std::string_view json);
 
 /// Body of CHECK_CLIENT_CONFIG.
 struct CheckClientBody {
@@ -190,7 +186,6 @@ struct CheckClientBody {
   std::optional<SubscriptionData> subscription{};
 };
 std::string encode(const CheckClientBody& b);
-Result<CheckClientBody> decode_check_client(std::string_view json);
 
 /// delayOffset.json and GET_ALL_DELAY_OFFSET: level → queue offset.
 struct DelayOffsetTable {
@@ -202,11 +197,9 @@ Result<DelayOffsetTable> decode_delay_offset_table(std::string_view json);
 
 /// QUERY_CORRECTION_OFFSET: queue id → offset.
 std::string encode_correction_offsets(const std::map<std::int32_t, std::int64_t>& offsets);
-Result<std::map<std::int32_t, std::int64_t>> decode_correction_offsets(std::string_view json);
 
 /// GET_BROKER_MEMBER_GROUP.
 std::string encode_broker_member_group(const BrokerData& group);
-Result<BrokerData> decode_broker_member_group(std::string_view json);
 
 /// offsets.json of a broadcasting consumer (spec: client §5.4, LocalFileOffsetStore).
 std::string encode_local_offsets(const QueueOffsets& offsets, bool pretty = true);

@@ -86,7 +86,6 @@ std::string without_property(std::string_view text, std::string_view name);
 
 using PropertyList = std::vector<std::pair<std::string, std::string>>;
 PropertyList decode_properties(std::string_view text);  ///< later duplicates replace earlier ones
-std::string encode_properties(const PropertyList& properties);
 
 /// Java's String.hashCode of a UTF-8 text (computed over its UTF-16 code units). Invalid bytes
 /// count as U+FFFD. Thread: any.
