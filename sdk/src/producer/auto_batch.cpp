@@ -3,6 +3,7 @@
 #include "client/guarded_hook.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
 
 #include <algorithm>
@@ -34,13 +35,8 @@ template <class Vector>
 // Trap: Java brokers 4.8.0 to 4.9.2 append the batch's properties to an entry's without a separator,
 // so each entry ends in one.
 void BatchPart::write_entry(char* at) const noexcept {
-  store_be(at, static_cast<std::uint32_t>(entry_bytes()));
-  store_be(at + 4, std::uint64_t{0});  // magic and CRC
-  store_be(at + 12, flag);
-  store_be(at + 16, static_cast<std::uint32_t>(body.size()));
-  at = std::copy(body.begin(), body.end(), at + 20);
-  store_be(at, static_cast<std::uint16_t>(properties.size() + 1));
-  *std::copy(properties.begin(), properties.end(), at + 2) = proto::kPropertySeparator;
+  at = proto::begin_batch_entry(at, flag, body, properties.size() + 1);
+  *std::copy(properties.begin(), properties.end(), at) = proto::kPropertySeparator;
 }
 
 void AutoBatch::reserve(std::size_t count, std::size_t bytes) {

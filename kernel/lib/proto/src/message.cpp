@@ -292,16 +292,10 @@ void append_batch_entry(std::string& out,
                         std::int32_t flag,
                         std::string_view body,
                         std::string_view properties) {
-  std::array<std::byte, 22> fixed;  // the last two bytes follow the body
-  Writer w(fixed.data());
-  w.integer(static_cast<std::int32_t>(fixed.size() + body.size() + properties.size()));
-  w.integer(std::int32_t{0});  // Magic and CRC are the broker's business.
-  w.integer(std::int32_t{0});
-  w.integer(flag);
-  w.integer(static_cast<std::int32_t>(body.size()));
-  w.integer(static_cast<std::int16_t>(properties.size()));
-  const std::string_view text = as_text(fixed);
-  out.append(text.substr(0, 20)).append(body).append(text.substr(20)).append(properties);
+  const std::size_t at = out.size();
+  out.resize(at + kBatchEntryFixedBytes + body.size());
+  begin_batch_entry(&out[at], flag, body, properties.size());
+  out.append(properties);
 }
 
 Result<> check_topic_name(std::string_view topic) {

@@ -2,8 +2,10 @@
 // message ids (spec: store §3, §4.5, remoting §6.1, §9).
 #pragma once
 
+#include "tenon/base/endian.h"
 #include "tenon/base/result.h"
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -161,6 +163,19 @@ class BatchEncoder {
   std::string empty_record_{};
   std::size_t body_at_ = 0;
 };
+/// Writes an entry up to its properties. @return where those belong
+inline char* begin_batch_entry(char* at,
+                               std::int32_t flag,
+                               std::string_view body,
+                               std::size_t properties_bytes) noexcept {
+  store_be(at, static_cast<std::uint32_t>(kBatchEntryFixedBytes + body.size() + properties_bytes));
+  store_be(at + 4, std::uint64_t{0});  // Magic and CRC are the broker's business.
+  store_be(at + 12, flag);
+  store_be(at + 16, static_cast<std::uint32_t>(body.size()));
+  at = std::copy(body.begin(), body.end(), at + 20);
+  store_be(at, static_cast<std::uint16_t>(properties_bytes));
+  return at + 2;
+}
 void append_batch_entry(std::string& out,
                         std::int32_t flag,
                         std::string_view body,
