@@ -17,7 +17,6 @@ tenon_library(base LAYER 1
     include/tenon/base/gate.h
     include/tenon/base/host_port.h
     include/tenon/base/host_text.h
-    include/tenon/base/ids.h
     include/tenon/base/json_file.h
     include/tenon/base/live.h
     include/tenon/base/log.h

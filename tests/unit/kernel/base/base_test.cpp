@@ -3,7 +3,6 @@
 #include "tenon/base/crc32.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/gate.h"
-#include "tenon/base/ids.h"
 #include "tenon/base/log.h"
 #include "tenon/base/result.h"
 
@@ -53,12 +52,6 @@ TEST_SUITE("base") {
     CHECK(load_be<std::uint32_t>(b) == 0xDAA320A7u);
     store_be<std::int64_t>(b, -2);
     CHECK(load_be<std::int64_t>(b) == -2);
-  }
-
-  TEST_CASE("positions differ by a distance") {
-    const PhysOffset a{100};
-    CHECK((a + 5) - a == 5);
-    CHECK(a < a + 1);
   }
 
   TEST_CASE("a configuration tree remembers what was read and where it stood") {
