@@ -238,7 +238,7 @@ Result<> InterceptorChain::import_state(std::string_view state) const {
   return ok();
 }
 
-std::vector<InterceptorChain::Succession> InterceptorChain::successions(
+std::vector<InterceptorChain::Replacement> InterceptorChain::replacements(
     const InterceptorChain& next) const {
   const auto only_in = [](const InterceptorChain& chain, const InterceptorChain& other) {
     std::vector<Link> links = chain.links_;
@@ -249,13 +249,13 @@ std::vector<InterceptorChain::Succession> InterceptorChain::successions(
     return links;
   };
   std::vector<Link> heirs = only_in(next, *this);
-  std::vector<Succession> pairs;
+  std::vector<Replacement> pairs;
   for (const Link& old : only_in(*this, next)) {
-    const auto heir = std::ranges::find_if(
+    const auto successor = std::ranges::find_if(
         heirs, [&old](const Link& link) { return link.instance->id() == old.instance->id(); });
-    if (heir != heirs.end()) {
-      pairs.push_back({old, *heir});
-      heirs.erase(heir);
+    if (successor != heirs.end()) {
+      pairs.push_back({old, *successor});
+      heirs.erase(successor);
     }
   }
   return pairs;
@@ -294,26 +294,26 @@ Result<Started> Interceptors::load(PluginRegistry& registry,
       return Error{Errc::kUnsupported,
                    "a reload never removes access control; that needs a restart"};
     }
-    auto successions = before.successions(fresh);
-    return replace_chain(std::move(fresh), std::move(successions), owner);
+    auto replacements = before.replacements(fresh);
+    return replace_chain(std::move(fresh), std::move(replacements), owner);
   });
 }
 
 Result<> Interceptors::replace_chain(InterceptorChain fresh,
-                                     std::vector<InterceptorChain::Succession> successions,
+                                     std::vector<InterceptorChain::Replacement> replacements,
                                      StateOwner owner) {
   std::unique_lock state_lock(state_mutex_);
-  for (auto& [old, heir] : successions) {
-    // An heir that starts with nothing, or as its predecessor did, has not read what that one holds.
+  for (auto& [old, successor] : replacements) {
+    // An successor that starts with nothing, or as its predecessor did, has not read what that one holds.
     // Otherwise it has, and maybe an operator's edit too, which must not be overwritten. Accounts are
     // always stored, and going back to the first ones is such an edit.
-    const bool blank = heir.first_state == hash_of_state("") ||
-                       (heir.first_state == old.first_state &&
-                        (heir.api->caps & TENON_INTERCEPTOR_ACCESS_CONTROL) == 0);
+    const bool blank = successor.first_state == hash_of_state("") ||
+                       (successor.first_state == old.first_state &&
+                        (successor.api->caps & TENON_INTERCEPTOR_ACCESS_CONTROL) == 0);
     const std::uint64_t version = old.api->state_version(old.api.self);
     const bool changed = std::exchange(old.seen_version, version) != version;
     if (blank || changed || owner == StateOwner::kReplica) {
-      TENON_TRY(give_state(heir.api, heir.instance->id(), state_of(old.api)));
+      TENON_TRY(give_state(successor.api, successor.instance->id(), state_of(old.api)));
     }
   }
   fresh.version_base_ = state_version();
@@ -339,12 +339,13 @@ Result<> Interceptors::replace_chain(InterceptorChain fresh,
   state_lock.unlock();
   released.wait();
   state_lock.lock();
-  for (const auto& [old, heir] : successions) {
+  for (const auto& [old, successor] : replacements) {
     // An administrator's request may have been under way in the old chain.
     if (old.api->state_version(old.api.self) == old.seen_version) {
       continue;
     }
-    if (const auto taken = give_state(heir.api, heir.instance->id(), state_of(old.api)); !taken) {
+    if (const auto taken = give_state(successor.api, successor.instance->id(), state_of(old.api));
+        !taken) {
       log_error("host",
                 "a change during the reload has not reached the new interceptors reason=\"{}\"",
                 taken.error().detail);

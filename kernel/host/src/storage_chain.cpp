@@ -16,22 +16,22 @@ namespace {
 std::atomic<std::size_t> workers_in_storage{0};
 
 /// One call of a reading function, which is repeated while its caller waits for loads.
-class PatientRead {
+class WaitingRead {
  public:
-  PatientRead(ReadScope::Parks reader, bool essential) noexcept
+  WaitingRead(ReadScope::Parks reader, bool essential) noexcept
       : reader_(reader),
         essential_(essential) {
     if (on_worker_) {
       ++workers_in_storage;
     }
   }
-  ~PatientRead() {
+  ~WaitingRead() {
     if (on_worker_) {
       --workers_in_storage;
     }
   }
-  PatientRead(const PatientRead&) = delete;
-  PatientRead& operator=(const PatientRead&) = delete;
+  WaitingRead(const WaitingRead&) = delete;
+  WaitingRead& operator=(const WaitingRead&) = delete;
 
   /// An argument as the storage gets it: its reason is wanted whether or not the caller asks.
   template <class T>
@@ -134,7 +134,7 @@ const Interface<tenon_storage>& StorageChain::for_reader(ReadScope::Parks reader
     }
     link.own.table.*kFunction = [](void* self, auto... arguments) noexcept -> tenon_status {
       const Link& at = *static_cast<const Link*>(self);
-      for (PatientRead read(at.reader, kEssential);;) {
+      for (WaitingRead read(at.reader, kEssential);;) {
         const tenon_status status =
             (at.inner.table.*kFunction)(at.inner.self, read.pass(arguments)...);
         if (const auto told = status >= 0 ? status : read.failed(status)) {

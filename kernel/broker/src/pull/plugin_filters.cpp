@@ -36,14 +36,14 @@ class PluginFilter final : public Filter {
   void match_index(const tenon_index_entry* in,
                    std::size_t n,
                    std::uint8_t* verdict) const override {
-    const auto lock = take_turn();
+    const auto lock = lock_if_thread_affine();
     const host::Call call(plugin_.meter, "match_index");
     plugin_->match_index(plugin_.self, expr_, in, sizeof *in, n, verdict);
   }
   void match_properties(const tenon_bytes* properties,
                         std::size_t n,
                         std::uint8_t* verdict) const override {
-    const auto lock = take_turn();
+    const auto lock = lock_if_thread_affine();
     const host::Call call(plugin_.meter, "match_properties");
     plugin_->match_properties(plugin_.self, expr_, properties, n, verdict);
     const std::uint8_t highest = plugin_->match_body == nullptr ? kYes : kUndecided;
@@ -51,19 +51,20 @@ class PluginFilter final : public Filter {
         verdict, verdict + n, [highest](std::uint8_t v) { return v > highest; }, std::uint8_t{kNo});
   }
   bool match_body(tenon_bytes properties, tenon_bytes body) const override {
-    const auto lock = take_turn();
+    const auto lock = lock_if_thread_affine();
     const host::Call call(plugin_.meter, "match_body");
     return plugin_->match_body != nullptr &&
            plugin_->match_body(plugin_.self, expr_, properties, body) == kYes;
   }
 
  private:
-  std::unique_lock<std::mutex> take_turn() const {
-    return (plugin_->caps & TENON_FILTER_THREAD_AFFINE) != 0 ? std::unique_lock<std::mutex>(turn_)
-                                                             : std::unique_lock<std::mutex>();
+  std::unique_lock<std::mutex> lock_if_thread_affine() const {
+    return (plugin_->caps & TENON_FILTER_THREAD_AFFINE) != 0
+               ? std::unique_lock<std::mutex>(match_mutex_)
+               : std::unique_lock<std::mutex>();
   }
 
-  mutable std::mutex turn_;
+  mutable std::mutex match_mutex_;
   host::Interface<tenon_filter> plugin_;
   tenon_filter_expr* expr_;
 };

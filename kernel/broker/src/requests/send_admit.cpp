@@ -13,7 +13,7 @@ namespace {
 
 /// Takes the messages that have a position in `named` out of the records or entries of a batch, which
 /// lie in the arena and begin with their length.
-void keep_unnamed(tenon_bytes& batch, std::span<const std::uint64_t> named) noexcept {
+void drop_stored_messages(tenon_bytes& batch, std::span<const std::uint64_t> named) noexcept {
   auto* const begin = const_cast<std::uint8_t*>(batch.ptr);
   const std::uint8_t* from = begin;
   batch.len = 0;
@@ -52,9 +52,9 @@ class BatchAdmission final : public Admission {
     send.answer_queue_id = static_cast<std::int32_t>(receipt.queue_id);
     send.hooked->named_offset = receipt.result.queue_offset;
     if (const auto left = std::ranges::count(named, TENON_NO_LIMIT); left > 0) {
-      keep_unnamed(records_[index].body, named);
+      drop_stored_messages(records_[index].body, named);
       if (send.hooked->records.ptr != nullptr) {
-        keep_unnamed(send.hooked->records, named);
+        drop_stored_messages(send.hooked->records, named);
       }
       records_[index].count = static_cast<std::uint32_t>(left);
       return true;

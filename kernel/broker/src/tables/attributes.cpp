@@ -93,7 +93,7 @@ bool is_guarded_value(const AttributeRule* rule, std::string_view value) {
 }
 
 /// @return what is wrong with the value; empty if nothing
-std::string fault_of(const AttributeRule& rule, const std::string& value) {
+std::string value_error(const AttributeRule& rule, const std::string& value) {
   const auto number = proto::parse_long(value);
   if ((rule.flags & TENON_ATTRIBUTE_NUMBER) != 0 &&
       (!number || *number < rule.min || *number > rule.max)) {
@@ -142,7 +142,7 @@ std::string apply_change(const AttributeChange& change,
     stored.in_force.emplace(key, change.value);
   }
   return rule == nullptr ? "is unknown; known are " + known_attributes(rules)
-                         : fault_of(*rule, change.value);
+                         : value_error(*rule, change.value);
 }
 
 Result<StoredAttributes> changed_attributes(std::string_view owner,

@@ -122,11 +122,11 @@ class KnownNames {
     start_thread("resolver", [this, host, name] { finish(*name, ask_resolver(host)); }).detach();
     name->asking = true;
     if (!name->addresses.empty()) {
-      start_thread("resolver", [this, name] { lose_patience(*name); }).detach();
+      start_thread("resolver", [this, name] { fall_back_when_overdue(*name); }).detach();
     }
   }
 
-  void lose_patience(Name& name) {
+  void fall_back_when_overdue(Name& name) {
     std::unique_lock lock(mutex_);
     if (!answered_.wait_for(lock, kResolverPatience, [&] { return !name.asking; }) &&
         !name.addresses.empty()) {

@@ -64,11 +64,11 @@ class InterceptorChain {
     std::uint64_t seen_version = 0;  ///< of its state, in a copy that a replacement has made
   };
   /// An instance that leaves, and the new one of the same plug-in that takes its place.
-  struct Succession {
+  struct Replacement {
     Link old{};
-    Link heir{};
+    Link successor{};
   };
-  std::vector<Succession> successions(const InterceptorChain& next) const;
+  std::vector<Replacement> replacements(const InterceptorChain& next) const;
   std::ptrdiff_t access_controls() const;
   std::uint64_t state_version() const;
   std::string export_state() const;
@@ -112,7 +112,7 @@ class Interceptors {
 
  private:
   Result<> replace_chain(InterceptorChain fresh,
-                         std::vector<InterceptorChain::Succession> successions,
+                         std::vector<InterceptorChain::Replacement> replacements,
                          StateOwner owner);
 
   PluginList plugins_{TENON_INTERCEPTOR_IID};
