@@ -108,6 +108,16 @@ typedef struct tenon_inspector {
            tenon_str topic,
            const tenon_index_entry* entry,
            size_t entry_size);
+  /* Pulls one message from offset on with the filter that subscription names, and puts its record,
+   * if any, as ":body". Tags are not compared. Fails if the filter or the offset is of no use. */
+  TENON_FN(tenon_status,
+           first_match,
+           void* ctx,
+           tenon_str group,
+           tenon_str topic,
+           tenon_queue queue,
+           int64_t offset,
+           const tenon_sink* out);
   /* 1 if the consumer group is online with other topics only, else 0. */
   TENON_FN(uint32_t, has_left, void* ctx, tenon_str group, tenon_str topic);
 
@@ -158,7 +168,7 @@ TENON_ASSERT_SIZE(tenon_topic_row, 56);
 TENON_ASSERT_SIZE(tenon_client_row, 88);
 TENON_ASSERT_SIZE(tenon_statistic, 80);
 TENON_ASSERT_SIZE(tenon_total_row, 32);
-TENON_ASSERT_SIZE(tenon_inspector, 200);
+TENON_ASSERT_SIZE(tenon_inspector, 208);
 
 TENON_EXTERN_C_END
 
