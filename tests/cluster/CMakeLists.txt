@@ -29,7 +29,7 @@ set_tests_properties(hindrances PROPERTIES LABELS cluster TIMEOUT 600)
 tenon_cluster_test(classic classic.py)
 
 if(TARGET tenon_plugin_service_http)
-  foreach(program slow_reads process_metrics http_service http_api http_access http_console)
+  foreach(program reports slow_reads process_metrics http_service http_api http_access http_console)
     add_test(NAME ${program} COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/${program}.py --bin ${PROJECT_BINARY_DIR}/bin --jobs 2)
     set_tests_properties(${program} PROPERTIES LABELS cluster TIMEOUT 900)
   endforeach()
