@@ -8,7 +8,7 @@ accounts:
 - accessKey: operator
   secretKey: ''
   admin: true
-# Sends to one topic, and consumes it in one group.
+# Sends to one topic, and consumes it in one consumer group.
 - accessKey: shop-app
   secretKey: ''
   topicPerms:
@@ -18,13 +18,13 @@ accounts:
 
 # RocketMQ 5's form: prefixes, more actions, source addresses.
 users:
-# Sees the state of the brokers and the lists of topics and groups, but no message.
+# Sees the state of the brokers and the lists of topics and consumer groups, but no message.
 - username: monitor
   password: ''
   entries:
   - {resource: 'Cluster:*', actions: [Get], decision: Allow}
   - {resource: '*', actions: [List], decision: Allow}
-# Has the topics and groups whose names begin with stats-, from one network.
+# Has the topics and consumer groups whose names begin with stats-, from one network.
 - username: analytics
   password: ''
   entries:

@@ -15,7 +15,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node_id }} has no master and takes no sends. Promote a slave, or bring back a majority of the Raft group."
+          summary: "{{ $labels.node_id }} has no master and takes no sends. Promote a replica, or bring back a majority of the Raft nodes."
 
       - alert: TenonBrokerNotRegistered
         expr: tenon_name_servers_registered == 0 and tenon_name_servers > 0
@@ -29,7 +29,7 @@ groups:
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: "A node of {{ $labels.node_id }} gives the group's messages to anybody; `tenon broker status` on {{ $labels.instance }} names it."
+          summary: "A node of {{ $labels.node_id }} gives the broker group's messages to anybody; `tenon broker status` on {{ $labels.instance }} names it."
 
       - alert: TenonStorageNotWritable
         expr: tenon_storage_writable == 0 and tenon_broker_master == 1

@@ -40,7 +40,7 @@ struct Ledger {
     const bool booked = database->book(message.keys[0], message.body != "not covered");
     return booked ? tenon::TxState::kCommit : tenon::TxState::kRollback;
   }
-  // The broker asks when it did not hear of the end, maybe another member of the group, so the
+  // The broker asks for an outcome that it lacks. It may ask another producer, so the
   // answer comes from the database and not from this process.
   tenon::TxState check(const tenon::MessageView& message) {
     return database->booked(std::string(message.keys())) ? tenon::TxState::kCommit

@@ -251,7 +251,7 @@ def restore_with_missing_object(ctx):
     assert "is missing" not in succeeds(bucket.tool("restore", "--store", ctx.temp("whole")))
     for path in bucket.objects():
         os.remove(path)
-    assert f"lost: 1 messages of topic {TOPIC}" in succeeds(bucket.tool("restore", "--store", ctx.temp("short")))
+    assert f"lost: 1 message of topic {TOPIC}" in succeeds(bucket.tool("restore", "--store", ctx.temp("short")))
 
 
 @case("reads/a-key-beyond-the-searched-objects")
@@ -554,7 +554,7 @@ def damaged_objects(ctx):
     flip(first, 30)
     with broker.client() as c:
         fails_with(c.pull(TOPIC, 0, 0), first.name, "checksum")
-    fails(bucket.tool("check", "--clean"), first.name, "1 errors")
+    fails(bucket.tool("check", "--clean"), first.name, "1 error;")
     flip(first, 30)
     assert bucket.check("--clean")["removed"] == 1 and recent.exists() and not stray.exists()
     broker.stop()

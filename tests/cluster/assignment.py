@@ -215,7 +215,7 @@ def consume_command(ctx):
     got = consume("g", 2) + consume("g", 4)
     assert sorted(m["body"] for m in got) == ["a0", "a1", "a2", "b0", "b1", "b2"]
     assert next(m["reconsume_times"] for m in got if m["body"] == left) > 0
-    fails(tool(*argv, "-g", "g", "-n", 1, "--timeout", "1s"), "0 of 1 messages")
+    fails(tool(*argv, "-g", "g", "-n", 1, "--timeout", "1s"), "0 of 1 message within")
     fails(tool(*argv, "-g", "g", "--sql", "-f", "a > 1"), "property_filter")
     with open("/dev/full", "w") as full:
         assert subprocess.run([os.path.join(cluster.BIN, "tenon"), *argv, "-g", "full", "--invisible", "1h"], stdout=full, stderr=subprocess.DEVNULL, timeout=HANG, check=False).returncode == 1

@@ -68,7 +68,7 @@ def pages(ctx):
 
         b.click("nav a", "Cluster")
         b.wait_text("tr", web.broker.address, "this one", "master")
-        b.wait_text("tr", slave.address, "slave", "in-sync")
+        b.wait_text("tr", slave.address, "replica", "in-sync")
         b.wait_text("tr", namesrv.address, "up")
         b.screenshot("cluster")
         wait_tables(slave)
@@ -390,7 +390,7 @@ def two_groups(ctx):
     b.wait_text("tr", "broker-b\tQueue 0\t40")
     wait_for("the new leader's message", lambda: any(row.startswith("broker-a\tQueue 1") and "\tQueue 1\t0" not in row for row in b.texts("tr")))
     b.click("nav a", "Cluster")
-    b.wait_text("tr", raft[raft.leader()].address, "leader")
+    b.wait_text("tr", raft[raft.leader()].address, "master")
     b.wait_text("tr", leader.peer_address + " member", "not connected")
     b.screenshot("cluster-of-two")
 

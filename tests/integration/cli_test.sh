@@ -125,7 +125,7 @@ grep -q '"body":"first Ü"' <<<"$json" || fail "body: $json"
 grep -q '"colour":"red"' <<<"$json" || fail "property: $json"
 json consume --topic Orders --group g2 --filter 'created || other' --count 2 --timeout 30s
 grep -q '"from a file"' <<<"$json" || fail "filter: $json"
-expect 1 'of 1 messages within 2s' "$bin/tenon" --namesrv "$namesrv" consume --topic Orders --group g1 --count 1 --timeout 2s
+expect 1 'of 1 message within 2s' "$bin/tenon" --namesrv "$namesrv" consume --topic Orders --group g1 --count 1 --timeout 2s
 
 echo "== groups"
 json group list
@@ -240,7 +240,7 @@ grep -Eq "^serving: name server 127.0.0.1:[0-9]+, broker 127.0.0.1:[0-9]+, store
 namesrv=$(grep -oE 'name server [^,]*' "$work/dev2.out" | cut -d' ' -f3)
 json query key Orders o-17
 grep -q "\"id\":\"$id\"" <<<"$json" || fail "after restart: $json"
-expect 1 'of 1 messages within 2s' "$bin/tenon" --namesrv "$namesrv" consume --topic Orders --group g1 --count 1 --timeout 2s
+expect 1 'of 1 message within 2s' "$bin/tenon" --namesrv "$namesrv" consume --topic Orders --group g1 --count 1 --timeout 2s
 expect 0 'deleted' "$bin/tenon" --namesrv "$namesrv" topic delete Orders
 expect 1 'tenon: ' "$bin/tenon" --namesrv "$namesrv" topic route Orders
 kill -INT "$dev"

@@ -49,6 +49,7 @@ def group_changes(ctx):
     before = settings()
     site("group", "set", "g", "--no-consume")
     assert settings() == dict(before, consumeEnable=False)
+    assert "consuming is off on broker-a" in site("group", "show", "g", code=1).err, "also before it has an offset"
     site("group", "set", "g", "--retries", 5)
     assert settings() == dict(before, consumeEnable=False, retryMaxTimes=5)
     site("group", "set", "g", "--consume", "--broadcast")
@@ -127,7 +128,7 @@ def cluster_status(ctx):
         ("broker-b", "master", site.brokers[1].address, 0, None)], status
     assert "broker-a has 1 replica registered, but 0 connected to its master" in status["warnings"]
     assert all(0 < b["disk_ratio"] <= 1 for b in status["brokers"])
-    assert ["DefaultCluster", "broker-a", "1", "slave", slave.address, "up"] in [row[:6] for row in rows(site("cluster", "status").out)]
+    assert ["DefaultCluster", "broker-a", "1", "replica", slave.address, "up"] in [row[:6] for row in rows(site("cluster", "status").out)]
     site.broker.stop()
     wait_for("the master is gone", lambda: 0 not in site.namesrv.brokers())
     assert site.json("cluster", "status", code=1)["problems"] == ["broker-a has no master"]

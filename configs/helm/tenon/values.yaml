@@ -14,9 +14,9 @@ ipv6: false
 
 namesrv:
   replicas: 2
-  # A new name server is ready once the leader of every broker group has registered, and after this time at the latest.
+  # A new name server is ready once the master of every broker group has registered, and after this time at the latest.
   graceSeconds: 90
-  # Followers may find it later than their leaders, by the 30 s of a DNS cache.
+  # Replicas may find it later than their masters, by the 30 s of a DNS cache.
   minReadySeconds: 35
   # RollingUpdate, or OnDelete: an upgrade restarts no pod, and one that you delete comes back upgraded.
   updateStrategy: RollingUpdate

@@ -404,6 +404,9 @@ void write_plan(proto::JsonWriter& out, const Plan& plan) {
 }
 
 std::string counted(std::int64_t count, std::string_view noun) {
+  if (count != 1 && noun.ends_with("ry")) {
+    return fmt::format("{} {}ies", count, noun.substr(0, noun.size() - 1));
+  }
   return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
 }
 
@@ -548,8 +551,8 @@ Result<Plan> plan_group(const Cluster& cluster,
     }
     plan.add(
         broker,
-        added ? fmt::format("create it with {} retries{}{}",
-                            c.retry_max_times,
+        added ? fmt::format("create it with {}{}{}",
+                            counted(c.retry_max_times, "retry"),
                             fifo ? ", fifo" : "",
                             Differences::listed(attributes))
               : differences.text(),

@@ -9,11 +9,7 @@ const PEER_TONES = { "in-sync": "good", "catching-up": "warn" };
 const groupOf = (broker) => `${broker.status?.cluster ?? broker.cluster} / ${broker.status?.name ?? broker.name}`;
 const isMaster = (broker) => (broker.status ? broker.status.role === "master" : broker.id === 0);
 const isRaft = (broker) => broker.status?.plugin.endsWith(".raft");
-
-function role(broker) {
-  const names = isRaft(broker) ? ["leader", "follower"] : ["master", "slave"];
-  return names[isMaster(broker) ? 0 : 1];
-}
+const role = (broker) => (isMaster(broker) ? "master" : "replica");
 
 /** "connecting" is all that a node knows of one that is dead. */
 function linkState({ state: text, last_seen_ms: seen }, now) {

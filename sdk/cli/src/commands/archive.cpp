@@ -2,6 +2,7 @@
 
 #include "tenon/archive/inventory.h"
 #include "tenon/base/escape.h"
+#include "tenon/ops/changes.h"
 
 #include <fmt/format.h>
 
@@ -41,10 +42,10 @@ void describe_catalog(const Context& context, const archive::Catalog& catalog, J
     json.begin_object().field("topic", name).field("messages", messages).field("bytes", bytes);
     json.field("objects", topic.objects.size()).end_object();
     if (!context.json) {
-      print_line(fmt::format("topic {}: {} messages in {} objects, {}{}",
+      print_line(fmt::format("topic {}: {} in {}, {}{}",
                              escape_controls(name),
-                             messages,
-                             topic.objects.size(),
+                             ops::counted(messages, "message"),
+                             ops::counted(topic.objects.size(), "object"),
                              size_text(bytes),
                              messages == 0 ? "" : ", up to " + time_text(last_ms)));
     }
@@ -95,12 +96,11 @@ Result<int> check_archive(const Context& context, const ArchiveCommand& o) {
     }
   }
   const int shown = print_line(
-      context.json
-          ? json.end_array().end_object().text()
-          : fmt::format("{} errors; {} objects that the catalog does not name, {} of them removed",
-                        found.errors.size(),
-                        inventory.unnamed.size(),
-                        found.removed));
+      context.json ? json.end_array().end_object().text()
+                   : fmt::format("{}; {} that the catalog does not name, {} of them removed",
+                                 ops::counted(found.errors.size(), "error"),
+                                 ops::counted(inventory.unnamed.size(), "object"),
+                                 found.removed));
   return found.errors.empty() ? shown : kExitFailed;
 }
 
@@ -123,8 +123,10 @@ Result<int> restore_archive(const Context& context, const ArchiveCommand& o) {
   for (const auto& [name, topic] : catalog.topics) {
     for (const archive::ObjectPtr& object : topic.objects) {
       if (missing.contains(object->name)) {
-        losses.push_back(escape_controls(fmt::format(
-            "{} messages of topic {}: {} is missing", object->messages, name, object->name)));
+        losses.push_back(escape_controls(fmt::format("{} of topic {}: {} is missing",
+                                                     ops::counted(object->messages, "message"),
+                                                     name,
+                                                     object->name)));
       }
     }
   }

@@ -2,6 +2,7 @@
 #include "commands/bench.h"
 #include "report/progress.h"
 
+#include "tenon/ops/changes.h"
 #include "tenon/sdk/push_consumer.h"
 
 #include <fmt/format.h>
@@ -88,7 +89,8 @@ std::string wait_for(Context& context, const BenchConsume& o, const Tally& tally
       seen = now;
       moved = SteadyClock::now();
     } else if (SteadyClock::now() - moved > patience) {
-      return fmt::format("{} of {} messages came, then none for {}", now, o.count, o.idle_timeout);
+      return fmt::format(
+          "{} of {} came, then none for {}", now, ops::counted(o.count, "message"), o.idle_timeout);
     }
   }
   return {};
@@ -108,7 +110,9 @@ int report(const Context& context, const BenchConsume& o, const Tally& tally, co
     usage.to_json(json);
     return print_line(json.end_object().text());
   }
-  print_line(fmt::format("consumed {} messages by {} consumers", messages, o.consumers));
+  print_line(fmt::format("consumed {} by {}",
+                         ops::counted(messages, "message"),
+                         ops::counted(o.consumers, "consumer")));
   print_line(fmt::format(
       "rate     {:.0f} msg/s, {} MB/s in {} s", rate, three_digits(mb), three_digits(seconds)));
   return print_line(usage.text(messages));

@@ -1,5 +1,7 @@
 #include "commands/bench_listener.h"
 
+#include "tenon/ops/changes.h"
+
 #include <fmt/format.h>
 
 #include <cstring>
@@ -130,7 +132,8 @@ std::string BenchListener::wait_for(Context& context, std::uint64_t count) {
     if (std::exchange(seen, received) != received) {
       moved = std::chrono::steady_clock::now();
     } else if (std::chrono::steady_clock::now() - moved > kListenerPatience) {
-      return fmt::format("only {} of {} messages reached the listener", received, count);
+      return fmt::format(
+          "only {} of {} reached the listener", received, ops::counted(count, "message"));
     }
     if (context.stop.wait(std::chrono::milliseconds(5))) {
       return "interrupted";

@@ -5,6 +5,7 @@
 #include "report/histogram.h"
 #include "report/progress.h"
 
+#include "tenon/ops/changes.h"
 #include "tenon/sdk/admin.h"
 #include "tenon/sdk/producer.h"
 
@@ -66,7 +67,7 @@ struct Run {
   std::atomic<std::size_t> lanes_left{0};
   std::atomic<std::uint64_t> done{0};
   std::atomic<std::uint64_t> errors{0};
-  std::atomic<std::uint64_t> not_ok{0};  ///< of `done`: not confirmed by the disk or a slave
+  std::atomic<std::uint64_t> not_ok{0};  ///< of `done`: not confirmed by the disk or a replica
   std::atomic<std::int64_t> end_ns{0};   ///< SteadyClock, when the last lane finished
   Histogram latency_ns{};
   std::mutex mutex{};
@@ -267,10 +268,10 @@ int report(const Context& context,
     }
     print_line(json.end_object().text());
   } else {
-    print_line(fmt::format("sent     {} messages of {} B on {} connections, {} in flight on each",
-                           done,
+    print_line(fmt::format("sent     {} of {} B on {}, {} in flight on each",
+                           ops::counted(done, "message"),
                            o.size,
-                           o.connections,
+                           ops::counted(o.connections, "connection"),
                            o.window));
     print_line(fmt::format(
         "rate     {:.0f} msg/s, {} MB/s in {} s", rate, three_digits(mb), three_digits(seconds)));
@@ -280,7 +281,7 @@ int report(const Context& context,
     }
     print_line(usage.text(done));
     if (run.not_ok.load() != 0) {
-      print_line(fmt::format("not ok   {} stored, but not confirmed by the disk or a slave",
+      print_line(fmt::format("not ok   {} stored, but not confirmed by the disk or a replica",
                              run.not_ok.load()));
     }
     if (run.errors.load() != 0) {

@@ -51,13 +51,14 @@ std::string pairs_text(const proto::JsonNode& object) {
 
 std::string status_text(const proto::JsonNode& status) {
   const std::string_view plugin = status["plugin"].string();
+  const bool is_master = status["role"].string() == "master";
   std::string out = fmt::format("{}: {} (id {}), epoch {}, {}",
                                 status["name"].string(),
-                                status["role"].string(),
+                                is_master ? "master" : "replica",
                                 status["id"].dump(),
                                 status["epoch"].dump(),
                                 plugin.empty() ? "no replication" : plugin);
-  if (status["role"].string() != "master") {
+  if (!is_master) {
     const std::string_view master = status["master"].string();
     out += fmt::format("\nmaster         {}", master.empty() ? "unknown" : master);
   }

@@ -129,36 +129,39 @@ void add_broker(CLI::App& app, Context& context) {
   const auto o = std::make_shared<RoleOptions>();
   add_status_command(*broker, context, o);
   CLI::App* one =
-      add_role_command(*broker, context, o, "promote", "master", "Make a slave the master");
-  add_true_flag(
-      one, o, "force", "Also if the master runs or the slave lacks messages, which are then lost");
+      add_role_command(*broker, context, o, "promote", "master", "Make a replica the master");
+  add_true_flag(one,
+                o,
+                "force",
+                "Also if the master runs or the replica lacks messages, which are then lost");
   one = add_role_command(*broker,
                          context,
                          o,
                          "demote",
                          "slave",
-                         "Make the master a slave, once a slave has its whole log");
-  add_true_flag(one, o, "force", "Also if no slave has the whole log");
-  add_id_option(one, o, "id", "Its id as a slave [the one it had before, or a free one]");
-  add_verb_command(*broker,
-                   context,
-                   o,
-                   "truncate",
-                   "Cut the tail of a slave's log that has diverged from the master's, and go on");
+                         "Make the master a replica, once a replica has its whole log");
+  add_true_flag(one, o, "force", "Also if no replica has the whole log");
+  add_id_option(one, o, "id", "Its id as a replica [the one it had before, or a free one]");
+  add_verb_command(
+      *broker,
+      context,
+      o,
+      "truncate",
+      "Cut the tail of a replica's log that has diverged from the master's, and go on");
   add_reload_command(*broker, context, o);
 }
 
 void add_raft(CLI::App& app, Context& context) {
-  CLI::App* raft =
-      app.add_subcommand("raft", "Form and administer a Raft group, through any of its brokers");
+  CLI::App* raft = app.add_subcommand(
+      "raft", "Form and administer a Raft broker group, through any of its brokers");
   raft->require_subcommand(1);
   const auto o = std::make_shared<RoleOptions>();
   add_status_command(*raft, context, o);
   add_verb_command(*raft, context, o, "init", "Form the broker group, once");
-  add_id_option(add_verb_command(*raft, context, o, "transfer", "Move the leadership"),
+  add_id_option(add_verb_command(*raft, context, o, "transfer", "Make another voter the master"),
                 o,
                 "to",
-                "The new leader [the follower that is furthest]");
+                "The new master [the replica that is furthest]");
   CLI::App* one = add_verb_command(*raft, context, o, "add", "Add a node as a learner");
   add_id_option(one, o, "node", "Its id, which no member has ever had")->required();
   one->add_option("--address", o->fields["address"], "Its Raft port, host:port")->required();

@@ -110,7 +110,8 @@ std::optional<ops::Outcome> carry_out(const Context& context,
     print_note(escape_controls(warning));
   }
   if (outcome.more) {
-    fail(sdk::Errc::kCancelled, fmt::format("interrupted after {} messages", outcome.messages));
+    fail(sdk::Errc::kCancelled,
+         fmt::format("interrupted after {}", ops::counted(outcome.messages, "message")));
   }
   return outcome;
 }

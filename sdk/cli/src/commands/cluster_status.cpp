@@ -44,7 +44,8 @@ struct NodeStatus {
     return found == runtime.end() ? 0 : std::strtod(found->second.c_str(), nullptr);
   }
   std::int64_t integer(const char* key) const { return static_cast<std::int64_t>(number(key)); }
-  const char* role() const { return id == 0 ? "master" : "slave"; }
+  const char* role() const { return id == 0 ? "master" : "replica"; }
+  const char* json_role() const { return id == 0 ? "master" : "slave"; }
   auto key() const { return std::tie(cluster, name, id, address); }
 };
 
@@ -283,7 +284,7 @@ std::string cluster_json(const ClusterStatus& s) {
   json.end_array().key("brokers").begin_array();
   for (const NodeStatus& n : s.nodes) {
     json.begin_object().field("cluster", n.cluster).field("name", n.name).field("id", n.id);
-    json.field("role", n.role()).field("address", n.address).field("up", !n.runtime.empty());
+    json.field("role", n.json_role()).field("address", n.address).field("up", !n.runtime.empty());
     if (!n.runtime.empty()) {
       json.field("in_per_s", n.number("putTps")).field("out_per_s", n.number("getTransferedTps"));
       json.field("log_min", n.integer("commitLogMinOffset"));

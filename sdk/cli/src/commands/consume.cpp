@@ -1,6 +1,7 @@
 // tenon consume
 #include "commands/messages.h"
 
+#include "tenon/ops/changes.h"
 #include "tenon/proto/codes.h"
 #include "tenon/sdk/admin.h"
 #include "tenon/sdk/pop_consumer.h"
@@ -220,7 +221,9 @@ int consume(Context& context, const ConsumeCommand& o) {
   const auto ended = [&] { return context.stop.wait(std::chrono::milliseconds(0)) || timed_out(); };
   const std::uint64_t written = (o.pop ? consume_popped : consume_pushed)(context, o, ended);
   if (written < o.count && timed_out()) {
-    return failed(context, fmt::format("{} of {} messages within {}", written, o.count, o.timeout));
+    return failed(
+        context,
+        fmt::format("{} of {} within {}", written, ops::counted(o.count, "message"), o.timeout));
   }
   return kExitOk;
 }

@@ -133,7 +133,7 @@ class ScratchFolder {
     std::string path =
         (std::filesystem::temp_directory_path(error) / "tenon-memory-XXXXXX").string();
     if (error || ::mkdtemp(path.data()) == nullptr) {
-      return os_error("make a temporary folder " + path, error ? error.value() : errno);
+      return os_error("make a temporary directory " + path, error ? error.value() : errno);
     }
     return std::unique_ptr<ScratchFolder>(new ScratchFolder(std::move(path)));
   }
@@ -258,7 +258,7 @@ void add_dev(CLI::App& app, Context& context) {
   CLI::Option* store =
       c->add_option("--store",
                     o->store,
-                    "Folder of all data [$XDG_DATA_HOME/tenon/dev, ~/.local/share/tenon/dev]");
+                    "Directory of all data [$XDG_DATA_HOME/tenon/dev, ~/.local/share/tenon/dev]");
   CLI::Option* memory =
       c->add_flag("--memory", o->memory, "Keep messages in memory only")->excludes(store);
   c->add_option("--namesrv-port", o->namesrv_port, "Port of the name server, 0: any")
@@ -294,14 +294,14 @@ void add_dev(CLI::App& app, Context& context) {
   c->add_flag("--no-grpc", o->no_grpc, "Start without a port for gRPC clients")->excludes(grpc);
   c->add_option("--replication",
                 o->replication,
-                "Start a master and a slave, or three Raft nodes, as processes 10 ports apart")
+                "Start a master and a replica, or three Raft nodes, as processes 10 ports apart")
       ->check(CLI::IsMember({"async", "sync", "raft"}))
       ->excludes(memory)
       ->excludes(advertise)
       ->excludes(console_host)
       ->excludes(console)
       ->excludes(config);
-  c->add_option("--plugin-path", o->plugin_path, "Folder to look for plug-ins in first");
+  c->add_option("--plugin-path", o->plugin_path, "Directory to look for plug-ins in first");
   c->callback([&context, o] { context.run = [&context, o] { return serve(context, *o); }; });
 }
 

@@ -148,8 +148,7 @@ class DevBrokers {
                            group_.mode,
                            group_.directory.string()));
     for (const DevBroker& b : brokers_) {
-      const char* role =
-          &b == &master ? (raft() ? "leader" : "master") : (raft() ? "follower" : "slave");
+      const char* role = &b == &master ? "master" : "replica";
       print_line(fmt::format("  broker {} at {}, process {}, {}{}",
                              b.number,
                              b.address,

@@ -156,6 +156,7 @@ int show_group(const Context& context, const GroupOptions& o) {
   const ops::GroupStatus status = must(ops::group_status(brokers, o.name));
   if (!status.online && status.queues.empty()) {
     must(brokers.demand_all());
+    note_where_stopped(brokers, o.name);
     return failed(context,
                   fmt::format("consumer group {} is not online and has no offsets", o.name));
   }
@@ -351,7 +352,7 @@ void add_group(CLI::App& app, Context& context) {
   ops::GroupChange& change = options->change;
   one->add_option("--retries",
                   change.retry_max,
-                  "Attempts before the dead letters; of a new consumer group: 16");
+                  "Retries before a message becomes a dead letter; of a new consumer group: 16");
   one->add_option("--retry-queues",
                   change.retry_queues,
                   "Queues for retries, 0: none; of a new consumer group: 1")

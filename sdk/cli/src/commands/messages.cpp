@@ -3,6 +3,7 @@
 #include "remote/explain.h"
 
 #include "tenon/base/escape.h"
+#include "tenon/ops/changes.h"
 #include "tenon/proto/properties.h"
 
 #include <fmt/format.h>
@@ -17,8 +18,9 @@ constexpr std::size_t kShownBytes = 200;
 
 std::string body_text(const ops::Message& message) {
   if (message.binary) {
-    return fmt::format(
-        "{} bytes{}", message.body_bytes, message.damaged ? " that cannot be decompressed" : "");
+    return fmt::format("{}{}",
+                       ops::counted(message.body_bytes, "byte"),
+                       message.damaged ? " that cannot be decompressed" : "");
   }
   std::string_view shown = std::string_view(message.body).substr(0, kShownBytes);
   while (!is_utf8(shown)) {  // cut inside a character

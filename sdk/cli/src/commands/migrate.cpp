@@ -73,7 +73,7 @@ class Migration {
     if (status["role"].string() != "slave" || !status["seeds_missing"].present()) {
       return Error{
           Errc::kConflict,
-          fmt::format("{} is not a slave: start it with the Java broker's name, an id from 1 on "
+          fmt::format("{} is not a replica: start it with the Java broker's name, an id from 1 on "
                       "and plugin = \"tenon.replication.async\" in [replication]",
                       o_.broker)};
     }
@@ -281,7 +281,7 @@ void add_migrate(CLI::App& app, Context& context) {
       add_broker_command(app,
                          context,
                          "migrate",
-                         "Take over from a running Java master; --broker is its Tenon slave",
+                         "Take over from a running Java master; --broker is its Tenon replica",
                          {o, &o->broker},
                          [&context, o] {
                            return show_result(

@@ -2,6 +2,7 @@
 #include "commands/messages.h"
 #include "remote/cluster.h"
 
+#include "tenon/ops/changes.h"
 #include "tenon/ops/reader.h"
 
 #include <fmt/format.h>
@@ -95,9 +96,9 @@ class Peeker {
     }
     if (unread > 0 && !o_.follow) {
       fail(sdk::Errc::kCancelled,
-           fmt::format("the search has ended before the last {} messages; raise --search-for, or "
+           fmt::format("the search has ended before the last {}; raise --search-for, or "
                        "begin later with --since",
-                       unread));
+                       ops::counted(unread, "message")));
     }
     return true;
   }

@@ -280,7 +280,7 @@ void add_plugin(CLI::App& app, Context& context) {
   const auto o = std::make_shared<PluginCommand>();
   CLI::App* plugin = app.add_subcommand("plugin", "List, check and write plug-ins");
   plugin->require_subcommand(1);
-  plugin->add_option("--path", o->path, "Folder to look in first; may be repeated");
+  plugin->add_option("--path", o->path, "Directory to look in first; may be repeated");
   plugin->add_flag("--insecure", o->insecure, "Accept files that others may write");
   CLI::App* one = plugin->add_subcommand("list", "All plug-ins that are found");
   one->callback([&context, o] {

@@ -129,9 +129,8 @@ std::string timeline_text(const ops::Timeline& timeline) {
     text += "\n\n" + groups.text();
   }
   if (timeline.groups_left_out > 0) {
-    text += fmt::format(
-        "\n{} not shown; see --group",
-        ops::counted(static_cast<std::int64_t>(timeline.groups_left_out), "consumer group"));
+    text += fmt::format("\n{} not shown; see --group",
+                        ops::counted(timeline.groups_left_out, "consumer group"));
   }
   return text;
 }

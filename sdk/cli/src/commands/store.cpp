@@ -3,6 +3,7 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/base/units.h"
+#include "tenon/ops/changes.h"
 #include "tenon/store_tool/stat.h"
 
 #include <fmt/format.h>
@@ -31,25 +32,23 @@ void summary_json(const store_tool::Inspection& r) {
 }
 
 void summary_text(const store_tool::Inspection& r) {
-  print_line(fmt::format("log {} to {}: {} records; {} queues with {} units; {} index entries",
+  print_line(fmt::format("log {} to {}: {}; {} with {}; {}",
                          r.log_min,
                          r.log_end,
-                         r.records,
-                         r.queues.size(),
-                         r.units,
-                         r.index_items));
+                         ops::counted(r.records, "record"),
+                         ops::counted(r.queues.size(), "queue"),
+                         ops::counted(r.units, "entry"),
+                         ops::counted(r.index_items, "index entry")));
   if (r.cut) {
-    print_line(fmt::format("recovery cuts the log at {}: {} bytes with {} whole records go",
+    print_line(fmt::format("recovery cuts the log at {}: {} with {} go",
                            r.cut->at,
-                           r.cut->bytes,
-                           r.cut->records));
+                           ops::counted(r.cut->bytes, "byte"),
+                           ops::counted(r.cut->records, "whole record")));
   }
   print_line(r.errors + r.warnings == 0 ? std::string("all is well")
-                                        : fmt::format("{} error{}, {} warning{}",
-                                                      r.errors,
-                                                      r.errors == 1 ? "" : "s",
-                                                      r.warnings,
-                                                      r.warnings == 1 ? "" : "s"));
+                                        : fmt::format("{}, {}",
+                                                      ops::counted(r.errors, "error"),
+                                                      ops::counted(r.warnings, "warning")));
 }
 
 struct CheckOptions : StoreOptions {
@@ -126,10 +125,10 @@ int stat(const Context& context, const StoreOptions& o, bool with_queues) {
   }
   print_line(
       fmt::format("last stop   {}", folder.abort() ? "a crash (or it is running)" : "clean"));
-  print_line(fmt::format("log         {} to {} in {} files of {}",
+  print_line(fmt::format("log         {} to {} in {} of {}",
                          s.log_min,
                          s.log_end,
-                         folder.log().files().size(),
+                         ops::counted(folder.log().files().size(), "file"),
                          size_text(folder.log().file_bytes())));
   if (s.last_store_ms > 0) {
     print_line(fmt::format(
@@ -138,8 +137,9 @@ int stat(const Context& context, const StoreOptions& o, bool with_queues) {
   print_line(fmt::format("queues      {} in files of {}",
                          folder.queues().size(),
                          size_text(folder.queue_file_bytes(store_format::QueueType::kSimple))));
-  print_line(
-      fmt::format("index       {} entries in {} files", s.index_items, folder.index().size()));
+  print_line(fmt::format("index       {} in {}",
+                         ops::counted(s.index_items, "entry"),
+                         ops::counted(folder.index().size(), "file")));
   print_line(fmt::format("on disk     {}", size_text(s.disk_bytes)));
   print_line(fmt::format("{:<40} {:>7} {:>12}", "TOPIC", "QUEUES", "MESSAGES"));
   for (const store_tool::TopicStat& topic : s.topics) {
@@ -158,18 +158,18 @@ int stat(const Context& context, const StoreOptions& o, bool with_queues) {
 }  // namespace
 
 void add_store_options(CLI::App& command, StoreOptions& options, bool may_snapshot) {
-  command.add_option("ROOT", options.root, "Store folder: the broker's store_root")->required();
+  command.add_option("ROOT", options.root, "Store directory: the broker's store_root")->required();
   if (may_snapshot) {
     command.add_flag("--snapshot",
                      options.snapshot,
-                     "Also while a broker runs on the folder: what grows meanwhile is no fault");
+                     "Also while a broker runs on the directory: what grows meanwhile is no fault");
   }
   command.add_option("--commitlog-folder",
                      options.log_folder,
-                     "Folder of the log if it is not commitlog in ROOT; several between commas");
+                     "Directory of the log if it is not commitlog in ROOT; several between commas");
   command.add_option("--commitlog-readonly-folders",
                      options.log_readonly_folders,
-                     "Further folders with older files of the log, between commas");
+                     "Further directories with older files of the log, between commas");
   command.add_option("--index-slots", options.index_slots, "maxHashSlotNum of who wrote the index")
       ->capture_default_str();
   command.add_option("--index-items", options.index_items, "maxIndexNum of who wrote the index")
@@ -244,9 +244,9 @@ std::string finding_json(const store_tool::Finding& f) {
 
 void add_store_check(CLI::App& store, Context& context) {
   const auto o = std::make_shared<CheckOptions>();
-  CLI::App* c = store.add_subcommand(
-      "check",
-      "Every record, unit and index entry against each other; exit code 1 if one is wrong");
+  CLI::App* c = store.add_subcommand("check",
+                                     "Every record, consume queue entry and index entry against "
+                                     "each other; exit code 1 if one is wrong");
   add_store_options(*c, *o, true);
   c->add_flag("--no-crc", o->no_crc, "Do not check bodies against their CRC");
   c->add_option("--delay-levels", o->delay_levels, "Delays of the broker, for the schedule topic")
@@ -268,8 +268,8 @@ void add_store_stat(CLI::App& store, Context& context) {
 }
 
 void add_store(CLI::App& app, Context& context) {
-  CLI::App* store =
-      app.add_subcommand("store", "Look into store folders, repair them, move topics between them");
+  CLI::App* store = app.add_subcommand(
+      "store", "Look into store directories, repair them, move topics between them");
   store->require_subcommand(1);
   add_store_check(*store, context);
   add_store_stat(*store, context);

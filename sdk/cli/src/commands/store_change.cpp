@@ -3,6 +3,7 @@
 #include "local/store_owner.h"
 
 #include "tenon/base/escape.h"
+#include "tenon/ops/changes.h"
 #include "tenon/store_tool/exchange.h"
 #include "tenon/store_tool/repair.h"
 
@@ -36,11 +37,11 @@ void plan_text(const store_tool::RepairPlan& plan, bool applied) {
   }
   const char* done = applied ? "" : "would be ";
   if (plan.found.cut) {
-    print_line(fmt::format("log {}cut at {}: {} bytes with {} whole records",
+    print_line(fmt::format("log {}cut at {}: {} with {}",
                            done,
                            plan.found.cut->at,
-                           plan.found.cut->bytes,
-                           plan.found.cut->records));
+                           ops::counted(plan.found.cut->bytes, "byte"),
+                           ops::counted(plan.found.cut->records, "whole record")));
   }
   for (const store_tool::QueueKey& key : plan.queues) {
     print_line(
@@ -124,10 +125,10 @@ int show_exchanged(const Context& context,
     }
     return print_line(json.end_array().end_object().text());
   }
-  return print_line(escape_controls(fmt::format("{} {} messages, {} bytes, of {}",
+  return print_line(escape_controls(fmt::format("{} {}, {}, of {}",
                                                 what,
-                                                done.messages,
-                                                done.bytes,
+                                                ops::counted(done.messages, "message"),
+                                                ops::counted(done.bytes, "byte"),
                                                 fmt::join(done.topics, ", "))));
 }
 
@@ -289,12 +290,12 @@ void add_store_exchange(CLI::App& store, Context& context) {
       [&context, in] { context.run = [&context, in] { return import_topics(context, *in); }; });
 
   const auto dledger = std::make_shared<ImportCommand>();
-  c = store.add_subcommand("import-dledger",
-                           "Make a plain store of the folders of a stopped DLedger group");
+  c = store.add_subcommand(
+      "import-dledger", "Make a plain store of the directories of a stopped DLedger broker group");
   c->add_option(
-       "SOURCE", dledger->sources, "Store folders of members; the one that is ahead is read")
+       "SOURCE", dledger->sources, "Store directories of members; the one that is ahead is read")
       ->required();
-  c->add_option("--to", dledger->root, "Folder to make")->required();
+  c->add_option("--to", dledger->root, "Directory to make")->required();
   c->add_option("--index-slots", dledger->index_slots, "Of the new index, if the source has none")
       ->capture_default_str();
   c->add_option("--index-items", dledger->index_items, "Of the new index, if the source has none")

@@ -3,6 +3,7 @@
 
 #include "tenon/base/endian.h"
 #include "tenon/base/escape.h"
+#include "tenon/ops/changes.h"
 #include "tenon/proto/properties.h"
 #include "tenon/store_tool/dump.h"
 
@@ -112,7 +113,7 @@ void message_text(const proto::MessageView& m, bool with_body) {
     line += " body=" + quote_json(std::string_view(body).substr(0, kDumpedBytes));
     line += cut ? fmt::format("… {} bytes", body.size()) : "";
   } else {
-    line += fmt::format(" body={} bytes", m.body.size());
+    line += fmt::format(" body={}", ops::counted(m.body.size(), "byte"));
   }
   print_line(escape_controls(line));
 }
@@ -272,7 +273,7 @@ void add_store_dump(CLI::App& store, Context& context) {
       add("messages", "Messages: of a topic by queue, else as they lie in the log", dump_messages);
   c->add_flag("--scan", o->scan, "Read the log, whatever queues and index say");
   c->add_flag("--no-body", o->no_body, "Without bodies");
-  add("units", "Units of the consume queues", dump_units);
+  add("units", "Entries of the consume queues", dump_units);
   add("index", "Entries of the key index", dump_index);
 }
 

@@ -42,9 +42,9 @@ int create_topic(const Context& context, const TopicOptions& o) {
     json.field("queues", done.config.write_queue_count).field("permission", done.config.perm);
     return print_line(json.field("created", done.created).end_object().text());
   }
-  return print_line(fmt::format("topic {} with {} queues per broker in cluster {}, permission {}",
+  return print_line(fmt::format("topic {} with {} per broker in cluster {}, permission {}",
                                 o.name,
-                                done.config.write_queue_count,
+                                ops::counted(done.config.write_queue_count, "queue"),
                                 escape_controls(cluster_name),
                                 done.config.perm));
 }
@@ -151,9 +151,9 @@ int show_topic(const Context& context, const TopicOptions& o) {
   }
   const QueueSummary total = total_of(summary);
   return print_line(
-      fmt::format("topic {}: {} messages, {}{}\n\n{}{}\n\n{}",
+      fmt::format("topic {}: {}, {}{}\n\n{}{}\n\n{}",
                   o.name,
-                  total.messages(),
+                  ops::counted(total.messages(), "message"),
                   bytes_text(total),
                   summary.keeps_batches ? ", batches as one record" : "",
                   retention_text(o.name, summary.retentions),
@@ -166,7 +166,7 @@ std::string addresses_of(const sdk::RouteInfo& route, const std::string& broker)
   for (const auto& info : route.brokers) {
     for (const auto& [id, address] : info.addresses) {
       if (info.name == broker) {
-        out += fmt::format("{}{}{}", out.empty() ? "" : ", ", address, id == 0 ? "" : " (slave)");
+        out += fmt::format("{}{}{}", out.empty() ? "" : ", ", address, id == 0 ? "" : " (replica)");
       }
     }
   }

@@ -7,6 +7,7 @@
 #include "tenon/ops/send.h"
 #include "tenon/ops/status.h"
 
+#include <concepts>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -53,8 +54,11 @@ struct Plan {
 Result<> apply(Cluster& cluster, const Plan& plan, Outcome& outcome);
 /// The members "steps" and "warnings" of an open object.
 void write_plan(proto::JsonWriter& out, const Plan& plan);
-/// "1 message", "2 messages".
+/// "1 message", "2 messages", "2 entries".
 std::string counted(std::int64_t count, std::string_view noun);
+std::string counted(std::unsigned_integral auto count, std::string_view noun) {
+  return counted(static_cast<std::int64_t>(count), noun);
+}
 /// "a, b, c", or the first ones "and 5 more".
 std::string some_names(const std::set<std::string>& names);
 
