@@ -393,7 +393,7 @@ Result<> Failover::check_promotion(std::uint64_t& epoch, bool force) {
         fmt::format("the master {} is running; demote or stop it first", address));
   }
   if (old && !old->follows.empty()) {
-    return promotion_refused(fmt::format("the group has a master at {}", old->follows));
+    return promotion_refused(fmt::format("the broker group has a master at {}", old->follows));
   }
   const auto master = master_of(node_.replication());
   const std::uint64_t end = d_.log.log_bounds().end;
@@ -413,7 +413,7 @@ Result<> Failover::check_promotion(std::uint64_t& epoch, bool force) {
   node_.follower().settle();
   if (node_.follower().state().synced_ms == 0) {
     return promotion_refused(
-        "the master's topics, groups and offsets have not arrived since this broker started");
+        "the master's topics and offsets have not arrived since this broker started");
   }
   if (metadata_.accounts().outdated()) {
     return promotion_refused(
@@ -506,7 +506,7 @@ Result<> Failover::demote(std::int64_t id, bool force) {
   if (!followed && !force) {
     return Error{
         Errc::kConflict,
-        "not demoted: no slave is connected that could take over; --force demotes all the same"};
+        "not demoted: no replica is connected that could take over; --force demotes all the same"};
   }
   const Tenure tenure = d_.log.tenure();
   if (!d_.log.open_gate(Gate::kBroker, tenure)) {
@@ -518,7 +518,7 @@ Result<> Failover::demote(std::int64_t id, bool force) {
     return Error{
         Errc::kTimeout,
         fmt::format(
-            "not demoted: no slave had the whole log within {} ms; --force demotes all the same",
+            "not demoted: no replica had the whole log within {} ms; --force demotes all the same",
             kDrainTimeout.count())};
   }
   told_epoch_ = 0;  // whoever comes next may be a Java broker, which has no epoch

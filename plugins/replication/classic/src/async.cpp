@@ -1,4 +1,4 @@
-// tenon.replication.async: a send does not wait for a slave.
+// tenon.replication.async: a send does not wait for a replica.
 #include "replicator.h"
 
 #include <cstdint>
@@ -11,7 +11,7 @@ struct AsyncReplication : tenon::classic::Replicator {
       .version = TENON_VERSION,
       .name = "asynchronous master/slave replication",
       .vendor = "Tenon",
-      .doc = "a send does not wait for a slave, as RocketMQ's ASYNC_MASTER",
+      .doc = "a send does not wait for a replica, as RocketMQ's ASYNC_MASTER",
       .flags = TENON_PLUGIN_STARTS_THREADS};
   static constexpr std::uint32_t kReplicationCaps = TENON_REPLICATION_ACKS;
   using Replicator::Replicator;

@@ -17,7 +17,8 @@ enum class OnDivergence : std::uint8_t { kStop, kTruncate, kWipe };
 
 struct Options {
   static constexpr tenon_config_key kKeys[] = {
-      plugin::key("ha_port", TENON_TYPE_INT, "0", "where slaves connect; 0: the broker's port + 1"),
+      plugin::key(
+          "ha_port", TENON_TYPE_INT, "0", "where replicas connect; 0: the broker's port + 1"),
       plugin::key("allowed_slaves",
                   TENON_TYPE_ARRAY,
                   "[]",
@@ -32,7 +33,7 @@ struct Options {
       plugin::key("required_slave_acks",
                   TENON_TYPE_INT,
                   "1",
-                  "slaves, told apart by IP address, that must have a message in sync mode"),
+                  "replicas, told apart by IP address, that must have a message in sync mode"),
       plugin::key("slave_timeout_ms",
                   TENON_TYPE_DURATION,
                   "3000",
@@ -40,7 +41,7 @@ struct Options {
       plugin::key("fallbehind_max_bytes",
                   TENON_TYPE_BYTES,
                   "256MiB",
-                  "a slave that lacks so much is not waited for: SLAVE_NOT_AVAILABLE"),
+                  "a replica that lacks so much is not waited for: SLAVE_NOT_AVAILABLE"),
       plugin::key("batch_bytes", TENON_TYPE_BYTES, "32KiB", "most bytes of the log in one frame"),
       plugin::key("heartbeat_ms", TENON_TYPE_DURATION, "5000", "an idle side writes this often"),
       plugin::key("housekeeping_ms",
@@ -58,11 +59,11 @@ struct Options {
       plugin::key("initial_sync",
                   TENON_TYPE_STRING,
                   "full",
-                  "what an empty slave copies: full, or last_file as RocketMQ does"),
+                  "what an empty replica copies: full, or last_file as RocketMQ does"),
       plugin::key("divergence_guard",
                   TENON_TYPE_BOOL,
                   "true",
-                  "a slave compares its last record with the master's before it appends"),
+                  "a replica compares its last record with the master's before it appends"),
       plugin::key("on_divergence",
                   TENON_TYPE_STRING,
                   "stop",

@@ -1,4 +1,4 @@
-// tenon.replication.sync: a send waits until a slave has the message.
+// tenon.replication.sync: a send waits until a replica has the message.
 #include "replicator.h"
 
 #include <cstdint>
@@ -11,7 +11,7 @@ struct SyncReplication : tenon::classic::Replicator {
       .version = TENON_VERSION,
       .name = "synchronous master/slave replication",
       .vendor = "Tenon",
-      .doc = "a send waits until a slave has the message, as RocketMQ's SYNC_MASTER",
+      .doc = "a send waits until a replica has the message, as RocketMQ's SYNC_MASTER",
       .flags = TENON_PLUGIN_STARTS_THREADS};
   static constexpr std::uint32_t kReplicationCaps =
       TENON_REPLICATION_ACKS | TENON_REPLICATION_WAITS;

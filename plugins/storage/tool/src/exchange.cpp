@@ -154,7 +154,7 @@ Result<> Import::check(const Folder& folder, const Arriving& arriving) {
       folder.origins().highest() > found.log_end) {
     return Error{
         Errc::kCorrupt,
-        fmt::format("store {} is not in order ({} errors{}): start a broker on it once, or "
+        fmt::format("store {} is not in order (errors: {}{}): start a broker on it once, or "
                     "tenon store repair",
                     root_,
                     found.errors,

@@ -330,7 +330,7 @@ void Inspector::missing_queues() {
     f.topic = key.first;
     f.queue_id = key.second;
     f.queue_offset = state.log_first;
-    f.text = fmt::format("the queue is missing; the log has {} messages of it", state.records);
+    f.text = fmt::format("the queue is missing; the log has {} of its messages", state.records);
     add(std::move(f));
     state.wrong = true;
   }
