@@ -45,7 +45,7 @@ tenon_library(broker LAYER 4
     src/admin/admin_stats.cpp
     src/admin/admin_topic.cpp
     src/requests/claimed.cpp
-    ../cluster/src/roles/ha_status.cpp
+    src/admin/ha_status.cpp
     src/requests/client_manage.cpp
     src/requests/consumer_offset.cpp
     src/admin/consumer_relay.cpp
@@ -89,13 +89,13 @@ tenon_library(broker LAYER 4
     ../cluster/src/state/group_state.cpp
     ../cluster/src/state/proposals.cpp
     ../cluster/src/roles/replication.cpp
-    ../cluster/src/roles/role.cpp
+    ../cluster/src/roles/replicated_role.cpp
     ../cluster/src/roles/mastership.cpp
     src/role/draining.cpp
     ../cluster/src/roles/election.cpp
     ../cluster/src/roles/failover.cpp
     ../cluster/src/roles/role_file.cpp
-    ../cluster/src/roles/role_status.cpp
+    ../cluster/src/roles/replicated_status.cpp
     ../cluster/src/state/sections.cpp
     src/log/offset_check.cpp
     src/tables/limits.cpp
@@ -105,7 +105,7 @@ tenon_library(broker LAYER 4
     src/requests/interception.cpp
     ../cluster/src/state/accounts.cpp
     src/role/peer_client.cpp
-    ../cluster/src/state/account_sharing.cpp
+    ../cluster/src/roles/account_sharing.cpp
     ../cluster/src/roles/group_guard.cpp
     src/stats/metric_writer.cpp
     src/admin/broker_metrics.cpp
@@ -125,7 +125,7 @@ tenon_library(broker LAYER 4
     ../cluster/src/forwarding/forwarding.cpp
     ../cluster/src/forwarding/master_link.cpp
     ../cluster/src/forwarding/relayed_clients.cpp
-    ../cluster/src/roles/admin_log_range.cpp
+    ../cluster/src/roles/log_range.cpp
     ../cluster/src/roles/group_survey.cpp
     ../cluster/src/roles/log_repair.cpp
     src/role/routed_members.cpp

@@ -11,7 +11,7 @@
 #include "role/registrar.h"
 #include "roles/group_survey.h"
 #include "roles/log_repair.h"
-#include "roles/role.h"
+#include "roles/replicated_role.h"
 #include "service/service_host.h"
 #include "state/absent_consumers.h"
 #include "tables/rocksdb_tables.h"

@@ -2,7 +2,7 @@
 #include "admin/handlers.h"
 #include "admin/inspect.h"
 #include "requests/services.h"
-#include "roles/role.h"
+#include "roles/replicated_role.h"
 
 namespace tenon::broker {
 

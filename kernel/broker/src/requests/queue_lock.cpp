@@ -4,7 +4,7 @@
 #include "log/log.h"
 #include "requests/handlers.h"
 #include "requests/replica.h"
-#include "roles/role.h"
+#include "roles/replicated_role.h"
 #include "state/metadata.h"
 #include "stats/stats.h"
 #include "tables/groups.h"

@@ -1,6 +1,6 @@
 #include "requests/replica.h"
 
-#include "roles/role.h"
+#include "roles/replicated_role.h"
 
 #include <memory>
 #include <utility>

@@ -4,7 +4,7 @@
 #include "requests/parking.h"
 #include "requests/remarks.h"
 #include "requests/replica.h"
-#include "roles/role.h"
+#include "roles/replicated_role.h"
 #include "state/metadata.h"
 
 #include "tenon/base/log.h"

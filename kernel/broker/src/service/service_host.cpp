@@ -1,7 +1,7 @@
 #include "service/service_host.h"
 
 #include "admin/metrics.h"
-#include "roles/role.h"
+#include "roles/replicated_role.h"
 #include "service/service_channel.h"
 
 #include "tenon/host/interceptors.h"

@@ -5,7 +5,7 @@
 #include "feature/capabilities.h"
 #include "log/retention.h"
 #include "role/peer_client.h"
-#include "roles/role.h"
+#include "roles/replicated_role.h"
 
 #include <functional>
 #include <string>

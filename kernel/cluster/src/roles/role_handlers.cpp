@@ -5,7 +5,7 @@
 #include "requests/remarks.h"
 #include "requests/replica.h"
 #include "role/draining.h"
-#include "roles/role.h"
+#include "roles/replicated_role.h"
 #include "state/metadata.h"
 #include "tables/offsets.h"
 #include "util/workers.h"

@@ -7,7 +7,7 @@
 #include "feature/route_lookup.h"
 #include "log/log.h"
 #include "requests/services.h"
-#include "roles/role.h"
+#include "roles/replicated_role.h"
 
 #include "tenon/host/interceptors.h"
 #include "tenon/net/io_pool.h"

@@ -1,7 +1,7 @@
 // GET_BROKER_HA_STATUS 907, for `mqadmin haStatus`: the role's status under RocketMQ's names.
 // Transfer rates are not measured, and are left at 0.
 #include "admin/handlers.h"
-#include "roles/role.h"
+#include "roles/replicated_role.h"
 
 #include "tenon/proto/json.h"
 

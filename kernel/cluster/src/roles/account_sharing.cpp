@@ -1,4 +1,4 @@
-#include "state/account_sharing.h"
+#include "roles/account_sharing.h"
 
 #include "role/routed_members.h"
 

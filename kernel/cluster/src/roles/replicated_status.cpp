@@ -1,4 +1,4 @@
-#include "roles/role_status.h"
+#include "roles/replicated_status.h"
 
 #include "role/draining.h"
 #include "stats/metric_writer.h"

@@ -5,8 +5,8 @@
 #include "roles/failover.h"
 #include "roles/group_guard.h"
 #include "roles/mastership.h"
-#include "roles/role_status.h"
-#include "state/account_sharing.h"
+#include "roles/replicated_status.h"
+#include "roles/account_sharing.h"
 
 #include <string>
 #include <string_view>

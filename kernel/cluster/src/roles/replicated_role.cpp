@@ -1,4 +1,4 @@
-#include "roles/role.h"
+#include "roles/replicated_role.h"
 
 #include "feature/features.h"
 #include "roles/group_survey.h"
