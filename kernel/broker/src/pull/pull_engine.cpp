@@ -1,5 +1,6 @@
 #include "pull/pull_engine.h"
 
+#include "log/scoped_hold.h"
 #include "pull/unwrap.h"
 
 #include "tenon/base/endian.h"
@@ -32,22 +33,6 @@ std::size_t entries_to_read(const PullRead& request) {
   const std::int64_t most = std::clamp(wanted, kEntriesMin, kEntriesMax);
   return static_cast<std::size_t>(request.filter == nullptr ? std::min(wanted + 1, most) : most);
 }
-
-void release_hold(tenon_hold& hold) noexcept {
-  if (hold.release != nullptr) {
-    hold.release(hold.owner, hold.id);
-  }
-  hold = {};
-}
-
-/// Releases on scope exit.
-struct HoldGuard {
-  tenon_hold hold{};
-  HoldGuard() = default;
-  HoldGuard(const HoldGuard&) = delete;
-  HoldGuard& operator=(const HoldGuard&) = delete;
-  ~HoldGuard() { release_hold(hold); }
-};
 
 PullStatus status_of(tenon_status code) noexcept {
   switch (static_cast<Errc>(code)) {
@@ -238,13 +223,13 @@ void PullEngine::read_once(const PullRead& request, PullResult& out) const {
     scan.places.resize(cap);
     scan.verdicts.resize(cap);
   }
-  HoldGuard index_hold;
+  ScopedHold index_hold;
   scan.next = request.offset;
   scan.n = 0;
   scan.cold = false;
   const tenon_status code = request.queue == 0
                                 ? tenon_status{TENON_NOT_FOUND}
-                                : read_index(request, scan, out.max_offset, index_hold.hold);
+                                : read_index(request, scan, out.max_offset, index_hold.raw);
   if (scan.cold) {
     out.need_worker = true;
     return;
@@ -345,7 +330,7 @@ bool PullEngine::decide(const PullRead& request,
     return true;
   }
   scan.views.assign(scan.asked.size(), tenon_view{});
-  HoldGuard guard;
+  ScopedHold hold;
   std::uint64_t next_file = 0;
   const tenon_status code =
       log_.fetch_each(scan.asked.data(),
@@ -353,7 +338,7 @@ bool PullEngine::decide(const PullRead& request,
                       request.may_block ? 0u : std::uint32_t{TENON_FETCH_NO_FAULT},
                       scan.views.data(),
                       &next_file,
-                      &guard.hold);
+                      &hold.raw);
   const auto is_cold_view = [](const tenon_view& view) { return (view.flags & TENON_COLD) != 0; };
   scan.cold = !request.may_block && std::ranges::any_of(scan.views, is_cold_view);
   if (scan.cold || code < 0) {

@@ -1,5 +1,6 @@
 #include "requests/store_view.h"
 
+#include "log/scoped_hold.h"
 #include "tables/light_topics.h"
 
 #include <fmt/format.h>
@@ -42,14 +43,12 @@ std::optional<std::string> record_at(const Log& log, std::int64_t phys_offset) {
     return std::nullopt;
   }
   tenon_view view{};
-  tenon_hold hold{};
+  ScopedHold hold;
   std::optional<std::string> out;
-  const tenon_status status = log.message_at(static_cast<std::uint64_t>(phys_offset), &view, &hold);
+  const tenon_status status =
+      log.message_at(static_cast<std::uint64_t>(phys_offset), &view, &hold.raw);
   if (status >= 0 && view.ptr != nullptr) {
     out.emplace(reinterpret_cast<const char*>(view.ptr), view.len);
-  }
-  if (hold.release != nullptr) {
-    hold.release(hold.owner, hold.id);
   }
   return out;
 }
@@ -72,16 +71,13 @@ Disk disk_of(const std::filesystem::path& path) {
 std::int64_t earliest_store_ms(const Log& log, const tenon_log_bounds& bounds) {
   host::ReadScope never_waits(host::ReadScope::Parks::kEverybody);
   tenon_view view{};
-  tenon_hold hold{};
+  ScopedHold hold;
   std::int64_t ms = -1;
-  if (bounds.end > bounds.min_phys && log.message_at(bounds.min_phys, &view, &hold) >= 0 &&
+  if (bounds.end > bounds.min_phys && log.message_at(bounds.min_phys, &view, &hold.raw) >= 0 &&
       view.ptr != nullptr) {
     const auto record = proto::decode_message(
         {reinterpret_cast<const std::byte*>(view.ptr), std::size_t{view.len}});
     ms = record.has_value() ? record.value().store_ms : -1;
-  }
-  if (hold.release != nullptr) {
-    hold.release(hold.owner, hold.id);
   }
   return ms;
 }
