@@ -461,14 +461,6 @@ bool Consumers::is_member(const net::ConnectionPtr& connection, std::string_view
   return it != s.groups.end() && it->second.channels.contains(connection->id());
 }
 
-bool Consumers::is_online(std::string_view name) const {
-  return shard(name).views.read([&](const Views& views) { return views.find(name) != nullptr; });
-}
-
-bool Consumers::subscribes(std::string_view name, std::string_view topic) const {
-  return pull_view(name, topic).subscription != nullptr;
-}
-
 bool Consumers::has_left(std::string_view name, std::string_view topic) const {
   return shard(name).views.read([&](const Views& views) {
     const auto* found = views.find(name);

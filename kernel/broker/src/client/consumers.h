@@ -69,7 +69,7 @@ struct Subscription {
 };
 using SubscriptionPtr = std::shared_ptr<const Subscription>;
 
-/// Thread: any. What every pull looks up (pull_view, is_online, subscribes) is read without a lock,
+/// Thread: any. What every pull looks up (pull_view) is read without a lock,
 /// whatever heartbeats do meanwhile, also one whose expression is being compiled. The rest locks the
 /// shard of its group.
 class Consumers {
@@ -116,8 +116,6 @@ class Consumers {
 
   std::vector<std::string> client_ids(std::string_view group) const;  ///< each once
   bool is_member(const net::ConnectionPtr& connection, std::string_view group) const;
-  bool is_online(std::string_view group) const;
-  bool subscribes(std::string_view group, std::string_view topic) const;
   /// Whether the group runs with other topics than this one. Members that assign queues to
   /// themselves subscribe to none, and may be reading any.
   bool has_left(std::string_view group, std::string_view topic) const;

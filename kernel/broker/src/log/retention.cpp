@@ -6,6 +6,7 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
+#include "tenon/base/text.h"
 
 #include <fmt/format.h>
 
@@ -23,12 +24,6 @@ constexpr std::int64_t kClockSlackMs = 60'000;
 /// A broker that is silent for the shorter of these is not just restarting, and stops counting.
 constexpr std::int64_t kSilentRounds = 30;
 constexpr std::int64_t kSilentMaxMs = 300'000;
-
-std::string_view trim(std::string_view text) {
-  const std::size_t begin = std::min(text.find_first_not_of(' '), text.size());
-  text.remove_prefix(begin);
-  return text.substr(0, text.find_last_not_of(' ') + 1);
-}
 
 /// Above this use, the storage cleans by force.
 std::uint32_t short_pct_of(const tenon_retention& policy) {
@@ -72,7 +67,7 @@ Result<HourMask> parse_hours(std::string_view text) {
   HourMask hours = 0;
   while (!text.empty()) {
     const std::size_t end = std::min(text.find(';'), text.size());
-    const std::string_view part = trim(text.substr(0, end));
+    const std::string_view part = trim_blanks(text.substr(0, end));
     text.remove_prefix(std::min(end + 1, text.size()));
     unsigned hour = 0;
     const auto [stop, ec] = std::from_chars(part.data(), part.data() + part.size(), hour);

@@ -39,7 +39,6 @@ inline constexpr std::string_view kQueueIdIllegal =
     "writeQueueNums={}, perm={}, topicFilterType={}, topicSysFlag={}, order={}] Producer: {}";
 inline constexpr std::string_view kBatchCut =
     "java.nio.BufferUnderflowException, the batch ends inside a message";
-inline constexpr std::string_view kBatchTopicTooLong = "message topic length too long {}";
 inline constexpr std::string_view kMessageIllegal =
     "the message is illegal, maybe msg body or properties length not matched. msg body length "
     "limit {}B, msg properties length limit 32KB.";

@@ -247,17 +247,17 @@ TEST_SUITE("broker/consumers") {
     CHECK(view.online);
     REQUIRE(view.subscription != nullptr);
     CHECK(view.subscription->data.sub_string == "x");
-    CHECK(t.table.is_online("CG"));
-    CHECK(t.table.subscribes("CG", "T"));
+    CHECK(t.table.pull_view("CG", "T").online);
+    CHECK(t.table.pull_view("CG", "T").subscription != nullptr);
     CHECK_FALSE(t.table.pull_view("CG", "Other").subscription);
-    CHECK_FALSE(t.table.is_online("Nobody"));
+    CHECK_FALSE(t.table.pull_view("Nobody", "T").online);
     t.odd.open();
     beating.join();
     CHECK(t.table.pull_view("CG", "T").subscription->data.sub_string == "n % 2");
     t.table.connection_closed(second, true);
-    CHECK(t.table.is_online("CG"));
+    CHECK(t.table.pull_view("CG", "T").online);
     t.table.connection_closed(first, true);
-    CHECK_FALSE(t.table.is_online("CG"));
+    CHECK_FALSE(t.table.pull_view("CG", "T").online);
   }
 
   TEST_CASE("look-ups on several threads beside heartbeats of 200 groups see each as it was told") {
@@ -298,7 +298,7 @@ TEST_SUITE("broker/consumers") {
     for (const auto& c : clients) {
       t.table.connection_closed(c, false);
     }
-    CHECK_FALSE(t.table.is_online("G0"));
+    CHECK_FALSE(t.table.pull_view("G0", "T").online);
   }
 
   TEST_CASE("an expression is compiled once for its subscription, however often it is told") {
