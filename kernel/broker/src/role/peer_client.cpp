@@ -1,5 +1,6 @@
 #include "role/peer_client.h"
 
+#include "tenon/proto/remark_kind.h"
 #include "tenon/proto/sign.h"
 
 #include <utility>
@@ -25,7 +26,7 @@ Result<std::shared_ptr<net::TlsClient>> peer_tls(const PeerConfig& config) {
 bool is_denial(const proto::Command& response) {
   return response.code == proto::ResponseCode::kNoPermission ||
          (response.code == proto::ResponseCode::kSystemError &&
-          response.remark.find("AclException") != std::string::npos);
+          proto::remark_kind(response.remark) == proto::RemarkKind::kAccessDenied);
 }
 
 PeerClient::PeerClient(const PeerConfig& config,

@@ -33,7 +33,6 @@ constexpr std::chrono::milliseconds kLookUpWait{1'000};
 constexpr std::chrono::milliseconds kLookUpPeriod{5'000};
 constexpr std::chrono::milliseconds kRejectedPause{3'000};
 constexpr std::chrono::milliseconds kLateResponse{3'000};
-constexpr std::string_view kClosedByPeer = "closed the connection";
 /// Topics in one registration: under a megabyte, and within the frame limit with the longest names.
 constexpr std::size_t kTopicsPerRegistration = 4096;
 
@@ -125,8 +124,9 @@ struct Registrar::Link final : net::ConnectionHandler {
                    std::span<const proto::CommandView> /*commands*/,
                    const net::BufferRef& /*keep*/) override {}
   /// A name server forgets a broker with its connection.
-  void on_close(const net::ConnectionPtr& /*connection*/, net::CloseReason /*reason*/) override {
+  void on_close(const net::ConnectionPtr& /*connection*/, net::CloseReason reason) override {
     const std::scoped_lock lock(owner.mutex_);
+    closed_by_peer = reason == net::CloseReason::kPeer;
     whole = probe = due = fresh = true;
     not_before = std::max(not_before, began + kReconnectPause);
     owner.changed_.notify_all();
@@ -142,7 +142,8 @@ struct Registrar::Link final : net::ConnectionHandler {
   bool fresh = true;     ///< it may have heard of no master since it started
   bool welcome = false;  ///< it has responded to the last registration, and not denied it
   bool denied = false;
-  std::string problem{};  ///< of the last round
+  bool closed_by_peer = false;  ///< that is how the last call ended
+  std::string problem{};        ///< of the last round
   proto::TopicTable changed{};
   RegistrarClock::time_point began{};
   RegistrarClock::time_point called{};
@@ -504,8 +505,7 @@ void Registrar::finish_round(Link& link, const Round& round, Outcome outcome) {
     return;
   }
   link.problem = round.problem;
-  if (outcome == Outcome::kUnreachable && tls_ == nullptr &&
-      round.problem.ends_with(kClosedByPeer)) {
+  if (outcome == Outcome::kUnreachable && tls_ == nullptr && link.closed_by_peer) {
     link.problem += "; if it enforces TLS, set tls = true in [peer]";
   }
   link.denied = round.denied;
@@ -555,6 +555,7 @@ Result<proto::Command> Registrar::call(Link& link, proto::Command command) {
                 std::chrono::milliseconds(config_.register_timeout_ms),
                 [this, &link](Result<net::RpcAnswer> answer) {
                   const std::scoped_lock inner(mutex_);
+                  link.closed_by_peer &= !answer && answer.error().code == Errc::kClosed;
                   if (answer) {
                     link.response.emplace(proto::Command::from(*answer.value().command));
                   } else {

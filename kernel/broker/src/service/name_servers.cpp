@@ -4,6 +4,7 @@
 #include "requests/request.h"
 
 #include "tenon/base/name_servers.h"
+#include "tenon/proto/remark_kind.h"
 
 #include <chrono>
 #include <string>
@@ -33,19 +34,19 @@ void NameServers::ask(const proto::Command& request,
   }
   const std::vector<std::string> servers = known_name_servers(config_.namesrv);
   nth %= servers.size();
-  peers_.relay(
-      servers[nth],
-      request,
-      left == 1 ? kLastNameServerTimeout : kNameServerTimeout,
-      [this, request, done, nth, left](Result<net::RpcAnswer> response) {
-        if (response && !response.value().command->remark.starts_with(kNameServerNotReady)) {
-          preferred_ = nth;
-        } else if (left > 1 && (response || response.error().code != Errc::kCancelled)) {
-          ask(request, done, nth + 1, left - 1);
-          return;
-        }
-        done(std::move(response));
-      });
+  peers_.relay(servers[nth],
+               request,
+               left == 1 ? kLastNameServerTimeout : kNameServerTimeout,
+               [this, request, done, nth, left](Result<net::RpcAnswer> response) {
+                 if (response && proto::remark_kind(response.value().command->remark) !=
+                                     proto::RemarkKind::kNameServerNotReady) {
+                   preferred_ = nth;
+                 } else if (left > 1 && (response || response.error().code != Errc::kCancelled)) {
+                   ask(request, done, nth + 1, left - 1);
+                   return;
+                 }
+                 done(std::move(response));
+               });
 }
 
 void NameServers::on_commands(const net::ConnectionPtr& connection,
