@@ -28,6 +28,29 @@ namespace {
 constexpr std::array<std::string_view, 3> kBlackList{
     "brokerConfigPath", "rocketmqHome", "configBlackList"};
 
+/// Of the keys that are fixed at the start, those that administrators can read.
+constexpr std::array<std::string_view, 21> kShownFixedKeys{"accessMessageInMemoryMaxRatio",
+                                                           "brokerClusterName",
+                                                           "brokerIP1",
+                                                           "brokerName",
+                                                           "brokerTopicEnable",
+                                                           "cleanResourceInterval",
+                                                           "clusterTopicEnable",
+                                                           "defaultTopicQueueNums",
+                                                           "flushConsumerOffsetInterval",
+                                                           "flushDelayOffsetInterval",
+                                                           "listenPort",
+                                                           "messageDelayLevel",
+                                                           "msgTraceTopicName",
+                                                           "namesrvAddr",
+                                                           "queryThreadPoolQueueCapacity",
+                                                           "regionId",
+                                                           "registerBrokerTimeoutMills",
+                                                           "registerNameServerPeriod",
+                                                           "sendThreadPoolQueueCapacity",
+                                                           "storePathRootDir",
+                                                           "traceTopicEnable"};
+
 /// Settings of the Java broker's threads, locks and buffers: no client can tell their value.
 bool only_tunes_java(std::string_view name) {
   constexpr std::array<std::string_view, 23> kNames{"clientCallbackExecutorThreads",
@@ -62,8 +85,16 @@ std::optional<bool> flag_of(std::string_view text) {
   return lower == "true" || lower == "false" ? std::optional(lower == "true") : std::nullopt;
 }
 
-std::string text_of(bool value) {
-  return value ? "true" : "false";
+template <class T>
+std::string setting_text(const T& value) {
+  return fmt::to_string(value);
+}
+template <class T>
+std::string setting_text(const std::vector<T>& list) {
+  return fmt::to_string(fmt::join(list, ";"));
+}
+std::string setting_text(const std::filesystem::path& path) {
+  return path.string();
 }
 
 }  // namespace
@@ -76,12 +107,48 @@ std::map<std::string, std::string> parse_properties(std::string_view text) {
   return out;
 }
 
+class LiveConfig::LiveKeys final : public KeyVisitor {
+ public:
+  explicit LiveKeys(LiveConfig& owner)
+      : owner_(owner) {}
+  void key(std::string_view, config::ValueRef value, const config::KeyInfo& info) override {
+    if (std::ranges::count(kShownFixedKeys, info.rocketmq) > 0) {
+      owner_.add_fixed(std::string(info.rocketmq), [value] {
+        return std::visit([](const auto* member) { return setting_text(*member); }, value);
+      });
+    }
+  }
+  void live(std::string_view name, config::LiveRef value, const config::KeyInfo& info) override {
+    TENON_CHECK(!info.rocketmq.empty(), "the live setting {} has no name to be changed by", name);
+    const auto add = [&]<class T>(Live<T>* member) {
+      if constexpr (std::is_same_v<T, bool>) {
+        owner_.add_flag(std::string(info.rocketmq), *member);
+      } else {
+        using Limits = std::numeric_limits<T>;
+        // A body must also fit into a frame, whose size is fixed at the start.
+        const std::int64_t most = value == config::LiveRef(&owner_.config_.message_max_bytes)
+                                      ? std::int64_t{owner_.config_.frame_max_bytes}
+                                      : std::int64_t{Limits::max()};
+        owner_.add_number(std::string(info.rocketmq),
+                          *member,
+                          std::max<std::int64_t>(info.min, Limits::min()),
+                          std::min(info.max, most));
+      }
+    };
+    std::visit(add, value);
+  }
+
+ private:
+  LiveConfig& owner_;
+};
+
 LiveConfig::LiveConfig(BrokerConfig& config, const Clock& clock)
     : config_(config),
       clock_(clock),
       file_(config.store_root / "config" / "broker.properties") {
   version_.timestamp = clock.wall_ms();
-  add_live_keys();
+  LiveKeys keys(*this);
+  describe(keys, config_);
   add_fixed_keys();
 }
 
@@ -107,7 +174,7 @@ void LiveConfig::add_number(std::string name, Live<T>& member, std::int64_t min,
 }
 
 void LiveConfig::add_flag(std::string name, Live<bool>& member) {
-  keys_[std::move(name)] = {[&member] { return text_of(member.get()); },
+  keys_[std::move(name)] = {[&member] { return setting_text(member.get()); },
                             [&member](std::string_view text) {
                               member.set(flag_of(text).value_or(false));
                               return true;
@@ -129,76 +196,15 @@ void LiveConfig::add_fixed(std::string name, std::function<std::string()> get) {
   add(std::move(name), std::move(get), {});
 }
 
-class LiveConfig::LiveKeys final : public KeyVisitor {
- public:
-  explicit LiveKeys(LiveConfig& owner)
-      : owner_(owner) {}
-  void key(std::string_view, config::ValueRef, const config::KeyInfo&) override {}
-  void live(std::string_view name, config::LiveRef value, const config::KeyInfo& info) override {
-    TENON_CHECK(!info.rocketmq.empty(), "the live setting {} has no name to be changed by", name);
-    const auto add = [&]<class T>(Live<T>* member) {
-      if constexpr (std::is_same_v<T, bool>) {
-        owner_.add_flag(std::string(info.rocketmq), *member);
-      } else {
-        using Limits = std::numeric_limits<T>;
-        // A body must also fit into a frame, whose size is fixed at the start.
-        const std::int64_t most = value == config::LiveRef(&owner_.config_.message_max_bytes)
-                                      ? std::int64_t{owner_.config_.frame_max_bytes}
-                                      : std::int64_t{Limits::max()};
-        owner_.add_number(std::string(info.rocketmq),
-                          *member,
-                          std::max<std::int64_t>(info.min, Limits::min()),
-                          std::min(info.max, most));
-      }
-    };
-    std::visit(add, value);
-  }
-
- private:
-  LiveConfig& owner_;
-};
-
-void LiveConfig::add_live_keys() {
-  LiveKeys keys(*this);
-  describe(keys, config_);
-}
-
+/// Names that do not stand for the value of exactly one key.
 void LiveConfig::add_fixed_keys() {
   const BrokerConfig& c = config_;
-  add_fixed("brokerClusterName", [&c] { return c.cluster; });
-  add_fixed("brokerName", [&c] { return c.name; });
   add_fixed("useTLS", [&c] { return c.peer.tls ? "true" : "false"; });
   add_unsupported("filterServerNums", "0", "filter servers");
-  add_fixed("listenPort", [&c] { return std::to_string(c.port); });
-  add_fixed("brokerIP1", [&c] { return c.broker_ip1; });
   add_fixed("brokerIP2", [&c] { return c.broker_ip2.empty() ? c.broker_ip1 : c.broker_ip2; });
-  add_fixed("namesrvAddr", [&c] {
-    std::string out;
-    for (const std::string& address : c.namesrv) {
-      out += out.empty() ? address : ";" + address;
-    }
-    return out;
-  });
-  add_fixed("storePathRootDir", [&c] { return c.store_root.string(); });
-  add_fixed("cleanResourceInterval", [&c] { return std::to_string(c.retention.round_ms); });
-  add_fixed("regionId", [&c] { return c.region_id; });
-  add_fixed("defaultTopicQueueNums", [&c] { return std::to_string(c.default_topic_queue_count); });
-  add_fixed("clusterTopicEnable", [&c] { return text_of(c.cluster_topic); });
-  add_fixed("brokerTopicEnable", [&c] { return text_of(c.broker_topic); });
-  add_fixed("traceTopicEnable", [&c] { return text_of(c.trace_topic); });
-  add_fixed("msgTraceTopicName", [&c] { return c.trace_topic_name; });
   add_fixed("flushDiskType",
             [&c] { return std::string(c.sync_flush ? "SYNC_FLUSH" : "ASYNC_FLUSH"); });
-  add_fixed("messageDelayLevel", [&c] { return c.message_delay_level; });
-  add_fixed("accessMessageInMemoryMaxRatio", [&c] { return std::to_string(c.memory_ratio_pct); });
-  add_fixed("registerNameServerPeriod", [&c] { return std::to_string(c.register_period_ms); });
-  add_fixed("registerBrokerTimeoutMills", [&c] { return std::to_string(c.register_timeout_ms); });
-  add_fixed("flushConsumerOffsetInterval",
-            [&c] { return std::to_string(c.flush_consumer_offset_ms); });
-  add_fixed("flushDelayOffsetInterval", [&c] { return std::to_string(c.flush_delay_offset_ms); });
-  add_fixed("sendThreadPoolQueueCapacity", [&c] { return std::to_string(c.send_queue_max); });
   add_fixed("pullThreadPoolQueueCapacity", [&c] { return std::to_string(c.pull_queue_max); });
-  add_fixed("queryThreadPoolQueueCapacity", [&c] { return std::to_string(c.query_queue_max); });
 }
 
 std::string LiveConfig::objection(const std::string& name, const std::string& value) const {

@@ -66,7 +66,6 @@ class LiveConfig {
   /// @return why the setting is rejected; empty if it is not
   std::string objection(const std::string& name, const std::string& value) const;
   Result<> apply_locked(const std::map<std::string, std::string>& wanted);
-  void add_live_keys();
   void add_fixed_keys();
 
   BrokerConfig& config_;
