@@ -51,6 +51,7 @@ tenon_library(broker LAYER 4
     src/admin/consumer_relay.cpp
     src/requests/parking.cpp
     src/requests/pull.cpp
+    src/requests/pull_answer.cpp
     src/requests/query.cpp
     src/requests/queue_lock.cpp
     src/requests/queue_offset.cpp

@@ -1,0 +1,213 @@
+// What a pull leaves behind: its response, its counters, and the event of a corrected offset.
+#include "requests/pull.h"
+#include "requests/remarks.h"
+
+#include "tenon/base/endian.h"
+#include "tenon/base/escape.h"
+#include "tenon/base/log.h"
+#include "tenon/proto/inner_batch.h"
+#include "tenon/proto/json.h"
+#include "tenon/proto/properties.h"
+
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+using Code = proto::ResponseCode;
+
+}  // namespace
+
+std::int32_t pull_code(PullStatus status, std::int64_t offset) noexcept {
+  switch (status) {
+    case PullStatus::kFound:
+      return Code::kSuccess;
+    case PullStatus::kNoMatchedMessage:
+    case PullStatus::kMessageWasRemoving:
+      return Code::kPullRetryImmediately;
+    case PullStatus::kNoMatchedLogicQueue:
+    case PullStatus::kNoMessageInQueue:
+      return offset == 0 ? Code::kPullNotFound : Code::kPullOffsetMoved;
+    case PullStatus::kOffsetFoundNull:
+    case PullStatus::kOffsetOverflowOne:
+      return Code::kPullNotFound;
+    case PullStatus::kOffsetOverflowBadly:
+    case PullStatus::kOffsetTooSmall:
+      return Code::kPullOffsetMoved;
+  }
+  return Code::kSystemError;
+}
+
+void PullProcessor::answer_error(const Caller& caller,
+                                 std::int32_t code,
+                                 std::string_view remark) const {
+  s_.stats.rejections().note(
+      caller.connection->peer(), proto::RequestCode::kPullMessage, code, remark);
+  std::string frame;
+  std::string& out = caller.direct ? caller.connection->out() : frame;
+  proto::FrameWriter::Head head;
+  head.code = code;
+  head.opaque = caller.opaque;
+  head.flag = proto::kFlagResponse;
+  head.kind = caller.kind;
+  head.remark = remark;
+  proto::FrameWriter writer(out, head);
+  writer.empty_fields();
+  writer.finish();
+  if (!caller.direct) {
+    caller.connection->send(std::move(frame));
+  }
+}
+
+void PullProcessor::answer(const Caller& caller,
+                           const proto::SubscriptionGroupConfig& group,
+                           PullResult& result,
+                           std::int64_t offset) const {
+  if (result.failed) {
+    answer_error(caller,
+                 Code::kSystemError,
+                 result.damaged          ? remark::kDamagedMessage
+                 : result.reason.empty() ? remark::kStoreReturnedNull
+                                         : std::string_view(result.reason));
+    return;
+  }
+  net::OutFrame frame;
+  const bool found = result.status == PullStatus::kFound;
+  const bool in_place = caller.direct && !found;
+  std::string& out = in_place ? caller.connection->out() : frame.head;
+  proto::FrameWriter::Head head;
+  head.code = pull_code(result.status, offset);
+  head.opaque = caller.opaque;
+  head.flag = proto::kFlagResponse;
+  head.kind = caller.kind;
+  head.remark = to_string(result.status);
+  // A replica may lag or have started late: only the master corrects an offset.
+  const bool ask_master = head.code == Code::kPullOffsetMoved && s_.log.is_replica();
+  if (ask_master) {
+    head.code = Code::kPullRetryImmediately;
+    result.next_offset = offset;
+  }
+  proto::FrameWriter writer(out, head);
+  std::int64_t suggest = 0;
+  if (ask_master) {
+    suggest = group.broker_id;
+  } else if (s_.config.slave_read) {
+    suggest = result.suggest_slave ? group.which_broker_when_consume_slowly : group.broker_id;
+  }
+  writer.field("suggestWhichBrokerId", suggest);
+  writer.field("nextBeginOffset", result.next_offset);
+  writer.field("minOffset", result.min_offset);
+  writer.field("maxOffset", result.max_offset);
+  if (result.has_whole_batches) {
+    writer.field_bool(proto::kInnerBatchField, true);
+  }
+  if (!found) {
+    writer.finish();
+    if (!in_place) {
+      caller.connection->send(std::move(frame));
+    }
+    return;
+  }
+  if (s_.advertised.is_outside(*caller.connection)) {
+    std::string records;
+    for (const tenon_view& view : result.views) {
+      records.append(reinterpret_cast<const char*>(view.ptr), view.len);
+    }
+    s_.advertised.show_records(*caller.connection, records);
+    writer.finish(as_bytes(std::string_view(records)));
+    caller.connection->send(std::move(frame));
+    return;
+  }
+  writer.finish_detached(result.bytes);
+  for (const tenon_view& view : result.views) {
+    const auto* at = reinterpret_cast<const std::byte*>(view.ptr);
+    if (!frame.pieces.empty() && frame.pieces.back().data() + frame.pieces.back().size() == at) {
+      frame.pieces.back() = {frame.pieces.back().data(), frame.pieces.back().size() + view.len};
+    } else {
+      frame.pieces.push_back({at, std::size_t{view.len}});
+    }
+  }
+  const tenon_hold hold = result.take_hold();
+  if (hold.release != nullptr) {
+    frame.release = [hold] { hold.release(hold.owner, hold.id); };
+  }
+  caller.connection->send(std::move(frame));
+}
+
+void PullProcessor::count(IoState& io, const PullHeader& header, const PullResult& result) const {
+  ThreadStats& stats = io.stats;
+  if (!result.failed) {
+    s_.offsets.positions().advance(
+        {header.group, header.topic, header.queue_id}, result.next_offset, header.puller);
+  }
+  if (result.status == PullStatus::kFound) {
+    ThreadStats::add(stats.get_found, 1);
+    ThreadStats::add(stats.get_count, result.count);
+    ThreadStats::add(stats.get_bytes, result.bytes);
+    // A read that did not have to wait for the disk takes no time that can be told in ms.
+    io.items.got(
+        {header.group, header.topic, header.queue_id, result.count, result.bytes, 0, false});
+  } else {
+    ThreadStats::add(stats.get_miss, 1);
+  }
+}
+
+void PullProcessor::count_shared(StatsView::Got got,
+                                 const PullResult& result,
+                                 std::uint64_t took_ms) {
+  if (result.status == PullStatus::kFound && !result.failed) {
+    got.took_ms = took_ms;
+    s_.offsets.positions().advance({got.group, got.topic, got.queue_id}, result.next_offset);
+    {
+      const std::scoped_lock lock(worker_items_mutex_);
+      worker_items_.got(got);
+      ThreadStats::raise(worker_stats_.get_max_ms, took_ms);
+    }
+    worker_stats_.get_found.fetch_add(1, std::memory_order_relaxed);
+    worker_stats_.get_count.fetch_add(result.count, std::memory_order_relaxed);
+    worker_stats_.get_bytes.fetch_add(result.bytes, std::memory_order_relaxed);
+  } else {
+    worker_stats_.get_miss.fetch_add(1, std::memory_order_relaxed);
+  }
+}
+
+/// The event message of answer 21 (spec: broker §8.4). Written by a worker.
+void PullProcessor::report_moved(const PullHeader& header, std::int64_t next_offset) {
+  std::string body;
+  proto::JsonWriter json(body);
+  json.begin_object();
+  json.member("consumerGroup", header.group);
+  json.key("messageQueue").begin_object();
+  json.member("brokerName", s_.config.name);
+  json.member("queueId", header.queue_id);
+  json.member("topic", header.topic);
+  json.end_object();
+  json.member("offsetNew", next_offset);
+  json.member("offsetRequest", header.offset);
+  json.end_object();
+  std::string properties;
+  proto::append_property(properties, proto::prop::kKeys, header.group);
+  proto::append_property(properties, proto::prop::kTags, header.group);
+  const bool taken = s_.workers.post(
+      Workers::Lane::kAdmin, [this, body = std::move(body), properties = std::move(properties)] {
+        const TopicPtr topic = s_.topics.find(kOffsetMovedTopic);
+        if (topic == nullptr) {
+          return;
+        }
+        proto::MessageRecord m;
+        m.born_ms = s_.clock.wall_ms();
+        m.born_host = s_.advertised.store_host;
+        m.store_host = s_.advertised.store_host;
+        m.body = as_bytes(body);
+        m.properties = properties;
+        m.topic = topic->name();
+        if (const tenon_status status = s_.log.put(m).status; status < 0) {
+          log_debug("broker", "offset event not stored status={}", status);
+        }
+      });
+  if (!taken) {
+    log_debug("broker", "offset event dropped group={}", quote_text(header.group));
+  }
+}
+
+}  // namespace tenon::broker
