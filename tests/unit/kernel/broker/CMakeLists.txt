@@ -12,6 +12,7 @@ tenon_test(unit_broker
     waiters_test.cpp
     golden_test.cpp
     hold_table_test.cpp
+    input_lag_test.cpp
     light_test.cpp
     overload_test.cpp
     pull_test.cpp
