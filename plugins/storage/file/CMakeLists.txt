@@ -47,5 +47,6 @@ tenon_library(store_file LAYER 5
     src/key_index_check.cpp
     src/scrubber.cpp
     src/segment_reader.cpp
-    src/store_scrub.cpp)
+    src/store_scrub.cpp
+    src/store_search.cpp)
 tenon_add_builtin_plugin(tenon.store.file LIB tenon::store_file ENTRY src/entry.cpp ENTRY_SYMBOL tenon_entry_store_file)

@@ -382,13 +382,15 @@ class Store : private StoreState {
   void report_held(std::size_t files);
 
   // store_read.cpp
-  Result<std::int64_t> store_time_of(const Unit& unit);
-  std::optional<tenon_extent> match_at(std::uint64_t phys, const tenon_key_query& q);
   tenon_status unreadable(const ConsumeQueue& queue, const Error& error);
   tenon_status unreadable_log(const Error& error, tenon_error* err);
-  Result<std::int64_t> time_at(ConsumeQueue& queue, std::int64_t number);
   tenon_view view_of(MappedFile& file, std::uint64_t phys, std::uint32_t bytes) const;
   std::uint32_t health() const noexcept;
+
+  // store_search.cpp
+  Result<std::int64_t> store_time_of(const Unit& unit);
+  std::optional<tenon_extent> match_at(std::uint64_t phys, const tenon_key_query& q);
+  Result<std::int64_t> time_at(ConsumeQueue& queue, std::int64_t number);
 
   // store_scrub.cpp
   void start_scrubber();
