@@ -64,6 +64,7 @@ tenon_library(sdk_static LAYER 4
     src/producer/send_ref.cpp
     src/producer/transaction.cpp
     src/producer/transaction_core.cpp
+    src/client/client_heartbeat.cpp
     src/client/failover.cpp
     src/producer/send_failover.cpp
     src/producer/auto_batch.cpp
