@@ -1,5 +1,6 @@
 // Dispatch: from the log to the queues, to the host's arrivals and to the key index.
 #include "arrival.h"
+#include "prefetch.h"
 #include "store.h"
 #include "turn.h"
 
@@ -14,7 +15,6 @@ namespace tenon::store_file {
 namespace {
 constexpr std::uint32_t kIndexStep = 64;
 constexpr std::size_t kIndexLookAhead = 4;  ///< records
-constexpr std::size_t kCacheLineBytes = 64;
 constexpr auto kPollMin = std::chrono::milliseconds(5);
 constexpr auto kPollMax = std::chrono::milliseconds(200);
 constexpr auto kRolePause = std::chrono::microseconds(200);
@@ -25,10 +25,7 @@ constexpr auto kRetryPause = std::chrono::seconds(1);
                                                          std::size_t bytes) noexcept {
   if (const std::size_t later = bytes * kIndexLookAhead;
       later >= 2 * kCacheLineBytes && later + kCacheLineBytes < rest.size()) {
-    __builtin_prefetch(&rest[later - 2 * kCacheLineBytes]);
-    __builtin_prefetch(&rest[later - kCacheLineBytes]);
-    __builtin_prefetch(&rest[later]);
-    __builtin_prefetch(&rest[later + kCacheLineBytes]);
+    prefetch_for_read(&rest[later - 2 * kCacheLineBytes], 4 * kCacheLineBytes);
   }
 }
 

@@ -1,5 +1,6 @@
 // Reading: queues and the log.
 #include "page_run.h"
+#include "prefetch.h"
 #include "store.h"
 
 #include "tenon/base/endian.h"
@@ -191,15 +192,12 @@ bool are_in_memory(ConsumeQueue& queue, std::int64_t first, std::int64_t last) {
          is_in_memory(queue.ext()->files(), *from, ext_position(queue, last).value_or(*from) + 1);
 }
 
-/// A check otherwise waits for memory about as long as it computes. This loads no page from the disk.
+/// A check otherwise waits for memory about as long as it computes.
 [[gnu::always_inline]] inline void prefetch_extent(const MappedFile& file,
                                                    const tenon_extent& e) noexcept {
-  constexpr std::uint32_t kLineBytes = 64;
-  const std::uint32_t bytes = std::min(e.bytes, 32 * kLineBytes);
+  const std::size_t bytes = std::min<std::size_t>(e.bytes, 32 * kCacheLineBytes);
   if (e.phys >= file.base() && e.phys < file.end() && bytes <= file.end() - e.phys) {
-    for (std::uint32_t at = 0; at < bytes; at += kLineBytes) {
-      __builtin_prefetch(file.at(e.phys) + at);
-    }
+    prefetch_for_read(file.at(e.phys), bytes);
   }
 }
 
@@ -488,7 +486,7 @@ tenon_status Store::fetch(const tenon_extent* ext,
       }
     }
     if (i + kFetchLookAhead < n && ext[i + kFetchLookAhead].phys - pin->base() < pin->bytes()) {
-      __builtin_prefetch(pin->at(ext[i + kFetchLookAhead].phys));
+      prefetch_for_read(pin->at(ext[i + kFetchLookAhead].phys));
     }
     // A damaged queue must not send somebody arbitrary bytes of the log.
     view.flags = verify(verifier, at, e);
