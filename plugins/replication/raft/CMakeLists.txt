@@ -51,7 +51,7 @@ tenon_library(raft_driver LAYER 4
   EXTERNAL tenon_raft_shim
   SOURCES src/consensus.cpp src/driver.cpp src/driver_changes.cpp src/driver_saving.cpp src/driver_damage.cpp
     src/driver_recovery.cpp src/driver_peers.cpp src/driver_commands.cpp src/driver_liveness.cpp src/driver_relay.cpp
-    src/driver_joining.cpp src/driver_capabilities.cpp)
+    src/driver_joining.cpp src/driver_capabilities.cpp src/driver_status.cpp)
 
 tenon_library(replication_raft LAYER 5
   PUBLIC tenon::raft_driver tenon::replication_common

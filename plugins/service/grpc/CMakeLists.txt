@@ -30,7 +30,7 @@ tenon_library(service_grpc_wire LAYER 3
   PUBLIC tenon::base tenon::proto
   EXTERNAL tenon_grpc_messages
   EXTERNAL_PRIVATE ${TENON_NGHTTP2} OpenSSL::Crypto ZLIB::ZLIB
-  SOURCES src/block_cache.cpp src/metadata.cpp src/http2_session.cpp src/status.cpp src/convert.cpp)
+  SOURCES src/block_cache.cpp src/metadata.cpp src/http2_session.cpp src/http2_requests.cpp src/status.cpp src/convert.cpp)
 target_include_directories(tenon_service_grpc_wire INTERFACE src)
 # MD5(), which unlike its successor loads no provider.
 target_compile_definitions(tenon_service_grpc_wire PRIVATE OPENSSL_SUPPRESS_DEPRECATED)

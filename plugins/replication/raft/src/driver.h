@@ -7,7 +7,8 @@
 //   driver_saving.cpp    what is written once a second: positions, checkpoints, retention
 //   driver_recovery.cpp  start, stop, resets
 //   driver_damage.cpp    a node that has lost entries
-//   driver_peers.cpp     messages in and out, and the view for operators
+//   driver_peers.cpp     messages in and out
+//   driver_status.cpp    the state of the peers and of this node, and the view for operators
 //   driver_commands.cpp  forming a group, members, transfers
 //   driver_joining.cpp   members without an operator
 //   driver_relay.cpp     commands that a follower passes to the leader
@@ -169,6 +170,8 @@ class Driver {
   void send_report(NodeId to);
   void send_progress(NodeId to, const Bytes& progress);
   void refresh_progress();
+
+  // driver_status.cpp
   const Peer& peer(NodeId id) const;
   /// The version of the wire that both sides know; 1 until the peer is heard. transmit() writes the
   /// fields of that version. Types and kinds of entries of a later one must not be sent.

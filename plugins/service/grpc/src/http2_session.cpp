@@ -18,14 +18,6 @@
 namespace tenon::service_grpc {
 namespace {
 
-constexpr std::size_t kPrefixBytes = 5;
-/// What a call holds besides its headers and messages, here and in the broker.
-constexpr std::size_t kCallBytes = 4096;
-constexpr std::uint32_t kStreamWindowBytes = 64u << 10;
-/// A send beyond that window waits for its turn, and then gets this one.
-constexpr std::int32_t kTurnWindowBytes = 1 << 20;
-/// The sends of a connection that have their turn take at most this part of all memory.
-constexpr std::size_t kTurnDivisor = 32;
 constexpr std::int64_t kTrailersHeldMs = 2000;
 constexpr std::int32_t kConnectionWindowBytes = 16 << 20;
 /// More wait only for a client that provokes frames and does not read them.
@@ -59,15 +51,6 @@ std::string percent_encoded(std::string_view text) {
     }
   }
   return out;
-}
-
-/// @param input  has the prefix at least
-std::size_t framed_bytes(const CachedString& input) {
-  return kPrefixBytes + load_be<std::uint32_t>(input.data() + 1);
-}
-
-bool is_whole(const CachedString& input) {
-  return input.size() >= kPrefixBytes && input.size() == framed_bytes(input);
 }
 
 }  // namespace
@@ -432,92 +415,6 @@ void Http2Session::open(std::int32_t stream_id) {
   nghttp2_session_set_stream_user_data(session_, stream_id, call.get());
 }
 
-void Http2Session::on_headers(Call& call) {
-  const Metadata& metadata = call.metadata_;
-  if (metadata.timeout_ms) {
-    call.deadline_ms_ = call.input_since_ms_ + *metadata.timeout_ms;
-  }
-  if (draining_) {  // it has crossed the GOAWAY; a client repeats such a call elsewhere
-    nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, call.stream_id_, NGHTTP2_REFUSED_STREAM);
-    call.finished_ = true;
-  } else if (call.header_bytes_ > kHeaderMaxBytes) {
-    call.metadata_ = {.method = metadata.method, .is_grpc = true};
-    refuse(call, Excess::kHeaders);
-  } else if (!call.own_charge_.try_set(kCallBytes + call.header_bytes_)) {
-    call.metadata_ = {.method = metadata.method, .is_grpc = true};
-    refuse(call, Excess::kMemory);
-  } else if (!metadata.is_grpc) {
-    call.finish(GrpcStatus::kInvalidArgument, "this port serves only gRPC");
-  } else if (metadata.method == Method::kUnknown) {
-    call.finish(GrpcStatus::kUnimplemented, "this method is not served");
-  }
-}
-
-void Http2Session::on_data(Call& call, std::string_view bytes) {
-  CachedString& input = call.input_;
-  while (!bytes.empty() && call.is_open()) {
-    if (is_whole(input)) {
-      call.finish(GrpcStatus::kInternal, "this method takes one request");
-      return;
-    }
-    if (call.input_since_ms_ == Call::kNever) {
-      call.input_since_ms_ = mono_ms();
-    }
-    const bool measured = input.size() >= kPrefixBytes;
-    const std::size_t whole = measured ? framed_bytes(input) : kPrefixBytes;
-    const std::string_view part = bytes.substr(0, whole - input.size());
-    if (!grow_input(call, input.size() + part.size(), whole)) {
-      refuse(call, Excess::kMemory);
-      return;
-    }
-    input += part;
-    bytes.remove_prefix(part.size());
-    if (!measured && input.size() == kPrefixBytes && !admit_message(call)) {
-      return;
-    }
-    if (streams_requests(call.metadata_.method) && is_whole(input)) {
-      deliver(call);
-    }
-  }
-}
-
-/// Memory follows the bytes that have come, not those that were announced.
-bool Http2Session::grow_input(Call& call, std::size_t needed, std::size_t whole) {
-  if (needed <= call.input_.capacity()) {
-    return true;
-  }
-  const std::size_t expected = waiting_.contains(call.stream_id_) ? kStreamWindowBytes : whole;
-  const std::size_t capacity = std::max(needed, std::min(expected, 2 * needed));
-  if (!budget_->has_room_for_message(capacity, call.input_charge_.bytes())) {
-    return false;
-  }
-  call.input_charge_.set(capacity);
-  CachedString larger;
-  larger.reserve(capacity);
-  larger.append(call.input_).swap(call.input_);
-  return true;
-}
-
-void Http2Session::give_turns() {
-  for (; !waiting_.empty(); waiting_.erase(waiting_.begin())) {
-    Call& call = *calls_.at(*waiting_.begin());
-    if (!call.is_open() || call.input_.size() < kPrefixBytes) {
-      continue;
-    }
-    const std::size_t bytes = framed_bytes(call.input_);
-    if (turn_bytes_ > 0 && (turn_bytes_ + bytes > budget_->pool().max_bytes / kTurnDivisor ||
-                            !budget_->has_room(turn_bytes_ + bytes))) {
-      return;
-    }
-    call.turn_bytes_ = bytes;
-    turn_bytes_ += bytes;
-    call.input_since_ms_ = mono_ms();
-    nghttp2_session_consume_stream(session_, call.stream_id_, call.withheld_bytes_);
-    nghttp2_session_set_local_window_size(
-        session_, NGHTTP2_FLAG_NONE, call.stream_id_, kTurnWindowBytes);
-  }
-}
-
 void Http2Session::expect_proof(Call& call) {
   if (!call.arrival_.expired()) {
     unproven_.push_back({pings_ + 1, call.stream_id_, std::exchange(call.arrival_, {})});
@@ -548,49 +445,6 @@ void Http2Session::release_trailers(Call& call) {
   if (std::exchange(call.trailers_held_ms_, Call::kNever) != Call::kNever) {
     call.start_output();
   }
-}
-
-bool Http2Session::admit_message(Call& call) {
-  const bool sends = call.metadata_.method == Method::kSendMessage;
-  if (call.input_[0] != 0) {
-    call.finish(GrpcStatus::kUnimplemented,
-                "compressed requests are not supported; the accepted encoding is identity");
-  } else if (framed_bytes(call.input_) - kPrefixBytes >
-             (sends ? handler_.send_max_bytes() : kRequestMaxBytes)) {
-    refuse(call, Excess::kRequest);
-  } else if (sends && framed_bytes(call.input_) > kStreamWindowBytes) {
-    waiting_.insert(call.stream_id_);
-    give_turns();
-  }
-  return call.is_open();
-}
-
-void Http2Session::on_end_of_input(Call& call) {
-  if (is_whole(call.input_)) {
-    deliver(call);
-  } else if (streams_requests(call.metadata_.method) && call.input_.empty()) {
-    call.finish(GrpcStatus::kOk);
-    call.cancel();
-  } else {
-    call.finish(GrpcStatus::kInternal, "the request is missing or incomplete");
-  }
-}
-
-void Http2Session::deliver(Call& call) {
-  const CachedString input = std::exchange(call.input_, {});
-  call.input_since_ms_ = Call::kNever;
-  Charge charge = std::exchange(call.input_charge_, Charge(budget_));
-  if (streams_requests(call.metadata_.method) && !charge.try_set(charge.bytes() + kCallBytes)) {
-    refuse(call, Excess::kMemory);
-    return;
-  }
-  handler_.on_request(
-      calls_.at(call.stream_id_), std::string_view(input).substr(kPrefixBytes), std::move(charge));
-}
-
-void Http2Session::refuse(Call& call, Excess excess) {
-  handler_.on_excess(call, excess);
-  call.finish(GrpcStatus::kOk);
 }
 
 void Http2Session::close(std::int32_t stream_id) {

@@ -19,6 +19,8 @@ struct nghttp2_session;
 
 namespace tenon::service_grpc {
 
+inline constexpr std::size_t kPrefixBytes = 5;  ///< of a message
+inline constexpr std::uint32_t kStreamWindowBytes = 64u << 10;
 inline constexpr std::uint32_t kStreamsMax = 1024;  ///< of one connection
 inline constexpr std::size_t kHeaderMaxBytes = std::size_t{16} << 10;
 /// A request, without the bodies of the messages that it sends.
