@@ -1,7 +1,7 @@
 # What decodes outside bytes needs no Rust, so the fuzzers can have it.
 tenon_library(raft_formats LAYER 3
   PUBLIC tenon::base tenon::plugin
-  SOURCES src/codec.cpp src/wire.cpp src/state_files.cpp src/entry_index.cpp src/stretch.cpp)
+  SOURCES src/codec.cpp src/wire.cpp src/state_files.cpp src/entry_index.cpp src/log_entries.cpp)
 target_include_directories(tenon_raft_formats INTERFACE src)
 
 option(TENON_RAFT "Build the plug-in tenon.replication.raft (needs cargo 1.85 and protoc)" ${PROJECT_IS_TOP_LEVEL})

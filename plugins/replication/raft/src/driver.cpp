@@ -3,7 +3,7 @@
 #include "driver.h"
 
 #include "codec.h"
-#include "stretch.h"
+#include "log_entries.h"
 
 #include "tenon/abi/host.h"
 

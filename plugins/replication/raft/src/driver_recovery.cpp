@@ -1,6 +1,6 @@
 #include "codec.h"
 #include "driver.h"
-#include "stretch.h"
+#include "log_entries.h"
 
 #include "tenon/abi/host.h"
 #include "tenon/abi/storage_types.h"

@@ -1,7 +1,7 @@
 #include "model_disk.h"
 
 #include "codec.h"
-#include "stretch.h"
+#include "log_entries.h"
 
 #include <algorithm>
 #include <iterator>

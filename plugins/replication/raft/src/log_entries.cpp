@@ -1,4 +1,4 @@
-#include "stretch.h"
+#include "log_entries.h"
 
 #include "codec.h"
 
