@@ -58,7 +58,7 @@ class Echo final : public CallHandler {
       call->finish(GrpcStatus::kInternal, call->metadata().client_id);
     }
   }
-  void on_excess(Call& call, Excess /*excess*/) override { call.add_message(0); }
+  void on_limit_exceeded(Call& call, Limit /*limit*/) override { call.add_message(0); }
   std::size_t send_max_bytes() const override { return 1 << 20; }
 
  private:

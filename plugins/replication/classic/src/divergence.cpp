@@ -83,16 +83,16 @@ std::optional<std::string> find_divergence(const LocalLog& local,
   return std::nullopt;
 }
 
-Cut cut_diverged_tail(LocalLog& local,
-                      const RemoteLog& remote,
-                      Range theirs,
-                      const std::filesystem::path& directory) {
+TruncatedTail cut_diverged_tail(LocalLog& local,
+                                const RemoteLog& remote,
+                                Range theirs,
+                                const std::filesystem::path& directory) {
   const Range ours = local.range();
   const Range shared{std::max(ours.begin, theirs.begin), std::min(ours.end, theirs.end)};
   const std::uint64_t agreed = common_end(local, remote, shared);
   // Without a common record, what is older than the master's log cannot be trusted either.
   const Range tail{agreed > shared.begin ? agreed : ours.begin, ours.end};
-  Cut cut{tail, save(local, tail, directory)};
+  TruncatedTail cut{tail, save(local, tail, directory)};
   local.truncate(tail.begin);
   return cut;
 }

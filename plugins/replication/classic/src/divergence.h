@@ -21,15 +21,15 @@ std::optional<std::string> find_divergence(const LocalLog& local,
                                            Range theirs,
                                            std::optional<std::uint64_t> known);
 
-struct Cut {
+struct TruncatedTail {
   Range range;
   std::filesystem::path file;  ///< has the bytes of the range, as they were in the log
 };
 
 /// Truncates the log behind the last record that both have, once the tail is safe in `directory`.
-Cut cut_diverged_tail(LocalLog& local,
-                      const RemoteLog& remote,
-                      Range theirs,
-                      const std::filesystem::path& directory);
+TruncatedTail cut_diverged_tail(LocalLog& local,
+                                const RemoteLog& remote,
+                                Range theirs,
+                                const std::filesystem::path& directory);
 
 }  // namespace tenon::classic

@@ -110,7 +110,7 @@ void Master::stop() noexcept {
   }
   quorum_.store(kNoQuorum);
   const std::scoped_lock lock(mutex_);
-  shown_.clear();
+  link_statuses_.clear();
   rejections_.clear();
 }
 
@@ -170,11 +170,11 @@ void Master::admit(Socket socket, const asio::ip::tcp::endpoint& remote) {
     drop(LinkPtr(*mute));
   }
   links_.push_back(link);
-  spawn(io_, converse(link));
-  spawn(io_, keep_time(link));
+  spawn(io_, read_reports(link));
+  spawn(io_, run_timer(link));
 }
 
-asio::awaitable<void> Master::converse(LinkPtr link) {
+asio::awaitable<void> Master::read_reports(LinkPtr link) {
   bool authenticated = false;
   try {
     co_await authenticate(link);
@@ -192,7 +192,7 @@ asio::awaitable<void> Master::converse(LinkPtr link) {
       } else if (offset) {
         publish();  // waiting sends come before the next write
         write(link);
-        show();
+        publish_status();
       }
     }
   } catch (const plugin::Failure& failure) {
@@ -230,7 +230,7 @@ asio::awaitable<void> Master::authenticate(LinkPtr link) {
 }
 
 /// Reads and writes only note their time, so that no timer is set for each message.
-asio::awaitable<void> Master::keep_time(LinkPtr link) {
+asio::awaitable<void> Master::run_timer(LinkPtr link) {
   while (link->is_open()) {
     const Millis idle = link->frames && !link->writing ? now(host_) - link->last_write : Millis(0);
     link->timer.expires_after(std::min(kTick, options_.heartbeat - idle));
@@ -240,7 +240,7 @@ asio::awaitable<void> Master::keep_time(LinkPtr link) {
       drop(link, "it was silent for longer than housekeeping_ms");
     }
     write(link);
-    show();
+    publish_status();
   }
 }
 
@@ -354,7 +354,7 @@ void Master::drop(const LinkPtr& link, const std::string& why) {
   link->timer.cancel();
   if (std::erase(links_, link) > 0) {
     publish();
-    show();
+    publish_status();
   }
 }
 
@@ -426,15 +426,17 @@ void Master::publish() {
 }
 
 /// After publish(), so that a slave which is listed also counts.
-void Master::show() {
+void Master::publish_status() {
   const std::uint64_t end = log_.range().end;
   const Millis time = now(host_);
   const std::scoped_lock lock(mutex_);
-  shown_.clear();
+  link_statuses_.clear();
   for (const LinkPtr& link : links_) {
     if (link->frames) {
-      const std::uint32_t state = link->pace.update(link->acked, end, time, options_.slave_timeout);
-      shown_.push_back({link->from, state, link->acked, link->last_read, link->has_access_control});
+      const std::uint32_t state =
+          link->in_sync.update(link->acked, end, time, options_.slave_timeout);
+      link_statuses_.push_back(
+          {link->from, state, link->acked, link->last_read, link->has_access_control});
     }
   }
 }
@@ -445,7 +447,7 @@ std::vector<Peer> Master::peers() const {
   const Millis time = now(host_);
   const std::int64_t wall_ms = host_.wall_ms();
   const std::scoped_lock lock(mutex_);
-  for (const Shown& link : shown_) {
+  for (const LinkStatus& link : link_statuses_) {
     Peer& peer = all.emplace_back();
     peer.state = link.state;
     peer.id = link.from.host;

@@ -61,11 +61,11 @@ class Master {
     Millis last_write;
     bool writing = false;             ///< write() goes on when the socket takes more
     bool has_access_control = false;  ///< the slave has said so
-    Pace pace;
+    InSyncTracker in_sync;
   };
   using LinkPtr = std::shared_ptr<Link>;
   /// A link as other threads see it.
-  struct Shown {
+  struct LinkStatus {
     HostPort from;
     std::uint32_t state = TENON_PEER_CONNECTING;
     std::uint64_t acked = 0;
@@ -83,9 +83,9 @@ class Master {
   void run();
   asio::awaitable<void> accept();
   void admit(Socket socket, const asio::ip::tcp::endpoint& remote);
-  asio::awaitable<void> converse(LinkPtr link);
+  asio::awaitable<void> read_reports(LinkPtr link);
   asio::awaitable<void> authenticate(LinkPtr link);
-  asio::awaitable<void> keep_time(LinkPtr link);
+  asio::awaitable<void> run_timer(LinkPtr link);
   void await_log();
   void write(const LinkPtr& link);
   /// These two return false if they have rejected the slave.
@@ -98,7 +98,7 @@ class Master {
               const std::string& why,
               std::uint32_t flags = 0);
   void publish();
-  void show();
+  void publish_status();
 
   const plugin::Host& host_;
   const Options& options_;
@@ -122,7 +122,7 @@ class Master {
   std::vector<const Link*> ranking_;
 
   mutable std::mutex mutex_;  ///< for the members below
-  std::vector<Shown> shown_;
+  std::vector<LinkStatus> link_statuses_;
   std::vector<Rejection> rejections_;
 };
 

@@ -24,7 +24,7 @@ struct Peer {
 
 /// A slave is in sync while it reaches, within a timeout, where the master's log ended. Under load
 /// it never has everything.
-class Pace {
+class InSyncTracker {
  public:
   /// @return TENON_PEER_IN_SYNC or TENON_PEER_CATCHING_UP
   std::uint32_t update(std::uint64_t slave_end,

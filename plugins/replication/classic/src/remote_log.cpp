@@ -76,7 +76,8 @@ void RemoteLog::throw_rejected(std::int32_t code, const Response& response) cons
 Range RemoteLog::range() {
   const Response response = call(kRuntimeInfo);
   if (response.code != 0) {
-    guard_ = response.remark.find("AclException") != std::string::npos ? Guard::kDenies : guard_;
+    access_ =
+        response.remark.find("AclException") != std::string::npos ? MasterAccess::kDenies : access_;
     throw_rejected(kRuntimeInfo, response);
   }
   const auto document = proto::JsonDocument::parse(response.body);
@@ -89,10 +90,10 @@ Range RemoteLog::range() {
   }
   segment_bytes_ = unsigned_member(table, kSegmentKey);
   const std::string said(table["accessControl"].string());
-  guard_ = said == "required" ? Guard::kRequired
-           : said == "true"   ? Guard::kPresent
-           : said == "false"  ? Guard::kNone
-                              : Guard::kUnknown;
+  access_ = said == "required" ? MasterAccess::kRequired
+            : said == "true"   ? MasterAccess::kPresent
+            : said == "false"  ? MasterAccess::kNone
+                               : MasterAccess::kUnknown;
   return {*begin, *end};
 }
 

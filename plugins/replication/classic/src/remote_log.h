@@ -15,7 +15,7 @@
 namespace tenon::classic {
 
 /// A master's access control.
-enum class Guard : std::uint8_t {
+enum class MasterAccess : std::uint8_t {
   kUnknown,
   kNone,
   kPresent,
@@ -40,7 +40,7 @@ class RemoteLog {
   /// After range(), whose response has the segment size only from a Tenon broker.
   bool is_tenon() const noexcept { return segment_bytes_.has_value(); }
   /// After range(), also one that has failed.
-  Guard guard() const noexcept { return guard_; }
+  MasterAccess access() const noexcept { return access_; }
   /// After range(). Nothing if the master keeps its settings to itself.
   std::optional<std::uint64_t> segment_bytes() const;
   /// Empty if no record starts there.
@@ -64,7 +64,7 @@ class RemoteLog {
   std::chrono::milliseconds timeout_;
   const std::atomic<bool>& cancelled_;
   std::optional<std::uint64_t> segment_bytes_;
-  Guard guard_ = Guard::kUnknown;
+  MasterAccess access_ = MasterAccess::kUnknown;
 };
 
 inline Bytes bytes_of(const std::string& text) noexcept {

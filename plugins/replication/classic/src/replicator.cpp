@@ -158,7 +158,7 @@ tenon_status Replicator::command(
   if (role_.load() != TENON_ROLE_REPLICA) {
     return plugin::fail(err, TENON_CONFLICT, "only a slave's log can be truncated");
   }
-  const Cut cut = slave_.truncate();
+  const TruncatedTail cut = slave_.truncate();
   put_pair(*out, "offset", std::to_string(cut.range.begin));
   put_pair(*out, "bytes", std::to_string(cut.range.size()));
   put_pair(*out, "file", cut.file.string());

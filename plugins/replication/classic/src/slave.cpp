@@ -74,7 +74,7 @@ bool Slave::set_master(const std::string& address, const std::string& ha_address
   }
   if (target_ != before) {
     master_kind_.store(Kind::kUnknown);
-    master_guard_.store(Guard::kUnknown);
+    master_access_.store(MasterAccess::kUnknown);
   }
   receiver_waiter_.interrupt();
   return true;
@@ -121,9 +121,9 @@ Peer Slave::peer() const {
   Peer peer;
   peer.id = "0";
   peer.flags = TENON_PEER_MASTER;
-  if (const Guard guard = master_guard_.load(); guard != Guard::kUnknown) {
-    peer.flags |= static_cast<std::uint32_t>(guard == Guard::kNone ? TENON_PEER_NO_ACCESS_CONTROL
-                                                                   : TENON_PEER_ACCESS_CONTROL);
+  if (const MasterAccess access = master_access_.load(); access != MasterAccess::kUnknown) {
+    peer.flags |= static_cast<std::uint32_t>(
+        access == MasterAccess::kNone ? TENON_PEER_NO_ACCESS_CONTROL : TENON_PEER_ACCESS_CONTROL);
   }
   peer.acked = log_.range().end;
   const std::scoped_lock lock(mutex_);
@@ -153,8 +153,8 @@ void Slave::run() {
       stream(channel, master, prepare_or_leave(channel, master));
       backoff = kFirstBackoff;
       continue;
-    } catch (const Halt& halt) {
-      note_failure(halt.state, halt.what());
+    } catch (const PersistentFailure& failure) {
+      note_failure(failure.state, failure.what());
       backoff = kLongestBackoff;
     } catch (const std::exception& failure) {
       note_failure(TENON_PEER_CONNECTING, failure.what());
@@ -185,12 +185,12 @@ Range Slave::ask_range(RemoteLog& remote) {
   try {
     theirs = remote.range();
   } catch (const plugin::Failure&) {
-    if (remote.guard() == Guard::kDenies) {
-      master_guard_.store(Guard::kDenies);
+    if (remote.access() == MasterAccess::kDenies) {
+      master_access_.store(MasterAccess::kDenies);
     }
     throw;
   }
-  master_guard_.store(remote.guard());
+  master_access_.store(remote.access());
   master_kind_.store(remote.is_tenon() ? Kind::kTenon : Kind::kJava);
   const std::scoped_lock lock(mutex_);
   master_end_ = theirs.end;
@@ -200,10 +200,11 @@ Range Slave::ask_range(RemoteLog& remote) {
 
 void Slave::check_segment_size(const RemoteLog& remote) const {
   if (const auto bytes = remote.segment_bytes(); bytes && *bytes != log_.segment_bytes()) {
-    throw Halt(TENON_PEER_REFUSED,
-               "the master's segment size is " + std::to_string(*bytes) + " bytes, this broker's " +
-                   std::to_string(log_.segment_bytes()) +
-                   "; start with an empty store and the master's size in commitlog_file");
+    throw PersistentFailure(
+        TENON_PEER_REFUSED,
+        "the master's segment size is " + std::to_string(*bytes) + " bytes, this broker's " +
+            std::to_string(log_.segment_bytes()) +
+            "; start with an empty store and the master's size in commitlog_file");
   }
 }
 
@@ -212,7 +213,7 @@ std::uint64_t Slave::prepare_or_leave(Channel& channel, const Target& master) {
   try {
     return prepare(master);
   } catch (const plugin::Failure&) {
-    if (!access_control_.present && master_guard_.load() >= Guard::kRequired) {
+    if (!access_control_.present && master_access_.load() >= MasterAccess::kRequired) {
       send_report(channel, kNoAccessControlMark);
     }
     throw;
@@ -229,9 +230,10 @@ std::uint64_t Slave::prepare(const Target& master) {
   }
   RemoteLog remote = remote_at(master.address, stopping_);
   const Range theirs = ask_range(remote);
-  if (remote.guard() == Guard::kRequired && !access_control_.present) {
-    throw Halt(TENON_PEER_REFUSED,
-               "the master requires access control; add the interceptor to this broker");
+  if (remote.access() == MasterAccess::kRequired && !access_control_.present) {
+    throw PersistentFailure(
+        TENON_PEER_REFUSED,
+        "the master requires access control; add the interceptor to this broker");
   }
   check_segment_size(remote);
   if (ours.empty()) {
@@ -241,8 +243,8 @@ std::uint64_t Slave::prepare(const Target& master) {
     if (options_.on_divergence == OnDivergence::kWipe) {
       return prepare_wiped(remote, theirs, expired_text(ours, theirs));
     }
-    throw Halt(TENON_PEER_REFUSED,
-               expired_text(ours, theirs) + "; start this broker with an empty store");
+    throw PersistentFailure(TENON_PEER_REFUSED,
+                            expired_text(ours, theirs) + "; start this broker with an empty store");
   }
   const auto difference = find_divergence(log_, remote, theirs, last_record_);
   if (!difference) {
@@ -257,8 +259,9 @@ std::uint64_t Slave::prepare(const Target& master) {
     case OnDivergence::kStop:
       break;
   }
-  throw Halt(TENON_PEER_DIVERGED,
-             "the logs have diverged: " + *difference + "; `tenon broker truncate` cuts the tail");
+  throw PersistentFailure(
+      TENON_PEER_DIVERGED,
+      "the logs have diverged: " + *difference + "; `tenon broker truncate` cuts the tail");
 }
 
 std::uint64_t Slave::prepare_wiped(const RemoteLog& remote, Range theirs, const std::string& why) {
@@ -287,9 +290,9 @@ std::uint64_t Slave::prepare_empty(const RemoteLog& remote, Range theirs) {
   return first.size();
 }
 
-Cut Slave::cut(const RemoteLog& remote, Range theirs) {
+TruncatedTail Slave::cut(const RemoteLog& remote, Range theirs) {
   last_record_.reset();
-  Cut done = cut_diverged_tail(log_, remote, theirs, tails_);
+  TruncatedTail done = cut_diverged_tail(log_, remote, theirs, tails_);
   host_.warn("a diverged tail was cut",
              {{"offset", std::to_string(done.range.begin)},
               {"bytes", std::to_string(done.range.size())},
@@ -300,9 +303,9 @@ Cut Slave::cut(const RemoteLog& remote, Range theirs) {
   return done;
 }
 
-Cut Slave::truncate() {
+TruncatedTail Slave::truncate() {
   pause();
-  Cut done;
+  TruncatedTail done;
   try {
     const std::atomic<bool> never{false};
     RemoteLog remote = remote_at(target().address, never);
@@ -350,7 +353,7 @@ void Slave::stream(Channel& channel, const Target& master, std::uint64_t first_r
   Millis last_write = began;
   Millis last_read = began;
   bool accepted = false;
-  pace_ = {};
+  in_sync_ = {};
   while (!stopping_.load()) {
     const Millis wait = std::clamp(last_write + options_.heartbeat - now(host_),
                                    Millis(0),
@@ -392,7 +395,8 @@ void Slave::store(FrameReader& reader, StreamFault fault) {
       log_.append(reader.begin(), reader.whole());
     }
   } catch (const plugin::Failure& failure) {
-    throw Halt(TENON_PEER_REFUSED, std::string("cannot append to the log: ") + failure.what());
+    throw PersistentFailure(TENON_PEER_REFUSED,
+                            std::string("cannot append to the log: ") + failure.what());
   }
   last_record_ = reader.last_record() ? reader.last_record() : last_record_;
   reader.consume();
@@ -403,14 +407,14 @@ void Slave::store(FrameReader& reader, StreamFault fault) {
       throw plugin::Failure(TENON_CONFLICT,
                             "the master's frame does not start at " + std::to_string(reader.end()));
     case StreamFault::kNoRecord:
-      throw Halt(TENON_PEER_REFUSED,
-                 "the master sends no record at " + std::to_string(reader.begin()) +
-                     ": its log is damaged there, or has diverged from this one");
+      throw PersistentFailure(TENON_PEER_REFUSED,
+                              "the master sends no record at " + std::to_string(reader.begin()) +
+                                  ": its log is damaged there, or has diverged from this one");
     case StreamFault::kSegmentSize:
-      throw Halt(TENON_PEER_REFUSED,
-                 "what the master sends at " + std::to_string(reader.begin()) +
-                     " does not fit this broker's segment size of " +
-                     std::to_string(log_.segment_bytes()) + " bytes (commitlog_file)");
+      throw PersistentFailure(TENON_PEER_REFUSED,
+                              "what the master sends at " + std::to_string(reader.begin()) +
+                                  " does not fit this broker's segment size of " +
+                                  std::to_string(log_.segment_bytes()) + " bytes (commitlog_file)");
   }
 }
 
@@ -425,7 +429,7 @@ void Slave::note_streaming(bool heard) {
     return;
   }
   const std::uint32_t before =
-      std::exchange(state_, pace_.update(end, master_end_, now(host_), options_.slave_timeout));
+      std::exchange(state_, in_sync_.update(end, master_end_, now(host_), options_.slave_timeout));
   if (before == TENON_PEER_CONNECTING || is_halted(before)) {
     reason_.clear();
     const std::string master = target_.ha_address;

@@ -37,7 +37,7 @@ class Slave {
   /// On return nothing is appended any more, and the master is forgotten.
   void stop() noexcept;
   /// Cuts a diverged tail and goes on.
-  Cut truncate();
+  TruncatedTail truncate();
 
   /// The master, as it was last seen.
   Peer peer() const;
@@ -49,8 +49,8 @@ class Slave {
     bool operator==(const Target&) const = default;
   };
   /// Ends a connection for a reason that a new attempt will most likely meet again.
-  struct Halt : plugin::Failure {
-    Halt(std::uint32_t peer_state, const std::string& why)
+  struct PersistentFailure : plugin::Failure {
+    PersistentFailure(std::uint32_t peer_state, const std::string& why)
         : Failure(TENON_CONFLICT, why),
           state(peer_state) {}
     std::uint32_t state;
@@ -70,7 +70,7 @@ class Slave {
   std::uint64_t prepare_wiped(const RemoteLog& remote, Range theirs, const std::string& why);
   std::uint64_t prepare_or_leave(Channel& channel, const Target& master);
   void check_segment_size(const RemoteLog& remote) const;
-  Cut cut(const RemoteLog& remote, Range theirs);
+  TruncatedTail cut(const RemoteLog& remote, Range theirs);
   Channel open_channel(Socket socket, const std::string& host);
   void stream(Channel& channel, const Target& master, std::uint64_t first_report);
   void store(FrameReader& reader, StreamFault fault);
@@ -85,7 +85,7 @@ class Slave {
   std::filesystem::path tails_;  ///< where cut tails are kept
   std::atomic<bool> stopping_{false};
   std::atomic<Kind> master_kind_{Kind::kUnknown};
-  std::atomic<Guard> master_guard_{Guard::kUnknown};
+  std::atomic<MasterAccess> master_access_{MasterAccess::kUnknown};
   Waiter receiver_waiter_;
   Waiter watcher_waiter_;
   Thread receiver_;
@@ -93,7 +93,7 @@ class Slave {
 
   // The receiver's own.
   std::optional<std::uint64_t> last_record_;
-  Pace pace_;
+  InSyncTracker in_sync_;
 
   mutable std::mutex mutex_;  ///< for the members below
   Target target_;

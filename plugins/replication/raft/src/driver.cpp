@@ -29,8 +29,8 @@ void Driver::tick() {
   }
   run();
   watch_peers();
-  log_lacks();
-  lead_routine();
+  log_missing_capabilities();
+  leader_tick();
 }
 
 void Driver::run() {
@@ -40,7 +40,7 @@ void Driver::run() {
     }
     while (step_once()) {
     }
-    review_loss();
+    check_lost_entries();
   } catch (const Failure& failure) {
     if (failure.status() != TENON_FULL) {
       throw;
@@ -67,12 +67,12 @@ bool Driver::step_once() {
     handle_ready(status);
     return true;
   }
-  if (!rounds_.empty() && rounds_.front().writes <= synced_) {
-    complete_rounds();
+  if (!ready_batches_.empty() && ready_batches_.front().writes <= synced_) {
+    complete_ready_batches();
     return true;
   }
   return apply() || confirm() || propose() || advance_handover(status) || advance_operation() ||
-         init_by_itself();
+         auto_init();
 }
 
 shim::Status Driver::observe_role() {
@@ -80,7 +80,7 @@ shim::Status Driver::observe_role() {
   const bool leads = status.role == shim::Role::kLeader;
   if (led_term_ != 0 && (!leads || status.term != led_term_)) {
     env_.broker.log(TENON_LOG_INFO, fmt::format("no longer the leader of term {}", led_term_));
-    stand_down(status.term);
+    end_leadership(status.term);
   }
   if (leads && led_term_ == 0) {
     env_.broker.log(TENON_LOG_INFO, fmt::format("elected leader of term {}", status.term));
@@ -96,7 +96,7 @@ shim::Status Driver::observe_role() {
 }
 
 /// Offsets are used again after a cut, so nobody may still wait for one when the commit moves on.
-void Driver::stand_down(std::uint64_t term) {
+void Driver::end_leadership(std::uint64_t term) {
   if (keeps(Rule::kCloseGate)) {
     env_.broker.close_gate(term);
   }
@@ -131,10 +131,10 @@ void Driver::handle_ready(const shim::Status& status) {
   library_->advance();
   commit_ = std::max(commit_, ready.commit);
 
-  if (rounds_.empty() || rounds_.back().writes != writes_) {
-    rounds_.push_back({.writes = writes_, .messages = {}});
+  if (ready_batches_.empty() || ready_batches_.back().writes != writes_) {
+    ready_batches_.push_back({.writes = writes_, .messages = {}});
   }
-  rounds_.back().number = ready.number;
+  ready_batches_.back().number = ready.number;
   for (const shim::Message& raw : ready.messages) {
     Message message = Consensus::translate(raw);
     if (has_lost_entries() && keeps(Rule::kAbstainAfterLoss) && message.asks_for_vote()) {
@@ -144,13 +144,13 @@ void Driver::handle_ready(const shim::Status& status) {
     // The response to a heartbeat promises nothing, and a slow disk must not look like a dead node.
     if ((raw.flags & shim::kAfterSync) != 0 && message.type != Type::kHeartbeatResponse &&
         keeps(Rule::kRespondAfterSync)) {
-      rounds_.back().messages.push_back(std::move(message));
+      ready_batches_.back().messages.push_back(std::move(message));
     } else {
       send(std::move(message));
     }
   }
-  // At once, because rounds that a cut has synced must not vouch for entries that come later.
-  complete_rounds();
+  // At once, because batches that a cut has synced must not vouch for entries that come later.
+  complete_ready_batches();
 }
 
 void Driver::write_entries(const shim::Ready& ready) {
@@ -183,12 +183,12 @@ void Driver::write_entries(const shim::Ready& ready) {
   env_.log.request_flush(index_.end());
 }
 
-void Driver::complete_rounds() {
-  while (!rounds_.empty() && rounds_.front().writes <= synced_) {
-    Round round = std::move(rounds_.front());
-    rounds_.pop_front();
-    library_->persisted(round.number);
-    for (Message& message : round.messages) {
+void Driver::complete_ready_batches() {
+  while (!ready_batches_.empty() && ready_batches_.front().writes <= synced_) {
+    ReadyBatch batch = std::move(ready_batches_.front());
+    ready_batches_.pop_front();
+    library_->persisted(batch.number);
+    for (Message& message : batch.messages) {
       send(std::move(message));
     }
   }
@@ -210,7 +210,7 @@ void Driver::start_sync() {
         }
         env_.log.flush(end);
       },
-      [this, writes = writes_, synced = tip()] {
+      [this, writes = writes_, synced = last_entry_id()] {
         syncing_ = false;
         if (writes > synced_) {
           synced_ = writes;
@@ -226,7 +226,7 @@ void Driver::sync_everything() {
   }
   env_.log.flush(index_.end());
   synced_ = writes_;
-  write_acknowledged(tip());
+  write_acknowledged(last_entry_id());
 }
 
 bool Driver::apply() {
@@ -290,11 +290,11 @@ bool Driver::propose() {
   }
   const std::uint64_t limit = changes_.empty() ? appended_ : changes_.front().position;
   if (proposed_ < limit) {
-    // With two rounds waiting for the disk a third would not be stored sooner: gather more.
+    // With two batches waiting for the disk a third would not be stored sooner: gather more.
     if (writes_ - synced_ >= 2 && limit - proposed_ < settings_.entry_bytes && changes_.empty()) {
       return false;
     }
-    Entry entry = next_stretch(
+    Entry entry = next_log_entry(
         env_.log, proposed_, limit, settings_.entry_bytes / 2, [this](std::uint64_t offset) {
           return env_.broker.batch_ends_at(offset);
         });

@@ -39,7 +39,7 @@
 namespace tenon::raft {
 
 /// One thread at a time. Call run() after any batch of inputs and of the workers' `done`. After an
-/// exception only survive() and abandon() may be called.
+/// exception only try_recover_from() and abandon() may be called.
 class Driver {
  public:
   /// Before the storage recovers: limits what it makes visible.
@@ -51,7 +51,7 @@ class Driver {
   void set_capabilities(Capabilities capabilities) { capabilities_ = std::move(capabilities); }
   void stop();
   /// Whether the node goes on after this failure, to get its log from the others.
-  bool survive(const std::exception& failure);
+  bool try_recover_from(const std::exception& failure);
   /// The little that is safe after a failure.
   void abandon();
 
@@ -82,7 +82,7 @@ class Driver {
     NodeId leader = 0;  ///< 0: the command runs here
     std::uint64_t id = 0;
     Tick ask_at = 0;
-    std::optional<Message> verdict;
+    std::optional<Message> result;
   };
 
   struct Operation {
@@ -94,22 +94,22 @@ class Driver {
   };
 
   /// How an operation ends; nothing = not yet.
-  using Verdict = std::optional<std::pair<std::int32_t, std::string>>;
+  using CommandResult = std::optional<std::pair<std::int32_t, std::string>>;
 
   bool keeps(Rule rule) const { return settings_.waived != rule; }
   Tick seconds(std::uint32_t n) const { return Tick{n} * settings_.ticks_per_second; }
   NodeId name() const { return settings_.name_of(settings_.node); }
   const Members& members() const { return state_.members; }
-  Tip tip() const { return {index_.last_term(), index_.last()}; }
+  EntryId last_entry_id() const { return {index_.last_term(), index_.last()}; }
   void save_state();
 
   // driver.cpp
   bool step_once();
   shim::Status observe_role();
-  void stand_down(std::uint64_t term);
+  void end_leadership(std::uint64_t term);
   void handle_ready(const shim::Status& status);
   void write_entries(const shim::Ready& ready);
-  void complete_rounds();
+  void complete_ready_batches();
   void start_sync();
   void sync_everything();
   bool apply();
@@ -128,20 +128,20 @@ class Driver {
   bool is_majority(const std::function<bool(NodeId)>& agrees, NodeId without = 0) const;
 
   // driver_saving.cpp
-  void write_acknowledged(Tip synced);
-  void save_acknowledged(Tip synced);
+  void write_acknowledged(EntryId synced);
+  void save_acknowledged(EntryId synced);
   void save_checkpoint(std::string state);
   bool checkpoint_is_due() const;
   void save_in_background();
   void retain();
 
   // driver_damage.cpp
-  bool has_lost_entries() const { return state_.lost != Tip{} || state_.needs_base; }
+  bool has_lost_entries() const { return state_.lost != EntryId{} || state_.needs_base; }
   bool can_refetch() const;
-  void note_loss(Tip lost, const std::string& reason);
-  void give_up_log(const std::string& reason);
+  void note_loss(EntryId lost, const std::string& reason);
+  void request_new_log(const std::string& reason);
   void forget_log();
-  void review_loss();
+  void check_lost_entries();
   bool must_abstain(const Message& message) const;
 
   // driver_recovery.cpp
@@ -158,7 +158,7 @@ class Driver {
   void index_existing_log();
 
   // driver_peers.cpp
-  std::string objection(const Message& message) const;
+  std::string rejection_reason(const Message& message) const;
   void step(const Message& message);
   void send(Message message);
   bool is_busy(NodeId to) const;
@@ -177,7 +177,7 @@ class Driver {
   /// fields of that version. Types and kinds of entries of a later one must not be sent.
   std::uint8_t wire_of(NodeId id) const;
   /// Whether every member, as last heard since this node started, knows that version.
-  bool all_speak(std::uint8_t wire) const;
+  bool all_support_wire(std::uint8_t wire) const;
   std::string address_of(NodeId id) const;
   bool is_present(NodeId id) const;
   std::string problem_of(NodeId id) const;
@@ -189,34 +189,34 @@ class Driver {
 
   // driver_commands.cpp
   bool advance_operation();
-  Verdict advance_init(Operation& op);
-  Verdict advance_add(Operation& op);
-  Verdict advance_promote(Operation& op);
-  Verdict advance_remove(Operation& op);
-  Verdict advance_transfer(Operation& op);
-  Verdict advance_leave(Operation& op);
-  Verdict force_alone();
-  Verdict obstacle_to_joining(const Operation& op, NodeId id) const;
-  Verdict not_leader() const;
-  void found_group(Members first, Position position);
+  CommandResult advance_init(Operation& op);
+  CommandResult advance_add(Operation& op);
+  CommandResult advance_promote(Operation& op);
+  CommandResult advance_remove(Operation& op);
+  CommandResult advance_transfer(Operation& op);
+  CommandResult advance_leave(Operation& op);
+  CommandResult force_alone();
+  CommandResult check_can_join(const Operation& op, NodeId id) const;
+  CommandResult not_leader() const;
+  void bootstrap_group(Members first, Position position);
   bool propose_members(Kind kind, const Member& member);
   bool has_majority_without(NodeId id) const;
   NodeId best_successor() const;
   void begin_handover(NodeId to);
   bool advance_handover(const shim::Status& status);
-  void lead_routine();
-  Verdict advance_here(Operation& op);
+  void leader_tick();
+  CommandResult advance_here(Operation& op);
 
   // driver_joining.cpp
-  bool init_by_itself();
-  void become(NodeId id);
-  bool runs_under(NodeId name) const;
+  bool auto_init();
+  void change_node_id(NodeId id);
+  bool has_running_member(NodeId name) const;
   bool receive_joining(const Message& message);
   bool replace_members();
 
   // driver_relay.cpp
   bool relays(Operation& op);
-  Verdict advance_relay(Operation& op);
+  CommandResult advance_relay(Operation& op);
   void receive_relayed(const Message& message);
 
   // driver_liveness.cpp
@@ -224,22 +224,24 @@ class Driver {
   bool is_outsider() const;
   void watch_peers();
   void watch_follower(NodeId id, Peer& follower);
-  void yield_if_stalled();
-  bool yield_if_stranded();
+  void step_down_if_stalled();
+  bool transfer_if_unregistered();
 
   // driver_capabilities.cpp
   /// A sentence that names the node; empty unless it is known to lack a needed capability.
-  std::string lack_of(NodeId id) const;
-  std::string lacks() const;  ///< of all nodes that are present
-  Verdict not_capable(NodeId id) const;
-  bool can_lead(NodeId id) const { return peer(id).report.fit && lack_of(id).empty(); }
-  void log_lacks();
+  std::string missing_capabilities_of(NodeId id) const;
+  std::string missing_capabilities() const;  ///< of all nodes that are present
+  CommandResult not_capable(NodeId id) const;
+  bool can_lead(NodeId id) const {
+    return peer(id).report.fit && missing_capabilities_of(id).empty();
+  }
+  void log_missing_capabilities();
 
   Settings settings_;
   Environment env_;
   std::string broker_address_;
   Capabilities capabilities_;
-  std::string logged_lacks_;
+  std::string logged_missing_capabilities_;
   SlotFile state_file_, applied_file_;
   NodeState state_;
   EntryIndex index_;
@@ -250,14 +252,14 @@ class Driver {
   std::pair<std::uint64_t, shim::Role> timeout_drawn_for_;
   std::map<NodeId, Peer> peers_;
   std::uint64_t watched_term_ = 0;
-  Tick abstain_until_ = 0, stranded_ticks_ = 0, invited_at_ = 0;
+  Tick abstain_until_ = 0, unregistered_ticks_ = 0, invited_at_ = 0;
   std::tuple<std::uint64_t, NodeId, std::string, bool> announced_;
   bool announced_valid_ = false;
 
   // From a message or a proposal to the disk.
   std::map<std::pair<std::uint64_t, std::uint64_t>, Bytes> bodies_;  ///< by index and term
   std::optional<Message> base_, progress_;
-  std::deque<Round> rounds_;
+  std::deque<ReadyBatch> ready_batches_;
   std::uint64_t writes_ = 0, synced_ = 0;  ///< counts of readies with entries
   bool syncing_ = false;
   Tick sync_began_ = 0;
@@ -278,7 +280,7 @@ class Driver {
   std::optional<Checkpoint> checkpoint_;  ///< the stored one; its state only until recovery
   std::uint64_t checkpoint_bytes_ = 0, changed_bytes_ = 0;
   std::string damage_;  ///< found where the log could not be given up at once
-  Tip heard_heartbeat_;
+  EntryId heard_heartbeat_;
 
   // While leading.
   std::uint64_t led_term_ = 0;

@@ -11,7 +11,7 @@
 
 namespace tenon::raft {
 
-std::string Driver::lack_of(NodeId id) const {
+std::string Driver::missing_capabilities_of(NodeId id) const {
   const auto& has = peer(id).capabilities;
   std::string names;
   for (const std::string& name : capabilities_.needed) {
@@ -22,8 +22,8 @@ std::string Driver::lack_of(NodeId id) const {
   return names.empty() ? names : fmt::format("node {} does not support {}", id, names);
 }
 
-Driver::Verdict Driver::not_capable(NodeId id) const {
-  const std::string lack = lack_of(id);
+Driver::CommandResult Driver::not_capable(NodeId id) const {
+  const std::string lack = missing_capabilities_of(id);
   if (lack.empty()) {
     return {};
   }
@@ -31,19 +31,20 @@ Driver::Verdict Driver::not_capable(NodeId id) const {
       TENON_CONFLICT, lack + ", which is in use; upgrade it, and give it the same plug-ins");
 }
 
-std::string Driver::lacks() const {
+std::string Driver::missing_capabilities() const {
   std::string all;
   for (const auto& known : peers_) {
-    if (const std::string lack = lack_of(known.first); !lack.empty() && is_present(known.first)) {
+    if (const std::string lack = missing_capabilities_of(known.first);
+        !lack.empty() && is_present(known.first)) {
       all.append(all.empty() ? "" : "; ").append(lack);
     }
   }
   return all;
 }
 
-void Driver::log_lacks() {
-  const std::string all = lacks();
-  if (std::exchange(logged_lacks_, all) != all && !all.empty()) {
+void Driver::log_missing_capabilities() {
+  const std::string all = missing_capabilities();
+  if (std::exchange(logged_missing_capabilities_, all) != all && !all.empty()) {
     env_.broker.log(TENON_LOG_WARN,
                     "a node is neither added nor elected until it is upgraded and has the same "
                     "plug-ins: " +

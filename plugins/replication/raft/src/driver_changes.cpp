@@ -67,7 +67,7 @@ void Driver::apply_change(const StoredEntry& entry) {
       tokens_.erase(entry.index);
       apply_again_ = 0;
     } else if (*status == TENON_CORRUPT) {
-      give_up_log("a committed change in the Raft log is damaged");
+      request_new_log("a committed change in the Raft log is damaged");
     } else {
       if (apply_again_ == 0) {
         env_.broker.log(TENON_LOG_ERROR, "a committed change waits for space on this node's disk");
@@ -84,7 +84,7 @@ bool Driver::confirm() {
   }
   const Confirmation& oldest = confirmations_.front();
   const auto follows = [&](NodeId id) {
-    return oldest.heartbeat == 0 || peer(id).echoed >= Tip{led_term_, oldest.heartbeat} ||
+    return oldest.heartbeat == 0 || peer(id).echoed >= EntryId{led_term_, oldest.heartbeat} ||
            !keeps(Rule::kConfirmLeadership);
   };
   // A later entry that is committed proves it too.
@@ -101,7 +101,7 @@ void Driver::note_heartbeat(const Message& m) {
   if (m.type == Type::kHeartbeat && m.term >= library_->status().term) {
     heard_heartbeat_ = std::max(heard_heartbeat_, {m.term, m.reject_hint});
   } else if (m.type == Type::kHeartbeatResponse) {
-    Tip& echoed = peers_[m.from].echoed;
+    EntryId& echoed = peers_[m.from].echoed;
     echoed = std::max(echoed, {m.term, m.reject_hint});
   }
 }

@@ -1,4 +1,4 @@
-// A command is looked at after every step of the loop until it has a verdict. One runs at a time.
+// A command is looked at after every step of the loop until it has a result. One runs at a time.
 #include "codec.h"
 #include "driver.h"
 
@@ -49,7 +49,7 @@ void Driver::command(Command command) {
   }
 }
 
-Driver::Verdict Driver::advance_here(Operation& op) {
+Driver::CommandResult Driver::advance_here(Operation& op) {
   switch (op.command.verb) {
     case Command::Verb::kInit:
       return advance_init(op);
@@ -75,21 +75,21 @@ bool Driver::advance_operation() {
   }
   Operation& op = *operation_;
   const bool acted = op.acted;
-  Verdict verdict = relays(op) ? advance_relay(op) : advance_here(op);
-  if (!verdict && now_ - op.began > seconds(kCommandSeconds)) {
-    verdict = failed(TENON_TIMEOUT,
-                     "not done after {} s{}; see `tenon raft status`",
-                     kCommandSeconds,
-                     op.acted ? ", but it may still take effect" : "");
+  CommandResult result = relays(op) ? advance_relay(op) : advance_here(op);
+  if (!result && now_ - op.began > seconds(kCommandSeconds)) {
+    result = failed(TENON_TIMEOUT,
+                    "not done after {} s{}; see `tenon raft status`",
+                    kCommandSeconds,
+                    op.acted ? ", but it may still take effect" : "");
   }
-  if (!verdict) {
+  if (!result) {
     return op.acted != acted;
   }
-  std::exchange(operation_, {})->command.respond(verdict->first, verdict->second);
+  std::exchange(operation_, {})->command.respond(result->first, result->second);
   return true;
 }
 
-Driver::Verdict Driver::not_leader() const {
+Driver::CommandResult Driver::not_leader() const {
   if (led_term_ != 0) {
     return {};
   }
@@ -108,7 +108,7 @@ Driver::Verdict Driver::not_leader() const {
 }
 
 /// A failure, or nothing while the peer may still report, or success if it is empty and free.
-Driver::Verdict Driver::obstacle_to_joining(const Operation& op, NodeId id) const {
+Driver::CommandResult Driver::check_can_join(const Operation& op, NodeId id) const {
   const Peer& other = peer(id);
   const std::string problem = problem_of(id);
   if (!problem.empty() && other.problem_seen >= op.began) {
@@ -136,7 +136,7 @@ Driver::Verdict Driver::obstacle_to_joining(const Operation& op, NodeId id) cons
   return not_capable(id).value_or(succeeded({}));
 }
 
-Driver::Verdict Driver::advance_init(Operation& op) {
+Driver::CommandResult Driver::advance_init(Operation& op) {
   if (op.acted) {
     const bool open = led_term_ != 0 ? serving_ : library_->status().leader != 0;
     const bool complete =
@@ -160,15 +160,15 @@ Driver::Verdict Driver::advance_init(Operation& op) {
                   indexing_ ? "is forming a group already" : "already belongs to a group");
   }
   Members first;
-  Verdict worst = succeeded({});
+  CommandResult worst = succeeded({});
   for (const auto& [id, address] : settings_.peers) {
     const bool self = id == settings_.node;
-    Verdict verdict = self ? succeeded({}) : obstacle_to_joining(op, id);
-    if (verdict && verdict->first == TENON_CONFLICT) {
-      return verdict;  // matters more than a node that is only absent
+    CommandResult result = self ? succeeded({}) : check_can_join(op, id);
+    if (result && result->first == TENON_CONFLICT) {
+      return result;  // matters more than a node that is only absent
     }
-    if (!verdict || verdict->first != TENON_OK) {
-      worst = std::move(verdict);
+    if (!result || result->first != TENON_OK) {
+      worst = std::move(result);
     }
     first.list.push_back({id, self ? state_.disk : peer(id).disk, address, true, false});
   }
@@ -181,12 +181,12 @@ Driver::Verdict Driver::advance_init(Operation& op) {
     index_existing_log();  // the others begin as learners: an empty majority must not outvote it
   } else {
     index_.restart(1, 1, 0);
-    found_group(std::move(first), {1, 0});
+    bootstrap_group(std::move(first), {1, 0});
   }
   return {};
 }
 
-void Driver::found_group(Members first, Position position) {
+void Driver::bootstrap_group(Members first, Position position) {
   begin_at(position);
   state_.group = env_.broker.random() | 1;
   state_.term = 1;
@@ -201,7 +201,7 @@ void Driver::found_group(Members first, Position position) {
   library_->campaign();
 }
 
-Driver::Verdict Driver::force_alone() {
+Driver::CommandResult Driver::force_alone() {
   const Member* self = members().find(settings_.node);
   if (self == nullptr) {
     return failed(TENON_CONFLICT, "node {} is no member of a group", settings_.node);
@@ -270,7 +270,7 @@ bool Driver::propose_members(Kind kind, const Member& member) {
   return propose_body(entry, Bytes::of(Writer().members(next).out));
 }
 
-Driver::Verdict Driver::advance_add(Operation& op) {
+Driver::CommandResult Driver::advance_add(Operation& op) {
   const NodeId id = op.command.node;
   if (members().find(id) != nullptr) {
     return op.acted
@@ -279,8 +279,8 @@ Driver::Verdict Driver::advance_add(Operation& op) {
                         "node {} is a member already; a node that lost its data needs a new id",
                         id);
   }
-  if (Verdict verdict = not_leader(); verdict || op.acted) {
-    return verdict;
+  if (CommandResult result = not_leader(); result || op.acted) {
+    return result;
   }
   if (members().is_retired(id)) {
     return failed(TENON_CONFLICT, "node {} was removed, and a node id is never used again", id);
@@ -294,28 +294,28 @@ Driver::Verdict Driver::advance_add(Operation& op) {
                   Members::kMax,
                   Members::kMaxRetired);
   }
-  if (Verdict verdict = obstacle_to_joining(op, id); !verdict || verdict->first != TENON_OK) {
-    return verdict;
+  if (CommandResult result = check_can_join(op, id); !result || result->first != TENON_OK) {
+    return result;
   }
   op.acted =
       propose_members(Kind::kAddLearner, {id, peer(id).disk, op.command.address, false, false});
   return {};
 }
 
-Driver::Verdict Driver::advance_promote(Operation& op) {
+Driver::CommandResult Driver::advance_promote(Operation& op) {
   const NodeId id = op.command.node;
   if (members().is_voter(id)) {
     return succeeded(fmt::format("node {} is a voter", id));
   }
-  if (Verdict verdict = not_leader(); verdict || op.acted) {
-    return verdict;
+  if (CommandResult result = not_leader(); result || op.acted) {
+    return result;
   }
   const Member* member = members().find(id);
   if (member == nullptr) {
     return failed(TENON_NOT_FOUND, "node {} is no member; add it first", id);
   }
-  if (Verdict verdict = not_capable(id)) {
-    return verdict;
+  if (CommandResult result = not_capable(id)) {
+    return result;
   }
   if (is_in_sync(id)) {
     op.acted = propose_members(Kind::kPromote, *member);
@@ -327,13 +327,13 @@ Driver::Verdict Driver::advance_promote(Operation& op) {
   return {};
 }
 
-Driver::Verdict Driver::advance_remove(Operation& op) {
+Driver::CommandResult Driver::advance_remove(Operation& op) {
   const NodeId id = op.command.node;
   if (members().is_retired(id)) {
     return succeeded(fmt::format("node {} is removed; stop it", id));
   }
-  if (Verdict verdict = not_leader(); verdict || op.acted) {
-    return verdict;
+  if (CommandResult result = not_leader(); result || op.acted) {
+    return result;
   }
   const Member* member = members().find(id);
   if (member == nullptr) {
@@ -353,7 +353,7 @@ bool Driver::has_majority_without(NodeId id) const {
   return is_majority([this](NodeId other) { return is_present(other); }, id);
 }
 
-Driver::Verdict Driver::advance_transfer(Operation& op) {
+Driver::CommandResult Driver::advance_transfer(Operation& op) {
   NodeId& to = op.command.node;
   const auto leader = static_cast<NodeId>(library_->status().leader);
   if (op.acted) {
@@ -366,8 +366,8 @@ Driver::Verdict Driver::advance_transfer(Operation& op) {
                                  to,
                                  leader);
   }
-  if (Verdict verdict = not_leader(); verdict || handover_) {
-    return verdict;
+  if (CommandResult result = not_leader(); result || handover_) {
+    return result;
   }
   if (to == settings_.node) {
     return succeeded(fmt::format("node {} is the leader", to));
@@ -375,8 +375,8 @@ Driver::Verdict Driver::advance_transfer(Operation& op) {
   if (to != 0 && !members().is_voter(to)) {
     return failed(TENON_NOT_FOUND, "node {} is no voter", to);
   }
-  if (Verdict verdict = not_capable(to)) {
-    return verdict;
+  if (CommandResult result = not_capable(to)) {
+    return result;
   }
   const NodeId target = to == 0 ? best_successor() : to;
   if (target == 0 || !is_in_sync(target) || !peer(target).report.fit) {
@@ -395,12 +395,12 @@ Driver::Verdict Driver::advance_transfer(Operation& op) {
 }
 
 /// Stays until the successor is elected, which may need this node's vote.
-Driver::Verdict Driver::advance_leave(Operation& op) {
+Driver::CommandResult Driver::advance_leave(Operation& op) {
   if (now_ - op.began > seconds(kLeaveSeconds)) {
     return succeeded("no other node took over");
   }
   if (led_term_ == 0) {
-    return op.acted && library_->status().leader == 0 ? Verdict() : succeeded({});
+    return op.acted && library_->status().leader == 0 ? CommandResult() : succeeded({});
   }
   if (!handover_) {
     const bool others =
@@ -487,7 +487,7 @@ bool Driver::advance_handover(const shim::Status& status) {
 }
 
 /// What a leader does of its own accord, once a tick.
-void Driver::lead_routine() {
+void Driver::leader_tick() {
   if (!told_to_lead_ || handover_ || leaving_) {
     return;
   }
@@ -504,7 +504,7 @@ void Driver::lead_routine() {
     begin_handover(to);
     return;
   }
-  if (yield_if_stranded()) {
+  if (transfer_if_unregistered()) {
     return;
   }
   if (replace_members()) {
@@ -512,8 +512,8 @@ void Driver::lead_routine() {
     return;
   }
   for (const Member& member : members().list) {
-    if (member.promote_when_ready && is_in_sync(member.id) && lack_of(member.id).empty() &&
-        propose_members(Kind::kPromote, member)) {
+    if (member.promote_when_ready && is_in_sync(member.id) &&
+        missing_capabilities_of(member.id).empty() && propose_members(Kind::kPromote, member)) {
       run();
       return;
     }

@@ -21,7 +21,7 @@ bool Driver::can_refetch() const {
          });
 }
 
-void Driver::note_loss(Tip lost, const std::string& reason) {
+void Driver::note_loss(EntryId lost, const std::string& reason) {
   env_.broker.log(TENON_LOG_ERROR,
                   fmt::format("{}; this node does not lead, and votes only for a node that has all "
                               "that it acknowledged, until it has {} from a leader",
@@ -32,7 +32,7 @@ void Driver::note_loss(Tip lost, const std::string& reason) {
 }
 
 /// Goes on as a member without entries. The commit log stays readable until a base replaces it.
-void Driver::give_up_log(const std::string& reason) {
+void Driver::request_new_log(const std::string& reason) {
   if (!can_refetch()) {
     throw Failure(TENON_CORRUPT,
                   reason +
@@ -40,11 +40,11 @@ void Driver::give_up_log(const std::string& reason) {
                       "delete its directory plugins/tenon.replication.raft");
   }
   if (led_term_ != 0) {
-    stand_down(state_.term);
+    end_leadership(state_.term);
   }
   drain_workers();
   state_.needs_base = true;
-  note_loss(std::max(tip(), acknowledged_.tip), reason);
+  note_loss(std::max(last_entry_id(), acknowledged_.tip), reason);
   damage_.clear();
   if (library_) {
     restart_library();
@@ -60,24 +60,24 @@ void Driver::forget_log() {
   commit_ = 0;
 }
 
-bool Driver::survive(const std::exception& failure) {
+bool Driver::try_recover_from(const std::exception& failure) {
   if (!index_.damaged() || !can_refetch() || stopped_) {
     return false;
   }
-  give_up_log(failure.what());
+  request_new_log(failure.what());
   return true;
 }
 
-void Driver::review_loss() {
+void Driver::check_lost_entries() {
   if (!damage_.empty()) {
-    give_up_log(std::exchange(damage_, {}));
+    request_new_log(std::exchange(damage_, {}));
   }
   if (!has_lost_entries()) {
     return;
   }
   // Whatever this node acknowledged in that term, the term's leader has.
   const Report& leader = peer(static_cast<NodeId>(library_->status().leader)).report;
-  if (state_.lost.index == Tip::kUnknown && leader.last_term == state_.lost.term) {
+  if (state_.lost.index == EntryId::kUnknown && leader.last_term == state_.lost.term) {
     state_.lost.index = leader.last_index;
   }
   if (acknowledged_.tip >= state_.lost && !state_.needs_base) {
@@ -92,7 +92,7 @@ void Driver::review_loss() {
 bool Driver::must_abstain(const Message& m) const {
   return has_lost_entries() && keeps(Rule::kAbstainAfterLoss) &&
          (m.type == Type::kTimeoutNow ||
-          (m.asks_for_vote() && Tip{m.log_term, m.index} < state_.lost));
+          (m.asks_for_vote() && EntryId{m.log_term, m.index} < state_.lost));
 }
 
 }  // namespace tenon::raft

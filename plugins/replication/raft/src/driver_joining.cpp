@@ -27,12 +27,12 @@ bool is_empty_and_free(const Peer& peer) {
 }  // namespace
 
 /// Only the node with the lowest id founds the group, so that there is one.
-bool Driver::init_by_itself() {
+bool Driver::auto_init() {
   if (state_.group != 0 || indexing_ || leaving_ || now_ < full_until_) {
     return false;
   }
   if (settings_.node != name() && now_ - invited_at_ > seconds(kInvitationSeconds)) {
-    become(name());
+    change_node_id(name());
     return true;
   }
   if (!settings_.auto_init || settings_.node != settings_.peers.begin()->first ||
@@ -55,12 +55,12 @@ bool Driver::init_by_itself() {
     return false;
   }
   index_.restart(1, 1, 0);
-  found_group(std::move(first), {1, 0});
+  bootstrap_group(std::move(first), {1, 0});
   return true;
 }
 
 /// With a new disk, so that nothing that was meant for the former id is heard.
-void Driver::become(NodeId id) {
+void Driver::change_node_id(NodeId id) {
   settings_.node = state_.node = id;
   state_.disk = env_.broker.random() | 1;
   invited_at_ = now_;
@@ -72,7 +72,7 @@ void Driver::become(NodeId id) {
   send_reports();
 }
 
-bool Driver::runs_under(NodeId name) const {
+bool Driver::has_running_member(NodeId name) const {
   return std::any_of(members().list.begin(), members().list.end(), [&](const Member& member) {
     return settings_.name_of(member.id) == name &&
            (member.id == settings_.node || is_present(member.id));
@@ -91,14 +91,14 @@ bool Driver::receive_joining(const Message& m) {
           TENON_LOG_WARN,
           fmt::format(
               "the group knew node {} with another disk; it rejoins as node {}", name(), id));
-      become(id);
+      change_node_id(id);
     }
     return true;
   }
   const Member* member = members().find(m.from);
   const bool taken = member != nullptr ? member->disk != m.from_disk : members().is_retired(m.from);
   if (!settings_.auto_rejoin || !taken || m.group != 0 || m.report.log_end != 0 || m.speaks < 2 ||
-      !settings_.peers.contains(sender) || runs_under(sender)) {
+      !settings_.peers.contains(sender) || has_running_member(sender)) {
     return false;
   }
   std::uint64_t id = sender;
@@ -129,7 +129,7 @@ bool Driver::replace_members() {
   }
   for (const Member& member : members().list) {
     if (member.id != settings_.node && !is_present(member.id) &&
-        runs_under(settings_.name_of(member.id)) && has_majority_without(member.id)) {
+        has_running_member(settings_.name_of(member.id)) && has_majority_without(member.id)) {
       return propose_members(Kind::kRemove, member);
     }
   }
@@ -139,7 +139,8 @@ bool Driver::replace_members() {
   for (const auto& [id, other] : peers_) {
     const NodeId name = settings_.name_of(id);
     if (is_present(id) && is_empty_and_free(other) && settings_.peers.contains(name) &&
-        !runs_under(name) && !members().is_retired(id) && lack_of(id).empty()) {
+        !has_running_member(name) && !members().is_retired(id) &&
+        missing_capabilities_of(id).empty()) {
       return propose_members(Kind::kAddLearner, {id, other.disk, address_of(id), false, true});
     }
   }

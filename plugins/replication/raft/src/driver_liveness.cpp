@@ -13,7 +13,7 @@ namespace tenon::raft {
 namespace {
 
 /// Longer than two nodes differ in noticing that all name servers have gone, or are back.
-constexpr std::uint32_t kStrandedSeconds = 5;
+constexpr std::uint32_t kUnregisteredSeconds = 5;
 constexpr std::uint32_t kStalledSeconds = 3;
 /// The others have elected one of themselves by then, also after a split vote.
 constexpr std::uint32_t kAbstainedTimeouts = 6;
@@ -61,12 +61,12 @@ void Driver::watch_peers() {
     abstain_until_ = 0;
   }
   const bool new_term = std::exchange(watched_term_, status.term) != status.term;
-  stranded_ticks_ = new_term ? 0 : stranded_ticks_;
+  unregistered_ticks_ = new_term ? 0 : unregistered_ticks_;
   for (const Member& member : members().list) {
     Peer& other = peers_[member.id];
     if (new_term) {
       other.lag = Lag(now_);
-      other.motion = Motion(now_);
+      other.stall_detector = StallDetector(now_);
       other.stalled = false;
     }
     if (led_term_ == 0) {
@@ -76,7 +76,7 @@ void Driver::watch_peers() {
     }
   }
   if (led_term_ != 0 && keeps(Rule::kYieldWhenStalled)) {
-    yield_if_stalled();
+    step_down_if_stalled();
   }
 }
 
@@ -88,11 +88,11 @@ void Driver::watch_follower(NodeId id, Peer& follower) {
   const bool syncing = report.last_term == led_term_ && report.last_index > matched;
   const bool own_trouble = (syncing || !report.fit) && keeps(Rule::kTellDiskFromLink);
   const bool lacks = matched < index_.last() && is_heard(follower, now_, seconds(2));
-  follower.motion.observe(now_,
-                          lacks && !own_trouble,
-                          report.last_index + matched,
-                          keeps(Rule::kCountArrivingBytes) ? report.arriving : 0);
-  const bool stalled = follower.motion.still_for(now_) >
+  follower.stall_detector.observe(now_,
+                                  lacks && !own_trouble,
+                                  report.last_index + matched,
+                                  keeps(Rule::kCountArrivingBytes) ? report.arriving : 0);
+  const bool stalled = follower.stall_detector.stalled_ticks(now_) >
                        std::max(seconds(kStalledSeconds), Tick{2} * settings_.election_ticks);
   if (!std::exchange(follower.stalled, stalled) && stalled) {
     env_.broker.log(TENON_LOG_WARN,
@@ -105,7 +105,7 @@ void Driver::watch_follower(NodeId id, Peer& follower) {
 
 /// No follower can get the whole log, so there is no hand-over. With the longest log this node would
 /// win the election again, so it stays out of it.
-void Driver::yield_if_stalled() {
+void Driver::step_down_if_stalled() {
   std::size_t voters = 0;
   std::size_t others = 0;
   std::size_t reached = 0;
@@ -128,17 +128,18 @@ void Driver::yield_if_stalled() {
 }
 
 /// Once a tick, while leading. @return true if it has begun to hand over
-bool Driver::yield_if_stranded() {
+bool Driver::transfer_if_unregistered() {
   const bool others_are_found =
       std::any_of(members().list.begin(), members().list.end(), [&](const Member& m) {
         return m.voter && is_present(m.id) && peer(m.id).report.registered;
       });
   if (env_.broker.is_registered() || (!others_are_found && keeps(Rule::kStayIfNobodyIsFound)) ||
-      !keeps(Rule::kYieldWhenStranded)) {
-    stranded_ticks_ = 0;
+      !keeps(Rule::kYieldWhenUnregistered)) {
+    unregistered_ticks_ = 0;
     return false;
   }
-  const NodeId to = ++stranded_ticks_ > seconds(kStrandedSeconds) ? best_successor() : NodeId{0};
+  const NodeId to =
+      ++unregistered_ticks_ > seconds(kUnregisteredSeconds) ? best_successor() : NodeId{0};
   if (to == 0 || (!peer(to).report.registered && keeps(Rule::kStayIfNobodyIsFound))) {
     return false;
   }
@@ -146,7 +147,7 @@ bool Driver::yield_if_stranded() {
       TENON_LOG_WARN,
       fmt::format("this leader reaches no name server, so clients cannot find it; node {} does",
                   to));
-  stranded_ticks_ = 0;
+  unregistered_ticks_ = 0;
   begin_handover(to);
   return true;
 }

@@ -53,7 +53,7 @@ bool has_data(const Message& m) {
 
 }  // namespace
 
-std::string Driver::objection(const Message& m) const {
+std::string Driver::rejection_reason(const Message& m) const {
   if (state_.group != 0 && m.group != 0 && m.group != state_.group) {
     return fmt::format("node {} belongs to another Raft group ({:016x}) than node {} ({:016x})",
                        m.from,
@@ -87,7 +87,7 @@ std::string Driver::receive(const Message& m) {
     return {};
   }
   Peer& sender = peers_[m.from];
-  if (std::string why = objection(m); !why.empty()) {
+  if (std::string why = rejection_reason(m); !why.empty()) {
     sender.problem = why;
     sender.rejects_us = false;
     sender.problem_seen = now_;
@@ -114,7 +114,7 @@ std::string Driver::receive(const Message& m) {
     if (m.type == Type::kHeartbeat || m.type == Type::kAppend || m.type == Type::kBase) {
       sender.heard_leading = now_;
     }
-    m.type == Type::kCommand || m.type == Type::kVerdict ? receive_relayed(m) : step(m);
+    m.type == Type::kCommand || m.type == Type::kCommandResult ? receive_relayed(m) : step(m);
   }
   if (is_new) {
     send_report(m.from);
@@ -144,7 +144,7 @@ void Driver::step(const Message& m) {
       (now_ < full_until_ && (!m.entries.empty() || m.type == Type::kBase))) {
     return;
   }
-  if (must_abstain(m) || (m.asks_for_vote() && !lack_of(m.from).empty())) {
+  if (must_abstain(m) || (m.asks_for_vote() && !missing_capabilities_of(m.from).empty())) {
     return;
   }
   note_heartbeat(m);

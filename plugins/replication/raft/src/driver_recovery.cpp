@@ -82,7 +82,7 @@ EntryIndex::Options Driver::index_options() const {
 void Driver::recover(bool storage_was_clean) {
   // A release that writes format 1 does not keep the file up to date.
   const auto acknowledged = state_.format == 1 ? std::nullopt : Acknowledged::load(env_.files);
-  acknowledged_ = acknowledged.value_or(Acknowledged{{state_.term, Tip::kUnknown}, UINT64_MAX});
+  acknowledged_ = acknowledged.value_or(Acknowledged{{state_.term, EntryId::kUnknown}, UINT64_MAX});
   if (!acknowledged) {
     env_.files.create(Acknowledged::kFile, std::string(acknowledged_.encode().size(), '\0'));
   }
@@ -188,17 +188,17 @@ void Driver::recover_log(bool knows_acknowledged, bool storage_was_clean) {
   }
   state_.format = NodeState::kFormat;
   if (const std::string damage = recover_index(); !damage.empty()) {
-    give_up_log(damage);
+    request_new_log(damage);
     return;
   }
   const bool lost_committed = applied_.index < saved_.position.index;
-  if (lost_committed || (knows_acknowledged && tip() < acknowledged_.tip)) {
+  if (lost_committed || (knows_acknowledged && last_entry_id() < acknowledged_.tip)) {
     const std::string damage = fmt::format(
         "the log is damaged: entries that were synced are lost from offset {} on", index_.end());
     if (can_refetch()) {
       note_loss(acknowledged_.tip, damage);
     } else if (lost_committed) {
-      give_up_log(damage);
+      request_new_log(damage);
     } else {
       env_.broker.log(TENON_LOG_ERROR, damage + ", and the group has no other voter");
     }
@@ -258,14 +258,14 @@ void Driver::start_library() {
 
 void Driver::restart_library() {
   if (led_term_ != 0) {
-    stand_down(state_.term);
+    end_leadership(state_.term);
   }
   if (state_.needs_base) {
     forget_log();
   }
   cut_log();
   sync_everything();
-  rounds_.clear();
+  ready_batches_.clear();
   start_library();
 }
 
@@ -292,7 +292,7 @@ void Driver::stop() {
     std::exchange(operation_, {})->command.respond(TENON_CLOSED, "the broker is stopping");
   }
   if (led_term_ != 0) {
-    stand_down(state_.term);
+    end_leadership(state_.term);
   }
   drain_workers();
   if (state_.group != 0 && !state_.needs_base) {
@@ -339,7 +339,7 @@ void Driver::install_base() {
   index_.restart(base.index, base_->log_term, base.offset);
   begin_at(base);
   commit_ = base.index;
-  state_.lost = state_.lost > tip() ? state_.lost : Tip{};
+  state_.lost = state_.lost > last_entry_id() ? state_.lost : EntryId{};
   state_.needs_base = false;
   state_.format = NodeState::kFormat;
   save_state();
@@ -350,7 +350,7 @@ void Driver::install_base() {
 void Driver::begin_at(Position position) {
   applied_ = position;
   save_checkpoint(env_.broker.export_state().bytes);
-  save_acknowledged(tip());
+  save_acknowledged(last_entry_id());
   saved_ = {position, false};
   for (int slot = 0; slot < 2; ++slot) {  // the other one may be ahead
     applied_file_.save(saved_.encode());
@@ -370,7 +370,7 @@ void Driver::index_existing_log() {
       EntryIndex index(env_.files, index_options());
       index.restart(1, 1, bounds.min);
       while (index.end() < bounds.end && !stopped_) {
-        Entry entry = next_stretch(
+        Entry entry = next_log_entry(
             env_.log, index.end(), bounds.end, settings_.entry_bytes, [](std::uint64_t) {
               return true;
             });
@@ -403,7 +403,7 @@ void Driver::index_existing_log() {
       const bool self = id == settings_.node;
       first.list.push_back({id, self ? state_.disk : peer(id).disk, address, self, !self});
     }
-    found_group(std::move(first), *indexed);
+    bootstrap_group(std::move(first), *indexed);
   });
 }
 

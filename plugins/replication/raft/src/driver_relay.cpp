@@ -1,5 +1,5 @@
 // A follower passes an operator's command to the leader, which the operator may not be able to
-// reach. It asks again every second; the leader runs the command once and repeats the verdict.
+// reach. It asks again every second; the leader runs the command once and repeats the result.
 #include "address.h"
 #include "driver.h"
 
@@ -34,18 +34,18 @@ bool Driver::relays(Operation& op) {
   return op.relay.leader != 0;
 }
 
-Driver::Verdict Driver::advance_relay(Operation& op) {
+Driver::CommandResult Driver::advance_relay(Operation& op) {
   Relaying& relay = op.relay;
-  if (relay.verdict) {
+  if (relay.result) {
     // The operator is shown this node's view, which should contain the outcome.
-    const Message& verdict = *relay.verdict;
+    const Message& result = *relay.result;
     const bool current =
-        applied_.index >= verdict.commit && state_.term >= verdict.term && live_leader() != 0;
-    if (verdict.relayed.status == TENON_OK && !current &&
+        applied_.index >= result.commit && state_.term >= result.term && live_leader() != 0;
+    if (result.relayed.status == TENON_OK && !current &&
         now_ - op.acted_at <= seconds(kRelaySettleSeconds)) {
       return {};
     }
-    return std::pair(verdict.relayed.status, verdict.relayed.text);
+    return std::pair(result.relayed.status, result.relayed.text);
   }
   if (now_ - peer(relay.leader).heard > seconds(kRelaySilenceSeconds) ||
       wire_of(relay.leader) < 2) {
@@ -70,10 +70,10 @@ Driver::Verdict Driver::advance_relay(Operation& op) {
 }
 
 void Driver::receive_relayed(const Message& m) {
-  if (m.type == Type::kVerdict) {
+  if (m.type == Type::kCommandResult) {
     if (operation_ && operation_->relay.leader == m.from && operation_->relay.id == m.relayed.id &&
-        !operation_->relay.verdict) {
-      operation_->relay.verdict = m;
+        !operation_->relay.result) {
+      operation_->relay.result = m;
       operation_->acted_at = now_;
     }
     return;
@@ -86,22 +86,22 @@ void Driver::receive_relayed(const Message& m) {
   }
   Peer& asker = peers_[m.from];
   if (std::exchange(asker.relayed_id, m.relayed.id) == m.relayed.id) {
-    if (asker.verdict) {
-      transmit(*asker.verdict);
+    if (asker.result) {
+      transmit(*asker.result);
     }
     return;
   }
-  asker.verdict.reset();
+  asker.result.reset();
   const auto respond = [this, &asker, to = m.from, id = m.relayed.id](std::int32_t status,
                                                                       const std::string& text) {
     if (asker.relayed_id == id && wire_of(to) >= 2) {
-      Message& verdict = asker.verdict.emplace();
-      verdict.type = Type::kVerdict;
-      verdict.to = to;
-      verdict.term = state_.term;
-      verdict.commit = applied_.index;
-      verdict.relayed = {.id = id, .status = status, .text = text};
-      transmit(verdict);
+      Message& result = asker.result.emplace();
+      result.type = Type::kCommandResult;
+      result.to = to;
+      result.term = state_.term;
+      result.commit = applied_.index;
+      result.relayed = {.id = id, .status = status, .text = text};
+      transmit(result);
     }
   };
   command({verb, m.relayed.node, m.relayed.text, respond, true});

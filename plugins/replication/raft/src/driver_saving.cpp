@@ -25,14 +25,14 @@ void Driver::save_state() {
 }
 
 /// After the entries are synced and before anybody hears of it.
-void Driver::write_acknowledged(Tip synced) {
+void Driver::write_acknowledged(EntryId synced) {
   acknowledged_ = {synced, index_.start()};
   env_.files.write(Acknowledged::kFile, 0, acknowledged_.encode());
   unsynced_copies_ = true;
 }
 
 /// Before entries are given up on purpose, or a crash would make that look like damage.
-void Driver::save_acknowledged(Tip synced) {
+void Driver::save_acknowledged(EntryId synced) {
   write_acknowledged(synced);
   env_.files.sync(Acknowledged::kFile);
 }

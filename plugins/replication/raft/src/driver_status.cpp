@@ -35,7 +35,7 @@ std::uint8_t Driver::wire_of(NodeId id) const {
   return id == settings_.node ? settings_.wire : std::min(settings_.wire, peer(id).speaks);
 }
 
-bool Driver::all_speak(std::uint8_t wire) const {
+bool Driver::all_support_wire(std::uint8_t wire) const {
   return std::all_of(members().list.begin(), members().list.end(), [&](const Member& member) {
     return wire_of(member.id) >= wire;
   });
@@ -115,7 +115,7 @@ std::string Driver::waiting_for() const {
     }
   }
   if (state_.group != 0) {
-    const std::string lacking = lacks();
+    const std::string lacking = missing_capabilities();
     return "a majority to elect a leader" + absent + (lacking.empty() ? "" : "; " + lacking);
   }
   if (group_exists && settings_.auto_rejoin) {
@@ -161,7 +161,7 @@ View Driver::view() const {
                   {"learners", id_list(members(), false)},
                   {"registered", env_.broker.is_registered() ? "yes" : "no"},
                   {"waiting_for", view.waiting_for}};
-  if (const std::string lacking = lacks(); !lacking.empty()) {
+  if (const std::string lacking = missing_capabilities(); !lacking.empty()) {
     view.details.emplace_back("must_not_be_master", lacking);
   }
   if (const auto damaged_at = unsent_.at(env_.log)) {

@@ -24,7 +24,7 @@ enum class Rule {
   kAbstainAfterYielding,
   kCountArrivingBytes,
   kTellDiskFromLink,
-  kYieldWhenStranded,
+  kYieldWhenUnregistered,
   kStayIfNobodyIsFound,
   kRespondAfterSync,
   kSyncIndex,
@@ -75,7 +75,7 @@ struct Settings {
 };
 
 /// One or more readies that wait for the same sync.
-struct Round {
+struct ReadyBatch {
   std::uint64_t number = 0;
   std::uint64_t writes = 0;  ///< complete when synced_ has reached it
   std::vector<Message> messages;

@@ -46,7 +46,7 @@ class Log {
   virtual std::uint64_t segment_bytes() = 0;
   /// The disk is so full that nothing should be kept for a follower that lags.
   virtual bool short_of_space() = 0;
-  /// Shows a stretch within one segment; false if it is not all there.
+  /// Shows a range within one segment; false if it is not all there.
   virtual bool read(std::uint64_t start,
                     std::uint32_t length,
                     const std::function<void(std::string_view)>& visit) = 0;
@@ -63,7 +63,7 @@ class Log {
   virtual void note_written_by_group(std::uint64_t /*offset*/) {}
   /// Until that is noted, a record with offset 0 empties no queue: dispatch waits before it.
   virtual void await_written_by_group() {}
-  /// The stretch does not have this CRC. A log that can be repaired has_damage() until it is.
+  /// The range does not have this CRC. A log that can be repaired has_damage() until it is.
   virtual void report_damage(std::uint64_t /*start*/,
                              std::uint32_t /*length*/,
                              std::uint32_t /*crc*/) {}

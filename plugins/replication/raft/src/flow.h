@@ -72,13 +72,13 @@ class Lag {
 };
 
 /// Whether bytes reach a follower that lacks entries, however slowly.
-class Motion {
+class StallDetector {
  public:
-  explicit Motion(std::uint64_t now = 0)
+  explicit StallDetector(std::uint64_t now = 0)
       : moved_(now) {}
 
   /// Once a tick. A message that begins again on a new connection and sticks at the same place is
-  /// no motion.
+  /// no progress.
   void observe(std::uint64_t now, bool lacks, std::uint64_t last_index, std::uint64_t arriving) {
     if (std::exchange(last_index_, last_index) != last_index || !lacks) {
       furthest_ = 0;
@@ -88,7 +88,7 @@ class Motion {
       moved_ = now;
     }
   }
-  std::uint64_t still_for(std::uint64_t now) const { return now - moved_; }
+  std::uint64_t stalled_ticks(std::uint64_t now) const { return now - moved_; }
 
  private:
   std::uint64_t last_index_ = 0, furthest_ = 0;

@@ -11,14 +11,15 @@ namespace tenon::raft {
 namespace {
 constexpr std::uint32_t kFillerMagic = 0xcbd43194;
 constexpr std::uint32_t kRecordHeadBytes = 8;
-constexpr std::uint32_t kMaxStretchBytes = 256U << 20;  // ends even without a known batch boundary
+constexpr std::uint32_t kMaxDataEntryBytes = 256U
+                                             << 20;  // ends even without a known batch boundary
 }  // namespace
 
-Entry next_stretch(Log& log,
-                   std::uint64_t start,
-                   std::uint64_t limit,
-                   std::uint64_t target_bytes,
-                   const std::function<bool(std::uint64_t)>& may_end_at) {
+Entry next_log_entry(Log& log,
+                     std::uint64_t start,
+                     std::uint64_t limit,
+                     std::uint64_t target_bytes,
+                     const std::function<bool(std::uint64_t)>& may_end_at) {
   const std::uint64_t segment_end = start - start % log.segment_bytes() + log.segment_bytes();
   const auto available = static_cast<std::uint32_t>(std::min(limit, segment_end) - start);
   Entry entry{.start = start, .kind = Kind::kData};
@@ -41,7 +42,7 @@ Entry next_stretch(Log& log,
       }
       entry.length += size;
       if ((entry.length >= target_bytes && may_end_at(entry.end())) ||
-          entry.length >= kMaxStretchBytes) {
+          entry.length >= kMaxDataEntryBytes) {
         break;
       }
     }

@@ -13,11 +13,11 @@ namespace tenon::raft {
 
 /// The next entry in [start, limit): a filler, or records up to the first offset after
 /// `target_bytes` for which `may_end_at` holds.
-Entry next_stretch(Log& log,
-                   std::uint64_t start,
-                   std::uint64_t limit,
-                   std::uint64_t target_bytes,
-                   const std::function<bool(std::uint64_t)>& may_end_at);
+Entry next_log_entry(Log& log,
+                     std::uint64_t start,
+                     std::uint64_t limit,
+                     std::uint64_t target_bytes,
+                     const std::function<bool(std::uint64_t)>& may_end_at);
 
 /// The eight bytes with which a filler begins. The rest of it means nothing.
 std::string filler_head(std::uint32_t length);

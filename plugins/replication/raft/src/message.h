@@ -93,7 +93,7 @@ struct Report {
   std::uint64_t arriving = 0;  ///< bytes so far of an incomplete bulk message from the addressee
 };
 
-/// A command that a follower passes on, or its verdict.
+/// A command that a follower passes on, or its result.
 struct Relayed {
   std::uint64_t id = 0;
   std::uint8_t verb = 0;
@@ -119,9 +119,9 @@ enum class Type : std::uint8_t {
   kReport = 66,
   kProgress = 67,  ///< consumer offsets and the like, opaque here
   // Since wire 2.
-  kCommand = 68,     ///< an operator's command that a follower passes to the leader
-  kVerdict = 69,     ///< how it has ended
-  kInvitation = 70,  ///< to an empty node whose id is used up: `index` is the one to take
+  kCommand = 68,        ///< an operator's command that a follower passes to the leader
+  kCommandResult = 69,  ///< how it has ended
+  kInvitation = 70,     ///< to an empty node whose id is used up: `index` is the one to take
 };
 
 struct Message {
@@ -137,7 +137,7 @@ struct Message {
   std::uint64_t start = 0;  ///< kBase: physical offset
   Members members;          ///< kBase
   Report report;            ///< kReport
-  Relayed relayed;          ///< kCommand, kVerdict
+  Relayed relayed;          ///< kCommand, kCommandResult
   Bytes payload;            ///< the bytes of the entries in a row, or the broker's metadata
   /// Of the sender's broker, if tells_capabilities(). Release 1.1.0 has none, and skips them.
   std::vector<std::string> capabilities{};

@@ -29,12 +29,12 @@ struct Peer {
   Tick heard_leading = 0;
   SentEntries sent;
   Lag lag;
-  Motion motion;
+  StallDetector stall_detector;
   bool stalled = false;
   std::uint64_t relayed_id = 0;  ///< of its last command
-  std::optional<Message> verdict;
+  std::optional<Message> result;
   bool needs_progress = false;
-  Tip echoed;  ///< term and number of the last of our heartbeats that it is known to have got
+  EntryId echoed;  ///< term and number of the last of our heartbeats that it is known to have got
 };
 
 }  // namespace tenon::raft

@@ -60,9 +60,9 @@ Transport::Handlers RaftPlugin::handlers() {
           },
       .receive =
           [this](const Message& message) {
-            std::string objection;
-            feed([&] { objection = driver_->receive(message); });
-            return objection;
+            std::string rejection_reason;
+            feed([&] { rejection_reason = driver_->receive(message); });
+            return rejection_reason;
           },
       .connected = [this](NodeId peer) { feed([&] { driver_->connected(peer); }); },
       .unreachable = [this](NodeId peer) { feed([&] { driver_->unreachable(peer); }); },
@@ -197,7 +197,7 @@ bool RaftPlugin::guarded(const std::function<void()>& call) {
     try {
       call();
     } catch (const Failure& failure) {
-      if (!driver_->survive(failure)) {
+      if (!driver_->try_recover_from(failure)) {
         throw;
       }
     }

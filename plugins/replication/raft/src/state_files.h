@@ -31,12 +31,12 @@ struct Position {
 };
 
 /// The last entry of a log, ordered as Raft orders logs in an election.
-struct Tip {
+struct EntryId {
   /// As an index: the node cannot tell how many entries of that term it had.
   static constexpr std::uint64_t kUnknown = UINT64_MAX;
 
   std::uint64_t term = 0, index = 0;
-  friend auto operator<=>(const Tip&, const Tip&) = default;
+  friend auto operator<=>(const EntryId&, const EntryId&) = default;
 };
 
 /// File `state`: synced before anything that follows from it.
@@ -52,7 +52,7 @@ struct NodeState {
   /// Of the directory. 1 has no copies and no checkpoint.
   std::uint8_t format = kFormat;
   /// The node may have acknowledged entries up to here that it does not have any more.
-  Tip lost{};
+  EntryId lost{};
   bool needs_base = false;  ///< its index or checkpoint is damaged, or a reset is under way
 
   std::string encode() const;
@@ -72,7 +72,7 @@ struct AppliedState {
 struct Acknowledged {
   static constexpr const char* kFile = "acknowledged";
 
-  Tip tip;
+  EntryId tip;
   std::uint64_t first_segment = 0;
 
   /// Nothing if the file is missing or damaged.

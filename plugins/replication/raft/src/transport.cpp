@@ -29,8 +29,8 @@ using Clock = std::chrono::steady_clock;
 using namespace std::chrono_literals;
 
 constexpr std::size_t kMaxGreetingBytes = 4096;  // a hello or a rejection
-constexpr std::size_t kMaxStrangers = 64;    // connections without a message of the group so far
-constexpr std::size_t kMaxRemembered = 256;  // nodes whose hello is kept
+constexpr std::size_t kMaxUnidentified = 64;  // connections without a message of the group so far
+constexpr std::size_t kMaxRemembered = 256;   // nodes whose hello is kept
 constexpr std::size_t kMaxQueuedFrames = 8192;
 constexpr std::size_t kFramesPerWrite = 32;
 constexpr auto kGreetingTimeout = 5s;
@@ -139,14 +139,14 @@ class AsioTransport final : public Transport {
 
   std::map<NodeId, bool> access_control() const override {
     std::map<NodeId, bool> nodes;
-    for (const auto& [id, said] : said_) {
-      nodes[id] = said.access_control;
+    for (const auto& [id, peer] : peer_access_control_) {
+      nodes[id] = peer.access_control;
     }
     return nodes;
   }
 
  private:
-  struct Said {
+  struct PeerAccessControl {
     bool access_control = false;
     Clock::time_point at;
   };
@@ -160,9 +160,10 @@ class AsioTransport final : public Transport {
 
   void note_hello(const wire::Hello& hello) {
     if (!hello.access_control) {
-      said_.erase(hello.from);
-    } else if (said_.size() < kMaxRemembered || said_.contains(hello.from)) {
-      said_[hello.from] = {*hello.access_control, Clock::now()};
+      peer_access_control_.erase(hello.from);
+    } else if (peer_access_control_.size() < kMaxRemembered ||
+               peer_access_control_.contains(hello.from)) {
+      peer_access_control_[hello.from] = {*hello.access_control, Clock::now()};
     }
   }
 
@@ -184,7 +185,8 @@ class AsioTransport final : public Transport {
       }
       return in->closed;
     });
-    std::erase_if(said_, [&](auto& entry) { return now - entry.second.at > kUnusedTimeout; });
+    std::erase_if(peer_access_control_,
+                  [&](auto& entry) { return now - entry.second.at > kUnusedTimeout; });
     std::erase_if(outbound_, [&](const auto& entry) {
       const std::shared_ptr<Outbound>& link = entry.second;
       const bool unused = now - last_used_[link->peer] > kUnusedTimeout;
@@ -223,11 +225,11 @@ class AsioTransport final : public Transport {
         warn_once("accept", "cannot accept on the Raft port: " + error.message());
         return;
       }
-      const auto is_stranger = [](const auto& in) { return !in->of_group && !in->closed; };
+      const auto is_unidentified = [](const auto& in) { return !in->of_group && !in->closed; };
       std::erase_if(inbound_, [](const auto& in) { return in->closed; });
-      if (static_cast<std::size_t>(std::count_if(inbound_.begin(), inbound_.end(), is_stranger)) >=
-          kMaxStrangers) {
-        (*std::find_if(inbound_.begin(), inbound_.end(), is_stranger))->close();
+      if (static_cast<std::size_t>(std::count_if(
+              inbound_.begin(), inbound_.end(), is_unidentified)) >= kMaxUnidentified) {
+        (*std::find_if(inbound_.begin(), inbound_.end(), is_unidentified))->close();
       }
       auto in = std::make_shared<Inbound>(std::move(socket));
       error_code ignored;
@@ -267,16 +269,17 @@ class AsioTransport final : public Transport {
         in,
         in->hello ? SIZE_MAX : kMaxGreetingBytes,
         [this, in](const wire::Head& head, const Bytes& body) {
-          const std::string objection = in->hello ? deliver(*in, wire::decode_message(head, body))
-                                                  : greet(*in, wire::decode_hello(head, body.view));
-          objection.empty() ? receive(in) : reject(in, objection);
+          const std::string rejection_reason =
+              in->hello ? deliver(*in, wire::decode_message(head, body))
+                        : check_hello(*in, wire::decode_hello(head, body.view));
+          rejection_reason.empty() ? receive(in) : reject(in, rejection_reason);
         },
         [this, in](const std::string& reason) {
           reason.empty() ? in->close() : reject(in, reason);
         });
   }
 
-  std::string greet(Inbound& in, const wire::Hello& hello) {
+  std::string check_hello(Inbound& in, const wire::Hello& hello) {
     if (hello.cluster != self_.cluster || hello.broker_name != self_.broker_name) {
       return fmt::format(
           "node {} of broker {}/{} has reached a node of another group, broker {}/{}",
@@ -316,28 +319,28 @@ class AsioTransport final : public Transport {
   std::string deliver(Inbound& in, Message message) {
     message.from = in.hello->from;
     message.to = in.hello->to;
-    std::string objection = handlers_.receive(message);
-    in.of_group = objection.empty() && message.group != 0;
+    std::string rejection_reason = handlers_.receive(message);
+    in.of_group = rejection_reason.empty() && message.group != 0;
     if (message.type == Type::kReport) {
       note_hello(*in.hello);
     }
-    if (objection.empty() && !in.heard) {
+    if (rejection_reason.empty() && !in.heard) {
       for (const auto& other : inbound_) {
         if (other->heard && other->hello->from == in.hello->from &&
             other->hello->to == in.hello->to && other->hello->bulk == in.hello->bulk) {
           other->close();
           if (other->host != in.host) {
-            abandon(in.hello->from, other->host);
+            close_links_to(in.hello->from, other->host);
           }
         }
       }
       in.heard = true;
     }
-    return objection;
+    return rejection_reason;
   }
 
   /// The peer has left that host, which may be gone without closing anything.
-  void abandon(NodeId peer, const std::string& host) {
+  void close_links_to(NodeId peer, const std::string& host) {
     for (const auto& [key, link] : outbound_) {
       if (link->peer == peer && link->host == host) {
         link->reached = false;
@@ -548,7 +551,7 @@ class AsioTransport final : public Transport {
   asio::steady_timer timer_{io_};
   bool accepting_ = false;
   bool require_access_control_ = false;
-  std::map<NodeId, Said> said_;
+  std::map<NodeId, PeerAccessControl> peer_access_control_;
   std::list<std::shared_ptr<Inbound>> inbound_;
   std::map<std::pair<NodeId, bool>, std::shared_ptr<Outbound>> outbound_;
   std::map<NodeId, Clock::time_point> last_used_;

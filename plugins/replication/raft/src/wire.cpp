@@ -76,7 +76,7 @@ void decode_by_type(Reader& in, Message& m) {
               "the checksum of the metadata is wrong");
       return;
     case Type::kCommand:
-    case Type::kVerdict:
+    case Type::kCommandResult:
       in.get(m.relayed.id, m.relayed.verb, m.relayed.node, m.relayed.status);
       m.relayed.text = in.text();
       require(m.relayed.id != 0 && m.payload.view.empty(), "the command is impossible");
@@ -132,7 +132,7 @@ std::string encode(const Message& m) {
     out.put(m.start).members(m.members).put(crc_of(m.payload.view));
   } else if (m.type == Type::kProgress) {
     out.put(crc_of(m.payload.view));
-  } else if (m.type == Type::kCommand || m.type == Type::kVerdict) {
+  } else if (m.type == Type::kCommand || m.type == Type::kCommandResult) {
     out.put(m.relayed.id, m.relayed.verb, m.relayed.node, m.relayed.status).text(m.relayed.text);
   } else if (m.type == Type::kReport) {
     const Report& r = m.report;

@@ -68,7 +68,7 @@ Exchange Client::ask(std::string_view broker_name,
     Link::Target target{TENON_CHANNEL_BROKER, std::string(broker_name), address_, language_};
     target.on_request = [weak = weak_from_this()](Link& from, const Command& command) {
       if (const ClientPtr self = weak.lock()) {
-        screen_request(self, from.shared_from_this(), command);
+        authorize_request(self, from.shared_from_this(), command);
       }
     };
     link->second = std::make_shared<Link>(all_links_, std::move(target));
@@ -150,13 +150,13 @@ std::vector<std::string> Client::topics() const {
 
 void Client::attach(const CallPtr& telemetry) {
   if (const CallPtr earlier = this->telemetry(); earlier != nullptr && earlier != telemetry) {
-    leases.doubt(telemetry->metadata().credentials);
+    leases.on_connection_lost(telemetry->metadata().credentials);
   }
   telemetry_ = telemetry;
   // The call is alive whenever this runs.
   telemetry->on_cancel = [weak = weak_from_this(), call = telemetry.get()] {
     if (const ClientPtr self = weak.lock(); self != nullptr && self->telemetry() == nullptr) {
-      self->leases.doubt(call->metadata().credentials);
+      self->leases.on_connection_lost(call->metadata().credentials);
       self->stop_publishing(call->metadata().credentials);
     }
   };
@@ -202,7 +202,7 @@ void Client::stop_publishing(const Credentials& credentials) {
 }
 
 /// The broker goes by the last heartbeat, whose credentials may be newer than those of the stream.
-Detached Client::screen_request(ClientPtr self, std::shared_ptr<Link> link, Command request) {
+Detached Client::authorize_request(ClientPtr self, std::shared_ptr<Link> link, Command request) {
   CallPtr stream = self->telemetry();
   if (stream != nullptr && !request.body.empty() && !self->access_key_.empty() &&
       stream->budget()->has_room_for_message(request.body.size())) {
@@ -219,7 +219,7 @@ Detached Client::screen_request(ClientPtr self, std::shared_ptr<Link> link, Comm
 
 void Client::on_request(Link& link, const Command& request, Call* stream) {
   using Code = proto::RequestCode;
-  const bool can_write = stream != nullptr && !request.is_hollow &&
+  const bool can_write = stream != nullptr && !request.bodies_dropped &&
                          stream->budget()->has_room_for_message(request.body.size());
   const bool shows_message = request.code == Code::kConsumeMessageDirectly;
   if (request.code == Code::kCheckTransactionState && can_write) {
@@ -268,7 +268,7 @@ void Client::check_transaction(const Link& link, const Command& request, Call& s
   write(stream, command);
 }
 
-void Client::take_answer(const pb::TelemetryCommand& answer) {
+void Client::relay_response(const pb::TelemetryCommand& answer) {
   const bool is_stack = answer.has_thread_stack_trace();
   const std::string_view nonce =
       is_stack ? answer.thread_stack_trace().nonce() : answer.verify_message_result().nonce();

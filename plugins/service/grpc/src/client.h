@@ -70,7 +70,7 @@ class Client : public std::enable_shared_from_this<Client> {
   void attach(const CallPtr& telemetry);
   CallPtr telemetry() const;
   /// Passes on the answer to such a question.
-  void take_answer(const pb::TelemetryCommand& answer);
+  void relay_response(const pb::TelemetryCommand& answer);
 
   /// Names a producer only while checks can reach it.
   Request heartbeat() const;
@@ -87,9 +87,9 @@ class Client : public std::enable_shared_from_this<Client> {
   Leases leases{*this};
 
  private:
-  static Detached screen_request(std::shared_ptr<Client> self,
-                                 std::shared_ptr<Link> link,
-                                 Command request);
+  static Detached authorize_request(std::shared_ptr<Client> self,
+                                    std::shared_ptr<Link> link,
+                                    Command request);
   void on_request(Link& link, const Command& request, Call* stream);
   void check_transaction(const Link& link, const Command& request, Call& stream);
   std::string running_info(const std::string* stack) const;

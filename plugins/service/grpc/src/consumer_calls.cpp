@@ -80,7 +80,7 @@ Task<Status> find_broker(Context& context,
   Status status = co_await context.catalog.check_broker(caller, topic, broker_name);
   if (status.code == pb::INTERNAL_SERVER_ERROR &&
       context.catalog.known_topic(caller, topic) != nullptr &&
-      caller.client->leases.forfeit(broker_name, mono_ms())) {
+      caller.client->leases.try_expire(broker_name, mono_ms())) {
     status.code = pb::INVALID_RECEIPT_HANDLE;
   }
   co_return status;
@@ -218,8 +218,8 @@ Status deliver(const Context& context,
                const Command& popped) {
   const Budget& budget = *caller.call->budget();
   std::size_t written = 0;
-  std::shared_ptr<Handout> handout;
-  bool can_write = caller.call->is_open() && !popped.is_hollow;
+  std::shared_ptr<LeasedBatch> batch;
+  bool can_write = caller.call->is_open() && !popped.bodies_dropped;
   proto::MessageView record;
   for (auto rest = as_bytes(popped.body); !rest.empty() && proto::decode_message(rest, record);
        rest = rest.subspan(static_cast<std::size_t>(record.total_bytes))) {
@@ -247,14 +247,14 @@ Status deliver(const Context& context,
       Status().write_to(*first.mutable_status());
       write(*caller.call, first);
       if (request.auto_renew()) {
-        handout = std::make_shared<Handout>(*caller.call,
-                                            request.group().name(),
-                                            message.topic().name(),
-                                            popped.number("invisibleTime"));
+        batch = std::make_shared<LeasedBatch>(*caller.call,
+                                              request.group().name(),
+                                              message.topic().name(),
+                                              popped.number("invisibleTime"));
       }
     }
-    if (handout != nullptr) {
-      caller.client->leases.add(handout, system.receipt_handle(), system.lite_topic());
+    if (batch != nullptr) {
+      caller.client->leases.add(batch, system.receipt_handle(), system.lite_topic());
     }
     write(*caller.call, element);
   }

@@ -14,9 +14,9 @@ namespace {
 /// What a call holds besides its headers and messages, here and in the broker.
 constexpr std::size_t kCallBytes = 4096;
 /// A send beyond kStreamWindowBytes waits for its turn, and then gets this one.
-constexpr std::int32_t kTurnWindowBytes = 1 << 20;
+constexpr std::int32_t kGrantedWindowBytes = 1 << 20;
 /// The sends of a connection that have their turn take at most this part of all memory.
-constexpr std::size_t kTurnDivisor = 32;
+constexpr std::size_t kGrantedDivisor = 32;
 
 /// @param input  has the prefix at least
 std::size_t framed_bytes(const CachedString& input) {
@@ -39,10 +39,10 @@ void Http2Session::on_headers(Call& call) {
     call.finished_ = true;
   } else if (call.header_bytes_ > kHeaderMaxBytes) {
     call.metadata_ = {.method = metadata.method, .is_grpc = true};
-    refuse(call, Excess::kHeaders);
+    reject(call, Limit::kHeaders);
   } else if (!call.own_charge_.try_set(kCallBytes + call.header_bytes_)) {
     call.metadata_ = {.method = metadata.method, .is_grpc = true};
-    refuse(call, Excess::kMemory);
+    reject(call, Limit::kMemory);
   } else if (!metadata.is_grpc) {
     call.finish(GrpcStatus::kInvalidArgument, "this port serves only gRPC");
   } else if (metadata.method == Method::kUnknown) {
@@ -64,7 +64,7 @@ void Http2Session::on_data(Call& call, std::string_view bytes) {
     const std::size_t whole = measured ? framed_bytes(input) : kPrefixBytes;
     const std::string_view part = bytes.substr(0, whole - input.size());
     if (!grow_input(call, input.size() + part.size(), whole)) {
-      refuse(call, Excess::kMemory);
+      reject(call, Limit::kMemory);
       return;
     }
     input += part;
@@ -95,23 +95,24 @@ bool Http2Session::grow_input(Call& call, std::size_t needed, std::size_t whole)
   return true;
 }
 
-void Http2Session::give_turns() {
+void Http2Session::grant_windows() {
   for (; !waiting_.empty(); waiting_.erase(waiting_.begin())) {
     Call& call = *calls_.at(*waiting_.begin());
     if (!call.is_open() || call.input_.size() < kPrefixBytes) {
       continue;
     }
     const std::size_t bytes = framed_bytes(call.input_);
-    if (turn_bytes_ > 0 && (turn_bytes_ + bytes > budget_->pool().max_bytes / kTurnDivisor ||
-                            !budget_->has_room(turn_bytes_ + bytes))) {
+    if (granted_bytes_ > 0 &&
+        (granted_bytes_ + bytes > budget_->pool().max_bytes / kGrantedDivisor ||
+         !budget_->has_room(granted_bytes_ + bytes))) {
       return;
     }
-    call.turn_bytes_ = bytes;
-    turn_bytes_ += bytes;
+    call.granted_bytes_ = bytes;
+    granted_bytes_ += bytes;
     call.input_since_ms_ = mono_ms();
     nghttp2_session_consume_stream(session_, call.stream_id_, call.withheld_bytes_);
     nghttp2_session_set_local_window_size(
-        session_, NGHTTP2_FLAG_NONE, call.stream_id_, kTurnWindowBytes);
+        session_, NGHTTP2_FLAG_NONE, call.stream_id_, kGrantedWindowBytes);
   }
 }
 
@@ -122,10 +123,10 @@ bool Http2Session::admit_message(Call& call) {
                 "compressed requests are not supported; the accepted encoding is identity");
   } else if (framed_bytes(call.input_) - kPrefixBytes >
              (sends ? handler_.send_max_bytes() : kRequestMaxBytes)) {
-    refuse(call, Excess::kRequest);
+    reject(call, Limit::kRequest);
   } else if (sends && framed_bytes(call.input_) > kStreamWindowBytes) {
     waiting_.insert(call.stream_id_);
-    give_turns();
+    grant_windows();
   }
   return call.is_open();
 }
@@ -146,15 +147,15 @@ void Http2Session::deliver(Call& call) {
   call.input_since_ms_ = Call::kNever;
   Charge charge = std::exchange(call.input_charge_, Charge(budget_));
   if (streams_requests(call.metadata_.method) && !charge.try_set(charge.bytes() + kCallBytes)) {
-    refuse(call, Excess::kMemory);
+    reject(call, Limit::kMemory);
     return;
   }
   handler_.on_request(
       calls_.at(call.stream_id_), std::string_view(input).substr(kPrefixBytes), std::move(charge));
 }
 
-void Http2Session::refuse(Call& call, Excess excess) {
-  handler_.on_excess(call, excess);
+void Http2Session::reject(Call& call, Limit limit) {
+  handler_.on_limit_exceeded(call, limit);
   call.finish(GrpcStatus::kOk);
 }
 

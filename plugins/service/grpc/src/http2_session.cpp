@@ -117,10 +117,10 @@ struct Http2Session::Callbacks {
     return guarded(self, [session, frame](Http2Session& s) {
       s.greeted_ = true;
       if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0) {
-        s.on_pong(load_be<std::uint64_t>(frame->ping.opaque_data));
+        s.on_ping_ack(load_be<std::uint64_t>(frame->ping.opaque_data));
       } else if (frame->hd.type == NGHTTP2_RST_STREAM && frame->rst_stream.error_code != 0) {
         // It has crossed the response, which the client reads and drops.
-        std::erase_if(s.unproven_,
+        std::erase_if(s.unconfirmed_,
                       [frame](const auto& one) { return one.stream_id == frame->hd.stream_id; });
       }
       Call* const call = open_call(session, frame->hd.stream_id);
@@ -160,7 +160,9 @@ struct Http2Session::Callbacks {
     auto* const call = ends_stream(*frame)
                            ? static_cast<Call*>(nghttp2_session_get_stream_user_data(session, id))
                            : nullptr;
-    return call == nullptr ? 0 : guarded(self, [call](Http2Session& s) { s.expect_proof(*call); });
+    return call == nullptr
+               ? 0
+               : guarded(self, [call](Http2Session& s) { s.confirm_by_next_ping(*call); });
   }
   static int stream_closed(nghttp2_session*, std::int32_t id, std::uint32_t, void* self) noexcept {
     return guarded(self, [id](Http2Session& s) { s.close(id); });
@@ -184,7 +186,7 @@ struct Http2Session::Callbacks {
     call.output_charge_.set(0);
     if (call.finished_ && !call.arrival_.expired() && !call.shares_connection()) {
       guarded(self, [&call](Http2Session& s) {
-        s.expect_proof(call);
+        s.confirm_by_next_ping(call);
         s.ping();
         call.trailers_held_ms_ = mono_ms();
       });
@@ -378,8 +380,8 @@ std::string_view Http2Session::tick(std::int64_t now_ms) {
       call->cancel();
     }
   }
-  std::erase_if(unproven_, [](const Unproven& one) { return one.arrival.expired(); });
-  if (!unproven_.empty() && unproven_.back().ping > pings_) {
+  std::erase_if(unconfirmed_, [](const UnconfirmedResponse& one) { return one.arrival.expired(); });
+  if (!unconfirmed_.empty() && unconfirmed_.back().ping > pings_) {
     ping();
   }
   if (now_ms - busy_ms_ > kIdleMs) {
@@ -415,9 +417,9 @@ void Http2Session::open(std::int32_t stream_id) {
   nghttp2_session_set_stream_user_data(session_, stream_id, call.get());
 }
 
-void Http2Session::expect_proof(Call& call) {
+void Http2Session::confirm_by_next_ping(Call& call) {
   if (!call.arrival_.expired()) {
-    unproven_.push_back({pings_ + 1, call.stream_id_, std::exchange(call.arrival_, {})});
+    unconfirmed_.push_back({pings_ + 1, call.stream_id_, std::exchange(call.arrival_, {})});
   }
 }
 
@@ -428,9 +430,9 @@ void Http2Session::ping() {
   has_output_();
 }
 
-void Http2Session::on_pong(std::uint64_t number) {
-  auto one = unproven_.begin();
-  for (; one != unproven_.end() && one->ping <= number; ++one) {
+void Http2Session::on_ping_ack(std::uint64_t number) {
+  auto one = unconfirmed_.begin();
+  for (; one != unconfirmed_.end() && one->ping <= number; ++one) {
     if (const auto arrived = one->arrival.lock()) {
       *arrived = true;
     }
@@ -438,7 +440,7 @@ void Http2Session::on_pong(std::uint64_t number) {
       release_trailers(*held->second);
     }
   }
-  unproven_.erase(unproven_.begin(), one);
+  unconfirmed_.erase(unconfirmed_.begin(), one);
 }
 
 void Http2Session::release_trailers(Call& call) {
@@ -451,8 +453,8 @@ void Http2Session::close(std::int32_t stream_id) {
   if (const auto node = calls_.extract(stream_id)) {
     node.mapped()->session_ = nullptr;
     waiting_.erase(stream_id);
-    turn_bytes_ -= node.mapped()->turn_bytes_;
-    give_turns();
+    granted_bytes_ -= node.mapped()->granted_bytes_;
+    grant_windows();
     node.mapped()->cancel();
   }
 }

@@ -90,7 +90,7 @@ class Call {
   Charge input_charge_;
   std::int64_t input_since_ms_;
   std::size_t withheld_bytes_ = 0;  ///< of its flow-control window, while it waits for its turn
-  std::size_t turn_bytes_ = 0;      ///< its part of Http2Session::turn_bytes_
+  std::size_t granted_bytes_ = 0;   ///< its part of Http2Session::granted_bytes_
 
   CachedString output_{};
   std::size_t output_taken_ = 0;
@@ -106,7 +106,7 @@ class Call {
 };
 using CallPtr = std::shared_ptr<Call>;
 
-enum class Excess : std::uint8_t { kHeaders, kRequest, kMemory };
+enum class Limit : std::uint8_t { kHeaders, kRequest, kMemory };
 
 /// What serves the calls of one connection.
 class CallHandler {
@@ -116,7 +116,7 @@ class CallHandler {
   /// @param charge  for the memory of the request
   virtual void on_request(const CallPtr& call, std::string_view request, Charge charge) = 0;
   /// The call is over a limit, and must be finished with a refusal.
-  virtual void on_excess(Call& call, Excess excess) = 0;
+  virtual void on_limit_exceeded(Call& call, Limit limit) = 0;
   /// The longest SendMessage request.
   virtual std::size_t send_max_bytes() const = 0;
   /// About once a second.
@@ -149,7 +149,7 @@ class Http2Session {
   friend class Call;
   struct Callbacks;
   /// A response that has arrived once the PING of that number is answered.
-  struct Unproven {
+  struct UnconfirmedResponse {
     std::uint64_t ping = 0;
     std::int32_t stream_id = 0;
     std::weak_ptr<bool> arrival{};
@@ -160,14 +160,14 @@ class Http2Session {
   void on_data(Call& call, std::string_view bytes);
   bool admit_message(Call& call);
   bool grow_input(Call& call, std::size_t needed, std::size_t whole);
-  void give_turns();
-  void expect_proof(Call& call);
+  void grant_windows();
+  void confirm_by_next_ping(Call& call);
   void ping();
-  void on_pong(std::uint64_t number);
+  void on_ping_ack(std::uint64_t number);
   void release_trailers(Call& call);
   void on_end_of_input(Call& call);
   void deliver(Call& call);
-  void refuse(Call& call, Excess excess);
+  void reject(Call& call, Limit limit);
   void close(std::int32_t stream_id);
 
   CallHandler& handler_;
@@ -176,8 +176,8 @@ class Http2Session {
   nghttp2_session* session_ = nullptr;
   CachedMap<std::int32_t, CallPtr> calls_{};
   std::set<std::int32_t> waiting_{};  ///< large sends that have not had their turn
-  std::size_t turn_bytes_ = 0;        ///< of those that have
-  std::vector<Unproven> unproven_{};
+  std::size_t granted_bytes_ = 0;     ///< of those that have
+  std::vector<UnconfirmedResponse> unconfirmed_{};
   std::uint64_t pings_ = 0;
   bool multiplexed_ = false;
   const std::int64_t opened_ms_ = mono_ms();

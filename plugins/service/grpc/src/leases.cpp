@@ -17,12 +17,15 @@ constexpr std::int64_t kConfirmAfterMs = 1000;
 constexpr std::int64_t kConfirmBehindProxyAfterMs = 10'000;
 constexpr std::size_t kUnconfirmedBytes = 256;
 /// A broker that restarts leaves the route too.
-constexpr std::int64_t kForfeitAfterMs = 60'000;
+constexpr std::int64_t kExpireAfterMs = 60'000;
 constexpr std::size_t kAbsentBrokersMax = 16;
 
 }  // namespace
 
-Handout::Handout(Call& call, std::string group_name, std::string topic_name, std::int64_t hidden_ms)
+LeasedBatch::LeasedBatch(Call& call,
+                         std::string group_name,
+                         std::string topic_name,
+                         std::int64_t hidden_ms)
     : credentials(call.metadata().credentials),
       group(std::move(group_name)),
       topic(std::move(topic_name)),
@@ -32,24 +35,24 @@ Handout::Handout(Call& call, std::string group_name, std::string topic_name, std
                           call.shares_connection() ? kConfirmAfterMs : kConfirmBehindProxyAfterMs)),
       give_up_ms(mono_ms() + hidden_ms),
       charge(call.budget(),
-             sizeof(Handout) + credentials.access_key.size() + credentials.date.size() +
+             sizeof(LeasedBatch) + credentials.access_key.size() + credentials.date.size() +
                  credentials.signature.size()) {}
 
-void Leases::add(const std::shared_ptr<Handout>& handout,
+void Leases::add(const std::shared_ptr<LeasedBatch>& batch,
                  const std::string& handle,
                  const std::string& lite_topic) {
-  handout->charge.set(handout->charge.bytes() + kUnconfirmedBytes);
-  unconfirmed_.insert_or_assign(handle, Unconfirmed{handout, lite_topic});
+  batch->charge.set(batch->charge.bytes() + kUnconfirmedBytes);
+  unconfirmed_.insert_or_assign(handle, Unconfirmed{batch, lite_topic});
 }
 
 void Leases::tick(std::int64_t now_ms) {
   std::erase_if(unconfirmed_, [this, now_ms](const auto& entry) {
-    const Handout& handout = *entry.second.handout;
-    const bool due = *handout.arrived && now_ms >= handout.confirm_ms;
+    const LeasedBatch& batch = *entry.second.batch;
+    const bool due = *batch.arrived && now_ms >= batch.confirm_ms;
     if (due) {
       confirm(owner_.shared_from_this(), entry.first, entry.second);
     }
-    return due || now_ms > handout.give_up_ms;
+    return due || now_ms > batch.give_up_ms;
   });
 }
 
@@ -58,18 +61,18 @@ Detached Leases::confirm(ClientPtr owner, std::string handle, Unconfirmed messag
   if (!place) {
     co_return;
   }
-  const Handout& handout = *message.handout;
-  Request request = owner->leases.request_for(handout.group);
-  request.set("topic", handout.topic).set("liteTopic", message.lite_topic).set("extraInfo", handle);
+  const LeasedBatch& batch = *message.batch;
+  Request request = owner->leases.request_for(batch.group);
+  request.set("topic", batch.topic).set("liteTopic", message.lite_topic).set("extraInfo", handle);
   request.set("queueId", place->queue_id).set("offset", place->queue_offset);
   const Command response =
-      co_await owner->ask(place->broker_name, std::move(request), handout.credentials);
-  if (response.code != proto::ResponseCode::kSuccess && mono_ms() < handout.give_up_ms) {
+      co_await owner->ask(place->broker_name, std::move(request), batch.credentials);
+  if (response.code != proto::ResponseCode::kSuccess && mono_ms() < batch.give_up_ms) {
     owner->leases.unconfirmed_.emplace(std::move(handle), std::move(message));
   }
 }
 
-void Leases::doubt(const Credentials& credentials) {
+void Leases::on_connection_lost(const Credentials& credentials) {
   unconfirmed_.clear();
   if (owner_.group.empty() || owner_.type == pb::SIMPLE_CONSUMER) {
     return;
@@ -81,7 +84,7 @@ void Leases::doubt(const Credentials& credentials) {
 
 void Leases::renew(const std::string& broker_name, const std::string& group, const Call& call) {
   const auto absence = absent_.find(broker_name);
-  const bool ends = absence != absent_.end() && absence->second.forfeited;
+  const bool ends = absence != absent_.end() && absence->second.expired;
   Exchange exchange =
       ends ? end(broker_name, group, call) : owner_.ask(broker_name, request_for(group), call);
   if (absence != absent_.end()) {
@@ -97,7 +100,7 @@ Detached Leases::await_return(ClientPtr owner,
   auto& absent = owner->leases.absent_;
   if (const auto found = absent.find(broker_name); response.code == proto::ResponseCode::kSuccess &&
                                                    found != absent.end() &&
-                                                   found->second.forfeited == ends) {
+                                                   found->second.expired == ends) {
     absent.erase(found);
   }
 }
@@ -106,14 +109,14 @@ Exchange Leases::end(std::string_view broker_name, const std::string& group, con
   return owner_.ask(broker_name, request_for(group).set("end", "true"), call);
 }
 
-bool Leases::forfeit(std::string_view broker_name, std::int64_t now_ms) {
+bool Leases::try_expire(std::string_view broker_name, std::int64_t now_ms) {
   const std::string name(broker_name);
   if (absent_.size() == kAbsentBrokersMax && !absent_.contains(name)) {
     return !in_use;
   }
-  Absence& absence = absent_.try_emplace(name, Absence{now_ms}).first->second;
-  absence.forfeited = absence.forfeited || !in_use || now_ms - absence.since_ms > kForfeitAfterMs;
-  return absence.forfeited;
+  AbsentBroker& absence = absent_.try_emplace(name, AbsentBroker{now_ms}).first->second;
+  absence.expired = absence.expired || !in_use || now_ms - absence.since_ms > kExpireAfterMs;
+  return absence.expired;
 }
 
 Request Leases::request_for(const std::string& group) const {

@@ -18,9 +18,9 @@ namespace tenon::service_grpc {
 class Client;
 
 /// One response to a receive.
-struct Handout {
+struct LeasedBatch {
   /// @param hidden_ms  how long the broker waits for confirmations
-  Handout(Call& call, std::string group_name, std::string topic_name, std::int64_t hidden_ms);
+  LeasedBatch(Call& call, std::string group_name, std::string topic_name, std::int64_t hidden_ms);
 
   const Credentials credentials;
   const std::string group;
@@ -36,7 +36,7 @@ class Leases {
   explicit Leases(Client& owner)
       : owner_(owner) {}
 
-  void add(const std::shared_ptr<Handout>& handout,
+  void add(const std::shared_ptr<LeasedBatch>& batch,
            const std::string& handle,
            const std::string& lite_topic);
   /// The client has settled it.
@@ -44,7 +44,7 @@ class Leases {
   /// Confirms what has arrived and is still being consumed.
   void tick(std::int64_t now_ms);
   /// The client has lost a connection: what is unconfirmed, on any node, may have reached only a proxy.
-  void doubt(const Credentials& credentials);
+  void on_connection_lost(const Credentials& credentials);
 
   void renew(const std::string& broker_name, const std::string& group, const Call& call);
   /// Ends the client's waiting receives too.
@@ -52,19 +52,19 @@ class Leases {
 
   /// For a handle of a broker that has left the route. Should it return, the lease there is ended.
   /// @return false while the client should go on trying
-  bool forfeit(std::string_view broker_name, std::int64_t now_ms);
+  bool try_expire(std::string_view broker_name, std::int64_t now_ms);
 
   /// Whether the client has been seen to work as a push consumer.
   bool in_use = false;
 
  private:
   struct Unconfirmed {
-    std::shared_ptr<Handout> handout{};
+    std::shared_ptr<LeasedBatch> batch{};
     std::string lite_topic{};
   };
-  struct Absence {
+  struct AbsentBroker {
     std::int64_t since_ms = 0;
-    bool forfeited = false;
+    bool expired = false;
   };
 
   Request request_for(const std::string& group) const;
@@ -76,7 +76,7 @@ class Leases {
 
   Client& owner_;
   std::unordered_map<std::string, Unconfirmed> unconfirmed_{};  ///< by handle
-  std::map<std::string, Absence> absent_{};                     ///< by broker
+  std::map<std::string, AbsentBroker> absent_{};                ///< by broker
 };
 
 }  // namespace tenon::service_grpc

@@ -32,13 +32,13 @@ std::string without_bodies(std::span<const std::byte> records) {
   std::string out;
   for (proto::MessageView record; !records.empty() && proto::decode_message(records, record);
        records = records.subspan(static_cast<std::size_t>(record.total_bytes))) {
-    const proto::MessageRecord hollow{.topic = record.topic,
-                                      .queue_id = record.queue_id,
-                                      .queue_offset = record.queue_offset,
-                                      .properties = record.properties};
+    const proto::MessageRecord without_body{.topic = record.topic,
+                                            .queue_id = record.queue_id,
+                                            .queue_offset = record.queue_offset,
+                                            .properties = record.properties};
     const std::size_t at = out.size();
-    out.resize(at + proto::encoded_message_bytes(hollow));
-    proto::encode_message(hollow, reinterpret_cast<std::byte*>(&out[at]));
+    out.resize(at + proto::encoded_message_bytes(without_body));
+    proto::encode_message(without_body, reinterpret_cast<std::byte*>(&out[at]));
   }
   return out;
 }
@@ -52,9 +52,9 @@ Command copy_of(const tenon_command& view, bool has_room) {
   const auto body = std::as_bytes(plugin::bytes(view.body));
   if (!has_room) {
     command.body = without_bodies(body);
-    command.is_hollow = !command.body.empty();
+    command.bodies_dropped = !command.body.empty();
   }
-  if (!command.is_hollow) {
+  if (!command.bodies_dropped) {
     command.body = as_text(body);
   }
   return command;

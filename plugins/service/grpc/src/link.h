@@ -49,7 +49,7 @@ struct Command {
   Fields fields{};
   std::string body{};
   /// Its records have lost their bodies, as too much was waiting for the plug-in's thread.
-  bool is_hollow = false;
+  bool bodies_dropped = false;
 };
 
 class Link;

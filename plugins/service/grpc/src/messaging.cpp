@@ -77,7 +77,7 @@ class Metrics {
 };
 
 /// Ends a call with a response that has only a status.
-void refuse(Metrics& metrics, Call& call, const Status& status) {
+void reject(Metrics& metrics, Call& call, const Status& status) {
   const Method method = call.metadata().method;
   if (method > Method::kUnknown) {
     return call.finish(GrpcStatus::kResourceExhausted, status.text);
@@ -130,11 +130,11 @@ Detached serve(Context& context,
     }
   } catch (const std::exception& e) {
     log_error("grpc", "a call has failed reason=\"{}\"", e.what());
-    refuse(metrics, call, {pb::INTERNAL_SERVER_ERROR, e.what()});
+    reject(metrics, call, {pb::INTERNAL_SERVER_ERROR, e.what()});
     co_return;
   }
   if (kStreams && status.failed()) {
-    refuse(metrics, call, status);
+    reject(metrics, call, status);
     co_return;
   }
   metrics.count_call(call.metadata().method, status.code);
@@ -174,36 +174,36 @@ class Peer final : public CallHandler {
     if (metadata.method > Method::kUnknown) {
       context_.standard.serve(call, request);
     } else if (metadata.client_id.empty() || metadata.client_id.size() > kClientIdMaxBytes) {
-      refuse(metrics_,
+      reject(metrics_,
              *call,
              {pb::CLIENT_ID_REQUIRED, "the header x-mq-client-id must have 1 to 255 bytes"});
     } else if (request.size() > kRequestMaxBytes &&
                bytes_beside_bodies(request) > kRequestMaxBytes) {
-      refuse(metrics_, *call, request_too_large());
+      reject(metrics_, *call, request_too_large());
     } else if (ClientPtr client = client_of(*call)) {
       client->called_ms = mono_ms();
       dispatch({std::move(client), call}, request, std::move(charge));
     } else {
-      refuse(metrics_, *call, memory_is_full(*budget_));
+      reject(metrics_, *call, memory_is_full(*budget_));
     }
   }
 
-  void on_excess(Call& call, Excess excess) override {
-    if (excess == Excess::kHeaders) {
-      refuse(metrics_,
+  void on_limit_exceeded(Call& call, Limit limit) override {
+    if (limit == Limit::kHeaders) {
+      reject(metrics_,
              call,
              {pb::REQUEST_HEADER_FIELDS_TOO_LARGE,
               fmt::format("the headers have more than {} bytes", kHeaderMaxBytes)});
-    } else if (excess == Excess::kMemory) {
-      refuse(metrics_, call, memory_is_full(*budget_));
+    } else if (limit == Limit::kMemory) {
+      reject(metrics_, call, memory_is_full(*budget_));
     } else if (call.metadata().method == Method::kSendMessage) {
-      refuse(metrics_,
+      reject(metrics_,
              call,
              {pb::MESSAGE_BODY_TOO_LARGE,
               fmt::format("the message bodies of the request have more than {} bytes",
                           context_.limits.body_max_bytes)});
     } else {
-      refuse(metrics_, call, request_too_large());
+      reject(metrics_, call, request_too_large());
     }
   }
 

@@ -60,7 +60,7 @@ struct Shared {
   explicit Shared(ServerOptions server_options)
       : options(std::move(server_options)) {}
   /// Ends each event, so that what it caused shares submits and writes.
-  void settle();
+  void flush();
 
   const ServerOptions options;
   MemoryPool memory{options.memory_max_bytes};
@@ -133,7 +133,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
           !fault.empty()) {
         close(fault);
       } else if (unsent_.empty()) {
-        rest();
+        on_written();
         return;
       } else if (turn == kWritesInTurn || !send_some()) {
         awaits_room_ = true;
@@ -158,7 +158,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
                                   } catch (const std::exception& e) {
                                     self->close(e.what());
                                   }
-                                  self->shared_.settle();
+                                  self->shared_.flush();
                                 });
   }
 
@@ -274,7 +274,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
   /// Everything is written.
-  void rest() {
+  void on_written() {
     if (unsent_.capacity() > kWriteBytes / 8) {
       std::string().swap(unsent_);
     }
@@ -303,7 +303,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   bool lingering_ = false;
 };
 
-void Shared::settle() {
+void Shared::flush() {
   while (frontend->flush() || !to_write.empty()) {
     while (!to_write.empty()) {
       const ConnectionPtr connection = std::move(to_write.back());
@@ -364,7 +364,7 @@ class AsioServer final : public Server {
   void post(Action action) override {
     asio::post(shared_.io, [this, action = std::move(action)] {
       action();
-      shared_.settle();
+      shared_.flush();
     });
   }
 
@@ -373,7 +373,7 @@ class AsioServer final : public Server {
         std::make_shared<asio::steady_timer>(shared_.io, std::chrono::milliseconds(delay_ms));
     timer->async_wait([this, timer, action = std::move(action)](error_code /*never cancelled*/) {
       action();
-      shared_.settle();
+      shared_.flush();
     });
   }
 
@@ -430,7 +430,7 @@ class AsioServer final : public Server {
       } else if (acceptor_.is_open()) {
         accept();
         admit(std::move(socket));
-        shared_.settle();
+        shared_.flush();
       }
     });
   }

@@ -156,7 +156,7 @@ Task<Status> telemetry(Context& context,
   Client& client = *caller.client;
   if (!request.has_settings()) {
     if (client.telemetry() == caller.call) {
-      client.take_answer(request);
+      client.relay_response(request);
     }
     co_return Status();
   }

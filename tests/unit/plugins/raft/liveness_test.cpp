@@ -211,7 +211,7 @@ TEST_SUITE("raft/liveness") {
 
   TEST_CASE("a leader without a name server hands over to a node that has one") {
     CHECK_NOTHROW(name_servers_are_lost(Rule::kNone));
-    CHECK_THROWS_WITH(name_servers_are_lost(Rule::kYieldWhenStranded),
+    CHECK_THROWS_WITH(name_servers_are_lost(Rule::kYieldWhenUnregistered),
                       "a leader that cannot serve stays");
     CHECK_THROWS_WITH(name_servers_are_lost(Rule::kStayIfNobodyIsFound),
                       "a leader that can serve is replaced");
@@ -223,7 +223,7 @@ TEST_SUITE("raft/liveness") {
     group.add_node().start();
     int seen = 0;
     group.loses = [&](const Message& m) {
-      return (m.type == Type::kCommand || m.type == Type::kVerdict) && ++seen % 4 != 0 &&
+      return (m.type == Type::kCommand || m.type == Type::kCommandResult) && ++seen % 4 != 0 &&
              seen % 3 != 0;
     };
     CHECK(group.command(2, Command::Verb::kAdd, 4) == TENON_OK);

@@ -70,7 +70,7 @@ void Node::drive(const std::function<void(Driver&)>& call) {
     group_.dice.one_in(2) ? kill() : cut_power();
   } catch (const Failure& failure) {
     bool survived = false;
-    drive([&](Driver& driver) { survived = driver.survive(failure); });
+    drive([&](Driver& driver) { survived = driver.try_recover_from(failure); });
     if (!survived && up()) {
       throw;
     }
@@ -100,10 +100,11 @@ void Node::receive(std::size_t position) {
                                          {frame.owner, frame.view.substr(wire::kHeadBytes)});
   message.from = from;
   message.to = member_;
-  std::string objection;
-  drive([&](Driver& driver) { objection = driver.receive(message); });
-  if (!objection.empty()) {
-    group_[message.from].drive([&](Driver& driver) { driver.rejected_by(member_, objection); });
+  std::string rejection_reason;
+  drive([&](Driver& driver) { rejection_reason = driver.receive(message); });
+  if (!rejection_reason.empty()) {
+    group_[message.from].drive(
+        [&](Driver& driver) { driver.rejected_by(member_, rejection_reason); });
   }
 }
 

@@ -159,13 +159,13 @@ TEST_CASE("a stream that does not fit the log is stopped before the first wrong 
 
 TEST_CASE("a slave is in sync while it keeps pace, not only when it has everything") {
   const Millis timeout(3000);
-  Pace pace;
-  CHECK(pace.update(0, 1000, Millis(0), timeout) == TENON_PEER_CATCHING_UP);
-  CHECK(pace.update(1000, 9000, Millis(5000), timeout) == TENON_PEER_CATCHING_UP);
-  CHECK(pace.update(9000, 9500, Millis(6000), timeout) == TENON_PEER_IN_SYNC);
-  CHECK(pace.update(9000, 9900, Millis(9000), timeout) == TENON_PEER_IN_SYNC);
-  CHECK(pace.update(9000, 9900, Millis(9001), timeout) == TENON_PEER_CATCHING_UP);
-  CHECK(pace.update(9900, 9900, Millis(20000), timeout) == TENON_PEER_IN_SYNC);
+  InSyncTracker in_sync;
+  CHECK(in_sync.update(0, 1000, Millis(0), timeout) == TENON_PEER_CATCHING_UP);
+  CHECK(in_sync.update(1000, 9000, Millis(5000), timeout) == TENON_PEER_CATCHING_UP);
+  CHECK(in_sync.update(9000, 9500, Millis(6000), timeout) == TENON_PEER_IN_SYNC);
+  CHECK(in_sync.update(9000, 9900, Millis(9000), timeout) == TENON_PEER_IN_SYNC);
+  CHECK(in_sync.update(9000, 9900, Millis(9001), timeout) == TENON_PEER_CATCHING_UP);
+  CHECK(in_sync.update(9900, 9900, Millis(20000), timeout) == TENON_PEER_IN_SYNC);
 }
 
 TEST_CASE("subnets and endpoints") {
