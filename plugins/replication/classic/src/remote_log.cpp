@@ -2,6 +2,7 @@
 
 #include "tenon/proto/codes.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/remark_kind.h"
 
 #include <algorithm>
 #include <charconv>
@@ -76,8 +77,9 @@ void RemoteLog::throw_rejected(std::int32_t code, const Response& response) cons
 Range RemoteLog::range() {
   const Response response = call(kRuntimeInfo);
   if (response.code != 0) {
-    access_ =
-        response.remark.find("AclException") != std::string::npos ? MasterAccess::kDenies : access_;
+    if (proto::remark_kind(response.remark) == proto::RemarkKind::kAccessDenied) {
+      access_ = MasterAccess::kDenies;
+    }
     throw_rejected(kRuntimeInfo, response);
   }
   const auto document = proto::JsonDocument::parse(response.body);

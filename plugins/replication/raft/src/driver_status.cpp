@@ -140,18 +140,19 @@ View Driver::view() const {
   const bool leads = status.role == shim::Role::kLeader;
   const Member* self = members().find(settings_.node);
   View view;
-  view.state = state_.group == 0                       ? "waiting"
-               : members().list.empty()                ? "joining"
-               : self == nullptr                       ? "removed"
-               : !self->voter                          ? "learner"
-               : leads                                 ? "leader"
-               : status.role == shim::Role::kCandidate ? "candidate"
-                                                       : "follower";
+  view.has_group = state_.group != 0;
+  const char* const state = state_.group == 0                       ? "waiting"
+                            : members().list.empty()                ? "joining"
+                            : self == nullptr                       ? "removed"
+                            : !self->voter                          ? "learner"
+                            : leads                                 ? "leader"
+                            : status.role == shim::Role::kCandidate ? "candidate"
+                                                                    : "follower";
   view.term = status.term;
   view.leader = live_leader();
   view.waiting_for = waiting_for();
   view.details = {{"node", std::to_string(settings_.node)},
-                  {"state", view.state},
+                  {"state", state},
                   {"group", state_.group == 0 ? "" : fmt::format("{:016x}", state_.group)},
                   {"term", std::to_string(status.term)},
                   {"leader", view.leader == 0 ? "" : std::to_string(view.leader)},

@@ -120,7 +120,7 @@ struct View {
     bool leader = false, learner = false;
   };
 
-  std::string state;  ///< waiting, joining, learner, follower, candidate, leader, removed
+  bool has_group = false;
   std::uint64_t term = 0;
   NodeId leader = 0;
   std::string waiting_for;

@@ -262,7 +262,7 @@ void RaftPlugin::refresh_view() {
   set_gauge(*term_gauge_, next->term);
   set_gauge(*has_leader_gauge_, next->leader != 0 ? 1 : 0);
   constexpr std::size_t kLoggedWaitsMax = 64;
-  if (next->state == "waiting" && logged_waits_.size() < kLoggedWaitsMax &&
+  if (!next->has_group && logged_waits_.size() < kLoggedWaitsMax &&
       logged_waits_.insert(next->waiting_for).second) {
     host_.warn("this node belongs to no group yet, and waits for " + next->waiting_for);
   }
