@@ -6,6 +6,7 @@
 #include "log_entries.h"
 
 #include "tenon/abi/host.h"
+#include "tenon/base/check.h"
 
 #include <fmt/core.h>
 
@@ -83,6 +84,8 @@ shim::Status Driver::observe_role() {
     end_leadership(status.term);
   }
   if (leads && led_term_ == 0) {
+    TENON_CHECK(!told_to_lead_ && !handover_ && changes_.empty() && tokens_.empty(),
+                "a new leader has work left from an earlier term");
     env_.broker.log(TENON_LOG_INFO, fmt::format("elected leader of term {}", status.term));
     led_term_ = status.term;
     proposed_ = appended_ = index_.end();
@@ -97,6 +100,7 @@ shim::Status Driver::observe_role() {
 
 /// Offsets are used again after a cut, so nobody may still wait for one when the commit moves on.
 void Driver::end_leadership(std::uint64_t term) {
+  TENON_CHECK(led_term_ != 0, "a node that does not lead ends its leadership");
   if (keeps(Rule::kCloseGate)) {
     env_.broker.close_gate(term);
   }
@@ -198,6 +202,7 @@ void Driver::start_sync() {
   if (syncing_ || synced_ == writes_) {
     return;
   }
+  TENON_CHECK(synced_ < writes_, "more writes are synced than were made");
   syncing_ = true;
   sync_began_ = now_;
   env_.workers.offload(
@@ -211,6 +216,7 @@ void Driver::start_sync() {
         env_.log.flush(end);
       },
       [this, writes = writes_, synced = last_entry_id()] {
+        TENON_CHECK(syncing_, "a sync ends that has not begun");
         syncing_ = false;
         if (writes > synced_) {
           synced_ = writes;
@@ -288,6 +294,7 @@ bool Driver::propose() {
   if (!told_to_lead_ || (handover_ && handover_->phase != Handover::Phase::kDraining)) {
     return false;
   }
+  TENON_CHECK(led_term_ != 0, "the broker is master on a node that does not lead");
   const std::uint64_t limit = changes_.empty() ? appended_ : changes_.front().position;
   if (proposed_ < limit) {
     // With two batches waiting for the disk a third would not be stored sooner: gather more.
@@ -301,6 +308,8 @@ bool Driver::propose() {
     if (!library_->propose(entry)) {
       return false;
     }
+    TENON_CHECK(entry.start == proposed_ && entry.end() <= limit,
+                "a proposed entry leaves a gap or passes the place of a change");
     proposed_ = entry.end();
     return true;
   }

@@ -7,6 +7,7 @@
 #include "driver.h"
 
 #include "tenon/abi/host.h"
+#include "tenon/base/check.h"
 
 #include <fmt/core.h>
 
@@ -55,6 +56,8 @@ void Driver::apply_change(const StoredEntry& entry) {
       }
     }
   };
+  TENON_CHECK(!applying_ && entry.index <= commit_,
+              "a change is applied before its commit, or beside another");
   applying_ = true;
   env_.workers.offload(Workers::kApply, work, [this, entry, status, resets = resets_] {
     applying_ = false;
@@ -62,6 +65,7 @@ void Driver::apply_change(const StoredEntry& entry) {
       return;
     }
     if (*status == TENON_OK) {
+      TENON_CHECK(entry.index == applied_.index + 1, "entries are applied out of order");
       applied_ = {entry.index, entry.end()};
       changed_bytes_ += entry.length;
       tokens_.erase(entry.index);
@@ -82,6 +86,7 @@ bool Driver::confirm() {
   if (confirmations_.empty()) {
     return false;
   }
+  TENON_CHECK(led_term_ != 0, "a node that does not lead confirms its leadership");
   const Confirmation& oldest = confirmations_.front();
   const auto follows = [&](NodeId id) {
     return oldest.heartbeat == 0 || peer(id).echoed >= EntryId{led_term_, oldest.heartbeat} ||

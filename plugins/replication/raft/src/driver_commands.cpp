@@ -3,6 +3,7 @@
 #include "driver.h"
 
 #include "tenon/abi/host.h"
+#include "tenon/base/check.h"
 
 #include <fmt/core.h>
 
@@ -187,6 +188,7 @@ Driver::CommandResult Driver::advance_init(Operation& op) {
 }
 
 void Driver::bootstrap_group(Members first, Position position) {
+  TENON_CHECK(state_.group == 0, "a member of a Raft group founds another");
   begin_at(position);
   state_.group = env_.broker.random() | 1;
   state_.term = 1;
@@ -435,6 +437,7 @@ NodeId Driver::best_successor() const {
 
 /// Sends wait instead of failing, so that a hand-over that does not succeed costs only time.
 void Driver::begin_handover(NodeId to) {
+  TENON_CHECK(led_term_ != 0 && !handover_, "a hand-over begins on a follower or during another");
   env_.broker.log(TENON_LOG_INFO, fmt::format("handing over to node {}", to));
   env_.broker.pause_gate(true);
   if (told_to_lead_) {

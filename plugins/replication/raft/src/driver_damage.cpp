@@ -6,6 +6,7 @@
 #include "driver.h"
 
 #include "tenon/abi/host.h"
+#include "tenon/base/check.h"
 
 #include <fmt/core.h>
 
@@ -54,6 +55,7 @@ void Driver::request_new_log(const std::string& reason) {
 }
 
 void Driver::forget_log() {
+  TENON_CHECK(state_.needs_base && led_term_ == 0, "a node forgets a log that it still uses");
   index_.forget();
   checkpoint_.reset();
   applied_ = {};

@@ -7,6 +7,7 @@
 #include "driver.h"
 
 #include "tenon/abi/host.h"
+#include "tenon/base/check.h"
 
 #include <fmt/core.h>
 
@@ -61,6 +62,7 @@ bool Driver::auto_init() {
 
 /// With a new disk, so that nothing that was meant for the former id is heard.
 void Driver::change_node_id(NodeId id) {
+  TENON_CHECK(state_.group == 0, "a member of a Raft group changes its id");
   settings_.node = state_.node = id;
   state_.disk = env_.broker.random() | 1;
   invited_at_ = now_;

@@ -3,6 +3,7 @@
 #include "driver.h"
 
 #include "tenon/abi/host.h"
+#include "tenon/base/check.h"
 
 #include <fmt/core.h>
 
@@ -293,6 +294,7 @@ void Driver::send_bulk(Message m) {
         *payload = load_payload(env_, entries, true);
       },
       [&target, finish = std::move(finish)]() mutable {
+        TENON_CHECK(target.loading > 0, "more messages are loaded than were asked for");
         --target.loading;
         finish();
       });

@@ -4,6 +4,7 @@
 
 #include "tenon/abi/host.h"
 #include "tenon/abi/storage_types.h"
+#include "tenon/base/check.h"
 
 #include <fmt/core.h>
 
@@ -223,6 +224,8 @@ void Driver::recover_log(bool knows_acknowledged, bool storage_was_clean) {
 }
 
 void Driver::start_library() {
+  TENON_CHECK(led_term_ == 0 && ready_batches_.empty(),
+              "raft-rs starts with the role or the readies of its last instance");
   commit_ = std::max(commit_, applied_.index);
   // The stored members are committed. Vote requests pass that on: a voter that takes itself for a
   // learner may have the longest log, and nobody is elected until it campaigns.
@@ -360,6 +363,7 @@ void Driver::begin_at(Position position) {
 /// Makes the log of a plain store the entries of term 1. On a worker, which owns the index files
 /// until it is done: a node that holds data joins no group meanwhile.
 void Driver::index_existing_log() {
+  TENON_CHECK(!indexing_ && state_.group == 0, "the index files would have two writers");
   indexing_ = true;
   env_.log.set_floor(0);
   auto indexed = std::make_shared<Position>();

@@ -3,6 +3,8 @@
 #include "codec.h"
 #include "driver.h"
 
+#include "tenon/base/check.h"
+
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -95,6 +97,8 @@ void Driver::save_in_background() {
         if (*stored_bytes) {
           checkpoint_ = {position, {}, true};
           checkpoint_bytes_ = **stored_bytes;
+          TENON_CHECK(changed <= changed_bytes_,
+                      "a checkpoint covers changes that were not applied");
           changed_bytes_ -= changed;
         }
       };

@@ -2,6 +2,8 @@
 
 #include "codec.h"
 
+#include "tenon/base/check.h"
+
 #include <fmt/core.h>
 
 #include <algorithm>
@@ -20,6 +22,7 @@ Entry next_log_entry(Log& log,
                      std::uint64_t limit,
                      std::uint64_t target_bytes,
                      const std::function<bool(std::uint64_t)>& may_end_at) {
+  TENON_CHECK(start < limit, "an entry is made of an empty range");
   const std::uint64_t segment_end = start - start % log.segment_bytes() + log.segment_bytes();
   const auto available = static_cast<std::uint32_t>(std::min(limit, segment_end) - start);
   Entry entry{.start = start, .kind = Kind::kData};

@@ -3,6 +3,8 @@
 #include "codec.h"
 #include "connection.h"
 
+#include "tenon/base/check.h"
+
 #include <boost/asio/connect.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
@@ -527,6 +529,8 @@ class AsioTransport final : public Transport {
             link->queue.clear();
             return;
           }
+          TENON_CHECK(count <= link->queue.size() && written <= link->queued_bytes,
+                      "frames have left the queue while they were written");
           link->queued_bytes -= written;
           link->queue.erase(link->queue.begin(),
                             link->queue.begin() + static_cast<std::ptrdiff_t>(count));

@@ -2,6 +2,8 @@
 // that they have not read. Thread: the plug-in's.
 #pragma once
 
+#include "tenon/base/check.h"
+
 #include <cstddef>
 #include <memory>
 #include <utility>
@@ -69,6 +71,9 @@ class Charge {
   /// Whether or not there is room.
   void set(std::size_t bytes) noexcept {
     if (budget_ != nullptr) {
+      TENON_CHECK(
+          bytes_ <= budget_->used_bytes_ && budget_->used_bytes_ <= budget_->pool_.used_bytes,
+          "a charge is missing from its budget, or a budget from its pool");
       budget_->used_bytes_ += bytes - bytes_;
       budget_->pool_.used_bytes += bytes - bytes_;
       bytes_ = bytes;

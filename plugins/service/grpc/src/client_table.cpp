@@ -1,5 +1,7 @@
 #include "client_table.h"
 
+#include "tenon/base/check.h"
+
 namespace tenon::service_grpc {
 
 ClientTable::Key ClientTable::key_of(std::string_view id,
@@ -25,6 +27,8 @@ ClientPtr ClientTable::join(const tenon_addr& address, const Call& call) {
 
 void ClientTable::leave(const tenon_addr& address, Client& client) {
   const auto found = entries_.find(key_of(client.id(), client.access_key(), address));
+  TENON_CHECK(found != entries_.end() && found->second.connections > 0,
+              "a client leaves more often than it has joined");
   if (--found->second.connections == 0) {
     client.close_links();
     if (!client.leases.in_use) {

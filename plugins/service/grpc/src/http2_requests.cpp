@@ -1,6 +1,7 @@
 // How a session assembles requests from frames, within the limits on size and memory.
 #include "http2_session.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 
 #include <algorithm>
@@ -62,6 +63,7 @@ void Http2Session::on_data(Call& call, std::string_view bytes) {
     }
     const bool measured = input.size() >= kPrefixBytes;
     const std::size_t whole = measured ? framed_bytes(input) : kPrefixBytes;
+    TENON_CHECK(input.size() < whole, "a request is longer than its prefix says");
     const std::string_view part = bytes.substr(0, whole - input.size());
     if (!grow_input(call, input.size() + part.size(), whole)) {
       reject(call, Limit::kMemory);
@@ -143,6 +145,8 @@ void Http2Session::on_end_of_input(Call& call) {
 }
 
 void Http2Session::deliver(Call& call) {
+  TENON_CHECK(call.is_open() && is_whole(call.input_),
+              "a request is delivered in part or too late");
   const CachedString input = std::exchange(call.input_, {});
   call.input_since_ms_ = Call::kNever;
   Charge charge = std::exchange(call.input_charge_, Charge(budget_));

@@ -1,5 +1,6 @@
 #include "http2_session.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 
@@ -251,6 +252,7 @@ Call::Call(Http2Session& session, std::int32_t stream_id)
 }
 
 std::uint8_t* Call::add_message(std::size_t bytes) {
+  TENON_CHECK(is_open(), "a message is added to a call that has ended");
   const std::size_t at = output_.size();
   output_.resize(at + kPrefixBytes + bytes);
   store_be(&output_[at + 1], static_cast<std::uint32_t>(bytes));
@@ -283,6 +285,7 @@ bool Call::shares_connection() const noexcept {
 }
 
 void Call::start_output() {
+  TENON_CHECK(session_ != nullptr, "a call without a connection responds");
   if (output_since_ms_ != kNever) {
     return;  // under way
   }
@@ -453,6 +456,8 @@ void Http2Session::close(std::int32_t stream_id) {
   if (const auto node = calls_.extract(stream_id)) {
     node.mapped()->session_ = nullptr;
     waiting_.erase(stream_id);
+    TENON_CHECK(node.mapped()->granted_bytes_ <= granted_bytes_,
+                "a call returns more of the window than was granted");
     granted_bytes_ -= node.mapped()->granted_bytes_;
     grant_windows();
     node.mapped()->cancel();

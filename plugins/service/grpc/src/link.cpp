@@ -2,6 +2,7 @@
 
 #include "status.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/plugin/views.hpp"
@@ -87,7 +88,9 @@ Exchange::~Exchange() {
   if (link_ == nullptr) {
     return;
   }
-  Link::Slot& slot = link_->slots_.find(id_)->second;
+  const auto found = link_->slots_.find(id_);
+  TENON_CHECK(found != link_->slots_.end(), "a request is forgotten before its exchange ends");
+  Link::Slot& slot = found->second;
   slot.abandoned = true;
   if (slot.answered) {
     link_->forget(id_);
@@ -107,11 +110,15 @@ bool Exchange::await_ready() const {
 }
 
 void Exchange::await_suspend(std::coroutine_handle<> waiter) {
-  link_->slots_.at(id_).waiter = waiter;
+  Link::Slot& slot = link_->slots_.at(id_);
+  TENON_CHECK(!slot.waiter, "two coroutines wait for one response");
+  slot.waiter = waiter;
 }
 
 Command Exchange::await_resume() {
-  return std::move(link_->slots_.at(id_).response);
+  Link::Slot& slot = link_->slots_.at(id_);
+  TENON_CHECK(slot.answered, "a coroutine is resumed before its response");
+  return std::move(slot.response);
 }
 
 Link::Link(Links& links, Target target)
@@ -122,6 +129,7 @@ Link::Link(Links& links, Target target)
 }
 
 Link::~Link() {
+  TENON_CHECK(slots_.empty(), "a link ends before its last response");
   close();
   links_.all_.erase(number_);
 }

@@ -1,5 +1,6 @@
 #include "server.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
 #include "tenon/service/client_address.h"
@@ -225,6 +226,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
   void begin_http2() {
+    TENON_CHECK(handler_ != nullptr && session_ == nullptr,
+                "HTTP/2 begins twice or after the close");
     session_ = std::make_unique<Http2Session>(*handler_, budget_, [this] { write_soon(); });
     write_soon();
     read();

@@ -4,6 +4,7 @@
 
 #include "block_cache.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/log.h"
 
 #include <coroutine>
@@ -54,6 +55,7 @@ class [[nodiscard]] Task {
     if (handle_.promise().failure) {
       std::rethrow_exception(handle_.promise().failure);
     }
+    TENON_CHECK(handle_.promise().value.has_value(), "a task has ended without a result");
     return *std::move(handle_.promise().value);
   }
 
