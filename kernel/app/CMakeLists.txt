@@ -32,13 +32,13 @@ tenon_library(app_config LAYER 4
     src/config/rocketmq_file.cpp
     src/servers/reloader.cpp)
 
-tenon_library(app_broker LAYER 5
+tenon_library(app_broker LAYER 6
   PUBLIC tenon::app_config tenon::broker tenon::host
-  PRIVATE tenon::proto
+  PRIVATE tenon::cluster tenon::proto
   SOURCES
     src/config/broker_program.cpp
     src/servers/broker_node.cpp
     src/config/rocketmq_accounts.cpp
     src/config/rocketmq_broker.cpp)
 
-tenon_program(tenon-broker LAYER 6 SOURCES src/main_broker.cpp LINK tenon::app_broker)
+tenon_program(tenon-broker LAYER 7 SOURCES src/main_broker.cpp LINK tenon::app_broker)

@@ -80,55 +80,29 @@ tenon_library(broker LAYER 4
     src/util/workers.cpp
     src/log/log_role.cpp
     src/log/log_view.cpp
-    ../cluster/src/roles/role_handlers.cpp
-    ../cluster/src/state/follower.cpp
-    ../cluster/src/state/local_commits.cpp
-    ../cluster/src/state/metadata.cpp
-    ../cluster/src/state/metadata_apply.cpp
-    ../cluster/src/state/metadata_lmq.cpp
-    ../cluster/src/state/metadata_state.cpp
-    ../cluster/src/state/group_state.cpp
-    ../cluster/src/state/proposals.cpp
-    ../cluster/src/roles/replication.cpp
-    ../cluster/src/roles/replicated_role.cpp
-    ../cluster/src/roles/mastership.cpp
     src/role/draining.cpp
-    ../cluster/src/roles/election.cpp
-    ../cluster/src/roles/failover.cpp
-    ../cluster/src/roles/role_file.cpp
-    ../cluster/src/roles/replicated_status.cpp
-    ../cluster/src/state/sections.cpp
+    src/role/deletions.cpp
+    src/role/role_status.cpp
+    src/admin/admin_role.cpp
+    src/requests/other_brokers.cpp
+    src/ports.cpp
     src/log/offset_check.cpp
     src/tables/limits.cpp
     src/tables/table_file.cpp
     src/tables/attributes.cpp
     src/stats/rejection_log.cpp
     src/requests/interception.cpp
-    ../cluster/src/state/accounts.cpp
     src/role/peer_client.cpp
-    ../cluster/src/roles/account_sharing.cpp
-    ../cluster/src/roles/group_guard.cpp
     src/stats/metric_writer.cpp
     src/admin/broker_metrics.cpp
     src/admin/store_times.cpp
     src/admin/topic_metrics.cpp
-    ../cluster/src/forwarding/group_directory.cpp
     src/service/name_servers.cpp
-    ../cluster/src/forwarding/other_groups.cpp
     src/service/service_channel.cpp
     src/service/service_host.cpp
     src/pull/plugin_filters.cpp
     src/admin/admin_plugins.cpp
-    ../cluster/src/state/absent_consumers.cpp
     src/client/channel.cpp
-    ../cluster/src/forwarding/forward_wire.cpp
-    ../cluster/src/forwarding/forwarder.cpp
-    ../cluster/src/forwarding/forwarding.cpp
-    ../cluster/src/forwarding/master_link.cpp
-    ../cluster/src/forwarding/relayed_clients.cpp
-    ../cluster/src/roles/log_range.cpp
-    ../cluster/src/roles/group_survey.cpp
-    ../cluster/src/roles/log_repair.cpp
     src/role/routed_members.cpp
     src/requests/pull_check.cpp
     src/admin/inspect_locate.cpp
@@ -139,4 +113,3 @@ tenon_library(broker LAYER 4
     include/tenon/broker/check.h
     include/tenon/broker/config.h
     include/tenon/broker/keys.h)
-target_include_directories(tenon_broker PUBLIC $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/../cluster/src>)

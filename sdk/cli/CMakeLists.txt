@@ -26,7 +26,7 @@ tenon_library(app_work LAYER 5
     src/remote/topic_summary.cpp)
 
 # The commands are one batch, so that CLI11 is compiled once.
-tenon_program(tenon LAYER 6
+tenon_program(tenon LAYER 7
   SOURCES
     src/commands/accounts.cpp
     src/commands/archive.cpp

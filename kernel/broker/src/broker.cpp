@@ -2,18 +2,17 @@
 #include "tenon/broker/broker.h"
 
 #include "admin/handlers.h"
+#include "cluster_factory.h"
 #include "feature/features.h"
 #include "feature/route_lookup.h"
 #include "log/offset_check.h"
+#include "ports.h"
 #include "requests/router.h"
 #include "requests/services.h"
+#include "role/lone_master.h"
 #include "role/peer_client.h"
 #include "role/registrar.h"
-#include "roles/group_survey.h"
-#include "roles/log_repair.h"
-#include "roles/replicated_role.h"
 #include "service/service_host.h"
-#include "state/absent_consumers.h"
 #include "tables/rocksdb_tables.h"
 #include "util/local_address.h"
 
@@ -50,14 +49,12 @@ using std::chrono::milliseconds;
 constexpr milliseconds kFlushScan{50};
 constexpr milliseconds kOverdueScan{50};
 constexpr milliseconds kSlowReadScan{100};
-constexpr milliseconds kAccountsScan{200};
 constexpr milliseconds kSamplePeriod{1'000};
 constexpr milliseconds kItemsPeriod{10'000};
 constexpr std::int64_t kExpireScanMaxMs = 10'000;
 constexpr std::int64_t kExpireScansPerLife = 12;
 /// For a load balancer to notice that this node is not ready.
 constexpr milliseconds kBalancerNotice{3'000};
-constexpr std::uint16_t kFastPortDistance = 2;
 /// A slave fetches its master's whole tables in one response.
 constexpr std::uint32_t kPeerFrameMaxBytes = 256u * 1024 * 1024;
 
@@ -108,12 +105,7 @@ class BrokerImpl final : public Broker {
   Result<> create_store(const PluginSlots& slots);
   Result<> open_store(const PluginSlots& slots, const Result<>& tables);
   Result<> open_ports();
-  Result<> listen(std::unique_ptr<net::Server>& server,
-                  const net::Server::Options& options,
-                  PortHandler& handler);
-  Result<> listen_fast(net::Server::Options options);
   Result<> build_services();
-  ForwardDeps forward_deps();
   void start_timers();
   void persist_soon();
   void persist_tables();
@@ -148,7 +140,7 @@ class BrokerImpl final : public Broker {
   CheckPolicy check_policy_{};
   RouteLookup routes_{config_};
   std::unique_ptr<Features> features_{};
-  std::unique_ptr<Metadata> metadata_{};
+  std::optional<OffsetCheck> offset_check_{};
   std::unique_ptr<Role> role_{};
   std::unique_ptr<Workers> workers_{};
   std::unique_ptr<net::IoPool> pool_{};
@@ -156,21 +148,14 @@ class BrokerImpl final : public Broker {
   LiveConfig live_{config_, clock_};
   std::unique_ptr<net::ReverseCalls> calls_ = net::ReverseCalls::create();
   std::optional<Services> services_{};
-  std::unique_ptr<Forwarding> forwarding_{};  ///< null without replication
+  std::unique_ptr<OtherBrokers> others_ = std::make_unique<OtherBrokers>();
   std::unique_ptr<Router> router_{};
-  PortHandler main_handler_{true};
-  PortHandler fast_handler_{false};
   std::shared_ptr<tls::ServerContext> tls_{};
-  std::vector<std::unique_ptr<net::ConnectionHandler>> fronts_{};
-  std::unique_ptr<net::Server> main_server_{};
-  std::vector<std::unique_ptr<net::Server>> other_servers_{};
-  std::vector<net::Server*> group_servers_{};  ///< among them
+  Ports ports_{config_, hooks_};
   std::chrono::steady_clock::time_point resigned_at_{};
   net::RpcClientOptions peer_options_{};
   std::unique_ptr<PeerClient> rpc_{};
   std::unique_ptr<Registrar> registrar_{};
-  std::unique_ptr<LogRepair> repair_{};
-  std::optional<AbsentConsumers> absent_consumers_{};
   ServiceHost service_host_{config_, interceptors_};
 
   std::mutex stop_mutex_;
@@ -230,29 +215,13 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
     persist_soon();
   });
   groups_.on_change([this] { persist_soon(); });
-  absent_consumers_.emplace(
-      AbsentConsumers::Deps{config_, *log_, topics_, offsets_, routes_, *rpc_});
+  others_->connect(routes_, *rpc_);
   start_timers();
   persist_tables();
   TENON_TRY(role_->start(*registrar_, *rpc_, advertised_.address));
-  if (role_->replicated()) {
-    retention_.consult(group_surveyor(config_, *rpc_, *role_, advertised_.address));
-    repair_ = std::make_unique<LogRepair>(
-        config_, *log_, *rpc_, advertised_.address, [this] { return role_->master_address(); });
-  }
-  service_host_.attach({*services_,
-                        *pool_,
-                        main_handler_,
-                        *rpc_,
-                        forward_deps(),
-                        [this](std::int32_t code) { return router_->polls(code); },
-                        forwarding_.get(),
-                        [this] {
-                          std::size_t count = main_server_->connection_count();
-                          for (const auto& server : other_servers_) {
-                            count += server->connection_count();
-                          }
-                          return count;
+  others_->role_started();
+  service_host_.attach({*services_, *pool_, ports_.main_handler(), *rpc_, *others_, [this] {
+                          return ports_.connection_count();
                         }});
   log_info("broker",
            "serving name={} cluster={} address={} store={} io_threads={}",
@@ -265,7 +234,7 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
 }
 
 host::StateOwner BrokerImpl::state_owner() const {
-  if (role_ == nullptr || !role_->replicated()) {
+  if (log_ == nullptr || !log_->is_replicated()) {
     return host::StateOwner::kAlone;
   }
   return log_->is_replica() ? host::StateOwner::kReplica : host::StateOwner::kMaster;
@@ -318,7 +287,7 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
   }
   pulls_ = std::make_unique<PullEngine>(config_, *log_);
   const auto delete_lmqs = [this](std::span<tenon_lmq_state> lmqs, Tenure tenure) {
-    return metadata_->delete_lmqs(lmqs, tenure);
+    return role_->deletions().delete_lmqs(lmqs, tenure);
   };
   features_ = std::make_unique<Features>(FeatureDeps{config_,
                                                      clock_,
@@ -344,109 +313,44 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
   if (!slots.txn_check.plugin.empty()) {
     TENON_TRY(replace_plugins(PluginKind::kTxnCheck, {&slots.txn_check, 1}));
   }
-  const MetadataDeps deps{config_, clock_, *log_, topics_, groups_, offsets_, locks_, *features_};
-  metadata_ = std::make_unique<Metadata>(deps);
-  metadata_->files_loaded(tables);
+  offset_check_.emplace(*log_, topics_, offsets_);
+  const RoleDeps deps{
+      config_, clock_, *log_, topics_, groups_, offsets_, locks_, *features_, *offset_check_};
+  role_ = slots.replication.plugin.empty() ? std::make_unique<LoneMaster>(deps)
+                                           : hooks_.cluster->replicated_role(deps);
   watch_tables();
-  role_ = std::make_unique<Role>(deps, *metadata_);
-  TENON_TRY(role_->bind(registry_, slots.replication));
-  role_->accounts().connect(interceptors_);
+  TENON_TRY(role_->bind(registry_, slots.replication, interceptors_, tables));
   TENON_TRY(log_->recover());
   TENON_TRY(features_->activate());
   log_->add(static_cast<ArrivalListener&>(holds_));
   log_->add(*features_);
   TENON_TRY(log_->activate());
   topics_.watch_batch_topics([this](std::string_view topic) { log_->expect_batches(topic); });
-  TENON_TRY(metadata_->recovered());
+  TENON_TRY(role_->recovered());
   features_->load();
   return ok();
 }
 
-Result<> BrokerImpl::listen(std::unique_ptr<net::Server>& server,
-                            const net::Server::Options& options,
-                            PortHandler& handler) {
-  net::ConnectionHandler* front = &handler;
-  if (hooks_.intercept) {
-    front = fronts_.emplace_back(hooks_.intercept(handler)).get();
-  }
-  auto listening = net::Server::listen(*pool_, options, *front);
-  if (listening.has_error()) {
-    Error error = std::move(listening).error();
-    if (error.code == Errc::kConflict) {
-      error.detail += fmt::format(
-          "; stop what listens on port {} (another broker?) or choose another port, whose "
-          "neighbour two below must be free too",
-          options.port);
-    } else if (error.code == Errc::kDenied) {
-      error.detail += "; choose a port above 1023";
-    }
-    return error;
-  }
-  server = std::move(listening).value();
-  if ((options.entrance & net::entrance::kGroup) != 0) {
-    group_servers_.push_back(server.get());
-  }
-  return ok();
-}
-
 Result<> BrokerImpl::open_ports() {
-  net::Server::Options options;
-  options.host = config_.listen_host;
-  options.port = config_.port;
-  options.connection_max = config_.connection_max;
-  options.limits.frame_max_bytes = config_.frame_max_bytes;
-  options.limits.out_pause_bytes = config_.unsent_pause_bytes;
-  options.limits.out_max_bytes = config_.unsent_max_bytes;
-  options.limits.shared = std::make_shared<net::SharedMemory>();  // both ports together
-  options.limits.shared->unsent_max_bytes = config_.unsent_total_bytes;
-  options.limits.shared->receive_max_bytes = config_.receive_total_bytes;
-  options.limits.idle_timeout = milliseconds(config_.idle_connection_ms);
-  options.tls = tls_;
-  const std::vector<ExtraPort> extras = extra_ports(config_);
-  if (extras.empty()) {  // else a broker on a balancer's machine could not call this one
-    options.proxy_protocol_from = config_.proxy_protocol_from;
-  }
+  ports_.prepare(*pool_, tls_);
   if (config_.port == 0) {
-    TENON_TRY(listen(main_server_, options, main_handler_));
-    config_.port = main_server_->port();
+    TENON_TRY(config_.port, ports_.open_main());
     config_.fast_port = false;
   }
   TENON_TRY(advertised_, advertise(config_, config_.port));
-  if (!role_->replicated()) {
-    TENON_TRY(role_->start_alone());
-  }
+  TENON_TRY(role_->before_ports_open());
   TENON_TRY(build_services());
-  if (main_server_ == nullptr) {
-    TENON_TRY(listen(main_server_, options, main_handler_));
-  }
-  TENON_TRY(listen_fast(options));
-  options.proxy_protocol_from = config_.proxy_protocol_from;
-  for (const ExtraPort& extra : extras) {
-    options.port = extra.port;
-    options.entrance = extra.entrance;
-    TENON_TRY(listen(other_servers_.emplace_back(), options, main_handler_));
-    TENON_TRY(listen_fast(options));
-  }
+  TENON_TRY(ports_.open_all());
   warn_if_nobody_listens(config_, advertised_);
   return ok();
 }
 
-Result<> BrokerImpl::listen_fast(net::Server::Options options) {
-  if (!config_.fast_port || options.port <= kFastPortDistance) {
-    return ok();
-  }
-  // Trap: a pull on this port is an unknown request (broker §1.2).
-  options.port = static_cast<std::uint16_t>(options.port - kFastPortDistance);
-  return listen(other_servers_.emplace_back(), options, fast_handler_);
-}
-
 Result<> BrokerImpl::build_services() {
-  services_.emplace(
-      Services{config_,    clock_,     advertised_,   *log_,         retention_,
-               topics_,    groups_,    offsets_,      filters_,      consumer_filters_,
-               consumers_, producers_, locks_,        *pulls_,       holds_,
-               *workers_,  stats_,     *features_,    *calls_,       live_,
-               *metadata_, *role_,     hooks_.reload, interceptors_, &registry_});
+  services_.emplace(Services{config_,    clock_,        advertised_,   *log_,     retention_,
+                             topics_,    groups_,       offsets_,      filters_,  consumer_filters_,
+                             consumers_, producers_,    locks_,        *pulls_,   holds_,
+                             *workers_,  stats_,        *features_,    *calls_,   live_,
+                             *role_,     hooks_.reload, interceptors_, &registry_});
   live_.add("aclEnable", [this] { return interceptors_.controls_access() ? "true" : "false"; }, {});
   live_.add("brokerIP1", [this] { return advertised_.ip; }, {});
   live_.add("advertisedAddress", [this] { return advertised_.address; }, {});
@@ -456,33 +360,20 @@ Result<> BrokerImpl::build_services() {
   for (const auto& [key, get] : role_->status().settings()) {
     live_.add(key, get, {});
   }
-  if (role_->replicated()) {
-    forwarding_ = std::make_unique<Forwarding>(forward_deps(), *pool_);
+  if (hooks_.cluster != nullptr) {
+    const auto router = [this]() -> Router& { return *router_; };
+    others_ = hooks_.cluster->other_brokers(
+        {*services_, *pool_, ports_.main_handler(), peer_options_, router});
   }
   Handlers handlers = handler_table(*services_);
+  others_->add_handlers(handlers);
   const Services& s = *services_;
   TENON_TRY(add_claimed_handlers(handlers,
                                  {s.config, s.log, s.features, s.role, s.interceptors, s.stats}));
-  router_ = std::make_unique<Router>(
-      *services_, std::move(handlers), *pool_, main_handler_, forwarding_.get());
+  router_ = std::make_unique<Router>(*services_, std::move(handlers), *pool_, *others_);
   router_->pulls().serve_light_queues(log_->info().lmq_max);
-  main_handler_.serve(*router_);
-  fast_handler_.serve(*router_);
+  ports_.serve(*router_);
   return ok();
-}
-
-ForwardDeps BrokerImpl::forward_deps() {
-  return {config_,
-          config_.name,
-          log_.get(),
-          *calls_,
-          stats_.rejections(),
-          consumers_.budget(),
-          [this] { return role_->master_address(); },
-          [this](net::ConnectionHandler& requests) {
-            return net::RpcClient::create(*pool_, peer_options_, &requests);
-          },
-          [this](const Request& request) { router_->serve_later(request); }};
 }
 
 template <class Fn>
@@ -500,9 +391,9 @@ void BrokerImpl::start_timers() {
                       config_.channel_expired_ms / kExpireScansPerLife, 1, kExpireScanMaxMs)),
                   [this] { expire_clients(); });
   every_on_worker(milliseconds(config_.retention.round_ms), [this] {
-    absent_consumers_->look();
+    others_->find_absent_consumers();
     retention_.round(*log_, offsets_);
-    absent_consumers_->look();
+    others_->find_absent_consumers();
   });
   pool_->at(0).every(kSamplePeriod, [this] { sample(); });
   every_on_worker(kItemsPeriod, [this] { stats_.sample_items(clock_.wall_ms(), config_.cluster); });
@@ -519,15 +410,10 @@ void BrokerImpl::start_timers() {
   if (log_->puts_wait()) {
     pool_->at(0).every(kFlushScan, [this] {
       log_->expire_waits(clock_.mono_ns());
-      metadata_->proposals().expire(clock_.mono_ns());
+      role_->expire_waits(clock_.mono_ns());
     });
   }
-  if (role_->replicated()) {
-    pool_->at(0).every(kSamplePeriod, [this] { metadata_->wake_watchers(); });
-  }
-  if (metadata_->accounts().used()) {
-    every_on_worker(kAccountsScan, [this] { role_->accounts().watch(); });
-  }
+  others_->start_timers();
 }
 
 void BrokerImpl::sample() {
@@ -546,7 +432,7 @@ void BrokerImpl::sample() {
 void BrokerImpl::watch_tables() {
   topics_.on_create(
       [this](std::string_view topic) { drop_earlier_offsets(*log_, topic, offsets_); });
-  metadata_->on_deleted(
+  role_->deletions().on_deleted(
       [this](std::string_view topic) {
         stats_.items().remove_topic(topic);
         return consumer_filters_.remove_topic(topic);
@@ -568,12 +454,12 @@ void BrokerImpl::persist_soon() {
 }
 
 void BrokerImpl::persist_tables() {
-  metadata_->offset_check().repeat();
+  offset_check_->repeat();
   log_unwritten({topics_.persist(),
                  groups_.persist(),
                  offsets_.persist(),
                  consumer_filters_.persist(),
-                 metadata_->local_commits().persist()});
+                 role_->persist_local_commits()});
 }
 
 void BrokerImpl::expire_clients() {
@@ -597,18 +483,14 @@ Result<> BrokerImpl::change_setting(const std::string& name, const std::string& 
 
 void BrokerImpl::resign() {
   service_host_.leave();
-  if (forwarding_ != nullptr) {
-    forwarding_->note_role();  // it may have been elected since the last tick
-  }
+  others_->before_resign();
   resigned_at_ = std::chrono::steady_clock::now();
   role_->resign();
 }
 
 milliseconds BrokerImpl::linger_left() const {
-  const bool needed = forwarding_ != nullptr && (forwarding_->has_senders() || !producers_.empty());
-  const milliseconds routed(needed ? forwarding_->routed_for_ms() : 0);
-  if (!service_host_.has_clients() &&
-      std::ranges::all_of(group_servers_, [](auto* one) { return one->connection_count() == 0; })) {
+  const milliseconds routed = others_->linger_left();
+  if (!service_host_.has_clients() && !ports_.group_address_has_clients()) {
     return routed;
   }
   const auto noticed = resigned_at_ + std::min(kBalancerNotice, milliseconds(config_.linger_ms));
@@ -622,22 +504,14 @@ void BrokerImpl::stop() {
     return;
   }
   service_host_.detach();
-  if (forwarding_ != nullptr) {
+  if (role_ != nullptr) {
     role_->resign();
-    forwarding_->recall_reads();
   }
+  others_->recall_reads();
   if (router_ != nullptr) {
-    router_->pulls().dismiss_consumers(
-        std::ranges::any_of(group_servers_, [](auto* one) { return one->connection_count() > 0; }));
+    router_->pulls().dismiss_consumers(ports_.group_address_has_clients());
   }
-  if (forwarding_ != nullptr) {
-    forwarding_->drain();
-    // While nothing is under way. Their clients connect again, and reach another node.
-    for (net::Server* server : group_servers_) {
-      server->stop();
-    }
-    forwarding_->drain();
-  }
+  others_->drain(ports_.of_group_address());
   if (role_ != nullptr) {
     role_->hand_over();
   }
@@ -650,25 +524,13 @@ void BrokerImpl::stop() {
   }
   if (role_ != nullptr) {
     role_->stop();
-    metadata_->wake_watchers();
     log_->expire_waits(kNoDeadline);
   }
-  if (main_server_ != nullptr) {
-    main_server_->stop();
-  }
-  for (const auto& server : other_servers_) {
-    if (server != nullptr) {
-      server->stop();
-    }
-  }
-  if (forwarding_ != nullptr) {
-    forwarding_->stop();
-  }
+  ports_.stop();
+  others_->stop_forwarding();
   if (rpc_ != nullptr) {
     rpc_->stop();
-    repair_.reset();
-    absent_consumers_.reset();
-    retention_.consult({});
+    others_->disconnect();
   }
   if (pool_ != nullptr) {
     pool_->stop();
@@ -695,6 +557,12 @@ Result<std::unique_ptr<Broker>> Broker::start(const BrokerConfig& config,
                                               BrokerHooks hooks) {
   TENON_TRY(validate(config));
   TENON_TRY(check_slots(config, slots));
+  if (!slots.replication.plugin.empty() && hooks.cluster == nullptr) {
+    return Error{Errc::kUnsupported,
+                 fmt::format("this broker cannot replicate with {}: it runs without the library "
+                             "tenon::cluster; use tenon-broker, or remove [replication]",
+                             slots.replication.plugin)};
+  }
   BrokerConfig filled = config;
   if (filled.name.empty()) {
     filled.name = host_name();

@@ -2,7 +2,7 @@
 #include "admin/handlers.h"
 #include "admin/inspect.h"
 #include "requests/services.h"
-#include "roles/replicated_role.h"
+#include "role/role.h"
 
 namespace tenon::broker {
 
@@ -11,14 +11,14 @@ Handlers handler_table(const Services& s) {
   add_client_handlers(
       table,
       {s.config, s.clock, s.topics, s.groups, s.filters, s.consumers, s.producers, s.interceptors});
-  add_lock_handlers(table,
-                    {s.clock, s.log, s.groups, s.consumers, s.locks, s.stats, s.metadata, s.role});
+  add_lock_handlers(table, {s.clock, s.log, s.groups, s.consumers, s.locks, s.stats, s.role});
   add_consumer_offset_handlers(table, {s.log, s.topics, s.groups, s.offsets});
   add_queue_offset_handlers(table, {s.log, s.topics});
   add_query_handlers(table, {s.config, s.advertised, s.log, s.interceptors});
   add_account_handlers(table, {s.config, s.advertised, s.interceptors});
-  add_topic_handlers(table, {s.log, s.topics, s.offsets, s.metadata});
-  add_group_handlers(table, {s.advertised, s.topics, s.groups, s.offsets, s.consumers, s.metadata});
+  add_topic_handlers(table, {s.log, s.topics, s.offsets, s.role.deletions()});
+  add_group_handlers(
+      table, {s.advertised, s.topics, s.groups, s.offsets, s.consumers, s.role.deletions()});
   add_stats_handlers(table,
                      {s.config,
                       s.advertised,
@@ -35,7 +35,6 @@ Handlers handler_table(const Services& s) {
   add_ha_status_handler(table, {s.role});
   add_config_handlers(table, {s.config, s.log, s.topics, s.live, s.reload});
   add_plugin_handlers(table, {s.plugins});
-  add_log_range_handlers(table, {s.config, s.log});
   add_consumer_relay_handlers(table, {s.config, s.log, s.consumers, s.calls});
   add_group_offset_handlers(table,
                             {s.config,
@@ -53,8 +52,7 @@ Handlers handler_table(const Services& s) {
   add_locate_handler(table, s);
   add_position_handlers(table, s);
   add_role_handlers(
-      table,
-      {s.config, s.clock, s.log, s.topics, s.offsets, s.consumers, s.workers, s.metadata, s.role});
+      table, {s.config, s.clock, s.log, s.topics, s.offsets, s.consumers, s.workers, s.role});
   return table;
 }
 

@@ -3,6 +3,7 @@
 #include "support/memory.h"
 
 #include "tenon/base/log.h"
+#include "tenon/cluster/cluster.h"
 
 #include <algorithm>
 #include <span>
@@ -77,6 +78,7 @@ Result<std::unique_ptr<BrokerNode>> BrokerNode::start(BrokerProgram program,
     own.txn_check = {};
   }
   broker::BrokerHooks hooks;
+  hooks.cluster = &broker::cluster_factory();
   hooks.on_fault = [&stop](std::string_view what) { stop.request(what); };
   hooks.reload = [self = node.get()](std::string_view slot) -> Result<std::string> {
     if (!self->started_.load()) {

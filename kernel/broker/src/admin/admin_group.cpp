@@ -4,7 +4,7 @@
 #include "client/consumers.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
-#include "state/metadata.h"
+#include "role/deletions.h"
 #include "tables/groups.h"
 #include "tables/limits.h"
 #include "tables/offsets.h"
@@ -47,7 +47,7 @@ Reply delete_group(const GroupDeps& s, const Request& request) {
   // 4.9 and 5.x call it differently.
   const bool with_offsets = request.command.field_bool("removeOffset").value_or(false) ||
                             request.command.field_bool("cleanOffset").value_or(false);
-  if (auto removed = s.metadata.delete_group(name.value(), with_offsets); removed.has_error()) {
+  if (auto removed = s.deletions.delete_group(name.value(), with_offsets); removed.has_error()) {
     return system_error(removed.error());
   }
   return {};

@@ -4,7 +4,7 @@
 #include "feature/features.h"
 #include "log/log.h"
 #include "requests/store_view.h"
-#include "roles/replicated_role.h"
+#include "role/role.h"
 #include "stats/stats.h"
 #include "util/workers.h"
 

@@ -2,7 +2,7 @@
 #include "admin/handlers.h"
 #include "log/log.h"
 #include "requests/remarks.h"
-#include "state/metadata.h"
+#include "role/deletions.h"
 #include "tables/limits.h"
 #include "tables/offsets.h"
 #include "tables/topics.h"
@@ -138,9 +138,9 @@ Result<Reply> delete_topic(const TopicDeps& s, const Request& request) {
   }
   // What waits in these is delivered as of the topic, and would be of a later one with its name.
   for (const std::string& group : s.offsets.groups_of(name)) {
-    TENON_TRY(s.metadata.delete_topic(fmt::format("{}{}+{}", kRetryPrefix, group, name)));
+    TENON_TRY(s.deletions.delete_topic(fmt::format("{}{}+{}", kRetryPrefix, group, name)));
   }
-  TENON_TRY(const auto recorded, s.metadata.delete_topic(std::string(name)));
+  TENON_TRY(const auto recorded, s.deletions.delete_topic(std::string(name)));
   if (!recorded) {
     if (const auto dropped = drop_unlisted_topics(s.log, s.topics); dropped.has_error()) {
       log_warn("broker",

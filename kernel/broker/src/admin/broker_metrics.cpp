@@ -1,6 +1,6 @@
 #include "admin/metrics.h"
 #include "requests/store_view.h"
-#include "roles/replicated_role.h"
+#include "role/role.h"
 
 #include "tenon/base/text.h"
 #include "tenon/host/process_metrics.h"

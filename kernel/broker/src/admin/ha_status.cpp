@@ -1,7 +1,7 @@
 // GET_BROKER_HA_STATUS 907, for `mqadmin haStatus`: the role's status under RocketMQ's names.
 // Transfer rates are not measured, and are left at 0.
 #include "admin/handlers.h"
-#include "roles/replicated_role.h"
+#include "role/role.h"
 
 #include "tenon/proto/json.h"
 
@@ -41,12 +41,9 @@ void write_ha_client(proto::JsonWriter& w, const proto::JsonNode& status) {
   }
 }
 
-Reply ha_status(const HaStatusDeps& s) {
-  const auto document = proto::JsonDocument::parse(s.role.status().json());
-  if (document.has_error()) {
-    return system_error(document.error());
-  }
-  const proto::JsonNode status = document.value().root();
+Result<Reply> ha_status(const HaStatusDeps& s, const Request& /*request*/) {
+  TENON_TRY(const auto document, proto::JsonDocument::parse(s.role.status().json()));
+  const proto::JsonNode status = document.root();
   const bool master = status["role"].string() == "master";
   std::string body;
   proto::JsonWriter w(body);

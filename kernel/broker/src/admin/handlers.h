@@ -18,6 +18,7 @@ class ReverseCalls;
 
 namespace tenon::broker {
 
+class Deletions;
 class Features;
 class HoldTable;
 class Retention;
@@ -27,7 +28,7 @@ struct TopicDeps {
   Log& log;
   Topics& topics;
   Offsets& offsets;
-  Metadata& metadata;
+  Deletions& deletions;
 };
 void add_topic_handlers(Handlers& table, const TopicDeps& s);  ///< 17 18 21 215 305 351
 
@@ -37,7 +38,7 @@ struct GroupDeps {
   Groups& groups;
   Offsets& offsets;
   Consumers& consumers;
-  Metadata& metadata;
+  Deletions& deletions;
 };
 void add_group_handlers(Handlers& table, const GroupDeps& s);  ///< 200 201 207 225 343 345 352
 
@@ -116,13 +117,7 @@ struct QueueAdminDeps {
 };
 void add_queue_admin_handlers(Handlers& table, const QueueAdminDeps& s);  ///< 306 316 321 329
 
-struct LogRangeDeps {
-  const BrokerConfig& config;
-  Log& log;
-};
-void add_log_range_handlers(Handlers& table, const LogRangeDeps& s);  ///< 9020
-
-struct RoleDeps {
+struct RoleAdminDeps {
   const BrokerConfig& config;
   const Clock& clock;
   Log& log;
@@ -130,11 +125,10 @@ struct RoleDeps {
   Offsets& offsets;
   Consumers& consumers;
   Workers& workers;
-  Metadata& metadata;
   Role& role;
 };
-/// Also wraps the handlers whose changes the group must hear of: call it last.
-void add_role_handlers(Handlers& table, const RoleDeps& s);  ///< 9001 to 9005
+/// Also wraps the handlers whose changes must be durable: call it last.
+void add_role_handlers(Handlers& table, const RoleAdminDeps& s);  ///< 9001 to 9005
 
 /// Removes the queues of topics that are not in the table. Those of system topics stay: a feature
 /// that is switched off has messages there, and perhaps no topic (spec: broker §15.3). Thread: one

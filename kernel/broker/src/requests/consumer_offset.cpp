@@ -2,7 +2,7 @@
 #include "log/log.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
-#include "state/local_commits.h"
+#include "role/role.h"
 #include "tables/groups.h"
 #include "tables/light_topics.h"
 #include "tables/limits.h"
@@ -60,9 +60,9 @@ Result<> commit_offset(const ConsumerOffsetDeps& s, const GroupQueue& q, std::in
 Result<Reply> query(const ConsumerOffsetDeps& s, const Request& request) {
   TENON_TRY(const GroupQueue q, parse(request));
   Reply reply;
-  if (request.command.field(LocalCommits::kOfReplica)) {
+  if (request.command.field(kOfReplicaField)) {
     if (const auto age_ms = s.offsets.ms_since_reset(q)) {
-      reply.field(LocalCommits::kResetAge, *age_ms);
+      reply.field(kResetAgeField, *age_ms);
     }
   } else if (topic_exists(s, q.topic)) {
     s.offsets.clear_mark(q.group, q.topic, q.queue_id);

@@ -8,7 +8,9 @@
 
 #include <cstdint>
 #include <functional>
+#include <initializer_list>
 #include <unordered_map>
+#include <utility>
 
 namespace tenon::host {
 class Interceptors;
@@ -22,7 +24,6 @@ class Features;
 class Filters;
 class Groups;
 class Log;
-class Metadata;
 class Offsets;
 class Producers;
 class PullEngine;
@@ -82,6 +83,21 @@ Handler handler(const Deps& deps, Reply (*serve)(const Deps&)) {
   return [deps, serve](const Request&) { return serve(deps); };
 }
 
+/// Puts `outer` around the handlers of these codes, as far as the table has them.
+template <class Deps>
+void wrap_handlers(Handlers& table,
+                   const Deps& s,
+                   Result<Reply> (*outer)(const Deps&, const Request&, const Handler& inner),
+                   std::initializer_list<std::int32_t> codes) {
+  for (const std::int32_t code : codes) {
+    if (const auto it = table.find(code); it != table.end()) {
+      it->second.handler = [s, outer, inner = std::move(it->second.handler)](const Request& r) {
+        return to_reply(outer(s, r, inner));
+      };
+    }
+  }
+}
+
 struct ClientDeps {
   const BrokerConfig& config;
   const Clock& clock;
@@ -101,7 +117,6 @@ struct LockDeps {
   Consumers& consumers;
   QueueLocks& locks;
   Stats& stats;
-  Metadata& metadata;
   Role& role;
 };
 void add_lock_handlers(Handlers& table, const LockDeps& s);  ///< 41 42

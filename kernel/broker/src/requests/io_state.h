@@ -24,6 +24,8 @@
 
 namespace tenon::broker {
 
+class RequestForwarder;
+
 /// Of a send that concerns features; in the arena.
 struct HookedSend {
   FeatureSet features = 0;
@@ -129,6 +131,7 @@ struct IoState {
   std::size_t lined_up = 0;   ///< sends in all lines
   bool retry_armed = false;
   net::IoThread* thread = nullptr;  ///< once requests came
+  RequestForwarder* forwarder = nullptr;
   InputLag lag;
   std::uint64_t read_ns = 0;      ///< when this read came
   std::int64_t late_ms = 0;       ///< age of the sends of this read, if they are to be refused

@@ -4,8 +4,7 @@
 #include "log/log.h"
 #include "requests/handlers.h"
 #include "requests/replica.h"
-#include "roles/replicated_role.h"
-#include "state/metadata.h"
+#include "role/role.h"
 #include "stats/stats.h"
 #include "tables/groups.h"
 #include "tables/limits.h"
@@ -55,12 +54,12 @@ Result<Reply> lock_queues(const LockDeps& s, const Request& r) {
                               no_room_for_client(budget).detail);
   }
   Reply reply = Reply::with_body(proto::encode_lock_answer(granted.queues));
-  if (!s.metadata.ordered() || granted.queues.empty()) {
+  if (!s.role.commits_changes() || granted.queues.empty()) {
     return reply;
   }
   // The client hears of a lock only when every later leader will know of it, and of a renewal
   // only if no other leader has been elected.
-  s.metadata.proposals().propose({}, tenure, reply_once_committed(r, std::move(reply), s.role));
+  s.role.when_committed(tenure, reply_once_committed(r, std::move(reply), s.role));
   return Reply::nothing();
 }
 
@@ -71,10 +70,10 @@ Result<Reply> unlock_queues(const LockDeps& s, const Request& r) {
   if (s.log.is_replica()) {
     return Reply::error(proto::ResponseCode::kServiceNotAvailable, not_master_remark(s.role));
   }
-  if (!s.metadata.ordered() || r.command.is_oneway()) {
+  if (!s.role.commits_changes() || r.command.is_oneway()) {
     return Reply();
   }
-  s.metadata.proposals().propose({}, tenure, reply_once_committed(r, {}, s.role));
+  s.role.when_committed(tenure, reply_once_committed(r, {}, s.role));
   return Reply::nothing();
 }
 

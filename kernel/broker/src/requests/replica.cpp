@@ -1,6 +1,6 @@
 #include "requests/replica.h"
 
-#include "roles/replicated_role.h"
+#include "role/role.h"
 
 #include <memory>
 #include <utility>
@@ -12,6 +12,12 @@ std::string not_master_remark(const Role& role) {
   return master.empty()
              ? "this broker is a slave and knows no master at the moment; writes go to the master"
              : "this broker is a slave; writes go to the master at " + master;
+}
+
+GroupQueue named_group_queue(const proto::CommandView& c) {
+  return {c.field("consumerGroup").value_or(""),
+          c.field("topic").value_or(""),
+          c.field_int("queueId").value_or(0)};
 }
 
 Waiters::Done reply_once_committed(const Request& request, Reply reply, const Role& role) {

@@ -3,6 +3,7 @@
 
 #include "log/waiters.h"
 #include "requests/request.h"
+#include "tables/pull_positions.h"
 
 #include <string>
 #include <string_view>
@@ -18,6 +19,9 @@ inline constexpr std::string_view kOutcomeUnknown =
 
 /// Why a replica rejects a write, and where the master is.
 std::string not_master_remark(const Role& role);
+
+/// Whose offset a query or a commit is about.
+GroupQueue named_group_queue(const proto::CommandView& c);
 
 /// Sends `reply` if the change was committed, and else says that this broker does not lead.
 Waiters::Done reply_once_committed(const Request& request, Reply reply, const Role& role);

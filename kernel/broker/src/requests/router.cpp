@@ -4,8 +4,7 @@
 #include "requests/parking.h"
 #include "requests/remarks.h"
 #include "requests/replica.h"
-#include "roles/replicated_role.h"
-#include "state/metadata.h"
+#include "role/role.h"
 
 #include "tenon/base/log.h"
 #include "tenon/proto/peek.h"
@@ -29,14 +28,6 @@ constexpr std::uint64_t kLateLogNs = 60'000'000'000u;
 constexpr std::size_t kSmallRequestBytes = std::size_t{32} << 10;
 /// Stored bytes of batches that are collected before they are appended.
 constexpr std::size_t kCollectedBatchBytes = std::size_t{4} << 20;
-
-bool is_send(std::int32_t code) noexcept {
-  return code == C::kSendMessageV2 || code == C::kSendMessage || code == C::kSendBatchMessage;
-}
-
-bool is_reply(std::int32_t code) noexcept {
-  return code == C::kSendReplyMessage || code == C::kSendReplyMessageV2;
-}
 
 bool is_pull(std::int32_t code) noexcept {
   return code == C::kPullMessage || code == C::kLitePullMessage;
@@ -80,7 +71,7 @@ Reply failed_by(const std::exception& e) {
 
 bool rejects_as_replica(const Services& s, const HandlerEntry& entry) {
   return (entry.on_replica == OnReplica::kReject || entry.on_replica == OnReplica::kForward) &&
-         s.role.replicated() && s.log.is_replica();
+         s.log.is_replica();
 }
 
 Reply run(const Services& s, const HandlerEntry& entry, const Request& request) {
@@ -156,28 +147,19 @@ PullDeps pull_deps(const Services& s) {
 
 }  // namespace
 
-Router::Router(const Services& services,
-               Handlers handlers,
-               net::IoPool& pool,
-               net::ConnectionHandler& main_port,
-               Forwarding* forwarding)
+Router::Router(const Services& services, Handlers handlers, net::IoPool& pool, OtherBrokers& others)
     : s_(services),
       sends_(send_deps(services)),
       pulls_(pull_deps(services),
              [this](net::IoThread& thread) -> IoState& { return state_of(thread); }),
       replies_(reply_deps(services)),
       handlers_(std::move(handlers)),
-      forwarding_(forwarding) {
+      others_(others) {
   for (std::size_t i = 0; i < pool.size(); ++i) {
     states_.push_back(std::make_unique<IoState>(
         services, static_cast<std::uint64_t>(services.clock.wall_ms()) * (2 * i + 1), pool.size()));
-    relayed_.emplace_back(services.config, services.log, main_port);
+    states_.back()->forwarder = others.forwarder(pool.at(i));
   }
-  const auto open_envelope = [this](const Request& r) {
-    const auto opened = relayed_[r.connection->io_thread().index()].open_envelope(r);
-    return opened.has_error() ? system_error(opened.error()) : Reply::nothing();
-  };
-  handlers_[C::kForward] = {Run::kInline, open_envelope, OnReplica::kServe};
   for (auto& [code, entry] : handlers_) {
     entry.latency = &s_.stats.latency_of(code);
   }
@@ -192,9 +174,8 @@ void Router::on_commands(const net::ConnectionPtr& connection,
   io.thread = &connection->io_thread();
   count_input(io, commands.size());
   const auto chain = s_.interceptors.chain();
-  Forwarder* const forwarder = forwarding_ != nullptr && !is_relayed(*connection)
-                                   ? &forwarding_->forwarder(connection->io_thread())
-                                   : nullptr;
+  RequestForwarder* const forwarder =
+      io.forwarder != nullptr && !is_relayed(*connection) ? io.forwarder : nullptr;
   const GatePass pass = forwarder != nullptr ? s_.log.pass_gate() : GatePass();
   std::size_t batch_bytes = 0;
   for (const proto::CommandView& command : commands) {
@@ -206,7 +187,7 @@ void Router::on_commands(const net::ConnectionPtr& connection,
     if (chain != nullptr && !is_cancellation_by_service(request) && intercepted(*chain, request)) {
       continue;
     }
-    if (forwarder != nullptr && offer(*forwarder, request, static_cast<bool>(pass))) {
+    if (forwarder != nullptr && forwarder->offer(request, static_cast<bool>(pass), *this)) {
       continue;
     }
     if (!is_send(command.code) && !io.batch.records.empty()) {
@@ -229,44 +210,13 @@ void Router::on_commands(const net::ConnectionPtr& connection,
   }
 }
 
-/// Whether the request is the master's business.
-bool Router::forwards(const Forwarder& forwarder, const Request& request) const {
-  const std::int32_t code = request.command.code;
-  if (is_send(code) || is_reply(code)) {
-    return true;
-  }
-  if ((request.connection->entrance() & net::entrance::kGroup) != 0) {
-    return code != C::kForward;  // the client takes this port for broker id 0
-  }
+OnReplica Router::on_replica(std::int32_t code) const {
   const auto it = handlers_.find(code);
-  switch (it == handlers_.end() ? OnReplica::kServe : it->second.on_replica) {
-    case OnReplica::kForward:
-    case OnReplica::kForwardOrServe:
-      return true;
-    case OnReplica::kFollowClient:
-      return forwarder.knows(*request.connection);
-    case OnReplica::kReject:
-    case OnReplica::kServe:
-      break;
-  }
-  return false;
-}
-
-/// True: the forwarder has taken the request.
-bool Router::offer(Forwarder& forwarder, const Request& request, bool admitted) const {
-  const std::int32_t code = request.command.code;
-  if (code == C::kHeartBeat || code == C::kUnregisterClient) {
-    forwarder.introduce(request);
-    return false;
-  }
-  if (is_send(code)) {
-    forwarder.note_producer(request.connection);
-  }
-  return forwards(forwarder, request) && forwarder.take(request, admitted, polls(code));
+  return it == handlers_.end() ? OnReplica::kServe : it->second.on_replica;
 }
 
 bool Router::polls(std::int32_t code) const {
-  const auto it = is_send(code) ? handlers_.end() : handlers_.find(code);
+  const auto it = handlers_.find(code);
   return it != handlers_.end() && it->second.polls;
 }
 
@@ -284,9 +234,7 @@ void Router::serve_later(const Request& request) {
 /// True: it asks a new master for the members of a group, and is served a moment later.
 bool Router::awaits_introductions(const Request& request) {
   const std::int64_t wait_ms =
-      request.command.code == C::kGetConsumerListByGroup && forwarding_ != nullptr
-          ? forwarding_->introductions_due_in_ms()
-          : 0;
+      request.command.code == C::kGetConsumerListByGroup ? others_.introductions_due_in_ms() : 0;
   if (wait_ms > 0) {
     request.connection->io_thread().after(
         std::chrono::milliseconds(wait_ms),
@@ -378,7 +326,7 @@ void Router::one(IoState& io, const Request& request, bool pulls_served) {
   try {
     if (is_send(request.command.code)) {
       sends_.add(io, request, 0);
-    } else if (s_.metadata.accounts().outdated() && needs_current_accounts(request.command.code)) {
+    } else if (s_.role.accounts_outdated() && needs_current_accounts(request.command.code)) {
       write_reply(
           request.connection->out(), request.command, noted(s_, request, accounts_outdated()));
     } else if (is_pull(request.command.code) && pulls_served) {
@@ -448,10 +396,7 @@ void Router::to_worker(const HandlerEntry& entry, const Request& request) {
 }
 
 void Router::on_close(const net::ConnectionPtr& connection) {
-  if (forwarding_ != nullptr) {
-    forwarding_->forwarder(connection->io_thread()).on_close(*connection);
-  }
-  relayed_[connection->io_thread().index()].on_close(*connection);
+  others_.on_close(*connection);
   s_.calls.on_close(connection);
   pulls_.connection_closed(connection);
   s_.features.connection_closed(*connection);

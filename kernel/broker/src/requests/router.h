@@ -2,10 +2,9 @@
 // at once, everything else goes where its handler belongs.
 #pragma once
 
-#include "forwarding/forwarding.h"
-#include "forwarding/relayed_clients.h"
 #include "requests/handlers.h"
 #include "requests/io_state.h"
+#include "requests/other_brokers.h"
 #include "requests/pull.h"
 #include "requests/reply.h"
 #include "requests/send.h"
@@ -19,23 +18,26 @@
 #include "tenon/net/peer_log.h"
 
 #include <atomic>
-#include <deque>
 #include <memory>
 #include <span>
 #include <vector>
 
 namespace tenon::broker {
 
+inline bool is_send(std::int32_t code) noexcept {
+  using C = proto::RequestCode;
+  return code == C::kSendMessageV2 || code == C::kSendMessage || code == C::kSendBatchMessage;
+}
+
+inline bool is_reply(std::int32_t code) noexcept {
+  using C = proto::RequestCode;
+  return code == C::kSendReplyMessage || code == C::kSendReplyMessageV2;
+}
+
 /// Both listeners share one. Thread: the I/O threads.
 class Router {
  public:
-  /// @param main_port   its handler
-  /// @param forwarding  null without replication
-  Router(const Services& services,
-         Handlers handlers,
-         net::IoPool& pool,
-         net::ConnectionHandler& main_port,
-         Forwarding* forwarding);
+  Router(const Services& services, Handlers handlers, net::IoPool& pool, OtherBrokers& others);
 
   /// @param pulls_served  false on the fast port: a pull is an unknown request there
   void on_commands(const net::ConnectionPtr& connection,
@@ -51,6 +53,7 @@ class Router {
   /// A request that has passed the interceptors, after its read has ended.
   void serve_later(const Request& request);
   bool polls(std::int32_t code) const;  ///< HandlerEntry::polls. Thread: any
+  OnReplica on_replica(std::int32_t code) const;
   PullProcessor& pulls() noexcept { return pulls_; }
   /// Sends that wait for the log. Thread: any.
   std::size_t waiting_sends() const noexcept { return sends_.waiting(); }
@@ -60,8 +63,6 @@ class Router {
   void count_input(IoState& io, std::size_t requests);
   void arm_mark(IoState& io);
   bool intercepted(const host::InterceptorChain& chain, const Request& request);
-  bool forwards(const Forwarder& forwarder, const Request& request) const;
-  bool offer(Forwarder& forwarder, const Request& request, bool admitted) const;
   bool awaits_introductions(const Request& request);
   bool needs_current_accounts(std::int32_t code) const;
   void one(IoState& io, const Request& request, bool pulls_served);
@@ -70,12 +71,11 @@ class Router {
 
   const Services& s_;
   std::vector<std::unique_ptr<IoState>> states_{};
-  std::deque<RelayedClients> relayed_{};  ///< for each I/O thread
   SendProcessor sends_;
   PullProcessor pulls_;
   ReplyProcessor replies_;
   Handlers handlers_;
-  Forwarding* const forwarding_;
+  OtherBrokers& others_;
   net::PeerLog refusal_log_{};
   const Budget queued_{limit::kQueuedRequestBytes};  ///< large requests that wait for a worker
 };

@@ -36,7 +36,6 @@ class Interceptors;
 namespace tenon::broker {
 
 class LiveConfig;
-class Metadata;
 class Role;
 
 struct Services {
@@ -60,7 +59,6 @@ struct Services {
   const Features& features;
   net::ReverseCalls& calls;  ///< requests to clients over the connections they came on
   LiveConfig& live;          ///< settings by RocketMQ's names, to read and to change
-  Metadata& metadata;        ///< deletions, and what replicas get beside the log
   Role& role;
   const std::function<Result<std::string>(std::string_view)>& reload;  ///< see BrokerHooks
   const host::Interceptors& interceptors;

@@ -1,7 +1,7 @@
 #include "service/service_host.h"
 
 #include "admin/metrics.h"
-#include "roles/replicated_role.h"
+#include "role/role.h"
 #include "service/service_channel.h"
 
 #include "tenon/host/interceptors.h"
@@ -117,7 +117,7 @@ Result<host::Started> ServiceHost::load(host::PluginRegistry& registry,
 void ServiceHost::attach(Parts parts) {
   parts_.emplace(std::move(parts));
   name_servers_.emplace(parts_->services.config, parts_->peers);
-  other_groups_.emplace(parts_->forward, parts_->polls, parts_->pool, *name_servers_);
+  parts_->others.attach_services(*name_servers_);
   attached_.store(true, std::memory_order_release);
 }
 
@@ -130,8 +130,8 @@ void ServiceHost::detach() {
   }
   stop_.request_stop();
   gate_.close();
-  if (other_groups_) {
-    other_groups_->stop();
+  if (parts_) {
+    parts_->others.detach_services();
   }
 }
 
@@ -176,9 +176,10 @@ Result<> ServiceHost::ready() {
   Result<> ready = s.role.status().ready();
   // In an election no node is ready, but each holds requests: a balancer must not drop them all.
   const bool balanced = !s.config.group_address.empty() || !s.config.outside_group_address.empty();
+  const auto now_ms = static_cast<std::int64_t>(system_clock().mono_ns() / 1'000'000);
   if (ready.has_value()) {
-    ready_until_ms_ = forward_clock_ms() + s.config.hold_ms;
-  } else if (balanced && s.log.is_replica() && forward_clock_ms() < ready_until_ms_) {
+    ready_until_ms_ = now_ms + s.config.hold_ms;
+  } else if (balanced && s.log.is_replica() && now_ms < ready_until_ms_) {
     return ok();
   }
   return ready;
@@ -190,9 +191,7 @@ Result<> ServiceHost::metrics(std::uint32_t detail, const tenon_metric_sink& out
   MetricWriter writer(s.config, out);
   write_broker_metrics(s, writer);
   writer.gauge({"tenon_connections", "Open remoting connections."}, parts_->connections());
-  if (parts_->forwarding != nullptr) {
-    parts_->forwarding->write_metrics(writer);
-  }
+  parts_->others.write_metrics(writer);
   std::map<std::string, int> instances;  // by id: two of one plug-in must not give the same series
   s.plugins->visit_active([&](const host::PluginInfo& plugin, host::Instance& instance) {
     const int nth = ++instances[plugin.id];
@@ -261,7 +260,7 @@ Result<std::shared_ptr<net::ConnectionHandler>> ServiceHost::far_end(
   const std::string_view group = host::text(options.broker_name);
   return group.empty() || group == parts_->services.config.name
              ? unowned(parts_->handler)
-             : other_groups_->handler_for(std::string(group));
+             : parts_->others.channel_to(std::string(group));
 }
 
 Result<std::unique_ptr<host::BrokerChannel>> ServiceHost::open_channel(

@@ -1,8 +1,7 @@
 // The broker's service plug-ins, and the broker as they see it (tenon/abi/service.h).
 #pragma once
 
-#include "forwarding/forwarding.h"
-#include "forwarding/other_groups.h"
+#include "requests/other_brokers.h"
 #include "requests/services.h"
 #include "role/peer_client.h"
 #include "service/name_servers.h"
@@ -35,9 +34,7 @@ class ServiceHost final : public host::BrokerAccess {
     net::IoPool& pool;
     net::ConnectionHandler& handler;  ///< of the main port
     PeerClient& peers;
-    ForwardDeps forward;
-    std::function<bool(std::int32_t code)> polls{};  ///< Router::polls()
-    const Forwarding* forwarding = nullptr;
+    OtherBrokers& others;
     std::function<std::size_t()> connections{};
   };
 
@@ -81,7 +78,6 @@ class ServiceHost final : public host::BrokerAccess {
   const host::Interceptors& interceptors_;
   std::optional<Parts> parts_{};
   std::optional<NameServers> name_servers_{};
-  std::optional<OtherGroups> other_groups_{};
   std::atomic<bool> attached_{false};
   std::atomic<bool> leaving_{false};
   std::atomic<std::int64_t> ready_until_ms_{0};  ///< of a replica behind a group address

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <future>
 #include <limits>
 #include <utility>
 
@@ -69,7 +70,7 @@ bool Forwarder::take(const Request& request, bool admitted, bool polls) {
   }
   const proto::CommandView& command = request.command;
   const bool read = polls || changes_nothing(command.code);
-  if (read && totals_.reads_stay) {
+  if (read && totals_.local_reads) {
     return false;
   }
   std::string frame = encode_frame(command);
@@ -156,7 +157,7 @@ void Forwarder::tick() {
   if (changed) {
     outage_ms_ = leads || !master_.empty() ? 0 : now_ms;
   }
-  if (changed || now_ms >= next_sweep_ms_ || totals_.reads_stay) {
+  if (changed || now_ms >= next_sweep_ms_ || totals_.local_reads) {
     next_sweep_ms_ = now_ms + kForwardSweepMs;
     advance_all();
     return;
@@ -170,7 +171,7 @@ void Forwarder::advance_all() {
   for (auto it = clients_.begin(); it != clients_.end();) {
     Client& client = (it++)->second;
     give_up_awaited(client, forward_clock_ms() - kResponseMaxMs);
-    if (totals_.reads_stay && !stopped_) {
+    if (totals_.local_reads && !stopped_) {
       recall_reads(client);
     }
     advance(client);
@@ -213,23 +214,23 @@ void Forwarder::step(Client& client, std::int64_t now_ms) {
     serve_here(client, kAnyAge);
     return;
   }
-  const bool hope = has_hope(now_ms);
+  const bool expected = expects_master(now_ms);
   MasterLink* const link = master_.empty() ? nullptr : &link_to_master();
-  if (link != nullptr && link->may_send(now_ms, hope ? kTickMs / 2 : kForwardSweepMs)) {
+  if (link != nullptr && link->may_send(now_ms, expected ? kTickMs / 2 : kForwardSweepMs)) {
     if (!link->works()) {
       serve_here(client, overdue_ms);
     }
     send_envelope(client, *link);
     return;
   }
-  const bool waits = hope && (link == nullptr || !link->rejects());
+  const bool waits = expected && (link == nullptr || !link->rejects());
   serve_here(client, waits ? overdue_ms : kAnyAge);
   if (waits && link != nullptr && client.told < client.introduction.size()) {
     next_sweep_ms_ = 0;  // an introduction alone does not make a client busy
   }
 }
 
-bool Forwarder::has_hope(std::int64_t now_ms) const {
+bool Forwarder::expects_master(std::int64_t now_ms) const {
   return outage_ms_ == 0 || now_ms - outage_ms_ < kElectionMaxMs;
 }
 
@@ -401,9 +402,9 @@ void Forwarder::detach(Client& client) {
   give_up(client, std::exchange(client.sent, {}));
   give_up_awaited(client, kAnyAge);
   if (!client.link->rejects()) {
-    Envelope farewell = envelope_of(client, d_);
-    farewell.close = true;
-    client.link->send(farewell, {}, {});
+    Envelope closing = envelope_of(client, d_);
+    closing.close = true;
+    client.link->send(closing, {}, {});
   }
   channels_.erase(client.channel);
   client.link = nullptr;
@@ -478,14 +479,25 @@ void Forwarder::serve_here(Client& client, std::int64_t until_ms) {
   }
 }
 
-std::vector<MasterLink*> Forwarder::stop() {
+void Forwarder::stop(std::vector<MasterLink*>& links) {
   stopped_ = true;
-  std::vector<MasterLink*> links;
-  links.reserve(links_.size());
   for (const auto& [address, link] : links_) {
     links.push_back(link.get());
   }
-  return links;
+}
+
+void stop_links(net::IoThread& thread,
+                const std::function<void(std::vector<MasterLink*>&)>& collect) {
+  std::vector<MasterLink*> links;
+  const auto collected = std::make_shared<std::promise<void>>();
+  thread.post([&collect, &links, collected] {
+    collect(links);
+    collected->set_value();
+  });
+  collected->get_future().wait();
+  for (MasterLink* link : links) {
+    link->stop();
+  }
 }
 
 }  // namespace tenon::broker

@@ -56,7 +56,7 @@ struct ForwardTotals {
   std::atomic<std::int64_t> pending{0};    ///< requests that are held or under way, reads apart
   std::atomic<std::int64_t> producers{0};  ///< open connections that have sent a message
   std::atomic<bool> closing{false};  ///< the ports close soon: a response might not get through
-  std::atomic<bool> reads_stay{false};
+  std::atomic<bool> local_reads{false};
   std::atomic<std::uint64_t> forwarded{0};
   std::atomic<std::uint64_t> unknown{0};
 };
@@ -84,13 +84,13 @@ class Forwarder {
 
   bool has_clients() const noexcept { return !clients_.empty(); }
   /// Whether no master takes requests, for so short a time that it may be an election.
-  bool awaits_master() const { return outage_ms_ != 0 && has_hope(forward_clock_ms()); }
+  bool awaits_master() const { return outage_ms_ != 0 && expects_master(forward_clock_ms()); }
 
   /// Looks at who leads and at the deadlines. To be called every kTickMs.
   void tick();
   static constexpr std::int64_t kTickMs = 25;
-  /// Nothing is forwarded afterwards. @return the links, to be stopped on another thread
-  std::vector<MasterLink*> stop();
+  /// Nothing is forwarded afterwards. Adds its links, for stop_links().
+  void stop(std::vector<MasterLink*>& links);
 
  private:
   struct Held {
@@ -137,7 +137,7 @@ class Forwarder {
   void recall_reads(Client& client);
   void serve_here(const Client& client, Held held);
   void serve_here(Client& client, std::int64_t until_ms);
-  bool has_hope(std::int64_t now_ms) const;
+  bool expects_master(std::int64_t now_ms) const;
   void finished(const Held& held) { totals_.pending -= held.read ? 0 : 1; }
 
   const ForwardDeps& d_;
@@ -156,5 +156,9 @@ class Forwarder {
   std::uint64_t last_producer_ = ~std::uint64_t{0};  ///< spares each send a look-up
   bool stopped_ = false;
 };
+
+/// Runs `collect` on that I/O thread, and stops the links on this one, which must be none.
+void stop_links(net::IoThread& thread,
+                const std::function<void(std::vector<MasterLink*>&)>& collect);
 
 }  // namespace tenon::broker

@@ -1,8 +1,9 @@
 #include "forwarding/forwarding.h"
 
+#include "requests/router.h"
+
 #include <algorithm>
 #include <chrono>
-#include <future>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -13,7 +14,42 @@ namespace {
 constexpr std::int64_t kIntroductionsMs = 500;
 constexpr std::int64_t kForwardDrainMs = 3'000;
 
+/// Whether the request is the master's business.
+bool is_for_master(const Forwarder& forwarder, const Request& request, const Router& router) {
+  const std::int32_t code = request.command.code;
+  if (is_send(code) || is_reply(code)) {
+    return true;
+  }
+  if ((request.connection->entrance() & net::entrance::kGroup) != 0) {
+    return code != proto::RequestCode::kForward;  // the client takes this port for broker id 0
+  }
+  switch (router.on_replica(code)) {
+    case OnReplica::kForward:
+    case OnReplica::kForwardOrServe:
+      return true;
+    case OnReplica::kFollowClient:
+      return forwarder.knows(*request.connection);
+    case OnReplica::kReject:
+    case OnReplica::kServe:
+      break;
+  }
+  return false;
+}
+
 }  // namespace
+
+bool Forwarding::ThreadState::offer(const Request& request, bool admitted, const Router& router) {
+  const std::int32_t code = request.command.code;
+  if (code == proto::RequestCode::kHeartBeat || code == proto::RequestCode::kUnregisterClient) {
+    forwarder.introduce(request);
+    return false;
+  }
+  if (is_send(code)) {
+    forwarder.note_producer(request.connection);
+  }
+  return is_for_master(forwarder, request, router) &&
+         forwarder.take(request, admitted, !is_send(code) && router.polls(code));
+}
 
 Forwarding::Forwarding(ForwardDeps deps, net::IoPool& pool)
     : deps_(std::move(deps)),
@@ -62,12 +98,8 @@ void Forwarding::drain() {
 }
 
 void Forwarding::stop() {
-  for (OfThread& one : threads_) {
-    const auto links = std::make_shared<std::promise<std::vector<MasterLink*>>>();
-    one.thread.post([&one, links] { links->set_value(one.forwarder.stop()); });
-    for (MasterLink* link : links->get_future().get()) {
-      link->stop();
-    }
+  for (ThreadState& one : threads_) {
+    stop_links(one.thread, [&one](std::vector<MasterLink*>& links) { one.forwarder.stop(links); });
   }
 }
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "forwarding/forwarder.h"
+#include "requests/other_brokers.h"
 #include "stats/metric_writer.h"
 
 #include "tenon/net/io_pool.h"
@@ -19,8 +20,11 @@ class Forwarding {
  public:
   Forwarding(ForwardDeps deps, net::IoPool& pool);
 
-  /// Thread: `thread`, as for the result.
-  Forwarder& forwarder(const net::IoThread& thread) { return threads_[thread.index()].forwarder; }
+  RequestForwarder& forwarder(const net::IoThread& thread) { return threads_[thread.index()]; }
+  /// Thread: that of the connection.
+  void on_close(net::Connection& connection) {
+    threads_[connection.io_thread().index()].forwarder.on_close(connection);
+  }
 
   /// Notes whether this broker leads, as every tick does.
   void note_role() noexcept;
@@ -33,17 +37,19 @@ class Forwarding {
   void write_metrics(MetricWriter& out) const;
 
   /// Reads are served here from now on, also the long polls that wait at the master.
-  void recall_reads() noexcept { totals_.reads_stay = true; }
+  void recall_reads() noexcept { totals_.local_reads = true; }
   /// Takes no further requests, and waits for a bounded time until no write is held or under way.
   /// Thread: any but an I/O thread.
   void drain();
   void stop();  ///< Thread: any but an I/O thread
 
  private:
-  struct OfThread {
-    OfThread(Forwarding& all, net::IoThread& io)
+  struct ThreadState final : RequestForwarder {
+    ThreadState(Forwarding& all, net::IoThread& io)
         : thread(io),
           forwarder(all.deps_, all.totals_, io) {}
+    bool offer(const Request& request, bool admitted, const Router& router) override;
+    void flush(const net::Connection& connection) override { forwarder.flush(connection); }
 
     net::IoThread& thread;
     Forwarder forwarder;
@@ -51,7 +57,7 @@ class Forwarding {
 
   const ForwardDeps deps_;
   ForwardTotals totals_;
-  std::deque<OfThread> threads_{};
+  std::deque<ThreadState> threads_{};
   std::atomic<std::int64_t> led_ms_{0};  ///< when it was last seen as the master; 0: never
   std::atomic<std::int64_t> followed_ms_{0};
 };

@@ -1,11 +1,10 @@
 #include "forwarding/other_groups.h"
 
-#include <fmt/format.h>
+#include "requests/other_brokers.h"
 
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
-#include <future>
 #include <utility>
 #include <vector>
 
@@ -14,14 +13,7 @@ namespace {
 
 constexpr std::int64_t kDirectoryAgeMs = 1'000;
 constexpr std::int64_t kDirectoryAgeInOutageMs = 100;
-constexpr std::size_t kUnaddressedMax = 4'096;
-
-void refuse_unreachable(const Request& request, std::string_view group, std::string_view reason) {
-  send_reply(request.connection,
-             request.command,
-             Reply::error(proto::ResponseCode::kServiceNotAvailable,
-                          fmt::format("broker group {:.127} {}", group, reason)));
-}
+constexpr std::size_t kUnresolvedMax = 4'096;
 
 ForwardDeps deps_for_group(ForwardDeps deps,
                            const std::string& name,
@@ -38,9 +30,9 @@ ForwardDeps deps_for_group(ForwardDeps deps,
 
 }  // namespace
 
-class OtherGroups::Way final : public net::ConnectionHandler {
+class OtherGroups::GroupHandler final : public net::ConnectionHandler {
  public:
-  Way(OtherGroups& all, std::string group)
+  GroupHandler(OtherGroups& all, std::string group)
       : all_(all),
         group_(std::move(group)) {}
 
@@ -66,7 +58,7 @@ class OtherGroups::Way final : public net::ConnectionHandler {
   }
 
  private:
-  OfThread& thread_of(net::Connection& connection) {
+  ThreadState& thread_of(net::Connection& connection) {
     return all_.threads_[connection.io_thread().index()];
   }
   Forwarder* forwarder_of(net::Connection& connection) {
@@ -99,19 +91,19 @@ OtherGroups::OtherGroups(ForwardDeps own,
 }
 
 std::shared_ptr<net::ConnectionHandler> OtherGroups::handler_for(std::string group) {
-  return std::make_shared<Way>(*this, std::move(group));
+  return std::make_shared<GroupHandler>(*this, std::move(group));
 }
 
-void OtherGroups::on_request(OfThread& here, const std::string& group, const Request& request) {
+void OtherGroups::on_request(ThreadState& here, const std::string& group, const Request& request) {
   if (const auto found = here.groups.find(group); found != here.groups.end()) {
     pass_on(found->second.forwarder, request);
     return;
   }
-  if (here.unaddressed.size() == kUnaddressedMax) {
+  if (here.unresolved.size() == kUnresolvedMax) {
     refuse_unreachable(request, group, "has not been found yet");
     return;
   }
-  here.unaddressed.push_back({group, HeldRequest(request), directory_.look_ups()});
+  here.unresolved.push_back({group, HeldRequest(request), directory_.look_ups()});
   if (!std::exchange(here.ticks, true)) {
     here.thread.every(std::chrono::milliseconds(Forwarder::kTickMs), [this, &here] { tick(here); });
   }
@@ -126,11 +118,11 @@ void OtherGroups::pass_on(Forwarder& forwarder, const Request& request) const {
   forwarder.take(request, false, polls_(code));
 }
 
-void OtherGroups::tick(OfThread& here) {
+void OtherGroups::tick(ThreadState& here) {
   if (here.stopped) {
     return;
   }
-  address(here);
+  resolve(here);
   for (auto& [name, group] : here.groups) {
     group.forwarder.tick();
     if (group.forwarder.has_clients()) {
@@ -141,14 +133,14 @@ void OtherGroups::tick(OfThread& here) {
 }
 
 /// In the order of their coming. The first look-up to end may have begun before a request came.
-void OtherGroups::address(OfThread& here) {
+void OtherGroups::resolve(ThreadState& here) {
   const std::uint64_t look_ups = directory_.look_ups();
-  for (const Unaddressed& one : here.unaddressed) {
+  for (const Unresolved& one : here.unresolved) {
     if (!directory_.address_of(one.group).empty()) {
       here.groups.try_emplace(one.group, *this, one.group, here.thread);
     }
   }
-  here.unaddressed.remove_if([&](const Unaddressed& one) {
+  here.unresolved.remove_if([&](const Unresolved& one) {
     const net::ConnectionPtr& connection = one.request.connection;
     if (!connection->is_open()) {
       return true;
@@ -165,25 +157,19 @@ void OtherGroups::address(OfThread& here) {
     }
     return false;
   });
-  if (!here.unaddressed.empty()) {
+  if (!here.unresolved.empty()) {
     directory_.refresh(kDirectoryAgeInOutageMs);
   }
 }
 
 void OtherGroups::stop() {
-  for (OfThread& here : threads_) {
-    const auto links = std::make_shared<std::promise<std::vector<MasterLink*>>>();
-    here.thread.post([&here, links] {
+  for (ThreadState& here : threads_) {
+    stop_links(here.thread, [&here](std::vector<MasterLink*>& links) {
       here.stopped = true;
-      std::vector<MasterLink*> all;
       for (auto& [name, group] : here.groups) {
-        std::ranges::copy(group.forwarder.stop(), std::back_inserter(all));
+        group.forwarder.stop(links);
       }
-      links->set_value(std::move(all));
     });
-    for (MasterLink* link : links->get_future().get()) {
-      link->stop();
-    }
   }
 }
 

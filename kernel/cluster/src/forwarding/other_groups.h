@@ -33,37 +33,37 @@ class OtherGroups {
   void stop();
 
  private:
-  class Way;
+  class GroupHandler;
   struct Group {
     Group(OtherGroups& all, const std::string& name, net::IoThread& thread);
     const ForwardDeps deps;
     Forwarder forwarder;
   };
   /// A request to a group that has not been found yet.
-  struct Unaddressed {
+  struct Unresolved {
     std::string group;
     HeldRequest request;
     std::uint64_t look_ups = 0;  ///< that had ended when it came
   };
-  struct OfThread {
+  struct ThreadState {
     net::IoThread& thread;
     std::map<std::string, Group, std::less<>> groups{};
-    std::list<Unaddressed> unaddressed{};
+    std::list<Unresolved> unresolved{};
     bool ticks = false;
     bool stopped = false;
   };
 
   // Thread: that of `here`.
-  void on_request(OfThread& here, const std::string& group, const Request& request);
+  void on_request(ThreadState& here, const std::string& group, const Request& request);
   void pass_on(Forwarder& forwarder, const Request& request) const;
-  void tick(OfThread& here);
-  void address(OfThread& here);
+  void tick(ThreadState& here);
+  void resolve(ThreadState& here);
 
   const ForwardDeps own_;
   const std::function<bool(std::int32_t)> polls_;
   ForwardTotals totals_;
   GroupDirectory directory_;
-  std::deque<OfThread> threads_{};
+  std::deque<ThreadState> threads_{};
 };
 
 }  // namespace tenon::broker

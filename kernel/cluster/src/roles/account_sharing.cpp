@@ -19,9 +19,6 @@ constexpr std::chrono::milliseconds kAccountsOfferTimeout{10'000};
 }  // namespace
 
 void AccountSharing::connect(const host::Interceptors& interceptors) {
-  if (!node_.replicated()) {
-    return;
-  }
   metadata_.accounts().connect(interceptors);
   if (interceptors.controls_access()) {
     node_.replication().demand_protected_port();

@@ -39,7 +39,7 @@ class AccountSharing {
   Result<> offer_to_master();
 
   Mastership& node_;
-  const MetadataDeps& d_;
+  const RoleDeps& d_;
   Metadata& metadata_;
   Election& election_;
   const GroupGuard& guard_;

@@ -26,7 +26,7 @@ class Election {
   void push_progress();
 
   Mastership& node_;
-  const MetadataDeps& d_;
+  const RoleDeps& d_;
   Metadata& metadata_;
   Steady::time_point next_registration_{};
   Steady::time_point next_offsets_{};

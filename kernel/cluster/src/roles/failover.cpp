@@ -327,7 +327,7 @@ Result<std::uint64_t> Failover::replica_polled(const std::string& address,
                                                std::uint64_t epoch) {
   const RoleChange role = node_.current();
   std::unique_lock lock(mutex_);
-  if (!node_.replicated() || node_.elects() || !role.master || epoch > role.epoch) {
+  if (node_.elects() || !role.master || epoch > role.epoch) {
     later_epoch_ = std::max(later_epoch_, epoch);
     return Error{Errc::kNotLeader, "this broker is not the master of slaves that poll"};
   }
@@ -359,10 +359,6 @@ Result<std::uint64_t> Failover::replica_polled(const std::string& address,
 }
 
 Result<> Failover::need_assigned() const {
-  if (!node_.replicated()) {
-    return Error{Errc::kUnsupported,
-                 "this broker does not replicate: its configuration has no [replication]"};
-  }
   if (node_.elects()) {
     return Error{Errc::kUnsupported,
                  "plug-in " + node_.replication().id() +

@@ -63,7 +63,7 @@ class Failover {
   void announce() { node_.announce(told_epoch_); }
 
   Mastership& node_;
-  const MetadataDeps& d_;
+  const RoleDeps& d_;
   Metadata& metadata_;
   // Within a sequence.
   StoredRole stored_{};

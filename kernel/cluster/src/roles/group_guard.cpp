@@ -20,7 +20,7 @@ namespace {
 constexpr std::size_t kGuardPollsMax = 64;
 constexpr std::chrono::seconds kPollRemembered{30};
 /// A slave of release 1.0.1 speaks only in its polls, which may begin later than its stream.
-constexpr std::chrono::seconds kMuteAfter{10};
+constexpr std::chrono::seconds kNotPollingAfter{10};
 
 }  // namespace
 
@@ -42,11 +42,11 @@ Result<> GroupGuard::note_poll(const std::string& address,
 }
 
 const std::string& GroupGuard::own_capabilities() const {
-  return node_.deps().services.capabilities().text();
+  return node_.deps().features.capabilities().text();
 }
 
 void GroupGuard::review_needs() {
-  const MetadataDeps& d = node_.deps();
+  const RoleDeps& d = node_.deps();
   const std::scoped_lock lock(mutex_);
   const auto generation = d.topics.published().generation() + d.groups.published().generation();
   if (std::exchange(reviewed_, generation) == generation) {
@@ -84,27 +84,27 @@ std::string GroupGuard::lacking_nodes() const {
   for (const auto& [address, poll] : polls_) {
     all.insert(lack_of("the slave " + address, poll.capabilities));
   }
-  for (const auto& [ip, since] : mute_) {
-    all.insert(Steady::now() - since > kMuteAfter ? lack_of("the slave at " + ip, "") : "");
+  for (const auto& [ip, since] : not_polling_) {
+    all.insert(Steady::now() - since > kNotPollingAfter ? lack_of("the slave at " + ip, "") : "");
   }
   all.erase("");
   return fmt::format("{}", fmt::join(all, "; "));
 }
 
-void GroupGuard::note_mute_slaves(const std::vector<PeerState>& peers) {
+void GroupGuard::note_slaves_not_polling(const std::vector<PeerState>& peers) {
   const auto now = Steady::now();
   const std::scoped_lock lock(mutex_);
   std::erase_if(polls_, [now](const auto& poll) { return now - poll.second.at > kPollRemembered; });
-  std::map<std::string, Steady::time_point> mute;
+  std::map<std::string, Steady::time_point> not_polling;
   for (const PeerState& peer : peers) {
     const auto from_there = [&peer](const auto& poll) { return poll.second.ip == peer.id; };
     if (peer.streams() && !peer.is_master() && (peer.flags & TENON_PEER_ACCESS_CONTROL) == 0 &&
         std::ranges::none_of(polls_, from_there)) {
-      const auto known = mute_.find(peer.id);
-      mute[peer.id] = known != mute_.end() ? known->second : now;
+      const auto known = not_polling_.find(peer.id);
+      not_polling[peer.id] = known != not_polling_.end() ? known->second : now;
     }
   }
-  mute_ = std::move(mute);
+  not_polling_ = std::move(not_polling);
 }
 
 std::vector<std::string> GroupGuard::open_nodes() const {
@@ -123,8 +123,8 @@ std::vector<std::string> GroupGuard::open_nodes() const {
         named_ips.insert(poll.ip);
       }
     }
-    for (const auto& [ip, since] : mute_) {
-      if (Steady::now() - since > kMuteAfter) {
+    for (const auto& [ip, since] : not_polling_) {
+      if (Steady::now() - since > kNotPollingAfter) {
         open.push_back(ip + " (takes the log, but not the accounts)");
       }
     }
@@ -145,7 +145,7 @@ std::vector<std::string> GroupGuard::open_nodes() const {
 
 void GroupGuard::step() {
   if (!node_.elects()) {
-    note_mute_slaves(node_.replication().peers());
+    note_slaves_not_polling(node_.replication().peers());
   }
   review_needs();
   if (const auto now = lacking_nodes(); std::exchange(logged_lacks_, now) != now && !now.empty()) {

@@ -54,13 +54,13 @@ class GroupGuard {
 
   /// With mutex_. @return empty if it has all that are needed
   std::string lack_of(const std::string& who, std::string_view capabilities) const;
-  void note_mute_slaves(const std::vector<PeerState>& peers);
+  void note_slaves_not_polling(const std::vector<PeerState>& peers);
 
   Mastership& node_;
   mutable std::mutex mutex_;
   std::map<std::string, Poll> polls_{};  ///< by the slave's address
   /// By IP address, since when: slaves that take the log and say nothing, as those of RocketMQ do.
-  std::map<std::string, Steady::time_point> mute_{};
+  std::map<std::string, Steady::time_point> not_polling_{};
   std::vector<std::string> logged_{};  ///< of step()
   std::string logged_lacks_{};
   std::set<std::string> needs_{};

@@ -137,7 +137,7 @@ Capabilities::Survey capability_surveyor(const Mastership& node) {
 
 std::function<GroupSurvey()> group_surveyor(const BrokerConfig& config,
                                             PeerClient& rpc,
-                                            const Role& role,
+                                            const ReplicatedRole& role,
                                             const std::string& self) {
   return [&config, &rpc, &role, self, known = std::set<std::string>()]() mutable {
     const host::ThreadTag worker(TENON_AT_WORKER);

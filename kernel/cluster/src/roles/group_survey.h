@@ -16,7 +16,7 @@ namespace tenon::broker {
 /// @param self  this broker's address in routes
 std::function<GroupSurvey()> group_surveyor(const BrokerConfig& config,
                                             PeerClient& rpc,
-                                            const Role& role,
+                                            const ReplicatedRole& role,
                                             const std::string& self);
 
 /// For Capabilities::consult().

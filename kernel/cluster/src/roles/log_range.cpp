@@ -1,18 +1,19 @@
 // Bytes of the commit log for a broker of the same group that repairs its own: 9020. They span topics,
 // so access control admits administrators only.
-#include "admin/handlers.h"
 #include "roles/log_repair.h"
+#include "roles/role_handlers.h"
 
 #include <fmt/format.h>
 
 namespace tenon::broker {
 namespace {
 
-Result<std::string> log_range(const LogRangeDeps& s, const proto::CommandView& c) {
+Result<Reply> read_log_range(const LogRangeDeps& s, const Request& request) {
+  const proto::CommandView& c = request.command;
   TENON_TRY(const auto name, need_text(c, "brokerName"));
   TENON_TRY(const std::int64_t offset, need_long(c, "offset"));
   TENON_TRY(const std::int64_t bytes, need_long(c, "bytes"));
-  if (!s.log.is_replicated() || name != s.config.name) {
+  if (name != s.config.name) {
     return Error{Errc::kConflict, fmt::format("this broker is no replica of group {:.127}", name)};
   }
   if (offset < 0 || bytes <= 0 || bytes > kLogRangeMaxBytes) {
@@ -38,12 +39,7 @@ Result<std::string> log_range(const LogRangeDeps& s, const proto::CommandView& c
   if (copy.size() != length) {
     return Error{Errc::kCorrupt, "its log is damaged there too, or the range spans two segments"};
   }
-  return copy;
-}
-
-Reply read_log_range(const LogRangeDeps& s, const Request& request) {
-  auto copy = log_range(s, request.command);
-  return copy ? Reply::with_body(std::move(copy).value()) : system_error(copy.error());
+  return Reply::with_body(std::move(copy));
 }
 
 }  // namespace

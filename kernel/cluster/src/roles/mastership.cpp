@@ -7,10 +7,6 @@
 namespace tenon::broker {
 
 Result<> Mastership::bind(host::PluginRegistry& registry, const PluginSlot& slot) {
-  if (slot.plugin.empty()) {
-    current_.master = true;
-    return ok();
-  }
   TENON_TRY(replication_, Replication::open(d_, metadata_, registry, slot, [this] { wake(); }));
   return ok();
 }
@@ -35,7 +31,7 @@ void Mastership::announce(std::uint64_t followed_epoch) {
   const std::uint64_t epoch = role.master || elects() ? role.epoch : followed_epoch;
   registrar_->announce({role.master ? 0 : role.slave_id,
                         epoch,
-                        replicated() ? replication_->port() : std::uint16_t{0},
+                        replication_->port(),
                         role.slave_id,
                         !role.outsider});
   if (!std::exchange(registering_, true)) {
@@ -56,9 +52,9 @@ Result<> Mastership::open_as_master(Tenure tenure, std::uint64_t epoch) {
     return overtaken;
   }
   serving_ = true;
-  TENON_TRY(d_.services.start());
+  TENON_TRY(d_.features.start());
   if (metadata_.ordered()) {
-    metadata_.found_state();
+    metadata_.propose_initial_state();
   }
   return d_.log.open_gate(Gate::kOpen, tenure) ? ok() : Result<>(overtaken);
 }
@@ -110,31 +106,10 @@ std::optional<Follower::State> Mastership::following() const {
   return follower_ == nullptr ? std::nullopt : std::optional(follower_->state());
 }
 
-Registration Mastership::registration() const {
-  std::unique_lock lock(mutex_);
-  Registrar* const registrar = registrar_;
-  lock.unlock();
-  return registrar == nullptr ? Registration{} : registrar->registration();
-}
-
-Result<> Mastership::open_alone() {
-  d_.log.set_storage_role(TENON_ROLE_MASTER);
-  metadata_.own_offsets();
-  serving_ = true;
-  return d_.services.start();
-}
-
 Result<> Mastership::start(Registrar& registrar, PeerClient& rpc, std::string address) {
-  {
-    const std::scoped_lock lock(mutex_);
-    registrar_ = &registrar;
-  }
+  registrar_ = &registrar;
   rpc_ = &rpc;
   address_ = std::move(address);
-  if (!replicated()) {
-    announce();
-    return ok();
-  }
   auto follower =
       std::make_unique<Follower>(d_, metadata_, rpc, replication_->has_access_control());
   {
@@ -146,13 +121,13 @@ Result<> Mastership::start(Registrar& registrar, PeerClient& rpc, std::string ad
 
 void Mastership::stop_serving() {
   if (std::exchange(serving_, false)) {
-    d_.services.stop();
+    d_.features.stop();
   }
 }
 
 void Mastership::stop() {
   stop_serving();
-  if (replicated()) {
+  if (replication_ != nullptr) {  // else bind() has failed
     replication_->close_gate(0, TENON_CLOSED);
     replication_->deactivate();
     std::unique_ptr<Follower> follower;  // joined without the lock

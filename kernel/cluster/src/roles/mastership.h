@@ -20,25 +20,21 @@ namespace tenon::broker {
 /// function says more.
 class Mastership {
  public:
-  Mastership(MetadataDeps deps, Metadata& metadata)
+  Mastership(RoleDeps deps, Metadata& metadata)
       : d_(deps),
         metadata_(metadata) {}
 
   Result<> bind(host::PluginRegistry& registry, const PluginSlot& slot);
-  const MetadataDeps& deps() const noexcept { return d_; }
+  const RoleDeps& deps() const noexcept { return d_; }
   Metadata& metadata() const noexcept { return metadata_; }
-  bool replicated() const noexcept { return replication_ != nullptr; }
-  bool elects() const noexcept {
-    return replicated() && replication_->has(TENON_REPLICATION_ELECTS);
-  }
+  bool elects() const noexcept { return replication_->has(TENON_REPLICATION_ELECTS); }
   Replication& replication() const noexcept { return *replication_; }
 
   // Thread: any.
   RoleChange current() const;
-  std::string master_address() const;  ///< of a replica; empty if unknown
-  bool started() const;                ///< a replicated broker, between start() and stop()
+  std::string master_address() const;                ///< of a replica; empty if unknown
+  bool started() const;                              ///< between start() and stop()
   std::optional<Follower::State> following() const;  ///< nothing unless started()
-  Registration registration() const;
 
   // After start().
   Registrar& registrar() const noexcept { return *registrar_; }
@@ -48,7 +44,6 @@ class Mastership {
 
   /// Held through a change of role, and for all the functions from here to stop().
   std::unique_lock<std::mutex> begin_sequence() { return std::unique_lock(sequence_mutex_); }
-  Result<> open_alone();
   Result<> start(Registrar& registrar, PeerClient& rpc, std::string address);
   void set_current(const RoleChange& role);
   /// Tells the name servers. @param followed_epoch  what a slave that nobody elected tells
@@ -66,7 +61,7 @@ class Mastership {
   bool stopping() const;
 
  private:
-  MetadataDeps d_;
+  RoleDeps d_;
   Metadata& metadata_;
   Registrar* registrar_ = nullptr;
   PeerClient* rpc_ = nullptr;

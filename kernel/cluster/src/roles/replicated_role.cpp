@@ -17,19 +17,22 @@ constexpr std::chrono::milliseconds kSyncNowTimeout{20'000};
 
 }  // namespace
 
-Result<> Role::start_alone() {
-  const auto sequence = node_.begin_sequence();
-  return node_.open_alone();
+Result<> ReplicatedRole::bind(host::PluginRegistry& registry,
+                              const PluginSlot& replication,
+                              const host::Interceptors& interceptors,
+                              const Result<>& tables) {
+  metadata_.files_loaded(tables);
+  TENON_TRY(node_.bind(registry, replication));
+  accounts_.connect(interceptors);
+  return ok();
 }
 
-Result<> Role::start(Registrar& registrar, PeerClient& rpc, std::string address) {
+Result<> ReplicatedRole::start(Registrar& registrar, PeerClient& rpc, std::string address) {
   const auto sequence = node_.begin_sequence();
   guard_.review_needs();
+  status_.use(registrar);
   TENON_TRY(node_.start(registrar, rpc, std::move(address)));
-  if (!replicated()) {
-    return ok();
-  }
-  node_.deps().services.capabilities().consult(capability_surveyor(node_));
+  node_.deps().features.capabilities().consult(capability_surveyor(node_));
   if (!node_.elects()) {
     TENON_TRY(failover_.start());
   }
@@ -37,7 +40,7 @@ Result<> Role::start(Registrar& registrar, PeerClient& rpc, std::string address)
   return ok();
 }
 
-void Role::run() {
+void ReplicatedRole::run() {
   do {
     if (node_.elects()) {
       election_.step();
@@ -52,7 +55,7 @@ void Role::run() {
   }
 }
 
-void Role::hand_over() {
+void ReplicatedRole::hand_over() {
   if (thread_.joinable()) {
     resign();
     node_.end_steps();
@@ -60,53 +63,63 @@ void Role::hand_over() {
   }
 }
 
-void Role::stop() {
+void ReplicatedRole::stop() {
   hand_over();
-  const auto sequence = node_.begin_sequence();
-  node_.stop();
+  {
+    const auto sequence = node_.begin_sequence();
+    node_.stop();
+  }
+  metadata_.wake_watchers();
 }
 
-void Role::resign() {
+void ReplicatedRole::resign() {
   if (thread_.joinable() && !std::exchange(resigned_, true)) {
     node_.replication().hand_over();
   }
 }
 
-bool Role::knows_offsets() const {
+void ReplicatedRole::note_local_commit(const GroupQueue& queue,
+                                       std::int64_t before,
+                                       std::int64_t after) {
+  metadata_.local_commits().note({.topic = std::string(queue.topic),
+                                  .group = std::string(queue.group),
+                                  .queue_id = queue.queue_id,
+                                  .offset = after,
+                                  .base = before,
+                                  .taken_ns = node_.deps().clock.mono_ns(),
+                                  .any_base = !metadata_.ordered()});
+}
+
+bool ReplicatedRole::knows_offsets() const {
   const auto is_ahead = [](const PeerState& peer) {
     return peer.is_master() && peer.state == TENON_PEER_CATCHING_UP;
   };
-  return node_.metadata().has_offsets() &&
-         !(node_.metadata().ordered() && node_.started() &&
-           std::ranges::any_of(node_.replication().peers(), is_ahead));
+  return metadata_.has_offsets() && !(metadata_.ordered() && node_.started() &&
+                                      std::ranges::any_of(node_.replication().peers(), is_ahead));
 }
 
-bool Role::follows_java() const {
+bool ReplicatedRole::follows_java() const {
   return node_.following().value_or(Follower::State{}).java_master;
 }
 
-Result<> Role::await_tables(Tenure tenure) {
-  if (node_.metadata().ordered()) {
-    return node_.metadata().proposals().await_offsets(tenure);
+Result<> ReplicatedRole::await_tables(Tenure tenure) {
+  if (metadata_.ordered()) {
+    return metadata_.proposals().await_offsets(tenure);
   }
   TENON_TRY(node_.deps().offsets.sync());
-  node_.metadata().wake_watchers();
-  if (replicated() && node_.replication().has(TENON_REPLICATION_WAITS)) {
+  metadata_.wake_watchers();
+  if (node_.replication().has(TENON_REPLICATION_WAITS)) {
     failover_.await_polls();
   }
   return ok();
 }
 
-Result<proto::KvTable> Role::command(std::string_view verb, const proto::KvTable& args) {
-  if (!replicated()) {
-    return Error{Errc::kUnsupported,
-                 "this broker does not replicate: its configuration has no [replication]"};
-  }
+Result<proto::KvTable> ReplicatedRole::command(std::string_view verb, const proto::KvTable& args) {
   if (!node_.started()) {
     return Error{Errc::kNotReady, "the broker is starting or stopping"};
   }
-  if (verb == Metadata::kRepeatState && node_.metadata().ordered()) {
-    TENON_TRY(node_.metadata().repeat_state());
+  if (verb == Metadata::kRepeatState && metadata_.ordered()) {
+    TENON_TRY(metadata_.repeat_state());
     return proto::KvTable{};
   }
   if (verb == GroupGuard::kCapabilitiesVerb) {

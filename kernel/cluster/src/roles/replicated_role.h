@@ -1,54 +1,62 @@
-// A broker's place in its group: the parts that decide and report it, and the thread that steps them.
+// The role of a replicated broker: the parts that decide and report it, and the thread that steps them.
 #pragma once
 
+#include "role/role.h"
+#include "roles/account_sharing.h"
 #include "roles/election.h"
 #include "roles/failover.h"
 #include "roles/group_guard.h"
 #include "roles/mastership.h"
 #include "roles/replicated_status.h"
-#include "roles/account_sharing.h"
 
 #include <string>
 #include <string_view>
 #include <thread>
+#include <utility>
 
 namespace tenon::broker {
 
-/// Life cycle: bind() → the log recovers → start() → hand_over() → stop(). The other functions: any
-/// thread that may block, unless they say more.
-class Role {
+/// Thread: as for Role; the other functions on any that may block, unless they say more.
+class ReplicatedRole final : public Role {
  public:
-  Role(MetadataDeps deps, Metadata& metadata)
-      : node_(deps, metadata) {}
-  ~Role() { stop(); }
-  Role(const Role&) = delete;
-  Role& operator=(const Role&) = delete;
+  explicit ReplicatedRole(RoleDeps deps)
+      : metadata_(deps),
+        node_(deps, metadata_) {}
 
-  Result<> bind(host::PluginRegistry& registry, const PluginSlot& slot) {
-    return node_.bind(registry, slot);
+  Result<> bind(host::PluginRegistry& registry,
+                const PluginSlot& replication,
+                const host::Interceptors& interceptors,
+                const Result<>& tables) override;
+  Result<> recovered() override { return metadata_.recovered(); }
+  Result<> start(Registrar& registrar, PeerClient& rpc, std::string address) override;
+  void resign() override;
+  void hand_over() override;
+  void stop() override;
+
+  const RoleStatus& status() const noexcept override { return status_; }
+  Deletions& deletions() noexcept override { return metadata_; }
+  std::string master_address() const override { return node_.master_address(); }
+  bool accounts_outdated() const noexcept override {
+    return node_.metadata().accounts().outdated();
   }
-  /// Without replication: before the ports open.
-  Result<> start_alone();
-  /// With the ports open; registers. @param address  of this broker
-  Result<> start(Registrar& registrar, PeerClient& rpc, std::string address);
-  /// A leader passes the leadership on, and this node is not elected again.
-  void resign();
-  /// Resigns; the role does not change any more afterwards.
-  void hand_over();
-  void stop();  ///< idempotent
+  Result<> await_tables(Tenure tenure) override;
+  bool commits_changes() const noexcept override { return metadata_.ordered(); }
+  void when_committed(Tenure tenure, Waiters::Done done) override {
+    metadata_.proposals().propose({}, tenure, std::move(done));
+  }
+  void when_offsets_committed(Tenure tenure, Waiters::Done done) override {
+    metadata_.proposals().when_offsets_committed(tenure, std::move(done));
+  }
+  void expire_waits(std::uint64_t now_ns) override { metadata_.proposals().expire(now_ns); }
+  void note_local_commit(const GroupQueue& queue, std::int64_t before, std::int64_t after) override;
+  Result<> persist_local_commits() override { return metadata_.local_commits().persist(); }
 
-  bool replicated() const noexcept { return node_.replicated(); }
-  /// Of a replica; empty if unknown. Thread: any
-  std::string master_address() const { return node_.master_address(); }
+  Metadata& metadata() noexcept { return metadata_; }
   Failover& failover() noexcept { return failover_; }
   AccountSharing& accounts() noexcept { return accounts_; }
   GroupGuard& guard() noexcept { return guard_; }
-  const RoleStatus& status() const noexcept { return status_; }
 
   Result<proto::KvTable> command(std::string_view verb, const proto::KvTable& args);
-  /// On a master: returns when tables and resets of offsets, as they are now, are committed, or else
-  /// on this disk and with synchronous replication on the slaves that follow.
-  Result<> await_tables(Tenure tenure);
   /// Of a replica: whether an offset that it lacks is one that the group lacks, as far as it can
   /// tell. Thread: any
   bool knows_offsets() const;
@@ -58,12 +66,13 @@ class Role {
  private:
   void run();
 
+  Metadata metadata_;
   Mastership node_;
   Election election_{node_};
   Failover failover_{node_};
   GroupGuard guard_{node_};
   AccountSharing accounts_{node_, election_, guard_};
-  RoleStatus status_{node_, guard_, failover_};
+  ReplicatedStatus status_{node_, guard_, failover_};
   bool resigned_ = false;  ///< of the thread that stops the broker
   std::thread thread_{};
 };

@@ -1,6 +1,5 @@
 #include "roles/replicated_status.h"
 
-#include "role/draining.h"
 #include "stats/metric_writer.h"
 
 #include "tenon/proto/json.h"
@@ -33,7 +32,7 @@ std::string_view peer_state_name(std::uint32_t state) {
 }  // namespace
 
 /// Notes when the master's log was how long; older samples are thinned out.
-void RoleStatus::sample_end() {
+void ReplicatedStatus::sample_end() {
   std::uint64_t end = d_.log.log_bounds().end;
   if (d_.log.is_replica()) {
     for (const PeerState& peer : node_.replication().peers()) {
@@ -54,7 +53,7 @@ void RoleStatus::sample_end() {
 }
 
 /// How long the master has had the first byte that the peer lacks.
-std::int64_t RoleStatus::lag_ms(const PeerState& peer) const {
+std::int64_t ReplicatedStatus::lag_ms(const PeerState& peer) const {
   const std::scoped_lock lock(mutex_);
   const auto first = std::ranges::upper_bound(samples_, peer.acked, {}, &Sample::end);
   return peer.lag_bytes == 0 || first == samples_.end()
@@ -62,28 +61,19 @@ std::int64_t RoleStatus::lag_ms(const PeerState& peer) const {
              : std::max<std::int64_t>(d_.clock.wall_ms() - first->ms, 0);
 }
 
-std::string RoleStatus::json() const {
+RoleStatus::Summary ReplicatedStatus::summary() const {
   const RoleChange role = node_.current();
-  const tenon_log_bounds log = d_.log.log_bounds();
-  std::string out;
-  proto::JsonWriter w(out);
-  w.begin_object().member("name", d_.config.name).member("cluster", d_.config.cluster);
-  w.member("role", role.master ? "master" : "slave").member("id", role.master ? 0 : role.slave_id);
-  w.member("slave_id", role.slave_id).member("epoch", role.epoch);
-  w.member("plugin", node_.replicated() ? node_.replication().id() : std::string());
-  w.member("master", node_.master_address()).member("now_ms", d_.clock.wall_ms());
-  w.member("draining_since_ms", draining_since_ms(d_.config, d_.topics));
-  w.key("log")
-      .begin_object()
-      .member("min", log.min_phys)
-      .member("end", log.end)
-      .member("durable", log.durable);
-  w.member("committed", std::min(log.frame_end, log.visible_limit)).end_object();
-  w.key("damage").begin_array();
-  for (const tenon_extent& range : d_.log.damage()) {
-    w.begin_object().member("offset", range.phys).member("bytes", range.bytes).end_object();
-  }
-  w.end_array();
+  const Replication& replication = node_.replication();
+  return {.master = role.master,
+          .synchronous = replication.has(TENON_REPLICATION_WAITS | TENON_REPLICATION_COMMITS),
+          .slave_id = role.slave_id,
+          .epoch = role.epoch,
+          .ha_port = replication.port(),
+          .plugin = replication.id(),
+          .master_address = node_.master_address()};
+}
+
+void ReplicatedStatus::write_members(proto::JsonWriter& w, const Summary& role) const {
   const std::optional<Follower::State> following = node_.following();
   if (following) {
     w.member("ha_address",
@@ -109,21 +99,18 @@ std::string RoleStatus::json() const {
     w.member("learner", (peer.flags & TENON_PEER_LEARNER) != 0).end_object();
   }
   failover_.write_slaves(w.end_array().key("known_slaves").begin_array());
-  w.end_array().key("details").begin_object();
-  if (following) {
+  w.end_array();
+}
+
+void ReplicatedStatus::write_details(proto::JsonWriter& details) const {
+  if (node_.started()) {
     for (const auto& [key, value] : node_.replication().status()) {
-      w.member(key, value);
+      details.member(key, value);
     }
   }
   if (metadata_.lacks_state()) {
-    w.member("offsets", "beside the log, until the leader has sent the group's state");
+    details.member("offsets", "beside the log, until the leader has sent the group's state");
   }
-  write_guards(w);
-  w.end_object().end_object();
-  return out;
-}
-
-void RoleStatus::write_guards(proto::JsonWriter& details) const {
   if (metadata_.accounts().used()) {
     details.member("accounts",
                    metadata_.accounts().outdated() ? "waiting for the master" : "current");
@@ -134,51 +121,15 @@ void RoleStatus::write_guards(proto::JsonWriter& details) const {
   if (const std::string lacking = guard_.lacking_nodes(); !lacking.empty()) {
     details.member("must_not_be_master", lacking);
   }
-  if (const Registration registration = node_.registration(); !registration.problem.empty()) {
-    details.member("not_registered", registration.problem);
-  }
 }
 
-std::map<std::string, std::function<std::string()>> RoleStatus::settings() const {
-  const auto role_name = [this] {
-    if (node_.replicated() && !node_.current().master) {
-      return "SLAVE";
-    }
-    const bool waits = node_.replicated() &&
-                       node_.replication().has(TENON_REPLICATION_WAITS | TENON_REPLICATION_COMMITS);
-    return waits ? "SYNC_MASTER" : "ASYNC_MASTER";
-  };
-  const auto id = [this] {
-    const RoleChange role = node_.current();
-    return std::to_string(role.master ? 0 : role.slave_id);
-  };
-  const auto segment_bytes = [this] { return std::to_string(d_.log.info().segment_bytes); };
-  const auto ha_port = [this] {
-    return std::to_string(node_.replicated() ? node_.replication().port() : d_.config.port + 1);
-  };
-  return {{"brokerRole", role_name},
-          {"brokerId", id},
-          {"mappedFileSizeCommitLog", segment_bytes},
-          {"haListenPort", ha_port}};
-}
-
-std::vector<PeerState> RoleStatus::peers() const {
+std::vector<PeerState> ReplicatedStatus::peers() const {
   return node_.started() ? node_.replication().peers() : std::vector<PeerState>{};
 }
 
-Result<> RoleStatus::ready() const {
-  TENON_TRY(serves());
-  if (const Registration registration = node_.registration(); registration.shut_out) {
-    return Error{Errc::kNotReady,
-                 "no name server has admitted this broker" +
-                     (registration.problem.empty() ? "" : ": " + registration.problem)};
-  }
-  return ok();
-}
-
-Result<> RoleStatus::serves() const {
+Result<> ReplicatedStatus::serves() const {
   if (!d_.log.is_replica()) {
-    return d_.log.writable() ? Result<>(ok()) : Error{Errc::kNotReady, "the storage has failed"};
+    return RoleStatus::serves();
   }
   const std::vector<PeerState> all = peers();
   const auto master = std::ranges::find_if(all, &PeerState::is_master);
@@ -202,19 +153,8 @@ Result<> RoleStatus::serves() const {
   return ok();
 }
 
-void RoleStatus::write_metrics(MetricWriter& out) const {
-  out.gauge({"tenon_broker_master", "1 on a master, 0 on a replica."}, !d_.log.is_replica());
-  out.gauge({"tenon_broker_ready",
-             "1 on a master and on a replica in sync, once a name server has admitted it."},
-            ready().has_value());
-  const Registration registration = node_.registration();
-  out.gauge({"tenon_name_servers", "Name servers with which this broker registers."},
-            registration.known);
-  out.gauge({"tenon_name_servers_registered", "Those that have taken its last registration."},
-            registration.admitting);
-  if (!node_.replicated()) {
-    return;
-  }
+void ReplicatedStatus::write_metrics(MetricWriter& out) const {
+  RoleStatus::write_metrics(out);
   out.gauge({"tenon_nodes_without_access_control",
              "Nodes that lack it in a group that has it, as far as this broker knows."},
             guard_.open_nodes().size());
@@ -241,26 +181,21 @@ void RoleStatus::write_metrics(MetricWriter& out) const {
   out.gauge({"tenon_replication_peers_in_sync", "Peers that are connected and in sync."}, in_sync);
 }
 
-proto::KvTable RoleStatus::runtime_keys() const {
-  proto::KvTable t;
-  for (const auto& [key, get] : settings()) {
-    t[key] = get();
+proto::KvTable ReplicatedStatus::runtime_keys() const {
+  proto::KvTable t = RoleStatus::runtime_keys();
+  std::uint64_t lag = 0;
+  std::size_t streaming = 0;
+  for (const PeerState& peer : node_.replication().peers()) {
+    lag = std::max(lag, peer.lag_bytes);
+    streaming += peer.streams() ? 1u : 0u;
   }
-  if (node_.replicated()) {
-    std::uint64_t lag = 0;
-    std::size_t streaming = 0;
-    for (const PeerState& peer : node_.replication().peers()) {
-      lag = std::max(lag, peer.lag_bytes);
-      streaming += peer.streams() ? 1u : 0u;
-    }
-    t["accessControl"] = d_.config.peer.require_access_control      ? "required"
-                         : node_.replication().has_access_control() ? "true"
-                                                                    : "false";
-    t["brokerEpoch"] = std::to_string(node_.current().epoch);
-    t["masterAddr"] = node_.master_address();
-    t["haConnectionCount"] = std::to_string(streaming);
-    t["slaveFallBehindMuch"] = std::to_string(lag);
-  }
+  t["accessControl"] = d_.config.peer.require_access_control      ? "required"
+                       : node_.replication().has_access_control() ? "true"
+                                                                  : "false";
+  t["brokerEpoch"] = std::to_string(node_.current().epoch);
+  t["masterAddr"] = node_.master_address();
+  t["haConnectionCount"] = std::to_string(streaming);
+  t["slaveFallBehindMuch"] = std::to_string(lag);
   return t;
 }
 

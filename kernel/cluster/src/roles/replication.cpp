@@ -34,7 +34,7 @@ tenon_status logged_status(const Result<>& result, std::string_view what) {
 
 }  // namespace
 
-Result<std::unique_ptr<Replication>> Replication::open(MetadataDeps deps,
+Result<std::unique_ptr<Replication>> Replication::open(RoleDeps deps,
                                                        Metadata& metadata,
                                                        host::PluginRegistry& registry,
                                                        const PluginSlot& slot,

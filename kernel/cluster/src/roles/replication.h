@@ -53,7 +53,7 @@ struct PeerState {
 class Replication final : public host::ReplicationEvents, public host::CompletionEvents {
  public:
   /// @param wake  called, on any thread, when take_role() or take_progress() has something
-  static Result<std::unique_ptr<Replication>> open(MetadataDeps deps,
+  static Result<std::unique_ptr<Replication>> open(RoleDeps deps,
                                                    Metadata& metadata,
                                                    host::PluginRegistry& registry,
                                                    const PluginSlot& slot,
@@ -101,12 +101,12 @@ class Replication final : public host::ReplicationEvents, public host::Completio
   void complete(const tenon_completion* first, std::size_t stride, std::size_t n) noexcept override;
 
  private:
-  Replication(MetadataDeps deps, Metadata& metadata, std::function<void()> wake)
+  Replication(RoleDeps deps, Metadata& metadata, std::function<void()> wake)
       : d_(deps),
         metadata_(metadata),
         wake_(std::move(wake)) {}
 
-  MetadataDeps d_;
+  RoleDeps d_;
   Metadata& metadata_;
   std::function<void()> wake_;
   PeerClient* rpc_ = nullptr;

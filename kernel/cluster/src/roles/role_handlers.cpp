@@ -1,10 +1,8 @@
-// Requests about the role, and how the changes of other requests reach the group.
-#include "admin/handlers.h"
-#include "client/consumers.h"
+#include "roles/role_handlers.h"
+
 #include "log/log.h"
 #include "requests/remarks.h"
 #include "requests/replica.h"
-#include "role/draining.h"
 #include "roles/replicated_role.h"
 #include "state/metadata.h"
 #include "tables/offsets.h"
@@ -19,7 +17,6 @@
 
 #include <fmt/format.h>
 
-#include <initializer_list>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -31,7 +28,7 @@ constexpr std::size_t kPeerAddressMaxBytes = 300;
 /// Progress is sent again although it is the same, or the slave's copies of locks would lapse.
 constexpr std::int64_t kProgressRepeatMs = 10'000;
 
-Result<> need_same_group(const RoleDeps& s, const proto::CommandView& c) {
+Result<> need_same_group(const MemberDeps& s, const proto::CommandView& c) {
   TENON_TRY(const auto name, need_text(c, "brokerName"));
   if (name != s.config.name) {
     return Error{
@@ -49,11 +46,11 @@ Result<std::uint64_t> need_epoch(const proto::CommandView& c) {
   return static_cast<std::uint64_t>(epoch);
 }
 
-Reply status_after(const RoleDeps& s, const Result<>& done) {
+Reply status_after(const MemberDeps& s, const Result<>& done) {
   return done.has_error() ? system_error(done.error()) : Reply::with_body(s.role.status().json());
 }
 
-Result<> change_role(const RoleDeps& s, const proto::CommandView& c) {
+Result<> change_role(const MemberDeps& s, const proto::CommandView& c) {
   TENON_TRY(const auto role, need_text(c, "role"));
   const bool force = c.field_bool("force").value_or(false);
   if (role == "master") {
@@ -69,7 +66,7 @@ Result<> change_role(const RoleDeps& s, const proto::CommandView& c) {
   return Error{Errc::kInvalid, "role must be master or slave"};
 }
 
-Result<> fence_master(const RoleDeps& s, const proto::CommandView& c) {
+Result<> fence_master(const MemberDeps& s, const proto::CommandView& c) {
   TENON_TRY(need_same_group(s, c));
   MasterInfo successor;
   TENON_TRY(successor.epoch, need_epoch(c));
@@ -77,12 +74,12 @@ Result<> fence_master(const RoleDeps& s, const proto::CommandView& c) {
   return s.role.failover().fence(successor);  // its addresses come from the name server
 }
 
-Result<> take_accounts(const RoleDeps& s, const proto::CommandView& c) {
+Result<> take_accounts(const MemberDeps& s, const proto::CommandView& c) {
   TENON_TRY(need_same_group(s, c));
   return s.role.accounts().offered(as_text(c.body));
 }
 
-Reply replication_command(const RoleDeps& s, const Request& request) {
+Result<Reply> replication_command(const MemberDeps& s, const Request& request) {
   if (request.command.field("verb") == AccountSharing::kOfferAccounts) {
     const auto taken = take_accounts(s, request.command);
     Reply reply = taken.has_error() ? system_error(taken.error()) : Reply();
@@ -116,18 +113,18 @@ Reply replication_command(const RoleDeps& s, const Request& request) {
 }
 
 /// A slave without interceptors names no version, and gets no secrets.
-bool lacks_accounts(const RoleDeps& s, const proto::CommandView& c) {
+bool lacks_accounts(const MemberDeps& s, const proto::CommandView& c) {
   const auto version = c.field("accounts");
   const std::string own = s.metadata.accounts().version_text();
   return version && !own.empty() && *version != own;
 }
 
-bool lacks_tables(const RoleDeps& s, const proto::CommandView& c) {
+bool lacks_tables(const MemberDeps& s, const proto::CommandView& c) {
   return c.field("tables") != s.metadata.tables_version() || lacks_accounts(s, c);
 }
 
 /// What has changed since the versions that a slave names.
-Reply replica_state(const RoleDeps& s, const proto::CommandView& c, std::uint64_t epoch) {
+Reply replica_state(const MemberDeps& s, const proto::CommandView& c, std::uint64_t epoch) {
   Reply reply;
   SectionWriter now;
   if (lacks_accounts(s, c)) {
@@ -164,7 +161,7 @@ Reply replica_state(const RoleDeps& s, const proto::CommandView& c, std::uint64_
 }
 
 /// A slave of release 1.0.1 shows it only by asking for the accounts.
-std::optional<bool> access_control_of_slave(const RoleDeps& s, const proto::CommandView& c) {
+std::optional<bool> access_control_of_slave(const MemberDeps& s, const proto::CommandView& c) {
   if (const auto said = c.field("accessControl")) {
     return *said == "true";
   }
@@ -172,7 +169,7 @@ std::optional<bool> access_control_of_slave(const RoleDeps& s, const proto::Comm
   return asks || s.metadata.accounts().used() ? std::optional(asks) : std::nullopt;
 }
 
-Result<std::uint64_t> note_replica(const RoleDeps& s, const Request& request) {
+Result<std::uint64_t> note_replica(const MemberDeps& s, const Request& request) {
   const proto::CommandView& c = request.command;
   TENON_TRY(need_same_group(s, c));
   TENON_TRY(const auto address, need_text(c, "brokerAddr"));
@@ -198,7 +195,7 @@ Result<std::uint64_t> note_replica(const RoleDeps& s, const Request& request) {
 }
 
 /// A long poll: it ends when a table changes, and after a second at most.
-Reply poll_replica_state(const RoleDeps& s, const Request& request) {
+Result<Reply> poll_replica_state(const MemberDeps& s, const Request& request) {
   const proto::CommandView& c = request.command;
   const auto epoch = note_replica(s, request);
   if (epoch.has_error()) {
@@ -224,37 +221,22 @@ Reply poll_replica_state(const RoleDeps& s, const Request& request) {
   return Reply::nothing();
 }
 
-void wrap_handlers(Handlers& table,
-                   const RoleDeps& s,
-                   Reply (*outer)(const RoleDeps&, const Request&, const Handler& inner),
-                   std::initializer_list<std::int32_t> codes) {
-  for (const std::int32_t code : codes) {
-    if (const auto it = table.find(code); it != table.end()) {
-      it->second.handler = [s, outer, inner = std::move(it->second.handler)](const Request& r) {
-        return outer(s, r, inner);
-      };
-    }
-  }
-}
-
-Reply change_accounts(const RoleDeps& s, const Request& request, const Handler& change) {
+Result<Reply> change_accounts(const MemberDeps& s, const Request& request, const Handler& change) {
   const std::uint64_t lost_before = s.metadata.accounts().lost_changes();
   Reply reply = change(request);
   if (reply.code != proto::ResponseCode::kSuccess) {
     return reply;
   }
-  if (const auto shared = s.role.accounts().changed(); shared.has_error()) {
-    return system_error(shared.error());
-  }
+  TENON_TRY(s.role.accounts().changed());
   if (s.metadata.accounts().lost_changes() != lost_before) {
-    return system_error(Error{Errc::kConflict,
-                              "the master's accounts changed at the same time; repeat the change"});
+    return Error{Errc::kConflict,
+                 "the master's accounts changed at the same time; repeat the change"};
   }
   return reply;
 }
 
 /// A broker of a release without ACL 2.0 could not read the result, and would stop serving.
-Reply change_users(const RoleDeps& s, const Request& request, const Handler& change) {
+Result<Reply> change_users(const MemberDeps& s, const Request& request, const Handler& change) {
   if (const std::string older = s.role.accounts().member_without_users(); !older.empty()) {
     return Reply::error(
         proto::ResponseCode::kNoPermission,
@@ -264,29 +246,14 @@ Reply change_users(const RoleDeps& s, const Request& request, const Handler& cha
   return change_accounts(s, request, change);
 }
 
-/// What an administrator is told is done survives a crash and a fail-over.
-Reply change_tables(const RoleDeps& s, const Request& request, const Handler& change) {
-  const Tenure tenure = s.log.tenure();
-  if (s.log.is_replica()) {
-    // Trap: a Java master takes no forwarded request, and after an error here its tools would not
-    // get to it.
-    if (request.command.code == proto::RequestCode::kDeleteTopicInBroker && s.role.follows_java()) {
-      return {.remark = "this broker is a slave; it deletes the topic when its master does"};
-    }
-    return Reply::error(proto::ResponseCode::kSystemError, not_master_remark(s.role));
+/// Trap: a Java master takes no forwarded request, and after an error here its tools would not get to it.
+Result<Reply> leave_deletion_to_java(const MemberDeps& s,
+                                     const Request& request,
+                                     const Handler& serve) {
+  if (s.log.is_replica() && s.role.follows_java()) {
+    return Reply{.remark = "this broker is a slave; it deletes the topic when its master does"};
   }
-  Reply reply = change(request);
-  if (reply.code != proto::ResponseCode::kSuccess) {
-    return reply;
-  }
-  const auto kept = s.role.await_tables(tenure);
-  return kept.has_error() ? system_error(kept.error()) : reply;
-}
-
-GroupQueue named_group_queue(const proto::CommandView& c) {
-  return {c.field("consumerGroup").value_or(""),
-          c.field("topic").value_or(""),
-          c.field_int("queueId").value_or(0)};
+  return serve(request);
 }
 
 Reply offsets_unknown() {
@@ -295,7 +262,7 @@ Reply offsets_unknown() {
                       "not caught up yet");
 }
 
-Reply need_group_offset(const RoleDeps& s, const Request& request, const Handler& serve) {
+Result<Reply> need_group_offset(const MemberDeps& s, const Request& request, const Handler& serve) {
   if (!s.log.is_replica()) {
     return serve(request);
   }
@@ -305,93 +272,16 @@ Reply need_group_offset(const RoleDeps& s, const Request& request, const Handler
   return known ? serve(request) : offsets_unknown();
 }
 
-Reply need_queue_offset(const RoleDeps& s, const Request& request, const Handler& serve) {
+Result<Reply> need_queue_offset(const MemberDeps& s, const Request& request, const Handler& serve) {
   const bool unknown =
       s.role.is_outsider() && s.topics.find(request.command.field("topic").value_or("")) == nullptr;
   return unknown ? offsets_unknown() : serve(request);
 }
 
-Reply reply_once_stored(const RoleDeps& s, const Request& request, Reply reply, Tenure tenure) {
-  const bool taken = s.workers.post(
-      Workers::Lane::kAdmin,
-      [&s, held = std::make_shared<const HeldRequest>(request), reply = std::move(reply), tenure] {
-        const Result<> stored = s.role.await_tables(tenure);
-        send_reply(held->connection,
-                   held->command,
-                   stored.has_error() ? system_error(stored.error()) : reply);
-      });
-  return taken ? Reply::nothing()
-               : Reply::error(proto::ResponseCode::kSystemBusy, std::string(remark::kOverload));
-}
-
-Reply commit_offset(const RoleDeps& s, const Request& request, const Handler& commit) {
-  const proto::CommandView& c = request.command;
-  const Tenure tenure = s.log.tenure();
-  const bool began_as_replica = s.log.is_replica();
-  if (c.is_oneway() && !began_as_replica) {
-    return commit(request);
-  }
-  const GroupQueue q = named_group_queue(c);
-  const std::int64_t before = s.offsets.query(q.group, q.topic, q.queue_id);
-  Reply reply = commit(request);
-  const std::int64_t after = s.offsets.query(q.group, q.topic, q.queue_id);
-  if (reply.code != proto::ResponseCode::kSuccess || after < 0) {
-    return reply;
-  }
-  if (began_as_replica && s.log.is_replica()) {
-    s.metadata.local_commits().note({.topic = std::string(q.topic),
-                                     .group = std::string(q.group),
-                                     .queue_id = q.queue_id,
-                                     .offset = after,
-                                     .base = before,
-                                     .taken_ns = s.clock.mono_ns(),
-                                     .any_base = !s.metadata.ordered()});
-    return reply;
-  }
-  // Tools reset offsets this way too. A consumer's progress does not wait for the disk.
-  const bool progress =
-      after >= before && (c.field(LocalCommits::kOfReplica) ||
-                          s.offsets.positions().puller(q) == request.connection->id() ||
-                          s.consumers.is_member(request.connection, q.group));
-  if (!progress) {
-    s.offsets.note_reset(q);
-  }
-  if (s.metadata.ordered()) {
-    s.metadata.proposals().when_offsets_committed(
-        tenure, reply_once_committed(request, std::move(reply), s.role));
-    return Reply::nothing();
-  }
-  return progress ? reply : reply_once_stored(s, request, std::move(reply), tenure);
-}
-
-Reply change_draining(const RoleDeps& s, const Request& request) {
-  const std::string_view draining = request.command.field("draining").value_or("");
-  if (draining != "true" && draining != "false") {
-    return system_error({Errc::kInvalid, "draining must be true or false"});
-  }
-  const auto written = set_draining(s.config, s.topics, draining == "true" ? s.clock.wall_ms() : 0);
-  return written.has_error() ? system_error(written.error()) : Reply();
-}
-
-/// Makes what a handler changed durable, and reach the other members of the group.
-void share_changes(Handlers& table, const RoleDeps& s) {
+/// A replica tells no offset that it cannot know, and changed accounts reach all members.
+void wrap_broker_handlers(Handlers& table, const MemberDeps& s) {
   using proto::RequestCode;
-  wrap_handlers(table,
-                s,
-                change_tables,
-                {RequestCode::kUpdateAndCreateTopic,
-                 RequestCode::kUpdateAndCreateTopicList,
-                 RequestCode::kSetDraining,
-                 RequestCode::kDeleteTopicInBroker,
-                 RequestCode::kUpdateAndCreateSubscriptiongroup,
-                 RequestCode::kUpdateAndCreateSubscriptiongroupList,
-                 RequestCode::kDeleteSubscriptiongroup,
-                 RequestCode::kInvokeBrokerToResetOffset,
-                 RequestCode::kCloneGroupOffset});
-  wrap_handlers(table, s, commit_offset, {RequestCode::kUpdateConsumerOffset});
-  if (!s.role.replicated()) {
-    return;
-  }
+  wrap_handlers(table, s, leave_deletion_to_java, {RequestCode::kDeleteTopicInBroker});
   wrap_handlers(table,
                 s,
                 need_group_offset,
@@ -421,12 +311,8 @@ void share_changes(Handlers& table, const RoleDeps& s) {
 
 }  // namespace
 
-void add_role_handlers(Handlers& table, const RoleDeps& s) {
+void add_member_handlers(Handlers& table, const MemberDeps& s) {
   using proto::RequestCode;
-  table[RequestCode::kGetRoleStatus] = {Run::kQuery,
-                                        [s](const Request&) { return status_after(s, ok()); },
-                                        OnReplica::kServe,
-                                        Needs::kNothing};
   table[RequestCode::kChangeRole] = {
       Run::kAdmin,
       [s](const Request& r) { return status_after(s, change_role(s, r.command)); },
@@ -441,8 +327,7 @@ void add_role_handlers(Handlers& table, const RoleDeps& s) {
       Run::kAdmin, handler(s, replication_command), OnReplica::kServe, Needs::kNothing};
   table[RequestCode::kGetReplicaState] = {
       Run::kQuery, handler(s, poll_replica_state), OnReplica::kServe, Needs::kNothing};
-  table[proto::RequestCode::kSetDraining] = {Run::kAdmin, handler(s, change_draining)};
-  share_changes(table, s);
+  wrap_broker_handlers(table, s);
 }
 
 }  // namespace tenon::broker

@@ -1,6 +1,7 @@
 #include "state/follower.h"
 
 #include "feature/features.h"
+#include "role/role.h"
 
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
@@ -34,7 +35,7 @@ Error rejection(std::int32_t request, const proto::Command& response) {
 
 }  // namespace
 
-Follower::Follower(MetadataDeps deps, Metadata& metadata, PeerClient& rpc, bool access_control)
+Follower::Follower(RoleDeps deps, Metadata& metadata, PeerClient& rpc, bool access_control)
     : d_(deps),
       metadata_(metadata),
       rpc_(rpc),
@@ -244,13 +245,13 @@ Result<> Follower::return_commit(const Session& session, const LocalCommits::Com
   request.set("consumerGroup", commit.group)
       .set("topic", commit.topic)
       .set("queueId", commit.queue_id);
-  request.set("setZeroIfNotFound", "false").set(LocalCommits::kOfReplica, "true");
+  request.set("setZeroIfNotFound", "false").set(kOfReplicaField, "true");
   TENON_TRY(const auto theirs, call(session, request));
   if (theirs.code != Response::kSuccess && theirs.code != Response::kQueryNotFound) {
     return rejection(request.code, theirs);
   }
   std::int64_t offset = theirs.field_long("offset").value_or(-1);
-  const auto reset_age_ms = theirs.field_long(LocalCommits::kResetAge);
+  const auto reset_age_ms = theirs.field_long(kResetAgeField);
   const bool reset_since =
       reset_age_ms &&
       (!commit.taken_ns ||
@@ -285,7 +286,7 @@ Result<> Follower::fetch_from_tenon(Session& session, bool hurry) {
   request.set("epoch", static_cast<std::int64_t>(session.target.epoch));
   request.set("tables", session.tables_version).set("progress", session.progress_version);
   request.set("lmqs", session.lmqs_version);
-  request.set("capabilities", d_.services.capabilities().text());
+  request.set("capabilities", d_.features.capabilities().text());
   request.set("accessControl", access_control_ ? "true" : "false");
   if (metadata_.accounts().used()) {
     request.set("accounts", metadata_.accounts().version_text());
@@ -381,7 +382,7 @@ Result<> Follower::fetch_from_java(Session& session) {
   }
   TENON_TRY(const auto offsets, body_of(session, request_of(C::kGetAllConsumerOffset)));
   std::map<std::int32_t, std::string> mirrored;
-  for (const std::int32_t code : d_.services.mirrored_codes()) {
+  for (const std::int32_t code : d_.features.mirrored_codes()) {
     // A master that has nothing to say about a feature may reject the request.
     TENON_TRY(auto response, call(session, request_of(code)));
     if (response.code == proto::ResponseCode::kSuccess && !response.body.empty()) {
@@ -402,7 +403,7 @@ Result<> Follower::fetch_from_java(Session& session) {
     }
     TENON_TRY(metadata_.adopt(SectionWriter().add(SectionKind::kOffsets, offsets).take()));
     for (const auto& [code, body] : mirrored) {
-      TENON_TRY(d_.services.mirror(code, body));
+      TENON_TRY(d_.features.mirror(code, body));
     }
     return ok();
   };

@@ -38,7 +38,7 @@ class Follower {
   };
 
   /// @param access_control  of this broker, which the master is told
-  Follower(MetadataDeps deps, Metadata& metadata, PeerClient& rpc, bool access_control);
+  Follower(RoleDeps deps, Metadata& metadata, PeerClient& rpc, bool access_control);
   ~Follower();
   Follower(const Follower&) = delete;
   Follower& operator=(const Follower&) = delete;
@@ -85,7 +85,7 @@ class Follower {
   void defer(Deferred deferred);
   Result<> apply_deferred();
 
-  MetadataDeps d_;
+  RoleDeps d_;
   Metadata& metadata_;
   PeerClient& rpc_;
   const bool access_control_;

@@ -40,9 +40,6 @@ class LocalCommits {
       return masters < offset && (any_base || masters == base);
     }
   };
-  /// Header fields: of the requests that pass a commit on, and of the response to their query.
-  static constexpr std::string_view kOfReplica = "ofReplica";
-  static constexpr std::string_view kResetAge = "resetAgeMs";
 
   explicit LocalCommits(const std::filesystem::path& store_root)
       : file_(store_root / "config" / "replicaOffsets.json") {}

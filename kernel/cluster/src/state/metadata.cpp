@@ -71,6 +71,11 @@ Result<> Metadata::await_accounts(Accounts::Version version) {
 }
 
 Result<bool> Metadata::delete_topic(const std::string& name) {
+  if (!ordered()) {
+    Result<bool> deleted = Deletions::delete_topic(name);
+    wake_watchers();
+    return deleted;
+  }
   if (d_.topics.find(name) == nullptr) {
     return true;
   }
@@ -78,43 +83,28 @@ Result<bool> Metadata::delete_topic(const std::string& name) {
   // held until the outcome is known, also when the caller has stopped waiting.
   const Tenure tenure = d_.log.tenure();
   auto held = std::make_shared<const HeldTopic>(d_.log, name);
-  if (ordered()) {
-    TENON_TRY(proposals_.propose_and_wait(
-        SectionWriter().add(SectionKind::kDeleteTopic, name).take(), tenure, std::move(held)));
-    const Result<> told = d_.services.topic_deleted(name);
-    d_.offsets.remove_topic(name);  // what a feature has committed until it was told
-    TENON_TRY(told);
-    return true;
-  }
-  const auto dropped = d_.log.drop_topic(name, d_.log.log_bounds().end);
-  if (dropped.has_error() && dropped.error().code != Errc::kUnsupported) {
-    return dropped.error();
-  }
-  TENON_TRY(d_.topics.remove(name));
-  const Result<> told = d_.services.topic_deleted(name);
-  TENON_TRY(forget_offsets(name));
-  wake_watchers();
+  TENON_TRY(proposals_.propose_and_wait(
+      SectionWriter().add(SectionKind::kDeleteTopic, name).take(), tenure, std::move(held)));
+  const Result<> told = d_.features.topic_deleted(name);
+  d_.offsets.remove_topic(name);  // what a feature has committed until it was told
   TENON_TRY(told);
-  return dropped.has_value();
+  return true;
 }
 
-Result<> Metadata::delete_group(std::string_view name, bool with_offsets) {
+Result<> Metadata::remove_group(std::string_view name, bool with_offsets) {
   SectionWriter change;
   change.add(SectionKind::kDeleteGroup, name);
   if (with_offsets) {
     change.add(SectionKind::kDeleteGroupOffsets, name);
   }
-  if (ordered()) {
-    TENON_TRY(proposals_.propose_and_wait(change.take(), d_.log.tenure()));
-  } else {
-    TENON_TRY(adopt(change.take()));
-  }
-  Result<> told = d_.services.group_deleted(name);
-  if (with_offsets) {
-    d_.offsets.remove_group(name);  // what a feature has committed until it was told
-  }
+  return ordered() ? proposals_.propose_and_wait(change.take(), d_.log.tenure())
+                   : adopt(change.take());
+}
+
+Result<> Metadata::delete_group(std::string_view name, bool with_offsets) {
+  Result<> deleted = Deletions::delete_group(name, with_offsets);
   wake_watchers();
-  return told;
+  return deleted;
 }
 
 void Metadata::export_tables(SectionWriter& out) const {
@@ -137,13 +127,13 @@ void Metadata::export_seeds(SectionWriter& out, std::uint64_t phys) const {
 }
 
 void Metadata::export_progress(SectionWriter& out, bool with_logged) const {
-  if (with_logged || !founded_ || state_owed_) {
+  if (with_logged || !founded_ || state_requested_) {
     out.add(SectionKind::kOffsets, proto::encode(d_.offsets.table()));
     for (const proto::LockRequest& held : d_.locks.held(d_.clock.wall_ms())) {
       out.add(SectionKind::kHeldLocks, proto::encode(held));
     }
   }
-  out.add(SectionKind::kServices, d_.services.progress());
+  out.add(SectionKind::kServices, d_.features.progress());
   if (ordered()) {  // a follower that starts cannot tell from its log that it has the latest
     accounts_.export_to(out);
     out.add(SectionKind::kRepeatsState, "");

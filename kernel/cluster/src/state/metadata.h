@@ -16,7 +16,7 @@
 
 #include "client/queue_locks.h"
 #include "log/log.h"
-#include "log/offset_check.h"
+#include "role/deletions.h"
 #include "state/accounts.h"
 #include "state/group_state.h"
 #include "state/local_commits.h"
@@ -44,24 +44,11 @@
 
 namespace tenon::broker {
 
-class Features;
-
-struct MetadataDeps {
-  const BrokerConfig& config;
-  const Clock& clock;
-  Log& log;
-  Topics& topics;
-  Groups& groups;
-  Offsets& offsets;
-  QueueLocks& locks;
-  Features& services;
-};
-
 /// Thread: any that may block on the disk, unless a function says more.
-class Metadata {
+class Metadata final : public Deletions {
  public:
-  explicit Metadata(MetadataDeps deps)
-      : d_(deps),
+  explicit Metadata(RoleDeps deps)
+      : Deletions(deps),
         local_commits_(deps.config.store_root),
         accounts_(deps.clock),
         proposals_(deps.log, deps.offsets, deps.clock) {}
@@ -77,24 +64,12 @@ class Metadata {
   /// How the tables' own files were read. Before the log recovers.
   void files_loaded(Result<> outcome);
 
-  /// Who removes what else belongs to a deleted topic or group, on masters and replicas. Thread: start
-  using Forget = std::function<Result<>(std::string_view name)>;
-  void on_deleted(Forget topic, Forget group) {
-    forget_topic_ = std::move(topic);
-    forget_group_ = std::move(group);
-  }
-
   // On a master.
 
   /// Before it takes sends: from here on its offsets are the group's.
   void own_offsets();
-  OffsetCheck& offset_check() noexcept { return offset_check_; }
-  /// Removes the topic with its messages and offsets. @return false if the storage cannot record a
-  /// deletion, so that the caller has to drop the queues
-  Result<bool> delete_topic(const std::string& name);
-  Result<> delete_group(std::string_view name, bool with_offsets);
-  /// As tenon_host_feature.delete_lmqs.
-  Result<> delete_lmqs(std::span<tenon_lmq_state> lmqs, Tenure tenure);
+  Result<bool> delete_topic(const std::string& name) override;
+  Result<> delete_group(std::string_view name, bool with_offsets) override;
   bool used_backup() const;  ///< for topics or groups
   /// Takes the tables from a slave, if it has later ones. @param ask  the body for a request code
   Result<> restore_files(const std::function<Result<std::string>(std::int32_t)>& ask);
@@ -125,8 +100,8 @@ class Metadata {
   Result<> recovered();
   /// @return kCorrupt if it is made of files that were damaged; `out` stays empty if it is useless
   Result<> export_state(std::string& out);
-  Result<> begin_term();  ///< before the gate opens
-  void found_state();     ///< with the gate open, before clients are let in
+  Result<> begin_term();         ///< before the gate opens
+  void propose_initial_state();  ///< with the gate open, before clients are let in
   void end_term();
   /// A follower that was upgraded has passed over the founding while it ran the earlier release. It
   /// sends the verb kRepeatState to the leader.
@@ -163,22 +138,22 @@ class Metadata {
   Result<> apply(const Section& section, std::uint64_t phys);
   Result<> confirm(const Section& section);
   Result<bool> drop_messages(std::string_view topic, std::uint64_t phys);
-  Result<> forget_offsets(std::string_view topic);
+  Result<> forget_offsets(std::string_view topic) override;
+  Result<> remove_group(std::string_view name, bool with_offsets) override;
+  Result<> remove_lmqs(std::span<tenon_lmq_deletion> lmqs,
+                       Tenure tenure,
+                       std::shared_ptr<const void> held) override;
   Result<> drop_lmqs(std::span<tenon_lmq_deletion> lmqs);
-  void forget_outlived_offsets();
+  void drop_stale_lmq_offsets();
   Result<> copied(Result<> written) const;
   // With state_mutex_.
   void take_state_from_tables();
   Result<> follow_state();
 
-  MetadataDeps d_;
   LocalCommits local_commits_;
   Accounts accounts_;
   Proposals proposals_;
-  OffsetCheck offset_check_{d_.log, d_.topics, d_.offsets};
   bool state_kept_ = false;
-  Forget forget_topic_{};
-  Forget forget_group_{};
 
   std::mutex state_mutex_;  ///< held while a change is applied, to the state and to the tables
   GroupState state_{};
@@ -186,8 +161,8 @@ class Metadata {
   Source source_ = Source::kNone;  ///< of state_
   std::atomic<bool> lacks_state_{false};
   std::atomic<bool> has_offsets_{false};
-  std::atomic<bool> founded_{false};     ///< of state_, on a leader
-  std::atomic<bool> state_owed_{false};  ///< a follower has asked for it in vain
+  std::atomic<bool> founded_{false};          ///< of state_, on a leader
+  std::atomic<bool> state_requested_{false};  ///< a follower has asked for it in vain
   Result<> files_ = ok();
   std::map<std::int32_t, TableOrigin> to_compare_{};  ///< by the request code that gets the table
 

@@ -25,7 +25,7 @@ Result<> Metadata::forget_offsets(std::string_view topic) {
   local_commits_.forget_topic(topic);
   d_.offsets.remove_topic(topic);
   TENON_TRY(copied(d_.offsets.sync()));
-  return forget_topic_ ? copied(forget_topic_(topic)) : ok();
+  return copied(forget_topic(topic));
 }
 
 /// A deletion that is repeated leaves the offsets alone, which may be those of a later topic, unless
@@ -69,7 +69,7 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
       if (const auto removed = d_.groups.remove(body); removed.has_error()) {
         TENON_TRY(copied(removed.error()));
       }
-      return forget_group_ ? copied(forget_group_(body)) : ok();
+      return copied(forget_group(body));
     }
     case SectionKind::kDeleteGroupOffsets:
       local_commits_.forget_group(body);
@@ -115,7 +115,7 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
     case SectionKind::kWholeState:
       return ok();
     case SectionKind::kServices:
-      return d_.services.adopt_progress(body);
+      return d_.features.adopt_progress(body);
     case SectionKind::kDropped: {
       TENON_TRY(const QueueValue dropped, read_queue_value(body));
       const std::scoped_lock lock(mutex_);

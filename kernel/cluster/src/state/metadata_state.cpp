@@ -136,7 +136,7 @@ void Metadata::export_snapshot(SectionWriter& out, std::uint64_t phys) {
   const std::scoped_lock lock(state_mutex_);
   if (state_.founded) {
     state_.export_to(out);
-    out.add(SectionKind::kServices, d_.services.progress());
+    out.add(SectionKind::kServices, d_.features.progress());
   } else {
     export_tables(out);
     export_progress(out);
@@ -194,11 +194,11 @@ Result<> Metadata::begin_term() {
 void Metadata::own_offsets() {
   has_offsets_ = true;
   local_commits_.clear();
-  forget_outlived_offsets();
-  offset_check_.run();
+  drop_stale_lmq_offsets();
+  d_.offset_check.run();
 }
 
-void Metadata::found_state() {
+void Metadata::propose_initial_state() {
   std::unique_lock lock(state_mutex_);
   const bool founded = state_.founded;
   const bool knows_accounts = accounts_.in_force_are(state_.accounts);
@@ -226,7 +226,7 @@ void Metadata::found_state() {
 
 Result<> Metadata::repeat_state() {
   const Tenure tenure = d_.log.tenure();
-  state_owed_ = true;
+  state_requested_ = true;
   TENON_TRY(proposals_.propose_and_wait({}, tenure));
   const std::scoped_lock lock(state_mutex_);
   SectionWriter whole;
@@ -234,7 +234,7 @@ Result<> Metadata::repeat_state() {
   if (!state_.founded || !proposals_.propose_if_idle(whole.take(), tenure)) {
     return Error{Errc::kBusy, "other changes are under way"};
   }
-  state_owed_ = false;
+  state_requested_ = false;
   return ok();
 }
 

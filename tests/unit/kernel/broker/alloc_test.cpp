@@ -63,8 +63,7 @@ TEST_SUITE("broker/alloc") {
     Rig rig(config, {&kProbeEntry});
     REQUIRE(rig.log->activate().has_value());
     REQUIRE(rig.topics.create_for_send("T", "TBW102", 4, 0) != nullptr);
-    PortHandler port(true);
-    Router router(rig.services, handler_table(rig.services), *rig.pool, port, nullptr);
+    Router router(rig.services, handler_table(rig.services), *rig.pool, rig.others);
     auto connection = std::make_shared<MemoryConnection>(rig.pool->at(0));
     const net::ConnectionPtr as_base = connection;
 

@@ -6,8 +6,9 @@
 #include "feature/features.h"
 #include "feature/route_lookup.h"
 #include "log/log.h"
+#include "requests/other_brokers.h"
 #include "requests/services.h"
-#include "roles/replicated_role.h"
+#include "role/lone_master.h"
 
 #include "tenon/host/interceptors.h"
 #include "tenon/net/io_pool.h"
@@ -88,16 +89,17 @@ struct Rig {
   std::unique_ptr<net::ReverseCalls> calls = net::ReverseCalls::create();
   Retention retention{config.retention, clock};
   LiveConfig live{config, clock};
-  MetadataDeps deps{config, clock, *log, topics, groups, offsets, locks, features};
-  Metadata metadata{deps};
-  Role role{deps, metadata};
+  OffsetCheck offset_check{*log, topics, offsets};
+  RoleDeps deps{config, clock, *log, topics, groups, offsets, locks, features, offset_check};
+  LoneMaster role{deps};
+  OtherBrokers others{};
   std::function<Result<std::string>(std::string_view)> reload{};
   host::Interceptors interceptors{};
-  Services services{config,    clock,     advertised, *log,        retention,
-                    topics,    groups,    offsets,    filters,     consumer_filters,
-                    consumers, producers, locks,      pulls,       holds,
-                    workers,   stats,     features,   *calls,      live,
-                    metadata,  role,      reload,     interceptors};
+  Services services{config,    clock,     advertised,  *log,    retention,
+                    topics,    groups,    offsets,     filters, consumer_filters,
+                    consumers, producers, locks,       pulls,   holds,
+                    workers,   stats,     features,    *calls,  live,
+                    role,      reload,    interceptors};
 
   std::unique_ptr<Log> open_log() {
     config.store_root = folder.path();

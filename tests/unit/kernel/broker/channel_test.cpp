@@ -1,7 +1,5 @@
 #include "client/channel.h"
 
-#include "forwarding/forward_wire.h"
-
 #include "tenon/proto/sign.h"
 
 #include <doctest/doctest.h>
@@ -48,19 +46,6 @@ TEST_SUITE("broker/channel") {
     CHECK(decode_frames(bytes + one).error().code == Errc::kLimit);
     for (std::size_t size = 1; size < one.size(); ++size) {
       CHECK(decode_frames(one + one.substr(0, size)).error().code == Errc::kInvalid);
-    }
-  }
-
-  TEST_CASE("an envelope carries an IPv6 client, and the port 0 of a service's user") {
-    for (const char* address : {"[2001:db8::1]:4711", "10.0.0.1:0"}) {
-      const Envelope sent{"broker-a", 5, proto::parse_host_addr(address).value()};
-      const auto frames = decode_frames(channel_frame(encode_envelope(sent, "inner")));
-      REQUIRE(frames.has_value());
-      const auto got = decode_envelope(frames.value()->commands.at(0));
-      REQUIRE(got.has_value());
-      CHECK(proto::to_string(got.value().client) == address);
-      CHECK(got.value().channel == 5);
-      CHECK_FALSE(got.value().close);
     }
   }
 }

@@ -120,7 +120,7 @@ struct Node {
   explicit Node(const BrokerConfig& config)
       : rig(config),
         blocker(rig),
-        router(rig.services, with_claimed(rig.services), *rig.pool, handler, nullptr) {
+        router(rig.services, with_claimed(rig.services), *rig.pool, rig.others) {
     REQUIRE(rig.topics.create_for_send("T", "TBW102", 4, 0) != nullptr);
     handler.serve(router);
     net::Server::Options options;

@@ -168,6 +168,35 @@ TEST_SUITE("broker/start_stop") {
     CHECK(validate(BrokerConfig{}).has_value());
   }
 
+  TEST_CASE("without the cluster library, replication is refused before the store is touched") {
+    TempFolder folder;
+    const auto registry = test_registry();
+    const auto bad = Broker::start(
+        test_config(folder.path()), *registry, {.replication = {"tenon.replication.raft"}});
+    REQUIRE(bad.has_error());
+    CHECK(bad.error().code == Errc::kUnsupported);
+    CHECK(bad.error().detail.find("without the library tenon::cluster") != std::string::npos);
+    CHECK(std::filesystem::is_empty(folder.path()));
+  }
+
+  TEST_CASE("a lone broker is a master without peers, and rejects requests about replication") {
+    TestBroker b;
+    Client c(b.port());
+    const std::string status = c.call({.code = C::kGetRoleStatus}).body;
+    CHECK(status.find(R"("role":"master","id":0,"slave_id":0,"epoch":0,"plugin":"","master":"")") !=
+          std::string::npos);
+    CHECK(status.find(R"("peers":[],"known_slaves":[],"details":{)") != std::string::npos);
+    for (const std::int32_t code : {C::kChangeRole,
+                                    C::kFenceMaster,
+                                    C::kReplicationCommand,
+                                    C::kGetReplicaState,
+                                    C::kReadLogRange}) {
+      const proto::Command response = c.call({.code = code});
+      CHECK(response.code == proto::ResponseCode::kSystemError);
+      CHECK(response.remark.starts_with("this broker does not replicate"));
+    }
+  }
+
   TEST_CASE("a slave needs a replication, and tools are told the role") {
     TempFolder folder;
     BrokerConfig config = test_config(folder.path());

@@ -1,6 +1,8 @@
 // The parts of a replicated broker, each in the hand. Whole groups are in tests/cluster.
 #include "broker_rig.h"
 #include "log/log.h"
+#include "roles/role_file.h"
+#include "state/metadata.h"
 #include "wait_until.h"
 
 #include "tenon/base/endian.h"
@@ -53,6 +55,7 @@ struct Ordered : Rig {
     }
   }
 
+  Metadata metadata{deps};
   std::mutex mutex;
   std::size_t change_max_bytes = SIZE_MAX;
   std::vector<std::pair<std::string, tenon_token>> proposed;
@@ -72,7 +75,7 @@ proto::TopicConfig topic_named(std::string name) {
   return config;
 }
 
-std::string progress_of(const Rig& rig) {
+std::string progress_of(const Ordered& rig) {
   SectionWriter out;
   rig.metadata.export_progress(out);
   return out.take();
@@ -169,7 +172,7 @@ TEST_SUITE("broker/role") {
     CHECK(b.groups.find("G") != nullptr);
     CHECK(b.pending() == 0);
     REQUIRE(a.topics.update(topic_named("Uncommitted")).has_value());
-    b.metadata.found_state();
+    b.metadata.propose_initial_state();
     b.commit(a);
     CHECK(a.topics.find("Committed") != nullptr);
     CHECK(a.topics.find("Uncommitted") == nullptr);
@@ -180,7 +183,7 @@ TEST_SUITE("broker/role") {
     Ordered a;
     Ordered b;
     REQUIRE(a.metadata.begin_term().has_value());
-    a.metadata.found_state();
+    a.metadata.propose_initial_state();
     const proto::LockRequest request{"G", "owner", {{"T", "broker-a", 0}}};
     a.offsets.commit("G", "T", 0, 10);
     a.offsets.commit("Gone", "T", 0, 10);
@@ -222,7 +225,7 @@ TEST_SUITE("broker/role") {
     Ordered b;
     a.change_max_bytes = 100;
     REQUIRE(a.metadata.begin_term().has_value());
-    a.metadata.found_state();
+    a.metadata.propose_initial_state();
     bool confirmed = true;
     a.metadata.proposals().propose({}, a.log->tenure(), [&](bool ok) { confirmed = ok; });
     a.commit(b);
@@ -236,7 +239,7 @@ TEST_SUITE("broker/role") {
     Ordered upgraded;
     REQUIRE(leader.metadata.begin_term().has_value());
     leader.offsets.commit("G", "T", 0, 10);
-    leader.metadata.found_state();
+    leader.metadata.propose_initial_state();
     leader.commit(bystander);
     REQUIRE(upgraded.metadata.adopt_progress(progress_of(leader)).has_value());
     CHECK(upgraded.metadata.lacks_state());

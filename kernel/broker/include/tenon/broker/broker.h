@@ -48,6 +48,8 @@ struct PluginSlots {
   std::vector<PluginSlot> storage_wrappers{};  ///< tenon.storage-wrapper/1, the first outermost
 };
 
+struct ClusterFactory;
+
 /// What tests and embedding programs may replace.
 struct BrokerHooks {
   const Clock* clock = nullptr;  ///< null = system clock; must outlive the broker
@@ -59,6 +61,9 @@ struct BrokerHooks {
   /// Reads the configuration again for an administrator and returns the body of the response.
   /// It gets the slot that the request names, if any. Empty: the request is rejected. Thread: a worker, possibly before start() has returned.
   std::function<Result<std::string>(std::string_view)> reload{};
+  /// cluster_factory() of tenon::cluster. Null: the broker runs alone; it cannot replicate, and
+  /// exchanges no requests with other broker groups.
+  const ClusterFactory* cluster = nullptr;
 };
 
 /// Life cycle: start() → serving → stop() → destructor (which stops if nobody did).

@@ -1,0 +1,70 @@
+// A broker's place in its broker group. The defaults are those of a lone master; kernel/cluster has the
+// role of a broker that replicates.
+#pragma once
+
+#include "role/deletions.h"
+#include "role/peer_client.h"
+#include "role/role_status.h"
+
+#include "tenon/broker/broker.h"
+#include "tenon/host/interceptors.h"
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace tenon::broker {
+
+/// Header fields: of the requests with which a replica passes on a commit of an offset, and of the
+/// response to their query.
+inline constexpr std::string_view kOfReplicaField = "ofReplica";
+inline constexpr std::string_view kResetAgeField = "resetAgeMs";
+
+/// Thread: any, unless a function says more.
+class Role {
+ public:
+  virtual ~Role() = default;
+
+  // In this order, on the thread that starts and stops the broker. A start may fail at any step.
+
+  /// Before the log recovers. @param tables  how their files were read
+  virtual Result<> bind(host::PluginRegistry& /*registry*/,
+                        const PluginSlot& /*replication*/,
+                        const host::Interceptors& /*interceptors*/,
+                        const Result<>& tables) {
+    return tables;
+  }
+  virtual Result<> recovered() { return ok(); }
+  virtual Result<> before_ports_open() { return ok(); }
+  /// Registers. @param address  of this broker
+  virtual Result<> start(Registrar& registrar, PeerClient& rpc, std::string address) = 0;
+  /// A leader passes the leadership on, and this node is not elected again.
+  virtual void resign() {}
+  /// Resigns; the role does not change any more afterwards.
+  virtual void hand_over() {}
+  virtual void stop() = 0;
+
+  virtual const RoleStatus& status() const noexcept = 0;
+  virtual Deletions& deletions() noexcept = 0;
+  /// Of a replica; empty if unknown.
+  virtual std::string master_address() const { return {}; }
+  virtual bool accounts_outdated() const noexcept { return false; }
+
+  /// On a master: returns when tables and resets of offsets, as they are now, are committed, or else
+  /// on this disk and with synchronous replication on the slaves that follow. Thread: one that may block
+  virtual Result<> await_tables(Tenure tenure) = 0;
+  /// Whether changes of tables, offsets and locks count only once the replication has committed them.
+  virtual bool commits_changes() const noexcept { return false; }
+  /// For all changes so far, but those of offsets.
+  virtual void when_committed(Tenure /*tenure*/, Waiters::Done done) { done(true); }
+  virtual void when_offsets_committed(Tenure /*tenure*/, Waiters::Done done) { done(true); }
+  virtual void expire_waits(std::uint64_t /*now_ns*/) {}
+
+  /// A consumer has committed an offset on this replica, which the master has yet to get.
+  virtual void note_local_commit(const GroupQueue& /*queue*/,
+                                 std::int64_t /*before*/,
+                                 std::int64_t /*after*/) {}
+  virtual Result<> persist_local_commits() { return ok(); }  ///< Thread: one that may block
+};
+
+}  // namespace tenon::broker

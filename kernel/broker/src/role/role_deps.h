@@ -1,0 +1,29 @@
+// The parts of the broker that a role works on.
+#pragma once
+
+#include "client/queue_locks.h"
+#include "log/log.h"
+#include "log/offset_check.h"
+#include "tables/groups.h"
+#include "tables/offsets.h"
+#include "tables/topics.h"
+
+#include "tenon/base/clock.h"
+
+namespace tenon::broker {
+
+class Features;
+
+struct RoleDeps {
+  const BrokerConfig& config;
+  const Clock& clock;
+  Log& log;
+  Topics& topics;
+  Groups& groups;
+  Offsets& offsets;
+  QueueLocks& locks;
+  Features& features;
+  OffsetCheck& offset_check;
+};
+
+}  // namespace tenon::broker

@@ -1,0 +1,38 @@
+tenon_library(cluster LAYER 5
+  PUBLIC tenon::broker
+  PRIVATE tenon::net tenon::proto tenon::api
+  SOURCES
+    src/cluster.cpp
+    src/forwarding/forward_wire.cpp
+    src/forwarding/forwarder.cpp
+    src/forwarding/forwarding.cpp
+    src/forwarding/group_directory.cpp
+    src/forwarding/master_link.cpp
+    src/forwarding/other_groups.cpp
+    src/forwarding/relayed_clients.cpp
+    src/roles/account_sharing.cpp
+    src/roles/election.cpp
+    src/roles/failover.cpp
+    src/roles/group_guard.cpp
+    src/roles/group_survey.cpp
+    src/roles/log_range.cpp
+    src/roles/log_repair.cpp
+    src/roles/mastership.cpp
+    src/roles/replicated_role.cpp
+    src/roles/replicated_status.cpp
+    src/roles/replication.cpp
+    src/roles/role_file.cpp
+    src/roles/role_handlers.cpp
+    src/state/absent_consumers.cpp
+    src/state/accounts.cpp
+    src/state/follower.cpp
+    src/state/group_state.cpp
+    src/state/local_commits.cpp
+    src/state/metadata.cpp
+    src/state/metadata_apply.cpp
+    src/state/metadata_lmq.cpp
+    src/state/metadata_state.cpp
+    src/state/proposals.cpp
+    src/state/sections.cpp
+  HEADERS include/tenon/cluster/cluster.h)
+target_include_directories(tenon_cluster PRIVATE ../broker/src)

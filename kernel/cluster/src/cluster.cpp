@@ -1,0 +1,182 @@
+// Wires this library's parts into a broker.
+#include "tenon/cluster/cluster.h"
+
+#include "cluster_factory.h"
+#include "forwarding/forwarding.h"
+#include "forwarding/other_groups.h"
+#include "forwarding/relayed_clients.h"
+#include "requests/router.h"
+#include "roles/group_survey.h"
+#include "roles/log_repair.h"
+#include "roles/role_handlers.h"
+#include "state/absent_consumers.h"
+
+#include "tenon/base/check.h"
+
+#include <chrono>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::chrono::milliseconds kSlavePollMax{1'000};
+constexpr std::chrono::milliseconds kAccountsScan{200};
+
+/// What every broker does with those of other broker groups.
+class ClusterMember : public OtherBrokers {
+ public:
+  explicit ClusterMember(const Deps& deps)
+      : d_(deps),
+        s_(deps.services) {
+    for (std::size_t i = 0; i < d_.pool.size(); ++i) {
+      relayed_.emplace_back(s_.config, s_.log, d_.main_port);
+    }
+  }
+
+  void add_handlers(Handlers& table) override {
+    const auto open_envelope = [this](const Request& r) {
+      const auto opened = relayed_[r.connection->io_thread().index()].open_envelope(r);
+      return opened.has_error() ? system_error(opened.error()) : Reply::nothing();
+    };
+    table[proto::RequestCode::kForward] = {Run::kInline, open_envelope, OnReplica::kServe};
+  }
+  void connect(RouteLookup& routes, PeerClient& rpc) override {
+    rpc_ = &rpc;
+    absent_consumers_.emplace(
+        AbsentConsumers::Deps{s_.config, s_.log, s_.topics, s_.offsets, routes, rpc});
+  }
+  void attach_services(NameServers& name_servers) override {
+    const auto polls = [this](std::int32_t code) { return d_.router().polls(code); };
+    other_groups_.emplace(forward_deps(), polls, d_.pool, name_servers);
+  }
+  void detach_services() override { other_groups_->stop(); }
+  void disconnect() override { absent_consumers_.reset(); }
+
+  void on_close(net::Connection& connection) override {
+    relayed_[connection.io_thread().index()].on_close(connection);
+  }
+  std::shared_ptr<net::ConnectionHandler> channel_to(std::string group) override {
+    TENON_CHECK(other_groups_.has_value(), "services open channels only once they are attached");
+    return other_groups_->handler_for(std::move(group));
+  }
+  void find_absent_consumers() override {
+    TENON_CHECK(absent_consumers_.has_value(), "retention runs between connect() and disconnect()");
+    absent_consumers_->look();
+  }
+
+ protected:
+  ForwardDeps forward_deps() {
+    return {s_.config,
+            s_.config.name,
+            &s_.log,
+            s_.calls,
+            s_.stats.rejections(),
+            s_.consumers.budget(),
+            [this] { return s_.role.master_address(); },
+            [this](net::ConnectionHandler& requests) {
+              return net::RpcClient::create(d_.pool, d_.peer_options, &requests);
+            },
+            [this](const Request& request) { d_.router().serve_later(request); }};
+  }
+
+  const Deps d_;
+  const Services& s_;
+  PeerClient* rpc_ = nullptr;
+
+ private:
+  std::deque<RelayedClients> relayed_{};  ///< for each I/O thread
+  std::optional<AbsentConsumers> absent_consumers_{};
+  std::optional<OtherGroups> other_groups_{};
+};
+
+/// Adds what a replicated broker does with those of its own broker group.
+class ReplicatedMember final : public ClusterMember {
+ public:
+  ReplicatedMember(const Deps& deps, ReplicatedRole& role)
+      : ClusterMember(deps),
+        role_(role),
+        forwarding_(forward_deps(), deps.pool) {}
+
+  void add_handlers(Handlers& table) override {
+    ClusterMember::add_handlers(table);
+    add_log_range_handlers(table, {s_.config, s_.log});
+    add_member_handlers(
+        table,
+        {s_.config, s_.clock, s_.log, s_.topics, s_.offsets, s_.workers, role_.metadata(), role_});
+  }
+  void start_timers() override {
+    d_.pool.at(0).every(kSlavePollMax, [this] { role_.metadata().wake_watchers(); });
+    if (role_.metadata().accounts().used()) {
+      d_.pool.at(0).every(kAccountsScan, [this] {
+        // A full lane skips a round.
+        (void)s_.workers.post(Workers::Lane::kAdmin, [this] { role_.accounts().watch(); });
+      });
+    }
+  }
+  void role_started() override {
+    const std::string& self = s_.advertised.address;
+    s_.retention.consult(group_surveyor(s_.config, *rpc_, role_, self));
+    repair_.emplace(s_.config, s_.log, *rpc_, self, [this] { return role_.master_address(); });
+  }
+  /// It may have been elected since the last tick.
+  void before_resign() override { forwarding_.note_role(); }
+  void recall_reads() override { forwarding_.recall_reads(); }
+  void drain(std::span<net::Server* const> group_ports) override {
+    forwarding_.drain();
+    // While nothing is under way. Their clients connect again, and reach another node.
+    for (net::Server* server : group_ports) {
+      server->stop();
+    }
+    forwarding_.drain();
+  }
+  void stop_forwarding() override { forwarding_.stop(); }
+  void disconnect() override {
+    repair_.reset();
+    ClusterMember::disconnect();
+    s_.retention.consult({});
+  }
+
+  RequestForwarder* forwarder(const net::IoThread& thread) override {
+    return &forwarding_.forwarder(thread);
+  }
+  void on_close(net::Connection& connection) override {
+    forwarding_.on_close(connection);
+    ClusterMember::on_close(connection);
+  }
+  std::int64_t introductions_due_in_ms() const override {
+    return forwarding_.introductions_due_in_ms();
+  }
+  std::chrono::milliseconds linger_left() const override {
+    const bool needed = forwarding_.has_senders() || !s_.producers.empty();
+    return std::chrono::milliseconds(needed ? forwarding_.routed_for_ms() : 0);
+  }
+  void write_metrics(MetricWriter& out) const override { forwarding_.write_metrics(out); }
+
+ private:
+  ReplicatedRole& role_;
+  Forwarding forwarding_;
+  std::optional<LogRepair> repair_{};
+};
+
+std::unique_ptr<Role> make_role(const RoleDeps& deps) {
+  return std::make_unique<ReplicatedRole>(deps);
+}
+
+std::unique_ptr<OtherBrokers> make_member(const OtherBrokers::Deps& deps) {
+  if (auto* const role = dynamic_cast<ReplicatedRole*>(&deps.services.role)) {
+    return std::make_unique<ReplicatedMember>(deps, *role);
+  }
+  return std::make_unique<ClusterMember>(deps);
+}
+
+}  // namespace
+
+const ClusterFactory& cluster_factory() noexcept {
+  static constexpr ClusterFactory kFactory{make_role, make_member};
+  return kFactory;
+}
+
+}  // namespace tenon::broker
