@@ -15,7 +15,7 @@ tenon_library(auth_acl LAYER 3
     src/authorize.cpp
     src/decision.cpp
     src/lineage.cpp
-    src/mistakes.cpp
+    src/entry_checks.cpp
     src/plain_rights.cpp
     src/policies.cpp
     src/rules.cpp

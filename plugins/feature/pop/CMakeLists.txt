@@ -28,7 +28,7 @@ tenon_library(feature_pop LAYER 5
     src/revive_scan.cpp
     src/settle.cpp
     src/skips.cpp
-    src/upkeep.cpp
+    src/reconcile.cpp
     src/window.cpp)
 target_include_directories(tenon_feature_pop INTERFACE src)
 tenon_add_builtin_plugin(tenon.feature.pop

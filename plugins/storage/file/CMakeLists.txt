@@ -29,11 +29,11 @@ tenon_library(store_file LAYER 5
     src/store_flush.cpp
     src/store_inner_batch.cpp
     src/store_light.cpp
-    src/store_light_deletion.cpp
+    src/store_lmq_deletion.cpp
     src/trash.cpp
     src/store_lower_offset.cpp
     src/store_manifest.cpp
-    src/store_proof.cpp
+    src/store_manifest_check.cpp
     src/store_read.cpp
     src/store_recover.cpp
     src/store_replica.cpp

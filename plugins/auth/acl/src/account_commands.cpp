@@ -1,6 +1,6 @@
 #include "account_commands.h"
 
-#include "mistakes.h"
+#include "entry_checks.h"
 
 #include "tenon/base/text.h"
 #include "tenon/proto/json.h"

@@ -4,7 +4,7 @@
 #include "audit.h"
 #include "authenticate.h"
 #include "authorize.h"
-#include "mistakes.h"
+#include "entry_checks.h"
 #include "rules.h"
 #include "user_commands.h"
 

@@ -2,7 +2,7 @@
 
 #include "authenticate.h"
 #include "decision.h"
-#include "mistakes.h"
+#include "entry_checks.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/base/text.h"

@@ -1,8 +1,8 @@
 // What other threads hand to POP's own.
 #pragma once
 
+#include "reconcile.h"
 #include "requests.h"
-#include "upkeep.h"
 
 #include <atomic>
 #include <condition_variable>

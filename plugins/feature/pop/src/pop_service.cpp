@@ -1,8 +1,8 @@
 #include "pop_service.h"
 
 #include "lite_probe.h"
+#include "reconcile.h"
 #include "settle.h"
-#include "upkeep.h"
 
 #include "tenon/base/log.h"
 #include "tenon/plugin/views.hpp"

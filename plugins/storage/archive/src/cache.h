@@ -1,7 +1,7 @@
 // What was downloaded, and the downloads for which readers are parked.
 #pragma once
 
-#include "site.h"
+#include "context.h"
 
 #include "tenon/archive/object.h"
 #include "tenon/base/worker_pool.h"

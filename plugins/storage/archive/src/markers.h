@@ -1,7 +1,7 @@
 // The markers in the log, and this node's copy of the catalog that the last one names.
 #pragma once
 
-#include "site.h"
+#include "context.h"
 
 #include "tenon/archive/catalog.h"
 

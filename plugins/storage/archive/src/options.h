@@ -1,7 +1,7 @@
 // The options of tenon.archive.
 #pragma once
 
-#include "site.h"
+#include "context.h"
 
 #include "tenon/plugin/instance.hpp"
 

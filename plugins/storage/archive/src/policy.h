@@ -1,7 +1,7 @@
 // The attributes reserve.time and cleanup.policy: what they mean, and when they can be set.
 #pragma once
 
-#include "site.h"
+#include "context.h"
 
 #include "tenon/archive/catalog.h"
 

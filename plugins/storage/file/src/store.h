@@ -180,7 +180,7 @@ class Store : private StoreState {
   void save_manifest(std::optional<ManifestDraft> draft);
   Result<> withdraw_manifest();
 
-  // store_proof.cpp
+  // store_manifest_check.cpp
   void read_manifest(const Checkpoint& checkpoint);
   void distrust_manifest(std::string_view why);
   void open_manifest();
@@ -301,7 +301,7 @@ class Store : private StoreState {
   std::string inner_message_at(MappedFile& file, std::uint64_t phys, std::uint64_t limit);
   bool is_queued(const proto::MessageView& m);
 
-  // store_light_deletion.cpp
+  // store_lmq_deletion.cpp
   void drop_light_queues(const std::vector<ConsumeQueue*>& queues);
   void fold_light_deletions();
 

@@ -1,4 +1,4 @@
-#include "upkeep.h"
+#include "reconcile.h"
 
 #include "lite.h"
 

@@ -1,4 +1,4 @@
-#include "mistakes.h"
+#include "entry_checks.h"
 
 #include "lineage.h"
 
