@@ -37,7 +37,7 @@ class Group {
                             count,
                             queues_.first(),
                             queues_.kStride};
-    const Fenced out(std::string(count * sizeof(std::uint32_t), static_cast<char>(kPoison)));
+    const GuardedBytes out(std::string(count * sizeof(std::uint32_t), static_cast<char>(kPoison)));
     auto* indexes = reinterpret_cast<std::uint32_t*>(out.data());
     std::size_t n = SIZE_MAX;
     host::ErrorBuffer error;
@@ -58,8 +58,8 @@ class Group {
   }
 
  private:
-  Spaced<tenon_queue_ref> queues_;
-  std::vector<Fenced> ids_{};
+  StridedArray<tenon_queue_ref> queues_;
+  std::vector<GuardedBytes> ids_{};
   std::vector<tenon_str> clients_{};
 };
 

@@ -16,7 +16,7 @@ void collect(void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
 
 }  // namespace
 
-Fenced::Fenced(std::string_view content) {
+GuardedBytes::GuardedBytes(std::string_view content) {
   const auto page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
   const std::size_t usable = (content.size() / page + 1) * page;
   void* memory = ::mmap(nullptr, usable + page, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -28,7 +28,7 @@ Fenced::Fenced(std::string_view content) {
   content.copy(reinterpret_cast<char*>(content_.data()), content.size());
 }
 
-Fenced::~Fenced() {
+GuardedBytes::~GuardedBytes() {
   if (!mapping_.empty()) {
     ::munmap(mapping_.data(), mapping_.size());
   }
@@ -37,8 +37,8 @@ Fenced::~Fenced() {
 Collector::Collector()
     : sink{sizeof(tenon_sink), 0, this, collect} {}
 
-std::vector<Fenced> sample_properties() {
-  std::vector<Fenced> out;
+std::vector<GuardedBytes> sample_properties() {
+  std::vector<GuardedBytes> out;
   for (const char* text : {"TAGS\1TagA\2a\1b\2UNIQ_KEY\1C0FFEE\2",
                            "TAGS\1TagB\2a\1c\2region\1east",
                            "",
@@ -51,8 +51,8 @@ std::vector<Fenced> sample_properties() {
   return out;
 }
 
-Spaced<tenon_queue_ref> sample_queues(std::uint32_t count) {
-  Spaced<tenon_queue_ref> queues(count);
+StridedArray<tenon_queue_ref> sample_queues(std::uint32_t count) {
+  StridedArray<tenon_queue_ref> queues(count);
   const std::uint32_t on_first = (count + 1) / 2;
   for (std::uint32_t i = 0; i < count; ++i) {
     queues[i] = {host::abi_str(i < on_first ? "broker-a" : "broker-b"), i % on_first, 0};

@@ -20,14 +20,14 @@ inline constexpr std::uint8_t kPoison = 0xA5;
 
 /// Bytes that end at an inaccessible page: whoever looks for a NUL behind them, or writes too much,
 /// crashes at once.
-class Fenced {
+class GuardedBytes {
  public:
-  explicit Fenced(std::string_view content);
-  Fenced(Fenced&& other) noexcept
+  explicit GuardedBytes(std::string_view content);
+  GuardedBytes(GuardedBytes&& other) noexcept
       : mapping_(std::exchange(other.mapping_, {})),
         content_(other.content_) {}
-  Fenced& operator=(Fenced&&) = delete;
-  ~Fenced();
+  GuardedBytes& operator=(GuardedBytes&&) = delete;
+  ~GuardedBytes();
 
   std::uint8_t* data() const noexcept { return content_.data(); }
   tenon_bytes bytes() const noexcept { return {content_.data(), content_.size()}; }
@@ -42,11 +42,11 @@ class Fenced {
 
 /// An array as a host with newer headers passes it: the stride is larger than sizeof(T).
 template <class T>
-class Spaced {
+class StridedArray {
  public:
   static constexpr std::size_t kStride = sizeof(T) + 24;
 
-  explicit Spaced(std::size_t n)
+  explicit StridedArray(std::size_t n)
       : n_(n),
         memory_(std::string(n * kStride, static_cast<char>(kPoison))) {
     for (std::size_t i = 0; i < n; ++i) {
@@ -71,7 +71,7 @@ class Spaced {
 
  private:
   std::size_t n_;
-  Fenced memory_;
+  GuardedBytes memory_;
 };
 
 /// A zeroed struct of the ABI that knows its size.
@@ -94,9 +94,9 @@ class Collector {
 };
 
 /// Property texts: usual, empty, long and malformed ones.
-std::vector<Fenced> sample_properties();
+std::vector<GuardedBytes> sample_properties();
 
 /// `count` queues, sorted, on two brokers if there are several.
-Spaced<tenon_queue_ref> sample_queues(std::uint32_t count);
+StridedArray<tenon_queue_ref> sample_queues(std::uint32_t count);
 
 }  // namespace tenon::kit

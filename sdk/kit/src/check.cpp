@@ -57,13 +57,13 @@ constexpr Part kInterfaces[] = {{TENON_FEATURE_IID, check_feature},
   try {
     must(session.registry->load(session.options.file));
     part.run(session);
-    session.tell(Note::kEnd, "");
+    session.notify_parent(Note::kEnd, "");
   } catch (const Violation& violation) {
-    session.tell(Note::kFailed, violation.what());
+    session.notify_parent(Note::kFailed, violation.what());
   } catch (const std::exception& e) {
-    session.tell(Note::kFailed, fmt::format("an exception was thrown: {}", e.what()));
+    session.notify_parent(Note::kFailed, fmt::format("an exception was thrown: {}", e.what()));
   } catch (...) {
-    session.tell(Note::kFailed, "an exception was thrown");
+    session.notify_parent(Note::kFailed, "an exception was thrown");
   }
   ::_exit(0);  // no destructors: they belong to the parent or to the plug-in under suspicion
 }
@@ -104,7 +104,7 @@ class Listener {
 
   bool done() const { return done_; }
   /// The child ended without a word: `what` happened in the function that ran last.
-  void blame(std::string_view what) {
+  void report_abrupt_end(std::string_view what) {
     take(Note::kFailed,
          fmt::format("{} {}", function_.empty() ? "a thread of the plug-in" : function_, what));
   }
@@ -163,14 +163,14 @@ Result<> supervise(const Part& part,
     return ok();
   }
   if (!in_time) {
-    listener.blame(fmt::format("did not return within {} ms", options.timeout.count()));
+    listener.report_abrupt_end(fmt::format("did not return within {} ms", options.timeout.count()));
   } else if (!WIFSIGNALED(status)) {
-    listener.blame(fmt::format("ended the process with code {}", WEXITSTATUS(status)));
+    listener.report_abrupt_end(fmt::format("ended the process with code {}", WEXITSTATUS(status)));
   } else if (WTERMSIG(status) == SIGINT) {
     return Error{Errc::kCancelled, "interrupted"};
   } else {
     const char* name = ::sigabbrev_np(WTERMSIG(status));
-    listener.blame(fmt::format("crashed with SIG{}", name == nullptr ? "RT" : name));
+    listener.report_abrupt_end(fmt::format("crashed with SIG{}", name == nullptr ? "RT" : name));
   }
   return ok();
 }

@@ -13,16 +13,16 @@ namespace {
 /// The `self` of its tables is the feature's, so that members without a check need no wrapper.
 FeatureSpy* spy = nullptr;
 /// The hook that this thread is in, if it must not block.
-thread_local const char* urgent_hook = nullptr;
+thread_local const char* non_blocking_hook = nullptr;
 
 std::string_view chars_of(tenon_bytes bytes) noexcept {
   return host::text({reinterpret_cast<const char*>(bytes.ptr), bytes.len});
 }
 
 /// A copy whose texts end at an inaccessible page, and are gone after the call.
-class FencedRecord {
+class GuardedRecord {
  public:
-  explicit FencedRecord(const tenon_record& original)
+  explicit GuardedRecord(const tenon_record& original)
       : record(original),
         topic_(host::text(original.topic)),
         body_(chars_of(original.body)),
@@ -32,19 +32,20 @@ class FencedRecord {
     record.properties = properties_.bytes();
   }
   bool owns(const char* text) const noexcept {
-    return std::ranges::any_of(std::initializer_list<const Fenced*>{&topic_, &body_, &properties_},
-                               [text](const Fenced* f) {
-                                 return std::less_equal<>()(f->str().ptr, text) &&
-                                        std::less<>()(text, f->str().ptr + f->str().len);
-                               });
+    return std::ranges::any_of(
+        std::initializer_list<const GuardedBytes*>{&topic_, &body_, &properties_},
+        [text](const GuardedBytes* f) {
+          return std::less_equal<>()(f->str().ptr, text) &&
+                 std::less<>()(text, f->str().ptr + f->str().len);
+        });
   }
 
   tenon_record record;
 
  private:
-  Fenced topic_;
-  Fenced body_;
-  Fenced properties_;
+  GuardedBytes topic_;
+  GuardedBytes body_;
+  GuardedBytes properties_;
 };
 
 }  // namespace
@@ -61,7 +62,7 @@ struct FeatureSpy::Calls {
   }
 
   template <class Work>
-  static tenon_status noting(Work work) noexcept {
+  static tenon_status record_violations(Work work) noexcept {
     try {
       work();
     } catch (const std::exception& problem) {
@@ -71,18 +72,20 @@ struct FeatureSpy::Calls {
     return TENON_OK;
   }
 
-  struct Urgent {
-    explicit Urgent(const char* hook)
-        : outer(std::exchange(urgent_hook, hook)) {
+  struct NonBlockingHook {
+    explicit NonBlockingHook(const char* hook)
+        : outer(std::exchange(non_blocking_hook, hook)) {
       spy->session_.calling(hook);
     }
-    ~Urgent() { urgent_hook = outer; }
-    Urgent(const Urgent&) = delete;
-    Urgent& operator=(const Urgent&) = delete;
+    ~NonBlockingHook() { non_blocking_hook = outer; }
+    NonBlockingHook(const NonBlockingHook&) = delete;
+    NonBlockingHook& operator=(const NonBlockingHook&) = delete;
     const char* outer;
   };
 
-  static tenon_status explained(const char* hook, tenon_status status, const tenon_error* err) {
+  static tenon_status require_reason(const char* hook,
+                                     tenon_status status,
+                                     const tenon_error* err) {
     expect(status >= 0 || err->buf[0] != '\0',
            "{} failed with {} and did not say why; use tenon_fail()",
            hook,
@@ -122,9 +125,9 @@ struct FeatureSpy::Calls {
                      std::size_t n,
                      tenon_append_result* out,
                      std::size_t out_stride) noexcept {
-    if (expect(urgent_hook == nullptr,
+    if (expect(non_blocking_hook == nullptr,
                "{} called append, which blocks or deadlocks the broker there",
-               urgent_hook != nullptr ? urgent_hook : "") &&
+               non_blocking_hook != nullptr ? non_blocking_hook : "") &&
         expect(spy->leading_, "it appended before lead or after resign")) {
       spy->broker_.append(ctx, tenure, flags, records, stride, n, out, out_stride);
       return;
@@ -147,14 +150,14 @@ struct FeatureSpy::Calls {
     spy->session_.calling("attach");
     const tenon_status status = spy->feature_->attach(self, &spy->offered_, err);
     spy->attached_ = true;
-    return explained("attach", status, err);
+    return require_reason("attach", status, err);
   }
   static tenon_status on_send(void* self,
                               const tenon_record* record,
                               tenon_verdict* verdict,
                               tenon_error* err) noexcept {
-    const Urgent in("on_send");
-    const FencedRecord copy(*record);
+    const NonBlockingHook in("on_send");
+    const GuardedRecord copy(*record);
     const tenon_status status = spy->feature_->on_send(self, &copy.record, verdict, err);
     expect(status != TENON_PENDING, "on_send returned PENDING, which lets the send pass");
     expect(status >= 0 || verdict->response_code != 0,
@@ -169,13 +172,13 @@ struct FeatureSpy::Calls {
              "on_send diverted to the topic \"{}\", which does not exist; use declare_topic",
              host::text(verdict->topic));
     }
-    return explained("on_send", status, err);
+    return require_reason("on_send", status, err);
   }
   static tenon_status admit(void* self,
                             const tenon_record* record,
                             tenon_send_receipt* receipt) noexcept {
-    const Urgent in("admit");
-    const FencedRecord copy(*record);
+    const NonBlockingHook in("admit");
+    const GuardedRecord copy(*record);
     const tenon_status status = spy->feature_->admit(self, &copy.record, receipt);
     if (status == TENON_UNCHANGED) {
       auto log = sized<tenon_log_bounds>();
@@ -191,20 +194,20 @@ struct FeatureSpy::Calls {
   static void appended(void* self,
                        const tenon_record* record,
                        const tenon_send_receipt* receipt) noexcept {
-    const Urgent in("appended");
-    const FencedRecord copy(*record);
+    const NonBlockingHook in("appended");
+    const GuardedRecord copy(*record);
     spy->feature_->appended(self, &copy.record, receipt);
   }
   static void arrived(void* self, const tenon_arrival* arrival) noexcept {
-    const Urgent in("arrived");
-    const Fenced properties(chars_of(arrival->properties));
+    const NonBlockingHook in("arrived");
+    const GuardedBytes properties(chars_of(arrival->properties));
     tenon_arrival copy = *arrival;
     copy.properties = properties.bytes();
     spy->feature_->arrived(self, &copy);
   }
   static tenon_status serve(void* self, tenon_exchange* exchange, tenon_error* err) noexcept {
     const tenon_request* const original = exchange->request;
-    std::vector<Fenced> memory;
+    std::vector<GuardedBytes> memory;
     std::vector<tenon_kv> fields;
     for (const tenon_kv& field : std::span(original->fields, original->field_count)) {
       const tenon_str key = memory.emplace_back(host::text(field.key)).str();
@@ -220,7 +223,7 @@ struct FeatureSpy::Calls {
     exchange->flags &= ~std::uint32_t{TENON_EXCHANGE_SILENT};  // the kit waits for each response
     expect(status != TENON_PENDING || exchange->ticket != 0,
            "serve returned PENDING, but its response leaves at once");
-    return explained("serve", status, err);
+    return require_reason("serve", status, err);
   }
   static tenon_status lead(void* self,
                            std::uint64_t tenure,
@@ -230,7 +233,7 @@ struct FeatureSpy::Calls {
     spy->session_.calling("lead");
     return spy->feature_->lead == nullptr
                ? TENON_OK
-               : explained("lead", spy->feature_->lead(self, tenure, end, err), err);
+               : require_reason("lead", spy->feature_->lead(self, tenure, end, err), err);
   }
   static void resign(void* self) noexcept {
     if (spy->feature_->resign != nullptr) {
@@ -301,9 +304,11 @@ FeatureSpy::FeatureSpy(const Session& session)
   plugin_.self = feature_.self;
   plugin_.init = [](void*, tenon_error*) noexcept { return tenon_status{TENON_OK}; };
   plugin_.activate = [](void*, tenon_error*) noexcept {
-    return Calls::noting([] { spy->subject_.activate(); });
+    return Calls::record_violations([] { spy->subject_.activate(); });
   };
-  plugin_.deactivate = [](void*) noexcept { Calls::noting([] { spy->subject_.finish(); }); };
+  plugin_.deactivate = [](void*) noexcept {
+    Calls::record_violations([] { spy->subject_.finish(); });
+  };
   plugin_.destroy = [](void*) noexcept {};
   plugin_.get_interface = [](void*, const char* iid) noexcept -> const void* {
     if (std::string_view(iid) == TENON_STORAGE_WRAPPER_IID) {

@@ -83,7 +83,7 @@ class Messages {
                           std::size_t n,
                           std::uint8_t highest,
                           const std::function<void(std::uint8_t*)>& match) {
-    const Fenced out(std::string(n, static_cast<char>(kPoison)));
+    const GuardedBytes out(std::string(n, static_cast<char>(kPoison)));
     match(out.data());
     for (std::size_t i = 0; i < n; ++i) {
       require(
@@ -96,10 +96,10 @@ class Messages {
     return {out.data(), out.data() + n};
   }
 
-  std::vector<Fenced> properties_ = sample_properties();
-  Spaced<tenon_index_entry> entries_{properties_.size()};
+  std::vector<GuardedBytes> properties_ = sample_properties();
+  StridedArray<tenon_index_entry> entries_{properties_.size()};
   std::vector<tenon_bytes> texts_{};
-  std::vector<Fenced> bodies_{};
+  std::vector<GuardedBytes> bodies_{};
 };
 
 /// The text is gone when this returns, as in a broker.
@@ -108,8 +108,8 @@ tenon_status compile_text(const Session& session,
                           std::string_view type,
                           std::string_view text,
                           std::vector<tenon_filter_expr*>& compiled) {
-  const Fenced fenced_type(type);
-  const Fenced fenced(text);
+  const GuardedBytes fenced_type(type);
+  const GuardedBytes fenced(text);
   tenon_filter_expr* e = nullptr;
   const tenon_status status = session.attempt("compile", [&](tenon_error* err) {
     return f->compile(f.self, fenced_type.str(), fenced.str(), 0, &e, err);

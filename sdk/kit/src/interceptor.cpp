@@ -41,7 +41,7 @@ class Requests {
   std::vector<tenon_request> all{};
 
  private:
-  std::vector<Fenced> memory_{};
+  std::vector<GuardedBytes> memory_{};
   std::vector<std::vector<tenon_kv>> fields_{};
 };
 
@@ -73,8 +73,8 @@ void follow_up(const Session& session, const InterceptorTable& t, const tenon_re
   const host::ThreadTag worker(TENON_AT_WORKER);
   if (t->before_message != nullptr && request.code >= 33 && request.code <= 37) {
     session.calling("before_message");
-    for (const Fenced& properties : sample_properties()) {
-      const Fenced topic(properties.bytes().len == 0 ? "" : "Orders");
+    for (const GuardedBytes& properties : sample_properties()) {
+      const GuardedBytes topic(properties.bytes().len == 0 ? "" : "Orders");
       passes("before_message", [&](std::int32_t* code, tenon_error* err) {
         return t->before_message(t.self, &request, topic.str(), properties.bytes(), code, err);
       });
@@ -100,7 +100,7 @@ void check_state(const Session& session, const InterceptorTable& t) {
   t->export_state(t.self, &out.sink);
   require(out.pairs.size() == 1 && out.pairs[0].first.empty(),
           "export_state must put one value, with an empty key");
-  const Fenced state(out.pairs[0].second);
+  const GuardedBytes state(out.pairs[0].second);
   const tenon_status status = session.succeed("import_state", [&](tenon_error* err) {
     return t->import_state(t.self, state.bytes(), err);
   });

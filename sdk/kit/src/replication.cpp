@@ -127,7 +127,7 @@ void check_assigned_roles(const Session& session,
 void check_operator_calls(const Session& session, const ReplicationTable& r) {
   session.rule("lists its peers, and rejects a command that it does not know");
   for (const std::size_t cap : {std::size_t{0}, std::size_t{16}}) {
-    const Spaced<tenon_peer> peers(cap);
+    const StridedArray<tenon_peer> peers(cap);
     for (std::size_t i = 0; i < cap; ++i) {
       peers[i].size = sizeof(tenon_peer);
     }

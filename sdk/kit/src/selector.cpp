@@ -50,12 +50,12 @@ class Route {
  private:
   const Session& session_;
   const SelectorTable& s_;
-  Spaced<tenon_queue_ref> queues_;
+  StridedArray<tenon_queue_ref> queues_;
   tenon_queue_set set_;
 };
 
 void select_many(const Route& route) {
-  for (const Fenced& properties : sample_properties()) {
+  for (const GuardedBytes& properties : sample_properties()) {
     for (std::uint32_t i = 0; i < 32; ++i) {
       auto how = sized<tenon_select>();
       how.properties = properties.bytes();
@@ -72,7 +72,7 @@ void select_many(const Route& route) {
 }
 
 void report_outcomes(const SelectorTable& s) {
-  const Spaced<tenon_send_report> reports(TENON_SEND_UNREACHABLE + 1);
+  const StridedArray<tenon_send_report> reports(TENON_SEND_UNREACHABLE + 1);
   for (std::uint32_t i = 0; i < reports.size(); ++i) {
     reports[i] = {host::abi_str(i % 2 == 0 ? "broker-a" : "broker-gone"), 1'000 * i, i, 0, 0};
   }
@@ -99,7 +99,7 @@ void check_selector(const Session& session) {
   session.rule("keeps a sharding key on one queue, or leaves it to the client");
   Route route(session, s, 8);
   for (const char* key : {"order-1", "order-2", "\303\251", "polygenelubricants"}) {
-    const Fenced fenced(key);
+    const GuardedBytes fenced(key);
     auto how = sized<tenon_select>();
     how.sharding_key = fenced.str();
     const std::int32_t first = route.select(how);

@@ -52,7 +52,7 @@ Session::Session(const CheckOptions& asked,
       registry(make_registry(asked)),
       parent_(parent) {}
 
-void Session::tell(Note note, std::string_view text) const {
+void Session::notify_parent(Note note, std::string_view text) const {
   std::string record(1, static_cast<char>(note));
   record.append(text.substr(0, 2000));  // one atomic write to a pipe
   std::erase(record, '\0');

@@ -52,11 +52,11 @@ class Session {
           int parent);
 
   /// What follows, up to the next rule, belongs to this one.
-  void rule(std::string_view text) const { tell(Note::kRule, text); }
-  void skip(std::string_view reason) const { tell(Note::kSkipped, reason); }
+  void rule(std::string_view text) const { notify_parent(Note::kRule, text); }
+  void skip(std::string_view reason) const { notify_parent(Note::kSkipped, reason); }
   /// Names the function that runs next, in case it crashes or hangs.
-  void calling(std::string_view function) const { tell(Note::kCall, function); }
-  void tell(Note note, std::string_view text) const;
+  void calling(std::string_view function) const { notify_parent(Note::kCall, function); }
+  void notify_parent(Note note, std::string_view text) const;
 
   /// Calls a function that takes a tenon_error; a failure must be described in it.
   tenon_status attempt(std::string_view function,

@@ -197,7 +197,7 @@ class StorageRun {
                 t_->set_visible_limit != nullptr && t_->rebuild_counters != nullptr,
             "TENON_STORAGE_RAW promises append_raw, truncate, reset, set_visible_limit and "
             "rebuild_counters");
-    const Fenced piece("overwritten");
+    const GuardedBytes piece("overwritten");
     const tenon_bytes bytes = piece.bytes();
     const host::ThreadTag tag(TENON_AT_APPEND);
     session_.expect("append_raw", TENON_CONFLICT, [&] {
@@ -278,7 +278,7 @@ class StorageRun {
 
   /// Reads some entries and their records, as a pull does. @return where to go on
   std::int64_t read_from(tenon_queue queue, std::uint32_t id, std::int64_t from) {
-    const Spaced<tenon_index_entry> entries(4);
+    const StridedArray<tenon_index_entry> entries(4);
     std::size_t n = 0;
     std::int64_t next = 0;
     tenon_hold raw{};
@@ -304,7 +304,7 @@ class StorageRun {
               first + i);
       extents.push_back({r.phys, r.bytes, 0});
     }
-    const Spaced<tenon_view> views(n);
+    const StridedArray<tenon_view> views(n);
     std::uint64_t next_file = 0;
     raw = {};
     session_.succeed("fetch", [&](tenon_error* err) {
@@ -341,7 +341,7 @@ class StorageRun {
   bool finds_key(const Appended& m) const {
     const tenon_key_query query{
         sizeof(tenon_key_query), 8, host::abi_str(kTopic), host::abi_str(m.key), 0, INT64_MAX};
-    const Spaced<tenon_extent> out(query.max);
+    const StridedArray<tenon_extent> out(query.max);
     auto result = sized<tenon_key_result>();
     session_.succeed("query_keys", [&](tenon_error* err) {
       return t_->query_keys(t_.self, &query, out.first(), out.kStride, &result, err);

@@ -86,9 +86,9 @@ tenon_log_bounds StoreClient::bounds() const {
 
 void StoreClient::append(std::size_t count, std::vector<Appended>& log) const {
   const std::size_t first = log.size();
-  const Spaced<tenon_record> records(count);
-  const Spaced<tenon_append_result> results(count);
-  std::vector<Fenced> memory;  // gone after the call: a storage keeps no argument
+  const StridedArray<tenon_record> records(count);
+  const StridedArray<tenon_append_result> results(count);
+  std::vector<GuardedBytes> memory;  // gone after the call: a storage keeps no argument
   for (std::size_t i = 0; i < count; ++i) {
     Appended& m = log.emplace_back();
     const std::size_t number = first + i;

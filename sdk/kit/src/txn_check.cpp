@@ -11,11 +11,12 @@ namespace tenon::kit {
 namespace {
 
 /// Half messages: new, due, immune, often asked about, very old, and from a clock that is ahead.
-Spaced<tenon_half> sample_halves(std::int64_t now_ms, const std::vector<Fenced>& properties) {
+StridedArray<tenon_half> sample_half_messages(std::int64_t now_ms,
+                                              const std::vector<GuardedBytes>& properties) {
   constexpr std::int64_t kAgesMs[] = {0, 1'000, 90'000, 3'600'000, 30 * 86'400'000LL, -60'000};
-  Spaced<tenon_half> halves(4 * std::size(kAgesMs));
-  for (std::uint32_t i = 0; i < halves.size(); ++i) {
-    tenon_half& h = halves[i];
+  StridedArray<tenon_half> half_messages(4 * std::size(kAgesMs));
+  for (std::uint32_t i = 0; i < half_messages.size(); ++i) {
+    tenon_half& h = half_messages[i];
     h.half_offset = i;
     h.born_ms = now_ms - kAgesMs[i / 4];
     h.store_ms = std::min(h.born_ms, now_ms);
@@ -29,7 +30,7 @@ Spaced<tenon_half> sample_halves(std::int64_t now_ms, const std::vector<Fenced>&
     h.topic = host::abi_str("Orders");
     h.properties = properties[i % properties.size()].bytes();
   }
-  return halves;
+  return half_messages;
 }
 
 }  // namespace
@@ -54,15 +55,21 @@ void check_txn_check(const Session& session) {
 
   session.rule("gives each half message a known verdict");
   const host::ThreadTag worker(TENON_AT_WORKER);
-  const std::vector<Fenced> properties = sample_properties();
-  const Spaced<tenon_half> halves = sample_halves(now_ms, properties);
+  const std::vector<GuardedBytes> properties = sample_properties();
+  const StridedArray<tenon_half> half_messages = sample_half_messages(now_ms, properties);
   const tenon_txn_round round{
       sizeof(tenon_txn_round), TENON_ROUND_OP_EXHAUSTED, now_ms, now_ms, 0, 0};
-  for (const std::size_t n : {std::size_t{0}, std::size_t{1}, halves.size()}) {
-    const Spaced<tenon_half_verdict> out(n);
+  for (const std::size_t n : {std::size_t{0}, std::size_t{1}, half_messages.size()}) {
+    const StridedArray<tenon_half_verdict> out(n);
     session.succeed("decide", [&](tenon_error* err) {
-      return t->decide(
-          t.self, &round, halves.first(), halves.kStride, n, out.first(), out.kStride, err);
+      return t->decide(t.self,
+                       &round,
+                       half_messages.first(),
+                       half_messages.kStride,
+                       n,
+                       out.first(),
+                       out.kStride,
+                       err);
     });
     out.require_gaps_untouched("decide");
     for (std::size_t i = 0; i < n; ++i) {
@@ -75,8 +82,8 @@ void check_txn_check(const Session& session) {
   session.rule("knows what to do after the last check");
   session.calling("exhausted");
   std::vector<std::uint32_t> outcomes;
-  for (std::uint32_t i = 0; i < halves.size(); ++i) {
-    const std::uint32_t choice = t->exhausted(t.self, &halves[i]);
+  for (std::uint32_t i = 0; i < half_messages.size(); ++i) {
+    const std::uint32_t choice = t->exhausted(t.self, &half_messages[i]);
     require(choice <= TENON_EXHAUSTED_COMMIT,
             "exhausted returned {}, which is no TENON_EXHAUSTED_...",
             choice);
@@ -85,7 +92,11 @@ void check_txn_check(const Session& session) {
   if (t->resolved != nullptr) {
     session.rule("hears of outcomes on several threads");
     session.concurrently("resolved", TENON_AT_WORKER, [&] {
-      t->resolved(t.self, halves.first(), halves.kStride, halves.size(), outcomes.data());
+      t->resolved(t.self,
+                  half_messages.first(),
+                  half_messages.kStride,
+                  half_messages.size(),
+                  outcomes.data());
     });
   }
   finish_and_replace(session, subject);

@@ -314,9 +314,9 @@ std::vector<std::string> present_brokers(const Cluster& cluster) {
   return names;
 }
 
-using RouteAnswer = Result<std::optional<proto::TopicRoute>>;
+using RouteResult = Result<std::optional<proto::TopicRoute>>;
 
-bool leads_to_any(const RouteAnswer& route, const std::vector<std::string>& brokers) {
+bool routes_to_any(const RouteResult& route, const std::vector<std::string>& brokers) {
   return route.has_value() && route.value() &&
          std::ranges::any_of(route.value()->brokers, [&](const auto& data) {
            return std::ranges::count(brokers, data.broker_name) > 0;
@@ -336,12 +336,12 @@ Result<> take_out_of_route(const Cluster& cluster,
     missing.push_back(entry.first);
   }
   Transport& transport = cluster.transport();
-  const RouteAnswer route = transport.route(topic);
-  const bool partly = route.has_error() ? !missing.empty() : leads_to_any(route, missing);
+  const RouteResult route = transport.route(topic);
+  const bool partly = route.has_error() ? !missing.empty() : routes_to_any(route, missing);
   TENON_TRY(transport.delete_route({{"topic", topic},
                                     {"clusterName", partly ? "(see brokerNames)" : cluster_name},
                                     {"brokerNames", fmt::to_string(fmt::join(present, "\n"))}}));
-  if (partly && leads_to_any(transport.route(topic), present)) {
+  if (partly && routes_to_any(transport.route(topic), present)) {
     outcome.warnings.emplace_back(
         "the name server keeps the whole route; repeat this when no broker is missing");
   }
@@ -471,7 +471,7 @@ Result<Plan> plan_topic_deletion(Cluster& cluster,
   TENON_TRY(const auto queues, find_queues(cluster, topic));
   TENON_TRY(const auto configs, topic_configs(cluster, topic));
   const std::vector<std::string> present = present_brokers(cluster);
-  const bool routed = leads_to_any(cluster.transport().route(topic), present);
+  const bool routed = routes_to_any(cluster.transport().route(topic), present);
   if (configs.empty() && !routed) {
     return cluster.not_found(fmt::format("topic {} does not exist", topic));
   }

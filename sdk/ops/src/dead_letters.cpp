@@ -158,10 +158,10 @@ Result<> resend(const Cluster& cluster,
   return ok();
 }
 
-Result<> pass_to(const Cluster& cluster,
-                 const std::string& group,
-                 const QueueRange& range,
-                 std::int64_t offset) {
+Result<> commit_handled_offset(const Cluster& cluster,
+                               const std::string& group,
+                               const QueueRange& range,
+                               std::int64_t offset) {
   Request request{proto::RequestCode::kUpdateConsumerOffset, passed_fields(group, range)};
   request.fields["commitOffset"] = std::to_string(offset);
   TENON_TRY(cluster.call(range.broker, std::move(request)));
@@ -193,7 +193,7 @@ Result<> resend_runs(const Cluster& cluster,
       }
       next = letter->offset + 1;
       TENON_TRY(resend(cluster, change.group, *std::move(letter), outcome));
-      TENON_TRY(unseen == 0 ? pass_to(cluster, change.group, range, next)
+      TENON_TRY(unseen == 0 ? commit_handled_offset(cluster, change.group, range, next)
                             : write_journal(cluster, change, range, {{next - 1, next}}));
     }
   }
@@ -222,7 +222,7 @@ Result<> change_all(const Cluster& cluster,
   }
   TENON_TRY(write_journal(cluster, change, range, runs));
   outcome.messages += offsets_in(runs);
-  return pass_to(cluster, change.group, range, runs.back().end);
+  return commit_handled_offset(cluster, change.group, range, runs.back().end);
 }
 
 /// What was resent is recorded also if a later letter fails.

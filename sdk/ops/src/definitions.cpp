@@ -29,7 +29,7 @@ GroupChange group_definition(const proto::SubscriptionGroupConfig& c) {
 
 /// Each setting, attribute and resource as text.
 template <class Definition>
-std::map<std::string, std::string> facts_of(const Definition& definition) {
+std::map<std::string, std::string> setting_texts(const Definition& definition) {
   std::map<std::string, std::string> facts;
   for_each_setting(definition, [&](const char* key, auto member) {
     if (const auto& value = definition.*member) {
@@ -50,9 +50,9 @@ std::map<std::string, std::string> facts_of(const Definition& definition) {
 }
 
 /// @param facts  by broker
-void compare_facts(const std::string& object,
-                   const std::map<std::string, std::map<std::string, std::string>>& facts,
-                   std::vector<std::string>& out) {
+void compare_settings(const std::string& object,
+                      const std::map<std::string, std::map<std::string, std::string>>& facts,
+                      std::vector<std::string>& out) {
   std::map<std::string, std::string> all;
   for (const auto& [broker, own] : facts) {
     all.insert(own.begin(), own.end());
@@ -79,7 +79,7 @@ void compare_definitions(const BrokerDefinitions& brokers,
   std::map<std::string, std::map<std::string, std::map<std::string, std::string>>> objects;
   for (const auto& [broker, definitions] : brokers) {
     for (const auto& [name, definition] : definitions.*table) {
-      objects[fmt::format("{} {}", noun, name)][broker] = facts_of(definition);
+      objects[fmt::format("{} {}", noun, name)][broker] = setting_texts(definition);
     }
   }
   for (const auto& [object, facts] : objects) {
@@ -92,7 +92,7 @@ void compare_definitions(const BrokerDefinitions& brokers,
     if (!lacking.empty()) {
       out.push_back(fmt::format("{} is missing on {}", object, fmt::join(lacking, ", ")));
     }
-    compare_facts(object, facts, out);
+    compare_settings(object, facts, out);
   }
 }
 

@@ -7,15 +7,15 @@
 namespace tenon::ops {
 namespace {
 
-using LiteAnswers = std::vector<std::pair<std::string, proto::JsonDocument>>;
+using LiteResponses = std::vector<std::pair<std::string, proto::JsonDocument>>;
 
 /// Those of the brokers that have the parent topic.
-Result<LiteAnswers> ask_about_parent(Cluster& cluster, Request request) {
+Result<LiteResponses> ask_about_parent(Cluster& cluster, Request request) {
   request.tolerated = {proto::ResponseCode::kTopicNotExist,
                        proto::ResponseCode::kSubscriptionGroupNotExist};
   std::erase_if(request.fields, [](const auto& field) { return field.second.empty(); });
   TENON_TRY(const auto responses, cluster.call_all(request));
-  LiteAnswers answers;
+  LiteResponses answers;
   std::string lack;
   for (const auto& [broker, response] : responses) {
     if (response.code == 0) {

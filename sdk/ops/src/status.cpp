@@ -91,7 +91,7 @@ std::optional<Subscriptions> ask_member(const Cluster& cluster,
   return info.has_value() ? std::optional(std::move(info.value().subscriptions)) : std::nullopt;
 }
 
-bool subscribe_alike(const Subscriptions& a, const Subscriptions& b) {
+bool same_subscriptions(const Subscriptions& a, const Subscriptions& b) {
   return std::ranges::equal(a, b, [](const auto& x, const auto& y) {
     return std::tie(x.topic, x.sub_string, x.expression_type) ==
            std::tie(y.topic, y.sub_string, y.expression_type);
@@ -129,7 +129,7 @@ void merge_members(const Cluster& cluster,
       std::ranges::sort(*member.subscriptions, {}, &proto::SubscriptionData::topic);
       mismatch =
           mismatch || (!more.mismatch && std::ranges::any_of(all.connections, [&](const auto& m) {
-            return m.subscriptions && !subscribe_alike(*m.subscriptions, *member.subscriptions);
+            return m.subscriptions && !same_subscriptions(*m.subscriptions, *member.subscriptions);
           }));
     }
     all.connections.push_back(std::move(member));

@@ -154,7 +154,7 @@ const Copy* waiting_copy(const Copies& copies) {
 }
 
 /// What writing this copy meant.
-Status meaning_of(const Copy& c) {
+Status event_status_of(const Copy& c) {
   if (c.topic == "TENON_UNDELIVERABLE") {
     return {"undeliverable", "set aside in TENON_UNDELIVERABLE; the broker's log says why"};
   }
@@ -192,18 +192,18 @@ Status meaning_of(const Copy& c) {
 
 Status status_of(const Copies& copies) {
   if (const Copy* const stored = stored_copy(copies)) {
-    return meaning_of(*stored);
+    return event_status_of(*stored);
   }
   const Copy* const recall = last_copy(copies, [](const Copy& c) { return c.recall; });
   const Copy* const last =
       recall != nullptr && scheduled_copy(copies) == nullptr ? recall : waiting_copy(copies);
-  return last != nullptr ? meaning_of(*last)
+  return last != nullptr ? event_status_of(*last)
                          : Status{"expired", "only retries or dead letters of it are left"};
 }
 
 /// Follows a message whose last record is a half message. A rollback leaves no record with its key:
 /// it is what remains if the transaction is decided and a later search finds nothing newer.
-Result<Status> settle_transaction(Cluster& cluster,
+Result<Status> transaction_status(Cluster& cluster,
                                   TraceQuery query,
                                   const std::pair<std::string, std::string>& name,
                                   Copies& copies) {
@@ -214,7 +214,7 @@ Result<Status> settle_transaction(Cluster& cluster,
                           {{"offset", std::to_string(half.phys)}},
                           {proto::ResponseCode::kRequestCodeNotSupported}}));
   if (state.field("pending") != "false") {
-    return meaning_of(half);
+    return event_status_of(half);
   }
   query.key = half.offset_id;
   TENON_TRY(Located again, locate(cluster, query));
@@ -336,7 +336,7 @@ Result<GroupView> group_view(Cluster& cluster, const std::string& group, const C
   // What is told of a group takes the right to it.
   TENON_TRY(cluster.call(last.broker,
                          {proto::RequestCode::kGetQueueHolders, {{"consumerGroup", group}}}));
-  GroupView view{group, meaning_of(last), std::max(last.reconsumed, 1)};
+  GroupView view{group, event_status_of(last), std::max(last.reconsumed, 1)};
   if (last.is_dead()) {
     Cluster one = cluster;
     TENON_TRY(one.narrow(last.broker));
@@ -397,7 +397,7 @@ Result<Timeline> timeline_of(Cluster& cluster,
                              Copies copies) {
   Timeline out{.topic = name.second, .status = status_of(copies)};
   if (out.status.state == "uncommitted") {
-    TENON_TRY(out.status, settle_transaction(cluster, query, name, copies));
+    TENON_TRY(out.status, transaction_status(cluster, query, name, copies));
   }
   out.scheduled = scheduled_deliveries(copies, query.key);
   const Copy* shown = stored_copy(copies) != nullptr ? stored_copy(copies) : waiting_copy(copies);
@@ -416,7 +416,7 @@ Result<Timeline> timeline_of(Cluster& cluster,
     if (!copy.group.empty() && std::ranges::count(out.groups, copy.group, &GroupView::group) == 0) {
       continue;
     }
-    Status what = meaning_of(copy);
+    Status what = event_status_of(copy);
     if (after_half && (what.state == "stored" || what.until_ms != 0)) {
       what.text = "committed; " + what.text;
     }

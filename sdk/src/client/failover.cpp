@@ -42,20 +42,20 @@ bool Failover::enter(const std::string& topic, std::function<void()> then) {
       return true;
     }
     w.since = w.looked = w.failed;
-    w.looking = true;
+    w.refreshing = true;
   }
   timers_.add(kPause, [this, name] { tick(name); });
-  look(name);
+  refresh_route(name);
   return true;
 }
 
-void Failover::look(const std::string& topic) {
+void Failover::refresh_route(const std::string& topic) {
   routes_.fetch(topic, [this, topic](const Result<TopicInfoPtr>& /*route*/) {
     Waiters waiters;
     {
       const std::scoped_lock lock(mutex_);
       if (const auto found = watches_.find(topic); found != watches_.end()) {
-        found->second.looking = false;
+        found->second.refreshing = false;
         waiters.swap(found->second.waiters);
       }
     }
@@ -80,19 +80,19 @@ void Failover::tick(const std::string& topic) {
     const auto at = now();
     const bool over = route && route->masterless ? at - w.failed >= kGiveUp
                                                  : route != w.doubted || at - w.failed >= kElection;
-    if (w.looking) {
+    if (w.refreshing) {
       overdue.swap(w.waiters);
     } else if (over && w.waiters.empty()) {
       watches_.erase(found);
       return;
     } else if (!w.waiters.empty() || at - w.since < kElection || at - w.looked >= kSlowPause) {
-      due = w.looking = true;
+      due = w.refreshing = true;
       w.looked = at;
     }
   }
   timers_.add(kPause, [this, topic] { tick(topic); });
   if (due) {
-    look(topic);
+    refresh_route(topic);
   }
   for (const auto& then : overdue) {
     then();

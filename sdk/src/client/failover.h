@@ -50,14 +50,14 @@ class Failover {
     std::chrono::milliseconds since{};
     std::chrono::milliseconds failed{};
     std::chrono::milliseconds looked{};
-    bool looking = false;
+    bool refreshing = false;
     Waiters waiters{};
   };
 
   std::chrono::milliseconds now() const noexcept;
   bool enter(const std::string& topic, std::function<void()> then);
   void tick(const std::string& topic);
-  void look(const std::string& topic);
+  void refresh_route(const std::string& topic);
 
   Routes& routes_;
   Scheduler& timers_;

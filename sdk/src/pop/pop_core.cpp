@@ -50,8 +50,8 @@ Result<proto::Command> polled(Result<proto::Command> response, std::string_view 
 }
 
 /// The route is outdated if a broker does not have the topic.
-bool is_waited_out(const Error& error) {
-  return may_pass(error) || error.response == proto::ResponseCode::kTopicNotExist;
+bool is_transient(const Error& error) {
+  return is_retriable(error) || error.response == proto::ResponseCode::kTopicNotExist;
 }
 
 }  // namespace
@@ -211,7 +211,7 @@ void PopCore::on_notification(Source& source, Result<proto::Command> response) {
   const std::scoped_lock lock(mutex_);
   source.watched = false;
   wake();
-  if (!response && is_waited_out(response.error())) {
+  if (!response && is_transient(response.error())) {
     note_failure(source, std::move(response).error());
   } else if (!response) {
     source.ready = true;  // the pop tells the caller why it is rejected
@@ -233,7 +233,7 @@ void PopCore::note_failure(Source& source, Error error) {
              source.broker,
              error.text());
   }
-  source.ready = !is_waited_out(error);
+  source.ready = !is_transient(error);
   source.rest_ms = pop_clock_ms() + (source.ready ? kPopRejectedMs : kPopRetryMs);
   source.error = std::move(error);
 }
@@ -267,7 +267,7 @@ PopCore::SourcePtr PopCore::next_ready() {
   return next;
 }
 
-std::int64_t PopCore::next_duty_ms() const {
+std::int64_t PopCore::next_deadline_ms() const {
   const std::int64_t now_ms = pop_clock_ms();
   std::int64_t next_ms = now_ms + 3 * kPopRetryMs;  // routes change without a word to us
   for (const auto& [name, topic] : topics_) {
@@ -344,8 +344,8 @@ Result<std::vector<Delivery>> PopCore::pop(std::unique_lock<std::mutex>& lock,
   if (!response) {
     source.attempt_id = std::move(attempt_id);  // with it the same messages are delivered again
     note_failure(source, response.error());
-    return is_waited_out(response.error()) ? Result(std::move(deliveries))
-                                           : std::move(response).error();
+    return is_transient(response.error()) ? Result(std::move(deliveries))
+                                          : std::move(response).error();
   }
   source.error.reset();
   source.ready = !deliveries.empty();
@@ -387,7 +387,7 @@ Result<std::vector<Delivery>> PopCore::receive(const ReceiveOptions& options) {
       return error ? Result<std::vector<Delivery>>(*std::move(error)) : std::vector<Delivery>();
     }
     const std::int64_t wait_ms =
-        over ? kPopRetryMs : std::min(deadline_ms, next_duty_ms()) - pop_clock_ms();
+        over ? kPopRetryMs : std::min(deadline_ms, next_deadline_ms()) - pop_clock_ms();
     changed_.wait_for(
         lock, options.stop, std::chrono::milliseconds(wait_ms), [&] { return changes_ != seen; });
   }

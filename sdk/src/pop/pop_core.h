@@ -66,7 +66,7 @@ class PopCore : public std::enable_shared_from_this<PopCore> {
   void plan_lookup(const std::shared_ptr<Topic>& topic, Requests& out);
   void plan_watch(const SourcePtr& source, Requests& out);
   SourcePtr next_ready();
-  std::int64_t next_duty_ms() const;
+  std::int64_t next_deadline_ms() const;
   std::optional<Error> failure() const;
   void note_failure(Source& source, Error error);
   void announce();

@@ -33,7 +33,7 @@ Result<proto::Command> ask_master_of(ClientCore& client,
             ? Result<proto::Command>(make_error(
                   Errc::kBrokerNotExist, "the route names no master of it", handle.broker))
             : client.calls().ask_ok(address, request, timeout);
-    if (response || !may_pass(response.error()) || client.steady_ms() >= deadline_ms) {
+    if (response || !is_retriable(response.error()) || client.steady_ms() >= deadline_ms) {
       return response;
     }
     client.failover().watch(handle.topic);
@@ -65,7 +65,7 @@ Result<void> acknowledge_at(ClientCore& client,
 
 }  // namespace
 
-bool may_pass(const Error& error) noexcept {
+bool is_retriable(const Error& error) noexcept {
   using Code = proto::ResponseCode;
   return error.is(Errc::kConnect) || error.is(Errc::kClosed) || error.is(Errc::kTimeout) ||
          error.is(Errc::kBusy) || error.is(Errc::kBrokerNotExist) ||
@@ -89,7 +89,7 @@ Result<void> acknowledge(ClientCore& client,
     for (std::span rest(handles); !rest.empty();) {
       const std::size_t count = std::min(rest.size(), kAcksPerRequest);
       auto done = acknowledge_at(client, group, rest.first(count));
-      rest = rest.subspan(!done && may_pass(done.error()) ? rest.size() : count);
+      rest = rest.subspan(!done && is_retriable(done.error()) ? rest.size() : count);
       if (outcome && !done) {
         outcome = std::move(done);
       }

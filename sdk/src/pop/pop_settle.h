@@ -12,7 +12,7 @@ namespace tenon::sdk::detail {
 inline constexpr std::chrono::milliseconds kInvisibleMax = std::chrono::hours(12);
 
 /// Whether the same request may succeed soon, at this broker or at its next master.
-bool may_pass(const Error& error) noexcept;
+bool is_retriable(const Error& error) noexcept;
 
 // As PopConsumer's. They block.
 Result<void> acknowledge(ClientCore& client,

@@ -105,7 +105,9 @@ void AutoBatch::result_of(std::size_t index,
   ReceiptRef(*whole, id_of(index), index, size()).copy_to(*out);
 }
 
-void AutoBatch::tell(std::size_t index, const Result<Receipt>& whole, Result<Receipt>& scratch) {
+void AutoBatch::complete(std::size_t index,
+                         const Result<Receipt>& whole,
+                         Result<Receipt>& scratch) {
   if (auto* const by_ref = std::get_if<Producer::RefCallback>(&members_[index].done)) {
     const auto result = whole ? Result<ReceiptRef>(ReceiptRef(*whole, id_of(index), index, size()))
                               : Result<ReceiptRef>(whole.error());
@@ -129,11 +131,11 @@ std::shared_ptr<AutoBatch> BatchPool::take() {
     batch = std::make_unique<AutoBatch>();
   }
   return {batch.release(), [pool = shared_from_this()](AutoBatch* ended) {
-            pool->give(std::unique_ptr<AutoBatch>(ended));
+            pool->recycle(std::unique_ptr<AutoBatch>(ended));
           }};
 }
 
-void BatchPool::give(std::unique_ptr<AutoBatch> batch) noexcept {
+void BatchPool::recycle(std::unique_ptr<AutoBatch> batch) noexcept {
   batch->clear();
   const std::scoped_lock lock(mutex_);
   if (count_ < free_.size() && bytes_ + batch->capacity_bytes() <= kPooledBytesMax) {

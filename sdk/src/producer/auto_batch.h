@@ -70,7 +70,7 @@ class AutoBatch {
     return entries_.capacity() + members_.capacity() * sizeof(Member);
   }
   /// Calls the callback of one message and lets it go. @param scratch  as `out` of result_of()
-  void tell(std::size_t index, const Result<Receipt>& whole, Result<Receipt>& scratch);
+  void complete(std::size_t index, const Result<Receipt>& whole, Result<Receipt>& scratch);
   /// Makes `out` the result of one message from that of the request, in the memory that it has.
   void result_of(std::size_t index, const Result<Receipt>& whole, Result<Receipt>& out) const;
 
@@ -101,7 +101,7 @@ class BatchPool : public std::enable_shared_from_this<BatchPool> {
   std::shared_ptr<AutoBatch> take();  ///< comes back with its last reference
 
  private:
-  void give(std::unique_ptr<AutoBatch> batch) noexcept;
+  void recycle(std::unique_ptr<AutoBatch> batch) noexcept;
 
   std::mutex mutex_{};
   std::array<std::unique_ptr<AutoBatch>, 64> free_{};

@@ -21,7 +21,7 @@ bool is_about_all_sends(std::string_view remark) noexcept {
 }
 
 /// Whether the broker may take a part of a batch that has ended so.
-bool may_blame_a_message(const Error& error) noexcept {
+bool may_concern_one_message(const Error& error) noexcept {
   using Code = proto::ResponseCode;
   if (error.response == Code::kSystemError) {  // also what Java brokers say of some sizes
     return !error.outcome_unknown && !is_about_all_sends(error.remark);
@@ -53,7 +53,7 @@ struct Batcher::Delivery {
   void run_rest() {
     Result<Receipt> result = Receipt();
     while (next < batch.size()) {
-      batch.tell(next++, whole, result);
+      batch.complete(next++, whole, result);
     }
   }
 };
@@ -185,7 +185,7 @@ void Batcher::on_result(SendLine& line,
 
 /// A refused batch comes again in halves, until each bad message is alone.
 bool Batcher::split(SendLine& line, AutoBatch& batch, const Error& error) {
-  if (batch.size() == 1 || !may_blame_a_message(error)) {
+  if (batch.size() == 1 || !may_concern_one_message(error)) {
     return false;
   }
   const std::scoped_lock lock(mutex_);

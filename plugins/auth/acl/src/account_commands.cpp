@@ -72,7 +72,7 @@ Result<> update_account(Accounts& accounts, const proto::CommandView& request) {
   account.translate();
   for (const Entry& entry : account.policies.entries()) {
     if (request.field(entry.resource.kind == Kind::kTopic ? "topicPerms" : "groupPerms")) {
-      TENON_TRY(check_meaning(entry));
+      TENON_TRY(check_plausible(entry));
     }
   }
   accounts.put(std::move(account));

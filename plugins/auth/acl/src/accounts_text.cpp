@@ -46,7 +46,7 @@ std::string_view take_block(std::string_view& text) {
 }
 
 /// The earlier account that the first line of a block names, or null.
-AccountPtr namesake_of(std::string_view block, const Accounts& earlier) {
+AccountPtr account_named_in(std::string_view block, const Accounts& earlier) {
   const std::string_view line = block.substr(0, block.find('\n'));
   const std::size_t colon = line.find(": '");
   if (colon == std::string_view::npos) {
@@ -151,7 +151,7 @@ Result<Accounts> parse_changed_accounts(
   std::string rest;
   for (std::string_view left = text; !left.empty();) {
     const std::string_view block = take_block(left);
-    if (AccountPtr was = namesake_of(block, earlier); was == nullptr) {
+    if (AccountPtr was = account_named_in(block, earlier); was == nullptr) {
       rest += block;
     } else if (was->printed == block) {
       unchanged.push_back(std::move(was));

@@ -114,7 +114,7 @@ std::vector<Login> super_users_option(const plugin::Config& config) {
   return users;
 }
 
-void must_work(const Result<>& result) {
+void throw_if_failed(const Result<>& result) {
   if (!result) {
     throw plugin::Failure(static_cast<tenon_status>(result.error().code), result.error().detail);
   }
@@ -159,8 +159,8 @@ class Acl {
         super_users_(super_users_option(host.config())),
         rule_of_(host.api.side == TENON_SIDE_NAMESRV ? namesrv_rule : broker_rule) {
     using IfMissing = AccountFile::IfMissing;
-    must_work(file_.load(super_users_.empty() ? IfMissing::kFail : IfMissing::kStartEmpty));
-    warn_of_mistakes();
+    throw_if_failed(file_.load(super_users_.empty() ? IfMissing::kFail : IfMissing::kStartEmpty));
+    warn_of_implausible_entries();
     for (const auto& [name, password] : super_users_) {
       if (std::ranges::find(super_users_, name, &Login::first)->second != password) {
         host_.warn("super_users gives one user two passwords; only the first counts",
@@ -171,7 +171,7 @@ class Acl {
 
   void activate() {
     if (!super_users_.empty()) {
-      must_work(
+      throw_if_failed(
           file_.change([this](Accounts& all) { return add_super_users(all); }, host_.wall_ms()));
     }
     constexpr std::uint64_t kPollMs = 500;
@@ -183,7 +183,7 @@ class Acl {
     if (status < 0) {
       throw plugin::Failure(status, "no timer to watch " + file_.path().string());
     }
-    log_in_force("access control is on");
+    log_active_accounts("access control is on");
   }
 
   void deactivate() noexcept { host_.exec.cancel(host_.ctx(), timer_); }
@@ -274,7 +274,7 @@ class Acl {
     if (!replaced.value()) {
       return TENON_UNCHANGED;
     }
-    log_in_force("accounts taken from the master");
+    log_active_accounts("accounts taken from the master");
     return TENON_OK;
   }
 
@@ -348,7 +348,7 @@ class Acl {
                     : status_of(changed.error(), err);
     }
     if (file_.changes() != earlier) {
-      log_in_force("accounts changed by an administrator");
+      log_active_accounts("accounts changed by an administrator");
     }
     return TENON_OK;
   }
@@ -364,18 +364,18 @@ class Acl {
   void poll() noexcept {
     try {
       const auto polled = file_.poll();
-      warn_of_mistakes();
+      warn_of_implausible_entries();
       if (!polled) {
         host_.error("the accounts stay as they were", {{"reason", polled.error().detail}});
       } else if (polled.value()) {
-        log_in_force("accounts reloaded");
+        log_active_accounts("accounts reloaded");
       }
     } catch (const std::exception& e) {
       host_.error("the accounts stay as they were", {{"reason", e.what()}});
     }
   }
 
-  void log_in_force(std::string_view what) const {
+  void log_active_accounts(std::string_view what) const {
     const auto now = file_.current();
     host_.info(what,
                {{"file", file_.path().string()},
@@ -385,7 +385,7 @@ class Acl {
   }
 
   /// In the accounts that have changed since the last call, in whichever way.
-  void warn_of_mistakes() {
+  void warn_of_implausible_entries() {
     const std::scoped_lock lock(checked_mutex_);
     const SnapshotPtr earlier = std::exchange(checked_, file_.current());
     if (earlier == checked_) {
@@ -394,7 +394,7 @@ class Acl {
     const Accounts changed = checked_->accounts.changed_since(earlier->accounts);
     for (const auto& [name, account] : changed.by_key) {
       for (const Entry& entry : account->policies.entries()) {
-        if (const auto meant = check_meaning(entry); !meant) {
+        if (const auto meant = check_plausible(entry); !meant) {
           host_.warn("an entry matches nothing that it seems to mean",
                      {{"file", file_.path().string()},
                       {"account", shown(name)},

@@ -96,7 +96,7 @@ Result<> check_properties(const Caller& caller, std::string_view properties) {
     }
     if (it.name() == proto::prop::kInnerMultiDispatch) {
       for (std::string_view list = it.value(); !list.empty();) {
-        TENON_TRY(need_topic(caller, take_light_queue(list), kPub));
+        TENON_TRY(need_topic(caller, take_lmq(list), kPub));
       }
     }
   }
@@ -330,7 +330,7 @@ Result<> check_reading(const Caller& caller,
   // A consumer of an LMQ needs no right on the topic that carries its messages.
   for (auto list = proto::find_property(properties, proto::prop::kInnerMultiDispatch).value_or("");
        !list.empty();) {
-    const std::string_view queue = take_light_queue(list);
+    const std::string_view queue = take_lmq(list);
     if (lineage_of(queue).form == Lineage::Form::kLight && through(queue)) {
       return ok();
     }

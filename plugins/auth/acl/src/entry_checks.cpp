@@ -13,7 +13,7 @@ namespace tenon::acl {
 namespace {
 
 /// Empty if there is none. Only the names of ordinary topics have a fixed alphabet.
-std::string_view mistake_in(const Resource& resource) {
+std::string_view resource_name_error(const Resource& resource) {
   const std::string_view name = resource.name;
   const auto has = [name](std::initializer_list<std::string_view> parts) {
     return std::ranges::any_of(
@@ -43,14 +43,14 @@ std::string_view mistake_in(const Resource& resource) {
 
 }  // namespace
 
-Result<> check_meaning(const Resource& resource) {
-  if (const std::string_view mistake = mistake_in(resource); !mistake.empty()) {
+Result<> check_plausible(const Resource& resource) {
+  if (const std::string_view mistake = resource_name_error(resource); !mistake.empty()) {
     return Error{Errc::kInvalid, "resource " + std::string(mistake)};
   }
   return ok();
 }
 
-Result<> check_meaning(const Entry& entry) {
+Result<> check_plausible(const Entry& entry) {
   if (std::ranges::any_of(entry.sources, [](const auto& s) { return s.text().empty(); })) {
     return Error{Errc::kInvalid, "sourceIps is blank; for any address, leave it out"};
   }
@@ -62,7 +62,7 @@ Result<> check_meaning(const Entry& entry) {
     return Error{Errc::kInvalid,
                  "a cluster has only Get and Update; deny the others on Topic:* or Group:*"};
   }
-  return check_meaning(entry.resource);
+  return check_plausible(entry.resource);
 }
 
 }  // namespace tenon::acl

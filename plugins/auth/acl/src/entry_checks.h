@@ -9,8 +9,8 @@
 namespace tenon::acl {
 
 /// Fails for a list, a quotation or a regular expression in the place of a name.
-Result<> check_meaning(const Resource& resource);
+Result<> check_plausible(const Resource& resource);
 /// Also fails for blank sources, and for a denial of actions that nobody needs on the resource.
-Result<> check_meaning(const Entry& entry);
+Result<> check_plausible(const Entry& entry);
 
 }  // namespace tenon::acl

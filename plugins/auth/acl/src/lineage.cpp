@@ -92,7 +92,7 @@ TopicNames origins_of(std::string_view topic, std::string_view properties) {
   return names;
 }
 
-std::string_view take_light_queue(std::string_view& list) noexcept {
+std::string_view take_lmq(std::string_view& list) noexcept {
   const std::string_view name = list.substr(0, list.find(','));
   list.remove_prefix(std::min(name.size() + 1, list.size()));
   return name;

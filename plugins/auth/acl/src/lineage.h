@@ -42,6 +42,6 @@ using TopicNames = boost::container::small_vector<std::string_view, 4>;
 /// Where a message is stored, where it is bound, and where it was first sent.
 TopicNames origins_of(std::string_view topic, std::string_view properties);
 /// The items of INNER_MULTI_DISPATCH, split exactly as the storage does it. Removes the first.
-std::string_view take_light_queue(std::string_view& list) noexcept;
+std::string_view take_lmq(std::string_view& list) noexcept;
 
 }  // namespace tenon::acl

@@ -69,13 +69,13 @@ Result<> set_from_body(Account& account, const proto::CommandView& request) {
   return ok();
 }
 
-bool is_working_super(const Account& account) noexcept {
+bool is_enabled_super(const Account& account) noexcept {
   return account.admin && account.enabled;
 }
 
-Result<> keep_a_super(const Accounts& accounts) {
+Result<> check_super_remains(const Accounts& accounts) {
   if (std::ranges::none_of(accounts.by_key,
-                           [](const auto& named) { return is_working_super(*named.second); })) {
+                           [](const auto& named) { return is_enabled_super(*named.second); })) {
     return Error{Errc::kConflict, "this is the last enabled Super; create another one first"};
   }
   return ok();
@@ -110,7 +110,7 @@ Result<std::vector<Entry>> entries_in(const proto::JsonNode& policies) {
                              .actions = texts_of(node["actions"]),
                              .sources = sources,
                              .decision = node["decision"].string()}));
-      TENON_TRY(check_meaning(entry));
+      TENON_TRY(check_plausible(entry));
       entries.push_back(std::move(entry));
     }
   }
@@ -215,16 +215,17 @@ Result<> update_user(Accounts& accounts, const proto::CommandView& request) {
   TENON_TRY(const std::string_view name, user_of(request));
   TENON_TRY(const Account* const known, existing(accounts, name));
   Account account = *known;
-  const bool was_super = is_working_super(account);
+  const bool was_super = is_enabled_super(account);
   TENON_TRY(set_from_body(account, request));
   accounts.put(std::move(account));
-  return was_super ? keep_a_super(accounts) : Result<>(ok());
+  return was_super ? check_super_remains(accounts) : Result<>(ok());
 }
 
 Result<> delete_user(Accounts& accounts, const proto::CommandView& request) {
   TENON_TRY(const std::string_view name, user_of(request));
   const auto removed = accounts.by_key.extract(name);
-  return removed && is_working_super(*removed.mapped()) ? keep_a_super(accounts) : Result<>(ok());
+  return removed && is_enabled_super(*removed.mapped()) ? check_super_remains(accounts)
+                                                        : Result<>(ok());
 }
 
 Result<> put_acl(Accounts& accounts, const proto::CommandView& request) {
@@ -270,7 +271,7 @@ Result<> delete_acl(Accounts& accounts, const proto::CommandView& request) {
       if (type.empty() && Policies(account.policies).erase(Policy::kDefault, resource)) {
         return Error{Errc::kNotFound, "that entry is of the policy Default; name the policyType"};
       }
-      return check_meaning(resource);
+      return check_plausible(resource);
     }
   }
   account.plain.reset();
@@ -344,7 +345,7 @@ Result<std::string> explain_access(const Accounts& accounts,
   if (resource.kind == Kind::kAny || (!resource.exact && !resource.name.empty())) {
     return Error{Errc::kInvalid, "resource must be one topic, group or cluster, or all of a kind"};
   }
-  TENON_TRY(check_meaning(resource));
+  TENON_TRY(check_plausible(resource));
   Access access{.kind = resource.kind, .name = resource.name, .cluster = cluster};
   if (resource.kind == Kind::kCluster && !resource.exact) {
     access.name = cluster;

@@ -36,7 +36,7 @@ bool append_if_room(std::string& properties, std::string_view name, std::string_
   return false;
 }
 
-std::string_view aim_at_real_topic(proto::MessageRecord& m) noexcept {
+std::string_view restore_real_topic(proto::MessageRecord& m) noexcept {
   m.topic = proto::find_property(m.properties, proto::prop::kRealTopic).value_or("");
   m.queue_id =
       proto::parse_int(proto::find_property(m.properties, proto::prop::kRealQueueId).value_or(""))
@@ -68,7 +68,7 @@ tenon_status set_aside(Broker& broker,
   m.prepared_offset = mark;
   m.properties = message.properties;
   const tenon_status status = put_message(log, m).status;
-  if (status < 0 && !is_refused_for_good(status)) {
+  if (status < 0 && !is_permanent_failure(status)) {
     return status;
   }
   log_error("broker",

@@ -57,7 +57,7 @@ class LevelCursor {
   }
 
   /// Believes a position, but for the entries in front of it that were due between the two times.
-  void believe(std::int64_t claimed, std::int64_t since_ms, std::int64_t until_ms) {
+  void accept_position(std::int64_t claimed, std::int64_t since_ms, std::int64_t until_ms) {
     std::int64_t at = std::min(claimed, bounds_.max_offset);
     for (; at > next_; --at) {
       const auto entry = read(at - 1);
@@ -182,9 +182,9 @@ std::optional<DelayOffsets> recover_delay_offsets(const Log& log,
         log_end_ms = last_store_ms(log, hints.log_end, cancel);
       }
       // What is not even due by our levels was delivered under others: the log cannot confirm it.
-      cursor.believe(claimed,
-                     *log_end_ms - kClaimMarginMs,
-                     std::max(hints.now_ms, *log_end_ms) + kClaimMarginMs);
+      cursor.accept_position(claimed,
+                             *log_end_ms - kClaimMarginMs,
+                             std::max(hints.now_ms, *log_end_ms) + kClaimMarginMs);
     }
     if (cursor.next() >= log.bounds(queue).max_offset) {
       continue;

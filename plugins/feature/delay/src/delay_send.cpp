@@ -38,7 +38,7 @@ tenon_status divert_to_level(const Broker& broker,
     const std::string_view text = proto::find_property(properties, prop::kDelay).value_or("");
     return reject(verdict, Code::kSystemError, fmt::format("For input string: \"{}\"", text), err);
   }
-  if (*asked <= 0 || !may_be_put_off(send.sys_flag)) {
+  if (*asked <= 0 || !may_be_delayed(send.sys_flag)) {
     return TENON_OK;
   }
   const std::int32_t level = levels.clamp(*asked);

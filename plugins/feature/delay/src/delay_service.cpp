@@ -318,11 +318,11 @@ tenon_status DelayService::deliver(const Level& level, const proto::MessageView&
   m.prepared_offset = delay_mark({level.number, level.next});
   // Trap: the stored text keeps DELAY, REAL_TOPIC and REAL_QID (broker §12.2).
   m.properties = message.properties;
-  if (const std::string_view reason = aim_at_real_topic(m); !reason.empty()) {
+  if (const std::string_view reason = restore_real_topic(m); !reason.empty()) {
     return set_aside(broker_, message, m.prepared_offset, reason);
   }
   const tenon_append_result put = put_message(log_, m, TENON_APPEND_COUNT);
-  if (is_refused_for_good(put.status)) {
+  if (is_permanent_failure(put.status)) {
     return set_aside(broker_, message, m.prepared_offset, kRefusedByStore);
   }
   if (put.status >= 0) {

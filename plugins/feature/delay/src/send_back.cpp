@@ -110,10 +110,10 @@ class RetryCopy {
   /// @param level  0 = not delayed
   tenon_append_result store(std::int32_t level) {
     tenon_append_result result = put(whole_properties(level), level);
-    if (is_refused_for_good(result.status) && level > 0) {
+    if (is_permanent_failure(result.status) && level > 0) {
       result = put(short_properties(level), level);
     }
-    if (is_refused_for_good(result.status)) {
+    if (is_permanent_failure(result.status)) {
       result = put(short_properties(0), 0);
     }
     return result;

@@ -22,7 +22,7 @@ std::uint32_t queue_of(const Place& place) noexcept {
 
 }  // namespace
 
-Outcome not_read(const Place& place, const ReadResult& read) {
+Outcome read_failure(const Place& place, const ReadResult& read) {
   const bool slow = read.status == TENON_BUSY;
   const std::string reason = slow ? "the data is still being loaded; try again" : read.reason;
   Outcome outcome =
@@ -118,7 +118,7 @@ void Core::commit(const Place& place, std::int64_t offset) const {
 
 void Core::wake(const Place& place) {
   if (place.source.kind == Kind::kLite) {
-    stirred.push_back(place);
+    woken_lites.push_back(place);
   } else {
     woken.emplace_back(place.topic, place.group);
   }
@@ -132,7 +132,7 @@ QueueRead Core::read_of(const Window& window, std::int64_t offset) noexcept {
           offset};
 }
 
-tenon_status Core::bury(Window& window, const Stored& record) {
+tenon_status Core::move_to_dead_letters(Window& window, const Stored& record) {
   namespace prop = proto::prop;
   const proto::MessageView& original = record.message;
   const Place& place = window.place();
@@ -164,7 +164,7 @@ tenon_status Core::bury(Window& window, const Stored& record) {
     }
     status = feature::put_message(broker.log(), copy).status;
   }
-  if (feature::is_refused_for_good(status)) {
+  if (feature::is_permanent_failure(status)) {
     status = feature::set_aside(
         broker, original, 0, "it is a dead letter, but too large or its group's name is too long");
   }

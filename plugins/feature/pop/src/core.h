@@ -65,7 +65,7 @@ struct LoadedStamp {
 };
 
 /// The response to a request that has found nothing because a read is slow or has failed.
-Outcome not_read(const Place& place, const ReadResult& read);
+Outcome read_failure(const Place& place, const ReadResult& read);
 
 /// Thread: POP's own.
 class Core {
@@ -94,7 +94,7 @@ class Core {
 
   static QueueRead read_of(const Window& window, std::int64_t offset) noexcept;
   /// Copies an unsettled message to the group's dead letters, and settles it.
-  tenon_status bury(Window& window, const Stored& record);
+  tenon_status move_to_dead_letters(Window& window, const Stored& record);
   /// Settles what is gone. @return false if nothing below `min_offset` was left
   bool expire(Window& window,
               std::int64_t min_offset,
@@ -112,7 +112,7 @@ class Core {
   std::int64_t now_ms = 0;                                   ///< monotonic
   std::vector<std::pair<std::string, std::string>> woken{};  ///< topic and group
   std::minstd_rand random{};                                 ///< picks the first queue of a pop
-  std::vector<Place> stirred{};                              ///< lite topics to look at again
+  std::vector<Place> woken_lites{};                          ///< lite topics to look at again
   std::set<std::string> freeing{};  ///< LMQs that get neither a window nor an offset now
   std::map<std::pair<tenon_queue, std::int64_t>, LoadedStamp> stamps{};  ///< by offset
   std::int64_t unreadable_quiet_ms = 0;

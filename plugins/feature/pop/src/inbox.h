@@ -19,7 +19,7 @@
 
 namespace tenon::pop {
 
-struct Asked {
+struct RequestJob {
   tenon_token ticket = 0;
   Request request{};
 };
@@ -38,7 +38,7 @@ struct Changed {
   std::function<bool()> apply{};  ///< returns whether the journal has to have it
   std::promise<Journaled> done{};
 };
-using Job = std::variant<Asked, Cancelled, Loaded, QueueLoaded, Changed>;
+using Job = std::variant<RequestJob, Cancelled, Loaded, QueueLoaded, Changed>;
 
 /// Thread: any.
 class Inbox {

@@ -123,7 +123,7 @@ void JavaImport::offer(const ReviveMark& mark) {
   mark_ = mark;
 }
 
-void JavaImport::keep_up() {
+void JavaImport::advance_mark() {
   const std::unique_lock lock(mutex_, std::try_to_lock);
   const feature::Log& log = broker_.log();
   if (!lock || tenure_ != log.tenure() || !log.writable()) {

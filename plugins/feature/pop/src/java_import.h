@@ -27,7 +27,7 @@ class JavaImport {
   Result<> run(PopService& service);
   /// Moves the mark over the timers of this tenure, which the next promotion would have to read.
   /// Thread: any that may block
-  void keep_up();
+  void advance_mark();
 
  private:
   std::vector<std::string> revive_topics() const;

@@ -35,21 +35,21 @@ std::unique_ptr<Ledger> JournalLog::replay(std::int64_t now_ms, std::int64_t lea
   std::int64_t expected = read.offset;
   const auto apply = [&](const Stored& record) {
     if (record.offset != expected) {
-      replay.lose();
+      replay.note_gap();
     }
     expected = record.offset + 1;
     replayed_phys_ = static_cast<std::uint64_t>(record.message.phys_offset);
     if (crc32_java(record.message.body) == record.message.body_crc) {
       replay.apply(as_text(record.message.body));
     } else {
-      replay.lose();
+      replay.note_gap();
     }
   };
   while (read.offset < bounds.max_offset) {
     read.offset = std::max(read_queue(broker_, read, apply).next, read.offset + 1);
   }
   if (expected < bounds.max_offset) {
-    replay.lose();
+    replay.note_gap();
   }
   if (!replay.has_state() && bounds.max_offset > bounds.min_offset) {
     log_warn("broker",

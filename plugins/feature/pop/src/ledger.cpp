@@ -190,7 +190,7 @@ std::vector<Window*> Ledger::take_moved() {
 bool Replay::apply(std::string_view record) {
   auto events = decode_journal_record(record);
   if (!events) {
-    lose();
+    note_gap();
     return false;
   }
   for (Event& event : *events) {
@@ -235,7 +235,7 @@ void Replay::change(Ledger& ledger, Event& event) const {
   }
 }
 
-void Replay::lose() noexcept {
+void Replay::note_gap() noexcept {
   live_.reset();
   rewritten_.reset();
 }

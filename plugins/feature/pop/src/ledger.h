@@ -96,11 +96,11 @@ class Replay {
         now_ms_(now_ms),
         lease_until_ms_(lease_until_ms) {}
 
-  /// @return false if the record is damaged; that counts as lose()
+  /// @return false if the record is damaged; that counts as note_gap()
   bool apply(std::string_view record);
   /// A record is missing. It may have named unsettled messages, so all windows are forgotten until
   /// the next whole state.
-  void lose() noexcept;
+  void note_gap() noexcept;
   bool has_state() const noexcept { return live_ != nullptr; }
   std::unique_ptr<Ledger> finish();
 

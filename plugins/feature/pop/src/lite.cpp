@@ -33,7 +33,7 @@ std::int64_t wanted_start(const LiteChange& change,
   }
 }
 
-void tell_unsubscribed(const Core& core, const Place& place, std::string_view client) {
+void notify_unsubscribed(const Core& core, const Place& place, std::string_view client) {
   const std::array<tenon_kv, 3> fields{
       {{plugin::str("consumerGroup"), plugin::str(place.group)},
        {plugin::str("clientId"), plugin::str(client)},
@@ -48,8 +48,8 @@ void tell_unsubscribed(const Core& core, const Place& place, std::string_view cl
   }
 }
 
-/// Moves a consumer group past what is not alive.
-ReadResult pass_expired(Core& core, const Place& place) {
+/// Moves a consumer group past expired messages.
+ReadResult skip_expired(Core& core, const Place& place) {
   if (Window* const window = core.ledger->find(place)) {
     return expire_lite(core, *window);
   }
@@ -58,7 +58,7 @@ ReadResult pass_expired(Core& core, const Place& place) {
   StoreTime searched;
   core.commit(
       place,
-      core.lites.first_alive(place.topic, queue, core.start_of(place, true), searched, probe));
+      core.lites.first_unexpired(place.topic, queue, core.start_of(place, true), searched, probe));
   return probe.result();
 }
 
@@ -71,10 +71,10 @@ ReadResult expire_lite(Core& core, Window& window) {
   }
   core.expire(window, core.bounds(window).min_offset);
   LiteProbe probe(core, place, window.queue);
-  core.expire(
-      window,
-      core.lites.first_alive(place.topic, window.queue, window.oldest(), window.searched, probe),
-      "a lite topic has expired with");
+  core.expire(window,
+              core.lites.first_unexpired(
+                  place.topic, window.queue, window.oldest(), window.searched, probe),
+              "a lite topic has expired with");
   return probe.result();
 }
 
@@ -110,9 +110,9 @@ std::string lite_line(std::string_view topic, std::string_view group) {
   return fmt::format("{}/{}", group, topic);
 }
 
-LiteSubscribers::Audience* LiteSubscribers::audience(std::string_view topic,
-                                                     std::string_view group) {
-  auto* const groups = audiences(topic);
+LiteSubscribers::GroupReaders* LiteSubscribers::group_readers(std::string_view topic,
+                                                              std::string_view group) {
+  auto* const groups = groups_reading(topic);
   return groups != nullptr ? find_in(*groups, group) : nullptr;
 }
 
@@ -181,12 +181,12 @@ Outcome LiteSubscribers::apply(const LiteChange& change) {
                             ? wanted_start(change, core_.broker.log().bounds(queue), probe)
                             : 0);
     if (probe.result().status < 0) {
-      return not_read(place, probe.result());
+      return read_failure(place, probe.result());
     }
   }
   bool moved = false;
   for (const std::string& name : removed) {
-    if (unsubscribe(*audience(change.topic, change.group), reader, name) &&
+    if (unsubscribe(*group_readers(change.topic, change.group), reader, name) &&
         change.action == LiteAction::kRemove && group->lite_rewind_on_unsubscribe) {
       move_lite(core_, lite_place(change.group, change.topic, name), 0);
       moved = true;
@@ -206,7 +206,7 @@ LiteSubscribers::Reader& LiteSubscribers::join(const std::string& topic,
       entry_of(entry_of(topics_, topic), group).readers.try_emplace(id, Reader{id});
   at->second.heard_ms = core_.now_ms;
   if (is_new && id.empty()) {
-    review(topic, group);
+    update_group_readiness(topic, group);
   }
   return at->second;
 }
@@ -217,17 +217,17 @@ bool LiteSubscribers::subscribe(Reader& reader,
                                 const LiteChange& change,
                                 const GroupSettings& group,
                                 std::int64_t start) {
-  Audience& of = *audience(place.topic, place.group);
+  GroupReaders& of = *group_readers(place.topic, place.group);
   const std::string& name = place.source.lite;
   const bool contested = group.lite_exclusive && of.by_name.contains(name);
   if (contested &&
       change.action != LiteAction::kAdd) {  // it has not heard that it lost the lite topic
-    tell_unsubscribed(core_, place, reader.id);
+    notify_unsubscribed(core_, place, reader.id);
     return false;
   }
-  for (Reader* rival : contested ? of.by_name.at(name) : std::vector<Reader*>()) {
-    unsubscribe(of, *rival, name);
-    tell_unsubscribed(core_, place, rival->id);
+  for (Reader* previous_owner : contested ? of.by_name.at(name) : std::vector<Reader*>()) {
+    unsubscribe(of, *previous_owner, name);
+    notify_unsubscribed(core_, place, previous_owner->id);
   }
   of.by_name[name].push_back(&reader);
   reader.names.insert(name);
@@ -238,11 +238,11 @@ bool LiteSubscribers::subscribe(Reader& reader,
   if (moves) {
     move_lite(core_, place, start);
   }
-  consider(place);
+  update_readiness(place);
   return moves;
 }
 
-bool LiteSubscribers::unsubscribe(Audience& of, Reader& reader, const std::string& name) {
+bool LiteSubscribers::unsubscribe(GroupReaders& of, Reader& reader, const std::string& name) {
   const auto readers = of.by_name.find(name);
   if (readers == of.by_name.end() || std::erase(readers->second, &reader) == 0) {
     return false;
@@ -275,8 +275,8 @@ std::int64_t LiteSubscribers::available(const Place& place) {
   return bounds.max_offset - std::max(committed, bounds.min_offset);
 }
 
-void LiteSubscribers::consider(const Place& place) {
-  Audience* const of = audience(place.topic, place.group);
+void LiteSubscribers::update_readiness(const Place& place) {
+  GroupReaders* const of = group_readers(place.topic, place.group);
   Reader* const all = of != nullptr ? find_in(of->readers, "") : nullptr;
   const auto* const named = of != nullptr ? find_in(of->by_name, place.source.lite) : nullptr;
   if (all == nullptr && named == nullptr && core_.ledger->find(place) == nullptr) {
@@ -319,16 +319,16 @@ void LiteSubscribers::unwatch(std::uint64_t window) {
 
 void LiteSubscribers::arrived(std::string_view lmq) {
   const auto [parent, name] = split_lite_queue_name(lmq);
-  if (const auto* const groups = audiences(parent); groups != nullptr && is_lite_name(name)) {
+  if (const auto* const groups = groups_reading(parent); groups != nullptr && is_lite_name(name)) {
     for (const auto& [group, of] : *groups) {
-      consider(lite_place(group, parent, name));
+      update_readiness(lite_place(group, parent, name));
     }
   }
 }
 
 void LiteSubscribers::loaded(const Place& place) {
-  Audience* const of =
-      place.source.kind == Kind::kLite ? audience(place.topic, place.group) : nullptr;
+  GroupReaders* const of =
+      place.source.kind == Kind::kLite ? group_readers(place.topic, place.group) : nullptr;
   if (of == nullptr) {
     return;
   }
@@ -343,22 +343,22 @@ void LiteSubscribers::loaded(const Place& place) {
 }
 
 void LiteSubscribers::run() {
-  for (const Place& place : std::exchange(core_.stirred, {})) {
-    consider(place);
+  for (const Place& place : std::exchange(core_.woken_lites, {})) {
+    update_readiness(place);
   }
   while (next_ms() <= core_.now_ms) {
     const std::uint64_t id = alarms_.begin()->second;
     unwatch(id);
     if (const Window* const window = core_.ledger->find(id)) {
-      consider(window->place());
+      update_readiness(window->place());
     }
   }
 }
 
-void LiteSubscribers::review(const std::string& topic, const std::string& group) {
+void LiteSubscribers::update_group_readiness(const std::string& topic, const std::string& group) {
   core_.lites.visit(lite_queue_name(topic, {}), [&](const std::string& lmq, tenon_queue) {
     if (const std::string_view name = split_lite_queue_name(lmq).second; is_lite_name(name)) {
-      consider(lite_place(group, topic, name));
+      update_readiness(lite_place(group, topic, name));
     }
     return true;
   });
@@ -378,7 +378,7 @@ std::vector<Source> LiteSubscribers::sources(const Receive& request,
   run();
   std::vector<Source> found;
   const std::string id = reader_of(request);
-  Audience* const of = audience(request.topic, request.group);
+  GroupReaders* const of = group_readers(request.topic, request.group);
   if (!id.empty() && (of == nullptr || !of->readers.contains(id))) {
     return found;
   }
@@ -400,10 +400,10 @@ std::vector<Source> LiteSubscribers::sources(const Receive& request,
     if (std::ranges::find(found, place.source) != found.end()) {
       return;
     }
-    if (const ReadResult passed = available(place) > 0 ? pass_expired(core_, place) : ReadResult{};
+    if (const ReadResult passed = available(place) > 0 ? skip_expired(core_, place) : ReadResult{};
         passed.status < 0) {
       --wanted;
-      unread = not_read(place, passed);
+      unread = read_failure(place, passed);
     } else if (const std::int64_t count = available(place); count > 0) {
       wanted -= count;
       found.push_back(std::move(place.source));
@@ -454,7 +454,7 @@ void LiteSubscribers::forget_group(std::string_view group) {
   forget_if([&](std::string_view of, const Reader&) { return of == group; });
 }
 
-void LiteSubscribers::forget_silent() {
+void LiteSubscribers::drop_idle_readers() {
   forget_if([this](std::string_view, const Reader& reader) {
     return core_.now_ms - reader.heard_ms > kSilenceMs ||
            (!reader.id.empty() && reader.names.empty());

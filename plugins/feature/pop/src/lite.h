@@ -41,7 +41,7 @@ class LiteSubscribers {
     std::int64_t heard_ms = 0;
   };
   /// A consumer group on one parent topic.
-  struct Audience {
+  struct GroupReaders {
     ByName<Reader> readers{};
     ByName<std::vector<Reader*>> by_name{};
   };
@@ -63,15 +63,15 @@ class LiteSubscribers {
     return alarms_.empty() ? INT64_MAX : alarms_.begin()->first;
   }
   /// Looks at all that the consumer group subscribes.
-  void review(const std::string& topic, const std::string& group);
+  void update_group_readiness(const std::string& topic, const std::string& group);
 
   void forget(std::string_view group, std::string_view client);
   void forget_group(std::string_view group);
-  void forget_silent();
+  void drop_idle_readers();
   bool empty() const noexcept { return topics_.empty(); }
   std::size_t size() const noexcept { return names_; }
-  ByName<Audience>* audiences(std::string_view topic) { return find_in(topics_, topic); }
-  Audience* audience(std::string_view topic, std::string_view group);
+  ByName<GroupReaders>* groups_reading(std::string_view topic) { return find_in(topics_, topic); }
+  GroupReaders* group_readers(std::string_view topic, std::string_view group);
 
  private:
   /// Of a window with unsettled messages.
@@ -87,8 +87,8 @@ class LiteSubscribers {
                  const LiteChange& change,
                  const GroupSettings& group,
                  std::int64_t start);
-  bool unsubscribe(Audience& of, Reader& reader, const std::string& name);
-  void consider(const Place& place);
+  bool unsubscribe(GroupReaders& of, Reader& reader, const std::string& name);
+  void update_readiness(const Place& place);
   std::int64_t available(const Place& place);
   void watch(const Window& window);
   void unwatch(std::uint64_t window);
@@ -96,7 +96,7 @@ class LiteSubscribers {
   void forget_if(const Predicate& predicate);
 
   Core& core_;
-  ByName<ByName<Audience>> topics_{};  ///< by parent topic and consumer group
+  ByName<ByName<GroupReaders>> topics_{};  ///< by parent topic and consumer group
   std::size_t names_ = 0;
   std::map<std::uint64_t, Watch> watched_{};  ///< by window, which the next two lead to
   std::set<std::pair<std::int64_t, std::uint64_t>> alarms_{};

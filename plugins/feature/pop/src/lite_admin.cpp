@@ -46,7 +46,10 @@ std::size_t rows_wanted(const proto::CommandView& command, std::string_view key)
 using NamedLag = std::pair<std::string, LiteLag>;
 
 template <class Rank>
-void write_worst(proto::JsonWriter& out, std::vector<NamedLag>& lags, std::size_t most, Rank rank) {
+void write_top_lags(proto::JsonWriter& out,
+                    std::vector<NamedLag>& lags,
+                    std::size_t most,
+                    Rank rank) {
   std::ranges::stable_sort(lags, {}, [&](const NamedLag& one) { return rank(one.second); });
   out.begin_array();
   for (const auto& [name, lag] : std::span(lags).first(std::min(most, lags.size()))) {
@@ -154,7 +157,7 @@ Result<> LiteAdmin::dispatch(const Call& call) {
       return reset(call);
     case proto::RequestCode::kTriggerLiteDispatch:
       return service_.change([&call](Core&, LiteSubscribers& lite) {
-        lite.review(call.parent, call.group);
+        lite.update_group_readiness(call.parent, call.group);
         return false;
       });
     case proto::RequestCode::kGetBrokerLiteInfo:
@@ -217,14 +220,14 @@ void LiteAdmin::write_subscribers(const Call& call, std::string_view name) const
   };
   call.out.key("subscriber").begin_array();
   service_.read([&](Core&, LiteSubscribers& lite) {
-    auto* const groups = lite.audiences(call.parent);
+    auto* const groups = lite.groups_reading(call.parent);
     if (groups == nullptr) {
       return;
     }
-    for (auto& [group, audience] : *groups) {
-      if (audience.readers.contains("")) {
+    for (auto& [group, group_readers] : *groups) {
+      if (group_readers.readers.contains("")) {
         write(group, "*");
-      } else if (const auto* const readers = find_in(audience.by_name, name)) {
+      } else if (const auto* const readers = find_in(group_readers.by_name, name)) {
         for (const LiteSubscribers::Reader* reader : *readers) {
           write(group, reader->id);
         }
@@ -235,7 +238,7 @@ void LiteAdmin::write_subscribers(const Call& call, std::string_view name) const
 }
 
 void LiteAdmin::write_offsets(const Call& call, tenon_queue queue) const {
-  call.out.member("minOffset", service_.lites().first_alive(call.parent, queue, 0));
+  call.out.member("minOffset", service_.lites().first_unexpired(call.parent, queue, 0));
   const tenon_queue_bounds bounds = broker_.log().bounds(queue);
   call.out.member("maxOffset", bounds.max_offset)
       .member("lastUpdateTimestamp", bounds.last_store_ms);
@@ -287,8 +290,9 @@ void LiteAdmin::client_info(const Call& call) const {
   const std::string_view client = call.command.field("clientId").value_or("");
   out.member("parentTopic", call.parent).member("group", call.group).member("clientId", client);
   service_.read([&](Core& core, LiteSubscribers& lite) {
-    auto* const audience = lite.audience(call.parent, call.group);
-    const auto* const reader = audience != nullptr ? find_in(audience->readers, client) : nullptr;
+    auto* const group_readers = lite.group_readers(call.parent, call.group);
+    const auto* const reader =
+        group_readers != nullptr ? find_in(group_readers->readers, client) : nullptr;
     out.member("liteTopicCount", reader != nullptr ? std::ssize(reader->names) : -1);
     if (reader == nullptr) {
       return;
@@ -319,9 +323,9 @@ void LiteAdmin::group_info(const Call& call) const {
           }
         });
     const std::size_t most = rows_wanted(call.command, "topK");
-    write_worst(
+    write_top_lags(
         out.key("lagCountTopK"), lags, most, [](const LiteLag& one) { return -one.waiting; });
-    write_worst(
+    write_top_lags(
         out.key("lagTimestampTopK"), lags, most, [](const LiteLag& one) { return one.oldest_ms; });
   } else if (const auto lag = queue != 0 ? progress_.lag(call.group, lmq, queue) : std::nullopt) {
     total = *lag;

@@ -55,7 +55,7 @@ std::optional<LiteLag> LiteProgress::lag(std::string_view group,
     return LiteLag{end};
   }
   const auto [parent, name] = split_lite_queue_name(lmq);
-  LiteLag found{std::min(service_.lites().first_alive(parent, queue, committed), end)};
+  LiteLag found{std::min(service_.lites().first_unexpired(parent, queue, committed), end)};
   found.waiting = end - found.offset;
   if (tenon_position window{}; service_.position(lite_place(group, parent, name), window) >= 0 &&
                                window.oldest >= found.offset) {
@@ -131,7 +131,7 @@ tenon_status LiteProgress::position(std::string_view group,
 Result<std::int64_t> LiteProgress::target_of(const LiteReset& request, tenon_queue queue) const {
   const std::int64_t end = broker_.log().bounds(queue).max_offset;
   if (request.offset >= 0) {
-    const std::int64_t first = service_.lites().first_alive(request.parent, queue, 0);
+    const std::int64_t first = service_.lites().first_unexpired(request.parent, queue, 0);
     if (request.offset < first || request.offset > end) {
       return Error{Errc::kInvalid,
                    fmt::format("the offset must be {} to {} in this lite topic", first, end)};
@@ -147,7 +147,7 @@ Result<std::int64_t> LiteProgress::target_of(const LiteReset& request, tenon_que
       status < 0 && status != TENON_STALE && status != TENON_NOT_FOUND) {
     return Error{static_cast<Errc>(status), "the storage cannot search a lite topic by time"};
   }
-  return service_.lites().first_alive(request.parent, queue, target);
+  return service_.lites().first_unexpired(request.parent, queue, target);
 }
 
 Result<LiteMoves> LiteProgress::reset(const LiteReset& request) {
@@ -165,7 +165,7 @@ Result<LiteMoves> LiteProgress::reset(const LiteReset& request) {
             moves.push_back({std::string(name), queue, at});
           });
   } else if (const tenon_queue named = broker_.log().find_queue(lmq, 0); named != 0) {
-    const std::int64_t first = service_.lites().first_alive(request.parent, named, 0);
+    const std::int64_t first = service_.lites().first_unexpired(request.parent, named, 0);
     const LiteLag unread{first, broker_.log().bounds(named).max_offset - first};
     moves.push_back({request.name, named, lag(request.group, lmq, named).value_or(unread)});
   }

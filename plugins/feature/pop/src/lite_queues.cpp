@@ -47,7 +47,7 @@ class AwaitedStamps final : public LiteStamps {
 /// The first offset that is not `before`, or `end`. It gallops, so a repetition asks for the same
 /// offsets although the queue has grown.
 template <class Before>
-std::int64_t first_not(std::int64_t offset, std::int64_t end, const Before& before) {
+std::int64_t gallop_search(std::int64_t offset, std::int64_t end, const Before& before) {
   bool growing = true;
   for (std::int64_t step = 1; step > 0; step = growing ? step * 2 : step / 2) {
     if (step <= end - offset && before(offset + step - 1)) {
@@ -99,7 +99,7 @@ std::int64_t end_of_expired(feature::Broker& broker,
 }  // namespace
 
 std::int64_t LiteStamps::first_since(std::int64_t ms, std::int64_t begin, std::int64_t end) {
-  return first_not(begin, end, [&](std::int64_t offset) {
+  return gallop_search(begin, end, [&](std::int64_t offset) {
     const std::int64_t stored_ms = ms_at(offset);
     return stored_ms > 0 && stored_ms < ms;
   });
@@ -170,7 +170,7 @@ bool LiteQueues::any_was_deleted() const {
   return any;
 }
 
-bool LiteQueues::is_dead(std::string_view parent, tenon_queue queue) {
+bool LiteQueues::has_expired(std::string_view parent, tenon_queue queue) {
   const tenon_queue_bounds bounds = broker_.log().bounds(queue);
   const auto topic = catalog_.topic(parent);
   if (bounds.min_offset == bounds.max_offset) {
@@ -179,19 +179,19 @@ bool LiteQueues::is_dead(std::string_view parent, tenon_queue queue) {
   // The time in the bounds spares most reads, but may be that of the message before.
   StoreTime known{bounds.max_offset - 1, bounds.last_store_ms};
   AwaitedStamps stamps(broker_.log(), queue);
-  return first_alive(parent, queue, known.offset, known, stamps) >= bounds.max_offset &&
-         first_alive(parent, queue, bounds.max_offset - 1) >= bounds.max_offset;
+  return first_unexpired(parent, queue, known.offset, known, stamps) >= bounds.max_offset &&
+         first_unexpired(parent, queue, bounds.max_offset - 1) >= bounds.max_offset;
 }
 
-std::int64_t LiteQueues::first_alive(std::string_view parent,
-                                     tenon_queue queue,
-                                     std::int64_t from,
-                                     StoreTime& searched,
-                                     LiteStamps& stamps) {
+std::int64_t LiteQueues::first_unexpired(std::string_view parent,
+                                         tenon_queue queue,
+                                         std::int64_t from,
+                                         StoreTime& searched,
+                                         LiteStamps& stamps) {
   const tenon_queue_bounds bounds = broker_.log().bounds(queue);
   from = std::max(from, bounds.min_offset);
   if (const std::uint64_t deleted_at = deletion_of(parent); bounds.min_phys < deleted_at) {
-    from = first_not(from, bounds.max_offset, [&](std::int64_t offset) {
+    from = gallop_search(from, bounds.max_offset, [&](std::int64_t offset) {
       return stamps.phys_at(offset) < deleted_at;
     });
   }
@@ -203,12 +203,12 @@ std::int64_t LiteQueues::first_alive(std::string_view parent,
                   end_of_expired(broker_, queue, topic->lite_expiry_ms, from, searched, stamps));
 }
 
-std::int64_t LiteQueues::first_alive(std::string_view parent,
-                                     tenon_queue queue,
-                                     std::int64_t from) {
+std::int64_t LiteQueues::first_unexpired(std::string_view parent,
+                                         tenon_queue queue,
+                                         std::int64_t from) {
   StoreTime searched;
   AwaitedStamps stamps(broker_.log(), queue);
-  return first_alive(parent, queue, from, searched, stamps);
+  return first_unexpired(parent, queue, from, searched, stamps);
 }
 
 }  // namespace tenon::pop

@@ -42,18 +42,18 @@ class LiteQueues {
   void visit(std::string_view prefix,
              const std::function<bool(const std::string& lmq, tenon_queue)>& use,
              std::string_view from = {}) const;
-  /// Whether it has had messages, and none of them is alive.
-  bool is_dead(std::string_view parent, tenon_queue queue);
+  /// Whether it has had messages, and all have expired or belong to an earlier parent.
+  bool has_expired(std::string_view parent, tenon_queue queue);
   /// The first offset from `from` on that has neither expired nor gone with an earlier parent. The log
   /// tells that, so every master finds the same, whether or not the LMQ was freed in time.
   /// @param searched  lets the next call for this queue go on where this one ends
-  std::int64_t first_alive(std::string_view parent,
-                           tenon_queue queue,
-                           std::int64_t from,
-                           StoreTime& searched,
-                           LiteStamps& stamps);
-  /// Waits for the storage, as is_dead does.
-  std::int64_t first_alive(std::string_view parent, tenon_queue queue, std::int64_t from);
+  std::int64_t first_unexpired(std::string_view parent,
+                               tenon_queue queue,
+                               std::int64_t from,
+                               StoreTime& searched,
+                               LiteStamps& stamps);
+  /// Waits for the storage, as has_expired does.
+  std::int64_t first_unexpired(std::string_view parent, tenon_queue queue, std::int64_t from);
   /// Whether the storage remembers the deletion of a lite topic.
   bool any_was_deleted() const;
 

@@ -67,18 +67,18 @@ void LiteReaper::run() {
     return !wake_.wait_for(lock, time, [this] { return stopping_.load(); });
   };
   while (pause()) {
-    std::string trouble;
+    std::string problem;
     try {
       const auto began = Steady::now();
-      const std::vector<Victim> dead = find_dead();
+      const std::vector<Candidate> dead = find_expired();
       search = Steady::now() - began;
       const Result<> released = release(dead);
-      trouble = released || stopping_ ? "" : released.error().detail;
+      problem = released || stopping_ ? "" : released.error().detail;
     } catch (const std::exception& e) {
-      trouble = e.what();
+      problem = e.what();
     }
-    if (std::exchange(logged, trouble) != trouble && !trouble.empty()) {
-      log_warn("broker", "lite topics that have ended are not freed yet reason=\"{}\"", trouble);
+    if (std::exchange(logged, problem) != problem && !problem.empty()) {
+      log_warn("broker", "lite topics that have ended are not freed yet reason=\"{}\"", problem);
     }
     if (freed_ - trimmed_at >= kFreedBetweenTrims) {
       trimmed_at = freed_;
@@ -87,11 +87,11 @@ void LiteReaper::run() {
   }
 }
 
-std::vector<LiteReaper::Victim> LiteReaper::find_dead() {
+std::vector<LiteReaper::Candidate> LiteReaper::find_expired() {
   const auto now_ms = static_cast<std::int64_t>(broker_.mono_ns() / 1'000'000);
   const bool unused_due = now_ms - unused_ms_ >= kUnusedForMs;
   std::set<tenon_queue> unused;
-  std::vector<Victim> dead;
+  std::vector<Candidate> dead;
   std::int64_t count = 0;
   service_.lites().visit(kLitePrefix, [&](const std::string& lmq, tenon_queue queue) {
     // Before the verdict, so that a message in between saves it.
@@ -102,7 +102,7 @@ std::vector<LiteReaper::Victim> LiteReaper::find_dead() {
     }
     ++count;
     if (end == 0 ? unused_due && unused_.contains(queue)
-                 : service_.lites().is_dead(parent, queue)) {
+                 : service_.lites().has_expired(parent, queue)) {
       dead.push_back({lmq, queue, end});
     } else if (end == 0 && unused_due) {
       unused.insert(queue);
@@ -131,20 +131,20 @@ Result<> LiteReaper::check_replicas() {
   return replicas_follow_ ? ok() : error.result(status);
 }
 
-Result<> LiteReaper::release(std::span<const Victim> victims) {
+Result<> LiteReaper::release(std::span<const Candidate> candidates) {
   for (bool more = true; more;) {
     const std::scoped_lock lock(batch_mutex_);
     if (stopping_) {
       return Error{Errc::kNotLeader, "this broker is not the master, or is stopping"};
     }
-    if (batch_.empty() && !victims.empty()) {
+    if (batch_.empty() && !candidates.empty()) {
       TENON_TRY(check_replicas());
-      const auto part = victims.first(std::min(victims.size(), kFreedAtOnce));
+      const auto part = candidates.first(std::min(candidates.size(), kFreedAtOnce));
       batch_.assign(part.begin(), part.end());
-      victims = victims.subspan(part.size());
+      candidates = candidates.subspan(part.size());
     }
     TENON_TRY(batch_.empty() ? ok() : release_batch());
-    more = !victims.empty();
+    more = !candidates.empty();
   }
   return ok();
 }
@@ -153,15 +153,16 @@ Result<> LiteReaper::release_batch() {
   std::vector<tenon_lmq_state> lmqs;
   Result<> done = service_.change([&](Core& core, LiteSubscribers&) {
     ByName<std::vector<std::string>> groups;
-    for (const Victim& victim : batch_) {
-      const tenon_queue queue = broker_.log().find_queue(victim.lmq, 0);
-      if (queue != victim.queue ||
-          (victim.max_offset >= 0 && broker_.log().bounds(queue).max_offset != victim.max_offset)) {
+    for (const Candidate& candidate : batch_) {
+      const tenon_queue queue = broker_.log().find_queue(candidate.lmq, 0);
+      if (queue != candidate.queue ||
+          (candidate.max_offset >= 0 &&
+           broker_.log().bounds(queue).max_offset != candidate.max_offset)) {
         continue;
       }
-      lmqs.push_back({plugin::str(victim.lmq), queue, victim.max_offset, TENON_OK, 0});
-      core.freeing.insert(victim.lmq);
-      const auto [parent, name] = split_lite_queue_name(victim.lmq);
+      lmqs.push_back({plugin::str(candidate.lmq), queue, candidate.max_offset, TENON_OK, 0});
+      core.freeing.insert(candidate.lmq);
+      const auto [parent, name] = split_lite_queue_name(candidate.lmq);
       if (!groups.contains(parent)) {
         groups.emplace(parent, core.ledger->groups_of(parent));
       }
@@ -197,19 +198,19 @@ Result<> LiteReaper::release_batch() {
 
 Result<std::size_t> LiteReaper::remove(std::string_view parent,
                                        std::span<const std::string> names) {
-  std::vector<Victim> victims;
+  std::vector<Candidate> candidates;
   for (const std::string& name : std::set(names.begin(), names.end())) {
     std::string lmq = lite_queue_name(parent, name);
     if (const tenon_queue queue = broker_.log().find_queue(lmq, 0); queue != 0) {
-      victims.push_back({std::move(lmq), queue});
+      candidates.push_back({std::move(lmq), queue});
     }
   }
-  TENON_TRY(release(victims));
-  return victims.size();
+  TENON_TRY(release(candidates));
+  return candidates.size();
 }
 
 void LiteReaper::parent_deleted(std::string_view parent) {
-  const Victim marks{lite_queue_name(parent, {})};
+  const Candidate marks{lite_queue_name(parent, {})};
   bool any = false;
   if (!stopping_) {
     visit_configs(broker_, TENON_CONFIG_GROUP, {}, [&](std::string_view group, auto) {

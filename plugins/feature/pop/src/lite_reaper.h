@@ -34,15 +34,15 @@ class LiteReaper {
   void metrics(const tenon_metric_sink& out) const;
 
  private:
-  struct Victim {
+  struct Candidate {
     std::string lmq{};
     tenon_queue queue = 0;
     std::int64_t max_offset = -1;  ///< it stays if it has grown; negative: it goes anyway
   };
 
   void run();
-  std::vector<Victim> find_dead();
-  Result<> release(std::span<const Victim> victims);
+  std::vector<Candidate> find_expired();
+  Result<> release(std::span<const Candidate> candidates);
   // With batch_mutex_.
   Result<> check_replicas();
   Result<> release_batch();
@@ -57,7 +57,7 @@ class LiteReaper {
   std::int64_t unused_ms_ = 0;
 
   std::mutex batch_mutex_{};
-  std::vector<Victim> batch_{};  ///< stays while the outcome of its deletion is open
+  std::vector<Candidate> batch_{};  ///< stays while the outcome of its deletion is open
   bool replicas_follow_ = false;
   std::atomic<std::int64_t> alive_{-1};  ///< negative: not counted
   std::atomic<std::uint64_t> freed_{0};

@@ -55,13 +55,13 @@ ReadResult Loader::read(const Place& place,
   bytes_ -= found->second.bytes;
   auto node = loads_.extract(found);
   lock.unlock();
-  return hand_out(std::move(node), wanted.count_max, visit);
+  return visit_loaded(std::move(node), wanted.count_max, visit);
 }
 
 /// What is left stays for the read that follows.
-ReadResult Loader::hand_out(Loads::node_type node,
-                            std::size_t count_max,
-                            const std::function<void(const Stored&)>& visit) {
+ReadResult Loader::visit_loaded(Loads::node_type node,
+                                std::size_t count_max,
+                                const std::function<void(const Stored&)>& visit) {
   Load& load = node.mapped();
   for (; count_max > 0 && !load.records.empty(); --count_max, load.records.pop_front()) {
     const auto bytes = as_bytes(std::string_view(load.records.front().second));
@@ -104,7 +104,7 @@ void Loader::resume(const QueueLoaded& loaded) {
     if (it->second.state == State::kReading) {
       it->second.early = loaded;
     } else if (it->second.state == State::kParked) {
-      go_on(it, loaded);
+      retry_or_fail(it, loaded);
     }
   }
 }
@@ -132,7 +132,7 @@ void Loader::enqueue(Loads::iterator load) {
   }
 }
 
-void Loader::go_on(Loads::iterator load, const QueueLoaded& loaded) {
+void Loader::retry_or_fail(Loads::iterator load, const QueueLoaded& loaded) {
   if (loaded.status >= 0 && LoaderClock::now() < load->second.until) {
     enqueue(load);
   } else {
@@ -183,7 +183,7 @@ void Loader::run() {
       load.records = std::move(records);
       finish(at, std::move(result));
     } else if (load.early) {
-      go_on(at, *load.early);
+      retry_or_fail(at, *load.early);
     } else {
       load.state = State::kParked;
     }

@@ -68,14 +68,14 @@ class Loader {
   using Loads = std::map<Key, Load>;
 
   static Key key_of(const Place& place, const QueueRead& wanted);
-  ReadResult hand_out(Loads::node_type node,
-                      std::size_t count_max,
-                      const std::function<void(const Stored&)>& visit);
+  ReadResult visit_loaded(Loads::node_type node,
+                          std::size_t count_max,
+                          const std::function<void(const Stored&)>& visit);
   void run();
   ReadResult copy(const Key& key, const Load& load, Copies& out) const;
   // With the mutex.
   void enqueue(Loads::iterator load);
-  void go_on(Loads::iterator load, const QueueLoaded& loaded);
+  void retry_or_fail(Loads::iterator load, const QueueLoaded& loaded);
   void finish(Loads::iterator load, ReadResult result);
   void forget_until(std::chrono::steady_clock::time_point until);
 

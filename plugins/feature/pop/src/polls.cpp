@@ -11,11 +11,11 @@
 namespace tenon::pop {
 namespace {
 
-/// How much longer than asked a request waits for a look that is unfinished.
+/// How much longer than asked a request waits for a scan that is unfinished.
 constexpr std::int64_t kGraceMs = 2'000;
 constexpr std::int64_t kSlowReaderPauseMs = 50;
 
-Outcome nothing_for(const Core& core, const Receive& request) {
+Outcome empty_response(const Core& core, const Receive& request) {
   if (request.mode == Receive::Mode::kNotify) {
     return {.reply = {.fields = {{"hasMsg", "false"}, {"pollingFull", "false"}}}};
   }
@@ -56,8 +56,8 @@ void Polls::receive(tenon_token ticket, Receive request) {
   }
   const std::int64_t until_ms = core_.now_ms + request.poll_ms;
   Parked parked{ticket, std::move(request), until_ms, until_ms};
-  Look look = try_once(parked);
-  if (conclude(parked, look)) {
+  ScanResult scan = try_once(parked);
+  if (respond_if_done(parked, scan)) {
     return;
   }
   const Options& limits = core_.options;
@@ -65,9 +65,9 @@ void Polls::receive(tenon_token ticket, Receive request) {
   const Line* const line = find(topic, group);
   const bool line_full = line != nullptr && line->parked.size() >= limits.group_parked_max;
   if (!line_full && weight_ + weight_of(parked.request) <= limits.parked_max) {
-    return park(std::move(parked), look);
+    return park(std::move(parked), scan);
   }
-  feature::Reply& reply = look.outcome.reply;
+  feature::Reply& reply = scan.outcome.reply;
   if (parked.request.mode == Receive::Mode::kNotify) {
     reply.fields.back().second = "true";
   } else {
@@ -76,48 +76,48 @@ void Polls::receive(tenon_token ticket, Receive request) {
                                line_full ? "group_parked_max" : "parked_max",
                                line_full ? limits.group_parked_max : limits.parked_max);
   }
-  hooks_.respond(ticket, std::move(look.outcome));
+  hooks_.respond(ticket, std::move(scan.outcome));
 }
 
-Look Polls::try_once(Parked& parked) {
+ScanResult Polls::try_once(Parked& parked) {
   const tenon_host_feature& api = core_.broker.api();
   if (const tenon_status ready = api.can_respond(api.ctx, parked.ticket); ready < 0) {
-    return {nothing_for(core_, parked.request),
+    return {empty_response(core_, parked.request),
             ready == TENON_BUSY,
             true,
             core_.now_ms + kSlowReaderPauseMs};
   }
   try {
-    return look(core_, lite_, parked.request, std::exchange(parked.first, false));
+    return try_receive(core_, lite_, parked.request, std::exchange(parked.first, false));
   } catch (const std::exception& e) {
     core_.failed = true;
     return {Outcome::refusal(proto::ResponseCode::kSystemError, e.what())};
   }
 }
 
-bool Polls::conclude(const Parked& parked, Look& look) {
-  if (look.empty && core_.now_ms < parked.until_ms + (look.unfinished ? kGraceMs : 0)) {
+bool Polls::respond_if_done(const Parked& parked, ScanResult& scan) {
+  if (scan.empty && core_.now_ms < parked.until_ms + (scan.unfinished ? kGraceMs : 0)) {
     return false;
   }
-  hooks_.respond(parked.ticket, std::move(look.outcome));
+  hooks_.respond(parked.ticket, std::move(scan.outcome));
   return true;
 }
 
-void Polls::park(Parked parked, const Look& look) {
+void Polls::park(Parked parked, const ScanResult& scan) {
   const auto [topic, group] = line_of(parked.request);
   Line& line = entry_of(entry_of(lines_, topic), group);
   line.topic = topic;
   line.group = group;
-  if (look.unfinished && parked.until_ms <= core_.now_ms) {
+  if (scan.unfinished && parked.until_ms <= core_.now_ms) {
     parked.alarm_ms += kGraceMs;
   }
   weight_ += weight_of(parked.request);
   deadlines_.emplace(parked.alarm_ms, parked.ticket);
   const auto at = line.parked.insert(line.parked.end(), std::move(parked));
   by_ticket_[at->ticket] = {&line, at};
-  // Nobody was told of what has arrived since the look, unless somebody listened already.
+  // Nobody was told of what has arrived since the scan, unless somebody listened already.
   const bool untold = at->request.lite_client.empty() && hooks_.listen(line.topic);
-  set_alarm(line, std::min(line.alarm_ms, untold ? core_.now_ms : look.again_ms));
+  set_alarm(line, std::min(line.alarm_ms, untold ? core_.now_ms : scan.again_ms));
 }
 
 void Polls::remove(tenon_token ticket) {
@@ -137,7 +137,7 @@ void Polls::remove(tenon_token ticket) {
 
 void Polls::cancel(tenon_token ticket) {
   if (const auto found = by_ticket_.find(ticket); found != by_ticket_.end()) {
-    hooks_.respond(ticket, nothing_for(core_, found->second.second->request));
+    hooks_.respond(ticket, empty_response(core_, found->second.second->request));
     remove(ticket);
   }
 }
@@ -220,13 +220,13 @@ void Polls::serve(Line& line) {
       again_ms = core_.now_ms;
       break;
     }
-    Look look = try_once(parked);
-    if (conclude(parked, look)) {
+    ScanResult scan = try_once(parked);
+    if (respond_if_done(parked, scan)) {
       done.push_back(parked.ticket);
       continue;
     }
-    again_ms = std::min(again_ms, look.again_ms);
-    if (alike && !look.unfinished) {
+    again_ms = std::min(again_ms, scan.again_ms);
+    if (alike && !scan.unfinished) {
       empty.emplace(r.queue_id, r.ordered);
     }
   }
@@ -238,8 +238,8 @@ void Polls::serve(Line& line) {
 
 void Polls::time_out(tenon_token ticket) {
   Parked& parked = *by_ticket_.at(ticket).second;
-  Look look = try_once(parked);
-  if (conclude(parked, look)) {
+  ScanResult scan = try_once(parked);
+  if (respond_if_done(parked, scan)) {
     return remove(ticket);
   }
   deadlines_.emplace(parked.until_ms + kGraceMs, ticket);

@@ -53,7 +53,7 @@ class Polls {
     tenon_token ticket = 0;
     Receive request{};
     std::int64_t until_ms = 0;
-    std::int64_t alarm_ms = 0;  ///< until_ms, or later while its look is unfinished
+    std::int64_t alarm_ms = 0;  ///< until_ms, or later while its scan is unfinished
     bool first = true;
   };
   /// The requests of one group for one topic, the oldest first.
@@ -68,10 +68,10 @@ class Polls {
   /// Lite pops wait in a line for each reader, so that a message wakes only those that it is for.
   std::pair<std::string, std::string> line_of(const Receive& request) const;
   std::size_t count_polls(const Receive& request);
-  Look try_once(Parked& parked);
+  ScanResult try_once(Parked& parked);
   /// True if it has had its response.
-  bool conclude(const Parked& parked, Look& look);
-  void park(Parked parked, const Look& look);
+  bool respond_if_done(const Parked& parked, ScanResult& scan);
+  void park(Parked parked, const ScanResult& scan);
   void remove(tenon_token ticket);
   void set_alarm(Line& line, std::int64_t at_ms);
   void serve(Line& line);

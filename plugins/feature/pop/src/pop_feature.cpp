@@ -211,7 +211,7 @@ class PopFeature {
                         const tenon_checkpoint* /*saved*/,
                         tenon_error* /*err*/) {
     if (event == TENON_PROGRESS_SAVED) {
-      import_->keep_up();
+      import_->advance_mark();
     }
     return TENON_OK;
   }
@@ -220,12 +220,12 @@ class PopFeature {
     if (change->kind == TENON_CHANGE_TOPIC_DELETED) {
       reaper_->parent_deleted(plugin::text(change->topic));
     }
-    auto owed = service_->owed(place_of(plugin::text(change->group),
-                                        plugin::text(change->topic),
-                                        static_cast<std::int32_t>(change->queue_id)));
+    auto unconsumed = service_->unconsumed(place_of(plugin::text(change->group),
+                                                    plugin::text(change->topic),
+                                                    static_cast<std::int32_t>(change->queue_id)));
     const Result<> done = service_->changed(*change);
     if (done.has_value()) {
-      SkipJournal(*broker_).changed(*change, std::move(owed));
+      SkipJournal(*broker_).changed(*change, std::move(unconsumed));
     }
     return feature::status_of(done, err);
   }

@@ -190,7 +190,7 @@ tenon_status PopService::serve(tenon_exchange& exchange) {
   }
   const std::size_t weight = weight_of(parsed.value());
   const tenon_status status =
-      inbox_.post(Asked{exchange.ticket, std::move(parsed).value()}, weight);
+      inbox_.post(RequestJob{exchange.ticket, std::move(parsed).value()}, weight);
   if (status == TENON_BUSY) {
     return feature::respond(
         exchange,
@@ -277,7 +277,7 @@ tenon_status PopService::position(const Place& place, tenon_position& out) {
   return TENON_OK;
 }
 
-std::optional<OffsetRanges> PopService::owed(const Place& place) {
+std::optional<OffsetRanges> PopService::unconsumed(const Place& place) {
   const std::scoped_lock lock(mutex_);
   const Window* const window = core_ ? core_->ledger->find(place) : nullptr;
   if (window == nullptr) {
@@ -307,17 +307,17 @@ void PopService::run() {
     }
     Ledger& ledger = *core_->ledger;
     const bool idle = ledger.windows().empty() && polls_->size() == 0 && lite_->empty();
-    const bool pending = !core_->woken.empty() || !core_->stirred.empty() || !outbox_.empty();
+    const bool pending = !core_->woken.empty() || !core_->woken_lites.empty() || !outbox_.empty();
     const std::int64_t next_ms = std::min({polls_->next_ms(), lite_->next_ms(), sweep_ms_});
     wait_ms = pending ? 0 : idle && !journal_.outdated() ? kIdleWaitMs : next_ms - now_ms();
   }
   const std::scoped_lock lock(mutex_);
   polls_->respond_to_all({not_master()});
   for (const Job& job : std::exchange(unread_, {})) {
-    send(std::get<Asked>(job).ticket, not_master());
+    send(std::get<RequestJob>(job).ticket, not_master());
   }
   for (Job& job : jobs) {
-    if (const auto* const asked = std::get_if<Asked>(&job)) {
+    if (const auto* const asked = std::get_if<RequestJob>(&job)) {
       send(asked->ticket, not_master());
     } else if (auto* const changed = std::get_if<Changed>(&job)) {
       changed->done.set_value({TENON_NOT_LEADER});
@@ -368,7 +368,7 @@ void PopService::work(std::vector<Job>& jobs, const std::vector<std::string>& ar
 }
 
 void PopService::handle(Job& job) {
-  if (auto* const asked = std::get_if<Asked>(&job)) {
+  if (auto* const asked = std::get_if<RequestJob>(&job)) {
     try {
       handle(*asked);
     } catch (const std::exception& e) {
@@ -392,7 +392,7 @@ void PopService::handle(Job& job) {
   }
 }
 
-void PopService::handle(Asked& asked) {
+void PopService::handle(RequestJob& asked) {
   Request& request = asked.request;
   const auto respond_or_wait = [&](Outcome outcome) {
     if (outcome.loading && unread_.size() < kUnreadRequestsMax) {
@@ -428,7 +428,7 @@ void PopService::housekeeping() {
     if (broker_.log().writable()) {
       sweep(*core_);
     }
-    lite_->forget_silent();
+    lite_->drop_idle_readers();
     if (!core_->ledger->windows().empty()) {
       journal_.keep_ahead_of_retention(core_->now_ms);
     }
@@ -472,7 +472,7 @@ void PopService::send_outbox() {
       outcome.reply.tenure = broker_.log().tenure();
     }
     if (send(ticket, outcome.reply) < 0 || lost) {
-      give_back(*core_, std::exchange(outcome, {}));
+      release_undelivered(*core_, std::exchange(outcome, {}));
     }
   }
   outbox_.clear();

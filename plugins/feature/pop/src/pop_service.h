@@ -64,7 +64,7 @@ class PopService {
   Result<> changed(const tenon_change& told);
   tenon_status position(const Place& place, tenon_position& out);
   /// The offsets that are not settled, the last range without an end; nothing without a window.
-  std::optional<OffsetRanges> owed(const Place& place);
+  std::optional<OffsetRanges> unconsumed(const Place& place);
   void metrics(const tenon_metric_sink& out);
   Catalog& catalog() noexcept { return catalog_; }
   LiteQueues& lites() noexcept { return lites_; }
@@ -80,7 +80,7 @@ class PopService {
   void run();
   void work(std::vector<Job>& jobs, const std::vector<std::string>& arrivals);
   void handle(Job& job);
-  void handle(Asked& asked);
+  void handle(RequestJob& asked);
   void housekeeping();
   void enqueue(tenon_token ticket, Outcome outcome);
   bool congested() const noexcept;

@@ -23,7 +23,7 @@ namespace {
 using Status = proto::ResponseCode;
 
 /// Reads without a delivery after which a pop lets other requests have their turn.
-constexpr int kFruitlessReadsMax = 64;
+constexpr int kEmptyReadsMax = 64;
 constexpr std::int64_t kRetryUnreadableMs = 5'000;
 
 /// The queues of a request in the order in which it takes from them.
@@ -74,13 +74,13 @@ bool is_of_another_group(const Source& source, const Stored& record) noexcept {
 }
 
 /// Takes messages from windows into one batch.
-class Harvest {
+class BatchCollector {
  public:
-  Harvest(Core& core,
-          const Receive& request,
-          const GroupSettings& group,
-          bool ordered,
-          std::int64_t pop_ms)
+  BatchCollector(Core& core,
+                 const Receive& request,
+                 const GroupSettings& group,
+                 bool ordered,
+                 std::int64_t pop_ms)
       : batch(request, core.broker.text("broker.name"), ordered, pop_ms),
         core_(core),
         ledger_(*core.ledger),
@@ -107,7 +107,7 @@ class Harvest {
       deliver_new(window, bounds.max_offset);
     }
     if (!loading_) {
-      look_again(window.due_ms(ordered_));
+      retry_at(window.due_ms(ordered_));
     }
   }
 
@@ -119,13 +119,13 @@ class Harvest {
   }
 
   Batch batch;
-  Look look{};
-  std::optional<Outcome> trouble{};  ///< the response if nothing is found
+  ScanResult scan{};
+  std::optional<Outcome> failure{};  ///< the response if nothing is found
 
  private:
-  void look_again(std::int64_t at_ms) {
-    look.again_ms = std::min(look.again_ms, at_ms);
-    look.unfinished = look.unfinished || at_ms <= core_.now_ms;
+  void retry_at(std::int64_t at_ms) {
+    scan.again_ms = std::min(scan.again_ms, at_ms);
+    scan.unfinished = scan.unfinished || at_ms <= core_.now_ms;
   }
 
   /// The broker's filter compares hashes of tags.
@@ -197,7 +197,7 @@ class Harvest {
       }
       const std::int64_t attempts = earlier_attempts(window, record.message) + earlier.attempts;
       if (attempts_max_ > 0 && attempts >= attempts_max_) {
-        outcome = core_.bury(window, record) < 0 ? TENON_FULL : TENON_OK;
+        outcome = core_.move_to_dead_letters(window, record) < 0 ? TENON_FULL : TENON_OK;
       } else {
         deliver(window, record, earlier, offset);
         outcome = TENON_OK;
@@ -223,8 +223,8 @@ class Harvest {
       if (in_queue == 0 || in_all == 0) {
         return note_full(in_queue == 0);
       }
-      if (fruitless_ >= kFruitlessReadsMax) {
-        return look_again(core_.now_ms);
+      if (empty_reads_ >= kEmptyReadsMax) {
+        return retry_at(core_.now_ms);
       }
       QueueRead read = Core::read_of(window, window.next());
       read.count_max = std::min({batch.room(), in_queue, in_all});
@@ -242,7 +242,7 @@ class Harvest {
         return note_unreadable(window, result);
       }
       ledger_.advance(window, result.next);
-      fruitless_ += batch.count() == before ? 1 : 0;
+      empty_reads_ += batch.count() == before ? 1 : 0;
     }
   }
 
@@ -251,9 +251,9 @@ class Harvest {
                   const std::function<void(const Stored&)>& use) {
     ReadResult result = core_.loader->read(window.place(), read, use);
     loading_ = result.status == TENON_BUSY;
-    look.unfinished = look.unfinished || loading_;
-    if (loading_ ? !trouble : !result.reason.empty()) {
-      trouble = not_read(window.place(), result);
+    scan.unfinished = scan.unfinished || loading_;
+    if (loading_ ? !failure : !result.reason.empty()) {
+      failure = read_failure(window.place(), result);
     }
     return result;
   }
@@ -278,14 +278,14 @@ class Harvest {
   void note_unreadable(Window& window, const ReadResult& result) {
     if (result.status == TENON_CORRUPT) {
       postpone(window, window.next(), result.status);
-      look_again(core_.now_ms);
+      retry_at(core_.now_ms);
     } else {
-      trouble = not_read(window.place(), result);
+      failure = read_failure(window.place(), result);
     }
   }
 
   void note_full(bool of_queue) {
-    trouble = Outcome::refusal(
+    failure = Outcome::refusal(
         Status::kPollingFull,
         fmt::format(
             "too many unacknowledged messages: {} has {}, the limit {} of tenon.feature.pop",
@@ -302,15 +302,15 @@ class Harvest {
   std::optional<proto::TagExpression> tags_{};
   Lease* lease_ = nullptr;
   bool loading_ = false;  ///< the window that is being visited
-  int fruitless_ = 0;
+  int empty_reads_ = 0;
 };
 
 /// A request with the attempt id of an earlier one says that the response was lost. Those messages
 /// become visible, and their window comes first.
-void take_back_attempt(Core& core,
-                       const Receive& request,
-                       bool ordered,
-                       std::vector<Window*>& all) {
+void release_lost_attempt(Core& core,
+                          const Receive& request,
+                          bool ordered,
+                          std::vector<Window*>& all) {
   if (Lease* const lease = core.ledger->find_lease(request.group, request.lease_owner)) {
     const std::uint64_t* const served = find_in(lease->served, request.topic);
     if (!ordered && served != nullptr && *served != request.attempt_id) {
@@ -335,18 +335,18 @@ void take_back_attempt(Core& core,
   });
 }
 
-void count_out(const Core& core, const Receive& request, const Batch& batch) {
+void count_delivered(const Core& core, const Receive& request, const Batch& batch) {
   const std::string key = request.topic + "@" + request.group;
   core.broker.count("GROUP_GET_NUMS", key, batch.count());
   core.broker.count("GROUP_GET_SIZE", key, batch.bytes());
 }
 
-Look pop(Core& core,
-         const Receive& request,
-         const GroupSettings& group,
-         std::vector<Source> sources,
-         bool first,
-         bool retries_last) {
+ScanResult pop(Core& core,
+               const Receive& request,
+               const GroupSettings& group,
+               std::vector<Source> sources,
+               bool first,
+               bool retries_last) {
   const bool ordered = request.ordered || group.ordered;
   std::vector<Window*> windows;
   Place place{request.group, request.topic};
@@ -370,7 +370,7 @@ Look pop(Core& core,
     windows[i]->used_ms = core.now_ms;
   }
   if (first && request.attempt_id != 0) {
-    take_back_attempt(core, request, ordered, windows);
+    release_lost_attempt(core, request, ordered, windows);
   }
   std::int64_t pop_ms = std::max(core.broker.wall_ms(), core.ledger->pop_floor_ms());
   for (const Window* window : windows) {
@@ -378,61 +378,61 @@ Look pop(Core& core,
       pop_ms = std::max(pop_ms, window->find(offset)->pop_ms + 1);
     }
   }
-  Harvest harvest(core, request, group, ordered, pop_ms);
+  BatchCollector collector(core, request, group, ordered, pop_ms);
   for (auto it = windows.begin(); retries_last && it != windows.end(); ++it) {
-    harvest.visit_new(**it);
+    collector.visit_new(**it);
   }
-  const bool served = harvest.batch.count() > 0;  // a response names each queue once
+  const bool served = collector.batch.count() > 0;  // a response names each queue once
   std::int64_t rest = 0;
   for (Window* window : windows) {
-    if (!served && harvest.batch.room() > 0) {
-      harvest.visit(*window);
+    if (!served && collector.batch.room() > 0) {
+      collector.visit(*window);
     }
     rest += std::max<std::int64_t>(core.bounds(*window).max_offset - window->next(), 0);
   }
-  if (harvest.batch.count() > 0) {
-    count_out(core, request, harvest.batch);
-  } else if (harvest.trouble) {
-    const bool waits = harvest.look.unfinished;
-    return {std::move(*harvest.trouble), waits, waits, harvest.look.again_ms};
+  if (collector.batch.count() > 0) {
+    count_delivered(core, request, collector.batch);
+  } else if (collector.failure) {
+    const bool waits = collector.scan.unfinished;
+    return {std::move(*collector.failure), waits, waits, collector.scan.again_ms};
   }
-  harvest.look.empty = harvest.batch.count() == 0;
-  harvest.look.outcome = std::move(harvest.batch).finish(rest);
-  return std::move(harvest.look);
+  collector.scan.empty = collector.batch.count() == 0;
+  collector.scan.outcome = std::move(collector.batch).finish(rest);
+  return std::move(collector.scan);
 }
 
-Look pop_lite(Core& core,
-              LiteSubscribers& lite,
-              const Receive& request,
-              const GroupSettings& group,
-              bool first) {
+ScanResult pop_lite(Core& core,
+                    LiteSubscribers& lite,
+                    const Receive& request,
+                    const GroupSettings& group,
+                    bool first) {
   constexpr std::int64_t kNextTurnMs = 10;
   bool more = false;
   std::optional<Outcome> unread;
-  Look look = pop(core, request, group, lite.sources(request, more, unread), first, false);
-  if (look.empty && unread) {
-    look.unfinished = look.unfinished || unread->loading;
-    look.empty = look.unfinished;
-    look.outcome = std::move(*unread);
+  ScanResult scan = pop(core, request, group, lite.sources(request, more, unread), first, false);
+  if (scan.empty && unread) {
+    scan.unfinished = scan.unfinished || unread->loading;
+    scan.empty = scan.unfinished;
+    scan.outcome = std::move(*unread);
   }
-  if (look.empty && more) {  // those that it took are being loaded, or had only dead letters
-    look.unfinished = true;
-    look.again_ms = std::min(look.again_ms, core.now_ms + kNextTurnMs);
+  if (scan.empty && more) {  // those that it took are being loaded, or had only dead letters
+    scan.unfinished = true;
+    scan.again_ms = std::min(scan.again_ms, core.now_ms + kNextTurnMs);
   }
-  return look;
+  return scan;
 }
 
 /// Opens no window, and asks no filter.
-Look notify(Core& core, const Receive& request, bool ordered, std::vector<Source> sources) {
-  Look look{.empty = true};
+ScanResult notify(Core& core, const Receive& request, bool ordered, std::vector<Source> sources) {
+  ScanResult scan{.empty = true};
   Place place{request.group, request.topic};
-  for (auto it = sources.begin(); it != sources.end() && look.empty; ++it) {
+  for (auto it = sources.begin(); it != sources.end() && scan.empty; ++it) {
     place.source = std::move(*it);
     Window* const window = core.ledger->find(place);
     if (window == nullptr) {
       const feature::Log& log = core.broker.log();
       const auto queue_id = static_cast<std::uint32_t>(place.source.queue_id);
-      look.empty = core.start_of(place, false) >=
+      scan.empty = core.start_of(place, false) >=
                    log.bounds(log.find_queue(place.stored_topic(), queue_id)).max_offset;
       continue;
     }
@@ -443,18 +443,18 @@ Look notify(Core& core, const Receive& request, bool ordered, std::vector<Source
     const bool repeats = ordered && request.attempt_id != 0 && !unsettled.empty() &&
                          unsettled.begin()->second.attempt_id == request.attempt_id;
     window->used_ms = core.now_ms;
-    look.again_ms = std::min(look.again_ms, window->due_ms(ordered));
-    look.empty = look.again_ms > core.now_ms && !repeats &&
+    scan.again_ms = std::min(scan.again_ms, window->due_ms(ordered));
+    scan.empty = scan.again_ms > core.now_ms && !repeats &&
                  !(takes_new && window->next() < core.bounds(*window).max_offset);
   }
-  look.outcome.reply.fields = {{"hasMsg", look.empty ? "false" : "true"}, {"pollingFull", "false"}};
-  return look;
+  scan.outcome.reply.fields = {{"hasMsg", scan.empty ? "false" : "true"}, {"pollingFull", "false"}};
+  return scan;
 }
 
-Look peek(Core& core, const Receive& request, std::vector<Source> sources) {
+ScanResult peek(Core& core, const Receive& request, std::vector<Source> sources) {
   constexpr std::size_t kPeekBytes = std::size_t{1} << 20;
   feature::Reply reply;
-  std::optional<Look> unread;
+  std::optional<ScanResult> unread;
   std::size_t count = 0;
   std::int64_t rest = 0;
   Place place{request.group, request.topic};
@@ -477,7 +477,7 @@ Look peek(Core& core, const Receive& request, std::vector<Source> sources) {
       });
       read.offset = result.next;
       if (const bool slow = result.status == TENON_BUSY; slow || (result.status < 0 && !unread)) {
-        unread = Look{not_read(place, result), slow, slow};
+        unread = ScanResult{read_failure(place, result), slow, slow};
       }
     }
     rest += std::max<std::int64_t>(bounds.max_offset - read.offset, 0);
@@ -517,7 +517,7 @@ std::optional<Outcome> check_topic(const Core& core,
 
 }  // namespace
 
-Look look(Core& core, LiteSubscribers& lite, const Receive& request, bool first) {
+ScanResult try_receive(Core& core, LiteSubscribers& lite, const Receive& request, bool first) {
   const auto topic = core.catalog.topic(request.topic);
   if (auto refused = check_topic(core, request, topic.get())) {
     return {std::move(*refused)};

@@ -1,4 +1,4 @@
-// One look at a subscription's queues for a pop, a notification or a peek.
+// One scan of a subscription's queues for a pop, a notification or a peek.
 #pragma once
 
 #include "core.h"
@@ -8,7 +8,7 @@
 
 namespace tenon::pop {
 
-struct Look {
+struct ScanResult {
   /// With `empty`, what to respond once the request has waited long enough.
   Outcome outcome{};
   bool empty = false;
@@ -17,6 +17,6 @@ struct Look {
 };
 
 /// @param first  the request has not been parked yet
-Look look(Core& core, LiteSubscribers& lite, const Receive& request, bool first);
+ScanResult try_receive(Core& core, LiteSubscribers& lite, const Receive& request, bool first);
 
 }  // namespace tenon::pop

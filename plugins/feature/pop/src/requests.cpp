@@ -33,27 +33,27 @@ class FieldChecker {
  public:
   std::optional<Error> error{};
 
-  void complain(std::string text) {
+  void reject(std::string text) {
     if (!error) {
       error = Error{Errc::kInvalid, std::move(text)};
     }
   }
   std::string text(std::string_view key, std::string_view value, std::size_t max = kNameBytesMax) {
     if (value.size() > max) {
-      complain(fmt::format("{} has {} bytes, the limit is {}", key, value.size(), max));
+      reject(fmt::format("{} has {} bytes, the limit is {}", key, value.size(), max));
       return {};
     }
     return std::string(value);
   }
   std::string name(std::string_view key, std::string_view value, std::size_t max = kNameBytesMax) {
     if (value.empty()) {
-      complain(fmt::format("{} is missing", key));
+      reject(fmt::format("{} is missing", key));
     }
     return text(key, value, max);
   }
   std::string lite_name(std::string_view value) {
     if (!is_lite_name(value)) {
-      complain("the name of a lite topic has 1 to 64 letters, digits, '-' and '_'");
+      reject("the name of a lite topic has 1 to 64 letters, digits, '-' and '_'");
       return {};
     }
     return std::string(value);
@@ -63,7 +63,7 @@ class FieldChecker {
                       std::int64_t min,
                       std::int64_t max) {
     if (!value || *value < min || *value > max) {
-      complain(fmt::format("{} must be a number from {} to {}", key, min, max));
+      reject(fmt::format("{} must be a number from {} to {}", key, min, max));
       return min;
     }
     return *value;
@@ -146,7 +146,7 @@ Place place_named(std::string group, std::string topic, Kind kind, std::int32_t 
 Receipt read_receipt(HeaderReader& in) {
   const auto handle = parse_handle(in.raw("extraInfo"));
   if (!handle) {
-    in.complain("extraInfo is no receipt handle");
+    in.reject("extraInfo is no receipt handle");
     return {};
   }
   const auto queue_id = static_cast<std::int32_t>(in.within("queueId", 0, INT32_MAX));
@@ -208,7 +208,7 @@ Receipt read_batch_entry(FieldChecker& in, const proto::JsonNode& json, std::siz
   std::ranges::replace(text, '/', '_');
   const auto bits = proto::from_base64url(text);
   if (!bits) {
-    in.complain("bitSet is not in Base64");
+    in.reject("bitSet is not in Base64");
     return receipt;
   }
   for (std::size_t i = 0; i < bits->size() * 8; ++i) {
@@ -216,7 +216,7 @@ Receipt read_batch_entry(FieldChecker& in, const proto::JsonNode& json, std::siz
       continue;
     }
     if (room == 0) {
-      in.complain(fmt::format("a batch acknowledges at most {} messages", kBatchOffsetsMax));
+      in.reject(fmt::format("a batch acknowledges at most {} messages", kBatchOffsetsMax));
       break;
     }
     --room;
@@ -229,7 +229,7 @@ LiteChange read_lite_change(FieldChecker& in, const proto::JsonNode& json) {
   const auto choice = [&in](const proto::JsonNode& node, std::array<std::string_view, 4> names) {
     const auto* const found = std::ranges::find(names, node.string());
     if (found == names.end()) {
-      in.complain(fmt::format("expected {}, {}, {} or {}", names[0], names[1], names[2], names[3]));
+      in.reject(fmt::format("expected {}, {}, {} or {}", names[0], names[1], names[2], names[3]));
       return std::ptrdiff_t{0};
     }
     return found - names.begin();
@@ -258,12 +258,12 @@ template <class Read>
 void read_list(HeaderReader& in, std::string_view key, const Read& read) {
   const std::string_view body = as_text(in.command.body);
   if (const auto fits = proto::check_json_size(body); fits.has_error()) {
-    return in.complain(fits.error().detail);
+    return in.reject(fits.error().detail);
   }
   const auto json = proto::JsonDocument::parse(body);
   const proto::JsonNode list = json.has_value() ? json.value().root()[key] : proto::JsonNode();
   if (!list.is_array()) {
-    return in.complain(fmt::format("the body is no JSON object with the list {}", key));
+    return in.reject(fmt::format("the body is no JSON object with the list {}", key));
   }
   for (std::size_t i = 0; i < list.size() && !in.error; ++i) {
     read(list.at(i));

@@ -181,7 +181,7 @@ Outcome dead_letter(Core& core, const DeadLetter& request) {
     read =
         core.loader->read(window.place(), Core::read_of(window, offset), [&](const Stored& record) {
           if (record.offset == offset) {
-            status = core.bury(window, record);
+            status = core.move_to_dead_letters(window, record);
           } else {
             core.ledger->settle(window, offset);  // compaction has removed it
           }
@@ -238,7 +238,7 @@ Outcome inspect(Core& core, const Inspect& request) {
   return outcome;
 }
 
-void give_back(Core& core, const Outcome& outcome) {
+void release_undelivered(Core& core, const Outcome& outcome) {
   for (const auto& [id, offset] : outcome.delivered) {
     Window* const window = core.ledger->find(id);
     const Delivery* const delivery = window != nullptr ? window->find(offset) : nullptr;

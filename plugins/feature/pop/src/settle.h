@@ -12,6 +12,6 @@ Outcome confirm_arrival(Core& core, const Lease* lease, const Receipt& receipt);
 Outcome dead_letter(Core& core, const DeadLetter& request);
 Outcome inspect(Core& core, const Inspect& request);
 /// Makes the messages of a response visible again that nobody has got.
-void give_back(Core& core, const Outcome& outcome);
+void release_undelivered(Core& core, const Outcome& outcome);
 
 }  // namespace tenon::pop

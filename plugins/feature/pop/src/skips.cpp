@@ -68,7 +68,8 @@ void SkipJournal::skipped(const Queue& queue, std::int64_t offset) const {
   write(queue, {{offset, offset + 1}}, INT64_MAX);
 }
 
-void SkipJournal::changed(const tenon_change& change, std::optional<OffsetRanges> owed) const {
+void SkipJournal::changed(const tenon_change& change,
+                          std::optional<OffsetRanges> unconsumed) const {
   if (change.kind == TENON_CHANGE_GROUP_DELETED) {
     group_deleted(plugin::text(change.group));
   }
@@ -76,13 +77,13 @@ void SkipJournal::changed(const tenon_change& change, std::optional<OffsetRanges
     return;
   }
   const Queue queue{plugin::text(change.group), plugin::text(change.topic), change.queue_id};
-  if (!owed) {
-    owed = OffsetRanges{{std::max<std::int64_t>(change.previous, 0), INT64_MAX}};
+  if (!unconsumed) {
+    unconsumed = OffsetRanges{{std::max<std::int64_t>(change.previous, 0), INT64_MAX}};
   }
   const bool may_undo =
-      change.offset < owed->back().first && broker_.log().find_queue(kSkipTopic, 0) != 0;
+      change.offset < unconsumed->back().first && broker_.log().find_queue(kSkipTopic, 0) != 0;
   OffsetRanges passed;
-  for (const auto& [begin, end] : *owed) {
+  for (const auto& [begin, end] : *unconsumed) {
     if (passed.size() == kSkipRangesPerRecord) {
       write(queue, std::exchange(passed, {}), change.offset);
     }

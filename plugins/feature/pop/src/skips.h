@@ -33,7 +33,7 @@ class SkipJournal {
   void declare() const;
   void skipped(const Queue& queue, std::int64_t offset) const;
   /// @param owed  what was not consumed before the change; nothing if the committed offset tells
-  void changed(const tenon_change& change, std::optional<OffsetRanges> owed) const;
+  void changed(const tenon_change& change, std::optional<OffsetRanges> unconsumed) const;
   /// The response to GET_SKIP: `skipTime` is 0 unless the message was skipped.
   feature::Reply look_up(const feature::Request& request) const;
 

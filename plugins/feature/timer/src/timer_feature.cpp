@@ -63,7 +63,7 @@ class TimerFeature {
   /// Into the timer topic, if the time is not now.
   tenon_status on_send(const tenon_record* send, tenon_verdict* verdict, tenon_error* err) {
     const TimerWish wish = timer_wish_of(record::text_of(send->properties));
-    if (!wish.any() || (send->flags & TENON_RECORD_BATCH) != 0 || !may_be_put_off(send->sys_flag)) {
+    if (!wish.any() || (send->flags & TENON_RECORD_BATCH) != 0 || !may_be_delayed(send->sys_flag)) {
       return TENON_OK;
     }
     if (!enabled_) {

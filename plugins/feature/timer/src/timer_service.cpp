@@ -395,7 +395,7 @@ void TimerService::add_delivery(const TimerQueue::Item& item, std::int64_t now_m
   const proto::MessageView& v = *item.message;
   proto::MessageRecord m = copy_of(v);
   m.properties = v.properties;
-  if (const std::string_view reason = aim_at_real_topic(m); !reason.empty()) {
+  if (const std::string_view reason = restore_real_topic(m); !reason.empty()) {
     give_up(item, reason, now_ms);
     return;
   }
@@ -441,7 +441,7 @@ void TimerService::append_batch(std::int64_t now_ms) {
   for (std::size_t i = 0; i < records_.size(); ++i) {
     if (results_[i].status >= 0) {
       appended_ = true;
-    } else if (is_refused_for_good(results_[i].status)) {
+    } else if (is_permanent_failure(results_[i].status)) {
       give_up(*origins_[i], kRefusedByStore, now_ms);
     } else {
       retry_later(origins_[i]->offset, now_ms);

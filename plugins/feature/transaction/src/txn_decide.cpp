@@ -110,7 +110,7 @@ tenon_status TxnService::store_commit(const Half& half, std::int64_t latest) {
     const tenon_status status = set_aside(broker_, half.record, 0, reason);
     return status < 0 ? status : note_decision(latest);
   };
-  if (const std::string_view reason = aim_at_real_topic(m); !reason.empty()) {
+  if (const std::string_view reason = restore_real_topic(m); !reason.empty()) {
     return set_half_aside(reason);
   }
   m.topic = half.real_topic;
@@ -142,7 +142,7 @@ tenon_status TxnService::store_commit(const Half& half, std::int64_t latest) {
                         half.real_topic.size() <= kHalfTopic.size() && !log_.commits();
   const std::size_t n = together ? 2 : 1;
   log_.append(std::span(records).first(n), std::span(results).first(n));
-  if (is_refused_for_good(results[0].status)) {
+  if (is_permanent_failure(results[0].status)) {
     return set_half_aside(kRefusedByStore);
   }
   if (results[0].status < 0) {

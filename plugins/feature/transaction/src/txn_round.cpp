@@ -237,7 +237,8 @@ tenon_status TxnService::move_aside(const Half& half) {
   m.properties = half.record.properties;
   m.topic = kCheckMaxTopic;
   const tenon_status status = put_message(log_, m).status;
-  return is_refused_for_good(status) ? set_aside(broker_, half.record, 0, kRefusedByStore) : status;
+  return is_permanent_failure(status) ? set_aside(broker_, half.record, 0, kRefusedByStore)
+                                      : status;
 }
 
 void TxnService::requeue(Round& round, std::vector<Candidate>& list) {
@@ -280,7 +281,7 @@ void TxnService::requeue(Round& round, std::vector<Candidate>& list) {
   }
   for (std::size_t k = 0; k < taken.size(); ++k) {
     const Candidate& c = list[taken[k]];
-    if (is_refused_for_good(results[k].status) && c.producer) {
+    if (is_permanent_failure(results[k].status) && c.producer) {
       // No room for the count of checks: the record itself is asked about, until somebody answers.
       proto::MessageRecord same = record_of(c.half.record);
       same.properties = c.half.record.properties;

@@ -63,7 +63,7 @@ void copy_json(proto::JsonWriter& out, std::string_view key, std::string_view bo
 /// Makes the change and logs it, also if only a part of it is made.
 ops::Result<ops::Outcome> apply_logged(const ApiCall& call, const ops::Plan& plan);
 /// Shows the plan, and unless it is a dry run, applies it and shows the outcome.
-ops::Result<> carry_out(const ApiCall& call, ops::Plan plan);
+ops::Result<> run_plan(const ApiCall& call, ops::Plan plan);
 ops::Result<ops::Receipt> send_message(const ApiCall& call);
 
 /// Where the next page begins in each queue, by "broker/queue".

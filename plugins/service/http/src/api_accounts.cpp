@@ -100,7 +100,7 @@ ops::Result<> set_user(const ApiCall& call) {
   if (call.broker.account() && call.broker.account()->access_key == change.user) {
     plan.warnings.emplace_back("this is the account that you are logged in with");
   }
-  return carry_out(call, std::move(plan));
+  return run_plan(call, std::move(plan));
 }
 
 /// One request to each broker that has the user.
@@ -121,7 +121,7 @@ ops::Result<> change_user(const ApiCall& call,
   if (plan.steps.empty()) {
     return call.cluster.not_found("there is no user " + user);
   }
-  return carry_out(call, std::move(plan));
+  return run_plan(call, std::move(plan));
 }
 
 ops::Result<> delete_user(const ApiCall& call) {

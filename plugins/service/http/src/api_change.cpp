@@ -25,14 +25,14 @@ ops::Result<> set_topic(const ApiCall& call) {
     change.retention = retention;
   }
   TENON_TRY(const ops::TopicPlan plan, ops::plan_topic(call.cluster, topic, change));
-  return carry_out(call, plan);
+  return run_plan(call, plan);
 }
 
 ops::Result<> delete_topic(const ApiCall& call) {
   TENON_TRY(const std::string topic, call.in.name("topic"));
   TENON_TRY(ops::Plan plan,
             ops::plan_topic_deletion(call.cluster, call.broker.setting("cluster"), topic));
-  return carry_out(call, std::move(plan));
+  return run_plan(call, std::move(plan));
 }
 
 ops::Result<> set_group(const ApiCall& call) {
@@ -45,7 +45,7 @@ ops::Result<> set_group(const ApiCall& call) {
   TENON_TRY(change.notify_members, call.in.flag("notify_members"));
   TENON_TRY(change.fifo, call.in.flag("fifo"));
   TENON_TRY(ops::Plan plan, ops::plan_group(call.cluster, group, change));
-  return carry_out(call, std::move(plan));
+  return run_plan(call, std::move(plan));
 }
 
 ops::Result<> delete_group(const ApiCall& call) {
@@ -53,7 +53,7 @@ ops::Result<> delete_group(const ApiCall& call) {
   TENON_TRY(const auto with_offsets, call.in.flag("with_offsets"));
   TENON_TRY(ops::Plan plan,
             ops::plan_group_deletion(call.cluster, group, with_offsets.value_or(false)));
-  return carry_out(call, std::move(plan));
+  return run_plan(call, std::move(plan));
 }
 
 ops::Result<ops::OffsetChange> offset_change(const Arguments& in) {
@@ -76,16 +76,16 @@ ops::Result<> reset_group(const ApiCall& call) {
   }
   change.time_ms = time_ms.value_or(to == "start" ? 0 : -1);
   TENON_TRY(ops::Plan plan, ops::plan_reset(call.cluster, change));
-  return carry_out(call, std::move(plan));
+  return run_plan(call, std::move(plan));
 }
 
 ops::Result<> skip_message(const ApiCall& call) {
   TENON_TRY(const ops::OffsetChange change, offset_change(call.in));
   TENON_TRY(ops::Plan plan, ops::plan_skip(call.cluster, change));
-  return carry_out(call, std::move(plan));
+  return run_plan(call, std::move(plan));
 }
 
-ops::Result<> change_letters(const ApiCall& call, ops::LetterState to) {
+ops::Result<> change_dead_letters(const ApiCall& call, ops::LetterState to) {
   const Arguments& in = call.in;
   ops::LetterChange change{.to = to, .now_ms = call.broker.now_ms()};
   TENON_TRY(change.group, in.name("group"));
@@ -116,7 +116,7 @@ ops::Result<> change_letters(const ApiCall& call, ops::LetterState to) {
     change.letters.insert(std::move(id));
   }
   TENON_TRY(ops::Plan plan, ops::plan_dead_letters(call.cluster, change));
-  return carry_out(call, std::move(plan));
+  return run_plan(call, std::move(plan));
 }
 
 ops::Result<> forget_broker(const ApiCall& call) {
@@ -127,10 +127,10 @@ ops::Result<> forget_broker(const ApiCall& call) {
     TENON_TRY(call.known.forget(name));
     return ok();
   };
-  return carry_out(call,
-                   {.action = "forget-broker",
-                    .object = name,
-                    .steps = {{name, "this console no longer shows it as missing", forget}}});
+  return run_plan(call,
+                  {.action = "forget-broker",
+                   .object = name,
+                   .steps = {{name, "this console no longer shows it as missing", forget}}});
 }
 
 }  // namespace
@@ -155,7 +155,7 @@ ops::Result<ops::Outcome> apply_logged(const ApiCall& call, const ops::Plan& pla
   return done.has_error() ? ops::Result<ops::Outcome>(done.error()) : std::move(outcome);
 }
 
-ops::Result<> carry_out(const ApiCall& call, ops::Plan plan) {
+ops::Result<> run_plan(const ApiCall& call, ops::Plan plan) {
   TENON_TRY(const auto dry_run, call.in.flag("dry_run"));
   TENON_TRY(const auto allow_missing, call.in.flag("allow_missing"));
   call.out.member("applied", !dry_run.value_or(false));
@@ -200,13 +200,14 @@ std::span<const Endpoint> changing_endpoints() {
       Endpoint{
           "groups/skip", skip_message, "broker group topic queue_id lite_topic offset", kPlanned},
       Endpoint{"dead-letters/resend",
-               [](const ApiCall& c) { return change_letters(c, ops::LetterState::kResent); },
+               [](const ApiCall& c) { return change_dead_letters(c, ops::LetterState::kResent); },
                kLetters,
                kPlanned},
-      Endpoint{"dead-letters/discard",
-               [](const ApiCall& c) { return change_letters(c, ops::LetterState::kDiscarded); },
-               kLetters,
-               kPlanned},
+      Endpoint{
+          "dead-letters/discard",
+          [](const ApiCall& c) { return change_dead_letters(c, ops::LetterState::kDiscarded); },
+          kLetters,
+          kPlanned},
       Endpoint{"cluster/forget", forget_broker, "name", kPlanned}};
   return kEndpoints;
 }

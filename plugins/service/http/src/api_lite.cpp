@@ -27,7 +27,7 @@ ops::Result<> delete_lite_topics(const ApiCall& call) {
   TENON_TRY(const std::string topic, call.in.name("topic"));
   TENON_TRY(const auto names, call.in.texts("lite_topics"));
   TENON_TRY(ops::Plan plan, ops::plan_lite_deletion(call.cluster, topic, names));
-  return carry_out(call, std::move(plan));
+  return run_plan(call, std::move(plan));
 }
 
 }  // namespace

@@ -170,7 +170,7 @@ ops::Result<> recall_message(const ApiCall& call) {
     return Error{Errc::kInvalid, "topic is empty; leave it out to mean all"};
   }
   TENON_TRY(ops::Plan plan, ops::plan_recall(call.cluster, key, topic));
-  return carry_out(call, std::move(plan));
+  return run_plan(call, std::move(plan));
 }
 
 ops::Result<> trace_message(const ApiCall& call) {
@@ -242,7 +242,7 @@ ops::Result<std::string> properties_of(const Arguments& in, const std::string& i
   return text;
 }
 
-ops::Result<> send_and_tell(const ApiCall& call) {
+ops::Result<> send_with_receipt(const ApiCall& call) {
   TENON_TRY(const ops::Receipt receipt, send_message(call));
   call.out.member("broker", receipt.broker).member("offset_id", receipt.offset_id);
   call.out.member("queue_id", receipt.queue).member("queue_offset", receipt.offset);
@@ -325,7 +325,7 @@ ops::Result<ops::Receipt> send_message(const ApiCall& call) {
 std::span<const Endpoint> message_endpoints() {
   static constexpr std::array kEndpoints{
       Endpoint{"messages/send",
-               send_and_tell,
+               send_with_receipt,
                "broker topic queue_id body body_base64 tag keys properties delay_ms deliver_ms",
                Effect::kWrites},
       Endpoint{"messages/browse",

@@ -30,7 +30,7 @@ void KnownBrokers::start() {
     while (!wake_.wait_for(lock, pause(), [this] { return stopping_; })) {
       lock.unlock();
       try {
-        look();
+        refresh();
       } catch (const std::exception& e) {
         log_error("http", "the name servers were not asked reason=\"{}\"", e.what());
       }
@@ -50,7 +50,7 @@ void KnownBrokers::stop() {
   }
 }
 
-void KnownBrokers::look() {
+void KnownBrokers::refresh() {
   const auto response =
       link_.call_name_server(proto::RequestCode::kGetBrokerClusterInfo,
                              {{std::string(proto::registration::kNodesOnly), "true"}});
@@ -88,7 +88,7 @@ std::vector<ops::Broker> KnownBrokers::list() {
   std::unique_lock lock(mutex_);
   if (problem_.empty() || !told_) {
     lock.unlock();
-    look();
+    refresh();
     lock.lock();
   }
   const std::string own = link_.setting("broker");
@@ -113,7 +113,7 @@ std::vector<ops::Broker> KnownBrokers::list() {
   return brokers;
 }
 
-void KnownBrokers::note_silence(const std::string& broker, const std::string& reason) {
+void KnownBrokers::mark_unresponsive(const std::string& broker, const std::string& reason) {
   const std::scoped_lock lock(mutex_);
   if (const auto known = known_.find(broker); known != known_.end()) {
     known->second.silent_until = Clock::now() + kSilencePause;
@@ -140,7 +140,7 @@ ops::Result<proto::Command> UserTransport::call(const ops::Broker& broker, proto
     return std::move(response).value();
   }
   if (response.error().code == Errc::kTimeout && to_masters_) {
-    known_.note_silence(broker.name, response.error().detail);
+    known_.mark_unresponsive(broker.name, response.error().detail);
   }
   return response.error();
 }

@@ -34,7 +34,7 @@ class KnownBrokers {
   /// stand in the list as a missing broker.
   std::vector<ops::Broker> list();
   /// It is not asked for a moment, so that pages do not each wait for it.
-  void note_silence(const std::string& broker, const std::string& reason);
+  void mark_unresponsive(const std::string& broker, const std::string& reason);
   /// @return kNotFound, or kConflict while it is registered
   Result<> forget(const std::string& broker);
 
@@ -47,7 +47,7 @@ class KnownBrokers {
     Clock::time_point silent_until{};
     std::string silence{};
   };
-  void look();
+  void refresh();
 
   const BrokerLink link_;
   std::mutex mutex_{};

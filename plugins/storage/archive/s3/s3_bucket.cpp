@@ -102,7 +102,7 @@ bool is_alphanumeric_or(std::string_view text, std::string_view others) {
 }
 
 /// Takes the keys from the environment if the options have none. @return the session token
-Result<std::string> settle_keys(BucketOptions& options) {
+Result<std::string> resolve_credentials(BucketOptions& options) {
   const bool given = !options.access_key.empty() || !options.secret_key.empty();
   if (options.credentials == "role" && !given) {
     return std::string();
@@ -131,7 +131,7 @@ Result<std::string> settle_keys(BucketOptions& options) {
 }
 
 /// Puts the bucket into the endpoint's host name, or sets path_style where that cannot work.
-Result<> settle_endpoint(BucketOptions& options, const std::string& bucket) {
+Result<> resolve_endpoint(BucketOptions& options, const std::string& bucket) {
   // A wildcard certificate covers one label.
   options.path_style = options.path_style || !is_alphanumeric_or(bucket, "-");
   std::string& url = options.endpoint;
@@ -170,8 +170,8 @@ Result<std::unique_ptr<Bucket>> open_s3_bucket(BucketOptions options) {
   if (!is_alphanumeric_or(options.region, "-_")) {
     return Error{Errc::kInvalid, "the region must be a name such as eu-central-1"};
   }
-  TENON_TRY(const std::string token, settle_keys(options));
-  TENON_TRY(settle_endpoint(options, bucket));
+  TENON_TRY(const std::string token, resolve_credentials(options));
+  TENON_TRY(resolve_endpoint(options, bucket));
   const shim::Options settled{bucket.c_str(),
                               options.endpoint.c_str(),
                               options.region.c_str(),

@@ -21,7 +21,7 @@ constexpr std::int64_t kKeepUsedMs = 30;
 LoadedPtr Cache::touch(Entries::iterator entry) {
   entries_.splice(entries_.begin(), entries_, entry);
   unused_bytes_ -= std::exchange(entry->used, true) ? 0 : entry->bytes;
-  entry->kept_until_ms = site_.steady_ms() + kKeepUsedMs;
+  entry->kept_until_ms = context_.steady_ms() + kKeepUsedMs;
   return entry->value;
 }
 
@@ -35,7 +35,7 @@ LoadedPtr Cache::insert(const std::string& key, Loaded value, bool used) {
   entries_.push_front({key,
                        std::make_shared<const Loaded>(std::move(value)),
                        bytes,
-                       used ? 0 : site_.steady_ms() + kKeepNewMs,
+                       used ? 0 : context_.steady_ms() + kKeepNewMs,
                        used});
   by_key_[entries_.front().key] = entries_.begin();
   bytes_ += bytes;
@@ -44,8 +44,9 @@ LoadedPtr Cache::insert(const std::string& key, Loaded value, bool used) {
 }
 
 bool Cache::make_room() {
-  const std::int64_t now_ms = site_.steady_ms();
-  for (auto it = entries_.end(); bytes_ >= site_.options.cache_bytes && it != entries_.begin();) {
+  const std::int64_t now_ms = context_.steady_ms();
+  for (auto it = entries_.end();
+       bytes_ >= context_.options.cache_bytes && it != entries_.begin();) {
     if (--it; it->kept_until_ms <= now_ms) {
       bytes_ -= it->bytes;
       unused_bytes_ -= it->used ? 0 : it->bytes;
@@ -53,7 +54,7 @@ bool Cache::make_room() {
       it = entries_.erase(it);
     }
   }
-  return bytes_ < site_.options.cache_bytes;
+  return bytes_ < context_.options.cache_bytes;
 }
 
 bool Cache::start(const std::string& key, Lane lane, Load load) {
@@ -81,7 +82,7 @@ void Cache::run(const std::string& key, const Load& load) {
   Result<Loaded> loaded = Error{Errc::kClosed, "the broker is stopping"};
   if (!stopped_) {
     lock.unlock();
-    ++site_.counters.loads;
+    ++context_.counters.loads;
     loaded = without_exceptions(load);
     lock.lock();
   }
@@ -90,7 +91,7 @@ void Cache::run(const std::string& key, const Load& load) {
   if (loaded) {
     insert(key, std::move(loaded.value()), false);
     lock.unlock();
-    site_.host.storage.loaded(site_.host.ctx(), number, TENON_OK, {});
+    context_.host.storage.loaded(context_.host.ctx(), number, TENON_OK, {});
   } else {
     lock.unlock();
     report(number, loaded.error().detail);
@@ -99,28 +100,28 @@ void Cache::run(const std::string& key, const Load& load) {
 
 void Cache::report(std::uint64_t number, std::string_view reason) {
   const std::string text = "the archive cannot be read: " + std::string(reason);
-  ++site_.counters.failed_reads;
-  if (const std::int64_t now_ms = site_.steady_ms(); now_ms >= next_warning_ms_) {
+  ++context_.counters.failed_reads;
+  if (const std::int64_t now_ms = context_.steady_ms(); now_ms >= next_warning_ms_) {
     next_warning_ms_ = now_ms + 60'000;
     log_warn("archive", "{}", text);
   }
-  site_.host.storage.loaded(site_.host.ctx(), number, TENON_IO, plugin::str(text));
+  context_.host.storage.loaded(context_.host.ctx(), number, TENON_IO, plugin::str(text));
 }
 
 tenon_status Cache::fail(std::string_view reason) {
   const std::uint64_t number = ++numbers_;
-  site_.host.storage.loading(site_.host.ctx(), number);
+  context_.host.storage.loading(context_.host.ctx(), number);
   report(number, reason);
   return TENON_NOT_READY;
 }
 
-LoadedPtr Cache::need(const std::string& key, Lane lane, Load load) {
+LoadedPtr Cache::get_or_park(const std::string& key, Lane lane, Load load) {
   std::unique_lock lock(mutex_);
   if (const auto found = by_key_.find(key); found != by_key_.end()) {
     return touch(found->second);
   }
   if (start(key, lane, std::move(load))) {
-    site_.host.storage.loading(site_.host.ctx(), loading_[key]);
+    context_.host.storage.loading(context_.host.ctx(), loading_[key]);
   } else {
     const bool stopped = stopped_;
     lock.unlock();
@@ -134,7 +135,7 @@ LoadedPtr Cache::expect(const std::string& key, Load load) {
   if (const auto found = by_key_.find(key); found != by_key_.end()) {
     return found->second->value;
   }
-  if (unused_bytes_ + loading_.size() * kBlockBytes < site_.options.cache_bytes / 3) {
+  if (unused_bytes_ + loading_.size() * kBlockBytes < context_.options.cache_bytes / 3) {
     start(key, Lane::kRead, std::move(load));
   }
   return nullptr;

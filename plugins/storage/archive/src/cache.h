@@ -31,14 +31,14 @@ class Cache {
   /// A search makes many requests, so searches have threads of their own.
   enum class Lane : std::uint8_t { kRead, kSearch };
 
-  explicit Cache(const Site& site)
-      : site_(site) {}
+  explicit Cache(const Context& context)
+      : context_(context) {}
   ~Cache() { stop(); }
   Cache(const Cache&) = delete;
   Cache& operator=(const Cache&) = delete;
 
   /// Within a read of the storage. @return null: the read is parked, and returns TENON_NOT_READY
-  LoadedPtr need(const std::string& key, Lane lane, Load load);
+  LoadedPtr get_or_park(const std::string& key, Lane lane, Load load);
   /// Loads ahead if there is room. @return null unless it is there already
   LoadedPtr expect(const std::string& key, Load load);
   /// For a search, on its thread.
@@ -70,7 +70,7 @@ class Cache {
   void run(const std::string& key, const Load& load);
   void report(std::uint64_t number, std::string_view reason);
 
-  const Site& site_;
+  const Context& context_;
   std::atomic<std::uint64_t> numbers_{0};
   std::atomic<std::int64_t> next_warning_ms_{0};
   std::mutex mutex_;

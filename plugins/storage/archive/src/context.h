@@ -32,10 +32,10 @@ class LocalLog : public record::LogReader {
   void bind(const tenon_storage* inner, void* inner_self) {
     tenon_adopt(&api, sizeof api, inner);
     self = inner_self;
-    describe_again();
+    refresh_description();
   }
   /// An existing store knows the size of its segments once it is recovered.
-  void describe_again() { read_from(api, self); }
+  void refresh_description() { read_from(api, self); }
   using LogReader::call;
   std::uint64_t segment_of(std::uint64_t phys) const {
     return info().segment_bytes == 0 ? 0 : phys / info().segment_bytes;
@@ -46,12 +46,12 @@ class LocalLog : public record::LogReader {
 };
 
 /// Releases at the end of its scope.
-struct Held : tenon_hold {
-  Held()
+struct ScopedHold : tenon_hold {
+  ScopedHold()
       : tenon_hold{} {}
-  Held(const Held&) = delete;
-  Held& operator=(const Held&) = delete;
-  ~Held() {
+  ScopedHold(const ScopedHold&) = delete;
+  ScopedHold& operator=(const ScopedHold&) = delete;
+  ~ScopedHold() {
     if (release != nullptr) {
       release(owner, id);
     }
@@ -80,7 +80,7 @@ struct Counters {
   std::atomic<std::uint64_t> skipped_messages{0};
 };
 
-struct Site {
+struct Context {
   const plugin::Host& host;
   const Options& options;
   Bucket& bucket;

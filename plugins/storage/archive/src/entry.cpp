@@ -40,7 +40,7 @@ class ArchivePlugin : public OptionKeys {
   }
 
   void activate() {
-    local_.describe_again();
+    local_.refresh_description();
     if (service_) {
       service_->activate();
     }
@@ -74,7 +74,7 @@ class ArchivePlugin : public OptionKeys {
     claim.lane = TENON_LANE_ADMIN;
     broker.declare_claim(claim);
     service_ =
-        std::make_unique<Service>(Site{host_, options_, *bucket_, local_, broker, counters_});
+        std::make_unique<Service>(Context{host_, options_, *bucket_, local_, broker, counters_});
     return TENON_OK;
   }
 
@@ -82,7 +82,7 @@ class ArchivePlugin : public OptionKeys {
     if (change->table != TENON_CONFIG_TOPIC) {
       return TENON_OK;
     }
-    const auto checked = check_change(service_->site, *change);
+    const auto checked = check_change(service_->context, *change);
     if (checked && settings_of(plugin::text(change->after)).policy != Policy{}) {
       service_->start_threads();
     }
@@ -98,7 +98,7 @@ class ArchivePlugin : public OptionKeys {
 
   tenon_status serve(tenon_exchange* exchange, tenon_error* /*err*/) {
     const feature::Request request(*exchange);
-    service_->look();
+    service_->apply_settings();
     return feature::respond(
         *exchange,
         {.body = retention_report(*service_, request.command.field("topic").value_or(""))});
@@ -270,7 +270,7 @@ class ArchivePlugin : public OptionKeys {
     if (!service_) {
       return local_.call(local_.api.seed_queue, topic, id, next, err);
     }
-    service_->look();
+    service_->apply_settings();
     return service_->topics.seed(topic, id, next, err);
   }
 

@@ -23,18 +23,18 @@ std::optional<Marker> read_marker(const LocalLog& local, tenon_queue queue, std:
 
 }  // namespace
 
-Markers::Markers(const Site& site)
-    : site_(site),
-      copies_(site.broker.store_root() / "plugins" / "tenon.archive" / "catalog") {}
+Markers::Markers(const Context& context)
+    : context_(context),
+      copies_(context.broker.store_root() / "plugins" / "tenon.archive" / "catalog") {}
 
-Knowledge Markers::known() const {
+ArchiveState Markers::known() const {
   std::unique_lock lock(mutex_);
-  Knowledge now = read_;
+  ArchiveState now = read_;
   lock.unlock();
   now.lead = lead_.load();
-  const tenon_queue queue = site_.local.find_queue(kMarkerTopic, 0);
-  if (const std::int64_t count = site_.local.bounds(queue).max_offset; count > 0) {
-    now.last = read_marker(site_.local, queue, count - 1);
+  const tenon_queue queue = context_.local.find_queue(kMarkerTopic, 0);
+  if (const std::int64_t count = context_.local.bounds(queue).max_offset; count > 0) {
+    now.last = read_marker(context_.local, queue, count - 1);
     now.lost = !now.last;
   }
   return now;
@@ -56,7 +56,7 @@ Result<Catalog> Markers::load(const CatalogName& name, bool may_download) const 
       [&](const CatalogName& file) {
         auto content = read_whole_file(copy_path(file));
         if (!content && may_download) {
-          content = site_.bucket.get(file.name, 0, file.bytes);
+          content = context_.bucket.get(file.name, 0, file.bytes);
           if (content) {
             keep_copy(file, content.value());
           }
@@ -85,19 +85,19 @@ Result<> Markers::follow(bool may_download) {
   std::unique_lock lock(mutex_);
   const std::uint64_t cuts = cuts_;
   lock.unlock();
-  Knowledge now = known();
+  ArchiveState now = known();
   if (!now.last) {
     return ok();
   }
-  if (now.last->end > site_.local.log_bounds().durable) {
-    site_.local.call(site_.local.api.request_flush, now.last->end);
+  if (now.last->end > context_.local.log_bounds().durable) {
+    context_.local.call(context_.local.api.request_flush, now.last->end);
   }
   if (!now.current()) {
     TENON_TRY(Catalog catalog, load(now.last->catalog, may_download));
     remove_other_copies(catalog);
     now.catalog = std::make_shared<const Catalog>(std::move(catalog));
   }
-  const bool safe = site_.broker.log().state().safe_end >= now.last->end;
+  const bool safe = context_.broker.log().state().safe_end >= now.last->end;
   lock.lock();
   if (cuts == cuts_) {
     read_.catalog = now.catalog;
@@ -118,16 +118,16 @@ void Markers::cut(std::uint64_t phys) {
   }
 }
 
-bool Markers::is_last(const Knowledge& known) {
+bool Markers::is_last(const ArchiveState& known) {
   const std::scoped_lock lock(append_mutex_);
-  return !appended_ || appended_->phys < site_.local.log_bounds().min_phys ||
+  return !appended_ || appended_->phys < context_.local.log_bounds().min_phys ||
          (known.last && known.last->catalog == appended_->catalog);
 }
 
 void Markers::lead(std::uint64_t tenure, std::uint64_t log_end) {
   led_from_ = log_end;
   const std::scoped_lock lock(append_mutex_);
-  site_.broker.log().lead(tenure);
+  context_.broker.log().lead(tenure);
   appended_ = known().last;
   lead_ = ++leads_;
 }
@@ -142,10 +142,10 @@ Result<std::uint64_t> Markers::append_locked(const CatalogName& catalog) {
   const std::string body = catalog.marker();
   proto::MessageRecord message;
   message.topic = kMarkerTopic;
-  message.born_ms = site_.host.wall_ms();
-  message.born_host = message.store_host = site_.broker.store_host();
+  message.born_ms = context_.host.wall_ms();
+  message.born_host = message.store_host = context_.broker.store_host();
   message.body = as_bytes(body);
-  const tenon_append_result stored = feature::put_message(site_.broker.log(), message);
+  const tenon_append_result stored = feature::put_message(context_.broker.log(), message);
   if (stored.status < 0) {
     const auto code = static_cast<Errc>(stored.status);
     return Error{code, "the log does not take the catalog's name: " + std::string(to_string(code))};
@@ -164,7 +164,7 @@ Result<std::uint64_t> Markers::append(std::uint64_t lead, const CatalogName& cat
 
 void Markers::repeat() {
   const std::scoped_lock lock(append_mutex_);
-  const LocalLog& local = site_.local;
+  const LocalLog& local = context_.local;
   if (appended_ && local.segment_of(appended_->phys) < local.segment_of(local.log_bounds().end) &&
       known().in_use()) {
     if (const auto end = append_locked(appended_->catalog); !end) {

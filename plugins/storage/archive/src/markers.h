@@ -21,7 +21,7 @@ struct Marker {
 };
 
 /// What a node knows of the archive at one moment.
-struct Knowledge {
+struct ArchiveState {
   std::optional<Marker> last{};
   bool lost = false;     ///< there was a marker, but the log does not have it any more
   CatalogPtr catalog{};  ///< the last that was read; readers go by it
@@ -37,9 +37,9 @@ struct Knowledge {
 /// Thread: any that may block, unless said otherwise.
 class Markers {
  public:
-  explicit Markers(const Site& site);
+  explicit Markers(const Context& context);
 
-  Knowledge known() const;
+  ArchiveState known() const;
   /// Reads the catalog of the last marker, if it is new. Thread: one at a time.
   Result<> follow(bool may_download);
   /// From its copy on this disk, which is made if need be. Thread: that of follow().
@@ -50,7 +50,7 @@ class Markers {
   void lead(std::uint64_t tenure, std::uint64_t log_end);
   std::uint64_t led_from() const { return led_from_; }
   /// On a master: whether no marker of another catalog is on its way to becoming visible.
-  bool is_last(const Knowledge& known);
+  bool is_last(const ArchiveState& known);
   void resign();
   bool leads(std::uint64_t lead) const { return lead != 0 && lead_.load() == lead; }
   /// Appends a marker, unless that time as master is over. @return its end
@@ -64,10 +64,10 @@ class Markers {
   std::filesystem::path copy_path(const CatalogName& name) const;
   Result<std::uint64_t> append_locked(const CatalogName& catalog);
 
-  const Site& site_;
+  const Context& context_;
   const std::filesystem::path copies_;
   mutable std::mutex mutex_;
-  Knowledge read_{};             ///< its catalogs
+  ArchiveState read_{};          ///< its catalogs
   std::uint64_t read_phys_ = 0;  ///< of the marker of read_.catalog
   std::uint64_t cuts_ = 0;
 

@@ -98,7 +98,7 @@ Result<T> read_or_give_up(const Output& output, const std::function<Result<T>()>
   if (!is_lost(part)) {
     return part;
   }
-  if (!output.site().options.skip_damaged) {
+  if (!output.context().options.skip_damaged) {
     return Error{part.error().code,
                  part.error().detail + "; copy it back, or set the option skip_damaged"};
   }
@@ -113,7 +113,7 @@ Result<> for_each_record(
     const std::function<void(const proto::MessageView&, std::string_view)>& use) {
   std::multimap<std::uint32_t, std::pair<const Object*, BlockPlace>> blocks;
   for (const ObjectPtr& object : objects) {
-    const auto read = [&] { return read_index(output.site().bucket, *object); };
+    const auto read = [&] { return read_index(output.context().bucket, *object); };
     TENON_TRY(const auto index, read_or_give_up<ObjectIndex>(output, read));
     for (const BlockPlace& place : index.blocks) {
       blocks.emplace(place.queue_id, std::pair(object.get(), place));
@@ -121,7 +121,9 @@ Result<> for_each_record(
   }
   for (const auto& one : blocks) {
     const auto& place = one.second;
-    const auto read = [&] { return read_block(output.site().bucket, *place.first, place.second); };
+    const auto read = [&] {
+      return read_block(output.context().bucket, *place.first, place.second);
+    };
     TENON_TRY(const auto block, read_or_give_up<Block>(output, read));
     for (const BlockRecord& record : block.records) {
       use(block.view_of(record), block.bytes_of(record));
@@ -156,13 +158,13 @@ Result<std::vector<ObjectPtr>> rewrite(Output& output,
                                        const RecordFilter& keeps) {
   std::vector<ObjectPtr> rewritten;
   while (!objects.empty()) {
-    const Objects run = next_run(objects, output.site().options, policy);
+    const Objects run = next_run(objects, output.context().options, policy);
     objects = objects.subspan(run.size());
     if (run.size() == 1 && !keeps) {
       rewritten.push_back(run.front());
       continue;
     }
-    ObjectBuilder builder(output.site().options.object_bytes);
+    ObjectBuilder builder(output.context().options.object_bytes);
     std::uint64_t unread = total(run, &Object::messages);
     const auto copy = [&](const proto::MessageView& record, std::string_view bytes) {
       const Span span = span_of(record);
@@ -172,7 +174,7 @@ Result<std::vector<ObjectPtr>> rewrite(Output& output,
       }
     };
     TENON_TRY(for_each_record(output, run, copy));
-    output.site().counters.skipped_messages += unread;
+    output.context().counters.skipped_messages += unread;
     if (run.size() == 1 && builder.object().messages == run.front()->messages) {
       rewritten.push_back(run.front());
     } else if (builder.object().messages > 0) {
@@ -197,8 +199,8 @@ Result<> compact(Output& output, std::string_view topic, ArchivedTopic& entry) {
   for (; end < objects.size() && last.has_room(objects[end]->messages); ++end) {
     TENON_TRY(for_each_record(output, objects.subspan(end, 1), note));
   }
-  const std::int64_t now_ms = output.site().host.wall_ms();
-  const bool ripe = state.seen_ms <= now_ms - output.site().options.keep_tombstones_ms;
+  const std::int64_t now_ms = output.context().host.wall_ms();
+  const bool ripe = state.seen_ms <= now_ms - output.context().options.keep_tombstones_ms;
   state.tombstones = 0;
   const auto keeps = [&](const proto::MessageView& record) {
     const Span span = span_of(record);
@@ -217,7 +219,7 @@ Result<> compact(Output& output, std::string_view topic, ArchivedTopic& entry) {
   TENON_TRY(auto rewritten, rewrite(output, topic, entry.policy, objects.first(end), keeps));
   state.clean_objects = static_cast<std::uint32_t>(rewritten.size());
   if (ripe) {
-    state.seen_ms = output.site().host.wall_ms();
+    state.seen_ms = output.context().host.wall_ms();
     for (const ObjectPtr& object : rewritten) {
       state.seen_phys = std::max(state.seen_phys, object->end_phys);
     }
@@ -231,9 +233,9 @@ Result<> compact(Output& output, std::string_view topic, ArchivedTopic& entry) {
 
 }  // namespace
 
-bool is_merge_due(const Site& site, const ArchivedTopic& entry) {
-  const std::int64_t now_ms = site.host.wall_ms();
-  const bool is_time = entry.merged_ms <= now_ms - site.options.merge_every_ms;
+bool is_merge_due(const Context& context, const ArchivedTopic& entry) {
+  const std::int64_t now_ms = context.host.wall_ms();
+  const bool is_time = entry.merged_ms <= now_ms - context.options.merge_every_ms;
   if (!entry.policy.compacted) {
     return is_time;
   }
@@ -242,7 +244,7 @@ bool is_merge_due(const Site& site, const ArchivedTopic& entry) {
   const std::uint64_t fresh = total(objects.subspan(state.clean_objects), &Object::record_bytes);
   if (fresh == 0) {
     return is_time && state.tombstones > 0 &&
-           state.seen_ms <= now_ms - site.options.keep_tombstones_ms;
+           state.seen_ms <= now_ms - context.options.keep_tombstones_ms;
   }
   return is_time || fresh >= total(objects.first(state.clean_objects), &Object::record_bytes);
 }
@@ -253,7 +255,7 @@ Result<bool> merge_topic(Output& output, std::string_view topic, ArchivedTopic& 
     return true;
   }
   TENON_TRY(const auto merged, rewrite(output, topic, entry.policy, entry.objects, {}));
-  entry.merged_ms = output.site().host.wall_ms();
+  entry.merged_ms = output.context().host.wall_ms();
   entry.compaction = {};
   return std::exchange(entry.objects, merged) != merged;
 }

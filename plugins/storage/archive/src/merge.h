@@ -5,7 +5,7 @@
 
 namespace tenon::archive {
 
-bool is_merge_due(const Site& site, const ArchivedTopic& entry);
+bool is_merge_due(const Context& context, const ArchivedTopic& entry);
 /// After an error the entry is as it was. @return whether it has to be published
 Result<bool> merge_topic(Output& output, std::string_view topic, ArchivedTopic& entry);
 

@@ -14,17 +14,17 @@ std::string random_id() {
 
 }  // namespace
 
-Output::Output(const Site& site, const Markers& markers, std::uint64_t lead, std::string root)
-    : site_(site),
+Output::Output(const Context& context, const Markers& markers, std::uint64_t lead, std::string root)
+    : context_(context),
       markers_(markers),
       lead_(lead),
-      root_(root.empty() ? prefix_of(site) + random_id() + "/" : std::move(root)),
+      root_(root.empty() ? prefix_of(context) + random_id() + "/" : std::move(root)),
       writer_(random_id()) {}
 
-std::string Output::prefix_of(const Site& site) {
+std::string Output::prefix_of(const Context& context) {
   return fmt::format("v1/{}/{}/",
-                     name_part(site.broker.text("broker.cluster")),
-                     name_part(site.broker.text("broker.name")));
+                     name_part(context.broker.text("broker.cluster")),
+                     name_part(context.broker.text("broker.name")));
 }
 
 Result<> Output::check_leads() const {
@@ -37,15 +37,15 @@ Result<> Output::check_leads() const {
 /// A put also succeeds in a mount point without its volume, and the log would then expire.
 Result<> Output::check_location() const {
   const CatalogPtr last = markers_.known().catalog;
-  if (!last || last->topics.empty() || site_.bucket.get(last->self.name, 0, 1)) {
+  if (!last || last->topics.empty() || context_.bucket.get(last->self.name, 0, 1)) {
     return ok();
   }
-  TENON_TRY(const auto catalogs, site_.bucket.list(root_ + "catalog/"));
+  TENON_TRY(const auto catalogs, context_.bucket.list(root_ + "catalog/"));
   if (catalogs.empty()) {
     return Error{Errc::kNotFound,
                  fmt::format("the archive is not at {}; mount or copy it there, or if it is lost, "
                              "create an empty {}catalog/.lost there",
-                             site_.options.bucket.location,
+                             context_.options.bucket.location,
                              root_)};
   }
   return ok();
@@ -55,9 +55,9 @@ Result<> Output::put(const std::string& name, std::string_view content) {
   TENON_TRY(check_location());
   TENON_TRY(check_leads());
   names_.insert(name);
-  TENON_TRY(site_.bucket.put(name, content));
-  ++site_.counters.uploads;
-  site_.counters.uploaded_bytes += content.size();
+  TENON_TRY(context_.bucket.put(name, content));
+  ++context_.counters.uploads;
+  context_.counters.uploaded_bytes += content.size();
   return ok();
 }
 

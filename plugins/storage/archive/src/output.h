@@ -12,12 +12,12 @@ namespace tenon::archive {
 class Output {
  public:
   /// @param root  of the archive; empty to begin a new one
-  Output(const Site& site, const Markers& markers, std::uint64_t lead, std::string root);
+  Output(const Context& context, const Markers& markers, std::uint64_t lead, std::string root);
 
   /// Where the archives of this broker group are.
-  static std::string prefix_of(const Site& site);
+  static std::string prefix_of(const Context& context);
 
-  const Site& site() const { return site_; }
+  const Context& context() const { return context_; }
   const std::string& root() const { return root_; }
   Result<> check_leads() const;
   Result<> check_location() const;
@@ -29,7 +29,7 @@ class Output {
  private:
   Result<> put(const std::string& name, std::string_view content);
 
-  const Site& site_;
+  const Context& context_;
   const Markers& markers_;
   const std::uint64_t lead_;
   const std::string root_;

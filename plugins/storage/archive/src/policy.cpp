@@ -84,19 +84,19 @@ bool has_lost_policy(std::string_view json, const Policy& archived) {
   return archived.compacted || !document || !document.value().root()["attributes"].is_object();
 }
 
-bool is_archived(const Site& site, const Policy& policy) {
-  return policy.compacted || policy.retention_ms > site.broker_retention_ms();
+bool is_archived(const Context& context, const Policy& policy) {
+  return policy.compacted || policy.retention_ms > context.broker_retention_ms();
 }
 
-Result<> check_can_archive(const Site& site) {
-  const tenon_storage& storage = site.local.api;
+Result<> check_can_archive(const Context& context) {
+  const tenon_storage& storage = context.local.api;
   if (storage.set_floor == nullptr || storage.list_dropped == nullptr ||
-      site.local.info().segment_bytes == 0) {
+      context.local.info().segment_bytes == 0) {
     return Error{Errc::kUnsupported,
                  "the storage cannot keep messages until they are archived: it needs set_floor, "
                  "list_dropped and describe"};
   }
-  if (site.options.default_location && !site.broker.text("replication.plugin").empty()) {
+  if (context.options.default_location && !context.broker.text("replication.plugin").empty()) {
     return Error{Errc::kUnsupported,
                  "a replicated broker group archives only to a place that all its nodes share: set "
                  "the option location of tenon.archive on each"};
@@ -104,7 +104,7 @@ Result<> check_can_archive(const Site& site) {
   return ok();
 }
 
-Result<> check_change(const Site& site, const tenon_attribute_change& change) {
+Result<> check_change(const Context& context, const tenon_attribute_change& change) {
   const std::string_view name = plugin::text(change.name);
   const std::string_view before = plugin::text(change.before);
   const std::string_view after = plugin::text(change.after);
@@ -127,10 +127,10 @@ Result<> check_change(const Site& site, const tenon_attribute_change& change) {
   if (policy.compacted && !before.empty() && attribute_of(before, kCleanupPolicy) != kCompaction) {
     return Error{Errc::kInvalid, "cleanup.policy=COMPACTION can be set only on a new topic"};
   }
-  if (site.local.api.offset_by_time == nullptr || site.local.api.time_of == nullptr) {
+  if (context.local.api.offset_by_time == nullptr || context.local.api.time_of == nullptr) {
     return Error{Errc::kUnsupported, "the storage cannot search by time, which retention needs"};
   }
-  return is_archived(site, policy) ? check_can_archive(site) : ok();
+  return is_archived(context, policy) ? check_can_archive(context) : ok();
 }
 
 std::string_view compaction_key(std::string_view properties) {

@@ -22,10 +22,10 @@ TopicSettings settings_of(std::string_view json);
 bool has_lost_policy(std::string_view json, const Policy& archived);
 
 /// Whether the topic's messages are to outlive the local log.
-bool is_archived(const Site& site, const Policy& policy);
+bool is_archived(const Context& context, const Policy& policy);
 /// @return why this broker can archive no topic
-Result<> check_can_archive(const Site& site);
-Result<> check_change(const Site& site, const tenon_attribute_change& change);
+Result<> check_can_archive(const Context& context);
+Result<> check_change(const Context& context, const tenon_attribute_change& change);
 /// Whether each message of a send has the key that compaction goes by.
 bool has_keys(const tenon_record& send);
 std::string_view compaction_key(std::string_view properties);

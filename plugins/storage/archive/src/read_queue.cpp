@@ -90,20 +90,20 @@ std::string Reader::key_of(const Object& object, const BlockPlace& place) {
 
 Cache::Load Reader::index_load(const ObjectPtr& object) const {
   return [this, object]() -> Result<Loaded> {
-    TENON_TRY(ObjectIndex index, read_index(site_.bucket, *object));
+    TENON_TRY(ObjectIndex index, read_index(context_.bucket, *object));
     return Loaded{.index = std::move(index)};
   };
 }
 
 Cache::Load Reader::block_load(const ObjectPtr& object, const BlockPlace& place) const {
   return [this, object, place]() -> Result<Loaded> {
-    TENON_TRY(Block block, read_block(site_.bucket, *object, place));
+    TENON_TRY(Block block, read_block(context_.bucket, *object, place));
     return Loaded{.block = std::move(block)};
   };
 }
 
 tenon_status Reader::index_read(tenon_queue handle, const IndexRead& read) {
-  const LocalLog& local = site_.local;
+  const LocalLog& local = context_.local;
   // The bounds first: a segment goes only after the topic has the catalog that allows it.
   const tenon_queue_bounds bounds = local.bounds(handle);
   const Queue queue = topics_.find(handle);
@@ -142,7 +142,7 @@ tenon_status Reader::read_archived(const Queue& queue, const IndexRead& read) {
     return gap_until(read, pieces.empty() ? queue.archived().next : pieces.front().first);
   }
   const ObjectPtr& object = queue.topic->archived->objects[pieces.front().object];
-  const LoadedPtr index = cache_.need(object->name, Cache::Lane::kRead, index_load(object));
+  const LoadedPtr index = cache_.get_or_park(object->name, Cache::Lane::kRead, index_load(object));
   if (!index) {
     return TENON_NOT_READY;
   }
@@ -152,7 +152,7 @@ tenon_status Reader::read_archived(const Queue& queue, const IndexRead& read) {
   }
   const BlockPlace& place = blocks.front();
   const LoadedPtr block =
-      cache_.need(key_of(*object, place), Cache::Lane::kRead, block_load(object, place));
+      cache_.get_or_park(key_of(*object, place), Cache::Lane::kRead, block_load(object, place));
   if (!block) {
     return TENON_NOT_READY;
   }
@@ -182,13 +182,13 @@ tenon_status Reader::find_time(const Queue& queue, std::int64_t ms, Neighbours& 
     return TENON_OK;
   }
   const ObjectPtr& object = queue.topic->archived->objects[piece->object];
-  const LoadedPtr index = cache_.need(object->name, Cache::Lane::kRead, index_load(object));
+  const LoadedPtr index = cache_.get_or_park(object->name, Cache::Lane::kRead, index_load(object));
   if (!index) {
     return TENON_NOT_READY;
   }
   if (const BlockPlace* place = found.narrow(blocks_from(index->index, queue.id, 0), ms)) {
     const LoadedPtr block =
-        cache_.need(key_of(*object, *place), Cache::Lane::kRead, block_load(object, *place));
+        cache_.get_or_park(key_of(*object, *place), Cache::Lane::kRead, block_load(object, *place));
     if (!block) {
       return TENON_NOT_READY;
     }
@@ -205,11 +205,11 @@ tenon_status Reader::offset_by_time(tenon_queue handle,
   if (!queue.topic) {
     return TENON_OK;
   }
-  const tenon_queue_bounds local = bounds_in_log(site_.local, handle, queue);
+  const tenon_queue_bounds local = bounds_in_log(context_.local, handle, queue);
   const std::int64_t min = queue.min_offset(local);
   ms = std::clamp<std::int64_t>(ms, 0, INT64_MAX - 1) + (boundary == TENON_BOUNDARY_UPPER ? 1 : 0);
   Neighbours found;
-  if (std::int64_t first_ms = 0; site_.local.time_of(handle, local.min_offset, &first_ms) >= 0) {
+  if (std::int64_t first_ms = 0; context_.local.time_of(handle, local.min_offset, &first_ms) >= 0) {
     found.after = {local.min_offset, first_ms};
   }
   if (min >= local.min_offset || (found.after && found.after->ms < ms)) {
@@ -237,12 +237,12 @@ tenon_status Reader::time_of(tenon_queue handle,
                              std::int64_t* ms,
                              tenon_error* err) const {
   const Queue queue = topics_.find(handle);
-  const tenon_queue_bounds local = bounds_in_log(site_.local, handle, queue);
+  const tenon_queue_bounds local = bounds_in_log(context_.local, handle, queue);
   if (queue.topic && offset < queue.min_offset(local)) {
     return plugin::fail(err, TENON_NOT_FOUND, "the message has expired");
   }
   if (!queue.topic || offset >= local.min_offset) {
-    return site_.local.call(site_.local.api.time_of, handle, offset, ms, err);
+    return context_.local.call(context_.local.api.time_of, handle, offset, ms, err);
   }
   const std::span<const Piece> pieces = queue.pieces(offset);
   if (pieces.empty()) {

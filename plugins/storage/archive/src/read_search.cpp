@@ -15,7 +15,7 @@ constexpr std::size_t kFoundBytesMax = 16U << 20;  ///< no response is larger
 
 /// Behind the views of one read.
 struct Copies {
-  Held local{};
+  ScopedHold local{};
   std::string records{};
 
   tenon_view view(std::size_t at, std::size_t bytes, std::uint64_t phys) const {
@@ -94,7 +94,7 @@ Result<> Reader::for_each_block(const ObjectPtr& object,
                                 std::uint32_t hash,
                                 const std::function<void(const Block&)>& use) {
   TENON_TRY(const LoadedPtr index, cache_.load_now(object->name, index_load(object)));
-  TENON_TRY(const auto numbers, find_blocks(site_.bucket, *object, index->index, hash));
+  TENON_TRY(const auto numbers, find_blocks(context_.bucket, *object, index->index, hash));
   for (const std::uint32_t number : numbers) {
     const BlockPlace& place = index->index.blocks[number];
     TENON_TRY(const LoadedPtr block,
@@ -143,9 +143,9 @@ tenon_status Reader::locate(std::uint64_t phys, LoadedPtr& found) {
     }
   }
   if (!objects.empty()) {
-    found = cache_.need(fmt::format("at {} {}", phys, fingerprint(objects)),
-                        Cache::Lane::kSearch,
-                        [this, objects, phys] { return search_position(objects, phys); });
+    found = cache_.get_or_park(fmt::format("at {} {}", phys, fingerprint(objects)),
+                               Cache::Lane::kSearch,
+                               [this, objects, phys] { return search_position(objects, phys); });
     if (!found || !found->block.records.empty()) {
       return found ? TENON_OK : TENON_NOT_READY;
     }
@@ -245,7 +245,7 @@ tenon_status Reader::query_keys(const Topic& topic,
                                 Strided<tenon_extent> out,
                                 tenon_key_result& result,
                                 tenon_error* err) {
-  const LocalLog& local = site_.local;
+  const LocalLog& local = context_.local;
   // The search itself ignores the expiry, which moves on while the request is parked.
   KeySearch search{topic.name, std::string(plugin::text(query.key)), query};
   const std::int64_t begin_ms = std::max(query.begin_ms, topic.expiry_ms);
@@ -278,8 +278,8 @@ tenon_status Reader::query_keys(const Topic& topic,
                                        query.end_ms,
                                        query.max,
                                        search.key);
-  const LoadedPtr found =
-      cache_.need(name, Cache::Lane::kSearch, [this, search] { return search_keys(search); });
+  const LoadedPtr found = cache_.get_or_park(
+      name, Cache::Lane::kSearch, [this, search] { return search_keys(search); });
   if (!found) {
     return TENON_NOT_READY;
   }

@@ -30,8 +30,8 @@ struct IndexRead {
 /// Threads and statuses are those of tenon_storage. Nothing waits for the bucket.
 class Reader {
  public:
-  Reader(const Site& site, const Topics& topics, Cache& cache)
-      : site_(site),
+  Reader(const Context& context, const Topics& topics, Cache& cache)
+      : context_(context),
         topics_(topics),
         cache_(cache) {}
 
@@ -82,7 +82,7 @@ class Reader {
   Result<Loaded> search_position(const std::vector<ObjectPtr>& objects, std::uint64_t phys);
   Result<Loaded> search_keys(const KeySearch& search);
 
-  const Site& site_;
+  const Context& context_;
   const Topics& topics_;
   Cache& cache_;
 };

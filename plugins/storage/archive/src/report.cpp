@@ -24,7 +24,7 @@ TopicFigures figures_of(const Service& service, const TopicPtr& topic) {
   }
   bool known = true;
   for (const auto& [id, queue] : topic->queues) {
-    const tenon_queue_bounds local = service.site.local.bounds(queue.handle);
+    const tenon_queue_bounds local = service.context.local.bounds(queue.handle);
     const std::int64_t min = Queue{topic, id}.min_offset(local);
     figures.archive_only += std::max<std::int64_t>(local.min_offset - min, 0);
     if (std::int64_t ms = 0; min < local.max_offset) {
@@ -101,11 +101,12 @@ std::string problem_report(const Service& service) {
 }
 
 std::string retention_report(const Service& service, std::string_view topic) {
-  const Site& site = service.site;
+  const Context& context = service.context;
   std::string text;
   proto::JsonWriter json(text);
-  json.begin_object().member("brokerRetentionMs", site.broker_retention_ms());
-  json.member("location", site.options.bucket.location).member("problem", problem_report(service));
+  json.begin_object().member("brokerRetentionMs", context.broker_retention_ms());
+  json.member("location", context.options.bucket.location)
+      .member("problem", problem_report(service));
   json.key("topics").begin_array();
   if (topic.empty()) {
     for (const auto all = service.topics.all(); const auto& [name, known] : *all) {
@@ -114,7 +115,7 @@ std::string retention_report(const Service& service, std::string_view topic) {
   } else {
     const TopicPtr known = service.topics.find(topic);
     Topic shown = known ? *known : Topic{std::string(topic)};
-    shown.queues.merge(find_queues(site.local, topic, kProbedQueues));
+    shown.queues.merge(find_queues(context.local, topic, kProbedQueues));
     put_topic_row(json, service, std::make_shared<const Topic>(std::move(shown)));
   }
   json.end_array().end_object();
@@ -128,7 +129,7 @@ void put_metrics(const Service& service, const tenon_metric_sink& out) {
   const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
     feature::put_metric(out, TENON_METRIC_COUNTER, name, help, static_cast<double>(value));
   };
-  const Counters& counters = service.site.counters;
+  const Counters& counters = service.context.counters;
   gauge("tenon_archive_failing",
         "1 while uploads, merges or deletions fail, or the catalog cannot be read.",
         service.problem().empty() ? 0 : 1);

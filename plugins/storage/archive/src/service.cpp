@@ -17,7 +17,7 @@ void Service::activate() {
     log_info("archive", "the catalog will be downloaded: {}", read.error().detail);
   }
   active_ = true;
-  look();
+  apply_settings();
 }
 
 void Service::stop() {
@@ -27,7 +27,7 @@ void Service::stop() {
   }
   stopping_.notify_all();
   markers.resign();
-  site.bucket.cancel();
+  context.bucket.cancel();
   for (std::thread* thread : {&clock_thread_, &bucket_thread_}) {
     if (thread->joinable()) {
       thread->join();
@@ -39,14 +39,14 @@ void Service::stop() {
 void Service::start_threads() {
   const std::scoped_lock lock(mutex_);
   if (active_ && !clock_thread_.joinable()) {
-    clock_thread_ = start_thread("archive-clock", [this] { keep_time(); });
+    clock_thread_ = start_thread("archive-clock", [this] { run_ticker(); });
   }
   if (active_ && !bucket_thread_.joinable()) {
-    bucket_thread_ = start_thread("archive-write", [this] { work_on_bucket(); });
+    bucket_thread_ = start_thread("archive-write", [this] { run_bucket_worker(); });
   }
 }
 
-void Service::look() {
+void Service::apply_settings() {
   if (active_) {
     topics.refresh_if_due();
     if (topics.any() || markers.known().last) {
@@ -69,7 +69,7 @@ void Service::lead(std::uint64_t tenure, std::uint64_t log_end) {
     }
   }
   markers.lead(tenure, log_end);
-  look();
+  apply_settings();
 }
 
 bool Service::sleep(std::int64_t ms) {
@@ -78,9 +78,9 @@ bool Service::sleep(std::int64_t ms) {
 }
 
 /// Never waits for the bucket.
-void Service::keep_time() {
+void Service::run_ticker() {
   for (std::int64_t took_ms = 0; sleep(std::clamp<std::int64_t>(10 * took_ms, kTickMs, 5000));) {
-    const std::int64_t began_ms = site.steady_ms();
+    const std::int64_t began_ms = context.steady_ms();
     const auto done = without_exceptions([&]() -> Result<> {
       markers.repeat();
       topics.refresh_if_due();
@@ -89,11 +89,11 @@ void Service::keep_time() {
     if (!done) {
       log_error("archive", "minimum offsets are not brought up to date: {}", done.error().detail);
     }
-    took_ms = site.steady_ms() - began_ms;
+    took_ms = context.steady_ms() - began_ms;
   }
 }
 
-void Service::work_on_bucket() {
+void Service::run_bucket_worker() {
   for (std::int64_t pause_ms = 0; sleep(pause_ms);) {
     const auto done = without_exceptions([&] { return bucket_step(); });
     if (!active_) {
@@ -104,7 +104,7 @@ void Service::work_on_bucket() {
       pause_ms = writer_ && writer_->has_more() ? 10 : kTickMs;
     } else {
       set_problem(done.error().code == Errc::kNotLeader ? "" : done.error().detail);
-      pause_ms = std::min({2 * pause_ms + kTickMs, kRetryMaxMs, site.options.upload_every_ms});
+      pause_ms = std::min({2 * pause_ms + kTickMs, kRetryMaxMs, context.options.upload_every_ms});
       if (done.error().code == Errc::kInternal) {
         writer_.reset();  // an exception may have left its draft half changed
       }
@@ -114,7 +114,7 @@ void Service::work_on_bucket() {
 
 Result<> Service::bucket_step() {
   TENON_TRY(markers.follow(true));
-  const Knowledge known = markers.known();
+  const ArchiveState known = markers.known();
   if (writer_ && writer_->lead() != known.lead) {
     writer_.reset();
   }
@@ -125,14 +125,14 @@ Result<> Service::bucket_step() {
     if (known.lead == 0 || !markers.is_last(known) || (known.last ? !known.current() : !uploads)) {
       return ok();
     }
-    TENON_TRY(check_can_archive(site));
+    TENON_TRY(check_can_archive(context));
     if (known.lost) {
-      TENON_TRY(const bool found, Writer::recover_marker(site, markers, known.lead));
+      TENON_TRY(const bool found, Writer::recover_marker(context, markers, known.lead));
       if (found) {
         return ok();
       }
     }
-    writer_.emplace(site, markers, topics, known);
+    writer_.emplace(context, markers, topics, known);
   }
   return writer_->step();
 }
@@ -158,18 +158,18 @@ std::string Service::problem() const {
 tenon_status Service::set_outer_floor(std::uint64_t phys) {
   const std::scoped_lock lock(floor_mutex_);
   outer_floor_ = phys;
-  return site.local.call(site.local.api.set_floor, std::min(outer_floor_, own_floor_));
+  return context.local.call(context.local.api.set_floor, std::min(outer_floor_, own_floor_));
 }
 
 tenon_status Service::retention(const tenon_retention& policy,
                                 tenon_retention_result* result,
                                 tenon_error* err) {
-  const LocalLog& local = site.local;
+  const LocalLog& local = context.local;
   const std::uint64_t floor = active_ ? topics.floor() : 0;
   if (const std::scoped_lock lock(floor_mutex_); std::exchange(own_floor_, floor) != floor) {
     local.call(local.api.set_floor, std::min(outer_floor_, floor));
   }
-  look();
+  apply_settings();
   const tenon_status status = local.call(local.api.retention, &policy, result, err);
 
   const tenon_log_bounds log = local.log_bounds();
@@ -178,7 +178,7 @@ tenon_status Service::retention(const tenon_retention& policy,
   held_bytes_ = held * local.info().segment_bytes;
   // Trap: a node at disk_full_pct neither leads nor appends the marker that would make room.
   const std::int64_t limit_pct = std::min<std::int64_t>(
-      site.broker.number("retention.disk_force_pct"), policy.disk_full_pct - 1);
+      context.broker.number("retention.disk_force_pct"), policy.disk_full_pct - 1);
   // One segment is held for a moment whenever the next begins.
   const bool rejects = status >= 0 && result->disk_pct_x100 > limit_pct * 100 &&
                        first_held == local.segment_of(log.min_phys) &&

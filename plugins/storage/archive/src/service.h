@@ -13,8 +13,8 @@ namespace tenon::archive {
 /// Thread: any that may block, unless said otherwise.
 class Service {
  public:
-  explicit Service(const Site& shared)
-      : site(shared) {}
+  explicit Service(const Context& shared)
+      : context(shared) {}
   ~Service() { stop(); }
   Service(const Service&) = delete;
   Service& operator=(const Service&) = delete;
@@ -23,7 +23,7 @@ class Service {
   void stop();
   void start_threads();
   /// Takes in changed settings, and starts the threads if there is work.
-  void look();
+  void apply_settings();
   void lead(std::uint64_t tenure, std::uint64_t log_end);
 
   /// The floor of whoever stands in front of the wrapper; the lower one counts. Thread: any.
@@ -38,16 +38,16 @@ class Service {
   std::uint64_t held_bytes() const { return held_bytes_; }
   std::string problem() const;
 
-  const Site site;
-  Markers markers{site};
-  Topics topics{site, markers};
-  Cache cache{site};
-  Reader reader{site, topics, cache};
+  const Context context;
+  Markers markers{context};
+  Topics topics{context, markers};
+  Cache cache{context};
+  Reader reader{context, topics, cache};
 
  private:
   bool sleep(std::int64_t ms);  ///< @return false at the stop
-  void keep_time();
-  void work_on_bucket();
+  void run_ticker();
+  void run_bucket_worker();
   Result<> bucket_step();
   void set_problem(const std::string& text);
 

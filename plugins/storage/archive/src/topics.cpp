@@ -98,7 +98,7 @@ std::uint64_t position_from(const LocalLog& local, tenon_queue queue, std::int64
   for (std::int64_t next = offset; offset < local.bounds(queue).max_offset; offset = next) {
     tenon_index_entry entry{};
     std::size_t n = 0;
-    Held held;
+    ScopedHold held;
     const tenon_status status = local.index_read(queue, offset, &entry, 1, &n, &next, &held);
     if ((status != TENON_GAP && status != TENON_RANGE_LOW) || next <= offset) {
       return status >= 0 && n > 0 ? entry.phys : 0;
@@ -116,7 +116,7 @@ bool reuses_offsets(const LocalLog& local, tenon_queue queue, const ArchivedQueu
   tenon_index_entry entry{};
   std::size_t n = 0;
   std::int64_t next = 0;
-  Held held;
+  ScopedHold held;
   return local.index_read(queue, last, &entry, 1, &n, &next, &held) >= 0 &&
          entry.phys >= archived.below_phys;
 }
@@ -148,14 +148,14 @@ void Topics::opened(std::string_view topic, std::uint32_t id, tenon_queue handle
 
 /// An archived topic that the table lacks keeps its policy: only a deletion ends it.
 void Topics::read_settings(const Catalog* catalog) {
-  config_version_ = site_.broker.log().state().config_version;
+  config_version_ = context_.broker.log().state().config_version;
   settings_.clear();
   if (catalog != nullptr) {
     for (const auto& [name, topic] : catalog->topics) {
       settings_[name].policy = topic.policy;
     }
   }
-  site_.for_each_config(TENON_CONFIG_TOPIC, [&](std::string_view name, std::string_view json) {
+  context_.for_each_config(TENON_CONFIG_TOPIC, [&](std::string_view name, std::string_view json) {
     const ArchivedTopic* entry = catalog == nullptr ? nullptr : catalog->find(name);
     if (TopicSettings found = settings_of(json); found.policy != Policy{} || entry != nullptr) {
       found.lost = entry != nullptr && has_lost_policy(json, entry->policy);
@@ -168,38 +168,38 @@ TopicPtr Topics::make_topic(const std::string& name,
                             const TopicSettings& settings,
                             bool thorough) const {
   const TopicPtr before = find(name);
-  Topic topic{name, settings.policy, is_archived(site_, settings.policy)};
+  Topic topic{name, settings.policy, is_archived(context_, settings.policy)};
   topic.deleted_at = deletions_.contains(name) ? deletions_.at(name) : 0;
   if (const ArchivedTopic* entry = topic.entry_in(known_.catalog.get())) {
     topic.archived = {known_.catalog, entry};
     if (settings.lost) {
       topic.policy = entry->policy;
-      topic.uploads = is_archived(site_, topic.policy);
+      topic.uploads = is_archived(context_, topic.policy);
     }
   } else {
-    topic.uploads = topic.uploads && site_.broker.has_topic(name);
+    topic.uploads = topic.uploads && context_.broker.has_topic(name);
     topic.unknown = topic.uploads && (!known_.current() || known_.lead == 0);
   }
-  topic.seen_ms = site_.host.wall_ms();
+  topic.seen_ms = context_.host.wall_ms();
   if (topic.policy.retention_ms > 0) {
     topic.expiry_ms = topic.seen_ms - topic.policy.retention_ms;
   } else if (!topic.policy.compacted) {
-    topic.expiry_ms = topic.seen_ms - site_.broker_retention_ms();
+    topic.expiry_ms = topic.seen_ms - context_.broker_retention_ms();
   }
   std::uint32_t count = !before || (thorough && topic.uploads) ? kProbedQueues : 0;
   if (before && !before->queues.empty()) {
     count = std::max(count, before->queues.rbegin()->first + 1);
   }
-  topic.queues = find_queues(site_.local, name, std::max(count, settings.queue_count));
+  topic.queues = find_queues(context_.local, name, std::max(count, settings.queue_count));
   for (auto& [id, queue] : topic.queues) {
     // Within an object expiry is coarser than in the log, and the minimum must not move back.
     if (const Queue old = find(queue.handle); old.topic && old.topic->policy == topic.policy &&
                                               old.topic->deleted_at >= topic.deleted_at &&
                                               old.topic->expiry_ms <= topic.expiry_ms) {
       queue.expired_below =
-          std::min(old.expired_below(), site_.local.bounds(queue.handle).max_offset);
+          std::min(old.expired_below(), context_.local.bounds(queue.handle).max_offset);
     }
-    queue.expired_below = first_unexpired(site_.local, topic, id);
+    queue.expired_below = first_unexpired(context_.local, topic, id);
   }
   return std::make_shared<const Topic>(std::move(topic));
 }
@@ -221,8 +221,8 @@ void Topics::publish(TopicMap topics) {
 
 void Topics::rebuild(bool thorough) {
   const CatalogPtr before = std::exchange(known_, markers_.known()).catalog;
-  const std::int64_t before_ms = std::exchange(refreshed_ms_, site_.steady_ms());
-  if (before != known_.catalog || config_version_ != site_.broker.log().state().config_version) {
+  const std::int64_t before_ms = std::exchange(refreshed_ms_, context_.steady_ms());
+  if (before != known_.catalog || config_version_ != context_.broker.log().state().config_version) {
     read_settings(known_.catalog.get());
     thorough = true;
   }
@@ -234,7 +234,7 @@ void Topics::rebuild(bool thorough) {
       }
     };
     const tenon_queue_sink sink{sizeof sink, 0, this, put};
-    site_.local.call(site_.local.api.list_dropped, &sink);
+    context_.local.call(context_.local.api.list_dropped, &sink);
   }
   TopicMap topics;
   for (const auto& [name, settings] : settings_) {
@@ -248,7 +248,7 @@ void Topics::rebuild(bool thorough) {
 /// without one from the oldest message that awaits its upload.
 void Topics::advance_clock(const TopicMap& topics, bool new_catalog, std::int64_t passed_ms) {
   constexpr std::int64_t kCatchUpRate = 24;
-  const std::int64_t now_ms = site_.host.wall_ms();
+  const std::int64_t now_ms = context_.host.wall_ms();
   const bool has_catalog = known_.catalog && !known_.catalog->topics.empty();
   if (has_catalog && new_catalog) {
     trusted_ms_ = known_.catalog->trusted_ms;
@@ -256,7 +256,7 @@ void Topics::advance_clock(const TopicMap& topics, bool new_catalog, std::int64_
              std::ranges::none_of(topics, [](const auto& one) { return one.second->uploads; })) {
     trusted_ms_ = 0;
   } else if (trusted_ms_ == 0) {
-    trusted_ms_ = std::min(now_ms, oldest_to_upload_ms(site_.local, topics));
+    trusted_ms_ = std::min(now_ms, oldest_to_upload_ms(context_.local, topics));
   } else {
     trusted_ms_ += std::clamp<std::int64_t>(now_ms - trusted_ms_, 0, kCatchUpRate * passed_ms);
   }
@@ -267,7 +267,7 @@ Topic Topics::as_trusted(Topic topic) const {
     topic.expiry_ms -= doubted_ms;
     for (auto& [id, queue] : topic.queues) {
       queue.expired_below = 0;
-      queue.expired_below = first_unexpired(site_.local, topic, id);
+      queue.expired_below = first_unexpired(context_.local, topic, id);
     }
   }
   return topic;
@@ -280,10 +280,10 @@ void Topics::refresh() {
 
 void Topics::refresh_if_due() {
   const std::scoped_lock lock(refresh_mutex_);
-  const Knowledge now = markers_.known();
+  const ArchiveState now = markers_.known();
   if (now.catalog != known_.catalog || now.current() != known_.current() ||
-      now.lead != known_.lead || site_.steady_ms() - refreshed_ms_ >= 1000 ||
-      config_version_ != site_.broker.log().state().config_version) {
+      now.lead != known_.lead || context_.steady_ms() - refreshed_ms_ >= 1000 ||
+      config_version_ != context_.broker.log().state().config_version) {
     rebuild(false);
   }
 }
@@ -301,15 +301,15 @@ tenon_status Topics::changing(std::string_view name, const std::function<tenon_s
 tenon_status Topics::seed(tenon_str topic, std::uint32_t id, std::int64_t next, tenon_error* err) {
   const std::scoped_lock lock(refresh_mutex_);
   if (const std::string_view name = plugin::text(topic); settings_.contains(name)) {
-    if (const tenon_queue handle = site_.local.open_queue(name, id); handle != 0) {
+    if (const tenon_queue handle = context_.local.open_queue(name, id); handle != 0) {
       opened(name, id, handle);
     }
   }
-  return site_.local.call(site_.local.api.seed_queue, topic, id, next, err);
+  return context_.local.call(context_.local.api.seed_queue, topic, id, next, err);
 }
 
 std::uint64_t Topics::floor() {
-  const LocalLog& local = site_.local;
+  const LocalLog& local = context_.local;
   const std::uint64_t dispatched = local.log_bounds().dispatched;
   const std::scoped_lock lock(refresh_mutex_);
   rebuild(true);

@@ -67,8 +67,8 @@ bool reuses_offsets(const LocalLog& local, tenon_queue queue, const ArchivedQueu
 /// Thread: any for the const functions; the others may block.
 class Topics {
  public:
-  Topics(const Site& site, const Markers& markers)
-      : site_(site),
+  Topics(const Context& context, const Markers& markers)
+      : context_(context),
         markers_(markers) {}
 
   bool any() const { return any_.load(std::memory_order_acquire); }
@@ -107,11 +107,11 @@ class Topics {
   void opened(std::string_view topic, std::uint32_t id, tenon_queue handle);
   void publish(TopicMap topics);
 
-  const Site& site_;
+  const Context& context_;
   const Markers& markers_;
 
   std::mutex refresh_mutex_;  ///< held during calls of the storage, so readers never take it
-  Knowledge known_{};
+  ArchiveState known_{};
   std::optional<std::uint64_t> config_version_{};
   std::int64_t refreshed_ms_ = 0;
   std::atomic<std::int64_t> trusted_ms_{0};  ///< 0 while nothing is archived

@@ -18,17 +18,17 @@ class TopicUpload {
  public:
   TopicUpload(Output& output, const Topic& topic, ArchivedTopic& entry, UploadOutcome& outcome)
       : output_(output),
-        site_(output.site()),
+        context_(output.context()),
         topic_(topic),
         entry_(entry),
         outcome_(outcome) {}
 
   Result<> copy_queue(std::uint32_t id, const QueueState& queue, std::uint64_t safe_end) {
-    const LocalLog& local = site_.local;
+    const LocalLog& local = context_.local;
     const ArchivedQueue& archived = queue_in(&entry_, id);
     Cursor at{id, queue.handle, archived.next};
     if (reuses_offsets(local, at.handle, archived)) {
-      hold_up(at, "the queue has given lower offsets to new messages; delete the topic");
+      stall(at, "the queue has given lower offsets to new messages; delete the topic");
       return ok();
     }
     // Not past the safe end, even if it has expired: such offsets may be given out again.
@@ -49,7 +49,7 @@ class TopicUpload {
       }
     }
     outcome_.more =
-        outcome_.more || (!at.held_up && position_from(local, at.handle, at.offset) < safe_end &&
+        outcome_.more || (!at.stalled && position_from(local, at.handle, at.offset) < safe_end &&
                           at.limit < safe_end);
     return ok();
   }
@@ -73,16 +73,16 @@ class TopicUpload {
     tenon_queue handle = 0;
     std::int64_t offset = 0;
     std::uint64_t limit = 0;  ///< in the log
-    bool held_up = false;
+    bool stalled = false;
   };
 
   bool is_full() const {
-    return builder_ && (builder_->object().record_bytes >= site_.options.object_bytes ||
+    return builder_ && (builder_->object().record_bytes >= context_.options.object_bytes ||
                         builder_->object().messages >= kObjectMessages);
   }
 
-  void hold_up(Cursor& at, std::string_view reason) {
-    at.held_up = true;
+  void stall(Cursor& at, std::string_view reason) {
+    at.stalled = true;
     outcome_.problem = fmt::format(
         "queue {}/{} is not archived from offset {} on: {}", topic_.name, at.id, at.offset, reason);
   }
@@ -92,15 +92,15 @@ class TopicUpload {
     std::array<tenon_index_entry, kEntriesAtOnce> entries{};
     std::size_t n = 0;
     std::int64_t next = 0;
-    Held held;
-    const tenon_status status = site_.local.index_read(
+    ScopedHold held;
+    const tenon_status status = context_.local.index_read(
         at.handle, at.offset, entries.data(), entries.size(), &n, &next, &held);
     if ((status == TENON_GAP || status == TENON_RANGE_LOW) && next > at.offset) {
       at.offset = next;
       return true;
     }
-    if (status < 0 && at.offset < site_.local.bounds(at.handle).max_offset) {
-      hold_up(at, "its consume queue cannot be read");
+    if (status < 0 && at.offset < context_.local.bounds(at.handle).max_offset) {
+      stall(at, "its consume queue cannot be read");
     }
     std::vector<tenon_extent> extents;
     for (const tenon_index_entry& entry : std::span(entries).first(status < 0 ? 0 : n)) {
@@ -117,15 +117,15 @@ class TopicUpload {
   bool copy_records(Cursor& at, std::span<const tenon_extent> extents) {
     std::vector<tenon_view> views(extents.size());
     std::uint64_t next_file = 0;
-    Held held;
+    ScopedHold held;
     const auto fetch = [&] {
-      return site_.local.fetch_each(
+      return context_.local.fetch_each(
                  extents.data(), views.size(), 0, views.data(), &next_file, &held) >= 0;
     };
     if (!fetch()) {
       views.resize(1);  // the unreadable page may be a later record's
       if (!fetch()) {
-        return pass_damage(at);
+        return skip_damage(at);
       }
     }
     proto::MessageView record;
@@ -134,10 +134,10 @@ class TopicUpload {
       if (!proto::decode_message(as_bytes(bytes), record) || record.topic != topic_.name ||
           std::cmp_not_equal(record.queue_id, at.id) || record.queue_offset != at.offset ||
           std::cmp_not_equal(record.phys_offset, extents[i].phys)) {
-        return i > 0 || pass_damage(at);
+        return i > 0 || skip_damage(at);
       }
       if (!builder_) {
-        builder_.emplace(site_.options.object_bytes);
+        builder_.emplace(context_.options.object_bytes);
       }
       builder_->add(record, bytes);
       at.offset = span_of(record).end;
@@ -145,9 +145,9 @@ class TopicUpload {
     return true;
   }
 
-  bool pass_damage(Cursor& at) {
-    if (!site_.options.skip_damaged) {
-      hold_up(at, "the message is damaged; repair it, or set the option skip_damaged");
+  bool skip_damage(Cursor& at) {
+    if (!context_.options.skip_damaged) {
+      stall(at, "the message is damaged; repair it, or set the option skip_damaged");
       return false;
     }
     log_error("archive",
@@ -156,12 +156,12 @@ class TopicUpload {
               at.id,
               at.offset);
     ++at.offset;
-    ++site_.counters.skipped_messages;
+    ++context_.counters.skipped_messages;
     return true;
   }
 
   Output& output_;
-  const Site& site_;
+  const Context& context_;
   const Topic& topic_;
   ArchivedTopic& entry_;
   UploadOutcome& outcome_;

@@ -17,9 +17,9 @@ namespace {
 constexpr std::chrono::seconds kSafeTimeout{2};
 constexpr std::size_t kDeletionsInRound = 1000;
 
-std::string table_json(const Site& site, std::uint32_t table, std::string_view member) {
+std::string table_json(const Context& context, std::uint32_t table, std::string_view member) {
   std::map<std::string, std::string> rows;
-  site.for_each_config(
+  context.for_each_config(
       table, [&](std::string_view name, std::string_view row) { rows.emplace(name, row); });
   std::string text;
   proto::JsonWriter json(text);
@@ -33,37 +33,37 @@ std::string table_json(const Site& site, std::uint32_t table, std::string_view m
 
 }  // namespace
 
-Writer::Writer(const Site& site, Markers& markers, Topics& topics, const Knowledge& known)
-    : site_(site),
+Writer::Writer(const Context& context, Markers& markers, Topics& topics, const ArchiveState& known)
+    : context_(context),
       markers_(markers),
       topics_(topics),
       lead_(known.lead),
-      output_(site, markers, lead_, known.catalog ? known.catalog->self.root() : ""),
+      output_(context, markers, lead_, known.catalog ? known.catalog->self.root() : ""),
       draft_(known.catalog ? *known.catalog : Catalog{}) {
   for (auto& [name, topic] : draft_.topics) {
     for (auto& [id, queue] : topic.queues) {
       queue.pieces = std::vector<Piece>();
     }
   }
-  draft_.cluster = site.broker.text("broker.cluster");
-  draft_.broker = site.broker.text("broker.name");
-  draft_.segment_bytes = site.local.info().segment_bytes;
+  draft_.cluster = context.broker.text("broker.cluster");
+  draft_.broker = context.broker.text("broker.name");
+  draft_.segment_bytes = context.local.info().segment_bytes;
   output_.names() = draft_.live_names();
-  round_ms_ = site.steady_ms();
+  round_ms_ = context.steady_ms();
 }
 
-Result<bool> Writer::recover_marker(const Site& site, Markers& markers, std::uint64_t lead) {
-  TENON_TRY(auto listed, site.bucket.list(Output::prefix_of(site)));
+Result<bool> Writer::recover_marker(const Context& context, Markers& markers, std::uint64_t lead) {
+  TENON_TRY(auto listed, context.bucket.list(Output::prefix_of(context)));
   std::erase_if(listed, [](const ListedObject& o) { return !is_catalog_name(o.name); });
   std::ranges::sort(listed, std::greater(), [](const ListedObject& o) {
     return std::tie(o.modified_ms, o.name);
   });
   for (const ListedObject& object : listed) {
-    TENON_TRY(const Catalog catalog, read_catalog(site.bucket, {object.name, object.bytes}));
+    TENON_TRY(const Catalog catalog, read_catalog(context.bucket, {object.name, object.bytes}));
     if (catalog.log_end <= markers.led_from()) {
       TENON_TRY(const std::uint64_t end, markers.append(lead, catalog.self));
       log_warn("archive", "the log names no catalog, so the newest counts name={}", object.name);
-      std::ignore = site.broker.log().wait_safe(end, kSafeTimeout);
+      std::ignore = context.broker.log().wait_safe(end, kSafeTimeout);
       return true;
     }
   }
@@ -81,8 +81,8 @@ bool Writer::is_round_due() const {
     return entry != nullptr ? entry->policy != topic.policy
                             : topic.uploads || draft_.topics.contains(topic.name);
   };
-  return more_ || site_.steady_ms() - round_ms_ >= site_.options.upload_every_ms ||
-         site_.local.segment_of(site_.broker.log().state().safe_end) > round_segment_ ||
+  return more_ || context_.steady_ms() - round_ms_ >= context_.options.upload_every_ms ||
+         context_.local.segment_of(context_.broker.log().state().safe_end) > round_segment_ ||
          std::ranges::any_of(*topics, is_outdated);
 }
 
@@ -94,7 +94,7 @@ void Writer::update_entry(const Topic& topic, std::uint64_t log_min) {
       return;
     }
     draft_.topics[topic.name] = {
-        std::max(topic.deleted_at, log_min), topic.policy, site_.host.wall_ms()};
+        std::max(topic.deleted_at, log_min), topic.policy, context_.host.wall_ms()};
   }
   ArchivedTopic& entry = draft_.topics.at(topic.name);
   const auto kept = std::ranges::find_if(
@@ -113,18 +113,18 @@ void Writer::update_entry(const Topic& topic, std::uint64_t log_min) {
 }
 
 Result<> Writer::upload() {
-  const tenon_log_bounds log = site_.local.log_bounds();
+  const tenon_log_bounds log = context_.local.log_bounds();
   const std::uint64_t safe_end =
-      site_.broker.log().wait_safe(log.dispatched, kSafeTimeout)
+      context_.broker.log().wait_safe(log.dispatched, kSafeTimeout)
           ? log.dispatched
-          : std::min(log.dispatched, site_.broker.log().state().safe_end);
-  round_segment_ = site_.local.segment_of(safe_end);
+          : std::min(log.dispatched, context_.broker.log().state().safe_end);
+  round_segment_ = context_.local.segment_of(safe_end);
   topics_.refresh();
   const auto topics = topics_.all();
   // Entries that were never published, of topics that have lost their policy since.
   std::erase_if(draft_.topics, [&](const auto& named) { return !topics->contains(named.first); });
   UploadOutcome outcome;
-  round_ms_ = site_.steady_ms();
+  round_ms_ = context_.steady_ms();
   for (const auto& [name, shared] : *topics) {
     const Topic topic = topics_.as_trusted(*shared);
     update_entry(topic, log.min_phys);
@@ -146,9 +146,9 @@ Result<> Writer::upload() {
 }
 
 Result<> Writer::merge() {
-  const std::int64_t began_ms = site_.steady_ms();
+  const std::int64_t began_ms = context_.steady_ms();
   for (auto& [name, entry] : draft_.topics) {
-    if (!is_archived(site_, entry.policy) || !is_merge_due(site_, entry)) {
+    if (!is_archived(context_, entry.policy) || !is_merge_due(context_, entry)) {
       continue;
     }
     const auto merged = merge_topic(output_, name, entry);
@@ -157,7 +157,7 @@ Result<> Writer::merge() {
       problem_ = fmt::format("the objects of {} are not merged: {}", name, merged.error().detail);
     } else if (merged.value()) {
       changed_ = true;
-      if (site_.steady_ms() - began_ms > 10'000) {
+      if (context_.steady_ms() - began_ms > 10'000) {
         more_ = true;  // uploads have their turn
         break;
       }
@@ -168,10 +168,10 @@ Result<> Writer::merge() {
 
 Tables Writer::tables() const {
   std::vector<std::string> groups;
-  site_.for_each_config(TENON_CONFIG_GROUP, [&](std::string_view name, std::string_view) {
+  context_.for_each_config(TENON_CONFIG_GROUP, [&](std::string_view name, std::string_view) {
     groups.emplace_back(name);
   });
-  const tenon_host_feature& api = site_.broker.api();
+  const tenon_host_feature& api = context_.broker.api();
   proto::ConsumerOffsetTable offsets;
   for (const auto& [name, topic] : draft_.topics) {
     for (const auto& [id, queue] : topic.queues) {
@@ -184,8 +184,8 @@ Tables Writer::tables() const {
       }
     }
   }
-  return {table_json(site_, TENON_CONFIG_TOPIC, "topicConfigTable"),
-          table_json(site_, TENON_CONFIG_GROUP, "subscriptionGroupTable"),
+  return {table_json(context_, TENON_CONFIG_TOPIC, "topicConfigTable"),
+          table_json(context_, TENON_CONFIG_GROUP, "subscriptionGroupTable"),
           proto::encode(offsets)};
 }
 
@@ -198,9 +198,9 @@ Result<> Writer::publish() {
   Catalog next = draft_;
   next.self = {};
   next.base = whole ? CatalogName{} : base_->self;
-  next.written_ms = site_.host.wall_ms();
+  next.written_ms = context_.host.wall_ms();
   next.trusted_ms = topics_.trusted_ms();
-  next.log_end = site_.local.log_bounds().dispatched;
+  next.log_end = context_.local.log_bounds().dispatched;
   std::set<std::string> live = next.live_names();
   std::ranges::set_difference(
       output_.names(), live, std::inserter(next.retired, next.retired.end()));
@@ -218,7 +218,7 @@ Result<> Writer::publish() {
   if (whole) {
     base_ = draft_;
   }
-  std::ignore = site_.broker.log().wait_safe(end, kSafeTimeout);  // or a later follow() sees it
+  std::ignore = context_.broker.log().wait_safe(end, kSafeTimeout);  // or a later follow() sees it
   TENON_TRY(markers_.follow(true));
   topics_.refresh();
   return ok();
@@ -226,12 +226,12 @@ Result<> Writer::publish() {
 
 Result<> Writer::delete_retired() {
   const CatalogPtr safe = markers_.known().safe;
-  const std::int64_t now_ms = site_.steady_ms();
+  const std::int64_t now_ms = context_.steady_ms();
   std::vector<std::string> due;
   for (const std::string& name : draft_.retired) {
     if (safe && safe->retired.contains(name) &&
         now_ms - retired_ms_.try_emplace(name, now_ms).first->second >=
-            site_.options.delete_after_ms) {
+            context_.options.delete_after_ms) {
       due.push_back(name);
     }
   }
@@ -239,10 +239,10 @@ Result<> Writer::delete_retired() {
     return ok();
   }
   // A pair can have two masters, and the other's catalogs may name what this one has retired.
-  TENON_TRY(const auto catalogs, site_.bucket.list(output_.root() + "catalog/"));
+  TENON_TRY(const auto catalogs, context_.bucket.list(output_.root() + "catalog/"));
   for (const ListedObject& other : catalogs) {
     if (!output_.names().contains(other.name) && !draft_.retired.contains(other.name) &&
-        other.modified_ms > site_.host.wall_ms() - site_.options.delete_after_ms) {
+        other.modified_ms > context_.host.wall_ms() - context_.options.delete_after_ms) {
       log_info("archive",
                "nothing is deleted while another writer's catalog is recent name={}",
                other.name);
@@ -251,7 +251,7 @@ Result<> Writer::delete_retired() {
   }
   for (const std::string& name : std::span(due).first(std::min(due.size(), kDeletionsInRound))) {
     TENON_TRY(output_.check_leads());
-    TENON_TRY(site_.bucket.remove(name));
+    TENON_TRY(context_.bucket.remove(name));
     draft_.retired.erase(name);
     retired_ms_.erase(name);
   }

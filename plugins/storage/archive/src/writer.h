@@ -13,11 +13,11 @@ namespace tenon::archive {
 class Writer {
  public:
   /// @param known  its catalog is the last marker's
-  Writer(const Site& site, Markers& markers, Topics& topics, const Knowledge& known);
+  Writer(const Context& context, Markers& markers, Topics& topics, const ArchiveState& known);
 
   /// For a master whose log has lost its markers: appends one for the newest catalog in the bucket
   /// that does not lead past the log. @return false if there is none
-  static Result<bool> recover_marker(const Site& site, Markers& markers, std::uint64_t lead);
+  static Result<bool> recover_marker(const Context& context, Markers& markers, std::uint64_t lead);
 
   std::uint64_t lead() const { return lead_; }
   /// Does what is due. After an error, the next call goes on.
@@ -35,7 +35,7 @@ class Writer {
   Result<> publish();
   Result<> delete_retired();
 
-  const Site& site_;
+  const Context& context_;
   Markers& markers_;
   Topics& topics_;
   const std::uint64_t lead_;

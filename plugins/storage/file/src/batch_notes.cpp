@@ -11,9 +11,9 @@ namespace {
 
 constexpr const char* kNoWholeRecords = "the batch body is no sequence of `count` whole records";
 
-class NoteTaker {
+class BatchNotesWriter {
  public:
-  NoteTaker(const tenon_record& batch, std::span<std::byte> room) noexcept
+  BatchNotesWriter(const tenon_record& batch, std::span<std::byte> room) noexcept
       : notes_(*std::construct_at(reinterpret_cast<BatchNotes*>(room.data()))),
         messages_(reinterpret_cast<BatchNotes::Message*>(&notes_ + 1), batch.count),
         hashes_(reinterpret_cast<std::int32_t*>(messages_.data() + batch.count),
@@ -92,12 +92,12 @@ const BatchNotes* BatchNotes::take(const tenon_record& batch, std::span<std::byt
   if (room.size() < sizeof(BatchNotes) + batch.count * sizeof(Message)) {
     return nullptr;
   }
-  NoteTaker taker(batch, room);
+  BatchNotesWriter writer(batch, room);
   const auto body = std::as_bytes(plugin::bytes(batch.body));
-  return taker.finish(
+  return writer.finish(
       (batch.flags & TENON_RECORD_INNER_BATCH) != 0
-          ? taker.read_entries(body, as_text(std::as_bytes(plugin::bytes(batch.properties))))
-          : taker.read_records(body));
+          ? writer.read_entries(body, as_text(std::as_bytes(plugin::bytes(batch.properties))))
+          : writer.read_records(body));
 }
 
 }  // namespace tenon::store_file

@@ -38,7 +38,9 @@ const char* text_of_proof(Damage::Proof proof) noexcept {
   return "the replication's checksum differs";
 }
 
-bool is_row_of_frames(std::span<const std::uint8_t> in, std::uint64_t pos, std::uint64_t file_end) {
+bool is_frame_sequence(std::span<const std::uint8_t> in,
+                       std::uint64_t pos,
+                       std::uint64_t file_end) {
   while (!in.empty()) {
     if (const auto head = store::peek_frame(in); head.kind == store::FrameKind::kBlank) {
       return head.bytes == file_end - pos;
@@ -243,7 +245,7 @@ bool Integrity::is_sound(const Damage& damage, std::span<const std::uint8_t> byt
     case Damage::Proof::kCrc:
       return crc32(std::as_bytes(bytes)) == damage.crc;
     case Damage::Proof::kRecords:
-      return is_row_of_frames(
+      return is_frame_sequence(
           bytes, damage.from, log_.files().base_of(damage.from) + log_.file_bytes());
     case Damage::Proof::kBlocks:
       break;
@@ -354,7 +356,7 @@ std::optional<std::uint64_t> Verifier::sound_until(const std::uint8_t* at,
       window_to_ = std::min(block + count * kBlockBytes, sums.segment_end(block));
     }
     const BlockSum& sum = window_[(block - window_from_) / kBlockBytes];
-    met_gap_ = met_gap_ || sum.bytes < kBlockBytes;
+    checksum_gap_ = checksum_gap_ || sum.bytes < kBlockBytes;
     if (sum.fits(block < from ? at - (from - block) : at + (block - from))) {
       last_sound_ = block;
     } else if (block + sum.bytes > from) {

@@ -121,13 +121,13 @@ class Verifier {
                                            std::uint64_t from,
                                            std::uint64_t to);
   /// Whether a block so far had no checksum, or one of only its beginning.
-  bool met_gap() const noexcept { return met_gap_; }
+  bool has_checksum_gap() const noexcept { return checksum_gap_; }
 
  private:
   Integrity& integrity_;
   const bool may_wait_;
   const std::uint64_t likely_end_;
-  bool met_gap_ = false;
+  bool checksum_gap_ = false;
   std::uint64_t last_sound_ = TENON_NO_LIMIT;
   std::uint64_t window_from_ = 0;
   std::uint64_t window_to_ = 0;

@@ -18,7 +18,7 @@ class KeyHandover {
   static constexpr std::size_t kMessagesMax = 1024;
 
   /// All keys of the records in [from, to) of the log.
-  struct Stretch {
+  struct KeyRange {
     std::uint64_t from = 0;
     std::uint64_t to = 0;
     std::size_t records = 0;
@@ -37,7 +37,7 @@ class KeyHandover {
              std::size_t messages,
              const Collect& collect) noexcept {
     if (messages < kMessagesMin || messages > kMessagesMax ||
-        messages > records_.write_available() || stretches_.write_available() == 0) {
+        messages > records_.write_available() || ranges_.write_available() == 0) {
       return;
     }
     offered_.clear();
@@ -47,30 +47,30 @@ class KeyHandover {
       return;  // the batch is stored, and its keys are read from there
     }
     if (offered_.hashes.size() <= hashes_.write_available()) {
-      stretches_.push({from,
-                       to,
-                       records_.push(offered_.records.data(), offered_.records.size()),
-                       hashes_.push(offered_.hashes.data(), offered_.hashes.size())});
+      ranges_.push({from,
+                    to,
+                    records_.push(offered_.records.data(), offered_.records.size()),
+                    hashes_.push(offered_.hashes.data(), offered_.hashes.size())});
     }
   }
 
   /// The first one that begins at or behind `phys`; earlier ones are dropped. Null if there is none.
-  const Stretch* first_from(std::uint64_t phys) {
-    for (KeyGroup dropped; stretches_.read_available() > 0; take_first(dropped)) {
-      if (stretches_.front().from >= phys) {
-        return &stretches_.front();
+  const KeyRange* first_from(std::uint64_t phys) {
+    for (KeyGroup dropped; ranges_.read_available() > 0; take_first(dropped)) {
+      if (ranges_.front().from >= phys) {
+        return &ranges_.front();
       }
     }
     return nullptr;
   }
   /// Takes out the one that first_from() has given. @return its end
   std::uint64_t take_first(KeyGroup& keys) {
-    const Stretch first = stretches_.front();
+    const KeyRange first = ranges_.front();
     keys.records.resize(first.records);
     keys.hashes.resize(first.hashes);
     records_.pop(keys.records.data(), first.records);
     hashes_.pop(keys.hashes.data(), first.hashes);
-    stretches_.pop();
+    ranges_.pop();
     return first.to;
   }
   /// When the log is cut: other records will have these positions.
@@ -80,7 +80,7 @@ class KeyHandover {
   static constexpr std::uint32_t kMessagesMin = 8;
 
   KeyGroup offered_{};
-  boost::lockfree::spsc_queue<Stretch> stretches_{1024};
+  boost::lockfree::spsc_queue<KeyRange> ranges_{1024};
   boost::lockfree::spsc_queue<KeyGroup::Record> records_{64 * kMessagesMax};
   boost::lockfree::spsc_queue<std::int32_t> hashes_{256 * kMessagesMax};
 };

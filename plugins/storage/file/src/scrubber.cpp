@@ -23,7 +23,7 @@ constexpr std::uint64_t kSealAtStopBytes = 4ull << 30;
 void Scrubber::start(Hooks hooks) {
   hooks_ = std::move(hooks);
   pass_.reset();
-  rush_.reset();
+  urgent_walk_.reset();
   to_seal_ = 0;
   stamped_ = false;
   stopping_ = false;
@@ -90,7 +90,7 @@ void Scrubber::run() {
       seal_due_ns = after_ms(options_.checksum_interval_ms);
       seal_round();
     }
-    if (rush()) {
+    if (urgent_step()) {
       std::this_thread::yield();
       continue;
     }
@@ -148,18 +148,18 @@ bool Scrubber::seal(std::uint64_t end) {
 }
 
 /// @return false: nothing is urgent
-bool Scrubber::rush() {
-  if (!rush_) {
+bool Scrubber::urgent_step() {
+  if (!urgent_walk_) {
     const std::scoped_lock lock(mutex_);
     if (urgent_.empty()) {
       return false;
     }
     const std::uint64_t base = urgent_.extract(urgent_.begin()).value();
-    rush_ = {base, base + log_.file_bytes(), integrity_.cuts()};
+    urgent_walk_ = {base, base + log_.file_bytes(), integrity_.cuts()};
   }
-  if (step(*rush_) == 0) {
-    rush_.reset();
-    if (has_suspicion()) {
+  if (step(*urgent_walk_) == 0) {
+    urgent_walk_.reset();
+    if (suspects_queue_damage()) {
       pass_due_ns_ = 0;  // the entry's record may be anywhere
     }
   }
@@ -221,7 +221,7 @@ std::uint64_t Scrubber::scrub(std::uint64_t pos, std::uint64_t end) {
   while (pos < std::min(limit, from + kScrubStepBytes)) {
     pos = scrub_frame(reader, verifier, pos, limit);
   }
-  if (verifier.met_gap() && !seal_failed_) {
+  if (verifier.has_checksum_gap() && !seal_failed_) {
     if (!std::exchange(stamped_, true)) {
       hooks_.before_first_seal();
     }

@@ -49,7 +49,9 @@ class Scrubber {
   /// The same after a repair, for what was derived from the damaged bytes.
   void revisit(std::uint64_t phys);
   /// Whether readers have lately met a damaged queue entry, and none was rebuilt since.
-  bool has_suspicion() const noexcept { return host_.mono_ns() < suspected_until_ns_.load(); }
+  bool suspects_queue_damage() const noexcept {
+    return host_.mono_ns() < suspected_until_ns_.load();
+  }
   std::uint64_t scrubbed_bytes() const noexcept { return scrubbed_bytes_.load(); }
   std::uint64_t passes() const noexcept { return passes_.load(); }
 
@@ -57,7 +59,7 @@ class Scrubber {
   void run();
   void seal_round();
   bool seal(std::uint64_t end);
-  bool rush();
+  bool urgent_step();
   std::uint64_t pass_step();
   std::uint64_t scrub(std::uint64_t pos, std::uint64_t end);
   std::uint64_t scrub_frame(SegmentReader& reader,
@@ -81,7 +83,7 @@ class Scrubber {
   };
   std::uint64_t step(Walk& walk);
   std::optional<Walk> pass_{};
-  std::optional<Walk> rush_{};
+  std::optional<Walk> urgent_walk_{};
   std::uint64_t pass_due_ns_ = 0;
   std::uint64_t to_seal_ = 0;  ///< a frame boundary that is sealed once it is durable
   std::uint64_t to_seal_cuts_ = 0;

@@ -464,7 +464,7 @@ bool Store::index_some() {
     return false;
   }
   KeyHandover& handover = begin < raw_end_.load() ? copied_keys_ : key_handover_;
-  const KeyHandover::Stretch* const next = handover.first_from(begin);
+  const KeyHandover::KeyRange* const next = handover.first_from(begin);
   const bool hashed = next != nullptr && next->from == begin && next->to <= limit;
   const bool is_ahead = next != nullptr && next->from > std::max(begin, log_.min());
   std::uint64_t pos = hashed ? handover.take_first(key_group_)

@@ -128,7 +128,7 @@ tenon_status Store::drop_lmqs(tenon_lmq_deletion* lmqs, std::size_t n, tenon_err
     queues_.reclaim();
   }
   fold_light_deletions();
-  trash_.keep_pace();
+  trash_.throttle();
   return committed ? TENON_OK : store::report(err, committed.error());
 }
 

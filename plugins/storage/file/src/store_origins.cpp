@@ -15,7 +15,7 @@ namespace {
 
 /// Removes the folder of a topic if no queue is left in it, and brings what was removed to the disk.
 /// Trap: an old file that a power cut brings back beside new ones makes a hole in its queue.
-Result<> settle_topic_folder(const std::filesystem::path& folder) {
+Result<> prune_topic_directory(const std::filesystem::path& folder) {
   std::error_code ec;
   const bool gone = std::filesystem::remove(folder, ec);
   auto synced = sync_directory(gone ? folder.parent_path() : folder);
@@ -74,7 +74,7 @@ std::uint32_t Store::drop_queues_of(std::string_view topic, std::uint64_t phys) 
   if (dropped > 0) {
     for (const std::filesystem::path folder :
          {queues.front()->files().folder(), ext_folder(options_.root, topic, 0)}) {
-      if (const auto settled = settle_topic_folder(folder.parent_path()); !settled) {
+      if (const auto settled = prune_topic_directory(folder.parent_path()); !settled) {
         host_.log(
             LogLevel::kWarn,
             "the queues of a deleted topic may have to be removed again at the next start: {}",

@@ -272,7 +272,7 @@ void Store::stats(const tenon_sink* out) {
       {"storeIndexedOffset", fmt::format("{}", indexed_.load(std::memory_order_acquire))},
       {"storeReservedAheadBytes", fmt::format("{}", std::max(log_.reserved(), end) - end)},
       {"storeDamagedRanges", fmt::format("{}", integrity_.damage().size())},
-      {"storeDamagedQueue", scrubber_.has_suspicion() ? "1" : "0"},
+      {"storeDamagedQueue", scrubber_.suspects_queue_damage() ? "1" : "0"},
       {"storeRepairedRanges", fmt::format("{}", integrity_.repairs())},
       {"storeRebuilds", fmt::format("{}", rebuilds_.load())},
       {"storeChecksumOffset", fmt::format("{}", integrity_.sealed())},

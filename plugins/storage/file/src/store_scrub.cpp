@@ -43,7 +43,7 @@ std::uint32_t Store::verify(Verifier& verifier, const std::uint8_t* at, const te
   }
   // Checksums of the bytes as they were encoded here prove all. Others may be those of a damaged copy.
   const bool proven =
-      fresh || (end <= sealed && !verifier.met_gap() &&
+      fresh || (end <= sealed && !verifier.has_checksum_gap() &&
                 e.phys >= std::max(log_.pending_sums().complete_from(), raw_end_.load()));
   if (!proven && !sound_record({at, e.bytes}, e.phys, options_.check_crc)) [[unlikely]] {
     integrity_.note({.from = e.phys, .to = end, .proof = Damage::Proof::kRecords});

@@ -71,7 +71,7 @@ void Trash::release() {
   changed_.notify_all();
 }
 
-void Trash::keep_pace() {
+void Trash::throttle() {
   constexpr std::size_t kBehindMax = 200'000;
   std::unique_lock lock(mutex_);
   // For no longer than a usual call takes to be removed, however much has come at once.

@@ -28,7 +28,7 @@ class Trash {
   /// Lets what it has got so far be removed.
   void release();
   /// Waits while the removal is far behind.
-  void keep_pace();
+  void throttle();
 
  private:
   void run();

@@ -26,7 +26,7 @@ inline constexpr std::string_view kUndeliverableTopic = "TENON_UNDELIVERABLE";
 proto::MessageRecord copy_of(const proto::MessageView& view) noexcept;
 
 /// Whether a put with this status would fail again whenever it is tried.
-constexpr bool is_refused_for_good(tenon_status status) noexcept {
+constexpr bool is_permanent_failure(tenon_status status) noexcept {
   return status == TENON_INVALID || status == TENON_LIMIT;
 }
 /// Appends the property unless the text would be longer than a record allows. @return whether it did
@@ -34,7 +34,7 @@ bool append_if_room(std::string& properties, std::string_view name, std::string_
 
 /// Sets topic and queue to REAL_TOPIC and REAL_QID of the properties.
 /// @return why it cannot go there; empty if it can
-std::string_view aim_at_real_topic(proto::MessageRecord& m) noexcept;
+std::string_view restore_real_topic(proto::MessageRecord& m) noexcept;
 
 /// Puts a copy into kUndeliverableTopic and logs it. One that even that topic refuses for good is only
 /// logged. Thread: one that may block on the disk.
@@ -49,7 +49,7 @@ inline constexpr std::string_view kRefusedByStore =
     "the store refuses it: too large for a log file, or its properties are too long";
 
 /// Whether a send with this flag may be held back: it is no part of a transaction, or a committed one.
-constexpr bool may_be_put_off(std::int32_t sys_flag) noexcept {
+constexpr bool may_be_delayed(std::int32_t sys_flag) noexcept {
   const std::int32_t type = sys_flag & proto::sys_flag::kTransactionMask;
   return type == 0 || type == proto::sys_flag::kTransactionCommit;
 }
