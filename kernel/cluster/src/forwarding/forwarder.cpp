@@ -2,6 +2,7 @@
 
 #include "client/channel.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/log.h"
 
 #include <fmt/format.h>
@@ -190,6 +191,7 @@ void Forwarder::advance(Client& client) {
   }
   if (client.closed) {
     detach(client);
+    TENON_CHECK(!channels_.contains(client.channel), "no channel outlives its client");
     clients_.erase(id);
   }
   busy_.erase(id);
@@ -201,6 +203,7 @@ void Forwarder::step(Client& client, std::int64_t now_ms) {
   }
   const std::int64_t overdue_ms = now_ms - d_.config.hold_ms;
   if (client.sending || client.replaced_ms != 0) {
+    TENON_CHECK(client.link != nullptr, "only a client with a channel waits for its master");
     // Behind a master that is only slow they wait as they would in its socket.
     if (client.link->address() != master_ || !client.link->works()) {
       serve_here(client, overdue_ms);
@@ -251,6 +254,7 @@ bool Forwarder::leaves_old_master(Client& client, std::int64_t now_ms) const {
 }
 
 MasterLink& Forwarder::link_to_master() {
+  TENON_CHECK(!stopped_, "no link is made that stop_links() would miss");
   std::unique_ptr<MasterLink>& link = links_[master_];
   if (link == nullptr) {
     MasterLink::Events events{
@@ -263,6 +267,7 @@ MasterLink& Forwarder::link_to_master() {
 }
 
 void Forwarder::send_envelope(Client& client, MasterLink& link) {
+  TENON_CHECK(!client.sending && client.sent.empty(), "a client has one envelope under way");
   std::string frames;
   std::size_t count = 0;
   const std::size_t max_bytes = std::min(kEnvelopeTargetBytes, envelope_max_bytes());
@@ -300,6 +305,7 @@ void Forwarder::envelope_done(std::int64_t channel, MasterLink::Outcome outcome)
   if (client == nullptr) {
     return;  // given up
   }
+  TENON_CHECK(client->sending, "an envelope has one outcome");
   client->sending = false;
   std::list<Held> sent = std::exchange(client->sent, {});
   if (outcome != Outcome::kTaken) {

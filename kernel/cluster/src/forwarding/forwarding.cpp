@@ -2,6 +2,8 @@
 
 #include "requests/router.h"
 
+#include "tenon/base/check.h"
+
 #include <algorithm>
 #include <chrono>
 #include <thread>
@@ -54,6 +56,8 @@ bool Forwarding::ThreadState::offer(const Request& request, bool admitted, const
 Forwarding::Forwarding(ForwardDeps deps, net::IoPool& pool)
     : deps_(std::move(deps)),
       totals_{Budget(deps_.config.hold_bytes_max)} {
+  TENON_CHECK(deps_.log != nullptr && deps_.log->is_replicated(),
+              "only a replicated broker has a master");
   for (std::size_t i = 0; i < pool.size(); ++i) {
     Forwarder& forwarder = threads_.emplace_back(*this, pool.at(i)).forwarder;
     pool.at(i).every(std::chrono::milliseconds(Forwarder::kTickMs), [this, &forwarder] {

@@ -1,5 +1,6 @@
 #include "roles/election.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/log.h"
 
 #include <algorithm>
@@ -30,6 +31,7 @@ bool skips_logged_offsets(const PeerState& peer) {
 }  // namespace
 
 void Election::step() {
+  TENON_CHECK(node_.elects(), "an election follows a plug-in that elects");
   const auto sequence = node_.begin_sequence();
   std::optional<RoleChange> next = node_.replication().take_role();
   const RoleChange before = node_.current();

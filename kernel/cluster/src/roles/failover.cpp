@@ -1,5 +1,6 @@
 #include "roles/failover.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/json.h"
 
@@ -145,6 +146,7 @@ Result<> Failover::restore_tables() {
 }
 
 Result<> Failover::become_master() {
+  TENON_CHECK(!node_.elects(), "only the election makes a master where there is one");
   node_.follower().follow({});
   const RoleChange role{.master = true, .epoch = stored_.epoch, .slave_id = stored_.slave_id};
   TENON_TRY(node_.replication().set_role(role));
@@ -168,6 +170,7 @@ Result<> Failover::become_master() {
 }
 
 Result<> Failover::become_slave(std::int64_t id, const MasterInfo& master) {
+  TENON_CHECK(!node_.elects(), "only the election deposes a master where there is one");
   node_.replication().close_gate(stored_.epoch, TENON_NOT_LEADER);
   const RoleChange role{.epoch = stored_.epoch,
                         .slave_id = id,

@@ -2,6 +2,8 @@
 
 #include "feature/features.h"
 
+#include "tenon/base/check.h"
+
 #include <utility>
 
 namespace tenon::broker {
@@ -27,6 +29,7 @@ std::string Mastership::master_address() const {
 }
 
 void Mastership::announce(std::uint64_t followed_epoch) {
+  TENON_CHECK(registrar_ != nullptr, "a role is announced only after start()");
   const RoleChange role = current();
   const std::uint64_t epoch = role.master || elects() ? role.epoch : followed_epoch;
   registrar_->announce({role.master ? 0 : role.slave_id,
@@ -40,6 +43,7 @@ void Mastership::announce(std::uint64_t followed_epoch) {
 }
 
 Result<> Mastership::open_as_master(Tenure tenure, std::uint64_t epoch) {
+  TENON_CHECK(!serving_, "the features are stopped before they lead again");
   const Error overtaken{Errc::kStale, "the role changed again"};
   TENON_TRY(d_.log.catch_up(tenure));
   if (metadata_.ordered()) {
@@ -107,6 +111,7 @@ std::optional<Follower::State> Mastership::following() const {
 }
 
 Result<> Mastership::start(Registrar& registrar, PeerClient& rpc, std::string address) {
+  TENON_CHECK(replication_ != nullptr && !started(), "a role starts once, after bind()");
   registrar_ = &registrar;
   rpc_ = &rpc;
   address_ = std::move(address);

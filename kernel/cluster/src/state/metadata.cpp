@@ -4,6 +4,7 @@
 #include "log/held_topic.h"
 #include "tables/light_topics.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/log.h"
 
 #include <fmt/format.h>
@@ -21,6 +22,7 @@ constexpr std::chrono::seconds kSlaveAccountsTimeout{3};
 }  // namespace
 
 Result<> Metadata::replicate(Proposals::Propose propose, bool state_kept) {
+  TENON_CHECK(!ordered(), "one replication orders the changes");
   proposals_.connect(std::move(propose));
   state_kept_ = state_kept && ordered();
   d_.topics.on_put([this](const proto::TopicConfig& config) {

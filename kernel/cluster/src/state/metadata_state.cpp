@@ -2,6 +2,7 @@
 #include "state/metadata.h"
 #include "tables/table_load.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/codes.h"
 
@@ -177,6 +178,7 @@ Result<> Metadata::follow_state() {
 }
 
 Result<> Metadata::begin_term() {
+  TENON_CHECK(ordered(), "without ordered changes the state is empty, and would wipe the tables");
   const std::scoped_lock lock(state_mutex_);
   const std::vector<LocalCommits::Commit> commits = local_commits_.all();
   local_commits_.clear();
@@ -199,6 +201,7 @@ void Metadata::own_offsets() {
 }
 
 void Metadata::propose_initial_state() {
+  TENON_CHECK(ordered(), "only ordered changes are proposed");
   std::unique_lock lock(state_mutex_);
   const bool founded = state_.founded;
   const bool knows_accounts = accounts_.in_force_are(state_.accounts);
@@ -239,6 +242,7 @@ Result<> Metadata::repeat_state() {
 }
 
 void Metadata::end_term() {
+  TENON_CHECK(ordered(), "without ordered changes the state is empty, and would wipe the tables");
   d_.offsets.track_changes(false);
   const std::scoped_lock lock(state_mutex_);
   if (const auto followed = follow_state(); followed.has_error()) {

@@ -2,6 +2,8 @@
 
 #include "state/sections.h"
 
+#include "tenon/base/check.h"
+
 #include <fmt/format.h>
 
 #include <chrono>
@@ -120,6 +122,7 @@ void Proposals::propose_offsets(bool even_if_busy) {
       waiter(reached && of_tenure == tenure);
     }
     std::unique_lock again(offsets_mutex_);
+    TENON_CHECK(offsets_under_way_ > 0, "a change of offsets has one outcome");
     --offsets_under_way_;
     if (!offset_waiters_.empty()) {
       again.unlock();
