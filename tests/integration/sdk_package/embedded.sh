@@ -24,6 +24,7 @@ compiled() { ninja -C "$out" -t commands "$1" | sed -nE 's|.* -o _deps/tenon-bui
 parts=$(compiled all)
 [ "$parts" = "kernel/host kernel/lib/asio kernel/lib/base kernel/lib/config kernel/lib/net kernel/lib/proto kernel/lib/tls sdk" ] || fail "tenon::client compiles in: $parts"
 [[ $(compiled app_test) == *kernel/broker*sdk/testing ]] || fail "tenon::testing compiles in: $(compiled app_test)"
+[[ $(compiled app_test) != *kernel/cluster* ]] || fail "tenon::testing compiles the cluster library"
 [[ $(compiled tenon_plugin_selector_hash) == *plugins/selector/hash ]] || fail "the plug-ins of clients cannot be built"
 
 if ninja -C "$out" -t commands tenon_base | grep -F "$out/own" >/dev/null; then fail "Tenon is compiled with the project's fmt"; fi
