@@ -103,7 +103,6 @@ tenon_library(broker LAYER 4
     src/pull/plugin_filters.cpp
     src/admin/admin_plugins.cpp
     src/client/channel.cpp
-    src/role/routed_members.cpp
     src/requests/pull_check.cpp
     src/admin/inspect_locate.cpp
     src/admin/inspect_position.cpp

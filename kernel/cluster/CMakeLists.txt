@@ -23,6 +23,7 @@ tenon_library(cluster LAYER 5
     src/roles/replication.cpp
     src/roles/role_file.cpp
     src/roles/role_handlers.cpp
+    src/roles/routed_members.cpp
     src/state/absent_consumers.cpp
     src/state/accounts.cpp
     src/state/follower.cpp

@@ -1,6 +1,6 @@
 #include "roles/account_sharing.h"
 
-#include "role/routed_members.h"
+#include "roles/routed_members.h"
 
 #include "tenon/base/log.h"
 #include "tenon/host/interceptors.h"

@@ -1,6 +1,6 @@
 #include "roles/group_survey.h"
 
-#include "role/routed_members.h"
+#include "roles/routed_members.h"
 
 #include "tenon/host/thread_tag.h"
 #include "tenon/proto/bodies.h"

@@ -1,6 +1,6 @@
 #include "roles/log_repair.h"
 
-#include "role/routed_members.h"
+#include "roles/routed_members.h"
 
 #include "tenon/base/log.h"
 #include "tenon/host/thread_tag.h"

@@ -1,4 +1,4 @@
-#include "role/routed_members.h"
+#include "roles/routed_members.h"
 
 #include "tenon/base/name_servers.h"
 #include "tenon/proto/bodies.h"
