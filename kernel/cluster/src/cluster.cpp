@@ -38,8 +38,7 @@ class ClusterMember : public OtherBrokers {
 
   void add_handlers(Handlers& table) override {
     const auto open_envelope = [this](const Request& r) {
-      const auto opened = relayed_[r.connection->io_thread().index()].open_envelope(r);
-      return opened.has_error() ? system_error(opened.error()) : Reply::nothing();
+      return to_reply(relayed_[r.connection->io_thread().index()].open_envelope(r));
     };
     table[proto::RequestCode::kForward] = {Run::kInline, open_envelope, OnReplica::kServe};
   }

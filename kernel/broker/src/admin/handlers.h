@@ -128,7 +128,7 @@ struct RoleAdminDeps {
   Role& role;
 };
 /// Also wraps the handlers whose changes must be durable: call it last.
-void add_role_handlers(Handlers& table, const RoleAdminDeps& s);  ///< 9001 to 9005
+void add_role_handlers(Handlers& table, const RoleAdminDeps& s);  ///< 9001, draining
 
 /// Removes the queues of topics that are not in the table. Those of system topics stay: a feature
 /// that is switched off has messages there, and perhaps no topic (spec: broker §15.3). Thread: one

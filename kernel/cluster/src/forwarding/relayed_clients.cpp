@@ -9,7 +9,7 @@
 
 namespace tenon::broker {
 
-Result<> RelayedClients::open_envelope(const Request& request) {
+Result<Reply> RelayedClients::open_envelope(const Request& request) {
   const net::ConnectionPtr& link = request.connection;
   TENON_TRY(const Envelope envelope, decode_envelope(request.command));
   if (is_relayed(*link)) {
@@ -24,7 +24,7 @@ Result<> RelayedClients::open_envelope(const Request& request) {
   if (envelope.close) {
     close({link->id(), envelope.channel});
     write_reply(link->out(), request.command, {});
-    return ok();
+    return Reply::nothing();
   }
   const GatePass pass = envelope.outside ? GatePass() : log_.pass_gate();
   if (!pass && !envelope.outside) {  // part of every election, and so not logged as a rejection
@@ -32,13 +32,13 @@ Result<> RelayedClients::open_envelope(const Request& request) {
         link->out(),
         request.command,
         Reply::error(proto::ResponseCode::kServiceNotAvailable, "this broker is not the master"));
-    return ok();
+    return Reply::nothing();
   }
   TENON_TRY(const FramesPtr frames, decode_frames(std::string(as_text(request.command.body))));
   TENON_TRY(const auto channel, channel_of(link, envelope));
   write_reply(link->out(), request.command, {});
   channel->receive(frames);
-  return ok();
+  return Reply::nothing();
 }
 
 Result<std::shared_ptr<Channel>> RelayedClients::channel_of(const net::ConnectionPtr& link,

@@ -27,7 +27,7 @@ class RelayedClients {
         handler_(handler) {}
 
   /// Responds to a kForward and carries out what it holds. @return an error to respond with instead
-  Result<> open_envelope(const Request& request);
+  Result<Reply> open_envelope(const Request& request);
   /// Closes the channels that came over this connection.
   void on_close(const net::Connection& link);
 

@@ -1,5 +1,6 @@
 // Bytes of the commit log for a broker of the same group that repairs its own: 9020. They span topics,
 // so access control admits administrators only.
+#include "log/scoped_hold.h"
 #include "roles/log_repair.h"
 #include "roles/role_handlers.h"
 
@@ -27,14 +28,11 @@ Result<Reply> read_log_range(const LogRangeDeps& s, const Request& request) {
     return Error{Errc::kNotFound, "the range is outside its log"};
   }
   tenon_view view{};
-  tenon_hold hold{};
-  const tenon_status status = s.log.read_log(phys, length, TENON_READ_VERIFIED, &view, &hold);
+  ScopedHold hold;
+  const tenon_status status = s.log.read_log(phys, length, TENON_READ_VERIFIED, &view, &hold.raw);
   std::string copy;
   if (status >= 0) {
     copy.assign(reinterpret_cast<const char*>(view.ptr), view.len);
-  }
-  if (hold.release != nullptr) {
-    hold.release(hold.owner, hold.id);
   }
   if (copy.size() != length) {
     return Error{Errc::kCorrupt, "its log is damaged there too, or the range spans two segments"};

@@ -46,32 +46,36 @@ Result<std::uint64_t> need_epoch(const proto::CommandView& c) {
   return static_cast<std::uint64_t>(epoch);
 }
 
-Reply status_after(const MemberDeps& s, const Result<>& done) {
-  return done.has_error() ? system_error(done.error()) : Reply::with_body(s.role.status().json());
+Result<Reply> status_after(const MemberDeps& s, const Result<>& done) {
+  TENON_TRY(done);
+  return Reply::with_body(s.role.status().json());
 }
 
-Result<> change_role(const MemberDeps& s, const proto::CommandView& c) {
+Result<Reply> change_role(const MemberDeps& s, const Request& request) {
+  const proto::CommandView& c = request.command;
   TENON_TRY(const auto role, need_text(c, "role"));
   const bool force = c.field_bool("force").value_or(false);
   if (role == "master") {
-    return s.role.failover().promote(force);
+    return status_after(s, s.role.failover().promote(force));
   }
   if (role == "slave") {
     if (const auto why = s.role.guard().lacking_nodes();
         !why.empty() && !force && !s.log.is_replica()) {
       return Error{Errc::kConflict, "not demoted: " + why + "; --force demotes all the same"};
     }
-    return s.role.failover().demote(c.field_int("id").value_or(0), force);
+    return status_after(s, s.role.failover().demote(c.field_int("id").value_or(0), force));
   }
   return Error{Errc::kInvalid, "role must be master or slave"};
 }
 
-Result<> fence_master(const MemberDeps& s, const proto::CommandView& c) {
+Result<Reply> fence_master(const MemberDeps& s, const Request& request) {
+  const proto::CommandView& c = request.command;
   TENON_TRY(need_same_group(s, c));
   MasterInfo successor;
   TENON_TRY(successor.epoch, need_epoch(c));
   successor.free_id = c.field_int("freeId").value_or(0);
-  return s.role.failover().fence(successor);  // its addresses come from the name server
+  // The successor's addresses come from the name server.
+  return status_after(s, s.role.failover().fence(successor));
 }
 
 Result<> take_accounts(const MemberDeps& s, const proto::CommandView& c) {
@@ -198,11 +202,10 @@ Result<std::uint64_t> note_replica(const MemberDeps& s, const Request& request) 
 Result<Reply> poll_replica_state(const MemberDeps& s, const Request& request) {
   const proto::CommandView& c = request.command;
   const auto epoch = note_replica(s, request);
-  if (epoch.has_error()) {
-    return epoch.error().code == Errc::kDenied
-               ? Reply::error(proto::ResponseCode::kNoPermission, epoch.error().detail)
-               : system_error(epoch.error());
+  if (epoch.has_error() && epoch.error().code == Errc::kDenied) {
+    return Reply::error(proto::ResponseCode::kNoPermission, epoch.error().detail);
   }
+  TENON_TRY(epoch);
   if (!c.field_bool("wait").value_or(false) || lacks_tables(s, c)) {
     return replica_state(s, c, epoch.value());
   }
@@ -314,15 +317,9 @@ void wrap_broker_handlers(Handlers& table, const MemberDeps& s) {
 void add_member_handlers(Handlers& table, const MemberDeps& s) {
   using proto::RequestCode;
   table[RequestCode::kChangeRole] = {
-      Run::kAdmin,
-      [s](const Request& r) { return status_after(s, change_role(s, r.command)); },
-      OnReplica::kServe,
-      Needs::kNothing};
+      Run::kAdmin, handler(s, change_role), OnReplica::kServe, Needs::kNothing};
   table[RequestCode::kFenceMaster] = {
-      Run::kAdmin,
-      [s](const Request& r) { return status_after(s, fence_master(s, r.command)); },
-      OnReplica::kServe,
-      Needs::kNothing};
+      Run::kAdmin, handler(s, fence_master), OnReplica::kServe, Needs::kNothing};
   table[RequestCode::kReplicationCommand] = {
       Run::kAdmin, handler(s, replication_command), OnReplica::kServe, Needs::kNothing};
   table[RequestCode::kGetReplicaState] = {
