@@ -1,5 +1,6 @@
 #include "batch.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 #include "tenon/proto/properties.h"
 
@@ -48,6 +49,8 @@ void Batch::add(const Window& window,
                 const Stored& record,
                 const Delivery& delivery,
                 std::int64_t start_offset) {
+  TENON_CHECK(delivery.attempts > 0 && delivery.pop_ms == pop_ms(),
+              "a response carries a delivery that is not its own");
   const std::int32_t queue_id = window.place().source.queue_id;
   const std::int64_t earlier = earlier_attempts(window, record.message);
   const auto reconsume_times =

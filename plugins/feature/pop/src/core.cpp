@@ -1,5 +1,6 @@
 #include "core.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/put.h"
@@ -99,6 +100,7 @@ Window* Core::resume(const Place& place, bool from_oldest) {
 
 void Core::commit(Window& window) const {
   if (window.committed != window.oldest()) {
+    TENON_CHECK(window.oldest() <= window.next(), "a commit passes undelivered messages");
     window.committed = window.oldest();
     broker.api().commit(broker.api().ctx,
                         plugin::str(window.place().group),
@@ -134,6 +136,8 @@ QueueRead Core::read_of(const Window& window, std::int64_t offset) noexcept {
 
 tenon_status Core::move_to_dead_letters(Window& window, const Stored& record) {
   namespace prop = proto::prop;
+  const Delivery* const delivery = window.find(record.offset);
+  TENON_CHECK(delivery != nullptr, "settled offset {} becomes a dead letter", record.offset);
   const proto::MessageView& original = record.message;
   const Place& place = window.place();
   std::string properties;
@@ -155,8 +159,8 @@ tenon_status Core::move_to_dead_letters(Window& window, const Stored& record) {
   proto::MessageRecord copy = feature::copy_of(original);
   copy.topic = topic;
   copy.properties = properties;
-  copy.reconsume_times = static_cast<std::int32_t>(std::min<std::int64_t>(
-      earlier_attempts(window, original) + window.find(record.offset)->attempts, INT32_MAX));
+  copy.reconsume_times = static_cast<std::int32_t>(
+      std::min<std::int64_t>(earlier_attempts(window, original) + delivery->attempts, INT32_MAX));
   tenon_status status = TENON_INVALID;
   if (record::can_store_topic(topic)) {
     if (catalog.topic(topic) == nullptr && !broker.durable_topic(topic)) {

@@ -1,5 +1,7 @@
 #include "ledger.h"
 
+#include "tenon/base/check.h"
+
 #include <algorithm>
 #include <utility>
 
@@ -61,6 +63,7 @@ Window& Ledger::open(Place place, std::int64_t next, std::int64_t highest, std::
 void Ledger::hold(Window& window, std::int64_t offset, const Delivery& delivery) {
   const std::size_t before = window.unsettled().size();
   window.hold(offset, delivery);
+  TENON_CHECK(offset < window.next(), "offset {} is held beyond its window", offset);
   unsettled_ += window.unsettled().size() - before;
   highest_pop_ms_ = std::max(highest_pop_ms_, delivery.pop_ms);
   journal_.hold(window.id(), offset, delivery);
@@ -68,7 +71,9 @@ void Ledger::hold(Window& window, std::int64_t offset, const Delivery& delivery)
 }
 
 void Ledger::release(Window& window, std::int64_t offset, std::int64_t now_ms, bool attempted) {
-  Delivery delivery = *window.find(offset);
+  const Delivery* const held = window.find(offset);
+  TENON_CHECK(held != nullptr, "offset {} is released, but not held", offset);
+  Delivery delivery = *held;
   delivery.invisible_ms = 0;
   delivery.due_ms = now_ms;
   delivery.attempt_id = 0;
@@ -79,6 +84,8 @@ void Ledger::release(Window& window, std::int64_t offset, std::int64_t now_ms, b
 
 void Ledger::settle(Window& window, std::int64_t offset) {
   if (window.settle(offset)) {
+    TENON_CHECK(unsettled_ > window.unsettled().size(),
+                "the ledger counts less than one window holds");
     --unsettled_;
     journal_.settle(window.id(), offset);
     note_moved(window);
@@ -96,6 +103,7 @@ void Ledger::advance(Window& window, std::int64_t next) {
 void Ledger::retire(Window& window) {
   const std::uint64_t id = window.id();
   const Place& place = window.place();
+  TENON_CHECK(find(place) == &window, "window {} is not in its subscription", id);
   const auto topics = subscriptions_.find(place.group);
   const auto windows = topics->second.find(place.topic);
   windows->second.erase(place.source);
@@ -158,12 +166,17 @@ std::vector<const Window*> Ledger::end_leases(std::int64_t now_ms) {
 void Ledger::rewrite() {
   journal_.take();
   journal_.begin(highest_pop_ms_);
+  std::size_t held = 0;
   for (const auto& [id, window] : windows_) {
     journal_.open(window);
+    held += window.unsettled().size();
     for (const auto& [offset, delivery] : window.unsettled()) {
+      TENON_CHECK(delivery.pop_ms <= highest_pop_ms_, "a pop time could be used twice");
       journal_.hold(id, offset, delivery);
     }
   }
+  TENON_CHECK(
+      held == unsettled_, "windows hold {} messages, the ledger counts {}", held, unsettled_);
   journal_.end();
 }
 

@@ -1,5 +1,6 @@
 #include "loader.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 
 #include <algorithm>
@@ -52,6 +53,8 @@ ReadResult Loader::read(const Place& place,
   if (found->second.result.status < 0) {
     return found->second.result;  // BUSY until it is done
   }
+  TENON_CHECK(found->second.state == State::kDone, "an unfinished load has a result");
+  TENON_CHECK(bytes_ >= found->second.bytes, "loaded records were not counted");
   bytes_ -= found->second.bytes;
   auto node = loads_.extract(found);
   lock.unlock();
@@ -143,6 +146,8 @@ void Loader::retry_or_fail(Loads::iterator load, const QueueLoaded& loaded) {
 
 void Loader::finish(Loads::iterator load, ReadResult result) {
   Load& own = load->second;
+  TENON_CHECK(own.state == State::kReading || own.state == State::kParked,
+              "a load finishes twice, or before it has begun");
   own.state = State::kDone;
   own.until = LoaderClock::now() + (result.status < 0 ? kFailureKeptFor : kCopyKeptFor);
   own.result = std::move(result);
@@ -166,6 +171,7 @@ void Loader::run() {
     const Loads::iterator at = line->second.front();
     line->second.pop_front();
     Load& load = at->second;
+    TENON_CHECK(load.state == State::kQueued, "a load is queued twice");
     load.state = State::kReading;
     load.early.reset();
     lock.unlock();

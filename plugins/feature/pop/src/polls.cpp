@@ -2,6 +2,8 @@
 
 #include "batch.h"
 
+#include "tenon/base/check.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -121,7 +123,10 @@ void Polls::park(Parked parked, const ScanResult& scan) {
 }
 
 void Polls::remove(tenon_token ticket) {
-  const auto [line, at] = by_ticket_.extract(ticket).mapped();
+  const auto node = by_ticket_.extract(ticket);
+  TENON_CHECK(!node.empty(), "request {} is not parked", ticket);
+  const auto [line, at] = node.mapped();
+  TENON_CHECK(weight_ >= weight_of(at->request), "a parked request was not counted");
   weight_ -= weight_of(at->request);
   deadlines_.erase({at->alarm_ms, ticket});
   line->parked.erase(at);
@@ -203,6 +208,7 @@ void Polls::wake_all() {
 
 /// What one request finds empty is empty for all that ask the same.
 void Polls::serve(Line& line) {
+  TENON_CHECK(!line.parked.empty(), "an empty line has an alarm");
   if (line.parked.front().request.lite_client.empty()) {
     hooks_.listen(line.topic);
   }

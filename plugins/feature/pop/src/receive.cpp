@@ -2,6 +2,7 @@
 
 #include "batch.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
@@ -366,6 +367,7 @@ ScanResult pop(Core& core,
     if (windows[i] == nullptr) {
       place.source = std::move(sources[i]);
       windows[i] = core.resume(place, request.from_oldest);
+      TENON_CHECK(windows[i] != nullptr, "no window opens, though windows_max leaves room");
     }
     windows[i]->used_ms = core.now_ms;
   }

@@ -1,5 +1,7 @@
 #include "window.h"
 
+#include "tenon/base/check.h"
+
 #include <algorithm>
 
 namespace tenon::pop {
@@ -50,6 +52,7 @@ void Window::hold(std::int64_t offset, const Delivery& delivery) {
       by_due_.erase({known->second.due_ms, offset});
     }
     known->second = delivery;
+    TENON_CHECK(by_due_.size() == unsettled_.size(), "offset {} has two due times", offset);
     return;
   }
   try {
@@ -68,6 +71,7 @@ bool Window::settle(std::int64_t offset) noexcept {
   }
   by_due_.erase({found->second.due_ms, offset});
   unsettled_.erase(found);
+  TENON_CHECK(by_due_.size() == unsettled_.size(), "settled offset {} is still due", offset);
   return true;
 }
 
