@@ -8,7 +8,7 @@ foreach(dir
     storage/common storage/format storage/file storage/memory
     filter/tag filter/sql92
     txn/default
-    feature/common feature/delay feature/pop feature/timer feature/transaction
+    feature/common feature/delay feature/pop feature/reports feature/timer feature/transaction
     selector/round_robin selector/hash selector/random selector/adaptive
     allocator/rules allocator/averagely allocator/circle allocator/consistent_hash allocator/config allocator/machine_room)
   add_subdirectory(${dir})
@@ -40,7 +40,7 @@ add_subdirectory(service/grpc)
 # What `tenon dev` loads unless it is told otherwise, and with --memory: all that tests/quickstart.sh builds.
 add_custom_target(default_plugins)
 foreach(name archive store_file store_memory filter_tag filter_sql92 txn_default
-    feature_delay feature_pop feature_timer feature_transaction service_http service_grpc)
+    feature_delay feature_pop feature_reports feature_timer feature_transaction service_http service_grpc)
   if(TARGET tenon_plugin_${name})
     add_dependencies(default_plugins tenon_plugin_${name})
   endif()

@@ -42,7 +42,6 @@ tenon_library(broker LAYER 4
     src/admin/admin_info.cpp
     src/admin/admin_offset.cpp
     src/admin/admin_queue.cpp
-    src/admin/admin_stats.cpp
     src/admin/admin_topic.cpp
     src/requests/claimed.cpp
     src/admin/ha_status.cpp
@@ -96,7 +95,6 @@ tenon_library(broker LAYER 4
     src/stats/metric_writer.cpp
     src/admin/broker_metrics.cpp
     src/admin/store_times.cpp
-    src/admin/topic_metrics.cpp
     src/service/name_servers.cpp
     src/service/service_channel.cpp
     src/service/service_host.cpp
@@ -104,9 +102,7 @@ tenon_library(broker LAYER 4
     src/admin/admin_plugins.cpp
     src/client/channel.cpp
     src/requests/pull_check.cpp
-    src/admin/inspect_locate.cpp
-    src/admin/inspect_position.cpp
-    src/admin/inspect_summary.cpp
+    src/admin/inspector.cpp
   HEADERS
     include/tenon/broker/broker.h
     include/tenon/broker/check.h

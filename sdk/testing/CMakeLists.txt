@@ -1,7 +1,8 @@
 # tenon::testing: a name server and a broker inside the test program of an application. It brings the broker, so it stands
 # above the SDK, which knows nothing of it; both forms use the SDK of the program, because errors of both are compared.
 set(testing_parts tenon::broker tenon::namesrv tenon::net tenon::proto tenon::host tenon::config tenon::base)
-set(testing_features tenon::plugin_static_feature_delay tenon::plugin_static_feature_pop tenon::plugin_static_feature_timer tenon::plugin_static_feature_transaction)
+set(testing_features tenon::plugin_static_feature_delay tenon::plugin_static_feature_pop tenon::plugin_static_feature_reports
+  tenon::plugin_static_feature_timer tenon::plugin_static_feature_transaction)
 tenon_library(testing_static LAYER 5
   PUBLIC tenon::sdk_static
   PRIVATE ${testing_parts}

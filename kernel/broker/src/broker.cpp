@@ -367,9 +367,7 @@ Result<> BrokerImpl::build_services() {
   }
   Handlers handlers = handler_table(*services_);
   others_->add_handlers(handlers);
-  const Services& s = *services_;
-  TENON_TRY(add_claimed_handlers(handlers,
-                                 {s.config, s.log, s.features, s.role, s.interceptors, s.stats}));
+  TENON_TRY(add_claimed_handlers(handlers, claim_deps(*services_)));
   router_ = std::make_unique<Router>(*services_, std::move(handlers), *pool_, *others_);
   router_->pulls().serve_light_queues(log_->info().lmq_max);
   ports_.serve(*router_);

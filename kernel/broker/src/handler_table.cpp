@@ -1,6 +1,6 @@
 // Hands each family of requests its parts of the broker.
 #include "admin/handlers.h"
-#include "admin/inspect.h"
+#include "admin/inspector.h"
 #include "requests/services.h"
 #include "role/role.h"
 
@@ -14,22 +14,10 @@ Handlers handler_table(const Services& s) {
   add_lock_handlers(table, {s.clock, s.log, s.groups, s.consumers, s.locks, s.stats, s.role});
   add_consumer_offset_handlers(table, {s.log, s.topics, s.groups, s.offsets});
   add_queue_offset_handlers(table, {s.log, s.topics});
-  add_query_handlers(table, {s.config, s.advertised, s.log, s.interceptors});
+  add_query_handlers(table, {s.advertised, s.log, s.interceptors});
   add_account_handlers(table, {s.config, s.advertised, s.interceptors});
   add_topic_handlers(table, {s.log, s.topics, s.offsets, s.role.deletions()});
-  add_group_handlers(
-      table, {s.advertised, s.topics, s.groups, s.offsets, s.consumers, s.role.deletions()});
-  add_stats_handlers(table,
-                     {s.config,
-                      s.advertised,
-                      s.log,
-                      s.topics,
-                      s.groups,
-                      s.offsets,
-                      s.consumers,
-                      s.producers,
-                      s.stats,
-                      s.features});
+  add_group_handlers(table, {s.topics, s.groups, s.consumers, s.role.deletions()});
   add_info_handlers(
       table, {s.config, s.clock, s.log, s.consumers, s.workers, s.stats, s.features, s.role});
   add_ha_status_handler(table, {s.role});
@@ -38,7 +26,7 @@ Handlers handler_table(const Services& s) {
   add_consumer_relay_handlers(table, {s.config, s.log, s.consumers, s.calls});
   add_group_offset_handlers(table,
                             {s.config,
-                             s.clock,
+
                              s.log,
                              s.topics,
                              s.groups,
@@ -47,13 +35,17 @@ Handlers handler_table(const Services& s) {
                              s.holds,
                              s.calls,
                              s.features});
-  add_queue_admin_handlers(table, {s.log, s.retention, s.topics, s.consumers});
-  add_summary_handler(table, s);
-  add_locate_handler(table, s);
-  add_position_handlers(table, s);
+  add_queue_admin_handlers(table, {s.log, s.retention, s.topics});
   add_role_handlers(
       table, {s.config, s.clock, s.log, s.topics, s.offsets, s.consumers, s.workers, s.role});
   return table;
+}
+
+ClaimDeps claim_deps(const Services& s) {
+  const auto lend = [&s](const Request& request, const InspectorUser& use) {
+    inspect(s, &request, use);
+  };
+  return {s.config, s.log, s.features, s.role, s.interceptors, s.stats, lend};
 }
 
 }  // namespace tenon::broker

@@ -40,7 +40,8 @@ class FeatureBroker {
     slots.without = {"tenon.feature.transaction",
                      "tenon.feature.delay",
                      "tenon.feature.timer",
-                     "tenon.feature.pop"};
+                     "tenon.feature.pop",
+                     "tenon.feature.reports"};
     auto started = broker::Broker::start(config, *session.registry, slots);
     spy.require_no_violation();
     require(started.has_value(),

@@ -315,6 +315,9 @@ Result<std::vector<MemberInfo>> Admin::producers(std::string_view group) {
     if (!answer) {
       return std::move(answer).error();
     }
+    if (answer->field("missingFeature")) {
+      return from_answer(answer->code, answer->remark, name);
+    }
     if (answer->code != proto::ResponseCode::kSuccess) {
       continue;  // all that a broker says of a group that it does not know is 1
     }

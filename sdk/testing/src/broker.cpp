@@ -29,6 +29,7 @@ extern const tenon_entry tenon_entry_filter_sql92;
 extern const tenon_entry tenon_entry_txn_default;
 extern const tenon_entry tenon_entry_feature_delay;
 extern const tenon_entry tenon_entry_feature_pop;
+extern const tenon_entry tenon_entry_feature_reports;
 extern const tenon_entry tenon_entry_feature_timer;
 extern const tenon_entry tenon_entry_feature_transaction;
 }
@@ -100,6 +101,7 @@ Result<std::unique_ptr<host::PluginRegistry>> make_registry(bool use_installed) 
                                    &tenon_entry_txn_default,
                                    &tenon_entry_feature_delay,
                                    &tenon_entry_feature_pop,
+                                   &tenon_entry_feature_reports,
                                    &tenon_entry_feature_timer,
                                    &tenon_entry_feature_transaction}) {
     TENON_TRY(registry->add_static(entry));

@@ -1,5 +1,5 @@
-// Administration of groups' offsets: reset 222 (220 to the clients), time span 303, correction 308,
-// clone 314 (spec: broker §11, §11.1, §15.3; remoting §7.4, §7.5).
+// Administration of groups' offsets: reset 222 (220 to the clients), clone 314
+// (spec: broker §11, §11.1, §15.3; remoting §7.4, §7.5).
 #include "admin/handlers.h"
 #include "client/consumers.h"
 #include "feature/features.h"
@@ -12,7 +12,6 @@
 #include "tables/offsets.h"
 #include "tables/topics.h"
 
-#include "tenon/base/clock.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/broker/config.h"
@@ -22,7 +21,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <map>
 #include <set>
 #include <string>
 #include <utility>
@@ -69,11 +67,11 @@ Result<> set_offset(const GroupOffsetDeps& s,
   return s.features.offset_set({group, topic, queue_id}, previous, offset);
 }
 
-/// New offset of each read queue. @return the response if there is none for one of them
-std::optional<Reply> compute_reset(const GroupOffsetDeps& s,
-                                   const Reset& reset,
-                                   const Topic& topic,
-                                   proto::QueueOffsets& out) {
+/// New offset of each read queue.
+Result<proto::QueueOffsets> compute_reset(const GroupOffsetDeps& s,
+                                          const Reset& reset,
+                                          const Topic& topic) {
+  proto::QueueOffsets out;
   for (std::int32_t id = 0; id < served_queues(topic, topic.config().read_queue_count); ++id) {
     if (reset.queue_id >= 0 && reset.queue_id != id) {
       continue;
@@ -82,23 +80,20 @@ std::optional<Reply> compute_reset(const GroupOffsetDeps& s,
     const std::int64_t committed = s.offsets.query(reset.group, reset.topic, id);
     std::int64_t target = reset.offset;
     if (target < 0) {
-      const auto found = reset.time_ms < 0
-                             ? Result<std::int64_t>(s.log.bounds(queue).max_offset)
-                             : search_offset(s.log, queue, reset.time_ms, TENON_BOUNDARY_LOWER);
-      if (found.has_error()) {
-        return system_error(found.error());
-      }
-      target = found.value();
+      TENON_TRY(target,
+                reset.time_ms < 0
+                    ? Result<std::int64_t>(s.log.bounds(queue).max_offset)
+                    : search_offset(s.log, queue, reset.time_ms, TENON_BOUNDARY_LOWER));
       target = reset.force || committed < 0 ? target : std::min(target, committed);
     } else if (const auto bounds = s.log.bounds(queue);
                target < bounds.min_offset || target > bounds.max_offset) {
-      return Reply::error(
-          Code::kSystemError,
-          fmt::format(remark::kResetRange, target, bounds.min_offset, bounds.max_offset, id));
+      return Error{
+          Errc::kInvalid,
+          fmt::format(remark::kResetRange, target, bounds.min_offset, bounds.max_offset, id)};
     }
     out[{topic.name(), s.config.name, id}] = target;
   }
-  return std::nullopt;
+  return out;
 }
 
 /// Tells the members their new offsets. Trap: isForce is always false, whatever
@@ -125,23 +120,19 @@ void push_reset(const GroupOffsetDeps& s,
            members.size());
 }
 
-Reply reset_offset(const GroupOffsetDeps& s, const Request& request) {
-  auto parsed = parse_reset(request.command);
-  if (parsed.has_error()) {
-    return system_error(parsed.error());
-  }
-  const Reset& reset = parsed.value();
-  const auto served = s.features.reset_requested({sizeof(tenon_offset_reset),
-                                                  reset.force ? 1U : 0U,
-                                                  host::abi_str(reset.group),
-                                                  host::abi_str(reset.topic),
-                                                  reset.time_ms,
-                                                  reset.offset,
-                                                  reset.queue_id,
-                                                  0});
-  if (served.has_error() || served.value()) {
-    return served.has_error() ? system_error(served.error())
-                              : Reply::with_body(proto::encode_reset_offset({}, false));
+Result<Reply> reset_offset(const GroupOffsetDeps& s, const Request& request) {
+  TENON_TRY(const Reset reset, parse_reset(request.command));
+  const tenon_offset_reset asked{sizeof(tenon_offset_reset),
+                                 reset.force ? 1U : 0U,
+                                 host::abi_str(reset.group),
+                                 host::abi_str(reset.topic),
+                                 reset.time_ms,
+                                 reset.offset,
+                                 reset.queue_id,
+                                 0};
+  TENON_TRY(const bool served, s.features.reset_requested(asked));
+  if (served) {
+    return Reply::with_body(proto::encode_reset_offset({}, false));
   }
   const TopicPtr topic = s.topics.find(reset.topic);
   if (topic == nullptr) {
@@ -156,10 +147,7 @@ Reply reset_offset(const GroupOffsetDeps& s, const Request& request) {
       s.offsets.topics_of(reset.group).empty()) {
     return Reply::error(Code::kSystemError, fmt::format(remark::kResetNoGroup, reset.group));
   }
-  proto::QueueOffsets offsets;
-  if (auto refused = compute_reset(s, reset, *topic, offsets)) {
-    return std::move(*refused);
-  }
+  TENON_TRY(const auto offsets, compute_reset(s, reset, *topic));
   const std::vector<ClientChannel> members =
       online ? online->channels : std::vector<ClientChannel>{};
   for (const ClientChannel& member : members) {
@@ -174,10 +162,7 @@ Reply reset_offset(const GroupOffsetDeps& s, const Request& request) {
                            ? Members::kPull
                            : Members::kPush;
   for (const auto& [queue, offset] : offsets) {
-    if (auto set = set_offset(s, reset.group, reset.topic, queue.queue_id, offset);
-        set.has_error()) {
-      return system_error(set.error());
-    }
+    TENON_TRY(set_offset(s, reset.group, reset.topic, queue.queue_id, offset));
     s.offsets.positions().reset(
         {reset.group, reset.topic, queue.queue_id}, offset, kind, s.log.tenure());
   }
@@ -190,106 +175,37 @@ Reply reset_offset(const GroupOffsetDeps& s, const Request& request) {
   return reply;
 }
 
-Reply time_span(const GroupOffsetDeps& s, const Request& request) {
-  const auto name = need_text(request.command, "topic");
-  const auto group = need_text(request.command, "group");
-  if (name.has_error() || group.has_error()) {
-    return system_error(name.has_error() ? name.error() : group.error());
-  }
-  const TopicPtr topic = s.topics.find(name.value());
-  if (topic == nullptr) {
-    return Reply::error(Code::kTopicNotExist, fmt::format(remark::kTopicUnknown, name.value()));
-  }
-  std::vector<proto::QueueTimeSpan> spans;
-  for (std::int32_t id = 0; id < served_queues(*topic, topic->config().write_queue_count); ++id) {
-    const tenon_queue queue = existing_queue(s.log, *topic, id);
-    const tenon_queue_bounds bounds = s.log.bounds(queue);
-    const std::int64_t consumed = s.offsets.query(group.value(), name.value(), id);
-    proto::QueueTimeSpan& span = spans.emplace_back();
-    span.queue = {topic->name(), s.config.name, id};
-    span.min_ms = time_of(s.log, queue, bounds.min_offset);
-    span.max_ms = time_of(s.log, queue, bounds.max_offset - 1);
-    span.consume_ms = consumed > 0 ? time_of(s.log, queue, consumed - 1) : span.min_ms;
-    if (const std::int64_t next = std::max<std::int64_t>(consumed, 0); next < bounds.max_offset) {
-      const std::int64_t next_ms = time_of(s.log, queue, next);
-      span.delay_ms = next_ms > 0 ? std::max<std::int64_t>(s.clock.wall_ms() - next_ms, 0) : 0;
-    }
-  }
-  return Reply::with_body(proto::encode_time_spans(spans));
-}
-
-std::set<std::string> split(std::string_view list, char separator) {
-  std::set<std::string> out;
-  while (!list.empty()) {
-    const std::size_t end = std::min(list.find(separator), list.size());
-    if (end > 0) {
-      out.emplace(list.substr(0, end));
-    }
-    list.remove_prefix(std::min(end + 1, list.size()));
-  }
-  return out;
-}
-
-/// Smallest offset of each queue over the other groups. Trap: 4.9.8 removes the offsets of
-/// filterGroups from the live table while it looks; nothing is changed here (broker §11).
-Reply correction_offset(const GroupOffsetDeps& s, const Request& request) {
-  const auto topic = need_text(request.command, "topic");
-  if (topic.has_error()) {
-    return system_error(topic.error());
-  }
-  const std::set<std::string> left_out =
-      split(request.command.field("filterGroups").value_or(""), ',');
-  std::map<std::int32_t, std::int64_t> offsets;
-  for (const std::string& group : s.offsets.groups_of(topic.value())) {
-    if (left_out.find(group) != left_out.end()) {
-      continue;
-    }
-    for (const auto& [id, offset] : s.offsets.queues_of(group, topic.value())) {
-      const auto [it, added] = offsets.try_emplace(id, offset);
-      it->second = std::min(it->second, offset);
-    }
-  }
-  return Reply::with_body(proto::encode_correction_offsets(offsets));
-}
-
 /// Trap: without a topic 4.9.8 clones nothing and answers 0; every topic is copied here (broker
 /// §15.3).
-Reply clone_offset(const GroupOffsetDeps& s, const Request& request) {
-  const auto from = need_text(request.command, "srcGroup");
-  const auto to = need_text(request.command, "destGroup");
-  if (from.has_error() || to.has_error()) {
-    return system_error(from.has_error() ? from.error() : to.error());
-  }
-  if (auto legal = check_group_name(to.value()); legal.has_error()) {
-    return system_error(legal.error());
-  }
+Result<Reply> clone_offset(const GroupOffsetDeps& s, const Request& request) {
+  TENON_TRY(const auto from, need_text(request.command, "srcGroup"));
+  TENON_TRY(const auto to, need_text(request.command, "destGroup"));
+  TENON_TRY(check_group_name(to));
   std::set<std::string> topics;
   if (const std::string_view one = request.command.field("topic").value_or(""); !one.empty()) {
     topics.emplace(one);
   } else {
-    topics = s.offsets.topics_of(from.value());
+    topics = s.offsets.topics_of(from);
   }
   const bool offline = request.command.field_bool("offline").value_or(false);
   for (const std::string& topic : topics) {
     const bool known = s.topics.find(topic) != nullptr;
-    const bool wanted = offline || !s.consumers.has_left(from.value(), topic);
+    const bool wanted = offline || !s.consumers.has_left(from, topic);
     if (!known || !wanted) {
       log_info("broker",
                "offsets not cloned from={} to={} topic={} known={}",
-               quote_text(excerpt(from.value())),
-               quote_text(to.value()),
+               quote_text(excerpt(from)),
+               quote_text(to),
                quote_if_needed(excerpt(topic)),
                known);
       continue;
     }
-    s.offsets.positions().forget(to.value(), topic);
-    for (const auto& [id, offset] : s.offsets.queues_of(from.value(), topic)) {
-      if (auto set = set_offset(s, to.value(), topic, id, offset); set.has_error()) {
-        return system_error(set.error());
-      }
+    s.offsets.positions().forget(to, topic);
+    for (const auto& [id, offset] : s.offsets.queues_of(from, topic)) {
+      TENON_TRY(set_offset(s, to, topic, id, offset));
     }
   }
-  return {};
+  return Reply();
 }
 
 }  // namespace
@@ -297,9 +213,6 @@ Reply clone_offset(const GroupOffsetDeps& s, const Request& request) {
 void add_group_offset_handlers(Handlers& table, const GroupOffsetDeps& s) {
   using C = proto::RequestCode;
   table[C::kInvokeBrokerToResetOffset] = {Run::kAdmin, handler(s, reset_offset)};
-  table[C::kQueryConsumeTimeSpan] = {Run::kAdmin, handler(s, time_span), OnReplica::kServe};
-  table[C::kQueryCorrectionOffset] = {
-      Run::kAdmin, handler(s, correction_offset), OnReplica::kServe};
   table[C::kCloneGroupOffset] = {Run::kAdmin, handler(s, clone_offset)};
 }
 

@@ -33,28 +33,12 @@ struct TopicDeps {
 void add_topic_handlers(Handlers& table, const TopicDeps& s);  ///< 17 18 21 215 305 351
 
 struct GroupDeps {
-  const Advertised& advertised;
   Topics& topics;
   Groups& groups;
-  Offsets& offsets;
   Consumers& consumers;
   Deletions& deletions;
 };
-void add_group_handlers(Handlers& table, const GroupDeps& s);  ///< 200 201 207 225 343 345 352
-
-struct StatsDeps {
-  const BrokerConfig& config;
-  const Advertised& advertised;
-  Log& log;
-  Topics& topics;
-  Groups& groups;
-  Offsets& offsets;
-  Consumers& consumers;
-  Producers& producers;
-  Stats& stats;
-  const Features& features;
-};
-void add_stats_handlers(Handlers& table, const StatsDeps& s);  ///< 202 203 204 208 300 315 317 328
+void add_group_handlers(Handlers& table, const GroupDeps& s);  ///< 200 201 203 207 225 352
 
 struct InfoDeps {
   const BrokerConfig& config;
@@ -97,7 +81,6 @@ void add_consumer_relay_handlers(Handlers& table, const ConsumerRelayDeps& s);  
 
 struct GroupOffsetDeps {
   const BrokerConfig& config;
-  const Clock& clock;
   Log& log;
   Topics& topics;
   Groups& groups;
@@ -107,15 +90,14 @@ struct GroupOffsetDeps {
   net::ReverseCalls& calls;
   const Features& features;
 };
-void add_group_offset_handlers(Handlers& table, const GroupOffsetDeps& s);  ///< 222 303 308 314
+void add_group_offset_handlers(Handlers& table, const GroupOffsetDeps& s);  ///< 222 314
 
 struct QueueAdminDeps {
   Log& log;
   Retention& retention;
   Topics& topics;
-  Consumers& consumers;
 };
-void add_queue_admin_handlers(Handlers& table, const QueueAdminDeps& s);  ///< 306 316 321 329
+void add_queue_admin_handlers(Handlers& table, const QueueAdminDeps& s);  ///< 306 316 329
 
 struct RoleAdminDeps {
   const BrokerConfig& config;

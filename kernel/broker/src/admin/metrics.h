@@ -9,7 +9,5 @@ namespace tenon::broker {
 
 /// Series whose number does not grow with topics and groups.
 void write_broker_metrics(const Services& s, MetricWriter& out);
-/// Series by topic and group. @param queues  also the lag of each queue
-void write_topic_metrics(const Services& s, MetricWriter& out, bool queues);
 
 }  // namespace tenon::broker

@@ -4,7 +4,6 @@
 #include "client/channel.h"
 #include "client/consumers.h"
 
-#include <algorithm>
 #include <vector>
 
 namespace tenon::broker {
@@ -19,23 +18,20 @@ inline bool share_client_id(const ClientChannel& a, const ClientChannel& b) noex
          !is_relayed(*b.connection);
 }
 
+inline bool is_same_member(const ClientChannel& a, const ClientChannel& b) noexcept {
+  return a.client_id == b.client_id && !share_client_id(a, b);
+}
+
 /// One connection of each member, so that an id is there twice only if two members have it.
 /// @param channels  sorted by client id
 inline std::vector<ClientChannel> distinct_members(const std::vector<ClientChannel>& channels) {
   std::vector<ClientChannel> members;
   for (const ClientChannel& channel : channels) {
-    if (members.empty() || members.back().client_id != channel.client_id ||
-        share_client_id(members.back(), channel)) {
+    if (members.empty() || !is_same_member(members.back(), channel)) {
       members.push_back(channel);
     }
   }
   return members;
-}
-
-/// @param channels  sorted by client id
-inline bool any_share_client_id(const std::vector<ClientChannel>& channels) {
-  const std::vector<ClientChannel> members = distinct_members(channels);
-  return std::ranges::adjacent_find(members, share_client_id) != members.end();
 }
 
 }  // namespace tenon::broker

@@ -23,7 +23,7 @@ constexpr std::string_view kTimerFeature = "tenon.feature.timer";
 /// POP sees a send before it is diverted, a half message is not delayed, and a delay level wins over
 /// a delivery time.
 constexpr std::array kDefaultFeatures{
-    kPopFeature, kTransactionFeature, kDelayFeature, kTimerFeature};
+    kPopFeature, kTransactionFeature, kDelayFeature, kTimerFeature, kReportsFeature};
 constexpr std::array<std::string_view, 1> kDefaultWrappers{"tenon.archive"};
 
 /// A committed message keeps the property, also when its consumer sends it back.

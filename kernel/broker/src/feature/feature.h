@@ -7,8 +7,10 @@
 #include "tenon/abi/feature.h"
 #include "tenon/host/plugin_registry.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <memory>
 #include <string>
 #include <vector>
@@ -52,6 +54,13 @@ struct Feature {
   host::Interface<tenon_feature> api{};
   std::shared_ptr<host::Instance> instance{};  ///< last: it uses the table until it is destroyed
 };
+
+/// Writes as much of a struct as the caller knows, but for its size.
+template <class T>
+void give(T own, T* theirs) noexcept {
+  own.size = theirs->size;
+  std::memcpy(theirs, &own, std::min<std::size_t>(own.size, sizeof own));
+}
 
 /// A sink that hands each pair to `put`, which must outlive it and must not throw.
 template <class Put>

@@ -230,7 +230,7 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
     std::string_view text{};
   };
   const BrokerConfig& c = deps.config;
-  const std::array<Setting, 21> settings{{
+  const std::array<Setting, 23> settings{{
       {"broker.name", 0, c.name},
       {"broker.cluster", 0, c.cluster},
       {"broker.broker_ip1", 0, deps.ip},
@@ -241,6 +241,8 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
       {"send.message_delay_level", 0, c.message_delay_level},
       {"pull.request_mode", 0, c.request_mode},
       {"pull.pop_share_queues", c.pop_share_queues},
+      {"query.query_max", c.query_max.get()},
+      {"query.unique_query_max", c.unique_query_max.get()},
       {"retention.file_reserved_hours", c.retention.file_reserved_hours.get()},
       {"retention.disk_force_pct", c.retention.disk_force_pct.get()},
       {"replication.plugin", 0, deps.replication},

@@ -36,7 +36,7 @@ Result<> check_claim(const Feature& feature, const Claim& claim) {
                              claim.code,
                              feature.api->serve == nullptr ? "serve" : "mirror")};
   }
-  if (claim.lane > TENON_LANE_IO) {
+  if (claim.lane > TENON_LANE_LOOKUP) {
     return Error{
         Errc::kInvalid,
         fmt::format("the request code {} has the unknown lane {}", claim.code, claim.lane)};
@@ -233,6 +233,7 @@ Result<> Features::mirror(std::int32_t code, std::string_view body) const {
 Served Features::serve(const proto::CommandView& request,
                        const proto::HostAddr& peer,
                        const Authorize& authorize,
+                       const tenon_inspector* inspector,
                        PendingRequest later) const {
   boost::container::small_vector<tenon_kv, 24> fields;
   for (const proto::Field& field : request.fields) {
@@ -255,6 +256,7 @@ Served Features::serve(const proto::CommandView& request,
   exchange.out = &out;
   exchange.ctx = &own;
   exchange.authorize = Exchange::ask;
+  exchange.inspector = inspector;
 
   later.feature = &claims_.at(request.code).owner;
   const host::Interface<tenon_feature>& api = later.feature->api;
@@ -369,15 +371,20 @@ proto::KvTable Features::status() const {
   return table;
 }
 
-void Features::write_metrics(MetricWriter& out) const {
+void Features::write_metrics(MetricWriter& out,
+                             const tenon_inspector* inspector,
+                             std::uint32_t detail) const {
   const auto put = [](void* ctx, const tenon_metric* metric) noexcept {
     static_cast<MetricWriter*>(ctx)->of_feature(*metric);
   };
   const tenon_metric_sink sink{sizeof sink, 0, &out, put};
   for (const Feature& feature : features_) {
-    if (feature.api->metrics != nullptr) {
+    if (inspector == nullptr && feature.api->metrics != nullptr) {
       const host::Call call(feature.api.meter->plugin(), "metrics", host::kNoBudget);
       feature.api->metrics(feature.api.self, &sink);
+    } else if (inspector != nullptr && feature.api->detailed_metrics != nullptr) {
+      const host::Call call(feature.api.meter->plugin(), "detailed_metrics", host::kNoBudget);
+      feature.api->detailed_metrics(feature.api.self, inspector, detail, &sink);
     }
   }
 }

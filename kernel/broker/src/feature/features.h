@@ -68,7 +68,8 @@ class Features final : public ArrivalListener {
   Served serve(const proto::CommandView& request,
                const proto::HostAddr& peer,
                const Authorize& authorize,
-               PendingRequest later = {}) const;
+               const tenon_inspector* inspector,
+               PendingRequest later) const;
   /// Hastens the response to a pending request, or to all of a connection. Thread: its I/O thread.
   void cancel(const net::Connection& connection, std::int32_t opaque) const {
     pending_.cancel(connection, opaque, opaque);
@@ -87,7 +88,10 @@ class Features final : public ArrivalListener {
   std::optional<tenon_position> position(const GroupQueue& queue) const;
 
   proto::KvTable status() const;  ///< for the runtime table
-  void write_metrics(MetricWriter& out) const;
+  /// With an inspector, the detailed ones in place of the others.
+  void write_metrics(MetricWriter& out,
+                     const tenon_inspector* inspector = nullptr,
+                     std::uint32_t detail = 0) const;
 
   void arrived(std::span<const tenon_arrival> arrivals) noexcept override;
 

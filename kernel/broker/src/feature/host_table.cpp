@@ -31,13 +31,6 @@ T adopted(const T* theirs) noexcept {
   return own;
 }
 
-/// Writes as much of a struct as the caller knows, but for its size.
-template <class T>
-void give(T own, T* theirs) noexcept {
-  own.size = theirs->size;
-  std::memcpy(theirs, &own, std::min<std::size_t>(own.size, sizeof own));
-}
-
 /// The C function for `kFunction(Feature&, ...)`. An exception, which is a lack of memory, stops here.
 template <auto kFunction>
 struct Guarded;

@@ -1,4 +1,5 @@
 // Requests that a feature has claimed.
+#include "feature/bundled.h"
 #include "feature/features.h"
 #include "requests/handlers.h"
 #include "requests/interception.h"
@@ -82,7 +83,10 @@ Reply claimed_reply(const ClaimDeps& s,
                          : when_kept(s.log, request, served.end, served.tenure, std::move(reply));
 }
 
-Reply serve_claimed(const ClaimDeps& s, const Request& request, PendingRequest later) {
+Reply serve_claimed(const ClaimDeps& s,
+                    const Request& request,
+                    const tenon_inspector* inspector,
+                    PendingRequest later) {
   const auto authorize = [&](std::uint64_t phys, Served& response) {
     return authorize_message(s, request, static_cast<std::int64_t>(phys), response);
   };
@@ -90,7 +94,8 @@ Reply serve_claimed(const ClaimDeps& s, const Request& request, PendingRequest l
       s,
       request,
       clearance_of_claimed(s, request),
-      s.features.serve(request.command, request.connection->peer(), authorize, std::move(later)));
+      s.features.serve(
+          request.command, request.connection->peer(), authorize, inspector, std::move(later)));
 }
 
 Reply serve_on_worker(const ClaimDeps& s, const Request& request) {
@@ -99,7 +104,11 @@ Reply serve_on_worker(const ClaimDeps& s, const Request& request) {
     const bool parks = s.features.claims().at(request.command.code).claim.parks;
     reads->parks = parks ? Parks::kFeature : Parks::kNobody;
   }
-  return serve_claimed(s, request, {});
+  Reply reply;
+  s.inspect(request, [&](const tenon_inspector& inspector) {
+    reply = serve_claimed(s, request, &inspector, {});
+  });
+  return reply;
 }
 
 Reply serve_deferrable(const ClaimDeps& s, const Request& request) {
@@ -125,7 +134,7 @@ Reply serve_deferrable(const ClaimDeps& s, const Request& request) {
   if (s.features.claims().at(c.code).claim.polls) {
     later.permit = permit_of(s.interceptors, c, request.connection->peer());
   }
-  return serve_claimed(s, request, std::move(later));
+  return serve_claimed(s, request, nullptr, std::move(later));
 }
 
 Reply cancel_claimed(const ClaimDeps& s, const Request& request) {
@@ -133,6 +142,14 @@ Reply cancel_claimed(const ClaimDeps& s, const Request& request) {
     s.features.cancel(*request.connection, *opaque);
   }
   return {};
+}
+
+/// Not code 3: tools take that for an older broker, and go on without the report.
+Reply reports_left_out(const Request& /*request*/) {
+  return Reply::error(proto::ResponseCode::kSystemError,
+                      fmt::format("this needs the feature {}; take it out of without in [plugins]",
+                                  kReportsFeature))
+      .field("missingFeature", std::string(kReportsFeature));
 }
 
 }  // namespace
@@ -151,12 +168,16 @@ Result<> add_claimed_handlers(Handlers& table, const ClaimDeps& s) {
     const Claim& claim = claimed.claim;
     HandlerEntry& entry = table[code];
     entry.run =
-        std::array{Run::kQuery, Run::kAdmin, Run::kTransaction, Run::kInline}.at(claim.lane);
+        std::array{Run::kQuery, Run::kAdmin, Run::kTransaction, Run::kInline, Run::kLookup}.at(
+            claim.lane);
     entry.handler = handler(s, claim.lane == TENON_LANE_IO ? serve_deferrable : serve_on_worker);
     entry.on_replica = claim.replica_code == 0 ? OnReplica::kServe : OnReplica::kForward;
     entry.replica_code = claim.replica_code;
     entry.replica_remark = claim.replica_remark;
     entry.polls = claim.polls;
+  }
+  for (const std::int32_t code : kReportCodes) {
+    table.try_emplace(code, HandlerEntry{Run::kInline, reports_left_out, OnReplica::kServe});
   }
   return ok();
 }

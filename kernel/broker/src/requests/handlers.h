@@ -12,6 +12,8 @@
 #include <unordered_map>
 #include <utility>
 
+struct tenon_inspector;
+
 namespace tenon::host {
 class Interceptors;
 }
@@ -136,12 +138,11 @@ struct QueueOffsetDeps {
 void add_queue_offset_handlers(Handlers& table, const QueueOffsetDeps& s);  ///< 29 30 31 32
 
 struct QueryDeps {
-  const BrokerConfig& config;
   const Advertised& advertised;
   Log& log;
   const host::Interceptors& interceptors;
 };
-void add_query_handlers(Handlers& table, const QueryDeps& s);  ///< 12 33
+void add_query_handlers(Handlers& table, const QueryDeps& s);  ///< 33
 
 struct AccountDeps {
   const BrokerConfig& config;
@@ -150,6 +151,7 @@ struct AccountDeps {
 };
 void add_account_handlers(Handlers& table, const AccountDeps& s);  ///< 50-54 3001-3010 9050
 
+using InspectorUser = std::function<void(const tenon_inspector&)>;
 struct ClaimDeps {
   const BrokerConfig& config;
   Log& log;
@@ -157,6 +159,7 @@ struct ClaimDeps {
   Role& role;
   const host::Interceptors& interceptors;
   Stats& stats;
+  std::function<void(const Request&, const InspectorUser&)> inspect;
 };
 /// Adds the codes that features claim. @return kInvalid for one that the broker serves itself
 Result<> add_claimed_handlers(Handlers& table, const ClaimDeps& s);

@@ -97,23 +97,18 @@ inline constexpr std::string_view kNoConsumer = "no consumer for this group, {}"
 inline constexpr std::string_view kOffsetNotFound =
     "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first";
 // QueryMessageProcessor
-inline constexpr std::string_view kQueryNotFound =
-    "can not find message, maybe time range not correct";
 inline constexpr std::string_view kViewNotFound = "can not find message by the offset, {}";
 // AdminBrokerProcessor
 /// What Java's constructor puts in and some successful answers keep (remoting §1.8).
 inline constexpr std::string_view kNotSet = "not set any response code";
 inline constexpr std::string_view kTopicUnknown = "topic[{}] not exist";
 inline constexpr std::string_view kGroupNotOnline = "the consumer group[{}] not online";
-inline constexpr std::string_view kProducerGroupUnknown = "the producer group[{}] not exist";
 inline constexpr std::string_view kBlackListed = "Can not update config in black list.";
-inline constexpr std::string_view kStatsUnknown = "The stats <{}> <{}> not exist";
 inline constexpr std::string_view kConsumerNotOnline = "The Consumer <{}> <{}> not online";
 inline constexpr std::string_view kConsumerTooOld =
     "The Consumer <{}> <{}> is too old for this request, it needs V3_1_8";
 inline constexpr std::string_view kConsumerTimeout = "consumer <{}> <{}> Timeout: {}";
 inline constexpr std::string_view kNoSuchQueue = "{}@{} is not exist!";
-inline constexpr std::string_view kNoSuchIndex = "Index {} of {}@{} is not exist!";
 // Broker2Client
 inline constexpr std::string_view kResetNoGroup = "THe consumer group <{}> not exist";
 inline constexpr std::string_view kResetRange =

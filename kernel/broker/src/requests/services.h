@@ -67,5 +67,6 @@ struct Services {
 
 /// Every request code but sends, pulls and replies, which the router knows itself.
 Handlers handler_table(const Services& s);
+ClaimDeps claim_deps(const Services& s);
 
 }  // namespace tenon::broker

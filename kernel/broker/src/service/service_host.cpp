@@ -1,5 +1,6 @@
 #include "service/service_host.h"
 
+#include "admin/inspector.h"
 #include "admin/metrics.h"
 #include "role/role.h"
 #include "service/service_channel.h"
@@ -204,7 +205,9 @@ Result<> ServiceHost::metrics(std::uint32_t detail, const tenon_metric_sink& out
     }
   });
   if (detail >= TENON_METRICS_TOPICS) {
-    write_topic_metrics(s, writer, detail >= TENON_METRICS_QUEUES);
+    inspect(s, nullptr, [&](const tenon_inspector& inspector) {
+      s.features.write_metrics(writer, &inspector, detail);
+    });
   }
   return ok();
 }

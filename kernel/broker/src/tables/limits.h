@@ -33,7 +33,6 @@ inline constexpr std::size_t kBatchEntries = 262'144;
 inline constexpr std::size_t kBatchStoredBytes = std::size_t{32} << 20;
 inline constexpr std::size_t kSettingsBytes = std::size_t{64} << 10;  ///< of updateBrokerConfig
 inline constexpr std::size_t kRemarkBytes = std::size_t{16} << 10;
-inline constexpr std::size_t kStatsResponseBytes = std::size_t{32} << 20;
 inline constexpr std::size_t kQueuedRequestBytes = std::size_t{64} << 20;  ///< waiting for workers
 }  // namespace limit
 

@@ -5,7 +5,8 @@ tenon_unity(broker_harness)
 target_include_directories(broker_harness PUBLIC . ${PROJECT_SOURCE_DIR}/kernel/broker/src)
 target_link_libraries(broker_harness PUBLIC tenon::broker tenon::net tenon::proto tenon::host tenon_test_main
   tenon::plugin_static_store_file tenon::plugin_static_filter_sql92 tenon::plugin_static_txn_default
-  tenon::plugin_static_feature_delay tenon::plugin_static_feature_pop tenon::plugin_static_feature_timer tenon::plugin_static_feature_transaction)
+  tenon::plugin_static_feature_delay tenon::plugin_static_feature_pop tenon::plugin_static_feature_reports
+  tenon::plugin_static_feature_timer tenon::plugin_static_feature_transaction)
 
 tenon_test(unit_broker
   SOURCES

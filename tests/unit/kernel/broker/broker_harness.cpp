@@ -22,6 +22,7 @@ extern "C" const tenon_entry tenon_entry_store_file;
 extern "C" const tenon_entry tenon_entry_filter_sql92;
 extern "C" const tenon_entry tenon_entry_feature_delay;
 extern "C" const tenon_entry tenon_entry_feature_pop;
+extern "C" const tenon_entry tenon_entry_feature_reports;
 extern "C" const tenon_entry tenon_entry_feature_timer;
 extern "C" const tenon_entry tenon_entry_feature_transaction;
 
@@ -217,6 +218,7 @@ std::unique_ptr<host::PluginRegistry> test_registry() {
                                    &tenon_entry_filter_sql92,
                                    &tenon_entry_feature_delay,
                                    &tenon_entry_feature_pop,
+                                   &tenon_entry_feature_reports,
                                    &tenon_entry_feature_timer,
                                    &tenon_entry_feature_transaction}) {
     REQUIRE(registry->add_static(entry).has_value());

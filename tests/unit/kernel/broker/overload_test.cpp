@@ -109,9 +109,7 @@ struct HangingSync {
 
 Handlers with_claimed(const Services& s) {
   Handlers table = handler_table(s);
-  REQUIRE(
-      add_claimed_handlers(table, {s.config, s.log, s.features, s.role, s.interceptors, s.stats})
-          .has_value());
+  REQUIRE(add_claimed_handlers(table, claim_deps(s)).has_value());
   return table;
 }
 

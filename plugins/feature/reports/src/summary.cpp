@@ -1,43 +1,29 @@
 // GET_SUMMARY: one row for each topic, group or client, or the totals of the broker. The figures are
 // folded from the metrics, so that the console and Prometheus cannot disagree.
-#include "admin/inspect.h"
-#include "admin/metrics.h"
-#include "client/client_ids.h"
-#include "tables/attributes.h"
+#include "reports.h"
 
 #include "tenon/base/text.h"
-#include "tenon/host/plugin_registry.h"
-#include "tenon/proto/json.h"
 
 #include <algorithm>
-#include <cstdint>
-#include <map>
 #include <span>
-#include <string>
-#include <string_view>
-#include <vector>
 
-namespace tenon::broker {
+namespace tenon::reports {
 namespace {
 
 std::string_view label_in(const tenon_metric& metric, std::string_view name) {
   for (const tenon_kv& label : std::span(metric.labels, metric.label_count)) {
-    if (host::text(label.key) == name) {
-      return host::text(label.value);
+    if (plugin::text(label.key) == name) {
+      return plugin::text(label.value);
     }
   }
   return {};
 }
 
-/// Calls use(name, series) for each series that write(MetricWriter&) writes.
+/// Calls use(name, series) for each series that write(sink) puts.
 template <class Write, class Use>
-void fold_metrics(const Services& s, Write write, Use use) {
-  const auto put = [](void* ctx, const tenon_metric* metric) noexcept {
-    (*static_cast<Use*>(ctx))(host::text(metric->name), *metric);
-  };
-  const tenon_metric_sink sink{sizeof sink, 0, &use, put};
-  MetricWriter writer(s.config, sink);
-  write(writer);
+void fold_metrics(const Write& write, const Use& use) {
+  drain<tenon_metric_sink>(
+      write, [&use](const tenon_metric* metric) { use(plugin::text(metric->name), *metric); });
 }
 
 struct SummaryRow {
@@ -73,9 +59,9 @@ void write_figures(proto::JsonWriter& out, const SummaryRow& row) {
   }
 }
 
-void summarize_topics(const Services& s, SummaryRows& rows, proto::JsonWriter& out) {
-  const auto write = [&s](MetricWriter& writer) { write_topic_metrics(s, writer, false); };
-  fold_metrics(s, write, [&rows](std::string_view name, const tenon_metric& m) {
+void summarize_topics(const Inspector& s, SummaryRows& rows, proto::JsonWriter& out) {
+  const auto write = [&s](const tenon_metric_sink* sink) { write_metrics(s, false, sink); };
+  fold_metrics(write, [&rows](std::string_view name, const tenon_metric& m) {
     const auto add = [&](std::string_view figure) {
       rows[label_in(m, "topic")].figures[figure] += m.value;
     };
@@ -90,10 +76,10 @@ void summarize_topics(const Services& s, SummaryRows& rows, proto::JsonWriter& o
     }
   });
   for (const auto& [name, row] : rows.all()) {
-    if (const TopicPtr topic = s.topics.find(name)) {
-      out.begin_object().member("name", name).member("system", s.topics.is_system(name));
-      out.member("queues", topic->config().write_queue_count).member("perm", topic->config().perm);
-      write_figures(out.member("type", ascii_lower(message_type_of(topic->config()))), row);
+    if (const auto topic = s.topic(name)) {
+      out.begin_object().member("name", name).member("system", topic->system);
+      out.member("queues", topic->write_queue_count).member("perm", topic->perm);
+      write_figures(out.member("type", topic->message_type), row);
       out.end_object();
     }
   }
@@ -128,13 +114,14 @@ void fold_group_series(SummaryRows& rows, std::string_view name, const tenon_met
   }
 }
 
-void summarize_groups(const Services& s, SummaryRows& rows, proto::JsonWriter& out) {
-  const auto write = [&s](MetricWriter& writer) { write_topic_metrics(s, writer, false); };
-  fold_metrics(s, write, [&rows](std::string_view name, const tenon_metric& m) {
+void summarize_groups(const Inspector& s, SummaryRows& rows, proto::JsonWriter& out) {
+  const auto write = [&s](const tenon_metric_sink* sink) { write_metrics(s, false, sink); };
+  fold_metrics(write, [&rows](std::string_view name, const tenon_metric& m) {
     fold_group_series(rows, name, m);
   });
-  s.groups.published().get()->for_each([&rows](const GroupPtr& group) {
-    rows[group->name].figures["disabled"] = group->consume_enable ? 0 : 1;
+  s.for_each_group([&rows](std::string_view group, std::string_view json) {
+    const auto settings = proto::decode_subscription_group(json);
+    rows[group].figures["disabled"] = settings && !settings.value().consume_enable ? 1 : 0;
   });
   for (const auto& [name, row] : rows.all()) {
     write_figures(out.begin_object().member("name", name), row);
@@ -146,38 +133,36 @@ void summarize_groups(const Services& s, SummaryRows& rows, proto::JsonWriter& o
   }
 }
 
-void summarize_clients(const Services& s, const SummaryRows& rows, proto::JsonWriter& out) {
-  const auto write = [&](std::string_view role, std::string_view group, const ClientChannel& c) {
-    const std::string address = proto::to_string(c.connection->peer());
-    if (rows.wants(c.client_id) || rows.wants(group) || rows.wants(address)) {
-      out.begin_object().member("name", c.client_id).member("role", role).member("group", group);
+void summarize_clients(const Inspector& s, const SummaryRows& rows, proto::JsonWriter& out) {
+  const auto write = [&](std::string_view role, const Client& c) {
+    const std::string address = proto::to_string(c.peer);
+    if (rows.wants(c.id) || rows.wants(c.group) || rows.wants(address)) {
+      out.begin_object().member("name", c.id).member("role", role).member("group", c.group);
       out.member("address", address).member("language", proto::to_string(c.language));
-      out.member("version", c.version).member("seen_ms", c.last_update_ms).end_object();
+      out.member("version", c.version).member("seen_ms", c.heartbeat_ms).end_object();
     }
   };
-  for (const auto& [group, channels] : s.producers.all()) {
+  for (const Client& producer : s.producers()) {
     // Each Java client has this one, whether it produces or not.
-    if (group != "CLIENT_INNER_PRODUCER") {
-      for (const ClientChannel& channel : channels) {
-        write("producer", group, channel);
-      }
+    if (producer.group != "CLIENT_INNER_PRODUCER") {
+      write("producer", producer);
     }
   }
-  s.groups.published().get()->for_each([&](const GroupPtr& group) {
-    if (const auto info = s.consumers.info(group->name)) {
-      for (const ClientChannel& channel : distinct_members(info->channels)) {
-        write("consumer", group->name, channel);
+  s.for_each_group([&](std::string_view group, std::string_view) {
+    for (const Client& consumer : s.consumers(group)) {
+      if (!consumer.has(TENON_CLIENT_SAME_MEMBER)) {
+        write("consumer", consumer);
       }
     }
   });
 }
 
-void summarize_broker(const Services& s, proto::JsonWriter& out) {
+void summarize_broker(const Inspector& s, proto::JsonWriter& out) {
   std::map<std::string, double> totals;
   std::vector<std::string> behind;
-  const auto write = [&s](MetricWriter& writer) { write_broker_metrics(s, writer); };
+  const auto write = [&s](const tenon_metric_sink* sink) { s.series(sink); };
   out.begin_object().key("send_latency").begin_array();
-  fold_metrics(s, write, [&](std::string_view name, const tenon_metric& m) {
+  fold_metrics(write, [&](std::string_view name, const tenon_metric& m) {
     if (m.kind != TENON_METRIC_HISTOGRAM) {
       totals[std::string(name)] += m.value;
     } else if (label_in(m, "request_code") == "send_message_v2") {
@@ -203,9 +188,11 @@ void summarize_broker(const Services& s, proto::JsonWriter& out) {
   out.end_array().end_object();
 }
 
-Reply summary(const Services& s, const Request& request) {
-  const std::string_view part = request.command.field("part").value_or("");
-  SummaryRows rows(request.command.field("search").value_or(""));
+}  // namespace
+
+Result<Reply> summary(const Inspector& s, const Request& request) {
+  const std::string_view part = request.field("part").value_or("");
+  SummaryRows rows(request.field("search").value_or(""));
   std::string body;
   proto::JsonWriter out(body, {.clean_utf8 = true});
   out.begin_array();
@@ -218,16 +205,10 @@ Reply summary(const Services& s, const Request& request) {
   } else if (part == "clients") {
     summarize_clients(s, rows, out);
   } else {
-    return system_error({Errc::kInvalid, "part must be broker, topics, groups or clients"});
+    return Error{Errc::kInvalid, "part must be broker, topics, groups or clients"};
   }
   out.end_array();
-  return Reply::with_body(std::move(body));
+  return Reply{.body = std::move(body)};
 }
 
-}  // namespace
-
-void add_summary_handler(Handlers& table, const Services& s) {
-  table[proto::RequestCode::kGetSummary] = {Run::kQuery, handler(s, summary), OnReplica::kServe};
-}
-
-}  // namespace tenon::broker
+}  // namespace tenon::reports

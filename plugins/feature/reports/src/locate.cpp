@@ -1,15 +1,10 @@
 // LOCATE_MESSAGE: every record that a message has left in the log, by a key or by either kind of id.
 // Delays, transactions, retries and dead letters are copies that keep the message's keys, so the key
 // index of each topic finds them.
-#include "admin/inspect.h"
-#include "requests/interception.h"
-#include "requests/store_view.h"
+#include "reports.h"
 
-#include "tenon/host/plugin_registry.h"
 #include "tenon/proto/inner_batch.h"
-#include "tenon/proto/json.h"
 #include "tenon/proto/properties.h"
-#include "tenon/proto/topics.h"
 #include "tenon/record/delay_levels.h"
 
 #include <fmt/format.h>
@@ -17,15 +12,10 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <cstdint>
 #include <limits>
-#include <map>
-#include <set>
-#include <string>
-#include <string_view>
-#include <vector>
+#include <thread>
 
-namespace tenon::broker {
+namespace tenon::reports {
 namespace {
 
 /// In these, REAL_TOPIC says where a record is bound.
@@ -66,20 +56,13 @@ std::string identity_of(const proto::MessageView& m) {
                     : std::string(id);
 }
 
-bool carries_key(const proto::MessageView& m, std::string_view key) {
-  return property_in(m, proto::prop::kUniqKey) == key ||
-         fmt::format(" {} ", property_in(m, proto::prop::kKeys)).find(fmt::format(" {} ", key)) !=
-             std::string::npos;
-}
-
 class Locator {
  public:
-  Locator(const Services& s, const Request& request)
+  Locator(const Inspector& s, const Request& request)
       : s_(s),
-        request_(request),
-        topic_(request.command.field("topic").value_or("")),
-        levels_(record::DelayLevels::parse(s.config.message_delay_level)),
-        deadline_ns_(s.clock.mono_ns() + kSearchMaxNs) {}
+        topic_(request.field("topic").value_or("")),
+        levels_(record::DelayLevels::parse(s.broker.text("send.message_delay_level"))),
+        deadline_ns_(s.broker.mono_ns() + kSearchMaxNs) {}
 
   std::string locate(std::string_view key, std::size_t max) {
     const std::string by_offset = take_offset_id(key);
@@ -109,9 +92,10 @@ class Locator {
     }
     std::string body;
     proto::JsonWriter out(body);
-    const host::ReadScope* const reads = host::ReadScope::current();
-    const bool unread = reads != nullptr && !reads->failure.empty();
-    out.begin_object().member("more", more).member("problem", unread ? reads->failure : problem_);
+    const std::string_view unread = s_.read_failure();
+    out.begin_object()
+        .member("more", more)
+        .member("problem", unread.empty() ? std::string_view(problem_) : unread);
     out.member("by_offset", !named.empty()).key("records").begin_array();
     for (const auto& [phys, record] : found_) {
       if (chosen.contains(record.identity)) {
@@ -130,18 +114,18 @@ class Locator {
 
   std::vector<std::string> candidates() const {
     std::vector<std::string> names(kTransitTopics.begin(), kTransitTopics.end());
-    s_.topics.published().get()->for_each([&](const TopicPtr& topic) {
-      const std::string& name = topic->name();
+    for (const Topic& topic : s_.topics()) {
+      const std::string& name = topic.name;
       if (is_in_transit(name) || !(topic_.empty() || name == topic_ || is_of_a_group(name))) {
-        return;
+        continue;
       }
-      for (std::int32_t id = 0; id < static_cast<std::int32_t>(topic->queue_count()); ++id) {
-        if (s_.log.bounds(existing_queue(s_.log, *topic, id)).max_offset > 0) {
+      for (std::int32_t id = 0; id < topic.queue_count; ++id) {
+        if (s_.log.bounds(s_.queue(name, id)).max_offset > 0) {
           names.push_back(name);
-          return;
+          break;
         }
       }
-    });
+    }
     return names;
   }
 
@@ -153,8 +137,8 @@ class Locator {
         id.has_value() && reader.fetch_at(id.value().phys_offset) ? reader.record(0) : std::nullopt;
     if (!m ||
         (m->store_host != id.value().store_host &&
-         s_.advertised.outside_store_host != id.value().store_host) ||
-        refuse_message(s_.interceptors, s_.log, request_, id.value().phys_offset, *m)) {
+         s_.outside_store_host() != id.value().store_host) ||
+        !s_.may_see_at(id.value().phys_offset)) {
       return {};
     }
     note(*m);
@@ -168,26 +152,24 @@ class Locator {
     if (key.empty() || !problem_.empty()) {
       return false;
     }
-    if (s_.clock.mono_ns() > deadline_ns_) {
+    if (s_.broker.mono_ns() > deadline_ns_) {
       problem_ = "the search ran out of time; name the topic";
       return false;
     }
     const tenon_key_query query{sizeof query,
                                 record::QueueSlice::kMax,
-                                host::abi_str(topic),
-                                host::abi_str(key),
+                                plugin::str(topic),
+                                plugin::str(key),
                                 0,
                                 std::numeric_limits<std::int64_t>::max()};
     std::array<tenon_extent, record::QueueSlice::kMax> extents{};
     tenon_key_result result{sizeof result, 0, 0, 0};
-    const tenon_status status = s_.log.query_keys(&query, extents.data(), &result);
+    const tenon_status status = s_.query_keys(query, extents.data(), result);
     const std::size_t count = std::min<std::size_t>(result.count, extents.size());
     record::Records reader(s_.log);
     if (status < 0 || (count > 0 && !reader.fetch({extents.data(), count}))) {
       problem_ = status == TENON_UNSUPPORTED
                      ? "this broker keeps no key index (option key_index of its storage)"
-                 : status == TENON_NOT_READY
-                     ? "the key index is being rebuilt; try again"
                      : "a record with this key cannot be read; see the broker's log";
       return false;
     }
@@ -195,7 +177,7 @@ class Locator {
     for (std::size_t i = 0; i < count; ++i) {
       if (const auto record = reader.record(i); record && record->topic == topic) {
         proto::for_each_message(*record, [&](const proto::MessageView& m) {
-          if (carries_key(m, key)) {
+          if (has_key(m.properties, key)) {
             any = true;
             note(m);
           }
@@ -206,11 +188,8 @@ class Locator {
   }
 
   /// Whoever may read a message may learn what became of it.
-  bool is_permitted(proto::MessageView m) const {
-    const auto chain = s_.interceptors.chain();
-    m.topic = origin_topic(m);
-    return chain == nullptr ||
-           !chain->before_message(request_.command, request_.connection->peer(), m);
+  bool is_permitted(const proto::MessageView& m) const {
+    return s_.may_see(origin_topic(m), m.properties);
   }
 
   std::int64_t due_ms(const proto::MessageView& m) const {
@@ -228,9 +207,7 @@ class Locator {
     }
     Found& found = found_[m.phys_offset];
     found.identity = identity_of(m);
-    const proto::HostAddr& host = s_.advertised.is_outside(*request_.connection)
-                                      ? s_.advertised.outside_store_host
-                                      : m.store_host;
+    const proto::HostAddr host = s_.is_outside() ? s_.outside_store_host() : m.store_host;
     proto::JsonWriter out(found.json, {.clean_utf8 = true});
     out.begin_object().member("identity", found.identity).member("topic", m.topic);
     out.member("target", target_topic(m)).member("origin", origin_topic(m));
@@ -243,8 +220,7 @@ class Locator {
     out.end_object();
   }
 
-  const Services& s_;
-  const Request& request_;
+  const Inspector& s_;
   const std::string_view topic_;
   const Result<record::DelayLevels> levels_;
   const std::uint64_t deadline_ns_;
@@ -252,25 +228,34 @@ class Locator {
   std::string problem_{};                  ///< why there may be more records
 };
 
-Reply locate_message(const Services& s, const Request& request) {
-  const auto key = need_text(request.command, "key");
-  if (key.has_error()) {
-    return system_error(key.error());
+/// Whether the queues have reached the present end of the log. Gives up when they stand still for a
+/// second, or the role changes.
+bool wait_dispatched(const feature::Log& log) {
+  const std::uint64_t tenure = log.state().tenure;
+  const std::uint64_t end = log.log_bounds().frame_end;
+  std::uint64_t reached = 0;
+  auto moved_at = std::chrono::steady_clock::now();
+  for (auto b = log.log_bounds(); b.dispatched < std::min(end, b.frame_end); b = log.log_bounds()) {
+    const auto now = std::chrono::steady_clock::now();
+    moved_at = std::exchange(reached, b.dispatched) == b.dispatched ? moved_at : now;
+    if (now - moved_at > std::chrono::seconds(1) || log.state().tenure != tenure) {
+      return false;
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
-  // A commit that has been decided must be found, or it would pass for a rollback.
-  const auto settled =
-      s.log.wait_dispatched(s.log.log_bounds().frame_end, s.log.tenure(), std::chrono::seconds(1));
-  const auto max = std::clamp(request.command.field_int("max").value_or(10), 1, 64);
-  Reply reply =
-      Reply::with_body(Locator(s, request).locate(key.value(), static_cast<std::size_t>(max)));
-  return std::move(reply.field("current", settled.has_value() ? "true" : "false"));
+  return true;
 }
 
 }  // namespace
 
-void add_locate_handler(Handlers& table, const Services& s) {
-  table[proto::RequestCode::kLocateMessage] = {
-      Run::kLookup, handler(s, locate_message), OnReplica::kServe};
+Result<Reply> locate_message(const Inspector& s, const Request& request) {
+  TENON_TRY(const auto key, need_text(request, "key"));
+  // A commit that has been decided must be found, or it would pass for a rollback.
+  const bool current = wait_dispatched(s.log);
+  const auto max = std::clamp(request.field_int("max").value_or(10), 1, 64);
+  Reply reply{.body = Locator(s, request).locate(key, static_cast<std::size_t>(max))};
+  reply.fields.emplace_back("current", current ? "true" : "false");
+  return reply;
 }
 
-}  // namespace tenon::broker
+}  // namespace tenon::reports

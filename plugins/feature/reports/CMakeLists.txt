@@ -1,0 +1,15 @@
+tenon_library(feature_reports LAYER 5
+  PUBLIC tenon::feature_common
+  SOURCES
+    src/clients.cpp
+    src/consumption.cpp
+    src/inspector.cpp
+    src/key_query.cpp
+    src/locate.cpp
+    src/metrics.cpp
+    src/position.cpp
+    src/queues.cpp
+    src/summary.cpp)
+target_include_directories(tenon_feature_reports INTERFACE src)
+tenon_add_builtin_plugin(tenon.feature.reports
+  LIB tenon::feature_reports ENTRY src/reports_feature.cpp ENTRY_SYMBOL tenon_entry_feature_reports)

@@ -1,0 +1,241 @@
+// The metrics of topics and consumer groups, read at the moment of the call. Names that begin with
+// rocketmq_ have RocketMQ 5's labels and units.
+#include "reports.h"
+
+#include "tenon/base/text.h"
+
+#include <algorithm>
+#include <unordered_map>
+
+namespace tenon::reports {
+namespace {
+
+class MetricWriter {
+ public:
+  using Labels = std::initializer_list<std::pair<std::string_view, std::string_view>>;
+  struct Name {
+    std::string_view name{};
+    std::string_view help{};
+  };
+
+  explicit MetricWriter(const tenon_metric_sink& sink)
+      : sink_(sink) {}
+  void gauge(const Name& name, auto value, Labels labels) {
+    put(TENON_METRIC_GAUGE, name, static_cast<double>(value), labels);
+  }
+  void counter(const Name& name, auto value, Labels labels) {
+    put(TENON_METRIC_COUNTER, name, static_cast<double>(value), labels);
+  }
+
+ private:
+  void put(std::uint32_t kind, const Name& name, double value, Labels labels) {
+    labels_.clear();
+    for (const auto& [key, text] : labels) {
+      labels_.push_back({plugin::str(key), plugin::str(text)});
+    }
+    const tenon_metric metric{sizeof metric,
+                              kind,
+                              plugin::str(name.name),
+                              plugin::str(name.help),
+                              labels_.data(),
+                              labels_.size(),
+                              value,
+                              nullptr,
+                              nullptr,
+                              0};
+    sink_.put(sink_.ctx, &metric);
+  }
+
+  const tenon_metric_sink& sink_;
+  std::vector<tenon_kv> labels_{};
+};
+
+std::string_view flag_label(bool value) {
+  return value ? "true" : "false";
+}
+
+/// RocketMQ's own groups and those of the tool `tenon`, whose lag is nobody's concern.
+bool is_system_group(std::string_view group) {
+  return group.starts_with("tenon_cli_") || group.starts_with("tenon_bench_") ||
+         group.starts_with("CID_RMQ_SYS_") || group.starts_with("CID_ONS") ||
+         group == "TOOLS_CONSUMER" || group == "SCHEDULE_CONSUMER" ||
+         group == "FILTERSRV_CONSUMER" || group == "SELF_TEST_C_GROUP";
+}
+
+void write_topics(const Inspector& s, const std::vector<Topic>& topics, MetricWriter& out) {
+  std::unordered_map<std::string, std::uint64_t> bytes_in;
+  for (auto& [topic, bytes] : s.totals("TOPIC_PUT_SIZE")) {
+    bytes_in.emplace(std::move(topic), bytes);
+  }
+  // What a replica copies is not traffic: sums over a cluster would count it twice.
+  const bool master = !s.is_replica();
+  for (const Topic& topic : topics) {
+    std::int64_t ever = 0;
+    std::int64_t kept = 0;
+    for (std::int32_t id = 0; id < topic.queue_count; ++id) {
+      const tenon_queue_bounds bounds = s.log.bounds(s.queue(topic.name, id));
+      ever += bounds.max_offset;
+      kept += bounds.max_offset - bounds.min_offset;
+    }
+    const std::string_view name = topic.name;
+    const std::string_view system = flag_label(topic.system);
+    out.gauge({"tenon_topic_messages", "Messages that the topic holds."},
+              kept,
+              {{"topic", name}, {"is_system", system}});
+    if (!master) {
+      continue;
+    }
+    const MetricWriter::Labels labels{
+        {"topic", name}, {"message_type", topic.message_type}, {"is_system", system}};
+    const auto bytes = bytes_in.find(topic.name);
+    out.counter({"rocketmq_messages_in_total", "Messages that entered the topic."}, ever, labels);
+    out.counter({"rocketmq_throughput_in_total", "Bytes that were sent to the topic."},
+                bytes == bytes_in.end() ? 0 : bytes->second,
+                labels);
+    if (name.starts_with(kDlqPrefix)) {
+      out.counter({"rocketmq_send_to_dlq_messages_total", "Messages that became dead letters."},
+                  ever,
+                  {{"consumer_group", name.substr(kDlqPrefix.size())}, {"is_system", "false"}});
+    }
+  }
+}
+
+void write_pulled(const Inspector& s,
+                  const std::set<std::string_view>& system_topics,
+                  std::string_view item,
+                  const MetricWriter::Name& name,
+                  MetricWriter& out) {
+  for (const auto& [key, total] : s.totals(item)) {
+    const std::string_view topic = std::string_view(key).substr(0, key.find('@'));
+    const std::string_view group =
+        std::string_view(key).substr(std::min(topic.size() + 1, key.size()));
+    const bool system = system_topics.contains(topic) || proto::is_system_topic(topic);
+    out.counter(name,
+                total,
+                {{"topic", topic},
+                 {"consumer_group", group},
+                 {"is_retry", flag_label(topic.starts_with(kRetryPrefix))},
+                 {"is_system", flag_label(system || is_system_group(group))}});
+  }
+}
+
+void write_lag(const Inspector& s,
+               const Topic& topic,
+               std::string_view group,
+               bool queues,
+               MetricWriter& out) {
+  const std::map<std::int32_t, std::int64_t> committed = s.offsets(group, topic.name);
+  const std::int64_t now_ms = s.broker.wall_ms();
+  std::int64_t lag = 0;
+  std::int64_t oldest_ms = now_ms;
+  bool age_known = true;
+  for (std::int32_t id = 0; id < topic.read_queue_count; ++id) {
+    const tenon_queue queue = s.queue(topic.name, id);
+    const tenon_queue_bounds bounds = s.log.bounds(queue);
+    const auto offset = committed.find(id);
+    // What retention has deleted can no longer be consumed.
+    std::int64_t next = std::max(offset == committed.end() ? 0 : offset->second, bounds.min_offset);
+    std::int64_t behind = std::max<std::int64_t>(bounds.max_offset - next, 0);
+    const auto position = s.position({group, topic.name, id});
+    if (position) {
+      next = std::max(position->oldest, bounds.min_offset);
+      behind = position->unsettled +
+               std::max<std::int64_t>(bounds.max_offset - std::max(position->next, next), 0);
+    }
+    lag += behind;
+    if (position && position->oldest_ms > 0) {
+      oldest_ms = std::min(oldest_ms, position->oldest_ms);
+    } else if (behind > 0) {
+      const std::int64_t stored_ms = s.store_time(queue, next);
+      age_known = age_known && stored_ms > 0;
+      oldest_ms = std::min(oldest_ms, stored_ms);
+    }
+    if (queues) {
+      out.gauge({"tenon_consumer_queue_lag_messages", "Uncommitted messages of one queue."},
+                behind,
+                {{"consumer_group", group}, {"topic", topic.name}, {"queue", std::to_string(id)}});
+    }
+  }
+  const MetricWriter::Labels labels{
+      {"consumer_group", group},
+      {"topic", topic.name},
+      {"is_retry", flag_label(topic.name.starts_with(kRetryPrefix))},
+      {"is_system", flag_label(topic.system || is_system_group(group))}};
+  out.gauge({"rocketmq_consumer_lag_messages", "Messages that the group has not committed."},
+            lag,
+            labels);
+  if (!age_known) {
+    return;
+  }
+  out.gauge({"rocketmq_consumer_lag_latency", "Age of the oldest of them in milliseconds."},
+            now_ms - oldest_ms,
+            labels);
+  out.gauge({"tenon_consumer_lag_seconds", "Age of the oldest message that is not committed."},
+            static_cast<double>(now_ms - oldest_ms) / 1000,
+            labels);
+}
+
+void write_members(std::string_view group, const std::vector<Client>& clients, MetricWriter& out) {
+  std::map<std::string_view, std::size_t> by_language;
+  for (const Client& client : clients) {
+    ++by_language[proto::to_string(client.language)];
+  }
+  const bool pulls = clients.front().has(TENON_CLIENT_PULLS);
+  for (const auto& [language, members] : by_language) {
+    out.gauge({"rocketmq_consumer_connections", "Members of the group."},
+              members,
+              {{"consumer_group", group},
+               {"language", ascii_lower(language)},
+               {"consume_mode", pulls ? "pull" : "push"},
+               {"protocol_type", "remoting"},
+               {"is_system", flag_label(is_system_group(group))}});
+  }
+  out.gauge({"tenon_consumer_subscription_mismatch", "1 if the members subscribe differently."},
+            clients.front().has(TENON_CLIENT_MISMATCH),
+            {{"consumer_group", group}});
+  const auto share_id = [](const Client& a, const Client& b) {
+    return a.id == b.id && !b.has(TENON_CLIENT_SAME_MEMBER);
+  };
+  out.gauge({"tenon_consumer_duplicate_client_id", "1 if two members have one client id."},
+            std::ranges::adjacent_find(clients, share_id) != clients.end(),
+            {{"consumer_group", group}});
+}
+
+}  // namespace
+
+void write_metrics(const Inspector& s, bool queues, const tenon_metric_sink* sink) {
+  MetricWriter out(*sink);
+  const std::vector<Topic> topics = s.topics();
+  write_topics(s, topics, out);
+  std::set<std::string_view> system;
+  for (const Topic& topic : topics) {
+    if (topic.system) {
+      system.insert(topic.name);
+    }
+  }
+  write_pulled(s,
+               system,
+               "GROUP_GET_NUMS",
+               {"rocketmq_messages_out_total", "Messages that were pulled."},
+               out);
+  write_pulled(s,
+               system,
+               "GROUP_GET_SIZE",
+               {"rocketmq_throughput_out_total", "Bytes that were pulled."},
+               out);
+  for (const Topic& topic : topics) {
+    for (const std::string& group : s.names(TENON_NAMES_COMMITTED_GROUPS, topic.name)) {
+      // As in the statistics of tools: a running consumer group owes nothing to a topic it has left.
+      if (!s.has_left(group, topic.name)) {
+        write_lag(s, topic, group, queues, out);
+      }
+    }
+  }
+  s.for_each_group([&](std::string_view group, std::string_view) {
+    if (const std::vector<Client> clients = s.consumers(group); !clients.empty()) {
+      write_members(group, clients, out);
+    }
+  });
+}
+
+}  // namespace tenon::reports

@@ -1,0 +1,86 @@
+// tenon.feature.reports: the read-only requests of tools and console, and the metrics of topics and
+// consumer groups.
+#include "reports.h"
+
+#include "tenon/plugin.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <optional>
+
+namespace tenon::reports {
+namespace {
+
+struct Claim {
+  std::int32_t code = 0;
+  std::uint32_t lane = 0;
+  Report* report = nullptr;
+};
+
+using C = proto::RequestCode;
+constexpr auto kClaims = std::to_array<Claim>({
+    {C::kQueryMessage, TENON_LANE_LOOKUP, query_message},
+    {C::kGetTopicStatsInfo, TENON_LANE_ADMIN, topic_stats},
+    {C::kGetProducerConnectionList, TENON_LANE_ADMIN, producer_connections},
+    {C::kGetConsumeStats, TENON_LANE_ADMIN, consume_stats},
+    {C::kQueryTopicConsumeByWho, TENON_LANE_ADMIN, consumed_by},
+    {C::kQueryConsumeTimeSpan, TENON_LANE_ADMIN, time_span},
+    {C::kQueryCorrectionOffset, TENON_LANE_ADMIN, correction_offset},
+    {C::kViewBrokerStatsData, TENON_LANE_ADMIN, stats_data},
+    {C::kGetBrokerConsumeStats, TENON_LANE_ADMIN, broker_consume_stats},
+    {C::kQueryConsumeQueue, TENON_LANE_ADMIN, query_queue},
+    {C::kGetAllProducerInfo, TENON_LANE_ADMIN, all_producers},
+    {C::kQueryTopicsByConsumer, TENON_LANE_ADMIN, topics_of_group},
+    {C::kQuerySubscriptionByConsumer, TENON_LANE_ADMIN, subscription_of_group},
+    {C::kGetSummary, TENON_LANE_QUERY, summary},
+    {C::kLocateMessage, TENON_LANE_LOOKUP, locate_message},
+    {C::kGetGroupPosition, TENON_LANE_QUERY, group_position},
+    {C::kGetQueueHolders, TENON_LANE_QUERY, queue_holders},
+});
+
+class ReportsFeature {
+ public:
+  static constexpr plugin::About kAbout{
+      .id = "tenon.feature.reports",
+      .version = TENON_VERSION,
+      .name = "reports",
+      .vendor = "Tenon",
+      .doc = "lag, statistics and searches for tools, console and metrics"};
+  using Interfaces = plugin::Offers<plugin::Feature>;
+
+  explicit ReportsFeature(plugin::Host& host)
+      : host_(host) {}
+
+  /// A broker without the inspector rejects TENON_LANE_LOOKUP, and so never calls serve.
+  tenon_status attach(const tenon_host_feature* api, tenon_error* /*err*/) {
+    broker_.emplace(host_, api);
+    for (const Claim& claim : kClaims) {
+      broker_->declare_claim({0, claim.code, claim.lane, TENON_CLAIM_PARKS, 0, 0, {}});
+    }
+    return TENON_OK;
+  }
+
+  tenon_status serve(tenon_exchange* exchange, tenon_error* /*err*/) {
+    const Claim& claim = *std::ranges::find(kClaims, exchange->request->code, &Claim::code);
+    const auto reply =
+        claim.report({*broker_, *exchange->inspector}, feature::Request(*exchange).command);
+    return reply ? respond(*exchange, reply.value())
+                 : respond(*exchange, feature::system_error(reply.error()));
+  }
+
+  void detailed_metrics(const tenon_inspector* inspector,
+                        std::uint32_t detail,
+                        const tenon_metric_sink* out) {
+    write_metrics({*broker_, *inspector}, detail >= TENON_METRICS_QUEUES, out);
+  }
+
+ private:
+  plugin::Host& host_;
+  std::optional<feature::Broker> broker_{};
+};
+
+}  // namespace
+}  // namespace tenon::reports
+
+TENON_PLUGINS(tenon::reports::ReportsFeature);
