@@ -25,7 +25,6 @@ tenon_library(broker LAYER 4
     src/feature/host_table.cpp
     src/feature/pending_requests.cpp
     src/feature/progress_file.cpp
-    src/feature/route_lookup.cpp
     src/feature/send_hooks.cpp
     src/handler_table.cpp
     src/admin/live_config.cpp

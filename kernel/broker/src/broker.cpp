@@ -4,7 +4,6 @@
 #include "admin/handlers.h"
 #include "cluster_factory.h"
 #include "feature/features.h"
-#include "feature/route_lookup.h"
 #include "log/offset_check.h"
 #include "ports.h"
 #include "requests/router.h"
@@ -12,6 +11,7 @@
 #include "role/lone_master.h"
 #include "role/peer_client.h"
 #include "role/registrar.h"
+#include "service/name_servers.h"
 #include "service/service_host.h"
 #include "tables/rocksdb_tables.h"
 #include "util/local_address.h"
@@ -138,7 +138,7 @@ class BrokerImpl final : public Broker {
   std::unique_ptr<PullEngine> pulls_{};
   host::PluginList txn_plugins_{TENON_TXN_CHECK_IID};
   CheckPolicy check_policy_{};
-  RouteLookup routes_{config_};
+  NameServers name_servers_{config_};
   std::unique_ptr<Features> features_{};
   std::optional<OffsetCheck> offset_check_{};
   std::unique_ptr<Role> role_{};
@@ -208,21 +208,22 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
                        config_.tls);
   tables_loaded_ = true;
   rpc_ = std::make_unique<PeerClient>(config_.peer, *pool_, peer_options_);
-  routes_.use(std::bind_front(&PeerClient::call_blocking, rpc_.get()));
+  name_servers_.connect(*rpc_);
   registrar_ = std::make_unique<Registrar>(config_, advertised_, topics_, *pool_, tls_to_peers);
   topics_.on_change([this] {
     registrar_->trigger();
     persist_soon();
   });
   groups_.on_change([this] { persist_soon(); });
-  others_->connect(routes_, *rpc_);
+  others_->connect(name_servers_, *rpc_);
   start_timers();
   persist_tables();
   TENON_TRY(role_->start(*registrar_, *rpc_, advertised_.address));
   others_->role_started();
-  service_host_.attach({*services_, *pool_, ports_.main_handler(), *rpc_, *others_, [this] {
-                          return ports_.connection_count();
-                        }});
+  service_host_.attach(
+      {*services_, *pool_, ports_.main_handler(), *rpc_, name_servers_, *others_, [this] {
+         return ports_.connection_count();
+       }});
   log_info("broker",
            "serving name={} cluster={} address={} store={} io_threads={}",
            config_.name,
@@ -303,7 +304,7 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
                                                      *pulls_,
                                                      check_policy_,
                                                      consumers_,
-                                                     routes_,
+                                                     name_servers_,
                                                      slots.replication.plugin,
                                                      delete_lmqs});
   return features_->attach(registry_, slots);

@@ -42,10 +42,10 @@ class ClusterMember : public OtherBrokers {
     };
     table[proto::RequestCode::kForward] = {Run::kInline, open_envelope, OnReplica::kServe};
   }
-  void connect(RouteLookup& routes, PeerClient& rpc) override {
+  void connect(NameServers& name_servers, PeerClient& rpc) override {
     rpc_ = &rpc;
     absent_consumers_.emplace(
-        AbsentConsumers::Deps{s_.config, s_.log, s_.topics, s_.offsets, routes, rpc});
+        AbsentConsumers::Deps{s_.config, s_.log, s_.topics, s_.offsets, name_servers, rpc});
   }
   void attach_services(NameServers& name_servers) override {
     const auto polls = [this](std::int32_t code) { return d_.router().polls(code); };

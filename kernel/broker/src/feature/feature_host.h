@@ -29,7 +29,7 @@ class Groups;
 class Offsets;
 class Producers;
 class PullEngine;
-class RouteLookup;
+class NameServers;
 class Topics;
 
 struct FeatureDeps {
@@ -47,7 +47,7 @@ struct FeatureDeps {
   const PullEngine& pulls;
   CheckPolicy& check_policy;
   const Consumers& consumers;
-  RouteLookup& routes;
+  NameServers& name_servers;
   std::string replication{};  ///< its plug-in; empty on a lone broker
   std::function<Result<>(std::span<tenon_lmq_state>, Tenure)> delete_lmqs{};
 };

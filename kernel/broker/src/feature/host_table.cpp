@@ -1,7 +1,7 @@
 // The C functions of tenon_host_feature.
 #include "client/consumers.h"
 #include "feature/feature_host.h"
-#include "feature/route_lookup.h"
+#include "service/name_servers.h"
 #include "tables/groups.h"
 #include "tables/offsets.h"
 #include "tables/topics.h"
@@ -284,7 +284,7 @@ tenon_status change_group(Feature& f, tenon_str group, tenon_str changes, tenon_
 }
 
 tenon_status topic_route(Feature& f, tenon_str topic, const tenon_sink* out, tenon_error* err) {
-  const auto route = f.host.deps().routes.route_of(text(topic));
+  const auto route = f.host.deps().name_servers.route_of(text(topic));
   if (route.has_error()) {
     return fail_with(route.error(), err);
   }

@@ -45,7 +45,7 @@ class OtherBrokers {
   // In this order, on the thread that starts and stops the broker. A start may fail at any step.
 
   virtual void add_handlers(Handlers& /*table*/) {}
-  virtual void connect(RouteLookup& /*routes*/, PeerClient& /*rpc*/) {}
+  virtual void connect(NameServers& /*name_servers*/, PeerClient& /*rpc*/) {}
   virtual void start_timers() {}
   virtual void role_started() {}
   virtual void attach_services(NameServers& /*name_servers*/) {}

@@ -6,6 +6,8 @@
 #include "tenon/base/name_servers.h"
 #include "tenon/proto/remark_kind.h"
 
+#include <fmt/format.h>
+
 #include <chrono>
 #include <string>
 #include <utility>
@@ -34,19 +36,47 @@ void NameServers::ask(const proto::Command& request,
   }
   const std::vector<std::string> servers = known_name_servers(config_.namesrv);
   nth %= servers.size();
-  peers_.relay(servers[nth],
-               request,
-               left == 1 ? kLastNameServerTimeout : kNameServerTimeout,
-               [this, request, done, nth, left](Result<net::RpcAnswer> response) {
-                 if (response && proto::remark_kind(response.value().command->remark) !=
-                                     proto::RemarkKind::kNameServerNotReady) {
-                   preferred_ = nth;
-                 } else if (left > 1 && (response || response.error().code != Errc::kCancelled)) {
-                   ask(request, done, nth + 1, left - 1);
-                   return;
-                 }
-                 done(std::move(response));
-               });
+  peers_.load()->relay(
+      servers[nth],
+      request,
+      left == 1 ? kLastNameServerTimeout : kNameServerTimeout,
+      [this, request, done, nth, left](Result<net::RpcAnswer> response) {
+        if (response && proto::remark_kind(response.value().command->remark) !=
+                            proto::RemarkKind::kNameServerNotReady) {
+          preferred_ = nth;
+        } else if (left > 1 && (response || response.error().code != Errc::kCancelled)) {
+          ask(request, done, nth + 1, left - 1);
+          return;
+        }
+        done(std::move(response));
+      });
+}
+
+Result<std::string> NameServers::route_of(std::string_view topic) {
+  constexpr std::chrono::milliseconds kTimeout{1'000};  // a Java client waits for 3 s
+  proto::Command request;
+  request.code = proto::RequestCode::kGetRouteinfoByTopic;
+  request.set("topic", topic);
+  Error failure{Errc::kNotReady, "no name server is known"};
+  PeerClient* const peers = peers_;
+  const auto servers = known_name_servers(config_.namesrv);
+  const std::size_t first = preferred_;
+  for (std::size_t i = 0; peers != nullptr && i < servers.size(); ++i) {
+    const std::size_t index = (first + i) % servers.size();
+    const std::string& address = servers[index];
+    auto response = peers->call_blocking(address, request, kTimeout);
+    if (response && response.value().code == proto::ResponseCode::kSuccess) {
+      preferred_ = index;
+      return std::move(response.value().body);
+    }
+    if (response && response.value().code == proto::ResponseCode::kTopicNotExist) {
+      failure = {Errc::kNotFound, "the topic has no route"};
+    } else if (failure.code != Errc::kNotFound) {
+      failure.detail = fmt::format(
+          "{}: {}", address, response ? response.value().remark : response.error().detail);
+    }
+  }
+  return failure;
 }
 
 void NameServers::on_commands(const net::ConnectionPtr& connection,

@@ -1,4 +1,4 @@
-// Requests to whichever name server responds, for service plug-ins and the search for other groups.
+// Requests to whichever name server responds, for plug-ins and the search for other broker groups.
 #pragma once
 
 #include "role/peer_client.h"
@@ -9,18 +9,25 @@
 #include <atomic>
 #include <cstddef>
 #include <span>
+#include <string>
+#include <string_view>
 
 namespace tenon::broker {
 
 /// As a handler it is the far end of a channel. Thread: any.
 class NameServers final : public net::ConnectionHandler {
  public:
-  NameServers(const BrokerConfig& config, PeerClient& peers)
-      : config_(config),
-        peers_(peers) {}
+  explicit NameServers(const BrokerConfig& config)
+      : config_(config) {}
+
+  /// Features are attached before there is a client. Until then only route_of() may be called.
+  void connect(PeerClient& peers) noexcept { peers_ = &peers; }
 
   /// Asks each once, beginning with the last that was ready. `done` may run before the return.
   void call(const proto::Command& request, const net::RpcCallback& done);
+  /// Asks in the same order until one has the route, and blocks meanwhile.
+  /// @return the route as JSON; kNotFound if those that respond have none
+  Result<std::string> route_of(std::string_view topic);
 
   void on_commands(const net::ConnectionPtr& connection,
                    std::span<const proto::CommandView> commands,
@@ -34,7 +41,7 @@ class NameServers final : public net::ConnectionHandler {
            std::size_t left);
 
   const BrokerConfig& config_;
-  PeerClient& peers_;
+  std::atomic<PeerClient*> peers_{nullptr};
   std::atomic<std::size_t> preferred_{0};
 };
 

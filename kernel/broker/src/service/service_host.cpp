@@ -117,8 +117,7 @@ Result<host::Started> ServiceHost::load(host::PluginRegistry& registry,
 
 void ServiceHost::attach(Parts parts) {
   parts_.emplace(std::move(parts));
-  name_servers_.emplace(parts_->services.config, parts_->peers);
-  parts_->others.attach_services(*name_servers_);
+  parts_->others.attach_services(parts_->name_servers);
   attached_.store(true, std::memory_order_release);
 }
 
@@ -254,7 +253,7 @@ Result<std::shared_ptr<net::ConnectionHandler>> ServiceHost::far_end(
     return std::shared_ptr<net::ConnectionHandler>(std::shared_ptr<void>(), &handler);
   };
   if (options.to == TENON_CHANNEL_NAMESRV) {
-    return unowned(*name_servers_);
+    return unowned(parts_->name_servers);
   }
   if (options.to != TENON_CHANNEL_BROKER && options.to != TENON_CHANNEL_MASTER) {
     return Error{Errc::kInvalid,

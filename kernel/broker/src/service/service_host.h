@@ -34,6 +34,7 @@ class ServiceHost final : public host::BrokerAccess {
     net::IoPool& pool;
     net::ConnectionHandler& handler;  ///< of the main port
     PeerClient& peers;
+    NameServers& name_servers;
     OtherBrokers& others;
     std::function<std::size_t()> connections{};
   };
@@ -77,7 +78,6 @@ class ServiceHost final : public host::BrokerAccess {
   const BrokerConfig& config_;
   const host::Interceptors& interceptors_;
   std::optional<Parts> parts_{};
-  std::optional<NameServers> name_servers_{};
   std::atomic<bool> attached_{false};
   std::atomic<bool> leaving_{false};
   std::atomic<std::int64_t> ready_until_ms_{0};  ///< of a replica behind a group address

@@ -76,7 +76,7 @@ void AbsentConsumers::ask(const std::map<std::string, bool>& is_whole) {
 }
 
 Result<> AbsentConsumers::adopt_consumers(const std::string& topic, Tables& tables) {
-  TENON_TRY(const std::string json, d_.routes.route_of(topic));
+  TENON_TRY(const std::string json, d_.name_servers.route_of(topic));
   TENON_TRY(const auto route, proto::decode_topic_route(json));
   const std::string prefix = topic + "@";
   Result<> outcome = ok();

@@ -3,9 +3,9 @@
 // offset 0 if it has offsets of the topic in another broker group.
 #pragma once
 
-#include "feature/route_lookup.h"
 #include "log/log.h"
 #include "role/peer_client.h"
+#include "service/name_servers.h"
 #include "tables/offsets.h"
 #include "tables/topics.h"
 
@@ -26,7 +26,7 @@ class AbsentConsumers {
     const Log& log;
     const Topics& topics;
     Offsets& offsets;
-    RouteLookup& routes;
+    NameServers& name_servers;
     PeerClient& rpc;
   };
   explicit AbsentConsumers(const Deps& deps)

@@ -4,11 +4,11 @@
 #include "admin/live_config.h"
 #include "broker_harness.h"
 #include "feature/features.h"
-#include "feature/route_lookup.h"
 #include "log/log.h"
 #include "requests/other_brokers.h"
 #include "requests/services.h"
 #include "role/lone_master.h"
+#include "service/name_servers.h"
 
 #include "tenon/host/interceptors.h"
 #include "tenon/net/io_pool.h"
@@ -69,7 +69,7 @@ struct Rig {
   Workers workers{config};
   Stats stats{0};
   CheckPolicy check_policy{};
-  RouteLookup routes{config};
+  NameServers name_servers{config};
   Features features{{config,
                      clock,
                      advertised.store_host,
@@ -84,7 +84,7 @@ struct Rig {
                      pulls,
                      check_policy,
                      consumers,
-                     routes}};
+                     name_servers}};
   std::unique_ptr<net::IoPool> pool = net::IoPool::start({.threads = 1}).value();
   std::unique_ptr<net::ReverseCalls> calls = net::ReverseCalls::create();
   Retention retention{config.retention, clock};

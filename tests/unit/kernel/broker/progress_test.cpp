@@ -5,10 +5,10 @@
 #include "client/producers.h"
 #include "delay_queue.h"
 #include "feature/features.h"
-#include "feature/route_lookup.h"
 #include "half.h"
 #include "paths.h"
 #include "pull/pull_engine.h"
+#include "service/name_servers.h"
 #include "stats/metric_writer.h"
 #include "tables/groups.h"
 #include "tables/offsets.h"
@@ -260,7 +260,7 @@ class Node {
   PullEngine pulls{config, *log};
   ConsumerFilters consumer_filters{config, clock, filters};
   Consumers consumers{consumer_filters};
-  RouteLookup routes{config};
+  NameServers name_servers{config};
   Features services{{config,
                      clock,
                      address,
@@ -275,7 +275,7 @@ class Node {
                      pulls,
                      check_policy,
                      consumers,
-                     routes}};
+                     name_servers}};
 
  private:
   BrokerConfig configured(const Settings& settings) const {
