@@ -1,5 +1,6 @@
 #include "admin/store_times.h"
 
+#include "log/scoped_hold.h"
 #include "requests/store_view.h"
 
 #include <future>
@@ -27,12 +28,9 @@ bool is_cold_message(const Log& log, tenon_queue queue, std::int64_t offset) {
   }
   const tenon_extent extent{slice.entries[0].phys, slice.entries[0].bytes, 0};
   tenon_view view{};
-  tenon_hold hold{};
+  ScopedHold hold;
   std::uint64_t next_file = 0;
-  log.fetch_each(&extent, 1, TENON_FETCH_NO_FAULT, &view, &next_file, &hold);
-  if (hold.release != nullptr) {
-    hold.release(hold.owner, hold.id);
-  }
+  log.fetch_each(&extent, 1, TENON_FETCH_NO_FAULT, &view, &next_file, &hold.raw);
   return (view.flags & TENON_COLD) != 0;
 }
 

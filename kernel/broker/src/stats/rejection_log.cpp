@@ -5,6 +5,7 @@
 
 #include "tenon/base/log.h"
 #include "tenon/proto/codes.h"
+#include "tenon/proto/remark_kind.h"
 
 #include <boost/container_hash/hash.hpp>
 
@@ -179,7 +180,7 @@ void RejectionLog::note(const proto::HostAddr& peer,
            request_code,
            response_code,
            requests,
-           excerpt(remark.substr(0, remark.find("\nSee http")), 600),
+           excerpt(proto::without_faq_link(remark), 600),
            advice.empty() ? "" : ": ",
            advice);
 }

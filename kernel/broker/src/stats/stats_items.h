@@ -25,18 +25,13 @@ inline constexpr std::string_view kTopicPutNums = "TOPIC_PUT_NUMS";
 inline constexpr std::string_view kTopicPutSize = "TOPIC_PUT_SIZE";
 inline constexpr std::string_view kQueuePutNums = "QUEUE_PUT_NUMS";
 inline constexpr std::string_view kQueuePutSize = "QUEUE_PUT_SIZE";
-inline constexpr std::string_view kQueueGetNums = "QUEUE_GET_NUMS";
-inline constexpr std::string_view kQueueGetSize = "QUEUE_GET_SIZE";
 inline constexpr std::string_view kGroupGetNums = "GROUP_GET_NUMS";
 inline constexpr std::string_view kGroupGetSize = "GROUP_GET_SIZE";
 inline constexpr std::string_view kGroupGetLatency = "GROUP_GET_LATENCY";
-inline constexpr std::string_view kSendBackNums = "SNDBCK_PUT_NUMS";
 inline constexpr std::string_view kBrokerPutNums = "BROKER_PUT_NUMS";
 inline constexpr std::string_view kBrokerGetNums = "BROKER_GET_NUMS";
 inline constexpr std::string_view kGroupDiskNums = "GROUP_GET_FROM_DISK_NUMS";
 inline constexpr std::string_view kGroupDiskSize = "GROUP_GET_FROM_DISK_SIZE";
-inline constexpr std::string_view kBrokerDiskNums = "BROKER_GET_FROM_DISK_NUMS";
-inline constexpr std::string_view kBrokerDiskSize = "BROKER_GET_FROM_DISK_SIZE";
 }  // namespace stat
 
 /// A counter and what it was at earlier times. Counting: any thread; the rest: see StatsItems.
