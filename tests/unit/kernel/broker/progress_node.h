@@ -198,7 +198,8 @@ class Node {
     proto::CommandView request;
     request.code = code;
     request.fields = fields;
-    return services.serve(request, address, [](std::uint64_t, Served&) { return TENON_OK; });
+    return services.serve(
+        request, address, [](std::uint64_t, Served&) { return TENON_OK; }, nullptr, {});
   }
   double metric(const std::string& name) const {
     std::map<std::string, double> all;
