@@ -22,6 +22,7 @@ constexpr std::size_t kCheckMasterQueue = 24;
 constexpr std::size_t kCheckVersionTime = 40;
 constexpr std::size_t kCheckUsed = 56;
 constexpr std::size_t kCheckPoint = 64;
+constexpr std::size_t kCheckLatest = 88;
 constexpr std::uint64_t kPointMagic = 0x54'4e'50'4f'49'4e'54'31;  // "TNPOINT1"
 constexpr std::size_t kDrainBytes = 64u * 1024;
 
@@ -73,10 +74,16 @@ std::optional<LogPoint> load_timer_point(const std::filesystem::path& file) {
                   load_be<std::uint32_t>(bytes.data() + kCheckPoint + 16)};
 }
 
+std::int64_t load_timer_latest_ms(const std::filesystem::path& file) {
+  const std::string bytes = read_whole(file);
+  return bytes.size() < kCheckBytes ? 0 : load_be<std::int64_t>(bytes.data() + kCheckLatest);
+}
+
 Result<> save_timer_check(const std::filesystem::path& file,
                           const TimerCheck& check,
                           std::uint64_t timer_log_bytes,
-                          const std::optional<LogPoint>& point) {
+                          const std::optional<LogPoint>& point,
+                          std::int64_t latest_ms) {
   std::string bytes = encode_timer_check(check, timer_log_bytes);
   bytes.resize(kCheckBytes);
   if (point) {
@@ -84,6 +91,7 @@ Result<> save_timer_check(const std::filesystem::path& file,
     store_be(bytes.data() + kCheckPoint + 8, point->position);
     store_be(bytes.data() + kCheckPoint + 16, point->sum);
   }
+  store_be(bytes.data() + kCheckLatest, latest_ms);
   return save_json_file(file, bytes);
 }
 

@@ -9,7 +9,8 @@
 // §19): read time, timerlog position, queue offset, the master's queue offset, version (3). Written
 // so that such a broker reads the timer queue from the oldest pending entry on, or, where its wheel
 // was written too (timer_handover.h), from the end. Behind them, where such a broker does not look, is
-// the point of the log at which both files were written: 64 magic 8 · 72 position 8 · 80 sum 4.
+// the point of the log at which both files were written: 64 magic 8 · 72 position 8 · 80 sum 4;
+// and at 88 the latest time that the clock had shown by then, 8 bytes, 0 if unknown.
 #pragma once
 
 #include "tenon/base/file.h"
@@ -37,6 +38,8 @@ struct TimerCheck {
 std::optional<TimerCheck> load_timer_check(const std::filesystem::path& file);
 /// nullopt: the file names none.
 std::optional<LogPoint> load_timer_point(const std::filesystem::path& file);
+/// 0: the file names none.
+std::int64_t load_timer_latest_ms(const std::filesystem::path& file);
 /// The seven numbers alone, as the response to GET_TIMER_CHECK_POINT has them.
 std::string encode_timer_check(const TimerCheck& check, std::uint64_t timer_log_bytes = 0);
 /// nullopt: too short, or a negative number.
@@ -46,7 +49,8 @@ std::optional<TimerCheck> decode_timer_check(std::string_view bytes);
 Result<> save_timer_check(const std::filesystem::path& file,
                           const TimerCheck& check,
                           std::uint64_t timer_log_bytes = 0,
-                          const std::optional<LogPoint>& point = std::nullopt);
+                          const std::optional<LogPoint>& point = std::nullopt,
+                          std::int64_t latest_ms = 0);
 
 struct TimerEntry {
   std::int64_t look_ms = 0;  ///< time in the wheel

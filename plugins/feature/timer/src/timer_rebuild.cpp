@@ -70,10 +70,13 @@ TimerOrigin choose_origin(const Log& log, TimerHints& hints, const std::atomic<b
   if (hints.snapshot &&
       (!checkpoint ||
        checkpoint->at.position <= hints.snapshot->log_position + to_read * kLogBytesPerEntry)) {
+    // The clock may have gone back before the snapshot. No checkpoint is made until it has caught up,
+    // so one that was far ahead is believed for one roll window only.
+    const std::int64_t latest_ms = std::min(hints.latest_ms, hints.now_ms + hints.roll_ms);
     return {.entries = std::move(hints.snapshot->entries),
             .offset = hints.snapshot->read_offset,
             .position = hints.snapshot->log_position,
-            .done_ms = snapshot_ms + kSlotMs - 1};
+            .done_ms = std::max(snapshot_ms + kSlotMs - 1, latest_ms)};
   }
   return {.offset = done.oldest,
           .position = checkpoint ? checkpoint->at.position : 0,

@@ -30,6 +30,7 @@ struct TimerHints {
   std::optional<TimerPending> snapshot{};  ///< config/timerPending
   std::optional<TimerCheck> check{};       ///< config/timercheck
   std::optional<LogPoint> point{};         ///< at which we wrote the two last
+  std::int64_t latest_ms = 0;              ///< that the clock had shown by then
   std::optional<TimerCheck> of_master{};   ///< of a 5.x master
   Checkpoints::Start checkpoint{};
   std::uint64_t log_end = 0;  ///< before this master appended

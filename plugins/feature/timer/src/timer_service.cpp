@@ -170,6 +170,7 @@ bool TimerService::rebuild(const std::optional<TimerCheck>& of_master) {
   recalls_.clear();
   TimerHints hints{.check = load_timer_check(check_file_),
                    .point = load_timer_point(check_file_),
+                   .latest_ms = load_timer_latest_ms(check_file_),
                    .of_master = of_master,
                    .checkpoint = checkpoints_.start(),
                    .log_end = start_end_,

@@ -142,6 +142,7 @@ class TimerService {
   std::uint64_t snapshot_end_ = 0;  ///< end of the log at the last snapshot
   TimerPending head_{};             ///< of the last snapshot, without its entries
   LogPoint head_point_{};
+  std::int64_t head_latest_ms_ = 0;
   std::thread saver_{};  ///< waits for the disk and replaces the files
   std::atomic<bool> saving_{false};
   std::atomic<bool> saved_{false};  ///< the last snapshot is on the disk

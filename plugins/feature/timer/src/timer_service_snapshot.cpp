@@ -65,6 +65,7 @@ void TimerService::snapshot() {
   snapshot_taken_ = true;
   head_ = head;
   head_point_ = *point_;
+  head_latest_ms_ = done_.due_ms;
   saving_.store(true, std::memory_order_release);
   saver_ = start_thread("timer-save", [this, writer = std::shared_ptr(std::move(writer))] {
     commit_snapshot(*writer);
@@ -81,7 +82,7 @@ void TimerService::commit_snapshot(TimerPendingWriter& writer) {
   }
   auto written = writer.commit();
   if (written.has_value()) {
-    written = save_timer_check(check_file_, head_.check, 0, head_point_);
+    written = save_timer_check(check_file_, head_.check, 0, head_point_, head_latest_ms_);
   }
   if (written.has_error()) {
     log_error("broker", "timer state not written reason=\"{}\"", written.error().detail);
@@ -143,7 +144,8 @@ void TimerService::hand_over() {
       {.read_ms = head_.check.read_ms, .pending = std::move(units), .last = last.front()});
   Result<> checked =
       written.has_value()
-          ? save_timer_check(check_file_, head_.handed_over(), written.value(), head_point_)
+          ? save_timer_check(
+                check_file_, head_.handed_over(), written.value(), head_point_, head_latest_ms_)
           : Result<>(written.error());
   if (checked.has_error()) {
     log_error("broker", "timer wheel not written reason=\"{}\"", checked.error().detail);

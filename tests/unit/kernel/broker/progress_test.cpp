@@ -379,6 +379,33 @@ TEST_SUITE("broker/progress") {
     CHECK(node.bodies("D").empty());
   }
 
+  TEST_CASE("restarts under a clock that was set back repeat no scheduled message") {
+    ManualClock clock;
+    const Folder store = new_folder();
+    {
+      Node node(store, clock);
+      node.promote();
+      node.timed("far", 7'200'000);
+      node.timed("a", 900);
+      clock.advance_ms(1000);
+      node.until("W", "a");
+      node.progress_at_end();
+    }
+    const ManualClock behind(clock.wall_ms() - 3'600'000);
+    for (int start = 0; start < 2; ++start) {  // the second reads a snapshot of the wrong time
+      Node node(store, behind);
+      node.timed("far", 10'800'000);
+      node.promote();
+      node.progress_at_end();
+    }
+    remove_files(store, {"timerPending", "timercheck"});  // which leaves the checkpoint
+    Node node(store, clock);
+    node.promote();
+    node.timed("b", 900);
+    clock.advance_ms(1000);
+    CHECK(node.until("W", "b") == Bodies{"a", "b"});
+  }
+
   TEST_CASE("what can never be delivered is set aside once, and the services go on") {
     ManualClock clock;
     const std::string too_long = "%RETRY%" + std::string(121, 'g');
