@@ -105,18 +105,27 @@ bool Polls::respond_if_done(const Parked& parked, ScanResult& scan) {
   return true;
 }
 
+/// Allocates before it changes a table: if memory runs out, no request is parked in part.
 void Polls::park(Parked parked, const ScanResult& scan) {
-  const auto [topic, group] = line_of(parked.request);
-  Line& line = entry_of(entry_of(lines_, topic), group);
-  line.topic = topic;
-  line.group = group;
+  auto [topic, group] = line_of(parked.request);
   if (scan.unfinished && parked.until_ms <= core_.now_ms) {
     parked.alarm_ms += kGraceMs;
   }
-  weight_ += weight_of(parked.request);
-  deadlines_.emplace(parked.alarm_ms, parked.ticket);
-  const auto at = line.parked.insert(line.parked.end(), std::move(parked));
-  by_ticket_[at->ticket] = {&line, at};
+  std::list<Parked> request;
+  const auto at = request.insert(request.end(), std::move(parked));
+  decltype(deadlines_) deadline;
+  deadline.emplace(at->alarm_ms, at->ticket);
+  decltype(by_ticket_) by_ticket;
+  Position& position = by_ticket[at->ticket];
+  Line& line = entry_of(entry_of(lines_, topic), group);
+
+  line.topic = std::move(topic);
+  line.group = std::move(group);
+  position = {&line, at};
+  weight_ += weight_of(at->request);
+  line.parked.splice(line.parked.end(), request);
+  deadlines_.merge(deadline);
+  by_ticket_.merge(by_ticket);
   // Nobody was told of what has arrived since the scan, unless somebody listened already.
   const bool untold = at->request.lite_client.empty() && hooks_.listen(line.topic);
   set_alarm(line, std::min(line.alarm_ms, untold ? core_.now_ms : scan.again_ms));

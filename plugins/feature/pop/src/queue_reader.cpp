@@ -56,6 +56,9 @@ struct Visitor {
     const std::int64_t offset =
         read.lmq.empty() ? m.queue_offset : lmq_offset(m.properties, read.lmq);
     stored.offset = std::max(offset, next);  // inside of an inner batch that stays whole
+    if (stored.offset == INT64_MAX) {  // no checksum covers the offset, and none follows this one
+      return false;
+    }
     visit(stored);
     next = stored.offset + 1;
     return true;
