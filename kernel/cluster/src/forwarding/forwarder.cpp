@@ -267,7 +267,7 @@ MasterLink& Forwarder::link_to_master() {
 }
 
 void Forwarder::send_envelope(Client& client, MasterLink& link) {
-  TENON_CHECK(!client.sending && client.sent.empty(), "a client has one envelope under way");
+  TENON_CHECK(!client.sending, "a client has one envelope under way");
   std::string frames;
   std::size_t count = 0;
   const std::size_t max_bytes = std::min(kEnvelopeTargetBytes, envelope_max_bytes());
