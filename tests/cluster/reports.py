@@ -10,11 +10,12 @@ from pathlib import Path
 
 import harness
 from harness import case, free_port, remoting, topic_fields, wait_for
-from pair import Pair
+from pair import Pair, succeeds
 from pop_client import Consumer
 from web import Web, commit, done, fail, give_up, join
 
 RECORD = Path(__file__).resolve().parents[1] / "data" / "reports.txt"  # RECORD_REPORTS=1 writes it
+FEATURE = "tenon.feature.reports"
 BY_KEY = "maxNum=2 beginTimestamp=0 endTimestamp=9000000000000"
 # Each code is also asked without fields.
 REQUESTS = {
@@ -160,6 +161,32 @@ def as_recorded(ctx):
         if not recording:
             raise AssertionError("\n".join([str(error), *difflib.unified_diff(RECORD.read_text().splitlines(), seen, n=0, lineterm="")])) from None
         RECORD.write_text("\n".join(seen) + "\n")
+
+
+@case("left-out")
+def left_out(ctx):
+    """Clients and the replica work. Tool, console and metrics show no figure that they do not know."""
+    site = Site(ctx, {"plugins": {"without": [FEATURE]}})
+    for web in site.pair.prepared:
+        with web.broker.client() as c:
+            assert len(c.read_queue("Orders", 0)) == 4
+            wait_for("the offset", lambda c=c: c.call(14, {"consumerGroup": "Push", "topic": "Orders", "queueId": 0}).ext.get("offset") == "2")
+            for code in REQUESTS.keys() - {203}:
+                a = c.call(code)
+                assert a.code == 1 and FEATURE in a.remark and a.ext == {"missingFeature": FEATURE}, (code, a)
+        assert {name for name, _ in metrics(web)} <= {"tenon_pop_unsettled_messages"}
+
+    def tool(command):
+        return harness.tool("--namesrv", site.pair.namesrv.address, *command.split())
+    succeeds(tool("send --topic Orders --body fifth"))
+    assert "fifth" in succeeds(tool("consume --topic Orders --group New --from first --count 5"))
+    assert site.master.address in succeeds(tool("cluster status"))
+    for command in ("topic show Orders", "topic delete Orders", "group list", "group show Push", "group delete Idle", "clients", "dlq list",
+                    "group reset-offset Idle --topic Orders --to-time 1700000000000", "peek --topic Orders", "query key Orders all", "trace id0"):
+        result = tool(command)
+        assert result.returncode == 1 and FEATURE in result.stderr and not result.stdout, result
+    for call in ("cluster/overview", "cluster/history", "topics/list", "groups/list", "clients/list"):
+        assert FEATURE in site.pair.prepared[0].refusal(409, call)
 
 
 if __name__ == "__main__":
