@@ -189,5 +189,15 @@ def left_out(ctx):
         assert FEATURE in site.pair.prepared[0].refusal(409, call)
 
 
+@case("left-out-of-one-broker-group")
+def left_out_of_one_broker_group(ctx):
+    """The charts of its own console do not take its lag for zero."""
+    namesrv = harness.NameServer(ctx).start()
+    harness.Broker(ctx, namesrv, config={"broker": {"name": "broker-b"}}).start()
+    web = Web(harness.Broker(ctx, namesrv, config={"plugins": {"without": [FEATURE]}}), history_interval="1s")
+    web.broker.start()
+    wait_for("the warning", lambda: FEATURE in str(json.loads(web.post("v1/cluster/history").text).get("warnings")))
+
+
 if __name__ == "__main__":
     sys.exit(harness.main(__doc__))

@@ -49,6 +49,7 @@ class ReadingBuilder {
       }
       return std::string_view();
     };
+    has_topics = has_topics || name == "tenon_topic_messages";
     const bool lag = name == "rocketmq_consumer_lag_messages";
     if (lag || name == "rocketmq_messages_out_total") {
       const Reading::Row row{.out = lag ? 0 : m.value, .lag = lag ? m.value : 0};
@@ -71,6 +72,7 @@ class ReadingBuilder {
 
   Reading reading{};
   bool master = false;
+  bool has_topics = false;  ///< every broker has some, but only a feature reports them
   bool out_of_memory = false;
 };
 
@@ -90,6 +92,9 @@ Result<Reading> fold_own_metrics(const BrokerLink& link, std::uint32_t detail) {
   }
   if (!builder.master) {
     return Error{Errc::kNotLeader, std::string(ops::kNoMaster)};
+  }
+  if (detail >= TENON_METRICS_TOPICS && !builder.has_topics) {
+    return Error{Errc::kUnsupported, "this needs the feature tenon.feature.reports"};
   }
   return std::move(builder.reading);
 }
