@@ -41,6 +41,7 @@ class ClusterMember : public OtherBrokers {
       return to_reply(relayed_[r.connection->io_thread().index()].open_envelope(r));
     };
     table[proto::RequestCode::kForward] = {Run::kInline, open_envelope, OnReplica::kServe};
+    add_log_range_handlers(table, {s_.config, s_.log});
   }
   void connect(NameServers& name_servers, PeerClient& rpc) override {
     rpc_ = &rpc;
@@ -101,7 +102,6 @@ class ReplicatedMember final : public ClusterMember {
 
   void add_handlers(Handlers& table) override {
     ClusterMember::add_handlers(table);
-    add_log_range_handlers(table, {s_.config, s_.log});
     add_member_handlers(
         table,
         {s_.config, s_.clock, s_.log, s_.topics, s_.offsets, s_.workers, role_.metadata(), role_});

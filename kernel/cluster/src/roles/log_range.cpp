@@ -14,7 +14,7 @@ Result<Reply> read_log_range(const LogRangeDeps& s, const Request& request) {
   TENON_TRY(const auto name, need_text(c, "brokerName"));
   TENON_TRY(const std::int64_t offset, need_long(c, "offset"));
   TENON_TRY(const std::int64_t bytes, need_long(c, "bytes"));
-  if (name != s.config.name) {
+  if (!s.log.is_replicated() || name != s.config.name) {
     return Error{Errc::kConflict, fmt::format("this broker is no replica of group {:.127}", name)};
   }
   if (offset < 0 || bytes <= 0 || bytes > kLogRangeMaxBytes) {
