@@ -11,7 +11,7 @@ from pathlib import Path
 import harness
 from harness import case, free_port, remoting, topic_fields, wait_for
 from pair import Pair, succeeds
-from pop_client import Consumer
+from pop_client import Consumer, put_group
 from web import Web, commit, done, fail, give_up, join
 
 RECORD = Path(__file__).resolve().parents[1] / "data" / "reports.txt"  # RECORD_REPORTS=1 writes it
@@ -83,6 +83,7 @@ class Site:
         join(second, "second", "Push", "Orders", "B")
         join(c, "gone", "Gone", "Orders", "B")
         done(c.call(35, {"clientID": "gone", "consumerGroup": "Gone"}))
+        put_group(self.master, "Gone", consumeEnable=False)
         data = {"groupName": "Sql", "consumeType": "CONSUME_ACTIVELY", "messageModel": "BROADCASTING",
                 "subscriptionDataSet": [{"topic": "Orders", "subString": "n > 0", "subVersion": 1, "expressionType": "SQL92"}]}
         for member in (sql, twin):

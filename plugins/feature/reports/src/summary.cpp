@@ -114,14 +114,22 @@ void fold_group_series(SummaryRows& rows, std::string_view name, const tenon_met
   }
 }
 
+bool is_disabled(std::string_view json) {
+  // Few are, so the settings of the others are not parsed.
+  if (json.find(R"("consumeEnable":false)") == std::string_view::npos) {
+    return false;
+  }
+  const auto settings = proto::decode_subscription_group(json);
+  return settings && !settings.value().consume_enable;
+}
+
 void summarize_groups(const Inspector& s, SummaryRows& rows, proto::JsonWriter& out) {
   const auto write = [&s](const tenon_metric_sink* sink) { write_metrics(s, false, sink); };
   fold_metrics(write, [&rows](std::string_view name, const tenon_metric& m) {
     fold_group_series(rows, name, m);
   });
   s.for_each_group([&rows](std::string_view group, std::string_view json) {
-    const auto settings = proto::decode_subscription_group(json);
-    rows[group].figures["disabled"] = settings && !settings.value().consume_enable ? 1 : 0;
+    rows[group].figures["disabled"] = is_disabled(json) ? 1 : 0;
   });
   for (const auto& [name, row] : rows.all()) {
     write_figures(out.begin_object().member("name", name), row);
