@@ -90,11 +90,11 @@ tenon_library(broker LAYER 4
     src/tables/attributes.cpp
     src/stats/rejection_log.cpp
     src/requests/interception.cpp
-    src/role/peer_client.cpp
+    src/peers/peer_client.cpp
     src/stats/metric_writer.cpp
     src/admin/broker_metrics.cpp
     src/admin/store_times.cpp
-    src/service/name_servers.cpp
+    src/peers/name_servers.cpp
     src/service/service_channel.cpp
     src/service/service_host.cpp
     src/pull/plugin_filters.cpp

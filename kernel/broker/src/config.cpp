@@ -1,7 +1,7 @@
 #include "tenon/broker/config.h"
 
 #include "log/retention.h"
-#include "role/peer_client.h"
+#include "peers/peer_client.h"
 #include "util/key_visitor.h"
 #include "util/local_address.h"
 

@@ -1,7 +1,7 @@
 // The C functions of tenon_host_feature.
 #include "client/consumers.h"
 #include "feature/feature_host.h"
-#include "service/name_servers.h"
+#include "peers/name_servers.h"
 #include "tables/groups.h"
 #include "tables/offsets.h"
 #include "tables/topics.h"

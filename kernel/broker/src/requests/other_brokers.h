@@ -2,8 +2,8 @@
 // it does nothing; kernel/cluster overrides it.
 #pragma once
 
+#include "peers/peer_client.h"
 #include "requests/services.h"
-#include "role/peer_client.h"
 
 #include "tenon/net/io_pool.h"
 

@@ -1,7 +1,7 @@
 #include "role/registrar.h"
 
+#include "peers/peer_client.h"
 #include "role/draining.h"
-#include "role/peer_client.h"
 #include "util/local_address.h"
 
 #include "tenon/base/crc32.h"

@@ -2,8 +2,8 @@
 // role of a broker that replicates.
 #pragma once
 
+#include "peers/peer_client.h"
 #include "role/deletions.h"
-#include "role/peer_client.h"
 #include "role/role_status.h"
 
 #include "tenon/broker/broker.h"

@@ -1,10 +1,10 @@
 // The broker's service plug-ins, and the broker as they see it (tenon/abi/service.h).
 #pragma once
 
+#include "peers/name_servers.h"
+#include "peers/peer_client.h"
 #include "requests/other_brokers.h"
 #include "requests/services.h"
-#include "role/peer_client.h"
-#include "service/name_servers.h"
 
 #include "tenon/base/gate.h"
 #include "tenon/broker/broker.h"

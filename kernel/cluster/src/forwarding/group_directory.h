@@ -1,7 +1,7 @@
 // Where the other broker groups are, as the name servers tell it.
 #pragma once
 
-#include "service/name_servers.h"
+#include "peers/name_servers.h"
 
 #include <cstdint>
 #include <functional>

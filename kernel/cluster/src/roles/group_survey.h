@@ -4,7 +4,7 @@
 
 #include "feature/capabilities.h"
 #include "log/retention.h"
-#include "role/peer_client.h"
+#include "peers/peer_client.h"
 #include "roles/replicated_role.h"
 
 #include <functional>

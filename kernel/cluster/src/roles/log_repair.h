@@ -4,7 +4,7 @@
 #pragma once
 
 #include "log/log.h"
-#include "role/peer_client.h"
+#include "peers/peer_client.h"
 
 #include "tenon/broker/config.h"
 

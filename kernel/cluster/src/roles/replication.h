@@ -1,7 +1,7 @@
 // The instance of the replication plug-in, and the host's side of its interface.
 #pragma once
 
-#include "role/peer_client.h"
+#include "peers/peer_client.h"
 #include "state/metadata.h"
 
 #include "tenon/proto/bodies.h"

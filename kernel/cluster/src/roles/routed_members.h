@@ -1,7 +1,7 @@
 // The brokers of this group, as the name servers know them.
 #pragma once
 
-#include "role/peer_client.h"
+#include "peers/peer_client.h"
 
 #include "tenon/broker/config.h"
 

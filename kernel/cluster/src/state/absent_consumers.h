@@ -4,8 +4,8 @@
 #pragma once
 
 #include "log/log.h"
-#include "role/peer_client.h"
-#include "service/name_servers.h"
+#include "peers/name_servers.h"
+#include "peers/peer_client.h"
 #include "tables/offsets.h"
 #include "tables/topics.h"
 

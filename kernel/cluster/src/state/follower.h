@@ -3,7 +3,7 @@
 // master by a long poll, from a Java master every ten seconds.
 #pragma once
 
-#include "role/peer_client.h"
+#include "peers/peer_client.h"
 #include "state/metadata.h"
 
 #include <atomic>

@@ -5,10 +5,10 @@
 #include "broker_harness.h"
 #include "feature/features.h"
 #include "log/log.h"
+#include "peers/name_servers.h"
 #include "requests/other_brokers.h"
 #include "requests/services.h"
 #include "role/lone_master.h"
-#include "service/name_servers.h"
 
 #include "tenon/host/interceptors.h"
 #include "tenon/net/io_pool.h"

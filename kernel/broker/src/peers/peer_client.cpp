@@ -1,4 +1,4 @@
-#include "role/peer_client.h"
+#include "peers/peer_client.h"
 
 #include "tenon/proto/remark_kind.h"
 #include "tenon/proto/sign.h"

@@ -1,7 +1,7 @@
 // Requests to whichever name server responds, for plug-ins and the search for other broker groups.
 #pragma once
 
-#include "role/peer_client.h"
+#include "peers/peer_client.h"
 
 #include "tenon/broker/config.h"
 #include "tenon/net/connection.h"

@@ -1,7 +1,6 @@
-#include "service/name_servers.h"
+#include "peers/name_servers.h"
 
 #include "client/channel.h"
-#include "requests/request.h"
 
 #include "tenon/base/name_servers.h"
 #include "tenon/proto/remark_kind.h"
