@@ -15,7 +15,7 @@ struct RemarkPattern {
   RemarkKind kind;
 };
 
-/// The first match counts. Single words come last, since a topic's name may contain them.
+/// The first match counts. A topic's name may contain any single word, but no space.
 constexpr RemarkPattern kRemarkPatterns[] = {
     {RemarkPattern::kStart, kNameServerNotReady, RemarkKind::kNameServerNotReady},
     {RemarkPattern::kStart, "No topic route", RemarkKind::kNoTopicRoute},
@@ -26,7 +26,7 @@ constexpr RemarkPattern kRemarkPatterns[] = {
     {RemarkPattern::kEnd, "timestamp invalid", RemarkKind::kRecallTooLate},
     {RemarkPattern::kAnywhere, "no key index", RemarkKind::kNoKeyIndex},
     {RemarkPattern::kAnywhere, "flow control", RemarkKind::kOverloaded},
-    {RemarkPattern::kAnywhere, "busy", RemarkKind::kOverloaded}};
+    {RemarkPattern::kAnywhere, "is busy", RemarkKind::kOverloaded}};
 
 }  // namespace
 

@@ -14,7 +14,10 @@ TEST_SUITE("proto/remark_kind") {
           RemarkKind::kNoKeyIndex);
     CHECK(remark_kind("[REJECTREQUEST]system busy, start flow control for a while") ==
           RemarkKind::kOverloaded);
+    CHECK(remark_kind("create mapped file failed, server is busy or broken.") ==
+          RemarkKind::kOverloaded);
     CHECK(remark_kind("recall failed, topic not match") == RemarkKind::kOther);
+    CHECK(remark_kind("the topic busy takes no batches") == RemarkKind::kOther);
     CHECK(remark_kind("") == RemarkKind::kOther);
   }
 
