@@ -37,6 +37,17 @@ void OriginJournal::add(std::string_view topic, std::uint32_t queue_id, QueueOri
   highest_.store(origins_.highest(), std::memory_order_release);
 }
 
+void OriginJournal::add_reused_zero(std::uint64_t phys) {
+  if (!reuses_zero(phys)) {
+    add(store_format::reused_zero_topic(phys), 0, {phys + 1, 0});
+  }
+}
+
+bool OriginJournal::reuses_zero(std::uint64_t phys) const {
+  const std::scoped_lock lock(mutex_);
+  return origins_.reuses_zero(phys);
+}
+
 void OriginJournal::delete_other_lmqs(std::uint64_t phys,
                                       std::span<const std::string_view> spared) {
   const std::scoped_lock lock(mutex_);

@@ -26,6 +26,9 @@ class OriginJournal {
   void open(const std::string& root, store_format::OriginsFile file);
 
   void add(std::string_view topic, std::uint32_t queue_id, QueueOrigin origin);
+  /// See QueueOrigins::reuses_zero().
+  void add_reused_zero(std::uint64_t phys);
+  bool reuses_zero(std::uint64_t phys) const;
   void delete_other_lmqs(std::uint64_t phys, std::span<const std::string_view> spared);
   /// Entries that have come since that, or were in the file.
   std::size_t unfolded() const;

@@ -14,10 +14,10 @@ Store::LowerOffset Store::judge_lower_offset(ConsumeQueue& queue,
       (queue.max_phys() <= log_.files().first_base() && (own || placed.offset == 0))) {
     return LowerOffset::kBeginsAnew;  // which drops nothing
   }
-  if (placed.offset > 0) {
+  const std::uint64_t phys = placed.unit.phys;
+  if (placed.offset > 0 || origins_.reuses_zero(phys)) {
     return LowerOffset::kDamage;
   }
-  const std::uint64_t phys = placed.unit.phys;
   if (phase_.load() == Phase::kIdle &&
       (!replica_.load() || phys < settled_ || phys + placed.unit.bytes < once_visible_)) {
     // This store has met the record before, and would have recorded a new beginning. If it has lost
@@ -60,6 +60,10 @@ Result<> Store::follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, boo
     return Error{Errc::kNotReady, "the master's deletions are not known"};
   }
   if (verdict == LowerOffset::kDamage) {
+    if (placed.offset == 0 && (own || replica_.load())) {  // a rebuild has no master to ask
+      origins_.add_reused_zero(phys);
+      TENON_TRY(origins_.commit());
+    }
     if (own) {  // a broker without light queues stores any offsets that a producer claims
       say(LogLevel::kError,
           "a record has an offset that its queue has given away, so the broker that stored it had "

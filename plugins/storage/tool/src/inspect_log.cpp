@@ -164,7 +164,8 @@ void Inspector::see_light_queues(const proto::MessageView& m) {
 void Inspector::see_queue(const proto::MessageView& m) {
   QueueState& queue =
       result_.queues[QueueKey(std::string(m.topic), static_cast<std::uint32_t>(m.queue_id))];
-  if (queue.in_log && m.queue_offset == 0) {
+  if (queue.in_log && m.queue_offset == 0 &&
+      !folder_.origins().reuses_zero(static_cast<std::uint64_t>(m.phys_offset))) {
     queue = {.restart = static_cast<std::uint64_t>(m.phys_offset), .wrong = queue.wrong};
     Finding f = at_log(queue.restart, "offset-restart", Severity::kNote);
     f.topic = m.topic;

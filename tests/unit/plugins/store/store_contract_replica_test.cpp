@@ -227,6 +227,35 @@ TEST_SUITE("store/contract/replica") {
       CHECK(replica.served("Other") == other);
       replica.reopen(how);
     }
+    for (const bool with_manifest : {true, false}) {
+      for (const Reopen how : kReopenings) {
+        CAPTURE(with_manifest);
+        CAPTURE(how);
+        replica.close(how);
+        if (!with_manifest) {
+          fs::remove(replica.root->path() / "manifest");
+        }
+        replica.open();
+        CHECK(replica.served() == expected);
+      }
+    }
+  }
+
+  TEST_CASE("a reused offset 0 is forgotten with its record") {
+    Node master(kFileStore);
+    Node replica(kFileStore);
+    replica.call(&tenon_storage::set_role, std::uint32_t{TENON_ROLE_REPLICA});
+    const Positions first = master.put(5);
+    REQUIRE(master.drop("T", master.end()) == TENON_OK);
+    const Positions again = master.put(2);
+    REQUIRE(replica.call(&tenon_storage::set_deletions_told, 0ul, master.end()) == TENON_OK);
+    replica.follow(master);
+    CHECK(replica.served() == first);
+    CHECK(replica.dropped().empty());
+    REQUIRE(replica.call(&tenon_storage::truncate, again[0], 1u, nullptr) == TENON_OK);
+    REQUIRE(replica.call(&tenon_storage::set_deletions_told, master.end(), 0ul) == TENON_OK);
+    replica.follow(master);
+    replica.always([&] { CHECK(replica.served() == again); });
   }
 
   TEST_CASE("a lower offset above 0 never empties a queue") {

@@ -10,6 +10,7 @@
 #include <doctest/doctest.h>
 
 #include <filesystem>
+#include <fstream>
 #include <string>
 #include <vector>
 
@@ -98,6 +99,22 @@ TEST_SUITE("store_tool/origins") {
     repair_all();
     CHECK(contents(root.path(), {"consumequeue/T/0"}) == queue);
     check_well(root.path());
+  }
+
+  TEST_CASE_FIXTURE(DeletedTopic, "a repair keeps the messages before a reused offset 0") {
+    store_format::QueueOrigins origins;
+    const std::uint64_t reused =
+        open_store(root.path())->origins().find("T", store_format::kWholeTopic)->phys;
+    origins.add(store_format::reused_zero_topic(reused), 0, {reused + 1, 0});
+    std::ofstream(root / "queue_origins", std::ios::binary) << origins.encode();
+    std::filesystem::remove(root / "manifest");  // has a copy of the deletion
+    std::filesystem::remove_all(root / "consumequeue");
+    repair_all();
+    const Checked checked = check_store(root.path());
+    CHECK(checked.of("offset-restart").empty());
+    CHECK(checked.of("offset-twice").size() == 2);
+    open();
+    CHECK(store->bounds("T", 0).max == 20);
   }
 
   TEST_CASE_FIXTURE(DeletedTopic, "a repair does not cut a log that has checksums") {

@@ -12,6 +12,8 @@
 //
 // The deletion of the topic "%LMQ%/" is that of every LMQ without an entry. It follows its exceptions,
 // and does not count if anything before it is damaged.
+// Queue 0 of the topic "/<position>" says that the record there has offset 0 and yet begins no queue anew.
+// Its log position is the next byte, so that a cut of the log at the record voids it.
 #pragma once
 
 #include "tenon/base/result.h"
@@ -40,6 +42,11 @@ struct QueueOrigin {
   bool operator==(const QueueOrigin&) const = default;
 };
 
+/// The topic of the entry for a record that reuses offset 0.
+inline std::string reused_zero_topic(std::uint64_t phys) {
+  return '/' + std::to_string(phys);
+}
+
 /// Thread: one at a time.
 class QueueOrigins {
  public:
@@ -58,6 +65,8 @@ class QueueOrigins {
   bool hides(std::string_view topic, std::uint32_t queue_id, std::uint64_t phys) const {
     return phys < highest_ && phys < find(topic, queue_id).value_or(QueueOrigin{}).phys;
   }
+  /// Whether the record at that position is known to have offset 0 although its topic was not deleted.
+  bool reuses_zero(std::uint64_t phys) const { return hides(reused_zero_topic(phys), 0, phys); }
   /// For a log that got shorter. @return whether a position had to move
   bool follow_end(std::uint64_t end);
   /// Forgets what says nothing about a log that begins there. @return whether there was any
