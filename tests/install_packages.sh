@@ -7,6 +7,7 @@
 #   tests/install_packages.sh interop    Java, Maven, Go, Node and Python for the tests with unmodified clients
 #   tests/install_packages.sh profile    callgrind, for tests/bench/instructions.py
 #   tests/install_packages.sh s3         with micromamba, SeaweedFS into ~/.cache/tenon, for the tests of the S3 back end
+#   tests/install_packages.sh nginx      nginx into ~/.cache/tenon/bin, for the gRPC clients behind it
 #   tests/install_packages.sh bench      what tests/bench/compare.sh needs besides a build and interop
 #   tests/install_packages.sh deb        what configs/debian/build.sh needs besides a build
 #   tests/install_packages.sh release    what configs/release/build.sh needs besides those
@@ -15,7 +16,7 @@
 # Several groups may be given. Tools that are there from elsewhere (a newer Go, a Node of another origin) are used as they are.
 set -euo pipefail
 
-missing=() python_tools=() needs_promtool=false needs_release_tools=false needs_seaweedfs=false
+missing=() python_tools=() needs_promtool=false needs_nginx=false needs_release_tools=false needs_seaweedfs=false
 package() { # a package that must be there itself
   local name
   for name in "$@"; do
@@ -53,6 +54,8 @@ for group in "$@"; do
     tool valgrind valgrind; tool readelf binutils ;;
   s3)
     tool openssl openssl; needs_seaweedfs=true ;;
+  nginx)
+    package libpcre2-8-0; needs_nginx=true ;;
   bench)
     package iproute2 librdkafka-dev
     python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv) ;;
@@ -63,7 +66,7 @@ for group in "$@"; do
   deb-test)
     package debootstrap lintian iproute2; needs_release_tools=true
     python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv) ;;
-  *) echo "install_packages.sh: unknown group '$group' (build, test, lint, interop, profile, s3, bench, deb, release, deb-test)" >&2; exit 2 ;;
+  *) echo "install_packages.sh: unknown group '$group' (build, test, lint, interop, profile, s3, nginx, bench, deb, release, deb-test)" >&2; exit 2 ;;
   esac
 done
 
@@ -95,19 +98,19 @@ install_python_tools() {
   "$home/bin/pip" install --quiet --no-compile "${python_tools[@]}"
   echo "${python_tools[*]}" >"$home/installed"
 }
-install_promtool() { # out of Debian's package prometheus, which would start a server if it were installed
-  local home=${XDG_CACHE_HOME:-$HOME/.cache}/tenon/bin work
-  if command -v promtool >/dev/null 2>&1 || [ -x "$home/promtool" ]; then return 0; fi
-  echo "unpacking promtool into $home"
+unpack_program() { # PACKAGE PATH: out of a Debian package that would start a server if it were installed
+  local home=${XDG_CACHE_HOME:-$HOME/.cache}/tenon/bin name=${2##*/} work
+  if command -v "$name" >/dev/null 2>&1 || [ -x "$home/$name" ]; then return 0; fi
+  echo "unpacking $name into $home"
   work=$(mktemp -d)
-  if ! (cd "$work" && { apt-get download -qq prometheus || { [ "$(id -u)" = 0 ] && apt-get update -qq && apt-get download -qq prometheus; }; }) 2>"$work/log"; then
+  if ! (cd "$work" && { apt-get download -qq "$1" || { [ "$(id -u)" = 0 ] && apt-get update -qq && apt-get download -qq "$1"; }; }) 2>"$work/log"; then
     cat "$work/log" >&2
-    echo "The package prometheus could not be downloaded: run apt-get update, or put promtool on the PATH." >&2
+    echo "The package $1 could not be downloaded: run apt-get update, or put $name on the PATH." >&2
     rm -rf "$work"
     exit 1
   fi
-  dpkg-deb --fsys-tarfile "$work"/prometheus_*.deb | tar -x -C "$work" ./usr/bin/promtool
-  install -D "$work/usr/bin/promtool" "$home/promtool"
+  dpkg-deb --fsys-tarfile "$work/$1"_*.deb | tar -x -C "$work" ".$2"
+  install -D "$work$2" "$home/$name"
   rm -rf "$work"
 }
 install_release_tools() {
@@ -126,5 +129,6 @@ install_seaweedfs() {
 [ ${#missing[@]} = 0 ] || install_debian_packages
 [ $needs_seaweedfs = false ] || install_seaweedfs
 [ $needs_release_tools = false ] || install_release_tools
-[ $needs_promtool = false ] || install_promtool
+[ $needs_promtool = false ] || unpack_program prometheus /usr/bin/promtool
+[ $needs_nginx = false ] || unpack_program nginx /usr/sbin/nginx
 [ ${#python_tools[@]} = 0 ] || install_python_tools

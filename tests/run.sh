@@ -153,7 +153,7 @@ idle_time_steps() {
 }
 
 groups=(build test)
-[ "${TENON_FULL:-}" != 1 ] || groups+=(s3)
+[ "${TENON_FULL:-}" != 1 ] || groups+=(s3 nginx)
 ! chosen lint || groups+=(lint)
 ! chosen package || groups+=(deb release deb-test interop)
 ! chosen instructions || groups+=(profile)

@@ -5,7 +5,6 @@ import http.client
 import json
 import os
 import re
-import shutil
 import subprocess
 
 from harness import HANG, Broker, cluster, free_port, merged, remoting, toml, wait_for
@@ -50,8 +49,7 @@ def fetch(address, path, method="GET", body=None, account=None, **headers):
 
 def promtool(*args, stdin=""):
     """Must succeed; returns what it prints."""
-    cache = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "tenon", "bin")
-    program = shutil.which("promtool") or shutil.which("promtool", path=cache)
+    program = cluster.find_program("promtool")
     assert program, "promtool is missing: run tests/install_packages.sh test"
     result = subprocess.run([program, *args], input=stdin, capture_output=True, text=True, timeout=HANG, check=False)
     assert result.returncode == 0, result.stdout + result.stderr

@@ -1,7 +1,6 @@
 """HAProxy, as a mapped port or as the load balancer of a group, and nginx before a gRPC port."""
 import os
 import re
-import shutil
 from pathlib import Path
 
 from . import cluster
@@ -13,7 +12,7 @@ SOURCE = "127.0.0.2"  # from which it connects, so that a server can tell it fro
 class HAProxy:
     def __init__(self, folder: str, config: str, address: str) -> None:
         """address: one that it listens on."""
-        program = shutil.which("haproxy", path=os.environ["PATH"] + ":/usr/sbin")
+        program = cluster.find_program("haproxy")
         if not program:
             raise Missing("haproxy is not installed (tests/install_packages.sh interop)")
         path = os.path.join(folder, "haproxy.cfg")
@@ -37,9 +36,9 @@ class Nginx:
     """With the configuration of docs/grpc.md, in plain text."""
 
     def __init__(self, folder: str, target: str) -> None:
-        program = shutil.which("nginx", path=os.environ["PATH"] + ":/usr/sbin")
+        program = cluster.find_program("nginx")
         if not program:
-            raise Missing("nginx is not installed")
+            raise Missing("nginx is missing: run tests/install_packages.sh nginx")
         self.address, path = f"127.0.0.1:{cluster.free_port()}", Path(folder, "nginx.conf")
         location = re.findall("```nginx\n(.*?)```", Path(cluster.ROOT, "docs", "grpc.md").read_text(), re.S)[0].replace("127.0.0.1:8081", target)
         spools = "".join(f"{kind}_temp_path {folder}; " for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))

@@ -39,6 +39,12 @@ def end_everything():
 _reserved = os.open(os.path.join(tempfile.gettempdir(), f"tenon-test-ports-{os.getuid()}"), os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
 
 
+def find_program(name):
+    """On the PATH, in /usr/sbin, or where tests/install_packages.sh unpacks programs. None if it is missing."""
+    unpacked = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "tenon", "bin")
+    return shutil.which(name, path=os.pathsep.join([os.environ["PATH"], "/usr/sbin", unpacked]))
+
+
 def free_port(neighbours=(0,)):
     """A port below the ephemeral range whose neighbours (fast port, HA port) are free too. They stay this program's until it
     ends, also while their server is down: other test programs see a lock on that byte of a shared file."""
