@@ -29,9 +29,9 @@ class Server(cluster.Tenon):
     def client(self, timeout: int = 600) -> remoting.Client:
         return remoting.Client(self.broker, timeout)
 
-    def call(self, code: int, fields: dict[str, object]) -> remoting.Answer:
+    def call(self, code: int, fields: dict[str, object], body: bytes = b"") -> remoting.Answer:
         with self.client() as c:
-            return c.call(code, fields)
+            return c.call(code, fields, body)
 
 
 def message_ms(server: Server) -> float:
