@@ -137,9 +137,10 @@ public class Bench {
     }
 
     private static void sdk(DefaultMQProducer producer, String topic, String full, long count) throws Exception {
-        async(producer, topic, 128, 64, 3, false);
+        // On two busy cores the JIT compiler needs long, and its CPU time would count as the client's.
+        async(producer, topic, 128, 64, 6 * seconds, false);
         async(producer, topic, 128, 64, seconds, true);
-        sync(producer, topic, 128, 1, false);
+        sync(producer, topic, 128, 2 * seconds, false);
         sync(producer, topic, 128, seconds, true);
         consume(full, count, 1, false);
         consume(full, count, 1, true);
