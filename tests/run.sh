@@ -7,7 +7,7 @@
 #   tests/run.sh --quick         only: format build tests
 #   tests/run.sh --further       what CI runs afterwards: benchmarks instructions fuzz-targets interop asan-build lint asan-tests
 #   tests/run.sh --full          all of those with TENON_FULL=1 (fresh seeds, slow cases, more Java versions), and:
-#                                package tsan-build tsan-tests fuzz-build fuzz-tests long-loops disk-faults soak
+#                                package tsan-build tsan-tests fuzz-build fuzz-tests long-loops disk-faults soak bench-smoke
 #   tests/run.sh STEP...         only these steps, on what was built before
 #   tests/run.sh --repeat N      builds, then runs each test of the release build N times in a row beside a busy loop
 #
@@ -18,7 +18,7 @@ cd "$(dirname "$0")/.." || exit 1
 usage() { sed -n '2,14s/^# \?//p' tests/run.sh; exit 2; }
 default_steps=(format build tests cluster clients)
 further_steps=(benchmarks instructions fuzz-targets interop asan-build lint asan-tests)
-full_steps=(package tsan-build tsan-tests fuzz-build fuzz-tests long-loops disk-faults soak)
+full_steps=(package tsan-build tsan-tests fuzz-build fuzz-tests long-loops disk-faults soak bench-smoke)
 steps=() interop=yes quick=no repeat=
 while [ $# -gt 0 ]; do
   case $1 in
@@ -188,6 +188,7 @@ step fuzz-tests fuzz-build run_tests fuzz -j "$jobs" -L '^fuzz$'
 step long-loops build long_loops
 step disk-faults build disk_faults
 step soak build python3 tests/soak/soak.py --seconds "${SOAK_SECONDS:-140}"
+step bench-smoke benchmarks bash tests/bench/smoke.sh
 [ $quick = no ] || skip others --quick
 
 broken=() again=()
