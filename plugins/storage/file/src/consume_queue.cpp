@@ -82,7 +82,7 @@ Result<> ConsumeQueue::put_slow(const PlacedUnit& placed) {
   note_written(placed.unit, placed.store_ms);
   if (first) {
     min_.store(placed.offset, std::memory_order_release);
-    min_phys_.store(placed.unit.phys, std::memory_order_relaxed);
+    min_phys_.store(placed.unit.phys, std::memory_order_release);
   }
   max_.store(placed.offset + 1, std::memory_order_release);
   return ok();
@@ -351,7 +351,7 @@ Result<std::uint64_t> ConsumeQueue::phys_from(std::int64_t& number, std::int64_t
 Result<std::int64_t> ConsumeQueue::first_unit_from(std::uint64_t phys) {
   const std::int64_t max = end_unit();
   std::int64_t low = std::min(std::max(first_unit(), first_stored_unit()), max);
-  if (low == first_unit() && min_phys() != 0 && min_phys() >= phys) {
+  if (const std::uint64_t first = min_phys(); first != 0 && first >= phys && low == first_unit()) {
     return low;  // without looking into the file
   }
   // Filler counts as what follows it.
@@ -382,9 +382,13 @@ Result<> ConsumeQueue::correct_min(std::uint64_t log_min) {
   TENON_TRY(std::int64_t found, first_unit_from(log_min));
   if (found < max) {
     TENON_TRY(const std::uint64_t phys, phys_from(found, max));
-    min_phys_.store(phys, std::memory_order_relaxed);
+    // Not known while the minimum moves: with the old minimum, expired entries would look damaged.
+    min_phys_.store(0, std::memory_order_relaxed);
+    TENON_TRY(set_first_unit(found));
+    min_phys_.store(phys, std::memory_order_release);
+  } else {
+    TENON_TRY(set_first_unit(found));
   }
-  TENON_TRY(set_first_unit(found));
   Unit first;
   if (ext_ != nullptr) {
     TENON_TRY(const std::size_t got, read(found, &first, 1));

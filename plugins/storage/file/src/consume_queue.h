@@ -81,7 +81,8 @@ class ConsumeQueue {
   std::int64_t number_at(std::uint64_t position) const noexcept {
     return static_cast<std::int64_t>(position / unit_bytes());
   }
-  std::uint64_t min_phys() const noexcept { return min_phys_.load(std::memory_order_relaxed); }
+  /// 0: not known. A minimum that is read after this is at least the one that it belongs to.
+  std::uint64_t min_phys() const noexcept { return min_phys_.load(std::memory_order_acquire); }
   std::int64_t last_store_ms() const noexcept {
     return last_store_ms_.load(std::memory_order_relaxed);
   }

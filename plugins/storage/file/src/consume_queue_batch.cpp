@@ -90,7 +90,7 @@ Result<> ConsumeQueue::put_batch(const PlacedUnit& placed) {
   note_written(placed.unit, placed.store_ms);
   if (number == first_unit()) {
     batch_min_.store(placed.offset, std::memory_order_release);
-    min_phys_.store(placed.unit.phys, std::memory_order_relaxed);
+    min_phys_.store(placed.unit.phys, std::memory_order_release);
   }
   max_.store(number + 1, std::memory_order_release);
   batch_max_.store(placed.end(), std::memory_order_release);
