@@ -57,7 +57,7 @@ bool Store::dispatch_one(ConsumeQueue& queue,
     index_failed(put.error());
     return false;
   }
-  last_dispatch_ms_.store(placed.store_ms, std::memory_order_relaxed);
+  last_dispatch_ms_.store(placed.store_ms, std::memory_order_release);
   if (host_.wants_arrivals() && ++arrival_count_ == arrivals_.size()) {
     flush_arrivals(placed.unit.phys + placed.unit.bytes);
   }

@@ -230,8 +230,8 @@ void Store::flush_queues_round(std::uint64_t now_ns) {
                         dispatched - queue_thorough_phys_ >= options_.checkpoint_bytes ||
                         now_ns - queue_thorough_ns_ >=
                             static_cast<std::uint64_t>(options_.queue_flush_thorough_ms) * kMs;
-  // Sampled before the flush: what it says is on the disk then.
-  const std::int64_t dispatched_ms = last_dispatch_ms_.load(std::memory_order_relaxed);
+  // Sampled before the flush, which sees the entries up to it: what it says is on the disk then.
+  const std::int64_t dispatched_ms = last_dispatch_ms_.load(std::memory_order_acquire);
   const QueueTable::Visit visit(queues_);
   auto draft = thorough ? draft_manifest() : std::nullopt;
   const bool flushed = flush_queues(thorough ? 0 : options_.queue_flush_least_pages);

@@ -73,7 +73,7 @@ bool Store::dispatch_inner(ConsumeQueue& queue,
     index_failed(put.error());
     return false;
   }
-  last_dispatch_ms_.store(placed.store_ms, std::memory_order_relaxed);
+  last_dispatch_ms_.store(placed.store_ms, std::memory_order_release);
   if (!host_.wants_arrivals()) {
     return true;
   }
