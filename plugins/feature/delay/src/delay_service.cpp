@@ -182,7 +182,8 @@ bool DelayService::recover(DelayHints hints) {
 
 void DelayService::run() {
   for (;;) {
-    arrived_.store(false, std::memory_order_release);
+    // Not a store: the look at the queue must see the arrivals whose mark this takes away.
+    arrived_.exchange(false, std::memory_order_acq_rel);
     next_due_ms_ = clock_.wall_ms() + kScanPeriodMs;
     Left left = Left::kNothing;
     for (Level& level : state_) {

@@ -100,7 +100,8 @@ void TimerService::run(const std::optional<TimerCheck>& of_master) {
     wake_.wait_for(lock, kIdlePeriod, [this] { return stopping_.load(std::memory_order_acquire); });
   }
   while (!stopping_.load(std::memory_order_acquire)) {
-    arrived_.store(false, std::memory_order_release);
+    // Not a store: the look at the queue must see the arrivals whose mark this takes away.
+    arrived_.exchange(false, std::memory_order_acq_rel);
     const bool more = step();
     settle(!more);
     if (snapshot_due()) {

@@ -233,7 +233,7 @@ void RaftPlugin::post(std::function<void()> input) {
 void RaftPlugin::wake() {
   if (!woken_.exchange(true)) {
     transport_->post([this] {
-      woken_ = false;
+      woken_.exchange(false);  // not a store: the run must see the inputs of all who found it set
       guarded([this] { driver_->run(); });
     });
   }
