@@ -33,6 +33,8 @@ thread_local Waiter this_waiter;
 void pause_briefly() noexcept {
 #if defined(__x86_64__)
   _mm_pause();
+#elif defined(__aarch64__)
+  __asm__ __volatile__("isb");  // `yield` takes no time on most cores
 #else
   std::this_thread::yield();
 #endif
