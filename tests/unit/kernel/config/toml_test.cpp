@@ -56,6 +56,25 @@ TEST_SUITE("config/toml") {
     CHECK(failure("a = \"never closed").starts_with("x.toml:1:"));
     CHECK(failure("a = \xff\xfe").find('\n') == std::string::npos);
   }
+  TEST_CASE("a letter outside of a string is named, and is no blank") {
+    CHECK(failure("a = 1\nb = \u00EC\n").starts_with("x.toml:2: '\u00EC' (U+00EC) may stand only"));
+    CHECK(failure("\u043A = 1\n").starts_with("x.toml:1: '\u043A' (U+043A)"));
+    CHECK(failure("a = \u201Cb\u201D\n").starts_with("x.toml:1: '\u201C' (U+201C)"));
+    CHECK(failure("a = = 1\nb = \u00EC\n").starts_with("x.toml:1:5: "));
+  }
+  TEST_CASE("letters stay as they are in strings, keys and comments, also after a backslash") {
+    const auto root = parse_toml(
+        "\uFEFF# \u00EC\n'\u00EC' = '''\\\n\u00EC'''\n"
+        "b = \"\"\"\u00EC \\\n\n  \u043A \\\r\n\U0001F600\\\\ \u00EC\"\"\"\nc = 1",
+        "x.toml");
+    REQUIRE(root.has_value());
+    CHECK(std::get<std::string>(root.value().find("\u00EC")->value) == "\\\n\u00EC");
+    CHECK(std::get<std::string>(root.value().find("b")->value) ==
+          "\u00EC \u043A \U0001F600\\ \u00EC");
+    CHECK(root.value().find("c")->line == 8);
+    CHECK(failure("a = \"\"\"\\\u00EC\"\"\"").find("escape") != std::string::npos);
+    CHECK(failure("a = \"\"\"\\ \u00EC\"\"\"").find("backslash") != std::string::npos);
+  }
   TEST_CASE("nesting without end is an error, not a crash") {
     CHECK(failure("a = " + std::string(100'000, '[')).starts_with("x.toml:1:"));
   }
