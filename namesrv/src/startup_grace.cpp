@@ -4,6 +4,7 @@
 #include "tenon/base/name_servers.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstddef>

@@ -10,6 +10,7 @@
 #include "tenon/broker/config.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 namespace tenon::broker {
 namespace {

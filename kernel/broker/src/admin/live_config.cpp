@@ -13,6 +13,7 @@
 #include "tenon/proto/command.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>

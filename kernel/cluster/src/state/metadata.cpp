@@ -8,6 +8,7 @@
 #include "tenon/base/log.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <chrono>
 #include <memory>

@@ -5,6 +5,7 @@
 #include "tenon/base/log.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <chrono>
 #include <functional>

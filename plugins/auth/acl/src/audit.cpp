@@ -6,6 +6,7 @@
 #include "tenon/proto/codes.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <array>
 #include <string_view>

@@ -5,6 +5,7 @@
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <vector>
 

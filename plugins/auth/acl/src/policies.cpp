@@ -6,6 +6,7 @@
 #include "tenon/proto/json.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>

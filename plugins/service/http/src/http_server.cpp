@@ -12,6 +12,7 @@
 #include <boost/beast/http/basic_parser.hpp>
 #include <boost/beast/http/message.hpp>
 #include <boost/beast/http/write.hpp>
+#include <boost/version.hpp>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -129,6 +130,9 @@ class RequestParser final : public http::basic_parser<true> {
   std::size_t on_chunk_body_impl(std::uint64_t, Text bytes, error_code& error) override {
     return on_body_impl(bytes, error);
   }
+#if BOOST_VERSION >= 109000
+  void on_trailer_field_impl(http::field, Text, Text, error_code&) override {}
+#endif
   void on_response_impl(int, Text, int, error_code&) override {}
   void on_header_impl(error_code&) override {}
   void on_body_init_impl(const boost::optional<std::uint64_t>&, error_code&) override {}

@@ -12,6 +12,7 @@
 #include "tenon/proto/codes.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <functional>
