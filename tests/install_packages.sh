@@ -37,7 +37,7 @@ for group in "$@"; do
     package libboost1.81-dev libspdlog-dev libfmt-dev libtomlplusplus-dev libcli11-dev liblz4-dev libzstd-dev zlib1g-dev libdeflate-dev libssl-dev doctest-dev tao-pegtl-dev libyaml-cpp-dev
     package prometheus-cpp-dev libjs-chart.js libnghttp2-dev libprotobuf-dev ;;
   test)
-    tool clang-14 clang-14; tool clang-format-14 clang-format-14; tool python3 python3; tool make make
+    tool clang-14 clang-14; tool clang-format-19 clang-format-14; tool python3 python3; tool make make
     tool zsh zsh; tool groff groff-base
     tool chromium chromium; tool chromedriver chromium-driver; needs_promtool=true
     package libclang-rt-14-dev e2fsprogs xfsprogs mount ;;

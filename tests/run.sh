@@ -74,7 +74,7 @@ step() (
 
 format() {
   find . \( -path ./build -o -name .git -o -name node_modules -o -name target \) -prune -o -regex '.*\.\(h\|hpp\|c\|cpp\)' -print0 |
-    xargs -0 -n 100 -P "$jobs" clang-format-14 --dry-run -Werror
+    xargs -0 -n 100 -P "$jobs" clang-format-19 --dry-run -Werror
 }
 
 build() { # PRESET TARGET...

@@ -115,7 +115,7 @@ struct FakeServices {
   }
   static void progress(void* ctx, const tenon_progress* p) noexcept {
     const std::scoped_lock lock(of(ctx).mutex_);
-    const auto take = [&](std::uint32_t changed, std::uint64_t tenon_progress::*mark) {
+    const auto take = [&](std::uint32_t changed, std::uint64_t tenon_progress::* mark) {
       if ((p->changed & changed) != 0) {
         of(ctx).progress_.*mark = p->*mark;
       }

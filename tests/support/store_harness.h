@@ -76,7 +76,7 @@ class FakeHost {
     return changed_.wait_for(lock, std::chrono::seconds(10), [&] { return ready(); });
   }
   /// Waits until the store has told that a watermark is at `at` or behind it.
-  bool reached(std::uint64_t tenon_progress::*mark, std::uint64_t at) {
+  bool reached(std::uint64_t tenon_progress::* mark, std::uint64_t at) {
     return wait([&] { return progress_.*mark >= at; });
   }
   /// Waits until the store has told of so many entries in all.

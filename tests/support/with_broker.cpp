@@ -142,7 +142,9 @@ int main(int argc, char** argv) {
   }
   std::promise<void> stopped;
   std::thread stopper([&] {
-    { const auto gone = std::move(*broker); }
+    {
+      const auto gone = std::move(*broker);
+    }
     stopped.set_value();
   });
   if (stopped.get_future().wait_for(kStopLimit) != std::future_status::ready) {

@@ -35,7 +35,7 @@ struct NamedCode {
 struct CrashSignal {
   int number = 0;
   const char* name = nullptr;
-  struct sigaction before {};
+  struct sigaction before{};
 };
 
 std::atomic<const NamedCode*> named_code{nullptr};
@@ -132,7 +132,7 @@ void report_crashes(const std::filesystem::path& log_file) {
   static_cast<void>(std::atexit(report_exit));
   static_cast<void>(std::at_quick_exit(report_exit));
   for (CrashSignal& signal : crash_signals) {
-    struct sigaction action {};
+    struct sigaction action{};
     action.sa_sigaction = on_crash;
     action.sa_flags = SA_SIGINFO | SA_ONSTACK;
     ::sigaction(signal.number, &action, &signal.before);

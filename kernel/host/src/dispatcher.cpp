@@ -76,7 +76,7 @@ class AsioDispatcher final : public Dispatcher {
   std::uint64_t watch(int fd,
                       std::uint32_t events,
                       std::function<void(std::uint32_t)> ready) override {
-    struct ::stat file {};
+    struct ::stat file{};
     if (::fstat(fd, &file) != 0 || S_ISREG(file.st_mode) || S_ISDIR(file.st_mode)) {
       errno = EPERM;  // always ready; Asio would take it and fail each wait
       return 0;

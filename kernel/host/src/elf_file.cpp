@@ -36,7 +36,7 @@ class Mapping {
       error.detail += remedy;
       return error;
     }
-    struct ::stat st {};
+    struct ::stat st{};
     if (::fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
       ::close(fd);
       return Error{Errc::kInvalid, "is not a regular file; name the file of the plug-in"};

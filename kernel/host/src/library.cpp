@@ -40,7 +40,7 @@ struct FileId {
   ::timespec changed{};
 
   static FileId of(const std::filesystem::path& file) {
-    struct ::stat st {};
+    struct ::stat st{};
     if (::stat(file.c_str(), &st) != 0) {
       return {};
     }
@@ -481,7 +481,7 @@ Result<std::shared_ptr<const Library>> Library::open_static(const tenon_entry* e
 }
 
 bool writable_by_others(const std::filesystem::path& path) {
-  struct ::stat st {};
+  struct ::stat st{};
   if (::stat(path.empty() ? "." : path.c_str(), &st) != 0) {
     return false;  // opening it will tell
   }

@@ -46,7 +46,7 @@ class InstanceMetrics {
   };
   struct Histogram {
     std::vector<double> bounds{};
-    std::unique_ptr<std::atomic<std::uint64_t>[]> counts {};
+    std::unique_ptr<std::atomic<std::uint64_t>[]> counts{};
     std::atomic<double> sum{0};
   };
   struct Series {

@@ -22,7 +22,7 @@ struct KnownInterface {
 
 #define TENON_MEMBER(type, member)  \
   Member {                          \
-#member, offsetof(type, member) \
+    #member, offsetof(type, member) \
   }
 
 constexpr Member kStorage[] = {TENON_MEMBER(tenon_storage, recover),

@@ -316,7 +316,7 @@ void complete(void* ctx, const tenon_completion* c, std::size_t stride, std::siz
 constexpr std::size_t kBufferMax = 256u << 20;
 
 void release_buffer(void* owner, std::uint64_t) noexcept {
-  ::operator delete (owner, std::align_val_t{64});
+  ::operator delete(owner, std::align_val_t{64});
 }
 
 /// A hold that is counted until it is released.
@@ -352,7 +352,7 @@ tenon_status buffer_acquire(void* ctx, std::size_t bytes, tenon_buf* out) noexce
   if (bytes > kBufferMax) {
     return TENON_LIMIT;
   }
-  void* p = ::operator new (std::max<std::size_t>(bytes, 1), std::align_val_t{64}, std::nothrow);
+  void* p = ::operator new(std::max<std::size_t>(bytes, 1), std::align_val_t{64}, std::nothrow);
   if (p == nullptr) {
     return TENON_NOMEM;
   }

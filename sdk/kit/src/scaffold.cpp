@@ -67,8 +67,7 @@ Result<Scaffold> write_scaffold(const std::filesystem::path& directory,
   TENON_TRY(made.id,
             id_of((normal.has_filename() ? normal : normal.parent_path()).filename().string()));
   std::string name = made.id;  // as tenon_add_plugin() derives it
-  std::replace_if(
-      name.begin(), name.end(), [](char c) { return c == '.' || c == '-'; }, '_');
+  std::replace_if(name.begin(), name.end(), [](char c) { return c == '.' || c == '-'; }, '_');
 
   const std::string source = fmt::format("plugin.{}", language);
   std::vector<std::pair<std::string, std::string>> files{

@@ -74,7 +74,7 @@ void compare_settings(const std::string& object,
 template <class Table>
 void compare_definitions(const BrokerDefinitions& brokers,
                          std::string_view noun,
-                         Table Definitions::*table,
+                         Table Definitions::* table,
                          std::vector<std::string>& out) {
   std::map<std::string, std::map<std::string, std::map<std::string, std::string>>> objects;
   for (const auto& [broker, definitions] : brokers) {

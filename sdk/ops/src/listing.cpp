@@ -17,7 +17,7 @@ namespace {
 
 struct Figure {
   std::string_view name;
-  std::int64_t Figures::*member;
+  std::int64_t Figures::* member;
   bool summed;  ///< over the brokers; else the largest counts
   bool of_topics;
   bool of_groups;
@@ -71,7 +71,7 @@ Page<T> cut_page(std::vector<T> all, const ListQuery& query) {
 }
 
 Result<Page<Row>> page_of(Rows rows, const ListQuery& query) {
-  std::int64_t Figures::*having = nullptr;
+  std::int64_t Figures::* having = nullptr;
   if (!query.having.empty()) {
     TENON_TRY(having, figure_named(query.having));
   }
@@ -161,7 +161,7 @@ Result<> recount_dead_letters(Cluster& cluster, Rows& rows) {
   return ok();
 }
 
-void write_figures(proto::JsonWriter& out, const Figures& figures, bool Figure::*applies) {
+void write_figures(proto::JsonWriter& out, const Figures& figures, bool Figure::* applies) {
   for (const Figure& figure : kFigures) {
     if (figure.*applies) {
       out.member(figure.name, figures.*figure.member);
@@ -169,7 +169,7 @@ void write_figures(proto::JsonWriter& out, const Figures& figures, bool Figure::
   }
 }
 
-void write_row(proto::JsonWriter& out, const Row& row, bool Figure::*applies) {
+void write_row(proto::JsonWriter& out, const Row& row, bool Figure::* applies) {
   write_figures(out.member("system", row.system), row.total, applies);
   out.key("brokers").begin_array();
   for (const auto& [broker, figures] : row.brokers) {

@@ -246,15 +246,12 @@ Result<void> ClientCore::start(const CoreDeps& deps) {
 
 void ClientCore::start_timers() {
   if (tracer_) {
-    timers_.add(
-        TraceLog::kPeriod, [this] { tracer_->log->flush(); }, TraceLog::kPeriod);
+    timers_.add(TraceLog::kPeriod, [this] { tracer_->log->flush(); }, TraceLog::kPeriod);
   }
   if (!name_server_url_.empty()) {
-    timers_.add(
-        kUrlFirst, [this] { worker_.post([this] { renew_name_servers(); }); }, kUrlPeriod);
+    timers_.add(kUrlFirst, [this] { worker_.post([this] { renew_name_servers(); }); }, kUrlPeriod);
   }
-  timers_.add(
-      options_.route_refresh, [this] { refresh_routes(); }, options_.route_refresh);
+  timers_.add(options_.route_refresh, [this] { refresh_routes(); }, options_.route_refresh);
   timers_.add(
       kFirstHeartbeat,
       [this] {

@@ -124,10 +124,14 @@ TEST_SUITE("sdk/task") {
 
   TEST_CASE("a dropped task runs to its end") {
     bool ran = false;
-    { static_cast<void>(mark_run(&ran)); }
+    {
+      static_cast<void>(mark_run(&ran));
+    }
     CHECK(ran);
     auto state = new_state();
-    { static_cast<void>(add_one(Task<int>(state))); }
+    {
+      static_cast<void>(add_one(Task<int>(state)));
+    }
     state->complete(1);  // nobody looks, nothing leaks
   }
 }

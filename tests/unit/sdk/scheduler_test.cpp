@@ -18,8 +18,7 @@ TEST_SUITE("sdk/scheduler") {
     std::string seen;
     s.add(30ms, [&] { seen += 'c'; });
     s.add(10ms, [&] { seen += 'a'; });
-    s.add(
-        20ms, [&] { seen += 'p'; }, 20ms);
+    s.add(20ms, [&] { seen += 'p'; }, 20ms);
     CHECK(s.run_due() == 0);
     clock.advance_ms(10);
     s.run_due();
@@ -36,8 +35,7 @@ TEST_SUITE("sdk/scheduler") {
     tenon::ManualClock clock;
     Scheduler s(clock, false);
     int n = 0;
-    s.add(
-        10ms, [&] { ++n; }, 10ms);
+    s.add(10ms, [&] { ++n; }, 10ms);
     clock.advance_ms(1000);
     s.run_due();
     CHECK(n <= 2);

@@ -489,8 +489,7 @@ TEST_SUITE("sdk/stop") {
     };
     f.producer->start(
         message_for(), [&](const Result<Receipt>&) { count(); }, how, SendForm::kAsync);
-    f.producer->start_request(
-        message_for(), [&](const Result<MessageView>&) { count(); }, how);
+    f.producer->start_request(message_for(), [&](const Result<MessageView>&) { count(); }, how);
     REQUIRE(
         eventually([&] { return f.cluster.requests(RequestCode::kSendMessageV2).size() == 2; }));
     source.request_stop();

@@ -25,7 +25,7 @@ struct Key {
 struct UsedSlot {
   std::string path{};  ///< "storage", "filter.1"
   config::Slot slot{};
-  std::string_view interface {};
+  std::string_view interface{};
 };
 
 struct KeyList {

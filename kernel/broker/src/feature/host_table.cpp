@@ -53,7 +53,7 @@ struct Guarded<kFunction> {
 };
 
 template <class T>
-void declare(Feature& f, std::vector<T> Declarations::*list, T item) {
+void declare(Feature& f, std::vector<T> Declarations::* list, T item) {
   if (f.attached) {
     log_error("broker", "a declaration after attach is ignored plugin={}", f.instance->id());
   } else {

@@ -54,7 +54,7 @@ std::optional<std::string> record_at(const Log& log, std::int64_t phys_offset) {
 }
 
 Disk disk_of(const std::filesystem::path& path) {
-  struct statvfs v {};
+  struct statvfs v{};
   Disk disk;
   if (::statvfs(path.c_str(), &v) != 0) {
     return disk;

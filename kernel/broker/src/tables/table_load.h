@@ -26,7 +26,7 @@ inline std::int64_t next_counter(std::int64_t counter) noexcept {
 template <class Table, class Entries>
 Result<> replay_journal(const TableFile::Journal& journal,
                         Result<Table> (*decode)(std::string_view),
-                        Entries Table::*entries,
+                        Entries Table::* entries,
                         Table& table) {
   Entries of_journal;
   Entries& target = journal.foreign ? of_journal : table.*entries;
@@ -55,7 +55,7 @@ Result<> replay_journal(const TableFile::Journal& journal,
 template <class Table, class Entries>
 Result<> load_table(TableFile& file,
                     Result<Table> (*decode)(std::string_view),
-                    Entries Table::*entries,
+                    Entries Table::* entries,
                     Table& table) {
   const auto parse = [&](std::string_view text) -> Result<> {
     TENON_TRY(table, decode(text));

@@ -40,7 +40,7 @@ proto::TopicConfig as_route(proto::TopicConfig c) {
 /// A count that the topic has already may stay.
 Result<> check_queue_counts(const proto::TopicConfig& c, const Topic* old) {
   const auto check = [&](std::string_view what,
-                         std::int32_t proto::TopicConfig::*member) -> Result<> {
+                         std::int32_t proto::TopicConfig::* member) -> Result<> {
     const std::int32_t count = c.*member;
     if ((count >= 0 && count <= limit::kQueuesPerTopic) ||
         (old != nullptr && old->config().*member == count)) {

@@ -15,7 +15,7 @@ namespace {
 /// A sound file may be an older copy. But a slave also counts the entries that it creates itself, so
 /// it only adds to such a file.
 template <class Own, class Table, class Entries>
-Result<> take_if_later(Own& own, Table table, Entries Table::*entries, std::string_view what) {
+Result<> take_if_later(Own& own, Table table, Entries Table::* entries, std::string_view what) {
   if (table.version.counter <= own.version().counter) {
     return ok();
   }

@@ -41,7 +41,7 @@ class FixedText {
 
 struct BusErrorSetup {
   FixedText log_file{};
-  struct sigaction before {};
+  struct sigaction before{};
   bool installed = false;
 };
 
@@ -123,7 +123,7 @@ void report_bus_errors(std::string_view log_file) noexcept {
   setup.log_file.clear();
   setup.log_file << log_file;
   if (!setup.installed) {
-    struct sigaction action {};
+    struct sigaction action{};
     action.sa_sigaction = on_bus_error;
     action.sa_flags = SA_SIGINFO;
     setup.installed = ::sigaction(SIGBUS, &action, &setup.before) == 0;

@@ -126,7 +126,7 @@ Result<> keep_as_backup(const fs::path& path) {
 
 /// If the group cannot be kept, the permissions would open the file to another one.
 void inherit_access(int fd, const fs::path& from) {
-  struct stat old {};
+  struct stat old{};
   if (::stat(from.c_str(), &old) == 0 && ::fchown(fd, static_cast<uid_t>(-1), old.st_gid) == 0) {
     ::fchmod(fd, old.st_mode & 0777);
   }

@@ -15,7 +15,7 @@ namespace tenon::logging {
 /// The variable is inherited by processes whose output goes elsewhere, so it names the stream.
 bool stderr_is_journal() {
   const char* stream = std::getenv("JOURNAL_STREAM");
-  struct ::stat own {};
+  struct ::stat own{};
   return stream != nullptr && ::fstat(STDERR_FILENO, &own) == 0 &&
          fmt::format("{}:{}", own.st_dev, own.st_ino) == stream;
 }

@@ -59,9 +59,9 @@ tenon_status LogReader::fetch(const tenon_extent* extents,
                               std::uint64_t* next_file,
                               tenon_hold* hold) const noexcept {
   const tenon_status status = fetch_each(extents, n, flags, out, next_file, hold);
-  if (status < 0 || std::none_of(out, out + n, [](const tenon_view& view) {
-        return (view.flags & TENON_DAMAGED) != 0;
-      })) {
+  if (status < 0 ||
+      std::none_of(
+          out, out + n, [](const tenon_view& view) { return (view.flags & TENON_DAMAGED) != 0; })) {
     return status;
   }
   if (hold->release != nullptr) {

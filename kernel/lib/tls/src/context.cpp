@@ -78,7 +78,7 @@ class ReloadingContext {
   std::string version_of_files() const {
     std::string version;
     for (const std::string& file : files_) {
-      struct stat now {};
+      struct stat now{};
       if (::stat(file.c_str(), &now) == 0 && S_ISREG(now.st_mode)) {
         version += fmt::format(
             "{} {} {}.{}", now.st_ino, now.st_size, now.st_ctim.tv_sec, now.st_ctim.tv_nsec);

@@ -31,7 +31,7 @@ std::vector<std::string> strings(const Config& table, std::string_view key) {
 
 /// The room with the longest matching prefix; nullptr if none matches.
 const Room* room_of(const std::vector<Room>& rooms,
-                    std::vector<std::string> Room::*prefixes,
+                    std::vector<std::string> Room::* prefixes,
                     std::string_view name) {
   const Room* best = nullptr;
   std::size_t best_bytes = 0;
@@ -109,7 +109,7 @@ struct Nearby {
   }
 
   /// An unknown room is an error, as in Java: the topic keeps its owners.
-  std::string_view room(std::vector<std::string> Room::*prefixes,
+  std::string_view room(std::vector<std::string> Room::* prefixes,
                         std::string_view name,
                         const char* what) const {
     if (const Room* found = room_of(rooms, prefixes, name)) {

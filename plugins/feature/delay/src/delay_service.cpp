@@ -433,7 +433,9 @@ std::int64_t DelayService::pending() const {
 
 void DelayService::arrived() noexcept {
   if (!arrived_.exchange(true, std::memory_order_acq_rel)) {
-    { const std::scoped_lock lock(mutex_); }  // not between the thread's look and its sleep
+    {
+      const std::scoped_lock lock(mutex_);
+    }  // not between the thread's look and its sleep
     wake_.notify_one();
   }
 }

@@ -483,7 +483,9 @@ proto::KvTable TimerService::status() const {
 
 void TimerService::arrived() noexcept {
   if (!arrived_.exchange(true, std::memory_order_acq_rel)) {
-    { const std::scoped_lock lock(mutex_); }  // not between the thread's look and its sleep
+    {
+      const std::scoped_lock lock(mutex_);
+    }  // not between the thread's look and its sleep
     wake_.notify_one();
   }
 }

@@ -49,9 +49,8 @@ void TimerService::snapshot() {
   auto writer = std::make_unique<TimerPendingWriter>(pending_file_);
   auto written = writer->open(head, wheel_.size() + recalls_.size());
   if (written.has_value()) {
-    wheel_.for_each([&](std::int64_t due_ms, std::int64_t offset) {
-      writer->add({due_ms, offset});
-    });
+    wheel_.for_each(
+        [&](std::int64_t due_ms, std::int64_t offset) { writer->add({due_ms, offset}); });
     for (const auto& [key, recall] : recalls_) {
       writer->add({recall.out_ms, recall.offset});
     }

@@ -150,10 +150,8 @@ struct T : Primitive {
   using rule_t = T;
   template <p::apply_mode,
             p::rewind_mode,
-            template <typename...>
-            class,
-            template <typename...>
-            class,
+            template <typename...> class,
+            template <typename...> class,
             typename Input>
   static bool match(Input& in, State& s) {
     const Token& token = s.lexer.at(offset_of(in));
@@ -172,10 +170,8 @@ struct Refuse : Primitive {
   using rule_t = Refuse;
   template <p::apply_mode,
             p::rewind_mode,
-            template <typename...>
-            class,
-            template <typename...>
-            class,
+            template <typename...> class,
+            template <typename...> class,
             typename Input>
   static bool match(Input& in, State& s) {
     if (!s.scanning) {
@@ -195,10 +191,8 @@ struct Deeper {
   using subs_t = p::type_list<Rules...>;
   template <p::apply_mode kApply,
             p::rewind_mode kRewind,
-            template <typename...>
-            class Action,
-            template <typename...>
-            class Control,
+            template <typename...> class Action,
+            template <typename...> class Control,
             typename Input>
   static bool match(Input& in, State& s) {
     if (++s.depth > s.limits.depth_max) {
@@ -220,10 +214,8 @@ struct PlusAhead {
   using subs_t = p::type_list<Operand>;
   template <p::apply_mode,
             p::rewind_mode,
-            template <typename...>
-            class Action,
-            template <typename...>
-            class Control,
+            template <typename...> class Action,
+            template <typename...> class Control,
             typename Input>
   static bool match(Input& in, State& s) {
     const Token plus = s.lexer.at(offset_of(in));
@@ -248,10 +240,8 @@ struct OnlyFive : Primitive {
   using rule_t = OnlyFive;
   template <p::apply_mode,
             p::rewind_mode,
-            template <typename...>
-            class,
-            template <typename...>
-            class,
+            template <typename...> class,
+            template <typename...> class,
             typename Input>
   static bool match(Input&, const State& s) {
     return s.dialect == Dialect::k5;
@@ -320,10 +310,8 @@ struct Or : p::seq<And, p::star<OrTerm>> {};
 /// Trap: after IS NULL no comparison may follow, and the message says so.
 template <p::apply_mode,
           p::rewind_mode,
-          template <typename...>
-          class,
-          template <typename...>
-          class,
+          template <typename...> class,
+          template <typename...> class,
           typename Input>
 bool CloseAfter::match(Input& in, State& s) {
   const Token& token = s.lexer.at(offset_of(in));

@@ -59,8 +59,7 @@ std::string_view Reader::take(std::size_t bytes) {
 std::string Reader::text() {
   std::string value(take(next<std::uint16_t>()));
   require(value.size() <= kMaxTextBytes, "a text is too long");
-  std::replace_if(
-      value.begin(), value.end(), [](unsigned char c) { return c < ' '; }, '?');
+  std::replace_if(value.begin(), value.end(), [](unsigned char c) { return c < ' '; }, '?');
   return value;
 }
 

@@ -49,7 +49,7 @@ class Directory::File {
   ~File() { ::close(fd_); }
 
   std::string read(std::uint64_t offset, std::size_t bytes) const {
-    struct stat about {};
+    struct stat about{};
     if (bytes > 4096 && ::fstat(fd_, &about) == 0) {
       bytes = std::min(bytes, static_cast<std::size_t>(about.st_size));
     }

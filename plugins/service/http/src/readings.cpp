@@ -129,7 +129,7 @@ class ShareSum {
 };
 
 /// Negative if it is unknown, as for a counter that has begun anew.
-double rate_of(const Readings& broker, const Subject& subject, double Reading::Row::*counter) {
+double rate_of(const Readings& broker, const Subject& subject, double Reading::Row::* counter) {
   if (!broker.current || !broker.before) {
     return -1;
   }

@@ -15,7 +15,7 @@ namespace tenon::archive {
 namespace {
 
 Result<std::string> read_range(int fd, const std::string& path, off_t at, std::size_t bytes) {
-  struct stat file {};
+  struct stat file{};
   if (::fstat(fd, &file) != 0) {
     return os_error("stat " + path, errno);
   }
@@ -63,7 +63,7 @@ class DirectoryBucket final : public Bucket {
       return found;
     }
     for (; !error && it != end(it); it.increment(error)) {
-      struct stat file {};
+      struct stat file{};
       if (::stat(it->path().c_str(), &file) == 0 && S_ISREG(file.st_mode)) {
         found.push_back({it->path().lexically_relative(root_),
                          static_cast<std::uint64_t>(file.st_size),

@@ -74,7 +74,7 @@ bool is_compactable(const proto::MessageView& record) {
   return !compaction_key(record.properties).empty() && proto::inner_batch_count(record) == 0;
 }
 
-std::uint64_t total(Objects objects, std::uint64_t Object::*amount) {
+std::uint64_t total(Objects objects, std::uint64_t Object::* amount) {
   std::uint64_t sum = 0;
   for (const ObjectPtr& object : objects) {
     sum += (*object).*amount;

@@ -22,7 +22,7 @@ constexpr std::chrono::microseconds kMovePause{100};
 constexpr std::uint64_t kFreePerAllocated = 16;
 
 std::uint64_t free_bytes(const std::string& path) {
-  struct statvfs disk {};
+  struct statvfs disk{};
   return io().statvfs(path.c_str(), &disk) == 0 ? std::uint64_t{disk.f_bavail} * disk.f_frsize : 0;
 }
 }  // namespace

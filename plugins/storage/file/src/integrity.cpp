@@ -290,7 +290,7 @@ Result<> Integrity::repair(std::uint64_t phys, std::span<const std::uint8_t> cop
                                   !is_of_same_log(*found, own.at(phys, copy.size()), copy))) {
     return Error{Errc::kCorrupt, "the copy is not what was stored here"};
   }
-  struct stat before {};
+  struct stat before{};
   const bool has_age = ::fstat(pin->fd(), &before) == 0 && pin->end() <= log_.end();
   const std::size_t bytes = found->to - phys;
   const ssize_t written =

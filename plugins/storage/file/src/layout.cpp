@@ -61,7 +61,7 @@ Result<> for_each_in(const std::string& folder, Use&& use) {
     if (name == "." || name == "..") {
       continue;
     }
-    struct stat status {};
+    struct stat status{};
     if (entry->d_type == DT_DIR) {
       status.st_mode = S_IFDIR;
     } else if (::fstatat(::dirfd(listing.get()), entry->d_name, &status, 0) != 0 &&

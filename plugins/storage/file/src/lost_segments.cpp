@@ -31,7 +31,7 @@ std::map<std::uint64_t, FoundSegment> segments_in(const std::vector<std::string>
     std::error_code error;
     for (std::filesystem::directory_iterator it(directory, error), end; !error && it != end;
          it.increment(error)) {
-      struct stat about {};
+      struct stat about{};
       if (::stat(it->path().c_str(), &about) != 0) {
         return {};
       }

@@ -58,7 +58,7 @@ Result<> MappedFile::map(bool create) {
   if (fd.get() < 0) {
     return os_error((create ? "create " : "open ") + path_, errno);
   }
-  struct stat st {};
+  struct stat st{};
   if (::fstat(fd.get(), &st) != 0) {
     return os_error("stat " + path_, errno);
   }
@@ -254,7 +254,7 @@ Result<MappedFile*> FileSet::ensure(std::uint64_t base) {
   TENON_TRY(created->map(true));
   TENON_TRY(keep_name(*created));
   const std::scoped_lock lock(mutex_);
-  struct stat st {};
+  struct stat st{};
   const bool unlinked = created->fd() < 0 ? ::stat(created->path().c_str(), &st) != 0
                                           : ::fstat(created->fd(), &st) != 0 || st.st_nlink == 0;
   if (unlinked || (!files_.empty() && files_.back()->end() != base)) {

@@ -37,7 +37,7 @@ Result<> FolderLock::lock(const std::string& root, bool create) {
       Errc::kConflict,
       fmt::format("store folder {} is in use by another broker; stop it or choose another root",
                   root)};
-  struct stat st {};
+  struct stat st{};
   const std::scoped_lock guard(own_locks().mutex);
   // Trap: closing any descriptor of the file drops the process's lock on it, so a file that this
   // process has locked is not even opened.
@@ -62,7 +62,7 @@ Result<> FolderLock::lock(const std::string& root, bool create) {
     return os_error("stat " + path, errno);
   }
   const std::pair<std::uint64_t, std::uint64_t> key{st.st_dev, st.st_ino};
-  struct flock range {};
+  struct flock range{};
   range.l_type = F_WRLCK;
   range.l_whence = SEEK_SET;
   range.l_start = 0;

@@ -22,7 +22,7 @@ constexpr std::uint64_t kHeldWarnNs = 120'000'000'000;  ///< (destroyMapedFileIn
 /// Used part of the partition in hundredths of a percent: used / (used + usable by this user). Empty if
 /// the file system does not say.
 std::optional<std::uint32_t> disk_use_of(const std::string& path) noexcept {
-  struct statvfs fs {};
+  struct statvfs fs{};
   if (io().statvfs(path.c_str(), &fs) != 0 || fs.f_blocks == 0) {
     return std::nullopt;
   }
@@ -74,7 +74,7 @@ DiskUse measure_disks(const Options& o) {
 /// The age of a file is its modification time, not the time of its messages (spec: store §11.1). Empty if
 /// it cannot be told; somebody who removed the name wants the space of the file, whatever its age.
 std::optional<std::int64_t> modified_ms(const std::string& path) noexcept {
-  struct stat st {};
+  struct stat st{};
   if (::stat(path.c_str(), &st) != 0) {
     return errno == ENOENT ? std::optional<std::int64_t>(0) : std::nullopt;
   }

@@ -68,7 +68,7 @@ Error locked_error(const std::string& root) {
 }
 
 struct flock whole_lock() {
-  struct flock range {};
+  struct flock range{};
   range.l_type = F_WRLCK;
   range.l_whence = SEEK_SET;
   range.l_start = 0;

@@ -18,7 +18,7 @@ Result<std::unique_ptr<ReadFile>> ReadFile::open(const std::string& path) {
   if (fd < 0) {
     return os_error("open " + path, errno, errno == ENOENT ? Errc::kNotFound : Errc::kIo);
   }
-  struct stat st {};
+  struct stat st{};
   void* at = nullptr;
   const bool known = ::fstat(fd, &st) == 0 && S_ISREG(st.st_mode);
   const auto bytes = known ? static_cast<std::size_t>(st.st_size) : 0;

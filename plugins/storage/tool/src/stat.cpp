@@ -16,7 +16,7 @@ std::uint64_t blocks_of(const Sequence& sequence, std::uint64_t& bytes) {
   std::uint64_t blocks = 0;
   for (const SequenceFile& f : sequence.files()) {
     bytes += f.bytes;
-    struct stat st {};
+    struct stat st{};
     const std::string path = sequence.path_of(f);
     if (::stat(path.c_str(), &st) == 0) {
       blocks += static_cast<std::uint64_t>(st.st_blocks) * 512;
@@ -124,7 +124,7 @@ Stat stat_of(const Folder& folder) {
   for (const IndexFileView& view : folder.index()) {
     stat.index_items += view.items();
     stat.index_bytes += view.file->bytes().size();
-    struct stat st {};
+    struct stat st{};
     const std::string path = store_format::index_folder(folder.root()) + "/" + view.name;
     if (::stat(path.c_str(), &st) == 0) {
       stat.disk_bytes += static_cast<std::uint64_t>(st.st_blocks) * 512;

@@ -30,8 +30,7 @@ void add_true_flag(CLI::App* command,
                    const RoleOptionsPtr& o,
                    const std::string& name,
                    const std::string& help) {
-  command->add_flag_callback(
-      "--" + name, [o, name] { o->fields[name] = "true"; }, help);
+  command->add_flag_callback("--" + name, [o, name] { o->fields[name] = "true"; }, help);
 }
 
 CLI::Option* add_id_option(CLI::App* command,

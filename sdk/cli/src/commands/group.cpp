@@ -292,11 +292,9 @@ void add_switch(CLI::App& command,
                 std::optional<bool>& setting,
                 const std::string& help_on,
                 const std::string& help_off) {
-  CLI::Option* on = command.add_flag_callback(
-      "--" + name, [&setting] { setting = true; }, help_on);
-  command
-      .add_flag_callback(
-          "--no-" + name, [&setting] { setting = false; }, help_off)
+  CLI::Option* on = command.add_flag_callback("--" + name, [&setting] { setting = true; }, help_on);
+  command.add_flag_callback(
+             "--no-" + name, [&setting] { setting = false; }, help_off)
       ->excludes(on);
 }
 

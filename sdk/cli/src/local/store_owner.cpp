@@ -18,7 +18,7 @@ namespace {
 /// What the broker created says more than the top directory, which is often made by root.
 std::optional<struct stat> owned_part(const std::filesystem::path& store) {
   for (const char* part : {"commitlog", "config", "consumequeue", "."}) {
-    struct stat found {};
+    struct stat found{};
     if (::stat((store / part).c_str(), &found) == 0 && found.st_uid != 0) {
       return found;
     }

@@ -18,9 +18,9 @@ class Function<R(Args...)> {
  public:
   Function() noexcept = default;
   template <class F>
-  requires(!std::is_same_v<std::remove_cvref_t<F>, Function> &&
-           std::is_invocable_r_v<R, F&, Args...>)
-      Function(F&& f) {  // NOLINT(google-explicit-constructor)
+    requires(!std::is_same_v<std::remove_cvref_t<F>, Function> &&
+             std::is_invocable_r_v<R, F&, Args...>)
+  Function(F&& f) {  // NOLINT(google-explicit-constructor)
     using Stored = std::remove_cvref_t<F>;
     if constexpr (fits<Stored>) {
       ::new (static_cast<void*>(room_)) Stored(std::forward<F>(f));
@@ -58,9 +58,8 @@ class Function<R(Args...)> {
     void (*destroy)(void* room) noexcept;
   };
   template <class F>
-  static constexpr bool fits =
-      sizeof(F) <= kRoomBytes &&
-      alignof(F) <= alignof(std::max_align_t) && std::is_nothrow_move_constructible_v<F>;
+  static constexpr bool fits = sizeof(F) <= kRoomBytes && alignof(F) <= alignof(std::max_align_t) &&
+                               std::is_nothrow_move_constructible_v<F>;
   template <class F>
   static F* at(void* room) noexcept {
     return std::launder(static_cast<F*>(room));

@@ -44,9 +44,9 @@ struct TransactionReceipt {
 template <class L>
 concept TransactionListener =
     requires(L& l, const Message& message, const Receipt& half, const MessageView& stored) {
-  { l.execute(message, half) } -> std::same_as<TxState>;
-  { l.check(stored) } -> std::same_as<TxState>;
-};
+      { l.execute(message, half) } -> std::same_as<TxState>;
+      { l.check(stored) } -> std::same_as<TxState>;
+    };
 
 /// What a broker is told at the end of a transaction, or when it asks. Valid during the call only.
 struct TransactionEnd {

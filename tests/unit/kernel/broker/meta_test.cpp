@@ -151,9 +151,8 @@ TEST_SUITE("broker/meta") {
     const TempFolder folder;
     const auto file = folder.path() / "x.json";
     write_text(file, "bad");
-    const auto bad = load_json_file(file, [](std::string_view) -> Result<> {
-      return Error{Errc::kInvalid, "unreadable"};
-    });
+    const auto bad = load_json_file(
+        file, [](std::string_view) -> Result<> { return Error{Errc::kInvalid, "unreadable"}; });
     REQUIRE(bad.has_error());
     CHECK(bad.error().detail.find(file.string()) != std::string::npos);
     CHECK(bad.error().detail.find("move the damaged file") != std::string::npos);

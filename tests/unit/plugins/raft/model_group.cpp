@@ -210,12 +210,11 @@ void Node::wipe() {
 void Node::command(Command::Verb verb, NodeId node) {
   response.reset();
   drive([&](Driver& driver) {
-    driver.command({verb,
-                    node,
-                    "node:" + std::to_string(node),
-                    [this](std::int32_t status, const std::string& text) {
-                      response = {status, text};
-                    }});
+    driver.command(
+        {verb,
+         node,
+         "node:" + std::to_string(node),
+         [this](std::int32_t status, const std::string& text) { response = {status, text}; }});
     driver.run();
   });
 }

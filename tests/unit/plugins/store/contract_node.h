@@ -100,7 +100,7 @@ struct Node {
   }
 
   template <class Function, class... Args>
-  tenon_status call(Function tenon_storage::*function, Args... args) {
+  tenon_status call(Function tenon_storage::* function, Args... args) {
     return (store->table().*function)(store->self(), args...);
   }
   bool replicates() const { return store->table().seed_queue != nullptr; }

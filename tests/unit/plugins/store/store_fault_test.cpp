@@ -275,7 +275,7 @@ TEST_SUITE("store_file/faults") {
     const pid_t child = ::fork();
     if (child == 0) {
       const int fd = ::open((root.path() / "lock").c_str(), O_RDWR);
-      struct flock range {};
+      struct flock range{};
       range.l_type = F_WRLCK;
       range.l_whence = SEEK_SET;
       range.l_len = 1;

@@ -306,8 +306,8 @@ TEST_SUITE("store_file/power") {
     }
     const std::unique_ptr<const std::string, void (*)(const std::string*)> cleaner(
         &shm, [](const std::string* path) { fs::remove_all(*path); });
-    struct stat other {};
-    struct stat usual {};
+    struct stat other{};
+    struct stat usual{};
     TempFolder root;
     REQUIRE(::stat(shm.c_str(), &other) == 0);
     REQUIRE(::stat(root.path().c_str(), &usual) == 0);
@@ -318,7 +318,7 @@ TEST_SUITE("store_file/power") {
     fs::create_directory_symlink(shm, root.path() / "consumequeue");
     synced_devices().clear();
     store_file::io().syncfs = [](int fd) {
-      struct stat st {};
+      struct stat st{};
       ::fstat(fd, &st);
       synced_devices().push_back(st.st_dev);
       return 0;

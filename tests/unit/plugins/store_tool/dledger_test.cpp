@@ -131,7 +131,9 @@ TEST_SUITE("store_tool/dledger") {
     const GoldenStore store("dledger");
     fs::create_directories(store / "consumequeue/TopicOld/1");
     const fs::path units = store / "consumequeue/TopicOld/1/00000000000000010000";
-    { std::ofstream file(units, std::ios::binary); }
+    {
+      std::ofstream file(units, std::ios::binary);
+    }
     fs::resize_file(units, 10000);
     std::string unit(20, '\0');
     unit[11] = 100;

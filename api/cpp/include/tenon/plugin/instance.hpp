@@ -140,7 +140,7 @@ struct Instance {
   static tenon_status activate(void* self, tenon_error* err) noexcept {
     auto& h = *static_cast<Self*>(self);
     return guarded<tenon_status>(h, err, [&] {
-      if constexpr (requires(T & t) { t.activate(); }) {
+      if constexpr (requires(T& t) { t.activate(); }) {
         h.object->activate();
       }
       return tenon_status{TENON_OK};
@@ -149,14 +149,14 @@ struct Instance {
   static void deactivate(void* self) noexcept {
     auto& h = *static_cast<Self*>(self);
     guarded<void>(h, nullptr, [&] {
-      if constexpr (requires(T & t) { t.deactivate(); }) {
+      if constexpr (requires(T& t) { t.deactivate(); }) {
         h.object->deactivate();
       }
     });
   }
   static void destroy(void* self) noexcept { delete static_cast<Self*>(self); }
   static const void* get_interface(void* self, const char* iid) noexcept {
-    if constexpr (requires(T & t) {
+    if constexpr (requires(T& t) {
                     t.extra_interface(iid);
                   }) {  // interfaces that the glue does not know
       if (const void* found = static_cast<Self*>(self)->object->extra_interface(iid)) {
@@ -189,13 +189,13 @@ struct Instance {
     p.deactivate = deactivate;
     p.destroy = destroy;
     p.get_interface = get_interface;
-    if constexpr (requires(T & t, tenon_token k) { t.quiesce(k); }) {
+    if constexpr (requires(T& t, tenon_token k) { t.quiesce(k); }) {
       p.quiesce = quiesce;
     }
-    if constexpr (requires(T & t) { t.reconfigure(); }) {
+    if constexpr (requires(T& t) { t.reconfigure(); }) {
       p.reconfigure = reconfigure;
     }
-    if constexpr (requires(T & t, const tenon_sink& s) { t.status(s); }) {
+    if constexpr (requires(T& t, const tenon_sink& s) { t.status(s); }) {
       p.status = status;
     }
   }

@@ -12,7 +12,7 @@ namespace tenon {
 /// T is a number or a truth value. Reading costs what reading a T costs. Thread: any for get() and
 /// set(); copies, assignment and plain() before other threads know it.
 template <class T>
-requires std::integral<T>
+  requires std::integral<T>
 class Live {
  public:
   constexpr explicit Live(T value = T{}) noexcept

@@ -26,7 +26,7 @@ struct Slot {
 struct SlotInfo {
   std::string_view doc{};
   std::string_view options_example{};  ///< TOML lines that the example file shows as comments
-  std::string_view interface {};       ///< id of the interface that the plug-in must offer
+  std::string_view interface{};        ///< id of the interface that the plug-in must offer
 };
 
 }  // namespace tenon::config

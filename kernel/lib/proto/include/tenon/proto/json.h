@@ -68,7 +68,10 @@ class JsonWriter {
     return integer(number);
   }
   template <std::unsigned_integral T>
-  requires(!std::same_as<T, bool>) JsonWriter& value(T number) { return unsigned_integer(number); }
+    requires(!std::same_as<T, bool>)
+  JsonWriter& value(T number) {
+    return unsigned_integer(number);
+  }
   JsonWriter& value(bool flag);
   /// With a decimal point as Java writes a double ("1.0", "1.0E7"); null if it is no finite number.
   JsonWriter& value(double number);
