@@ -1,6 +1,9 @@
 # Third-party packages, each behind one target; macros that change an ABI are set here and nowhere else.
 find_package(Threads REQUIRED)
 find_package(ZLIB REQUIRED)
+if(POLICY CMP0167) # Boost's own package file
+  cmake_policy(SET CMP0167 NEW)
+endif()
 find_package(Boost 1.81 REQUIRED)
 
 # Not fmt::fmt: in a project that includes this one, that name may be its own fmt, of another version.

@@ -4,13 +4,15 @@ if(NOT TENON_GRPC)
 endif()
 
 find_program(TENON_PROTOC protoc)
-find_package(PkgConfig)
-if(PkgConfig_FOUND) # it names the parts of Abseil that protobuf needs since version 22
-  pkg_check_modules(TENON_PROTOBUF QUIET IMPORTED_TARGET GLOBAL protobuf-lite)
+find_package(Protobuf CONFIG QUIET) # since version 22 it needs parts of Abseil, which this names
+if(TARGET protobuf::libprotobuf-lite)
+  set(TENON_PROTOBUF_LITE protobuf::libprotobuf-lite)
+else()
+  find_library(TENON_PROTOBUF_LITE protobuf-lite)
 endif()
 find_library(TENON_NGHTTP2 nghttp2)
-if(NOT TENON_PROTOC OR NOT TENON_PROTOBUF_FOUND OR NOT TENON_NGHTTP2)
-  message(WARNING "tenon.service.grpc is left out: it needs libnghttp2-dev, libprotobuf-dev, protobuf-compiler and pkg-config. "
+if(NOT TENON_PROTOC OR NOT TENON_PROTOBUF_LITE OR NOT TENON_NGHTTP2)
+  message(WARNING "tenon.service.grpc is left out: it needs libnghttp2-dev, libprotobuf-dev and protobuf-compiler. "
     "Run tests/install_packages.sh build, or configure with -DTENON_GRPC=OFF.")
   return()
 endif()
@@ -26,7 +28,7 @@ add_library(tenon_grpc_messages STATIC ${generated}/messaging.pb.cc ${generated}
 set_target_properties(tenon_grpc_messages PROPERTIES POSITION_INDEPENDENT_CODE ON CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
 target_compile_options(tenon_grpc_messages PRIVATE -w -g0)
 target_include_directories(tenon_grpc_messages SYSTEM PUBLIC ${generated})
-target_link_libraries(tenon_grpc_messages PUBLIC PkgConfig::TENON_PROTOBUF)
+target_link_libraries(tenon_grpc_messages PUBLIC ${TENON_PROTOBUF_LITE})
 
 # What reads the bytes of clients, for the unit tests and the fuzzer too.
 tenon_library(service_grpc_wire LAYER 3
