@@ -118,7 +118,7 @@ run_tests() { # PRESET CTEST_OPTION...
 
 run_interop() { # PART
   local rc=0
-  python3 tests/interop/run.py --part "$1" || rc=1
+  python3 -m tests.interop --part "$1" || rc=1
   counts=$(sed -nE 's/^([0-9]+) passed, ([0-9]+) failed, ([0-9]+) skipped$/\1 \2 \3/p' "$log" | tail -n 1)
   findings=$(grep -a '^FAIL ' "$log")
   return $rc
@@ -132,7 +132,7 @@ long_loops() {
 disk_faults() {
   local program rc=0
   for program in power_cuts every_file; do
-    TENON_FULL=1 python3 tests/cluster/$program.py --bin build/release/bin --jobs 4 --minutes "${MINUTES:-10}" || rc=1
+    TENON_FULL=1 python3 -m tests.cluster.storage.$program --bin build/release/bin --jobs 4 --minutes "${MINUTES:-10}" || rc=1
   done
   findings=$(grep -a '^FAIL ' "$log")
   return $rc
@@ -175,7 +175,7 @@ if [ $interop = yes ]; then
 else
   for name in clients interop; do ! chosen $name || skip $name --no-interop; done
 fi
-step instructions benchmarks python3 -B tests/bench/instructions.py
+step instructions benchmarks python3 -m tests.bench.instructions
 while chosen asan-build && [ ! -s "$results/asan-build" ] && kill -0 $idle 2>/dev/null; do sleep 1; done
 step asan-tests asan-build run_tests asan -j "$jobs" -L '^unit$'
 wait $idle
@@ -187,7 +187,7 @@ step fuzz-build - build fuzz fuzzers tenon_sdk_static # the SDK has to build wit
 step fuzz-tests fuzz-build run_tests fuzz -j "$jobs" -L '^fuzz$'
 step long-loops build long_loops
 step disk-faults build disk_faults
-step soak build python3 tests/soak/soak.py --seconds "${SOAK_SECONDS:-140}"
+step soak build python3 -m tests.soak.soak --seconds "${SOAK_SECONDS:-140}"
 step bench-smoke benchmarks bash tests/bench/smoke.sh
 [ $quick = no ] || skip others --quick
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """How fast an empty slave catches up with its master, against a plain copy, and its memory meanwhile.
 
 The copy reads the master's segments, sends them over loopback and writes them to a file. Messages are of 1 KiB; the rates are
@@ -14,11 +13,10 @@ import time
 from dataclasses import dataclass
 from typing import Any
 
-from common import clusters, row, table, tenon_bench
+from tests.bench.common import clusters, row, table, tenon_bench
 
-sys.path.insert(0, os.path.join(clusters.ROOT, "tests", "cluster"))
-from audit import segment_path, segments
-from harness import Broker, NameServer, runner, wait_for
+from tests.harness.audit import segment_path, segments
+from tests.harness import Broker, NameServer, runner, wait_for
 
 
 @dataclass

@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Any
 
 HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "interop"))
-from lib import cluster as clusters  # noqa: E402
+from tests.harness import cluster as clusters
 
 BIN: str = clusters.BIN
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "tenon" / "bench"

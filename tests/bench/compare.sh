@@ -25,4 +25,4 @@ if [ -z "${TENON_BIN:-}" ] && [[ ! " $* " =~ \ (-h|--help|--report)[\ =] ]]; the
   echo "building" >&2
   log=$(build 2>&1) || { tail -n 30 <<<"$log" >&2; exit 1; }
 fi
-PATH=$PATH:/usr/sbin PYTHONPATH=$here exec "$venv/bin/python" -P -m compare "$@"
+PATH=$PATH:/usr/sbin PYTHONPATH=$root exec "$venv/bin/python" -P -m tests.bench.compare "$@"

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """What ten times the topics, groups or SQL92 subscriptions cost a broker. Exit code 1 above 15 times the CPU.
 
-    growth.py [--bin DIR] [--size 2000] [KIND...]
+    python3 -m tests.bench.growth [--bin DIR] [--size 2000] [KIND...]
 
 Each kind runs on a fresh broker with SIZE and with ten times SIZE requests, one at a time. The broker's CPU time and written
 bytes are counted from its start until it has exited, less those of a broker that got no request.
@@ -14,9 +13,7 @@ import tempfile
 from collections.abc import Callable
 from typing import Any
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "interop"))
-from lib import cluster, remoting  # noqa: E402
+from tests.harness import cluster, remoting
 
 RATIO_MAX = 15
 

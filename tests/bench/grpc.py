@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What a message over gRPC costs Tenon, and RocketMQ 5.5.0 with its proxy in local mode, the cheaper of its two.
 
 The official Go client, with its default of TLS, sends --messages from --callers goroutines that each wait for the response. Then it
@@ -14,9 +13,10 @@ import sys
 import tempfile
 import time
 
-from common import Failure, cpu, row, say, table
-from lib import clients, cluster, grpc_sites, runner
-from lib.grpc_driver import FOR_GOOD, Driver
+from tests.bench.common import Failure, cpu, row, say, table
+from tests.harness import clients, cluster, runner
+from tests.interop.lib import grpc_sites
+from tests.interop.lib.grpc_driver import FOR_GOOD, Driver
 
 CPU_TARGET, MEMORY_TARGET_MB = 0.1, 32
 
@@ -65,7 +65,7 @@ def main() -> int:
     a = p.parse_args()
     if not os.environ.get(grpc_sites.ISOLATED):
         try:
-            return grpc_sites.without_network([sys.executable, *sys.argv]).returncode
+            return grpc_sites.without_network(sys.orig_argv).returncode
         except clients.Missing as error:
             raise Failure(str(error))
     results = []

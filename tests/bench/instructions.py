@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Counts the instructions that a message costs the broker and the SDK, under callgrind.
 
 Fails if a count is more than 15 % above instructions.json. Only Tenon's own instructions are held
@@ -17,8 +16,8 @@ from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
-from common import BIN, HERE, Failure, clusters, row, run, say, table
-from lib import remoting
+from tests.bench.common import BIN, HERE, Failure, clusters, row, run, say, table
+from tests.harness import remoting
 
 RECORDED = HERE / "instructions.json"
 TOLERANCE = 1.15

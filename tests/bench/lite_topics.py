@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Lite topics that come and go: the broker's memory and files, and the cost of a message among idle subscriptions. Exit code 1 if the
 memory or the number of files grows by half after the first turnover, or if a message takes three times as long among them as alone.
 
-    lite_topics.py [--total 1000000] [--alive 100000] [--bin DIR]
+    python3 -m tests.bench.lite_topics [--total 1000000] [--alive 100000] [--bin DIR]
 
 Each is subscribed, gets a message that is popped and acknowledged, and is deleted once so many younger ones are alive. TMPDIR names the disk.
 """
@@ -15,12 +14,10 @@ import sys
 import tempfile
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
-from harness import cluster, remoting  # noqa: E402
-from lite_client import NAME, Subscriber, delete, on_disk, put_each, put_parent  # noqa: E402
-from many_queues import cpu_seconds  # noqa: E402
-from pop_client import ACK, POLL, ok  # noqa: E402
+from tests.harness import cluster, remoting
+from tests.harness.lite_client import NAME, Subscriber, delete, on_disk, put_each, put_parent
+from tests.bench.many_queues import cpu_seconds
+from tests.harness.pop_client import ACK, POLL, ok
 
 PER_CLIENT = 500
 

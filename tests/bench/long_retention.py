@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """How fast tenon.archive uploads a backlog to a directory and replays it, and the broker's memory meanwhile.
 
 Messages are of 1 KiB in 8 queues; half of each body is random. Prints Markdown; exit code 1 if a target is missed.
@@ -12,12 +11,11 @@ import threading
 import time
 from typing import Any
 
-from common import clusters, cpu, row, table, tenon_bench
+from tests.bench.common import clusters, cpu, row, table, tenon_bench
 
-sys.path.insert(0, os.path.join(clusters.ROOT, "tests", "cluster"))
-from archive_site import CLEAN_LOG, LONG, Bucket, log_min, set_topic
-from harness import Broker, NameServer, remoting, runner, wait_for
-from web import done
+from tests.harness.archive_site import CLEAN_LOG, LONG, Bucket, log_min, set_topic
+from tests.harness import Broker, NameServer, remoting, runner, wait_for
+from tests.harness.web import done
 
 TOPIC, QUEUES, BATCH = "Archived", 8, 100
 CACHE_MIB = 64

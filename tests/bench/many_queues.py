@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """A broker with very many queues: how long it takes to start (bar 2 s), what it takes when idle (bar 100 MB RssAnon). Exit
 code 1 if a bar is missed.
 
-    many_queues.py [--topics 6250] [--queues 8] [--messages 1]
+    python3 -m tests.bench.many_queues [--topics 6250] [--queues 8] [--messages 1]
 
 Topics are written into topics.json, every queue gets its messages by raw frames, then the broker starts again after SIGTERM
 and after SIGKILL. TMPDIR names the disk; the page cache is warm. See docs/benchmarks.md.
@@ -15,8 +14,7 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "interop"))
-from lib import cluster, remoting  # noqa: E402
+from tests.harness import cluster, remoting
 
 
 def write_topics(store, topics, queues):

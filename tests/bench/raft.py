@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures a Raft group of three on this machine and prints Markdown: the pause that a producer of our SDK sees after the
 leader's SIGKILL and during a transfer, and the rate at 1 KiB against one node with synchronous flush and against the
 official Java DLedger group. All brokers have their default settings; `tenon bench send` loads them all.
@@ -16,12 +15,9 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
-
-from harness import Broker, NameServer, cluster, free_port, runner, tool, wait_for  # noqa: E402
-from pair import succeeds  # noqa: E402
-from raft_group import Group, Traffic, raft  # noqa: E402
+from tests.harness import Broker, NameServer, cluster, free_port, runner, tool, wait_for
+from tests.harness.pair import succeeds
+from tests.harness.raft_group import Group, Traffic, raft
 
 
 @contextlib.contextmanager

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Two builds against each other in one run (see regress.sh).
 
 Both brokers are up all the time; short slices of the same work go to one and the other in turn, the order changing from
@@ -12,8 +11,8 @@ import statistics
 import sys
 import tempfile
 
-from common import clusters, cpu, run, tenon_bench
-from lib import remoting
+from tests.bench.common import clusters, cpu, run, tenon_bench
+from tests.harness import remoting
 
 
 class Broker:

@@ -23,4 +23,4 @@ build() { # FOLDER
 }
 build "$tree"
 build "$root"
-exec python3 "$here/regress.py" --base "$tree/build/release/bin" --present "$root/build/release/bin" "$@"
+PYTHONPATH=$root exec python3 -m tests.bench.regress --base "$tree/build/release/bin" --present "$root/build/release/bin" "$@"

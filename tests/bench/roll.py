@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The longest append of a broker while `tenon bench send` takes its log over 20 roll-overs: bar 5 ms in every run, else exit code 1.
 
 It is the broker's putMessageEntireTimeMax, whole milliseconds by the clock: waiting for the lock or for a core counts. So does
@@ -11,8 +10,7 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "interop"))
-from lib import cluster, remoting  # noqa: E402
+from tests.harness import cluster, remoting
 
 GET_BROKER_RUNTIME_INFO = 28
 ROLLS, BAR_MS = 20, 5

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """How long a scrape of /metrics takes with many topics, and what it does to sends. Exit code 1 above a second.
 
-    scrape.py [--bin DIR] [--topics 5000] [--queues 4] [--rate 20000]
+    python3 -m tests.bench.scrape [--bin DIR] [--topics 5000] [--queues 4] [--rate 20000]
 
 Every queue holds a message that a group has not consumed, so each is read for the age of its lag. Sends run for ten
 seconds at a fixed rate, first alone and then with a scrape every two seconds.
@@ -18,9 +17,7 @@ import time
 import urllib.request
 from typing import Any
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "interop"))
-from lib import cluster, remoting  # noqa: E402
+from tests.harness import cluster, remoting
 
 SECONDS_MAX = 1.0
 CREATE_TOPICS = 18

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares our client with the official Java client 4.9.8, both against the same broker: messages per CPU second of the client
 process, rates, the latency of blocking sends beside the plain socket round trip.
 
@@ -13,7 +12,7 @@ import statistics
 import sys
 import tempfile
 
-from common import BIN, clusters, java_client, row, run, run_json, table
+from tests.bench.common import BIN, clusters, java_client, row, run, run_json, table
 
 LOAD = os.path.join(BIN, "sdk_load")
 SENDS, FULL = "SdkBenchSends", "SdkBenchFull"

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What access control and TLS cost: our SDK sends 1 KiB to a broker in plain text, with an account, over TLS and with both.
 
 The four take turns, each time with fresh servers; every figure is the median of --runs. Prints Markdown; exit code 1 if a
@@ -10,8 +9,8 @@ import statistics
 import sys
 import tempfile
 
-from common import BIN, cpu, row, run_json, table
-from lib.secured import APPLICATION, Secured
+from tests.bench.common import BIN, cpu, row, run_json, table
+from tests.harness.secured import APPLICATION, Secured
 
 # TLS, access control, and the share of the plain rate that is wanted.
 SETUPS = {"plain": (False, False, 0), "ACL": (False, True, 0.8), "TLS": (True, False, 0.6), "both": (True, True, 0)}

@@ -2,8 +2,8 @@
 # Runs each benchmark of docs/benchmarks.md at a small size. They share helpers with the tests, and a change of those can break them.
 # No figure is judged: a benchmark passes if it prints its last result. Exit code 1 is then a missed target.
 set -uo pipefail
-cd "$(dirname "$0")" || exit 1
-export TENON_BIN=${TENON_BIN:-$(realpath ../../build/release/bin)} PYTHONDONTWRITEBYTECODE=1
+cd "$(dirname "$0")/../.." || exit 1
+export TENON_BIN=${TENON_BIN:-$(realpath build/release/bin)} PYTHONDONTWRITEBYTECODE=1
 failed=0
 
 prints() { # PATTERN COMMAND...
@@ -17,15 +17,15 @@ prints() { # PATTERN COMMAND...
   fi
 }
 
-prints '^wrote ' bash compare.sh --quick --systems tenon raft --lines small consume --json ../../build/bench/smoke.json
-prints 'three nodes against one' python3 raft.py --quick --no-java
-prints 'memory of the' python3 catch_up.py --quick
-prints '32 per call, MB/s' python3 sdk_compare.py --quick --brokers tenon
-prints 'memory at the end' python3 grpc.py --messages 500 --warm-up 0 --runs 1
-prints '^\| both ' python3 security.py --runs 1 --seconds 1
+prints '^wrote ' bash tests/bench/compare.sh --quick --systems tenon raft --lines small consume --json build/bench/smoke.json
+prints 'three nodes against one' python3 -m tests.bench.raft --quick --no-java
+prints 'memory of the' python3 -m tests.bench.catch_up --quick
+prints '32 per call, MB/s' python3 -m tests.bench.sdk_compare --quick --brokers tenon
+prints 'memory at the end' python3 -m tests.bench.grpc --messages 500 --warm-up 0 --runs 1
+prints '^\| both ' python3 -m tests.bench.security --runs 1 --seconds 1
 prints '^after a clean stop' "$TENON_BIN/store_bench" recover --mib 16
-prints '^start after SIGKILL' python3 many_queues.py --topics 10
-prints 'growth of memory' python3 long_retention.py --quick
-prints '^sends with scrapes' python3 scrape.py --topics 10 --rate 100
-prints '^all deleted' python3 lite_topics.py --total 1000 --alive 500
+prints '^start after SIGKILL' python3 -m tests.bench.many_queues --topics 10
+prints 'growth of memory' python3 -m tests.bench.long_retention --quick
+prints '^sends with scrapes' python3 -m tests.bench.scrape --topics 10 --rate 100
+prints '^all deleted' python3 -m tests.bench.lite_topics --total 1000 --alive 500
 exit $failed

@@ -1,21 +1,18 @@
-#!/usr/bin/env python3
 """Exactness and memory of delayed messages against a running broker, over raw frames.
 
-    timer.py levels   100 000 messages of delay level 18 pending, 3 000 of level 1 measured
-    timer.py timers   1 000 000 messages for any time pending: RssAnon, errors of those that come due
+    python3 -m tests.bench.timer levels   100 000 messages of delay level 18 pending, 3 000 of level 1 measured
+    python3 -m tests.bench.timer timers   1 000 000 messages for any time pending: RssAnon, errors of those that come due
 
 Starts `tenon dev` on a temporary store. The error is the store time of the delivered message minus
 its time, both the broker's clock. See docs/benchmarks.md.
 """
 import argparse
-import os
 import struct
 import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "interop"))
-from lib import cluster, remoting  # noqa: E402
+from tests.harness import cluster, remoting
 
 TOPIC, QUEUES = "TimerBench", 4
 

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Checks a build against what record.py recorded of releases: check.py BUILD_DIRECTORY RECORDING... CHECK
+"""Checks a build against what record.py recorded of releases: python3 -m tests.compat.check BUILD_DIRECTORY RECORDING... CHECK
 
 Programs written against the release keep working, and what it stored opens whole.
 """
@@ -11,9 +10,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-import interfaces
-import released_store
-from interfaces import output_of
+from tests.compat import interfaces
+from tests.compat import released_store
+from tests.compat.interfaces import output_of
 
 HERE = Path(__file__).resolve().parent
 SOURCE = HERE.parent.parent

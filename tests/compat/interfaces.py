@@ -5,14 +5,14 @@ import re
 import subprocess
 from pathlib import Path
 
-import released_store
-from released_store import clusters, ok
+from tests.compat import released_store
+from tests.compat.released_store import clusters, ok
 
-import grpc_wire
-import harness
-import pop_client
-import raft_group
-import web
+from tests.harness import grpc_wire
+from tests import harness
+from tests.harness import pop_client
+from tests.harness import raft_group
+from tests.harness import web
 
 
 def output_of(*argv, **options):

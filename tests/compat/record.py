@@ -1,13 +1,12 @@
-#!/usr/bin/env python3
-"""Records what a release promises, for check.py: record.py SOURCE_TREE BUILD_DIRECTORY OUTPUT_DIRECTORY"""
+"""Records what a release promises, for check.py: python3 -m tests.compat.record SOURCE_TREE BUILD_DIRECTORY OUTPUT_DIRECTORY"""
 import json
 import shutil
 import sys
 import tempfile
 from pathlib import Path
 
-import interfaces
-import released_store
+from tests.compat import interfaces
+from tests.compat import released_store
 
 # Programs and plug-ins of the release, with the headers that they were written against.
 SOURCES = ("api/include", "api/cpp/include", "sdk/include", "sdk/examples/pull.cpp", "sdk/examples/c_client.c",

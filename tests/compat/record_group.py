@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Records a stopped Raft group of a release, for released_group.py: record_group.py BIN_DIRECTORY OUTPUT_DIRECTORY"""
+"""Records a stopped Raft group of a release, for released_group.py: python3 -m tests.compat.record_group BIN_DIRECTORY OUTPUT_DIRECTORY"""
 import contextlib
 import gzip
 import json
@@ -8,13 +7,12 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-
-import released_features  # noqa: E402
-import released_group as released  # noqa: E402
-from proxy import Proxy  # noqa: E402
-from released_group import DELETED, EVENTS, GROUP, RECREATED, cluster, commit, harness, wait_for  # noqa: E402
-from released_store import COMMIT, PRODUCERS, ROLLBACK, UPDATE_GROUP, bodies, end_transaction, ok, pack  # noqa: E402
+from tests.compat import released_features
+from tests.compat import released_group as released
+from tests.harness.proxy import Proxy
+from tests.compat.released_group import DELETED, EVENTS, GROUP, RECREATED, cluster, commit, wait_for
+from tests import harness
+from tests.compat.released_store import COMMIT, PRODUCERS, ROLLBACK, UPDATE_GROUP, bodies, end_transaction, ok, pack
 
 
 def send(c, body, sys_flag=0, **properties):

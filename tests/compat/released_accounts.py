@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Account files of release 1.0.1 decide as they did there, and its brokers are safe in a group with newer ones.
 
 With TENON_RECORD=1 the case that asks the release writes the recording.
@@ -8,11 +7,12 @@ import json
 import os
 import sys
 
-from released_group import ACCOUNTS, ADDED, CONFIG, DATA, FIRST, PATIENT, REVOKED, Member, account_fields, harness, lead, new_group, ok, release_bin
+from tests.compat.released_group import ACCOUNTS, ADDED, CONFIG, DATA, FIRST, PATIENT, REVOKED, Member, account_fields, lead, new_group, ok, release_bin
+from tests import harness
 
-from guarded import CREATE_ACL, CREATE_USER, DELETE_USER, acl_request, entry, refusal, user_request
-from harness import case, wait_for
-from lib import runner
+from tests.harness.guarded import CREATE_ACL, CREATE_USER, DELETE_USER, acl_request, entry, refusal, user_request
+from tests.harness import case, wait_for
+from tests.harness import runner
 
 runner.CASES.clear()  # released_group has registered its own
 VERDICTS = DATA / f"release-{FIRST}" / "account_verdicts.json"

@@ -1,16 +1,12 @@
 """What brokers store since release 1.1.0, alone or in a group: batches as one record, POP state and the fate of dead letters."""
 import json
-import sys
 import time
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "cluster"))
-
-import guarded
-import web
-from harness import remoting, tool, topic_fields, wait_for
-from pair import succeeds
-from pop_client import ACK, LITE_SUBSCRIPTIONS, POP_LITE, STALE, STATE, Consumer, numbers, ok, put_group, send, texts, typed_topic
+from tests.harness import guarded
+from tests.harness import web
+from tests.harness import remoting, tool, topic_fields, wait_for
+from tests.harness.pair import succeeds
+from tests.harness.pop_client import ACK, LITE_SUBSCRIPTIONS, POP_LITE, STALE, STATE, Consumer, numbers, ok, put_group, send, texts, typed_topic
 
 BATCHES, JOBS, CHATS, WORKERS, FAILING = "Batches", "Jobs", "Chats", "Workers", "Failing"
 INVISIBLE_MS = 12 * 3_600_000

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Replicated brokers of each release: what they stored opens whole, and they are upgraded one at a time while they serve.
 
 The upgrades take a release's programs from the directory in a variable such as TENON_RELEASE_BIN_1_1_0, or build them from the git history.
@@ -12,24 +11,22 @@ import socket
 import sys
 from pathlib import Path
 
-sys.dont_write_bytecode = True
 SOURCE = Path(__file__).resolve().parent.parent.parent
-sys.path.insert(0, str(SOURCE / "tests" / "cluster"))
 
-import guarded  # noqa: E402
-import harness  # noqa: E402
-import lite_client as lite  # noqa: E402
-import pop_client  # noqa: E402
-import released_features  # noqa: E402
-from archive_mixed import SCENARIOS, run_release  # noqa: E402
-from attribute_site import upgrade_last_node  # noqa: E402
-from audit import Producer, audit  # noqa: E402
-from harness import case, cluster, remoting, wait_for  # noqa: E402
-from lib import popping  # noqa: E402
-from pair import GROUP, MODES, PATIENT, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, inject_faults, succeeds, wait_tables  # noqa: E402
-from raft_group import Group, Node, raft  # noqa: E402
-from released_store import ALL_GROUPS, CHECK_TRANSACTION, COMMIT, PRODUCERS, UPDATE_GROUP, bodies, end_transaction, ok, unpack  # noqa: E402
-from releases import COMMITS, built_bin  # noqa: E402
+from tests.harness import guarded
+from tests import harness
+from tests.harness import lite_client as lite
+from tests.harness import pop_client
+from tests.compat import released_features
+from tests.harness.archive_mixed import SCENARIOS, run_release
+from tests.harness.attribute_site import upgrade_last_node
+from tests.harness.audit import Producer, audit
+from tests.harness import case, cluster, remoting, wait_for
+from tests.harness import popping
+from tests.harness.pair import GROUP, MODES, PATIENT, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, inject_faults, succeeds, wait_tables
+from tests.harness.raft_group import Group, Node, raft
+from tests.compat.released_store import ALL_GROUPS, CHECK_TRANSACTION, COMMIT, PRODUCERS, UPDATE_GROUP, bodies, end_transaction, ok, unpack
+from tests.compat.releases import COMMITS, built_bin
 
 FIRST = "1.0.1"  # has no POP, forwarding or ACL 2.0, and does not tell its peers whether it has access control
 DATA = SOURCE / "tests" / "data"

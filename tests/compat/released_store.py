@@ -9,9 +9,9 @@ import time
 import zlib
 from pathlib import Path
 
-import released_features
-from harness import Broker, remoting
-from harness import cluster as clusters
+from tests.compat import released_features
+from tests.harness import Broker, remoting
+from tests.harness import cluster as clusters
 
 UPDATE_CONFIG, GET_CONFIG, ALL_TOPICS, SEND_BACK, END_TRANSACTION, CHECK_TRANSACTION = 25, 26, 21, 36, 37, 39
 UPDATE_GROUP, ALL_GROUPS, RECALL = 200, 201, 370

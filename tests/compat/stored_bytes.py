@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Delayed, scheduled, transactional and retried messages are stored, and responded to, byte for byte as by release 1.0.1.
 
 Left out are what differs between two runs (times, ports, positions in the log) and the properties MSG_REGION and TRACE_ON,
@@ -11,12 +10,10 @@ import re
 import sys
 from pathlib import Path
 
-sys.dont_write_bytecode = True
 SOURCE = Path(__file__).resolve().parent.parent.parent
-sys.path.insert(0, str(SOURCE / "tests" / "cluster"))
 
-import harness  # noqa: E402
-from harness import case, remoting, wait_for  # noqa: E402
+from tests import harness
+from tests.harness import case, remoting, wait_for
 
 EXPECTED = SOURCE / "tests" / "data" / "release-1.0.1" / "messages.json"
 SEND_BACK, END, CHECK, RESUME, RECALL = 36, 37, 39, 323, 370

@@ -27,7 +27,7 @@ endif()
 # Recorded exchanges of official clients, replayed; what may differ is in tests/data/wire/differences.toml. Times matter, so
 # not in the slow builds.
 if(NOT TENON_SANITIZE AND NOT TENON_FUZZ)
-  add_test(NAME wire_replay COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/wire/replay.py --bin ${PROJECT_BINARY_DIR}/bin)
+  add_test(NAME wire_replay COMMAND ${TENON_PYTHON_MODULE} tests.integration.wire.replay --bin ${PROJECT_BINARY_DIR}/bin)
   set_tests_properties(wire_replay PROPERTIES TIMEOUT 300 LABELS integration)
 endif()
 

@@ -3,7 +3,7 @@ if(TENON_SANITIZE OR TENON_FUZZ)
   return()
 endif()
 
-add_test(NAME readiness COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/readiness.py --bin ${PROJECT_BINARY_DIR}/bin --jobs 2)
+add_test(NAME readiness COMMAND ${TENON_PYTHON_MODULE} tests.package.readiness --bin ${PROJECT_BINARY_DIR}/bin --jobs 2)
 set_tests_properties(readiness PROPERTIES LABELS integration TIMEOUT 600)
 
 add_test(NAME debian_packages COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/debian.sh ${PROJECT_BINARY_DIR})

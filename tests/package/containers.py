@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The image and the Compose file of the release in TENON_PACKAGES. Started by release.sh."""
 import functools
 import glob
@@ -10,12 +9,10 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
-
-import harness  # noqa: E402
-from harness import case, cluster, wait_for  # noqa: E402
-from pods import Forward, Machine, Sandbox, run, volume  # noqa: E402
-from probes import responds, round_trip, route, speaks_http2  # noqa: E402
+from tests import harness
+from tests.harness import case, cluster, wait_for
+from tests.package.pods import Forward, Machine, Sandbox, run, volume
+from tests.package.probes import responds, round_trip, route, speaks_http2
 
 
 def package(pattern):

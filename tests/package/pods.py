@@ -13,7 +13,7 @@ import socket
 import subprocess
 import threading
 
-from harness import HANG, wait_for
+from tests.harness import HANG, wait_for
 
 HOST = "10.88.0.1"
 

@@ -3,7 +3,7 @@ import http.client
 import shlex
 import socket
 
-from harness import HANG, remoting, tool, wait_for
+from tests.harness import HANG, remoting, tool, wait_for
 
 
 def eventually(*arguments):

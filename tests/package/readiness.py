@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What the servers tell a service manager, on a NOTIFY_SOCKET of the test's own."""
 import os
 import socket
@@ -6,10 +5,7 @@ import subprocess
 import sys
 import uuid
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster"))
-
-from harness import HANG, Broker, NameServer, case, main, wait_for  # noqa: E402
+from tests.harness import HANG, Broker, NameServer, case, main, wait_for
 
 
 class Manager:

@@ -12,7 +12,7 @@ command -v docker-compose >/dev/null || { echo "SKIP release: docker-compose is 
 tmp=$(mktemp -d -t tenon-release-test-XXXXXX)
 trap 'rm -rf --one-file-system "$tmp"' EXIT
 chmod 755 "$tmp"
-export DPKG_DEB_COMPRESSOR_TYPE=gzip DPKG_DEB_COMPRESSOR_LEVEL=1 XZ_OPT=-0
+export PYTHONPATH=$here/../.. DPKG_DEB_COMPRESSOR_TYPE=gzip DPKG_DEB_COMPRESSOR_LEVEL=1 XZ_OPT=-0
 
 if [ -z "${TENON_PACKAGES:-}" ]; then
   export TENON_PACKAGES=$tmp/packages
@@ -28,7 +28,7 @@ if [ $# = 1 ]; then
   cp "$here/in_other_root.sh" "$tmp"
   in_debian_root "$root" --bind "$tmp" /opt bash /opt/in_other_root.sh "/opt/any where"
 fi
-TMPDIR=$tmp unshare --net --mount --pid --fork --kill-child --mount-proc python3 -B "$here/containers.py" --bin "$tmp/any where/bin" --jobs 1 "${@:2}"
+TMPDIR=$tmp unshare --net --mount --pid --fork --kill-child --mount-proc python3 -B -m tests.package.containers --bin "$tmp/any where/bin" --jobs 1 "${@:2}"
 [ $# = 1 ] || exit 0
 
 # Without a node, the previous release need not be built.
@@ -37,4 +37,4 @@ if [ -z "${TENON_PREVIOUS_PACKAGES:-}" ]; then
   export TENON_PREVIOUS_PACKAGES=$tmp/previous
   python3 -B "$here/../compat/releases.py" "$1" "$TENON_PREVIOUS_PACKAGES"
 fi
-python3 "$here/kubernetes/chart.py" --bin "$tmp/any where/bin"
+python3 -B -m tests.package.kubernetes.chart --bin "$tmp/any where/bin"

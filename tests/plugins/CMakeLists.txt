@@ -14,7 +14,7 @@ foreach(kind parking blocking)
   target_compile_definitions(tenon_plugin_test_${kind} PRIVATE TENON_TEST_PARKS=$<IF:$<STREQUAL:${kind},parking>,true,false>)
 endforeach()
 
-add_test(NAME plugins_feature COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/own_feature.py --bin ${PROJECT_BINARY_DIR}/bin)
+add_test(NAME plugins_feature COMMAND ${TENON_PYTHON_MODULE} tests.plugins.own_feature --bin ${PROJECT_BINARY_DIR}/bin)
 set_tests_properties(plugins_feature PROPERTIES TIMEOUT 900 LABELS integration)
 
 set(cases Conformance Broken Scaffold Templates OwnType)
@@ -23,7 +23,7 @@ if(TENON_CARGO)
 endif()
 foreach(case IN LISTS cases)
   string(TOLOWER ${case} name)
-  add_test(NAME plugins_${name} COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/authors.py ${case})
+  add_test(NAME plugins_${name} COMMAND ${TENON_PYTHON_MODULE} tests.plugins.authors ${case})
   set_tests_properties(plugins_${name} PROPERTIES TIMEOUT 900 LABELS integration ENVIRONMENT TENON_BUILD=${PROJECT_BINARY_DIR})
 endforeach()
 set_tests_properties(plugins_templates PROPERTIES COST 1000) # the longest starts first

@@ -1,10 +1,8 @@
-#!/usr/bin/env python3
 """`tenon plugin check` and `new`, and the example plug-ins, as their authors use them: TENON_BUILD=DIRECTORY authors.py [CLASS]"""
 import json
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 import unittest
 from pathlib import Path
@@ -16,8 +14,7 @@ JSON_FILTER = BUILD / "tests/plugins/org.example.json-filter.tenon.so"
 ARCHIVE = BUILD / "tests/plugins/org.example.store-archive.tenon.so"
 KINDS = ("filter", "selector", "allocator", "txn-check", "interceptor", "wrapper", "service", "feature")
 
-sys.path.insert(0, str(TESTS / "interop"))
-from lib import cluster, remoting  # noqa: E402
+from tests.harness import cluster, remoting
 
 cluster.BIN = str(BUILD / "bin")
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The manual's feature with state, built against an installed Tenon and run in its brokers."""
 import shutil
 import subprocess
@@ -6,12 +5,10 @@ import sys
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parent.parent
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(TESTS / "cluster"))
 
-import harness  # noqa: E402
-from harness import case, cluster, remoting, wait_for  # noqa: E402
-from pair import TOPIC, Pair, succeeds  # noqa: E402
+from tests import harness
+from tests.harness import case, cluster, remoting, wait_for
+from tests.harness.pair import TOPIC, Pair, succeeds
 
 APPROVE, ILLEGAL, NOT_FOUND = 7001, 13, 22
 TAG = "é订单\U0001f4e6"  # one, two and three more bytes in UTF-8

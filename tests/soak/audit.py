@@ -1,8 +1,8 @@
 """What must hold when the mixed long run is over. Each function returns complaints."""
 import collections
 
-from link import Link, remoting
-from roles import QUEUES, RETRY_GROUP, MAX_RETRIES
+from tests.soak.link import Link, remoting
+from tests.soak.roles import QUEUES, RETRY_GROUP, MAX_RETRIES
 
 TIMER_EARLY_MS = 100
 

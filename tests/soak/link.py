@@ -1,14 +1,11 @@
 """A connection of the mixed long run: many requests in flight, requests of the broker handled, nothing retried."""
 import json
-import os
 import select
 import socket
 import struct
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "interop"))
-from lib import remoting  # noqa: E402
+from tests.harness import remoting
 
 HEARTBEAT_EVERY = 5.0  # s
 

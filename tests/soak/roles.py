@@ -12,7 +12,7 @@ import struct
 import time
 import zlib
 
-from link import Link, Lost, consumer_heartbeat, now_ms, producer_heartbeat, remoting
+from tests.soak.link import Link, Lost, consumer_heartbeat, now_ms, producer_heartbeat, remoting
 
 QUEUES = 4
 END_TRANSACTION, CHECK_TRANSACTION, SEND_BACK, SEND_REPLY, PUSH_REPLY, LOCK = 37, 39, 36, 325, 326, 41

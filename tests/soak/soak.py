@@ -1,10 +1,9 @@
-#!/usr/bin/env python3
 """Mixed long run: all kinds of messages against one broker that is killed (SIGKILL) again and again, then an audit.
 
-    python3 tests/soak/soak.py                       # 3 minutes of load, 5000 messages a second, a kill every 20 s
-    python3 tests/soak/soak.py --seconds 3600        # longer
-    python3 tests/soak/soak.py --kinds plain,txn     # only these
-    python3 tests/soak/soak.py --lose plain          # checks the audit: one acknowledged message is missing, must fail
+    python3 -m tests.soak.soak                       # 3 minutes of load, 5000 messages a second, a kill every 20 s
+    python3 -m tests.soak.soak --seconds 3600        # longer
+    python3 -m tests.soak.soak --kinds plain,txn     # only these
+    python3 -m tests.soak.soak --lose plain          # checks the audit: one acknowledged message is missing, must fail
 
 What holds at the end: each acknowledged message was consumed, or is pending where it belongs; it was found where it was
 acknowledged and, where the broker promises it, once; each transaction has the fate that its producer decided; nothing
@@ -21,10 +20,10 @@ import sys
 import tempfile
 import time
 
-import audit
-import roles
-from link import remoting
-from lib import cluster
+from tests.soak import audit
+from tests.soak import roles
+from tests.soak.link import remoting
+from tests.harness import cluster
 
 KINDS = ("plain", "batch", "ordered", "delay", "timer", "txn", "retry", "sql", "reply")
 SHARES = {"plain": 0.60, "batch": 0.20, "ordered": 0.08, "delay": 0.03, "timer": 0.02, "txn": 0.02, "retry": 0.01, "sql": 0.03, "reply": 0.01}

@@ -1,3 +1,6 @@
+# Followed by the name of a module, such as tests.cluster.raft.
+set(TENON_PYTHON_MODULE env PYTHONPATH=${PROJECT_SOURCE_DIR} python3 -B -m)
+
 # Test code is half of a build, and most of it runs once, so it is not optimised. What it links is optimised as the preset says.
 set(TENON_TEST_OPTIONS -DDOCTEST_CONFIG_SUPER_FAST_ASSERTS)
 # Checks of every pointer use are a third of the compile time with sanitizers; the code under test keeps them.

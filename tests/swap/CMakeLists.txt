@@ -10,7 +10,7 @@ tenon_compile_options(tenon_plugin_test_swap)
 tenon_add_plugin(test.poller poller.c LINK Threads::Threads)
 tenon_compile_options(tenon_plugin_test_poller)
 
-add_test(NAME swap COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/swap.py --bin ${PROJECT_BINARY_DIR}/bin --jobs 2)
+add_test(NAME swap COMMAND ${TENON_PYTHON_MODULE} tests.swap.swap --bin ${PROJECT_BINARY_DIR}/bin --jobs 2)
 set_tests_properties(swap PROPERTIES LABELS integration TIMEOUT 900 ENVIRONMENT "TENON_SANITIZE=${TENON_SANITIZE};TSAN_OPTIONS=halt_on_error=1")
 
 tenon_test(unit_swap_sdk SOURCES sdk_test.cpp LINK tenon::testing_static)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Plug-ins of running servers are added, replaced and removed; one that crashes or hangs is named."""
 import json
 import os
@@ -13,14 +12,11 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cluster"))
-
-import conf_files  # noqa: E402
-import guarded  # noqa: E402
-import harness  # noqa: E402
-from guarded import ADMIN, APP, done  # noqa: E402
-from harness import HANG, case, cluster, free_port, remoting, wait_for  # noqa: E402
+from tests.harness import conf_files
+from tests.harness import guarded
+from tests import harness
+from tests.harness.guarded import ADMIN, APP, done
+from tests.harness import HANG, case, cluster, free_port, remoting, wait_for
 
 RELOAD, PLUGIN_STATUS, ASK_VERSION, CRASH, COUNT, CHECK_BACK = 9006, 9007, 4711, 4712, 4713, 39
 NOT_FOUND, RETRY, NO_FILTER = 19, 20, 27

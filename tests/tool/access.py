@@ -1,10 +1,11 @@
 """Accounts and TLS from flags, environment and files, against servers that demand both."""
 from pathlib import Path
 
-from support import harness, run
+from tests import harness
+from tests.tool.support import run
 
-from lib.certificates import authority, issue, openssl
-from lib.secured import ADMIN, APPLICATION, Secured
+from tests.harness.certificates import authority, issue, openssl
+from tests.harness.secured import ADMIN, APPLICATION, Secured
 
 case = harness.case
 

@@ -2,9 +2,10 @@
 import datetime
 import json
 
-from support import Site, harness, next_millisecond, remoting, rows, run, wait_for
+from tests.tool.support import Site, next_millisecond, remoting, rows, run, wait_for
+from tests import harness
 
-from pair import node, wait_tables
+from tests.harness.pair import node, wait_tables
 
 case = harness.case
 

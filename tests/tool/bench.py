@@ -1,5 +1,6 @@
 """bench send: automatic batching, the open loop, and the time to a listener."""
-from support import Site, harness
+from tests.tool.support import Site
+from tests import harness
 
 case = harness.case
 SMALL = ("bench", "send", "--size", 64, "--queues", 2)

@@ -4,14 +4,15 @@ import time
 import tomllib
 from pathlib import Path
 
-from support import Site, cluster, harness, remoting, rows, run, wait_for
+from tests.tool.support import Site, cluster, remoting, rows, run, wait_for
+from tests import harness
 
-import guarded
-from draining import AT_ONCE, commit, counts, wait_left, wait_permissions
-from guarded import ADMIN, APP, done, refused
-from lib.clients import Missing
-from pop_client import send
-from raft_group import PLUGIN, Group, Node
+from tests.harness import guarded
+from tests.tool.draining import AT_ONCE, commit, counts, wait_left, wait_permissions
+from tests.harness.guarded import ADMIN, APP, done, refused
+from tests.harness.clients import Missing
+from tests.harness.pop_client import send
+from tests.harness.raft_group import PLUGIN, Group, Node
 
 case = harness.case
 SHOP = (Path(__file__).parents[1] / "fuzz/corpus/definitions/shop.toml").read_text(encoding="utf-8")

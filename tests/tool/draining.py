@@ -1,11 +1,12 @@
 """Fewer queues, and fewer broker groups."""
 import subprocess
 
-from support import HANG, Site, harness, remoting, rows, wait_for
+from tests.tool.support import HANG, Site, remoting, rows, wait_for
+from tests import harness
 
-import lite_client as lite
-from guarded import position
-from pop_client import Consumer, ok, send
+from tests.harness import lite_client as lite
+from tests.harness.guarded import position
+from tests.harness.pop_client import Consumer, ok, send
 
 case = harness.case
 AT_ONCE = ("--quiet", "0s")

@@ -1,8 +1,9 @@
 """What a new user is told, and is spared."""
 import os
 
-from support import Site, harness
-from web import join, serve
+from tests.tool.support import Site
+from tests import harness
+from tests.harness.web import join, serve
 
 case = harness.case
 

@@ -9,7 +9,8 @@ import sys
 import time
 from pathlib import Path
 
-from support import HANG, Site, cluster, environment, harness, run
+from tests.tool.support import HANG, Site, cluster, environment, run
+from tests import harness
 
 case = harness.case
 INDEX = ["--index-slots", 1000, "--index-items", 20000]

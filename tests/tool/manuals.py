@@ -6,7 +6,8 @@ import select
 import subprocess
 from pathlib import Path
 
-from support import HANG, Running, harness, program, run
+from tests.tool.support import HANG, Running, program, run
+from tests import harness
 
 case = harness.case
 PROGRAMS = ("tenon", "tenon-broker", "tenon-namesrv")

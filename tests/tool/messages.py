@@ -10,7 +10,8 @@ import termios
 import time
 import zlib
 
-from support import HANG, Site, harness, next_millisecond, rows, wait_for
+from tests.tool.support import HANG, Site, next_millisecond, rows, wait_for
+from tests import harness
 
 case = harness.case
 FORGED = "a\x1b[2J\nbroker-a:0 offset=9 id=forged\u009b\u202e"

@@ -2,14 +2,10 @@
 import json
 import os
 import subprocess
-import sys
 import time
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cluster"))
-
-import harness  # noqa: E402
-from harness import HANG, cluster, remoting, wait_for  # noqa: E402
+from tests import harness
+from tests.harness import HANG, cluster, remoting, wait_for
 
 
 def program(name="tenon"):

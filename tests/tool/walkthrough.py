@@ -5,7 +5,8 @@ import subprocess
 import time
 from pathlib import Path
 
-from support import HANG, cluster, environment, harness, program, remoting, wait_for
+from tests.tool.support import HANG, cluster, environment, program, remoting, wait_for
+from tests import harness
 
 PAGES = ("walkthrough", "sending", "consuming", "delays-and-transactions")
 ANY_PORTS = [word for name in ("namesrv", "broker", "console", "grpc") for word in (f"--{name}-port", "0")]

@@ -13,7 +13,7 @@ import sys
 import time
 from pathlib import Path
 
-from common import Failure, clusters, say
+from tests.bench.common import Failure, clusters, say
 
 from . import report
 from .entrants import ENTRANTS

@@ -3,7 +3,7 @@ import ctypes
 import os
 from pathlib import Path
 
-from common import Failure, run
+from tests.bench.common import Failure, run
 
 CLONE_NEWUSER, CLONE_NEWNET = 0x10000000, 0x40000000
 

@@ -2,7 +2,7 @@
 import functools
 from pathlib import Path
 
-from common import clusters, java_class_path, run, run_json
+from tests.bench.common import clusters, java_class_path, run, run_json
 
 from .lines import Line
 from .resident import Resident

@@ -10,7 +10,7 @@ import threading
 import time
 from collections.abc import Iterator
 
-from common import Failure, clusters, cpu, say
+from tests.bench.common import Failure, clusters, cpu, say
 
 from .entrants import Entrant
 from .lines import LINES, Line

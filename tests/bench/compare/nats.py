@@ -9,8 +9,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from common import CACHE, cached, clusters, run, run_json
-from lib import go_toolchain
+from tests.bench.common import CACHE, cached, clusters, run, run_json
+from tests.interop.lib import go_toolchain
 
 from .system import FETCH_BYTES, Figures, Job, System
 

@@ -1,8 +1,8 @@
 """What Tenon and Java RocketMQ have in common: their clients and the requests that watch them."""
 import functools
 
-from common import BIN, Failure, java_client, java_client_class_path, run_json
-from lib import remoting
+from tests.bench.common import BIN, Failure, java_client, java_client_class_path, run_json
+from tests.harness import remoting
 
 from .lines import Line
 from .resident import Resident

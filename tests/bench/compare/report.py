@@ -2,7 +2,7 @@
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from common import Failure
+from tests.bench.common import Failure
 
 from .entrants import Entrant
 from .kafka import Kafka

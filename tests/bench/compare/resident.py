@@ -3,7 +3,7 @@ import json
 import select
 import subprocess
 
-from common import Failure
+from tests.bench.common import Failure
 
 from .system import Figures, System
 

@@ -4,7 +4,7 @@ import json
 import statistics
 from pathlib import Path
 
-from common import Failure
+from tests.bench.common import Failure
 
 from .entrants import ENTRANTS, Entrant
 from .system import Figures

@@ -1,7 +1,7 @@
 """The official Java broker: alone, or a SYNC_MASTER with two slaves."""
 from pathlib import Path
 
-from common import Failure, clusters
+from tests.bench.common import Failure, clusters
 
 from .remoting_system import RemotingSystem
 from .system import FETCH_BYTES, JVM

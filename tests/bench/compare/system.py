@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar
 
-from common import Failure, clusters
+from tests.bench.common import Failure, clusters
 
 from .lines import Line
 

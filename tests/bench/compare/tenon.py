@@ -2,7 +2,7 @@
 import functools
 import json
 
-from common import BIN, clusters, run
+from tests.bench.common import BIN, clusters, run
 
 from .remoting_system import RemotingSystem
 from .system import FETCH_BYTES

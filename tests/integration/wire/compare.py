@@ -3,7 +3,7 @@ import base64
 import json
 import re
 
-from exchange import BROKER, FAST, NAMESRV, document, messages
+from tests.integration.wire.exchange import BROKER, FAST, NAMESRV, document, messages
 
 ID = re.compile(r"7F0000010000([0-9A-F]{4})([0-9A-F]{16})", re.I)
 TIME = re.compile(r"(?<!\d)1[78]\d{11}(?!\d)")

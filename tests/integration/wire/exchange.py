@@ -2,10 +2,8 @@
 import json
 import os
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))), "interop"))
-from lib import remoting  # noqa: E402
+from tests.harness import remoting
 
 NAMESRV, BROKER, FAST = 9876, 10911, 10909  # the ports of the recorded servers
 SERVERS = (NAMESRV, BROKER, FAST)

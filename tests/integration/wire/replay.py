@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Replays recorded requests of official clients against Tenon and compares each answer with the recorded one.
 
 Every file of tests/data/wire/exchanges belongs to a session of tests/data/wire/sessions.toml: one name server and one
@@ -25,9 +24,9 @@ import tempfile
 import time
 import tomllib
 
-from exchange import BROKER, FAST, NAMESRV, Frame, document, load, messages, remoting
-from compare import ID, TIME, Comparison, Names
-from lib import cluster
+from tests.integration.wire.exchange import BROKER, FAST, NAMESRV, Frame, document, load, messages, remoting
+from tests.integration.wire.compare import ID, TIME, Comparison, Names
+from tests.harness import cluster
 
 DATA = os.path.join(cluster.ROOT, "tests", "data", "wire")
 PULLS = (11, 361)

@@ -9,12 +9,13 @@ import ssl
 import subprocess
 import urllib.request
 
-from lib import balancer, cluster, remoting
-from lib import messages as msg
-from lib.certificates import authority, issue
-from lib.clients import write_messages
-from lib.cluster import free_port, mqadmin, wait_for
-from lib.runner import case
+from tests.interop.lib import balancer
+from tests.harness import cluster, remoting
+from tests.interop.lib import messages as msg
+from tests.harness.certificates import authority, issue
+from tests.harness.clients import write_messages
+from tests.harness.cluster import free_port, mqadmin, wait_for
+from tests.harness.runner import case
 
 QUERY_TOPICS_OF_GROUP, BROKER_CONSUME_STATS = 343, 317
 RELAXED = "[threads]\nfast_failure = false\n"
@@ -176,7 +177,7 @@ def two_behind_a_name(ctx):
     """Each address of a name gets the registration, also one that comes later, and each hears of a deleted topic."""
     faults, port = ctx.temp("faults"), free_port()
     shim, second_address = os.path.join(faults, "shim.so"), pathlib.Path(faults, "second-address")
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", shim, os.path.join(cluster.ROOT, "tests", "cluster", "slow_shim.c"), "-ldl"], check=True)
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", shim, os.path.join(cluster.ROOT, "tests", "harness", "shims", "slow_shim.c"), "-ldl"], check=True)
     env, name, hosts = dict(os.environ, LD_PRELOAD=shim, FAULTS=faults), f"two.test:{port}", ("127.0.0.1", "127.0.0.3")
     ca = authority(faults)
     identity = issue(faults, "namesrv", ca, subject="DNS:two.test")

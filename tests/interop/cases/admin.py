@@ -1,10 +1,10 @@
 """The official admin tool against the cluster."""
 import re
 
-from lib import messages as msg
-from lib import remoting
-from lib.cluster import mqadmin, wait_for
-from lib.runner import case
+from tests.interop.lib import messages as msg
+from tests.harness import remoting
+from tests.harness.cluster import mqadmin, wait_for
+from tests.harness.runner import case
 
 from .clients import raw_send, unique, wait_routed
 

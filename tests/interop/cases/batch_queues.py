@@ -4,11 +4,11 @@ import os
 import subprocess
 import time
 
-from lib import cluster as clusters
-from lib import messages as msg
-from lib import remoting
-from lib.clients import write_messages
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.interop.lib import messages as msg
+from tests.harness import remoting
+from tests.harness.clients import write_messages
+from tests.harness.runner import case
 
 from .clients import available, create_topic, unique, wait_routed
 from .store import tool

@@ -4,11 +4,11 @@ import re
 import threading
 import time
 
-from lib import messages as msg
-from lib import remoting
-from lib.clients import NAMES, Missing, command, write_messages
-from lib.cluster import wait_for
-from lib.runner import FULL, case
+from tests.interop.lib import messages as msg
+from tests.harness import remoting
+from tests.harness.clients import NAMES, Missing, command, write_messages
+from tests.harness.cluster import wait_for
+from tests.harness.runner import FULL, case
 
 _serial = [0]
 _serial_lock = threading.Lock()

@@ -3,10 +3,10 @@ import hashlib
 import os
 import subprocess
 
-from lib import cluster as clusters
-from lib import messages as msg
-from lib import remoting
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.interop.lib import messages as msg
+from tests.harness import remoting
+from tests.harness.runner import case
 
 from .clients import create_topic, unique
 

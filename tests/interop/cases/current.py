@@ -4,10 +4,10 @@ import re
 import subprocess
 from pathlib import Path
 
-from lib import clients, remoting
-from lib import messages as msg
-from lib.cluster import ROOT, Process, wait_for
-from lib.runner import case
+from tests.harness import clients, remoting
+from tests.interop.lib import messages as msg
+from tests.harness.cluster import ROOT, Process, wait_for
+from tests.harness.runner import case
 
 from .clients import create_topic, raw_send, unique
 from .groups import wait_consumed

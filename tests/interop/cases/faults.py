@@ -11,10 +11,10 @@ import subprocess
 import threading
 import time
 
-from lib import cluster as clusters
-from lib import remoting
-from lib.popping import Popper
-from lib.runner import FULL, case, seed_of_run
+from tests.harness import cluster as clusters
+from tests.harness import remoting
+from tests.harness.popping import Popper
+from tests.harness.runner import FULL, case, seed_of_run
 
 from .clients import create_topic, unique
 

@@ -1,9 +1,9 @@
 """Subscriptions by SQL92 expressions, by the clients that have them (not Node)."""
 import os
 
-from lib import cluster as clusters
-from lib import messages as msg
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.interop.lib import messages as msg
+from tests.harness.runner import case
 
 from .clients import available, create_topic, raw_send, unique, wait_routed
 

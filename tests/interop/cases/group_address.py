@@ -3,22 +3,21 @@ import json
 import os
 import re
 import signal
-import sys
 import unittest
 import urllib.error
 import urllib.request
 
-from lib import balancer, cluster, remoting
-from lib.cluster import free_port, mqadmin, wait_for
-from lib.runner import FULL, case
-from lib.steady import Steady
+from tests.interop.lib import balancer
+from tests.harness import cluster, remoting
+from tests.harness.cluster import free_port, mqadmin, wait_for
+from tests.harness.runner import FULL, case
+from tests.interop.lib.steady import Steady
 
 from .addresses import address_in, tool
 
-sys.path.insert(0, os.path.join(cluster.ROOT, "tests", "cluster"))
-from harness import STATUS  # noqa: E402
-from pair import Pair  # noqa: E402
-from raft_group import Group, Traffic  # noqa: E402
+from tests.harness import STATUS
+from tests.harness.pair import Pair
+from tests.harness.raft_group import Group, Traffic
 
 CLIENTS = ("java-4.9.8", "java-5.3.3", "go") if FULL else ("java-4.9.8", "go")
 NO_ROUTE_REFRESH = 15  # seconds; a client that waits for its route or heartbeat takes up to 30

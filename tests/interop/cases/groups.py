@@ -5,10 +5,10 @@ import re
 import subprocess
 import time
 
-from lib import clients, remoting
-from lib import messages as msg
-from lib.cluster import BIN, Java, Process, mqadmin, wait_for
-from lib.runner import case
+from tests.harness import clients, remoting
+from tests.interop.lib import messages as msg
+from tests.harness.cluster import BIN, Java, Process, mqadmin, wait_for
+from tests.harness.runner import case
 
 from .clients import Feed, create_topic, queues_of, raw_send, unique, wait_routed
 

@@ -7,10 +7,11 @@ import sys
 import time
 from pathlib import Path
 
-from lib import balancer, cluster, grpc_driver, grpc_sites, remoting
-from lib.grpc_driver import LANGUAGES, Driver
-from lib.grpc_scenarios import FAIL_OVER, LEASES, NEVER_HIDDEN, NO_ROUTE, SCENARIOS, SECURED, Stage, eventually
-from lib.runner import FULL, case
+from tests.interop.lib import balancer, grpc_driver, grpc_sites
+from tests.harness import cluster, remoting
+from tests.interop.lib.grpc_driver import LANGUAGES, Driver
+from tests.interop.lib.grpc_scenarios import FAIL_OVER, LEASES, NEVER_HIDDEN, NO_ROUTE, SCENARIOS, SECURED, Stage, eventually
+from tests.harness.runner import FULL, case
 
 BEYOND_THE_PROXY = ("lite_simple_consumer",)  # a type of client that 5.5.0 does not know
 # Priorities order what one broker group holds. Python's lite simple consumer polls only the first one of a route.
@@ -187,7 +188,7 @@ def isolated_case(name):
         def run(ctx):
             if os.environ.get(grpc_sites.ISOLATED):
                 return function(ctx)
-            done = grpc_sites.without_network([sys.executable, os.path.join(cluster.HERE, "run.py"), name, *(["--keep"] if ctx.runner.keep else [])],
+            done = grpc_sites.without_network([sys.executable, "-m", "tests.interop", name, *(["--keep"] if ctx.runner.keep else [])],
                                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
             assert done.returncode == 0, done.stdout.split("\ninterop took")[-1]
             return done.stdout.splitlines()[-1]

@@ -1,14 +1,10 @@
 """Unmodified clients at their default settings, which keep a route for 30 s, while a Raft group changes its leader."""
-import os
-import sys
 
-from lib import cluster as clusters
-from lib.runner import FULL, case
-from lib.steady import Steady
+from tests.harness.runner import FULL, case
+from tests.interop.lib.steady import Steady
 
-sys.path.insert(0, os.path.join(clusters.ROOT, "tests", "cluster"))
-from harness import Broker, NameServer, wait_for  # noqa: E402
-from raft_group import Group  # noqa: E402
+from tests.harness import Broker, NameServer, wait_for
+from tests.harness.raft_group import Group
 
 CLIENTS = ("java-4.9.8", "java-5.3.3", "go") if FULL else ("java-4.9.8", "go")
 NO_ROUTE_REFRESH = 10  # seconds; a consumer that waits for its route, heartbeat or rebalance takes up to 20 or 30

@@ -1,12 +1,12 @@
 """Request and reply, pull consumers, broadcasting, dead letters, trace: by unmodified clients."""
 import signal
 
-from cases.clients import create_topic, raw_send, unique, wait_routed
-from lib import messages as msg
-from lib import remoting
-from lib.clients import Missing, command
-from lib.cluster import wait_for
-from lib.runner import FULL, case
+from tests.interop.cases.clients import create_topic, raw_send, unique, wait_routed
+from tests.interop.lib import messages as msg
+from tests.harness import remoting
+from tests.harness.clients import Missing, command
+from tests.harness.cluster import wait_for
+from tests.harness.runner import FULL, case
 
 JAVA = ("java-4.9.8", "java-5.3.3") + (("java-5.5.0",) if FULL else ())
 

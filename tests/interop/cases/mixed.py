@@ -1,11 +1,11 @@
 """Clients of different languages and versions that work together: one group, delays, what one refuses another gets."""
 import time
 
-from lib import messages as msg
-from lib import remoting
-from lib.clients import NAMES
-from lib.cluster import wait_for
-from lib.runner import case
+from tests.interop.lib import messages as msg
+from tests.harness import remoting
+from tests.harness.clients import NAMES
+from tests.harness.cluster import wait_for
+from tests.harness.runner import case
 
 from .clients import Feed, available, create_topic, queues_since, raw_send, unique, wait_routed
 

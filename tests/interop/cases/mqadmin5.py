@@ -4,11 +4,11 @@ import os
 import re
 import subprocess
 
-from lib import clients, remoting
-from lib import messages as msg
-from lib.cluster import ROOT, Tenon, live, wait_for
-from lib.runner import case
-from lib.secured import ADMIN, APPLICATION, Secured
+from tests.harness import clients, remoting
+from tests.interop.lib import messages as msg
+from tests.harness.cluster import ROOT, Tenon, live, wait_for
+from tests.harness.runner import case
+from tests.harness.secured import ADMIN, APPLICATION, Secured
 
 from .clients import create_topic, raw_send
 from .groups import EXCEPTION, heartbeat, tool_commands, wait_consumed
@@ -225,7 +225,7 @@ def every_command(ctx):
     check({"startMonitoring": (["startMonitoring"], [])})  # goes on in the background
     wait_for("the monitor's consumer", lambda: members_of(pair, "__MONITOR_CONSUMER"))
     admin.tried |= try_accounts(ctx)
-    # tests/cluster/lite.py tries these in a full run, on a broker with lite topics.
+    # tests/cluster/messaging/lite.py tries these in a full run, on a broker with lite topics.
     admin.tried |= {"getBrokerLiteInfo", "getParentTopicInfo", "getLiteTopicInfo", "getLiteClientInfo", "getLiteGroupInfo", "triggerLiteDispatch"}
     listed = excused()
     assert not admin.tried & listed, f"listed as not working: {sorted(admin.tried & listed)}"

@@ -2,10 +2,10 @@
 import json
 import re
 
-from lib import cluster as clusters
-from lib import messages as msg
-from lib import remoting
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.interop.lib import messages as msg
+from tests.harness import remoting
+from tests.harness.runner import case
 
 from .clients import create_topic, raw_send, unique, wait_routed
 

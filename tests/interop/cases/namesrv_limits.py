@@ -5,9 +5,9 @@ import resource
 import struct
 import zlib
 
-from lib import cluster as clusters
-from lib import remoting
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.harness import remoting
+from tests.harness.runner import case
 
 REGISTER, PUT_KV, ALL_TOPICS, REGISTER_TOPIC, UPDATE_CONFIG, QUERY_VERSION = 103, 100, 206, 217, 318, 322
 BROKER = {"brokerName": "b", "brokerAddr": "127.0.0.1:1", "clusterName": "c", "brokerId": 0}

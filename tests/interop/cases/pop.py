@@ -7,18 +7,18 @@ import os
 import shutil
 import subprocess
 
-from lib import cluster as clusters
-from lib import popping, remoting
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.harness import popping, remoting
+from tests.harness.runner import case
 
 from .clients import create_topic
 from .messaging import lines
 from .replication import JavaBroker, ToolRun
 from .sdk import round_trip
 
-from harness import HANG, Broker, NameServer, tool, wait_for  # isort: skip (.replication finds them)
-from pair import fails, node, succeeds  # isort: skip
-from raft_group import STEADY, Group, raft  # isort: skip
+from tests.harness import HANG, Broker, NameServer, tool, wait_for
+from tests.harness.pair import fails, node, succeeds
+from tests.harness.raft_group import STEADY, Group, raft
 
 UPDATE_GROUP = 200
 TOPIC, HOUR = "Popped", 3_600_000

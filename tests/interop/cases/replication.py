@@ -2,25 +2,22 @@
 import json
 import os
 import signal
-import sys
 
-from lib import cluster as clusters
-from lib import messages as msg
-from lib import remoting
-from lib.certificates import authority, issue
-from lib.clients import write_messages
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.interop.lib import messages as msg
+from tests.harness import remoting
+from tests.harness.certificates import authority, issue
+from tests.harness.clients import write_messages
+from tests.harness.runner import case
 
 from .retention import SmallDisk
 
-sys.path.insert(0, os.path.join(clusters.ROOT, "tests", "cluster"))
-import guarded  # noqa: E402
-from archive_mixed import assert_no_floor  # noqa: E402
-from archive_site import LONG, Bucket, set_topic  # noqa: E402
-from audit import Ledger, assert_same_logs, audit, read_all  # noqa: E402
-from harness import HANG, Broker, NameServer, topic_fields, wait_for  # noqa: E402
-from pair import (EXPIRING, GROUP, OK, SEGMENT, TOPIC, Pair, commit, committed, create_group, expire_all_but_the_last_segment, node,  # noqa: E402
-                  problem, queue_ends, states, succeeds, wait_state)
+from tests.harness import guarded
+from tests.harness.archive_mixed import assert_no_floor
+from tests.harness.archive_site import LONG, Bucket, set_topic
+from tests.harness.audit import Ledger, assert_same_logs, audit, read_all
+from tests.harness import HANG, Broker, NameServer, topic_fields, wait_for
+from tests.harness.pair import EXPIRING, GROUP, OK, SEGMENT, TOPIC, Pair, commit, committed, create_group, expire_all_but_the_last_segment, node, problem, queue_ends, states, succeeds, wait_state
 
 SETTINGS = [f"mappedFileSizeCommitLog={SEGMENT}", "mappedFileSizeConsumeQueue=20000", "maxHashSlotNum=1000", "maxIndexNum=20000", "maxMessageSize=131072",
             "fileReservedTime=87600", "diskMaxUsedSpaceRatio=95", "cleanFileForciblyEnable=false", "slaveReadEnable=true", "slaveTimeout=60000"]

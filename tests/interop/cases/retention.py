@@ -3,10 +3,10 @@ import os
 import shutil
 import subprocess
 
-from lib import clients
-from lib import cluster as clusters
-from lib import remoting
-from lib.runner import case
+from tests.harness import clients
+from tests.harness import cluster as clusters
+from tests.harness import remoting
+from tests.harness.runner import case
 
 from .clients import create_topic, unique, wait_routed
 

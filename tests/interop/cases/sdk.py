@@ -4,12 +4,12 @@ import os
 import re
 import subprocess
 
-from lib import cluster as clusters
-from lib import messages as msg
-from lib import remoting
-from lib.certificates import authority, issue
-from lib.clients import write_messages
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.interop.lib import messages as msg
+from tests.harness import remoting
+from tests.harness.certificates import authority, issue
+from tests.harness.clients import write_messages
+from tests.harness.runner import case
 
 from .clients import create_topic, queues_of, unique
 from .filters import sql_cluster

@@ -2,11 +2,11 @@
 import re
 from pathlib import Path
 
-from lib import messages as msg
-from lib.clients import write_messages
-from lib.cluster import mqadmin
-from lib.runner import case
-from lib.secured import ADMIN, APPLICATION, Secured
+from tests.interop.lib import messages as msg
+from tests.harness.clients import write_messages
+from tests.harness.cluster import mqadmin
+from tests.harness.runner import case
+from tests.harness.secured import ADMIN, APPLICATION, Secured
 
 from .sdk import run_program
 

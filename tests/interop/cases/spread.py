@@ -1,9 +1,9 @@
 """A log over two folders (storePathCommitLog of several paths): Java writes, Tenon goes on, Java goes on, each over several files."""
 import os
 
-from lib import cluster as clusters
-from lib import remoting
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.harness import remoting
+from tests.harness.runner import case
 
 from .clients import unique
 from .store import tool

@@ -6,9 +6,9 @@ import os
 import tarfile
 import time
 
-from lib import cluster as clusters
-from lib import remoting
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.harness import remoting
+from tests.harness.runner import case
 
 from .clients import unique
 from .store import asked_for

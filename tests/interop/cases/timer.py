@@ -3,11 +3,11 @@ import os
 import random
 import time
 
-from lib import cluster as clusters
-from lib import messages as msg
-from lib import remoting
-from lib.clients import write_messages
-from lib.runner import case, seed_of_run
+from tests.harness import cluster as clusters
+from tests.interop.lib import messages as msg
+from tests.harness import remoting
+from tests.harness.clients import write_messages
+from tests.harness.runner import case, seed_of_run
 
 from .clients import create_topic, unique
 

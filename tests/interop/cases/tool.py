@@ -3,9 +3,9 @@ import json
 import os
 import subprocess
 
-from lib import remoting
-from lib.cluster import BIN, Java, wait_for
-from lib.runner import case
+from tests.harness import remoting
+from tests.harness.cluster import BIN, Java, wait_for
+from tests.harness.runner import case
 
 
 @case("tool-on-java-broker", java_too=True, needs=("java",))

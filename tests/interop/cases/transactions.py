@@ -4,9 +4,9 @@ import json
 import os
 import time
 
-from lib import cluster as clusters
-from lib import remoting
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.harness import remoting
+from tests.harness.runner import case
 
 from .clients import create_topic, unique, wait_routed
 

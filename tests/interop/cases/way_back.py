@@ -5,9 +5,9 @@ import threading
 import time
 import zlib
 
-from lib import cluster as clusters
-from lib import remoting
-from lib.runner import case
+from tests.harness import cluster as clusters
+from tests.harness import remoting
+from tests.harness.runner import case
 
 from .clients import create_topic, unique
 from .store import tool

@@ -3,8 +3,8 @@ import os
 import re
 from pathlib import Path
 
-from . import cluster
-from .clients import Missing
+from tests.harness import cluster
+from tests.harness.clients import Missing
 
 SOURCE = "127.0.0.2"  # from which it connects, so that a server can tell it from clients
 

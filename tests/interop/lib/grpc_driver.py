@@ -22,8 +22,9 @@ import threading
 import time
 from pathlib import Path
 
-from . import clients, go_toolchain
-from .cluster import PATIENCE, live, wait_for
+from tests.harness import clients
+from tests.interop.lib import go_toolchain
+from tests.harness.cluster import PATIENCE, live, wait_for
 
 LANGUAGES = ("java", "go", "python", "node")
 SOURCES, OUT = os.path.join(clients.SOURCES, "grpc"), os.path.join(clients.OUT, "grpc")

@@ -7,11 +7,11 @@ import re
 import time
 import traceback
 
-from . import messages
-from .cluster import PATIENCE, wait_for
-from .grpc_driver import FOR_GOOD, LANGUAGES, Driver, Refused
-from .grpc_sites import BACK_OFF, RETRIES, Cable
-from .secured import APPLICATION
+from tests.interop.lib import messages
+from tests.harness.cluster import PATIENCE, wait_for
+from tests.interop.lib.grpc_driver import FOR_GOOD, LANGUAGES, Driver, Refused
+from tests.interop.lib.grpc_sites import BACK_OFF, RETRIES, Cable
+from tests.harness.secured import APPLICATION
 
 SCENARIOS = {}
 SHORTEST = 10  # seconds: the least invisible time of a receive

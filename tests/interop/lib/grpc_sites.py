@@ -4,19 +4,18 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
-from . import clients, cluster, grpc_driver, remoting
-from .certificates import authority, issue
-from .cluster import free_port, wait_for
-from .secured import ACCOUNTS, ADMIN, APPLICATION
+from tests.harness import clients, cluster, remoting
+from tests.interop.lib import grpc_driver
+from tests.harness.certificates import authority, issue
+from tests.harness.cluster import free_port, wait_for
+from tests.harness.secured import ACCOUNTS, ADMIN, APPLICATION
 
-sys.path.insert(0, os.path.join(cluster.ROOT, "tests", "cluster"))
-from guarded import signed  # noqa: E402
-from harness import Broker, NameServer, merged, topic_fields  # noqa: E402
-from proxy import Proxy as Cable  # noqa: E402, F401
-from raft_group import Group  # noqa: E402
+from tests.harness.guarded import signed
+from tests.harness import Broker, NameServer, merged, topic_fields
+from tests.harness.proxy import Proxy as Cable  # noqa: F401
+from tests.harness.raft_group import Group
 
 VERSION = "5.5.0"
 UPDATE_GROUP, CREATE_USER, CREATE_ACL = 200, 3001, 3006

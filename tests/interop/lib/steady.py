@@ -3,8 +3,8 @@ import collections
 import os
 import time
 
-from . import remoting
-from .cluster import PATIENCE, wait_for
+from tests.harness import remoting
+from tests.harness.cluster import PATIENCE, wait_for
 
 KINDS = ("sync", "retried", "batch", "async", "oneway", "selector", "transaction")
 QUEUES = 4

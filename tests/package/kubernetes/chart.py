@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The chart and the image in the directory TENON_PACKAGES, on a real Kubernetes of one node.
 
 TENON_PREVIOUS_PACKAGES has those of the release to upgrade from, as tests/compat/releases.py writes them. TENON_STEPS names the steps
@@ -14,18 +13,17 @@ import time
 import urllib.request
 from pathlib import Path
 
-sys.dont_write_bytecode = True
 HERE = Path(__file__).resolve().parent
-sys.path += [str(HERE.parent), str(HERE.parents[1] / "cluster")]
 
-import harness  # noqa: E402
-from harness import HANG, case, tool, wait_for  # noqa: E402
-from installation import Installation, release  # noqa: E402
-from lib import clients, grpc_driver  # noqa: E402
-from load import GRPC, JAVA, Load  # noqa: E402
-from pods import HOST, run  # noqa: E402
-from probes import eventually, responds, round_trip, route, speaks_http2  # noqa: E402
-from steps import STEPS, first_pod_down  # noqa: E402
+from tests import harness
+from tests.harness import HANG, case, tool, wait_for
+from tests.package.kubernetes.installation import Installation, release
+from tests.harness import clients
+from tests.interop.lib import grpc_driver
+from tests.package.kubernetes.load import GRPC, JAVA, Load
+from tests.package.pods import HOST, run
+from tests.package.probes import eventually, responds, round_trip, route, speaks_http2
+from tests.package.kubernetes.steps import STEPS, first_pod_down
 
 PREVIOUS = os.environ.get("TENON_PREVIOUS_PACKAGES")
 
@@ -221,5 +219,5 @@ if __name__ == "__main__":
     if "CONTAINERD_ADDRESS" not in os.environ or "NODE" not in os.environ:
         clients.command(JAVA)  # built here, where there is a network
         grpc_driver.command(GRPC)
-        os.execvp("bash", ["bash", str(HERE / "with_node.sh"), sys.executable, *sys.argv, "--jobs", "1"])
+        os.execvp("bash", ["bash", str(HERE / "with_node.sh"), *sys.orig_argv, "--jobs", "1"])
     sys.exit(harness.main(__doc__))

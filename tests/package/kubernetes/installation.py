@@ -8,8 +8,8 @@ import subprocess
 import uuid
 from pathlib import Path
 
-from harness import HANG, remoting, wait_for
-from pods import run
+from tests.harness import HANG, remoting, wait_for
+from tests.package.pods import run
 
 Release = collections.namedtuple("Release", "chart tag")
 # One small node. Without minReadySeconds, which Kubernetes 1.33 ignores, readiness alone has to pace an upgrade.

@@ -6,8 +6,8 @@ import threading
 import time
 from pathlib import Path
 
-from harness import GONE, HANG, remoting, wait_for
-from lib import grpc_driver
+from tests.harness import GONE, HANG, remoting, wait_for
+from tests.interop.lib import grpc_driver
 
 JAVA, GRPC = "java-5.3.3", "go"
 TOPICS = ("Java", "JavaOrdered", "Grpc")

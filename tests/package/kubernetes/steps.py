@@ -4,10 +4,10 @@ import re
 import time
 from pathlib import Path
 
-from harness import HANG, wait_for
-from load import DEFINITIONS, TOPICS
-from pods import run
-from probes import responds, route
+from tests.harness import HANG, wait_for
+from tests.package.kubernetes.load import DEFINITIONS, TOPICS
+from tests.package.pods import run
+from tests.package.probes import responds, route
 
 BROKERS = [f"mq-broker-a-{i}" for i in range(3)]
 

@@ -1,9 +1,8 @@
-#!/usr/bin/env python3
 """The kernel knows no topic, property or consumer group of a feature or of the tool, but for those listed here."""
 import re
 import unittest
 
-from kernel_size import KERNEL, TOKEN
+from tests.unit.layering.kernel_size import KERNEL, TOKEN
 
 TIMES = "TIMER_DELAY_SEC TIMER_DELAY_MS TIMER_DELIVER_MS TIMER_OUT_MS"
 ALLOWED = [  # file, names, reason

@@ -1,4 +1,4 @@
-// What the test of the real servers (tests/cluster/acl.py) cannot reach from loopback IPv4.
+// What the test of the real servers (tests/cluster/access/acl.py) cannot reach from loopback IPv4.
 #include "tenon/proto/acl.h"
 
 #include "account_file.h"

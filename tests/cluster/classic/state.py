@@ -1,0 +1,63 @@
+"""What lies beside the log of a master and its slave."""
+import os
+
+from tests.harness import case, wait_for
+from tests.harness.pair import MODES, TOPIC, Pair, commit, committed, node, remembers, succeeds
+
+REPLICA_STATE = 9004
+
+
+def damaged_master(ctx, mode):
+    """A master whose tables are damaged or gone takes its slave's; it does not start with a backup that may lack a topic."""
+    pair = Pair(ctx, mode).join()
+    pair.fill(8)
+    config = os.path.join(pair.master.store, "config")
+    commit(pair.master, 0, 2)
+    pair.master.create_topic("Newest")
+    wait_for("the slave has them", lambda: "Newest" in pair.slave.topics() and committed(pair.slave, 0) == 2)
+    pair.master.stop()
+    for name in os.listdir(config):
+        if name.startswith(("topics.json", "consumerOffset.json")):
+            os.unlink(os.path.join(config, name))
+    assert {TOPIC, "Newest"} <= set(pair.master.start().topics()) and committed(pair.master, 0) == 2
+
+    pair.settle().master.create_topic("Later")
+    wait_for("the slave has it", lambda: "Later" in pair.slave.topics())
+    for broker in (pair.master, pair.slave):
+        broker.stop()
+    os.truncate(os.path.join(config, "topics.json"), 100)
+    try:
+        pair.master.start()
+    except AssertionError:
+        assert "start a slave first" in pair.master.output()
+    else:
+        raise AssertionError("the master starts with its backup")
+    pair.slave.start()
+    assert "Later" in pair.master.start().topics()
+    pair.verify()
+
+
+for each in MODES:
+    case(f"{each}/damaged-master")(lambda ctx, mode=each: damaged_master(ctx, mode))
+
+
+@case("async/stop-after-the-first-poll")
+def stop_after_the_first_poll(ctx):
+    """A master that stops right after a slave's first request remembers that slave."""
+    master = node(ctx, None, 0, "async")
+    for i in range(1, 5):  # its periodic save may come between the two by chance
+        slave = node(ctx, None, i, "async")
+        a = master.start().call(REPLICA_STATE, {"brokerName": "broker-a", "brokerAddr": slave.address, "brokerId": i, "epoch": 0})
+        master.stop()
+        assert a.code == 0 and remembers(master, slave), (i, a.code, a.remark)
+
+
+@case("sync/answered-changes")
+def answered_changes(ctx):
+    """A topic that a synchronous master has confirmed is on its slave."""
+    pair = Pair(ctx, "sync").join()
+    for i in range(10):
+        pair.master.create_topic(f"Topic{i}")
+    pair.master.kill()
+    succeeds(pair.slave.tool("promote"))
+    assert "Topic9" in pair.slave.topics()

@@ -1,0 +1,414 @@
+"""The console in headless Chromium. TENON_SCREENSHOTS=DIR keeps a picture of each page."""
+import json
+import sys
+
+from tests import harness
+from tests.harness.browser import Browser
+from tests.harness import FULL, Broker, NameServer, case, remoting, wait_for
+from tests.harness.pair import node, succeeds, wait_tables
+from tests.harness.raft_group import STEADY, Group
+from tests.harness.raft_group import raft as raft_command
+from tests.harness.web import ADMIN, PEER, READER, Web, commit, committed, done, fail, give_up, join, serve
+
+UPDATE_USER = 3002
+KEEPS_IDLE = {"clients": {"idle_connection_ms": 0}}  # a case's own connections are silent while the browser works
+MARKUP = '<img src=x onerror="document.title=1"><script>document.title=1</script><b>bold</b>'
+
+
+def stock(broker, client):
+    """Orders has 40 messages in 4 queues; Billing has consumed 24 and given up on order 3."""
+    broker.create_topic("Orders")
+    sent = [done(client.send("Orders", json.dumps({"order": i, "customer": 9007199254740993, "items": ["bolt", "nut"]}).encode(), i % 4,
+                             {"TAGS": "paid", "KEYS": f"order-{i}", "UNIQ_KEY": f"{i:032X}"})) for i in range(40)]
+    for queue in range(4):
+        commit(client, "Billing", "Orders", queue, 6)
+    give_up(client, "Billing", sent[3])
+    broker.wait_dispatched()  # a page searches by key only once
+    return sent
+
+
+def confirm(b, *preview, picture=None):
+    """Agrees to the change of the open dialog, once that shows these texts."""
+    b.wait_text(".preview:not(.stale)", *preview)
+    if picture:
+        b.screenshot(picture)
+    b.click("dialog button.primary:enabled")
+    wait_for("the change is made", lambda: not b.texts("dialog"))
+
+
+def log_in(b, access_key, secret_key):
+    b.type("input[name=access_key]", access_key)
+    b.type("input[name=secret_key]", secret_key)
+    b.click("button", "Log in")
+
+
+@case("pages")
+def pages(ctx):
+    """Each page shows what a master with a slave holds, and each change arrives."""
+    namesrv = NameServer(ctx).start()
+    web, slave = Web(node(ctx, namesrv, 0, "async", KEEPS_IDLE), writable=True), node(ctx, namesrv, 1, "async")
+    web.broker.start()
+    slave.start()
+    b = Browser(ctx)
+    with web.broker.client() as c, web.broker.client() as other:
+        sent = stock(web.broker, c)
+        done(c.send("Hostile", MARKUP.encode() + b"\x1b[2J", 0, {"TAGS": "<b>tag</b>", "<b>name</b>": MARKUP}))
+
+        b.open(web.url)
+        b.wait_text(".tile", "Consumer lag", "16")
+        b.wait_text("tr", "Billing", "16")
+        b.wait_text(".tile", "Dead letters", "1")
+
+        def charted():
+            done(c.send("Clicks", b"click"))
+            return b.run("return Chart.getChart(document.querySelector('canvas')).data.datasets[0].data.some((point) => point.y > 0)")
+        wait_for("the chart shows the sends", charted, every=0.2)
+        b.screenshot("overview")
+
+        b.click("nav a", "Cluster")
+        b.wait_text("tr", web.broker.address, "this one", "master")
+        b.wait_text("tr", slave.address, "replica", "in-sync")
+        b.wait_text("tr", namesrv.address, "up")
+        b.screenshot("cluster")
+        wait_tables(slave)
+        slave.stop()
+        b.wait_text("tr", slave.address, "not connected")
+
+        b.click("nav a", "Topics")
+        b.wait_text("tr", "Orders", "\t4\t40\t")
+        assert not any("%DLQ%" in row or "TBW102" in row for row in b.texts("tr"))
+        b.screenshot("topics")
+        b.type("input[type=search]", "ord")
+        wait_for("the filter", lambda: len(b.texts("tbody tr")) == 1)
+        b.click("td a", "Orders")
+        b.wait_text("tr", "Queue 3\t10\t0\t10")
+        b.wait_text(".card", "Consumer groups", "Billing")
+        b.screenshot("topic")
+
+        b.click("a", "Browse messages")
+        b.wait_text("tbody tr:first-child", "order-39")
+        b.screenshot("messages")
+        b.click("button", "Load more")
+        b.wait_text("tbody tr:nth-child(40)", "order-0")
+        for by, value in (("By key", "order-7"), ("By id", f"{8:032X}"), ("By id", sent[9].ext["msgId"])):
+            before = b.texts("tbody tr")
+            b.click("select[name=by] option", by)
+            b.type("input[name=value]", value)
+            b.click("button", "Search")
+            wait_for(f"a search {by}", lambda: len(rows := b.texts("tbody tr")) == 1 and rows != before)
+        b.click("tbody tr", "order-9")
+        b.wait_text("dialog", sent[9].ext["msgId"], '"customer": 9007199254740993,\n')
+        b.screenshot("message")
+        b.click("dialog button", "Close")
+        b.click("select[name=by] option", "From a time")
+        b.run("document.querySelector('input[name=value]').value = '2020-01-01T00:00'")
+        b.click("button", "Search")
+        b.wait_text("tbody tr:first-child", "order-0")
+
+        b.open(web.url + "#/messages?topic=Hostile")
+        b.click("tbody tr", MARKUP)
+        b.wait_text("dialog pre", MARKUP + "\\u001b[2J")
+        b.wait_text("dialog dl", "<b>name</b>", MARKUP, "<b>tag</b>")
+        assert b.run("return document.querySelectorAll('main :is(img, script, td b), dialog :is(img, script, pre *, dl b)').length") == 0
+        b.click("dialog button", "Close")
+        b.click("button", "Send a test message")
+        b.type("textarea", "hello")
+        b.screenshot("send")
+        b.click("dialog button.primary")
+        b.wait_text("tbody tr:first-child", "hello")
+        assert b"hello" in [r.body for queue in range(4) for r in c.read_queue("Hostile", queue)]
+
+        b.click("nav a", "Dead letters")
+        b.wait_text("tr", "Billing\t1")
+        b.screenshot("dead-letter-groups")
+        b.click("td a", "Billing")
+        b.wait_text("tr", "Orders", "order-3")
+        b.screenshot("dead-letters")
+        b.click("td button", "Resend")
+        confirm(b, "resend 1 dead letter to consumer group Billing only")
+        b.wait_text("main", "0 pending, 1 dealt with")
+        b.click("input[name=with_done]")
+        b.wait_text("td button", "Resend again")
+        assert [r.props["KEYS"] for r in c.read_queue("%RETRY%Billing", 0)] == ["order-3"]
+
+        b.click("a", "Show the consumer group")
+        b.wait_text(".tile", "Lag", "16")
+        b.click("button", "Reset offsets")
+        b.click("dialog option", "The start")
+        confirm(b, "move 4 queues: 0 messages skipped, 24 delivered again", picture="reset")
+        b.wait_text(".tile", "Lag", "40")
+        assert committed(c, "Billing", "Orders", 4) == [0] * 4
+
+        join(c, "10.0.0.5@billing-1", "Billing", "Orders", "paid")
+        join(other, "<b>billing-2</b>", "Billing", "Orders", "paid || refunded")
+        b.wait_text(".notice", "subscribe differently")
+        b.wait_text("tr", "<b>billing-2</b>", "Orders: paid || refunded")
+        b.screenshot("group")
+        b.click("nav a", "Consumer groups")
+        b.wait_text("tr", "Billing", "subscriptions differ", "Orders", "\t40\t")
+        b.screenshot("groups")
+        join(other, "10.0.0.5@billing-1", "Billing", "Orders", "paid")
+        b.wait_text("tr", "Billing", "duplicate client id")
+        b.click("td a", "Billing")
+        b.wait_text(".notice", "Several members have the client id 10.0.0.5@billing-1")
+
+    b.click("nav a", "Plug-ins")
+    b.wait_text(".card", "tenon.store.file", "storage")
+    b.wait_text(".card", "tenon.service.http", web.url)
+    b.screenshot("plugins")
+    assert b.run("return performance.getEntriesByType('resource').every((r) => r.name.startsWith(location.origin))")
+
+    web.broker.stop()
+    b.wait_text("#problem", "does not respond")
+    web.broker.start()
+    wait_for("the console recovers", lambda: not b.texts("#problem"))
+    assert b.errors() == []
+
+
+@case("past-and-waiting")
+def past_and_waiting(ctx):
+    """Charts begin before the tab was opened. What waits is counted by kind, listed and recalled. Bodies are searched, queues drained."""
+    namesrv = NameServer(ctx).start()
+    web = serve(ctx, namesrv, {"timer": {"recall_message": True}}, writable=True, history_interval="1s")
+    other = Broker(ctx, namesrv, config={"broker": {"name": "broker-b"}}).start()
+    web.until("the first rate", "cluster/history", lambda r: any(p["in"] == 0 for p in r["points"]))
+    with web.broker.client() as c, other.client() as far:
+        sent = stock(web.broker, c)
+        done(far.send("Orders", b"far", 0))
+        commit(far, "Billing", "Orders", 0, 0)
+        fail(c, "Billing", sent[4], 17)
+        for key, how in (("remind-1", {"TIMER_DELAY_SEC": "1800"}), ("remind-2", {"TIMER_DELAY_SEC": "5400"}), ("cancel-7", {"DELAY": "18"})):
+            done(c.send("Orders", MARKUP.encode(), 0, {"KEYS": f"{key} {'W' * 40}", "UNIQ_KEY": key.upper(), **how}))
+        for name, subject in (("cluster", {}), ("topics", {"topic": "Orders"}), ("groups", {"group": "Billing"})):  # not read at one moment
+            web.until("the lag is recorded", f"{name}/history", lambda r: any(p["lag"] == 17 for p in r["points"]), **subject)
+        commit(c, "Billing", "Orders", 0, 10)
+    b = Browser(ctx)
+
+    def lag_chart_has(test):
+        wait_for(f"a point with {test}", lambda: b.run(f"return Chart.getChart(document.querySelectorAll('canvas')[1] ?? '')?.data.datasets[0].data.some((p) => {test})"), every=0.2)
+    for page, title in (("topics?topic=Orders", "Orders"), ("groups?group=Billing", "Billing"), ("overview", "Overview")):
+        b.open(f"{web.url}#/{page}")
+        b.wait_text("h1", title)
+        lag_chart_has("p.y === 17")
+        b.screenshot(f"past-{title.lower()}")
+    b.wait_text(".tile", "Waiting\n4", "2 scheduled, 1 delayed, 1 to retry")
+    b.click("button", "Last day")
+    b.wait_text("main", "For each ten minutes")
+    lag_chart_has("p.y >= 17 && p.x % 600000 === 0")
+    b.click("button", "Last hour")
+
+    b.click(".tile a", "to retry")
+    b.wait_text("tbody tr:only-child", "Orders", "retry", "Billing", "order-4")
+    b.click("nav a", "Waiting")
+    b.wait_text("tbody tr:nth-child(4)", "level 18", "cancel-7", MARKUP, "no recall")
+    b.screenshot("waiting")
+    assert b.run("return document.querySelector('td button').getBoundingClientRect().right < innerWidth"), "long keys hide the button"
+    b.click("tbody tr:first-child button", "Recall")
+    confirm(b, "recall message REMIND-1 of Orders", picture="recall")
+    b.wait_text("tbody tr:first-child", "order-4")
+
+    b.open(web.url + "#/messages?topic=Orders")
+    b.type("input[name=text]", '"order": 39,')
+    b.click("button", "Search")
+    b.wait_text("main", "messages searched")
+    b.wait_text("tbody tr:only-child", "order-39")
+    b.screenshot("search")
+
+    b.open(web.url + "#/topics?topic=Orders")
+    b.click("button", "Settings")
+    b.type("dialog input[name=queues]", "2")
+    confirm(b, "write queues from 4 to 2", "out of producers' routes", picture="fewer-queues")
+    b.wait_text(".notice", "broker-a is draining 2 queues")
+    b.wait_text("tr", "broker-a", "Queue 3 draining")
+    b.screenshot("draining-queues")
+    b.click("button", "Close if drained")
+    b.wait_text(".preview:not(.stale)", "Billing")
+    assert "broker-b" not in b.texts(".preview")[0]
+    confirm(b)
+    assert b.run("return document.getElementById('toast').textContent").startswith("No queue is closed")
+    with web.broker.client() as c:
+        for queue in (2, 3):
+            commit(c, "Billing", "Orders", queue, 10)
+    succeeds(harness.tool("--namesrv", namesrv.address, "broker", "drain", "broker-b"))
+    b.click("nav a", "Cluster")
+    b.wait_text(".card", "draining", "tenon broker drain broker-b --status")
+    b.screenshot("draining")
+
+    b.open(web.url + "#/groups?group=Misspelt")
+    b.wait_text(".tile", "Lag\n–")
+    b.open(web.url + "#/messages?topic=Orders&text=order")
+    b.wait_text("main", "searched so far")
+    other.kill()
+    web.until("it is gone", "cluster/overview", lambda r: r["missing"])
+    b.click("button", "Load more")
+    b.wait_text("main", "searched so far. broker-b is missing")
+    b.click("nav a", "Overview")
+    b.wait_text(".tile", "Waiting\n3", "1 scheduled")
+    lag_chart_has("p.y === 4 && p.partial")
+    b.wait_text("main", "Dashed", "The share of broker-b is not recorded")
+    b.screenshot("past-partial")
+    assert b.errors() == []
+
+
+@case("accounts")
+def accounts(ctx):
+    """With access control the console asks for an account and shows what that may see. This one is read-only."""
+    web = serve(ctx, acl=True)
+    with web.broker.client() as c:
+        stock(web.broker, c)
+        done(c.call(remoting.SEND, c.send_header("Salaries"), b"secret"))
+    b = Browser(ctx)
+
+    b.open(web.url + "#/topics")
+    log_in(b, ADMIN[0], "wrong")
+    b.wait_text(".notice", "wrong secret key")
+    b.screenshot("login")
+    log_in(b, *READER)
+    b.wait_text(".card", "for administrators")
+    b.screenshot("restricted")
+    b.type("input[name=topic]", "Orders")
+    b.click("button", "Open")
+    b.wait_text("tr", "Queue 0\t10")
+    b.wait_text("button:disabled", "Send a test message")
+    b.open(web.url + "#/messages?topic=Salaries")
+    b.wait_text("#problem", "Not permitted")
+    b.click("nav a", "Overview")
+    b.wait_text("main", "for administrators")
+
+    b.click("button", "Log out")
+    log_in(b, *ADMIN)
+    b.wait_text(".tile", "Consumer lag", "16")
+    b.open(web.url + "#/messages?topic=Salaries")
+    b.wait_text("tr", "secret")
+    b.open(web.url + "#/messages?topic=Salaries&by=offset&value=ten")
+    b.wait_text("#problem", "must be a whole number")
+
+    b.click("nav a", "Overview")
+    b.wait_text(".tile", "Consumer lag", "16")
+    done(web.broker.call(UPDATE_USER, {"username": ADMIN[0]}, f'{{"username": "{ADMIN[0]}", "password": "another-secret"}}'.encode()))
+    b.wait_text(".card", "Log in with")
+    assert b.errors() == []
+
+
+@case("two-groups")
+def two_groups(ctx):
+    """A Raft group and a lone broker with access control, seen from a follower through a fail-over and an outage."""
+    raft = Group(ctx, config=PEER, allow_unprotected_port=True, **STEADY)
+    webs = {i: Web(node, acl=True, writable=True) for i, node in raft.nodes.items()}
+    lone = Web(Broker(ctx, raft.namesrv, config={**PEER, **KEEPS_IDLE, "broker": {"name": "broker-b"}}), acl=True).broker.start()
+    succeeds(raft_command(raft.start()[1], "init"))
+    raft.wait_routed()
+    web = webs[raft.followers()[0]]
+    web.until("both groups", "cluster/overview", lambda r: len(r["brokers"]) == 2, ADMIN)
+    b = Browser(ctx)
+    b.open(web.url + "#/topics")
+    log_in(b, *ADMIN)
+
+    b.click("button", "Create a topic")
+    b.type("dialog input[name=topic]", "Orders")
+    b.type("dialog input[name=queues]", "2")
+    confirm(b, "broker-a\ncreate it with 2 queues", "broker-b\ncreate it with 2 queues", picture="create-topic")
+    b.wait_text(".tile", "Queues", "4")
+    web.v1("messages/send", ADMIN, broker="broker-a", topic="Orders", queue_id=0, body="first")
+    with lone.client() as c:
+        sent = [done(c.send("Orders", b"order", 0, {"KEYS": f"order-{i}", "TAGS": "paid", "UNIQ_KEY": f"{i:032X}"})) for i in range(40)]
+        raft.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Billing", "topic": "Orders", "queueId": 0, "commitOffset": 0})
+        for group, offset in (("Billing", 10), ("Shipping", 10), ("Refunds", 2), ("Audit", 2)):
+            commit(c, group, "Orders", 0, offset)
+        for i in (3, 4, 5):
+            give_up(c, "Billing", sent[i])
+        fail(c, "Shipping", sent[3], 18)
+        join(c, "<b>refunds-1</b>", "Refunds", "Orders", "refunded")
+        lone.wait_dispatched()
+
+        b.click("nav a", "Consumer groups")
+        b.wait_text("tr", "Billing", "broker-a 1", "broker-b 30", "\t31\t")
+        b.screenshot("groups-of-two")
+        b.click("nav a", "Clients")
+        b.wait_text("tr", "<b>refunds-1</b>", "consumer", "Refunds", "4.9.8", "broker-b")
+        b.screenshot("clients")
+        b.click("nav a", "Find a message")
+        b.type("input[name=key]", "order-3")
+        b.click("button", "Find")
+        for group, state in (("Billing", "dead"), ("Shipping", "retry waiting"), ("Refunds", "filtered out"), ("Audit", "not reached")):
+            b.wait_text(".story ul li", group, state)
+        b.screenshot("trace")
+
+        b.click("a", "resend or discard")
+        b.wait_text("main", "3 pending")
+        b.click("tbody tr:first-child input")
+        b.click("button", "Discard 1 selected")
+        confirm(b, "broker-b\ndiscard 1 dead letter")
+        b.wait_text("main", "2 pending, 1 dealt with")
+        b.screenshot("dead-letters-of-two")
+        b.click("button", "Resend all pending")
+        confirm(b, "resend 2 dead letters")
+        wait_for("the retries", lambda: [r.props["KEYS"] for r in c.read_queue("%RETRY%Billing", 0)] == ["order-3", "order-4"])
+
+        b.open(web.url + "#/groups?group=Audit")
+        b.click("td button", "Skip one")
+        confirm(b, "skip offset 2 of queue 0", "order-2", picture="skip")
+        assert committed(c, "Audit", "Orders", 1) == [3]
+        b.open(web.url + "#/trace?key=order-2")
+        b.wait_text(".story ul .badge.warn", "skipped")
+        b.screenshot("skipped")
+
+        b.open(web.url + "#/messages?topic=Orders&by=live&filter=live&type=TAG")
+        b.wait_text(".badge", "following")
+        for tag in ("paid", "live"):
+            done(c.send("Orders", f"a {tag} one".encode(), 1, {"TAGS": tag}))
+        b.wait_text("tbody tr", "a live one")
+        assert len(b.texts("tbody tr")) == 1
+        b.screenshot("live")
+
+    b.click("nav a", "Users")
+    b.click("button", "Create a user")
+    b.type("dialog input[name=user]", "billing-app")
+    b.type("dialog input[name=password]", "billing-secret")
+    confirm(b, "broker-a\ncreate the user", "broker-b\ncreate the user")
+    b.click("button", "Add a right")
+    b.type("dialog input[name=resource]", "Topic:Orders")
+    confirm(b, "allow Sub on Topic:Orders", picture="grant")
+    b.wait_text("tr", "Topic:Orders", "allow", "all")
+    b.type("input[name=asked]", "Topic:Orders")
+    b.click("button", "Check")
+    b.wait_text("dd", "denied")
+    b.screenshot("user")
+    b.click("nav a", "Users")
+    b.wait_text("tr", "billing-app", "enabled")
+    b.screenshot("users")
+
+    raft.settle()
+    leader = raft[raft.leader()]
+    (leader.kill if FULL else leader.stop)()  # after a kill, the election takes its long timeout
+    raft.wait_routed()
+    wait_for("a send to the new leader", lambda: raft[raft.leader()].call(remoting.SEND, remoting.Client.send_header("Orders", 1), b"second").code == 0)
+    b.open(web.url + "#/messages?topic=Orders&broker=broker-a")
+    b.wait_text("tbody", "first")
+    b.open(web.url + "#/topics?topic=Orders")
+    b.wait_text("tr", "broker-b\tQueue 0\t40")
+    wait_for("the new leader's message", lambda: any(row.startswith("broker-a\tQueue 1") and "\tQueue 1\t0" not in row for row in b.texts("tr")))
+    b.click("nav a", "Cluster")
+    b.wait_text("tr", raft[raft.leader()].address, "master")
+    b.wait_text("tr", leader.peer_address + " member", "not connected")
+    b.screenshot("cluster-of-two")
+
+    lone.kill()
+    b.click("nav a", "Overview")
+    b.wait_text("#missing", "broker-b is missing")
+    b.wait_text(".tile", "Consumer lag", "+ ?")
+    b.wait_text("tr", "broker-b", "missing", "\t–\t–\t–")
+    b.screenshot("missing")
+    b.open(web.url + "#/groups?group=Billing")
+    b.click("button", "Settings")
+    b.type("dialog input[name=retry_max]", "3")
+    b.wait_text(".preview:not(.stale)", "3 retries", "broker-b is missing and will not be changed")
+    assert b.texts("dialog button.primary:disabled")
+    b.screenshot("change-with-missing")
+    wait_for("the log names the user", lambda: any("action=discard" in line and ADMIN[0] in line for line in web.broker.output().splitlines()))
+    assert "billing-secret" not in web.broker.output()
+    assert b.errors() == []
+
+
+if __name__ == "__main__":
+    sys.exit(harness.main(__doc__))

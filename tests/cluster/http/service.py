@@ -1,0 +1,429 @@
+"""tenon.service.http without a browser: metrics, health checks, guards and the console's calls."""
+import json
+import os
+import re
+import socket
+import subprocess
+import sys
+import time
+import zlib
+
+from tests import harness
+from tests.harness import HANG, Broker, NameServer, case, cluster, remoting, wait_for
+from tests.harness.pair import node
+from tests.harness.raft_group import Group
+from tests.harness.web import ADMIN, READER, Scrape, Web, WebNameServer, commit, committed, done, fetch, give_up, join, promtool, serve
+
+CONFIGS = os.path.join(cluster.ROOT, "configs")
+END_TRANSACTION, DELETE_TOPIC = 37, 215
+
+
+def refused(response, status, words=""):
+    assert response.status == status and words in response.text, (response.status, response.text)
+
+
+def fill_orders(web, client, count=10):
+    """Message i is in queue i % 2."""
+    web.broker.create_topic("Orders", 2)
+    return [done(client.send("Orders", f"order {i}".encode(), i % 2, {"KEYS": f"k{i}", "UNIQ_KEY": f"{i:032X}"})) for i in range(count)]
+
+
+@case("metrics-values")
+def metrics(ctx):
+    """The values are those of what was done, and promtool has no complaint."""
+    web = serve(ctx, config={"send": {"message_delay_level": "1h"}})
+    with web.broker.client() as c, web.broker.client() as other:
+        before = time.time()
+        sent = fill_orders(web, c)
+        after = time.time()
+        done(c.send("Orders", bytes(5000), 0, {"DELAY": 1}))
+        done(c.send("Orders", b"later", 0, {"TIMER_DELAY_SEC": 3600}))
+        halves = [done(c.send("Paid", b"half", 0, {"TRAN_MSG": "true", "PGROUP": "p"}, sys_flag=4)) for _ in range(4)]
+        for half, outcome in zip(halves, (8, 8, 12)):
+            done(c.call(END_TRANSACTION, {"producerGroup": "p", "tranStateTableOffset": half.ext["queueOffset"], "msgId": "",
+                                          "commitLogOffset": int(half.ext["msgId"][16:], 16), "commitOrRollback": outcome}))
+        assert c.send("Orders", bytes(200_000), 0).code == 13
+        join(c, "a", "Billing", "Orders", "paid")
+        join(other, "b", "Billing", "Orders", "shipped")
+        assert len(remoting.records(c.pull("Orders", 0, 0, 3, group="Billing").body)) == 3
+        commit(c, "Billing", "Orders", 0, 3)
+        commit(c, "Billing", "Orders", 1, 1)
+        commit(c, "Done", "Paid", 0, 2)
+        give_up(c, "Billing", sent[0])
+        wait_for("the timer has read its queue", lambda: web.scrape().one("rocketmq_timing_messages"))
+        asked = time.time()
+        m = web.scrape()
+        answered = time.time()
+
+    assert promtool("check", "metrics", stdin=m.text) == ""
+    billing = {"consumer_group": "Billing", "topic": "Orders"}
+    common = {"cluster": "DefaultCluster", "node_type": "broker", "node_id": "broker-a"}
+    assert m.one("rocketmq_consumer_lag_messages", is_retry="false", is_system="false", **billing, **common) == 6
+    assert [m.one("tenon_consumer_queue_lag_messages", queue=q, **billing) for q in "01"] == [2, 4]
+    assert asked - after - 0.01 <= m.one("tenon_consumer_lag_seconds", **billing) <= answered - before + 0.01
+    assert round(m.one("tenon_consumer_lag_seconds", **billing) * 1000) == m.one("rocketmq_consumer_lag_latency", **billing)
+    assert m.one("rocketmq_consumer_lag_messages", consumer_group="Done") == m.one("tenon_consumer_lag_seconds", consumer_group="Done") == 0
+    assert m.one("rocketmq_messages_in_total", topic="Orders", message_type="normal", is_system="false") == 10
+    assert m.one("rocketmq_messages_in_total", topic="Paid") == 2
+    assert m.one("rocketmq_messages_out_total", **billing) == 3
+    assert m.one("rocketmq_throughput_in_total", topic="Orders") > m.one("rocketmq_throughput_out_total", **billing) > 0
+    assert m.one("rocketmq_send_to_dlq_messages_total", consumer_group="Billing") == 1
+    assert m.one("rocketmq_consumer_connections", consumer_group="Billing", language="java", consume_mode="push") == 2
+    assert m.one("tenon_consumer_subscription_mismatch", consumer_group="Billing") == 1
+    assert [m.one(f"rocketmq_{name}") for name in ("half_messages", "commit_messages_total", "rollback_messages_total", "timing_messages")] == [1, 2, 1, 1]
+    assert m.one("tenon_delayed_messages") == 1
+    assert m.one("tenon_rejections_total", response_code="message_illegal") == 1
+    assert m.one("tenon_sent_messages_total") == m.one("rocketmq_rpc_latency_count", request_code="send_message_v2") == 16
+    assert m.one("rocketmq_rpc_latency_count", request_code="pull_message") == 1
+    assert m.one("rocketmq_rpc_latency_count", request_code="heart_beat") == 2
+    assert [m.one("rocketmq_message_size_bucket", le=le) for le in ("1024", "4096", "65536", "+Inf")] == [15, 15, 16, 16]
+    assert m.one("rocketmq_storage_size") == web.broker.end()
+    disk = os.statvfs(web.broker.store)
+    assert m.one("tenon_disk_size_bytes") == disk.f_blocks * disk.f_frsize and 0 < m.one("tenon_disk_used_ratio") <= 1
+    assert m.one("tenon_plugin_info", plugin="tenon.store.file") == m.one("tenon_broker_ready") == m.one("tenon_storage_writable") == 1
+
+    done(web.broker.call(DELETE_TOPIC, {"topic": "Orders"}))
+    assert 'topic="Orders"' not in web.scrape().text
+
+
+@case("metrics-odd-names")
+def odd_names(ctx):
+    """No name that a client can give a group spoils the scrape for everybody."""
+    web = serve(ctx, queue_metrics=False)
+    with web.broker.client() as c:
+        fill_orders(web, c)
+        commit(c, 'a"b\\c\nd ü', "Orders", 0, 1)
+        frame = remoting.frame(remoting.UPDATE_OFFSET, {"consumerGroup": "raw-XX", "topic": "Orders", "queueId": 0, "commitOffset": 1}, opaque=999, binary=True)
+        c.socket.sendall(frame.replace(b"raw-XX", b"raw-\xff\xfe"))
+        done(c.wait(999))
+    m = web.scrape()
+    assert promtool("check", "metrics", stdin=m.text) == ""
+    assert m.all("rocketmq_consumer_lag_messages", topic="Orders") == [9, 9]
+    assert not m.all("tenon_consumer_queue_lag_messages")
+    assert len([g for g in web.api("groups")["groups"] if g["lag"] == 9]) == 2
+
+
+@case("metrics-pair")
+def pair(ctx):
+    """Roles, readiness and replication as master and slave report them; a send's latency includes its wait for the slave."""
+    routes = WebNameServer(NameServer(ctx))
+    namesrv = routes.server.start()
+    master, slave = Web(node(ctx, namesrv, 0, "sync")), Web(node(ctx, namesrv, 1, "sync"))
+    slave.broker.start()
+    refused(slave.get("/readyz"), 503, "replica")
+    refused(slave.get("/healthz"), 200, "ok")
+    master.broker.start()
+    refused(master.get("/readyz"), 200, "ok")
+    wait_for("the slave is ready", lambda: slave.get("/readyz").status == 200)
+    wait_for("the master sees it", lambda: master.scrape().one("tenon_replication_peers_in_sync") == 1)
+    with master.broker.client() as c:
+        sent = fill_orders(master, c)
+        join(c, "a", "Billing", "Orders")
+        done(c.pull("Orders", 0, 0, group="Billing"))
+        commit(c, "Billing", "Orders", 0, 1)
+        give_up(c, "Billing", sent[0])
+        slave.broker.freeze()
+        waiting = c.start(remoting.SEND, c.send_header("Orders", 0), b"waits")
+        wait_for("the lag has an age", lambda: master.scrape().one("tenon_replication_lag_seconds") > 0.1)
+        m = master.scrape()
+        assert m.one("tenon_replication_lag_bytes") > 0 and m.one("rocketmq_processor_watermark", processor="send") == 1
+        slave.broker.thaw()
+        done(c.wait(waiting))
+        m, s = master.scrape(), slave.scrape()
+    assert m.one("rocketmq_rpc_latency_count", request_code="send_message_v2") == 11
+    assert m.one("rocketmq_rpc_latency_sum", request_code="send_message_v2") > 50
+    assert (m.one("tenon_broker_master"), s.one("tenon_broker_master")) == (1, 0)
+    assert not s.all("rocketmq_messages_in_total")
+    assert m.one("tenon_ha_slave_out_of_range_total", plugin="tenon.replication.sync") == 0
+    assert promtool("check", "metrics", stdin=m.text) == promtool("check", "metrics", stdin=s.text) == ""
+
+    def roles():
+        return {b["address"]: b.get("status", {}).get("role") for b in slave.api("cluster")["brokers"]}
+    wait_for("both roles", lambda: roles() == {master.broker.address: "master", slave.broker.address: "slave"})
+    check_dashboard_and_alerts(ctx, {*m.series, *routes.scrape().series})
+    namesrv.stop()
+    assert "error" in master.api("cluster")["name_servers"][0]
+
+
+def check_dashboard_and_alerts(ctx, names):
+    """Their queries are valid, and use only metrics that a server has."""
+    with open(os.path.join(CONFIGS, "grafana-dashboard.json")) as f:
+        queries = [target["expr"] for panel in json.load(f)["panels"] for target in panel.get("targets", [])]
+    as_rules = os.path.join(ctx.temp("rules"), "dashboard.yml")
+    with open(as_rules, "w") as f:
+        json.dump({"groups": [{"name": "dashboard", "rules": [{"record": f"q:{i}", "expr": q.replace("$__rate_interval", "1m")} for i, q in enumerate(queries)]}]}, f)
+    alerts = os.path.join(CONFIGS, "prometheus-alerts.yml")
+    promtool("check", "rules", as_rules, alerts)
+    with open(alerts) as f:
+        used = set(re.findall(r"\b(?:tenon|rocketmq|process)_\w+", f.read() + " ".join(queries)))
+    assert len(used) > 20 and used <= names, used - names
+
+
+@case("alerts")
+def alerts(_):
+    promtool("test", "rules", os.path.join(os.path.dirname(os.path.abspath(__file__)), "alerts_test.yml"))
+
+
+@case("metrics-raft")
+def raft(ctx):
+    group = Group(ctx)
+    webs = {i: Web(group[i]) for i in group.nodes}
+    group.start()
+    wait_for("it names the command", lambda: "tenon raft init" in webs[1].get("/readyz").text)
+    refused(webs[1].get("/readyz"), 503)
+    assert webs[1].scrape().one("tenon_raft_has_leader") == 0
+    group.form()
+    wait_for("all are ready", lambda: all(web.get("/readyz").status == 200 for web in webs.values()))
+
+    def agreed():
+        scrapes = [web.scrape() for web in webs.values()]
+        terms = {m.one("tenon_raft_term", plugin="tenon.replication.raft") for m in scrapes}
+        return len(terms) == 1 and terms != {0} and sorted(m.one("tenon_broker_master") for m in scrapes) == [0, 0, 1] and scrapes
+    for m in wait_for("one leader in one term", agreed):
+        assert promtool("check", "metrics", stdin=m.text) == ""
+    group[2].kill()
+    group[3].kill()
+    wait_for("a node without a majority is not ready", lambda: webs[1].get("/readyz").status == 503)
+
+
+@case("starting")
+def starting(ctx):
+    """A broker that is still starting, here held up by a name server that does not respond, is alive but not ready."""
+    with socket.create_server(("127.0.0.1", harness.free_port())) as silent:
+        web = Web(Broker(ctx, f"127.0.0.1:{silent.getsockname()[1]}", config={"registration": {"register_timeout_ms": 60_000}}))
+        web.broker.serves = lambda: cluster.listening(web.address)
+        web.broker.start()
+        silent.settimeout(HANG)
+        with silent.accept()[0]:
+            refused(web.get("/healthz"), 200, "ok")
+            for response in (web.get("/readyz"), web.get("/metrics"), web.post("overview")):
+                refused(response, 503, "starting")
+    namesrv = harness.NameServer(ctx)
+    namesrv.address = web.broker.config["broker"]["namesrv"][0]
+    namesrv.port = int(namesrv.address.split(":")[1])
+    namesrv.start()
+    wait_for("it is ready", lambda: web.get("/readyz").status == 200)
+
+
+@case("guards")
+def guards(ctx):
+    """Other origins, other host names and changes are refused."""
+    web = serve(ctx, hosts=["Console.Example.org"])
+    port = web.address.split(":")[1]
+    for host in (web.address, f"localhost:{port}", "LOCALHOST", f"[::1]:{port}", "console.example.org:443", "console.example.org."):
+        for path in ("/", "/metrics"):
+            refused(web.get(path, Host=host), 200)
+    for host in ("other.example.org", f"localhost.example.org:{port}", f"127.0.0.1.example.org:{port}", f"localhost:{port}@example.org", ""):
+        for path in ("/", "/main.js", "/metrics"):
+            refused(web.get(path, Host=host), 403, "hosts")
+        refused(web.post("overview", headers={"Host": host}), 403, "hosts")
+    refused(web.get("/healthz", Host="other.example.org"), 200)
+
+    refused(web.post("session", headers={"Origin": f"http://{web.address}"}), 200)
+    refused(web.post("session", headers={"Origin": "https://console.example.org", "Host": "console.example.org"}), 200)
+    for origin in ("http://other.example.org", "http://127.0.0.1:1", f"http://{web.address}.example.org", "null"):
+        refused(web.post("session", headers={"Origin": origin}), 403, "origin")
+        preflight = fetch(web.address, "/api/send", "OPTIONS", Origin=origin, Access_Control_Request_Method="POST")
+        assert preflight.status == 403 and "Access-Control-Allow-Origin" not in preflight.headers
+    refused(web.post("session", headers={"Content_Type": "text/plain"}), 415)
+    refused(web.get("/api/session"), 405)
+    page = web.get("/")
+    assert "default-src 'self'" in page.headers["Content-Security-Policy"] and page.headers["X-Content-Type-Options"] == "nosniff"
+
+    with web.broker.client() as c:
+        give_up(c, "Billing", fill_orders(web, c)[0])
+        commit(c, "Billing", "Orders", 0, 3)
+    end = web.broker.end()
+    refused(web.post("send", topic="Orders", body="x"), 403, "read-only")
+    refused(web.post("resend", group="Billing", queue=0, offset=0), 403, "read-only")
+    refused(web.post("reset", group="Billing", topic="Orders", time=0), 403, "read-only")
+    assert web.broker.end() == end and web.scrape().one("tenon_consumer_queue_lag_messages", topic="Orders", queue="0") == 2
+
+    web.broker.stop()
+    web.options["console"] = False
+    web.broker.start()
+    refused(web.get("/"), 404, "switched off")
+    refused(web.post("browse", topic="Orders"), 404, "switched off")
+    refused(web.get("/metrics"), 200)
+
+
+@case("bad-requests")
+def bad_requests(ctx):
+    web = serve(ctx, writable=True)
+    web.broker.create_topic("Orders")
+    address = ("127.0.0.1", int(web.address.split(":")[1]))
+    for path in ("/nothing", "/../broker.toml", "/api/nothing", "//main.js"):
+        refused(web.get(path), 404)
+    for body in ("", "[1]", "{", "[" * 100_000):
+        refused(fetch(web.address, "/api/topic", "POST", body, Content_Type="application/json"), 400, "JSON object")
+    refused(web.post("topic"), 400, "topic is missing")
+    refused(web.post("browse", topic="Orders", queue="first"), 400, "queue must be")
+    refused(web.post("browse", topic="Orders", queue=1 << 32), 404, "no queue")
+    refused(web.post("send", topic="Orders", body=""), 400, "empty")
+    refused(web.post("send", topic="Orders", body="x", tag="a\x02DELAY\x013"), 400, "tag")
+    refused(web.post("send", topic="Misspelt", body="x"), 404, "no topic Misspelt")
+    refused(web.post("find-key", topic="Misspelt", key="x"), 404, "no topic Misspelt")
+    refused(web.post("reset", group="Misspelt", topic="Orders", time=0), 404, "does not consume")
+    assert "Misspelt" not in web.broker.topics() and "Misspelt" not in web.scrape().text
+    refused(web.post("send", topic="Orders", body="x" * (2 << 20)), 413)
+    refused(web.get("/", X_Long="x" * 100_000), 431)
+    head = fetch(web.address, "/metrics?any=thing", "HEAD")
+    assert head.status == 200 and int(head.headers["Content-Length"]) > 1000
+    with socket.create_connection(address, HANG) as s:
+        s.sendall(remoting.frame(remoting.ROUTE, {"topic": "Orders"}))
+        assert s.recv(100).startswith(b"HTTP/1.1 400")
+
+    idle = [socket.create_connection(address, HANG) for _ in range(300)]
+    refused(web.get("/healthz"), 200)
+    web.broker.stop()  # is not held up by them
+    for s in idle:
+        s.close()
+
+
+@case("bad-options")
+def bad_options(ctx):
+    def complaint(**options):
+        result = subprocess.run(Web(Broker(ctx, None), **options).broker.argv(), capture_output=True, text=True, timeout=HANG, check=False)
+        assert result.returncode != 0
+        return result.stderr
+    for listen in ("5557", ":5557", "127.0.0.1", "127.0.0.1:70000", "http://127.0.0.1:5557"):
+        assert re.search(r"listen must be an IP address with a port.*broker\.toml:\d+", complaint(listen=listen))
+    assert "no host name" in complaint(hosts=["https://console.example.org/"])
+    assert "writable" in complaint(writeable=True)
+    taken = serve(ctx).address
+    assert re.search(f"port {taken.split(':')[1]} .*in use", complaint(listen=taken))
+
+
+@case("read-messages")
+def read_messages(ctx):
+    web = serve(ctx)
+
+    def texts(name, **arguments):
+        return [m["text"] for m in web.api(name, **arguments)["messages"]]
+
+    def all_pages(**arguments):
+        pages = [web.api("browse", topic="Orders", **arguments)]
+        while pages[-1]["more"]:
+            pages.append(web.api("browse", topic="Orders", cursor=pages[-1]["cursor"], **arguments))
+        return [m for page in pages for m in page["messages"]]
+
+    with web.broker.client() as c:
+        sent = fill_orders(web, c, 70)
+        orders = [f"order {i}" for i in range(70)]
+        assert [m["text"] for m in all_pages()] == orders[::-1]
+        assert [m["text"] for m in all_pages(queue=1, offset=4)] == orders[9::2]
+        stored = all_pages(time=0)
+        assert [m["text"] for m in stored] == orders
+        since = stored[40]["store_ms"]
+        assert all_pages(time=since) == [m for m in stored if m["store_ms"] >= since]
+        assert all_pages(time=stored[-1]["store_ms"] + 1) == []
+        wait_for("the key is indexed", lambda: texts("find-key", topic="Orders", key="k69") == ["order 69"])
+        assert texts("find-id", topic="Orders", id=f" {7:032X} ") == texts("find-id", id=sent[7].ext["msgId"].lower()) == ["order 7"]
+        assert texts("find-id", topic="Orders", id=sent[8].ext["msgId"]) == ["order 8"]
+        of_another_broker = "7F000002" + sent[7].ext["msgId"][8:]
+        assert texts("find-id", id=of_another_broker) == texts("find-id", id="nonsense") == texts("find-key", topic="Orders", key="k70") == []
+
+        done(c.send("Bodies", zlib.compress("€".encode() * 100_000), 0, sys_flag=1))
+        done(c.send("Bodies", b"\xff\x00\x01", 0))
+    long, binary = web.api("browse", topic="Bodies", offset=0)["messages"]
+    assert (long["bytes"], long["cut"], set(long["text"])) == (300_000, True, {"€"})
+    assert (binary["hex"], binary["cut"]) == ("ff0001", False)
+    assert not web.scrape().all("rocketmq_consumer_lag_messages", topic="Orders"), "reading must commit nothing"
+
+
+@case("changes")
+def changes(ctx):
+    web = serve(ctx, writable=True)
+    with web.broker.client() as c:
+        fill_orders(web, c)
+        told = web.api("send", topic="Orders", queue=1, tag="t", keys="a b", body="grüß")
+        [record] = c.read_queue("Orders", 1, 5)
+        assert (record.body.decode(), record.props["TAGS"], record.props["KEYS"]) == ("grüß", "t", "a b")
+        assert (told["id"], told["offset_id"], told["offset"]) == (record.props["UNIQ_KEY"], record.msg_id, 5)
+
+        give_up(c, "Billing", done(c.send("Orders", zlib.compress(b"failed"), 0, {"TAGS": "t", "own": "1"}, sys_flag=1)))
+        web.api("resend", group="Billing", queue=0, offset=0)
+        [again] = c.read_queue("%RETRY%Billing", 0)
+        assert (again.body, again.reconsume, again.props["RETRY_TOPIC"], again.props["own"]) == (b"failed", 0, "Orders", "1")
+        assert c.offset(remoting.MAX_OFFSET, "Orders", 0) == 6, "other groups must not get it again"
+        refused(web.post("resend", group="Billing", queue=0, offset=1), 404, "no dead letter")
+
+        commit(c, "Billing", "Orders", 0, 3)
+        stored = [[r.stored for r in c.read_queue("Orders", q)] for q in (0, 1)]
+        since = stored[1][5]
+        for target, offsets in ((-1, [6, 6]), (0, [0, 0]), (since, [sum(ms < since for ms in queue) for queue in stored])):
+            web.api("reset", group="Billing", topic="Orders", time=target)
+            assert committed(c, "Billing", "Orders", 2) == offsets, target
+
+        join(c, "a", "Billing", "Orders")
+        web.api("reset", group="Billing", topic="Orders", time=-1)
+        while (request := c.read()).code != 220:
+            pass
+        assert re.findall(rb"}:(\d+)", request.body) == [b"6", b"6"], request.body
+    wait_for("the log names the changes", lambda: all(f"action={action}" in web.broker.output() for action in ("send", "resend", "reset")))
+
+
+@case("acl")
+def acl(ctx):
+    """An account is needed even from a white-listed address, and has the rights that it has as a client."""
+    web = serve(ctx, acl=True, writable=True, protect_metrics=True)
+    with web.broker.client() as c:
+        fill_orders(web, c)
+        secret = done(c.send("Salaries", b"secret", 0, {"KEYS": "s"}))
+        commit(c, "Payroll", "Salaries", 0, 1)
+    for name in ("session", "overview", "cluster", "topics", "topic", "groups", "group", "plugins", "browse", "find-id", "find-key", "send", "resend", "reset"):
+        for account in (None, (ADMIN[0], "wrong"), ("nobody", ADMIN[1])):
+            refused(web.post(name, account, topic="Orders", group="Payroll", body="x"), 401)
+    for name in ("overview", "cluster", "topics", "groups", "plugins"):
+        web.api(name, ADMIN)
+        refused(web.post(name, READER), 403)
+
+    assert web.api("session", READER)["account"] == READER[0]
+    assert len(web.api("browse", READER, topic="Orders")["messages"]) == 10
+    end = web.broker.end()
+    for name, arguments in (("browse", {}), ("topic", {}), ("find-key", {"key": "s"}), ("find-id", {"id": secret.ext["msgId"]}), ("send", {"body": "x"}),
+                            ("reset", {"group": "Payroll", "time": 0})):
+        refused(web.post(name, READER, topic="Salaries", **arguments), 403)
+    refused(web.post("find-id", READER, id=secret.ext["msgId"]), 403)
+    assert web.api("find-id", READER, topic="Orders", id=secret.ext["msgId"])["messages"] == []
+    refused(web.post("send", READER, topic="Orders", body="x"), 403)
+    assert web.broker.end() == end
+    web.api("send", ADMIN, topic="Salaries", body="ü")
+    assert [m["text"] for m in web.api("browse", ADMIN, topic="Salaries")["messages"]] == ["ü", "secret"]
+
+    refused(web.get("/metrics"), 401)
+    refused(web.get("/metrics", account=READER), 403)
+    assert promtool("check", "metrics", stdin=web.get("/metrics", account=ADMIN).text) == ""
+    refused(web.get("/readyz"), 200)
+    assert not any(account[1] in web.broker.output() for account in (ADMIN, READER))
+
+
+@case("dev")
+def dev(ctx):
+    """`tenon dev` has a console on loopback; a second one finds another port."""
+    def start(*flags):
+        argv = [os.path.join(cluster.BIN, "tenon"), "dev", "--memory", "--namesrv-port", "0", "--broker-port", "0", *flags]
+        log = os.path.join(ctx.temp("dev"), f"{time.monotonic_ns()}.log")
+
+        def printed():
+            with open(log) as f:
+                return re.search(r'"pid".*\n|\nmetrics: .*\n', f.read())
+        return ctx.keep(cluster.Process(argv, log, printed, HANG)).text()
+
+    def told(*flags):  # its log may warn of a slow machine
+        return json.loads(re.search(r"^\{.*", start("--json", *flags), re.M)[0])
+    first = re.search(r"^console: http://(127\.0\.0\.1:\d+)/$", start(), re.M)[1]
+    second = re.fullmatch(r"http://(127\.0\.0\.1:\d+)/", told()["console"])[1]
+    assert first != second
+    for address in (first, second):
+        assert "<title>Tenon</title>" in fetch(address, "/").text
+        assert Scrape(fetch(address, "/metrics").text).one("tenon_plugin_info", plugin="tenon.store.memory") == 1
+    assert "console" not in told("--no-console")
+    for flag in ("--host", "--advertise", "--console-host"):
+        for host in ("127.0.0.1:5557", "[::1]:5557"):
+            done = harness.tool("dev", "--memory", flag, host)
+            assert done.returncode == 2 and f"{flag}: give the host without a port" in done.stderr, done.stderr
+
+
+if __name__ == "__main__":
+    sys.exit(harness.main(__doc__))
