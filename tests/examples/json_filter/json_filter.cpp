@@ -37,7 +37,7 @@ struct JsonFilter {
       throw plugin::Failure(TENON_INVALID, "expected /path/to/field=value, in at most 4096 bytes");
     }
     const std::string_view value = text.substr(equals + 1);
-    json::error_code not_json;
+    boost::system::error_code not_json;
     const json::value parsed = json::parse(value, not_json);
     *out = new tenon_filter_expr{std::string(text.substr(0, equals)),
                                  not_json ? json::value(json::string(value)) : parsed};
@@ -62,7 +62,7 @@ struct JsonFilter {
   }
 
   std::uint8_t match_body(const tenon_filter_expr* e, tenon_bytes, tenon_bytes body) const {
-    json::error_code error;
+    boost::system::error_code error;
     const json::value document =
         json::parse({reinterpret_cast<const char*>(body.ptr), body.len}, error);
     const json::value* field = error ? nullptr : document.find_pointer(e->pointer, error);

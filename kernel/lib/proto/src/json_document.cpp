@@ -23,7 +23,7 @@ std::string_view view(const json::string& text) noexcept {
 }
 
 json::value parse_standard(std::string_view text,
-                           json::error_code& error,
+                           boost::system::error_code& error,
                            const json::storage_ptr& memory) {
   json::parse_options options;
   options.max_depth = detail::kJsonDepthMax;
@@ -58,7 +58,7 @@ Result<JsonDocument> JsonDocument::parse(std::string_view text) {
     std::destroy_at(&tree->root);
     std::construct_at(&tree->root, std::move(parsed));
   };
-  json::error_code error;
+  boost::system::error_code error;
   json::value strict = parse_standard(text, error, &tree->memory);
   if (!error) {
     adopt(std::move(strict));
