@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Lints C and C++ (clang-tidy), Python (ruff, mypy), shell scripts (shellcheck) and Rust (clippy).
 
-The files of the first release, listed in tests/lint_exempt.txt, are left alone; rename a line there when you move its file.
-`tests/install_packages.sh lint` installs the tools. clang-tidy reads the compile commands of a configured build and skips
-translation units that it has passed with the same content.
+The files of the first release, listed in tests/lint_exempt.txt, are left alone; rename a line there when you move its
+file. `tests/install_packages.sh lint` installs the tools. clang-tidy reads the compile commands of a configured build
+and skips translation units that it has passed with the same content.
 """
+
 import argparse
 import concurrent.futures
 import functools
@@ -29,6 +30,7 @@ INCLUDE = re.compile(r'^\s*#\s*include\s+["<]([^">]+)[">]', re.MULTILINE)
 @dataclass
 class Unit:
     """A translation unit: one source, or a unity batch."""
+
     path: Path
     flags: list[str]
 
@@ -44,7 +46,8 @@ def project_files() -> list[Path]:
 
 @functools.cache
 def included_by(path: Path) -> list[Path]:
-    """The files of the project that path may include. Of several with the same name all count, unless one is beside it."""
+    """The files of the project that path may include. Of several with the same name all count, unless one is beside
+    it."""
     found: list[Path] = []
     for name in INCLUDE.findall(path.read_text(errors="replace")):
         beside = Path(os.path.normpath(path.parent / name))
@@ -102,7 +105,9 @@ def units_covering(files: list[Path], build: Path) -> list[Unit]:
 def run(argv: list[str], directory: Path = ROOT) -> bool:
     """Runs a tool and prints its output if it fails."""
     try:
-        done = subprocess.run(argv, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
+        done = subprocess.run(
+            argv, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace"
+        )
     except FileNotFoundError:
         print(f"{argv[0]} is not installed: bash tests/install_packages.sh lint", flush=True)
         return False
@@ -114,7 +119,16 @@ def run(argv: list[str], directory: Path = ROOT) -> bool:
 def tidy_unit(unit: Unit, files: set[Path]) -> bool:
     read = sorted(closure(unit.path))
     reported = json.dumps([{"name": str(path)} for path in read if path in files])
-    argv = ["clang-tidy-14", "--quiet", f"--config-file={ROOT}/.clang-tidy", f"--line-filter={reported}", str(unit.path), "--", "-w", *unit.flags]
+    argv = [
+        "clang-tidy-14",
+        "--quiet",
+        f"--config-file={ROOT}/.clang-tidy",
+        f"--line-filter={reported}",
+        str(unit.path),
+        "--",
+        "-w",
+        *unit.flags,
+    ]
     inputs = "\0".join([*argv, *(path.read_text(errors="replace") for path in [ROOT / ".clang-tidy", *read])])
     passed = CACHE / "lint-passed" / hashlib.sha256(inputs.replace(str(ROOT), "").encode()).hexdigest()
     if not passed.exists():
@@ -137,7 +151,12 @@ def is_test(script: Path) -> bool:
 
 
 def mypy(files: list[Path]) -> bool:
-    options = ["--disallow-untyped-defs", "--follow-imports=silent", "--ignore-missing-imports", f"--cache-dir={ROOT}/build/mypy"]
+    options = [
+        "--disallow-untyped-defs",
+        "--follow-imports=silent",
+        "--ignore-missing-imports",
+        f"--cache-dir={ROOT}/build/mypy",
+    ]
     return all([run([str(PYTHON_TOOLS / "mypy"), *options, str(path)]) for path in files])
 
 
@@ -145,14 +164,28 @@ def clippy(files: list[Path]) -> bool:
     crates = {next(above for above in path.parents if (above / "Cargo.toml").is_file()) for path in files}
     if os.environ.get("TENON_FULL") != "1":  # its dependencies take minutes
         crates.discard(ROOT / "plugins/storage/archive/s3/shim")
-    argv = ["cargo", "clippy", "--quiet", "--locked", "--all-targets", f"--target-dir={CACHE}/clippy", "--", "--deny", "warnings"]
+    argv = [
+        "cargo",
+        "clippy",
+        "--quiet",
+        "--locked",
+        "--all-targets",
+        f"--target-dir={CACHE}/clippy",
+        "--",
+        "--deny",
+        "warnings",
+    ]
     return all([run(argv, crate) for crate in sorted(crates)])
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("paths", nargs="*", type=Path, default=[ROOT], help="files or directories (default: the whole tree)")
-    parser.add_argument("--build", type=Path, default=ROOT / "build" / "release", help="a configured build (default: build/release)")
+    parser.add_argument(
+        "paths", nargs="*", type=Path, default=[ROOT], help="files or directories (default: the whole tree)"
+    )
+    parser.add_argument(
+        "--build", type=Path, default=ROOT / "build" / "release", help="a configured build (default: build/release)"
+    )
     parser.add_argument("--jobs", type=int, default=1, help="clang-tidy processes at a time (default: 1)")
     args = parser.parse_args()
     for path in args.paths:
@@ -167,7 +200,11 @@ def main() -> int:
 
     ruff = [str(PYTHON_TOOLS / "ruff"), "check", "--no-cache", "--output-format=concise", "--config=tests/ruff.toml"]
     linters = [
-        ("shellcheck", of_kind(".sh"), lambda paths: run(["shellcheck", "--severity=warning", "--format=gcc", *map(str, paths)])),
+        (
+            "shellcheck",
+            of_kind(".sh"),
+            lambda paths: run(["shellcheck", "--severity=warning", "--format=gcc", *map(str, paths)]),
+        ),
         ("ruff", of_kind(".py"), lambda paths: run([*ruff, *map(str, paths)])),
         ("mypy", [path for path in of_kind(".py") if not is_test(path)], mypy),
         ("clippy", of_kind(".rs"), clippy),

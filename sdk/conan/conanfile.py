@@ -1,7 +1,8 @@
 """The Conan 2 package of the SDK: `conan create sdk/conan -s compiler.cppstd=20`.
 
-It holds the shared library, which hides what it is built with. Those libraries are the system's, so they cannot conflict with an
-application's own Boost or fmt. `-c user.tenon:build_dir=DIRECTORY` packs a finished CMake build instead of compiling.
+It holds the shared library, which hides what it is built with. Those libraries are the system's, so they cannot
+conflict with an application's own Boost or fmt. `-c user.tenon:build_dir=DIRECTORY` packs a finished CMake build
+instead of compiling.
 """
 
 import os
@@ -30,16 +31,31 @@ class Tenon(ConanFile):
     def export_sources(self) -> None:
         copy(self, "CMakeLists.txt", self.recipe_folder, self.export_sources_folder)
         for pattern in ("CMakeLists.txt", "LICENSE", "api/*", "kernel/*", "namesrv/*", "plugins/*", "sdk/*"):
-            copy(self, pattern, os.path.join(self.recipe_folder, "../.."), os.path.join(self.export_sources_folder, "tenon"),
-                 excludes=("build", "tests", "sdk/conan", "*/target"))
+            copy(
+                self,
+                pattern,
+                os.path.join(self.recipe_folder, "../.."),
+                os.path.join(self.export_sources_folder, "tenon"),
+                excludes=("build", "tests", "sdk/conan", "*/target"),
+            )
 
     def validate(self) -> None:
         if self.settings.os != "Linux":
             raise ConanInvalidConfiguration("Tenon's SDK runs on Linux only")
 
     def system_requirements(self) -> None:
-        Apt(self).install(["libboost1.81-dev", "libdeflate-dev", "libfmt-dev", "liblz4-dev", "libssl-dev", "libtomlplusplus-dev",
-                           "libzstd-dev", "zlib1g-dev"])
+        Apt(self).install(
+            [
+                "libboost1.81-dev",
+                "libdeflate-dev",
+                "libfmt-dev",
+                "liblz4-dev",
+                "libssl-dev",
+                "libtomlplusplus-dev",
+                "libzstd-dev",
+                "zlib1g-dev",
+            ]
+        )
 
     def layout(self) -> None:
         cmake_layout(self)

@@ -1,8 +1,9 @@
 """How fast an empty slave catches up with its master, against a plain copy, and its memory meanwhile.
 
-The copy reads the master's segments, sends them over loopback and writes them to a file. Messages are of 1 KiB; the rates are
-the best of --runs. Prints Markdown; exit code 1 if a target is missed.
+The copy reads the master's segments, sends them over loopback and writes them to a file. Messages are of 1 KiB; the
+rates are the best of --runs. Prints Markdown; exit code 1 if a target is missed.
 """
+
 import argparse
 import os
 import socket
@@ -14,9 +15,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from tests.bench.common import clusters, row, table, tenon_bench
-
-from tests.harness.audit import segment_path, segments
 from tests.harness import Broker, NameServer, runner, wait_for
+from tests.harness.audit import segment_path, segments
 
 
 @dataclass
@@ -40,7 +40,11 @@ def copy_rate(store: str, end: int, folder: str) -> float:
             for start in (s for s in segments(store) if s < end):
                 with open(segment_path(store, start), "rb") as f:
                     connection.sendfile(f, 0, min(end - start, os.fstat(f.fileno()).st_size))
-    with socket.create_server(("127.0.0.1", 0)) as listener, open(os.path.join(folder, "copy"), "wb", buffering=0) as out:
+
+    with (
+        socket.create_server(("127.0.0.1", 0)) as listener,
+        open(os.path.join(folder, "copy"), "wb", buffering=0) as out,
+    ):
         threading.Thread(target=serve, args=(listener,), daemon=True).start()
         buffer, began = memoryview(bytearray(1 << 20)), time.monotonic()
         with socket.create_connection(listener.getsockname()) as connection:
@@ -71,7 +75,14 @@ def measure(ctx: Any, count: int, best: Figures) -> None:
 def report(best: Figures) -> bool:
     fast, small = best.catch_up / best.copy >= 0.5, best.slave_bytes < 64e6
     table("", "measured", "against", "ratio", "target", "")
-    row("catch-up : plain copy, MB/s", f"{best.catch_up / 1e6:,.0f}", f"{best.copy / 1e6:,.0f}", f"{best.catch_up / best.copy:.2f}", ">= 0.5", "met" if fast else "**missed**")
+    row(
+        "catch-up : plain copy, MB/s",
+        f"{best.catch_up / 1e6:,.0f}",
+        f"{best.copy / 1e6:,.0f}",
+        f"{best.catch_up / best.copy:.2f}",
+        ">= 0.5",
+        "met" if fast else "**missed**",
+    )
     row("memory of the slave, MB", f"{best.slave_bytes / 1e6:.1f}", "", "", "< 64", "met" if small else "**missed**")
     return fast and small
 

@@ -1,4 +1,5 @@
 """What several benchmark scripts share: running load programs, CPU time, the Java client, Markdown tables."""
+
 import functools
 import json
 import os
@@ -9,9 +10,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-HERE = Path(__file__).resolve().parent
 from tests.harness import cluster as clusters
 
+HERE = Path(__file__).resolve().parent
 BIN: str = clusters.BIN
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "tenon" / "bench"
 JAVA_CLIENT_VERSION = "4.9.8"
@@ -35,7 +36,15 @@ def run(*argv: object, seconds: float = 300, **options: Any) -> str:
     """The standard output of a program that must succeed."""
     words = [str(word) for word in argv]
     try:
-        done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", timeout=seconds, **options)
+        done = subprocess.run(
+            words,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=seconds,
+            **options,
+        )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise Failure(str(error))
     if done.returncode != 0:
@@ -65,8 +74,20 @@ def cached(name: str, fill: Callable[[Path], object]) -> Path:
 
 def java_class_path(source: Path, product: str, version: str) -> str:
     """Compiles a Java file. Its jars are those of the pom.xml beside it, which has the property PRODUCT.version."""
-    jars = cached(f"{product}-{version}", lambda folder: run("mvn", "-q", "-B", "-f", source.with_name("pom.xml"), "dependency:copy-dependencies",
-                                                             f"-D{product}.version={version}", f"-DoutputDirectory={folder}", seconds=1800))
+    jars = cached(
+        f"{product}-{version}",
+        lambda folder: run(
+            "mvn",
+            "-q",
+            "-B",
+            "-f",
+            source.with_name("pom.xml"),
+            "dependency:copy-dependencies",
+            f"-D{product}.version={version}",
+            f"-DoutputDirectory={folder}",
+            seconds=1800,
+        ),
+    )
     classes = Path(clusters.ROOT, "build", "bench", "classes")
     compiled = classes / f"{source.stem}.class"
     if not compiled.exists() or compiled.stat().st_mtime < source.stat().st_mtime:

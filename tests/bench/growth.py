@@ -2,9 +2,10 @@
 
     python3 -m tests.bench.growth [--bin DIR] [--size 2000] [KIND...]
 
-Each kind runs on a fresh broker with SIZE and with ten times SIZE requests, one at a time. The broker's CPU time and written
-bytes are counted from its start until it has exited, less those of a broker that got no request.
+Each kind runs on a fresh broker with SIZE and with ten times SIZE requests, one at a time. The broker's CPU time and
+written bytes are counted from its start until it has exited, less those of a broker that got no request.
 """
+
 import argparse
 import json
 import os
@@ -19,7 +20,10 @@ RATIO_MAX = 15
 
 
 def create_topic(client: Any, i: int) -> Any:
-    return client.call(remoting.UPDATE_TOPIC, {"topic": f"T{i}", "readQueueNums": 4, "writeQueueNums": 4, "perm": 6, "topicFilterType": "SINGLE_TAG"})
+    return client.call(
+        remoting.UPDATE_TOPIC,
+        {"topic": f"T{i}", "readQueueNums": 4, "writeQueueNums": 4, "perm": 6, "topicFilterType": "SINGLE_TAG"},
+    )
 
 
 def subscribe(client: Any, group: str, subscription: dict[str, str]) -> Any:
@@ -30,7 +34,9 @@ def subscribe(client: Any, group: str, subscription: dict[str, str]) -> Any:
 KINDS: dict[str, Callable[[Any, int], Any]] = {
     "topics": create_topic,
     "groups": lambda client, i: subscribe(client, f"G{i}", {"topic": "T", "subString": "*"}),
-    "sql92": lambda client, i: subscribe(client, f"G{i}", {"topic": f"T{i % 3}", "subString": f"a > {i}", "expressionType": "SQL92"}),
+    "sql92": lambda client, i: subscribe(
+        client, f"G{i}", {"topic": f"T{i % 3}", "subString": f"a > {i}", "expressionType": "SQL92"}
+    ),
 }
 
 
@@ -73,7 +79,11 @@ def main() -> int:
         (small, _), (large, written) = measure(kind, a.size), measure(kind, 10 * a.size)
         ratio = (large - idle) / max(small - idle, 0.01)
         worst = max(worst, ratio)
-        print(f"{kind}: {a.size} cost {small - idle:.2f} s of CPU, {10 * a.size} cost {large - idle:.2f} s ({ratio:.1f} times) and write {written / 1e6:.1f} MB", flush=True)
+        print(
+            f"{kind}: {a.size} cost {small - idle:.2f} s of CPU, {10 * a.size} cost {large - idle:.2f} s ({ratio:.1f} "
+            f"times) and write {written / 1e6:.1f} MB",
+            flush=True,
+        )
     return 0 if worst <= RATIO_MAX else 1
 
 

@@ -4,6 +4,7 @@ Fails if a count is more than 15 % above instructions.json. Only Tenon's own ins
 to that: the system's libraries choose their code by the processor. Another compiler or
 architecture gives other counts, and they are only printed.
 """
+
 import argparse
 import contextlib
 import json
@@ -42,16 +43,27 @@ class Case:
     messages: int  # of each round
 
 
-# What is read lies in the last 16 MiB of the log. Further back a read costs half as much again if Linux has dropped a page.
-CASES = (Case("single send, 1 KiB", "single", "Single", 600),
-         Case("batched send to BatchCQ, 128 B", "batched", "Inner", 10_000),
-         Case("batched send, 128 B", "batched", "Batched", 10_000),
-         Case("pull of 32, 128 B", "pull", "Batched", 8_000),
-         Case("POP of 32 and acknowledgement, 128 B", "pop", "Batched", 3_000))
+# What is read lies in the last 16 MiB of the log. Further back a read costs half as much again if Linux has dropped a
+# page.
+CASES = (
+    Case("single send, 1 KiB", "single", "Single", 600),
+    Case("batched send to BatchCQ, 128 B", "batched", "Inner", 10_000),
+    Case("batched send, 128 B", "batched", "Batched", 10_000),
+    Case("pull of 32, 128 B", "pull", "Batched", 8_000),
+    Case("POP of 32 and acknowledgement, 128 B", "pop", "Batched", 3_000),
+)
 
 
 def under_callgrind(directory: Path, *argv: str) -> list[str]:
-    return ["valgrind", "-q", "--tool=callgrind", "--fair-sched=yes", "--compress-strings=no", f"--callgrind-out-file={directory}/%p", *argv]
+    return [
+        "valgrind",
+        "-q",
+        "--tool=callgrind",
+        "--fair-sched=yes",
+        "--compress-strings=no",
+        f"--callgrind-out-file={directory}/%p",
+        *argv,
+    ]
 
 
 def dump(directory: Path, pid: int) -> Path:
@@ -100,7 +112,9 @@ def measure(case: Case, directory: Path, namesrv: str, broker_pid: int, keep: Pa
                 rounds[side].append({part: n // messages for part, n in instructions(profile).items()})
                 if keep:
                     shutil.copy(profile, keep / f"{case.kind}-{case.topic}-{side}".lower())
-    return {f"{case.name}: {side}": sorted(counts, key=lambda n: n["own"])[ROUNDS // 2] for side, counts in rounds.items()}
+    return {
+        f"{case.name}: {side}": sorted(counts, key=lambda n: n["own"])[ROUNDS // 2] for side, counts in rounds.items()
+    }
 
 
 def has_checksums(broker: str) -> bool:
@@ -115,7 +129,9 @@ def measure_all(keep: Path | None) -> dict[str, dict[str, int]]:
         directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="tenon-instructions-")))
 
         def start(name: str, argv: list[str], port: int) -> int:
-            process = clusters.Process(argv, str(directory / f"{name}.log"), lambda: clusters.listening(f"127.0.0.1:{port}"), seconds=300)
+            process = clusters.Process(
+                argv, str(directory / f"{name}.log"), lambda: clusters.listening(f"127.0.0.1:{port}"), seconds=300
+            )
             cleanup.callback(process.kill)
             return int(process.pid)
 
@@ -128,7 +144,11 @@ def measure_all(keep: Path | None) -> dict[str, dict[str, int]]:
         broker = start("broker", under_callgrind(directory, *argv), port)
         for topic in (["Batched"], ["Single"], ["Inner", "--keep-batches"]):
             create = [f"{BIN}/tenon", "topic", "create", *topic, "--queues", "1", "--namesrv", namesrv]
-            clusters.wait_for("the topic is created", lambda create=create: subprocess.run(create, capture_output=True).returncode == 0, every=0.5)
+            clusters.wait_for(
+                "the topic is created",
+                lambda create=create: subprocess.run(create, capture_output=True).returncode == 0,
+                every=0.5,
+            )
         counts: dict[str, dict[str, int]] = {}
         for case in CASES:
             clusters.wait_for("the log's checksums", lambda: has_checksums(f"127.0.0.1:{port}"), every=0.5)
@@ -144,18 +164,25 @@ def toolchain() -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--record", action="store_true", help="write the counts to instructions.json")
-    parser.add_argument("--keep", type=Path, metavar="DIR", help="copy the last round's profiles there, for callgrind_annotate")
+    parser.add_argument(
+        "--keep", type=Path, metavar="DIR", help="copy the last round's profiles there, for callgrind_annotate"
+    )
     args = parser.parse_args()
     counts = measure_all(args.keep)
     if args.record:
-        RECORDED.write_text(json.dumps({"toolchain": toolchain(), "own": {name: n["own"] for name, n in counts.items()}}, indent=2) + "\n")
+        RECORDED.write_text(
+            json.dumps({"toolchain": toolchain(), "own": {name: n["own"] for name, n in counts.items()}}, indent=2)
+            + "\n"
+        )
     recorded = json.loads(RECORDED.read_text())
     table("instructions a message", "with libraries", "Tenon's own", "recorded")
     for name, n in counts.items():
         row(name, n["all"], n["own"], recorded["own"][name])
     if recorded["toolchain"] != toolchain():
         say(f"not compared: recorded with {recorded['toolchain']}, built with {toolchain()}")
-    elif above := [name for name, n in counts.items() if name not in UNSTEADY and n["own"] > recorded["own"][name] * TOLERANCE]:
+    elif above := [
+        name for name, n in counts.items() if name not in UNSTEADY and n["own"] > recorded["own"][name] * TOLERANCE
+    ]:
         raise Failure(f"more than 15 % above the recorded count: {'; '.join(above)}")
 
 

@@ -1,10 +1,13 @@
-"""Lite topics that come and go: the broker's memory and files, and the cost of a message among idle subscriptions. Exit code 1 if the
-memory or the number of files grows by half after the first turnover, or if a message takes three times as long among them as alone.
+"""Lite topics that come and go: the broker's memory and files, and the cost of a message among idle subscriptions. Exit
+code 1 if the memory or the number of files grows by half after the first turnover, or if a message takes three times as
+long among them as alone.
 
     python3 -m tests.bench.lite_topics [--total 1000000] [--alive 100000] [--bin DIR]
 
-Each is subscribed, gets a message that is popped and acknowledged, and is deleted once so many younger ones are alive. TMPDIR names the disk.
+Each is subscribed, gets a message that is popped and acknowledged, and is deleted once so many younger ones are alive.
+TMPDIR names the disk.
 """
+
 import argparse
 import collections
 import os
@@ -14,9 +17,9 @@ import sys
 import tempfile
 import time
 
+from tests.bench.many_queues import cpu_seconds
 from tests.harness import cluster, remoting
 from tests.harness.lite_client import NAME, Subscriber, delete, on_disk, put_each, put_parent
-from tests.bench.many_queues import cpu_seconds
 from tests.harness.pop_client import ACK, POLL, ok
 
 PER_CLIENT = 500
@@ -48,7 +51,10 @@ def converse(server: Server, first: int) -> tuple[Subscriber, list[str]]:
     names = [f"chat-{i}" for i in range(first, first + PER_CLIENT)]
     c = Subscriber(server, names, client=names[0])
     put_each(c.client, names, b"x" * 128)
-    acks = [{**c.names, "queueId": 0, "offset": 0, "extraInfo": m.props["POP_CK"], "liteTopic": m.props[NAME]} for m in c.take(len(names))]
+    acks = [
+        {**c.names, "queueId": 0, "offset": 0, "extraInfo": m.props["POP_CK"], "liteTopic": m.props[NAME]}
+        for m in c.take(len(names))
+    ]
     for opaque in [c.client.start(ACK, fields) for fields in acks]:
         ok(c.client.wait(opaque))
     return c, names
@@ -60,10 +66,19 @@ def in_trash(server: Server) -> int:
 
 
 def report(server: Server, what: str, began: float) -> tuple[float, int]:
-    du = subprocess.run(["du", "-sk", "--exclude=commitlog", "--exclude=index", "--exclude=checksums", server.store], capture_output=True, text=True, check=False)
+    du = subprocess.run(
+        ["du", "-sk", "--exclude=commitlog", "--exclude=index", "--exclude=checksums", server.store],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     memory, files = cluster.memory_kb(server.pid) / 1024, len(on_disk(server))
-    print(f"{what}: {time.monotonic() - began:.0f} s, {cpu_seconds(server.pid):.0f} s of CPU, RssAnon {memory:.0f} MiB, {files} queue files, {in_trash(server)} entries in the trash, "
-          f"{int(du.stdout.split()[0]) / 1024:.0f} MiB of queues and tables", flush=True)
+    print(
+        f"{what}: {time.monotonic() - began:.0f} s, {cpu_seconds(server.pid):.0f} s of CPU, RssAnon {memory:.0f} MiB, "
+        f"{files} queue files, {in_trash(server)} entries in the trash, "
+        f"{int(du.stdout.split()[0]) / 1024:.0f} MiB of queues and tables",
+        flush=True,
+    )
     return memory, files
 
 
@@ -76,6 +91,7 @@ def measure(server: Server, total: int, alive: int) -> bool:
         ok(c.subscribe([], "COMPLETE_REMOVE"))
         c.close()
         assert delete(server, *names) == len(names)
+
     for first in range(0, total, PER_CLIENT):
         clients.append(converse(server, first))
         if first >= alive:
@@ -106,7 +122,10 @@ def main() -> int:
         p.error(f"--alive is a multiple of {PER_CLIENT}, and at most half of --total")
     cluster.BIN = os.path.abspath(a.bin)
     with tempfile.TemporaryDirectory(prefix="tenon-lite-topics-") as folder:
-        config = f"[threads]\nfast_failure = false\n[storage.options]\nmulti_dispatch = true\nlight_queues_max = {a.alive + PER_CLIENT + 1}\n"
+        config = (
+            "[threads]\nfast_failure = false\n[storage.options]\nmulti_dispatch = true\nlight_queues_max = "
+            f"{a.alive + PER_CLIENT + 1}\n"
+        )
         server = Server(folder, config=config).start()
         try:
             return 0 if measure(put_parent(server), a.total, a.alive) else 1

@@ -2,6 +2,7 @@
 
 Messages are of 1 KiB in 8 queues; half of each body is random. Prints Markdown; exit code 1 if a target is missed.
 """
+
 import argparse
 import os
 import struct
@@ -12,9 +13,8 @@ import time
 from typing import Any
 
 from tests.bench.common import clusters, cpu, row, table, tenon_bench
-
-from tests.harness.archive_site import CLEAN_LOG, LONG, Bucket, log_min, set_topic
 from tests.harness import Broker, NameServer, remoting, runner, wait_for
+from tests.harness.archive_site import CLEAN_LOG, LONG, Bucket, log_min, set_topic
 from tests.harness.web import done
 
 TOPIC, QUEUES, BATCH = "Archived", 8, 100
@@ -23,7 +23,13 @@ CACHE_MIB = 64
 
 def entry(number: int) -> bytes:
     text = remoting.properties({"UNIQ_KEY": f"{number:032X}", "KEYS": f"order-{number}"}).encode()
-    return struct.pack(">iiiii", 1046 + len(text), 0, 0, 0, 1024) + os.urandom(512) + bytes(512) + struct.pack(">h", len(text)) + text
+    return (
+        struct.pack(">iiiii", 1046 + len(text), 0, 0, 0, 1024)
+        + os.urandom(512)
+        + bytes(512)
+        + struct.pack(">h", len(text))
+        + text
+    )
 
 
 def fill(broker: Any, count: int, segment: int) -> int:
@@ -51,6 +57,7 @@ def measure(ctx: Any, count: int, segment: int) -> bool:
     def watch() -> None:
         while not over.wait(0.02):
             memory.append(clusters.memory_kb(broker.pid))
+
     threading.Thread(target=watch, daemon=True).start()
     began, used = time.monotonic(), cpu(broker.pid)
     done(set_topic(broker, LONG, TOPIC, QUEUES))
@@ -62,9 +69,15 @@ def measure(ctx: Any, count: int, segment: int) -> bool:
     over.set()
 
     megabytes, grown = end / 1e6, (max(memory) - memory[0]) / 1024
-    rows = [(f"{what}, MB/s", megabytes / seconds, f">= {target}", megabytes / seconds >= target)
-            for what, seconds, target in (("upload", upload, 100), ("upload on half a core", 2 * upload_cpu + 1e-3, 100), ("replay", replay, 200),
-                                          ("replay on one core of the broker", replay_cpu + 1e-3, 200))]
+    rows = [
+        (f"{what}, MB/s", megabytes / seconds, f">= {target}", megabytes / seconds >= target)
+        for what, seconds, target in (
+            ("upload", upload, 100),
+            ("upload on half a core", 2 * upload_cpu + 1e-3, 100),
+            ("replay", replay, 200),
+            ("replay on one core of the broker", replay_cpu + 1e-3, 200),
+        )
+    ]
     rows.append(("growth of memory, MiB", grown, f"<= {CACHE_MIB + 48}", grown <= CACHE_MIB + 48))
     table("", "measured", "target", "")
     for what, value, goal, met in rows:

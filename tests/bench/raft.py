@@ -1,9 +1,10 @@
-"""Measures a Raft group of three on this machine and prints Markdown: the pause that a producer of our SDK sees after the
-leader's SIGKILL and during a transfer, and the rate at 1 KiB against one node with synchronous flush and against the
-official Java DLedger group. All brokers have their default settings; `tenon bench send` loads them all.
+"""Measures a Raft group of three on this machine and prints Markdown: the pause that a producer of our SDK sees after
+the leader's SIGKILL and during a transfer, and the rate at 1 KiB against one node with synchronous flush and against
+the official Java DLedger group. All brokers have their default settings; `tenon bench send` loads them all.
 
 Ends with 1 if a target is missed. --quick: only to see that it works.
 """
+
 import argparse
 import contextlib
 import json
@@ -24,7 +25,9 @@ from tests.harness.raft_group import Group, Traffic, raft
 def scene() -> Iterator[Any]:
     """Servers that are stopped, and files that are deleted, at the end."""
     with tempfile.TemporaryDirectory(prefix="tenon-bench-") as folder:
-        ctx = runner.Context(runner.Runner(against="tenon", selected=(), keep=False, no_skip=False, jobs=1), "raft", folder)
+        ctx = runner.Context(
+            runner.Runner(against="tenon", selected=(), keep=False, no_skip=False, jobs=1), "raft", folder
+        )
         try:
             yield ctx
         finally:
@@ -47,7 +50,9 @@ def default_group(ctx: Any) -> Any:
 
 def longest_pause(group: Any, traffic: Any, disturb: Callable[[Any], object]) -> float:
     """Seconds between two acknowledgements, around a change of the leader."""
-    wait_for("all are in sync", lambda: [p["state"] for p in group[group.leader()].status()["peers"]] == ["in-sync"] * 2)
+    wait_for(
+        "all are in sync", lambda: [p["state"] for p in group[group.leader()].status()["peers"]] == ["in-sync"] * 2
+    )
     traffic.wait_for_more(100)
     first = len(traffic.acknowledged()) - 1
     disturb(group[group.leader()])
@@ -62,7 +67,9 @@ def pauses(rounds: int) -> tuple[list[float], list[float]]:
         group = default_group(ctx)
         traffic = Traffic(group, "sdk", "plain")
         kills = [longest_pause(group, traffic, lambda leader: leader.kill()) for _ in range(rounds)]
-        return kills, [longest_pause(group, traffic, lambda leader: succeeds(raft(leader, "transfer"))) for _ in range(rounds)]
+        return kills, [
+            longest_pause(group, traffic, lambda leader: succeeds(raft(leader, "transfer"))) for _ in range(rounds)
+        ]
 
 
 def one_node(ctx: Any) -> Any:
@@ -78,9 +85,19 @@ def dledger_group(ctx: Any) -> Any:
     namesrv = NameServer(ctx).start()
     peers = ";".join(f"n{i}-127.0.0.1:{free_port()}" for i in range(3))
     for i in range(3):
-        java = cluster.Java(ctx.temp("dledger"), namesrv=namesrv.address,
-                            settings=["enableDLegerCommitLog=true", "dLegerGroup=broker-a", f"dLegerPeers={peers}", f"dLegerSelfId=n{i}",
-                                      "sendMessageThreadPoolNums=16", "brokerFastFailureEnable=false", "diskMaxUsedSpaceRatio=95"])
+        java = cluster.Java(
+            ctx.temp("dledger"),
+            namesrv=namesrv.address,
+            settings=[
+                "enableDLegerCommitLog=true",
+                "dLegerGroup=broker-a",
+                f"dLegerPeers={peers}",
+                f"dLegerSelfId=n{i}",
+                "sendMessageThreadPoolNums=16",
+                "brokerFastFailureEnable=false",
+                "diskMaxUsedSpaceRatio=95",
+            ],
+        )
         java.env["JAVA_OPTS"] = "-Xms512m -Xmx1g"
         ctx.keep(java.start())
     return namesrv
@@ -95,8 +112,22 @@ def rate(start: Callable[[Any], Any], count: int, args: argparse.Namespace) -> d
         runs: list[dict[str, float]] = []
         window = args.window
         while len(runs) < args.runs:
-            done = tool("bench", "send", "--namesrv", namesrv.address, "--json", "--size", 1024, "--count", count,
-                        "--warmup", count // 5, "--window", window, seconds=900)
+            done = tool(
+                "bench",
+                "send",
+                "--namesrv",
+                namesrv.address,
+                "--json",
+                "--size",
+                1024,
+                "--count",
+                count,
+                "--warmup",
+                count // 5,
+                "--window",
+                window,
+                seconds=900,
+            )
             if "broker busy" in done.stderr and window > 1:  # DLedger rejects sends that wait 2.5 s for its majority
                 window //= 2
             else:
@@ -119,20 +150,34 @@ def main() -> int:
         args.rounds, args.runs, args.count = 2, 1, 6000
 
     kills, transfers = pauses(args.rounds)
-    rates = {"three Raft nodes": rate(lambda ctx: default_group(ctx).namesrv, args.count, args),
-             "one node, synchronous flush": rate(one_node, args.count, args)}
+    rates = {
+        "three Raft nodes": rate(lambda ctx: default_group(ctx).namesrv, args.count, args),
+        "one node, synchronous flush": rate(one_node, args.count, args),
+    }
     if not args.no_java:
         rates["three DLedger nodes, Java 4.9.7"] = rate(dledger_group, args.count // 3, args)
     print("| 1 KiB | in flight | messages/s | p50 ms | p99 ms |\n|---|---|---|---|---|")
     for name, run in rates.items():
-        print(f"| {name} | {run['window']} | {run['msg_per_s']:.0f} | {run['p50_us'] / 1000:.1f} | {run['p99_us'] / 1000:.1f} |")
+        print(
+            f"| {name} | {run['window']} | {run['msg_per_s']:.0f} | {run['p50_us'] / 1000:.1f} | "
+            f"{run['p99_us'] / 1000:.1f} |"
+        )
 
     ours, alone, *java = (run["msg_per_s"] for run in rates.values())
-    rows = [(f"pause after {what}, median (longest) of {len(times)}", f"{statistics.median(times):.2f} s ({max(times):.2f} s)",
-             f"at most {target} s", statistics.median(times) <= target)
-            for what, times, target in (("SIGKILL of the leader", kills, 2.0), ("a transfer", transfers, 0.5))]
+    rows = [
+        (
+            f"pause after {what}, median (longest) of {len(times)}",
+            f"{statistics.median(times):.2f} s ({max(times):.2f} s)",
+            f"at most {target} s",
+            statistics.median(times) <= target,
+        )
+        for what, times, target in (("SIGKILL of the leader", kills, 2.0), ("a transfer", transfers, 0.5))
+    ]
     rows.append(("three nodes against one", f"{ours / alone:.0%}", "at least 30%", ours >= 0.3 * alone))
-    rows += [("three nodes against DLedger", f"{ours / theirs:.1f} times", "at least 3 times", ours >= 3 * theirs) for theirs in java]
+    rows += [
+        ("three nodes against DLedger", f"{ours / theirs:.1f} times", "at least 3 times", ours >= 3 * theirs)
+        for theirs in java
+    ]
     print("\n| | measured | target | met |\n|---|---|---|---|")
     for what, measured, wanted, met in rows:
         print(f"| {what} | {measured} | {wanted} | {'yes' if met else 'NO'} |")

@@ -5,6 +5,7 @@
 Every queue holds a message that a group has not consumed, so each is read for the age of its lag. Sends run for ten
 seconds at a fixed rate, first alone and then with a scrape every two seconds.
 """
+
 import argparse
 import concurrent.futures
 import json
@@ -25,14 +26,23 @@ CREATE_TOPICS = 18
 
 def fill(broker: str, topics: int, queues: int) -> None:
     with remoting.Client(broker, timeout=600, binary=True) as client:
-        configs = [{"topicName": f"topic-{i}", "readQueueNums": queues, "writeQueueNums": queues} for i in range(topics)]
+        configs = [
+            {"topicName": f"topic-{i}", "readQueueNums": queues, "writeQueueNums": queues} for i in range(topics)
+        ]
         assert client.call(CREATE_TOPICS, body=json.dumps({"topicConfigList": configs}).encode()).code == 0
         for i in range(topics):
             topic, group = f"topic-{i}", f"group-{i % 100}"
-            calls = [client.start(remoting.SEND, client.send_header(topic, queue), b"message") for queue in range(queues)]
+            calls = [
+                client.start(remoting.SEND, client.send_header(topic, queue), b"message") for queue in range(queues)
+            ]
             assert all(client.wait(call).code == 0 for call in calls)
             assert client.pull(topic, 0, 0, group=group).code in (0, 19)
-            assert client.call(remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": 0, "commitOffset": 0}).code == 0
+            assert (
+                client.call(
+                    remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": 0, "commitOffset": 0}
+                ).code
+                == 0
+            )
 
 
 def scrape(url: str) -> tuple[float, bytes]:
@@ -57,7 +67,19 @@ def main() -> int:
     a = p.parse_args()
     tool = os.path.join(a.bin, "tenon")
     with tempfile.TemporaryDirectory(prefix="tenon-scrape-") as store:
-        argv = [tool, "dev", "--json", "--store", store, "--namesrv-port", "0", "--broker-port", "0", "--console-port", "0"]
+        argv = [
+            tool,
+            "dev",
+            "--json",
+            "--store",
+            store,
+            "--namesrv-port",
+            "0",
+            "--broker-port",
+            "0",
+            "--console-port",
+            "0",
+        ]
         with subprocess.Popen(argv, stdout=subprocess.PIPE) as dev:
             try:
                 assert dev.stdout
@@ -65,7 +87,10 @@ def main() -> int:
                 fill(told["broker"], a.topics, a.queues)
                 text = scrape(told["metrics"])[1]
                 times = [scrape(told["metrics"])[0] for _ in range(5)]
-                print(f"{len(text.splitlines())} lines, {len(text) / 1e6:.1f} MB: median {statistics.median(times):.2f} s, longest {max(times):.2f} s")
+                print(
+                    f"{len(text.splitlines())} lines, {len(text) / 1e6:.1f} MB: median {statistics.median(times):.2f} "
+                    f"s, longest {max(times):.2f} s"
+                )
                 print("sends alone:", send(tool, told["namesrv"], a.rate), flush=True)
                 with concurrent.futures.ThreadPoolExecutor(1) as pool:
                     sending = pool.submit(send, tool, told["namesrv"], a.rate)

@@ -1,8 +1,10 @@
-"""What access control and TLS cost: our SDK sends 1 KiB to a broker in plain text, with an account, over TLS and with both.
+"""What access control and TLS cost: our SDK sends 1 KiB to a broker in plain text, with an account, over TLS and with
+both.
 
-The four take turns, each time with fresh servers; every figure is the median of --runs. Prints Markdown; exit code 1 if a
-target is missed.
+The four take turns, each time with fresh servers; every figure is the median of --runs. Prints Markdown; exit code 1 if
+a target is missed.
 """
+
 import argparse
 import os
 import statistics
@@ -22,10 +24,23 @@ def measure(tls: bool, acl: bool, seconds: int, in_flight: int) -> dict[str, flo
         try:
             broker = cluster.start().processes[-1].pid
             before = cpu(broker)
-            result = run_json(os.path.join(BIN, "sdk_load"), "async", cluster.namesrv, "Bench", str(seconds), "1024", str(in_flight), cluster.sdk_config(APPLICATION))
+            result = run_json(
+                os.path.join(BIN, "sdk_load"),
+                "async",
+                cluster.namesrv,
+                "Bench",
+                str(seconds),
+                "1024",
+                str(in_flight),
+                cluster.sdk_config(APPLICATION),
+            )
             # The broker's time includes the client's second of warming up.
             broker_us = (cpu(broker) - before) / (result["per_second"] * (seconds + 1)) * 1e6
-            return {"rate": result["per_second"], "client_us": result["client_cpu"] / result["count"] * 1e6, "broker_us": broker_us}
+            return {
+                "rate": result["per_second"],
+                "client_us": result["client_cpu"] / result["count"] * 1e6,
+                "broker_us": broker_us,
+            }
         finally:
             cluster.stop()
 
@@ -36,17 +51,34 @@ def main() -> int:
     p.add_argument("--seconds", type=int, default=2, help="length of one measurement (2)")
     p.add_argument("--in-flight", type=int, default=256, help="sends that wait for their response (256)")
     a = p.parse_args()
-    runs = [{name: measure(tls, acl, a.seconds, a.in_flight) for name, (tls, acl, _) in SETUPS.items()} for _ in range(a.runs)]
+    runs = [
+        {name: measure(tls, acl, a.seconds, a.in_flight) for name, (tls, acl, _) in SETUPS.items()}
+        for _ in range(a.runs)
+    ]
 
     def median(name: str, figure: str) -> float:
         return statistics.median(run[name][figure] for run in runs)
-    table(f"Sends of 1 KiB, {a.in_flight} in flight", "msg/s", "client CPU µs per message", "broker CPU µs per message", "ratio", "target")
+
+    table(
+        f"Sends of 1 KiB, {a.in_flight} in flight",
+        "msg/s",
+        "client CPU µs per message",
+        "broker CPU µs per message",
+        "ratio",
+        "target",
+    )
     missed = False
     for name, (_, _, target) in SETUPS.items():
         ratio = median(name, "rate") / median("plain", "rate")
         missed = missed or ratio < target
-        row(name, f"{median(name, 'rate'):,.0f}", f"{median(name, 'client_us'):.1f}", f"{median(name, 'broker_us'):.1f}", f"{ratio:.2f}",
-            f"{target}, {'missed' if ratio < target else 'met'}" if target else "")
+        row(
+            name,
+            f"{median(name, 'rate'):,.0f}",
+            f"{median(name, 'client_us'):.1f}",
+            f"{median(name, 'broker_us'):.1f}",
+            f"{ratio:.2f}",
+            f"{target}, {'missed' if ratio < target else 'met'}" if target else "",
+        )
     return int(missed)
 
 

@@ -1,7 +1,9 @@
-"""Checks a build against what record.py recorded of releases: python3 -m tests.compat.check BUILD_DIRECTORY RECORDING... CHECK
+"""Checks a build against what record.py recorded of releases: python3 -m tests.compat.check BUILD_DIRECTORY
+RECORDING... CHECK
 
 Programs written against the release keep working, and what it stored opens whole.
 """
+
 import concurrent.futures
 import json
 import os
@@ -10,8 +12,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.compat import interfaces
-from tests.compat import released_store
+from tests.compat import interfaces, released_store
 from tests.compat.interfaces import output_of
 
 HERE = Path(__file__).resolve().parent
@@ -32,6 +33,7 @@ def store(build, recording, scratch):
         output_of(*check_files)
         released_store.check(directory, json.loads((recording / "store.json").read_text()))
         output_of(*check_files)
+
     stopped_and_crashed(recording, scratch, check)
 
 
@@ -53,13 +55,20 @@ def config_files(build, recording, scratch):
 
 def abi(build, recording, scratch):
     """The test abi_layout holds the headers to every baseline; this holds the baseline itself."""
-    assert (recording / "abi.txt").read_bytes() in [path.read_bytes() for path in (SOURCE / "api/abi/baseline").iterdir()], "a released baseline was edited"
+    assert (recording / "abi.txt").read_bytes() in [
+        path.read_bytes() for path in (SOURCE / "api/abi/baseline").iterdir()
+    ], "a released baseline was edited"
 
 
 def compiled(old, source, output, *link_options):
-    """Of a source below `old`, with the headers there. Relative paths and a separate link let ccache serve every later run."""
+    """Of a source below `old`, with the headers there. Relative paths and a separate link let ccache serve every later
+    run."""
     compiler = ["cc"] if source.endswith(".c") else ["c++", "-std=c++20"]
-    options = ["-fPIC", "-fvisibility=hidden", "-Iapi/include", "-Iapi/cpp/include"] if "-shared" in link_options else ["-pthread", "-Isdk/include"]
+    options = (
+        ["-fPIC", "-fvisibility=hidden", "-Iapi/include", "-Iapi/cpp/include"]
+        if "-shared" in link_options
+        else ["-pthread", "-Isdk/include"]
+    )
     output_of(*filter(shutil.which, ["ccache"]), *compiler, *options, "-c", source, "-o", f"{output}.o", cwd=old)
     output_of(*compiler, f"{output}.o", *link_options, "-o", output, cwd=old)
     return old / output
@@ -89,25 +98,47 @@ def plugins(build, recording, scratch):
         checked += [[feature], [wrapper]]
     for file, *flags in checked:
         output_of(build / "bin" / "tenon", "plugin", "check", "--strict", "--timeout", "120s", file, *flags)
-    config = f'[transactions]\ntransaction_commit_exhausted = true\n[txn_check]\nplugin = "{txn_check}"\noptions.file = "{scratch}/outcomes.txt"\n'
+    config = (
+        f'[transactions]\ntransaction_commit_exhausted = true\n[txn_check]\nplugin = "{txn_check}"\n'
+        f'options.file = "{scratch}/outcomes.txt"\n'
+    )
     config += f'[topics]\nproperty_filter = true\n[[filter]]\nplugin = "{prefix_filter}"\n'
     if has_templates:
-        config += f'[[feature]]\nplugin = "{feature}"\n[[storage_wrapper]]\nplugin = "{wrapper}"\noptions.frozen = "Frozen"\n'
+        config += (
+            f'[[feature]]\nplugin = "{feature}"\n[[storage_wrapper]]\nplugin = "{wrapper}"\noptions.frozen = "Frozen"\n'
+        )
     if (old / "tests/examples/rate_limit").exists():  # interceptors exist since ABI 1.2
         interceptor = example("rate_limit/rate_limit.cpp", "rate-limit")
         config += f'[[interceptor]]\nplugin = "{interceptor}"\n'
     cluster = released_store.clusters.Tenon(str(scratch), memory=True, config=config).start()
     try:
         with released_store.remoting.Client(cluster.broker, 60) as c:
-            released_store.ok(c.send("Orders", b"half", 0, {"UNIQ_KEY": "undecided", "TRAN_MSG": "true", "PGROUP": "Payments"}, sys_flag=4))
-            released_store.clusters.wait_for("the commit by the plug-in", lambda: released_store.bodies(c, "Orders") == ["half"], 60)
+            released_store.ok(
+                c.send(
+                    "Orders",
+                    b"half",
+                    0,
+                    {"UNIQ_KEY": "undecided", "TRAN_MSG": "true", "PGROUP": "Payments"},
+                    sys_flag=4,
+                )
+            )
+            released_store.clusters.wait_for(
+                "the commit by the plug-in", lambda: released_store.bodies(c, "Orders") == ["half"], 60
+            )
             released_store.ok(c.send("Orders", b"from Europe", 0, {"region": "eu-west"}))
             if has_templates:
                 released_store.ok(c.send("Orders", b"risky", 0, {"RISK": 9}))
-                released_store.clusters.wait_for("the feature diverts it", lambda: released_store.bodies(c, "Quarantine") == ["risky"], 60)
-                assert [c.send(topic, b"x", 0).code for topic in ("Thawed", "Frozen")] == [0, 13], "the wrapper is not asked"
+                released_store.clusters.wait_for(
+                    "the feature diverts it", lambda: released_store.bodies(c, "Quarantine") == ["risky"], 60
+                )
+                assert [c.send(topic, b"x", 0).code for topic in ("Thawed", "Frozen")] == [0, 13], (
+                    "the wrapper is not asked"
+                )
         consume = ["consume", "-t", "Orders", "--filter-type", "PREFIX", "--filter", "eu", "-n", 1, "--timeout", "120s"]
-        assert json.loads(output_of(build / "bin" / "tenon", "--json", "--namesrv", cluster.namesrv, *consume))["body"] == "from Europe"
+        assert (
+            json.loads(output_of(build / "bin" / "tenon", "--json", "--namesrv", cluster.namesrv, *consume))["body"]
+            == "from Europe"
+        )
     finally:
         cluster.stop()
 
@@ -117,7 +148,15 @@ def programs(build, recording, scratch):
     old = released_store.unpack(recording / "sources.tar.gz", scratch)
     shutil.copy(HERE / "read_client_toml.cpp", old / "sdk/examples")
     for source in (old / "sdk/examples").iterdir():
-        compiled(old, f"sdk/examples/{source.name}", source.stem, f"-L{build}/lib", f"-Wl,-rpath,{build}/lib", "-ltenon", "-pthread")
+        compiled(
+            old,
+            f"sdk/examples/{source.name}",
+            source.stem,
+            f"-L{build}/lib",
+            f"-Wl,-rpath,{build}/lib",
+            "-ltenon",
+            "-pthread",
+        )
     runs = {"Orders": [scratch / "pull"], "FromC": [scratch / "c_client", "FromC"]}
     if (scratch / "pop").exists():
         runs["Invoices"] = [scratch / "pop"]
@@ -138,14 +177,22 @@ def main():
         sys.exit(f"{__doc__}\nCHECK: {', '.join([*checks, *interfaces.ALL])}")
     (build, *recordings), name = (Path(word).resolve() for word in sys.argv[1:-1]), sys.argv[-1]
     released_store.clusters.BIN = str(build / "bin")
-    released_store.clusters.Tenon.overrides = {"TENON_THREADS__FAST_FAILURE": "false", "TENON_SEND__PAGE_CACHE_BUSY_MS": "60000"}  # for a loaded machine
+    released_store.clusters.Tenon.overrides = {
+        "TENON_THREADS__FAST_FAILURE": "false",
+        "TENON_SEND__PAGE_CACHE_BUSY_MS": "60000",
+    }  # for a loaded machine
     with tempfile.TemporaryDirectory(prefix="tenon-compat-") as scratch:
         if name in checks:
             for recording in recordings:
                 checks[name](build, recording, Path(tempfile.mkdtemp(dir=scratch)))
             return
         found = set(interfaces.ALL[name](SOURCE, build, Path(scratch)))
-    if lost := [(recording.name, line) for recording in recordings for line in (recording / f"{name}.txt").read_text().splitlines() if line not in found]:
+    if lost := [
+        (recording.name, line)
+        for recording in recordings
+        for line in (recording / f"{name}.txt").read_text().splitlines()
+        if line not in found
+    ]:
         sys.exit("\n".join(f"ERROR: in {release}, and now missing or changed: {line}" for release, line in lost))
 
 

@@ -1,23 +1,25 @@
-"""What programs and scripts see of a build, as sets of lines. A later build may add lines and must keep all the others."""
+"""What programs and scripts see of a build, as sets of lines. A later build may add lines and must keep all the
+others."""
+
 import functools
 import json
 import re
 import subprocess
 from pathlib import Path
 
+from tests import harness
 from tests.compat import released_store
 from tests.compat.released_store import clusters, ok
-
-from tests.harness import grpc_wire
-from tests import harness
-from tests.harness import pop_client
-from tests.harness import raft_group
-from tests.harness import web
+from tests.harness import grpc_wire, pop_client, raft_group, web
 
 
 def output_of(*argv, **options):
-    done = subprocess.run([str(word) for word in argv], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=300, **options)
-    assert done.returncode == 0, f"{' '.join(map(str, argv))} ended with {done.returncode}: {done.stdout[-2000:]}{done.stderr[-2000:]}"
+    done = subprocess.run(
+        [str(word) for word in argv], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=300, **options
+    )
+    assert done.returncode == 0, (
+        f"{' '.join(map(str, argv))} ended with {done.returncode}: {done.stdout[-2000:]}{done.stderr[-2000:]}"
+    )
     return done.stdout
 
 
@@ -47,7 +49,10 @@ def flags(source, build, scratch):
                 yield f"{command} <argument {position}>"
             elif entry[1].startswith("-"):
                 names = entry[1].split(",")
-                yield from (f"{command} {name}{' VALUE' if entry[2] else ''}{f' is {names[-1]}' if name != names[-1] else ''}" for name in names)
+                yield from (
+                    f"{command} {name}{' VALUE' if entry[2] else ''}{f' is {names[-1]}' if name != names[-1] else ''}"
+                    for name in names
+                )
 
 
 def config_keys(source, build, scratch):
@@ -78,8 +83,12 @@ def members(value, path=""):
 def note_json(build, namesrv, found, command, *arguments, succeeds=True):
     """Runs the tool, adds the members of its output to `found`, and returns that output."""
     argv = [build / "bin" / "tenon", "--json", "--namesrv", namesrv, *command.split(), *arguments]
-    done = subprocess.run([str(word) for word in argv], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
-    assert (done.returncode == 0) == succeeds, f"tenon {command} ended with {done.returncode}: {done.stdout}{done.stderr}"
+    done = subprocess.run(
+        [str(word) for word in argv], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120
+    )
+    assert (done.returncode == 0) == succeeds, (
+        f"tenon {command} ended with {done.returncode}: {done.stdout}{done.stderr}"
+    )
     values = list(json_values(done.stdout))
     found.update(f"{command}: {member}" for value in values for member in members(value))
     return values
@@ -92,7 +101,9 @@ def json_members(source, build, scratch):
     tenon = functools.partial(note_json, build, broker.namesrv, found)
     broker.process = clusters.Process([*broker.argv(), "--json"], scratch / "dev.log", seconds=60)
     try:
-        ready = clusters.wait_for("the start of tenon dev", lambda: re.search(r"^\{.*\}$", broker.process.text(), re.MULTILINE), 60)
+        ready = clusters.wait_for(
+            "the start of tenon dev", lambda: re.search(r"^\{.*\}$", broker.process.text(), re.MULTILINE), 60
+        )
         found.update(f"dev: {member}" for member in members(json.loads(ready[0])))
         tenon("topic create", "Orders", "--queues", 1)
         tenon("topic list")
@@ -117,7 +128,12 @@ def json_members(source, build, scratch):
         broker.stop()
     index = released_store.INDEX_FLAGS
     for command in ("check", "stat", "dump messages", "dump units", "dump index"):
-        tenon("store " + command, broker.store, *index, *(["--topic", "Orders", "--key", "o-17"] if "dump" in command else []))
+        tenon(
+            "store " + command,
+            broker.store,
+            *index,
+            *(["--topic", "Orders", "--key", "o-17"] if "dump" in command else []),
+        )
     tenon("store export", broker.store, *index, "-t", "Orders", "--to", scratch / "orders.export")
     tenon("store import", scratch / "imported", *index, "--from", scratch / "orders.export")
     next(Path(broker.store, "consumequeue", "Orders", "0").iterdir()).write_bytes(bytes(2000))
@@ -137,9 +153,19 @@ def json_members(source, build, scratch):
 
 def metrics(site, server):
     scrape = site.scrape()
-    yield from (f"metric of {server}: {name_and_type}" for name_and_type in re.findall(r"^# TYPE (.*)", scrape.text, re.MULTILINE))
-    yield from (f"metric of {server}: {name} by {label}" for name, series in scrape.series.items() for labels, _ in series for label in labels)
-    yield from (f"GET {path} of {server}" for path in ("/", "/healthz", "/readyz", "/metrics") if site.get(path).status == 200)
+    yield from (
+        f"metric of {server}: {name_and_type}"
+        for name_and_type in re.findall(r"^# TYPE (.*)", scrape.text, re.MULTILINE)
+    )
+    yield from (
+        f"metric of {server}: {name} by {label}"
+        for name, series in scrape.series.items()
+        for labels, _ in series
+        for label in labels
+    )
+    yield from (
+        f"GET {path} of {server}" for path in ("/", "/healthz", "/readyz", "/metrics") if site.get(path).status == 200
+    )
 
 
 def http_calls(source, site, offset_id):
@@ -147,23 +173,59 @@ def http_calls(source, site, offset_id):
     topic, group, user = {"topic": "Orders"}, {"group": "Billing"}, {"user": "visitor"}
     right = user | {"resource": "Topic:Orders"}
     calls = {
-        **dict.fromkeys(("session", "overview", "cluster", "topics", "groups", "plugins", "v1/session", "v1/cluster/overview", "v1/cluster/nodes",
-                         "v1/cluster/plugins", "v1/topics/list", "v1/groups/list", "v1/clients/list", "v1/users/list"), {}),
+        **dict.fromkeys(
+            (
+                "session",
+                "overview",
+                "cluster",
+                "topics",
+                "groups",
+                "plugins",
+                "v1/session",
+                "v1/cluster/overview",
+                "v1/cluster/nodes",
+                "v1/cluster/plugins",
+                "v1/topics/list",
+                "v1/groups/list",
+                "v1/clients/list",
+                "v1/users/list",
+            ),
+            {},
+        ),
         **dict.fromkeys(("topic", "browse", "v1/topics/get", "v1/messages/browse"), topic),
         **dict.fromkeys(("group", "v1/groups/get", "v1/groups/settings", "v1/dead-letters/list"), group),
-        "find-id": {"id": offset_id}, "find-key": topic | {"key": "key-0"}, "v1/messages/trace": topic | {"key": "key-0"},
-        "send": topic | {"body": "x"}, "v1/messages/send": topic | {"body": "x"}, "resend": group | {"queue": 0, "offset": 2},
-        "v1/dead-letters/resend": group | {"ids": ["id-3"]}, "v1/dead-letters/discard": group | {"all": True},
-        "v1/groups/skip": group | topic | {"queue_id": 0}, "reset": group | topic | {"time": -1}, "v1/groups/reset": group | topic | {"to": "start"},
-        "v1/users/set": user | {"password": "visitor-secret"}, "v1/users/grant": right | {"actions": ["Sub"], "from": ["10.0.0.0/8"]},
-        "v1/users/rights": user, "v1/users/explain": right | {"action": "Sub"}, "v1/users/revoke": right, "v1/users/delete": user,
-        "v1/groups/set": group | {"retry_max": 3}, "v1/groups/delete": group, "v1/topics/set": topic | {"queues": 8}, "v1/topics/delete": topic}
+        "find-id": {"id": offset_id},
+        "find-key": topic | {"key": "key-0"},
+        "v1/messages/trace": topic | {"key": "key-0"},
+        "send": topic | {"body": "x"},
+        "v1/messages/send": topic | {"body": "x"},
+        "resend": group | {"queue": 0, "offset": 2},
+        "v1/dead-letters/resend": group | {"ids": ["id-3"]},
+        "v1/dead-letters/discard": group | {"all": True},
+        "v1/groups/skip": group | topic | {"queue_id": 0},
+        "reset": group | topic | {"time": -1},
+        "v1/groups/reset": group | topic | {"to": "start"},
+        "v1/users/set": user | {"password": "visitor-secret"},
+        "v1/users/grant": right | {"actions": ["Sub"], "from": ["10.0.0.0/8"]},
+        "v1/users/rights": user,
+        "v1/users/explain": right | {"action": "Sub"},
+        "v1/users/revoke": right,
+        "v1/users/delete": user,
+        "v1/groups/set": group | {"retry_max": 3},
+        "v1/groups/delete": group,
+        "v1/topics/set": topic | {"queues": 8},
+        "v1/topics/delete": topic,
+    }
     for name, arguments in calls.items():
         yield from (f"POST /api/{name}: {member}" for member in members(site.api(name, web.ADMIN, **arguments)))
-    for name, documented in re.findall(r"^\| `([a-z/-]+)` \|([^|]*)\|", (source / "docs/http-api.md").read_text(), re.MULTILINE):
+    for name, documented in re.findall(
+        r"^\| `([a-z/-]+)` \|([^|]*)\|", (source / "docs/http-api.md").read_text(), re.MULTILINE
+    ):
         for member in (*re.findall(r"\w+", documented), "dry_run", "allow_missing"):
             response = site.post(f"v1/{name}", web.ADMIN, **{member: None, "unheard_of": None})
-            if response.status == 400 and "unheard_of" in response.text:  # it names the first member that it does not know
+            if (
+                response.status == 400 and "unheard_of" in response.text
+            ):  # it names the first member that it does not know
                 yield f"POST /api/v1/{name} takes {member}"
 
 
@@ -175,15 +237,31 @@ def operator_commands(tenon, broker, scratch):
     tenon("config convert", scratch / "broker.conf")
     tenon("user create", "clerk", "--password-file", scratch / "secret")
     tenon("user update", "clerk", "--password-file", scratch / "secret")
-    for command, arguments in (("cluster status", ""), ("clients", ""), ("topic show", "Orders"), ("peek", "-t Orders"), ("trace", "key-0"),
-                               ("dlq list", ""), ("dlq list", "Billing"), ("dlq resend", "Billing --id id-0"), ("dlq discard", "Billing --id id-1"),
-                               ("group skip", "Billing --topic Orders --queue 0"), ("acl allow", "clerk pub Topic:Orders"), ("acl deny", "clerk pub Topic:Audit"),
-                               ("acl list", ""), ("acl explain", "clerk pub Topic:Orders"), ("acl delete", "clerk Topic:Audit"), ("user list", ""), ("user delete", "clerk")):
+    for command, arguments in (
+        ("cluster status", ""),
+        ("clients", ""),
+        ("topic show", "Orders"),
+        ("peek", "-t Orders"),
+        ("trace", "key-0"),
+        ("dlq list", ""),
+        ("dlq list", "Billing"),
+        ("dlq resend", "Billing --id id-0"),
+        ("dlq discard", "Billing --id id-1"),
+        ("group skip", "Billing --topic Orders --queue 0"),
+        ("acl allow", "clerk pub Topic:Orders"),
+        ("acl deny", "clerk pub Topic:Audit"),
+        ("acl list", ""),
+        ("acl explain", "clerk pub Topic:Orders"),
+        ("acl delete", "clerk Topic:Audit"),
+        ("user list", ""),
+        ("user delete", "clerk"),
+    ):
         tenon(command, *arguments.split())
 
 
 def served(source, build, scratch):
-    """Of a Raft group with access control and every service: metrics, HTTP routes, and the JSON of the commands that json_members lacks."""
+    """Of a Raft group with access control and every service: metrics, HTTP routes, and the JSON of the commands that
+    json_members lacks."""
     ctx, grpc = harness.runner.Context(None, "served", str(scratch)), f"127.0.0.1:{harness.free_port()}"
     try:
         names = web.WebNameServer(harness.NameServer(ctx))
@@ -195,16 +273,23 @@ def served(source, build, scratch):
         with broker.client() as c, grpc_wire.Client(grpc, web.ADMIN) as grpc_client:
             grpc_client.route("Orders")
             web.join(c, "member", "Billing", "Orders")
-            ok(c.call(harness.remoting.HEARTBEAT, body=json.dumps({"clientID": "member", "producerDataSet": [{"groupName": "Shop"}]}).encode()))
+            ok(
+                c.call(
+                    harness.remoting.HEARTBEAT,
+                    body=json.dumps({"clientID": "member", "producerDataSet": [{"groupName": "Shop"}]}).encode(),
+                )
+            )
             for n in range(5):
-                sent, = pop_client.send(broker, [n], "Orders", UNIQ_KEY=f"id-{n}", KEYS=f"key-{n}", TAGS="new")
+                (sent,) = pop_client.send(broker, [n], "Orders", UNIQ_KEY=f"id-{n}", KEYS=f"key-{n}", TAGS="new")
                 web.give_up(c, "Billing", sent)
             ok(c.pull("Orders", 0, 0, group="Billing"))
             web.commit(c, "Billing", "Orders", 0, 1)
             pop_client.Consumer(broker, "Workers", "Orders").take(1)
             assert c.pull("Missing", 0, 0).code != 0
             with names.server.client() as routes:
-                harness.wait_for("the dead letters", lambda: c.query("%DLQ%Billing", "key-4")[1] and routes.route("%DLQ%Billing"))
+                harness.wait_for(
+                    "the dead letters", lambda: c.query("%DLQ%Billing", "key-4")[1] and routes.route("%DLQ%Billing")
+                )
             group.settle()
             site.until("all nodes", "cluster/nodes", lambda nodes: len(nodes["brokers"]) == 3, web.ADMIN)
             harness.wait_for("the POP gauge", lambda: site.scrape().all("tenon_pop_unsettled_messages"))
@@ -229,6 +314,7 @@ def helm_values(source, build, scratch):
             yield from values(node["items"], path + "[]")
         for name, member in node.get("properties", {}).items():
             yield from values(member, f"{path}.{name}")
+
     return values(schema, "")
 
 
@@ -268,16 +354,26 @@ def declared(node, scope):
 
 def layout(source, build, scratch):
     """Sizes, offsets, enumerators, virtual functions and C prototypes of the SDK's headers."""
-    includes = "".join(f"#include <{header}>\n" for header in ("tenon/client.h", "tenon/sdk.h", "tenon/testing.h", "cstddef", "cstdio"))
+    includes = "".join(
+        f"#include <{header}>\n" for header in ("tenon/client.h", "tenon/sdk.h", "tenon/testing.h", "cstddef", "cstdio")
+    )
     options = ["-std=c++20", "-w", f"-I{source}/sdk/include", f"-I{source}/sdk/testing/include"]
     probe = scratch / "probe.cpp"
     probe.write_text(includes)
-    tree = output_of("clang++-14", *options, "-fsyntax-only", "-Xclang", "-ast-dump=json", "-Xclang", "-ast-dump-filter=tenon", probe)
-    facts = [fact for node in json_values(tree) if node.get("name", "").startswith("tenon") for fact in declared(node, "")]
-    prints = [f'std::printf("%s %lld\\n", "{text}", static_cast<long long>({value}));\n' for text, value in facts if value]
+    tree = output_of(
+        "clang++-14", *options, "-fsyntax-only", "-Xclang", "-ast-dump=json", "-Xclang", "-ast-dump-filter=tenon", probe
+    )
+    facts = [
+        fact for node in json_values(tree) if node.get("name", "").startswith("tenon") for fact in declared(node, "")
+    ]
+    prints = [
+        f'std::printf("%s %lld\\n", "{text}", static_cast<long long>({value}));\n' for text, value in facts if value
+    ]
     probe.write_text(f"{includes}int main() {{\n{''.join(prints)}}}\n")
     output_of("c++", *options, "-fno-access-control", probe, "-o", scratch / "probe")
     return [*output_of(scratch / "probe").splitlines(), *(text for text, value in facts if not value)]
 
 
-ALL = {function.__name__: function for function in (flags, config_keys, json_members, served, helm_values, symbols, layout)}
+ALL = {
+    function.__name__: function for function in (flags, config_keys, json_members, served, helm_values, symbols, layout)
+}

@@ -1,17 +1,27 @@
-"""Records what a release promises, for check.py: python3 -m tests.compat.record SOURCE_TREE BUILD_DIRECTORY OUTPUT_DIRECTORY"""
+"""Records what a release promises, for check.py: python3 -m tests.compat.record SOURCE_TREE BUILD_DIRECTORY
+OUTPUT_DIRECTORY"""
+
 import json
 import shutil
 import sys
 import tempfile
 from pathlib import Path
 
-from tests.compat import interfaces
-from tests.compat import released_store
+from tests.compat import interfaces, released_store
 
 # Programs and plug-ins of the release, with the headers that they were written against.
-SOURCES = ("api/include", "api/cpp/include", "sdk/include", "sdk/examples/pull.cpp", "sdk/examples/c_client.c",
-           "tests/examples/plugin_min/last_queue.c", "tests/examples/txn_file/txn_file.cpp", "tests/examples/rate_limit/rate_limit.cpp",
-           "sdk/examples/pop.cpp", *(f"sdk/kit/templates/{name}.cpp" for name in ("allocator", "feature", "filter", "wrapper")))
+SOURCES = (
+    "api/include",
+    "api/cpp/include",
+    "sdk/include",
+    "sdk/examples/pull.cpp",
+    "sdk/examples/c_client.c",
+    "tests/examples/plugin_min/last_queue.c",
+    "tests/examples/txn_file/txn_file.cpp",
+    "tests/examples/rate_limit/rate_limit.cpp",
+    "sdk/examples/pop.cpp",
+    *(f"sdk/kit/templates/{name}.cpp" for name in ("allocator", "feature", "filter", "wrapper")),
+)
 FILES = ("configs/broker.toml", "configs/namesrv.toml", "sdk/examples/client.toml")
 
 
@@ -23,7 +33,9 @@ def main():
     output.mkdir(parents=True, exist_ok=True)
     for name, lines in interfaces.ALL.items():
         with tempfile.TemporaryDirectory() as scratch:
-            (output / f"{name}.txt").write_text("".join(line + "\n" for line in sorted(set(lines(source, build, Path(scratch))))))
+            (output / f"{name}.txt").write_text(
+                "".join(line + "\n" for line in sorted(set(lines(source, build, Path(scratch)))))
+            )
     for path in FILES:
         shutil.copy(source / path, output)
     shutil.copy(max((source / "api/abi/baseline").iterdir()), output / "abi.txt")

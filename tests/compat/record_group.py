@@ -1,4 +1,6 @@
-"""Records a stopped Raft group of a release, for released_group.py: python3 -m tests.compat.record_group BIN_DIRECTORY OUTPUT_DIRECTORY"""
+"""Records a stopped Raft group of a release, for released_group.py: python3 -m tests.compat.record_group BIN_DIRECTORY
+OUTPUT_DIRECTORY"""
+
 import contextlib
 import gzip
 import json
@@ -7,22 +9,33 @@ import tempfile
 import time
 from pathlib import Path
 
+from tests import harness
 from tests.compat import released_features
 from tests.compat import released_group as released
-from tests.harness.proxy import Proxy
 from tests.compat.released_group import DELETED, EVENTS, GROUP, RECREATED, cluster, commit, wait_for
-from tests import harness
 from tests.compat.released_store import COMMIT, PRODUCERS, ROLLBACK, UPDATE_GROUP, bodies, end_transaction, ok, pack
+from tests.harness.proxy import Proxy
 
 
 def send(c, body, sys_flag=0, **properties):
-    return ok(c.send(EVENTS, body.encode(), 0, {"UNIQ_KEY": body.replace(" ", "-"), **properties}, sys_flag=sys_flag, group=PRODUCERS))
+    return ok(
+        c.send(
+            EVENTS,
+            body.encode(),
+            0,
+            {"UNIQ_KEY": body.replace(" ", "-"), **properties},
+            sys_flag=sys_flag,
+            group=PRODUCERS,
+        )
+    )
 
 
 def half(c, body, outcome=None):
     response = send(c, body, 4, TRAN_MSG="true", PGROUP=PRODUCERS)
     if outcome:
-        end_transaction(c, response.ext["queueOffset"], int(response.ext["msgId"][16:], 16), body.replace(" ", "-"), outcome)
+        end_transaction(
+            c, response.ext["queueOffset"], int(response.ext["msgId"][16:], 16), body.replace(" ", "-"), outcome
+        )
 
 
 def write(group):
@@ -65,7 +78,10 @@ def write(group):
         send(c, "pending timer", TIMER_DELIVER_MS=int(time.time() + 30) * 1000)
         half(c, "pending half")
     written = released.contents(leader)
-    assert len(written["records"][f"{EVENTS} 0"]) == 3 and written["accounts"] == {released.REVOKED[0]: False, released.ADDED[0]: True}, written
+    assert len(written["records"][f"{EVENTS} 0"]) == 3 and written["accounts"] == {
+        released.REVOKED[0]: False,
+        released.ADDED[0]: True,
+    }, written
     released.wait_equal("the follower has it all", lambda: released.contents(group[2]), written)
     for i in (2, 1):
         group[i].stop()
@@ -110,7 +126,10 @@ def main():
         try:
             group = released.new_group(ctx, config=released.WITH_LITE_TOPICS)
             written = write(group)
-            pack(output / "group.tar.gz", {f"{i}/{path.name}": path for i, node in group.nodes.items() for path in (Path(node.store), node.file)})
+            pack(
+                output / "group.tar.gz",
+                {f"{i}/{path.name}": path for i, node in group.nodes.items() for path in (Path(node.store), node.file)},
+            )
             (output / "group.json").write_text(json.dumps(written) + "\n")
             record_wire(ctx, output)
         finally:

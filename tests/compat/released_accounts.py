@@ -2,36 +2,69 @@
 
 With TENON_RECORD=1 the case that asks the release writes the recording.
 """
+
 import itertools
 import json
 import os
 import sys
 
-from tests.compat.released_group import ACCOUNTS, ADDED, CONFIG, DATA, FIRST, PATIENT, REVOKED, Member, account_fields, lead, new_group, ok, release_bin
 from tests import harness
-
+from tests.compat.released_group import (
+    ACCOUNTS,
+    ADDED,
+    CONFIG,
+    DATA,
+    FIRST,
+    PATIENT,
+    REVOKED,
+    Member,
+    account_fields,
+    lead,
+    new_group,
+    ok,
+    release_bin,
+)
+from tests.harness import case, runner, wait_for
 from tests.harness.guarded import CREATE_ACL, CREATE_USER, DELETE_USER, acl_request, entry, refusal, user_request
-from tests.harness import case, wait_for
-from tests.harness import runner
 
 runner.CASES.clear()  # released_group has registered its own
 VERDICTS = DATA / f"release-{FIRST}" / "account_verdicts.json"
 LISTED = ["Orders", "%DLQ%listed", "RMQ_SYS_TRACE_TOPIC", "SCHEDULE_TOPIC_XXXX", "%RETRY%"]
 TOPICS = [*LISTED, "Orders2", "%DLQ%billing", "%DLQ%other", "%RETRY%billing", "%RETRY%other", "rmq_sys_wheel_timer"]
 # Each lacks a field, or reads only, so that those which pass change nothing.
-REQUESTS = [*((code, {"b": topic, "topic": topic, "consumerGroup": "billing"}) for topic in TOPICS for code in (310, 30, 12, 15)),
-            *((code, {"consumerGroup": group, "topic": "Orders"}) for group in ("billing", "other", "a\x01b") for code in (38, 11)),
-            *((code, {}) for code in (17, 28, 50, 207, 4711))]
+REQUESTS = [
+    *(
+        (code, {"b": topic, "topic": topic, "consumerGroup": "billing"})
+        for topic in TOPICS
+        for code in (310, 30, 12, 15)
+    ),
+    *(
+        (code, {"consumerGroup": group, "topic": "Orders"})
+        for group in ("billing", "other", "a\x01b")
+        for code in (38, 11)
+    ),
+    *((code, {}) for code in (17, 28, 50, 207, 4711)),
+]
 
 
 def accounts():
     """{access key: its item in the file}, for the combinations of what a file can say."""
     items = {}
-    for choice in itertools.product(("false", "true"), ("", "PUB", "SUB", "PUB|SUB"), ("", "SUB"), ("", "DENY", "PUB", "SUB", "PUB|SUB"), ("", "SUB", "PUB")):
+    for choice in itertools.product(
+        ("false", "true"),
+        ("", "PUB", "SUB", "PUB|SUB"),
+        ("", "SUB"),
+        ("", "DENY", "PUB", "SUB", "PUB|SUB"),
+        ("", "SUB", "PUB"),
+    ):
         admin, any_topic, any_group, topic, group = choice
         key = "key/" + "/".join(choice)
-        items[key] = (f"- accessKey: {key}\n  secretKey: the-secret\n  admin: {admin}\n  defaultTopicPerm: {any_topic}\n  defaultGroupPerm: {any_group}\n"
-                      f"  topicPerms: {json.dumps([f'{name}={topic}' for name in LISTED if topic])}\n  groupPerms: [{group and 'billing=' + group}]\n")
+        items[key] = (
+            f"- accessKey: {key}\n  secretKey: the-secret\n  admin: {admin}\n  defaultTopicPerm: {any_topic}\n  "
+            f"defaultGroupPerm: {any_group}\n"
+            f"  topicPerms: {json.dumps([f'{name}={topic}' for name in LISTED if topic])}\n  groupPerms: "
+            f"[{group and 'billing=' + group}]\n"
+        )
     return items
 
 
@@ -48,19 +81,28 @@ def verdicts(broker):
     with broker.caller(source="127.0.0.2") as c:
         for key in accounts():
             c.account = (key, "the-secret")
-            found[key] = "%x" % sum((refusal(c.wait(opaque)) is None) << i for i, opaque in enumerate([c.start(*request) for request in REQUESTS]))
+            found[key] = "%x" % sum(
+                (refusal(c.wait(opaque)) is None) << i
+                for i, opaque in enumerate([c.start(*request) for request in REQUESTS])
+            )
     return found
 
 
 def assert_as_recorded(found):
     recorded = json.loads(VERDICTS.read_text())
-    wrong = [(key, request) for key in accounts() for i, request in enumerate(REQUESTS) if (int(found[key], 16) ^ int(recorded[key], 16)) >> i & 1]
+    wrong = [
+        (key, request)
+        for key in accounts()
+        for i, request in enumerate(REQUESTS)
+        if (int(found[key], 16) ^ int(recorded[key], 16)) >> i & 1
+    ]
     assert not wrong, (len(wrong), wrong[:10])
 
 
 @case("accounts/as-recorded")
 def as_recorded(ctx):
-    """Also after an unrelated entry has turned each account into RocketMQ 5's form, and that has been read from the file."""
+    """Also after an unrelated entry has turned each account into RocketMQ 5's form, and that has been read from the
+    file."""
     broker = broker_with_accounts(ctx)
     assert_as_recorded(verdicts(broker))
     with broker.client() as c:
@@ -93,7 +135,11 @@ def mixed_group(namesrv, new, old):
     text = new.file.read_text()
     for request in (widening, user_request(CREATE_USER, "x", password="y")):
         answer = new.call(*request)
-        assert answer.code == 16 and f"{old.address} runs a release without ACL 2.0" in answer.remark and new.file.read_text() == text, answer
+        assert (
+            answer.code == 16
+            and f"{old.address} runs a release without ACL 2.0" in answer.remark
+            and new.file.read_text() == text
+        ), answer
     ok(new.call(DELETE_USER, {"username": REVOKED[0]}))
     wait_for("the revocation reaches the release", lambda: old.admits(ADDED) and not old.admits(REVOKED))
     # Nothing stops an edit of the file. The release then serves nobody, rather than by outdated accounts.
@@ -108,7 +154,10 @@ def mixed_group(namesrv, new, old):
 def mixed_pair(ctx):
     """A change that the release could not read is rejected, and a revocation is not."""
     namesrv = harness.NameServer(ctx).start()
-    master, slave = (Member(ctx, namesrv, i, "tenon.replication.sync", dict(PATIENT, allow_unprotected_port=True), CONFIG) for i in (0, 1))
+    master, slave = (
+        Member(ctx, namesrv, i, "tenon.replication.sync", dict(PATIENT, allow_unprotected_port=True), CONFIG)
+        for i in (0, 1)
+    )
     slave.bin = release_bin(FIRST)
     master.start().create_topic("Orders")
     slave.start().wait_serving()

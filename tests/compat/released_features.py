@@ -1,12 +1,25 @@
-"""What brokers store since release 1.1.0, alone or in a group: batches as one record, POP state and the fate of dead letters."""
+"""What brokers store since release 1.1.0, alone or in a group: batches as one record, POP state and the fate of dead
+letters."""
+
 import json
 import time
 
-from tests.harness import guarded
-from tests.harness import web
-from tests.harness import remoting, tool, topic_fields, wait_for
+from tests.harness import guarded, remoting, tool, topic_fields, wait_for, web
 from tests.harness.pair import succeeds
-from tests.harness.pop_client import ACK, LITE_SUBSCRIPTIONS, POP_LITE, STALE, STATE, Consumer, numbers, ok, put_group, send, texts, typed_topic
+from tests.harness.pop_client import (
+    ACK,
+    LITE_SUBSCRIPTIONS,
+    POP_LITE,
+    STALE,
+    STATE,
+    Consumer,
+    numbers,
+    ok,
+    put_group,
+    send,
+    texts,
+    typed_topic,
+)
 
 BATCHES, JOBS, CHATS, WORKERS, FAILING = "Batches", "Jobs", "Chats", "Workers", "Failing"
 INVISIBLE_MS = 12 * 3_600_000
@@ -15,14 +28,22 @@ LETTERS = {"0": "discarded", "1": "pending", "2": "resent", "3": "discarded"}
 
 
 def chat_reader(broker):
-    change = {"action": "COMPLETE_ADD", "clientId": "reader", "group": WORKERS, "topic": CHATS, "liteTopicSet": ["room"]}
+    change = {
+        "action": "COMPLETE_ADD",
+        "clientId": "reader",
+        "group": WORKERS,
+        "topic": CHATS,
+        "liteTopicSet": ["room"],
+    }
     ok(broker.call(LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode()))
     return Consumer(broker, WORKERS, CHATS, clientId="reader")
 
 
 def letters(namesrv):
     listed = tool("--json", "--namesrv", namesrv, "dlq", "list", FAILING, "--with-resent")
-    return {letter["body"]: letter["state"] for letter in map(json.loads, listed.stdout.splitlines()) if "body" in letter}
+    return {
+        letter["body"]: letter["state"] for letter in map(json.loads, listed.stdout.splitlines()) if "body" in letter
+    }
 
 
 def batches(broker):
@@ -39,9 +60,11 @@ def write(broker, namesrv):
         put_group(broker, group)
     with broker.client() as c:
         for first in (0, 3):
-            parts = ({"UNIQ_KEY": f"part-id-{n}", "KEYS": f"part-{n}", "TAGS": "ABC"[n % 3]} for n in range(first, first + 3))
+            parts = (
+                {"UNIQ_KEY": f"part-id-{n}", "KEYS": f"part-{n}", "TAGS": "ABC"[n % 3]} for n in range(first, first + 3)
+            )
             ok(c.call(remoting.SEND_BATCH, c.send_header(BATCHES, 0, batch=True), guarded.batch(*parts)))
-        for sent in [send(broker, [n], JOBS, UNIQ_KEY=f"job-{n}")[0] for n in range(6)][:len(LETTERS)]:
+        for sent in [send(broker, [n], JOBS, UNIQ_KEY=f"job-{n}")[0] for n in range(6)][: len(LETTERS)]:
             web.give_up(c, FAILING, sent)
     wait_for("the dead letters", lambda: len(letters(namesrv)) == len(LETTERS))
     for verb, n, *flags in (("discard", 0), ("resend", 2, "--record"), ("discard", 3)):
@@ -51,7 +74,7 @@ def write(broker, namesrv):
     jobs = worker.take(5, invisible=INVISIBLE_MS)
     worker.ack(jobs[0], jobs[2])
     worker.change(jobs[3])
-    retried, = worker.take(1, invisible=INVISIBLE_MS)
+    (retried,) = worker.take(1, invisible=INVISIBLE_MS)
     worker.change(jobs[4])
     reader = chat_reader(broker)
     send(broker, range(4), CHATS, **{"__LITE_TOPIC": "room"})
@@ -83,15 +106,20 @@ def check(broker, namesrv, written):
 
 
 def carry_on(broker, written):
-    """A handle holds until its message is delivered again, however late that is. So they are used before the first pop."""
+    """A handle holds until its message is delivered again, however late that is. So they are used before the first
+    pop."""
     worker, reader, handles = Consumer(broker, WORKERS, JOBS), chat_reader(broker), written["handles"]
     assert worker.by_handle(ACK, handles["outdated"]).code == STALE
     worker.ack(handles["in flight"])
     worker.change(handles["retried"])
-    assert (found := sorted((r.body, r.reconsume) for r in worker.take(3) + worker.pop())) == [(b"3", 2), (b"4", 1), (b"5", 0)], found
+    assert (found := sorted((r.body, r.reconsume) for r in worker.take(3) + worker.pop())) == [
+        (b"3", 2),
+        (b"4", 1),
+        (b"5", 0),
+    ], found
     reader.change(handles["lite"], **ROOM)
     for expected in ((b"1", 1), (b"3", 0)):
-        chat, = reader.take(1, code=POP_LITE)
+        (chat,) = reader.take(1, code=POP_LITE)
         assert (chat.body, chat.reconsume) == expected, (chat.body, chat.reconsume)
         reader.ack(chat, **ROOM)
     with broker.client() as c:

@@ -1,7 +1,10 @@
-"""Replicated brokers of each release: what they stored opens whole, and they are upgraded one at a time while they serve.
+"""Replicated brokers of each release: what they stored opens whole, and they are upgraded one at a time while they
+serve.
 
-The upgrades take a release's programs from the directory in a variable such as TENON_RELEASE_BIN_1_1_0, or build them from the git history.
+The upgrades take a release's programs from the directory in a variable such as TENON_RELEASE_BIN_1_1_0, or build them
+from the git history.
 """
+
 import contextlib
 import functools
 import gzip
@@ -11,23 +14,41 @@ import socket
 import sys
 from pathlib import Path
 
-SOURCE = Path(__file__).resolve().parent.parent.parent
-
-from tests.harness import guarded
 from tests import harness
-from tests.harness import lite_client as lite
-from tests.harness import pop_client
 from tests.compat import released_features
+from tests.compat.released_store import (
+    ALL_GROUPS,
+    CHECK_TRANSACTION,
+    COMMIT,
+    PRODUCERS,
+    UPDATE_GROUP,
+    bodies,
+    end_transaction,
+    ok,
+    unpack,
+)
+from tests.compat.releases import COMMITS, built_bin
+from tests.harness import case, cluster, guarded, pop_client, popping, remoting, wait_for
+from tests.harness import lite_client as lite
 from tests.harness.archive_mixed import SCENARIOS, run_release
 from tests.harness.attribute_site import upgrade_last_node
 from tests.harness.audit import Producer, audit
-from tests.harness import case, cluster, remoting, wait_for
-from tests.harness import popping
-from tests.harness.pair import GROUP, MODES, PATIENT, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, inject_faults, succeeds, wait_tables
+from tests.harness.pair import (
+    GROUP,
+    MODES,
+    PATIENT,
+    SERVICE_NOT_AVAILABLE,
+    TOPIC,
+    Pair,
+    commit,
+    committed,
+    inject_faults,
+    succeeds,
+    wait_tables,
+)
 from tests.harness.raft_group import Group, Node, raft
-from tests.compat.released_store import ALL_GROUPS, CHECK_TRANSACTION, COMMIT, PRODUCERS, UPDATE_GROUP, bodies, end_transaction, ok, unpack
-from tests.compat.releases import COMMITS, built_bin
 
+SOURCE = Path(__file__).resolve().parent.parent.parent
 FIRST = "1.0.1"  # has no POP, forwarding or ACL 2.0, and does not tell its peers whether it has access control
 DATA = SOURCE / "tests" / "data"
 LOCK, PUT_ACCOUNT, DELETE_ACCOUNT, DELETE_GROUP, DELETE_TOPIC = 41, 50, 51, 207, 215
@@ -36,20 +57,44 @@ PENDING = ["pending delay", "pending half", "pending timer"]
 REVOKED, ADDED = ("revoked-key", "revoked-secret"), ("added-key", "added-secret")
 USERS = ("enabled-user", "enabled-secret"), ("disabled-user", "disabled-secret")
 # The test and the brokers need no account; a caller from another address does.
-ACCOUNTS = f"globalWhiteRemoteAddresses:\n- 127.0.0.1\naccounts:\n- {{accessKey: {REVOKED[0]}, secretKey: {REVOKED[1]}, defaultTopicPerm: SUB, defaultGroupPerm: SUB}}\n"
-CONFIG = {"txn_check": {"plugin": "tenon.txn.default", "options": {"interval": "1s", "timeout": "1s", "reserved": "87600h", "max_checks": 100000}}}
+ACCOUNTS = (
+    "globalWhiteRemoteAddresses:\n- 127.0.0.1\naccounts:\n- "
+    f"{{accessKey: {REVOKED[0]}, secretKey: {REVOKED[1]}, defaultTopicPerm: SUB, defaultGroupPerm: SUB}}\n"
+)
+CONFIG = {
+    "txn_check": {
+        "plugin": "tenon.txn.default",
+        "options": {"interval": "1s", "timeout": "1s", "reserved": "87600h", "max_checks": 100000},
+    }
+}
 WITH_LITE_TOPICS = CONFIG | {"storage": {"options": {"multi_dispatch": True}}}
 
 
 @functools.cache
 def release_bin(release):
-    plugins = [f"tenon_plugin_{name}" for name in ("store_file", "txn_default", "auth_acl", "filter_tag", "filter_sql92",
-                                                   "replication_async", "replication_sync", "replication_raft")] if release == FIRST else ["plugins/all"]
+    plugins = (
+        [
+            f"tenon_plugin_{name}"
+            for name in (
+                "store_file",
+                "txn_default",
+                "auth_acl",
+                "filter_tag",
+                "filter_sql92",
+                "replication_async",
+                "replication_sync",
+                "replication_raft",
+            )
+        ]
+        if release == FIRST
+        else ["plugins/all"]
+    )
     return built_bin(release, Path(cluster.BIN).parent, ["tenon-broker", *plugins])
 
 
 class Member(guarded.Guarded, Node):
     """A broker with access control. It runs the program in the directory `bin`, or this build's."""
+
     bin = None
 
     def __init__(self, *args, **kwargs):
@@ -77,7 +122,11 @@ class Member(guarded.Guarded, Node):
         return remoting.java_json(ok(self.call(ALL_GROUPS)).body.decode())["subscriptionGroupTable"]
 
     def lock(self, client, queue=0):
-        body = {"consumerGroup": GROUP, "clientId": client, "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": queue}]}
+        body = {
+            "consumerGroup": GROUP,
+            "clientId": client,
+            "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": queue}],
+        }
         return bool(json.loads(ok(self.call(LOCK, body=json.dumps(body).encode())).body)["lockOKMQSet"])
 
 
@@ -97,8 +146,14 @@ def account_fields(account):
 
 def add_user(node, user):
     """With rights that only ACL 2.0 can express."""
-    entries = guarded.entry("Topic:*", "Sub", sources=["127.0.0.2"]), guarded.entry("Topic:Eve*", "Sub", "Deny"), guarded.entry("Group:*", "Sub")
-    wait_for("a new user", lambda: node.call(*guarded.user_request(guarded.CREATE_USER, user[0], password=user[1])).code == 0)
+    entries = (
+        guarded.entry("Topic:*", "Sub", sources=["127.0.0.2"]),
+        guarded.entry("Topic:Eve*", "Sub", "Deny"),
+        guarded.entry("Group:*", "Sub"),
+    )
+    wait_for(
+        "a new user", lambda: node.call(*guarded.user_request(guarded.CREATE_USER, user[0], password=user[1])).code == 0
+    )
     ok(node.call(*guarded.acl_request(guarded.CREATE_ACL, user[0], *entries)))
 
 
@@ -112,7 +167,14 @@ def check_users(node):
 
 
 def lead(group, i):
-    wait_for(f"node {i} leads", lambda: group.leader() == i or raft(group[group.leader()], "transfer", "--to", i).returncode == 0 and group.leader() == i)
+    wait_for(
+        f"node {i} leads",
+        lambda: (
+            group.leader() == i
+            or raft(group[group.leader()], "transfer", "--to", i).returncode == 0
+            and group.leader() == i
+        ),
+    )
     return group[i]
 
 
@@ -120,18 +182,27 @@ def contents(node):
     """What a node serves."""
     topics, groups = node.topics(), node.groups()
     with node.client() as c:
-        records = {f"{topic} {queue}": [r.sha[:16] for r in c.read_queue(topic, queue)] for topic in (TOPIC, EVENTS, RECREATED) for queue in range(4)}
+        records = {
+            f"{topic} {queue}": [r.sha[:16] for r in c.read_queue(topic, queue)]
+            for topic in (TOPIC, EVENTS, RECREATED)
+            for queue in range(4)
+        }
         deleted = c.offset(remoting.MAX_OFFSET, DELETED, 0)
-    return {"records": records, "messages of the deleted topic": deleted,
-            "topics": {name: topics[name]["writeQueueNums"] for name in (TOPIC, EVENTS, DELETED, RECREATED) if name in topics},
-            "groups": {name: groups[name]["retryMaxTimes"] for name in (GROUP, "Gone") if name in groups},
-            "offsets": [committed(node, queue) for queue in range(4)],
-            "accounts": {account[0]: node.admits(account) for account in (REVOKED, ADDED)}}
+    return {
+        "records": records,
+        "messages of the deleted topic": deleted,
+        "topics": {
+            name: topics[name]["writeQueueNums"] for name in (TOPIC, EVENTS, DELETED, RECREATED) if name in topics
+        },
+        "groups": {name: groups[name]["retryMaxTimes"] for name in (GROUP, "Gone") if name in groups},
+        "offsets": [committed(node, queue) for queue in range(4)],
+        "accounts": {account[0]: node.admits(account) for account in (REVOKED, ADDED)},
+    }
 
 
 def old_contents(node, written):
     found = contents(node)
-    found["records"] = {queue: found["records"][queue][:len(old)] for queue, old in written["records"].items()}
+    found["records"] = {queue: found["records"][queue][: len(old)] for queue, old in written["records"].items()}
     return found
 
 
@@ -149,7 +220,10 @@ def wait_recorded(node, written):
 
 def unpack_group(ctx, recording):
     """The stopped group, what it served, and what released_features recorded, if the release has those."""
-    recorded, written = unpack(recording / "group.tar.gz", Path(ctx.temp("recording"))), json.loads((recording / "group.json").read_text())
+    recorded, written = (
+        unpack(recording / "group.tar.gz", Path(ctx.temp("recording"))),
+        json.loads((recording / "group.json").read_text()),
+    )
     features = written.pop("features", None)
     group = new_group(ctx, config=WITH_LITE_TOPICS if features else CONFIG)
     for i, node in group.nodes.items():
@@ -177,12 +251,18 @@ def recorded_whole(ctx, release):
     group, written, features = open_recording(ctx, release, (1, 2))
     leader = group[group.leader()]
     with leader.client() as c, leader.client() as producer:
+
         def arrived(client):
-            return sorted(bodies(client, EVENTS)[len(written["records"][f"{EVENTS} 0"]):])
+            return sorted(bodies(client, EVENTS)[len(written["records"][f"{EVENTS} 0"]) :])
+
         producer.start(remoting.HEARTBEAT, body=guarded.heartbeat(produces=[PRODUCERS]))
-        check_back = next(frame for frame in iter(producer.read, None) if frame.code == CHECK_TRANSACTION and not frame.flag & 1)
+        check_back = next(
+            frame for frame in iter(producer.read, None) if frame.code == CHECK_TRANSACTION and not frame.flag & 1
+        )
         assert remoting.records(check_back.body)[0].body == b"pending half", "a transaction that had ended is checked"
-        end_transaction(producer, check_back.ext["tranStateTableOffset"], check_back.ext["commitLogOffset"], "pending-half", COMMIT)
+        end_transaction(
+            producer, check_back.ext["tranStateTableOffset"], check_back.ext["commitLogOffset"], "pending-half", COMMIT
+        )
         wait_for("the pending messages", lambda: set(arrived(c)) >= set(PENDING))
     assert leader.lock("holder")
     for n, i in enumerate((3, 2, 1)):
@@ -214,18 +294,22 @@ def recorded_wire(ctx, release):
             link.shutdown(socket.SHUT_WR)
             assert not (rejection := link.recv(1000)), rejection
         return node.call(ALL_GROUPS).code == 0 and [committed(node, queue) for queue in range(4)] == written["offsets"]
+
     wait_for("the last offsets arrive", replay, every=0.3)
     wait_recorded(node, written)
     check_users(node)
 
 
 def pop_one_more(writer, step):
-    """The first message stays in flight, so each master must learn from the journal that the others are acknowledged."""
+    """The first message stays in flight, so each master must learn from the journal that the others are
+    acknowledged."""
     if step == 1:
         writer.create_topic("Jobs", 1)
     pop_client.send(writer, [step], "Jobs")
     with contextlib.closing(pop_client.Consumer(writer, "Workers", "Jobs")) as worker:
-        wait_for("the replay of the POP journal", lambda: worker.about(pop_client.STATE, 0).code != SERVICE_NOT_AVAILABLE)
+        wait_for(
+            "the replay of the POP journal", lambda: worker.about(pop_client.STATE, 0).code != SERVICE_NOT_AVAILABLE
+        )
         jobs = worker.take(1)
         assert pop_client.numbers(jobs) == [step]
         if step > 1:
@@ -234,7 +318,8 @@ def pop_one_more(writer, step):
 
 
 def change_everything(release, writer, readers, step, modes):
-    """Changes of every kind that `writer` accepts arrive at all `readers`. modes: the request modes that were set so far."""
+    """Changes of every kind that `writer` accepts arrive at all `readers`. modes: the request modes that were set so
+    far."""
     account, topic, name = (f"key-of-{step}", f"secret-of-{step}"), f"Topic{step}", f"Group{step}"
     writer.create_topic(topic)
     ok(writer.call(UPDATE_GROUP, body=json.dumps({"groupName": name}).encode()))
@@ -259,11 +344,26 @@ def change_everything(release, writer, readers, step, modes):
 
         def state(node=node):
             with node.client() as c:
-                return {"topics": [t for t in node.topics() if t.startswith("Topic")], "offset": committed(node, 0), "account": node.admits(account),
-                        "groups": {g for g in node.groups() if g.startswith("Group")}, "delayed": bodies(c, EVENTS)}
+                return {
+                    "topics": [t for t in node.topics() if t.startswith("Topic")],
+                    "offset": committed(node, 0),
+                    "account": node.admits(account),
+                    "groups": {g for g in node.groups() if g.startswith("Group")},
+                    "delayed": bodies(c, EVENTS),
+                }
+
         steps = range(1, step + 1)
-        wait_equal(f"step {step} reaches {node.address}", state, {"topics": [topic], "offset": step, "account": True,
-                                                                  "groups": {f"Group{n}" for n in steps}, "delayed": [f"delayed {n}" for n in steps]})
+        wait_equal(
+            f"step {step} reaches {node.address}",
+            state,
+            {
+                "topics": [topic],
+                "offset": step,
+                "account": True,
+                "groups": {f"Group{n}" for n in steps},
+                "delayed": [f"delayed {n}" for n in steps],
+            },
+        )
 
 
 def upgrade_raft(ctx, release):
@@ -277,7 +377,9 @@ def upgrade_raft(ctx, release):
         for i in group.nodes if upgraded else (1,):
             group.ledger.wait_for_more(10)
             leader = lead(group, i)
-            assert step == 0 or (committed(leader, 0) == step and not leader.lock("rival")), f"node {i} lost an offset or a lock"
+            assert step == 0 or (committed(leader, 0) == step and not leader.lock("rival")), (
+                f"node {i} lost an offset or a lock"
+            )
             change_everything(release, leader, group.nodes.values(), step := step + 1, modes)
             for follower in (node for node in group.nodes.values() if node is not leader):
                 with follower.client() as c:
@@ -295,8 +397,14 @@ def upgrade_raft(ctx, release):
 
 def upgrade_pair(ctx, release, mode):
     """The slave is upgraded and promoted, and the old master follows it before it is upgraded too."""
+
     def with_release(pair):
-        pair.master, pair.slave = (Member(ctx, pair.namesrv, i, f"tenon.replication.{mode}", dict(PATIENT, allow_unprotected_port=True), CONFIG) for i in (0, 1))
+        pair.master, pair.slave = (
+            Member(
+                ctx, pair.namesrv, i, f"tenon.replication.{mode}", dict(PATIENT, allow_unprotected_port=True), CONFIG
+            )
+            for i in (0, 1)
+        )
         pair.master.bin = pair.slave.bin = programs
 
     def change_roles():
@@ -304,13 +412,16 @@ def upgrade_pair(ctx, release, mode):
         succeeds(pair.slave.tool("promote"))
         pair.swap()
         pair.wait_routed(pair.master)
+
     programs = release_bin(release)
     pair = Pair(ctx, mode, before_start=with_release)
     pair.slave.start().wait_serving()
     pair.settle()
     pair.master.create_topic(EVENTS)
     producer, modes = Producer(ctx, pair.ledger, lambda: pair.master.address, pause=0.05), set()
-    for step, action in enumerate((lambda: None, lambda: pair.slave.upgrade(), change_roles, lambda: pair.slave.upgrade(), change_roles), 1):
+    for step, action in enumerate(
+        (lambda: None, lambda: pair.slave.upgrade(), change_roles, lambda: pair.slave.upgrade(), change_roles), 1
+    ):
         action()
         wait_tables(pair.slave)
         pair.ledger.wait_for_more(20)
@@ -322,13 +433,19 @@ def upgrade_pair(ctx, release, mode):
 
 @case(f"{FIRST}/upgrade/open-slave", full=True)
 def upgrade_open_slave(ctx):
-    """A slave of the release is named only if it has no access control, and must be upgraded before the master requires that."""
+    """A slave of the release is named only if it has no access control, and must be upgraded before the master requires
+    that."""
     namesrv = harness.NameServer(ctx).start()
-    master, slave = (Member(ctx, namesrv, i, "tenon.replication.async", dict(PATIENT, allow_unprotected_port=True), CONFIG) for i in (0, 1))
+    master, slave = (
+        Member(ctx, namesrv, i, "tenon.replication.async", dict(PATIENT, allow_unprotected_port=True), CONFIG)
+        for i in (0, 1)
+    )
     slave.bin, guard, slave.interceptors = release_bin(FIRST), slave.interceptors, []
     master.start().create_topic(TOPIC)
     slave.start()
-    wait_for("the master names it", lambda: slave.address in master.status()["details"].get("without_access_control", ""))
+    wait_for(
+        "the master names it", lambda: slave.address in master.status()["details"].get("without_access_control", "")
+    )
     slave.stop()
     slave.interceptors = guard
     slave.start().wait_serving()
@@ -379,7 +496,8 @@ def upgrade_short_of_room(ctx, release):
 
 @case("1.1.0/upgrade/lite-topics-raft", full=True)
 def lite_topics_raft(ctx):
-    """A member of the release frees what an upgraded leader deletes, and as the leader delivers what the name has had since."""
+    """A member of the release frees what an upgraded leader deletes, and as the leader delivers what the name has had
+    since."""
     group = new_group(ctx, release_bin("1.1.0"), WITH_LITE_TOPICS)
     group[1].bin = None
     leader = lite.put_parent(group.form()[1])
@@ -399,7 +517,10 @@ def lite_topics_raft(ctx):
 def lite_topics_slave(ctx):
     """Nothing is freed until the slave is upgraded."""
     namesrv = harness.NameServer(ctx).start()
-    master, slave = (Member(ctx, namesrv, i, "tenon.replication.async", dict(PATIENT, allow_unprotected_port=True), WITH_LITE_TOPICS) for i in (0, 1))
+    master, slave = (
+        Member(ctx, namesrv, i, "tenon.replication.async", dict(PATIENT, allow_unprotected_port=True), WITH_LITE_TOPICS)
+        for i in (0, 1)
+    )
     slave.bin, request = release_bin("1.1.0"), {"topic": lite.PARENT, "liteTopics": "a"}
     lite.put(lite.put_parent(master.start()), "a", 1)
     slave.start().wait_serving()
@@ -424,6 +545,7 @@ for each in COMMITS:
     for kind in MODES:
         add_case(each, f"upgrade/{kind}", upgrade_pair, mode=kind)
 
+
 @case("guarded-attribute/1.1.0", full=True)
 def guarded_attribute(ctx):
     """It is rejected, naming the node, until the last one is upgraded."""
@@ -433,7 +555,9 @@ def guarded_attribute(ctx):
 
 
 for label, scenario in SCENARIOS.items():
-    case(f"1.1.0/beside-the-archive/{label}", full=True)(lambda ctx, run=scenario: run(ctx, run_release(release_bin("1.1.0"))))
+    case(f"1.1.0/beside-the-archive/{label}", full=True)(
+        lambda ctx, run=scenario: run(ctx, run_release(release_bin("1.1.0")))
+    )
 
 if __name__ == "__main__":
     sys.exit(harness.main(__doc__))

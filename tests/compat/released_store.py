@@ -1,4 +1,5 @@
 """A store with every kind of message: write() has a release make it, check() has a later build open it."""
+
 import collections
 import contextlib
 import json
@@ -58,9 +59,11 @@ def broker(scratch):
 
 def pack(archive, paths):
     """paths: by their names in the archive."""
+
     def anonymous(member):
         member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
         return member
+
     with tarfile.open(archive, "w:gz") as tar:
         for name, path in paths.items():
             tar.add(path, name, filter=anonymous)
@@ -79,11 +82,30 @@ def ok(response):
 
 @contextlib.contextmanager
 def member_of(cluster, group, topic, expression="*", kind="TAG"):
-    subscription = {"topic": topic, "subString": expression, "subVersion": 1, "tagsSet": [], "codeSet": [], "expressionType": kind}
-    consumer = {"groupName": group, "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING", "consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET",
-                "subscriptionDataSet": [subscription]}
+    subscription = {
+        "topic": topic,
+        "subString": expression,
+        "subVersion": 1,
+        "tagsSet": [],
+        "codeSet": [],
+        "expressionType": kind,
+    }
+    consumer = {
+        "groupName": group,
+        "consumeType": "CONSUME_PASSIVELY",
+        "messageModel": "CLUSTERING",
+        "consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET",
+        "subscriptionDataSet": [subscription],
+    }
     with remoting.Client(cluster.broker, 60) as c:
-        ok(c.call(remoting.HEARTBEAT, body=json.dumps({"clientID": "127.0.0.1@member", "producerDataSet": [], "consumerDataSet": [consumer]}).encode()))
+        ok(
+            c.call(
+                remoting.HEARTBEAT,
+                body=json.dumps(
+                    {"clientID": "127.0.0.1@member", "producerDataSet": [], "consumerDataSet": [consumer]}
+                ).encode(),
+            )
+        )
         yield c
 
 
@@ -93,8 +115,20 @@ def wait_for_key(cluster, topic, key):
 
 
 def end_transaction(c, queue_offset, log_offset, key, outcome):
-    ok(c.call(END_TRANSACTION, {"producerGroup": PRODUCERS, "tranStateTableOffset": queue_offset, "commitLogOffset": log_offset, "commitOrRollback": outcome,
-                                "fromTransactionCheck": "false", "msgId": key, "transactionId": key}))
+    ok(
+        c.call(
+            END_TRANSACTION,
+            {
+                "producerGroup": PRODUCERS,
+                "tranStateTableOffset": queue_offset,
+                "commitLogOffset": log_offset,
+                "commitOrRollback": outcome,
+                "fromTransactionCheck": "false",
+                "msgId": key,
+                "transactionId": key,
+            },
+        )
+    )
 
 
 def bodies(c, topic, queue=0):
@@ -102,17 +136,37 @@ def bodies(c, topic, queue=0):
 
 
 def contents(cluster, c):
-    """What the broker serves: records by queue, topics, groups, offsets and the messages that the SQL92 filter lets through."""
-    queues = sorted((path.parent.name, int(path.name)) for path in Path(cluster.store).glob("consumequeue/*/*") if path.parent.name != "TENON_POP_JOURNAL")
+    """What the broker serves: records by queue, topics, groups, offsets and the messages that the SQL92 filter lets
+    through."""
+    queues = sorted(
+        (path.parent.name, int(path.name))
+        for path in Path(cluster.store).glob("consumequeue/*/*")
+        if path.parent.name != "TENON_POP_JOURNAL"
+    )
     topics = remoting.java_json(ok(c.call(ALL_TOPICS)).body.decode())["topicConfigTable"]
     groups = remoting.java_json(ok(c.call(ALL_GROUPS)).body.decode())["subscriptionGroupTable"]
     with member_of(cluster, SQL_GROUP, TOPIC, SQL, "SQL92") as member:
-        pull = {"consumerGroup": SQL_GROUP, "topic": TOPIC, "queueId": 1, "queueOffset": 0, "maxMsgNums": 32, "sysFlag": 0, "commitOffset": 0,
-                "suspendTimeoutMillis": 0, "subVersion": 1, "expressionType": "SQL92"}
+        pull = {
+            "consumerGroup": SQL_GROUP,
+            "topic": TOPIC,
+            "queueId": 1,
+            "queueOffset": 0,
+            "maxMsgNums": 32,
+            "sysFlag": 0,
+            "commitOffset": 0,
+            "suspendTimeoutMillis": 0,
+            "subVersion": 1,
+            "expressionType": "SQL92",
+        }
         filtered = [record.props["amount"] for record in remoting.records(ok(member.call(remoting.PULL, pull)).body)]
     return {
-        "records": {f"{topic} {queue}": [record.sha[:16] for record in c.read_queue(topic, queue)] for topic, queue in queues},
-        "topics": {name: [topics[name][key] for key in ("readQueueNums", "writeQueueNums", "perm")] for name in (TOPIC, RETRY, DEAD)},
+        "records": {
+            f"{topic} {queue}": [record.sha[:16] for record in c.read_queue(topic, queue)] for topic, queue in queues
+        },
+        "topics": {
+            name: [topics[name][key] for key in ("readQueueNums", "writeQueueNums", "perm")]
+            for name in (TOPIC, RETRY, DEAD)
+        },
         "retries": groups[GROUP]["retryMaxTimes"],
         "offsets": [c.offset(remoting.QUERY_OFFSET, TOPIC, queue, consumerGroup=GROUP) for queue in range(2)],
         "filtered": filtered,
@@ -124,36 +178,82 @@ def write(scratch):
     cluster = broker(scratch).start()
     try:
         with remoting.Client(cluster.broker) as c:
+
             def send(body, queue=0, sys_flag=0, **properties):
-                return ok(c.send(TOPIC, body.encode(), queue, {"UNIQ_KEY": body[:20].strip().replace(" ", "-"), **properties}, sys_flag=sys_flag, group=PRODUCERS))
+                return ok(
+                    c.send(
+                        TOPIC,
+                        body.encode(),
+                        queue,
+                        {"UNIQ_KEY": body[:20].strip().replace(" ", "-"), **properties},
+                        sys_flag=sys_flag,
+                        group=PRODUCERS,
+                    )
+                )
 
             def log_offset(response):
                 return int(response.ext["msgId"][16:], 16)
 
             def send_back(response, level):
-                ok(c.call(SEND_BACK, {"offset": log_offset(response), "group": GROUP, "delayLevel": level, "originTopic": TOPIC, "maxReconsumeTimes": 5}))
+                ok(
+                    c.call(
+                        SEND_BACK,
+                        {
+                            "offset": log_offset(response),
+                            "group": GROUP,
+                            "delayLevel": level,
+                            "originTopic": TOPIC,
+                            "maxReconsumeTimes": 5,
+                        },
+                    )
+                )
 
             def half(body, outcome=None):
                 response = send(body, sys_flag=4, TRAN_MSG="true", PGROUP=PRODUCERS)
                 if outcome:
-                    end_transaction(c, response.ext["queueOffset"], log_offset(response), body.replace(" ", "-"), outcome)
+                    end_transaction(
+                        c, response.ext["queueOffset"], log_offset(response), body.replace(" ", "-"), outcome
+                    )
 
             def timer(body, seconds):
                 return send(body, TIMER_DELIVER_MS=int(time.time() + seconds) * 1000)
 
             def batch_part(body):
                 properties = remoting.properties({"KEYS": body.decode()}).encode()
-                head = struct.pack(">5i", 22 + len(body) + len(properties), 0, zlib.crc32(body) & 0x7FFFFFFF, 0, len(body))
+                head = struct.pack(
+                    ">5i", 22 + len(body) + len(properties), 0, zlib.crc32(body) & 0x7FFFFFFF, 0, len(body)
+                )
                 return head + body + struct.pack(">h", len(properties)) + properties
 
-            ok(c.call(remoting.UPDATE_TOPIC, {"topic": TOPIC, "defaultTopic": "TBW102", "readQueueNums": 3, "writeQueueNums": 3, "perm": 6, "topicFilterType": "SINGLE_TAG"}))
+            ok(
+                c.call(
+                    remoting.UPDATE_TOPIC,
+                    {
+                        "topic": TOPIC,
+                        "defaultTopic": "TBW102",
+                        "readQueueNums": 3,
+                        "writeQueueNums": 3,
+                        "perm": 6,
+                        "topicFilterType": "SINGLE_TAG",
+                    },
+                )
+            )
             ok(c.call(UPDATE_GROUP, body=json.dumps({"groupName": GROUP, "retryMaxTimes": 5}).encode()))
             with member_of(cluster, SQL_GROUP, TOPIC, SQL, "SQL92"):
-                plain = [send(f"plain {n}", 1, TAGS="even" if n % 2 == 0 else "odd", KEYS=f"order-{n} all", amount=n) for n in range(20)]
+                plain = [
+                    send(f"plain {n}", 1, TAGS="even" if n % 2 == 0 else "odd", KEYS=f"order-{n} all", amount=n)
+                    for n in range(20)
+                ]
             for n in range(120):  # a second segment of the log and of the queue
                 send(f"filler {n}".ljust(600), 2)
             ok(c.send(TOPIC, zlib.compress(b"compressed" * 1000), 2, sys_flag=1))
-            ok(c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True), b"".join(batch_part(b"batch-%d" % n) for n in range(3))))
+            ok(
+                c.call(
+                    remoting.SEND_BATCH,
+                    c.send_header(TOPIC, 0, batch=True),
+                    b"".join(batch_part(b"batch-%d" % n) for n in range(3)),
+                )
+            )
             send("lmq", INNER_MULTI_DISPATCH=LMQ)
             send("delivered delay", DELAY=1)
             timer("delivered timer", 2)
@@ -162,11 +262,35 @@ def write(scratch):
             send_back(plain[0], 1)
             send_back(plain[2], -1)
             for queue, offset in enumerate((2, 7)):
-                ok(c.call(remoting.UPDATE_OFFSET, {"consumerGroup": GROUP, "topic": TOPIC, "queueId": queue, "commitOffset": offset}))
-            clusters.wait_for("what is due", lambda: {"delivered delay", "delivered timer", "committed half"} <= set(bodies(c, TOPIC)) and bodies(c, RETRY))
+                ok(
+                    c.call(
+                        remoting.UPDATE_OFFSET,
+                        {"consumerGroup": GROUP, "topic": TOPIC, "queueId": queue, "commitOffset": offset},
+                    )
+                )
+            clusters.wait_for(
+                "what is due",
+                lambda: (
+                    {"delivered delay", "delivered timer", "committed half"} <= set(bodies(c, TOPIC))
+                    and bodies(c, RETRY)
+                ),
+            )
             features = released_features.write(cluster, cluster.namesrv)
-            ok(c.call(UPDATE_CONFIG, body="".join(f"{key}={value}\n" for key, value in CHANGED_SETTINGS.items()).encode()))
-            ok(c.call(RECALL, {"producerGroup": PRODUCERS, "topic": TOPIC, "recallHandle": timer("recalled timer", 4).ext["recallHandle"]}))
+            ok(
+                c.call(
+                    UPDATE_CONFIG, body="".join(f"{key}={value}\n" for key, value in CHANGED_SETTINGS.items()).encode()
+                )
+            )
+            ok(
+                c.call(
+                    RECALL,
+                    {
+                        "producerGroup": PRODUCERS,
+                        "topic": TOPIC,
+                        "recallHandle": timer("recalled timer", 4).ext["recallHandle"],
+                    },
+                )
+            )
             timer("pending timer", 5)
             send("pending delay", DELAY=2)
             send_back(plain[1], 2)
@@ -193,14 +317,26 @@ def check_checksums(scratch):
 
 
 def check_checkpoints(scratch, printer):
-    """A feature that gets no checkpoint reads the log instead, which no client can see. So print_checkpoints.cpp takes their place."""
-    saved = [line.split() for line in (scratch / "store/config/serviceProgress").read_text().splitlines()[1:] if not line.startswith("#")]
+    """A feature that gets no checkpoint reads the log instead, which no client can see. So print_checkpoints.cpp takes
+    their place."""
+    saved = [
+        line.split()
+        for line in (scratch / "store/config/serviceProgress").read_text().splitlines()[1:]
+        if not line.startswith("#")
+    ]
     assert {name for name, *_ in saved} >= {"delay", "pop", "timer", "transactions"}, saved
     kinds = " ".join(f"{name} {len(values)}" for name, _position, _sum, *values in saved)
     without = [f"tenon.feature.{name}" for name in ("delay", "pop", "timer", "transaction")]
-    cluster = Dev(str(scratch), config=f'{CONFIG}[plugins]\nwithout = {without}\n[[feature]]\nplugin = "{printer}"\noptions.kinds = "{kinds}"\n').start()
+    cluster = Dev(
+        str(scratch),
+        config=(
+            f'{CONFIG}[plugins]\nwithout = {without}\n[[feature]]\nplugin = "{printer}"\noptions.kinds = "{kinds}"\n'
+        ),
+    ).start()
     try:
-        restored = clusters.wait_for("the checkpoints", lambda: re.findall("^restored (.*)", cluster.process.text(), re.MULTILINE), 60)
+        restored = clusters.wait_for(
+            "the checkpoints", lambda: re.findall("^restored (.*)", cluster.process.text(), re.MULTILINE), 60
+        )
         assert [line.split() for line in restored] == saved, f"{restored} instead of {saved}"
     finally:
         cluster.stop()
@@ -211,24 +347,49 @@ def check(scratch, written):
     cluster = broker(scratch).start()
     try:
         with remoting.Client(cluster.broker, 60) as c, remoting.Client(cluster.broker, 60) as producer:
+
             def arrived():
-                return sorted((topic, body) for topic in (TOPIC, RETRY, DEAD) for body in bodies(c, topic)[len(written["records"][f"{topic} 0"]):])
+                return sorted(
+                    (topic, body)
+                    for topic in (TOPIC, RETRY, DEAD)
+                    for body in bodies(c, topic)[len(written["records"][f"{topic} 0"]) :]
+                )
 
             found = contents(cluster, c)
-            found["records"] = {queue: found["records"].get(queue, [])[:len(old)] for queue, old in written["records"].items()}
+            found["records"] = {
+                queue: found["records"].get(queue, [])[: len(old)] for queue, old in written["records"].items()
+            }
             for name in written.keys() - {"features"}:
                 assert found[name] == written[name], f"{name}: {found[name]} instead of {written[name]}"
             settings = set(ok(c.call(GET_CONFIG)).body.decode().splitlines())
-            assert settings >= {f"{key}={value}" for key, value in CHANGED_SETTINGS.items()}, "the changed settings are lost"
+            assert settings >= {f"{key}={value}" for key, value in CHANGED_SETTINGS.items()}, (
+                "the changed settings are lost"
+            )
             assert [record.body for record in wait_for_key(cluster, TOPIC, "order-7")] == [b"plain 7"]
             assert [record.body for record in wait_for_key(cluster, TOPIC, "batch-1")] == [b"batch-1"]
-            assert collections.Counter(record.props["TAGS"] for record in remoting.records(c.pull(TOPIC, 1, 0, 8, "odd").body)) == {"odd": 8}
+            assert collections.Counter(
+                record.props["TAGS"] for record in remoting.records(c.pull(TOPIC, 1, 0, 8, "odd").body)
+            ) == {"odd": 8}
 
-            heartbeat = {"clientID": "127.0.0.1@producer", "producerDataSet": [{"groupName": PRODUCERS}], "consumerDataSet": []}
+            heartbeat = {
+                "clientID": "127.0.0.1@producer",
+                "producerDataSet": [{"groupName": PRODUCERS}],
+                "consumerDataSet": [],
+            }
             producer.start(remoting.HEARTBEAT, body=json.dumps(heartbeat).encode())
-            check_back = next(frame for frame in iter(producer.read, None) if frame.code == CHECK_TRANSACTION and not frame.flag & 1)
-            assert remoting.records(check_back.body)[0].body == b"pending half", "a transaction that had ended is checked"
-            end_transaction(producer, check_back.ext["tranStateTableOffset"], check_back.ext["commitLogOffset"], "pending-half", COMMIT)
+            check_back = next(
+                frame for frame in iter(producer.read, None) if frame.code == CHECK_TRANSACTION and not frame.flag & 1
+            )
+            assert remoting.records(check_back.body)[0].body == b"pending half", (
+                "a transaction that had ended is checked"
+            )
+            end_transaction(
+                producer,
+                check_back.ext["tranStateTableOffset"],
+                check_back.ext["commitLogOffset"],
+                "pending-half",
+                COMMIT,
+            )
             clusters.wait_for("the pending messages", lambda: set(arrived()) >= set(PENDING), 60, 0.1)
             time.sleep(2)  # for what would come a second time
             assert arrived() == sorted(PENDING), arrived()

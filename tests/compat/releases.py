@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """releases.py BUILD OUTPUT: writes the packages, image and chart of the latest release to OUTPUT.
 
-A release is built from the git history, below the directory BUILD, unless a variable such as TENON_RELEASE_BIN_1_1_0 names the `bin` of a build of it.
+A release is built from the git history, below the directory BUILD, unless a variable such as TENON_RELEASE_BIN_1_1_0
+names the `bin` of a build of it.
 """
+
 import os
 import subprocess
 import sys
@@ -21,7 +23,9 @@ def source_tree(release, build):
     if not (tree / "unpacked").exists():
         tree.mkdir(exist_ok=True)
         archive = subprocess.run(["git", "-C", SOURCE, "archive", revision], capture_output=True, check=False)
-        assert archive.returncode == 0, f"commit {revision} of release {release} is not in this clone: fetch the history"
+        assert archive.returncode == 0, (
+            f"commit {revision} of release {release} is not in this clone: fetch the history"
+        )
         subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)
         (tree / "unpacked").touch()
     return tree
@@ -33,7 +37,10 @@ def built_bin(release, build, targets):
     with building:
         tree = source_tree(release, build)
         configure = [] if (tree / "build/release/build.ninja").exists() else [["cmake", "--preset", "release"]]
-        for argv in (*configure, ["cmake", "--build", "build/release", "-j", os.environ.get("JOBS", "2"), "--target", *targets]):
+        for argv in (
+            *configure,
+            ["cmake", "--build", "build/release", "-j", os.environ.get("JOBS", "2"), "--target", *targets],
+        ):
             done = subprocess.run(argv, cwd=tree, capture_output=True, text=True, check=False)
             assert done.returncode == 0, done.stdout + done.stderr
     return tree / "build/release/bin"
@@ -41,7 +48,15 @@ def built_bin(release, build, targets):
 
 def pack(release, build, output):
     """By the release's own script."""
-    subprocess.run(["bash", source_tree(release, build) / "configs/release/build.sh", built_bin(release, build, PACKAGED).parent, output], check=True)
+    subprocess.run(
+        [
+            "bash",
+            source_tree(release, build) / "configs/release/build.sh",
+            built_bin(release, build, PACKAGED).parent,
+            output,
+        ],
+        check=True,
+    )
 
 
 if __name__ == "__main__":

@@ -1,8 +1,11 @@
-"""Delayed, scheduled, transactional and retried messages are stored, and responded to, byte for byte as by release 1.0.1.
+"""Delayed, scheduled, transactional and retried messages are stored, and responded to, byte for byte as by release
+1.0.1.
 
-Left out are what differs between two runs (times, ports, positions in the log) and the properties MSG_REGION and TRACE_ON,
-which that release does not store. With TENON_RECORD=1 and --bin of that release, the expected data is written.
+Left out are what differs between two runs (times, ports, positions in the log) and the properties MSG_REGION and
+TRACE_ON, which that release does not store. With TENON_RECORD=1 and --bin of that release, the expected data is
+written.
 """
+
 import base64
 import json
 import os
@@ -10,19 +13,39 @@ import re
 import sys
 from pathlib import Path
 
-SOURCE = Path(__file__).resolve().parent.parent.parent
-
 from tests import harness
 from tests.harness import case, remoting, wait_for
 
+SOURCE = Path(__file__).resolve().parent.parent.parent
 EXPECTED = SOURCE / "tests" / "data" / "release-1.0.1" / "messages.json"
 SEND_BACK, END, CHECK, RESUME, RECALL = 36, 37, 39, 323, 370
 COMMIT, ROLLBACK = 8, 12
-SCHEDULE, TIMER, HALF, OP = "SCHEDULE_TOPIC_XXXX", "rmq_sys_wheel_timer", "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRANS_OP_HALF_TOPIC"
-QUEUES = [("T", 0), ("T", 1), ("%RETRY%G", 0), ("%DLQ%G", 0), (SCHEDULE, 0), (SCHEDULE, 2), (TIMER, 0), (HALF, 0),
-          (OP, 0), ("TRANS_CHECK_MAX_TIME_TOPIC", 0)]
-CONFIG = {"send": {"message_delay_level": "0s 1h 2h"}, "timer": {"recall_message": True},
-          "txn_check": {"plugin": "tenon.txn.default", "options": {"interval": "1s", "timeout": "1h", "reserved": "876000h", "max_checks": 1}}}
+SCHEDULE, TIMER, HALF, OP = (
+    "SCHEDULE_TOPIC_XXXX",
+    "rmq_sys_wheel_timer",
+    "RMQ_SYS_TRANS_HALF_TOPIC",
+    "RMQ_SYS_TRANS_OP_HALF_TOPIC",
+)
+QUEUES = [
+    ("T", 0),
+    ("T", 1),
+    ("%RETRY%G", 0),
+    ("%DLQ%G", 0),
+    (SCHEDULE, 0),
+    (SCHEDULE, 2),
+    (TIMER, 0),
+    (HALF, 0),
+    (OP, 0),
+    ("TRANS_CHECK_MAX_TIME_TOPIC", 0),
+]
+CONFIG = {
+    "send": {"message_delay_level": "0s 1h 2h"},
+    "timer": {"recall_message": True},
+    "txn_check": {
+        "plugin": "tenon.txn.default",
+        "options": {"interval": "1s", "timeout": "1h", "reserved": "876000h", "max_checks": 1},
+    },
+}
 
 
 def masked(text):
@@ -33,12 +56,22 @@ def masked(text):
 def describe(record, names):
     """Every byte of a record, but for its lengths, which follow from the rest."""
     properties = [p for p in record.property_text.split("\x02") if not p.startswith(("MSG_REGION\x01", "TRACE_ON\x01"))]
-    return {"magic": record.magic, "crc": record.crc, "topic": record.topic, "queue": record.queue, "offset": record.offset,
-            "flag": record.flag, "sys_flag": record.sys_flag, "born": record.born if record.born == remoting.BORN else "<time>",
-            "hosts": [host.rsplit(":", 1)[0] for host in (record.born_host, record.store_host)],
-            "born_here": record.born_host == record.store_host, "reconsume": record.reconsume,
-            "prepared": names[record.prepared] if record.prepared > 0 else record.prepared, "body": record.stored_body.decode(),
-            "properties": masked("|".join(properties).replace("\x01", "="))}
+    return {
+        "magic": record.magic,
+        "crc": record.crc,
+        "topic": record.topic,
+        "queue": record.queue,
+        "offset": record.offset,
+        "flag": record.flag,
+        "sys_flag": record.sys_flag,
+        "born": record.born if record.born == remoting.BORN else "<time>",
+        "hosts": [host.rsplit(":", 1)[0] for host in (record.born_host, record.store_host)],
+        "born_here": record.born_host == record.store_host,
+        "reconsume": record.reconsume,
+        "prepared": names[record.prepared] if record.prepared > 0 else record.prepared,
+        "body": record.stored_body.decode(),
+        "properties": masked("|".join(properties).replace("\x01", "=")),
+    }
 
 
 class Script:
@@ -55,23 +88,48 @@ class Script:
         return response
 
     def send(self, name, topic="T", queue=1, sys_flag=0, times=0, **properties):
-        header = self.c.send_header(topic, queue, {"KEYS": "k", "TAGS": "t", **properties, "UNIQ_KEY": name, "WAIT": "true"}, sys_flag, 7, "P", born=remoting.BORN)
+        header = self.c.send_header(
+            topic,
+            queue,
+            {"KEYS": "k", "TAGS": "t", **properties, "UNIQ_KEY": name, "WAIT": "true"},
+            sys_flag,
+            7,
+            "P",
+            born=remoting.BORN,
+        )
         return self.note(name, self.c.call(remoting.SEND, header | {"j": times}, name.encode()))
 
     def half(self, name, outcome=None, **properties):
         sent = self.send(name, sys_flag=4, TRAN_MSG="true", PGROUP="P", **properties)
         if outcome:
-            self.note(f"end of {name}", self.c.call(END, {"producerGroup": "P", "tranStateTableOffset": sent.ext["queueOffset"], "msgId": name,
-                                                          "commitLogOffset": position(sent), "commitOrRollback": outcome}))
+            self.note(
+                f"end of {name}",
+                self.c.call(
+                    END,
+                    {
+                        "producerGroup": "P",
+                        "tranStateTableOffset": sent.ext["queueOffset"],
+                        "msgId": name,
+                        "commitLogOffset": position(sent),
+                        "commitOrRollback": outcome,
+                    },
+                ),
+            )
         return sent
 
     def send_back(self, name, sent, level):
-        self.note(name, self.c.call(SEND_BACK, {"offset": position(sent), "group": "G", "delayLevel": level, "maxReconsumeTimes": 5}))
+        self.note(
+            name,
+            self.c.call(
+                SEND_BACK, {"offset": position(sent), "group": "G", "delayLevel": level, "maxReconsumeTimes": 5}
+            ),
+        )
 
     def until(self, name, topic="T", queue=1):
         def there():
             known = self.c.call(remoting.MAX_OFFSET, {"topic": topic, "queueId": queue}).ext.get("offset", "0") != "0"
             return known and name.encode() in [r.stored_body for r in self.c.read_queue(topic, queue)]
+
         wait_for(f"{name} is in {topic}", there)
 
 
@@ -115,7 +173,9 @@ def transactions(s, broker):
     s.half("half-beyond-the-horizon", TIMER_DELAY_SEC=10**9)
     s.half("undecided", CHECK_IMMUNITY_TIME_IN_SECONDS=0)
     with broker.client() as producer:
-        producer.start(remoting.HEARTBEAT, body=json.dumps({"clientID": "p", "producerDataSet": [{"groupName": "P"}]}).encode())
+        producer.start(
+            remoting.HEARTBEAT, body=json.dumps({"clientID": "p", "producerDataSet": [{"groupName": "P"}]}).encode()
+        )
         while (asked := producer.read()).code != CHECK:
             pass
         shown = describe(remoting.Record(asked.body), {})
@@ -140,7 +200,9 @@ def stored_bytes(ctx):
     found = {f"response to {name}": response for name, response in s.responses.items()}
     found |= {names[r.physical]: describe(r, names) for records in queues.values() for r in records}
     if os.environ.get("TENON_RECORD") == "1":
-        EXPECTED.write_text("{\n" + ",\n".join(f"{json.dumps(key)}: {json.dumps(value)}" for key, value in found.items()) + "\n}\n")
+        EXPECTED.write_text(
+            "{\n" + ",\n".join(f"{json.dumps(key)}: {json.dumps(value)}" for key, value in found.items()) + "\n}\n"
+        )
     expected = json.loads(EXPECTED.read_text())
     for key in expected | found:
         assert found.get(key) == expected.get(key), (key, found.get(key), expected.get(key))

@@ -1,7 +1,44 @@
-"""What every Python test is built from: servers as processes, clients, and a runner of cases. README.md lists the modules."""
+"""What every Python test is built from: servers as processes, clients, and a runner of cases. README.md lists the
+modules."""
+
+from tests.harness.cluster import free_port
 from tests.harness.program import main
 from tests.harness.runner import case
-from tests.harness.cluster import free_port
-from tests.harness.servers import COMMAND, FULL, GONE, HANG, STATUS, Broker, NameServer, Server, arguments, merged, toml, tool, topic_fields, verdict, wait_for
+from tests.harness.servers import (
+    COMMAND,
+    FULL,
+    GONE,
+    HANG,
+    STATUS,
+    Broker,
+    NameServer,
+    Server,
+    arguments,
+    merged,
+    toml,
+    tool,
+    topic_fields,
+    verdict,
+    wait_for,
+)
 
-__all__ = ["COMMAND", "FULL", "GONE", "HANG", "STATUS", "Broker", "NameServer", "Server", "arguments", "case", "free_port", "main", "merged", "toml", "tool", "topic_fields", "verdict", "wait_for"]
+__all__ = [
+    "COMMAND",
+    "FULL",
+    "GONE",
+    "HANG",
+    "STATUS",
+    "Broker",
+    "NameServer",
+    "Server",
+    "arguments",
+    "case",
+    "free_port",
+    "main",
+    "merged",
+    "toml",
+    "tool",
+    "topic_fields",
+    "verdict",
+    "wait_for",
+]

@@ -1,12 +1,14 @@
-"""Broker groups in which one node has no archive. `take_archive(node)` makes a stopped node such a one, and give_archive() undoes it."""
+"""Broker groups in which one node has no archive. `take_archive(node)` makes a stopped node such a one, and
+give_archive() undoes it."""
+
 import time
 
 from tests.harness.archive_site import CLEAN_LOG, LONG, Bucket, log_min, min_offset, report, roll, set_topic
 from tests.harness.attribute_site import in_force, inherit
 from tests.harness.audit import audit
-from tests.harness.servers import tool, wait_for
 from tests.harness.pair import TOPIC, Pair, fails, succeeds, wait_state
 from tests.harness.raft_group import STEADY, Group, details, raft
+from tests.harness.servers import tool, wait_for
 
 LACK = "does not support reserve.time"
 
@@ -27,19 +29,25 @@ def run_release(programs):
     def take_archive(node):
         node.wrappers = node.config.pop("storage_wrapper")
         node.argv = lambda: [str(programs / "tenon-broker"), *type(node).argv(node)[1:]]
+
     return take_archive
 
 
 def wait_named(node, who):
     text = f"{who} {LACK}"
-    wait_for(f"{node.address} names {who}", lambda: text in details(node).get("must_not_be_master", "") and text in node.output(node.logged_before))
+    wait_for(
+        f"{node.address} names {who}",
+        lambda: text in details(node).get("must_not_be_master", "") and text in node.output(node.logged_before),
+    )
 
 
 def wait_refused(group, words, *command):
     """An election may give another reason at first, but the command never passes."""
+
     def refused():
         fails(ran := raft(group[group.leader()], *command))
         return words in ran.stderr
+
     wait_for(f"{command} is refused", refused, every=0.3)
 
 
@@ -91,7 +99,11 @@ def raft_goes_back(ctx, take_archive):
     group.start()
     for i in (1, 2):
         wait_named(group[i], "node 3")
-    wait_for("the tool warns", lambda: LACK in (ran := tool("--namesrv", group.namesrv.address, "cluster", "status")).stdout + ran.stderr, every=0.3)
+    wait_for(
+        "the tool warns",
+        lambda: LACK in (ran := tool("--namesrv", group.namesrv.address, "cluster", "status")).stdout + ran.stderr,
+        every=0.3,
+    )
     wait_refused(group, f"node 3 {LACK}", "transfer", "--to", 3)
     group[2].stop()
     group.fill(8)
@@ -114,7 +126,12 @@ def pair_joins(ctx, take_archive):
     pair.slave.start()
     wait_named(pair.master, f"the slave {pair.slave.address}")
     pair.slave.wait_logged(LACK)
-    wait_for("the tool warns", lambda: "must not become master" in tool("--json", "--namesrv", pair.namesrv.address, "cluster", "status").stdout)
+    wait_for(
+        "the tool warns",
+        lambda: (
+            "must not become master" in tool("--json", "--namesrv", pair.namesrv.address, "cluster", "status").stdout
+        ),
+    )
     wait_state(pair.master, "in-sync")
     pair.fill(8)
     fails(pair.master.tool("demote"), LACK)
@@ -133,9 +150,17 @@ def pair_joins(ctx, take_archive):
 
 def assert_no_floor(master, slave):
     """The topic has two messages in each queue, and attributes that the master ignores."""
-    wait_for("the slave has the attributes", lambda: "reserve.time" in slave.topics().get(TOPIC, {}).get("attributes", {}), every=0.3)
+    wait_for(
+        "the slave has the attributes",
+        lambda: "reserve.time" in slave.topics().get(TOPIC, {}).get("attributes", {}),
+        every=0.3,
+    )
     end = roll(master)
-    wait_for("its segments expire", lambda: slave.call(CLEAN_LOG).code == 0 and log_min(slave) >= end and min_offset(slave) == 2, every=0.2)
+    wait_for(
+        "its segments expire",
+        lambda: slave.call(CLEAN_LOG).code == 0 and log_min(slave) >= end and min_offset(slave) == 2,
+        every=0.2,
+    )
     assert not in_force(slave) and not report(slave)["archived"] and "must_not_be_master" not in details(slave)
 
 
@@ -149,4 +174,6 @@ def no_floor(ctx, take_archive):
     assert_no_floor(pair.master, pair.slave)
 
 
-SCENARIOS = {run.__name__.replace("_", "-"): run for run in (raft_joins, raft_rejoins, raft_goes_back, pair_joins, no_floor)}
+SCENARIOS = {
+    run.__name__.replace("_", "-"): run for run in (raft_joins, raft_rejoins, raft_goes_back, pair_joins, no_floor)
+}

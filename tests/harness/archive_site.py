@@ -1,12 +1,13 @@
 """Brokers whose segments expire on request, and a directory as their archive."""
+
 import contextlib
 import json
 import os
 import pathlib
 
-from tests.harness.servers import Broker, merged, tool, topic_fields, wait_for
 from tests.harness import remoting
 from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, succeeds
+from tests.harness.servers import Broker, merged, tool, topic_fields, wait_for
 from tests.harness.web import done
 
 RETENTION, CLEAN_LOG, DELETE_TOPIC = 9070, 329, 215
@@ -37,7 +38,10 @@ class Bucket:
 
     def config(self, **options):
         options = {"location": str(self.location), "upload_every": "300ms", **options}
-        return merged(EXPIRING, {"pull": {"slave_read": True}, "storage_wrapper": [{"plugin": "tenon.archive", "options": options}]})
+        return merged(
+            EXPIRING,
+            {"pull": {"slave_read": True}, "storage_wrapper": [{"plugin": "tenon.archive", "options": options}]},
+        )
 
     def objects(self, topic=TOPIC):
         return sorted(self.files.glob(f"v1/*/*/*/topics/{topic}/*"))
@@ -79,7 +83,11 @@ def roll(master):
     """Begins a new segment; returns where the log ended before."""
     end = master.end()
     with master.client() as c:
-        wait_for("a new segment", lambda: c.send(FILLER, bytes(100_000), 0).code == 0 and master.end() // SEGMENT > end // SEGMENT, every=0.01)
+        wait_for(
+            "a new segment",
+            lambda: c.send(FILLER, bytes(100_000), 0).code == 0 and master.end() // SEGMENT > end // SEGMENT,
+            every=0.01,
+        )
     return end
 
 
@@ -88,7 +96,11 @@ def expire(master, *replicas):
     end = roll(master)
     if replicas:
         roll(master)  # Raft keeps the segment of its last checkpoint
-    wait_for("the segments expire", lambda: all([n.call(CLEAN_LOG).code == 0 and log_min(n) >= end for n in (master, *replicas)]), every=0.1)
+    wait_for(
+        "the segments expire",
+        lambda: all([n.call(CLEAN_LOG).code == 0 and log_min(n) >= end for n in (master, *replicas)]),
+        every=0.1,
+    )
 
 
 def read(broker, topic=TOPIC, queue=0):

@@ -1,18 +1,25 @@
 """Setting attributes, above all the guarded one of the example keys_required."""
+
 import json
 from pathlib import Path
 
-from tests.harness import guarded
-from tests.harness import cluster, remoting
-from tests.harness.servers import topic_fields, wait_for
+from tests.harness import cluster, guarded, remoting
 from tests.harness.pair import TOPIC
+from tests.harness.servers import topic_fields, wait_for
 
 UPDATE_TOPICS, UPDATE_GROUP, MESSAGE_ILLEGAL = 18, 200, 13
 REQUIRED = {"keys": "REQUIRED"}
 
 
 def example(**options):
-    return {"feature": [{"path": str(Path(cluster.BIN).parent / "tests/plugins/org.example.keys-required.tenon.so"), "options": options}]}
+    return {
+        "feature": [
+            {
+                "path": str(Path(cluster.BIN).parent / "tests/plugins/org.example.keys-required.tenon.so"),
+                "options": options,
+            }
+        ]
+    }
 
 
 def change(broker, attributes, topic=TOPIC):
@@ -30,15 +37,20 @@ def in_force(broker, topic=TOPIC):
 def keyless(broker, topic=TOPIC):
     """The codes of a single send and of a batch."""
     with broker.client() as c:
-        return {c.send(topic, b"x").code, c.call(remoting.SEND_BATCH, c.send_header(topic, 0, batch=True), guarded.batch({}, {})).code}
+        return {
+            c.send(topic, b"x").code,
+            c.call(remoting.SEND_BATCH, c.send_header(topic, 0, batch=True), guarded.batch({}, {})).code,
+        }
 
 
 def wait_rejected(master, *words):
     """A node that is slow gives another reason at first, but the change never passes."""
+
     def named():
         answer = change(master(), "+keys=REQUIRED")
         assert answer.code != 0
         return all(word in answer.remark for word in words)
+
     wait_for(f"the rejection says {words}", named, every=0.3)
 
 
@@ -57,12 +69,14 @@ def inherit(broker, topic, attributes):
 
 def upgrade_last_node(group):
     """Node 3 lacks the attribute."""
+
     def leader():
         while (i := group.leader()) == 3 and "feature" not in group[3].config:
             group[3].stop()
             group.leader()
             group[3].start()
         return group[i]
+
     for i in (1, 2):
         group[i].config |= example()
     group.form()

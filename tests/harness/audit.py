@@ -1,12 +1,13 @@
 """Producers that write down what they were told, and the comparison of that with what brokers have stored."""
+
 import collections
 import itertools
 import os
 import threading
 import time
 
-from tests.harness.servers import GONE, HANG, wait_for
 from tests.harness import remoting
+from tests.harness.servers import GONE, HANG, wait_for
 
 Receipt = collections.namedtuple("Receipt", "code queue offset physical")
 NO_RESPONSE = Receipt(None, None, None, None)
@@ -18,7 +19,7 @@ class Ledger:
     def __init__(self, topic, queues=4):
         self.topic, self.queues = topic, queues
         self.receipts = {}  # number: Receipt
-        self.sender = {}    # number: the thread that sent it; one thread sends one message at a time
+        self.sender = {}  # number: the thread that sent it; one thread sends one message at a time
         self._numbers = itertools.count()
 
     def send(self, client, size=200, props=None):
@@ -27,7 +28,11 @@ class Ledger:
         self.receipts[n], self.sender[n] = NO_RESPONSE, threading.get_ident()
         a = client.send(self.topic, body_of(n, size), n % self.queues, dict({"KEYS": f"key-{n}"}, **(props or {})))
         stored = "queueOffset" in a.ext and "msgId" in a.ext
-        where = (int(a.ext["queueId"]), int(a.ext["queueOffset"]), int(a.ext["msgId"][-16:], 16)) if stored else (None, None, None)
+        where = (
+            (int(a.ext["queueId"]), int(a.ext["queueOffset"]), int(a.ext["msgId"][-16:], 16))
+            if stored
+            else (None, None, None)
+        )
         self.receipts[n] = Receipt(a.code, *where)
         return self.receipts[n]
 
@@ -49,7 +54,7 @@ class Ledger:
 
 def body_of(n, size):
     head = b"%d " % n
-    return (head * (size // len(head) + 1))[:max(size, len(head))]
+    return (head * (size // len(head) + 1))[: max(size, len(head))]
 
 
 class Producer:
@@ -86,14 +91,15 @@ def read_all(address, topic, queues=4):
 
 
 def audit(ledger, broker):
-    """What was acknowledged is stored where the receipt says; what is stored was sent, and is there once, whole and in its
-    sender's order; queue offsets have no gap and none is there twice. Returns the number of stored messages."""
+    """What was acknowledged is stored where the receipt says; what is stored was sent, and is there once, whole and in
+    its sender's order; queue offsets have no gap and none is there twice. Returns the number of stored messages."""
     acknowledged = ledger.acknowledged()
     last = {r.queue: r.offset for r in sorted(acknowledged.values())}
 
     def dispatched():
         with remoting.Client(broker.address, HANG) as c:
             return all(c.offset(remoting.MAX_OFFSET, ledger.topic, q) > offset for q, offset in last.items())
+
     wait_for(f"the queues of {broker.address} reach the acknowledged offsets {last}", dispatched)
     stored = {}
     for queue, records in enumerate(read_all(broker.address, ledger.topic, ledger.queues)):
@@ -102,14 +108,19 @@ def audit(ledger, broker):
         newest = {}
         for r in records:
             n = int(r.body.split(b" ", 1)[0])
-            assert n in ledger.receipts and r.body == body_of(n, len(r.body)), f"queue {queue} offset {r.offset} was never sent"
+            assert n in ledger.receipts and r.body == body_of(n, len(r.body)), (
+                f"queue {queue} offset {r.offset} was never sent"
+            )
             assert n not in stored, f"message {n} is stored twice"
             stored[n] = Receipt(0, queue, r.offset, r.physical)
             if n in acknowledged:  # one without response may overtake: its sender went on without knowing
                 assert newest.get(ledger.sender[n], -1) < n, f"message {n} is out of order in queue {queue}"
                 newest[ledger.sender[n]] = n
     wrong = {n: (r, stored.get(n)) for n, r in acknowledged.items() if stored.get(n) != r}
-    assert not wrong, f"{len(wrong)} of {len(acknowledged)} acknowledged messages are lost or moved, such as {list(wrong.items())[:3]}"
+    assert not wrong, (
+        f"{len(wrong)} of {len(acknowledged)} acknowledged messages are lost or moved, such as "
+        f"{list(wrong.items())[:3]}"
+    )
     return len(stored)
 
 
@@ -140,4 +151,7 @@ def assert_same_logs(stores, end, begin=0):
     first = log_bytes(stores[0], begin, end)
     for store in stores[1:]:
         other = log_bytes(store, begin, end)
-        assert other == first, f"{store} differs from {stores[0]} at {begin + next(i for i, (a, b) in enumerate(zip(first, other)) if a != b)}"
+        assert other == first, (
+            f"{store} differs from {stores[0]} at "
+            f"{begin + next(i for i, (a, b) in enumerate(zip(first, other)) if a != b)}"
+        )

@@ -1,17 +1,29 @@
 """Headless Chromium, driven through chromedriver by the W3C WebDriver protocol."""
+
 import base64
 import json
 import os
 import shutil
 
-from tests.harness.servers import HANG, free_port, wait_for
 from tests.harness import cluster
+from tests.harness.servers import HANG, free_port, wait_for
 from tests.harness.web import fetch
 
-FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
-         "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+FLAGS = [
+    "--headless",
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--disable-dev-shm-usage",
+    "--hide-scrollbars",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+]
 FIND = """
-const found = [...document.querySelectorAll(arguments[0])].find((e) => (e.closest('select') ?? e).checkVisibility() && e.textContent.includes(arguments[1]));
+const found = [...document.querySelectorAll(arguments[0])]
+  .find((e) => (e.closest('select') ?? e).checkVisibility() && e.textContent.includes(arguments[1]));
 window.awaitsClick = found?.tagName !== 'OPTION';  // which is chosen without the mouse
 found?.addEventListener('click', () => (window.awaitsClick = false), {capture: true, once: true});
 return found;
@@ -26,12 +38,19 @@ class Browser:
         assert chromium and driver, "chromium or chromedriver is missing: run tests/install_packages.sh test"
         folder, port = ctx.temp("browser"), free_port()
         self.address, self.session = f"127.0.0.1:{port}", ""
-        self.driver = cluster.Process([driver, f"--port={port}"], os.path.join(folder, "driver.log"), lambda: cluster.listening(self.address), HANG)
+        self.driver = cluster.Process(
+            [driver, f"--port={port}"],
+            os.path.join(folder, "driver.log"),
+            lambda: cluster.listening(self.address),
+            HANG,
+        )
         ctx.keep(self)
         flags = FLAGS + [f"--user-data-dir={folder}/profile"] + (["--no-sandbox"] if os.geteuid() == 0 else [])
         wanted = {"goog:chromeOptions": {"binary": chromium, "args": flags}, "goog:loggingPrefs": {"browser": "SEVERE"}}
         self.session = "/" + self.command("", {"capabilities": {"alwaysMatch": wanted}})["sessionId"]
-        self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False)
+        self.devtools(
+            "Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False
+        )
 
     def stop(self):
         try:
@@ -43,7 +62,13 @@ class Browser:
     def attempt(self, path, arguments=None):
         """Whether it succeeded, and the value."""
         body = None if arguments is None else json.dumps(arguments)
-        response = fetch(self.address, f"/session{self.session}{path}", "GET" if body is None else "POST", body, Content_Type="application/json")
+        response = fetch(
+            self.address,
+            f"/session{self.session}{path}",
+            "GET" if body is None else "POST",
+            body,
+            Content_Type="application/json",
+        )
         return response.status == 200, json.loads(response.text)["value"]
 
     def command(self, path, arguments=None):
@@ -62,12 +87,20 @@ class Browser:
 
     def texts(self, selector):
         """Of the elements that are visible; cells of a row are separated by tabs."""
-        return self.run("return [...document.querySelectorAll(arguments[0])].filter((e) => e.checkVisibility()).map((e) => e.innerText)", selector)
+        return self.run(
+            "return [...document.querySelectorAll(arguments[0])].filter((e) => e.checkVisibility()).map((e) => "
+            "e.innerText)",
+            selector,
+        )
 
     def wait_text(self, selector, *parts):
         """Until one such element contains all the parts."""
         try:
-            wait_for(f"{selector} shows {parts}", lambda: any(all(p in text for p in parts) for text in self.texts(selector)), every=0.1)
+            wait_for(
+                f"{selector} shows {parts}",
+                lambda: any(all(p in text for p in parts) for text in self.texts(selector)),
+                every=0.1,
+            )
         except AssertionError as e:
             raise AssertionError(f"{e}; the page says {self.texts('body')}; errors: {self.errors()}") from None
 
@@ -80,6 +113,7 @@ class Browser:
             found = self.run(FIND, selector, text)
             acted = found and self.attempt(f"/element/{next(iter(found.values()))}/{action}", arguments)[0]
             return acted and not (action == "click" and self._click_missed())
+
         wait_for(f"{action} on {selector} {text}", once, every=0.1)
 
     def click(self, selector, text=""):
@@ -90,8 +124,13 @@ class Browser:
         self._act(selector, "", "value", {"text": keys})
 
     def errors(self):
-        """Exceptions and violations of the content security policy since the last call; not the statuses of failed calls."""
-        return [entry["message"] for entry in self.command("/se/log", {"type": "browser"}) if not (entry["source"] == "network" and "/api/" in entry["message"])]
+        """Exceptions and violations of the content security policy since the last call; not the statuses of failed
+        calls."""
+        return [
+            entry["message"]
+            for entry in self.command("/se/log", {"type": "browser"})
+            if not (entry["source"] == "network" and "/api/" in entry["message"])
+        ]
 
     def screenshot(self, name):
         """Into the directory that TENON_SCREENSHOTS names, if it is set."""

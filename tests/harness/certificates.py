@@ -1,4 +1,5 @@
 """Keys and certificates for one test, made by openssl."""
+
 import os
 import subprocess
 from typing import NamedTuple
@@ -8,6 +9,7 @@ KEYS = {"ec": ["ec", "-pkeyopt", "ec_paramgen_curve:P-256"], "rsa": ["rsa:2048"]
 
 class Identity(NamedTuple):
     """Paths of a PEM certificate and of its PKCS#8 key."""
+
     certificate: str
     key: str
 
@@ -20,8 +22,26 @@ def openssl(*args: str) -> None:
 def _make(folder: str, name: str, signer: Identity | None, kind: str, extension: str) -> Identity:
     made = Identity(os.path.join(folder, name + ".pem"), os.path.join(folder, name + ".key"))
     signed = ["-CA", signer.certificate, "-CAkey", signer.key] if signer else []
-    openssl("req", "-x509", "-config", os.devnull, "-newkey", *KEYS[kind], "-nodes", "-days", "2", "-subj", "/CN=" + name, "-addext", extension, *signed,
-            "-keyout", made.key, "-out", made.certificate)
+    openssl(
+        "req",
+        "-x509",
+        "-config",
+        os.devnull,
+        "-newkey",
+        *KEYS[kind],
+        "-nodes",
+        "-days",
+        "2",
+        "-subj",
+        "/CN=" + name,
+        "-addext",
+        extension,
+        *signed,
+        "-keyout",
+        made.key,
+        "-out",
+        made.certificate,
+    )
     return made
 
 

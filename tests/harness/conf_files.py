@@ -1,12 +1,12 @@
 """Configuration files for the real programs: writing, checking and reloading them."""
+
 import os
 import signal
 import subprocess
 import tomllib
 
-from tests.harness import servers
+from tests.harness import cluster, servers
 from tests.harness.servers import HANG
-from tests.harness import cluster
 
 # Small files; neither a full disk nor a loaded machine rejects a send.
 MODEST = """
@@ -30,8 +30,17 @@ def write(folder, name, content):
 
 
 def run(program, *args, env=None, cwd=None):
-    return subprocess.run([os.path.join(cluster.BIN, program), *args], stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                          errors="replace", timeout=HANG, check=False, env=dict(os.environ, **(env or {})), cwd=cwd)
+    return subprocess.run(
+        [os.path.join(cluster.BIN, program), *args],
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        errors="replace",
+        timeout=HANG,
+        check=False,
+        env=dict(os.environ, **(env or {})),
+        cwd=cwd,
+    )
 
 
 def converted(folder, content, name="broker.conf", env=None):
@@ -41,12 +50,15 @@ def converted(folder, content, name="broker.conf", env=None):
 
 
 def refused(folder, name, content, *words, server="broker", env=None):
-    """The check and the start both fail, and both say these words. The start's exit code tells systemd not to try again."""
+    """The check and the start both fail, and both say these words. The start's exit code tells systemd not to try
+    again."""
     path = write(folder, name, content)
     env = {"HOME": folder, f"TENON_{server.upper()}__LISTEN_HOST": "127.0.0.1", **(env or {})}
     for command in (("tenon", "config", "check", server, path), (f"tenon-{server}", "-c", path, "--port", "0")):
         result = run(*command, env=env, cwd=folder)
-        assert result.returncode in ((1, 2) if command[0] == "tenon" else (2,)) and all(word in result.stderr for word in words), (content, command[0], words, result)
+        assert result.returncode in ((1, 2) if command[0] == "tenon" else (2,)) and all(
+            word in result.stderr for word in words
+        ), (content, command[0], words, result)
 
 
 def hang_up(server, outcome="configuration reloaded"):

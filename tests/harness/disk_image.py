@@ -9,6 +9,7 @@
 
 Importing this gives the program a mount namespace of its own, so its mounts and loop devices end with its processes.
 """
+
 import contextlib
 import ctypes
 import fcntl
@@ -29,7 +30,7 @@ CLONE_NEWNS = 0x20000
 FS_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
 FS_IOC_FIEMAP, FIEMAP_FLAG_SYNC = 0xC020660B, 1
 WRITE_AND_WAIT = 7  # sync_file_range
-PUNCH_HOLE = 3      # fallocate
+PUNCH_HOLE = 3  # fallocate
 
 libc = ctypes.CDLL(None, use_errno=True)
 libc.sync_file_range.argtypes = [ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint]
@@ -113,12 +114,17 @@ class Disk:
     def _assert_own(self, fd):
         device = os.fstat(fd).st_dev
         backing = pathlib.Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/loop/backing_file")
-        assert backing.exists() and backing.read_text().strip() == self.image, f"this file system is not in {self.image}"
+        assert backing.exists() and backing.read_text().strip() == self.image, (
+            f"this file system is not in {self.image}"
+        )
 
     def write_back(self, path, begin=0, length=0):
-        """As the kernel may at any time; length 0 is up to the end. Blocks that are new to the file also need commit_journal."""
+        """As the kernel may at any time; length 0 is up to the end. Blocks that are new to the file also need
+        commit_journal."""
         with opened(path) as fd:
-            assert libc.sync_file_range(fd, begin, length, WRITE_AND_WAIT) == 0, f"{path}: {os.strerror(ctypes.get_errno())}"
+            assert libc.sync_file_range(fd, begin, length, WRITE_AND_WAIT) == 0, (
+                f"{path}: {os.strerror(ctypes.get_errno())}"
+            )
 
     def commit_journal(self):
         """As the sync of any other program does."""
@@ -153,8 +159,8 @@ class Disk:
 
     @contextlib.contextmanager
     def failing_writes(self, path):
-        """Meanwhile the device fails each write to the blocks that this file has, and reads them as zeros; afterwards they are as
-        before. The journal and other files work. Enter while nothing writes to the file.
+        """Meanwhile the device fails each write to the blocks that this file has, and reads them as zeros; afterwards
+        they are as before. The journal and other files work. Enter while nothing writes to the file.
 
         The blocks become the only holes of the image, and the memory that holds it has no room to fill them."""
         with opened(path) as fd:

@@ -1,13 +1,13 @@
 """Brokers with a gRPC port, and what tests ask them."""
+
 import contextlib
 import json
 import ssl
 
-from tests.harness import guarded
+from tests.harness import guarded, remoting
 from tests.harness.grpc_wire import Client
 from tests.harness.guarded import done
 from tests.harness.servers import Broker, NameServer, free_port, topic_fields, wait_for
-from tests.harness import remoting
 from tests.harness.web import Scrape, fetch
 
 MIB = 1 << 20
@@ -20,8 +20,10 @@ LARGE = {"send": {"message_max_bytes": "4MiB"}, "storage": {"options": {"commitl
 
 def with_grpc(broker, **options):
     broker.grpc, broker.http = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
-    broker.config["service"] = [{"plugin": "tenon.service.grpc", "options": {"listen": broker.grpc, **options}},
-                                {"plugin": "tenon.service.http", "options": {"listen": broker.http}}]
+    broker.config["service"] = [
+        {"plugin": "tenon.service.grpc", "options": {"listen": broker.grpc, **options}},
+        {"plugin": "tenon.service.http", "options": {"listen": broker.http}},
+    ]
     return broker
 
 
@@ -65,8 +67,15 @@ def wait_parked(broker, name, group, count=1):
 
 def members(broker, code, group):
     answer = broker.call(code, {"consumerGroup": group, "producerGroup": group})
-    assert answer.code == 0 or any(words in answer.remark for words in ("not online", "not exist")), (answer.code, answer.remark)
-    return {one["clientId"]: one["language"] for one in json.loads(answer.body)["connectionSet"]} if answer.code == 0 else {}
+    assert answer.code == 0 or any(words in answer.remark for words in ("not online", "not exist")), (
+        answer.code,
+        answer.remark,
+    )
+    return (
+        {one["clientId"]: one["language"] for one in json.loads(answer.body)["connectionSet"]}
+        if answer.code == 0
+        else {}
+    )
 
 
 def closed_by_server(connection):

@@ -1,6 +1,8 @@
 """A gRPC client of RocketMQ 5's interface that writes its own frames, so that it can misbehave.
 
-A protobuf message is {field number: value}; a list repeats the field. Only header decompression comes from libnghttp2."""
+A protobuf message is {field number: value}; a list repeats the field. Only header decompression comes from
+libnghttp2."""
+
 import collections
 import ctypes
 import hashlib
@@ -11,8 +13,8 @@ import ssl
 import struct
 import threading
 
-from tests.harness.servers import HANG
 from tests.harness import remoting
+from tests.harness.servers import HANG
 
 OK, NO_MESSAGE, TOO_MANY_REQUESTS, UNAUTHORIZED = 20000, 40401, 42900, 40100
 PRODUCER, PUSH_CONSUMER, SIMPLE_CONSUMER, LITE_SIMPLE_CONSUMER = 1, 2, 3, 6
@@ -59,7 +61,7 @@ class Field(bytes):
             tag, at = self._varint(at)
             value, at = self._varint(at) if tag & 7 != 5 else (struct.unpack_from("<f", self, at)[0], at + 4)
             if tag & 7 == 2:
-                value, at = Field(self[at:at + value]), at + value
+                value, at = Field(self[at : at + value]), at + value
             found += [value] if tag >> 3 == number else []
         return found
 
@@ -89,7 +91,12 @@ def duration(seconds):
 
 
 def message(topic, body=b"hello", properties=None, system=None):
-    return {1: {2: topic}, 2: [{1: k, 2: v} for k, v in (properties or {}).items()], 3: {3: f"ID{next(_numbers)}", **(system or {})}, 4: body}
+    return {
+        1: {2: topic},
+        2: [{1: k, 2: v} for k, v in (properties or {}).items()],
+        3: {3: f"ID{next(_numbers)}", **(system or {})},
+        4: body,
+    }
 
 
 def frame(kind, flags, stream, payload=b""):
@@ -105,8 +112,13 @@ class Inflater:
     library = ctypes.CDLL("libnghttp2.so.14")
 
     class Header(ctypes.Structure):
-        _fields_ = [("name", ctypes.c_void_p), ("value", ctypes.c_void_p), ("name_size", ctypes.c_size_t), ("value_size", ctypes.c_size_t),
-                    ("flags", ctypes.c_uint8)]
+        _fields_ = [
+            ("name", ctypes.c_void_p),
+            ("value", ctypes.c_void_p),
+            ("name_size", ctypes.c_size_t),
+            ("value_size", ctypes.c_size_t),
+            ("flags", ctypes.c_uint8),
+        ]
 
     def __init__(self):
         self.state = ctypes.c_void_p()
@@ -115,10 +127,14 @@ class Inflater:
     def inflate(self, block):
         headers, one, flags = {}, self.Header(), ctypes.c_int()
         while not flags.value & 1:
-            used = self.library.nghttp2_hd_inflate_hd2(self.state, ctypes.byref(one), ctypes.byref(flags), block, ctypes.c_size_t(len(block)), 1)
+            used = self.library.nghttp2_hd_inflate_hd2(
+                self.state, ctypes.byref(one), ctypes.byref(flags), block, ctypes.c_size_t(len(block)), 1
+            )
             assert used >= 0, used
             if flags.value & 2:
-                headers[ctypes.string_at(one.name, one.name_size).decode()] = ctypes.string_at(one.value, one.value_size).decode()
+                headers[ctypes.string_at(one.name, one.name_size).decode()] = ctypes.string_at(
+                    one.value, one.value_size
+                ).decode()
             block = block[used:]
         self.library.nghttp2_hd_inflate_end_headers(self.state)
         return headers
@@ -126,12 +142,20 @@ class Inflater:
 
 class Stream:
     def __init__(self, number, window):
-        self.number, self.window, self.headers, self.data, self.ended, self.reset = number, window, {}, bytearray(), False, None
+        self.number, self.window, self.headers, self.data, self.ended, self.reset = (
+            number,
+            window,
+            {},
+            bytearray(),
+            False,
+            None,
+        )
         self.messages = collections.deque()
 
 
 class Connection:
-    """window: what the server may send on a stream; with 0 its responses stay with it. first: bytes before all others."""
+    """window: what the server may send on a stream; with 0 its responses stay with it. first: bytes before all
+    others."""
 
     def __init__(self, address, tls=None, window=LARGEST_WINDOW, source=None, first=b""):
         host, port = address.rsplit(":", 1)
@@ -144,8 +168,11 @@ class Connection:
         self.input, self.inflater, self.streams, self.settings = self.socket.makefile("rb"), Inflater(), {}, {}
         self.window, self.goaway, self.pongs, self.numbers = 65535, None, 0, itertools.count(1, 2)
         try:
-            self.socket.sendall(PREFACE + frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window)) +
-                                frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", LARGEST_WINDOW - 65535)))
+            self.socket.sendall(
+                PREFACE
+                + frame(SETTINGS, 0, 0, struct.pack(">HI", 4, window))
+                + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", LARGEST_WINDOW - 65535))
+            )
             while not self.settings:
                 self.read()
         except BaseException:
@@ -204,14 +231,28 @@ class Connection:
     def open(self, method, headers):
         def literal(text):
             return (bytes([len(text)]) if len(text) < 127 else b"\x7f" + varint(len(text) - 127)) + text.encode()
-        headers = {":method": "POST", ":scheme": "http", ":authority": "tenon", ":path": "/apache.rocketmq.v2.MessagingService/" + method,
-                   "content-type": "application/grpc", **headers}
+
+        headers = {
+            ":method": "POST",
+            ":scheme": "http",
+            ":authority": "tenon",
+            ":path": "/apache.rocketmq.v2.MessagingService/" + method,
+            "content-type": "application/grpc",
+            **headers,
+        }
         block = b"".join(b"\0" + literal(name) + literal(value) for name, value in headers.items() if value is not None)
         stream = Stream(next(self.numbers), self.settings[4])
         self.streams[stream.number] = stream
         for at in range(0, len(block), FRAME_BYTES):
             last = at + FRAME_BYTES >= len(block)
-            self.socket.sendall(frame(CONTINUATION if at else HEADERS, END_HEADERS if last else 0, stream.number, block[at:at + FRAME_BYTES]))
+            self.socket.sendall(
+                frame(
+                    CONTINUATION if at else HEADERS,
+                    END_HEADERS if last else 0,
+                    stream.number,
+                    block[at : at + FRAME_BYTES],
+                )
+            )
         return stream
 
     def write(self, stream, data, end=True):
@@ -222,7 +263,9 @@ class Connection:
                 self.read()
                 continue
             n = min(len(rest), FRAME_BYTES, self.window, stream.window)
-            self.socket.sendall(frame(DATA, END_STREAM if end and n == len(rest) else 0, stream.number, bytes(rest[:n])))
+            self.socket.sendall(
+                frame(DATA, END_STREAM if end and n == len(rest) else 0, stream.number, bytes(rest[:n]))
+            )
             self.window, stream.window, rest = self.window - n, stream.window - n, rest[n:]
             if not rest:
                 break
@@ -265,7 +308,9 @@ class Client(Connection):
         self.headers = {"x-mq-client-id": self.id, "x-mq-language": language, "x-mq-date-time": date}
         if account:
             signature = hmac.new(account[1].encode(), date.encode(), hashlib.sha1).hexdigest()
-            self.headers["authorization"] = f"MQv2-HMAC-SHA1 Credential={account[0]}//Rocketmq, SignedHeaders=x-mq-date-time, Signature={signature}"
+            self.headers["authorization"] = (
+                f"MQv2-HMAC-SHA1 Credential={account[0]}//Rocketmq, SignedHeaders=x-mq-date-time, Signature={signature}"
+            )
 
     def start(self, method, request, headers=None, end=True):
         return self.write(self.open(method, {**self.headers, **(headers or {})}), framed(request), end)
@@ -289,14 +334,24 @@ class Client(Connection):
     def end_transaction(self, topic, transaction_id, commit=True, message_id=None):
         """Without message_id, the transaction id must be from the response to a send."""
         message_id = message_id or vars(_half_ids)[transaction_id.decode()]
-        return self.call("EndTransaction", {1: {2: topic}, 2: message_id, 3: transaction_id, 4: 1 if commit else 2, 5: 1})
+        return self.call(
+            "EndTransaction", {1: {2: topic}, 2: message_id, 3: transaction_id, 4: 1 if commit else 2, 5: 1}
+        )
 
     def answer_check(self, check, commit=True):
         return self.end_transaction(check(1, 1, 2), check(2), commit, check(1, 3, 3))
 
     def start_receive(self, topic, group, wait=0, count=32, broker="broker-a", lease=False, more=None, headers=None):
         invisible = {6: 1} if lease else {5: duration(3600)}
-        request = {1: {2: group}, 2: {1: {2: topic}, 4: {1: broker}}, 3: {1: 1, 2: "*"}, 4: count, 7: duration(wait), **invisible, **(more or {})}
+        request = {
+            1: {2: group},
+            2: {1: {2: topic}, 4: {1: broker}},
+            3: {1: 1, 2: "*"},
+            4: count,
+            7: duration(wait),
+            **invisible,
+            **(more or {}),
+        }
         return self.start("ReceiveMessage", request, headers)
 
     def received(self, stream):
@@ -316,14 +371,23 @@ class Client(Connection):
         raise AssertionError(f"{len(found)} of {count} messages have come")
 
     def ack(self, group, *messages):
-        return self.call("AckMessage", {1: {2: group}, 2: messages[0](1), 3: [{1: m(3, 3), 2: m(3, 12), 3: m(3, 21)} for m in messages]})
+        return self.call(
+            "AckMessage",
+            {1: {2: group}, 2: messages[0](1), 3: [{1: m(3, 3), 2: m(3, 12), 3: m(3, 21)} for m in messages]},
+        )
 
     def change(self, group, received, seconds):
-        return self.call("ChangeInvisibleDuration", {1: {2: group}, 2: received(1), 3: received(3, 12), 4: duration(seconds)})
+        return self.call(
+            "ChangeInvisibleDuration", {1: {2: group}, 2: received(1), 3: received(3, 12), 4: duration(seconds)}
+        )
 
     def producer_settings(self, *topics):
         """The Telemetry stream."""
-        return self.start("Telemetry", {2: {1: PRODUCER, 2: ENDPOINTS, 5: {1: [{2: topic} for topic in topics]}}}, end=False)
+        return self.start(
+            "Telemetry", {2: {1: PRODUCER, 2: ENDPOINTS, 5: {1: [{2: topic} for topic in topics]}}}, end=False
+        )
 
     def consumer_settings(self, topic, group, kind=PUSH_CONSUMER):
-        return self.start("Telemetry", {2: {1: kind, 6: {1: {2: group}, 2: {1: {2: topic}, 2: {1: 1, 2: "*"}}}}}, end=False)
+        return self.start(
+            "Telemetry", {2: {1: kind, 6: {1: {2: group}, 2: {1: {2: topic}, 2: {1: 1, 2: "*"}}}}}, end=False
+        )

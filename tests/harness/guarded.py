@@ -1,4 +1,5 @@
 """A broker or name server with interceptors, and clients that sign."""
+
 import base64
 import hashlib
 import hmac
@@ -8,13 +9,19 @@ import socket
 import struct
 from pathlib import Path
 
-from tests.harness import servers
-from tests.harness import remoting
+from tests.harness import remoting, servers
 from tests.harness.servers import topic_fields
 
 REFUSAL = "org.apache.rocketmq.acl.common.AclException: "
-ADMIN, APP, OTHER, WIDE = (("admin-key", "admin-secret"), ("app-key", "app-secret"), ("other-key", "other-secret"), ("wide-key", "wide-secret"))
-CREATE_USER, UPDATE_USER, DELETE_USER, GET_USER, LIST_USERS, CREATE_ACL, UPDATE_ACL, DELETE_ACL, GET_ACL, LIST_ACLS = range(3001, 3011)
+ADMIN, APP, OTHER, WIDE = (
+    ("admin-key", "admin-secret"),
+    ("app-key", "app-secret"),
+    ("other-key", "other-secret"),
+    ("wide-key", "wide-secret"),
+)
+CREATE_USER, UPDATE_USER, DELETE_USER, GET_USER, LIST_USERS, CREATE_ACL, UPDATE_ACL, DELETE_ACL, GET_ACL, LIST_ACLS = (
+    range(3001, 3011)
+)
 EXPLAIN, NO_PERMISSION = 9050, 16
 ACCOUNTS = """accounts:
 - accessKey: admin-key
@@ -59,7 +66,11 @@ def entry(resource, actions, decision="Allow", sources=()):
 
 def acl_request(code, name, *entries, policy=None):
     """(code, fields, body)"""
-    return code, {"subject": f"User:{name}"}, json.dumps({"subject": f"User:{name}", "policies": [{"policyType": policy, "entries": entries}]}).encode()
+    return (
+        code,
+        {"subject": f"User:{name}"},
+        json.dumps({"subject": f"User:{name}", "policies": [{"policyType": policy, "entries": entries}]}).encode(),
+    )
 
 
 def add_user(server, name, *entries):
@@ -86,7 +97,11 @@ class Caller(remoting.Client):
 
 def refusal(answer):
     """The reason if access control refused the request, else None."""
-    return answer.remark[len(REFUSAL):] if answer.code in (1, NO_PERMISSION) and (answer.remark or "").startswith(REFUSAL) else None
+    return (
+        answer.remark[len(REFUSAL) :]
+        if answer.code in (1, NO_PERMISSION) and (answer.remark or "").startswith(REFUSAL)
+        else None
+    )
 
 
 def refused(answer, reason=""):
@@ -105,13 +120,20 @@ def position(answer):
 
 def batch(*property_maps):
     entries = [remoting.properties(p).encode() for p in property_maps]
-    return b"".join(struct.pack(">iiiii", 23 + len(p), 0, 0, 0, 1) + b"x" + struct.pack(">h", len(p)) + p for p in entries)
+    return b"".join(
+        struct.pack(">iiiii", 23 + len(p), 0, 0, 0, 1) + b"x" + struct.pack(">h", len(p)) + p for p in entries
+    )
 
 
 def heartbeat(consumes=None, produces=(), client="client"):
     """consumes: {group: topic}"""
-    consumers = [{"groupName": g, "subscriptionDataSet": [{"topic": t, "subString": "*", "subVersion": 1}]} for g, t in (consumes or {}).items()]
-    return json.dumps({"clientID": client, "consumerDataSet": consumers, "producerDataSet": [{"groupName": g} for g in produces]}).encode()
+    consumers = [
+        {"groupName": g, "subscriptionDataSet": [{"topic": t, "subString": "*", "subVersion": 1}]}
+        for g, t in (consumes or {}).items()
+    ]
+    return json.dumps(
+        {"clientID": client, "consumerDataSet": consumers, "producerDataSet": [{"groupName": g} for g in produces]}
+    ).encode()
 
 
 class Guarded:

@@ -1,10 +1,11 @@
 """Producers, subscribers and administrators of the lite topics of one parent."""
+
 import json
 import os
 
-from tests.harness.servers import merged, topic_fields, verdict, wait_for
 from tests.harness import remoting
 from tests.harness.pop_client import LITE_SUBSCRIPTIONS, POP_LITE, Consumer, numbers, ok, put_group, send
+from tests.harness.servers import merged, topic_fields, verdict, wait_for
 
 PARENT = "Chats"
 LIST, DELETE, RESET, UNSUBSCRIBED = 9034, 9035, 9036, 200073
@@ -17,13 +18,21 @@ def with_lite(config=None, **options):
 
 
 def put_parent(broker, minutes=-1, parent=PARENT):
-    ok(verdict(broker, remoting.UPDATE_TOPIC, dict(topic_fields(parent, 2), attributes=f"+message.type=LITE,+lite.topic.expiration={minutes}")))
+    ok(
+        verdict(
+            broker,
+            remoting.UPDATE_TOPIC,
+            dict(topic_fields(parent, 2), attributes=f"+message.type=LITE,+lite.topic.expiration={minutes}"),
+        )
+    )
     return broker
 
 
 def put_lite_group(broker, group, **attributes):
     """The keys are those behind lite.sub., with underscores for dots."""
-    put_group(broker, group, attributes={"+lite.sub." + key.replace("_", "."): value for key, value in attributes.items()})
+    put_group(
+        broker, group, attributes={"+lite.sub." + key.replace("_", "."): value for key, value in attributes.items()}
+    )
 
 
 def put(broker, name, *bodies, queue=0):
@@ -47,7 +56,11 @@ def delete(broker, *names):
 
 def on_disk(broker):
     prefix = f"%LMQ%${PARENT}$"
-    return {name.removeprefix(prefix) for name in os.listdir(os.path.join(broker.store, "consumequeue")) if name.startswith(prefix)}
+    return {
+        name.removeprefix(prefix)
+        for name in os.listdir(os.path.join(broker.store, "consumequeue"))
+        if name.startswith(prefix)
+    }
 
 
 def with_offsets(broker):
@@ -67,7 +80,14 @@ class Subscriber(Consumer):
         ok(self.subscribe(names, "COMPLETE_ADD"))
 
     def subscribe(self, names, action="PARTIAL_ADD", **more):
-        change = {"action": action, "clientId": self.fields["clientId"], "group": self.names["consumerGroup"], "topic": self.names["topic"], "liteTopicSet": list(names), **more}
+        change = {
+            "action": action,
+            "clientId": self.fields["clientId"],
+            "group": self.names["consumerGroup"],
+            "topic": self.names["topic"],
+            "liteTopicSet": list(names),
+            **more,
+        }
         return self.client.call(LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode())
 
     def start(self, *args, **fields):
@@ -85,5 +105,6 @@ class Subscriber(Consumer):
             self.ack(*batch)
             got.extend(numbers(batch))
             return len(got) >= len(expected)
+
         wait_for(f"the messages {expected}", complete, every=0)
         assert sorted(got) == sorted(expected) and self.pop() == [], got

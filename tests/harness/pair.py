@@ -1,13 +1,14 @@
 """A master with its slave, and stand-ins for either end of the HA port."""
+
 import json
 import os
 import socket
 import struct
 
-from tests.harness.audit import Ledger, assert_same_logs, audit, segment_path, segments
-from tests.harness.servers import HANG, Broker, NameServer, case, free_port, merged, shim, verdict, wait_for
 from tests.harness import remoting
+from tests.harness.audit import Ledger, assert_same_logs, audit, segment_path, segments
 from tests.harness.proxy import Proxy
+from tests.harness.servers import HANG, Broker, NameServer, case, free_port, merged, shim, verdict, wait_for
 
 SEGMENT = 256 << 10
 TOPIC, GROUP = "Orders", "Readers"
@@ -20,10 +21,13 @@ EXPIRING = {"retention": {"file_reserved_hours": 0, "delete_when": "", "round_ms
 def in_both_modes(name):
     def register(function):
         for mode in MODES:
+
             def run(ctx, mode=mode):
                 return function(ctx, mode)
+
             run.__doc__ = function.__doc__
             case(f"{name}-{mode}")(run)
+
     return register
 
 
@@ -61,13 +65,19 @@ def succeeds(done):
 
 def fails(done, *words):
     text = done.stdout + done.stderr
-    assert done.returncode != 0 and all(w in text for w in words), f"{done.args[1:]} ended with {done.returncode}: {text}"
+    assert done.returncode != 0 and all(w in text for w in words), (
+        f"{done.args[1:]} ended with {done.returncode}: {text}"
+    )
 
 
 def expire_all_but_the_last_segment(broker):
     """For a broker with the settings EXPIRING; returns where its log begins now."""
     start = broker.end() // SEGMENT * SEGMENT
-    wait_for("segments expire", lambda: broker.call(329).code == 0 and int(broker.runtime()["commitLogMinOffset"]) == start, every=0.2)
+    wait_for(
+        "segments expire",
+        lambda: broker.call(329).code == 0 and int(broker.runtime()["commitLogMinOffset"]) == start,
+        every=0.2,
+    )
     return start
 
 
@@ -92,6 +102,7 @@ def inject_faults(broker, source="fault_shim.c"):
             open(path, "w").close()
         else:
             os.unlink(path)
+
     return switch
 
 
@@ -122,10 +133,14 @@ class Pair:
 
     def settle(self):
         """Waits until the slave serves the whole log and the topic, and the master knows."""
+
         def level():
             end = self.master.end()
             known = any(p["state"] == "in-sync" and p["acked"] == end for p in self.master.status()["peers"])
-            return known and self.slave.end() == end and states(self.slave) == ["in-sync"] and TOPIC in self.slave.topics()
+            return (
+                known and self.slave.end() == end and states(self.slave) == ["in-sync"] and TOPIC in self.slave.topics()
+            )
+
         wait_for("the slave catches up", level)
         self.slave.wait_dispatched()
         wait_tables(self.slave)
@@ -164,7 +179,14 @@ def queue_ends(broker, topic=TOPIC):
 
 
 def create_group(broker):
-    body = {"groupName": GROUP, "consumeEnable": True, "retryQueueNums": 1, "retryMaxTimes": 16, "brokerId": 0, "whichBrokerWhenConsumeSlowly": 1}
+    body = {
+        "groupName": GROUP,
+        "consumeEnable": True,
+        "retryQueueNums": 1,
+        "retryMaxTimes": 16,
+        "brokerId": 0,
+        "whichBrokerWhenConsumeSlowly": 1,
+    }
     return broker.call(200, body=json.dumps(body).encode())
 
 
@@ -174,7 +196,14 @@ def committed(broker, queue):
 
 
 def commit(broker, queue, offset):
-    assert verdict(broker, remoting.UPDATE_OFFSET, {"consumerGroup": GROUP, "topic": TOPIC, "queueId": queue, "commitOffset": offset}).code == 0
+    assert (
+        verdict(
+            broker,
+            remoting.UPDATE_OFFSET,
+            {"consumerGroup": GROUP, "topic": TOPIC, "queueId": queue, "commitOffset": offset},
+        ).code
+        == 0
+    )
 
 
 class Wire:

@@ -1,9 +1,10 @@
 """A POP consumer that hides nothing of the protocol."""
+
 import base64
 import json
 
-from tests.harness.servers import HANG, Broker, merged, topic_fields, wait_for
 from tests.harness import remoting
+from tests.harness.servers import HANG, Broker, merged, topic_fields, wait_for
 
 POP, ACK, PEEK, CHANGE, NOTIFICATION, POLLING_INFO, BATCH_ACK = 200050, 200051, 200052, 200053, 200054, 200055, 200151
 POP_LITE, LITE_SUBSCRIPTIONS = 200070, 200071
@@ -43,7 +44,10 @@ def send(broker, bodies, topic="T", queue=0, **properties):
     with broker.client() as c:
         responses = [ok(c.send(topic, str(body).encode(), queue, properties)) for body in bodies]
         last = responses[-1].ext
-        wait_for("the messages are in their queue", lambda: c.offset(remoting.MAX_OFFSET, topic, last["queueId"]) > int(last["queueOffset"]))
+        wait_for(
+            "the messages are in their queue",
+            lambda: c.offset(remoting.MAX_OFFSET, topic, last["queueId"]) > int(last["queueOffset"]),
+        )
     return responses
 
 
@@ -65,8 +69,20 @@ class Consumer:
         self.client.close()
 
     def start(self, count=32, invisible=LONG, poll=0, code=POP, **fields):
-        return self.client.start(code, {**self.names, "queueId": -1, "maxMsgNums": count, "maxMsgNum": count, "invisibleTime": invisible,
-                                        "pollTime": poll, "initMode": 0, **self.fields, **fields})
+        return self.client.start(
+            code,
+            {
+                **self.names,
+                "queueId": -1,
+                "maxMsgNums": count,
+                "maxMsgNum": count,
+                "invisibleTime": invisible,
+                "pollTime": poll,
+                "initMode": 0,
+                **self.fields,
+                **fields,
+            },
+        )
 
     def ask(self, *args, **fields):
         return self.client.wait(self.start(*args, **fields))
@@ -87,13 +103,17 @@ class Consumer:
         def enough():
             got.extend(self.pop(min(count - len(got), 32), **{"poll": 1000, **fields}))
             return len(got) == count
+
         wait_for(f"{count} messages", enough, every=0)
         return got
 
     def by_handle(self, code, message, **fields):
         """message: a record, or a handle."""
         handle = message if isinstance(message, str) else message.props["POP_CK"]
-        return self.client.call(code, {**self.names, "queueId": handle.split()[6], "offset": handle.split()[7], "extraInfo": handle, **fields})
+        return self.client.call(
+            code,
+            {**self.names, "queueId": handle.split()[6], "offset": handle.split()[7], "extraInfo": handle, **fields},
+        )
 
     def ack(self, *messages, **fields):
         for message in messages:
@@ -109,8 +129,18 @@ class Consumer:
             start, pop_time, _, _, kind, _, queue, offset = message.props["POP_CK"].split()
             key = (kind, int(queue), int(start), int(pop_time))
             bits[key] = bits.get(key, 0) | 1 << int(offset) - int(start)
-        acks = [{"c": self.names["consumerGroup"], "t": self.names["topic"], "r": kind, "q": queue, "so": start, "pt": pop_time,
-                 "b": base64.b64encode(b.to_bytes(b.bit_length() // 8 + 1, "little")).decode()} for (kind, queue, start, pop_time), b in bits.items()]
+        acks = [
+            {
+                "c": self.names["consumerGroup"],
+                "t": self.names["topic"],
+                "r": kind,
+                "q": queue,
+                "so": start,
+                "pt": pop_time,
+                "b": base64.b64encode(b.to_bytes(b.bit_length() // 8 + 1, "little")).decode(),
+            }
+            for (kind, queue, start, pop_time), b in bits.items()
+        ]
         return self.client.call(BATCH_ACK, body=json.dumps({"acks": acks}).encode())
 
     def about(self, code, offset, queue=0):
@@ -120,10 +150,28 @@ class Consumer:
         return ok(self.about(STATE, offset, queue)).ext["state"]
 
     def committed(self, queue=0):
-        return int(self.client.call(remoting.QUERY_OFFSET, {**self.names, "queueId": queue, "setZeroIfNotFound": "false"}).ext.get("offset", -1))
+        return int(
+            self.client.call(
+                remoting.QUERY_OFFSET, {**self.names, "queueId": queue, "setZeroIfNotFound": "false"}
+            ).ext.get("offset", -1)
+        )
 
     def wait_parked(self, count):
-        wait_for(f"{count} requests wait", lambda: ok(self.client.call(POLLING_INFO, {**self.names, "queueId": -1})).ext["pollingNum"] == str(count))
+        wait_for(
+            f"{count} requests wait",
+            lambda: ok(self.client.call(POLLING_INFO, {**self.names, "queueId": -1})).ext["pollingNum"] == str(count),
+        )
 
     def reset(self, offset, queue=0):
-        ok(self.client.call(222, {"group": self.names["consumerGroup"], "topic": self.names["topic"], "timestamp": -1, "queueId": queue, "offset": offset}))
+        ok(
+            self.client.call(
+                222,
+                {
+                    "group": self.names["consumerGroup"],
+                    "topic": self.names["topic"],
+                    "timestamp": -1,
+                    "queueId": queue,
+                    "offset": offset,
+                },
+            )
+        )

@@ -1,4 +1,5 @@
 """The command line of a program of cases, and what a failed case prints."""
+
 import argparse
 import collections
 import glob
@@ -23,16 +24,22 @@ def log_tails(ctx):
 
 def explaining(function):
     """A case that fails prints where, and the ends of its logs before the stop of the servers adds to them."""
+
     def run(ctx):
         try:
             return function(ctx)
         except clients.Missing:
             raise
         except Exception:
-            lines = [f"{ctx.name} fails at {time.strftime('%T')}:", *traceback.format_exc().splitlines(), *log_tails(ctx)]
+            lines = [
+                f"{ctx.name} fails at {time.strftime('%T')}:",
+                *traceback.format_exc().splitlines(),
+                *log_tails(ctx),
+            ]
             with ctx.runner.lock:
                 print("\n  | ".join(lines), flush=True)
             raise
+
     return run
 
 
@@ -42,8 +49,14 @@ def main(description):
     p.add_argument("names", nargs="*", help="run only cases whose name contains one of these")
     p.add_argument("--bin", default=cluster.BIN, help="directory of tenon, tenon-broker and tenon-namesrv")
     p.add_argument("--jobs", type=int, default=6, help="cases at a time; they mostly wait")
-    p.add_argument("--minutes", type=float, default=0, help="kill loops go on for so long, in place of a fixed number of rounds")
-    p.add_argument("--late", action="store_true", help="delay dispatch, registration and repair, to find cases that do not wait for them")
+    p.add_argument(
+        "--minutes", type=float, default=0, help="kill loops go on for so long, in place of a fixed number of rounds"
+    )
+    p.add_argument(
+        "--late",
+        action="store_true",
+        help="delay dispatch, registration and repair, to find cases that do not wait for them",
+    )
     p.add_argument("--keep", action="store_true", help="keep stores and logs")
     p.add_argument("--list", action="store_true", help="only list the cases")
     p.parse_args(namespace=arguments)
@@ -56,7 +69,10 @@ def main(description):
     def interrupted(*_):
         cluster.end_everything()
         os._exit(130)
+
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, interrupted)
     runner.CASES[:] = [c._replace(function=explaining(c.function)) for c in runner.CASES]
-    return runner.Runner(against="tenon", selected=arguments.names, keep=arguments.keep, no_skip=False, jobs=arguments.jobs).run()
+    return runner.Runner(
+        against="tenon", selected=arguments.names, keep=arguments.keep, no_skip=False, jobs=arguments.jobs
+    ).run()

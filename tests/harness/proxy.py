@@ -1,4 +1,5 @@
 """A TCP proxy on loopback that plays the network between two processes."""
+
 import contextlib
 import socket
 import threading
@@ -46,7 +47,8 @@ class Proxy:
         self._rate = bytes_per_second
 
     def drop_large_packets(self):
-        """Until heal(), a connection gets no further than its first large write, as when that is retransmitted in vain."""
+        """Until heal(), a connection gets no further than its first large write, as when that is retransmitted in
+        vain."""
         self._drops_large = True
 
     def disconnect(self):
@@ -77,11 +79,16 @@ class Proxy:
             threading.Thread(target=self._serve, args=(near,), daemon=True).start()
 
     def _admit(self, source, direction, count):
-        """Waits until bytes may go in that direction; how many of count. Raises if the connection was ended meanwhile."""
+        """Waits until bytes may go in that direction; how many of count. Raises if the connection was ended
+        meanwhile."""
         limited = direction == "from" and count > 0
         with self._changed:
-            self._changed.wait_for(lambda: source not in self._sockets or not (self._drops_large and count > LARGE_BYTES))
-            self._changed.wait_for(lambda: source not in self._sockets or (self._open[direction] and not (limited and self._budget == 0)))
+            self._changed.wait_for(
+                lambda: source not in self._sockets or not (self._drops_large and count > LARGE_BYTES)
+            )
+            self._changed.wait_for(
+                lambda: source not in self._sockets or (self._open[direction] and not (limited and self._budget == 0))
+            )
             if source not in self._sockets:
                 raise ConnectionAbortedError
             if self._rate:

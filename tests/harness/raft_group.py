@@ -1,4 +1,5 @@
 """A Raft group of real brokers, and the clients that put it under load."""
+
 import collections
 import concurrent.futures
 import contextlib
@@ -7,17 +8,19 @@ import os
 import subprocess
 import threading
 
-from tests.harness.audit import Ledger, Producer, assert_same_logs, audit, read_all
-from tests.harness.servers import COMMAND, GONE, HANG, Broker, NameServer, merged, tool, topic_fields, wait_for
 from tests.harness import cluster, remoting
+from tests.harness.audit import Ledger, Producer, assert_same_logs, audit, read_all
 from tests.harness.pair import TOPIC, queue_ends, succeeds
 from tests.harness.proxy import Proxy
+from tests.harness.servers import COMMAND, GONE, HANG, Broker, NameServer, merged, tool, topic_fields, wait_for
 
 PLUGIN = "tenon.replication.raft"
 STEADY = {"election_timeout": "20s"}  # for cases that need no election and must get none from a loaded machine
 CALM = {"election_timeout": "3s"}  # for cases that wait for an election and would not survive another
-BRISK = {"send": {"message_delay_level": "1s 2s 3s"},
-         "txn_check": {"plugin": "tenon.txn.default", "options": {"interval": "1s", "timeout": "1s", "max_checks": 100000}}}
+BRISK = {
+    "send": {"message_delay_level": "1s 2s 3s"},
+    "txn_check": {"plugin": "tenon.txn.default", "options": {"interval": "1s", "timeout": "1s", "max_checks": 100000}},
+}
 
 
 def details(broker):
@@ -45,7 +48,9 @@ class Group:
         self.nodes = {i: Node(ctx, self.namesrv, config=config) for i in range(1, count + 1)}
         self.absent = set()  # frozen or cut off: not asked who leads
         self.created = set()  # topics
-        self.links = {(a, b): Proxy(ctx, self[b].peer_address) for a in self.nodes for b in self.nodes if a != b and proxied}
+        self.links = {
+            (a, b): Proxy(ctx, self[b].peer_address) for a in self.nodes for b in self.nodes if a != b and proxied
+        }
         for i in self.nodes:
             self.configure(i)
 
@@ -53,8 +58,13 @@ class Group:
         return self.nodes[i]
 
     def configure(self, i):
-        peers = [f"{j}@{self.links[i, j].address if (i, j) in self.links else node.peer_address}" for j, node in self.nodes.items()]
-        self[i].config = merged(self[i].config, {"replication": {"plugin": PLUGIN, "options": dict(self.options, node=i, peers=peers)}})
+        peers = [
+            f"{j}@{self.links[i, j].address if (i, j) in self.links else node.peer_address}"
+            for j, node in self.nodes.items()
+        ]
+        self[i].config = merged(
+            self[i].config, {"replication": {"plugin": PLUGIN, "options": dict(self.options, node=i, peers=peers)}}
+        )
 
     def new_node(self, i):
         self.nodes[i] = Node(self.ctx, self.namesrv, config=self.config)
@@ -99,7 +109,10 @@ class Group:
 
     def transfer(self, to):
         """For short election timeouts: a hand-over is given up after one, and the votes wait for the disk."""
-        wait_for(f"node {to} takes over", lambda: raft(self[self.leader()], "transfer", "--to", to).returncode == 0 and self.leader() == to)
+        wait_for(
+            f"node {to} takes over",
+            lambda: raft(self[self.leader()], "transfer", "--to", to).returncode == 0 and self.leader() == to,
+        )
 
     def call(self, code, fields=None, body=b""):
         """Repeats a request until a leader accepts it."""
@@ -120,16 +133,27 @@ class Group:
                     while left and ledger.send(c, size).code == 0:
                         left -= 1
                 return not left
+
             wait_for(f"{count} messages are acknowledged", send)
+
         senders = 16 if count >= 100 else 1  # many share each sync, however slow the disk is
         with concurrent.futures.ThreadPoolExecutor(senders) as pool:
             list(pool.map(send_share, [len(range(i, count, senders)) for i in range(senders)]))
 
     def produce(self, size=500, pause=0.01):
-        return Producer(self.ctx, self.ledger, lambda: (i := self.find_leader()) and self[i].address, size=size, pause=pause, timeout=3)
+        return Producer(
+            self.ctx,
+            self.ledger,
+            lambda: (i := self.find_leader()) and self[i].address,
+            size=size,
+            pause=pause,
+            timeout=3,
+        )
 
     def wait_routed(self, name="broker-a"):
-        """The leader has id 0 at the name server, each follower its node id, and each topic of create_topic() its queues."""
+        """The leader has id 0 at the name server, each follower its node id, and each topic of create_topic() its
+        queues."""
+
         def routed():
             leader = self.leader()
             return self.namesrv.brokers(name) == {0 if i == leader else i: self[i].address for i in self.running()}
@@ -137,7 +161,11 @@ class Group:
         def has_queues(topic):
             with self.namesrv.client() as c:
                 return any(queues["brokerName"] == name for queues in (c.route(topic) or {}).get("queueDatas", ()))
-        wait_for("the topics have a route", lambda: all(has_queues(t) or t not in self[self.leader()].topics() for t in self.created))
+
+        wait_for(
+            "the topics have a route",
+            lambda: all(has_queues(t) or t not in self[self.leader()].topics() for t in self.created),
+        )
         wait_for("the route shows the group", routed)
 
     def isolate(self, i, outgoing=True):
@@ -153,10 +181,13 @@ class Group:
         self.absent.clear()
 
     def wait_applied(self):
-        """Waits until all running nodes know the master and have committed and applied the log; returns its end. Changes of topics,
-        offsets and members take no room in the commit log, so only the numbers of Raft's entries show them."""
+        """Waits until all running nodes know the master and have committed and applied the log; returns its end.
+        Changes of topics, offsets and members take no room in the commit log, so only the numbers of Raft's entries
+        show them."""
+
         def refresh():
-            """Those numbers date from the last heartbeat or command. Promoting a voter is a command that changes nothing."""
+            """Those numbers date from the last heartbeat or command. Promoting a voter is a command that changes
+            nothing."""
             leader = self[self.leader()]
             return leader.call(COMMAND, {"verb": "promote", "node": details(leader)["node"]})
 
@@ -166,8 +197,12 @@ class Group:
             ends = {status["log"][key] for status in statuses for key in ("end", "committed")}
             entries = {status["details"].get(key) for status in statuses for key in ("last_index", "commit")}
             epochs = {status["epoch"] for status in statuses}
-            led = all(status["role"] == "master" or status["master"] and status["details"].get("leader") for status in statuses)
+            led = all(
+                status["role"] == "master" or status["master"] and status["details"].get("leader")
+                for status in statuses
+            )
             return led and len(ends) == len(entries) == len(epochs) == 1 and [ends.pop()]
+
         wait_for("the leader's status is current", refresh)
         return wait_for("all nodes follow one master and have committed the same log", level)[0]
 
@@ -203,18 +238,33 @@ class Traffic:
         def has_route():
             with remoting.Client(namesrv) as c:
                 return c.route(self.topic + "Ordered")
+
         wait_for("the topics have a route", has_route)
         self.process = None
         if client == "sdk":
             with open(self.errors, "w") as errors:
-                self.process = subprocess.Popen([os.path.join(cluster.BIN, "..", "tests", "raft_traffic"), mode, namesrv, self.topic, self.stop_file],
-                                                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
+                self.process = subprocess.Popen(
+                    [
+                        os.path.join(cluster.BIN, "..", "tests", "raft_traffic"),
+                        mode,
+                        namesrv,
+                        self.topic,
+                        self.stop_file,
+                    ],
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.PIPE,
+                    stderr=errors,
+                )
             self.lines = []
-            threading.Thread(target=lambda: self.lines.extend(map(json.loads, self.process.stdout)), daemon=True).start()
+            threading.Thread(
+                target=lambda: self.lines.extend(map(json.loads, self.process.stdout)), daemon=True
+            ).start()
             group.ctx.keep(self)
             cluster.live.add(self)
         else:
-            self.lines = group.ctx.client(client, "mixed", namesrv, program="Traffic", topic=self.topic, stop=self.stop_file).lines
+            self.lines = group.ctx.client(
+                client, "mixed", namesrv, program="Traffic", topic=self.topic, stop=self.stop_file
+            ).lines
 
     def kill(self):
         cluster.live.discard(self)
@@ -235,7 +285,9 @@ class Traffic:
 
     def stop_sending(self):
         open(self.stop_file, "w").close()
-        wait_for(f"{self.client} stops sending", lambda: any(line.get("event") == "stopped" for line in list(self.lines)))
+        wait_for(
+            f"{self.client} stops sending", lambda: any(line.get("event") == "stopped" for line in list(self.lines))
+        )
 
     def wait_consumed(self):
         """Everything that was acknowledged arrives, except what was rolled back."""
@@ -243,15 +295,24 @@ class Traffic:
 
         def missing():
             return expected - {line.get("got") for line in list(self.lines)}
+
         try:
             wait_for("", lambda: not missing(), 2 * HANG, every=0.3)
         except (AssertionError, TimeoutError):
-            raise AssertionError(f"{self.client} did not receive {len(missing())} of {len(expected)} messages, such as {sorted(missing())[:8]}") from None
+            raise AssertionError(
+                f"{self.client} did not receive {len(missing())} of {len(expected)} messages, such as "
+                f"{sorted(missing())[:8]}"
+            ) from None
         return expected
 
     def audit_pops(self, expected):
         """The SDK's POP consumer gets everything, and nothing again once its acknowledgement was answered."""
-        wait_for("the POP consumer gets everything", lambda: expected <= {line.get("popped") for line in list(self.lines)}, 2 * HANG, every=0.3)
+        wait_for(
+            "the POP consumer gets everything",
+            lambda: expected <= {line.get("popped") for line in list(self.lines)},
+            2 * HANG,
+            every=0.3,
+        )
         done = set()
         for line in (line for line in list(self.lines) if "popped" in line):
             assert line["popped"] not in done, f"{line['popped']} came again after its acknowledgement"
@@ -262,23 +323,38 @@ class Traffic:
         expected = self.wait_consumed()
         if self.client == "sdk":
             self.audit_pops({body for body in expected if not body.startswith("ordered")})
-        received = [line for line in list(self.lines) if "got" in line]  # first: what was not acknowledged may still fall due
+        received = [
+            line for line in list(self.lines) if "got" in line
+        ]  # first: what was not acknowledged may still fall due
         leader = self.group[self.group.leader()]
         leader.wait_dispatched()
         address = leader.address
         ordered = [[r.body.decode() for r in queue] for queue in read_all(address, self.topic + "Ordered")]
-        stored = collections.Counter([r.body.decode() for queue in read_all(address, self.topic) for r in queue] + [b for queue in ordered for b in queue])
+        stored = collections.Counter(
+            [r.body.decode() for queue in read_all(address, self.topic) for r in queue]
+            + [b for queue in ordered for b in queue]
+        )
         assert not expected - set(stored), f"{self.client}: lost {sorted(expected - set(stored))[:8]}"
-        assert max(stored.values()) == 1, f"{self.client}: stored twice: {[body for body, n in stored.items() if n > 1][:8]}"
-        assert not [body for body in stored if body.startswith("rollback")], f"{self.client}: a rolled-back message is in the topic"
-        assert {line["got"] for line in received} <= set(stored), f"{self.client} received a message that is not committed"
-        assert {b.split("-")[1] for b in stored if b.startswith("batch-")} == {b.split("-")[1] for b in stored if b.startswith("batchmate-")}, "half a batch"
+        assert max(stored.values()) == 1, (
+            f"{self.client}: stored twice: {[body for body, n in stored.items() if n > 1][:8]}"
+        )
+        assert not [body for body in stored if body.startswith("rollback")], (
+            f"{self.client}: a rolled-back message is in the topic"
+        )
+        assert {line["got"] for line in received} <= set(stored), (
+            f"{self.client} received a message that is not committed"
+        )
+        assert {b.split("-")[1] for b in stored if b.startswith("batch-")} == {
+            b.split("-")[1] for b in stored if b.startswith("batchmate-")
+        }, "half a batch"
         for queue in ordered:
             numbers = [int(body.split("-")[1]) for body in queue if body in expected]
             assert numbers == sorted(numbers), f"{self.client}: ordered messages are stored out of order"
         reached = collections.defaultdict(int)
         for line in received:
             if line["got"].startswith("ordered"):  # may go back after a fail-over, never jump ahead
-                assert line["offset"] <= reached[line["queue"]] and ordered[line["queue"]][line["offset"]] == line["got"], f"{self.client}: out of order: {line}"
+                assert (
+                    line["offset"] <= reached[line["queue"]] and ordered[line["queue"]][line["offset"]] == line["got"]
+                ), f"{self.client}: out of order: {line}"
                 reached[line["queue"]] = line["offset"] + 1
         return len(expected)

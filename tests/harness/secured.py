@@ -1,4 +1,5 @@
 """A name server and a broker with TLS, access control, both or neither, set up as docs/security.md says."""
+
 import os
 import ssl
 from pathlib import Path
@@ -22,7 +23,8 @@ ACCOUNTS = f"""accounts:
 
 class Secured:
     def __init__(self, folder: str, tls: bool, acl: bool, self_signed: bool = False) -> None:
-        """self_signed: no certificates; the name server then takes plain text too, because the broker could not verify it."""
+        """self_signed: no certificates; the name server then takes plain text too, because the broker could not verify
+        it."""
         self.folder, self.tls, self.acl = folder, tls, acl
         self.ca = authority(folder) if tls and not self_signed else None
         self.namesrv, self.broker = f"127.0.0.1:{cluster.free_port()}", f"127.0.0.1:{cluster.free_port((0, -2))}"
@@ -47,11 +49,17 @@ class Secured:
     def _launch(self, server: str, address: str, argv: list[str]) -> None:
         with open(os.path.join(self.folder, server + ".toml"), "a") as f:
             f.write(self._tables(server))
-        self.processes.append(cluster.Process(argv, os.path.join(self.folder, server + ".log"), lambda: cluster.listening(address), 90))
+        self.processes.append(
+            cluster.Process(argv, os.path.join(self.folder, server + ".log"), lambda: cluster.listening(address), 90)
+        )
 
     def start(self) -> "Secured":
         ports = [int(address.split(":")[1]) for address in (self.namesrv, self.broker)]
-        self._launch("namesrv", self.namesrv, [*cluster.namesrv_argv(self.folder, ports[0]), "--config", os.path.join(self.folder, "namesrv.toml")])
+        self._launch(
+            "namesrv",
+            self.namesrv,
+            [*cluster.namesrv_argv(self.folder, ports[0]), "--config", os.path.join(self.folder, "namesrv.toml")],
+        )
         self._launch("broker", self.broker, cluster.broker_argv(self.folder, ports[1], self.namesrv))
         self.wait_routed("TBW102")
         return self
@@ -61,14 +69,18 @@ class Secured:
             self.processes.pop().stop(90)
 
     def wait_routed(self, topic: str) -> None:
-        with remoting.Client(self.namesrv, 90, tls=ssl.create_default_context(cafile=self.ca.certificate) if self.ca else None) as c:
+        with remoting.Client(
+            self.namesrv, 90, tls=ssl.create_default_context(cafile=self.ca.certificate) if self.ca else None
+        ) as c:
             cluster.wait_for(f"route of {topic}", lambda: c.route(topic), 90)
 
     def sdk_config(self, account: tuple[str, str]) -> str:
         """Path of a file for ClientOptions::from_toml."""
         text = ""
         if self.tls:
-            text += "[tls]\nenabled = true\n" + (f'ca_file = "{self.ca.certificate}"\n' if self.ca else "verify = false\n")
+            text += "[tls]\nenabled = true\n" + (
+                f'ca_file = "{self.ca.certificate}"\n' if self.ca else "verify = false\n"
+            )
         if self.acl:
             text += f'[credentials]\naccess_key = "{account[0]}"\nsecret_key = "{account[1]}"\n'
         path = Path(self.folder, "client.toml")

@@ -1,4 +1,5 @@
 """Name servers and brokers as processes on loopback."""
+
 import argparse
 import atexit
 import functools
@@ -22,20 +23,26 @@ arguments = argparse.Namespace(minutes=0, late=False)
 
 def wait_for(what, condition, seconds=HANG, every=0.05):
     """The first true result of condition; a server that cannot be reached counts as false."""
+
     def attempt():
         try:
             return condition()
         except GONE:
             return None
+
     return cluster.wait_for(what, attempt, seconds, every)
 
 
 def toml(tables, prefix=""):
     """Nested dictionaries as TOML; a list of dictionaries is an array of tables."""
     arrays = {k: v for k, v in tables.items() if isinstance(v, list) and v and isinstance(v[0], dict)}
-    plain = "".join(f"{k} = {json.dumps(v)}\n" for k, v in tables.items() if not isinstance(v, dict) and k not in arrays)
+    plain = "".join(
+        f"{k} = {json.dumps(v)}\n" for k, v in tables.items() if not isinstance(v, dict) and k not in arrays
+    )
     plain += "".join(f"[[{prefix}{k}]]\n{toml(table, f'{prefix}{k}.')}" for k, v in arrays.items() for table in v)
-    return plain + "".join(f"[{prefix}{k}]\n{toml(v, f'{prefix}{k}.')}" for k, v in tables.items() if isinstance(v, dict))
+    return plain + "".join(
+        f"[{prefix}{k}]\n{toml(v, f'{prefix}{k}.')}" for k, v in tables.items() if isinstance(v, dict)
+    )
 
 
 def merged(base, over):
@@ -47,8 +54,14 @@ def merged(base, over):
 
 def tool(*args, seconds=HANG):
     """Runs `tenon`; the result has returncode, stdout and stderr."""
-    return subprocess.run([os.path.join(cluster.BIN, "tenon"), *map(str, args)], stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                          timeout=seconds, check=False)
+    return subprocess.run(
+        [os.path.join(cluster.BIN, "tenon"), *map(str, args)],
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=seconds,
+        check=False,
+    )
 
 
 @functools.cache
@@ -57,7 +70,9 @@ def shim(source):
     folder = tempfile.mkdtemp(prefix="tenon-shim-")
     atexit.register(cluster.remove, folder)
     library = os.path.join(folder, "shim.so")
-    subprocess.run(["cc", "-shared", "-fPIC", os.path.join(os.path.dirname(__file__), "shims", source), "-o", library], check=True)
+    subprocess.run(
+        ["cc", "-shared", "-fPIC", os.path.join(os.path.dirname(__file__), "shims", source), "-o", library], check=True
+    )
     return library
 
 
@@ -128,9 +143,11 @@ class Server:
     def wait_logged(self, *parts, count=1, begin=0):
         """Waits for count lines that each have all these parts, and returns all such lines. A server may log an event
         after it shows in a response, a status or a metric."""
+
         def enough():
             lines = [line for line in self.output(begin).split("\n")[:-1] if all(part in line for part in parts)]
             return len(lines) >= count and lines
+
         return wait_for(f"{self.address} logs {count} line(s) with {parts}", enough)
 
     def client(self, timeout=HANG):
@@ -157,20 +174,41 @@ class NameServer(Server):
 class Broker(Server):
     """tenon-broker with small files. config is its TOML as nested dictionaries and may be changed before any start.
     Its port + 1 is kept free for the replication plug-in."""
+
     lingers = False  # whether a stop waits for connected producers, as it does by default
 
     def __init__(self, ctx, namesrv, broker_id=0, plugin=None, options=None, config=None, port=None):
         super().__init__(ctx, f"broker-{broker_id}", port or free_port((0, -2, 1)))
         self.peer_address = f"127.0.0.1:{self.port + 1}"
         base = {
-            "broker": {"name": "broker-a", "id": broker_id, "listen_host": "127.0.0.1", "broker_ip1": "127.0.0.1", "port": self.port,
-                       "namesrv": [getattr(namesrv, "address", namesrv)] if namesrv else [], "store_root": os.path.join(self.folder, "store")},
+            "broker": {
+                "name": "broker-a",
+                "id": broker_id,
+                "listen_host": "127.0.0.1",
+                "broker_ip1": "127.0.0.1",
+                "port": self.port,
+                "namesrv": [getattr(namesrv, "address", namesrv)] if namesrv else [],
+                "store_root": os.path.join(self.folder, "store"),
+            },
             # A loaded machine is no reason to reject a request.
             "send": {"message_max_bytes": "128KiB", "page_cache_busy_ms": 60000},
             "threads": {"io_threads": 1, "fast_failure": False},
-            "retention": {"file_reserved_hours": 87600, "clean_forcibly": False, "disk_clean_pct": 100, "disk_force_pct": 100, "disk_full_pct": 100},
-            "storage": {"plugin": "tenon.store.file",
-                        "options": {"commitlog_file": "256KiB", "queue_file_bytes": 20000, "index_slots": 1000, "index_items": 20000}},
+            "retention": {
+                "file_reserved_hours": 87600,
+                "clean_forcibly": False,
+                "disk_clean_pct": 100,
+                "disk_force_pct": 100,
+                "disk_full_pct": 100,
+            },
+            "storage": {
+                "plugin": "tenon.store.file",
+                "options": {
+                    "commitlog_file": "256KiB",
+                    "queue_file_bytes": 20000,
+                    "index_slots": 1000,
+                    "index_items": 20000,
+                },
+            },
         }
         if plugin:
             base["replication"] = {"plugin": plugin, "options": dict(options or {})}
@@ -208,13 +246,15 @@ class Broker(Server):
         return json.loads(self.call(28).body)["table"]
 
     def wait_dispatched(self, end=None):
-        """Until the queues show the log up to end, or all that it has now. Under Raft and on a replica they follow the acknowledgement."""
+        """Until the queues show the log up to end, or all that it has now. Under Raft and on a replica they follow the
+        acknowledgement."""
         end = self.end() if end is None else end
 
         def reached():
             a = self.call(remoting.RUNTIME_INFO)  # a replica rejects it until it has the accounts
             table = json.loads(a.body)["table"] if a.code == 0 else None
             return table and int(table["commitLogMaxOffset"]) - int(table["dispatchBehindBytes"]) >= end
+
         wait_for(f"{self.address} dispatches its log up to {end}", reached)
 
     def tool(self, verb, *args):
@@ -230,13 +270,24 @@ class Broker(Server):
 
 
 def verdict(broker, code, fields=None, body=b""):
-    """The response to a change that may be repeated. Under Raft a broker waits 3 s for the disks, and then leaves the outcome open."""
+    """The response to a change that may be repeated. Under Raft a broker waits 3 s for the disks, and then leaves the
+    outcome open."""
+
     def decided():
         a = broker.call(code, fields, body)
         return "not committed in time" not in (a.remark or "") and a
+
     return cluster.wait_for(f"a verdict on request {code}", decided, HANG)
 
 
 def topic_fields(topic, queues=4):
-    return {"topic": topic, "defaultTopic": "TBW102", "readQueueNums": queues, "writeQueueNums": queues, "perm": 6,
-            "topicFilterType": "SINGLE_TAG", "topicSysFlag": 0, "order": "false"}
+    return {
+        "topic": topic,
+        "defaultTopic": "TBW102",
+        "readQueueNums": queues,
+        "writeQueueNums": queues,
+        "perm": 6,
+        "topicFilterType": "SINGLE_TAG",
+        "topicSysFlag": 0,
+        "order": "false",
+    }

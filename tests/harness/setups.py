@@ -1,18 +1,25 @@
-"""A lone broker, a synchronous pair and a Raft group behind one interface, for tests that put the same faults to each."""
+"""A lone broker, a synchronous pair and a Raft group behind one interface, for tests that put the same faults to
+each."""
+
 import itertools
 import time
 from pathlib import Path
 
-from tests.harness.servers import Broker, NameServer, arguments, merged, tool, wait_for
 from tests.harness import runner
 from tests.harness.pair import inject_faults, node, states, succeeds, wait_tables
 from tests.harness.raft_group import PLUGIN, Group, raft
+from tests.harness.servers import Broker, NameServer, arguments, merged, tool, wait_for
 from tests.harness.workload import eventually, expect
 
 # Files so small that each kind rolls over within a few hundred messages.
-CONFIG = {"send": {"message_delay_level": "1s"}, "pull": {"slave_read": True},
-          "txn_check": {"plugin": "tenon.txn.default", "options": {"max_checks": 100000}},
-          "storage": {"options": {"flush": "sync", "multi_dispatch": True, "index_slots": 100, "index_items": 400, "scrub_rate": "0B"}}}
+CONFIG = {
+    "send": {"message_delay_level": "1s"},
+    "pull": {"slave_read": True},
+    "txn_check": {"plugin": "tenon.txn.default", "options": {"max_checks": 100000}},
+    "storage": {
+        "options": {"flush": "sync", "multi_dispatch": True, "index_slots": 100, "index_items": 400, "scrub_rate": "0B"}
+    },
+}
 
 
 def seeds():
@@ -43,7 +50,9 @@ class Setup:
                 n.start()
 
     def master(self):
-        return wait_for("a master", lambda: next((n for n in self.nodes if n.process and n.status()["role"] == "master"), None))
+        return wait_for(
+            "a master", lambda: next((n for n in self.nodes if n.process and n.status()["role"] == "master"), None)
+        )
 
     def settle(self):
         """Waits until the nodes are level."""
@@ -77,13 +86,24 @@ class Setup:
         def all_agree():
             places[:] = [workload.audit(n, all_due=True) for n in self.nodes]
             expect(all(p == places[0] for p in places), "their queues differ")
+
         eventually("all nodes", all_agree)
         workload.audit_pop(self.master(), places[0])
         master = self.master()
         for n in sorted(self.nodes, key=lambda n: n is master):
             n.stop()
             options = n.config["storage"]["options"]
-            succeeds(tool("store", "check", n.store, "--index-slots", options["index_slots"], "--index-items", options["index_items"]))
+            succeeds(
+                tool(
+                    "store",
+                    "check",
+                    n.store,
+                    "--index-slots",
+                    options["index_slots"],
+                    "--index-items",
+                    options["index_items"],
+                )
+            )
 
 
 class Alone(Setup):
@@ -92,22 +112,33 @@ class Alone(Setup):
 
 
 class SyncPair(Setup):
-    """The slave gives up what it has beyond the master's log: that was not durable there, so it was not acknowledged."""
+    """The slave gives up what it has beyond the master's log: that was not durable there, so it was not
+    acknowledged."""
 
     def __init__(self, ctx, config):
         namesrv = NameServer(ctx).start()
-        super().__init__([node(ctx, namesrv, i, "sync", merged(CONFIG, config), on_divergence="truncate", slave_timeout_ms=3000) for i in (0, 1)])
+        super().__init__(
+            [
+                node(ctx, namesrv, i, "sync", merged(CONFIG, config), on_divergence="truncate", slave_timeout_ms=3000)
+                for i in (0, 1)
+            ]
+        )
 
     def settle(self):
         master = self.master()
         slave = next(n for n in self.nodes if n is not master)
-        wait_for("the slave catches up", lambda: states(slave) == ["in-sync"] and "in-sync" in states(master) and slave.end() == master.end())
+        wait_for(
+            "the slave catches up",
+            lambda: states(slave) == ["in-sync"] and "in-sync" in states(master) and slave.end() == master.end(),
+        )
         wait_tables(slave)
 
     def lead(self, successor):
         if self.master() is not successor:
             succeeds(self.master().tool("demote"))
-            eventually("the promotion", lambda: expect((done := successor.tool("promote")).returncode == 0, done.stderr))
+            eventually(
+                "the promotion", lambda: expect((done := successor.tool("promote")).returncode == 0, done.stderr)
+            )
             self.settle()
 
 
@@ -130,4 +161,5 @@ class RaftGroup(Setup):
             if self.master() is not successor:
                 done = raft(self.master(), "transfer", "--to", self.nodes.index(successor) + 1)
                 expect(self.master() is successor, done.stderr)
+
         eventually("the transfer", leads)

@@ -1,4 +1,5 @@
 """Brokers with tenon.service.http, a client of it, and data to look at."""
+
 import base64
 import collections
 import http.client
@@ -7,8 +8,8 @@ import os
 import re
 import subprocess
 
-from tests.harness.servers import HANG, Broker, free_port, merged, toml, wait_for
 from tests.harness import cluster, remoting
+from tests.harness.servers import HANG, Broker, free_port, merged, toml, wait_for
 
 ADMIN, READER = ("operator", "operator-secret"), ("analyst", "analyst-secret")
 ACCOUNTS = f"""globalWhiteRemoteAddresses:
@@ -75,7 +76,8 @@ class Scrape:
 
 
 class Web:
-    """The plug-in in a broker that has not started yet. With acl, the white list admits the test's own remoting clients."""
+    """The plug-in in a broker that has not started yet. With acl, the white list admits the test's own remoting
+    clients."""
 
     def __init__(self, broker, acl=False, **options):
         self.broker, self.address = broker, f"127.0.0.1:{free_port()}"
@@ -92,13 +94,21 @@ class Web:
                         out.write(ACCOUNTS)
                     f.write(f'[[interceptor]]\nplugin = "tenon.auth.acl"\noptions.file = "{accounts}"\n')
             return command
+
         broker.argv = argv
 
     def get(self, path, **headers):
         return fetch(self.address, path, **headers)
 
     def post(self, name, /, account=None, headers=None, **arguments):
-        return fetch(self.address, f"/api/{name}", "POST", json.dumps(arguments), account, **{"Content_Type": "application/json", **(headers or {})})
+        return fetch(
+            self.address,
+            f"/api/{name}",
+            "POST",
+            json.dumps(arguments),
+            account,
+            **{"Content_Type": "application/json", **(headers or {})},
+        )
 
     def api(self, name, /, account=None, **arguments):
         response = self.post(name, account, **arguments)
@@ -121,6 +131,7 @@ class Web:
         def met():
             last[:] = [self.post("v1/" + name, account, **arguments)]
             return last[0].status == 200 and condition(body := json.loads(last[0].text)) and body
+
         try:
             return wait_for(what, met)
         except (AssertionError, TimeoutError):
@@ -142,8 +153,11 @@ class WebNameServer:
 
         def argv():
             with open(path, "w") as f:
-                f.write(more + '[[service]]\nplugin = "tenon.service.http"\n' + toml({"options": self.options}, "service."))
+                f.write(
+                    more + '[[service]]\nplugin = "tenon.service.http"\n' + toml({"options": self.options}, "service.")
+                )
             return [*plain_argv(), "--config", path]
+
         server.argv = argv
         server.serves = lambda: cluster.listening(self.address) and self.get("/readyz").status == 200
 
@@ -152,24 +166,43 @@ class WebNameServer:
 
 def serve(ctx, namesrv=None, config=None, **options):
     """A running lone broker with the plug-in."""
-    web = Web(Broker(ctx, namesrv, config=merged({"storage": {"options": {"commitlog_file": "4MiB"}}}, config or {})), **options)
+    web = Web(
+        Broker(ctx, namesrv, config=merged({"storage": {"options": {"commitlog_file": "4MiB"}}}, config or {})),
+        **options,
+    )
     web.broker.start()
     return web
 
 
 def commit(client, group, topic, queue, offset):
-    done(client.call(remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue, "commitOffset": offset}))
+    done(
+        client.call(
+            remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue, "commitOffset": offset}
+        )
+    )
 
 
 def committed(client, group, topic, queues):
-    return [int(done(client.call(remoting.QUERY_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": q})).ext["offset"]) for q in range(queues)]
+    return [
+        int(
+            done(client.call(remoting.QUERY_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": q})).ext[
+                "offset"
+            ]
+        )
+        for q in range(queues)
+    ]
 
 
 def join(client, client_id, group, topic, expression="*"):
     """Makes the connection a member of the group."""
     tags = [] if expression == "*" else expression.split(" || ")
     subscription = {"topic": topic, "subString": expression, "tagsSet": tags, "subVersion": 1, "expressionType": "TAG"}
-    data = {"groupName": group, "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING", "subscriptionDataSet": [subscription]}
+    data = {
+        "groupName": group,
+        "consumeType": "CONSUME_PASSIVELY",
+        "messageModel": "CLUSTERING",
+        "subscriptionDataSet": [subscription],
+    }
     done(client.call(remoting.HEARTBEAT, body=json.dumps({"clientID": client_id, "consumerDataSet": [data]}).encode()))
 
 

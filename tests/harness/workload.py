@@ -1,12 +1,13 @@
 """Messages of every kind, consumers that keep up with them, and the audit of all that either was told."""
+
 import contextlib
 import dataclasses
 import itertools
 import struct
 
 from tests.harness import remoting
-from tests.harness.servers import topic_fields, wait_for
 from tests.harness.pop_client import ACK, NOTHING, Consumer, ok, put_group
+from tests.harness.servers import topic_fields, wait_for
 
 SEND_BACK, END_TRANSACTION, DELETE_TOPIC = 36, 37, 215
 HALF, COMMIT, ROLLBACK = 4, 8, 12
@@ -14,7 +15,11 @@ BUSY, QUIET, BATCHES, AGAIN, LIGHT, RETRIES = "Busy", "Quiet", "Batches", "Again
 QUEUES = {BUSY: 2, QUIET: 1, BATCHES: 1, AGAIN: 1, RETRIES: 1}
 TRANSACTIONS = {"committed": COMMIT, "rolled-back": ROLLBACK, "committed-late": COMMIT, "rolled-back-late": ROLLBACK}
 KINDS = {  # with their properties
-    "plain": {}, "large": {}, "batch": {}, "inner-batch": {}, "rejected": {},
+    "plain": {},
+    "large": {},
+    "batch": {},
+    "inner-batch": {},
+    "rejected": {},
     "annotated": {"note": "n" * 5000},
     "light": {"INNER_MULTI_DISPATCH": LIGHT},
     "delayed": {"DELAY": "1"},
@@ -46,6 +51,7 @@ def eventually(what, check):
         except Lacks as e:
             last = e
         return not last
+
     try:
         wait_for(what, passes, every=0.3)
     except AssertionError as e:
@@ -75,7 +81,12 @@ class Message:
 
     def batch_entry(self):
         body, text = self.body, remoting.properties(self.properties).encode()
-        return struct.pack(">iiiii", 22 + len(body) + len(text), 0, 0, 0, len(body)) + body + struct.pack(">h", len(text)) + text
+        return (
+            struct.pack(">iiiii", 22 + len(body) + len(text), 0, 0, 0, len(body))
+            + body
+            + struct.pack(">h", len(text))
+            + text
+        )
 
 
 def name_of(record):
@@ -86,19 +97,23 @@ def read(client, topic, queue, tag="*"):
     """The queue from offset 0, since nothing expires."""
     records, at = [], 0
     while (a := client.pull(topic, queue, at, 1024, tag)).code != 19:
-        expect(a.code in (0, 20) and int(a.ext["nextBeginOffset"]) > at, f"a pull of {topic}/{queue} at {at} gets {a.code} {a.remark} {a.ext}")
+        expect(
+            a.code in (0, 20) and int(a.ext["nextBeginOffset"]) > at,
+            f"a pull of {topic}/{queue} at {at} gets {a.code} {a.remark} {a.ext}",
+        )
         records += remoting.records(a.body)
         at = int(a.ext["nextBeginOffset"])
     return records
 
 
 class Workload:
-    """Each message has a name of its own and is sent once. Threads may send and consume at once, but not during an audit."""
+    """Each message has a name of its own and is sent once. Threads may send and consume at once, but not during an
+    audit."""
 
     def __init__(self):
         self.messages = {}
         self.pulled = [[] for _ in range(QUEUES[BUSY])]  # the names that a consumer at the end has seen, by offset
-        self.popped, self.settled = set(), set()         # by the group Popping
+        self.popped, self.settled = set(), set()  # by the group Popping
         self.audits = 0
 
     def prepare(self, master):
@@ -109,19 +124,34 @@ class Workload:
                 wait_for("a message is acknowledged", lambda: c.send(AGAIN, b"deleted", 0).code == 0)
         ok(master.call(DELETE_TOPIC, {"topic": AGAIN}))
         for topic, queues in QUEUES.items():
-            ok(master.call(remoting.UPDATE_TOPIC, dict(topic_fields(topic, queues), attributes="+queue.type=BatchCQ" * (topic == BATCHES))))
+            ok(
+                master.call(
+                    remoting.UPDATE_TOPIC,
+                    dict(topic_fields(topic, queues), attributes="+queue.type=BatchCQ" * (topic == BATCHES)),
+                )
+            )
         for group in ("Rejecting", "Popping"):
             put_group(master, group, retryMaxTimes=1000)
 
     def send(self, client, rng, kind, topic=BUSY):
         """Whether it was acknowledged."""
         topic = BATCHES if kind == "inner-batch" else topic
-        queue, size = rng.randrange(QUEUES[topic]), rng.randrange(17_000, 60_000) if kind == "large" else rng.randrange(40, 1500)
-        batch = [Message(f"{kind}-{rng.getrandbits(48):x}", kind, topic, queue, size, rng.choice(TAGS)) for _ in range(3 if "batch" in kind else 1)]
+        queue, size = (
+            rng.randrange(QUEUES[topic]),
+            rng.randrange(17_000, 60_000) if kind == "large" else rng.randrange(40, 1500),
+        )
+        batch = [
+            Message(f"{kind}-{rng.getrandbits(48):x}", kind, topic, queue, size, rng.choice(TAGS))
+            for _ in range(3 if "batch" in kind else 1)
+        ]
         self.messages.update({m.name: m for m in batch})
         first = batch[0]
         if len(batch) > 1:
-            a = client.call(remoting.SEND_BATCH, client.send_header(topic, queue, batch=True), b"".join(m.batch_entry() for m in batch))
+            a = client.call(
+                remoting.SEND_BATCH,
+                client.send_header(topic, queue, batch=True),
+                b"".join(m.batch_entry() for m in batch),
+            )
         else:
             header = client.send_header(topic, queue, first.properties, sys_flag=HALF * (kind in TRANSACTIONS))
             a = client.call(remoting.SEND, header, first.body)
@@ -132,8 +162,19 @@ class Workload:
         if kind in ("committed", "rolled-back"):
             self._end(client, first)
         elif kind == "rejected":
-            first.ended = client.call(SEND_BACK, {"offset": first.position, "group": "Rejecting", "delayLevel": 1, "originTopic": topic,
-                                                  "originMsgId": f"id-{first.name}"}).code == 0
+            first.ended = (
+                client.call(
+                    SEND_BACK,
+                    {
+                        "offset": first.position,
+                        "group": "Rejecting",
+                        "delayLevel": 1,
+                        "originTopic": topic,
+                        "originMsgId": f"id-{first.name}",
+                    },
+                ).code
+                == 0
+            )
         return True
 
     def send_each_kind(self, master, rng, quiet_too=True):
@@ -142,8 +183,17 @@ class Workload:
                 wait_for(f"a message of the kind {kind} is acknowledged", lambda: self.send(c, rng, kind, topic))
 
     def _end(self, client, m):
-        a = client.call(END_TRANSACTION, {"producerGroup": "raw-producer", "tranStateTableOffset": m.offset, "commitLogOffset": m.position,
-                                          "commitOrRollback": TRANSACTIONS[m.kind], "fromTransactionCheck": "false", "msgId": f"id-{m.name}"})
+        a = client.call(
+            END_TRANSACTION,
+            {
+                "producerGroup": "raw-producer",
+                "tranStateTableOffset": m.offset,
+                "commitLogOffset": m.position,
+                "commitOrRollback": TRANSACTIONS[m.kind],
+                "fromTransactionCheck": "false",
+                "msgId": f"id-{m.name}",
+            },
+        )
         m.ended = a.code == 0
         return a
 
@@ -182,7 +232,9 @@ class Workload:
         """The name of a record that is as it was sent."""
         m, where = self.messages.get(name_of(record)), f"{record.topic}/{record.queue} offset {record.offset}"
         assert m and record.body == m.body, f"{where} was never sent, or is deleted: {record.body[:40]}"
-        assert all(record.props.get(key) == m.properties.get(key) for key in ("UNIQ_KEY", "TAGS", "KEYS", "note")), f"{where} has other properties"
+        assert all(record.props.get(key) == m.properties.get(key) for key in ("UNIQ_KEY", "TAGS", "KEYS", "note")), (
+            f"{where} has other properties"
+        )
         assert TRANSACTIONS.get(m.kind) != ROLLBACK, f"{where} is {m}"
         return m.name
 
@@ -193,10 +245,14 @@ class Workload:
             records = read(client, topic, queue)
             for offset, r in enumerate(records):
                 assert r.offset == offset, f"a consumer of {topic}/{queue} gets offset {r.offset} in place of {offset}"
-                assert self._verified(r) not in places, f"{name_of(r)} is in {topic} twice: {places[name_of(r)]} and {queue, offset, r.physical}"
+                assert self._verified(r) not in places, (
+                    f"{name_of(r)} is in {topic} twice: {places[name_of(r)]} and {queue, offset, r.physical}"
+                )
                 places[name_of(r)] = (queue, offset, r.physical)
             for tag in TAGS:
-                missed = {r.offset for r in records if r.props["TAGS"] == tag} - {r.offset for r in read(client, topic, queue, tag)}
+                missed = {r.offset for r in records if r.props["TAGS"] == tag} - {
+                    r.offset for r in read(client, topic, queue, tag)
+                }
                 expect(not missed, f"a tag filter misses the offsets {missed} of {topic}/{queue}")
         return places
 
@@ -213,14 +269,23 @@ class Workload:
                 elif TRANSACTIONS.get(m.kind) != ROLLBACK and (all_due or m.ended):
                     expect(place, f"{m} is not delivered")
                 expect(m.kind != "light" or m.name in light, f"{m} is not in {LIGHT}")
-                expect(m.kind != "rejected" or not (all_due and m.ended) or m.name in places[RETRIES], f"{m} is not retried")
+                expect(
+                    m.kind != "rejected" or not (all_due and m.ended) or m.name in places[RETRIES],
+                    f"{m} is not retried",
+                )
             for queue, names in enumerate(self.pulled):
                 for offset, name in enumerate(names):
                     place = places[BUSY].get(name, ())
-                    expect(place[:2] == (queue, offset), f"a consumer got {name} from {BUSY}/{queue} offset {offset}, and it is at {place}")
+                    expect(
+                        place[:2] == (queue, offset),
+                        f"a consumer got {name} from {BUSY}/{queue} offset {offset}, and it is at {place}",
+                    )
             for topic in QUEUES:
                 for name, place in places[topic].items():
-                    expect(place[2] in [r.physical for r in c.query(topic, name)[1]], f"a key query misses {name} of {topic} at {place}")
+                    expect(
+                        place[2] in [r.physical for r in c.query(topic, name)[1]],
+                        f"a key query misses {name} of {topic} at {place}",
+                    )
         return places
 
     def audit_pop(self, master, places):
@@ -234,13 +299,19 @@ class Workload:
                     while (a := consumer.ask()).code == 0:
                         got.extend(map(self._verified, remoting.records(a.body)))
                     missed = set(places[topic]) - set(got)
-                    expect(a.code == NOTHING and not missed, f"it gets {a.code} {a.remark}, and misses {sorted(missed)[:5]}")
+                    expect(
+                        a.code == NOTHING and not missed,
+                        f"it gets {a.code} {a.remark}, and misses {sorted(missed)[:5]}",
+                    )
+
                 eventually(f"a new group pops {topic}", has_all)
                 assert len(got) == len(set(got)), f"a message of {topic} is popped twice"
         with contextlib.closing(Consumer(master, "Popping", BUSY)) as consumer:
+
             def has_had_all():
                 while self.pop_on(consumer, 0):
                     pass
                 missed = [(name, place) for name, place in places[BUSY].items() if name not in self.popped]
                 expect(not missed, f"it misses {len(missed)}, such as {missed[:3]}")
+
             eventually("the group that has popped all along", has_had_all)

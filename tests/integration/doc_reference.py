@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Compares the reference pages with the product.
 
-docs/keys.md and docs/commands.md are generated from the built tool. The pages of metrics and HTTP calls explain more than the
-programs can tell, so they are only checked for names that the source has and they lack.
+docs/keys.md and docs/commands.md are generated from the built tool. The pages of metrics and HTTP calls explain more
+than the programs can tell, so they are only checked for names that the source has and they lack.
 """
 
 import argparse
@@ -37,13 +37,15 @@ KEYS = """# Configuration keys
 
 ## Plug-ins
 
-These tables each select a [plug-in](plugins.md) with `plugin = "ID"`: {slots}. Its options go into the table's `options`, \
+These tables each select a [plug-in](plugins.md) with `plugin = "ID"`: {slots}. \
+Its options go into the table's `options`, \
 and `tenon plugin describe ID` lists them.
 """
 
 COMMANDS = """# Commands
 
-`tenon COMMAND --help` explains each flag, and [The tool](tool.md) has examples. Flags beside a command's name are required.
+`tenon COMMAND --help` explains each flag, and [The tool](tool.md) has examples. \
+Flags beside a command's name are required.
 
 | Command | Purpose | Other flags |
 |---|---|---|
@@ -73,7 +75,9 @@ def key_tables(keys: list[dict[str, str]]) -> str:
 
 
 def keys_page(tenon: str) -> str:
-    broker, namesrv = (json.loads(output(tenon, "--json", "config", "print", server)) for server in ("broker", "namesrv"))
+    broker, namesrv = (
+        json.loads(output(tenon, "--json", "config", "print", server)) for server in ("broker", "namesrv")
+    )
     brackets = {"plugin": "`[{}]`", "plugins": "`[[{}]]`"}
     return KEYS.format(
         broker=key_tables([key for key in broker if key not in namesrv]),
@@ -104,15 +108,22 @@ def commands_page(tenon: str) -> str:
 
 
 def undocumented() -> Iterator[str]:
-    source = "".join(file.read_text("utf-8") for part in ("kernel", "namesrv", "plugins") for file in (ROOT / part).rglob("*.cpp"))
-    # A metric's name stands before its description. A plug-in's cell gets its prefix, and a counter its suffix, from the host.
+    source = "".join(
+        file.read_text("utf-8") for part in ("kernel", "namesrv", "plugins") for file in (ROOT / part).rglob("*.cpp")
+    )
+    # A metric's name stands before its description. A plug-in's cell gets its prefix, and a counter its suffix, from
+    # the host.
     metrics = re.findall(r'"((?:tenon|rocketmq|process)_\w+)",\s*"[A-Z0-9]', source)
     metrics += re.findall(r'(?:counter|gauge)\((?:\s*host_?\.ctx\(\),\s*plugin::str\()?"(\w+)"', source)
     calls = re.findall(r'Endpoint\{\s*"([a-z-]+/[a-z-]+)"', source)
     for page, names in (("metrics.md", metrics), ("http-api.md", calls)):
         assert len(names) > 30, f"the pattern for {page} does not fit the source"
         text = (ROOT / "docs" / page).read_text("utf-8")
-        yield from (f"docs/{page} lacks {name}; add a row" for name in names if not re.search(f"`(tenon_)?{name}(_total)?`", text))
+        yield from (
+            f"docs/{page} lacks {name}; add a row"
+            for name in names
+            if not re.search(f"`(tenon_)?{name}(_total)?`", text)
+        )
 
 
 def main() -> int:
@@ -126,8 +137,13 @@ def main() -> int:
         text = f"{NOTE}\n{generate(f'{options.bin}/tenon')}"
         if options.write:
             page.write_text(text, "utf-8")
-        if changes := list(difflib.unified_diff(page.read_text("utf-8").splitlines(), text.splitlines(), n=0, lineterm="")):
-            problems += [*changes, f"docs/{name} is stale; refresh it with: python3 {SCRIPT} --bin {options.bin} --write"]
+        if changes := list(
+            difflib.unified_diff(page.read_text("utf-8").splitlines(), text.splitlines(), n=0, lineterm="")
+        ):
+            problems += [
+                *changes,
+                f"docs/{name} is stale; refresh it with: python3 {SCRIPT} --bin {options.bin} --write",
+            ]
     print("\n".join(problems) or "the reference is current")
     return 1 if problems else 0
 

@@ -1,4 +1,5 @@
 """The image and the Compose file of the release in TENON_PACKAGES. Started by release.sh."""
+
 import functools
 import glob
 import json
@@ -30,12 +31,18 @@ def image(ctx):
     """The manual's line for `tenon dev`, reached only through its published ports."""
     m = machine()
     assert os.path.getsize(package("*.oci.tar")) < 40 << 20 and m.config["User"] == "10911:10911"
-    assert m.config["Labels"]["org.opencontainers.image.version"] in run(*m.buildah, "run", "--isolation", "chroot", m.container, "tenon", "--version")
+    assert m.config["Labels"]["org.opencontainers.image.version"] in run(
+        *m.buildah, "run", "--isolation", "chroot", m.container, "tenon", "--version"
+    )
     assert os.stat(f"{m.root}/var/lib/tenon").st_uid == 10911
     with open(os.path.join(cluster.ROOT, "docs", "containers.md")) as f:
         line = re.search(r"^docker run .*? tenon dev .*?$", f.read().replace("\\\n", ""), re.MULTILINE)[0]
     box, folder = Sandbox(m), ctx.temp("dev")
-    box.start(f"{folder}/dev.log", shlex.split(line[line.index(" tenon dev "):]), mounts={"/var/lib/tenon": volume(f"{folder}/data"), "/tmp": volume(f"{folder}/tmp")})
+    box.start(
+        f"{folder}/dev.log",
+        shlex.split(line[line.index(" tenon dev ") :]),
+        mounts={"/var/lib/tenon": volume(f"{folder}/data"), "/tmp": volume(f"{folder}/tmp")},
+    )
     ctx.keep(box)
     for published, port in re.findall(r"-p 127.0.0.1:(\d+):(\d+)", line):
         ctx.keep(Forward(("127.0.0.1", int(published)), (box.ip, int(port))))
@@ -49,22 +56,36 @@ def compose(ctx):
     """Commands, environment, ports and health checks as `docker compose config` reads them."""
     m, folder = machine(), ctx.temp("compose")
     file = os.path.join(cluster.ROOT, "configs", "compose.yaml")
-    services = json.loads(run("docker-compose", "-f", file, "config", "--format", "json", env=dict(os.environ, TENON_IMAGE="tenon")))["services"]
+    services = json.loads(
+        run("docker-compose", "-f", file, "config", "--format", "json", env=dict(os.environ, TENON_IMAGE="tenon"))
+    )["services"]
     boxes = {name: Sandbox(m) for name in services}
     m.resolve({name: [box.ip] for name, box in boxes.items()})
     for name, service in services.items():
         mounts = {v["target"]: volume(f"{folder}/{v['source']}") for v in service.get("volumes", [])}
-        boxes[name].start(f"{folder}/{name}.log", service["command"], service["environment"], {"/tmp": volume(f"{folder}/tmp-{name}"), **mounts})
+        boxes[name].start(
+            f"{folder}/{name}.log",
+            service["command"],
+            service["environment"],
+            {"/tmp": volume(f"{folder}/tmp-{name}"), **mounts},
+        )
         ctx.keep(boxes[name])
         for port in service["ports"]:
             ctx.keep(Forward((port["host_ip"], int(port["published"])), (boxes[name].ip, port["target"])))
     for name, service in services.items():
         if check := service.get("healthcheck"):
             argv = boxes[name].argv(check["test"][1:])
-            wait_for(f"{name} is healthy", lambda argv=argv: subprocess.run(argv, capture_output=True, check=False).returncode == 0, every=1)
+            wait_for(
+                f"{name} is healthy",
+                lambda argv=argv: subprocess.run(argv, capture_output=True, check=False).returncode == 0,
+                every=1,
+            )
     round_trip("Hello")
     published = {f"127.0.0.1:109{i}1" for i in "123"}
-    wait_for("the route has the published ports", lambda: set(route("127.0.0.1:9876", "Hello")["broker-a"].values()) == published)
+    wait_for(
+        "the route has the published ports",
+        lambda: set(route("127.0.0.1:9876", "Hello")["broker-a"].values()) == published,
+    )
     leader = route("namesrv:9876", "Hello")["broker-a"][0]
     boxes[leader.split(":")[0]].stop()
     round_trip("WithoutLeader")

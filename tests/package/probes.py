@@ -1,4 +1,5 @@
 """Whether servers in containers can be used from outside."""
+
 import http.client
 import shlex
 import socket
@@ -13,6 +14,7 @@ def eventually(*arguments):
     def succeeds():
         last[:] = [tool(*arguments)]
         return last[0].returncode == 0
+
     try:
         wait_for("", succeeds, every=1)
     except (AssertionError, TimeoutError):

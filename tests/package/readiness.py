@@ -1,4 +1,5 @@
 """What the servers tell a service manager, on a NOTIFY_SOCKET of the test's own."""
+
 import os
 import socket
 import subprocess
@@ -60,7 +61,14 @@ def failed_start(ctx):
     for server in (NameServer(ctx), Broker(ctx, None)):
         manager = Manager(server, f"@tenon-{uuid.uuid4()}")
         with socket.create_server(("127.0.0.1", server.port)):
-            done = subprocess.run(server.argv(), env=dict(os.environ, **server.env), capture_output=True, text=True, timeout=HANG, check=False)
+            done = subprocess.run(
+                server.argv(),
+                env=dict(os.environ, **server.env),
+                capture_output=True,
+                text=True,
+                timeout=HANG,
+                check=False,
+            )
         assert done.returncode == 1, (done.returncode, done.stderr)
         assert manager.receive(0) is None
 
@@ -87,7 +95,9 @@ def journal(ctx):
             broker.config["broker"] |= {"first_mistake": 1, "second_mistake": 1}
             subprocess.run(broker.argv(), env=dict(os.environ, **broker.env), stderr=log, timeout=HANG, check=False)
         for words, priority in ((" info ", "<6>"), (" warning ", "<4>"), ("_mistake", "<3>")):
-            assert {line.startswith(priority) for line in broker.output().splitlines() if words in line} == {is_journal}, broker.output()
+            assert {line.startswith(priority) for line in broker.output().splitlines() if words in line} == {
+                is_journal
+            }, broker.output()
 
 
 if __name__ == "__main__":

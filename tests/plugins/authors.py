@@ -1,4 +1,6 @@
-"""`tenon plugin check` and `new`, and the example plug-ins, as their authors use them: TENON_BUILD=DIRECTORY authors.py [CLASS]"""
+"""`tenon plugin check` and `new`, and the example plug-ins, as their authors use them: TENON_BUILD=DIRECTORY authors.py
+[CLASS]"""
+
 import json
 import os
 import shutil
@@ -7,6 +9,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
+from tests.harness import cluster, remoting
+
 TESTS = Path(__file__).resolve().parent.parent
 BUILD = Path(os.environ["TENON_BUILD"]).resolve()
 TENON = BUILD / "bin" / "tenon"
@@ -14,13 +18,20 @@ JSON_FILTER = BUILD / "tests/plugins/org.example.json-filter.tenon.so"
 ARCHIVE = BUILD / "tests/plugins/org.example.store-archive.tenon.so"
 KINDS = ("filter", "selector", "allocator", "txn-check", "interceptor", "wrapper", "service", "feature")
 
-from tests.harness import cluster, remoting
 
 cluster.BIN = str(BUILD / "bin")
 
 
 def run(*argv, **more):
-    return subprocess.run([str(word) for word in argv], stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", timeout=800, **more)
+    return subprocess.run(
+        [str(word) for word in argv],
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        errors="replace",
+        timeout=800,
+        **more,
+    )
 
 
 class Case(unittest.TestCase):
@@ -41,7 +52,10 @@ class Case(unittest.TestCase):
         """Flags with the options that a bundled plug-in needs, and that keep it small and off fixed ports."""
         accounts = self.scratch / "plain_acl.yml"
         accounts.write_text("accounts:\n- accessKey: operator\n  secretKey: not-a-secret\n  admin: true\n")
-        nearby = ['rooms = [{name = "a", brokers = ["broker-a"], clients = ["192.0.2.100"]}, {name = "b", brokers = ["broker-b"], clients = ["192."]}]']
+        nearby = [
+            'rooms = [{name = "a", brokers = ["broker-a"], clients = ["192.0.2.100"]}, {name = "b", brokers = '
+            '["broker-b"], clients = ["192."]}]'
+        ]
         options = {
             "tenon.store.file": ["commitlog_file=1MiB", "index_slots=1000", "index_items=4000"],
             "tenon.replication.raft": ["node=1", f'peers=["1@127.0.0.1:{cluster.free_port()}"]'],
@@ -58,11 +72,19 @@ class Case(unittest.TestCase):
 
     def bundled(self):
         listed = json.loads(self.succeed(TENON, "--json", "plugin", "list"))
-        return {plugin["id"]: plugin["file"] for plugin in listed if Path(plugin["file"]).resolve().parent == BUILD / "plugins"}
+        return {
+            plugin["id"]: plugin["file"]
+            for plugin in listed
+            if Path(plugin["file"]).resolve().parent == BUILD / "plugins"
+        }
 
     def consumed(self, plugin, kind, expression, messages, count):
         """The bodies that `tenon consume` gets of these messages, from a broker with this filter."""
-        broker = cluster.Tenon(str(self.scratch), memory=True, config=f'[topics]\nproperty_filter = true\n[[filter]]\nplugin = "{plugin}"\n').start()
+        broker = cluster.Tenon(
+            str(self.scratch),
+            memory=True,
+            config=f'[topics]\nproperty_filter = true\n[[filter]]\nplugin = "{plugin}"\n',
+        ).start()
         self.addCleanup(broker.stop)
         with remoting.Client(broker.namesrv) as c:
             cluster.wait_for("the registration", lambda: c.route("TBW102"), 90)
@@ -78,11 +100,25 @@ class Case(unittest.TestCase):
 class Conformance(Case):
     def test_every_bundled_plugin_keeps_every_rule(self):
         bundled = self.bundled()
-        self.assertLessEqual({path.name.removesuffix(".tenon.so") for path in (BUILD / "plugins").glob("*.tenon.so")}, set(bundled))
+        self.assertLessEqual(
+            {path.name.removesuffix(".tenon.so") for path in (BUILD / "plugins").glob("*.tenon.so")}, set(bundled)
+        )
         self.assertIn("tenon.store.file", bundled)
         for plugin, file in bundled.items():
             with self.subTest(plugin):
-                output = self.succeed(TENON, "--json", "plugin", "check", file, "--strict", "--timeout", "120s", "--id", plugin, *self.options_for(plugin))
+                output = self.succeed(
+                    TENON,
+                    "--json",
+                    "plugin",
+                    "check",
+                    file,
+                    "--strict",
+                    "--timeout",
+                    "120s",
+                    "--id",
+                    plugin,
+                    *self.options_for(plugin),
+                )
                 [report] = json.loads(output)
                 self.assertEqual({check["part"] for check in report["checks"]}, {"life cycle", *report["interfaces"]})
                 self.assertEqual({check["outcome"] for check in report["checks"]}, {"passed"})
@@ -91,11 +127,22 @@ class Conformance(Case):
         check = [TENON, "plugin", "check", "--strict", "--timeout", "120s"]
         self.succeed(*check, JSON_FILTER, "--expression", "/order/amount=42")
         self.succeed(*check, BUILD / "tests/plugins/org.example.approval.tenon.so")
-        self.succeed(*check, BUILD / "tests/plugins/org.example.txn-file.tenon.so", "--option", f"file={self.scratch}/outcomes")
+        self.succeed(
+            *check, BUILD / "tests/plugins/org.example.txn-file.tenon.so", "--option", f"file={self.scratch}/outcomes"
+        )
         self.succeed(*check, ARCHIVE, "--option", f"directory={self.scratch}/archive")
 
     def test_segments_expire_under_a_wrapper_that_is_a_feature_too(self):
-        check = ["plugin", "check", BUILD / "tests/plugins/test.parking.tenon.so", "--strict", "--timeout", "120s", "--option", f"folder={self.scratch}"]
+        check = [
+            "plugin",
+            "check",
+            BUILD / "tests/plugins/test.parking.tenon.so",
+            "--strict",
+            "--timeout",
+            "120s",
+            "--option",
+            f"folder={self.scratch}",
+        ]
         self.succeed(TENON, *check)
         (self.scratch / "hoard").touch()
         self.refused("index_read failed", *check)
@@ -143,11 +190,26 @@ class Broken(Case):
     ]
 
     def failures(self, files, plugin, fault, timeout):
-        done = run(TENON, "--json", "plugin", "check", BUILD / "tests/plugins/test.saboteur.tenon.so", "--id", plugin, "--timeout", timeout, *self.options_for(plugin),
-                   env=dict(os.environ, TENON_TEST_VICTIM=files[plugin], TENON_TEST_FAULT=fault))
+        done = run(
+            TENON,
+            "--json",
+            "plugin",
+            "check",
+            BUILD / "tests/plugins/test.saboteur.tenon.so",
+            "--id",
+            plugin,
+            "--timeout",
+            timeout,
+            *self.options_for(plugin),
+            env=dict(os.environ, TENON_TEST_VICTIM=files[plugin], TENON_TEST_FAULT=fault),
+        )
         self.assertEqual(done.returncode, 0 if fault == "none" else 1, done.stdout + done.stderr)
         reports = json.loads(done.stdout)
-        return "\n".join(check["reason"] for check in reports[0]["checks"] if check["outcome"] == "failed") if isinstance(reports, list) else reports["error"]
+        return (
+            "\n".join(check["reason"] for check in reports[0]["checks"] if check["outcome"] == "failed")
+            if isinstance(reports, list)
+            else reports["error"]
+        )
 
     def test_each_fault_is_named(self):
         files = {**self.bundled(), "org.example.store-archive": ARCHIVE}
@@ -158,16 +220,31 @@ class Broken(Case):
 
     def test_what_never_ends_is_named(self):
         files = self.bundled()
-        for fault, reason in (("activate-hangs", "activate did not return within"), ("thread-stays", "the end of the plug-in's threads did not happen")):
+        for fault, reason in (
+            ("activate-hangs", "activate did not return within"),
+            ("thread-stays", "the end of the plug-in's threads did not happen"),
+        ):
             with self.subTest(fault):  # on a busy machine a short timeout may strike earlier, at a healthy call
-                self.assertTrue(any(reason in self.failures(files, "tenon.filter.tag", fault, timeout) for timeout in ("1s", "10s", "60s")))
+                self.assertTrue(
+                    any(
+                        reason in self.failures(files, "tenon.filter.tag", fault, timeout)
+                        for timeout in ("1s", "10s", "60s")
+                    )
+                )
 
 
 class Scaffold(Case):
     def test_the_name_gives_the_id(self):
-        made = json.loads(self.succeed(TENON, "--json", "plugin", "new", "work/My_Filter/", "--kind", "filter", "--lang", "c", cwd=self.scratch))
+        made = json.loads(
+            self.succeed(
+                TENON, "--json", "plugin", "new", "work/My_Filter/", "--kind", "filter", "--lang", "c", cwd=self.scratch
+            )
+        )
         self.assertEqual(made["id"], "my-filter")
-        self.assertEqual(sorted(path.name for path in (self.scratch / "work/My_Filter").iterdir()), ["CMakeLists.txt", "plugin.c", "test.cpp"])
+        self.assertEqual(
+            sorted(path.name for path in (self.scratch / "work/My_Filter").iterdir()),
+            ["CMakeLists.txt", "plugin.c", "test.cpp"],
+        )
         self.assertIn('"my-filter"', (self.scratch / "work/My_Filter/plugin.c").read_text())
 
     def test_nothing_is_overwritten(self):
@@ -192,11 +269,16 @@ class Templates(Case):
         names = [f"org.example.{kind}-{language}" for kind in KINDS for language in ("c", "cpp")]
         for name in names:
             kind, language = name.removeprefix("org.example.").rsplit("-", 1)
-            self.succeed(prefix / "bin/tenon", "plugin", "new", name, "--kind", kind, "--lang", language, cwd=self.scratch)
+            self.succeed(
+                prefix / "bin/tenon", "plugin", "new", name, "--kind", kind, "--lang", language, cwd=self.scratch
+            )
         projects = [(self.scratch / name, 2) for name in names]
         if not os.environ.get("TENON_FULL"):  # one stands alone, and the others share the search for a compiler
             parts = "".join(f"add_subdirectory({name})\n" for name in names[1:])
-            (self.scratch / "CMakeLists.txt").write_text(f"cmake_minimum_required(VERSION 3.20)\nproject(all C CXX)\nset(CMAKE_BUILD_TYPE Debug)\nenable_testing()\n{parts}")
+            (self.scratch / "CMakeLists.txt").write_text(
+                "cmake_minimum_required(VERSION 3.20)\nproject(all C CXX)\nset(CMAKE_BUILD_TYPE Debug)\n"
+                f"enable_testing()\n{parts}"
+            )
             projects[1:] = [(self.scratch, 2 * len(names[1:]))]
         # With the compiler cache, the test of a kind is compiled once for both languages.
         launcher = {"CMAKE_CXX_COMPILER_LAUNCHER": "ccache"} if shutil.which("ccache") else {}
@@ -204,24 +286,42 @@ class Templates(Case):
         environment = dict(os.environ, CFLAGS=warnings, CXXFLAGS=warnings, CCACHE_BASEDIR=str(self.scratch), **launcher)
         for project, tests in projects:
             build = project / "build"
-            self.succeed("cmake", "-S", project, "-B", build, "-G", "Ninja", f"-DCMAKE_PREFIX_PATH={prefix}", env=environment)
+            self.succeed(
+                "cmake", "-S", project, "-B", build, "-G", "Ninja", f"-DCMAKE_PREFIX_PATH={prefix}", env=environment
+            )
             self.assertIn(f"TENON_TOOL:FILEPATH={prefix}/bin/tenon", (build / "CMakeCache.txt").read_text())
             self.assertEqual("-O2" in (build / "build.ninja").read_text().split(), project != self.scratch)
             self.succeed("cmake", "--build", build, "-j2", env=environment)
-            self.assertIn(f"0 tests failed out of {tests}\n", self.succeed("ctest", "--test-dir", build, "--output-on-failure", "-j2"))
+            self.assertIn(
+                f"0 tests failed out of {tests}\n",
+                self.succeed("ctest", "--test-dir", build, "--output-on-failure", "-j2"),
+            )
 
 
 class OwnType(Case):
     def test_the_tool_names_a_filter_type(self):
         bodies = ['{"region":"west"}', '{"region":"east","n":1}', "east", '{"n":2,"region":"east"}']
-        self.assertEqual(self.consumed(JSON_FILTER, "JSON", "/region=east", [["-b", body] for body in bodies], 2), bodies[1::2])
+        self.assertEqual(
+            self.consumed(JSON_FILTER, "JSON", "/region=east", [["-b", body] for body in bodies], 2), bodies[1::2]
+        )
 
 
 class Rust(Case):
     def test_the_filter_conforms_and_filters(self):
         cargo = shutil.which("cargo") or Path.home() / ".cargo/bin/cargo"
-        self.succeed(cargo, "build", "--release", "--locked", "--offline", "--target-dir", self.scratch / "target", cwd=TESTS / "examples/rust_filter")
-        file = shutil.copy(self.scratch / "target/release/libhas_filter.so", self.scratch / "org.example.has-filter.tenon.so")
+        self.succeed(
+            cargo,
+            "build",
+            "--release",
+            "--locked",
+            "--offline",
+            "--target-dir",
+            self.scratch / "target",
+            cwd=TESTS / "examples/rust_filter",
+        )
+        file = shutil.copy(
+            self.scratch / "target/release/libhas_filter.so", self.scratch / "org.example.has-filter.tenon.so"
+        )
         self.succeed(TENON, "plugin", "check", "--strict", "--timeout", "120s", file)
         messages = [["-b", "plain"], ["-b", "other", "-p", "coupons=3"], ["-b", "wanted", "-p", "coupon=X1"]]
         self.assertEqual(self.consumed(file, "HAS", "coupon", messages, 1), ["wanted"])

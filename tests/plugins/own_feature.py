@@ -1,14 +1,16 @@
 """The manual's feature with state, built against an installed Tenon and run in its brokers."""
+
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
-TESTS = Path(__file__).resolve().parent.parent
-
 from tests import harness
 from tests.harness import case, cluster, remoting, wait_for
 from tests.harness.pair import TOPIC, Pair, succeeds
+
+TESTS = Path(__file__).resolve().parent.parent
+
 
 APPROVE, ILLEGAL, NOT_FOUND = 7001, 13, 22
 TAG = "é订单\U0001f4e6"  # one, two and three more bytes in UTF-8
@@ -17,9 +19,20 @@ TAG = "é订单\U0001f4e6"  # one, two and three more bytes in UTF-8
 def build_against_installation(scratch):
     """Returns the plug-in's file. From then on the brokers are the installed ones."""
     prefix, source = scratch / "prefix", shutil.copytree(TESTS / "examples/approval", scratch / "approval")
-    for command in (["--install", Path(cluster.BIN).parent, "--prefix", prefix],
-                    ["-S", source, "-B", source / "build", "-G", "Ninja", f"-DCMAKE_PREFIX_PATH={prefix}", "-DCMAKE_CXX_FLAGS=-Wall -Wextra -Wconversion -Werror"],
-                    ["--build", source / "build"]):
+    for command in (
+        ["--install", Path(cluster.BIN).parent, "--prefix", prefix],
+        [
+            "-S",
+            source,
+            "-B",
+            source / "build",
+            "-G",
+            "Ninja",
+            f"-DCMAKE_PREFIX_PATH={prefix}",
+            "-DCMAKE_CXX_FLAGS=-Wall -Wextra -Wconversion -Werror",
+        ],
+        ["--build", source / "build"],
+    ):
         succeeds(subprocess.run(["cmake", *command], capture_output=True, text=True, check=False))
     cluster.BIN = str(prefix / "bin")
     return next((source / "build").rglob("org.example.approval.tenon.so"))
@@ -48,6 +61,7 @@ def approval(ctx):
     def add_feature(pair):
         for broker in (pair.master, pair.slave):
             broker.env = {"TENON_FEATURE__0__PATH": str(file)}
+
     pair = Pair(ctx, "sync", before_start=add_feature).join()
     with pair.master.client() as c:
         for n in range(5):  # large enough for a replay to cross the ends of segments

@@ -1,4 +1,5 @@
 """Plug-ins of running servers are added, replaced and removed; one that crashes or hangs is named."""
+
 import json
 import os
 import resource
@@ -12,11 +13,9 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.harness import conf_files
-from tests.harness import guarded
 from tests import harness
+from tests.harness import HANG, case, cluster, conf_files, free_port, guarded, remoting, wait_for
 from tests.harness.guarded import ADMIN, APP, done
-from tests.harness import HANG, case, cluster, free_port, remoting, wait_for
 
 RELOAD, PLUGIN_STATUS, ASK_VERSION, CRASH, COUNT, CHECK_BACK = 9006, 9007, 4711, 4712, 4713, 39
 NOT_FOUND, RETRY, NO_FILTER = 19, 20, 27
@@ -38,7 +37,11 @@ class Swapping:
 
     def install(self, version, in_place=False):
         """As a package manager does it, or as cp does."""
-        code = (Path(cluster.BIN).parent / "tests/plugins" / self.file.name).read_bytes().replace(b"7.7.000", b"7.7.%03d" % version)
+        code = (
+            (Path(cluster.BIN).parent / "tests/plugins" / self.file.name)
+            .read_bytes()
+            .replace(b"7.7.000", b"7.7.%03d" % version)
+        )
         target = self.file if in_place else self.file.with_suffix(".new")
         target.write_bytes(code)
         target.chmod(0o700)
@@ -47,7 +50,11 @@ class Swapping:
     def write_slots(self, path, mode):
         with open(path, mode) as f:
             f.write(harness.toml({"plugins": {"search_path": [str(self.plugins)]}}))
-            f.writelines(f"[[{name}]]\n" + harness.toml(table, f"{name}.") for name, tables in self.slots.items() for table in tables)
+            f.writelines(
+                f"[[{name}]]\n" + harness.toml(table, f"{name}.")
+                for name, tables in self.slots.items()
+                for table in tables
+            )
 
     def hang_up(self):
         self.argv()
@@ -61,7 +68,11 @@ class Swapping:
 
 class Broker(Swapping, harness.Broker):
     def __init__(self, ctx, config=None, **slots):
-        super().__init__(ctx, None, config=harness.merged({"topics": {"property_filter": True}, "threads": {"io_threads": 2}}, config or {}))
+        super().__init__(
+            ctx,
+            None,
+            config=harness.merged({"topics": {"property_filter": True}, "threads": {"io_threads": 2}}, config or {}),
+        )
         self.prepare(slots)
 
     def argv(self):
@@ -106,14 +117,28 @@ def send(client, body, **props):
 
 def subscribe(client, text, kind="BODY"):
     wanted = {"topic": "T", "subString": text, "expressionType": kind, "subVersion": 1}
-    beat = {"clientID": "c", "consumerDataSet": [{"groupName": "G", "messageModel": "CLUSTERING", "subscriptionDataSet": [wanted]}]}
+    beat = {
+        "clientID": "c",
+        "consumerDataSet": [{"groupName": "G", "messageModel": "CLUSTERING", "subscriptionDataSet": [wanted]}],
+    }
     done(client.call(remoting.HEARTBEAT, body=json.dumps(beat).encode()))
 
 
 def pull_fields(offset=0, text=None, kind="BODY", suspend_ms=0):
     """Without a text, by the group's subscription."""
-    return {"consumerGroup": "G", "topic": "T", "queueId": 0, "queueOffset": offset, "maxMsgNums": 32, "commitOffset": 0, "subVersion": 1,
-            "sysFlag": (4 if text else 0) | (2 if suspend_ms else 0), "suspendTimeoutMillis": suspend_ms, "subscription": text or "", "expressionType": kind}
+    return {
+        "consumerGroup": "G",
+        "topic": "T",
+        "queueId": 0,
+        "queueOffset": offset,
+        "maxMsgNums": 32,
+        "commitOffset": 0,
+        "subVersion": 1,
+        "sysFlag": (4 if text else 0) | (2 if suspend_ms else 0),
+        "suspendTimeoutMillis": suspend_ms,
+        "subscription": text or "",
+        "expressionType": kind,
+    }
 
 
 def pulled(client, **how):
@@ -127,7 +152,8 @@ def failure(report, table):
 
 @case("hundred-replacements")
 def hundred(ctx):
-    """A filter and an interceptor under sends and pulls: no request fails, each consumer gets exactly its messages, the heap stays flat."""
+    """A filter and an interceptor under sends and pulls: no request fails, each consumer gets exactly its messages, the
+    heap stays flat."""
     broker = Broker(ctx, filter=[SWAP], interceptor=[SWAP]).with_topic()
     stop, sent = threading.Event(), []
 
@@ -158,12 +184,20 @@ def hundred(ctx):
         try:
             for version in range(1, 101):
                 broker.install(version, in_place=version % 4 < 2)
-                assert broker.reload() == {"applied": ["filter.0", "interceptor.0"], "needs_restart": [], "not_applied": []}
+                assert broker.reload() == {
+                    "applied": ["filter.0", "interceptor.0"],
+                    "needs_restart": [],
+                    "not_applied": [],
+                }
                 assert broker.intercepting() == version
                 (now,) = broker.running("filter")
                 assert now["version"] == f"7.7.{version:03}", now
                 heap.append(int(now["details"]["process_heap"]))
-                wait_for("the new filter judges", lambda: any(f.done() for f in consumers) or broker.running("filter")[0]["calls"] > 8, every=0.005)
+                wait_for(
+                    "the new filter judges",
+                    lambda: any(f.done() for f in consumers) or broker.running("filter")[0]["calls"] > 8,
+                    every=0.005,
+                )
         finally:
             stop.set()
         for future in (producer, *consumers):
@@ -175,7 +209,8 @@ def hundred(ctx):
 
 @case("failures-keep-the-old")
 def failures(ctx):
-    """A file that is no plug-in, a failed init or activate, an expression that no longer compiles, a type that is still used."""
+    """A file that is no plug-in, a failed init or activate, an expression that no longer compiles, a type that is still
+    used."""
     broker = Broker(ctx, filter=[SWAP]).with_topic()
     with broker.client() as c:
         subscribe(c, "a")
@@ -183,8 +218,12 @@ def failures(ctx):
         broker.install(1)
         assert broker.running("filter")[0]["state"] == "outdated"
         assert "activate says no" in failure(broker.reload(filter=[dict(SWAP, options={"fail": "activate"})]), "filter")
-        assert 'BODY expression "a": compile says no' in failure(broker.reload(filter=[dict(SWAP, options={"fail": "compile"})]), "filter")
-        assert "no filter for expressions of type BODY" in failure(broker.reload(filter=[{"plugin": "tenon.filter.tag"}]), "filter")
+        assert 'BODY expression "a": compile says no' in failure(
+            broker.reload(filter=[dict(SWAP, options={"fail": "compile"})]), "filter"
+        )
+        assert "no filter for expressions of type BODY" in failure(
+            broker.reload(filter=[{"plugin": "tenon.filter.tag"}]), "filter"
+        )
         assert broker.plugin_tool("reload").returncode == 1
         broker.slots["filter"] = [dict(SWAP, options={"fail": "init"})]
         assert "init says no" in broker.plugin_tool("reload").stderr
@@ -202,7 +241,8 @@ def failures(ctx):
 
 @case("filters-come-and-go")
 def filters(ctx):
-    """A type that was unknown to a subscription is added; tags go back to the built-in rule; an unchanged neighbour stays."""
+    """A type that was unknown to a subscription is added; tags go back to the built-in rule; an unchanged neighbour
+    stays."""
     sql, tag = {"plugin": "tenon.filter.sql92"}, {"plugin": "tenon.filter.tag"}
     broker = Broker(ctx, filter=[tag, sql]).with_topic()
     with broker.client() as c:
@@ -219,7 +259,10 @@ def filters(ctx):
             assert broker.reload(filter=[sql, SWAP])["not_applied"] == []
             send(c, "c", TAGS="x"), send(c, "d", TAGS="y")
             assert [r.body for r in remoting.records(done(parked.wait(waiting)).body)] == [b"d"]
-    assert {p["id"]: p["calls"] > 3 for p in broker.running("filter")} == {"tenon.filter.sql92": True, "test.swap": True}
+    assert {p["id"]: p["calls"] > 3 for p in broker.running("filter")} == {
+        "tenon.filter.sql92": True,
+        "test.swap": True,
+    }
 
 
 @case("transaction-check")
@@ -244,12 +287,18 @@ def services(ctx):
         return [{"plugin": "tenon.service.http", "options": {"listen": address, **options}}]
 
     def console():
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{address}/readyz", timeout=HANG) as response:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+            f"http://{address}/readyz", timeout=HANG
+        ) as response:
             assert response.status == 200
         return broker.running("service")[0]["details"]["console"]
+
     assert "service.0" in broker.reload(service=http())["applied"] and console() == "read-only"
     assert "service.0" in broker.reload(service=http(writable=True))["applied"] and console() == "writable"
-    assert "change listen" in failure(broker.reload(service=http(listen=broker.address)), "service") and console() == "writable"
+    assert (
+        "change listen" in failure(broker.reload(service=http(listen=broker.address)), "service")
+        and console() == "writable"
+    )
     assert broker.reload(service=[])["not_applied"] == [] and not cluster.listening(address)
 
 
@@ -269,6 +318,7 @@ def long_polls(ctx):
 
     def ends():
         return [broker.output().count(f"poller: {what}") for what in ("invoke closed", "closed")]
+
     poll(broker)
     with broker.client() as c:
         done(c.send("T", b"x", 2))
@@ -307,31 +357,44 @@ def access_control(ctx):
 
 @case("interceptor-state")
 def interceptor_state(ctx):
-    """State in memory survives new code and new options; a state that the new instance has read stays; a rejected one fails the reload."""
+    """State in memory survives new code and new options; a state that the new instance has read stays; a rejected one
+    fails the reload."""
     broker = Broker(ctx, interceptor=[SWAP]).start()
 
     def count():
         return int(broker.call(COUNT).remark)
+
     assert [count(), count()] == [1, 2]
     broker.install(1)
     assert broker.reload()["applied"] == ["interceptor.0"] and (broker.intercepting(), count()) == (1, 3)
     assert broker.reload(interceptor=[dict(SWAP, options={"queue": 1})])["not_applied"] == [] and count() == 4
-    assert "import says no" in failure(broker.reload(interceptor=[dict(SWAP, options={"fail": "import"})]), "interceptor") and count() == 5
+    assert (
+        "import says no" in failure(broker.reload(interceptor=[dict(SWAP, options={"fail": "import"})]), "interceptor")
+        and count() == 5
+    )
     assert broker.reload(interceptor=[dict(SWAP, options={"stored": 100})])["not_applied"] == [] and count() == 101
 
 
 @case("exit")
 def exits(ctx):
-    """exit(0) is named and is a failure, in a call, in a thread of the plug-in and at the start. So is a failure that may pass, and not a wrong option."""
+    """exit(0) is named and is a failure, in a call, in a thread of the plug-in and at the start. So is a failure that
+    may pass, and not a wrong option."""
     for text, function in (("exit", "match_index"), ("quick exit", "match_index"), ("thread exit", "unknown")):
         broker = Broker(ctx, filter=[SWAP]).with_topic()
         with broker.client() as c:
             send(c, "a")
             c.start(remoting.PULL, pull_fields(text=text))
             assert broker.exit_code() == 1, (text, broker.output())
-        assert f"exit() in a plug-in, the process ends plugin=test.swap function={function}\n" in broker.output(), (text, broker.output())
-    for fail, code, words in (("exit", 1, "plugin=test.swap function=init"), ("not yet", 1, "its database is not up"), ("init", 2, "init says no"),
-                              ("activate", 2, "activate says no")):
+        assert f"exit() in a plug-in, the process ends plugin=test.swap function={function}\n" in broker.output(), (
+            text,
+            broker.output(),
+        )
+    for fail, code, words in (
+        ("exit", 1, "plugin=test.swap function=init"),
+        ("not yet", 1, "its database is not up"),
+        ("init", 2, "init says no"),
+        ("activate", 2, "activate says no"),
+    ):
         for server in (Broker(ctx), NameServer(ctx)):
             server.slots["interceptor"] = [dict(SWAP, options={"fail": fail})]
             result = subprocess.run(server.argv(), capture_output=True, text=True, timeout=HANG, check=False)
@@ -346,7 +409,10 @@ def name_server(ctx):
     namesrv.hang_up()
     assert namesrv.intercepting() == 0
     namesrv.install(5, in_place=True)
-    assert "plug-in started slot=interceptor plugin=test.swap version=7.7.005" in namesrv.hang_up() and namesrv.intercepting() == 5
+    assert (
+        "plug-in started slot=interceptor plugin=test.swap version=7.7.005" in namesrv.hang_up()
+        and namesrv.intercepting() == 5
+    )
     namesrv.slots["interceptor"] = []
     namesrv.hang_up()
     assert namesrv.intercepting() is None
@@ -358,27 +424,45 @@ def tool(ctx):
     broker = Broker(ctx, {"log": {"levels": {'"plugin:test.swap"': "debug"}}}, filter=[SWAP], interceptor=[SWAP])
     store = Path(shutil.copy(bundled("tenon.store.file"), broker.plugins))
     broker.with_topic()
-    wait_for("its debug line", lambda: any(line.endswith("plugin:test.swap: now active") for line in broker.output().splitlines()))
+    wait_for(
+        "its debug line",
+        lambda: any(line.endswith("plugin:test.swap: now active") for line in broker.output().splitlines()),
+    )
     with broker.client() as c:
         send(c, "a")
-        assert pulled(c, text="a") == [b"a"] and c.call(remoting.PULL, pull_fields(text="much too long for it")).code == 23
+        assert (
+            pulled(c, text="a") == [b"a"] and c.call(remoting.PULL, pull_fields(text="much too long for it")).code == 23
+        )
     shown = {p["slot"]: p for p in json.loads(broker.plugin_tool("status", "--json").stdout)["plugins"]}
-    assert set(shown) == {"storage", "storage_wrapper", "filter", "txn_check", "interceptor", "feature"} and shown["storage"]["calls"] == 1, shown
+    assert (
+        set(shown) == {"storage", "storage_wrapper", "filter", "txn_check", "interceptor", "feature"}
+        and shown["storage"]["calls"] == 1
+    ), shown
     assert (shown["filter"]["calls"], shown["filter"]["errors"]) == (4, 1) and shown["filter"]["time_us"] >= 200, shown
-    assert any(line.split()[:6] == ["filter", "test.swap", "7.7.000", "active", "4", "1"] and line.endswith(str(broker.file.resolve()))
-               for line in broker.plugin_tool("status").stdout.splitlines())
+    assert any(
+        line.split()[:6] == ["filter", "test.swap", "7.7.000", "active", "4", "1"]
+        and line.endswith(str(broker.file.resolve()))
+        for line in broker.plugin_tool("status").stdout.splitlines()
+    )
 
     assert broker.plugin_tool("reload").stdout == "nothing has changed\n"
     broker.install(1)
     broker.config["send"]["message_max_bytes"] = 1024
-    assert broker.plugin_tool("reload", "filter").stdout.split() == ["applied", "filter.0"] and broker.intercepting() == 0
+    assert (
+        broker.plugin_tool("reload", "filter").stdout.split() == ["applied", "filter.0"] and broker.intercepting() == 0
+    )
     for slot in (str(broker.file), "send"):
         result = broker.plugin_tool("reload", slot)
-        assert result.returncode == 1 and "must be one of filter, interceptor, service, txn_check" in result.stderr, result
+        assert result.returncode == 1 and "must be one of filter, interceptor, service, txn_check" in result.stderr, (
+            result
+        )
     assert broker.plugin_tool("reload", "storage").stdout == "needs a restart  storage\n"
     os.replace(shutil.copy(store, store.with_suffix(".new")), store)
     result = broker.plugin_tool("reload", "--json")
-    assert (result.returncode, json.loads(result.stdout)) == (1, {"applied": ["interceptor.0"], "needs_restart": ["storage"], "not_applied": []}), result
+    assert (result.returncode, json.loads(result.stdout)) == (
+        1,
+        {"applied": ["interceptor.0"], "needs_restart": ["storage"], "not_applied": []},
+    ), result
 
 
 @case("hang")
@@ -399,8 +483,12 @@ def hang(ctx):
 
 def crash(ctx):
     """Plug-in, function and frames stand in the output and in the log file, and the signal takes its course."""
-    for text, function, number in (("crash", "match_index", signal.SIGSEGV), ("overflow", "match_index", signal.SIGSEGV),
-                                   ("thread", "unknown", signal.SIGSEGV), (None, "before", signal.SIGABRT)):
+    for text, function, number in (
+        ("crash", "match_index", signal.SIGSEGV),
+        ("overflow", "match_index", signal.SIGSEGV),
+        ("thread", "unknown", signal.SIGSEGV),
+        (None, "before", signal.SIGABRT),
+    ):
         log = Path(ctx.temp("log"), "broker.log")
         broker = Broker(ctx, {"log": {"file": str(log)}}, filter=[SWAP], interceptor=[SWAP]).with_topic()
         resource.prlimit(broker.pid, resource.RLIMIT_CORE, (0, 0))
@@ -409,7 +497,10 @@ def crash(ctx):
             c.start(remoting.PULL if text else CRASH, pull_fields(text=text))
             assert broker.exit_code() == -number, (text, broker.output())
         for output in (broker.output(), log.read_text()):
-            assert f"plugin=test.swap function={function} signal={number.name}" in output and f"{broker.file.name}(+0x" in output, (text, output)
+            assert (
+                f"plugin=test.swap function={function} signal={number.name}" in output
+                and f"{broker.file.name}(+0x" in output
+            ), (text, output)
 
 
 if not os.environ.get("TENON_SANITIZE"):  # sanitizers end the process in their own way

@@ -1,17 +1,20 @@
 """The commands of `tenon` against real servers."""
+
 import sys
 
-from tests.tool import access  # noqa: F401
-from tests.tool import administration  # noqa: F401
-from tests.tool import bench  # noqa: F401
-from tests.tool import definitions  # noqa: F401
-from tests.tool import draining  # noqa: F401
-from tests.tool import first_day  # noqa: F401
-from tests.tool import local  # noqa: F401
-from tests.tool import manuals  # noqa: F401
-from tests.tool import messages  # noqa: F401
-from tests.tool import walkthrough  # noqa: F401
 from tests import harness
+from tests.tool import (
+    access,  # noqa: F401
+    administration,  # noqa: F401
+    bench,  # noqa: F401
+    definitions,  # noqa: F401
+    draining,  # noqa: F401
+    first_day,  # noqa: F401
+    local,  # noqa: F401
+    manuals,  # noqa: F401
+    messages,  # noqa: F401
+    walkthrough,  # noqa: F401
+)
 
 if __name__ == "__main__":
     sys.exit(harness.main(__doc__))

@@ -1,11 +1,11 @@
 """Accounts and TLS from flags, environment and files, against servers that demand both."""
+
 from pathlib import Path
 
 from tests import harness
-from tests.tool.support import run
-
 from tests.harness.certificates import authority, issue, openssl
 from tests.harness.secured import ADMIN, APPLICATION, Secured
+from tests.tool.support import run
 
 case = harness.case
 
@@ -25,10 +25,25 @@ def every_command(ctx):
     servers = secured(ctx)
     anonymous = {"NAMESRV_ADDR": servers.namesrv, "TENON_CLIENT_TLS_CA": servers.ca.certificate}
     admin = dict(anonymous, TENON_ACCESS_KEY=ADMIN[0], TENON_SECRET_KEY=ADMIN[1])
-    for command in ("topic create T --queues 1", "send -t T -b x -k k", "consume -t T -g g -n 1", "peek -t T", "query key T k", "topic show T", "group set g --retries 1",
-                    "group show g", "group list", "group reset-offset g --topic T --to-start", "dlq resend g --all", "cluster status",
-                    f"broker status --broker {servers.broker}", "bench send -t T --count 5 --warmup 0",
-                    "bench send -t T --count 40 --warmup 0 --auto-batch --linger 20ms --end-to-end", "group delete g", "topic delete T"):
+    for command in (
+        "topic create T --queues 1",
+        "send -t T -b x -k k",
+        "consume -t T -g g -n 1",
+        "peek -t T",
+        "query key T k",
+        "topic show T",
+        "group set g --retries 1",
+        "group show g",
+        "group list",
+        "group reset-offset g --topic T --to-start",
+        "dlq resend g --all",
+        "cluster status",
+        f"broker status --broker {servers.broker}",
+        "bench send -t T --count 5 --warmup 0",
+        "bench send -t T --count 40 --warmup 0 --auto-batch --linger 20ms --end-to-end",
+        "group delete g",
+        "topic delete T",
+    ):
         if not command.startswith("dlq"):  # without dead letters it asks the name server only
             run(*command.split(), env=anonymous, code=1)
         done = run("-v", *command.split(), env=admin)
@@ -65,10 +80,33 @@ def certificates(ctx):
     ca, stranger = authority(ctx.folder), authority(ctx.folder, "stranger")
     server, client = issue(ctx.folder, "server", ca), issue(ctx.folder, "client", ca)
     openssl("pkey", "-in", client.key, "-aes256", "-passout", "pass:sesame", "-out", client.key + ".locked")
-    broker = harness.Broker(ctx, None, config={"tls": {"mode": "enforcing", "certificate": server.certificate, "key": server.key, "client_ca": ca.certificate}}).start()
+    broker = harness.Broker(
+        ctx,
+        None,
+        config={
+            "tls": {
+                "mode": "enforcing",
+                "certificate": server.certificate,
+                "key": server.key,
+                "client_ca": ca.certificate,
+            }
+        },
+    ).start()
 
     def status(*flags, key=client.key, **options):
-        return run("broker", "status", "--broker", broker.address, "--tls-certificate", client.certificate, "--tls-key", key, *flags, **options)
+        return run(
+            "broker",
+            "status",
+            "--broker",
+            broker.address,
+            "--tls-certificate",
+            client.certificate,
+            "--tls-key",
+            key,
+            *flags,
+            **options,
+        )
+
     status("--tls-ca", ca.certificate)
     status("--tls-ca", ca.certificate, key=client.key + ".locked", env={"TENON_CLIENT_TLS_KEY_PASSWORD": "sesame"})
     assert "certificate" in status("--tls-ca", stranger.certificate, code=1).err
@@ -83,11 +121,22 @@ def certificates(ctx):
 def secrets_unprinted(ctx):
     """Not by a mistake on the command line or in a file either."""
     secret = "4815162342"
-    files = [f"[credentials]\nsecret_key = {secret}\n", f"[credentials]\nsecret_key = {secret}x\n", f'[credentials]\nsecret_key = "{secret}\n',
-             f'[tls]\nkey_password = {secret}\n', f'[credentials]\nsecret_kye = "{secret}"\n']
-    lines = [["--secret-key", secret, "topci", "list"], ["--secret-kye", secret, "topic", "list"], ["topic", "list", f"--secret={secret}"],
-             ["topic", "list", "--secret-key", secret], ["topic", "list", "--secret-key", secret, "--secret-key", secret],
-             ["topic", "list", "--credentials-file", written(ctx, f"secretKey: {secret}")], *(["topic", "list", "--client-config", written(ctx, text)] for text in files)]
+    files = [
+        f"[credentials]\nsecret_key = {secret}\n",
+        f"[credentials]\nsecret_key = {secret}x\n",
+        f'[credentials]\nsecret_key = "{secret}\n',
+        f"[tls]\nkey_password = {secret}\n",
+        f'[credentials]\nsecret_kye = "{secret}"\n',
+    ]
+    lines = [
+        ["--secret-key", secret, "topci", "list"],
+        ["--secret-kye", secret, "topic", "list"],
+        ["topic", "list", f"--secret={secret}"],
+        ["topic", "list", "--secret-key", secret],
+        ["topic", "list", "--secret-key", secret, "--secret-key", secret],
+        ["topic", "list", "--credentials-file", written(ctx, f"secretKey: {secret}")],
+        *(["topic", "list", "--client-config", written(ctx, text)] for text in files),
+    ]
     for line in lines:
         done = run("--json", *line, code=2)
         assert done.err and secret not in done.out + done.err, done.err

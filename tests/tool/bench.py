@@ -1,6 +1,7 @@
 """bench send: automatic batching, the open loop, and the time to a listener."""
-from tests.tool.support import Site
+
 from tests import harness
+from tests.tool.support import Site
 
 case = harness.case
 SMALL = ("bench", "send", "--size", 64, "--queues", 2)
@@ -14,7 +15,10 @@ def auto_batch(ctx):
     assert (result["messages"], result["errors"], result["not_ok"], result["auto_batch"]) == (3000, 0, 0, True)
     with site.broker.client() as c:
         assert c.offset(30, "T", 0) + c.offset(30, "T", 1) == 3000
-    assert site.json(*SMALL, "--auto-batch", "--linger", "50ms", "-c", 1, "-w", 1, "-n", 3, "--warmup", 0)["p50_us"] >= 50_000
+    assert (
+        site.json(*SMALL, "--auto-batch", "--linger", "50ms", "-c", 1, "-w", 1, "-n", 3, "--warmup", 0)["p50_us"]
+        >= 50_000
+    )
     assert "--auto-batch" in site(*SMALL, "--linger", "1ms", code=2).err
 
 

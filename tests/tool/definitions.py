@@ -1,18 +1,18 @@
 """export, apply, and the status of a cluster with access control and two broker groups."""
+
 import json
 import time
 import tomllib
 from pathlib import Path
 
-from tests.tool.support import Site, cluster, remoting, rows, run, wait_for
 from tests import harness
-
 from tests.harness import guarded
-from tests.tool.draining import AT_ONCE, commit, counts, wait_left, wait_permissions
-from tests.harness.guarded import ADMIN, APP, done, refused
 from tests.harness.clients import Missing
+from tests.harness.guarded import ADMIN, APP, done, refused
 from tests.harness.pop_client import send
 from tests.harness.raft_group import PLUGIN, Group, Node
+from tests.tool.draining import AT_ONCE, commit, counts, wait_left, wait_permissions
+from tests.tool.support import Site, cluster, remoting, rows, run, wait_for
 
 case = harness.case
 SHOP = (Path(__file__).parents[1] / "fuzz/corpus/definitions/shop.toml").read_text(encoding="utf-8")
@@ -22,7 +22,11 @@ ONLY_ADMIN = f"accounts:\n- {{accessKey: {ADMIN[0]}, secretKey: {ADMIN[1]}, admi
 
 class Member(guarded.Guarded, Node):
     def __init__(self, site, name, accounts=ONLY_ADMIN):
-        super().__init__(site.ctx, site.namesrv, config={"broker": {"name": name}, "peer": {"access_key": ADMIN[0], "secret_key": ADMIN[1]}})
+        super().__init__(
+            site.ctx,
+            site.namesrv,
+            config={"broker": {"name": name}, "peer": {"access_key": ADMIN[0], "secret_key": ADMIN[1]}},
+        )
         self.guard(accounts)
 
     def argv(self):
@@ -66,20 +70,37 @@ def apply(ctx):
     a, b = site.add("broker-a"), site.add("broker-b")
     empty = site.exported()
     assert list(empty) == ["users"]
-    assert "broker-b: topic Orders: create it with 4 queues, permission 6, type fifo" in site.apply(SHOP, "--dry-run").out
+    assert (
+        "broker-b: topic Orders: create it with 4 queues, permission 6, type fifo" in site.apply(SHOP, "--dry-run").out
+    )
     assert "needs a password: set SHOP_PASSWORD" in site.apply(SHOP, password="", code=1).err
     assert "only 2 of 3" in site.apply(SHOP, "--broker-groups", 3, code=1).err
     assert site.exported() == empty
     assert "-secret" not in site.apply(SHOP).out + site("export").out
     assert site.apply(SHOP.replace("\n", "\r\n"), encoding="utf-16").out.startswith("nothing to do")
     full = site.exported("--broker-name", "broker-b")
-    assert full["topics"] == {"Orders": {"queues": 4, "permission": 6, "attributes": {"message.type": "FIFO"}},
-                              "Chat": {"queues": 1, "permission": 4, "attributes": {"message.type": "LITE", "lite.topic.expiration": "30"}}}
-    assert full["consumer_groups"] == {"billing": {"retries": 5, "retry_queues": 1, "retry_policy": '{"type":"EXPONENTIAL"}', "consume": True, "broadcast": True,
-                                                   "notify": True, "fifo": True, "attributes": {"priority.factor": "50"}}}
+    assert full["topics"] == {
+        "Orders": {"queues": 4, "permission": 6, "attributes": {"message.type": "FIFO"}},
+        "Chat": {"queues": 1, "permission": 4, "attributes": {"message.type": "LITE", "lite.topic.expiration": "30"}},
+    }
+    assert full["consumer_groups"] == {
+        "billing": {
+            "retries": 5,
+            "retry_queues": 1,
+            "retry_policy": '{"type":"EXPONENTIAL"}',
+            "consume": True,
+            "broadcast": True,
+            "notify": True,
+            "fifo": True,
+            "attributes": {"priority.factor": "50"},
+        }
+    }
     assert full["users"]["shop"]["rights"] == [
-        {"resource": "*", "allow": ["Get"], "default": True}, {"resource": "Group:bill*", "allow": ["Sub"], "from": ["10.0.0.0/8", "127.0.0.0/8"]},
-        {"resource": "Topic:Orders", "deny": ["Delete"]}, {"resource": "Topic:Orders", "allow": ["Pub", "Sub"]}]
+        {"resource": "*", "allow": ["Get"], "default": True},
+        {"resource": "Group:bill*", "allow": ["Sub"], "from": ["10.0.0.0/8", "127.0.0.0/8"]},
+        {"resource": "Topic:Orders", "deny": ["Delete"]},
+        {"resource": "Topic:Orders", "allow": ["Pub", "Sub"]},
+    ]
     assert (full["users"]["zoë"]["type"], full["users"]["zoë"]["enabled"]) == ("super", False)
     assert site.apply(SHOP, password="another").out.count("user shop: change its password") == 2
     refused(send_as(a, ("shop", "shop-secret")))
@@ -88,8 +109,10 @@ def apply(ctx):
     b.create_topic("Orders", 6)
     site("acl", "allow", "shop", "sub", "Group:bill*", "--broker", b.address)
     assert site.json("cluster", "status")["differences"] == [
-        "user shop differs in rights on Group:bill*: allow Sub from 10.0.0.0/8,127.0.0.0/8 on broker-a, allow Sub on broker-b",
-        "topic Orders differs in queues: 4 on broker-a, 6 on broker-b"]
+        "user shop differs in rights on Group:bill*: allow Sub from 10.0.0.0/8,127.0.0.0/8 on broker-a, allow Sub on "
+        "broker-b",
+        "topic Orders differs in queues: 4 on broker-a, 6 on broker-b",
+    ]
     site("group", "set", "billing", "--remove-attribute", "priority.factor")
     assert "priority.factor from none to 50" in site.apply(SHOP, password="").out
     assert site("cluster", "status", "--strict").err == "" and site.exported() == full
@@ -97,12 +120,17 @@ def apply(ctx):
 
     site("user", "create", "old", "--password-file", "-", stdin=b"old-secret")
     less = 'topics.Orders = {}\nusers.shop.rights = [{ resource = "Topic:Orders", allow = "Pub" }]'
-    assert "topics that the file lacks are kept: Chat" in site.apply(less).out and site.exported()["topics"] == full["topics"]
+    assert (
+        "topics that the file lacks are kept: Chat" in site.apply(less).out
+        and site.exported()["topics"] == full["topics"]
+    )
     site.apply("# truncated", "--delete", "topics", code=2)
     site.apply(less, "--delete", "topics,consumer-groups,users,rights,attributes")
     rest = site.exported()
     assert rest["topics"] == {"Orders": {"queues": 4, "permission": 6}} and "consumer_groups" not in rest
-    assert set(rest["users"]) == {ADMIN[0], "shop", "zoë"} and rest["users"]["shop"]["rights"] == [{"resource": "Topic:Orders", "allow": ["Pub"]}]
+    assert set(rest["users"]) == {ADMIN[0], "shop", "zoë"} and rest["users"]["shop"]["rights"] == [
+        {"resource": "Topic:Orders", "allow": ["Pub"]}
+    ]
     said = site.apply('topics.Odd.attributes.message.type = "A,B"', code=1).err
     assert "topic Odd" in said and "A,B" in said, said
     # The caller's own password changes last, and fewer queues strand nothing here either.
@@ -125,24 +153,46 @@ def inherited(ctx):
     wait_for("its registration", site.namesrv.brokers)
     site("topic", "create", "Own", "--attribute", "reserve.time=30m")
     topics = tomllib.loads(site("export").out)["topics"]
-    assert (topics["T"]["attributes"], topics["Own"]["attributes"]) == ({"message.type": "FIFO"}, {"reserve.time": "30m"})
+    assert (topics["T"]["attributes"], topics["Own"]["attributes"]) == (
+        {"message.type": "FIFO"},
+        {"reserve.time": "30m"},
+    )
 
 
 @case("definitions-mistakes")
 def mistakes(ctx):
     site = Site(ctx)
-    for text, words in (("[topics.T]\nqueus = 1", ':2:1: unknown key "queus", did you mean "queues"'), ("topics.T.queues = 0", "1 to 1024"),
-                        ("topics.T.queues = 4294967297", "out of range"), ('topics.T.queues = "4"', "whole number"), ('[[topics]]\nname = "T"', "a key for each name"),
-                        ('[topics."a b"]', "illegal"), ("[topics.TBW102]", "keep this topic themselves"), ("[groups.g]", "consumer_groups"),
-                        ('users.u.password = "hunter2"', "password_env"), ('users.u.password_env = "$hunter2"', "name of a variable"),
-                        ('users.u.password_file = "absent"', "absent"), ('users.u.rights = [{resource = "T", allow = "Pub"}]', "Topic:NAME"),
-                        ('users.u.rights = [{resource = "*", allow = "Pub", from = []}]', "from is empty"),
-                        ('users.u.rights = [{resource = "*", allow = "Write"}]', "the actions are")):
+    for text, words in (
+        ("[topics.T]\nqueus = 1", ':2:1: unknown key "queus", did you mean "queues"'),
+        ("topics.T.queues = 0", "1 to 1024"),
+        ("topics.T.queues = 4294967297", "out of range"),
+        ('topics.T.queues = "4"', "whole number"),
+        ('[[topics]]\nname = "T"', "a key for each name"),
+        ('[topics."a b"]', "illegal"),
+        ("[topics.TBW102]", "keep this topic themselves"),
+        ("[groups.g]", "consumer_groups"),
+        ('users.u.password = "hunter2"', "password_env"),
+        ('users.u.password_env = "$hunter2"', "name of a variable"),
+        ('users.u.password_file = "absent"', "absent"),
+        ('users.u.rights = [{resource = "T", allow = "Pub"}]', "Topic:NAME"),
+        ('users.u.rights = [{resource = "*", allow = "Pub", from = []}]', "from is empty"),
+        ('users.u.rights = [{resource = "*", allow = "Write"}]', "the actions are"),
+    ):
         said = site("apply", "-", stdin=text.encode(), code=2).err
         assert words in said and "hunter2" not in said, (text, said)
     assert "defines nothing" in site("apply", "-").out
-    assert "has no access control" in site("apply", "-", stdin=b"[topics.T]\n[users.u]", code=1).err and "T" not in site.broker.topics()
-    for command in ("user list --broker", "raft status --broker", "peek -t T --broker-name", "export --broker-name", "topic delete T --cluster", "clients --cluster"):
+    assert (
+        "has no access control" in site("apply", "-", stdin=b"[topics.T]\n[users.u]", code=1).err
+        and "T" not in site.broker.topics()
+    )
+    for command in (
+        "user list --broker",
+        "raft status --broker",
+        "peek -t T --broker-name",
+        "export --broker-name",
+        "topic delete T --cluster",
+        "clients --cluster",
+    ):
         assert "is empty" in run("--namesrv", site.namesrv.address, *command.split(), "", code=2).err, command
 
 
@@ -150,7 +200,12 @@ def wait_reported(followers):
     """A leader tells the end of its log with every tenth heartbeat, however long those take."""
     for _ in range(12):
         next_ms = time.time() * 1000 + 100
-        wait_for("another heartbeat", lambda ms=next_ms: all(any(peer["last_seen_ms"] > ms for peer in node.status()["peers"]) for node in followers))
+        wait_for(
+            "another heartbeat",
+            lambda ms=next_ms: all(
+                any(peer["last_seen_ms"] > ms for peer in node.status()["peers"]) for node in followers
+            ),
+        )
 
 
 @case("raft-group-comes-and-goes")
@@ -169,9 +224,15 @@ def raft_group_comes_and_goes(ctx):
     site("raft", "init", "--broker", group.start()[1].address)
     group.wait_routed("broker-b")
     assert "user shop is missing on broker-b" in site("cluster", "status", "--strict", code=1).err
-    secrets = {user["password_env"]: name.replace("-key", "") + "-secret" for name, user in tomllib.loads(text)["users"].items()}
+    secrets = {
+        user["password_env"]: name.replace("-key", "") + "-secret"
+        for name, user in tomllib.loads(text)["users"].items()
+    }
     site.apply(text, env=secrets)
-    assert site.apply(text, env=secrets).out == "nothing to do\n" and site("export", "--broker-name", "broker-b").out == text
+    assert (
+        site.apply(text, env=secrets).out == "nothing to do\n"
+        and site("export", "--broker-name", "broker-b").out == text
+    )
     site.wait_flawless()  # a follower rejects the tool until it has the accounts
 
     old = group.leader()
@@ -182,14 +243,21 @@ def raft_group_comes_and_goes(ctx):
     site("broker", "drain", "broker-b")
     group.settle()
     followers = [group[i] for i in group.followers()]
-    wait_for("the offset has spread", lambda: all(b"Orders@billing" in node.call(ALL_OFFSETS).body for node in followers))
+    wait_for(
+        "the offset has spread", lambda: all(b"Orders@billing" in node.call(ALL_OFFSETS).body for node in followers)
+    )
     wait_reported(followers)
     group[old].kill()
     leader = group[group.leader()]
     assert len(leader.status()["peers"]) == 2, "a master knows its members from its first moment"
     group.wait_routed("broker-b")
-    wait_for("the dead member is named", lambda: f"member {old} of broker-b is down or cut off" in site("cluster", "status").err)
-    assert ["broker-b", str(old), "-", group[old].peer_address, "ABSENT"] == rows(site("cluster", "status", "--strict", code=1).out)[-1][1:6]
+    wait_for(
+        "the dead member is named",
+        lambda: f"member {old} of broker-b is down or cut off" in site("cluster", "status").err,
+    )
+    assert ["broker-b", str(old), "-", group[old].peer_address, "ABSENT"] == rows(
+        site("cluster", "status", "--strict", code=1).out
+    )[-1][1:6]
     status = site.json("cluster", "status")
     assert status["healthy"] and [(m["name"], m["id"]) for m in status["absent_members"]] == [("broker-b", old)]
     [dead] = [peer for peer in leader.status()["peers"] if peer["id"] == str(old)]
@@ -205,4 +273,6 @@ def raft_group_comes_and_goes(ctx):
     leader.kill()
     wait_for("no master", lambda: 0 not in site.namesrv.brokers("broker-b"))
     assert len(site.json("cluster", "status", code=1)["absent_members"]) == 2
-    assert "broker-b has no master" in site.apply("[topics.Late]", code=1).err and "Late" not in site.json("topic", "list")
+    assert "broker-b has no master" in site.apply("[topics.Late]", code=1).err and "Late" not in site.json(
+        "topic", "list"
+    )

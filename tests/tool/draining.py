@@ -1,19 +1,23 @@
 """Fewer queues, and fewer broker groups."""
+
 import subprocess
 
-from tests.tool.support import HANG, Site, remoting, rows, wait_for
 from tests import harness
-
 from tests.harness import lite_client as lite
 from tests.harness.guarded import position
 from tests.harness.pop_client import Consumer, ok, send
+from tests.tool.support import HANG, Site, remoting, rows, wait_for
 
 case = harness.case
 AT_ONCE = ("--quiet", "0s")
 
 
 def commit(broker, group, topic, queue, offset):
-    ok(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue, "commitOffset": offset}))
+    ok(
+        broker.call(
+            remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue, "commitOffset": offset}
+        )
+    )
 
 
 def counts(broker, topic="T"):
@@ -25,6 +29,7 @@ def wait_permissions(site, topic, wanted):
     def routed():
         with site.namesrv.client() as c:
             return {q["brokerName"]: q["perm"] for q in (c.route(topic) or {}).get("queueDatas", [])} == wanted
+
     wait_for(f"the route of {topic} has {wanted}", routed)
 
 
@@ -33,8 +38,14 @@ def wait_left(site, wanted, broker="broker-a"):
 
     def matches():
         seen.clear()
-        seen.update({(x["kind"], x["topic"], x["group"]): x["messages"] for x in site.json("broker", "drain", broker, "--status", "--quiet", "1h", code=1).get("left", [])})
+        seen.update(
+            {
+                (x["kind"], x["topic"], x["group"]): x["messages"]
+                for x in site.json("broker", "drain", broker, "--status", "--quiet", "1h", code=1).get("left", [])
+            }
+        )
         return seen == wanted
+
     try:
         wait_for("what is left", matches, every=0.3)
     except (AssertionError, TimeoutError) as late:
@@ -51,21 +62,29 @@ def fewer_queues(ctx):
 
     def shrink(*more):
         return site("topic", "create", "T", "--queues", 2, *more).err
+
     assert "no consumer group has read their 4 messages" in shrink() and counts(site.broker) == (2, 4)
     commit(site.broker, "pulls", "T", 0, 0)
     assert site.json("group", "show", "pulls")["lag"] == 8
     popper = Consumer(site.broker, "pops")
     held = popper.take(8)
-    wait_for("both are named", lambda: "pops has 4 messages in flight, pulls has 4 messages to read" in shrink(*AT_ONCE))
+    wait_for(
+        "both are named", lambda: "pops has 4 messages in flight, pulls has 4 messages to read" in shrink(*AT_ONCE)
+    )
     site("consume", "-t", "T", "-g", "pulls", "-n", 8)
     popper.ack(*held)
     wait_for("only old routes are left", lambda: "producers may still have them" in shrink("--quiet", "1h"))
     assert counts(site.broker) == (2, 4)
 
-    asking = site.start("topic", "create", "T", "--queues", 2, *AT_ONCE, "--ask", stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+    asking = site.start(
+        "topic", "create", "T", "--queues", 2, *AT_ONCE, "--ask", stdin=subprocess.PIPE, stderr=subprocess.PIPE
+    )
     assert b"change read queues from 4 to 2" in asking.stderr.readline()
     send(site.broker, ["by an old route"], queue=3)
-    assert b"cannot close the queues as planned" in asking.communicate(b"y\n", HANG)[1] and counts(site.broker) == (2, 4)
+    assert b"cannot close the queues as planned" in asking.communicate(b"y\n", HANG)[1] and counts(site.broker) == (
+        2,
+        4,
+    )
     commit(site.broker, "pulls", "T", 3, 3)
     popper.ack(*popper.take(1))
     wait_for("they close", lambda: shrink(*AT_ONCE) == "")
@@ -74,8 +93,12 @@ def fewer_queues(ctx):
     site("topic", "create", "Later", "--queues", 2)
     site("send", "-t", "Later", "-b", "x", "--queue", 1, "--delay", "1h")
     wait_for("it is counted", lambda: site.broker.runtime()["timerCongestNum"] == "1")
-    assert "scheduled message" in site("topic", "create", "Later", "--queues", 1).err and counts(site.broker, "Later") == (1, 2)
-    assert "cannot be read" in site("topic", "create", "Later", "--queues", 1, "--force").err and counts(site.broker, "Later") == (1, 1)
+    assert "scheduled message" in site("topic", "create", "Later", "--queues", 1).err and counts(
+        site.broker, "Later"
+    ) == (1, 2)
+    assert "cannot be read" in site("topic", "create", "Later", "--queues", 1, "--force").err and counts(
+        site.broker, "Later"
+    ) == (1, 1)
 
 
 @case("drain-counts-everything")
@@ -110,8 +133,15 @@ def drain_counts_everything(ctx):
         half = ok(c.send("T", b"half", 0, {"TRAN_MSG": "true", "PGROUP": "p"}))
     held = Consumer(a, "pops").take(2)
     waiting = {("retries", "", ""): 1, ("delayed", "", ""): 1, ("scheduled", "", ""): 1, ("unread", "Lonely", ""): 1}
-    left = {**waiting, ("half", "", ""): 1, ("lag", "T", "pulls"): 3, ("lag", "T", "pops"): 1, ("in-flight", "T", "pops"): 2,
-            ("retries", "%RETRY%pulls", ""): 1, ("dead-letters", "%DLQ%pulls", "pulls"): 1}
+    left = {
+        **waiting,
+        ("half", "", ""): 1,
+        ("lag", "T", "pulls"): 3,
+        ("lag", "T", "pops"): 1,
+        ("in-flight", "T", "pops"): 2,
+        ("retries", "%RETRY%pulls", ""): 1,
+        ("dead-letters", "%DLQ%pulls", "pulls"): 1,
+    }
     wait_left(site, left)
     a.stop()
     a.start()
@@ -123,16 +153,43 @@ def drain_counts_everything(ctx):
     commit(a, "pulls", "T", 0, 3)
     commit(a, "pulls", "%RETRY%pulls", 0, 1)
     site("dlq", "discard", "pulls", "--all")
-    ok(a.call(37, {"producerGroup": "p", "tranStateTableOffset": 0, "commitLogOffset": position(half), "commitOrRollback": 12, "msgId": "id"}))
+    ok(
+        a.call(
+            37,
+            {
+                "producerGroup": "p",
+                "tranStateTableOffset": 0,
+                "commitLogOffset": position(half),
+                "commitOrRollback": 12,
+                "msgId": "id",
+            },
+        )
+    )
     wait_left(site, waiting)
-    assert "3 messages left" in site("broker", "drain", "broker-a", "--wait", "1ms", "--ignore", "unread", *AT_ONCE, code=1).out
-    assert "can be removed" in site("broker", "drain", "broker-a", "--wait", "1m", "--ignore", "unread,retries,delayed,scheduled", *AT_ONCE).out
+    assert (
+        "3 messages left"
+        in site("broker", "drain", "broker-a", "--wait", "1ms", "--ignore", "unread", *AT_ONCE, code=1).out
+    )
+    assert (
+        "can be removed"
+        in site(
+            "broker", "drain", "broker-a", "--wait", "1m", "--ignore", "unread,retries,delayed,scheduled", *AT_ONCE
+        ).out
+    )
     shrink = ("topic", "create", "New", "--queues", 1, "--dry-run")
     with a.client() as c:
         ok(c.send("New", b"for the queue that stays", 0, {"TIMER_DELAY_SEC": 3600}))
-        wait_for("what waits for other queues keeps none open", lambda: "broker-a: change queues from 8 to 1" in site(*shrink).out, every=0.3)
+        wait_for(
+            "what waits for other queues keeps none open",
+            lambda: "broker-a: change queues from 8 to 1" in site(*shrink).out,
+            every=0.3,
+        )
         ok(c.send("New", b"delayed", 1, {"DELAY": 2}))
-    wait_for("that one does", lambda: "routes: 2 delayed messages of the broker may be bound for them;" in site(*shrink).out, every=0.3)
+    wait_for(
+        "that one does",
+        lambda: "routes: 2 delayed messages of the broker may be bound for them;" in site(*shrink).out,
+        every=0.3,
+    )
     site("broker", "drain", "broker-a", "--undo")
     wait_permissions(site, "T", {"broker-a": 6, "broker-b": 6})
 
@@ -166,10 +223,24 @@ def drain_needs_every_member(ctx):
     site = Site(ctx)
     cluster = remoting.java_json(site.namesrv.call(106).body.decode())["brokerAddrTable"]["broker-a"]["cluster"]
     with site.namesrv.client() as c:
-        ok(c.call(103, {"clusterName": cluster, "brokerName": "broker-a", "brokerId": 1, "brokerAddr": site.namesrv.address,
-                        "haServerAddr": "", "compressed": "false", "bodyCrc32": 0}))
+        ok(
+            c.call(
+                103,
+                {
+                    "clusterName": cluster,
+                    "brokerName": "broker-a",
+                    "brokerId": 1,
+                    "brokerAddr": site.namesrv.address,
+                    "haServerAddr": "",
+                    "compressed": "false",
+                    "bodyCrc32": 0,
+                },
+            )
+        )
         named = f"{site.namesrv.address} would ignore the drain"
-        assert named in site("broker", "drain", "broker-a", code=1).err and not site.broker.status()["draining_since_ms"]
+        assert (
+            named in site("broker", "drain", "broker-a", code=1).err and not site.broker.status()["draining_since_ms"]
+        )
         assert named in site("broker", "drain", "broker-a", "--force").err and site.broker.status()["draining_since_ms"]
         site("broker", "drain", "broker-a", "--undo")
 

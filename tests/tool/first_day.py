@@ -1,9 +1,10 @@
 """What a new user is told, and is spared."""
+
 import os
 
-from tests.tool.support import Site
 from tests import harness
 from tests.harness.web import join, serve
+from tests.tool.support import Site
 
 case = harness.case
 
@@ -36,7 +37,10 @@ def no_lag_alert(ctx):
     site("dlq", "resend", "Billing", "--all")
     scrape = web.scrape()
     lags = [line for line in scrape.text.splitlines() if line.startswith("tenon_consumer_lag_seconds{")]
-    assert all(any(group in line for line in lags) for group in ("tenon_cli_consumer", "tenon_cli_dlq", "tenon_bench_", '"Billing"')), lags
+    assert all(
+        any(group in line for line in lags)
+        for group in ("tenon_cli_consumer", "tenon_cli_dlq", "tenon_bench_", '"Billing"')
+    ), lags
     assert all(('is_system="false"' in line) == ('consumer_group="Billing"' in line) for line in lags), lags
 
 
@@ -49,8 +53,13 @@ def duplicate_client_id(ctx):
 
     def told():
         listed = next(g for g in web.api("groups")["groups"] if g["name"] == "G")
-        return (site.json("group", "show", "G")["duplicate_client_ids"], "DUPLICATE: several members have the client id pod@1" in site("group", "show", "G").out,
-                web.scrape().one("tenon_consumer_duplicate_client_id", consumer_group="G"), listed["duplicate_client_id"])
+        return (
+            site.json("group", "show", "G")["duplicate_client_ids"],
+            "DUPLICATE: several members have the client id pod@1" in site("group", "show", "G").out,
+            web.scrape().one("tenon_consumer_duplicate_client_id", consumer_group="G"),
+            listed["duplicate_client_id"],
+        )
+
     with web.broker.client() as first, web.broker.client() as second:
         join(first, "pod@1", "G", "T")
         join(second, "pod@2", "G", "T")

@@ -1,4 +1,5 @@
 """What the programs do on their own machine: plug-in directories, owners of files, logs."""
+
 import datetime
 import json
 import os
@@ -9,8 +10,8 @@ import sys
 import time
 from pathlib import Path
 
-from tests.tool.support import HANG, Site, cluster, environment, run
 from tests import harness
+from tests.tool.support import HANG, Site, cluster, environment, run
 
 case = harness.case
 INDEX = ["--index-slots", 1000, "--index-items", 20000]
@@ -28,13 +29,31 @@ def plant(ctx):
 def plugin_path(ctx):
     """Started through PATH, no program looks below the working directory."""
     site, folder = Site(ctx), plant(ctx)
-    (folder / "broker.toml").write_text('[broker]\nlisten_host = "127.0.0.1"\nport = 0\nstore_root = "store"\n[storage]\nplugin = "planted"\n')
+    (folder / "broker.toml").write_text(
+        '[broker]\nlisten_host = "127.0.0.1"\nport = 0\nstore_root = "store"\n[storage]\nplugin = "planted"\n'
+    )
     (folder / "namesrv.toml").write_text('[[interceptor]]\nplugin = "planted"\n')
-    for command in ("tenon plugin describe planted", f"tenon --namesrv {site.namesrv.address} send -t T -b x --selector planted",
-                    "tenon-broker -c broker.toml", "tenon-namesrv --host 127.0.0.1 --port 0 -c namesrv.toml"):
+    for command in (
+        "tenon plugin describe planted",
+        f"tenon --namesrv {site.namesrv.address} send -t T -b x --selector planted",
+        "tenon-broker -c broker.toml",
+        "tenon-namesrv --host 127.0.0.1 --port 0 -c namesrv.toml",
+    ):
         for configured in ({}, {"TENON_PLUGIN_PATH": str(folder / "tenon/plugins")}):
-            done = subprocess.run(command.split(), cwd=folder, env=environment(PATH=cluster.BIN, **configured), capture_output=True, text=True, timeout=HANG, check=False)
-            assert done.returncode != 0 and "planted" in done.stderr and ("planted.tenon.so" in done.stderr) == bool(configured), (command, done.stderr)
+            done = subprocess.run(
+                command.split(),
+                cwd=folder,
+                env=environment(PATH=cluster.BIN, **configured),
+                capture_output=True,
+                text=True,
+                timeout=HANG,
+                check=False,
+            )
+            assert (
+                done.returncode != 0
+                and "planted" in done.stderr
+                and ("planted.tenon.so" in done.stderr) == bool(configured)
+            ), (command, done.stderr)
 
 
 @case("plugin-path-of-library")
@@ -58,8 +77,18 @@ sdk.tenon_client_destroy(client)
 """
     shutil.copy(library, folder)
     for loaded_in, looked_at in ((library.parent, False), (folder, True)):
-        done = subprocess.run([sys.executable, "-B", "-c", script, folder], cwd=loaded_in, env=environment(), capture_output=True, text=True, timeout=HANG, check=False)
-        assert done.returncode == 0 and "planted" in done.stderr and ("planted.tenon.so" in done.stderr) == looked_at, done.stderr
+        done = subprocess.run(
+            [sys.executable, "-B", "-c", script, folder],
+            cwd=loaded_in,
+            env=environment(),
+            capture_output=True,
+            text=True,
+            timeout=HANG,
+            check=False,
+        )
+        assert done.returncode == 0 and "planted" in done.stderr and ("planted.tenon.so" in done.stderr) == looked_at, (
+            done.stderr
+        )
 
 
 def paths_in(store):
@@ -80,7 +109,10 @@ def store_owner(ctx):
     for path in paths_in(store):
         os.chown(path, *owner)
     store.parent.chmod(0o700)
-    for command in (["repair", store, "--apply", "--all"], ["import", store, "--from", store.parent / "export", "--append"]):
+    for command in (
+        ["repair", store, "--apply", "--all"],
+        ["import", store, "--from", store.parent / "export", "--append"],
+    ):
         run("store", *command, *INDEX, umask=0o077)
         assert [path for path in paths_in(store) if (path.stat().st_uid, path.stat().st_gid) != owner] == []
     assert (store / "consumequeue/T/0").is_dir() and "all is well" in run("store", "check", store, *INDEX).out
@@ -95,10 +127,23 @@ def server_logs(ctx):
         broker.env["TZ"] = "IST-5:30"
         begin = time.time()
         broker.start()
-        heartbeat = {"producerDataSet": [], "consumerDataSet": [{
-            "groupName": "g", "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING", "consumeFromWhere": "CONSUME_FROM_LAST_OFFSET", "subscriptionDataSet": []}]}
+        heartbeat = {
+            "producerDataSet": [],
+            "consumerDataSet": [
+                {
+                    "groupName": "g",
+                    "consumeType": "CONSUME_PASSIVELY",
+                    "messageModel": "CLUSTERING",
+                    "consumeFromWhere": "CONSUME_FROM_LAST_OFFSET",
+                    "subscriptionDataSet": [],
+                }
+            ],
+        }
         with broker.client() as c:  # a connection that changes its id is logged with both
-            assert all(c.call(34, {}, json.dumps(dict(heartbeat, clientID=name)).encode()).code == 0 for name in ("first", forged))
+            assert all(
+                c.call(34, {}, json.dumps(dict(heartbeat, clientID=name)).encode()).code == 0
+                for name in ("first", forged)
+            )
         broker.wait_logged("forged")
         broker.stop()
         lines = [line for line in broker.output().split("\n")[:-1] if not line.startswith("serving: ")]
@@ -107,6 +152,9 @@ def server_logs(ctx):
             assert all(re.match(r"\d{4}-\d\d-\d\d [\d:.]{12}\+05:30 ", line) for line in lines), lines
             continue
         records = [json.loads(line) for line in lines]
-        assert all(list(r) == ["time", "level", "component", "message", "source"] and r["time"].endswith("+05:30") for r in records), records
+        assert all(
+            list(r) == ["time", "level", "component", "message", "source"] and r["time"].endswith("+05:30")
+            for r in records
+        ), records
         assert begin - 1 <= datetime.datetime.fromisoformat(records[0]["time"]).timestamp() <= time.time()
-        assert any(r["component"] == "broker" and r'x\u001b[2J\n2026' in r["message"] for r in records), records
+        assert any(r["component"] == "broker" and r"x\u001b[2J\n2026" in r["message"] for r in records), records

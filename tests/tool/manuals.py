@@ -1,4 +1,5 @@
 """Man pages and completion against --help, in real shells and groff; mistakes on the command line."""
+
 import os
 import pty
 import re
@@ -6,15 +7,24 @@ import select
 import subprocess
 from pathlib import Path
 
-from tests.tool.support import HANG, Running, program, run
 from tests import harness
+from tests.tool.support import HANG, Running, program, run
 
 case = harness.case
 PROGRAMS = ("tenon", "tenon-broker", "tenon-namesrv")
 # What is typed before the tab key, and the word that results.
-COMPLETIONS = [("tenon top", "topic"), ("tenon --namesrv a:1 topic cr", "create"), ("tenon --client-config topic gro", "group"),
-               ("tenon store dump mes", "messages"), ("tenon peek --sin", "--since"), ("tenon dlq resend g --tls-ins", "--tls-insecure"),
-               ("tenon consume --from la", "last"), ("tenon config print na", "namesrv"), ("tenon-broker --log-level de", "debug"), ("tenon-namesrv --kv", "--kv-config")]
+COMPLETIONS = [
+    ("tenon top", "topic"),
+    ("tenon --namesrv a:1 topic cr", "create"),
+    ("tenon --client-config topic gro", "group"),
+    ("tenon store dump mes", "messages"),
+    ("tenon peek --sin", "--since"),
+    ("tenon dlq resend g --tls-ins", "--tls-insecure"),
+    ("tenon consume --from la", "last"),
+    ("tenon config print na", "namesrv"),
+    ("tenon-broker --log-level de", "debug"),
+    ("tenon-namesrv --kv", "--kv-config"),
+]
 
 
 def output(*argv, **options):
@@ -34,7 +44,9 @@ def commands(*words):
 @case("man-pages")
 def man_pages(ctx):
     for name in PROGRAMS:
-        page = output("groff", "-man", "-ww", "-Tutf8", "-P-cbou", "-rLL=300n", input=output(program(name), "--generate", "man"))
+        page = output(
+            "groff", "-man", "-ww", "-Tutf8", "-P-cbou", "-rLL=300n", input=output(program(name), "--generate", "man")
+        )
         assert re.search(rf"NAME\n +{name} - \w", page), page[:300]
         parts = re.split(r"^   (tenon .*)\n", page, flags=re.MULTILINE)
         sections = {name: parts[0], **dict(zip(parts[1::2], parts[2::2]))}
@@ -45,9 +57,17 @@ def man_pages(ctx):
 @case("completion-bash")
 def completion_bash(ctx):
     script = "".join(output(program(name), "--generate", "bash") for name in PROGRAMS)
-    cases = [*COMPLETIONS, ("tenon consume --from=la", "last"), ("tenon dlq ", "list resend discard"), ("tenon send --file ", "")]
+    cases = [
+        *COMPLETIONS,
+        ("tenon consume --from=la", "last"),
+        ("tenon dlq ", "list resend discard"),
+        ("tenon send --file ", ""),
+    ]
     for typed, _ in cases:
-        script += f"COMP_LINE='{typed}' COMP_POINT={len(typed)}; $(complete -p {typed.split()[0]} | cut -d' ' -f5); echo \"${{COMPREPLY[*]}}\"\n"
+        script += (
+            f"COMP_LINE='{typed}' COMP_POINT={len(typed)}; $(complete -p {typed.split()[0]} | cut -d' ' -f5); "
+            f'echo "${{COMPREPLY[*]}}"\n'
+        )
     assert output("bash", "-u", input=script).splitlines() == [word for _, word in cases]
 
 
@@ -61,8 +81,17 @@ show() {{ print -r -- "<<$BUFFER>>"; BUFFER= }}; zle -N show; bindkey -e; bindke
 zle-line-init() {{ print '<<ready>>' }}; zle -N zle-line-init
 """)
     ours, theirs = pty.openpty()
-    ctx.keep(Running(["zsh", "-d", "-i"], stdin=theirs, stdout=theirs, stderr=theirs, cwd=ctx.folder, start_new_session=True,
-                     env={"ZDOTDIR": ctx.folder, "TERM": "dumb", "PATH": os.environ["PATH"]}))
+    ctx.keep(
+        Running(
+            ["zsh", "-d", "-i"],
+            stdin=theirs,
+            stdout=theirs,
+            stderr=theirs,
+            cwd=ctx.folder,
+            start_new_session=True,
+            env={"ZDOTDIR": ctx.folder, "TERM": "dumb", "PATH": os.environ["PATH"]},
+        )
+    )
 
     def shown():
         seen = b""
@@ -70,6 +99,7 @@ zle-line-init() {{ print '<<ready>>' }}; zle -N zle-line-init
             assert select.select([ours], [], [], HANG)[0], seen
             seen += os.read(ours, 4096)
         return line[1].decode()
+
     assert shown() == "ready"
     for typed, word in COMPLETIONS:
         os.write(ours, typed.encode() + b"\t\x14")

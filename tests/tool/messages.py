@@ -1,4 +1,5 @@
 """send, consume, peek, query and dlq."""
+
 import fcntl
 import json
 import os
@@ -10,8 +11,8 @@ import termios
 import time
 import zlib
 
-from tests.tool.support import HANG, Site, next_millisecond, rows, wait_for
 from tests import harness
+from tests.tool.support import HANG, Site, next_millisecond, rows, wait_for
 
 case = harness.case
 FORGED = "a\x1b[2J\nbroker-a:0 offset=9 id=forged\u009b\u202e"
@@ -33,7 +34,10 @@ def consume_count(ctx):
     got += site("consume", "-t", "T", "-g", "g", "-n", 154, "--lines").stdout.split()
     assert sorted(got) == sorted(numbered(200))
     home = {"HOME": ctx.temp("home")}
-    parts = [site("consume", "-t", "T", "-g", "all", "--broadcast", "-n", n, "--lines", env=home).stdout.split() for n in (3, 197)]
+    parts = [
+        site("consume", "-t", "T", "-g", "all", "--broadcast", "-n", n, "--lines", env=home).stdout.split()
+        for n in (3, 197)
+    ]
     assert sorted(parts[0] + parts[1]) == sorted(numbered(200))
 
 
@@ -45,7 +49,11 @@ def failed_write(ctx):
     reader, writer = os.pipe()
     os.close(reader)
     with open("/dev/full", "wb") as full, open(writer, "wb") as pipe:
-        for cause, options in [("No space left", {"stdout": full}), ("Broken pipe", {"stdout": pipe}), ("Bad file", {"preexec_fn": lambda: os.close(1)})]:
+        for cause, options in [
+            ("No space left", {"stdout": full}),
+            ("Broken pipe", {"stdout": pipe}),
+            ("Bad file", {"preexec_fn": lambda: os.close(1)}),
+        ]:
             assert cause in site("consume", "-t", "T", "-g", "g", code=1, **options).err
             assert (site.committed("g", "T"), site.retried("g")) == (0, 0)
         for command in (["topic", "list"], ["peek", "-t", "T"], ["--help"], ["config", "print", "broker"]):
@@ -79,21 +87,69 @@ def text_stays_text(ctx):
     site = Site(ctx)
     site("topic", "create", "T", "--queues", 1)
     with site.broker.client() as c:
-        assert c.send("T", b'one\n"two"\\\n', 0, {"TAGS": FORGED, "KEYS": "k " + FORGED, "UNIQ_KEY": FORGED, FORGED: "x"}).code == 0
+        assert (
+            c.send(
+                "T", b'one\n"two"\\\n', 0, {"TAGS": FORGED, "KEYS": "k " + FORGED, "UNIQ_KEY": FORGED, FORGED: "x"}
+            ).code
+            == 0
+        )
         assert c.send("T", ("x" + "é" * 150).encode(), 0).code == 0
-    wait_for("the index", lambda: site.broker.call(12, {"topic": "T", "key": "k", "maxNum": 1, "beginTimestamp": 0, "endTimestamp": 1 << 62}).code == 0)
-    for command, count in [(["consume", "-t", "T", "-n", 2], 2), (["peek", "-t", "T"], 2), (["query", "key", "T", "k"], 1),
-                           (["store", "dump", "messages", site.broker.store, "--snapshot", "--index-slots", 1000, "--index-items", 20000, "-t", "T"], 2)]:
+    wait_for(
+        "the index",
+        lambda: (
+            site.broker.call(
+                12, {"topic": "T", "key": "k", "maxNum": 1, "beginTimestamp": 0, "endTimestamp": 1 << 62}
+            ).code
+            == 0
+        ),
+    )
+    for command, count in [
+        (["consume", "-t", "T", "-n", 2], 2),
+        (["peek", "-t", "T"], 2),
+        (["query", "key", "T", "k"], 1),
+        (
+            [
+                "store",
+                "dump",
+                "messages",
+                site.broker.store,
+                "--snapshot",
+                "--index-slots",
+                1000,
+                "--index-items",
+                20000,
+                "-t",
+                "T",
+            ],
+            2,
+        ),
+    ]:
         lines = site(*command).out.split("\n")[:-1]
         assert len(lines) == count and all(line.isprintable() for line in lines), lines
         assert r'body="one\n\"two\"\\\n"' in lines[0], lines[0]
     first, second = site("peek", "-t", "T").out.splitlines()
-    assert r'tag="a\u001b[2J\nbroker-a:0 offset=9 id=forged\u009b\u202e"' in first and second.endswith('body="x' + "é" * 99 + '…"')
+    assert r'tag="a\u001b[2J\nbroker-a:0 offset=9 id=forged\u009b\u202e"' in first and second.endswith(
+        'body="x' + "é" * 99 + '…"'
+    )
     assert site("--json", "peek", "-t", "T").out.replace("\n", "").isprintable()
     assert site.lines("peek", "-t", "T")[0]["tag"] == FORGED
-    heartbeat = json.dumps({"clientID": FORGED, "producerDataSet": [], "consumerDataSet": [{
-        "groupName": "g", "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING", "consumeFromWhere": "CONSUME_FROM_LAST_OFFSET",
-        "subscriptionDataSet": [{"topic": "T", "subString": FORGED, "expressionType": "TAG", "subVersion": 1}]}]})
+    heartbeat = json.dumps(
+        {
+            "clientID": FORGED,
+            "producerDataSet": [],
+            "consumerDataSet": [
+                {
+                    "groupName": "g",
+                    "consumeType": "CONSUME_PASSIVELY",
+                    "messageModel": "CLUSTERING",
+                    "consumeFromWhere": "CONSUME_FROM_LAST_OFFSET",
+                    "subscriptionDataSet": [
+                        {"topic": "T", "subString": FORGED, "expressionType": "TAG", "subVersion": 1}
+                    ],
+                }
+            ],
+        }
+    )
     with site.broker.client() as c:
         assert c.call(34, {}, heartbeat.encode()).code == 0
         shown = site("group", "show", "g").out
@@ -123,10 +179,21 @@ def send_lines(ctx):
     assert len(site.lines("send", "-t", "T", "--lines", stdin=b"\xef\xbb\xbfone\r\n\n two \nthree")) == 3
     assert site("peek", "-t", "T", "--lines").stdout == b"one\n two \nthree\n"
     assert "UTF-16" in site("send", "-t", "T", "--lines", stdin="a\nb\n".encode("utf-16"), code=1).err
-    stopped = site("send", "-t", "T", "--lines", stdin=b"four\n" + os.urandom(200_000).hex().encode() + b"\nsix\n", code=1)
+    stopped = site(
+        "send", "-t", "T", "--lines", stdin=b"four\n" + os.urandom(200_000).hex().encode() + b"\nsix\n", code=1
+    )
     assert "stopped at line 2" in stopped.err and site("peek", "-t", "T", "--offset", 3, "--lines").stdout == b"four\n"
     assert "Is a directory" in site("send", "-t", "T", "--file", ctx.folder, code=1).err
-    sender = site.start("send", "-t", "T", "--lines", stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, bufsize=0)
+    sender = site.start(
+        "send",
+        "-t",
+        "T",
+        "--lines",
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,
+        bufsize=0,
+    )
     sender.stdin.write(b"at once\n")
     assert select.select([sender.stdout], [], [], HANG)[0] and b"offset=4" in sender.stdout.readline()
     sender.send_signal(signal.SIGINT)
@@ -162,6 +229,7 @@ def peek(ctx):
 
     def bodies(*args):
         return site("peek", "-t", "T", "--lines", *args).out.split()
+
     assert len(bodies()) == 20 and len(bodies("-n", 0)) == len(bodies("-n", 0, "--back", "1h")) == 102
     assert bodies("-q", 1, "--offset", 48) == ["97", "99", "late-1"]
     assert bodies("--offset", -1) == bodies("--since", since) == ["late-1", "late-0"]
@@ -179,12 +247,18 @@ def dead_letters(ctx):
     site("topic", "create", "T", "--queues", 1)
     with site.broker.client() as c:
         for i, body in enumerate([b"zero", zlib.compress(b"one"), b"two"]):
-            assert c.send("T", body, 0, {"UNIQ_KEY": f"ID{i}", "TAGS": "red", "colour": "blue"}, sys_flag=int(i == 1)).code == 0
+            assert (
+                c.send("T", body, 0, {"UNIQ_KEY": f"ID{i}", "TAGS": "red", "colour": "blue"}, sys_flag=int(i == 1)).code
+                == 0
+            )
     got = site.lines("consume", "-t", "T", "-g", "g", "-n", 3)
     assert site("dlq", "list", "g").out == "" and site.json("dlq", "resend", "g", "--all")["resent"] == 0
     assert "never consumed" in site("dlq", "list", "typo", code=1).err
     for message in got:
-        assert site.broker.call(36, {"group": "g", "offset": int(message["offset_id"][-16:], 16), "delayLevel": -1}).code == 0
+        assert (
+            site.broker.call(36, {"group": "g", "offset": int(message["offset_id"][-16:], 16), "delayLevel": -1}).code
+            == 0
+        )
     wait_for("the route", lambda: "%DLQ%g" in site.json("topic", "list"))
     assert rows(site("dlq", "list").out)[1:] == [["g", "3", "3"]]
     assert all(" topic=T " in line for line in site("dlq", "list", "g").out.splitlines())
@@ -192,7 +266,13 @@ def dead_letters(ctx):
     assert "--all or --id" in site("dlq", "resend", "g", code=2).err
     assert site.json("dlq", "resend", "g", "--id", "ID1")["resent"] == 1
     again = site.json("consume", "-t", "T", "-g", "g", "-n", 1)
-    assert [again[k] for k in ("id", "topic", "body", "tag", "reconsume_times")] == ["ID1", "T", "one", "red", 0] and again["properties"]["colour"] == "blue"
+    assert [again[k] for k in ("id", "topic", "body", "tag", "reconsume_times")] == [
+        "ID1",
+        "T",
+        "one",
+        "red",
+        0,
+    ] and again["properties"]["colour"] == "blue"
     assert [site.json("dlq", "resend", "g", "--all")["resent"] for _ in range(2)] == [3, 0]
     assert site("consume", "-t", "T", "-g", "g", "-n", 3, "--lines").out.split() == ["zero", "one", "two"]
     assert site.json("dlq", "list") == [{"group": "g", "messages": 3, "not_resent": 0}]

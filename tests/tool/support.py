@@ -1,4 +1,5 @@
 """A name server with brokers, and the tool pointed at them."""
+
 import json
 import os
 import subprocess
@@ -22,7 +23,15 @@ def run(*args, code=0, stdin=b"", env=None, **options):
     if "send" in args and "bench" not in args:
         args += ("--timeout", "1m")  # the disk may stall for longer than the default
     options.setdefault("stdout", subprocess.PIPE)
-    done = subprocess.run([program(), *map(str, args)], input=stdin, stderr=subprocess.PIPE, timeout=HANG, env=environment(**env or {}), check=False, **options)
+    done = subprocess.run(
+        [program(), *map(str, args)],
+        input=stdin,
+        stderr=subprocess.PIPE,
+        timeout=HANG,
+        env=environment(**env or {}),
+        check=False,
+        **options,
+    )
     done.out, done.err = (done.stdout or b"").decode(errors="replace"), done.stderr.decode(errors="replace")
     assert code in (None, done.returncode), f"tenon {args} ended with {done.returncode}: {done.out[-1000:]}{done.err}"
     return done
@@ -42,7 +51,10 @@ def next_millisecond():
 class Site:
     def __init__(self, ctx, names=("broker-a",), config=None):
         self.ctx, self.namesrv = ctx, harness.NameServer(ctx).start()
-        self.brokers = [harness.Broker(ctx, self.namesrv, config=harness.merged({"broker": {"name": name}}, config or {})).start() for name in names]
+        self.brokers = [
+            harness.Broker(ctx, self.namesrv, config=harness.merged({"broker": {"name": name}}, config or {})).start()
+            for name in names
+        ]
         self.broker = self.brokers[0] if names else None
         wait_for("the registrations", lambda: all(self.namesrv.brokers(name) for name in names))
 
@@ -59,10 +71,13 @@ class Site:
         def flawless():
             done = self("cluster", "status", "--strict", code=None)
             return (done.returncode, done.err) == (0, "")
+
         wait_for("nothing is amiss", flawless, every=0.2)
 
     def start(self, *args, **options):
-        return self.ctx.keep(Running([program(), "--namesrv", self.namesrv.address, *map(str, args)], env=environment(), **options))
+        return self.ctx.keep(
+            Running([program(), "--namesrv", self.namesrv.address, *map(str, args)], env=environment(), **options)
+        )
 
     def fill(self, topic, bodies, queues=1):
         """Message i goes to queue i modulo queues."""
@@ -78,7 +93,10 @@ class Site:
     def retried(self, group):
         """Messages that wait for a retry, or have had one."""
         with self.broker.client() as c:
-            return sum(max(c.offset(30, topic, queue), 0) for topic, queue in [("%RETRY%" + group, 0), *(("SCHEDULE_TOPIC_XXXX", q) for q in range(18))])
+            return sum(
+                max(c.offset(30, topic, queue), 0)
+                for topic, queue in [("%RETRY%" + group, 0), *(("SCHEDULE_TOPIC_XXXX", q) for q in range(18))]
+            )
 
 
 class Running(subprocess.Popen):

@@ -1,17 +1,20 @@
 """Runs the `console` blocks of the manual's first pages, and compares the output with the page's."""
+
 import re
 import shlex
 import subprocess
 import time
 from pathlib import Path
 
-from tests.tool.support import HANG, cluster, environment, program, remoting, wait_for
 from tests import harness
+from tests.tool.support import HANG, cluster, environment, program, remoting, wait_for
 
 PAGES = ("walkthrough", "sending", "consuming", "delays-and-transactions")
 ANY_PORTS = [word for name in ("namesrv", "broker", "console", "grpc") for word in (f"--{name}-port", "0")]
 READ_ONLY = re.compile(r"tenon (trace|\w+ show|\w+ list)\b")
-EMPTY_RETRY_QUEUE = re.compile(r"%RETRY%\S+( +broker-a)?( +0)+ *")  # listed only if a consumer lived long enough to be given it
+EMPTY_RETRY_QUEUE = re.compile(
+    r"%RETRY%\S+( +broker-a)?( +0)+ *"
+)  # listed only if a consumer lived long enough to be given it
 CLIENT_TIMEOUT = 3
 VARYING = {
     "<id>": r"\b[0-9A-F]{32,}\b",
@@ -28,7 +31,9 @@ class Stalled(AssertionError):
 
 def steps(page):
     """Each command with the output below it."""
-    blocks = re.findall(r"^```console\n(.*?)^```$", Path(cluster.ROOT, "docs", page + ".md").read_text("utf-8"), re.M | re.S)
+    blocks = re.findall(
+        r"^```console\n(.*?)^```$", Path(cluster.ROOT, "docs", page + ".md").read_text("utf-8"), re.M | re.S
+    )
     return [step.split("\n", 1) for step in re.split(r"^\$ ", "".join(blocks), flags=re.M)[1:]]
 
 
@@ -43,10 +48,16 @@ class Terminal:
 
     def __init__(self, ctx):
         home = ctx.temp("home")
-        self.env = environment(HOME=home, TENON_THREADS__FAST_FAILURE="false", TENON_SEND__PAGE_CACHE_BUSY_MS="60000")  # the machine may be busy
+        self.env = environment(
+            HOME=home, TENON_THREADS__FAST_FAILURE="false", TENON_SEND__PAGE_CACHE_BUSY_MS="60000"
+        )  # the machine may be busy
         self.env.pop("XDG_DATA_HOME", None)
-        self.dev = ctx.keep(cluster.Process([program(), "dev", *ANY_PORTS], f"{home}/dev.log", "grpc: grpc://", HANG, self.env))
-        self.env["NAMESRV_ADDR"], self.broker = re.search(r"serving: name server (\S+), broker (\S+),", self.dev.text()).groups()
+        self.dev = ctx.keep(
+            cluster.Process([program(), "dev", *ANY_PORTS], f"{home}/dev.log", "grpc: grpc://", HANG, self.env)
+        )
+        self.env["NAMESRV_ADDR"], self.broker = re.search(
+            r"serving: name server (\S+), broker (\S+),", self.dev.text()
+        ).groups()
 
     def dispatched(self):
         with remoting.Client(self.broker, HANG) as c:
@@ -57,7 +68,15 @@ class Terminal:
             return "".join(re.findall(r"^[a-z]+: .*\n", self.dev.text(), re.M))
         wait_for("the dispatch", self.dispatched)
         name, *args = shlex.split(command)
-        done = subprocess.run([program(name), *args], env=self.env, input="", capture_output=True, encoding="utf-8", timeout=HANG, check=False)
+        done = subprocess.run(
+            [program(name), *args],
+            env=self.env,
+            input="",
+            capture_output=True,
+            encoding="utf-8",
+            timeout=HANG,
+            check=False,
+        )
         if args[:2] == ["topic", "create"] and done.returncode == 0:
             with remoting.Client(self.env["NAMESRV_ADDR"], HANG) as c:
                 wait_for("the route", lambda: c.route(args[2]))

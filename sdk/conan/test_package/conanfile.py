@@ -22,4 +22,6 @@ class TenonTest(ConanFile):
         cmake.build()
 
     def test(self) -> None:
-        self.run(f"{os.path.join(self.cpp.build.bindir, 'app')} {self.dependencies['tenon'].ref.version}", env="conanrun")
+        self.run(
+            f"{os.path.join(self.cpp.build.bindir, 'app')} {self.dependencies['tenon'].ref.version}", env="conanrun"
+        )

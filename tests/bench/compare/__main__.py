@@ -1,8 +1,9 @@
 """Measures Tenon, Kafka, Java RocketMQ and NATS in turns; docs/benchmarks.md describes the method.
 
-Prints the tables, and saves the figures after each line, with a chart beside them. If a system fails on a line, the others go on,
-and the exit code is 1.
+Prints the tables, and saves the figures after each line, with a chart beside them. If a system fails on a line, the
+others go on, and the exit code is 1.
 """
+
 import argparse
 import math
 import os
@@ -36,12 +37,30 @@ def arguments() -> argparse.Namespace:
     p.add_argument("--seconds", type=float, default=1.5, help="length of a run (1.5)")
     p.add_argument("--quick", action="store_true", help="one short run without warm-up, to see that it works")
     p.add_argument("--publish", action="store_true", help="replace the tables and the chart in docs/")
-    p.add_argument("--json", type=Path, default=Path(clusters.ROOT, "build", "bench", "compare.json"), metavar="FILE", help="where to save the figures (build/bench/compare.json)")
-    p.add_argument("--report", nargs="+", type=Path, metavar="FILE", help="measure nothing and use saved figures; a later file adds to the earlier ones")
+    p.add_argument(
+        "--json",
+        type=Path,
+        default=Path(clusters.ROOT, "build", "bench", "compare.json"),
+        metavar="FILE",
+        help="where to save the figures (build/bench/compare.json)",
+    )
+    p.add_argument(
+        "--report",
+        nargs="+",
+        type=Path,
+        metavar="FILE",
+        help="measure nothing and use saved figures; a later file adds to the earlier ones",
+    )
     args = p.parse_args()
     if args.runs < 1 or not 0 < args.seconds < math.inf:
         p.error("--runs and --seconds must be positive")
-    args.entrants = [entrant for entrant in ENTRANTS if entrant.name in args.systems and entrant.table in args.setups and any(entrant.has(LINES[name]) for name in args.lines)]
+    args.entrants = [
+        entrant
+        for entrant in ENTRANTS
+        if entrant.name in args.systems
+        and entrant.table in args.setups
+        and any(entrant.has(LINES[name]) for name in args.lines)
+    ]
     if not args.entrants:
         p.error("none of these systems has one of these set-ups and lines")
     return args
@@ -50,8 +69,11 @@ def arguments() -> argparse.Namespace:
 def conditions(plan: Plan) -> str:
     model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
-    return (f"Measured on {len(os.sched_getaffinity(0))} cores ({model[1] if model else platform.machine()}) with {memory:.0f} GiB; "
-            f"runs for each figure: {plan.runs}, of up to {plan.seconds:g} s.")
+    return (
+        f"Measured on {len(os.sched_getaffinity(0))} cores ({model[1] if model else platform.machine()}) with "
+        f"{memory:.0f} GiB; "
+        f"runs for each figure: {plan.runs}, of up to {plan.seconds:g} s."
+    )
 
 
 def compare(args: argparse.Namespace, failures: list[str]) -> Results:
@@ -79,7 +101,13 @@ def compare(args: argparse.Namespace, failures: list[str]) -> Results:
                     began = time.monotonic()
                     measured = measure(stage, group, line, plan, failures)
                     for who, runs in measured.items():
-                        say(f"  {who}: " + ", ".join(f"p99 {run['p99_us']:,} µs" if line.rate else f"{run['msg_per_s']:,.0f}/s" for run in runs))
+                        say(
+                            f"  {who}: "
+                            + ", ".join(
+                                f"p99 {run['p99_us']:,} µs" if line.rate else f"{run['msg_per_s']:,.0f}/s"
+                                for run in runs
+                            )
+                        )
                     say(f"  took {time.monotonic() - began:.0f} s")
                     results.add(table, name, measured)
                     results.save(args.json)
@@ -97,6 +125,7 @@ def main() -> None:
     text = report.markdown(results)
     print(text)
     from . import chart  # only now, since NumPy starts threads, which keep_to_loopback() cannot have
+
     picture = DOCS / "comparison.svg" if args.publish else (args.report or [args.json])[-1].with_suffix(".svg")
     chart.draw(results, picture)
     say(f"wrote {picture}")

@@ -1,4 +1,5 @@
 """The columns of the comparison: a system in a set-up, with a kind of topic or a client."""
+
 from dataclasses import dataclass
 
 from . import kafka, nats, rocketmq
@@ -27,14 +28,18 @@ class Entrant:
         return line.kind in self.system.kinds and (line.threefold or self.setup == "alone")
 
 
-ENTRANTS = [Entrant(name, title, system, setup, variant) for name, title, system, setups, variant in (
-    ("tenon", "Tenon", Tenon, ("alone", "threefold"), ""),
-    ("tenon-batch", "Tenon, BatchCQ", Tenon, ("alone", "threefold"), "BatchCQ"),
-    ("raft", "Tenon, Raft", Tenon, ("raft",), ""),
-    ("raft-batch", "Tenon, Raft, BatchCQ", Tenon, ("raft",), "BatchCQ"),
-    ("raft-unordered", "Tenon, Raft, 4 requests a queue", Tenon, ("raft",), "unordered"),
-    ("kafka-java", f"Kafka {kafka.VERSION}, Java client", kafka.Kafka, ("alone", "threefold"), "java"),
-    ("librdkafka", f"Kafka {kafka.VERSION}, librdkafka", kafka.Kafka, ("alone", "threefold"), "librdkafka"),
-    ("rocketmq", f"RocketMQ {rocketmq.VERSION}", rocketmq.RocketMq, ("alone", "threefold"), ""),
-    ("nats", f"NATS {nats.SERVER_VERSION}", nats.Nats, ("alone", "threefold"), ""),
-) for setup in setups]
+ENTRANTS = [
+    Entrant(name, title, system, setup, variant)
+    for name, title, system, setups, variant in (
+        ("tenon", "Tenon", Tenon, ("alone", "threefold"), ""),
+        ("tenon-batch", "Tenon, BatchCQ", Tenon, ("alone", "threefold"), "BatchCQ"),
+        ("raft", "Tenon, Raft", Tenon, ("raft",), ""),
+        ("raft-batch", "Tenon, Raft, BatchCQ", Tenon, ("raft",), "BatchCQ"),
+        ("raft-unordered", "Tenon, Raft, 4 requests a queue", Tenon, ("raft",), "unordered"),
+        ("kafka-java", f"Kafka {kafka.VERSION}, Java client", kafka.Kafka, ("alone", "threefold"), "java"),
+        ("librdkafka", f"Kafka {kafka.VERSION}, librdkafka", kafka.Kafka, ("alone", "threefold"), "librdkafka"),
+        ("rocketmq", f"RocketMQ {rocketmq.VERSION}", rocketmq.RocketMq, ("alone", "threefold"), ""),
+        ("nats", f"NATS {nats.SERVER_VERSION}", nats.Nats, ("alone", "threefold"), ""),
+    )
+    for setup in setups
+]

@@ -1,4 +1,6 @@
-"""A network of its own for the comparison: Java RocketMQ 4.9 listens on every interface and has no setting against it."""
+"""A network of its own for the comparison: Java RocketMQ 4.9 listens on every interface and has no setting against
+it."""
+
 import ctypes
 import os
 from pathlib import Path
@@ -9,7 +11,8 @@ CLONE_NEWUSER, CLONE_NEWNET = 0x10000000, 0x40000000
 
 
 def keep_to_loopback() -> None:
-    """Moves this process, which must have one thread, and its future children into a namespace whose only interface is loopback."""
+    """Moves this process, which must have one thread, and its future children into a namespace whose only interface is
+    loopback."""
     user, group = os.geteuid(), os.getegid()
     try:
         if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWUSER | CLONE_NEWNET) != 0:
@@ -17,5 +20,8 @@ def keep_to_loopback() -> None:
         for name, text in (("setgroups", "deny"), ("uid_map", f"0 {user} 1"), ("gid_map", f"0 {group} 1")):
             Path("/proc/self", name).write_text(text)
     except OSError as error:
-        raise Failure(f"Java RocketMQ is only run in a network namespace, and none can be made ({error}); leave it out with --systems")
+        raise Failure(
+            f"Java RocketMQ is only run in a network namespace, and none can be made ({error}); leave it out with "
+            "--systems"
+        )
     run("ip", "link", "set", "lo", "up")

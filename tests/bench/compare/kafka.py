@@ -1,4 +1,5 @@
 """Kafka in KRaft mode, each node both broker and controller, under its Java client or librdkafka."""
+
 import functools
 from pathlib import Path
 
@@ -13,7 +14,13 @@ SOURCES, RDKAFKA_LOAD = Path(__file__).with_name("load"), Path(clusters.ROOT, "b
 CLUSTER_ID = "dGVub24tY29tcGFyaXNvbg"
 QUIET = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
 # Those of kafka-run-class.sh.
-JVM_OPTIONS = [*JVM, "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15"]
+JVM_OPTIONS = [
+    *JVM,
+    "-XX:MaxGCPauseMillis=20",
+    "-XX:InitiatingHeapOccupancyPercent=35",
+    "-XX:+ExplicitGCInvokesConcurrent",
+    "-XX:MaxInlineLevel=15",
+]
 
 
 @functools.cache
@@ -36,7 +43,9 @@ class Kafka(System):
     @classmethod
     def install(cls) -> None:
         java()
-        if not RDKAFKA_LOAD.exists() or any(source.stat().st_mtime > RDKAFKA_LOAD.stat().st_mtime for source in SOURCES.iterdir()):
+        if not RDKAFKA_LOAD.exists() or any(
+            source.stat().st_mtime > RDKAFKA_LOAD.stat().st_mtime for source in SOURCES.iterdir()
+        ):
             run("c++", "-std=c++20", "-O2", "-o", RDKAFKA_LOAD, SOURCES / "rdkafka_load.cpp", "-lrdkafka")
 
     def start(self) -> None:
@@ -53,11 +62,23 @@ class Kafka(System):
                 "log.segment.delete.delay.ms": 0,
                 "log.initial.task.delay.ms": 0,
                 # The kernel sizes the buffers, as it does for the other systems.
-                **{f"{socket}.buffer.bytes": -1 for socket in ("socket.send", "socket.receive", "replica.socket.receive")},
+                **{
+                    f"{socket}.buffer.bytes": -1
+                    for socket in ("socket.send", "socket.receive", "replica.socket.receive")
+                },
             }
             config = self.folder / f"kafka{i}.properties"
             config.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
-            run(*java(), "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool", "format", "--cluster-id", CLUSTER_ID, "--config", config)
+            run(
+                *java(),
+                "-XX:TieredStopAtLevel=1",
+                "kafka.tools.StorageTool",
+                "format",
+                "--cluster-id",
+                CLUSTER_ID,
+                "--config",
+                config,
+            )
             self.pids.append(self.spawn(config.stem, [*java(), *JVM_OPTIONS, "kafka.Kafka", config]))
         self.wait_for("the brokers listen", lambda: all(map(clusters.listening, brokers)))
         self.servers = ",".join(brokers)

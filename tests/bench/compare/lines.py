@@ -1,4 +1,5 @@
 """The lines of the comparison: what is sent or read, the same for every system."""
+
 from dataclasses import dataclass
 
 

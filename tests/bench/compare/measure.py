@@ -1,4 +1,5 @@
 """One line for several entrants: warm-up, runs in turns, and what each run costs the servers."""
+
 import concurrent.futures
 import contextlib
 import dataclasses
@@ -59,7 +60,12 @@ class Runner:
                 system.run(Job(line, system.topic, 10 * line.queues, NO_LIMIT), self.variant)
         self.warm_up(plan)
         if line.seconds and not plan.quick:
-            self.job = Job(line, self.job.topic, (shutil.disk_usage(system.folder).free - SPARE_BYTES) // self.stored_bytes, line.seconds)
+            self.job = Job(
+                line,
+                self.job.topic,
+                (shutil.disk_usage(system.folder).free - SPARE_BYTES) // self.stored_bytes,
+                line.seconds,
+            )
 
     def warm_up(self, plan: Plan) -> None:
         on_jvm = self.system.on_jvm or self.job.line.kind == "blocking"
@@ -67,7 +73,9 @@ class Runner:
         self.system.warmed.add(self.variant)
         end = time.monotonic() + (0 if plan.quick else seconds)
         while True:
-            figures = self.system.run(dataclasses.replace(self.job, seconds=min(1, seconds, plan.seconds)), self.variant)
+            figures = self.system.run(
+                dataclasses.replace(self.job, seconds=min(1, seconds, plan.seconds)), self.variant
+            )
             self.expected = min(self.job.count, figures["count"] / figures["seconds"] * plan.seconds)
             if time.monotonic() > end:
                 return
@@ -97,8 +105,11 @@ class Runner:
         os.sync()
         if self.job.line.seconds:
             figures["seconds"] += time.monotonic() - acknowledged
-        return figures | {"msg_per_s": figures["count"] / figures["seconds"], "cpu_us": (sum(map(cpu, pids)) - before) / figures["count"] * 1e6,
-                          "memory_mb": peak_kb.result() * 1024 / 1e6}
+        return figures | {
+            "msg_per_s": figures["count"] / figures["seconds"],
+            "cpu_us": (sum(map(cpu, pids)) - before) / figures["count"] * 1e6,
+            "memory_mb": peak_kb.result() * 1024 / 1e6,
+        }
 
 
 @contextlib.contextmanager
@@ -118,7 +129,9 @@ def attempt(stage: Stage, entrant: Entrant, failures: list[str]) -> Iterator[Non
         say(f"  {entrant.title} failed: {cause}")
 
 
-def measure(stage: Stage, entrants: list[Entrant], line: Line, plan: Plan, failures: list[str]) -> dict[str, list[Figures]]:
+def measure(
+    stage: Stage, entrants: list[Entrant], line: Line, plan: Plan, failures: list[str]
+) -> dict[str, list[Figures]]:
     """The runs of each entrant that has completed them. The servers of the others are idle during a run."""
     runners: dict[Entrant, Runner] = {}
     runs: dict[str, list[Figures]] = {}
@@ -137,7 +150,11 @@ def measure(stage: Stage, entrants: list[Entrant], line: Line, plan: Plan, failu
 def disk_bytes_per_s(seconds: float) -> float:
     """Of large sequential writes past the page cache, the cheapest way to write."""
     os.sync()
-    with tempfile.NamedTemporaryFile() as file, open(os.open(file.name, os.O_WRONLY | os.O_DIRECT), "wb", buffering=0) as direct, mmap.mmap(-1, 4 * 2**20) as block:
+    with (
+        tempfile.NamedTemporaryFile() as file,
+        open(os.open(file.name, os.O_WRONLY | os.O_DIRECT), "wb", buffering=0) as direct,
+        mmap.mmap(-1, 4 * 2**20) as block,
+    ):
         block.write(os.urandom(len(block)))
         begin = time.monotonic()
         while time.monotonic() < begin + seconds:

@@ -1,4 +1,6 @@
-"""NATS JetStream under `nats bench`, and under nats_latency for sends at a fixed rate. A topic is a stream for each queue."""
+"""NATS JetStream under `nats bench`, and under nats_latency for sends at a fixed rate. A topic is a stream for each
+queue."""
+
 import concurrent.futures
 import csv
 import functools
@@ -21,7 +23,13 @@ LATENCY = Path(clusters.ROOT, "build", "bench", "nats_latency")
 
 
 def go(*arguments: object, folder: Path) -> None:
-    run(*go_toolchain.command(), *arguments, cwd=folder, env=dict(os.environ, GOBIN=str(folder), CGO_ENABLED="0"), seconds=1800)
+    run(
+        *go_toolchain.command(),
+        *arguments,
+        cwd=folder,
+        env=dict(os.environ, GOBIN=str(folder), CGO_ENABLED="0"),
+        seconds=1800,
+    )
 
 
 def on_streams(topic: str, work: Callable[[str], Any]) -> list[Any]:
@@ -35,8 +43,14 @@ class Nats(System):
 
     @classmethod
     def install(cls) -> None:
-        cached(SERVER.parent.name, lambda folder: go("install", f"github.com/nats-io/nats-server/v2@v{SERVER_VERSION}", folder=folder))
-        cached(CLI.parent.name, lambda folder: go("install", f"github.com/nats-io/natscli/nats@v{CLI_VERSION}", folder=folder))
+        cached(
+            SERVER.parent.name,
+            lambda folder: go("install", f"github.com/nats-io/nats-server/v2@v{SERVER_VERSION}", folder=folder),
+        )
+        cached(
+            CLI.parent.name,
+            lambda folder: go("install", f"github.com/nats-io/natscli/nats@v{CLI_VERSION}", folder=folder),
+        )
         go("build", "-buildvcs=false", "-o", LATENCY, ".", folder=Path(__file__).with_name("nats_latency"))
 
     def start(self) -> None:
@@ -45,9 +59,29 @@ class Nats(System):
         self.leaders: dict[str, str] = {}
         self.rate = 10_000.0  # of the last sends
         for i, name in enumerate(self.addresses):
-            argv = [SERVER, "--name", name, "--addr", "127.0.0.1", "--port", clients[i], "--http_port", monitors[i], "--jetstream", "--store_dir", self.folder / name]
+            argv = [
+                SERVER,
+                "--name",
+                name,
+                "--addr",
+                "127.0.0.1",
+                "--port",
+                clients[i],
+                "--http_port",
+                monitors[i],
+                "--jetstream",
+                "--store_dir",
+                self.folder / name,
+            ]
             if self.copies > 1:
-                argv += ["--cluster_name", "bench", "--cluster", f"nats://127.0.0.1:{routes[i]}", "--routes", ",".join(f"nats://127.0.0.1:{port}" for port in routes)]
+                argv += [
+                    "--cluster_name",
+                    "bench",
+                    "--cluster",
+                    f"nats://127.0.0.1:{routes[i]}",
+                    "--routes",
+                    ",".join(f"nats://127.0.0.1:{port}" for port in routes),
+                ]
             self.pids.append(self.spawn(name, argv))
         for port in monitors:
             self.wait_for("JetStream is ready", functools.partial(healthy, port))
@@ -64,19 +98,49 @@ class Nats(System):
 
     def create(self, topic: str, queues: int, variant: str) -> None:
         def add(stream: str) -> None:
-            self.cli(stream, "stream", "add", stream, "--subjects", stream, "--storage", "file", "--replicas", self.copies, "--allow-fast", "--defaults")
+            self.cli(
+                stream,
+                "stream",
+                "add",
+                stream,
+                "--subjects",
+                stream,
+                "--storage",
+                "file",
+                "--replicas",
+                self.copies,
+                "--allow-fast",
+                "--defaults",
+            )
             if self.copies > 1:
                 self.leaders[stream] = self.cluster_of(stream)["leader"]
+
         on_streams(topic, add)
 
     def bench(self, topic: str, size: int, count: int, arguments: Callable[[str], list[object]]) -> Figures:
         """`nats bench` serves one stream, so each has a process. The time is that of the slowest, without its start."""
+
         def seconds(stream: str) -> float:
             results = self.folder / f"{stream}.csv"
-            self.cli(stream, "bench", "js", *arguments(stream), "--stream", stream, "--size", size, "--msgs", count // QUEUES, "--no-progress", "--csv", results)
+            self.cli(
+                stream,
+                "bench",
+                "js",
+                *arguments(stream),
+                "--stream",
+                stream,
+                "--size",
+                size,
+                "--msgs",
+                count // QUEUES,
+                "--no-progress",
+                "--csv",
+                results,
+            )
             (client,) = csv.DictReader(results.read_text().splitlines())
             results.unlink()
             return float(client["DurationSecs"])
+
         return {"count": count, "seconds": max(on_streams(topic, seconds))}
 
     def run(self, job: Job, variant: str) -> Figures:
@@ -87,19 +151,30 @@ class Nats(System):
         if job.line.kind == "consume":
             return self.bench(topic, size, job.count, lambda _: ["ordered", "--batch", FETCH_BYTES // size])
         count = min(job.count, int(self.rate * job.seconds))  # `nats bench` has no time limit
-        figures = self.bench(topic, size, count, lambda stream: ["pub", "fast", stream, "--batch", BATCH_BYTES // size, "--max-outstanding-acks", 2])
+        figures = self.bench(
+            topic,
+            size,
+            count,
+            lambda stream: ["pub", "fast", stream, "--batch", BATCH_BYTES // size, "--max-outstanding-acks", 2],
+        )
         self.rate = count / figures["seconds"]
         return figures
 
     def check_copies(self, topic: str) -> None:
         def current(stream: str) -> bool:
-            return sum(replica["current"] and not replica.get("lag") for replica in self.cluster_of(stream)["replicas"]) == self.copies - 1
+            return (
+                sum(replica["current"] and not replica.get("lag") for replica in self.cluster_of(stream)["replicas"])
+                == self.copies - 1
+            )
+
         self.wait_for("all replicas are current", lambda: all(on_streams(topic, current)))
 
 
 def healthy(port: int) -> bool:
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{port}/healthz", timeout=5):
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+            f"http://127.0.0.1:{port}/healthz", timeout=5
+        ):
             return True
     except OSError:
         return False

@@ -1,4 +1,5 @@
 """What Tenon and Java RocketMQ have in common: their clients and the requests that watch them."""
+
 import functools
 
 from tests.bench.common import BIN, Failure, java_client, java_client_class_path, run_json
@@ -43,10 +44,21 @@ class RemotingSystem(System):
             self.check_copies("DefaultCluster")
 
     def create(self, topic: str, queues: int, variant: str) -> None:
-        fields = {"topic": topic, "defaultTopic": "TBW102", "readQueueNums": queues, "writeQueueNums": queues, "perm": 6, "topicFilterType": "SINGLE_TAG", "order": "false"}
+        fields = {
+            "topic": topic,
+            "defaultTopic": "TBW102",
+            "readQueueNums": queues,
+            "writeQueueNums": queues,
+            "perm": 6,
+            "topicFilterType": "SINGLE_TAG",
+            "order": "false",
+        }
         with remoting.Client(self.namesrv) as namesrv:
             with remoting.Client(namesrv.route("TBW102")["brokerDatas"][0]["brokerAddrs"]["0"]) as master:
-                response = master.call(remoting.UPDATE_TOPIC, fields | ({"attributes": f"+queue.type={variant}"} if variant == "BatchCQ" else {}))
+                response = master.call(
+                    remoting.UPDATE_TOPIC,
+                    fields | ({"attributes": f"+queue.type={variant}"} if variant == "BatchCQ" else {}),
+                )
             if response.code != 0:
                 raise Failure(f"cannot create {topic}: {response.remark}")
             self.wait_for(f"a route for {topic}", lambda: namesrv.route(topic))
@@ -54,11 +66,19 @@ class RemotingSystem(System):
     def run(self, job: Job, variant: str) -> Figures:
         if job.line.kind == "blocking":
             return self.java(job.topic, job.line.size).ask(job.seconds)
-        return run_json("env", f"REQUESTS_PER_QUEUE={4 if variant == 'unordered' else 1}", f"{BIN}/tenon_load", self.namesrv, *job.words(*tuning(job.line)))
+        return run_json(
+            "env",
+            f"REQUESTS_PER_QUEUE={4 if variant == 'unordered' else 1}",
+            f"{BIN}/tenon_load",
+            self.namesrv,
+            *job.words(*tuning(job.line)),
+        )
 
     @functools.cache  # noqa: B019 (there are few systems)
     def java(self, topic: str, size: int) -> Resident:
-        return Resident(self, "java-client", [*java_client(self.folder), self.namesrv, "threads", topic, size, JAVA_THREADS])
+        return Resident(
+            self, "java-client", [*java_client(self.folder), self.namesrv, "threads", topic, size, JAVA_THREADS]
+        )
 
     def check_copies(self, topic: str) -> None:
         self.wait_for("all logs have the same length", lambda: len({log_end(broker) for broker in self.brokers}) == 1)

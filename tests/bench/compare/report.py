@@ -1,4 +1,5 @@
 """The tables of a comparison in Markdown, and their place in docs/benchmarks.md."""
+
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -25,9 +26,18 @@ def digits(value: float) -> str:
     return f"{rounded:,.0f}" if rounded >= 100 else f"{rounded:g}"
 
 
-def row(title: str, values: list[float | None], best: Callable[[list[float]], float], notes: list[str] | None = None) -> list[str]:
+def row(
+    title: str, values: list[float | None], best: Callable[[list[float]], float], notes: list[str] | None = None
+) -> list[str]:
     measured = [value for value in values if value is not None]
-    cells = ["" if value is None else f"**{digits(value)}**" if len(measured) > 1 and value == best(measured) else digits(value) for value in values]
+    cells = [
+        ""
+        if value is None
+        else f"**{digits(value)}**"
+        if len(measured) > 1 and value == best(measured)
+        else digits(value)
+        for value in values
+    ]
     return [title, *(cell + note for cell, note in zip(cells, notes or [""] * len(cells), strict=True))]
 
 
@@ -37,14 +47,17 @@ def rate_notes(results: Results, entrants: list[Entrant], name: str) -> list[str
     notes = []
     for entrant in entrants:
         rate, seconds = results.median(entrant, name), results.median(entrant, name, "seconds")
-        notes.append((f" ({rate / kafka:.2f}×)" if rate and kafka and entrant.system is Tenon else "")
-                     + (f", only {seconds:.0f} s" if seconds and seconds < LINES[name].seconds else ""))
+        notes.append(
+            (f" ({rate / kafka:.2f}×)" if rate and kafka and entrant.system is Tenon else "")
+            + (f", only {seconds:.0f} s" if seconds and seconds < LINES[name].seconds else "")
+        )
     return notes
 
 
 def rows(results: Results, entrants: list[Entrant], names: list[str]) -> Iterator[list[str]]:
     def medians(name: str, figure: str, unit: float = 1) -> list[float | None]:
         return [value and value / unit for value in (results.median(entrant, name, figure) for entrant in entrants)]
+
     unpaced = [name for name in names if not LINES[name].rate]
     yield ["*Thousand messages a second*", *[""] * len(entrants)]
     for name in unpaced:
@@ -54,18 +67,36 @@ def rows(results: Results, entrants: list[Entrant], names: list[str]) -> Iterato
         yield row(LINES[name].title, medians(name, "cpu_us"), min)
     for name in (name for name in names if LINES[name].rate):
         yield [f"*Latency of {LINES[name].title}, ms*", *[""] * len(entrants)]
-        notes = [", not kept up" if rate and rate < KEPT_UP * LINES[name].rate else "" for rate in medians(name, "msg_per_s")]
+        notes = [
+            ", not kept up" if rate and rate < KEPT_UP * LINES[name].rate else "" for rate in medians(name, "msg_per_s")
+        ]
         for percentile in ("p50", "p99"):
             yield row(percentile, medians(name, f"{percentile}_us", 1000), min, notes)
-    yield row("*Memory of a server, MB*", [max(run["memory_mb"] for name in names for run in results.runs(entrant, name)) for entrant in entrants], min)
+    yield row(
+        "*Memory of a server, MB*",
+        [max(run["memory_mb"] for name in names for run in results.runs(entrant, name)) for entrant in entrants],
+        min,
+    )
 
 
 def markdown(results: Results) -> str:
-    disk = f" The disk takes {digits(results.disk_bytes_per_s / 1e6)} MB/s of direct sequential writes." if results.disk_bytes_per_s else ""
-    parts = [f"{results.conditions}{disk} The best figure of a row is bold; in brackets is the ratio to Kafka under its better client."]
+    disk = (
+        f" The disk takes {digits(results.disk_bytes_per_s / 1e6)} MB/s of direct sequential writes."
+        if results.disk_bytes_per_s
+        else ""
+    )
+    parts = [
+        f"{results.conditions}{disk} The best figure of a row is bold; in brackets is the ratio to Kafka under its "
+        "better client."
+    ]
     for title, lines in sorted(results.tables.items()):
         entrants = results.entrants(title)
-        parts.append(table([title.capitalize(), *(entrant.title for entrant in entrants)], list(rows(results, entrants, [name for name in LINES if name in lines]))))
+        parts.append(
+            table(
+                [title.capitalize(), *(entrant.title for entrant in entrants)],
+                list(rows(results, entrants, [name for name in LINES if name in lines])),
+            )
+        )
     return "\n\n".join(parts) + "\n"
 
 

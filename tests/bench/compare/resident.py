@@ -1,4 +1,5 @@
 """A Java client that stays up between runs, so that its start and its JIT compiler are not measured."""
+
 import json
 import select
 import subprocess
@@ -16,7 +17,11 @@ class Resident:
     def __init__(self, system: System, name: str, argv: list[object]) -> None:
         self.name, self.log = name, system.folder / f"{name}.log"
         with self.log.open("w") as errors:
-            self.process = system.cleanup.enter_context(subprocess.Popen(list(map(str, argv)), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, bufsize=0))
+            self.process = system.cleanup.enter_context(
+                subprocess.Popen(
+                    list(map(str, argv)), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, bufsize=0
+                )
+            )
         system.cleanup.callback(self.process.kill)
 
     def ask(self, *words: object) -> Figures:

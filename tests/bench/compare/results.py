@@ -1,4 +1,5 @@
 """The figures of a comparison, as they are saved in JSON."""
+
 import dataclasses
 import json
 import statistics
@@ -13,7 +14,9 @@ from .system import Figures
 @dataclasses.dataclass
 class Results:
     conditions: str
-    tables: dict[str, dict[str, dict[str, list[Figures]]]] = dataclasses.field(default_factory=dict)  # the runs by table, line and entrant
+    tables: dict[str, dict[str, dict[str, list[Figures]]]] = dataclasses.field(
+        default_factory=dict
+    )  # the runs by table, line and entrant
     disk_bytes_per_s: float = 0
 
     def add(self, table: str, line: str, runs: dict[str, list[Figures]]) -> None:
@@ -28,7 +31,11 @@ class Results:
         return float(statistics.median(run[figure] for run in runs)) if runs else None
 
     def entrants(self, table: str) -> list[Entrant]:
-        return [entrant for entrant in ENTRANTS if entrant.table == table and any(entrant.name in line for line in self.tables[table].values())]
+        return [
+            entrant
+            for entrant in ENTRANTS
+            if entrant.table == table and any(entrant.name in line for line in self.tables[table].values())
+        ]
 
     def save(self, path: Path) -> None:
         path.write_text(json.dumps(dataclasses.asdict(self), indent=1) + "\n")

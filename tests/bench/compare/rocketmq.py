@@ -1,4 +1,5 @@
 """The official Java broker: alone, or a SYNC_MASTER with two slaves."""
+
 from pathlib import Path
 
 from tests.bench.common import Failure, clusters

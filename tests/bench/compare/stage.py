@@ -1,4 +1,6 @@
-"""The servers that are up. Kafka stays from line to line, so that it is warm; the others cannot free a topic, and start anew."""
+"""The servers that are up. Kafka stays from line to line, so that it is warm; the others cannot free a topic, and start
+anew."""
+
 import contextlib
 import tempfile
 from collections.abc import Hashable

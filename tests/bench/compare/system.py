@@ -1,4 +1,5 @@
 """What the comparison asks of a message broker, and the settings that all of them share."""
+
 import abc
 import contextlib
 from collections.abc import Callable
@@ -19,6 +20,7 @@ Figures = dict[str, Any]  # of one run: count and seconds, and with a fixed rate
 @dataclass(frozen=True)
 class Job:
     """A run, which ends after so many messages or seconds."""
+
     line: Line
     topic: str
     count: int
@@ -26,11 +28,22 @@ class Job:
 
     def words(self, window: int, batch_bytes: int, linger_ms: int) -> list[object]:
         """The arguments of load/load.h."""
-        return [self.line.kind, self.topic, self.line.size, self.count, self.seconds, self.line.rate, window, batch_bytes, linger_ms]
+        return [
+            self.line.kind,
+            self.topic,
+            self.line.size,
+            self.count,
+            self.seconds,
+            self.line.rate,
+            window,
+            batch_bytes,
+            linger_ms,
+        ]
 
 
 class System(abc.ABC):
     """The servers of one set-up and their clients. Whatever start() starts, `cleanup` ends."""
+
     kinds: ClassVar[tuple[str, ...]] = ("send", "keyed", "relay", "consume")  # of the lines that it has
     on_jvm: ClassVar[bool] = False
 
@@ -57,8 +70,7 @@ class System(abc.ABC):
         """A variant is a kind of topic or a client."""
 
     @abc.abstractmethod
-    def run(self, job: Job, variant: str) -> Figures:
-        ...
+    def run(self, job: Job, variant: str) -> Figures: ...
 
     def delete(self, topic: str) -> bool:
         """Frees the topic's disk space, if the servers can."""
@@ -78,9 +90,12 @@ class System(abc.ABC):
         def holds() -> object:
             self.check_running()
             return condition()
+
         clusters.wait_for(what, holds, 90, 0.2)
 
     def check_running(self) -> None:
         for server in self.processes:
             if server.process.poll() is not None:
-                raise Failure(f"{Path(server.log).stem} ended with {server.process.returncode}: {server.text()[-2000:]}")
+                raise Failure(
+                    f"{Path(server.log).stem} ended with {server.process.returncode}: {server.text()[-2000:]}"
+                )

@@ -1,4 +1,5 @@
 """Tenon: a lone broker, a synchronous master with two slaves, or a Raft group of three."""
+
 import functools
 import json
 
@@ -37,10 +38,21 @@ class Tenon(RemotingSystem):
         replication = {
             "alone": "",
             "threefold": f'id = {index}\n[replication]\nplugin = "tenon.replication.sync"\n',
-            "raft": f'[replication]\nplugin = "tenon.replication.raft"\n[replication.options]\nnode = {index + 1}\npeers = {json.dumps(peers)}\n',
+            "raft": (
+                f'[replication]\nplugin = "tenon.replication.raft"\n[replication.options]\nnode = {index + 1}\n'
+                f"peers = {json.dumps(peers)}\n"
+            ),
         }[self.setup]
         config = self.folder / f"broker{index}.toml"
-        config.write_text(f'[broker]\nname = "broker-a"\nlisten_host = "127.0.0.1"\nport = {port}\nnamesrv = ["{self.namesrv}"]\n'
-                          f'store_root = "{self.folder}/store{index}"\n{replication}{SETTINGS}')
+        config.write_text(
+            f'[broker]\nname = "broker-a"\nlisten_host = "127.0.0.1"\nport = {port}\nnamesrv = ["{self.namesrv}"]\n'
+            f'store_root = "{self.folder}/store{index}"\n{replication}{SETTINGS}'
+        )
         self.brokers.append(f"127.0.0.1:{port}")
-        self.pids.append(self.spawn(config.stem, [f"{BIN}/tenon-broker", "--config", config], functools.partial(clusters.listening, self.brokers[-1])))
+        self.pids.append(
+            self.spawn(
+                config.stem,
+                [f"{BIN}/tenon-broker", "--config", config],
+                functools.partial(clusters.listening, self.brokers[-1]),
+            )
+        )

@@ -1,12 +1,12 @@
 """The file of accounts: its forms, addresses, reloading, mqadmin's commands, and what reaches the log."""
+
 import json
 import resource
 import stat
 import subprocess
 
-from tests.harness import guarded
+from tests.harness import HANG, case, guarded, remoting, wait_for
 from tests.harness.guarded import ACCOUNTS, ADMIN, APP, OTHER, done, refusal, refused
-from tests.harness import HANG, case, remoting, wait_for
 
 UPDATE, DELETE, VERSION, WHITE_LIST, LIST, PROBE = 50, 51, 52, 53, 54, 46
 HEAD = "accounts:\n- accessKey: admin-key\n  secretKey: admin-secret\n  admin: true\n- accessKey: app-key\n"
@@ -28,12 +28,27 @@ def file_forms(ctx):
     """Files as people save them mean what they say."""
     broker = guarded.Broker(ctx).start()
     plain = HEAD + "  secretKey: {}\n  defaultTopicPerm: SUB | PUB  # caf\u00e9\n  topicPerms:\n  - Orders = DENY\n"
-    forms = [lambda t: t.encode(), lambda t: t.replace("\n", "\r\n").encode("utf-8-sig"), lambda t: t.encode("utf-16"), lambda t: t.encode("latin-1"),
-             lambda t: t.replace("\n", "\r").encode(), lambda t: ("---\nglobalWhiteRemoteAddresses:\n" + t + "  groupPerms:\n  whiteRemoteAddress:\n...\n").encode(),
-             lambda t: t.replace("app-key\n", "app-key\u00a0\n").replace("\n  - Orders", " Orders").rstrip().encode()]
-    for secret, form in zip(("12345678", "00123456", "0x123456", "1e100000", "1234.5600", "123456789012345678901234", "2024-01-02"), forms, strict=True):
+    forms = [
+        lambda t: t.encode(),
+        lambda t: t.replace("\n", "\r\n").encode("utf-8-sig"),
+        lambda t: t.encode("utf-16"),
+        lambda t: t.encode("latin-1"),
+        lambda t: t.replace("\n", "\r").encode(),
+        lambda t: ("---\nglobalWhiteRemoteAddresses:\n" + t + "  groupPerms:\n  whiteRemoteAddress:\n...\n").encode(),
+        lambda t: t.replace("app-key\n", "app-key\u00a0\n").replace("\n  - Orders", " Orders").rstrip().encode(),
+    ]
+    for secret, form in zip(
+        ("12345678", "00123456", "0x123456", "1e100000", "1234.5600", "123456789012345678901234", "2024-01-02"),
+        forms,
+        strict=True,
+    ):
         assert load(broker, form(plain.format(secret))) is None
-        assert accounts_of(broker)["app-key"] == {"accessKey": "app-key", "admin": False, "defaultTopicPerm": "PUB|SUB", "topicPerms": ["Orders=DENY"]}
+        assert accounts_of(broker)["app-key"] == {
+            "accessKey": "app-key",
+            "admin": False,
+            "defaultTopicPerm": "PUB|SUB",
+            "topicPerms": ["Orders=DENY"],
+        }
         done(broker.ask((APP[0], secret), PROBE))
 
 
@@ -49,7 +64,10 @@ def file_errors(ctx):
         (good + "  topicPerms:\n  - Orders: DENY\n", "line 8: topicPerms needs items of the form"),
         (good + "  topicPerms: [Ord*=DENY]\n", "line 7: topicPerms takes whole names"),
         (good + "  topicPerms:\n    -Orders=DENY\n", 'line 8: topicPerms needs an ordinary blank after "-"'),
-        (good + "  admin:\u00a0true\n  groupPerms: []\n", "line 8: not valid YAML (illegal map value); replace the file's no-break spaces"),
+        (
+            good + "  admin:\u00a0true\n  groupPerms: []\n",
+            "line 8: not valid YAML (illegal map value); replace the file's no-break spaces",
+        ),
         (good + "  defaultTopicPerm: ANY\n", "line 7: defaultTopicPerm has ANY"),
         (good + "  admin: maybe\n", "line 7: admin must be true or false"),
         (good + "  whiteRemoteAddress: 10.0.0.0/8\n", "line 7: whiteRemoteAddress is no address pattern"),
@@ -57,7 +75,10 @@ def file_errors(ctx):
         (good + "- {accessKey: app-key, secretKey: hidden-2}\n", "line 7: an earlier account has the same accessKey"),
         (good + "- {accessKey: new-key, secretKey:hidden-2}\n", "line 7: unknown key"),
         (good + "globalWhiteRemoteAddresses:\n- *.*.*.*\n", "line 8: not valid YAML"),
-        (good + "globalWhiteRemoteAddresses:\n- 10.0.0.256\n", "line 8: an item of globalWhiteRemoteAddresses is no address"),
+        (
+            good + "globalWhiteRemoteAddresses:\n- 10.0.0.256\n",
+            "line 8: an item of globalWhiteRemoteAddresses is no address",
+        ),
         (good + "---\naccounts: []\n", "line 8: this is outside the first YAML document"),
         (HEAD + "  secretKey: hidden\n", "line 6: secretKey must have 7 to"),
         (HEAD + "  secretKey: !hidden-3\n", "line 5: the account has no secretKey"),
@@ -72,9 +93,11 @@ def file_errors(ctx):
         done(broker.ask(APP, PROBE))
     assert "hidden" not in broker.output()
     for server in (guarded.Broker(ctx), guarded.NameServer(ctx)):
+
         def start_fails(*words):
             run = subprocess.run(server.argv(), capture_output=True, text=True, timeout=HANG, check=False)
             assert run.returncode != 0 and all(word in run.stderr for word in words), run
+
         server.write(good + "  admin: maybe\n")
         start_fails(f"{server.file}, line 7")
         server.file.unlink()
@@ -88,8 +111,18 @@ def addresses(ctx):
     """A global pattern admits anybody; an account's own replaces its signature but adds no right."""
     broker = guarded.Broker(ctx).with_topics()
     sources = ["127.0.0.2", "127.0.0.3", "127.0.0.20", "127.0.1.2"]
-    for pattern, admitted in {"127.0.0.2": "1000", "127.0.0.*": "1110", "127.0.0.2-3": "1100", "127.0.0.{3, 20}": "0110", "127.0.1-9.*": "0001",
-                              "127.0.0.3, 127.0.0.{2,9}": "1100", "*": "1111", "*.*.*.*": "1111", "::1,fd00::1-ff:*": "0000", "": "0000"}.items():
+    for pattern, admitted in {
+        "127.0.0.2": "1000",
+        "127.0.0.*": "1110",
+        "127.0.0.2-3": "1100",
+        "127.0.0.{3, 20}": "0110",
+        "127.0.1-9.*": "0001",
+        "127.0.0.3, 127.0.0.{2,9}": "1100",
+        "*": "1111",
+        "*.*.*.*": "1111",
+        "::1,fd00::1-ff:*": "0000",
+        "": "0000",
+    }.items():
         done(broker.ask(ADMIN, WHITE_LIST, {"globalWhiteAddrs": pattern}))
         assert "".join(str(int(broker.ask(None, 21, source=s).code == 0)) for s in sources) == admitted, pattern
     done(broker.ask(ADMIN, UPDATE, {"accessKey": APP[0], "whiteRemoteAddress": "127.0.0.2"}))
@@ -103,7 +136,8 @@ def addresses(ctx):
 
 @case("acl-reload")
 def reload(ctx):
-    """A changed file applies to open connections of both servers; a broken or missing one is reported once and changes nothing."""
+    """A changed file applies to open connections of both servers; a broken or missing one is reported once and changes
+    nothing."""
     for server, code in ((guarded.Broker(ctx).start(), PROBE), (guarded.NameServer(ctx).start(), 206)):
         with server.caller(APP) as app:
             done(app.call(code))
@@ -125,7 +159,9 @@ def reload_later(ctx):
     with server.caller(APP) as app:
         done(app.call(206))
         limits = resource.prlimit(server.pid, resource.RLIMIT_NOFILE)
-        resource.prlimit(server.pid, resource.RLIMIT_NOFILE, (3, limits[1]))  # all are taken; with 0 even poll() would fail
+        resource.prlimit(
+            server.pid, resource.RLIMIT_NOFILE, (3, limits[1])
+        )  # all are taken; with 0 even poll() would fail
         server.write(ACCOUNTS.replace("app-secret", "new-secret"))
         server.wait_logged("the accounts stay as they were")
         resource.prlimit(server.pid, resource.RLIMIT_NOFILE, limits)
@@ -141,14 +177,32 @@ def commands(ctx):
     broker.file.symlink_to(target)
     broker.with_topics()
     new = ("new-key", "0123: '#\"\\ \u00e9" * 8)  # longer than a block of SHA-1
-    done(broker.ask(ADMIN, UPDATE, {"accessKey": new[0], "secretKey": new[1], "admin": "false", "topicPerms": "Orders=PUB,Other=SUB", "groupPerms": "g=SUB"}))
+    done(
+        broker.ask(
+            ADMIN,
+            UPDATE,
+            {
+                "accessKey": new[0],
+                "secretKey": new[1],
+                "admin": "false",
+                "topicPerms": "Orders=PUB,Other=SUB",
+                "groupPerms": "g=SUB",
+            },
+        )
+    )
     done(broker.ask(ADMIN, UPDATE, {"accessKey": new[0], "topicPerms": "Other=PUB"}))
     done(broker.ask(ADMIN, DELETE, {"accessKey": OTHER[0]}))
     text = target.read_text()
-    for code, fields, failure in [(DELETE, {"accessKey": OTHER[0]}, 0), (UPDATE, {"accessKey": new[0], "topicPerms": "Other=PUB"}, 0),
-                                  (UPDATE, {"accessKey": "without-secret"}, 209), (UPDATE, {"accessKey": new[0], "topicPerms": "Other=ALL"}, 209),
-                                  (UPDATE, {"accessKey": new[0], "secretKey": "two\nlines"}, 209), (DELETE, {}, 210),
-                                  (WHITE_LIST, {"globalWhiteAddrs": "localhost"}, 211), (WHITE_LIST, {"globalWhiteAddrs": "*", "aclFileFullPath": "/other.yml"}, 211)]:
+    for code, fields, failure in [
+        (DELETE, {"accessKey": OTHER[0]}, 0),
+        (UPDATE, {"accessKey": new[0], "topicPerms": "Other=PUB"}, 0),
+        (UPDATE, {"accessKey": "without-secret"}, 209),
+        (UPDATE, {"accessKey": new[0], "topicPerms": "Other=ALL"}, 209),
+        (UPDATE, {"accessKey": new[0], "secretKey": "two\nlines"}, 209),
+        (DELETE, {}, 210),
+        (WHITE_LIST, {"globalWhiteAddrs": "localhost"}, 211),
+        (WHITE_LIST, {"globalWhiteAddrs": "*", "aclFileFullPath": "/other.yml"}, 211),
+    ]:
         assert broker.ask(ADMIN, code, fields).code == failure, fields
     assert target.read_text() == text and broker.file.is_symlink() and stat.S_IMODE(target.stat().st_mode) == 0o640
     for restarted in (False, True):
@@ -176,4 +230,8 @@ def log(ctx):
         server.ask(ADMIN, UPDATE, {"accessKey": "new-key", "secretKey": "new-secret"})
         server.stop()
         output = server.output()
-        assert 1 <= output.count("No acl config for line?break") <= 20 and "-secret" not in output and "x" * 200 not in output, output
+        assert (
+            1 <= output.count("No acl config for line?break") <= 20
+            and "-secret" not in output
+            and "x" * 200 not in output
+        ), output

@@ -1,20 +1,31 @@
 """A marked message takes every way through the broker, and no door shows it to a user who is denied its topic."""
+
 import json
 import sys
 
-from tests.harness import grpc_wire as wire
 from tests import harness
-from tests.harness import web
 from tests.cluster.access.acl_callers import Served, start_raft
+from tests.harness import case, merged, remoting, topic_fields, wait_for, web
+from tests.harness import grpc_wire as wire
 from tests.harness.guarded import ADMIN, add_user, batch, done, entry, heartbeat, position, refused
-from tests.harness import case, merged, remoting, topic_fields, wait_for
 from tests.harness.pop_client import DEAD_LETTER, LITE_SUBSCRIPTIONS, LONG, PEEK, POP, POP_LITE, Consumer
 
 MARK, SEND_BACK, END, REPLY, PUSHED_REPLY = "m4rk", 36, 37, 325, 326
 SYSTEM = ["SCHEDULE_TOPIC_XXXX", "rmq_sys_wheel_timer", "RMQ_SYS_TRANS_HALF_TOPIC"]
 LIGHT = ["%LMQ%$SecretLite$s1", "%LMQ%plain"]
-PLACES = ["Secret", "SecretLite", "SecretBatches", "%RETRY%billing", "%DLQ%billing", "%DLQ%popping", "%RETRY%popping+Secret", "%RETRY%java_Secret",
-          "DefaultCluster_REPLY_TOPIC", *LIGHT, *SYSTEM]
+PLACES = [
+    "Secret",
+    "SecretLite",
+    "SecretBatches",
+    "%RETRY%billing",
+    "%DLQ%billing",
+    "%DLQ%popping",
+    "%RETRY%popping+Secret",
+    "%RETRY%java_Secret",
+    "DefaultCluster_REPLY_TOPIC",
+    *LIGHT,
+    *SYSTEM,
+]
 EVERYTHING = [entry("*", "All"), *(entry("Topic:" + name, "All") for name in (*SYSTEM, "%LMQ%*", "%DLQ%*"))]
 DENIAL = entry("Topic:Secret*", "All", "Deny")
 
@@ -22,29 +33,49 @@ DENIAL = entry("Topic:Secret*", "All", "Deny")
 class Node(Served):
     def __init__(self, *args):
         super().__init__(*args)
-        self.config = merged(self.config, {"send": {"message_delay_level": "1s 1h"}, "storage": {"options": {"multi_dispatch": True}}})
+        self.config = merged(
+            self.config, {"send": {"message_delay_level": "1s 1h"}, "storage": {"options": {"multi_dispatch": True}}}
+        )
 
 
 def create_topics(master):
-    wait_for("a master that is registered", lambda: master.call(17, topic_fields("Open", 1)).code == 0 and master.namesrv.brokers().get(0) == master.address)
-    for topic, attributes in {"Secret": "", "SecretLite": "+message.type=LITE", "SecretBatches": "+queue.type=BatchCQ"}.items():
+    wait_for(
+        "a master that is registered",
+        lambda: (
+            master.call(17, topic_fields("Open", 1)).code == 0 and master.namesrv.brokers().get(0) == master.address
+        ),
+    )
+    for topic, attributes in {
+        "Secret": "",
+        "SecretLite": "+message.type=LITE",
+        "SecretBatches": "+queue.type=BatchCQ",
+    }.items():
         done(master.call(17, topic_fields(topic, 1) | {"attributes": attributes}))
 
 
 def tenon(door, account, *args):
-    said = harness.tool("--namesrv", door.namesrv.address, "--access-key", account[0], "--secret-key", account[1], *args)
+    said = harness.tool(
+        "--namesrv", door.namesrv.address, "--access-key", account[0], "--secret-key", account[1], *args
+    )
     return said.stdout + said.stderr
 
 
 def spread(master, door):
     """Returns {place: the marked records there}."""
     with master.client() as c:
+
         def send(topic="Secret", **properties):
             return done(c.send(topic, MARK.encode(), 0, {"KEYS": "k", "note": MARK, **properties}, queues=1))
+
         first = send()
         for level in (1, 2, -1):
             web.fail(c, "billing", first, level)
-        for properties in ({"DELAY": 1}, {"DELAY": 2}, {"TIMER_DELAY_SEC": 3600}, {"INNER_MULTI_DISPATCH": "%LMQ%plain"}):
+        for properties in (
+            {"DELAY": 1},
+            {"DELAY": 2},
+            {"TIMER_DELAY_SEC": 3600},
+            {"INNER_MULTI_DISPATCH": "%LMQ%plain"},
+        ):
             send(**properties)
         send("SecretLite", __LITE_TOPIC="s1")
         send("%RETRY%popping+Secret", RETRY_TOPIC="Secret")
@@ -54,21 +85,45 @@ def spread(master, door):
             done(popping.by_handle(DEAD_LETTER, popping.take(1)[0]))
             popping.close()
         half, _ = (send(TRAN_MSG="true", PGROUP="shop", UNIQ_KEY=key) for key in ("T1", "T2"))
-        done(c.call(END, {"producerGroup": "shop", "tranStateTableOffset": 0, "commitLogOffset": position(half), "commitOrRollback": 8, "msgId": "T1"}))
+        done(
+            c.call(
+                END,
+                {
+                    "producerGroup": "shop",
+                    "tranStateTableOffset": 0,
+                    "commitLogOffset": position(half),
+                    "commitOrRollback": 8,
+                    "msgId": "T1",
+                },
+            )
+        )
         for topic in ("Secret", "SecretBatches"):
             done(c.call(320, c.send_header(topic, 0, batch=True), batch(*[{"KEYS": "k", "note": MARK}] * 2)))
         for topic in ("Secret", "DefaultCluster_REPLY_TOPIC"):
             c.call(REPLY, c.send_header(topic, 0, {"KEYS": "k", "REPLY_TO_CLIENT": "gone"}), MARK.encode())
     with door.client() as c:
+
         def stored(place):
-            return [r for queue in (0, 1) for r in remoting.records(c.pull(place, queue, 0).body) if MARK.encode() in r.raw]
+            return [
+                r for queue in (0, 1) for r in remoting.records(c.pull(place, queue, 0).body) if MARK.encode() in r.raw
+            ]
+
         wait_for("the mark is everywhere", lambda: all(map(stored, PLACES)))
         return {place: stored(place) for place in PLACES}
 
 
 def by_remoting(door, account, records):
     with door.caller(account) as c:
-        member = {"consumerGroup": account[0], "queueId": -1, "maxMsgNums": 32, "maxMsgNum": 32, "invisibleTime": LONG, "pollTime": 0, "initMode": 0, "clientId": "c"}
+        member = {
+            "consumerGroup": account[0],
+            "queueId": -1,
+            "maxMsgNums": 32,
+            "maxMsgNum": 32,
+            "invisibleTime": LONG,
+            "pollTime": 0,
+            "initMode": 0,
+            "clientId": "c",
+        }
         for place, there in records.items():
             for group in ("TOOLS_CONSUMER", "billing"):
                 yield f"pull as {group}", place, [c.pull(place, queue, 0, group=group) for queue in (0, 1)]
@@ -76,7 +131,14 @@ def by_remoting(door, account, records):
             yield "view", place, [c.call(remoting.VIEW, {"offset": r.physical}) for r in there]
             yield "peek", place, c.call(PEEK, {**member, "topic": place})
             yield "pop", place, c.call(POP, {**member, "topic": place})
-        lite = {"action": "COMPLETE_ADD", "group": account[0], "topic": "SecretLite", "clientId": "c", "liteTopicSet": ["s1"], "offsetOption": {"type": "OFFSET", "value": 0}}
+        lite = {
+            "action": "COMPLETE_ADD",
+            "group": account[0],
+            "topic": "SecretLite",
+            "clientId": "c",
+            "liteTopicSet": ["s1"],
+            "offsetOption": {"type": "OFFSET", "value": 0},
+        }
         c.call(LITE_SUBSCRIPTIONS, {}, json.dumps({"subscriptionSet": [lite]}).encode())
         yield "lite pop", "SecretLite", c.call(POP_LITE, {**member, "topic": "SecretLite"})
 
@@ -84,13 +146,26 @@ def by_remoting(door, account, records):
 def by_grpc(door, account, records):
     with wire.Client(door.grpc, account=account) as c:
         for place in records:
-            yield "receive", place, [element(2, 4) for element in c.wait(c.start_receive(place, account[0] + "-grpc")).messages if element(2)]
+            yield (
+                "receive",
+                place,
+                [
+                    element(2, 4)
+                    for element in c.wait(c.start_receive(place, account[0] + "-grpc")).messages
+                    if element(2)
+                ],
+            )
 
 
 def by_http(door, account, records):
     for place, there in records.items():
-        for route, arguments in {"browse": {"topic": place}, "v1/messages/browse": {"topic": place}, "find-key": {"topic": place, "key": "k"},
-                                 "find-id": {"id": there[0].msg_id}, "v1/messages/trace": {"key": there[0].msg_id}}.items():
+        for route, arguments in {
+            "browse": {"topic": place},
+            "v1/messages/browse": {"topic": place},
+            "find-key": {"topic": place, "key": "k"},
+            "find-id": {"id": there[0].msg_id},
+            "v1/messages/trace": {"key": there[0].msg_id},
+        }.items():
             yield route, place, door.post(route, account, arguments).text
     for group in ("billing", "popping"):
         yield "dead letters", group, door.post("v1/dead-letters/list", account, {"group": group}).text
@@ -116,6 +191,7 @@ def check_doors(master, door):
             ways = [(way, MARK in repr(response)) for way, _, response in look(door, trusted, records)]
             shown.update(way for way, marked in ways if marked)
             return shown == {way for way, _ in ways}
+
         wait_for(f"without the denial, each way {look.__name__} shows the mark", each_way_works)
         leaks += [(way, place) for way, place, response in look(door, denied, records) if MARK in repr(response)]
     assert not leaks, leaks
@@ -127,7 +203,8 @@ def check_doors(master, door):
 
 @case("every-way/lone")
 def lone(ctx):
-    """Delay, timer, retry, dead letter, transaction, LMQ, lite topic, batch and reply; by remoting, gRPC, HTTP and the tool."""
+    """Delay, timer, retry, dead letter, transaction, LMQ, lite topic, batch and reply; by remoting, gRPC, HTTP and the
+    tool."""
     broker = Node(ctx, harness.NameServer(ctx).start()).start()
     check_doors(broker, broker)
 
@@ -140,17 +217,21 @@ def raft(ctx):
 
 @case("pushed-and-mixed")
 def pushed_and_mixed(ctx):
-    """Waiting requests and requesters are not shown it. The messages beside it are served, and the group does not lose it."""
+    """Waiting requests and requesters are not shown it. The messages beside it are served, and the group does not lose
+    it."""
     broker = Node(ctx, harness.NameServer(ctx).start()).start()
     create_topics(broker)
     shop, letters = add_user(broker, "shop", *EVERYTHING, DENIAL), "%DLQ%billing"
 
     def bodies(answer):
         return [r.body.decode() for r in remoting.records(done(answer).body)]
+
     with broker.client() as admin, broker.caller(shop) as c:
         done(c.call(remoting.HEARTBEAT, {}, heartbeat(produces=["shop"], client="requester")))
         admin.start(REPLY, admin.send_header("Secret", 0, {"REPLY_TO_CLIENT": "requester"}), MARK.encode())
-        admin.start(REPLY, admin.send_header("DefaultCluster_REPLY_TOPIC", 0, {"REPLY_TO_CLIENT": "requester"}), b"its own")
+        admin.start(
+            REPLY, admin.send_header("DefaultCluster_REPLY_TOPIC", 0, {"REPLY_TO_CLIENT": "requester"}), b"its own"
+        )
         pushed = c.read()
         assert (pushed.code, pushed.body) == (PUSHED_REPLY, b"its own"), pushed
 
@@ -159,8 +240,21 @@ def pushed_and_mixed(ctx):
         popping.client.account = shop
         popping.ack(*popping.take(1))
         pop = popping.start(poll=60_000)
-        pull = c.start(remoting.PULL, {"consumerGroup": "billing", "topic": letters, "queueId": 0, "queueOffset": 1, "maxMsgNums": 32, "sysFlag": 6, "commitOffset": 0,
-                                       "suspendTimeoutMillis": 60_000, "subscription": "*", "subVersion": 0})
+        pull = c.start(
+            remoting.PULL,
+            {
+                "consumerGroup": "billing",
+                "topic": letters,
+                "queueId": 0,
+                "queueOffset": 1,
+                "maxMsgNums": 32,
+                "sysFlag": 6,
+                "commitOffset": 0,
+                "suspendTimeoutMillis": 60_000,
+                "subscription": "*",
+                "subVersion": 0,
+            },
+        )
         done(c.call(remoting.MAX_OFFSET, {"topic": letters, "queueId": 0}))
         web.give_up(admin, "billing", done(admin.send("Secret", MARK.encode(), 0)))
         for answer in (c.wait(pull), popping.client.wait(pop)):
@@ -175,7 +269,13 @@ def pushed_and_mixed(ctx):
         assert [r.body for r in popping.take(2, consumerGroup="another")] == [b"before", b"after"]
 
     def pending():
-        return [m["body"] for m in json.loads(broker.post("v1/dead-letters/list", ADMIN, {"group": "billing"}).text).get("messages", ())]
+        return [
+            m["body"]
+            for m in json.loads(broker.post("v1/dead-letters/list", ADMIN, {"group": "billing"}).text).get(
+                "messages", ()
+            )
+        ]
+
     wait_for("the console has all", lambda: len(pending()) == 3)
     resent = broker.post("v1/dead-letters/resend", shop, {"group": "billing", "all": True})
     assert resent.status == 200 and "stay pending" in resent.text, resent

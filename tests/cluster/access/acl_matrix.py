@@ -1,32 +1,111 @@
 """Every served request code against every kind of caller, the recorded Java session, and the example interceptor."""
+
 import json
 import os
 import re
 import struct
 from pathlib import Path
 
-from tests.harness import guarded
 from tests import harness
-from tests.cluster.access.acl_callers import ACCOUNT, ADMINISTRATOR, ANYBODY, CALLERS, MANAGER, MATRIX_ACCOUNTS, READER, RIGHT, start_pair, start_raft
+from tests.cluster.access.acl_callers import (
+    ACCOUNT,
+    ADMINISTRATOR,
+    ANYBODY,
+    CALLERS,
+    MANAGER,
+    MATRIX_ACCOUNTS,
+    READER,
+    RIGHT,
+    start_pair,
+    start_raft,
+)
+from tests.harness import case, cluster, guarded, remoting, wait_for
 from tests.harness.guarded import ADMIN, APP, OTHER, Caller, done, heartbeat, position, refusal, refused
-from tests.harness import case, cluster, remoting, wait_for
 from tests.harness.pair import SLAVE_NOT_AVAILABLE
 
 NOT_SUPPORTED = 3
 # Of the requests on a topic or group, those for which Get is enough, and those for which Update is.
-READS = {12, 14, 29, 30, 31, 32, 33, 38, 202, 203, 208, 223, 300, 303, 343, 345, 351, 352, 9032, 9042, 9043, 9044, 9045, 9046, 9047, 9070, 200055}
+READS = {
+    12,
+    14,
+    29,
+    30,
+    31,
+    32,
+    33,
+    38,
+    202,
+    203,
+    208,
+    223,
+    300,
+    303,
+    343,
+    345,
+    351,
+    352,
+    9032,
+    9042,
+    9043,
+    9044,
+    9045,
+    9046,
+    9047,
+    9070,
+    200055,
+}
 COMMITS = {15, 222, 9033}
 ADMINISTRATION = [
-    (READER, (21, 26, 28, 43, 45, 52, 54, 60, 201, 204, 307, 308, 315, 317, 321, 328, 402, 907, 3004, 3005, 3009, 3010, 9001, 9007, 9040, 9050)),
+    (
+        READER,
+        (
+            21,
+            26,
+            28,
+            43,
+            45,
+            52,
+            54,
+            60,
+            201,
+            204,
+            307,
+            308,
+            315,
+            317,
+            321,
+            328,
+            402,
+            907,
+            3004,
+            3005,
+            3009,
+            3010,
+            9001,
+            9007,
+            9040,
+            9050,
+        ),
+    ),
     (MANAGER, (17, 18, 25, 200, 207, 215, 225, 306, 314, 316, 323, 329, 401, 9006, 9025)),
-    (ADMINISTRATOR, (50, 51, 53, 309, 3001, 3002, 3003, 3006, 3007, 3008, 9002, 9003, 9004, 9005, 9008, 9010, 9020))]
+    (ADMINISTRATOR, (50, 51, 53, 309, 3001, 3002, 3003, 3006, 3007, 3008, 9002, 9003, 9004, 9005, 9008, 9010, 9020)),
+]
 # Of lite topics.
 READS |= {9034, 200075, 200076, 200077}
 COMMITS |= {9036}
 ADMINISTRATION += [(READER, (200074, 200078)), (MANAGER, (9035, 200079))]
-BODIES = {18: {"topicConfigList": [{"topicName": "not valid"}]}, 200: {"groupName": ""}, 225: {"groupConfigList": [{"groupName": ""}]}}
-LONG_NAMES = dict(zip("abcdefghijkm", "producerGroup topic defaultTopic defaultTopicQueueNums queueId sysFlag bornTimestamp flag properties "
-                      "reconsumeTimes unitMode batch".split()))
+BODIES = {
+    18: {"topicConfigList": [{"topicName": "not valid"}]},
+    200: {"groupName": ""},
+    225: {"groupConfigList": [{"groupName": ""}]},
+}
+LONG_NAMES = dict(
+    zip(
+        "abcdefghijkm",
+        "producerGroup topic defaultTopic defaultTopicQueueNums queueId sysFlag bornTimestamp flag properties "
+        "reconsumeTimes unitMode batch".split(),
+    )
+)
 
 
 def served_codes(server):
@@ -43,23 +122,61 @@ def on_names(topic, group, message, half):
     long_send = {LONG_NAMES[k]: v for k, v in send.items()}
     queue = {"topic": topic, "queueId": 0, "timestamp": 0}
     member = {**queue, "consumerGroup": group, "commitOffset": 0}
-    pull = {**member, "queueOffset": 0, "maxMsgNums": 1, "sysFlag": 4, "suspendTimeoutMillis": 0, "subscription": "*", "subVersion": 0}
-    locks = json.dumps({"consumerGroup": group, "clientId": "c", "mqSet": [{"topic": topic, "brokerName": "broker-a", "queueId": 0}]}).encode()
+    pull = {
+        **member,
+        "queueOffset": 0,
+        "maxMsgNums": 1,
+        "sysFlag": 4,
+        "suspendTimeoutMillis": 0,
+        "subscription": "*",
+        "subVersion": 0,
+    }
+    locks = json.dumps(
+        {"consumerGroup": group, "clientId": "c", "mqSet": [{"topic": topic, "brokerName": "broker-a", "queueId": 0}]}
+    ).encode()
     both = {**queue, "group": group, "isForce": "false"}
-    end = {"producerGroup": "p", "tranStateTableOffset": 0, "commitLogOffset": half, "commitOrRollback": 8, "msgId": "id"}
-    topic_only = {10: (long_send, b"x"), 310: (send, b"x"), 320: ({**send, "m": "true"}, guarded.batch({})), 324: (long_send, b"x"), 325: (send, b"x"),
-                  12: ({**queue, "key": "k", "maxNum": 1, "beginTimestamp": 0, "endTimestamp": 1}, b""), 33: ({"offset": message}, b""), 37: (end, b""),
-                  9044: ({"offset": half}, b""), 370: ({**queue, "recallHandle": "h"}, b""), **{code: (queue, b"") for code in (29, 30, 31, 32, 202, 300, 351, 9070, 9045, 9046)}}
-    group_only = {**{code: ({"consumerGroup": group}, b"") for code in (35, 38, 203, 9031, 9043)}, **{code: ({"group": group}, b"") for code in (343, 352)}}
-    either = {11: (pull, b""), 361: (pull, b""), 41: ({}, locks), 42: ({}, locks),
-              36: ({"offset": message, "group": group, "delayLevel": -1}, b""),
-              **{code: (member, b"") for code in (14, 15, 208)}, **{code: (both, b"") for code in (222, 223, 303, 345)},
-              # Without their other fields these take no message.
-              **{code: (member, b"") for code in (9030, 9032, 9033, 9042, 9047, *range(200050, 200056), 200070)},
-              400: ({"topic": "Other", "consumerGroup": "others"}, json.dumps({"topic": topic, "consumerGroup": group}).encode()),
-              200151: ({}, json.dumps({"acks": [{"c": group, "t": topic}]}).encode()),
-              200071: ({}, json.dumps({"subscriptionSet": [{"group": group, "topic": topic}]}).encode()),
-              34: ({}, heartbeat({group: topic}))}  # last, or 223 would wait for this member
+    end = {
+        "producerGroup": "p",
+        "tranStateTableOffset": 0,
+        "commitLogOffset": half,
+        "commitOrRollback": 8,
+        "msgId": "id",
+    }
+    topic_only = {
+        10: (long_send, b"x"),
+        310: (send, b"x"),
+        320: ({**send, "m": "true"}, guarded.batch({})),
+        324: (long_send, b"x"),
+        325: (send, b"x"),
+        12: ({**queue, "key": "k", "maxNum": 1, "beginTimestamp": 0, "endTimestamp": 1}, b""),
+        33: ({"offset": message}, b""),
+        37: (end, b""),
+        9044: ({"offset": half}, b""),
+        370: ({**queue, "recallHandle": "h"}, b""),
+        **{code: (queue, b"") for code in (29, 30, 31, 32, 202, 300, 351, 9070, 9045, 9046)},
+    }
+    group_only = {
+        **{code: ({"consumerGroup": group}, b"") for code in (35, 38, 203, 9031, 9043)},
+        **{code: ({"group": group}, b"") for code in (343, 352)},
+    }
+    either = {
+        11: (pull, b""),
+        361: (pull, b""),
+        41: ({}, locks),
+        42: ({}, locks),
+        36: ({"offset": message, "group": group, "delayLevel": -1}, b""),
+        **{code: (member, b"") for code in (14, 15, 208)},
+        **{code: (both, b"") for code in (222, 223, 303, 345)},
+        # Without their other fields these take no message.
+        **{code: (member, b"") for code in (9030, 9032, 9033, 9042, 9047, *range(200050, 200056), 200070)},
+        400: (
+            {"topic": "Other", "consumerGroup": "others"},
+            json.dumps({"topic": topic, "consumerGroup": group}).encode(),
+        ),
+        200151: ({}, json.dumps({"acks": [{"c": group, "t": topic}]}).encode()),
+        200071: ({}, json.dumps({"subscriptionSet": [{"group": group, "topic": topic}]}).encode()),
+        34: ({}, heartbeat({group: topic})),
+    }  # last, or 223 would wait for this member
     topic_only |= {200075: (queue, b""), 200076: ({"parentTopic": topic}, b"")}
     either = {9034: (member, b""), 9036: (member, b""), 200077: ({"parentTopic": topic, "group": group}, b"")} | either
     return topic_only, group_only, either
@@ -85,16 +202,27 @@ def seeded(ctx):
 
 def seed(broker):
     with broker.caller(APP) as c:
-        return position(c.send("Orders", b"m")), position(c.send("Orders", b"h", props={"TRAN_MSG": "true", "PGROUP": "p"}))
+        return position(c.send("Orders", b"m")), position(
+            c.send("Orders", b"h", props={"TRAN_MSG": "true", "PGROUP": "p"})
+        )
 
 
 def broker_matrix(broker, message, half):
-    expected = {code: (RIGHT | ({"reader"} if code in READS else {"manager"} if code in COMMITS else set()), *request)
-                for part in on_names("Orders", "billing", message, half) for code, request in part.items()}
+    expected = {
+        code: (RIGHT | ({"reader"} if code in READS else {"manager"} if code in COMMITS else set()), *request)
+        for part in on_names("Orders", "billing", message, half)
+        for code, request in part.items()
+    }
     expected |= {code: (ACCOUNT, {}, b"") for code in (46, 305, 9041)}
-    expected |= {code: (who, {}, json.dumps(BODIES[code]).encode() if code in BODIES else b"") for who, codes in ADMINISTRATION for code in codes}
+    expected |= {
+        code: (who, {}, json.dumps(BODIES[code]).encode() if code in BODIES else b"")
+        for who, codes in ADMINISTRATION
+        for code in codes
+    }
     served = served_codes(broker)
-    assert served == set(expected), f"served and not in this matrix: {served - set(expected)}; not served: {set(expected) - served}"
+    assert served == set(expected), (
+        f"served and not in this matrix: {served - set(expected)}; not served: {set(expected) - served}"
+    )
     return expected | {code: (ADMINISTRATOR, {}, b"") for code in (4711, -1)}
 
 
@@ -109,26 +237,35 @@ def matrix_broker(ctx):
 
 
 def check_group(master, replica, fail_over):
-    """The matrix on both; the replica forwards a part of it. Then a user that was made on the replica outlasts the master."""
+    """The matrix on both; the replica forwards a part of it. Then a user that was made on the replica outlasts the
+    master."""
     wait_for("the topic", lambda: master.call(17, harness.topic_fields("Orders", 1)).code == 0)
-    wait_for("the replica forwards", lambda: replica.ask(APP, 310, remoting.Client.send_header("Orders", 0), b"m").code == 0)
+    wait_for(
+        "the replica forwards", lambda: replica.ask(APP, 310, remoting.Client.send_header("Orders", 0), b"m").code == 0
+    )
     message, half = seed(replica)
     wait_for("the replica has both messages", lambda: replica.call(33, {"offset": half}).code == 0)
     expected = broker_matrix(master, message, half)
     for node in (replica, master):
         check_matrix(node.port, expected, False)
     user = ("new", "pw")
-    for node, request in [(replica, guarded.user_request(guarded.CREATE_USER, user[0], password=user[1])),
-                          (replica, guarded.acl_request(guarded.CREATE_ACL, user[0], guarded.entry("Topic:O*", "Pub"))),
-                          (master, guarded.user_request(guarded.UPDATE_USER, APP[0], userStatus="disable"))]:
+    for node, request in [
+        (replica, guarded.user_request(guarded.CREATE_USER, user[0], password=user[1])),
+        (replica, guarded.acl_request(guarded.CREATE_ACL, user[0], guarded.entry("Topic:O*", "Pub"))),
+        (master, guarded.user_request(guarded.UPDATE_USER, APP[0], userStatus="disable")),
+    ]:
         wait_for(f"request {request[0]} is safe in the group", lambda: node.call(*request).code == 0)
     fail_over()
-    wait_for("the new user sends", lambda: replica.ask(user, 310, remoting.Client.send_header("Orders", 0), b"m").code in (0, SLAVE_NOT_AVAILABLE))
+    wait_for(
+        "the new user sends",
+        lambda: replica.ask(user, 310, remoting.Client.send_header("Orders", 0), b"m").code in (0, SLAVE_NOT_AVAILABLE),
+    )
     wait_for("the disabled user is shut out", lambda: "disabled" in (refusal(replica.ask(APP, 46)) or ""))
     refused(replica.ask(user, 310, {"b": "Private"}), "topic:Private")
 
 
 for replication in ("async", "sync"):
+
     @case(f"acl-matrix-{replication}", full=replication == "async")
     def matrix_of_pair(ctx, mode=replication):
         """Master and slave."""
@@ -137,6 +274,7 @@ for replication in ("async", "sync"):
         def fail_over():
             master.kill()
             slave.tool("broker", "promote", "--force")
+
         check_group(master, slave, fail_over)
 
 
@@ -163,7 +301,9 @@ def topic_and_group(ctx):
         done(broker.ask(ADMIN, 50, {"accessKey": APP[0], "topicPerms": f"Orders={right}"}))
         with broker.caller(APP) as c:
             for code, request in (topic_only | either).items():
-                assert (refusal(c.call(code, *request)) is None) == (code in facts or (code in writes) == (right == "PUB")), (right, code)
+                assert (refusal(c.call(code, *request)) is None) == (
+                    code in facts or (code in writes) == (right == "PUB")
+                ), (right, code)
 
 
 @case("acl-matrix-namesrv")
@@ -173,12 +313,19 @@ def matrix_namesrv(ctx):
         namesrv = guarded.NameServer(ctx, open_routes=open_routes)
         namesrv.write(MATRIX_ACCOUNTS)
         namesrv.start()
-        who = {**dict.fromkeys((105, 106), ANYBODY if open_routes else ACCOUNT), **dict.fromkeys((101, 206, 219, 224, 304, 311, 312, 313, 901), ACCOUNT),
-               **dict.fromkeys((100, 102, 205, 216, 217, 318, 327), MANAGER), 319: READER, **dict.fromkeys((103, 104, 322, 904), ADMINISTRATOR)}
+        who = {
+            **dict.fromkeys((105, 106), ANYBODY if open_routes else ACCOUNT),
+            **dict.fromkeys((101, 206, 219, 224, 304, 311, 312, 313, 901), ACCOUNT),
+            **dict.fromkeys((100, 102, 205, 216, 217, 318, 327), MANAGER),
+            319: READER,
+            **dict.fromkeys((103, 104, 322, 904), ADMINISTRATOR),
+        }
         served = served_codes(namesrv)
         assert served == set(who), served ^ set(who)
         for binary in (False, True):
-            check_matrix(namesrv.port, {code: (who.get(code, ADMINISTRATOR), {}, b"") for code in served | {4711}}, binary)
+            check_matrix(
+                namesrv.port, {code: (who.get(code, ADMINISTRATOR), {}, b"") for code in served | {4711}}, binary
+            )
     pair = {"namespace": "n", "key": "k"}
     refused(namesrv.ask(APP, 100, {**pair, "value": "v"}), "Need admin permission")
     assert namesrv.ask(APP, 101, pair).code == 22
@@ -191,7 +338,11 @@ def every_code_has_a_rule(ctx):
     """Fails when a server learns a request and plugins/auth/acl/src/rules.cpp does not."""
     for server in (guarded.Broker(ctx).start(), guarded.NameServer(ctx).start()):
         with server.caller(OTHER) as c:
-            unknown = [code for code in sorted(served_codes(server) | {4711}) if "the code is unknown" in (refusal(c.call(code, {})) or "")]
+            unknown = [
+                code
+                for code in sorted(served_codes(server) | {4711})
+                if "the code is unknown" in (refusal(c.call(code, {})) or "")
+            ]
         assert unknown == [4711], unknown
 
 
@@ -205,20 +356,25 @@ RECORDED_ACCOUNTS = """accounts:
 def recorded_calls():
     """(frame, code, opaque, recorded answer) of the requests to the broker that were answered, in their order."""
     calls, open_calls = [], {}
-    for line in map(json.loads, Path(cluster.ROOT, "tests/data/wire/exchanges/acl-4.9.7.jsonl").read_text().splitlines()):
+    for line in map(
+        json.loads, Path(cluster.ROOT, "tests/data/wire/exchanges/acl-4.9.7.jsonl").read_text().splitlines()
+    ):
         raw = bytes.fromhex(line["raw_hex"])
         mark = struct.unpack_from(">I", raw, 4)[0]
-        code, ext, remark, version, flag, opaque = remoting.decode_header(mark >> 24, raw[8:8 + (mark & 0xFFFFFF)])
+        code, ext, remark, version, flag, opaque = remoting.decode_header(mark >> 24, raw[8 : 8 + (mark & 0xFFFFFF)])
         if line["to"] in (10909, 10911) and flag == 0:
             calls.append(open_calls.setdefault((line["from"], opaque), [raw, code, opaque, None]))
         elif flag & 1 and (line["to"], opaque) in open_calls:
-            open_calls.pop((line["to"], opaque))[3] = remoting.Answer(code, ext, remark, raw[8 + (mark & 0xFFFFFF):], version, flag, opaque)
+            open_calls.pop((line["to"], opaque))[3] = remoting.Answer(
+                code, ext, remark, raw[8 + (mark & 0xFFFFFF) :], version, flag, opaque
+            )
     return [call for call in calls if call[3]]
 
 
 @case("acl-recorded-session")
 def recorded_session(ctx):
-    """The frames of a Java client and of mqadmin get the verdicts, reasons and account lists that a Java broker gave."""
+    """The frames of a Java client and of mqadmin get the verdicts, reasons and account lists that a Java broker
+    gave."""
     broker, reasons, commands = guarded.Broker(ctx, RECORDED_ACCOUNTS).start(), set(), set()
     for raw, code, opaque, recorded in recorded_calls():
         with broker.caller() as c:
@@ -243,7 +399,10 @@ def recorded_session(ctx):
 
 
 def rate_limit(**options):
-    return {"path": os.path.join(os.path.dirname(cluster.BIN), "tests", "plugins", "org.example.rate-limit.tenon.so"), "options": options}
+    return {
+        "path": os.path.join(os.path.dirname(cluster.BIN), "tests", "plugins", "org.example.rate-limit.tenon.so"),
+        "options": options,
+    }
 
 
 @case("interceptor-rate-limit")
@@ -256,7 +415,9 @@ def example_rate_limit(ctx):
             refused(server.ask(None, code))  # never reaches the second one
         for source in ("127.0.0.1", "127.0.0.2"):
             answers = [server.ask(APP, code, source=source) for _ in range(5)]
-            assert [a.code for a in answers] == [0, 0, 0, 2, 2] and answers[-1].remark == "too many requests from this address", answers
+            assert [a.code for a in answers] == [0, 0, 0, 2, 2] and answers[
+                -1
+            ].remark == "too many requests from this address", answers
     broker = guarded.Broker(ctx)
     broker.interceptors = [rate_limit(per_second=2, burst=1)]
     broker.start()

@@ -1,17 +1,27 @@
 """Every HTTP route and gRPC call against every kind of account, on every kind of node."""
+
 import json
 import re
 import sys
 import time
 from pathlib import Path
 
-from tests.harness import grpc_wire as wire
-from tests.harness import guarded
 from tests import harness
-from tests.harness import web
-from tests.cluster.access.acl_callers import ACCOUNT, ADMINISTRATOR, ANYBODY, CALLERS, MANAGER, READER, RIGHT, Served, start_pair, start_raft
+from tests.cluster.access.acl_callers import (
+    ACCOUNT,
+    ADMINISTRATOR,
+    ANYBODY,
+    CALLERS,
+    MANAGER,
+    READER,
+    RIGHT,
+    Served,
+    start_pair,
+    start_raft,
+)
+from tests.harness import case, cluster, guarded, topic_fields, wait_for, web
+from tests.harness import grpc_wire as wire
 from tests.harness.guarded import ADMIN, APP, done
-from tests.harness import case, cluster, topic_fields, wait_for
 
 SERVICES = Path(cluster.ROOT, "plugins", "service")
 LOOKERS, SUPER = RIGHT | {"reader"}, {"administrator"}
@@ -20,8 +30,11 @@ ORDERS, BILLING = {"topic": "Orders"}, {"group": "billing"}
 
 def served_routes():
     """Read from the tables of the source, so that a new route cannot be missed."""
-    return {("" if path.name == "api_unversioned.cpp" else "v1/") + name
-            for path in SERVICES.glob("http/src/*.cpp") for name in re.findall(r'Endpoint\{\s*"([^"]+)"', path.read_text())}
+    return {
+        ("" if path.name == "api_unversioned.cpp" else "v1/") + name
+        for path in SERVICES.glob("http/src/*.cpp")
+        for name in re.findall(r'Endpoint\{\s*"([^"]+)"', path.read_text())
+    }
 
 
 def prepare(master, door):
@@ -32,11 +45,21 @@ def prepare(master, door):
         for group in ("billing", "billed"):
             done(c.call(200, {}, json.dumps({"groupName": group}).encode()))
         done(c.call(*guarded.user_request(guarded.CREATE_USER, "victim", password="pw")))
-        done(c.call(*guarded.acl_request(guarded.CREATE_ACL, "prefix", guarded.entry("Group:TOOLS_CONSUMER", "Sub"))))  # to browse
+        done(
+            c.call(*guarded.acl_request(guarded.CREATE_ACL, "prefix", guarded.entry("Group:TOOLS_CONSUMER", "Sub")))
+        )  # to browse
         web.commit(c, "billing", "Orders", 0, 0)
     message_id = add_dead_letter(master, door)
-    wait_for("the door has it all", lambda: "private" in door.post("find-key", ADMIN, {**ORDERS, "key": "k"}).text and door.call(guarded.GET_USER, {"username": "victim"}).body
-             and door.post("find-id", ADMIN, {"id": message_id}).status == door.post("v1/groups/get", ADMIN, BILLING).status == 200)
+    wait_for(
+        "the door has it all",
+        lambda: (
+            "private" in door.post("find-key", ADMIN, {**ORDERS, "key": "k"}).text
+            and door.call(guarded.GET_USER, {"username": "victim"}).body
+            and door.post("find-id", ADMIN, {"id": message_id}).status
+            == door.post("v1/groups/get", ADMIN, BILLING).status
+            == 200
+        ),
+    )
     return message_id
 
 
@@ -54,34 +77,74 @@ def routes(message_id):
     victim = {"user": "victim"}
     return {
         **{route: (ACCOUNT, {}) for route in ("session", "v1/session")},
-        **{route: (READER, {}) for route in ("overview", "cluster", "topics", "groups", "plugins", "v1/cluster/overview", "v1/cluster/nodes", "v1/cluster/plugins",
-                                             "v1/topics/list", "v1/groups/list", "v1/clients/list", "v1/users/list")},
+        **{
+            route: (READER, {})
+            for route in (
+                "overview",
+                "cluster",
+                "topics",
+                "groups",
+                "plugins",
+                "v1/cluster/overview",
+                "v1/cluster/nodes",
+                "v1/cluster/plugins",
+                "v1/topics/list",
+                "v1/groups/list",
+                "v1/clients/list",
+                "v1/users/list",
+            )
+        },
         **{route: (LOOKERS, ORDERS) for route in ("topic", "v1/topics/get")},
-        **{route: (LOOKERS, BILLING) for route in ("group", "v1/groups/get")}, "v1/groups/settings": (READER, BILLING),
+        **{route: (LOOKERS, BILLING) for route in ("group", "v1/groups/get")},
+        "v1/groups/settings": (READER, BILLING),
         **{route: (SUPER | {"prefix"}, ORDERS) for route in ("browse", "v1/messages/browse")},
-        "find-key": (LOOKERS, {**ORDERS, "key": "k"}), "find-id": (LOOKERS, {"id": message_id}), "v1/messages/trace": (LOOKERS, {**ORDERS, "key": "k"}),
-        "v1/cluster/history": (READER, {}), "v1/topics/history": (LOOKERS, ORDERS), "v1/groups/history": (LOOKERS, BILLING),
-        "v1/messages/waiting": (LOOKERS, ORDERS), "v1/messages/recall": (LOOKERS, {**ORDERS, "key": "k"}),  # who may look learns that it does not wait
+        "find-key": (LOOKERS, {**ORDERS, "key": "k"}),
+        "find-id": (LOOKERS, {"id": message_id}),
+        "v1/messages/trace": (LOOKERS, {**ORDERS, "key": "k"}),
+        "v1/cluster/history": (READER, {}),
+        "v1/topics/history": (LOOKERS, ORDERS),
+        "v1/groups/history": (LOOKERS, BILLING),
+        "v1/messages/waiting": (LOOKERS, ORDERS),
+        "v1/messages/recall": (LOOKERS, {**ORDERS, "key": "k"}),  # who may look learns that it does not wait
         "v1/dead-letters/list": (SUPER, BILLING),
-        "v1/users/rights": (READER, victim), "v1/users/explain": (READER, {**victim, "resource": "Topic:Orders", "action": "Pub"}),
+        "v1/users/rights": (READER, victim),
+        "v1/users/explain": (READER, {**victim, "resource": "Topic:Orders", "action": "Pub"}),
         **{route: (RIGHT, {**ORDERS, "body": "x"}) for route in ("send", "v1/messages/send")},
-        "reset": (RIGHT, {**ORDERS, **BILLING, "time": 0}), "v1/groups/reset": (RIGHT, {**ORDERS, **BILLING, "to": "start"}),
+        "reset": (RIGHT, {**ORDERS, **BILLING, "time": 0}),
+        "v1/groups/reset": (RIGHT, {**ORDERS, **BILLING, "to": "start"}),
         "v1/groups/skip": (RIGHT, {**ORDERS, **BILLING, "queue_id": 0}),
         "v1/lite-topics/list": (SUPER | {"prefix", "reader"}, {"topic": "Ordinal"}),
-        "v1/lite-topics/delete": (SUPER | {"prefix", "reader"}, {"topic": "Ordinal", "lite_topics": ["a"]}),  # who may look learns that there is none
+        "v1/lite-topics/delete": (
+            SUPER | {"prefix", "reader"},
+            {"topic": "Ordinal", "lite_topics": ["a"]},
+        ),  # who may look learns that there is none
         "resend": (SUPER, {**BILLING, "queue": 0, "offset": 0}),
-        **{f"v1/dead-letters/{verb}": (SUPER, {**BILLING, "all": True, "again": True}) for verb in ("resend", "discard")},
-        "v1/topics/set": (SUPER, {"topic": "Ordered", "queues": 2}), "v1/groups/set": (ADMINISTRATOR, {"group": "billed", "retry_max": 3}),
-        "v1/users/set": (ADMINISTRATOR, {**victim, "password": "new"}), "v1/users/grant": (ADMINISTRATOR, {**victim, "resource": "*", "actions": ["Get"]}),
-        "v1/users/revoke": (ADMINISTRATOR, {**victim, "resource": "*"}), "v1/users/delete": (ADMINISTRATOR, victim),
-        "v1/topics/delete": (SUPER, {"topic": "Ordered"}), "v1/groups/delete": (SUPER, {"group": "billed"}),
-        "v1/cluster/forget": (MANAGER, {"name": "broker-z"})}
+        **{
+            f"v1/dead-letters/{verb}": (SUPER, {**BILLING, "all": True, "again": True})
+            for verb in ("resend", "discard")
+        },
+        "v1/topics/set": (SUPER, {"topic": "Ordered", "queues": 2}),
+        "v1/groups/set": (ADMINISTRATOR, {"group": "billed", "retry_max": 3}),
+        "v1/users/set": (ADMINISTRATOR, {**victim, "password": "new"}),
+        "v1/users/grant": (ADMINISTRATOR, {**victim, "resource": "*", "actions": ["Get"]}),
+        "v1/users/revoke": (ADMINISTRATOR, {**victim, "resource": "*"}),
+        "v1/users/delete": (ADMINISTRATOR, victim),
+        "v1/topics/delete": (SUPER, {"topic": "Ordered"}),
+        "v1/groups/delete": (SUPER, {"group": "billed"}),
+        "v1/cluster/forget": (MANAGER, {"name": "broker-z"}),
+    }
 
 
 def check_http(master, door):
     table = routes(prepare(master, door))
-    assert set(table) == served_routes(), f"served and not in this matrix, or the reverse: {set(table) ^ served_routes()}"
-    wrong, nothing_to_do = [], {"v1/cluster/forget", "v1/messages/recall", "v1/lite-topics/list", "v1/lite-topics/delete"} | (set() if door is master else {"reset"})
+    assert set(table) == served_routes(), (
+        f"served and not in this matrix, or the reverse: {set(table) ^ served_routes()}"
+    )
+    wrong, nothing_to_do = (
+        [],
+        {"v1/cluster/forget", "v1/messages/recall", "v1/lite-topics/list", "v1/lite-topics/delete"}
+        | (set() if door is master else {"reset"}),
+    )
     for route, (passing, arguments) in table.items():
         if route.startswith("v1/dead-letters/"):
             add_dead_letter(master, door)
@@ -95,7 +158,11 @@ def check_http(master, door):
             if not right or "-secret" in response.text or (name not in passing and "private" in response.text):
                 wrong.append((route, name, response.status, response.text[:150]))
     for path, passing in {"/": ANYBODY, "/healthz": ANYBODY, "/readyz": ANYBODY, "/metrics": READER}.items():
-        wrong += [(path, name) for name, account in CALLERS.items() if (web.fetch(door.http, path, account=account).status not in (401, 403)) != (name in passing)]
+        wrong += [
+            (path, name)
+            for name, account in CALLERS.items()
+            if (web.fetch(door.http, path, account=account).status not in (401, 403)) != (name in passing)
+        ]
     assert not wrong, "\n".join(map(str, wrong))
 
 
@@ -103,7 +170,10 @@ def check_grpc(ctx, door):
     app, topic, group = ctx.keep(wire.Client(door.grpc, account=APP)), {2: "Orders"}, {2: "billing"}
     wait_for("the route", lambda: app.route("Orders").code == wire.OK and app.send("Orders").code == wire.OK)
     [got] = app.receive_all("Orders", "billing", 1)
-    half, recall = (wire.expect(app.send("Orders", system=system))(2, field) for system, field in (({6: 4}, 3), ({11: wire.duration(time.time() + 3600)}, 5)))
+    half, recall = (
+        wire.expect(app.send("Orders", system=system))(2, field)
+        for system, field in (({6: 4}, 3), ({11: wire.duration(time.time() + 3600)}, 5))
+    )
     calls = {
         "QueryRoute": (LOOKERS, lambda c: c.route("Orders")),
         "QueryAssignment": (LOOKERS, lambda c: c.call("QueryAssignment", {1: topic, 2: group, 3: wire.ENDPOINTS})),
@@ -112,13 +182,22 @@ def check_grpc(ctx, door):
         "RecallMessage": (RIGHT, lambda c: c.call("RecallMessage", {1: topic, 2: recall})),
         "ReceiveMessage": (RIGHT, lambda c: c.finish(c.start_receive("Orders", "billing"))),
         "ChangeInvisibleDuration": (RIGHT, lambda c: c.change("billing", got, 3600)),
-        "ForwardMessageToDeadLetterQueue": (RIGHT, lambda c: c.call("ForwardMessageToDeadLetterQueue", {1: group, 2: topic, 3: got(3, 12)})),
+        "ForwardMessageToDeadLetterQueue": (
+            RIGHT,
+            lambda c: c.call("ForwardMessageToDeadLetterQueue", {1: group, 2: topic, 3: got(3, 12)}),
+        ),
         "AckMessage": (RIGHT, lambda c: c.ack("billing", got)),
         "SyncLiteSubscription": (RIGHT, lambda c: c.call("SyncLiteSubscription", {2: topic, 3: group, 4: "x"})),
         "Heartbeat": (RIGHT, lambda c: c.call("Heartbeat", {1: group, 2: wire.PUSH_CONSUMER})),
         "Telemetry": (RIGHT, lambda c: c.next(c.consumer_settings("Orders", "billing"))),
-        "NotifyClientTermination": (RIGHT, lambda c: c.call("NotifyClientTermination", {1: group}))}
-    served = set(re.findall(r'"([A-Z]\w+)"', re.search(r"kMethodNames\{(.*?)\}", (SERVICES / "grpc/src/metadata.cpp").read_text(), re.S).group(1)))
+        "NotifyClientTermination": (RIGHT, lambda c: c.call("NotifyClientTermination", {1: group})),
+    }
+    served = set(
+        re.findall(
+            r'"([A-Z]\w+)"',
+            re.search(r"kMethodNames\{(.*?)\}", (SERVICES / "grpc/src/metadata.cpp").read_text(), re.S).group(1),
+        )
+    )
     assert set(calls) == served, f"served and not in this matrix, or the reverse: {set(calls) ^ served}"
     wrong = []
     for name, account in CALLERS.items():
@@ -130,7 +209,12 @@ def check_grpc(ctx, door):
 
 
 def check_doors(ctx, master, *doors):
-    wait_for("a master that is registered", lambda: master.call(17, topic_fields("Orders", 1)).code == 0 and master.namesrv.brokers().get(0) == master.address)
+    wait_for(
+        "a master that is registered",
+        lambda: (
+            master.call(17, topic_fields("Orders", 1)).code == 0 and master.namesrv.brokers().get(0) == master.address
+        ),
+    )
     for door in doors:
         check_http(master, door)
         check_grpc(ctx, door)

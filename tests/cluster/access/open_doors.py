@@ -1,12 +1,13 @@
-"""Whatever gives data to anybody is named: ports, settings without effect, and nodes of a protected group. So is a broker that clients cannot find."""
+"""Whatever gives data to anybody is named: ports, settings without effect, and nodes of a protected group. So is a
+broker that clients cannot find."""
+
 import re
 import sys
 
-from tests.harness import guarded
 from tests import harness
-from tests.harness.guarded import ADMIN, APP, OTHER, done, refusal
-from tests.harness import case, merged, remoting, topic_fields, wait_for
+from tests.harness import case, guarded, merged, remoting, topic_fields, wait_for
 from tests.harness.certificates import authority, issue
+from tests.harness.guarded import ADMIN, APP, OTHER, done, refusal
 from tests.harness.pair import PATIENT, TOPIC, FakeSlave, problem, succeeds, wait_tables
 from tests.harness.raft_group import Group, Node, details
 from tests.harness.web import Web
@@ -52,18 +53,31 @@ class Member(guarded.Guarded, Node):
 
     def names(self, node):
         """In its status, its metrics and its log."""
-        wait_for(f"{self.address} names {node}", lambda: node in details(self).get("without_access_control", "")
-                 and self.web.scrape().all("tenon_nodes_without_access_control") == [1]
-                 and re.search(f'door=node nodes="{re.escape(node)}', self.output(self.logged_before)))
+        wait_for(
+            f"{self.address} names {node}",
+            lambda: (
+                node in details(self).get("without_access_control", "")
+                and self.web.scrape().all("tenon_nodes_without_access_control") == [1]
+                and re.search(f'door=node nodes="{re.escape(node)}', self.output(self.logged_before))
+            ),
+        )
 
     def names_nobody(self):
-        wait_for(f"{self.address} names nobody", lambda: "without_access_control" not in details(self)
-                 and self.web.scrape().all("tenon_nodes_without_access_control") == [0])
+        wait_for(
+            f"{self.address} names nobody",
+            lambda: (
+                "without_access_control" not in details(self)
+                and self.web.scrape().all("tenon_nodes_without_access_control") == [0]
+            ),
+        )
 
 
 def start_log(broker):
     """The line of the log that ends the start comes after every warning."""
-    broker.serves = lambda: "serving name=" in broker.output(broker.logged_before) and "serving: broker" in broker.output(broker.logged_before)
+    broker.serves = lambda: (
+        "serving name=" in broker.output(broker.logged_before)
+        and "serving: broker" in broker.output(broker.logged_before)
+    )
     broker.start().stop()
     return broker.output()
 
@@ -81,17 +95,20 @@ def ports(ctx):
     public = {"broker": {"listen_host": "0.0.0.0"}}
     enforcing = dict(public, tls=dict(server, mode="enforcing", client_ca=ca), peer=dict(server, ca=ca))
     for plugin, options, config, protected, console, expected in (
-            (ASYNC, {}, {}, False, None, []),
-            (ASYNC, {}, public, False, {"writable": True}, ["client", "console", "ha"]),
-            (ASYNC, {}, enforcing, False, {}, ["console", "ha"]),
-            (ASYNC, {"mutual_tls": True}, enforcing, False, {"console": False}, []),
-            (ASYNC, {"mutual_tls": True, "plain_peers": ["::/0"]}, enforcing, False, None, ["ha"]),
-            (ASYNC, {"allowed_slaves": ["127.0.0.2"]}, public, True, {}, []),
-            (ASYNC, {"allowed_slaves": ["0.0.0.0/0"]}, public, True, None, ["ha"]),
-            (RAFT, {}, {}, False, None, []),
-            (RAFT, {"allow_unprotected_port": True}, public, True, None, ["raft"]),
-            (RAFT, {"mutual_tls": True}, enforcing, False, None, [])):
-        broker = Member(ctx, None, 0, plugin, options, config, **({} if console is None else dict(console, listen="0.0.0.0:0")))
+        (ASYNC, {}, {}, False, None, []),
+        (ASYNC, {}, public, False, {"writable": True}, ["client", "console", "ha"]),
+        (ASYNC, {}, enforcing, False, {}, ["console", "ha"]),
+        (ASYNC, {"mutual_tls": True}, enforcing, False, {"console": False}, []),
+        (ASYNC, {"mutual_tls": True, "plain_peers": ["::/0"]}, enforcing, False, None, ["ha"]),
+        (ASYNC, {"allowed_slaves": ["127.0.0.2"]}, public, True, {}, []),
+        (ASYNC, {"allowed_slaves": ["0.0.0.0/0"]}, public, True, None, ["ha"]),
+        (RAFT, {}, {}, False, None, []),
+        (RAFT, {"allow_unprotected_port": True}, public, True, None, ["raft"]),
+        (RAFT, {"mutual_tls": True}, enforcing, False, None, []),
+    ):
+        broker = Member(
+            ctx, None, 0, plugin, options, config, **({} if console is None else dict(console, listen="0.0.0.0:0"))
+        )
         if plugin == RAFT:
             broker.config["replication"]["options"].update(node=1, peers=[f"1@{broker.peer_address}"])
         log = start_log(broker.protect() if protected else broker)
@@ -102,7 +119,9 @@ def ports(ctx):
 @case("grpc-port")
 def grpc_port(ctx):
     for host, protected, expected in (("0.0.0.0", False, ["grpc"]), ("0.0.0.0", True, []), ("127.0.0.1", False, [])):
-        broker = guarded.Broker(ctx, config={"service": [{"plugin": "tenon.service.grpc", "options": {"listen": host + ":0"}}]})
+        broker = guarded.Broker(
+            ctx, config={"service": [{"plugin": "tenon.service.grpc", "options": {"listen": host + ":0"}}]}
+        )
         broker.interceptors = broker.interceptors if protected else []
         log = start_log(broker)
         assert re.findall(r"open port.*door=(\w+)", log) == expected, log
@@ -111,10 +130,12 @@ def grpc_port(ctx):
 @case("settings-without-effect")
 def settings_without_effect(ctx):
     ca, server = certificates(ctx)
-    for config, http, protected, words in (({"tls": {"client_ca": ca}}, {}, True, "client_ca protects nothing"),
-                                           ({"tls": dict(server, mode="disabled")}, {}, False, "certificates of [tls] protect nothing"),
-                                           ({}, {"protect_metrics": True}, False, "protect_metrics protects nothing"),
-                                           ({"tls": {"client_ca": ca, "mode": "enforcing"}}, {"protect_metrics": True}, True, None)):
+    for config, http, protected, words in (
+        ({"tls": {"client_ca": ca}}, {}, True, "client_ca protects nothing"),
+        ({"tls": dict(server, mode="disabled")}, {}, False, "certificates of [tls] protect nothing"),
+        ({}, {"protect_metrics": True}, False, "protect_metrics protects nothing"),
+        ({"tls": {"client_ca": ca, "mode": "enforcing"}}, {"protect_metrics": True}, True, None),
+    ):
         broker = Member(ctx, None, config=config, **http)
         log = start_log(broker.protect() if protected else broker)
         assert words in log if words else not re.search("protects? nothing", log), (config, http, log)
@@ -145,7 +166,9 @@ def open_slave(ctx):
     slave.names("this broker")
     wait_for("it has the messages", lambda: slave.end() == master.end())
     answer = master.revoke(APP)
-    assert answer.code != 0 and f"not on {slave.address}" in answer.remark and refusal(master.ask(APP, remoting.HEARTBEAT)), answer
+    assert (
+        answer.code != 0 and f"not on {slave.address}" in answer.remark and refusal(master.ask(APP, remoting.HEARTBEAT))
+    ), answer
 
     master.require().restart().create_topic("Later")
     wait_for("the slave says why", lambda: "the master requires access control" in problem(slave))
@@ -190,7 +213,8 @@ def mute_slave(ctx):
 
 @case("raft/open-node")
 def open_node(ctx):
-    """A forgotten node is named as a follower and as the leader; after the last step it gets nothing and the others go on."""
+    """A forgotten node is named as a follower and as the leader; after the last step it gets nothing and the others go
+    on."""
     group = Group(ctx, allow_unprotected_port=True, election_timeout="2s")
     group.nodes = {i: Member(ctx, group.namesrv) for i in group.nodes}
     for i in group.nodes:
@@ -199,26 +223,37 @@ def open_node(ctx):
 
     def led_by(i, condition):
         """A loaded machine can cause an election at any time."""
+
         def check():
             if group.leader() != i:
                 harness.tool("raft", "transfer", "--broker", group[group.leader()].address, "--to", i, *AS_ADMIN)
                 return False
             return condition()
+
         wait_for(f"node {i} leads", check, every=0.2)
 
     def names(node, other):
         return other in details(node).get("without_access_control", "")
+
     for i in (1, 2):
         group[i].protect()
     succeeds(harness.tool("raft", "init", "--broker", group.start()[1].address, *AS_ADMIN))
     led_by(1, lambda: group[1].call(remoting.UPDATE_TOPIC, topic_fields(TOPIC)).code == 0)
-    led_by(1, lambda: names(group[1], "node 3") and names(forgotten, "this broker") and "door=node" in group[1].output()
-           and group[1].web.scrape().all("tenon_nodes_without_access_control") == [1])
+    led_by(
+        1,
+        lambda: (
+            names(group[1], "node 3")
+            and names(forgotten, "this broker")
+            and "door=node" in group[1].output()
+            and group[1].web.scrape().all("tenon_nodes_without_access_control") == [1]
+        ),
+    )
 
     def change_is_not_confirmed(node):
         answer = node.call(50, {"accessKey": "added-key", "secretKey": "added-secret"})
         assert answer.code != 0, answer
         return "in force, but not on node 3" in answer.remark and "this replica only" not in answer.remark
+
     led_by(1, lambda: change_is_not_confirmed(group[1]) and change_is_not_confirmed(group[2]))
     led_by(3, lambda: names(group[1], "node 3") and names(group[2], "node 3") and names(forgotten, "this broker"))
     led_by(1, lambda: True)
@@ -243,17 +278,24 @@ def open_node(ctx):
 
 @case("registration")
 def registration(ctx):
-    """A broker is ready once a name server has admitted it, and stays so while they are down but not while they deny it."""
+    """A broker is ready once a name server has admitted it, and stays so while they are down but not while they deny
+    it."""
     namesrv = guarded.NameServer(ctx)
     broker = Member(ctx, namesrv).start()
 
     def shows(status, words, registered):
         def now():
             ready, metrics = broker.web.get("/readyz"), broker.web.scrape()
-            return (ready.status == status and words in ready.text and metrics.one("tenon_broker_ready") == (status == 200)
-                    and (metrics.one("tenon_name_servers"), metrics.one("tenon_name_servers_registered")) == (1, registered)
-                    and ("not_registered" in details(broker)) == (registered == 0))
+            return (
+                ready.status == status
+                and words in ready.text
+                and metrics.one("tenon_broker_ready") == (status == 200)
+                and (metrics.one("tenon_name_servers"), metrics.one("tenon_name_servers_registered")) == (1, registered)
+                and ("not_registered" in details(broker)) == (registered == 0)
+            )
+
         wait_for(f"{status} {words} with {registered} registrations", now)
+
     shows(503, f"no name server has admitted this broker: {namesrv.address}", 0)
     namesrv.start()
     shows(200, "ok", 1)

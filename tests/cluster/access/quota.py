@@ -1,19 +1,24 @@
-"""tenon.quota with real processes. A send overdraws a small limit for many minutes, so no case depends on the machine's speed."""
+"""tenon.quota with real processes. A send overdraws a small limit for many minutes, so no case depends on the machine's
+speed."""
+
 import sys
 import time
 
-from tests.harness import grpc_site
-from tests.harness import guarded
 from tests import harness
+from tests.harness import Broker, case, grpc_site, guarded, remoting, wait_for
 from tests.harness.guarded import ADMIN, APP, OTHER, done
-from tests.harness import Broker, case, remoting, wait_for
 from tests.harness.pair import TOPIC, fails, succeeds
 from tests.harness.raft_group import STEADY, Group
 
 BUSY, SEND_V1, ONE_WAY = 2, 10, 2
 LARGE, BATCH = b"x" * 10_000, guarded.batch(*[{}] * 600)
-LONG_NAMES = dict(zip("abcdefghijkm", "producerGroup topic defaultTopic defaultTopicQueueNums queueId sysFlag bornTimestamp flag properties "
-                      "reconsumeTimes unitMode batch".split()))
+LONG_NAMES = dict(
+    zip(
+        "abcdefghijkm",
+        "producerGroup topic defaultTopic defaultTopicQueueNums queueId sysFlag bornTimestamp flag properties "
+        "reconsumeTimes unitMode batch".split(),
+    )
+)
 REJECTED = "tenon_quota_rejected_messages_total"
 
 
@@ -27,7 +32,8 @@ def over(answer, words):
 
 @case("topics")
 def topics(ctx):
-    """A batch counts its messages under every request code; * gives each other topic a limit of its own; retries and pulls pass."""
+    """A batch counts its messages under every request code; * gives each other topic a limit of its own; retries and
+    pulls pass."""
     broker = grpc_site.lone(ctx, limits({"topic": "*", "messages": 1}, {"topic": "Wide", "messages": 100_000}))
     with broker.client() as c:
         for code in (remoting.SEND_BATCH, remoting.SEND, SEND_V1):
@@ -53,7 +59,13 @@ def rate(ctx):
     began = time.monotonic()
     with broker.client() as c:
         for _ in range(6):
-            wait_for("a batch passes", lambda: c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True), guarded.batch(*[{}] * 50)).code == 0)
+            wait_for(
+                "a batch passes",
+                lambda: (
+                    c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True), guarded.batch(*[{}] * 50)).code
+                    == 0
+                ),
+            )
     assert time.monotonic() - began >= 1.5
 
 
@@ -68,6 +80,7 @@ def accounts(ctx):
 
     def send(account, topic):
         return broker.ask(account, remoting.SEND, remoting.Client.send_header(topic, 0), LARGE)
+
     guarded.refused(send((OTHER[0], "wrong"), "Other"))
     done(send(OTHER, "Other"))
     done(send(ADMIN, "Other"))
@@ -88,13 +101,21 @@ def reload(ctx):
         broker.config |= limits(*tables)
         broker.argv()
         return broker.tool("reload")
+
     tight = {"topic": TOPIC, "bytes": "10B"}
     with broker.client() as c:
         succeeds(load(tight))
         done(c.send(TOPIC, LARGE))
-        for wrong, words in (({"topic": "A"}, "or bytes is required"), ({"messages": 1}, "or account"), (tight | {"account": "a"}, "not both"),
-                             ({"topic": "A", "messages": 0}, "at least 1"), ({"topic": "A*", "messages": 1}, "whole name"), (tight, "has a limit already"),
-                             ({"topic": "%RETRY%a", "messages": 1}, "never limited"), ({"topic": "A", "messages": 1, "byte": 1}, "byte")):
+        for wrong, words in (
+            ({"topic": "A"}, "or bytes is required"),
+            ({"messages": 1}, "or account"),
+            (tight | {"account": "a"}, "not both"),
+            ({"topic": "A", "messages": 0}, "at least 1"),
+            ({"topic": "A*", "messages": 1}, "whole name"),
+            (tight, "has a limit already"),
+            ({"topic": "%RETRY%a", "messages": 1}, "never limited"),
+            ({"topic": "A", "messages": 1, "byte": 1}, "byte"),
+        ):
             fails(load(tight, wrong), words)
             over(c.send(TOPIC, b"x"), "10 bytes")
         succeeds(load(tight | {"bytes": "11B"}))

@@ -1,4 +1,5 @@
 """A replicated pair and a Raft group with TLS, client certificates and access control on every port."""
+
 import os
 import socket
 import ssl
@@ -7,13 +8,24 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.harness import guarded
 from tests import harness
+from tests.harness import GONE, HANG, case, cluster, guarded, merged, wait_for
 from tests.harness.audit import assert_same_logs, log_bytes
-from tests.harness.guarded import done, refusal, refused
-from tests.harness import GONE, HANG, case, cluster, merged, wait_for
 from tests.harness.certificates import authority, issue
-from tests.harness.pair import PATIENT, TOPIC, FakeMaster, FakeSlave, Wire, fails, problem, states, succeeds, wait_state, wait_tables
+from tests.harness.guarded import done, refusal, refused
+from tests.harness.pair import (
+    PATIENT,
+    TOPIC,
+    FakeMaster,
+    FakeSlave,
+    Wire,
+    fails,
+    problem,
+    states,
+    succeeds,
+    wait_state,
+    wait_tables,
+)
 from tests.harness.raft_group import Group, Node, details
 
 ADMIN, PEER = ("operator", "secret-of-operator"), ("brokers", "secret-of-brokers")
@@ -24,8 +36,14 @@ SERVICE_NOT_AVAILABLE = 14
 
 def accounts_file(readers):
     admins = "".join(f"- {{accessKey: {key}, secretKey: {secret}, admin: true}}\n" for key, secret in (ADMIN, PEER))
-    return "accounts:\n" + admins + "".join(
-        f"- {{accessKey: {key}, secretKey: {secret}, defaultTopicPerm: SUB, defaultGroupPerm: SUB}}\n" for key, secret in readers)
+    return (
+        "accounts:\n"
+        + admins
+        + "".join(
+            f"- {{accessKey: {key}, secretKey: {secret}, defaultTopicPerm: SUB, defaultGroupPerm: SUB}}\n"
+            for key, secret in readers
+        )
+    )
 
 
 class Site:
@@ -36,8 +54,17 @@ class Site:
         self.ca, self.clients_ca = authority(self.folder, "servers"), authority(self.folder, "clients")
         self.server, self.user = issue(self.folder, "server", self.ca), issue(self.folder, "user", self.clients_ca)
         self.both = os.path.join(self.folder, "both.pem")
-        Path(self.both).write_text(Path(self.ca.certificate).read_text() + Path(self.clients_ca.certificate).read_text())
-        self.tables = {"tls": {"mode": "enforcing", "certificate": self.server.certificate, "key": self.server.key, "client_ca": self.both}}
+        Path(self.both).write_text(
+            Path(self.ca.certificate).read_text() + Path(self.clients_ca.certificate).read_text()
+        )
+        self.tables = {
+            "tls": {
+                "mode": "enforcing",
+                "certificate": self.server.certificate,
+                "key": self.server.key,
+                "client_ca": self.both,
+            }
+        }
         self.namesrv = NameServer(self).start()
 
     def context(self, identity):
@@ -47,8 +74,18 @@ class Site:
         return context
 
     def tool_flags(self):
-        return ["--access-key", ADMIN[0], "--secret-key", ADMIN[1], "--tls-ca", self.ca.certificate,
-                "--tls-certificate", self.user.certificate, "--tls-key", self.user.key]
+        return [
+            "--access-key",
+            ADMIN[0],
+            "--secret-key",
+            ADMIN[1],
+            "--tls-ca",
+            self.ca.certificate,
+            "--tls-certificate",
+            self.user.certificate,
+            "--tls-key",
+            self.user.key,
+        ]
 
     def tool(self, *args):
         return harness.tool(*args, *self.tool_flags())
@@ -81,10 +118,22 @@ class NameServer(Secured, harness.NameServer):
 
 class Broker(Secured, Node):
     def __init__(self, site, broker_id=0, mode=None, **options):
-        peer = {"access_key": PEER[0], "secret_key": PEER[1], "tls": True, "ca": site.ca.certificate,
-                "certificate": site.server.certificate, "key": site.server.key}
-        super().__init__(site.ctx, site.namesrv, broker_id, mode and f"tenon.replication.{mode}", {**PATIENT, "mutual_tls": True, **options},
-                         dict(site.tables, peer=peer))
+        peer = {
+            "access_key": PEER[0],
+            "secret_key": PEER[1],
+            "tls": True,
+            "ca": site.ca.certificate,
+            "certificate": site.server.certificate,
+            "key": site.server.key,
+        }
+        super().__init__(
+            site.ctx,
+            site.namesrv,
+            broker_id,
+            mode and f"tenon.replication.{mode}",
+            {**PATIENT, "mutual_tls": True, **options},
+            dict(site.tables, peer=peer),
+        )
         self.secure(site)
 
     def argv(self):
@@ -118,7 +167,12 @@ class Broker(Secured, Node):
         return self.call(DELETE_ACCOUNT, {"accessKey": account[0]})
 
     def refuses_to_start(self, *words):
-        fails(subprocess.run(self.argv(), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=HANG, check=False), *words)
+        fails(
+            subprocess.run(
+                self.argv(), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=HANG, check=False
+            ),
+            *words,
+        )
 
 
 def start_pair(site):
@@ -196,7 +250,10 @@ def pair_copies(ctx):
     wait_tables(slave)
     succeeds(master.tool("demote"))
     succeeds(slave.tool("promote"))
-    wait_for("the roles are registered", lambda: site.namesrv.brokers() == {0: slave.address, master.status()["id"]: master.address})
+    wait_for(
+        "the roles are registered",
+        lambda: site.namesrv.brokers() == {0: slave.address, master.status()["id"]: master.address},
+    )
     wait_state(slave, "in-sync")
     slave.fill(20)
     assert_same_logs([master.store, slave.store], slave.end())
@@ -210,8 +267,11 @@ def ha_strangers(ctx):
     master = Broker(site, 0, "async", plain_peers=["127.0.0.2"]).start()
     master.create_topic(TOPIC)
     master.fill(4)
-    for context, reason in ((None, "not in plain_peers"), (site.context(None), "did not return a certificate"),
-                            (site.context(site.user), "certificate verify failed")):
+    for context, reason in (
+        (None, "not in plain_peers"),
+        (site.context(None), "did not return a certificate"),
+        (site.context(site.user), "certificate verify failed"),
+    ):
         assert sent_to_stranger(site, master.port + 1, context) == b""
         wait_for(f"the master says: {reason}", lambda: reason in details(master).get("problem 127.0.0.1", ""))
     java = FakeSlave(ctx, master, 0, source="127.0.0.2")
@@ -234,6 +294,7 @@ def slave_verifies(ctx):
             raise AssertionError("the slave has accepted the certificate")
         except ssl.SSLError:
             return "certificate verify failed" in problem(slave)
+
     wait_for("the slave refuses the certificate", turned_down)
     slave.stop()
     java = FakeMaster(ctx)
@@ -256,7 +317,10 @@ def pair_fail_over(ctx):
 
     # The old master knows that it was deposed, but cannot follow.
     master.set_options(master_ha_address=FakeMaster(ctx).address).start()
-    wait_for("it steps down", lambda: master.status()["role"] == "slave" and details(master)["accounts"] == "waiting for the master")
+    wait_for(
+        "it steps down",
+        lambda: master.status()["role"] == "slave" and details(master)["accounts"] == "waiting for the master",
+    )
     assert master.pull_as(BOB).code == SERVICE_NOT_AVAILABLE
     master.stop()
     master.set_options(master_ha_address="").start()
@@ -264,6 +328,7 @@ def pair_fail_over(ctx):
     def serves_only_carol():
         assert not master.admits(BOB)
         return master.admits(CAROL)
+
     wait_for("the old master serves", serves_only_carol)
     assert master.denies(BOB) and BOB[0] not in master.file.read_text()
     assert_no_secrets(master, slave, site.namesrv)
@@ -274,7 +339,9 @@ def pair_changes(ctx):
     """By a command or in the file, on the master or on the slave; a command says whom it has not reached."""
     master, slave = start_pair(Site(ctx))
     master.write(accounts_file([BOB, CAROL]))
-    wait_for("the master's file reaches the slave", lambda: slave.denies(ALICE) and ALICE[0] not in slave.file.read_text())
+    wait_for(
+        "the master's file reaches the slave", lambda: slave.denies(ALICE) and ALICE[0] not in slave.file.read_text()
+    )
     slave.write(accounts_file([CAROL]))
     wait_for("the slave's file reaches the master", lambda: master.denies(BOB))
     alice = {"accessKey": ALICE[0], "secretKey": ALICE[1], "defaultTopicPerm": "SUB", "defaultGroupPerm": "SUB"}
@@ -313,10 +380,22 @@ def migrate(ctx):
     site = Site(ctx)
     master, slave = start_pair(site)
     log = os.path.join(site.folder, "migrate.log")
-    argv = [os.path.join(cluster.BIN, "tenon"), "migrate", "--broker", slave.address, "--namesrv", site.namesrv.address, "--drain", "1s"]
+    argv = [
+        os.path.join(cluster.BIN, "tenon"),
+        "migrate",
+        "--broker",
+        slave.address,
+        "--namesrv",
+        site.namesrv.address,
+        "--drain",
+        "1s",
+    ]
     run = cluster.Process([*argv, *site.tool_flags()], log)
     try:
-        wait_for("the request to stop the master", lambda: "stop the Java broker now" in run.text() or run.process.poll() is not None)
+        wait_for(
+            "the request to stop the master",
+            lambda: "stop the Java broker now" in run.text() or run.process.poll() is not None,
+        )
         master.stop()
         assert run.process.wait(HANG) == 0, run.text()
     finally:
@@ -334,7 +413,10 @@ def pair_refusals(ctx):
     broker.config["peer"]["ca"] = ""
     broker.set_options(mutual_tls=True).refuses_to_start("mutual_tls needs ca")
 
-    for change, reason in (({"secret_key": "secret-of-nobody"}, "AclException"), ({"ca": site.clients_ca.certificate}, "certificate")):
+    for change, reason in (
+        ({"secret_key": "secret-of-nobody"}, "AclException"),
+        ({"ca": site.clients_ca.certificate}, "certificate"),
+    ):
         stranger = Broker(site)
         stranger.config["peer"].update(change)
         stranger.start()
@@ -367,11 +449,13 @@ def raft_fail_over(ctx):
     def serves_only_carol():
         assert not old.admits(BOB) and not old.admits(ALICE)
         return old.admits(CAROL)
+
     wait_for("the old leader serves", serves_only_carol)
 
     def leads_again():
         site.tool("raft", "transfer", "--broker", away.address, "--to", number)
         return group.leader() == number
+
     wait_for("it leads again", leads_again)
     assert old.denies(ALICE) and old.denies(BOB)
     group.wait_routed()
@@ -380,6 +464,7 @@ def raft_fail_over(ctx):
         if ALICE[0] not in old.file.read_text():  # again, if an election has overtaken the change
             old.write(accounts_file([ALICE]))
         return all(node.admits(ALICE) and node.denies(CAROL) for node in group.nodes.values())
+
     wait_for("the file reaches all", file_has_spread)
     assert_same_logs([node.store for node in group.nodes.values()], group.settle())
     assert os.stat(os.path.join(old.store, "plugins", "tenon.replication.raft")).st_mode & 0o077 == 0
@@ -394,8 +479,11 @@ def raft_strangers(ctx):
     group[1].set_options(allow_unprotected_port=True).start().stop()
     group[1].set_options(mutual_tls=True)
     form(site, group)
-    for context, reason in ((None, "TLS failed"), (site.context(None), "did not return a certificate"),
-                            (site.context(site.user), "certificate verify failed")):
+    for context, reason in (
+        (None, "TLS failed"),
+        (site.context(None), "did not return a certificate"),
+        (site.context(site.user), "certificate verify failed"),
+    ):
         assert len(sent_to_stranger(site, group[1].port + 1, context)) <= 7, "more than an alert"
         group[1].wait_logged(reason)
 

@@ -1,4 +1,6 @@
-"""Connections without an account leave every port half-way, while the server has little memory to spare. It must go on serving."""
+"""Connections without an account leave every port half-way, while the server has little memory to spare. It must go on
+serving."""
+
 import contextlib
 import resource
 import socket
@@ -7,11 +9,10 @@ import struct
 import sys
 import zlib
 
-from tests.harness import guarded
 from tests import harness
-from tests.harness.guarded import ADMIN
-from tests.harness import GONE, HANG, case, cluster, remoting, wait_for
+from tests.harness import GONE, HANG, case, cluster, guarded, remoting, wait_for
 from tests.harness.certificates import authority, issue
+from tests.harness.guarded import ADMIN
 from tests.harness.web import Web, fetch
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -33,7 +34,9 @@ def unread_bytes(port):
     """What waits for the server on that port, in the kernel."""
     with open("/proc/net/tcp") as f:
         rows = [line.split() for line in f.readlines()[1:]]
-    return sum(int(row[4].split(":")[1], 16) for row in rows if row[1].endswith(f":{port:04X}") and row[3] in ("01", "0A"))
+    return sum(
+        int(row[4].split(":")[1], 16) for row in rows if row[1].endswith(f":{port:04X}") and row[3] in ("01", "0A")
+    )
 
 
 def connected(port):
@@ -47,7 +50,8 @@ def connected(port):
 
 @contextlib.contextmanager
 def crowd(port, data, count=CROWD, tls=None, read=True):
-    """Connections that have sent as much of data as their socket takes. With read, the server has taken it or hung up."""
+    """Connections that have sent as much of data as their socket takes. With read, the server has taken it or hung
+    up."""
     with contextlib.ExitStack() as stack:
         for _ in range(count):
             with contextlib.suppress(OSError):
@@ -65,6 +69,7 @@ def survives(server, serves):
     def alive_and_serving():
         assert server.process.process.poll() is None, server.output()[-2000:]
         return serves()
+
     wait_for("it serves", alive_and_serving, every=0.2)
     assert "bad_alloc" not in server.output(), server.output()[-2000:]
 
@@ -88,13 +93,21 @@ def hello():
 
 def besiege(server, code):
     """An administrator is served beside each crowd, in plain text and with TLS."""
+
     def serves():
         return all(server.ask(ADMIN, code, tls=tls).code == 0 for tls in (None, any_certificate()))
+
     assert serves()
     cap(server)
-    for data, options in ((b"\0", {}), (begun(15 * MIB, 1), {}), (begun(60 * KIB, 59 * KIB), {}),
-                          (begun(4 * MIB, 100 * KIB), {"read": False}), (LONG_HELLO, {}), (hello(), {}),
-                          (begun(15 * MIB, 1), {"tls": any_certificate(), "count": 200})):
+    for data, options in (
+        (b"\0", {}),
+        (begun(15 * MIB, 1), {}),
+        (begun(60 * KIB, 59 * KIB), {}),
+        (begun(4 * MIB, 100 * KIB), {"read": False}),
+        (LONG_HELLO, {}),
+        (hello(), {}),
+        (begun(15 * MIB, 1), {"tls": any_certificate(), "count": 200}),
+    ):
         with crowd(server.port, data, **options):
             survives(server, serves)
     server.wait_logged("memory is short")
@@ -102,12 +115,15 @@ def besiege(server, code):
 
 @case("broker")
 def broker_port(ctx):
-    broker = guarded.Broker(ctx, config={"send": {"message_max_bytes": "4MiB"}, "storage": {"options": {"commitlog_file": "8MiB"}}}).with_topics()
+    broker = guarded.Broker(
+        ctx, config={"send": {"message_max_bytes": "4MiB"}, "storage": {"options": {"commitlog_file": "8MiB"}}}
+    ).with_topics()
     besiege(broker, 26)
 
     def takes_a_large_message():
         with broker.caller(ADMIN) as c:
             return c.send("Orders", bytes(3 * MIB), 0).code == 0
+
     with crowd(broker.port, begun(15 * MIB, 1)):  # frames that are only announced keep no other waiting
         survives(broker, takes_a_large_message)
 
@@ -128,8 +144,9 @@ def unread_rejections(ctx):
         def pushed_out():
             for peer, count in sent.items():
                 with contextlib.suppress(*GONE):
-                    sent[peer] += peer.send(requests[count % len(requests):], socket.MSG_DONTWAIT)
+                    sent[peer] += peer.send(requests[count % len(requests) :], socket.MSG_DONTWAIT)
             return "memory is short" in broker.output() or broker.process.process.poll() is not None
+
         wait_for("the broker closes one", pushed_out)
         survives(broker, lambda: broker.ask(ADMIN, 26).code == 0)
 
@@ -142,11 +159,19 @@ def console(ctx):
     cap(web.broker)
     port, post = int(web.address.split(":")[1]), b"POST /api/topic HTTP/1.1\r\nHost: localhost\r\n"
     announcing = post + b"Content-Length: %d\r\n" % MIB
-    for data in (announcing + b"\r\nx", announcing + b"\r\n" + bytes(MIB - 1), announcing + b"a:\r\n" * 8000 + b"\r\nx",
-                 post + b"Origin: " + b"x" * 32_000, post + b"Transfer-Encoding: chunked\r\n\r\n1;" + b"x" * MIB,
-                 post + b"Transfer-Encoding: chunked\r\n\r\nfffff\r\n" + bytes(MIB - 2)):
+    for data in (
+        announcing + b"\r\nx",
+        announcing + b"\r\n" + bytes(MIB - 1),
+        announcing + b"a:\r\n" * 8000 + b"\r\nx",
+        post + b"Origin: " + b"x" * 32_000,
+        post + b"Transfer-Encoding: chunked\r\n\r\n1;" + b"x" * MIB,
+        post + b"Transfer-Encoding: chunked\r\n\r\nfffff\r\n" + bytes(MIB - 2),
+    ):
         with crowd(port, data, 250):
-            survives(web.broker, lambda: web.get("/healthz").status == 200 and web.post("topic", topic="x" * 900_000).status == 401)
+            survives(
+                web.broker,
+                lambda: web.get("/healthz").status == 200 and web.post("topic", topic="x" * 900_000).status == 401,
+            )
     with crowd(port, b"GET /chart.min.js HTTP/1.1\r\nHost: localhost\r\n\r\n" * 50, 250):
         survives(web.broker, lambda: web.get("/healthz").status == 200)
     survives(web.broker, lambda: web.get("/metrics").status == 200)
@@ -165,7 +190,12 @@ def replication_ports(ctx):
     peer = dict(issue(folder, "server", ca)._asdict(), ca=ca.certificate)
     names = b"".join(struct.pack(">H", len(name)) + name for name in (b"DefaultCluster", b"broker-a"))
     huge = raft_frame(64, names + struct.pack(">HHQB", 2, 1, 256 * KIB, 1)) + raft_frame(3, b"", 1 << 30) + b"x"
-    for plugin, mutual_tls, data in (("async", True, LONG_HELLO), ("async", False, b"\0"), ("raft", True, LONG_HELLO), ("raft", False, huge)):
+    for plugin, mutual_tls, data in (
+        ("async", True, LONG_HELLO),
+        ("async", False, b"\0"),
+        ("raft", True, LONG_HELLO),
+        ("raft", False, huge),
+    ):
         broker = harness.Broker(ctx, None, 0, "tenon.replication." + plugin, {"mutual_tls": mutual_tls}, {"peer": peer})
         if plugin == "raft":
             broker.config["replication"]["options"].update(node=1, peers=[f"1@{broker.peer_address}"])

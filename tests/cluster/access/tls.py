@@ -1,4 +1,5 @@
 """TLS on the ports of tenon-broker and tenon-namesrv, with Python's ssl module as the client."""
+
 import os
 import random
 import re
@@ -103,7 +104,11 @@ def modes(ctx):
     for mode, expected in ((None, (True, True)), ("enforcing", (False, True)), ("disabled", (True, False))):
         table = {"mode": mode} if mode else {}
         names, broker = NameServer(ctx, **table).start(), harness.Broker(ctx, None, config={"tls": table}).start()
-        for address, code in ((names.address, remoting.CLUSTER_INFO), (broker.address, BROKER_CONFIG), (f"127.0.0.1:{broker.port - 2}", BROKER_CONFIG)):
+        for address, code in (
+            (names.address, remoting.CLUSTER_INFO),
+            (broker.address, BROKER_CONFIG),
+            (f"127.0.0.1:{broker.port - 2}", BROKER_CONFIG),
+        ):
             assert (served(address, None, code), served(address, client_context(), code)) == expected, (mode, address)
         if mode:
             broker.wait_logged("the peer speaks plain text" if mode == "enforcing" else "the peer speaks TLS")
@@ -126,10 +131,19 @@ def self_signed(ctx):
 def versions(ctx):
     """1.2 and 1.3 are served; 1.1 is not, even if the system's OpenSSL configuration allows it."""
     server = NameServer(ctx)
-    server.env["OPENSSL_CONF"] = joined(server.folder, "lax.cnf", b"openssl_conf=a\n[a]\nssl_conf=b\n[b]\nsystem_default=c\n[c]\nMinProtocol=TLSv1\nCipherString=ALL:@SECLEVEL=0\n")
+    server.env["OPENSSL_CONF"] = joined(
+        server.folder,
+        "lax.cnf",
+        b"openssl_conf=a\n[a]\nssl_conf=b\n[b]\nsystem_default=c\n[c]\nMinProtocol=TLSv1\n"
+        b"CipherString=ALL:@SECLEVEL=0\n",
+    )
     server.start()
     warnings.filterwarnings("ignore", "ssl.TLSVersion", DeprecationWarning)
-    for version, expected in ((ssl.TLSVersion.TLSv1_3, True), (ssl.TLSVersion.TLSv1_2, True), (ssl.TLSVersion.TLSv1_1, False)):
+    for version, expected in (
+        (ssl.TLSVersion.TLSv1_3, True),
+        (ssl.TLSVersion.TLSv1_2, True),
+        (ssl.TLSVersion.TLSv1_1, False),
+    ):
         context = client_context()
         context.set_ciphers("ALL:@SECLEVEL=0")
         context.minimum_version = context.maximum_version = version
@@ -143,7 +157,11 @@ def file_formats(ctx):
     folder = ctx.temp("files")
     ca = authority(folder)
     middle = authority(folder, "middle", ca)
-    rsa, ec, deep = issue(folder, "server", ca, "rsa"), issue(ctx.temp("ec"), "server", ca), issue(ctx.temp("deep"), "server", middle)
+    rsa, ec, deep = (
+        issue(folder, "server", ca, "rsa"),
+        issue(ctx.temp("ec"), "server", ca),
+        issue(ctx.temp("deep"), "server", middle),
+    )
 
     def converted(identity, label, *how):
         path = os.path.join(ctx.temp("key"), "key.pem")
@@ -152,22 +170,54 @@ def file_formats(ctx):
         return Identity(identity.certificate, path)
 
     def windows(path):
-        return joined(ctx.temp("windows"), "file.pem", b"\xef\xbb\xbf", Path(path).read_bytes().replace(b"\n", b"\r\n").rstrip())
+        return joined(
+            ctx.temp("windows"), "file.pem", b"\xef\xbb\xbf", Path(path).read_bytes().replace(b"\n", b"\r\n").rstrip()
+        )
+
     encrypted = ("-aes256", "-passout", "pass:sésame 1")
 
     def legacy(identity, cipher):
         """RocketMQ's guide makes keys with the first."""
         path = os.path.join(ctx.temp("key"), "key.pem")
-        openssl("pkcs8", "-topk8", "-v1", cipher, "-provider", "legacy", "-provider", "default", "-in", identity.key, "-out", path, *encrypted[1:])
+        openssl(
+            "pkcs8",
+            "-topk8",
+            "-v1",
+            cipher,
+            "-provider",
+            "legacy",
+            "-provider",
+            "default",
+            "-in",
+            identity.key,
+            "-out",
+            path,
+            *encrypted[1:],
+        )
         return Identity(identity.certificate, path)
 
     def indented(path):
-        return joined(ctx.temp("pasted"), "file.pem", b"".join(b"    " + line for line in Path(path).read_bytes().splitlines(True)))
+        return joined(
+            ctx.temp("pasted"),
+            "file.pem",
+            b"".join(b"    " + line for line in Path(path).read_bytes().splitlines(True)),
+        )
+
     both = joined(folder, "both.pem", b"Bag Attributes\n", ec.key, b"subject=CN = server\n", ec.certificate)
-    for identity in (rsa, converted(rsa, "BEGIN RSA", "-traditional"), converted(ec, "BEGIN EC", "-traditional"), converted(ec, "BEGIN ENCRYPTED", *encrypted),
-                     converted(rsa, "DEK-Info", "-traditional", *encrypted), Identity(joined(folder, "chain.pem", deep.certificate, middle.certificate), deep.key),
-                     Identity(both, both), Identity(windows(ec.certificate), windows(ec.key)), Identity(indented(ec.certificate), indented(ec.key)),
-                     legacy(rsa, "PBE-SHA1-RC4-128"), legacy(ec, "PBE-MD5-DES"), legacy(ec, "PBE-SHA1-RC2-40")):
+    for identity in (
+        rsa,
+        converted(rsa, "BEGIN RSA", "-traditional"),
+        converted(ec, "BEGIN EC", "-traditional"),
+        converted(ec, "BEGIN ENCRYPTED", *encrypted),
+        converted(rsa, "DEK-Info", "-traditional", *encrypted),
+        Identity(joined(folder, "chain.pem", deep.certificate, middle.certificate), deep.key),
+        Identity(both, both),
+        Identity(windows(ec.certificate), windows(ec.key)),
+        Identity(indented(ec.certificate), indented(ec.key)),
+        legacy(rsa, "PBE-SHA1-RC4-128"),
+        legacy(ec, "PBE-MD5-DES"),
+        legacy(ec, "PBE-SHA1-RC2-40"),
+    ):
         server = NameServer(ctx, key_password="sésame 1", **identity._asdict()).start()
         assert name_shown(server, ca) == "server", identity
         server.stop()
@@ -182,22 +232,29 @@ def bad_files(ctx):
     locked, der, missing = (os.path.join(folder, name) for name in ("locked.key", "good.der", "missing.pem"))
     openssl("pkey", "-in", good.key, "-out", locked, "-aes256", "-passout", "pass:right")
     openssl("x509", "-in", good.certificate, "-out", der, "-outform", "DER")
-    for change, words in (({"certificate": missing}, f"certificate {missing}: No such file"),
-                          ({"certificate": der}, f"{der}: holds no certificate in PEM format"),
-                          ({"certificate": folder}, f"{folder}: is a directory"),
-                          ({"key": missing}, f"key {missing}: No such file"),
-                          ({"key": good.certificate}, "holds no private key"),
-                          ({"key": ca.key}, f"{ca.key}: does not belong to the first certificate in {good.certificate}"),
-                          ({"key": other.key}, "does not belong"),
-                          ({"key": locked}, "is encrypted, and key_password is not set"),
-                          ({"key": locked, "key_password": "hunter2"}, "cannot be decrypted"),
-                          ({"key": ""}, "tls.key is needed with certificate"),
-                          ({"certificate": ""}, "tls.certificate is needed with key"),
-                          ({"client_ca": good.key}, f"CA certificates {good.key}: holds no certificate")):
+    for change, words in (
+        ({"certificate": missing}, f"certificate {missing}: No such file"),
+        ({"certificate": der}, f"{der}: holds no certificate in PEM format"),
+        ({"certificate": folder}, f"{folder}: is a directory"),
+        ({"key": missing}, f"key {missing}: No such file"),
+        ({"key": good.certificate}, "holds no private key"),
+        ({"key": ca.key}, f"{ca.key}: does not belong to the first certificate in {good.certificate}"),
+        ({"key": other.key}, "does not belong"),
+        ({"key": locked}, "is encrypted, and key_password is not set"),
+        ({"key": locked, "key_password": "hunter2"}, "cannot be decrypted"),
+        ({"key": ""}, "tls.key is needed with certificate"),
+        ({"certificate": ""}, "tls.certificate is needed with key"),
+        ({"client_ca": good.key}, f"CA certificates {good.key}: holds no certificate"),
+    ):
         table = good._asdict() | change
         for server in (NameServer(ctx, **table), harness.Broker(ctx, None, config={"tls": table})):
-            done = subprocess.run(server.argv(), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=HANG, check=False)
-            assert done.returncode > 0 and words in done.stderr and "hunter2" not in done.stderr + done.stdout, (change, done)
+            done = subprocess.run(
+                server.argv(), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=HANG, check=False
+            )
+            assert done.returncode > 0 and words in done.stderr and "hunter2" not in done.stderr + done.stdout, (
+                change,
+                done,
+            )
 
 
 @case("expired-certificates")
@@ -211,12 +268,28 @@ def expired_certificates(ctx):
     def expired(identity, signer):
         path = identity.certificate + ".old"
         openssl("x509", "-x509toreq", "-in", identity.certificate, "-key", identity.key, "-out", path + ".csr")
-        openssl("x509", "-req", "-in", path + ".csr", "-CA", signer.certificate, "-CAkey", signer.key, "-days", "-1", "-out", path)
+        openssl(
+            "x509",
+            "-req",
+            "-in",
+            path + ".csr",
+            "-CA",
+            signer.certificate,
+            "-CAkey",
+            signer.key,
+            "-days",
+            "-1",
+            "-out",
+            path,
+        )
         return path
-    for chain, more, names in (((leaf.certificate, middle.certificate), {"client_ca": ca.certificate}, []),
-                               ((expired(leaf, middle), middle.certificate), {}, ["server"]),
-                               ((leaf.certificate, expired(middle, ca)), {}, ["middle"]),
-                               ((leaf.certificate,), {"client_ca": expired(middle, ca)}, ["middle"])):
+
+    for chain, more, names in (
+        ((leaf.certificate, middle.certificate), {"client_ca": ca.certificate}, []),
+        ((expired(leaf, middle), middle.certificate), {}, ["server"]),
+        ((leaf.certificate, expired(middle, ca)), {}, ["middle"]),
+        ((leaf.certificate,), {"client_ca": expired(middle, ca)}, ["middle"]),
+    ):
         server = NameServer(ctx, certificate=joined(folder, "chain.pem", *chain), key=leaf.key, **more).start()
         server.wait_logged("name server listens")
         assert re.findall(r'has expired.*subject="/CN=(\w+)"', server.output()) == names, server.output()
@@ -244,7 +317,11 @@ def renewal(ctx):
         assert name_shown(server, ca) == "third"
         assert old.call(remoting.CLUSTER_INFO).code == 0
     server.stop()
-    assert [server.output().count(text) for text in ("does not belong", "No such file", "TLS files reloaded")] == [1, 1, 2], server.output()
+    assert [server.output().count(text) for text in ("does not belong", "No such file", "TLS files reloaded")] == [
+        1,
+        1,
+        2,
+    ], server.output()
 
 
 @case("client-certificates")
@@ -252,7 +329,11 @@ def client_certificates(ctx):
     """client_ca admits those whom it has signed or lists, and a changed file applies to the next connection."""
     folder = ctx.temp("files")
     ca, foreign = authority(folder), authority(folder, "foreign")
-    member, guest, stranger = issue(folder, "member", ca), issue(folder, "guest", foreign), issue(folder, "stranger", foreign)
+    member, guest, stranger = (
+        issue(folder, "member", ca),
+        issue(folder, "guest", foreign),
+        issue(folder, "stranger", foreign),
+    )
     server = NameServer(ctx, mode="enforcing", client_ca=joined(folder, "clients.pem", ca.certificate)).start()
 
     def admitted(identity):
@@ -263,6 +344,7 @@ def client_certificates(ctx):
             results.add(served(server.address, context))
         assert len(results) == 1, identity
         return results.pop()
+
     assert [admitted(who) for who in (None, member, guest, stranger)] == [False, True, False, False]
     server.wait_logged("peer did not return a certificate")
     os.replace(joined(folder, "next.pem", guest.certificate), server.tls["client_ca"])
@@ -271,18 +353,34 @@ def client_certificates(ctx):
 
 @case("large-pulls")
 def large_pulls(ctx):
-    """Bodies of up to 4 MiB arrive intact, also at a consumer that asks for 100 MB before it reads; the broker's memory stays small."""
-    broker = harness.Broker(ctx, None, config={"send": {"message_max_bytes": "4MiB"}, "storage": {"options": {"commitlog_file": "16MiB"}}}).start()
+    """Bodies of up to 4 MiB arrive intact, also at a consumer that asks for 100 MB before it reads; the broker's memory
+    stays small."""
+    broker = harness.Broker(
+        ctx, None, config={"send": {"message_max_bytes": "4MiB"}, "storage": {"options": {"commitlog_file": "16MiB"}}}
+    ).start()
     broker.create_topic("T", 1)
     generator = random.Random(1)
-    bodies = [generator.randbytes(n) for n in (4 * MIB, 1, 16383, 16384, 16385, 65536, MIB + 1, *(generator.randrange(1, 9000) for _ in range(300)))]
+    bodies = [
+        generator.randbytes(n)
+        for n in (4 * MIB, 1, 16383, 16384, 16385, 65536, MIB + 1, *(generator.randrange(1, 9000) for _ in range(300)))
+    ]
     with connect(broker.address, client_context()) as c:
         for opaque in [c.start(remoting.SEND, c.send_header("T", 0), body) for body in bodies]:
             assert c.wait(opaque).code == 0
         assert [r.body for r in c.read_queue("T", 0)] == bodies
         before = cluster.memory_kb(broker.pid)
-        first = {"consumerGroup": "G", "topic": "T", "queueId": 0, "queueOffset": 0, "maxMsgNums": 1, "sysFlag": 4, "commitOffset": 0,
-                 "suspendTimeoutMillis": 0, "subscription": "*", "subVersion": 0}
+        first = {
+            "consumerGroup": "G",
+            "topic": "T",
+            "queueId": 0,
+            "queueOffset": 0,
+            "maxMsgNums": 1,
+            "sysFlag": 4,
+            "commitOffset": 0,
+            "suspendTimeoutMillis": 0,
+            "subscription": "*",
+            "subVersion": 0,
+        }
         for opaque in [c.start(remoting.PULL, first) for _ in range(25)]:
             assert bodies[0] in c.wait(opaque).body
             assert cluster.memory_kb(broker.pid) - before < 32 * 1024
@@ -290,7 +388,8 @@ def large_pulls(ctx):
 
 @case("any-segmentation")
 def any_segmentation(ctx):
-    """A request in the same packet as the end of the handshake is served, and so is a client that sends byte by byte."""
+    """A request in the same packet as the end of the handshake is served, and so is a client that sends byte by
+    byte."""
     server = NameServer(ctx).start()
     for piece in (MIB, 1):
         peer = ByHand(server)
@@ -337,13 +436,22 @@ def warning_at_start(ctx):
     folder = ctx.temp("files")
     ca = authority(folder).certificate
     accounts = joined(folder, "plain_acl.yml", b"accounts:\n- accessKey: operator\n  secretKey: operator-secret\n")
-    for host, text, expected in (("0.0.0.0", "", 1), ("127.0.0.1", "", 0), ("0.0.0.0", f'[tls]\nclient_ca = "{ca}"', 1),
-                                 ("0.0.0.0", f'[tls]\nclient_ca = "{ca}"\nmode = "enforcing"', 0),
-                                 ("0.0.0.0", f'[[interceptor]]\nplugin = "tenon.auth.acl"\noptions.file = "{accounts}"', 0)):
+    for host, text, expected in (
+        ("0.0.0.0", "", 1),
+        ("127.0.0.1", "", 0),
+        ("0.0.0.0", f'[tls]\nclient_ca = "{ca}"', 1),
+        ("0.0.0.0", f'[tls]\nclient_ca = "{ca}"\nmode = "enforcing"', 0),
+        ("0.0.0.0", f'[[interceptor]]\nplugin = "tenon.auth.acl"\noptions.file = "{accounts}"', 0),
+    ):
         for table, more in (("namesrv", []), ("broker", ["--store", ctx.temp("store")])):
             path = joined(ctx.temp(table), "server.toml", f'[{table}]\nlisten_host = "{host}"\n{text}'.encode())
             log = Path(path + ".log")
-            cluster.Process([os.path.join(cluster.BIN, "tenon-" + table), "--config", path, "--port", "0", *more], str(log), lambda: b"serving: " in log.read_bytes(), HANG).stop()
+            cluster.Process(
+                [os.path.join(cluster.BIN, "tenon-" + table), "--config", path, "--port", "0", *more],
+                str(log),
+                lambda: b"serving: " in log.read_bytes(),
+                HANG,
+            ).stop()
             assert log.read_text().count("no access control") == expected, (table, host, text, log.read_text())
 
 

@@ -1,4 +1,6 @@
-"""tenon.archive over kills, power cuts, fail-overs and the loss of all nodes: every acknowledged message is audited after its segment is gone."""
+"""tenon.archive over kills, power cuts, fail-overs and the loss of all nodes: every acknowledged message is audited
+after its segment is gone."""
+
 import functools
 import itertools
 import os
@@ -7,12 +9,26 @@ import shutil
 import sys
 import time
 
-from tests.harness import disk_image
 from tests import harness
+from tests.harness import FULL, Broker, case, disk_image, wait_for
 from tests.harness.archive_mixed import SCENARIOS, leave_archive_out
-from tests.harness.archive_site import CLEAN_LOG, COMPACT, DELETE_TOPIC, LONG, SEGMENT, Bucket, expire, fails_with, log_min, min_offset, read, report, roll, set_topic
+from tests.harness.archive_site import (
+    CLEAN_LOG,
+    COMPACT,
+    DELETE_TOPIC,
+    LONG,
+    SEGMENT,
+    Bucket,
+    expire,
+    fails_with,
+    log_min,
+    min_offset,
+    read,
+    report,
+    roll,
+    set_topic,
+)
 from tests.harness.audit import Ledger, Producer, audit
-from tests.harness import FULL, Broker, case, wait_for
 from tests.harness.pair import TOPIC, Pair, commit, committed, create_group, fails, inject_faults, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.setups import Alone, RaftGroup, SyncPair, seeds
@@ -37,7 +53,8 @@ def audit_all(ledger, nodes):
 
 
 class Prices:
-    """Writes to a compacted topic, in the manner of a Ledger. Keys fall out of use, so that old messages have to last."""
+    """Writes to a compacted topic, in the manner of a Ledger. Keys fall out of use, so that old messages have to
+    last."""
 
     def __init__(self):
         self.numbers, self.last = itertools.count(), {}
@@ -58,10 +75,20 @@ class Prices:
 
 
 def kills(ctx, kind, power=False):
-    """The master dies while it uploads, merges, compacts and deletes; with power, its disk and the archive's lose their cache."""
+    """The master dies while it uploads, merges, compacts and deletes; with power, its disk and the archive's lose their
+    cache."""
     disk = disk_image.Disk(ctx) if power else None
     place = {"location": disk.folder + "/archive"} if power else {}
-    setup = kind(ctx, Bucket(ctx).config(upload_every="100ms", merge_every="300ms", delete_after="3s" if kind is Alone else "15s", object_size="256KiB", **place))
+    setup = kind(
+        ctx,
+        Bucket(ctx).config(
+            upload_every="100ms",
+            merge_every="300ms",
+            delete_after="3s" if kind is Alone else "15s",
+            object_size="256KiB",
+            **place,
+        ),
+    )
     if power:
         disk.holds(setup.nodes[0])
     setup.form()
@@ -72,7 +99,10 @@ def kills(ctx, kind, power=False):
     for rng in map(random.Random, seeds()):
         for _ in range(10 if FULL else 3):
             master = setup.master()
-            producers = [Producer(ctx, book, lambda: master.process and setup.master().address, 1, 4000, 0.01, 5) for book in (ledger, prices)]
+            producers = [
+                Producer(ctx, book, lambda: master.process and setup.master().address, 1, 4000, 0.01, 5)
+                for book in (ledger, prices)
+            ]
             for n in setup.nodes:
                 n.call(CLEAN_LOG)
             ledger.wait_for_more(rng.randrange(40, 100))
@@ -95,13 +125,19 @@ def kills(ctx, kind, power=False):
         eventually("compaction", lambda: prices.audit(n))
 
 
-for label, arguments in {"alone": (Alone, False), "pair": (SyncPair, False), "raft": (RaftGroup, False), "power-cuts": (Alone, True)}.items():
+for label, arguments in {
+    "alone": (Alone, False),
+    "pair": (SyncPair, False),
+    "raft": (RaftGroup, False),
+    "power-cuts": (Alone, True),
+}.items():
     case(f"kill-loop/{label}")(functools.partial(kills, kind=arguments[0], power=arguments[1]))
 
 
 @case("a-deposed-leader")
 def deposed(ctx):
-    """Its catalog reaches the bucket after its successor's, and counts for nobody. A leader that cannot read the catalog writes none."""
+    """Its catalog reaches the bucket after its successor's, and counts for nobody. A leader that cannot read the
+    catalog writes none."""
     bucket = Bucket(ctx)
     group = Group(ctx, config=bucket.config(), **STEADY)
     nodes = list(group.nodes.values())
@@ -115,7 +151,10 @@ def deposed(ctx):
         group.fill(40)
         successor = group.followers()[0]
         wait_for("the put hangs", lambda: any(p.suffix == ".tmp" for p in bucket.catalogs()))
-        wait_for("the transfer", lambda: group.leader() == successor or raft(old, "transfer", "--to", successor).returncode == 0)
+        wait_for(
+            "the transfer",
+            lambda: group.leader() == successor or raft(old, "transfer", "--to", successor).returncode == 0,
+        )
         group.fill(40)
         expire_everywhere(group[successor], [n for n in nodes if n is not old])
     finally:
@@ -127,7 +166,13 @@ def deposed(ctx):
     shutil.rmtree(old.store + "/plugins/tenon.archive")
     with bucket.outage():
         old.start()
-        wait_for("the transfer back", lambda: old is (leader := group[group.leader()]) or raft(leader, "transfer", "--to", nodes.index(old) + 1).returncode == 0)
+        wait_for(
+            "the transfer back",
+            lambda: (
+                old is (leader := group[group.leader()])
+                or raft(leader, "transfer", "--to", nodes.index(old) + 1).returncode == 0
+            ),
+        )
         group.fill(8)
         with old.client() as c:
             fails_with(c.pull(TOPIC, 0, 0), "catalog")
@@ -144,6 +189,7 @@ def absent(ctx):
 
     def leader():
         return group[group.leader()]
+
     create(leader)
     group.fill(80)
     expire_everywhere(leader(), nodes)
@@ -169,7 +215,10 @@ def new_slave(ctx):
     expire(pair.master)
     pair.join()
     assert log_min(pair.slave) > 0 and min_offset(pair.slave) == 0
-    wait_for("the slave has read the last catalog", lambda: report(pair.slave).get("archivedObjects") == report(pair.master)["archivedObjects"])
+    wait_for(
+        "the slave has read the last catalog",
+        lambda: report(pair.slave).get("archivedObjects") == report(pair.master)["archivedObjects"],
+    )
     audit_all(pair.ledger, [pair.slave])
     pair.master.kill()
     succeeds(pair.slave.tool("promote", "--force"))

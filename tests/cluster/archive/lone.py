@@ -1,4 +1,5 @@
 """tenon.archive on a lone broker: shorter and longer retention, compaction, and a bucket that fails."""
+
 import concurrent.futures
 import glob
 import os
@@ -10,11 +11,29 @@ import sys
 import time
 
 from tests import harness
-from tests.harness.archive_site import CLEAN_LOG, COMPACT, DELETE_TOPIC, FILLER, HASTY, LONG, Bucket, expire, fails_with, log_min, lone, min_offset, read, report, restart, roll, set_topic
+from tests.harness import Broker, NameServer, case, remoting, wait_for
+from tests.harness.archive_site import (
+    CLEAN_LOG,
+    COMPACT,
+    DELETE_TOPIC,
+    FILLER,
+    HASTY,
+    LONG,
+    Bucket,
+    expire,
+    fails_with,
+    log_min,
+    lone,
+    min_offset,
+    read,
+    report,
+    restart,
+    roll,
+    set_topic,
+)
 from tests.harness.audit import Ledger, audit, segment_path
 from tests.harness.grpc_site import with_grpc
 from tests.harness.grpc_wire import Client
-from tests.harness import Broker, NameServer, case, remoting, wait_for
 from tests.harness.pair import EXPIRING, GROUP, TOPIC, commit, create_group, fails, inject_faults, succeeds
 from tests.harness.pop_client import Consumer, put_group, send
 from tests.harness.web import Web, done, give_up
@@ -28,9 +47,16 @@ def filled(broker, count=200, queues=4):
 
 def send_batch(c, messages):
     """messages: (body, properties)"""
+
     def entry(body, properties):
         text = remoting.properties(properties).encode()
-        return struct.pack(">iiiii", 22 + len(body) + len(text), 0, 0, 0, len(body)) + body + struct.pack(">h", len(text)) + text
+        return (
+            struct.pack(">iiiii", 22 + len(body) + len(text), 0, 0, 0, len(body))
+            + body
+            + struct.pack(">h", len(text))
+            + text
+        )
+
     return c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True), b"".join(entry(*m) for m in messages))
 
 
@@ -95,9 +121,13 @@ def attributes(ctx):
 
 @case("place-among-wrappers")
 def place(ctx):
-    """Unless it is listed, it is the innermost: only then do archived messages pass a wrapper that hides two of three."""
+    """Unless it is listed, it is the innermost: only then do archived messages pass a wrapper that hides two of
+    three."""
     switches = pathlib.Path(ctx.temp("switches"))
-    hiding = {"path": str(pathlib.Path(harness.cluster.BIN).parent / "tests/plugins/test.blocking.tenon.so"), "options": {"folder": str(switches)}}
+    hiding = {
+        "path": str(pathlib.Path(harness.cluster.BIN).parent / "tests/plugins/test.blocking.tenon.so"),
+        "options": {"folder": str(switches)},
+    }
     broker = Broker(ctx, None, config=EXPIRING).start()
     done(set_topic(broker, LONG, "Slow", 1))
     send(broker, range(6), "Slow")
@@ -142,14 +172,22 @@ def answers(broker, records):
             assert int(a.ext["nextBeginOffset"]) > at, a
             tagged, at = tagged + [r.raw for r in remoting.records(a.body)], int(a.ext["nextBeginOffset"])
         times = [0, 1 << 50] + [r.stored + step for r in records[::7] for step in (-1, 0, 1)]
-        return {"all": [r.raw for r in c.read_queue(TOPIC, 0)], "tagged": tagged,
-                "each": [done(c.pull(TOPIC, 0, r.offset, 1)).body for r in records],
-                "times": [c.offset(remoting.SEARCH_OFFSET, TOPIC, 0, timestamp=ms, boundaryType="LOWER") for ms in times],
-                # Of an inner batch, the log names the first message and the archive the last.
-                "last times": [records[c.offset(remoting.SEARCH_OFFSET, TOPIC, 0, timestamp=ms, boundaryType="UPPER")].stored for ms in times],
-                "earliest": c.offset(remoting.EARLIEST_TIME, TOPIC, 0),
-                "keys": [[r.raw for r in c.query(TOPIC, key, count=n)[1]] for key in ("k3", "id17", "none") for n in (2, 64)],
-                "ids": [done(c.call(remoting.VIEW, {"offset": r.physical})).body for r in records]}
+        return {
+            "all": [r.raw for r in c.read_queue(TOPIC, 0)],
+            "tagged": tagged,
+            "each": [done(c.pull(TOPIC, 0, r.offset, 1)).body for r in records],
+            "times": [c.offset(remoting.SEARCH_OFFSET, TOPIC, 0, timestamp=ms, boundaryType="LOWER") for ms in times],
+            # Of an inner batch, the log names the first message and the archive the last.
+            "last times": [
+                records[c.offset(remoting.SEARCH_OFFSET, TOPIC, 0, timestamp=ms, boundaryType="UPPER")].stored
+                for ms in times
+            ],
+            "earliest": c.offset(remoting.EARLIEST_TIME, TOPIC, 0),
+            "keys": [
+                [r.raw for r in c.query(TOPIC, key, count=n)[1]] for key in ("k3", "id17", "none") for n in (2, 64)
+            ],
+            "ids": [done(c.call(remoting.VIEW, {"offset": r.physical})).body for r in records],
+        }
 
 
 def same_reads(ctx, more):
@@ -159,7 +197,15 @@ def same_reads(ctx, more):
     with broker.client() as c:
         sent = done(c.send(TOPIC, b"first", 0))
         for first in range(1, 121, 6):
-            done(send_batch(c, [(os.urandom(3000), {"UNIQ_KEY": f"id{n}", "TAGS": "ABC"[n % 3], "KEYS": f"k{n % 10} x"}) for n in range(first, first + 6)]))
+            done(
+                send_batch(
+                    c,
+                    [
+                        (os.urandom(3000), {"UNIQ_KEY": f"id{n}", "TAGS": "ABC"[n % 3], "KEYS": f"k{n % 10} x"})
+                        for n in range(first, first + 6)
+                    ],
+                )
+            )
             time.sleep(0.004)
     records = wait_for("the dispatch", lambda: len(found := read(broker)) == 121 and found)
     wait_indexed(broker)
@@ -194,7 +240,9 @@ case("reads/inner-batches")(lambda ctx: same_reads(ctx, ",+queue.type=BatchCQ"))
 
 @case("reads/grpc")
 def grpc(ctx):
-    broker, _ = lone(ctx, queues=1, config={"broker": {"namesrv": [NameServer(ctx).start().address]}}, prepare=with_grpc)
+    broker, _ = lone(
+        ctx, queues=1, config={"broker": {"namesrv": [NameServer(ctx).start().address]}}, prepare=with_grpc
+    )
     create_group(broker)
     send(broker, range(6), TOPIC)
     commit(broker, 0, 2)
@@ -215,10 +263,21 @@ def console(ctx):
     web = broker.prepared
     with remoting.Client(config["broker"]["namesrv"][0]) as c:
         wait_for("the route", lambda: c.route(TOPIC))
-    for search, offsets in (({}, [0, 1, 2, 3, 4, 5]), ({"filter": "n > 3", "filter_type": "SQL92"}, [4, 5]), ({"body_contains": "2"}, [2])):
+    for search, offsets in (
+        ({}, [0, 1, 2, 3, 4, 5]),
+        ({"filter": "n > 3", "filter_type": "SQL92"}, [4, 5]),
+        ({"body_contains": "2"}, [2]),
+    ):
         options = {"topic": TOPIC, "from": "start"} | search
-        wait_for(f"the messages of {search}", lambda o=options, wanted=offsets: [m["queue_offset"] for m in web.v1("messages/browse", **o)["messages"]] == wanted)
-    assert [line["message"]["queue_offset"] for line in web.v1("messages/trace", key="key-3", topic=TOPIC)["timelines"]] == [3]
+        wait_for(
+            f"the messages of {search}",
+            lambda o=options, wanted=offsets: (
+                [m["queue_offset"] for m in web.v1("messages/browse", **o)["messages"]] == wanted
+            ),
+        )
+    assert [
+        line["message"]["queue_offset"] for line in web.v1("messages/trace", key="key-3", topic=TOPIC)["timelines"]
+    ] == [3]
 
 
 @case("restore")
@@ -257,14 +316,21 @@ def far_key(ctx):
     time.sleep(0.01)
     ledger.fill(broker, 70, 5000)
     expire(broker)
-    fails_with(broker.call(remoting.QUERY, {"topic": TOPIC, "key": "key-0", "maxNum": 9, "beginTimestamp": 0, "endTimestamp": 1 << 60}), "narrower")
+    fails_with(
+        broker.call(
+            remoting.QUERY, {"topic": TOPIC, "key": "key-0", "maxNum": 9, "beginTimestamp": 0, "endTimestamp": 1 << 60}
+        ),
+        "narrower",
+    )
     with broker.client() as c:
         assert [r.offset for r in c.query(TOPIC, "key-0", end=read(broker)[0].stored)[1]] == [0]
 
 
 @case("reads/more-readers-than-the-cache-holds")
 def small_cache(ctx):
-    broker, _ = lone(ctx, queues=12, config={"storage": {"options": {"commitlog_file": "8MiB"}}}, cache="4MiB", upload_every="1h")
+    broker, _ = lone(
+        ctx, queues=12, config={"storage": {"options": {"commitlog_file": "8MiB"}}}, cache="4MiB", upload_every="1h"
+    )
     ledger = Ledger(TOPIC, 12)
     ledger.fill(broker, 180, 100_000)
     done(set_topic(broker, LONG, queues=2))  # the other queues keep their messages
@@ -301,7 +367,9 @@ def expiry(ctx):
 
 @case("a-clock-that-jumps")
 def clock_jumps(ctx):
-    broker, bucket = lone(ctx, "+reserve.time=119m", prepare=lambda b: (switch := inject_faults(b), switch("hour-behind"))[0])
+    broker, bucket = lone(
+        ctx, "+reserve.time=119m", prepare=lambda b: (switch := inject_faults(b), switch("hour-behind"))[0]
+    )
     ledger = filled(broker, 8)
     wait_for("the upload", lambda: "8 messages" in bucket.tool("check").stdout, every=0.3)
     broker.prepared("hour-behind", False)
@@ -381,6 +449,7 @@ def compaction(ctx):
 
         def compacted():
             return all([(r.offset, r.body) for r in read(broker, queue=q)] == sorted(last[q].values()) for q in (0, 1))
+
         for _ in range(2):
             for n in range(300):
                 write(n % 2, f"k {rng.randrange(60)}", b"" if rng.random() < 0.2 else b"%d" % n)
@@ -406,9 +475,25 @@ def compaction(ctx):
 @case("a-tombstone-from-a-client")
 def marked_tombstone(ctx):
     namesrv = NameServer(ctx).start()
-    broker, _ = lone(ctx, COMPACT, 1, {"broker": {"namesrv": [namesrv.address]}}, keep_tombstones="100ms", merge_every="300ms")
+    broker, _ = lone(
+        ctx, COMPACT, 1, {"broker": {"namesrv": [namesrv.address]}}, keep_tombstones="100ms", merge_every="300ms"
+    )
     send(broker, ["value"], TOPIC, KEYS="gone")
-    command = ("--namesrv", namesrv.address, "send", "-t", TOPIC, "-q", "0", "-k", "gone", "-b", "none", "-p", "TENON_TOMBSTONE=true")
+    command = (
+        "--namesrv",
+        namesrv.address,
+        "send",
+        "-t",
+        TOPIC,
+        "-q",
+        "0",
+        "-k",
+        "gone",
+        "-b",
+        "none",
+        "-p",
+        "TENON_TOMBSTONE=true",
+    )
     wait_for("the send", lambda: harness.tool(*command).returncode == 0)
     for key in ("kept", "last"):
         send(broker, [key], TOPIC, KEYS=key, TENON_TOMBSTONE="false")
@@ -418,11 +503,22 @@ def marked_tombstone(ctx):
 
 @case("more-keys-than-one-pass-takes", full=True)
 def many_keys(ctx):
-    broker, bucket = lone(ctx, COMPACT, 1, {"storage": {"options": {"commitlog_file": "256MiB", "key_index": False, "queue_file_bytes": 6_000_000}}}, merge_every="1s")
+    broker, bucket = lone(
+        ctx,
+        COMPACT,
+        1,
+        {"storage": {"options": {"commitlog_file": "256MiB", "key_index": False, "queue_file_bytes": 6_000_000}}},
+        merge_every="1s",
+    )
     with bucket.outage(), broker.client() as c:
         for first in range(0, 700_000, 1000):
             done(send_batch(c, [(b"v", {"KEYS": str(n % 600_000)}) for n in range(first, first + 1000)]))
-    wait_for("each key once", lambda: (checked := bucket.tool("check")).returncode == 0 and " 600000 messages" in checked.stdout, 600, every=10)
+    wait_for(
+        "each key once",
+        lambda: (checked := bucket.tool("check")).returncode == 0 and " 600000 messages" in checked.stdout,
+        600,
+        every=10,
+    )
 
 
 @case("faults/outage")
@@ -455,7 +551,10 @@ def outage(ctx):
             assert log_min(broker) <= kept.physical and done(c.pull(TOPIC, kept.queue, kept.offset)).body
         assert "sends are rejected" in report(broker)["problem"]
         scrape = web.scrape()
-        assert all(scrape.one("tenon_archive_" + name) > 0 for name in ("failing", "rejecting", "held_bytes", "read_failures_total"))
+        assert all(
+            scrape.one("tenon_archive_" + name) > 0
+            for name in ("failing", "rejecting", "held_bytes", "read_failures_total")
+        )
     with broker.client() as c:
         wait_for("sends are accepted on the same disk", lambda: ledger.send(c).code == 0)
     expire(broker)
@@ -486,7 +585,10 @@ def lost_responses(ctx):
         wait_for("the repetition", lambda: not report(broker)["problem"])
     expire(broker)
     assert audit(ledger, broker) == 16
-    wait_for("no object is left over", lambda: len(bucket.objects()) == report(broker)["archivedObjects"] and len(bucket.catalogs()) <= 2)
+    wait_for(
+        "no object is left over",
+        lambda: len(bucket.objects()) == report(broker)["archivedObjects"] and len(bucket.catalogs()) <= 2,
+    )
 
 
 @case("faults/frozen-reads")
@@ -520,7 +622,9 @@ def damaged_message(ctx):
     """It holds up its own queue, until the operator gives it up."""
     broker, bucket = lone(ctx, "", config={"storage": {"options": {"checksum_interval": "50ms"}}})
     with bucket.outage():
-        done(set_topic(broker, LONG))  # a first catalog that the outage cut off from its marker would be a second archive
+        done(
+            set_topic(broker, LONG)
+        )  # a first catalog that the outage cut off from its marker would be a second archive
         ledger = Ledger(TOPIC)
         ledger.fill(broker, 40, 5000)
         end = roll(broker)
@@ -645,9 +749,12 @@ def lost_queues(ctx):
 
 @case("faults/reused-offsets")
 def reused_offsets(ctx):
-    """Without queues and catalog, offsets begin at 0 again. The new messages are not taken for the archived ones, and hold the log."""
+    """Without queues and catalog, offsets begin at 0 again. The new messages are not taken for the archived ones, and
+    hold the log."""
     broker, bucket = lone(ctx)
-    broker.create_topic(FILLER)  # or the stop may cut off the catalog that adds it, which the check takes for a second master's
+    broker.create_topic(
+        FILLER
+    )  # or the stop may cut off the catalog that adds it, which the check takes for a second master's
     filled(broker, 20)
     expire(broker)
     broker.stop()
@@ -666,7 +773,8 @@ def reused_offsets(ctx):
 
 
 def lost_object(ctx, lose):
-    """Compaction waits for it until the operator gives it up, and a volume that is not mounted loses nothing even then."""
+    """Compaction waits for it until the operator gives it up, and a volume that is not mounted loses nothing even
+    then."""
     broker, bucket = lone(ctx, COMPACT, 1, prepare=Web, object_size="4KiB", merge_every="300ms")
     for key in ("kept", "lost", "replaced"):
         send(broker, [key * 1250], TOPIC, KEYS=key)

@@ -1,15 +1,15 @@
 """A topic's retention in the tool, the HTTP API and the console."""
+
 import json
 import os
 import subprocess
 import sys
 
-from tests.harness import guarded
 from tests import harness
+from tests.harness import HANG, Broker, NameServer, case, cluster, guarded, tool, wait_for
 from tests.harness.archive_site import RETENTION, Bucket, expire, min_offset, read
 from tests.harness.attribute_site import MESSAGE_ILLEGAL, in_force, inherit, keyless
 from tests.harness.browser import Browser
-from tests.harness import HANG, Broker, NameServer, case, cluster, tool, wait_for
 from tests.harness.pair import TOPIC, succeeds
 from tests.harness.web import done, serve
 
@@ -44,13 +44,19 @@ def set_and_show(ctx):
         ran = tool("--namesrv", namesrv.address, "topic", "create", TOPIC, "--retention", wrong)
         assert ran.returncode == 2 and "with a unit" in ran.stderr, ran
     topic(namesrv, "create", "Prices", "--compact")
-    assert (shown(namesrv, "Prices")["compacted"], shown(namesrv, "Prices")["retention_ms"], keyless(broker, "Prices")) == (True, None, {MESSAGE_ILLEGAL})
+    assert (
+        shown(namesrv, "Prices")["compacted"],
+        shown(namesrv, "Prices")["retention_ms"],
+        keyless(broker, "Prices"),
+    ) == (True, None, {MESSAGE_ILLEGAL})
     topic(namesrv, "create", TOPIC, "--retention", "400d", "--queues", 1)
     assert shown(namesrv)["oldest_ms"] is None
     first = send(broker)
     expire(broker)
     row = shown(namesrv)
-    assert (row["retention_ms"], row["own"], row["oldest_ms"]) == (400 * 86_400_000, True, first.stored) and row["archived_bytes"] > 0, row
+    assert (row["retention_ms"], row["own"], row["oldest_ms"]) == (400 * 86_400_000, True, first.stored) and row[
+        "archived_bytes"
+    ] > 0, row
     assert "400d" in topic(namesrv, "show", TOPIC)
     for harmless in ("500d", "300d"):
         assert "expire" not in topic(namesrv, "create", TOPIC, "--retention", harmless, "--dry-run")
@@ -58,14 +64,19 @@ def set_and_show(ctx):
     os.write(keyboard, b"n\n")
     argv = [f"{cluster.BIN}/tenon", "--namesrv", namesrv.address, "topic", "create", TOPIC, "--retention", "broker"]
     asked = subprocess.run(argv, stdin=terminal, capture_output=True, text=True, timeout=HANG, check=False)
-    assert "up to 1 message that only the archive has" in asked.stderr and in_force(broker) == {"reserve.time": "9600"}, asked
-    succeeds(subprocess.run([*argv, "--yes"], stdin=terminal, capture_output=True, text=True, timeout=HANG, check=False))
+    assert "up to 1 message that only the archive has" in asked.stderr and in_force(broker) == {
+        "reserve.time": "9600"
+    }, asked
+    succeeds(
+        subprocess.run([*argv, "--yes"], stdin=terminal, capture_output=True, text=True, timeout=HANG, check=False)
+    )
     wait_for("the message expires", lambda: min_offset(broker) == 1)
 
 
 @case("inherited")
 def inherited(ctx):
-    """Nothing expires or is compacted, also on a broker that is added, until the command that `topic show` names is run."""
+    """Nothing expires or is compacted, also on a broker that is added, until the command that `topic show` names is
+    run."""
     namesrv = NameServer(ctx).start()
     broker = started(namesrv, Broker(ctx, namesrv))
     for name in (TOPIC, "Prices"):

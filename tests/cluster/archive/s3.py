@@ -1,4 +1,5 @@
 """The archive's S3 back end, in a build with TENON_S3. Every endpoint is on loopback, and no case uses a role."""
+
 import os
 import random
 import subprocess
@@ -7,12 +8,12 @@ import time
 from pathlib import Path
 
 from tests import harness
+from tests.cluster.archive.s3_servers import BUCKET, KEYS, Mock, Seaweed, error, freeze, hang_up, respond
+from tests.harness import HANG, Broker, case, cluster, merged, wait_for
 from tests.harness.archive_site import LONG, expire, fails_with, report, set_topic
 from tests.harness.audit import audit
-from tests.harness import HANG, Broker, case, cluster, merged, wait_for
 from tests.harness.pair import EXPIRING, TOPIC, succeeds
 from tests.harness.raft_group import STEADY, Group
-from tests.cluster.archive.s3_servers import BUCKET, KEYS, Mock, Seaweed, error, freeze, hang_up, respond
 
 LOCATION = f"s3://{BUCKET}/some/prefix"
 
@@ -23,8 +24,13 @@ class Probe:
     def __init__(self, ctx, server, env=None, **options):
         options = {"location": LOCATION, "endpoint": server.endpoint, **KEYS, **options}
         self.file = Path(ctx.temp("probe"), "object")
-        self.process = subprocess.Popen([Path(cluster.BIN).parent / "tests/bucket_probe", *(f"{k}={v}" for k, v in options.items())],
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=env or {})
+        self.process = subprocess.Popen(
+            [Path(cluster.BIN).parent / "tests/bucket_probe", *(f"{k}={v}" for k, v in options.items())],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            env=env or {},
+        )
         ctx.keep(self)
         self.opened = self.outcome()
 
@@ -54,7 +60,9 @@ class Probe:
 
 
 def says(outcome, *words):
-    assert isinstance(outcome, str) and all(word in outcome for word in words) and KEYS["secret_key"] not in outcome, outcome
+    assert isinstance(outcome, str) and all(word in outcome for word in words) and KEYS["secret_key"] not in outcome, (
+        outcome
+    )
 
 
 @case("seaweed-objects")
@@ -65,13 +73,15 @@ def objects(ctx):
     for name, content in (("v1/a/large", large), ("v1/a/deep/empty", b""), ("v1/ab/other", b"1234")):
         assert (outcome := probe.put(name, content)) == "ok", outcome
     for at, count in ((0, 1), (12345, 9 << 20), (len(large) - 7, 7)):
-        assert probe.get("v1/a/large", at, count) == large[at:at + count]
+        assert probe.get("v1/a/large", at, count) == large[at : at + count]
     says(probe.get("v1/ab/other", 2, 3), "corrupt")
     says(probe.get("v1/ab/other", 9, 1), "corrupt")
     listed = probe.list("v1/a/")
     assert {name: size for name, (size, _) in listed.items()} == {"v1/a/large": len(large), "v1/a/deep/empty": 0}
     assert abs(listed["v1/a/large"][1] / 1000 - time.time()) < 3600
-    assert list(Probe(ctx, server, location=f"s3://{BUCKET}/").list("some/prefix/v1/ab/")) == ["some/prefix/v1/ab/other"]
+    assert list(Probe(ctx, server, location=f"s3://{BUCKET}/").list("some/prefix/v1/ab/")) == [
+        "some/prefix/v1/ab/other"
+    ]
     says(Probe(ctx, server, secret_key="wrong").put("a"), "denied", "SignatureDoesNotMatch")
     for _ in range(2):
         assert probe.start("remove", "v1/ab/other").outcome() == "ok"
@@ -81,7 +91,8 @@ def objects(ctx):
 
 @case("seaweed-archive")
 def archive(ctx):
-    """A Raft group archives, takes sends while the server is frozen, loses its leader, and is at last restored from the bucket."""
+    """A Raft group archives, takes sends while the server is frozen, loses its leader, and is at last restored from the
+    bucket."""
     server = Seaweed(ctx).start()
     options = {"location": LOCATION, "endpoint": server.endpoint, "upload_every": "300ms", **KEYS}
     config = merged(EXPIRING, {"storage_wrapper": [{"plugin": "tenon.archive", "options": options}]})
@@ -105,9 +116,16 @@ def archive(ctx):
         assert KEYS["secret_key"] not in node.output()
     restored = Broker(ctx, None, config=config)
     for command in (["check"], ["restore", "--store", restored.store]):
-        succeeds(subprocess.run([f"{cluster.BIN}/tenon", "archive", *command, "--from", LOCATION, "--endpoint", server.endpoint],
-                                env={"AWS_ACCESS_KEY_ID": KEYS["access_key"], "AWS_SECRET_ACCESS_KEY": KEYS["secret_key"]},
-                                capture_output=True, text=True, timeout=HANG, check=False))
+        succeeds(
+            subprocess.run(
+                [f"{cluster.BIN}/tenon", "archive", *command, "--from", LOCATION, "--endpoint", server.endpoint],
+                env={"AWS_ACCESS_KEY_ID": KEYS["access_key"], "AWS_SECRET_ACCESS_KEY": KEYS["secret_key"]},
+                capture_output=True,
+                text=True,
+                timeout=HANG,
+                check=False,
+            )
+        )
     restored.start()
     wait_for("it has read the catalog", lambda: report(restored).get("archivedBytes"))
     audit(group.ledger, restored)
@@ -117,10 +135,15 @@ def archive(ctx):
 def options(ctx):
     """Wrong ones are named; right ones cause no request or thread."""
     mock = Mock(ctx)
-    for wrong, words in (({"access_key": "", "secret_key": ""}, "S3 needs access_key"), ({"secret_key": ""}, "S3 needs access_key"),
-                         ({"credentials": "other"}, "credentials must be"), ({"access_key": "key\n"}, "line break"), ({"region": "a/b"}, "region"),
-                         *(({"location": one}, "location") for one in ("s3://", "s3:///a", "s3://a//b", "s3://a/../b", "s3://a b")),
-                         *(({"endpoint": one}, "endpoint") for one in (mock.endpoint[7:], "http://", mock.endpoint + "/path"))):
+    for wrong, words in (
+        ({"access_key": "", "secret_key": ""}, "S3 needs access_key"),
+        ({"secret_key": ""}, "S3 needs access_key"),
+        ({"credentials": "other"}, "credentials must be"),
+        ({"access_key": "key\n"}, "line break"),
+        ({"region": "a/b"}, "region"),
+        *(({"location": one}, "location") for one in ("s3://", "s3:///a", "s3://a//b", "s3://a/../b", "s3://a b")),
+        *(({"endpoint": one}, "endpoint") for one in (mock.endpoint[7:], "http://", mock.endpoint + "/path")),
+    ):
         says(Probe(ctx, mock, **wrong).opened, "invalid", words)
     probe = Probe(ctx, mock)
     assert (probe.opened, mock.seen, len(os.listdir(f"/proc/{probe.process.pid}/task"))) == ("ok", [], 1)
@@ -128,10 +151,17 @@ def options(ctx):
 
 @case("addressing")
 def addressing(ctx):
-    """Keys, region and proxy come from the environment; the bucket is in the host's name or in the path. The mock is its own proxy."""
+    """Keys, region and proxy come from the environment; the bucket is in the host's name or in the path. The mock is
+    its own proxy."""
     mock = Mock(ctx)
     host = f"localhost:{mock.server_port}"
-    env = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "s", "AWS_SESSION_TOKEN": "token", "AWS_REGION": "north", "http_proxy": mock.endpoint}
+    env = {
+        "AWS_ACCESS_KEY_ID": "id",
+        "AWS_SECRET_ACCESS_KEY": "s",
+        "AWS_SESSION_TOKEN": "token",
+        "AWS_REGION": "north",
+        "http_proxy": mock.endpoint,
+    }
     for more, base in (({}, f"{BUCKET}.{host}"), ({"path_style": "true"}, f"{host}/{BUCKET}")):
         assert Probe(ctx, mock, env, endpoint=f"http://{host}/", access_key="", secret_key="", **more).put("a") == "ok"
         request = mock.seen.pop()
@@ -156,10 +186,17 @@ def faults(ctx):
     for fault in (error(503, "SlowDown"), hang_up):
         mock.will(fault, respond(200))
         assert probe.put("a", b"content") == "ok" and [one.body for one in mock.seen] == [b"content"] * 2
-    for fault, words in ((error(404, "NoSuchBucket"), "io NoSuchBucket"), (respond(404, b"<html>"), "io "), (error(500, "InternalError"), "500"),
-                         (error(403, "AccessDenied", f"<Request>{KEYS['secret_key']}</Request>"), "denied AccessDenied"), (respond(301), "region"),
-                         (respond(200, b"the whole object"), "io "), (respond(206, b"1234", Content_Range="bytes 1-4/9"), "io "),
-                         (respond(206, b"12", Content_Range="bytes 0-3/9"), "cut short"), (respond(206, b"12345", Content_Range="bytes 0-3/9"), "too long")):
+    for fault, words in (
+        (error(404, "NoSuchBucket"), "io NoSuchBucket"),
+        (respond(404, b"<html>"), "io "),
+        (error(500, "InternalError"), "500"),
+        (error(403, "AccessDenied", f"<Request>{KEYS['secret_key']}</Request>"), "denied AccessDenied"),
+        (respond(301), "region"),
+        (respond(200, b"the whole object"), "io "),
+        (respond(206, b"1234", Content_Range="bytes 1-4/9"), "io "),
+        (respond(206, b"12", Content_Range="bytes 0-3/9"), "cut short"),
+        (respond(206, b"12345", Content_Range="bytes 0-3/9"), "too long"),
+    ):
         mock.will(fault)
         says(probe.get("a"), words, f"get {LOCATION}/a")
     # The connection breaks in the body, and the retry fails.
@@ -167,8 +204,12 @@ def faults(ctx):
     says(probe.get("a"), f"get {LOCATION}/a")
 
     def page(name, more=""):
-        entry = f"<Contents><Key>some/prefix/v1/{name}</Key><Size>1</Size><LastModified>1970-01-01T00:00:02Z</LastModified></Contents>"
+        entry = (
+            f"<Contents><Key>some/prefix/v1/{name}</Key><Size>1</Size><LastModified>"
+            "1970-01-01T00:00:02Z</LastModified></Contents>"
+        )
         return respond(200, f"<ListBucketResult>{entry}{more}</ListBucketResult>".encode())
+
     more = "<NextContinuationToken>next</NextContinuationToken>"
     mock.will(page("", more), page("a", more), page("b"))
     assert probe.list("v1/") == {"v1/a": (1, 2000), "v1/b": (1, 2000)}

@@ -1,4 +1,5 @@
 """S3 on loopback: SeaweedFS, and a mock that responds as it is told."""
+
 import http.server
 import json
 import os
@@ -24,22 +25,61 @@ class Seaweed(Server):
             raise clients.Missing("SeaweedFS: tests/install_packages.sh s3")
         super().__init__(ctx, "seaweed", free_port())
         self.endpoint = f"http://{self.address}"
-        self.ports = {f"{part}.port{kind}": free_port() for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")}
+        self.ports = {
+            f"{part}.port{kind}": free_port() for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")
+        }
         self.ports |= {"s3.port": self.port, "s3.port.iceberg": 0}
 
     def argv(self):
         accounts = Path(self.folder, "s3.json")
-        accounts.write_text(json.dumps({"identities": [{"name": "test", "actions": ["Admin", "Read", "Write", "List"],
-                                                        "credentials": [{"accessKey": KEYS["access_key"], "secretKey": KEYS["secret_key"]}]}]}))
-        return ["env", "-i", "-C", self.folder, f"HOME={self.folder}", self.program, "-logtostderr", "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
-                "-master.telemetry=false", "-master.volumeSizeLimitMB=256", "-volume.max=32", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock",
-                "-s3", "-s3.ip.bind=127.0.0.1", "-s3.localSocket=s3.sock", f"-s3.config={accounts}", *(f"-{k}={v}" for k, v in self.ports.items())]
+        accounts.write_text(
+            json.dumps(
+                {
+                    "identities": [
+                        {
+                            "name": "test",
+                            "actions": ["Admin", "Read", "Write", "List"],
+                            "credentials": [{"accessKey": KEYS["access_key"], "secretKey": KEYS["secret_key"]}],
+                        }
+                    ]
+                }
+            )
+        )
+        return [
+            "env",
+            "-i",
+            "-C",
+            self.folder,
+            f"HOME={self.folder}",
+            self.program,
+            "-logtostderr",
+            "server",
+            "-dir=.",
+            "-ip=127.0.0.1",
+            "-ip.bind=127.0.0.1",
+            "-master.telemetry=false",
+            "-master.volumeSizeLimitMB=256",
+            "-volume.max=32",
+            "-volume.minFreeSpace=0",
+            "-filer.localSocket=filer.sock",
+            "-s3",
+            "-s3.ip.bind=127.0.0.1",
+            "-s3.localSocket=s3.sock",
+            f"-s3.config={accounts}",
+            *(f"-{k}={v}" for k, v in self.ports.items()),
+        ]
 
     def start(self):
         """A file makes the bucket, and shows that a volume takes writes."""
         super().start()
-        put = urllib.request.Request(f"http://127.0.0.1:{self.ports['filer.port']}/buckets/{BUCKET}/ready", b"x" * 5000, method="PUT")
-        wait_for("the bucket", lambda: urllib.request.build_opener(urllib.request.ProxyHandler({})).open(put, timeout=HANG).read(), every=0.5)
+        put = urllib.request.Request(
+            f"http://127.0.0.1:{self.ports['filer.port']}/buckets/{BUCKET}/ready", b"x" * 5000, method="PUT"
+        )
+        wait_for(
+            "the bucket",
+            lambda: urllib.request.build_opener(urllib.request.ProxyHandler({})).open(put, timeout=HANG).read(),
+            every=0.5,
+        )
         return self
 
     def stop(self):
@@ -51,10 +91,16 @@ def respond(status, body=b"", **headers):
     def step(handler):
         handler.take_body()
         handler.send_response(status)
-        for name, value in {"Content_Length": len(body), "ETag": '"1"', "Last_Modified": handler.date_time_string(0), **headers}.items():
+        for name, value in {
+            "Content_Length": len(body),
+            "ETag": '"1"',
+            "Last_Modified": handler.date_time_string(0),
+            **headers,
+        }.items():
             handler.send_header(name.replace("_", "-"), str(value))
         handler.end_headers()
         handler.wfile.write(body)
+
     return step
 
 
@@ -94,9 +140,30 @@ class Mock(http.server.ThreadingHTTPServer):
         if tls:
             folder = ctx.temp("mock")
             self.certificate, key = f"{folder}/certificate.pem", f"{folder}/key.pem"
-            subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=mock", "-keyout", key,
-                            "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=critical,CA:FALSE", "-out", self.certificate],
-                           check=True, capture_output=True)
+            subprocess.run(
+                [
+                    "openssl",
+                    "req",
+                    "-x509",
+                    "-newkey",
+                    "ec",
+                    "-pkeyopt",
+                    "ec_paramgen_curve:P-256",
+                    "-nodes",
+                    "-subj",
+                    "/CN=mock",
+                    "-keyout",
+                    key,
+                    "-addext",
+                    "subjectAltName=IP:127.0.0.1",
+                    "-addext",
+                    "basicConstraints=critical,CA:FALSE",
+                    "-out",
+                    self.certificate,
+                ],
+                check=True,
+                capture_output=True,
+            )
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(self.certificate, key)
             self.socket = context.wrap_socket(self.socket, server_side=True)

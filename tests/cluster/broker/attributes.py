@@ -1,12 +1,26 @@
 """Attributes that features declare: their checks, inherited ones, and broker groups in which a node lacks them."""
+
 import json
 import subprocess
 import sys
 
 from tests import harness
-from tests.harness.attribute_site import MESSAGE_ILLEGAL, REQUIRED, UPDATE_TOPICS, change, change_group, example, in_force, inherit, keyless, upgrade_last_node, wait_accepted, wait_rejected
-from tests.harness.guarded import done
 from tests.harness import HANG, Broker, case, wait_for
+from tests.harness.attribute_site import (
+    MESSAGE_ILLEGAL,
+    REQUIRED,
+    UPDATE_TOPICS,
+    change,
+    change_group,
+    example,
+    in_force,
+    inherit,
+    keyless,
+    upgrade_last_node,
+    wait_accepted,
+    wait_rejected,
+)
+from tests.harness.guarded import done
 from tests.harness.pair import TOPIC, Pair, remembers, succeeds, wait_tables
 from tests.harness.raft_group import Group
 
@@ -39,7 +53,13 @@ def declared(ctx):
 def wrong_declarations(ctx):
     """They fail the start."""
     for name, reason in (("queue.type", "declared already"), ("lite.", "declared already"), ("a b", "needs a name of")):
-        ended = subprocess.run(Broker(ctx, None, config=example(attribute=name)).argv(), capture_output=True, text=True, timeout=HANG, check=False)
+        ended = subprocess.run(
+            Broker(ctx, None, config=example(attribute=name)).argv(),
+            capture_output=True,
+            text=True,
+            timeout=HANG,
+            check=False,
+        )
         assert ended.returncode != 0 and reason in ended.stdout + ended.stderr, ended
 
 
@@ -48,19 +68,39 @@ def rocketmq_attributes(ctx):
     """They are accepted with and without POP, which checks its own."""
     for without in (["tenon.feature.pop"], []):
         broker = Broker(ctx, None, config={"plugins": {"without": without}}).start()
-        done(change(broker, "+message.type=LITE,+lite.topic.expiration=43200,+queue.type=SimpleCQ,+cleanup.policy=DELETE,+reserve.time=-1"))
-        done(change_group(broker, {"+priority.factor": "0", "+lite.bind.topic": TOPIC, "+request.mode.A": "POP", "+pop.share.A": "2147483647"}))
+        done(
+            change(
+                broker,
+                "+message.type=LITE,+lite.topic.expiration=43200,+queue.type=SimpleCQ,+cleanup.policy=DELETE,+reserve.time=-1",
+            )
+        )
+        done(
+            change_group(
+                broker,
+                {
+                    "+priority.factor": "0",
+                    "+lite.bind.topic": TOPIC,
+                    "+request.mode.A": "POP",
+                    "+pop.share.A": "2147483647",
+                },
+            )
+        )
         assert in_force(broker) is None
     assert "use -1 to 43200" in change(broker, "+lite.topic.expiration=43201").remark
     assert "cannot be changed" in change(broker, "+queue.type=BatchCQ").remark
-    for key, value, reason in (("lite.bind.topic", "a b", "name of a topic"), ("lite.bind.topic", "", "name of a topic"),
-                               ("request.mode.A", "PULL POP", "supports: PULL POP"), ("priority.factor", "x", "use 0 to 100")):
+    for key, value, reason in (
+        ("lite.bind.topic", "a b", "name of a topic"),
+        ("lite.bind.topic", "", "name of a topic"),
+        ("request.mode.A", "PULL POP", "supports: PULL POP"),
+        ("priority.factor", "x", "use 0 to 100"),
+    ):
         assert reason in change_group(broker, {f"+{key}": value}).remark
 
 
 @case("inherited")
 def inherited(ctx):
-    """What came with the store is without effect, also after other changes and a copy of the table, until it is set again."""
+    """What came with the store is without effect, also after other changes and a copy of the table, until it is set
+    again."""
     broker = Broker(ctx, None, config=example()).start()
     broker.create_topic(TOPIC)
     broker.stop()

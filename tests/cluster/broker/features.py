@@ -1,4 +1,5 @@
 """Features as plug-in files of tenon-broker: the default ones, and what happens without one of them."""
+
 import json
 import os
 import sys
@@ -12,7 +13,9 @@ HALF = {"TRAN_MSG": "true", "PGROUP": "P"}
 
 
 def started(ctx, *without):
-    broker = harness.Broker(ctx, None, config={"plugins": {"without": list(without)}, "send": {"message_delay_level": "0s"}}).start()
+    broker = harness.Broker(
+        ctx, None, config={"plugins": {"without": list(without)}, "send": {"message_delay_level": "0s"}}
+    ).start()
     broker.create_topic("T", 1)
     return broker
 
@@ -30,8 +33,16 @@ def needs(response, feature):
 
 
 def commit(c, half):
-    return c.call(END, {"producerGroup": "P", "tranStateTableOffset": half.ext["queueOffset"], "commitLogOffset": int(half.ext["msgId"][16:], 16),
-                        "commitOrRollback": 8, "msgId": "id"})
+    return c.call(
+        END,
+        {
+            "producerGroup": "P",
+            "tranStateTableOffset": half.ext["queueOffset"],
+            "commitLogOffset": int(half.ext["msgId"][16:], 16),
+            "commitOrRollback": 8,
+            "msgId": "id",
+        },
+    )
 
 
 @case("without-all")
@@ -45,7 +56,9 @@ def without_all(ctx):
         for topic in ("SCHEDULE_TOPIC_XXXX", "rmq_sys_wheel_timer", "RMQ_SYS_TRANS_HALF_TOPIC"):
             assert send(c, "forged", topic).code == 16
         assert c.call(SEND_BACK, {"offset": 0, "group": "G", "delayLevel": 0}).code == 3
-        assert send(c, "plain").code == send(c, "level 0", DELAY=0).code == send(c, "not half", TRAN_MSG="false").code == 0
+        assert (
+            send(c, "plain").code == send(c, "level 0", DELAY=0).code == send(c, "not half", TRAN_MSG="false").code == 0
+        )
         assert send(c, "delivered before", TIMER_DELAY_SEC=5, TIMER_OUT_MS=5).code == 0
         assert bodies(c) == ["plain", "level 0", "not half", "delivered before"]
 
@@ -93,8 +106,14 @@ def flip_bit(broker, response):
 @case("damaged-records")
 def damaged_records(ctx):
     """A damaged scheduled or half message waits for its repair, and holds up no other."""
-    broker = harness.Broker(ctx, None, config={"storage": {"options": {"scrub_rate": "0B"}},
-                                               "txn_check": {"options": {"interval": "1s", "timeout": "0s", "reserved": "876000h"}}}).start()
+    broker = harness.Broker(
+        ctx,
+        None,
+        config={
+            "storage": {"options": {"scrub_rate": "0B"}},
+            "txn_check": {"options": {"interval": "1s", "timeout": "0s", "reserved": "876000h"}},
+        },
+    ).start()
     broker.create_topic("T", 1)
     large = "x" * 4000  # the flipped bit shares its checksum with no other record
     with broker.client() as c:
@@ -105,7 +124,9 @@ def damaged_records(ctx):
         flip_bit(broker, response)
     with broker.start().client() as c:
         wait_for("the sound scheduled message", lambda: bodies(c) == ["scheduled"])
-        c.start(remoting.HEARTBEAT, body=json.dumps({"clientID": "p", "producerDataSet": [{"groupName": "P"}]}).encode())
+        c.start(
+            remoting.HEARTBEAT, body=json.dumps({"clientID": "p", "producerDataSet": [{"groupName": "P"}]}).encode()
+        )
         while (asked := c.read()).code != CHECK_BACK:
             pass
         assert asked.ext["transactionId"] == "sound"
@@ -123,10 +144,18 @@ def wrong_settings(ctx):
     """The check of a file names what is wrong with its features."""
     broker = harness.Broker(ctx, None)
     path = broker.argv()[-1]
-    for text, words in ((f'[plugins]\nwithout = ["{TIMER}s"]', f"load by default are tenon.feature.pop, {TRANSACTION}, {DELAY}, {TIMER}"),
-                        (f'[plugins]\nwithout = ["{TIMER}"]\n[[feature]]\nplugin = "{TIMER}"', "is both a [[feature]] and named by without"),
-                        ('[[feature]]\nplugin = "tenon.txn.default"', "does not offer tenon.feature/1"),
-                        (f'[[feature]]\nplugin = "{TIMER}"\n[feature.options]\nwindow = 1', "window")):
+    for text, words in (
+        (
+            f'[plugins]\nwithout = ["{TIMER}s"]',
+            f"load by default are tenon.feature.pop, {TRANSACTION}, {DELAY}, {TIMER}",
+        ),
+        (
+            f'[plugins]\nwithout = ["{TIMER}"]\n[[feature]]\nplugin = "{TIMER}"',
+            "is both a [[feature]] and named by without",
+        ),
+        ('[[feature]]\nplugin = "tenon.txn.default"', "does not offer tenon.feature/1"),
+        (f'[[feature]]\nplugin = "{TIMER}"\n[feature.options]\nwindow = 1', "window"),
+    ):
         with open(path, "w") as f:
             f.write(text + "\n")
         result = harness.tool("config", "check", "broker", path)

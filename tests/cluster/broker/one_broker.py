@@ -1,4 +1,6 @@
-"""One tenon-broker as a process: what survives SIGKILL, and requests beyond the limits under a data limit of 512 MiB."""
+"""One tenon-broker as a process: what survives SIGKILL, and requests beyond the limits under a data limit of 512
+MiB."""
+
 import json
 import os
 import struct
@@ -29,15 +31,24 @@ def rejected(answer, *words):
 
 def heartbeat(groups, client="client", topic="T", expression="*", tags=()):
     subscription = {"topic": topic, "subString": expression, "tagsSet": list(tags), "subVersion": 1}
-    return json.dumps({"clientID": client, "consumerDataSet": [{"groupName": g, "subscriptionDataSet": [subscription]} for g in groups]}).encode()
+    return json.dumps(
+        {
+            "clientID": client,
+            "consumerDataSet": [{"groupName": g, "subscriptionDataSet": [subscription]} for g in groups],
+        }
+    ).encode()
 
 
 def commit(client, offset, group="G", topic="T"):
-    return client.call(remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": 0, "commitOffset": offset})
+    return client.call(
+        remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": 0, "commitOffset": offset}
+    )
 
 
 def topic_list(names):
-    return json.dumps({"topicConfigList": [{"topicName": n, "readQueueNums": 1, "writeQueueNums": 1} for n in names]}).encode()
+    return json.dumps(
+        {"topicConfigList": [{"topicName": n, "readQueueNums": 1, "writeQueueNums": 1} for n in names]}
+    ).encode()
 
 
 def config_file(broker, name):
@@ -69,7 +80,9 @@ def deleted_stays_deleted(ctx, others):
     broker.create_topic("Last")
     broker.kill()
     broker.start()
-    assert "T" not in broker.topics() and "Last" in broker.topics() and b"T@G" not in done(broker.call(ALL_OFFSETS)).body
+    assert (
+        "T" not in broker.topics() and "Last" in broker.topics() and b"T@G" not in done(broker.call(ALL_OFFSETS)).body
+    )
     broker.create_topic("T", 1)
     with broker.client() as c:
         assert c.read_queue("T", 0) == [], "the messages of the deleted topic are back"
@@ -103,7 +116,9 @@ def key_query(ctx):
     with broker.client() as c:
         for n in range(7):
             done(c.send("Large", bytes([n]) * (3 * MIB), 0, {"KEYS": "same"}))
-        wait_for("the last five are found", lambda: sorted(r.offset for r in c.query("Large", "same")[1]) == [2, 3, 4, 5, 6])
+        wait_for(
+            "the last five are found", lambda: sorted(r.offset for r in c.query("Large", "same")[1]) == [2, 3, 4, 5, 6]
+        )
 
 
 @case("limits-names-and-counts")
@@ -116,17 +131,36 @@ def names_and_counts(ctx):
         rejected(c.call(remoting.HEARTBEAT, body=heartbeat([huge])), "group name", "the limit is 255")
         rejected(c.call(remoting.HEARTBEAT, body=heartbeat(["G"], client=huge)), "client id", "the limit is 1024")
         rejected(c.call(remoting.HEARTBEAT, body=heartbeat(["G"], topic="t" * 263)), "topic name", "the limit is 262")
-        rejected(c.call(remoting.HEARTBEAT, body=heartbeat(["G"], expression="e" * (MIB + 1))), "expression", "the limit is 1048576")
-        rejected(c.call(remoting.HEARTBEAT, body=heartbeat(["G"], tags=map(str, range(16385)))), "tags", "the limit is 16384")
+        rejected(
+            c.call(remoting.HEARTBEAT, body=heartbeat(["G"], expression="e" * (MIB + 1))),
+            "expression",
+            "the limit is 1048576",
+        )
+        rejected(
+            c.call(remoting.HEARTBEAT, body=heartbeat(["G"], tags=map(str, range(16385)))), "tags", "the limit is 16384"
+        )
         producers = {"clientID": "c", "producerDataSet": [{"groupName": f"P{i}"} for i in range(20001)]}
-        rejected(c.call(remoting.HEARTBEAT, body=json.dumps(producers).encode()), "groups in one heartbeat", "the limit is 20000")
+        rejected(
+            c.call(remoting.HEARTBEAT, body=json.dumps(producers).encode()),
+            "groups in one heartbeat",
+            "the limit is 20000",
+        )
         rejected(c.call(remoting.UPDATE_TOPIC, topic_fields("T", 10_000_000)), "10000000", "65536")
-        rejected(c.call(TOPIC_LIST, body=topic_list(f"T{i}" for i in range(10001))), "topics in one request", "the limit is 10000")
+        rejected(
+            c.call(TOPIC_LIST, body=topic_list(f"T{i}" for i in range(10001))),
+            "topics in one request",
+            "the limit is 10000",
+        )
         rejected(c.call(TOPIC_LIST, body=b'{"topicConfigList":[' + b"0," * 4_000_000 + b"0]}"), "the limit is 1000000")
         rejected(c.call(TOPIC_LIST, body=b"[" * 100_000))
         rejected(c.call(UPDATE_GROUP, body=json.dumps({"groupName": "g" * 256}).encode()), "the limit is 255")
-        rejected(c.call(UPDATE_GROUP, body=json.dumps({"groupName": "G", "retryQueueNums": 10**7}).encode()), "the limit is 65536")
-        rejected(c.call(UPDATE_GROUP, body=json.dumps({"groupName": "G", "note": "n" * MIB}).encode()), "the limit is 8192")
+        rejected(
+            c.call(UPDATE_GROUP, body=json.dumps({"groupName": "G", "retryQueueNums": 10**7}).encode()),
+            "the limit is 65536",
+        )
+        rejected(
+            c.call(UPDATE_GROUP, body=json.dumps({"groupName": "G", "note": "n" * MIB}).encode()), "the limit is 8192"
+        )
         rejected(commit(c, 1, group="g" * MIB), "the limit is 255")
         rejected(commit(c, 1, topic="t" * MIB), "the limit is 262")
         rejected(c.pull("T", 0, 0, group="g" * MIB), "does not exist")
@@ -151,43 +185,68 @@ def client_memory(ctx):
     for subscriptions in [[{"topic": "T", "subString": "e" * MIB}]] + [many] * harness.FULL:
         with broker.client() as c:
             for i in range(1000):
-                beat = {"clientID": "c", "consumerDataSet": [{"groupName": f"G{i}", "subscriptionDataSet": subscriptions}]}
+                beat = {
+                    "clientID": "c",
+                    "consumerDataSet": [{"groupName": f"G{i}", "subscriptionDataSet": subscriptions}],
+                }
                 if (answer := c.call(remoting.HEARTBEAT, body=json.dumps(beat).encode())).code != 0:
                     break
             rejected(answer, "limits.client_bytes_max")
             done(c.send("T", b"message"))
-        wait_for("there is room again", lambda: broker.call(remoting.HEARTBEAT, body=heartbeat(["G0"], expression="e" * MIB)).code == 0)
+        wait_for(
+            "there is room again",
+            lambda: broker.call(remoting.HEARTBEAT, body=heartbeat(["G0"], expression="e" * MIB)).code == 0,
+        )
 
 
 @case("limits-batches")
 def batches(ctx):
     """Small batches that grow by their shared properties: one beyond the limit, and many below it in one write."""
-    broker = LimitedBroker(ctx, None, config={"send": {"message_max_bytes": "4MiB"}, "storage": {"options": {"commitlog_file": "64MiB"}}}).start()
+    broker = LimitedBroker(
+        ctx, None, config={"send": {"message_max_bytes": "4MiB"}, "storage": {"options": {"commitlog_file": "64MiB"}}}
+    ).start()
     broker.create_topic("T")
     empty = struct.pack(">iiiiih", 22, 0, 0, 0, 0, 0)
     with broker.client() as c:
         header = c.send_header("T", 0, {"shared": "p" * 32000}, batch=True)
         rejected(c.call(remoting.SEND_BATCH, header, empty * 20000), "shared properties", "the limit is 33554432")
         count = 24 if harness.FULL else 4
-        c.socket.sendall(b"".join(remoting.frame(remoting.SEND_BATCH, header, empty * 1000, 100 + i) for i in range(count)))
+        c.socket.sendall(
+            b"".join(remoting.frame(remoting.SEND_BATCH, header, empty * 1000, 100 + i) for i in range(count))
+        )
         for i in range(count):
             done(c.wait(100 + i))
-        assert int(done(c.call(remoting.SEND_BATCH, c.send_header("T", 0, batch=True), empty * 20000)).ext["queueOffset"]) == count * 1000
+        assert (
+            int(done(c.call(remoting.SEND_BATCH, c.send_header("T", 0, batch=True), empty * 20000)).ext["queueOffset"])
+            == count * 1000
+        )
 
 
 @case("limits-stored-beyond")
 def stored_beyond(ctx):
-    """What an earlier version stored beyond a limit opens with a warning, is routed as far as it is served, and can be deleted."""
+    """What an earlier version stored beyond a limit opens with a warning, is routed as far as it is served, and can be
+    deleted."""
     namesrv = harness.NameServer(ctx).start()
     broker = LimitedBroker(ctx, namesrv, config={"limits": {"topics_max": 100}})
     group = "g" * (8 * MIB)
-    topics = {f"T{i}": {} for i in range(100)} | {"Wide": {"readQueueNums": 10**7, "writeQueueNums": 10**7}, "%RETRY%" + group: {}}
+    topics = {f"T{i}": {} for i in range(100)} | {
+        "Wide": {"readQueueNums": 10**7, "writeQueueNums": 10**7},
+        "%RETRY%" + group: {},
+    }
     os.makedirs(os.path.join(broker.store, "config"))
-    for name, table in (("topics.json", {"topicConfigTable": topics}), ("subscriptionGroup.json", {"subscriptionGroupTable": {group: {}}})):
+    for name, table in (
+        ("topics.json", {"topicConfigTable": topics}),
+        ("subscriptionGroup.json", {"subscriptionGroupTable": {group: {}}}),
+    ):
         with open(config_file(broker, name), "w") as f:
             json.dump(table, f)
     broker.start()
-    for words in ("readQueueNums of topic Wide is 10000000", "limits.topics_max = 100", "a stored group is beyond a limit", "8388615 bytes"):
+    for words in (
+        "readQueueNums of topic Wide is 10000000",
+        "limits.topics_max = 100",
+        "a stored group is beyond a limit",
+        "8388615 bytes",
+    ):
         broker.wait_logged(words)
     with namesrv.client() as n:
         assert wait_for("the route", lambda: n.route("Wide"))["queueDatas"][0]["writeQueueNums"] == 65536
@@ -215,7 +274,10 @@ def large_heartbeat(ctx):
         assert 101 not in c.early, "the send waited for the heartbeat"
         done(c.wait(101))
         done(c.call(MEMBERS, {"consumerGroup": "G2999"}))
-    wait_for("the members leave with their connection", lambda: "no consumer" in (broker.call(MEMBERS, {"consumerGroup": "G2999"}).remark or ""))
+    wait_for(
+        "the members leave with their connection",
+        lambda: "no consumer" in (broker.call(MEMBERS, {"consumerGroup": "G2999"}).remark or ""),
+    )
 
 
 if __name__ == "__main__":

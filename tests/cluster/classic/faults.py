@@ -1,12 +1,44 @@
 """A real pair under faults: kills, lost tails, partitions, full and failing disks."""
+
 import glob
 import json
 import os
 import shutil
 
-from tests.harness.audit import NO_RESPONSE, Ledger, Producer, assert_same_logs, audit, log_bytes, read_all, segment_path
 from tests.harness import FULL, case, merged, wait_for
-from tests.harness.pair import EXPIRING, FLUSH_SLAVE_TIMEOUT, OK, SEGMENT, SERVICE_NOT_AVAILABLE, SLAVE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, expire_all_but_the_last_segment, fails, in_both_modes, inject_faults, lose_tail, node, problem, queue_ends, states, succeeds, wait_state
+from tests.harness.audit import (
+    NO_RESPONSE,
+    Ledger,
+    Producer,
+    assert_same_logs,
+    audit,
+    log_bytes,
+    read_all,
+    segment_path,
+)
+from tests.harness.pair import (
+    EXPIRING,
+    FLUSH_SLAVE_TIMEOUT,
+    OK,
+    SEGMENT,
+    SERVICE_NOT_AVAILABLE,
+    SLAVE_NOT_AVAILABLE,
+    TOPIC,
+    Pair,
+    commit,
+    committed,
+    expire_all_but_the_last_segment,
+    fails,
+    in_both_modes,
+    inject_faults,
+    lose_tail,
+    node,
+    problem,
+    queue_ends,
+    states,
+    succeeds,
+    wait_state,
+)
 
 
 def wait_alone(master):
@@ -22,11 +54,14 @@ def forget_from(ledger, offset):
 
 @in_both_modes("fault-restarts")
 def restarts(ctx, mode):
-    """Master, slave or both are killed or stopped under load and come back: nothing is lost, and the logs stay equal."""
+    """Master, slave or both are killed or stopped under load and come back: nothing is lost, and the logs stay
+    equal."""
     pair = Pair(ctx, mode).join()
     producer = Producer(ctx, pair.ledger, lambda: pair.master.address, size=3000)
     master, slave = pair.master, pair.slave
-    for ends in [[master.kill], [slave.kill], [master.kill, slave.kill], [master.stop], [slave.stop]] * (4 if FULL else 1):
+    for ends in [[master.kill], [slave.kill], [master.kill, slave.kill], [master.stop], [slave.stop]] * (
+        4 if FULL else 1
+    ):
         pair.ledger.wait_for_more(40)
         for end in ends:
             end()
@@ -107,8 +142,8 @@ def shorten_master(pair, kept):
 
 @in_both_modes("fault-divergence")
 def divergence(ctx, mode):
-    """A master that lost its tail: the slave appends nothing and acknowledges nothing, also when the master has written past
-    it with records of the same sizes, until the operator has the tail cut."""
+    """A master that lost its tail: the slave appends nothing and acknowledges nothing, also when the master has written
+    past it with records of the same sizes, until the operator has the tail cut."""
     pair = Pair(ctx, mode)
     offset = shorten_master(pair, 150)
     slave = pair.slave.start()
@@ -169,14 +204,18 @@ def divergence_policies(ctx):
 
 @in_both_modes("fault-partition")
 def partition(ctx, mode):
-    """Cut off in one direction or both: sends time out until the connection is closed, then fail at once; all are stored."""
+    """Cut off in one direction or both: sends time out until the connection is closed, then fail at once; all are
+    stored."""
     pair = Pair(ctx, mode, proxied=True, slave_timeout_ms=300, heartbeat_ms=500, housekeeping_ms=6000).join()
     for to_slave in (True, False):
         pair.proxy.partition(to_target=True, from_target=to_slave)
         pair.fill(1, expect=FLUSH_SLAVE_TIMEOUT if mode == "sync" else OK)
         wait_alone(pair.master)
         pair.fill(100, expect=pair.alone)
-        wait_for("the slave knows what it lacks", lambda: pair.slave.status()["peers"][0]["lag_bytes"] == pair.master.end() - pair.slave.end() > 0)
+        wait_for(
+            "the slave knows what it lacks",
+            lambda: pair.slave.status()["peers"][0]["lag_bytes"] == pair.master.end() - pair.slave.end() > 0,
+        )
         pair.proxy.heal()
         pair.verify()
     assert sum(queue_ends(pair.slave)) == 202
@@ -184,7 +223,8 @@ def partition(ctx, mode):
 
 @in_both_modes("fault-slow-slave")
 def slow_slave(ctx, mode):
-    """A slave that stands still is waited for until it is fallbehind_max_bytes behind, and again when it has caught up."""
+    """A slave that stands still is waited for until it is fallbehind_max_bytes behind, and again when it has caught
+    up."""
     pair = Pair(ctx, mode, slave_timeout_ms=2000, fallbehind_max_bytes=50_000, housekeeping_ms=600_000).join()
     pair.slave.freeze()
     pair.fill(1, expect=FLUSH_SLAVE_TIMEOUT if mode == "sync" else OK)
@@ -202,7 +242,8 @@ def slow_slave(ctx, mode):
 
 @case("fault-late-slave")
 def late_slave(ctx):
-    """An empty slave copies all that the master has, or the last segment if told so. One that missed what has expired is refused."""
+    """An empty slave copies all that the master has, or the last segment if told so. One that missed what has expired
+    is refused."""
     pair = Pair(ctx, "async", EXPIRING)
     pair.fill(600)
     pair.join().verify()
@@ -226,9 +267,13 @@ def late_slave(ctx):
     pair.configure_slave(on_divergence="wipe")
     fresh = node(ctx, pair.namesrv, 3, "async")
     for slave in (pair.slave.start(), fresh.start()):
-        wait_for("the copy", lambda slave=slave: TOPIC in slave.topics() and queue_ends(slave) == queue_ends(pair.master))
+        wait_for(
+            "the copy", lambda slave=slave: TOPIC in slave.topics() and queue_ends(slave) == queue_ends(pair.master)
+        )
         assert_same_logs([pair.master.store, slave.store], pair.master.end(), begin)
-        assert [[r.raw for r in q] for q in read_all(slave.address, TOPIC)] == [[r.raw for r in q] for q in read_all(pair.master.address, TOPIC)]
+        assert [[r.raw for r in q] for q in read_all(slave.address, TOPIC)] == [
+            [r.raw for r in q] for q in read_all(pair.master.address, TOPIC)
+        ]
 
 
 @case("fault-expired-queues")
@@ -250,7 +295,8 @@ def expired_queues(ctx):
 
 @case("fault-topic-created-again")
 def topic_created_again(ctx):
-    """A topic that is deleted and created again has its new messages on the slave, and only those, whether that was connected or not."""
+    """A topic that is deleted and created again has its new messages on the slave, and only those, whether that was
+    connected or not."""
     pair = Pair(ctx, "async").join()
     pair.fill(40)
     for away, count in ((False, 8), (True, 6), (True, 2)):
@@ -280,7 +326,9 @@ def segment_size(ctx):
     pair.slave.config = merged(pair.slave.config, {"storage": {"options": {"commitlog_file": "512KiB"}}})
     wait_state(pair.slave.start(), "refused")
     pair.fill(1, expect=SLAVE_NOT_AVAILABLE)
-    assert pair.slave.end() == 0 and all(word in succeeds(pair.slave.tool("status")) for word in ("262144", "524288", "commitlog_file"))
+    assert pair.slave.end() == 0 and all(
+        word in succeeds(pair.slave.tool("status")) for word in ("262144", "524288", "commitlog_file")
+    )
 
 
 @case("fault-damaged-segment")
@@ -296,6 +344,7 @@ def damaged_segment(ctx):
             byte = f.read(1)[0]
             f.seek(offset + 5)
             f.write(bytes([byte ^ 1]))
+
     flip()
     wait_state(pair.slave.start(), "refused")
     assert pair.slave.end() == offset and f"no record at {offset}" in problem(pair.slave)
@@ -305,9 +354,16 @@ def damaged_segment(ctx):
 
 @in_both_modes("fault-disk-full")
 def disk_full(ctx, mode):
-    """Above its limit a slave stops acknowledging and a master rejects sends; both serve reads, and go on when there is room."""
+    """Above its limit a slave stops acknowledging and a master rejects sends; both serve reads, and go on when there is
+    room."""
     config = {"retention": {"round_ms": 100, "disk_full_pct": 90}}
-    pair = Pair(ctx, mode, config, before_start=lambda p: [inject_faults(p.master), inject_faults(p.slave)], slave_timeout_ms=3000).join()
+    pair = Pair(
+        ctx,
+        mode,
+        config,
+        before_start=lambda p: [inject_faults(p.master), inject_faults(p.slave)],
+        slave_timeout_ms=3000,
+    ).join()
     at_master, at_slave = pair.prepared
     with pair.master.client() as c:
         wait_for("SEND_OK", lambda: pair.ledger.send(c).code == OK)
@@ -341,7 +397,8 @@ def disk_error(ctx):
 
 @case("fault-clocks-and-name-server")
 def clocks_and_name_server(ctx):
-    """Neither clocks that jump by an hour nor the loss of the name server break the connection; a slave finds its master again without one."""
+    """Neither clocks that jump by an hour nor the loss of the name server break the connection; a slave finds its
+    master again without one."""
     pair = Pair(ctx, "sync", before_start=lambda p: [inject_faults(p.master), inject_faults(p.slave)]).join()
     pair.namesrv.kill()
     for switch in pair.prepared:
@@ -359,7 +416,8 @@ def clocks_and_name_server(ctx):
 
 @case("fault-offsets-on-the-slave")
 def offsets_on_the_slave(ctx):
-    """What consumers commit on the slave while the master is gone is not lost when it returns; a rewind at the master still arrives."""
+    """What consumers commit on the slave while the master is gone is not lost when it returns; a rewind at the master
+    still arrives."""
     pair = Pair(ctx, "async").join()
     pair.fill(100)
     for queue in (0, 1):

@@ -1,4 +1,5 @@
 """A slave behind a slow or failing resolver, and behind a narrow link."""
+
 from tests.harness import FULL, case, merged, wait_for
 from tests.harness.pair import Pair, inject_faults, problem
 from tests.harness.proxy import Proxy

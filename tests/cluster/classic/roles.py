@@ -1,25 +1,48 @@
 """What a slave serves and rejects, and changes of role."""
+
 import itertools
 import json
 import os
 import random
 import time
 
-from tests.harness.audit import Producer, assert_same_logs, audit, read_all
 from tests.harness import HANG, NameServer, arguments, case, remoting, runner, topic_fields, wait_for
+from tests.harness.audit import Producer, assert_same_logs, audit, read_all
+from tests.harness.pair import (
+    GROUP,
+    SERVICE_NOT_AVAILABLE,
+    SLAVE_NOT_AVAILABLE,
+    TOPIC,
+    Pair,
+    create_group,
+    fails,
+    queue_ends,
+    states,
+    succeeds,
+    wait_state,
+    wait_tables,
+)
 from tests.harness.popping import Popper
-from tests.harness.pair import GROUP, SERVICE_NOT_AVAILABLE, SLAVE_NOT_AVAILABLE, TOPIC, Pair, create_group, fails, queue_ends, states, succeeds, wait_state, wait_tables
 
 SEND_BACK, END_TRANSACTION, CHECK_TRANSACTION, REGISTER_BROKER = 36, 37, 39, 103
 PRODUCERS = "Writers"
 
 
 def send_half(client, name):
-    header = client.send_header(TOPIC, 0, {"UNIQ_KEY": name, "TRAN_MSG": "true", "PGROUP": PRODUCERS}, sys_flag=4, group=PRODUCERS)
+    header = client.send_header(
+        TOPIC, 0, {"UNIQ_KEY": name, "TRAN_MSG": "true", "PGROUP": PRODUCERS}, sys_flag=4, group=PRODUCERS
+    )
     a = client.call(remoting.SEND, header, name.encode())
     assert a.code == 0, a
-    return {"producerGroup": PRODUCERS, "tranStateTableOffset": a.ext["queueOffset"], "commitLogOffset": int(a.ext["msgId"][-16:], 16),
-            "commitOrRollback": 8, "fromTransactionCheck": "false", "msgId": name, "transactionId": name}
+    return {
+        "producerGroup": PRODUCERS,
+        "tranStateTableOffset": a.ext["queueOffset"],
+        "commitLogOffset": int(a.ext["msgId"][-16:], 16),
+        "commitOrRollback": 8,
+        "fromTransactionCheck": "false",
+        "msgId": name,
+        "transactionId": name,
+    }
 
 
 def bodies(broker, topic=TOPIC, queues=4):
@@ -52,12 +75,27 @@ def slave_serves(ctx):
     with slave.client() as c, master.client() as m:
         assert [c.pull(TOPIC, 0, at, 1, group=GROUP).ext["suggestWhichBrokerId"] for at in (0, 99)] == ["1", "0"]
         beyond = c.pull(TOPIC, 0, 500, group=GROUP)
-        assert (beyond.code, beyond.ext["nextBeginOffset"]) == (20, "500") and m.pull(TOPIC, 0, 500, group=GROUP).code == 21
+        assert (beyond.code, beyond.ext["nextBeginOffset"]) == (20, "500") and m.pull(
+            TOPIC, 0, 500, group=GROUP
+        ).code == 21
         assert wait_for("the key", lambda: c.query(TOPIC, "key-399")[1])[0].physical == last.physical
         half = send_half(m, "half")
         assert [c.call(remoting.UPDATE_TOPIC, topic_fields("Own")).code, create_group(slave).code] == [1, 1]
-        parked = c.start(remoting.PULL, {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 0, "queueOffset": 100, "maxMsgNums": 1, "sysFlag": 6,
-                                         "commitOffset": 0, "suspendTimeoutMillis": HANG * 1000, "subscription": "*", "subVersion": 0})
+        parked = c.start(
+            remoting.PULL,
+            {
+                "consumerGroup": GROUP,
+                "topic": TOPIC,
+                "queueId": 0,
+                "queueOffset": 100,
+                "maxMsgNums": 1,
+                "sysFlag": 6,
+                "commitOffset": 0,
+                "suspendTimeoutMillis": HANG * 1000,
+                "subscription": "*",
+                "subVersion": 0,
+            },
+        )
         pair.fill(1)
         assert [r.offset for r in remoting.records(c.wait(parked).body)] == [100]
         assert [c.send(TOPIC, b"x", 0).code, c.call(END_TRANSACTION, half).code] == [0, 0], "forwarded"
@@ -67,7 +105,10 @@ def slave_serves(ctx):
     with slave.start().client() as c:
         a = c.pull(TOPIC, 0, 0, 1, group=GROUP)
         assert (a.code, a.ext["suggestWhichBrokerId"], len(remoting.records(a.body))) == (0, "0", 1)
-        assert [c.send(TOPIC, b"x", 0).code, c.call(END_TRANSACTION, half).code] == [SERVICE_NOT_AVAILABLE, SLAVE_NOT_AVAILABLE]
+        assert [c.send(TOPIC, b"x", 0).code, c.call(END_TRANSACTION, half).code] == [
+            SERVICE_NOT_AVAILABLE,
+            SLAVE_NOT_AVAILABLE,
+        ]
 
 
 @case("role-registration")
@@ -76,10 +117,21 @@ def registration(ctx):
     namesrv = NameServer(ctx).start()
 
     def register(client, broker_id):
-        a = client.call(REGISTER_BROKER, {"clusterName": "C", "brokerName": "b", "brokerId": broker_id, "brokerAddr": f"127.0.0.1:{broker_id + 1}",
-                                          "haServerAddr": f"127.0.0.1:{broker_id + 3}", "compressed": "false", "bodyCrc32": 0})
+        a = client.call(
+            REGISTER_BROKER,
+            {
+                "clusterName": "C",
+                "brokerName": "b",
+                "brokerId": broker_id,
+                "brokerAddr": f"127.0.0.1:{broker_id + 1}",
+                "haServerAddr": f"127.0.0.1:{broker_id + 3}",
+                "compressed": "false",
+                "bodyCrc32": 0,
+            },
+        )
         assert a.code == 0, a
         return a.ext.get("masterAddr"), a.ext.get("haServerAddr")
+
     with namesrv.client() as slave:
         assert register(slave, 1) == (None, None)
         with namesrv.client() as master:
@@ -90,14 +142,18 @@ def registration(ctx):
 
 @case("role-promote-checks")
 def promote_checks(ctx):
-    """promote refuses while the master lives and while the slave lacks something, unless forced; the role outlasts a restart."""
+    """promote refuses while the master lives and while the slave lacks something, unless forced; the role outlasts a
+    restart."""
     pair = Pair(ctx, "async", proxied=True).join()
     pair.fill(40)
     slave = pair.settle().slave
     fails(slave.tool("promote"), pair.master.address)
     pair.proxy.partition()
     pair.fill(8)
-    lag = wait_for("the slave knows its lag", lambda: (n := slave.status()["peers"][0]["lag_bytes"]) == pair.master.end() - slave.end() and n)
+    lag = wait_for(
+        "the slave knows its lag",
+        lambda: (n := slave.status()["peers"][0]["lag_bytes"]) == pair.master.end() - slave.end() and n,
+    )
     pair.master.kill()
     fails(slave.tool("promote"), str(lag))
     assert slave.status()["role"] == "slave"
@@ -114,7 +170,8 @@ def promote_checks(ctx):
 
 @case("role-switch-under-load")
 def switch_under_load(ctx):
-    """The roles change places again and again while producers write to both: never two masters, no gap, nothing lost."""
+    """The roles change places again and again while producers write to both: never two masters, no gap, nothing
+    lost."""
     pair = Pair(ctx, "async").join()
     both = itertools.cycle([pair.master.address, pair.slave.address])
     producer = Producer(ctx, pair.ledger, lambda: next(both), threads=3, size=2000)
@@ -122,7 +179,13 @@ def switch_under_load(ctx):
         pair.ledger.wait_for_more(30)
         wait_for("the slave is in sync", lambda: states(pair.master) == ["in-sync"])
         switch_over(pair)
-        wait_for("the routes", lambda: (ids := pair.namesrv.brokers()).get(0) == pair.master.address and list(ids.values()).count(pair.master.address) == 1)
+        wait_for(
+            "the routes",
+            lambda: (
+                (ids := pair.namesrv.brokers()).get(0) == pair.master.address
+                and list(ids.values()).count(pair.master.address) == 1
+            ),
+        )
     producer.stop()
     pair.verify()
     assert {r.code for r in pair.ledger.receipts.values()} <= {0, SERVICE_NOT_AVAILABLE}
@@ -130,9 +193,15 @@ def switch_under_load(ctx):
 
 @case("role-pending-work")
 def pending_work(ctx):
-    """Delayed and scheduled messages, retries and half messages go on at the new master, after a failure and after planned
-    changes; what was done before is not done again."""
-    config = {"send": {"message_delay_level": "1s 6s 6s"}, "txn_check": {"plugin": "tenon.txn.default", "options": {"interval": "1s", "timeout": "1s", "max_checks": 1000}}}
+    """Delayed and scheduled messages, retries and half messages go on at the new master, after a failure and after
+    planned changes; what was done before is not done again."""
+    config = {
+        "send": {"message_delay_level": "1s 6s 6s"},
+        "txn_check": {
+            "plugin": "tenon.txn.default",
+            "options": {"interval": "1s", "timeout": "1s", "max_checks": 1000},
+        },
+    }
     pair = Pair(ctx, "sync", config).join()
     assert create_group(pair.master).code == 0
     expected, retried = [], []
@@ -141,8 +210,12 @@ def pending_work(ctx):
         pair.master.kill()
         succeeds(pair.slave.tool("promote"))
         pair.swap()
+
     for turn, change in enumerate((switch_over, switch_over, fail_over)):
-        name = {kind: f"{kind}-{turn}" for kind in ("plain", "done", "committed", "delayed", "scheduled", "ended", "checked")}
+        name = {
+            kind: f"{kind}-{turn}"
+            for kind in ("plain", "done", "committed", "delayed", "scheduled", "ended", "checked")
+        }
         with pair.master.client() as c:
             plain = c.send(TOPIC, name["plain"].encode(), 0, {"UNIQ_KEY": name["plain"]})
             assert c.send(TOPIC, name["done"].encode(), 0, {"DELAY": 1, "UNIQ_KEY": name["done"]}).code == 0
@@ -151,9 +224,25 @@ def pending_work(ctx):
             wait_for("the slave knows of it", lambda: pair.slave.call(45).body == pair.master.call(45).body != b"")
             ended, checked = send_half(c, name["ended"]), send_half(c, name["checked"])
             assert c.send(TOPIC, name["delayed"].encode(), 1, {"DELAY": 2, "UNIQ_KEY": name["delayed"]}).code == 0
-            assert c.send(TOPIC, name["scheduled"].encode(), 2, {"TIMER_DELAY_SEC": 6, "UNIQ_KEY": name["scheduled"]}).code == 0
-            assert c.call(SEND_BACK, {"offset": int(plain.ext["msgId"][-16:], 16), "group": GROUP, "delayLevel": 3, "originMsgId": name["plain"],
-                                      "originTopic": TOPIC, "unitMode": "false", "maxReconsumeTimes": 16}).code == 0
+            assert (
+                c.send(TOPIC, name["scheduled"].encode(), 2, {"TIMER_DELAY_SEC": 6, "UNIQ_KEY": name["scheduled"]}).code
+                == 0
+            )
+            assert (
+                c.call(
+                    SEND_BACK,
+                    {
+                        "offset": int(plain.ext["msgId"][-16:], 16),
+                        "group": GROUP,
+                        "delayLevel": 3,
+                        "originMsgId": name["plain"],
+                        "originTopic": TOPIC,
+                        "unitMode": "false",
+                        "maxReconsumeTimes": 16,
+                    },
+                ).code
+                == 0
+            )
         change(pair)
         expected, retried = sorted(expected + list(name.values())), retried + [name["plain"]]
         with pair.master.client() as c:
@@ -163,7 +252,11 @@ def pending_work(ctx):
             while (request := c.read()).code != CHECK_TRANSACTION:
                 pass
             assert remoting.records(request.body)[0].body.decode() == name["checked"], request.ext
-            answer = dict(checked, fromTransactionCheck="true", **{k: request.ext[k] for k in ("commitLogOffset", "tranStateTableOffset")})
+            answer = dict(
+                checked,
+                fromTransactionCheck="true",
+                **{k: request.ext[k] for k in ("commitLogOffset", "tranStateTableOffset")},
+            )
             assert c.call(END_TRANSACTION, answer).code == 0
         wait_for(f"{expected}", lambda expected=expected: set(bodies(pair.master)) == set(expected))
         wait_for("the retry", lambda retried=retried: set(bodies(pair.master, "%RETRY%" + GROUP, 1)) == set(retried))
@@ -175,8 +268,8 @@ def pending_work(ctx):
 
 @case("role-old-master-returns")
 def old_master_returns(ctx):
-    """An old master takes no write and no route, after a restart and after standing still, also with a name server that has
-    restarted. Its tail is reported, and cut only when the operator says so."""
+    """An old master takes no write and no route, after a restart and after standing still, also with a name server that
+    has restarted. Its tail is reported, and cut only when the operator says so."""
     pair = Pair(ctx, "async").join()
     pair.fill(40)
     pair.settle().slave.stop()
@@ -192,7 +285,9 @@ def old_master_returns(ctx):
     pair.wait_routed(pair.master)
     old = pair.slave.start()
     with old.client() as c:
-        assert pair.ledger.send(c).code in (0, SERVICE_NOT_AVAILABLE), "forwarded once it knows the master, and never stored here"
+        assert pair.ledger.send(c).code in (0, SERVICE_NOT_AVAILABLE), (
+            "forwarded once it knows the master, and never stored here"
+        )
     wait_state(old, "diverged")
     assert pair.namesrv.brokers()[0] == pair.master.address and old.end() == old_end
     succeeds(old.tool("truncate"))
@@ -203,7 +298,10 @@ def old_master_returns(ctx):
     pair.swap()
     pair.wait_routed(pair.master)
     pair.slave.thaw()
-    wait_for("the old master steps down", lambda: pair.namesrv.brokers()[0] != pair.master.address or pair.slave.status()["role"] == "slave")
+    wait_for(
+        "the old master steps down",
+        lambda: pair.namesrv.brokers()[0] != pair.master.address or pair.slave.status()["role"] == "slave",
+    )
     assert pair.namesrv.brokers()[0] == pair.master.address
     pair.fill(40)
     pair.verify()
@@ -211,7 +309,9 @@ def old_master_returns(ctx):
 
 @case("kill-loop")
 def kill_loop(ctx):
-    """Sync mode: the master is killed under load and its slave, which must have all that was acknowledged, is promoted."""
+    """Sync mode: the master is killed under load and its slave, which must have all that was acknowledged, is
+    promoted."""
+
     def start():
         fresh = Pair(ctx, "sync").join()
         return fresh, Popper(ctx, TOPIC, lambda: fresh.master.address)
@@ -219,6 +319,7 @@ def kill_loop(ctx):
     def verify():
         pair.verify()
         popper.audit(itertools.chain(*read_all(pair.master.address, TOPIC)))
+
     dice = random.Random(runner.seed_of_run())
     pair, popper = start()
     deadline, rounds, acknowledged, cuts = time.monotonic() + 60 * arguments.minutes, 0, 0, 0
@@ -229,7 +330,14 @@ def kill_loop(ctx):
             for server in (pair.slave, pair.master, pair.namesrv):
                 server.stop()
             pair, popper = start()
-        producer = Producer(ctx, pair.ledger, lambda address=pair.master.address: address, threads=4, size=dice.choice((100, 1000, 20_000)), pause=0)
+        producer = Producer(
+            ctx,
+            pair.ledger,
+            lambda address=pair.master.address: address,
+            threads=4,
+            size=dice.choice((100, 1000, 20_000)),
+            pause=0,
+        )
         pair.ledger.wait_for_more(dice.randrange(1, 60))
         pair.master.kill()
         producer.stop()
@@ -239,7 +347,9 @@ def kill_loop(ctx):
         audit(pair.ledger, pair.master)
         pair.wait_routed(pair.master)
         old = pair.slave.start()
-        if wait_for("the old master's verdict", lambda old=old: {"in-sync", "diverged"} & set(states(old))) == {"diverged"}:
+        if wait_for("the old master's verdict", lambda old=old: {"in-sync", "diverged"} & set(states(old))) == {
+            "diverged"
+        }:
             succeeds(old.tool("truncate"))
             cuts += 1
         pair.settle()
@@ -253,7 +363,9 @@ def large_tables(ctx):
     """A slave gets tables that are larger than the 16 MiB that a client's frame may have."""
     pair = Pair(ctx, "async")
     names = [f"{'Topic' * 24}{n}" for n in range(55_000)]
-    text = json.dumps({"topicConfigTable": {n: {"topicName": n, "readQueueNums": 1, "writeQueueNums": 1, "perm": 6} for n in names}})
+    text = json.dumps(
+        {"topicConfigTable": {n: {"topicName": n, "readQueueNums": 1, "writeQueueNums": 1, "perm": 6} for n in names}}
+    )
     assert len(text) > 16 << 20
     pair.master.stop()
     with open(os.path.join(pair.master.store, "config", "topics.json"), "w") as f:

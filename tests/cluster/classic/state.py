@@ -1,4 +1,5 @@
 """What lies beside the log of a master and its slave."""
+
 import os
 
 from tests.harness import case, wait_for
@@ -8,7 +9,8 @@ REPLICA_STATE = 9004
 
 
 def damaged_master(ctx, mode):
-    """A master whose tables are damaged or gone takes its slave's; it does not start with a backup that may lack a topic."""
+    """A master whose tables are damaged or gone takes its slave's; it does not start with a backup that may lack a
+    topic."""
     pair = Pair(ctx, mode).join()
     pair.fill(8)
     config = os.path.join(pair.master.store, "config")
@@ -47,7 +49,9 @@ def stop_after_the_first_poll(ctx):
     master = node(ctx, None, 0, "async")
     for i in range(1, 5):  # its periodic save may come between the two by chance
         slave = node(ctx, None, i, "async")
-        a = master.start().call(REPLICA_STATE, {"brokerName": "broker-a", "brokerAddr": slave.address, "brokerId": i, "epoch": 0})
+        a = master.start().call(
+            REPLICA_STATE, {"brokerName": "broker-a", "brokerAddr": slave.address, "brokerId": i, "epoch": 0}
+        )
         master.stop()
         assert a.code == 0 and remembers(master, slave), (i, a.code, a.remark)
 

@@ -1,12 +1,30 @@
 """Each side of the HA port against a stand-in for the other, and the send statuses."""
+
 import json
 import os
 import struct
 import time
 
-from tests.harness.audit import Ledger, log_bytes, read_all
 from tests.harness import Broker, case, cluster, remoting, wait_for
-from tests.harness.pair import EXPIRING, FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT, OK, SEGMENT, SLAVE_NOT_AVAILABLE, TOPIC, FakeMaster, FakeSlave, expire_all_but_the_last_segment, inject_faults, node, problem, queue_ends, states, wait_state
+from tests.harness.audit import Ledger, log_bytes, read_all
+from tests.harness.pair import (
+    EXPIRING,
+    FLUSH_DISK_TIMEOUT,
+    FLUSH_SLAVE_TIMEOUT,
+    OK,
+    SEGMENT,
+    SLAVE_NOT_AVAILABLE,
+    TOPIC,
+    FakeMaster,
+    FakeSlave,
+    expire_all_but_the_last_segment,
+    inject_faults,
+    node,
+    problem,
+    queue_ends,
+    states,
+    wait_state,
+)
 
 
 def lone_master(ctx, mode, config=None, **options):
@@ -17,7 +35,9 @@ def lone_master(ctx, mode, config=None, **options):
 
 def slave_of_fake(ctx, config=None, **options):
     fake = FakeMaster(ctx)
-    return fake, node(ctx, None, 1, "async", config, master_ha_address=fake.address, divergence_guard=False, **options).start()
+    return fake, node(
+        ctx, None, 1, "async", config, master_ha_address=fake.address, divergence_guard=False, **options
+    ).start()
 
 
 def sample_log(ctx, count):
@@ -61,7 +81,9 @@ def master_frames(ctx):
     assert b"".join(body for _, body in frames) == log_bytes(master.store, second, end)
     assert [at for at, _ in frames] == [second] + [at + len(body) for at, body in frames[:-1]]
     assert max(len(body) for _, body in frames) == 32768
-    assert all(at // SEGMENT == (at + len(body) - 1) // SEGMENT for at, body in frames), "a frame crosses a segment's end"
+    assert all(at // SEGMENT == (at + len(body) - 1) // SEGMENT for at, body in frames), (
+        "a frame crosses a segment's end"
+    )
     assert slave.frame() == (end, b"")
     assert FakeSlave(ctx, master, 0).frames_to(end)[0][0] == end // SEGMENT * SEGMENT
     joined = FakeSlave(ctx, master)
@@ -71,9 +93,12 @@ def master_frames(ctx):
 
 @case("wire-slave-appends")
 def slave_appends(ctx):
-    """A slave reports at once and after each frame, shows no part of a record, and closes on a frame at another offset."""
+    """A slave reports at once and after each frame, shows no part of a record, and closes on a frame at another
+    offset."""
     log, offsets, store = sample_log(ctx, 300)
-    fake, slave = slave_of_fake(ctx, {"broker": {"store_root": store}}, heartbeat_ms=3_600_000, housekeeping_ms=7_200_000)
+    fake, slave = slave_of_fake(
+        ctx, {"broker": {"store_root": store}}, heartbeat_ms=3_600_000, housekeeping_ms=7_200_000
+    )
     link = fake.accept()
     assert link.report() == 0
     cuts = [0, 3, 20, offsets[1] - 1, offsets[1], offsets[3] + 40]
@@ -83,16 +108,16 @@ def slave_appends(ctx):
         assert slave.end() == max(at for at in offsets if at <= end)
     wait_for("three messages", lambda: queue_ends(slave) == [1, 1, 1, 0])
     for wrong in (1, -1):
-        link.send(cuts[-1] + wrong, log[cuts[-1] + wrong:offsets[9]])
+        link.send(cuts[-1] + wrong, log[cuts[-1] + wrong : offsets[9]])
         assert link.rest() == b"" and slave.end() == offsets[3]
         link = fake.accept()
         assert link.report() == offsets[3]
-    link.send(offsets[3], log[offsets[3]:SEGMENT])
+    link.send(offsets[3], log[offsets[3] : SEGMENT])
     link.send(SEGMENT, log[SEGMENT:])
     link.expect_ack(len(log))
     assert log_bytes(slave.store, 0, len(log)) == log
     wait_for("all messages", lambda: queue_ends(slave) == [75] * 4)
-    link.send(len(log), log[:offsets[1]])
+    link.send(len(log), log[: offsets[1]])
     assert link.rest() == b"" and slave.end() == len(log), "a record of another place was appended"
     wait_state(slave, "refused")
 
@@ -101,10 +126,15 @@ def slave_appends(ctx):
     assert link.report() == 0
     link.send(SEGMENT, log[SEGMENT:])
     link.expect_ack(len(log))
-    assert int(slave.runtime()["commitLogMinOffset"]) == SEGMENT and log_bytes(slave.store, SEGMENT, len(log)) == log[SEGMENT:]
+    assert (
+        int(slave.runtime()["commitLogMinOffset"]) == SEGMENT
+        and log_bytes(slave.store, SEGMENT, len(log)) == log[SEGMENT:]
+    )
 
     for size in ("128KiB", "512KiB"):
-        fake, slave = slave_of_fake(ctx, {"storage": {"options": {"commitlog_file": size}}, "send": {"message_max_bytes": "32KiB"}})
+        fake, slave = slave_of_fake(
+            ctx, {"storage": {"options": {"commitlog_file": size}}, "send": {"message_max_bytes": "32KiB"}}
+        )
         link = fake.accept()
         link.send(0, log[:SEGMENT])
         wait_state(slave, "refused")
@@ -128,7 +158,7 @@ def recorded(ctx):
     stream, log = bytes.fromhex("".join(line["hex"] for line in lines if line["from"] == "master")), b""
     while stream:
         size = struct.unpack_from(">i", stream, 8)[0]
-        log, stream = log + stream[12:12 + size], stream[12 + size:]
+        log, stream = log + stream[12 : 12 + size], stream[12 + size :]
     slave.stop()
     master = node(ctx, None, 0, "async", {"broker": {"store_root": ctx.temp("store")}})
     cluster.copy_store(os.path.join(slave.store, "commitlog"), master.store)
@@ -160,8 +190,12 @@ def bad_reports(ctx):
     begin = expire_all_but_the_last_segment(master)
     attach(ctx, master, "127.0.0.2")
     with master.client() as c:
-        for report in (lambda end: struct.pack(">q", end + 1), lambda _: struct.pack(">q", -1), lambda _: b"GET / HTTP/1.1\r\n",
-                       lambda _: struct.pack(">q", begin - 1)):
+        for report in (
+            lambda end: struct.pack(">q", end + 1),
+            lambda _: struct.pack(">q", -1),
+            lambda _: b"GET / HTTP/1.1\r\n",
+            lambda _: struct.pack(">q", begin - 1),
+        ):
             opaque, end = begin_send(master, c)
             stray = FakeSlave(ctx, master)
             stray.socket.sendall(report(end))
@@ -220,7 +254,8 @@ def required_acks(ctx):
 
 @case("wire-send-statuses")
 def send_statuses(ctx):
-    """No slave or one far behind: 11. No acknowledgement in 3 s: 12. Both with the message's place, and stored. WAIT=false never waits."""
+    """No slave or one far behind: 11. No acknowledgement in 3 s: 12. Both with the message's place, and stored.
+    WAIT=false never waits."""
     master = Broker(ctx, None, 0, "tenon.replication.sync", {"fallbehind_max_bytes": 20_000}).start()
     with master.client() as c:
         responses = [c.send(TOPIC, b"x", 0), c.send(TOPIC, b"x", 0, {"WAIT": "false"})]
@@ -235,15 +270,20 @@ def send_statuses(ctx):
         at, body = slave.frames_to(0)[0]
         slave.report(at + len(body))
         responses += [c.wait(opaque)]
-    assert [a.code for a in responses] == [SLAVE_NOT_AVAILABLE, OK, FLUSH_SLAVE_TIMEOUT, OK, SLAVE_NOT_AVAILABLE, OK], responses
+    assert [a.code for a in responses] == [SLAVE_NOT_AVAILABLE, OK, FLUSH_SLAVE_TIMEOUT, OK, SLAVE_NOT_AVAILABLE, OK], (
+        responses
+    )
     stored = wait_for("all six", lambda: (records := read_all(master.address, TOPIC, 1)[0])[5:] and records)
-    assert [(a.remark, a.ext["msgId"], a.ext["queueId"], a.ext["queueOffset"]) for a in responses] == [(None, r.msg_id, "0", str(r.offset)) for r in stored]
+    assert [(a.remark, a.ext["msgId"], a.ext["queueId"], a.ext["queueOffset"]) for a in responses] == [
+        (None, r.msg_id, "0", str(r.offset)) for r in stored
+    ]
     assert not any("WAIT" in r.props for r in stored)
 
 
 @case("wire-flush-and-slave")
 def flush_and_slave(ctx):
-    """With a disk that hangs, a missing slave is the failure that is told. A slave that is there gets nothing, and is not blamed."""
+    """With a disk that hangs, a missing slave is the failure that is told. A slave that is there gets nothing, and is
+    not blamed."""
     config = {"storage": {"options": {"flush": "sync"}}, "send": {"sync_flush": True, "sync_flush_timeout_ms": 500}}
     master = node(ctx, None, 0, "sync", config, slave_timeout_ms=4000)
     switch = inject_faults(master)
@@ -266,15 +306,25 @@ def flush_and_slave(ctx):
 @case("wire-bad-options")
 def bad_options(ctx):
     """A broker does not start with settings that cannot work, and names them."""
+
     def complaint(broker):
         try:
             broker.start()
         except AssertionError:
             return broker.output()
         raise AssertionError(f"started with {broker.config['replication']}")
-    for key, value in (("batch_bytes", 4194293), ("allowed_slaves", ["10.0.0.0/33"]), ("required_slave_acks", 0), ("ha_port", 65536),
-                       ("master_ha_address", "nowhere"), ("initial_sync", "all"), ("on_divergence", "ignore"), ("housekeeping_ms", 5000),
-                       ("slave_timeout", 1)):
+
+    for key, value in (
+        ("batch_bytes", 4194293),
+        ("allowed_slaves", ["10.0.0.0/33"]),
+        ("required_slave_acks", 0),
+        ("ha_port", 65536),
+        ("master_ha_address", "nowhere"),
+        ("initial_sync", "all"),
+        ("on_divergence", "ignore"),
+        ("housekeeping_ms", 5000),
+        ("slave_timeout", 1),
+    ):
         assert key in complaint(node(ctx, None, 0, "sync", **{key: value})), key
     taken = FakeMaster(ctx).address
     assert taken in complaint(node(ctx, None, 0, "sync", ha_port=int(taken.split(":")[1])))

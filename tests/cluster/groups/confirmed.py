@@ -1,4 +1,5 @@
 """What a broker confirms is done and durable, and a node that does not know says so."""
+
 import contextlib
 import json
 import shutil
@@ -11,7 +12,16 @@ from tests.harness import Broker, case, remoting, wait_for
 from tests.harness.pair import GROUP, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 
-SEND_BACK, END_TRANSACTION, LOCK, UNLOCK, DELETE_TOPIC, RESET, CLONE, REPLICA_STATE = 36, 37, 41, 42, 215, 222, 314, 9004
+SEND_BACK, END_TRANSACTION, LOCK, UNLOCK, DELETE_TOPIC, RESET, CLONE, REPLICA_STATE = (
+    36,
+    37,
+    41,
+    42,
+    215,
+    222,
+    314,
+    9004,
+)
 OFFSET_MOVED = 21
 QUEUE = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 0}
 NO_FLUSH = {"query": {"flush_consumer_offset_ms": 600000}}
@@ -30,7 +40,9 @@ def lone(ctx, config=None):
 
 def send(broker, name, **properties):
     with broker.client() as c:
-        return c.send(TOPIC, name.encode(), 0, {"UNIQ_KEY": name, **properties}, sys_flag=4 * ("TRAN_MSG" in properties))
+        return c.send(
+            TOPIC, name.encode(), 0, {"UNIQ_KEY": name, **properties}, sys_flag=4 * ("TRAN_MSG" in properties)
+        )
 
 
 def fill(broker, count):
@@ -64,7 +76,9 @@ def unwritable(broker, name):
 
 
 def reset(broker, offset):
-    return broker.call(RESET, {"topic": TOPIC, "group": GROUP, "timestamp": 0, "isForce": "true", "queueId": 0, "offset": offset})
+    return broker.call(
+        RESET, {"topic": TOPIC, "group": GROUP, "timestamp": 0, "isForce": "true", "queueId": 0, "offset": offset}
+    )
 
 
 def crash(broker):
@@ -73,7 +87,13 @@ def crash(broker):
 
 
 def locks(client):
-    return json.dumps({"consumerGroup": GROUP, "clientId": client, "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": 0}]}).encode()
+    return json.dumps(
+        {
+            "consumerGroup": GROUP,
+            "clientId": client,
+            "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": 0}],
+        }
+    ).encode()
 
 
 def restart_to_elect(group, leader, *others):
@@ -102,7 +122,11 @@ def lost_half(ctx):
     """Its outcome decides nothing about the half message that has taken its place."""
     for stale, own, expected in ((8, 12, ["first"]), (12, 8, ["first", "heir"])):
         broker = lone(ctx, {"txn_check": {"options": {"reserved": "876000h"}}})
-        end = {"producerGroup": "P", "tranStateTableOffset": 0, "commitLogOffset": replace_message(broker, TRAN_MSG="true", PGROUP="P")}
+        end = {
+            "producerGroup": "P",
+            "tranStateTableOffset": 0,
+            "commitLogOffset": replace_message(broker, TRAN_MSG="true", PGROUP="P"),
+        }
         response = broker.call(END_TRANSACTION, dict(end, msgId="lost", commitOrRollback=stale))
         done(broker.call(END_TRANSACTION, dict(end, msgId="heir", commitOrRollback=own)))
         assert bodies(broker) == expected and "another msgId" in response.remark
@@ -158,8 +182,10 @@ def unwritten_tables(ctx):
         done(c.pull(TOPIC, 0, 1, group=GROUP))
         done(c.call(remoting.UPDATE_OFFSET, dict(QUEUE, commitOffset=3)))
     broker.create_topic("%RETRY%" + GROUP, 1)
-    dead_letters = ((remoting.SEND, dict(remoting.Client.send_header("%RETRY%" + GROUP, 0), j=99), b"sent"),
-                    (SEND_BACK, {"group": GROUP, "delayLevel": -1, "offset": first}))
+    dead_letters = (
+        (remoting.SEND, dict(remoting.Client.send_header("%RETRY%" + GROUP, 0), j=99), b"sent"),
+        (SEND_BACK, {"group": GROUP, "delayLevel": -1, "offset": first}),
+    )
     with unwritable(broker, "topics.json"):
         assert all(broker.call(*request).code != 0 for request in dead_letters * 2)
     for request in dead_letters:
@@ -205,9 +231,11 @@ def creating_sends(ctx):
     broker = Broker(ctx, None).start()
     names = [str(n) for n in range(200)]
     with broker.client() as c:
+
         def pipeline(topic, **fields):
             calls = [c.start(remoting.SEND, dict(c.send_header(topic, 0), **fields), name.encode()) for name in names]
             return {c.wait(call).code for call in calls}
+
         for i in range(5):
             assert pipeline(f"New{i}") == {0} and bodies(broker, f"New{i}") == names
             assert pipeline(f"%RETRY%G{i}", j=99) == {0} and bodies(broker, f"%DLQ%G{i}") == names
@@ -253,7 +281,10 @@ def assert_offsets(nodes, expected):
     for node in nodes:
         wait_for("the last commit is passed on", lambda node=node: committed(node, len(expected) - 1) == expected[-1])
     assert (found := [committed(nodes[0], queue) for queue in range(len(expected))]) == expected, found
-    wait_for("all agree", lambda: all(committed(node, queue) == offset for node in nodes for queue, offset in enumerate(expected)))
+    wait_for(
+        "all agree",
+        lambda: all(committed(node, queue) == offset for node in nodes for queue, offset in enumerate(expected)),
+    )
 
 
 @case("pair-stale-commit")
@@ -293,7 +324,8 @@ def former_master(ctx):
 
 @case("raft-stale-commit")
 def stale_commit_of_a_follower(ctx):
-    """A follower without a leader takes commits and stops. Only that of a queue that the group has left alone counts."""
+    """A follower without a leader takes commits and stops. Only that of a queue that the group has left alone
+    counts."""
     group = Group(ctx, config={"forwarding": {"hold_ms": 100}}, **STEADY).form()
     group.fill(80, 100)
     for queue in range(3):
@@ -304,7 +336,9 @@ def stale_commit_of_a_follower(ctx):
         group[i].kill()
     for queue, offset in enumerate((900, 900, 18)):
         commit(group[3], queue, offset)
-    assert group[3].call(DELETE_TOPIC, {"topic": TOPIC}).code != 0 and group[3].call(UNLOCK, body=locks("owner")).code != 0
+    assert (
+        group[3].call(DELETE_TOPIC, {"topic": TOPIC}).code != 0 and group[3].call(UNLOCK, body=locks("owner")).code != 0
+    )
     group[3].stop()
     leader = restart_to_elect(group, 1, 2)
     done(reset(leader, 3))
@@ -324,7 +358,9 @@ def former_leader(ctx):
     shutil.rmtree(group[3].store)
     assert group[3].start().call(remoting.QUERY_OFFSET, QUEUE).code == SERVICE_NOT_AVAILABLE
     assert "no member" in group[3].call(remoting.UPDATE_OFFSET, dict(QUEUE, commitOffset=1)).remark
-    wait_for("it knows no queue either", lambda: group[3].call(remoting.MAX_OFFSET, QUEUE).code == SERVICE_NOT_AVAILABLE)
+    wait_for(
+        "it knows no queue either", lambda: group[3].call(remoting.MAX_OFFSET, QUEUE).code == SERVICE_NOT_AVAILABLE
+    )
     succeeds(raft(group[1], "transfer", "--to", 2))
     wait_for("the deletion", lambda: group[1].call(DELETE_TOPIC, {"topic": TOPIC}).code == 0)
     assert TOPIC not in group[2].topics()
@@ -344,6 +380,7 @@ def offsets_travel_once(ctx):
             commit(group[1], 0, next(offsets))
             time.sleep(0.5)
         return link.carried["to"] - before < table_bytes / 2
+
     wait_for("three seconds without the table", is_quiet, 30)
 
 

@@ -1,4 +1,5 @@
 """`tenon dev --replication`: a group to try, and the fail-over that it suggests."""
+
 import json
 import os
 import signal
@@ -12,7 +13,19 @@ from tests.harness import HANG, case, cluster, free_port, main, tool, wait_for
 class Dev:
     def __init__(self, ctx, mode):
         port = 0 if mode == "sync" else free_port((0, 1, 2, 10, 11, 12, 20, 21, 22))
-        argv = [os.path.join(cluster.BIN, "tenon"), "dev", "--json", "--replication", mode, "--store", ctx.temp(mode), "--namesrv-port", "0", "--broker-port", str(port)]
+        argv = [
+            os.path.join(cluster.BIN, "tenon"),
+            "dev",
+            "--json",
+            "--replication",
+            mode,
+            "--store",
+            ctx.temp(mode),
+            "--namesrv-port",
+            "0",
+            "--broker-port",
+            str(port),
+        ]
         self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
         ctx.keep(self)
         self.told = json.loads(self.process.stdout.readline())
@@ -25,7 +38,9 @@ class Dev:
         self.process.stdout.close()
 
     def sends(self, body, *options):
-        return tool("send", "--namesrv", self.told["namesrv"], "--topic", "Try", "--body", body, *options).returncode == 0
+        return (
+            tool("send", "--namesrv", self.told["namesrv"], "--topic", "Try", "--body", body, *options).returncode == 0
+        )
 
 
 def status(address):
@@ -45,6 +60,7 @@ def fail_over(ctx, mode):
     def has_topics():  # they travel apart from the log, and a slave without them refuses a promotion
         waited_ms = (time.monotonic() - sent) * 1000
         return 0 <= status(other)["metadata_age_ms"] < waited_ms
+
     if mode != "raft":
         wait_for("the copy of the topics", has_topics)
 
@@ -53,6 +69,7 @@ def fail_over(ctx, mode):
         if mode == "raft":  # with the default timeout, a busy machine causes elections
             master, other, _ = sorted(brokers, key=lambda address: status(address)["role"] != "master")
         return f"master         {master}" in tool("broker", "status", "--broker", other).stdout
+
     wait_for("a replica names its master", names_master)
     os.kill(brokers[master], signal.SIGKILL)
     if mode == "raft":
@@ -62,7 +79,9 @@ def fail_over(ctx, mode):
     wait_for("a send to the new master", lambda: dev.sends("after"), every=0.3)
     got = set()
     while got != {"before", "after"}:  # a send that timed out may be stored too
-        consumed = tool("consume", "--namesrv", dev.told["namesrv"], "--topic", "Try", "--from", "first", "-n", "1", "--lines")
+        consumed = tool(
+            "consume", "--namesrv", dev.told["namesrv"], "--topic", "Try", "--from", "first", "-n", "1", "--lines"
+        )
         assert consumed.returncode == 0, consumed
         got.add(consumed.stdout.strip())
     dev.stop()

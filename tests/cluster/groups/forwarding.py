@@ -1,14 +1,14 @@
 """Replicas forward to their master, hold requests during elections and linger after SIGTERM; consumers go on."""
+
 import json
 import signal
 import sys
 import time
 
-from tests.harness import guarded
 from tests import harness
+from tests.harness import HANG, Broker, case, guarded, merged, remoting, wait_for
 from tests.harness.audit import Producer
 from tests.harness.guarded import ADMIN, APP, OTHER, batch, done, heartbeat, position, refused
-from tests.harness import HANG, Broker, case, merged, remoting, wait_for
 from tests.harness.pair import GROUP, SERVICE_NOT_AVAILABLE, TOPIC, Pair, committed, succeeds, wait_tables
 from tests.harness.raft_group import BRISK, STEADY, Group, Node
 from tests.harness.web import Web
@@ -17,7 +17,9 @@ ONEWAY = 2
 NOTHING_NEW, OFFSET_MOVED = 19, 21
 UNREGISTER, SEND_BACK, END_TRANSACTION, MEMBERS, CHECK_BACK, LOCK, UNLOCK = 35, 36, 37, 38, 39, 41, 42
 CONNECTIONS, RUNNING_INFO, RECALL, FORWARD = 203, 307, 370, 9008
-PATIENT = {"forwarding": {"hold_ms": 60_000}}  # for cases in which no request may be given up, whatever the machine's load
+PATIENT = {
+    "forwarding": {"hold_ms": 60_000}
+}  # for cases in which no request may be given up, whatever the machine's load
 
 
 def address_of(client):
@@ -27,7 +29,10 @@ def address_of(client):
 def stored(broker, queue, count, topic=TOPIC):
     """The records of a queue, once there are so many."""
     with broker.client() as c:
-        return wait_for(f"{count} messages in queue {queue}", lambda: len(records := c.read_queue(topic, queue)) >= count and records)
+        return wait_for(
+            f"{count} messages in queue {queue}",
+            lambda: len(records := c.read_queue(topic, queue)) >= count and records,
+        )
 
 
 def transfer(group, to):
@@ -37,13 +42,27 @@ def transfer(group, to):
 
 def half(client, name):
     """Sends a half message; the fields that commit it."""
-    header = client.send_header(TOPIC, 1, {"UNIQ_KEY": name, "TRAN_MSG": "true", "PGROUP": "writers"}, sys_flag=4, group="writers")
+    header = client.send_header(
+        TOPIC, 1, {"UNIQ_KEY": name, "TRAN_MSG": "true", "PGROUP": "writers"}, sys_flag=4, group="writers"
+    )
     a = client.call(remoting.SEND, header, name.encode())
-    return {"producerGroup": "writers", "tranStateTableOffset": a.ext["queueOffset"], "commitLogOffset": position(a), "commitOrRollback": 8, "msgId": name}
+    return {
+        "producerGroup": "writers",
+        "tranStateTableOffset": a.ext["queueOffset"],
+        "commitLogOffset": position(a),
+        "commitOrRollback": 8,
+        "msgId": name,
+    }
 
 
 def locks(client_id):
-    return json.dumps({"consumerGroup": GROUP, "clientId": client_id, "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": 0}]}).encode()
+    return json.dumps(
+        {
+            "consumerGroup": GROUP,
+            "clientId": client_id,
+            "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": 0}],
+        }
+    ).encode()
 
 
 def request_from_broker(client, code):
@@ -74,7 +93,7 @@ def every_write(ctx):
             first = c.send(TOPIC, b"sync", 0, {"KEYS": 'ü"\\'})
             c.start(remoting.SEND, c.send_header(TOPIC, 0), b"one-way", ONEWAY)
             done(c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True), batch({}, {})))
-            records = stored(leader, 0, 4 * n + 4)[4 * n:]
+            records = stored(leader, 0, 4 * n + 4)[4 * n :]
             assert [r.body for r in records] == [b"sync", b"one-way", b"x", b"x"] and records[0].props["KEYS"] == 'ü"\\'
             assert {r.born_host for r in records} == {address_of(c)} and records[0].physical == position(first)
     with follower.client() as c:
@@ -90,20 +109,30 @@ def every_write(ctx):
 
         def granted(answer):
             return bool(json.loads(done(answer).body)["lockOKMQSet"])
+
         assert granted(c.call(LOCK, body=locks("first"))) and not granted(leader.call(LOCK, body=locks("second")))
         done(c.call(UNLOCK, body=locks("first")))
         assert granted(leader.call(LOCK, body=locks("second")))
-        assert c.send(TOPIC, b"x", 99).remark == leader.client().send(TOPIC, b"x", 99).remark.rsplit(" ", 1)[0] + " " + address_of(c)
+        assert c.send(TOPIC, b"x", 99).remark == leader.client().send(TOPIC, b"x", 99).remark.rsplit(" ", 1)[
+            0
+        ] + " " + address_of(c)
 
 
 @case("forward/order-over-transfers")
 def order_over_transfers(ctx):
-    """Pipelined and one-way sends to each node are stored once and in order, and none fails, while the leadership goes round."""
-    group = Group(ctx, config=merged(PATIENT, {"threads": {"io_threads": 2}, "storage": {"options": {"commitlog_file": "4MiB"}}}), **STEADY).form()
+    """Pipelined and one-way sends to each node are stored once and in order, and none fails, while the leadership goes
+    round."""
+    group = Group(
+        ctx,
+        config=merged(PATIENT, {"threads": {"io_threads": 2}, "storage": {"options": {"commitlog_file": "4MiB"}}}),
+        **STEADY,
+    ).form()
     clients = {i: node.client() for i, node in group.nodes.items()}
     count = 0
     for to in (2, 3, 1, 3, 2, 1):
-        wait_for("all are in sync", lambda: [p["state"] for p in group[group.leader()].status()["peers"]] == ["in-sync"] * 2)
+        wait_for(
+            "all are in sync", lambda: [p["state"] for p in group[group.leader()].status()["peers"]] == ["in-sync"] * 2
+        )
         with group[group.leader()].client() as admin:
             command, waiting = None, []
             for step in range(200):
@@ -126,8 +155,11 @@ def order_over_transfers(ctx):
 
 @case("forward/hold")
 def hold(ctx):
-    """Requests wait for the election, also those of a client that has gone, within hold_bytes_max; without a majority they are rejected."""
-    group = Group(ctx, config={"forwarding": {"hold_ms": 60_000, "hold_bytes_max": 1 << 20}}, election_timeout="2s").form()
+    """Requests wait for the election, also those of a client that has gone, within hold_bytes_max; without a majority
+    they are rejected."""
+    group = Group(
+        ctx, config={"forwarding": {"hold_ms": 60_000, "hold_bytes_max": 1 << 20}}, election_timeout="2s"
+    ).form()
     group.fill(4)
     group.settle()
     i = group.leader()
@@ -155,7 +187,8 @@ def hold(ctx):
 
 @case("forward/unknown-outcome")
 def unknown_outcome(ctx):
-    """What a frozen leader got is reported as unknown and not repeated; what the client sent after it goes to the next leader."""
+    """What a frozen leader got is reported as unknown and not repeated; what the client sent after it goes to the next
+    leader."""
     group = Group(ctx, config=PATIENT, election_timeout="2s").form()
     i = group.leader()
     with group[group.followers()[0]].client() as c:
@@ -177,13 +210,19 @@ def unknown_outcome(ctx):
 
 @case("forward/envelopes")
 def envelopes(ctx):
-    """A follower passes no envelope on, and the leader names what is wrong with a bad one and carries out none of it."""
+    """A follower passes no envelope on, and the leader names what is wrong with a bad one and carries out none of
+    it."""
     group = Group(ctx, **STEADY).form()
     send = remoting.frame(remoting.SEND, remoting.Client.send_header(TOPIC, 0), b"x")
     good = {"brokerName": "broker-a", "channel": 1, "client": "10.1.2.3:4"}
     assert group[2].call(FORWARD, good, send).code == SERVICE_NOT_AVAILABLE
-    for fields, body, words in ((dict(good, brokerName="b"), send, "belongs to group"), (dict(good, client="host"), send, "not IP:PORT"),
-                                (dict(good, channel="x"), send, "<channel>"), (good, send + send[:-1], "cut short"), (good, send * 257, "more than 256")):
+    for fields, body, words in (
+        (dict(good, brokerName="b"), send, "belongs to group"),
+        (dict(good, client="host"), send, "not IP:PORT"),
+        (dict(good, channel="x"), send, "<channel>"),
+        (good, send + send[:-1], "cut short"),
+        (good, send * 257, "more than 256"),
+    ):
         a = group[1].call(FORWARD, fields, body)
         assert a.code == 1 and words in a.remark, a
     with group[1].client() as c:
@@ -205,8 +244,13 @@ class Judged(guarded.Guarded, Node):
 
 @case("forward/access-control")
 def access_control(ctx):
-    """The leader judges the client by its own account and address, though the nodes are on the white list; only they may forward."""
-    accounts = "globalWhiteRemoteAddresses: [127.0.0.1]\n" + guarded.ACCOUNTS + "- {accessKey: by-address, secretKey: not-needed, whiteRemoteAddress: 127.0.0.3, defaultTopicPerm: PUB}\n"
+    """The leader judges the client by its own account and address, though the nodes are on the white list; only they
+    may forward."""
+    accounts = (
+        "globalWhiteRemoteAddresses: [127.0.0.1]\n"
+        + guarded.ACCOUNTS
+        + "- {accessKey: by-address, secretKey: not-needed, whiteRemoteAddress: 127.0.0.3, defaultTopicPerm: PUB}\n"
+    )
     group = Group(ctx, allow_unprotected_port=True, **STEADY)
     group.nodes = {i: Judged(ctx, group.namesrv, config=PATIENT) for i in group.nodes}
     for i, node in group.nodes.items():
@@ -237,9 +281,15 @@ def group_members(ctx):
     far = join(ctx, group[2], "far")
     for to in (3, 2, 1):
         transfer(group, to)
-        wait_for("both are members through every node", lambda: all(members(node) == ["everywhere", "far"] for node in group.nodes.values()))
+        wait_for(
+            "both are members through every node",
+            lambda: all(members(node) == ["everywhere", "far"] for node in group.nodes.values()),
+        )
         listed = json.loads(done(group[to].call(CONNECTIONS, {"consumerGroup": GROUP})).body)["connectionSet"]
-        assert sorted((c["clientId"], c["clientAddr"]) for c in listed) == [("everywhere", address_of(everywhere[to - 1])), ("far", address_of(far))]
+        assert sorted((c["clientId"], c["clientAddr"]) for c in listed) == [
+            ("everywhere", address_of(everywhere[to - 1])),
+            ("far", address_of(far)),
+        ]
     for c in everywhere:
         c.close()
     wait_for("a client that has gone is no member", lambda: members(group[3]) == ["far"])
@@ -256,7 +306,12 @@ def group_members(ctx):
 @case("forward/pair")
 def demoted_master(ctx):
     """A demoted master holds requests until its slave is promoted, then forwards them, also after SIGTERM."""
-    pair = Pair(ctx, "async", {"forwarding": {"hold_ms": 60_000, "linger_ms": 240_000}}, before_start=lambda p: setattr(p.master, "lingers", True)).join()
+    pair = Pair(
+        ctx,
+        "async",
+        {"forwarding": {"hold_ms": 60_000, "linger_ms": 240_000}},
+        before_start=lambda p: setattr(p.master, "lingers", True),
+    ).join()
     wait_tables(pair.slave)
     with pair.master.client() as c:
         done(c.send(TOPIC, b"before", 0))
@@ -267,13 +322,16 @@ def demoted_master(ctx):
         pair.master.process.process.send_signal(signal.SIGTERM)
         pair.master.wait_logged("lingering")
         done(c.send(TOPIC, b"after", 0))
-        assert [(r.body, r.born_host) for r in stored(pair.slave, 0, 3)] == [(body, address_of(c)) for body in (b"before", b"held", b"after")]
+        assert [(r.body, r.born_host) for r in stored(pair.slave, 0, 3)] == [
+            (body, address_of(c)) for body in (b"before", b"held", b"after")
+        ]
     assert pair.master.exit_code() == 0
 
 
 @case("linger")
 def linger(ctx):
-    """A stopped leader forwards until its producers are gone, a second signal comes or its time is over; others stop at once."""
+    """A stopped leader forwards until its producers are gone, a second signal comes or its time is over; others stop at
+    once."""
     group = Group(ctx, config={"forwarding": {"hold_ms": 60_000, "linger_ms": 240_000}}, **STEADY)
     webs = {i: Web(node) for i, node in group.nodes.items()}
     for node in group.nodes.values():
@@ -284,7 +342,10 @@ def linger(ctx):
         wait_for("all are in sync", lambda: [p["state"] for p in group[i].status()["peers"]] == ["in-sync"] * 2)
         assert group.ledger.send(c).code == 0
         group[i].process.process.send_signal(signal.SIGTERM)
-        wait_for("it lingers", lambda: group.ledger.send(c).code == 0 and "lingering" in group[i].output(group[i].logged_before))
+        wait_for(
+            "it lingers",
+            lambda: group.ledger.send(c).code == 0 and "lingering" in group[i].output(group[i].logged_before),
+        )
         assert group.ledger.send(c).code == 0 and group.leader() != i and webs[i].get("/readyz").status == 503
         assert webs[i].scrape().one("tenon_forwarded_requests_total") > 0
 
@@ -317,7 +378,8 @@ def linger(ctx):
 
 @case("stop-at-once")
 def stop_at_once(ctx):
-    """A follower or leader that stops without lingering responds to all that it has forwarded: nothing is stored unacknowledged."""
+    """A follower or leader that stops without lingering responds to all that it has forwarded: nothing is stored
+    unacknowledged."""
     group = Group(ctx, config=PATIENT, **STEADY).form()
     for i in (2, 1):
         wait_for("all are in sync", lambda: [p["state"] for p in group[1].status()["peers"]] == ["in-sync"] * 2)
@@ -331,25 +393,59 @@ def stop_at_once(ctx):
 
 @case("consumers-go-on")
 def consumers_go_on(ctx):
-    """A stop responds to long polls. After the restart, a consumer's pulls are served before its next heartbeat; an SQL92 expression still filters."""
+    """A stop responds to long polls. After the restart, a consumer's pulls are served before its next heartbeat; an
+    SQL92 expression still filters."""
     broker = Broker(ctx, None, config={"topics": {"property_filter": True}}).start()
     broker.create_topic(TOPIC)
 
     def subscribe(c, group, kind, expression, version):
         subscription = {"topic": TOPIC, "subString": expression, "expressionType": kind, "subVersion": version}
-        done(c.call(remoting.HEARTBEAT, body=json.dumps({"clientID": "c", "consumerDataSet": [{"groupName": group, "subscriptionDataSet": [subscription]}]}).encode()))
+        done(
+            c.call(
+                remoting.HEARTBEAT,
+                body=json.dumps(
+                    {"clientID": "c", "consumerDataSet": [{"groupName": group, "subscriptionDataSet": [subscription]}]}
+                ).encode(),
+            )
+        )
 
     def pull(c, group, kind, version):
-        a = c.call(remoting.PULL, {"consumerGroup": group, "topic": TOPIC, "queueId": 0, "queueOffset": 0, "maxMsgNums": 32, "sysFlag": 0,
-                                   "commitOffset": 0, "suspendTimeoutMillis": 0, "subVersion": version, "expressionType": kind})
+        a = c.call(
+            remoting.PULL,
+            {
+                "consumerGroup": group,
+                "topic": TOPIC,
+                "queueId": 0,
+                "queueOffset": 0,
+                "maxMsgNums": 32,
+                "sysFlag": 0,
+                "commitOffset": 0,
+                "suspendTimeoutMillis": 0,
+                "subVersion": version,
+                "expressionType": kind,
+            },
+        )
         return a.code or [r.body for r in remoting.records(a.body)]
+
     with broker.client() as c:
         subscribe(c, "tags", "TAG", "*", 5)
         subscribe(c, "sql", "SQL92", "n = 2", 5)
         for n in (1, 2):
             done(c.send(TOPIC, b"%d" % n, 0, {"n": n}))
-        parked = c.start(remoting.PULL, {"consumerGroup": "tags", "topic": TOPIC, "queueId": 1, "queueOffset": 0, "maxMsgNums": 1, "sysFlag": 2,
-                                         "commitOffset": 0, "suspendTimeoutMillis": 10 * HANG * 1000, "subVersion": 5})
+        parked = c.start(
+            remoting.PULL,
+            {
+                "consumerGroup": "tags",
+                "topic": TOPIC,
+                "queueId": 1,
+                "queueOffset": 0,
+                "maxMsgNums": 1,
+                "sysFlag": 2,
+                "commitOffset": 0,
+                "suspendTimeoutMillis": 10 * HANG * 1000,
+                "subVersion": 5,
+            },
+        )
         done(c.call(remoting.MAX_OFFSET, {"topic": TOPIC, "queueId": 1}))
         broker.stop()
         assert c.wait(parked).code == 19
@@ -360,7 +456,9 @@ def consumers_go_on(ctx):
         done(c.call(remoting.UPDATE_OFFSET, {"consumerGroup": "tags", "topic": TOPIC, "queueId": 0, "commitOffset": 0}))
         assert pull(c, "tags", "TAG", 0) == [b"1", b"2"], "as Go sends it"
         c.socket.sendall(remoting.frame(MEMBERS, {"consumerGroup": "tags"}, opaque=-1).replace(b'"JAVA"', b'  "GO"'))
-        assert c.call(MEMBERS, {"consumerGroup": "tags"}).code == 1 and -1 not in c.early, "Go would take the error for an empty list"
+        assert c.call(MEMBERS, {"consumerGroup": "tags"}).code == 1 and -1 not in c.early, (
+            "Go would take the error for an empty list"
+        )
         subscribe(other, "tags", "TAG", "*", 4)
         assert pull(c, "tags", "TAG", 5) == [b"1", b"2"] and pull(other, "tags", "TAG", 5) == 25
 
@@ -378,8 +476,17 @@ def pull_ahead_of_the_leader(ctx):
             node.freeze()
         sent = producer.start(remoting.SEND, producer.send_header(TOPIC, 0), b"second")
         wait_for("the leader has stored it", lambda: leader.end() > end)
-        fields = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 0, "maxMsgNums": 32, "sysFlag": 4, "commitOffset": 0,
-                  "suspendTimeoutMillis": 0, "subscription": "*", "subVersion": 0}
+        fields = {
+            "consumerGroup": GROUP,
+            "topic": TOPIC,
+            "queueId": 0,
+            "maxMsgNums": 32,
+            "sysFlag": 4,
+            "commitOffset": 0,
+            "suspendTimeoutMillis": 0,
+            "subscription": "*",
+            "subVersion": 0,
+        }
         ahead, beyond = (consumer.start(remoting.PULL, dict(fields, queueOffset=offset)) for offset in (2, 3))
         assert consumer.pull(TOPIC, 0, 1).code == NOTHING_NEW  # the two before it have been read
         for node in followers:

@@ -1,4 +1,6 @@
-"""Single brokers, pairs and the tool with a slow or failing resolver, a narrow link, a pause, or a name server that restarts."""
+"""Single brokers, pairs and the tool with a slow or failing resolver, a narrow link, a pause, or a name server that
+restarts."""
+
 import os
 import signal
 import subprocess
@@ -7,15 +9,23 @@ import threading
 import time
 
 from tests import harness
-from tests.harness.audit import Ledger
 from tests.harness import HANG, Broker, NameServer, case, cluster, remoting, wait_for
+from tests.harness.audit import Ledger
 from tests.harness.pair import GROUP, TOPIC, Pair, commit, in_both_modes, inject_faults, route_of, succeeds
 
 ONEWAY, PULL_OFFSET_MOVED = 2, 21
 
 
 def run_with(env, argv):
-    return subprocess.run(argv, env=dict(os.environ, **env), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=HANG, check=False)
+    return subprocess.run(
+        argv,
+        env=dict(os.environ, **env),
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=HANG,
+        check=False,
+    )
 
 
 @case("resolver-fails-at-the-start")
@@ -29,9 +39,13 @@ def resolver_fails_at_the_start(ctx):
         broker.config["broker"]["listen_host"] = host
         with open(names_file, "w") as f:
             f.write(harness.toml({"namesrv": {"listen_host": host, "listen_port": harness.free_port()}}))
-        done = [run_with(broker.env, argv) for argv in (broker.argv(), [os.path.join(cluster.BIN, "tenon-namesrv"), "--config", names_file])]
+        done = [
+            run_with(broker.env, argv)
+            for argv in (broker.argv(), [os.path.join(cluster.BIN, "tenon-namesrv"), "--config", names_file])
+        ]
         assert all(f'"{host}" cannot be resolved' in d.stderr for d in done), [d.stderr for d in done]
         return [d.returncode for d in done]
+
     assert exit_codes("missing.test") == [2, 2]
     switch("resolver-fails")
     assert exit_codes("broker.test") == [1, 1]
@@ -48,17 +62,23 @@ def resolver_slow_for_the_tool(ctx):
     wait_for("a route", lambda: route_of(namesrv))
     inject_faults(broker, "slow_shim.c")("resolver-slow")
     program = os.path.join(cluster.BIN, "tenon")
-    succeeds(run_with(broker.env, [program, "send", "--namesrv", f"names.test:{namesrv.port}", "--topic", TOPIC, "--body", "x"]))
+    succeeds(
+        run_with(
+            broker.env, [program, "send", "--namesrv", f"names.test:{namesrv.port}", "--topic", TOPIC, "--body", "x"]
+        )
+    )
     succeeds(run_with(broker.env, [program, "broker", "status", "--broker", f"broker.test:{broker.port}"]))
 
 
 @in_both_modes("resolver-slow-for-a-pair")
 def resolver_slow_for_a_pair(ctx, mode):
     """Both register at a named name server, and the slave follows a named master."""
+
     def name_everything(pair):
         for broker in (pair.master, pair.slave):
             inject_faults(broker, "slow_shim.c")("resolver-slow")
             broker.config["broker"].update(namesrv=[f"names.test:{pair.namesrv.port}"], broker_ip2="master.test")
+
     pair = Pair(ctx, mode, before_start=name_everything).join()
     pair.master.wait_logged("the resolver is slow")
     pair.fill(10)
@@ -70,7 +90,10 @@ def narrow_link(ctx, mode):
     """A slave that is far behind gets each byte once."""
     pair = Pair(ctx, mode, proxied=True).join()
     pair.slave.stop()
-    wait_for("the master is alone", lambda: not any(p["state"] in ("in-sync", "catching-up") for p in pair.master.status()["peers"]))
+    wait_for(
+        "the master is alone",
+        lambda: not any(p["state"] in ("in-sync", "catching-up") for p in pair.master.status()["peers"]),
+    )
     pair.fill(50, 80_000, pair.alone)
     pair.proxy.narrow(1_000_000)
     pair.join()
@@ -115,7 +138,8 @@ def pause_refuses_no_later_send(ctx):
 
 @case("correction-goes-back-to-the-stored-offset")
 def correction_goes_back(ctx):
-    """A Java consumer that is busy with offset 0 commits nothing with its pulls. Beyond the end, it is sent back there."""
+    """A Java consumer that is busy with offset 0 commits nothing with its pulls. Beyond the end, it is sent back
+    there."""
     broker = Broker(ctx, None).start()
     broker.create_topic(TOPIC)
     Ledger(TOPIC, 1).fill(broker, 19)

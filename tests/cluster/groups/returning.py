@@ -1,4 +1,5 @@
 """Name servers that come back empty, and Raft members that come back while their names lead elsewhere."""
+
 import json
 import os
 import subprocess
@@ -33,6 +34,7 @@ def with_http(server):
             response = error
         with response:
             return response.status, response.read().decode()
+
     return fetch
 
 
@@ -52,7 +54,10 @@ def until_masters(ctx):
     for code in (remoting.ROUTE, remoting.CLUSTER_INFO, ALL_TOPICS):
         with namesrv.client() as c:
             answer = c.call(code, {"topic": TOPIC})
-            assert answer.code == SYSTEM_ERROR and "the master of broker-b to" in answer.remark and not answer.body, (answer.code, answer.remark)
+            assert answer.code == SYSTEM_ERROR and "the master of broker-b to" in answer.remark and not answer.body, (
+                answer.code,
+                answer.remark,
+            )
             assert c.socket.recv(1) == b"", "a Java client would stay with this name server"
     assert (fetch("/readyz")[0], fetch("/healthz")[0], fetch("/metrics")[0]) == (503, 200, 200)
     last = Broker(ctx, namesrv, plugin="tenon.replication.sync", config={"broker": {"name": "broker-b"}}).start()
@@ -81,21 +86,32 @@ def asks_another(ctx):
     """The tool and a broker's services get past a name server that is not ready, in a list or behind one name."""
     waiting, ready = with_grace(NameServer(ctx), HOUR).start(), NameServer(ctx)
     ready.address, name = f"127.0.0.3:{waiting.port}", f"two.test:{waiting.port}"
-    ready.argv = lambda: [word.replace("127.0.0.1", "127.0.0.3") for word in cluster.namesrv_argv(ready.folder, waiting.port)]
+    ready.argv = lambda: [
+        word.replace("127.0.0.1", "127.0.0.3") for word in cluster.namesrv_argv(ready.folder, waiting.port)
+    ]
     Broker(ctx, ready.start(), config={"broker": {"name": "broker-b"}}).start().create_topic(TOPIC)
     wait_for("the route", lambda: route(ready).code == 0)
     broker = Broker(ctx, name)
     inject_faults(broker, "slow_shim.c")("second-address")
 
     def topic_route(namesrv):
-        return subprocess.run([os.path.join(cluster.BIN, "tenon"), "topic", "route", TOPIC, "--namesrv", namesrv], env=os.environ | broker.env,
-                              capture_output=True, text=True, timeout=HANG, check=False)
+        return subprocess.run(
+            [os.path.join(cluster.BIN, "tenon"), "topic", "route", TOPIC, "--namesrv", namesrv],
+            env=os.environ | broker.env,
+            capture_output=True,
+            text=True,
+            timeout=HANG,
+            check=False,
+        )
+
     for namesrv in (name, f"{waiting.address};{ready.address}", f"{ready.address};{waiting.address}"):
         succeeds(topic_route(namesrv))
     assert "name server not ready" in topic_route(waiting.address).stderr
     fetch = with_http(broker)
     broker.start()
-    wait_for("the console finds the other broker group", lambda: TOPIC in fetch("/api/v1/topics/list", b"{}")[1], every=0.5)
+    wait_for(
+        "the console finds the other broker group", lambda: TOPIC in fetch("/api/v1/topics/list", b"{}")[1], every=0.5
+    )
 
 
 def named(group, name=lambda i: f"node-{i}.test"):
@@ -129,8 +145,13 @@ def without_name(ctx):
     group.start()
     for state in (True, False, True, False):
         group[2].kill() if state else group[2].start()
-        wait_for("node 1 notices", lambda state=state: ("no contact" in group[1].status()["details"]["waiting_for"]) == state)
-    wait_for("all are in contact", lambda: all("no contact" not in node.status()["details"]["waiting_for"] for node in group.nodes.values()))
+        wait_for(
+            "node 1 notices", lambda state=state: ("no contact" in group[1].status()["details"]["waiting_for"]) == state
+        )
+    wait_for(
+        "all are in contact",
+        lambda: all("no contact" not in node.status()["details"]["waiting_for"] for node in group.nodes.values()),
+    )
     group.form().fill(5)
     group.verify()
     said = [line.split("waits for")[1] for line in group[1].wait_logged("belongs to no group yet")]

@@ -1,15 +1,42 @@
 """Access that is taken away from open streams and waiting requests, and the PROXY protocol on the gRPC port."""
+
 import re
 import socket
 import struct
 import subprocess
 from pathlib import Path
 
-from tests.harness import grpc_wire as wire
-from tests.harness.grpc_site import ATTEMPT, CHECK, CONSUME_DIRECTLY, HALF, SETTINGS, connect, create, lone, turned_away, with_grpc
-from tests.harness.grpc_wire import UNAUTHORIZED, expect
-from tests.harness.guarded import ACCOUNTS, ADMIN, CREATE_ACL, CREATE_USER, DELETE_USER, UPDATE_ACL, UPDATE_USER, Caller, acl_request, done, entry, heartbeat, refused, user_request
 from tests.harness import HANG, Broker, case, merged, remoting, wait_for
+from tests.harness import grpc_wire as wire
+from tests.harness.grpc_site import (
+    ATTEMPT,
+    CHECK,
+    CONSUME_DIRECTLY,
+    HALF,
+    SETTINGS,
+    connect,
+    create,
+    lone,
+    turned_away,
+    with_grpc,
+)
+from tests.harness.grpc_wire import UNAUTHORIZED, expect
+from tests.harness.guarded import (
+    ACCOUNTS,
+    ADMIN,
+    CREATE_ACL,
+    CREATE_USER,
+    DELETE_USER,
+    UPDATE_ACL,
+    UPDATE_USER,
+    Caller,
+    acl_request,
+    done,
+    entry,
+    heartbeat,
+    refused,
+    user_request,
+)
 from tests.harness.pop_client import LONG, POLL, POLLING_INFO, POP
 from tests.harness.raft_group import BRISK
 
@@ -19,29 +46,52 @@ HEARTBEAT, CHECK_BACK, SEND_REPLY = 34, 39, 325
 def with_accounts(ctx, **options):
     file = Path(ctx.temp("accounts"), "accounts.yml")
     file.write_text(ACCOUNTS)
-    broker = lone(ctx, merged(BRISK, {"interceptor": [{"plugin": "tenon.auth.acl", "options": {"file": str(file)}}]}), **options)
+    broker = lone(
+        ctx, merged(BRISK, {"interceptor": [{"plugin": "tenon.auth.acl", "options": {"file": str(file)}}]}), **options
+    )
     return broker, Caller(broker.port, ADMIN)
 
 
 def user_with_topic(broker, admin, name, sources=()):
     create(broker.namesrv, [broker], name, "MIXED", 1, ADMIN)
     done(admin.call(*user_request(CREATE_USER, name, password="first-secret")))
-    done(admin.call(*acl_request(CREATE_ACL, name, entry(f"Topic:{name}", "Pub,Sub", sources=sources), entry("Group:*", "Sub"))))
+    done(
+        admin.call(
+            *acl_request(CREATE_ACL, name, entry(f"Topic:{name}", "Pub,Sub", sources=sources), entry("Group:*", "Sub"))
+        )
+    )
     return name, "first-secret"
 
 
 @case("access/taken-away")
 def taken_away(ctx):
-    """Streams, heartbeats and long polls are shown nothing more, and hide nothing. A change of another account leaves them alone."""
+    """Streams, heartbeats and long polls are shown nothing more, and hide nothing. A change of another account leaves
+    them alone."""
     broker, admin = with_accounts(ctx)
 
     def check(name, change, revokes=True):
         account, names = user_with_topic(broker, admin, name), {"consumerGroup": name, "topic": name}
-        new, old, witness = connect(ctx, broker, account=account), Caller(broker.port, account), connect(ctx, broker, account=ADMIN)
+        new, old, witness = (
+            connect(ctx, broker, account=account),
+            Caller(broker.port, account),
+            connect(ctx, broker, account=ADMIN),
+        )
         stream = new.producer_settings(name)
         new.take(stream, SETTINGS)
-        pull = old.start(remoting.PULL, {**names, "queueId": 0, "queueOffset": 0, "maxMsgNums": 1, "sysFlag": 6, "commitOffset": 0,
-                                         "suspendTimeoutMillis": LONG, "subscription": "*", "subVersion": 0})
+        pull = old.start(
+            remoting.PULL,
+            {
+                **names,
+                "queueId": 0,
+                "queueOffset": 0,
+                "maxMsgNums": 1,
+                "sysFlag": 6,
+                "commitOffset": 0,
+                "suspendTimeoutMillis": LONG,
+                "subscription": "*",
+                "subVersion": 0,
+            },
+        )
         pop_fields = {**names, "queueId": -1, "maxMsgNums": 1, "invisibleTime": LONG, "pollTime": POLL}
         pop, large_pop = old.start(POP, pop_fields), old.start(POP, pop_fields | {"unknown": "x" * 5000})
         done(old.call(HEARTBEAT, body=heartbeat({name: name}, [name], client=name)))
@@ -59,8 +109,14 @@ def taken_away(ctx):
         refused(old.wait(pop))
         expect(new.finish(receive), UNAUTHORIZED)
         assert [m(3, ATTEMPT) for m in witness.receive_all(name, name, 2)] == [1, 1]
-        assert "not online" in admin.call(CONSUME_DIRECTLY, {**names, "clientId": name, "msgId": sent[0].ext["msgId"]}).remark
-        assert "not found" in admin.call(SEND_REPLY, admin.send_header(name, 0, {"REPLY_TO_CLIENT": name}), b"secret").remark
+        assert (
+            "not online"
+            in admin.call(CONSUME_DIRECTLY, {**names, "clientId": name, "msgId": sent[0].ext["msgId"]}).remark
+        )
+        assert (
+            "not found"
+            in admin.call(SEND_REPLY, admin.send_header(name, 0, {"REPLY_TO_CLIENT": name}), b"secret").remark
+        )
         checks = witness.producer_settings(name)
         witness.take(checks, SETTINGS)
         for _ in range(6):  # producers are asked in turn
@@ -99,7 +155,8 @@ def old_stream(ctx):
 
 @case("access/proxy-protocol")
 def proxy_protocol(ctx):
-    """Rights go by the address that a listed balancer names, in both versions and with TLS. Nobody else may name one."""
+    """Rights go by the address that a listed balancer names, in both versions and with TLS. Nobody else may name
+    one."""
     broker, admin = with_accounts(ctx, proxy_protocol_from=["127.0.0.2"])
     account = user_with_topic(broker, admin, "shop", ["192.0.2.0/24"])
 
@@ -107,14 +164,22 @@ def proxy_protocol(ctx):
         return f"PROXY TCP4 {ip} 127.0.0.1 4711 8081\r\n".encode()
 
     def binary(ip):
-        rest = socket.inet_aton(ip) + socket.inet_aton("127.0.0.1") + struct.pack(">HHBH", 4711, 8081, 4, 600) + bytes(600)
+        rest = (
+            socket.inet_aton(ip) + socket.inet_aton("127.0.0.1") + struct.pack(">HHBH", 4711, 8081, 4, 600) + bytes(600)
+        )
         return b"\r\n\r\n\0\r\nQUIT\n\x21\x11" + struct.pack(">H", len(rest)) + rest
+
     assert turned_away(broker.grpc, first=line("192.0.2.7"))
     broker.wait_logged("proxy_protocol_from")
     assert turned_away(broker.grpc, source="127.0.0.2")
     for header, tls in ((line, None), (binary, None), (binary, wire.trusting())):
         for ip, code in (("192.0.2.7", wire.OK), ("198.51.100.7", UNAUTHORIZED)):
-            expect(connect(ctx, broker, account=account, client_id="one", source="127.0.0.2", first=header(ip), tls=tls).send("shop"), code)
+            expect(
+                connect(
+                    ctx, broker, account=account, client_id="one", source="127.0.0.2", first=header(ip), tls=tls
+                ).send("shop"),
+                code,
+            )
     for how in ({}, {"source": "127.0.0.2", "first": b"PROXY UNKNOWN\r\n"}):
         expect(connect(ctx, broker, account=account, **how).send("shop"), UNAUTHORIZED)
     wrong = with_grpc(Broker(ctx, None), proxy_protocol_from=["balancer"])

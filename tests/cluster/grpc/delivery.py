@@ -1,14 +1,29 @@
-"""No message stays hidden from gRPC consumers: lost responses, proxies, clients that end, large messages, several broker groups."""
+"""No message stays hidden from gRPC consumers: lost responses, proxies, clients that end, large messages, several
+broker groups."""
+
 import gzip
 import os
 import time
 import zlib
 
+from tests.harness import HANG, Broker, NameServer, case, merged, remoting, wait_for
 from tests.harness import grpc_wire as wire
-from tests.harness.grpc_site import ATTEMPT, HANDLE, LARGE, MIB, QUEUE, connect, create, lone, metric, topic, wait_parked, with_grpc
+from tests.harness.grpc_site import (
+    ATTEMPT,
+    HANDLE,
+    LARGE,
+    MIB,
+    QUEUE,
+    connect,
+    create,
+    lone,
+    metric,
+    topic,
+    wait_parked,
+    with_grpc,
+)
 from tests.harness.grpc_wire import Client, expect, message
 from tests.harness.guarded import done
-from tests.harness import HANG, Broker, NameServer, case, merged, remoting, wait_for
 from tests.harness.pair import EXPIRING, expire_all_but_the_last_segment
 from tests.harness.pop_client import STATE, Consumer, put_group, send, with_options
 
@@ -18,7 +33,10 @@ BEAT = {1: {2: "g"}, 2: wire.PUSH_CONSUMER}
 
 def two_groups(ctx, config=None):
     namesrv = NameServer(ctx).start()
-    return namesrv, *(with_grpc(Broker(ctx, namesrv, config=merged(config or {}, {"broker": {"name": name}}))).start() for name in ("broker-a", "broker-b"))
+    return namesrv, *(
+        with_grpc(Broker(ctx, namesrv, config=merged(config or {}, {"broker": {"name": name}}))).start()
+        for name in ("broker-a", "broker-b")
+    )
 
 
 @case("delivery/lost-response")
@@ -26,7 +44,11 @@ def lost_response(ctx):
     """What may not have arrived comes again though its client sends heartbeats; what has arrived stays with it.
     Also with a connection for each call, as behind nginx, and in another broker group."""
     namesrv, door, far = two_groups(ctx, with_options(lease=f"{LEASE}s"))
-    kept, lost, how = ("Direct", "Proxied"), ("Cut", "CutAlone", "CutBeforeProxy"), {"broker": "broker-b", "lease": True}
+    kept, lost, how = (
+        ("Direct", "Proxied"),
+        ("Cut", "CutAlone", "CutBeforeProxy"),
+        {"broker": "broker-b", "lease": True},
+    )
     for name in kept + lost:
         send(far, [name], create(namesrv, [far], name, queues=1))
     watchers = {name: Consumer(far, "g", name) for name in kept + lost}
@@ -44,7 +66,12 @@ def lost_response(ctx):
             if name == "Cut":
                 c.open("Telemetry", c.headers)
             c.start_receive(name, "g", wait=20, **how)
-            wait_for("the response is written", lambda name=name: metric(door, "tenon_grpc_calls_total", method="ReceiveMessage", status="OK") > 3 + lost.index(name))
+            wait_for(
+                "the response is written",
+                lambda name=name: (
+                    metric(door, "tenon_grpc_calls_total", method="ReceiveMessage", status="OK") > 3 + lost.index(name)
+                ),
+            )
 
     def stalled():  # then the client was silent for real, or its stream ended late
         return max(b - a for a, b in zip(beats, beats[1:] + [time.monotonic()], strict=True)) > LEASE / 4
@@ -55,7 +82,10 @@ def lost_response(ctx):
             with Client(door.grpc, client_id=name) as c:
                 expect(c.call("Heartbeat", BEAT))
         beats.append(time.monotonic())
-        return beats[-1] > beats[0] + LEASE + 3 and all(watchers[name].state(0) == "VISIBLE" for name in lost[:2 if stalled() else 3])
+        return beats[-1] > beats[0] + LEASE + 3 and all(
+            watchers[name].state(0) == "VISIBLE" for name in lost[: 2 if stalled() else 3]
+        )
+
     wait_for("the lost messages are visible", lost_ones_are_back, every=0.5)
     states = {name: done(watchers[name].about(STATE, 0)).ext for name in kept + lost}
     assert stalled() or all(state.get("leaseOwner") == name for name, state in states.items()), states
@@ -83,7 +113,8 @@ def terminated(ctx):
 
 @case("delivery/large-messages")
 def large_messages(ctx):
-    """One beyond a connection's share of the memory passes, and one that would inflate beyond gRPC's limit comes as gzip."""
+    """One beyond a connection's share of the memory passes, and one that would inflate beyond gRPC's limit comes as
+    gzip."""
     broker = lone(ctx, merged(LARGE, {"send": {"message_max_bytes": "10MiB"}}), max_memory="32MiB")
     c, name, body = connect(ctx, broker), topic(broker, "T", queues=1), os.urandom(9 * MIB)
     with broker.client() as r:
@@ -119,7 +150,8 @@ def interleaved_sends(ctx):
 
 @case("delivery/any-broker-group")
 def any_broker_group(ctx):
-    """A simple consumer gets what another group has or gets, and hides nothing else. Handles of a group that is gone are invalid."""
+    """A simple consumer gets what another group has or gets, and hides nothing else. Handles of a group that is gone
+    are invalid."""
     namesrv, a, b = two_groups(ctx)
     c, name = connect(ctx, a), create(namesrv, [a, b], "T", queues=1)
     send(b, ["backlog"])
@@ -144,7 +176,8 @@ def any_broker_group(ctx):
 
 @case("delivery/forfeited-lease", waits=True)
 def forfeited_lease(ctx):
-    """A push consumer is told to try on for a minute, and then that its handle is invalid. If the broker returns after all, so does the message."""
+    """A push consumer is told to try on for a minute, and then that its handle is invalid. If the broker returns after
+    all, so does the message."""
     namesrv, a, b = two_groups(ctx, with_options(lease="1h"))
     c, name = connect(ctx, a), create(namesrv, [a, b], "T", queues=1)
     expect(c.next(c.consumer_settings(name, "g")))
@@ -154,17 +187,27 @@ def forfeited_lease(ctx):
     wait_for("it has left the route", lambda: len(c.route(name).all(2)) == 1)
     began = time.monotonic()
     expect(c.ack("g", held), 50001, "no broker")
-    wait_for("the handle is invalid", lambda: expect(c.call("Heartbeat", BEAT)) and c.ack("g", held).code == 40013, 60 + HANG, every=2)
+    wait_for(
+        "the handle is invalid",
+        lambda: expect(c.call("Heartbeat", BEAT)) and c.ack("g", held).code == 40013,
+        60 + HANG,
+        every=2,
+    )
     assert time.monotonic() - began >= 60
     expect(c.change("g", held, 0), 40013)
-    expect(c.call("ForwardMessageToDeadLetterQueue", {1: {2: "g"}, 2: held(1), 3: held(3, HANDLE)}))  # clients repeat any other status
+    expect(
+        c.call("ForwardMessageToDeadLetterQueue", {1: {2: "g"}, 2: held(1), 3: held(3, HANDLE)})
+    )  # clients repeat any other status
     watcher = Consumer(b.start(), "g")
-    wait_for("the message is visible", lambda: expect(c.call("Heartbeat", BEAT)) and watcher.state(0) == "VISIBLE", every=0.5)
+    wait_for(
+        "the message is visible", lambda: expect(c.call("Heartbeat", BEAT)) and watcher.state(0) == "VISIBLE", every=0.5
+    )
 
 
 @case("delivery/added-broker-group")
 def added_broker_group(ctx):
-    """Consumer groups that are away begin at its oldest message, though the first has expired, and what they miss is logged. A new one does not."""
+    """Consumer groups that are away begin at its oldest message, though the first has expired, and what they miss is
+    logged. A new one does not."""
     namesrv, a, b = two_groups(ctx, EXPIRING)
     c, name = connect(ctx, a), create(namesrv, [a], "T", queues=1)
     assert c.receive(name, "pops") == []
@@ -177,7 +220,10 @@ def added_broker_group(ctx):
         send(b, ["x" * 100_000] * 6, "Filler")
 
     def offset(group):
-        return b.call(remoting.QUERY_OFFSET, {"consumerGroup": group, "topic": name, "queueId": 0, "setZeroIfNotFound": "false"}).ext.get("offset")
+        return b.call(
+            remoting.QUERY_OFFSET, {"consumerGroup": group, "topic": name, "queueId": 0, "setZeroIfNotFound": "false"}
+        ).ext.get("offset")
+
     send(b, [0])
     fill()
     send(b, range(1, 11))
@@ -198,7 +244,11 @@ def fifo_queue(ctx):
     c, name = connect(ctx, broker), topic(broker, "T")
     for queue in range(4):
         send(broker, [queue], queue=queue)
-    for group, fifo, lease, queues in (("push", True, True, [2]), ("simple", True, False, [0, 1, 2, 3]), ("unordered", False, True, [0, 1, 2, 3])):
+    for group, fifo, lease, queues in (
+        ("push", True, True, [2]),
+        ("simple", True, False, [0, 1, 2, 3]),
+        ("unordered", False, True, [0, 1, 2, 3]),
+    ):
         put_group(broker, group, consumeMessageOrderly=fifo)
         got = c.receive(name, group, lease=lease, more={2: {1: {2: name}, 2: 2, 4: {1: "broker-a"}}})
         assert sorted(m.number(3, QUEUE) for m in got) == queues

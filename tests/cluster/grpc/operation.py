@@ -1,14 +1,26 @@
 """What operators see of the gRPC port and its clients: members, reflection, a stop, and failures inside a call."""
+
 import contextlib
 import json
 import re
 import time
 
+from tests.harness import Broker, NameServer, case, remoting, wait_for
 from tests.harness import grpc_wire as wire
-from tests.harness.grpc_site import CONSUMERS, LARGE, MIB, closed_by_server, connect, create, lone, members, topic, with_grpc
+from tests.harness.grpc_site import (
+    CONSUMERS,
+    LARGE,
+    MIB,
+    closed_by_server,
+    connect,
+    create,
+    lone,
+    members,
+    topic,
+    with_grpc,
+)
 from tests.harness.grpc_wire import expect
 from tests.harness.guarded import done
-from tests.harness import Broker, NameServer, case, remoting, wait_for
 from tests.harness.pair import inject_faults
 from tests.harness.web import fetch
 
@@ -23,7 +35,8 @@ def start(c, path, request, end=True):
 
 @case("operation/subscriptions")
 def subscriptions(ctx):
-    """Rust's consumers name a topic only when they receive. Members differ only if they filter one topic differently."""
+    """Rust's consumers name a topic only when they receive. Members differ only if they filter one topic
+    differently."""
     broker = lone(ctx)
     first, second = connect(ctx, broker, language="RUST"), connect(ctx, broker, language="RUST")
 
@@ -33,6 +46,7 @@ def subscriptions(ctx):
         expect(c.call("Heartbeat", BEAT))
         shown = json.loads(done(broker.call(CONSUMERS, {"consumerGroup": "g"})).body)
         return sorted(shown["subscriptionTable"]), int(broker.runtime()["subscriptionMismatchGroups"])
+
     assert state_after(first, topic(broker, "A")) == state_after(second) == (["A"], 0)
     assert state_after(second, topic(broker, "B")) == state_after(first) == (["A", "B"], 0)
     assert "subscribe differently" not in broker.output()
@@ -51,13 +65,20 @@ def many_members(ctx):
     broker = lone(ctx)
     c = connect(ctx, broker)
     with broker.client() as pulling, broker.client() as popping:
+
         def notices(member, **fields):
-            body = {"clientID": str(fields), "consumerDataSet": [{"groupName": "g", "consumeType": "CONSUME_ACTIVELY", "messageModel": "CLUSTERING"}]}
+            body = {
+                "clientID": str(fields),
+                "consumerDataSet": [
+                    {"groupName": "g", "consumeType": "CONSUME_ACTIVELY", "messageModel": "CLUSTERING"}
+                ],
+            }
             member.start(HEARTBEAT, fields, json.dumps(body).encode())
             while not (frame := member.read()).flag & 1:
                 told[member] += frame.code == MEMBERS_CHANGED
             done(frame)
             return told[member]
+
         told = {pulling: 0, popping: 0}
         notices(popping, pops="true")
         notices(pulling)
@@ -77,6 +98,7 @@ def reflection(ctx):
 
     def files_for(request):
         return c.next(c.write(stream, wire.framed(request), end=False))(4).all(1)
+
     paths = []
     for name in [one(1).decode() for one in c.next(stream)(6).all(1)]:
         file, *imported = files_for({4: name})
@@ -86,7 +108,10 @@ def reflection(ctx):
     assert len(paths) == 17 and all(c.next(start(c, path, {})) for path in paths), paths
     [resource] = [one for one in files_for({4: "apache.rocketmq.v2.Resource"})[0].all(4) if one(1) == b"Resource"]
     assert (resource(2, 1), resource(2, 5)) == (b"name", 9), "a tool must take it as a string"
-    assert not any(files_for(request) for request in ({3: "other.proto"}, {4: "apache.rocketmq.v2.Admin"}, {4: "apache.rocketmq.v2."}, {}))
+    assert not any(
+        files_for(request)
+        for request in ({3: "other.proto"}, {4: "apache.rocketmq.v2.Admin"}, {4: "apache.rocketmq.v2."}, {})
+    )
 
 
 @case("operation/linger")
@@ -129,6 +154,7 @@ def exceptions(ctx):
 
     def has_failed(text, count):
         assert len(broker.wait_logged(f'{text} reason="std::bad_alloc"', count=count)) == count
+
     starve("grpc")
     expect(c.finish(c.start_receive(name, "g", wait=20)), 50001, "bad_alloc")
     expect(c.call("QueryRoute", {1: {2: name}, 2: {2: {1: "h" * 4000}}}), 50001, "bad_alloc")  # in writing the response
@@ -142,6 +168,7 @@ def exceptions(ctx):
 
     def post(body):
         return fetch(broker.http, "/api/v1/session", "POST", body, Content_Type="application/json").status
+
     large, large_once_parsed = " " * 900_000 + "{}", json.dumps({"list": [0] * 60_000})
     starve("http")
     assert post(large_once_parsed) == 500

@@ -1,4 +1,5 @@
 """How far a change by the console or the tool reaches, HTTPS, and requests that cannot mean what they say."""
+
 import base64
 import http.client
 import json
@@ -14,7 +15,20 @@ from pathlib import Path
 from tests import harness
 from tests.harness import HANG, Broker, NameServer, case, merged, remoting, toml, wait_for
 from tests.harness.certificates import authority, issue
-from tests.harness.web import ACCOUNTS, ADMIN, PEER, Web, WebNameServer, commit, committed, done, fetch, give_up, join, serve
+from tests.harness.web import (
+    ACCOUNTS,
+    ADMIN,
+    PEER,
+    Web,
+    WebNameServer,
+    commit,
+    committed,
+    done,
+    fetch,
+    give_up,
+    join,
+    serve,
+)
 
 RUNTIME, ROUTE = 28, 105
 CLERK = ("the-clerk", "clerk-secret")
@@ -22,7 +36,11 @@ CLERK = ("the-clerk", "clerk-secret")
 
 def routed(namesrv, topic):
     answer = namesrv.call(ROUTE, {"topic": topic})
-    return sorted(q["brokerName"] for q in remoting.java_json(answer.body.decode())["queueDatas"]) if answer.code == 0 else []
+    return (
+        sorted(q["brokerName"] for q in remoting.java_json(answer.body.decode())["queueDatas"])
+        if answer.code == 0
+        else []
+    )
 
 
 def create(namesrv, topic, *webs):
@@ -46,12 +64,17 @@ def dead_letter(web, group, account=None):
 def two_clusters(ctx):
     """A change in one cluster leaves the topic and the group of that name in the other."""
     namesrv = NameServer(ctx).start()
-    test, live = (serve(ctx, namesrv, {"broker": {"name": name + "-a", "cluster": name}}, writable=True) for name in ("test", "live"))
+    test, live = (
+        serve(ctx, namesrv, {"broker": {"name": name + "-a", "cluster": name}}, writable=True)
+        for name in ("test", "live")
+    )
     for topic in ("Pay", "ByTool", "ByConsole"):
         create(namesrv, topic, test, live)
     succeeds(namesrv, "topic", "delete", "ByTool", "--cluster", "test")
     test.v1("topics/delete", topic="ByConsole")
-    assert all("live-a" in routed(namesrv, topic) and topic not in test.broker.topics() for topic in ("ByTool", "ByConsole"))
+    assert all(
+        "live-a" in routed(namesrv, topic) and topic not in test.broker.topics() for topic in ("ByTool", "ByConsole")
+    )
 
     for web in (test, live):
         dead_letter(web, "G")
@@ -60,7 +83,11 @@ def two_clusters(ctx):
         for c in (here, there):
             commit(c, "G", "Pay", 0, 0)
         reset = ("group", "reset-offset", "G", "--topic", "Pay", "--to-end")
-        for flag, value, words in (("--cluster", "", "empty"), ("--broker-name", "", "empty"), ("--cluster", "tset", "no cluster tset")):
+        for flag, value, words in (
+            ("--cluster", "", "empty"),
+            ("--broker-name", "", "empty"),
+            ("--cluster", "tset", "no cluster tset"),
+        ):
             assert words in harness.tool("--namesrv", namesrv.address, *reset, flag, value).stderr
         succeeds(namesrv, *reset, "--cluster", "test")
         assert [committed(c, "G", "Pay", 1) for c in (here, there)] == [[1], [0]]
@@ -72,22 +99,34 @@ def two_clusters(ctx):
 def user_of_one_broker(ctx):
     """What the console does with [peer] ends at the brokers that admit the user."""
     namesrv = NameServer(ctx).start()
-    a, b = (serve(ctx, namesrv, merged(PEER, {"broker": {"name": name}}), acl=True, writable=True) for name in ("broker-a", "broker-a2"))
+    a, b = (
+        serve(ctx, namesrv, merged(PEER, {"broker": {"name": name}}), acl=True, writable=True)
+        for name in ("broker-a", "broker-a2")
+    )
     create(namesrv, "Shared", a, b)
     create(namesrv, "Theirs", b)
     create(namesrv, "Pay", a, b)
     a.v1("users/set", ADMIN, user=CLERK[0], password=CLERK[1], type="Super", broker="broker-a")
     assert "broker-a2, which is missing" in a.refusal(503, "topics/delete", CLERK, topic="Theirs", allow_missing=True)
-    assert a.v1("topics/delete", CLERK, topic="Shared", allow_missing=True)["steps"][-1]["effect"] == "delete its route to broker-a"
+    assert (
+        a.v1("topics/delete", CLERK, topic="Shared", allow_missing=True)["steps"][-1]["effect"]
+        == "delete its route to broker-a"
+    )
     assert routed(namesrv, "Theirs") == routed(namesrv, "Shared") == ["broker-a2"]
     for name in ("cluster", "v1/cluster/nodes"):
-        assert [["status" in node for node in a.api(name, user)["brokers"]] for user in (ADMIN, CLERK)] == [[True, True], [True, False]], name
+        assert [["status" in node for node in a.api(name, user)["brokers"]] for user in (ADMIN, CLERK)] == [
+            [True, True],
+            [True, False],
+        ], name
 
     # There the user now sees the queues, but not the group.
     a.v1("users/set", ADMIN, user=CLERK[0], password=CLERK[1], broker="broker-a2")
     a.v1("users/grant", ADMIN, user=CLERK[0], resource="Topic:Pay", actions=["Get"], broker="broker-a2")
     plan = a.v1("groups/reset", CLERK, group="G", topic="Pay", to="end", dry_run=True)
-    assert [[entry["broker"] for entry in plan[part]] for part in ("steps", "missing")] == [["broker-a"], ["broker-a2"]], plan
+    assert [[entry["broker"] for entry in plan[part]] for part in ("steps", "missing")] == [
+        ["broker-a"],
+        ["broker-a2"],
+    ], plan
 
 
 @case("odd-group-names")
@@ -105,7 +144,9 @@ def odd_group_names(ctx):
     with web.broker.client() as one, web.broker.client() as twin:
         for c in (one, twin):
             join(c, name, name, "Pay")
-        assert {f"group={name}", f"client={name}"} <= set(shlex.split(web.broker.wait_logged("one client id")[0].split("instance name")[1]))
+        assert {f"group={name}", f"client={name}"} <= set(
+            shlex.split(web.broker.wait_logged("one client id")[0].split("instance name")[1])
+        )
     assert f"group={name}" in shlex.split(web.broker.wait_logged("consumer group created", "root")[0])
     assert f"topic=%RETRY%{name}" in shlex.split(web.broker.wait_logged("topic created", "root")[0])
 
@@ -129,7 +170,13 @@ def wrong_values_of_users(ctx):
     web = serve(ctx, acl=True, writable=True)
     web.v1("users/set", ADMIN, user=CLERK[0], password=CLERK[1])
     entry = {"user": CLERK[0], "resource": "Topic:Pay"}
-    for wrong in ({"resource": "Pay"}, {"resource": "Topic:A,Topic:B"}, {"actions": ["Publish"]}, {"from": ["10.0.0"]}, {"from": [""]}):
+    for wrong in (
+        {"resource": "Pay"},
+        {"resource": "Topic:A,Topic:B"},
+        {"actions": ["Publish"]},
+        {"from": ["10.0.0"]},
+        {"from": [""]},
+    ):
         web.refusal(400, "users/grant", ADMIN, **{**entry, "actions": ["Pub"], **wrong})
     for wrong in ({"resource": "Pay"}, {"action": "Publish"}, {"from": "here"}):
         web.refusal(400, "users/explain", ADMIN, **{**entry, "action": "Pub", **wrong})
@@ -141,7 +188,9 @@ def wrong_values_of_users(ctx):
 
 def call(connection, name, account, **arguments):
     login = "Basic " + base64.b64encode(":".join(account).encode()).decode()
-    connection.request("POST", "/api/v1/" + name, json.dumps(arguments), {"Content-Type": "application/json", "Authorization": login})
+    connection.request(
+        "POST", "/api/v1/" + name, json.dumps(arguments), {"Content-Type": "application/json", "Authorization": login}
+    )
     response = connection.getresponse()
     return response.status, json.load(response)
 
@@ -151,7 +200,11 @@ def access_ends(ctx):
     """On a connection that stays open, the next request is rejected."""
     web = serve(ctx, acl=True, writable=True)
     connection = http.client.HTTPConnection(web.address, timeout=HANG)
-    for name, change in (("users/set", {"password": "another-secret"}), ("users/set", {"enabled": False}), ("users/delete", {})):
+    for name, change in (
+        ("users/set", {"password": "another-secret"}),
+        ("users/set", {"enabled": False}),
+        ("users/delete", {}),
+    ):
         web.v1("users/set", ADMIN, user=CLERK[0], password=CLERK[1], type="Super", enabled=True)
         assert call(connection, "topics/list", CLERK)[0] == 200
         web.v1(name, ADMIN, user=CLERK[0], **change)
@@ -188,14 +241,23 @@ def https_required(ctx):
     folder = ctx.temp("keys")
     ca = authority(folder)
     first, second = issue(folder, "first", ca), issue(folder, "second", ca)
-    web = serve(ctx, config={"tls": first._asdict(), "send": {"message_max_bytes": "1MiB"}}, acl=True, writable=True, require_tls=True, protect_metrics=True)
+    web = serve(
+        ctx,
+        config={"tls": first._asdict(), "send": {"message_max_bytes": "1MiB"}},
+        acl=True,
+        writable=True,
+        require_tls=True,
+        protect_metrics=True,
+    )
     web.broker.create_topic("Pay", 1)
     connection, bodies = https(web, ca), [os.urandom(450_000).hex() for _ in range(4)]
     for body in bodies:
         assert call(connection, "messages/send", ADMIN, topic="Pay", body=body)[0] == 200
     page, read = {"more": True, "cursor": None}, []
     while page["more"]:
-        page = call(connection, "messages/browse", ADMIN, topic="Pay", offset=0, body_bytes=1 << 20, cursor=page["cursor"])[1]
+        page = call(
+            connection, "messages/browse", ADMIN, topic="Pay", offset=0, body_bytes=1 << 20, cursor=page["cursor"]
+        )[1]
         read += [m["body"] for m in page["messages"]]
     assert read == bodies
 
@@ -227,7 +289,10 @@ def https_follows(ctx):
         assert stalled.recv(1) == b""
 
     wrong = Web(Broker(ctx, None, config={"tls": {"mode": "disabled"}}), require_tls=True)
-    assert "[tls] is disabled" in subprocess.run(wrong.broker.argv(), capture_output=True, text=True, timeout=HANG, check=False).stderr
+    assert (
+        "[tls] is disabled"
+        in subprocess.run(wrong.broker.argv(), capture_output=True, text=True, timeout=HANG, check=False).stderr
+    )
     serve(ctx, acl=True, listen="0.0.0.0:0").broker.wait_logged("passwords in the clear")
 
     os.mkfifo(pipe := os.path.join(folder, "pipe"))
@@ -247,29 +312,50 @@ def request_bodies(ctx):
 
     def post(name, body):
         return fetch(web.address, "/api/" + name, "POST", body, Content_Type="application/json")
-    for member, values in (("delay_ms", ("NaN", "undefined", "Infinity", "-Infinity", "1e999", "5S", "1D", '"NaN"', '""', '60000, "delay_ms": 0')),
-                           ("deliver_ms", ("NaN", 60_000, int(time.time()) + 60)), ("queue_id", ("NaN",)), ("tag", ("undefined", r'"C:\1"'))):
+
+    for member, values in (
+        (
+            "delay_ms",
+            ("NaN", "undefined", "Infinity", "-Infinity", "1e999", "5S", "1D", '"NaN"', '""', '60000, "delay_ms": 0'),
+        ),
+        ("deliver_ms", ("NaN", 60_000, int(time.time()) + 60)),
+        ("queue_id", ("NaN",)),
+        ("tag", ("undefined", r'"C:\1"')),
+    ):
         for value in values:
             response = post("v1/messages/send", f'{{"topic": "Pay", "body": "x", "{member}": {value}}}')
             assert response.status == 400 and member in response.text, (member, value, response)
-    for name, body, words in (("v1/topics/delete", '{"topic": "Pay", "dry_run": undefined}', "dry_run"),
-                              ("v1/topics/set", '{"topic": "Pay", "broker": ""}', "broker is empty"),
-                              ("v1/dead-letters/discard", '{"group": "G", "all": true, "letters": "0"}', "must be an array"),
-                              ("v1/dead-letters/discard", '{"group": "G", "ids": ["a"], "until_ms": 1}', "only with all"),
-                              ("v1/messages/send", '{"topic": "Pay", "body": "é"}'.encode("latin-1"), "not UTF-8"),
-                              ("send", '{"topic": "Pay", "body": "x", "dry_run": true}', "dry_run")):
+    for name, body, words in (
+        ("v1/topics/delete", '{"topic": "Pay", "dry_run": undefined}', "dry_run"),
+        ("v1/topics/set", '{"topic": "Pay", "broker": ""}', "broker is empty"),
+        ("v1/dead-letters/discard", '{"group": "G", "all": true, "letters": "0"}', "must be an array"),
+        ("v1/dead-letters/discard", '{"group": "G", "ids": ["a"], "until_ms": 1}', "only with all"),
+        ("v1/messages/send", '{"topic": "Pay", "body": "é"}'.encode("latin-1"), "not UTF-8"),
+        ("send", '{"topic": "Pay", "body": "x", "dry_run": true}', "dry_run"),
+    ):
         response = post(name, body)
         assert response.status == 400 and words in response.text, (body, response)
     for encoding in ("utf-8-sig", "utf-16"):
-        assert post("v1/messages/send", '{"topic": "Pay", "body": "NaN é", "delay_ms": null}\r\n'.encode(encoding)).status == 200
-    web.until("only those were sent", "messages/browse", lambda r: [m["body"] for m in r["messages"]] == ["NaN é"] * 2, topic="Pay")
+        assert (
+            post("v1/messages/send", '{"topic": "Pay", "body": "NaN é", "delay_ms": null}\r\n'.encode(encoding)).status
+            == 200
+        )
+    web.until(
+        "only those were sent",
+        "messages/browse",
+        lambda r: [m["body"] for m in r["messages"]] == ["NaN é"] * 2,
+        topic="Pay",
+    )
 
 
 @case("expect-continue")
 def expect_continue(ctx):
     """A client that waits is asked for its body, unless that is too large."""
     web = serve(ctx)
-    head = b"POST /api/v1/session HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nExpect: 100-Continue\r\nContent-Length: %d\r\n\r\n"
+    head = (
+        b"POST /api/v1/session HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nExpect: "
+        b"100-Continue\r\nContent-Length: %d\r\n\r\n"
+    )
     with raw_connection(web) as peer, peer.makefile("rb") as lines:
         peer.sendall(head % 2)
         assert lines.readline() + lines.readline() == b"HTTP/1.1 100 Continue\r\n\r\n"

@@ -1,10 +1,11 @@
 """The console in headless Chromium. TENON_SCREENSHOTS=DIR keeps a picture of each page."""
+
 import json
 import sys
 
 from tests import harness
-from tests.harness.browser import Browser
 from tests.harness import FULL, Broker, NameServer, case, remoting, wait_for
+from tests.harness.browser import Browser
 from tests.harness.pair import node, succeeds, wait_tables
 from tests.harness.raft_group import STEADY, Group
 from tests.harness.raft_group import raft as raft_command
@@ -18,8 +19,17 @@ MARKUP = '<img src=x onerror="document.title=1"><script>document.title=1</script
 def stock(broker, client):
     """Orders has 40 messages in 4 queues; Billing has consumed 24 and given up on order 3."""
     broker.create_topic("Orders")
-    sent = [done(client.send("Orders", json.dumps({"order": i, "customer": 9007199254740993, "items": ["bolt", "nut"]}).encode(), i % 4,
-                             {"TAGS": "paid", "KEYS": f"order-{i}", "UNIQ_KEY": f"{i:032X}"})) for i in range(40)]
+    sent = [
+        done(
+            client.send(
+                "Orders",
+                json.dumps({"order": i, "customer": 9007199254740993, "items": ["bolt", "nut"]}).encode(),
+                i % 4,
+                {"TAGS": "paid", "KEYS": f"order-{i}", "UNIQ_KEY": f"{i:032X}"},
+            )
+        )
+        for i in range(40)
+    ]
     for queue in range(4):
         commit(client, "Billing", "Orders", queue, 6)
     give_up(client, "Billing", sent[3])
@@ -61,7 +71,11 @@ def pages(ctx):
 
         def charted():
             done(c.send("Clicks", b"click"))
-            return b.run("return Chart.getChart(document.querySelector('canvas')).data.datasets[0].data.some((point) => point.y > 0)")
+            return b.run(
+                "return Chart.getChart(document.querySelector('canvas')).data.datasets[0].data.some((point) => "
+                "point.y > 0)"
+            )
+
         wait_for("the chart shows the sends", charted, every=0.2)
         b.screenshot("overview")
 
@@ -109,7 +123,13 @@ def pages(ctx):
         b.click("tbody tr", MARKUP)
         b.wait_text("dialog pre", MARKUP + "\\u001b[2J")
         b.wait_text("dialog dl", "<b>name</b>", MARKUP, "<b>tag</b>")
-        assert b.run("return document.querySelectorAll('main :is(img, script, td b), dialog :is(img, script, pre *, dl b)').length") == 0
+        assert (
+            b.run(
+                "return document.querySelectorAll('main :is(img, script, td b), dialog :is(img, script, pre *, dl "
+                "b)').length"
+            )
+            == 0
+        )
         b.click("dialog button", "Close")
         b.click("button", "Send a test message")
         b.type("textarea", "hello")
@@ -167,7 +187,8 @@ def pages(ctx):
 
 @case("past-and-waiting")
 def past_and_waiting(ctx):
-    """Charts begin before the tab was opened. What waits is counted by kind, listed and recalled. Bodies are searched, queues drained."""
+    """Charts begin before the tab was opened. What waits is counted by kind, listed and recalled. Bodies are searched,
+    queues drained."""
     namesrv = NameServer(ctx).start()
     web = serve(ctx, namesrv, {"timer": {"recall_message": True}}, writable=True, history_interval="1s")
     other = Broker(ctx, namesrv, config={"broker": {"name": "broker-b"}}).start()
@@ -177,16 +198,38 @@ def past_and_waiting(ctx):
         done(far.send("Orders", b"far", 0))
         commit(far, "Billing", "Orders", 0, 0)
         fail(c, "Billing", sent[4], 17)
-        for key, how in (("remind-1", {"TIMER_DELAY_SEC": "1800"}), ("remind-2", {"TIMER_DELAY_SEC": "5400"}), ("cancel-7", {"DELAY": "18"})):
+        for key, how in (
+            ("remind-1", {"TIMER_DELAY_SEC": "1800"}),
+            ("remind-2", {"TIMER_DELAY_SEC": "5400"}),
+            ("cancel-7", {"DELAY": "18"}),
+        ):
             done(c.send("Orders", MARKUP.encode(), 0, {"KEYS": f"{key} {'W' * 40}", "UNIQ_KEY": key.upper(), **how}))
-        for name, subject in (("cluster", {}), ("topics", {"topic": "Orders"}), ("groups", {"group": "Billing"})):  # not read at one moment
-            web.until("the lag is recorded", f"{name}/history", lambda r: any(p["lag"] == 17 for p in r["points"]), **subject)
+        for name, subject in (
+            ("cluster", {}),
+            ("topics", {"topic": "Orders"}),
+            ("groups", {"group": "Billing"}),
+        ):  # not read at one moment
+            web.until(
+                "the lag is recorded", f"{name}/history", lambda r: any(p["lag"] == 17 for p in r["points"]), **subject
+            )
         commit(c, "Billing", "Orders", 0, 10)
     b = Browser(ctx)
 
     def lag_chart_has(test):
-        wait_for(f"a point with {test}", lambda: b.run(f"return Chart.getChart(document.querySelectorAll('canvas')[1] ?? '')?.data.datasets[0].data.some((p) => {test})"), every=0.2)
-    for page, title in (("topics?topic=Orders", "Orders"), ("groups?group=Billing", "Billing"), ("overview", "Overview")):
+        wait_for(
+            f"a point with {test}",
+            lambda: b.run(
+                "return Chart.getChart(document.querySelectorAll('canvas')[1] ?? '')?.data.datasets[0].data.some((p) "
+                f"=> {test})"
+            ),
+            every=0.2,
+        )
+
+    for page, title in (
+        ("topics?topic=Orders", "Orders"),
+        ("groups?group=Billing", "Billing"),
+        ("overview", "Overview"),
+    ):
         b.open(f"{web.url}#/{page}")
         b.wait_text("h1", title)
         lag_chart_has("p.y === 17")
@@ -202,7 +245,9 @@ def past_and_waiting(ctx):
     b.click("nav a", "Waiting")
     b.wait_text("tbody tr:nth-child(4)", "level 18", "cancel-7", MARKUP, "no recall")
     b.screenshot("waiting")
-    assert b.run("return document.querySelector('td button').getBoundingClientRect().right < innerWidth"), "long keys hide the button"
+    assert b.run("return document.querySelector('td button').getBoundingClientRect().right < innerWidth"), (
+        "long keys hide the button"
+    )
     b.click("tbody tr:first-child button", "Recall")
     confirm(b, "recall message REMIND-1 of Orders", picture="recall")
     b.wait_text("tbody tr:first-child", "order-4")
@@ -285,7 +330,11 @@ def accounts(ctx):
 
     b.click("nav a", "Overview")
     b.wait_text(".tile", "Consumer lag", "16")
-    done(web.broker.call(UPDATE_USER, {"username": ADMIN[0]}, f'{{"username": "{ADMIN[0]}", "password": "another-secret"}}'.encode()))
+    done(
+        web.broker.call(
+            UPDATE_USER, {"username": ADMIN[0]}, f'{{"username": "{ADMIN[0]}", "password": "another-secret"}}'.encode()
+        )
+    )
     b.wait_text(".card", "Log in with")
     assert b.errors() == []
 
@@ -295,7 +344,9 @@ def two_groups(ctx):
     """A Raft group and a lone broker with access control, seen from a follower through a fail-over and an outage."""
     raft = Group(ctx, config=PEER, allow_unprotected_port=True, **STEADY)
     webs = {i: Web(node, acl=True, writable=True) for i, node in raft.nodes.items()}
-    lone = Web(Broker(ctx, raft.namesrv, config={**PEER, **KEEPS_IDLE, "broker": {"name": "broker-b"}}), acl=True).broker.start()
+    lone = Web(
+        Broker(ctx, raft.namesrv, config={**PEER, **KEEPS_IDLE, "broker": {"name": "broker-b"}}), acl=True
+    ).broker.start()
     succeeds(raft_command(raft.start()[1], "init"))
     raft.wait_routed()
     web = webs[raft.followers()[0]]
@@ -311,8 +362,13 @@ def two_groups(ctx):
     b.wait_text(".tile", "Queues", "4")
     web.v1("messages/send", ADMIN, broker="broker-a", topic="Orders", queue_id=0, body="first")
     with lone.client() as c:
-        sent = [done(c.send("Orders", b"order", 0, {"KEYS": f"order-{i}", "TAGS": "paid", "UNIQ_KEY": f"{i:032X}"})) for i in range(40)]
-        raft.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Billing", "topic": "Orders", "queueId": 0, "commitOffset": 0})
+        sent = [
+            done(c.send("Orders", b"order", 0, {"KEYS": f"order-{i}", "TAGS": "paid", "UNIQ_KEY": f"{i:032X}"}))
+            for i in range(40)
+        ]
+        raft.call(
+            remoting.UPDATE_OFFSET, {"consumerGroup": "Billing", "topic": "Orders", "queueId": 0, "commitOffset": 0}
+        )
         for group, offset in (("Billing", 10), ("Shipping", 10), ("Refunds", 2), ("Audit", 2)):
             commit(c, group, "Orders", 0, offset)
         for i in (3, 4, 5):
@@ -330,7 +386,12 @@ def two_groups(ctx):
         b.click("nav a", "Find a message")
         b.type("input[name=key]", "order-3")
         b.click("button", "Find")
-        for group, state in (("Billing", "dead"), ("Shipping", "retry waiting"), ("Refunds", "filtered out"), ("Audit", "not reached")):
+        for group, state in (
+            ("Billing", "dead"),
+            ("Shipping", "retry waiting"),
+            ("Refunds", "filtered out"),
+            ("Audit", "not reached"),
+        ):
             b.wait_text(".story ul li", group, state)
         b.screenshot("trace")
 
@@ -343,7 +404,10 @@ def two_groups(ctx):
         b.screenshot("dead-letters-of-two")
         b.click("button", "Resend all pending")
         confirm(b, "resend 2 dead letters")
-        wait_for("the retries", lambda: [r.props["KEYS"] for r in c.read_queue("%RETRY%Billing", 0)] == ["order-3", "order-4"])
+        wait_for(
+            "the retries",
+            lambda: [r.props["KEYS"] for r in c.read_queue("%RETRY%Billing", 0)] == ["order-3", "order-4"],
+        )
 
         b.open(web.url + "#/groups?group=Audit")
         b.click("td button", "Skip one")
@@ -382,12 +446,18 @@ def two_groups(ctx):
     leader = raft[raft.leader()]
     (leader.kill if FULL else leader.stop)()  # after a kill, the election takes its long timeout
     raft.wait_routed()
-    wait_for("a send to the new leader", lambda: raft[raft.leader()].call(remoting.SEND, remoting.Client.send_header("Orders", 1), b"second").code == 0)
+    wait_for(
+        "a send to the new leader",
+        lambda: raft[raft.leader()].call(remoting.SEND, remoting.Client.send_header("Orders", 1), b"second").code == 0,
+    )
     b.open(web.url + "#/messages?topic=Orders&broker=broker-a")
     b.wait_text("tbody", "first")
     b.open(web.url + "#/topics?topic=Orders")
     b.wait_text("tr", "broker-b\tQueue 0\t40")
-    wait_for("the new leader's message", lambda: any(row.startswith("broker-a\tQueue 1") and "\tQueue 1\t0" not in row for row in b.texts("tr")))
+    wait_for(
+        "the new leader's message",
+        lambda: any(row.startswith("broker-a\tQueue 1") and "\tQueue 1\t0" not in row for row in b.texts("tr")),
+    )
     b.click("nav a", "Cluster")
     b.wait_text("tr", raft[raft.leader()].address, "master")
     b.wait_text("tr", leader.peer_address + " member", "not connected")
@@ -405,7 +475,10 @@ def two_groups(ctx):
     b.wait_text(".preview:not(.stale)", "3 retries", "broker-b is missing and will not be changed")
     assert b.texts("dialog button.primary:disabled")
     b.screenshot("change-with-missing")
-    wait_for("the log names the user", lambda: any("action=discard" in line and ADMIN[0] in line for line in web.broker.output().splitlines()))
+    wait_for(
+        "the log names the user",
+        lambda: any("action=discard" in line and ADMIN[0] in line for line in web.broker.output().splitlines()),
+    )
     assert "billing-secret" not in web.broker.output()
     assert b.errors() == []
 

@@ -1,4 +1,5 @@
 """Metrics of the process, and the name server's HTTP port."""
+
 import os
 import resource
 import signal
@@ -35,12 +36,23 @@ def check_process(web, server, began):
     assert began - 1 <= m.one("process_start_time_seconds") <= time.time()
     assert m.one("process_max_fds") == resource.prlimit(pid, resource.RLIMIT_NOFILE)[0]
     assert 1 <= m.one("tenon_process_max_cores") <= len(os.sched_getaffinity(pid))
-    assert 0 < m.one("tenon_process_anonymous_memory_bytes") < m.one("process_resident_memory_bytes") < m.one("process_virtual_memory_bytes")
+    assert (
+        0
+        < m.one("tenon_process_anonymous_memory_bytes")
+        < m.one("process_resident_memory_bytes")
+        < m.one("process_virtual_memory_bytes")
+    )
     assert m.one("tenon_process_anonymous_memory_bytes") < m.one("tenon_process_max_memory_bytes")
     wait_for("the threads agree", lambda: web.scrape().one("process_threads") == status_of(pid, "Threads"))
-    wait_for("the memory agrees", lambda: 0.8 < web.scrape().one("process_resident_memory_bytes") / 1024 / status_of(pid, "VmRSS") < 1.2)
+    wait_for(
+        "the memory agrees",
+        lambda: 0.8 < web.scrape().one("process_resident_memory_bytes") / 1024 / status_of(pid, "VmRSS") < 1.2,
+    )
     clients = [socket.create_connection(("127.0.0.1", server.port), HANG) for _ in range(100)]
-    wait_for("each connection has a descriptor", lambda: 100 < web.scrape().one("process_open_fds") <= len(os.listdir(f"/proc/{pid}/fd")) + 3)
+    wait_for(
+        "each connection has a descriptor",
+        lambda: 100 < web.scrape().one("process_open_fds") <= len(os.listdir(f"/proc/{pid}/fd")) + 3,
+    )
     for client in clients:
         client.close()
     wait_for("they are closed", lambda: web.scrape().one("process_open_fds") < 100)
@@ -67,7 +79,11 @@ def name_server(ctx):
 
     def group():
         m = web.scrape()
-        return [m.all(f"tenon_namesrv_{name}", cluster="DefaultCluster", node_id="broker-a") for name in ("brokers", "has_master")]
+        return [
+            m.all(f"tenon_namesrv_{name}", cluster="DefaultCluster", node_id="broker-a")
+            for name in ("brokers", "has_master")
+        ]
+
     master, slave = node(ctx, namesrv, 0, "async").start(), node(ctx, namesrv, 1, "async").start()
     wait_for("both are registered", lambda: group() == [[2], [1]])
     master.create_topic("Orders")
@@ -75,6 +91,7 @@ def name_server(ctx):
     def counted():
         topics = remoting.java_json(namesrv.call(ALL_TOPICS).body.decode())["topicList"]
         return "Orders" in topics and web.scrape().one("tenon_namesrv_topics") == len(topics)
+
     wait_for("the topics are counted", counted)
     master.kill()
     wait_for("the master is missed", lambda: group() == [[1], [0]])
@@ -89,14 +106,25 @@ def name_server(ctx):
 
     def more(name, **labels):
         return after.one(f"tenon_namesrv_{name}_total", **labels) - before.one(f"tenon_namesrv_{name}_total", **labels)
-    assert [more("requests", request="route"), more("unknown_routes"), more("requests", request="other"), more("rejections")] == [3, 3, 1, 1]
+
+    assert [
+        more("requests", request="route"),
+        more("unknown_routes"),
+        more("requests", request="other"),
+        more("rejections"),
+    ] == [3, 3, 1, 1]
 
 
 @case("silent-broker")
 def silent_broker(ctx):
-    web = WebNameServer(NameServer(ctx), "[namesrv]\nscan_first_ms = 50\nscan_interval_ms = 50\nbroker_timeout_ms = 100\n")
+    web = WebNameServer(
+        NameServer(ctx), "[namesrv]\nscan_first_ms = 50\nscan_interval_ms = 50\nbroker_timeout_ms = 100\n"
+    )
     with web.server.start().client() as c:
-        c.start(REGISTER_BROKER, {"brokerName": "mute", "brokerAddr": "127.0.0.1:1", "clusterName": "c", "brokerId": 0, "haServerAddr": ""})
+        c.start(
+            REGISTER_BROKER,
+            {"brokerName": "mute", "brokerAddr": "127.0.0.1:1", "clusterName": "c", "brokerId": 0, "haServerAddr": ""},
+        )
         wait_for("it is dropped", lambda: web.scrape().one("tenon_namesrv_expired_brokers_total") == 1)
 
 

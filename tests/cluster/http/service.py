@@ -1,4 +1,5 @@
 """tenon.service.http without a browser: metrics, health checks, guards and the console's calls."""
+
 import json
 import os
 import re
@@ -12,7 +13,21 @@ from tests import harness
 from tests.harness import HANG, Broker, NameServer, case, cluster, remoting, wait_for
 from tests.harness.pair import node
 from tests.harness.raft_group import Group
-from tests.harness.web import ADMIN, READER, Scrape, Web, WebNameServer, commit, committed, done, fetch, give_up, join, promtool, serve
+from tests.harness.web import (
+    ADMIN,
+    READER,
+    Scrape,
+    Web,
+    WebNameServer,
+    commit,
+    committed,
+    done,
+    fetch,
+    give_up,
+    join,
+    promtool,
+    serve,
+)
 
 CONFIGS = os.path.join(cluster.ROOT, "configs")
 END_TRANSACTION, DELETE_TOPIC = 37, 215
@@ -25,7 +40,10 @@ def refused(response, status, words=""):
 def fill_orders(web, client, count=10):
     """Message i is in queue i % 2."""
     web.broker.create_topic("Orders", 2)
-    return [done(client.send("Orders", f"order {i}".encode(), i % 2, {"KEYS": f"k{i}", "UNIQ_KEY": f"{i:032X}"})) for i in range(count)]
+    return [
+        done(client.send("Orders", f"order {i}".encode(), i % 2, {"KEYS": f"k{i}", "UNIQ_KEY": f"{i:032X}"}))
+        for i in range(count)
+    ]
 
 
 @case("metrics-values")
@@ -40,8 +58,18 @@ def metrics(ctx):
         done(c.send("Orders", b"later", 0, {"TIMER_DELAY_SEC": 3600}))
         halves = [done(c.send("Paid", b"half", 0, {"TRAN_MSG": "true", "PGROUP": "p"}, sys_flag=4)) for _ in range(4)]
         for half, outcome in zip(halves, (8, 8, 12)):
-            done(c.call(END_TRANSACTION, {"producerGroup": "p", "tranStateTableOffset": half.ext["queueOffset"], "msgId": "",
-                                          "commitLogOffset": int(half.ext["msgId"][16:], 16), "commitOrRollback": outcome}))
+            done(
+                c.call(
+                    END_TRANSACTION,
+                    {
+                        "producerGroup": "p",
+                        "tranStateTableOffset": half.ext["queueOffset"],
+                        "msgId": "",
+                        "commitLogOffset": int(half.ext["msgId"][16:], 16),
+                        "commitOrRollback": outcome,
+                    },
+                )
+            )
         assert c.send("Orders", bytes(200_000), 0).code == 13
         join(c, "a", "Billing", "Orders", "paid")
         join(other, "b", "Billing", "Orders", "shipped")
@@ -61,8 +89,14 @@ def metrics(ctx):
     assert m.one("rocketmq_consumer_lag_messages", is_retry="false", is_system="false", **billing, **common) == 6
     assert [m.one("tenon_consumer_queue_lag_messages", queue=q, **billing) for q in "01"] == [2, 4]
     assert asked - after - 0.01 <= m.one("tenon_consumer_lag_seconds", **billing) <= answered - before + 0.01
-    assert round(m.one("tenon_consumer_lag_seconds", **billing) * 1000) == m.one("rocketmq_consumer_lag_latency", **billing)
-    assert m.one("rocketmq_consumer_lag_messages", consumer_group="Done") == m.one("tenon_consumer_lag_seconds", consumer_group="Done") == 0
+    assert round(m.one("tenon_consumer_lag_seconds", **billing) * 1000) == m.one(
+        "rocketmq_consumer_lag_latency", **billing
+    )
+    assert (
+        m.one("rocketmq_consumer_lag_messages", consumer_group="Done")
+        == m.one("tenon_consumer_lag_seconds", consumer_group="Done")
+        == 0
+    )
     assert m.one("rocketmq_messages_in_total", topic="Orders", message_type="normal", is_system="false") == 10
     assert m.one("rocketmq_messages_in_total", topic="Paid") == 2
     assert m.one("rocketmq_messages_out_total", **billing) == 3
@@ -70,17 +104,32 @@ def metrics(ctx):
     assert m.one("rocketmq_send_to_dlq_messages_total", consumer_group="Billing") == 1
     assert m.one("rocketmq_consumer_connections", consumer_group="Billing", language="java", consume_mode="push") == 2
     assert m.one("tenon_consumer_subscription_mismatch", consumer_group="Billing") == 1
-    assert [m.one(f"rocketmq_{name}") for name in ("half_messages", "commit_messages_total", "rollback_messages_total", "timing_messages")] == [1, 2, 1, 1]
+    assert [
+        m.one(f"rocketmq_{name}")
+        for name in ("half_messages", "commit_messages_total", "rollback_messages_total", "timing_messages")
+    ] == [1, 2, 1, 1]
     assert m.one("tenon_delayed_messages") == 1
     assert m.one("tenon_rejections_total", response_code="message_illegal") == 1
-    assert m.one("tenon_sent_messages_total") == m.one("rocketmq_rpc_latency_count", request_code="send_message_v2") == 16
+    assert (
+        m.one("tenon_sent_messages_total") == m.one("rocketmq_rpc_latency_count", request_code="send_message_v2") == 16
+    )
     assert m.one("rocketmq_rpc_latency_count", request_code="pull_message") == 1
     assert m.one("rocketmq_rpc_latency_count", request_code="heart_beat") == 2
-    assert [m.one("rocketmq_message_size_bucket", le=le) for le in ("1024", "4096", "65536", "+Inf")] == [15, 15, 16, 16]
+    assert [m.one("rocketmq_message_size_bucket", le=le) for le in ("1024", "4096", "65536", "+Inf")] == [
+        15,
+        15,
+        16,
+        16,
+    ]
     assert m.one("rocketmq_storage_size") == web.broker.end()
     disk = os.statvfs(web.broker.store)
     assert m.one("tenon_disk_size_bytes") == disk.f_blocks * disk.f_frsize and 0 < m.one("tenon_disk_used_ratio") <= 1
-    assert m.one("tenon_plugin_info", plugin="tenon.store.file") == m.one("tenon_broker_ready") == m.one("tenon_storage_writable") == 1
+    assert (
+        m.one("tenon_plugin_info", plugin="tenon.store.file")
+        == m.one("tenon_broker_ready")
+        == m.one("tenon_storage_writable")
+        == 1
+    )
 
     done(web.broker.call(DELETE_TOPIC, {"topic": "Orders"}))
     assert 'topic="Orders"' not in web.scrape().text
@@ -93,7 +142,12 @@ def odd_names(ctx):
     with web.broker.client() as c:
         fill_orders(web, c)
         commit(c, 'a"b\\c\nd ü', "Orders", 0, 1)
-        frame = remoting.frame(remoting.UPDATE_OFFSET, {"consumerGroup": "raw-XX", "topic": "Orders", "queueId": 0, "commitOffset": 1}, opaque=999, binary=True)
+        frame = remoting.frame(
+            remoting.UPDATE_OFFSET,
+            {"consumerGroup": "raw-XX", "topic": "Orders", "queueId": 0, "commitOffset": 1},
+            opaque=999,
+            binary=True,
+        )
         c.socket.sendall(frame.replace(b"raw-XX", b"raw-\xff\xfe"))
         done(c.wait(999))
     m = web.scrape()
@@ -105,7 +159,8 @@ def odd_names(ctx):
 
 @case("metrics-pair")
 def pair(ctx):
-    """Roles, readiness and replication as master and slave report them; a send's latency includes its wait for the slave."""
+    """Roles, readiness and replication as master and slave report them; a send's latency includes its wait for the
+    slave."""
     routes = WebNameServer(NameServer(ctx))
     namesrv = routes.server.start()
     master, slave = Web(node(ctx, namesrv, 0, "sync")), Web(node(ctx, namesrv, 1, "sync"))
@@ -139,6 +194,7 @@ def pair(ctx):
 
     def roles():
         return {b["address"]: b.get("status", {}).get("role") for b in slave.api("cluster")["brokers"]}
+
     wait_for("both roles", lambda: roles() == {master.broker.address: "master", slave.broker.address: "slave"})
     check_dashboard_and_alerts(ctx, {*m.series, *routes.scrape().series})
     namesrv.stop()
@@ -151,7 +207,20 @@ def check_dashboard_and_alerts(ctx, names):
         queries = [target["expr"] for panel in json.load(f)["panels"] for target in panel.get("targets", [])]
     as_rules = os.path.join(ctx.temp("rules"), "dashboard.yml")
     with open(as_rules, "w") as f:
-        json.dump({"groups": [{"name": "dashboard", "rules": [{"record": f"q:{i}", "expr": q.replace("$__rate_interval", "1m")} for i, q in enumerate(queries)]}]}, f)
+        json.dump(
+            {
+                "groups": [
+                    {
+                        "name": "dashboard",
+                        "rules": [
+                            {"record": f"q:{i}", "expr": q.replace("$__rate_interval", "1m")}
+                            for i, q in enumerate(queries)
+                        ],
+                    }
+                ]
+            },
+            f,
+        )
     alerts = os.path.join(CONFIGS, "prometheus-alerts.yml")
     promtool("check", "rules", as_rules, alerts)
     with open(alerts) as f:
@@ -178,7 +247,13 @@ def raft(ctx):
     def agreed():
         scrapes = [web.scrape() for web in webs.values()]
         terms = {m.one("tenon_raft_term", plugin="tenon.replication.raft") for m in scrapes}
-        return len(terms) == 1 and terms != {0} and sorted(m.one("tenon_broker_master") for m in scrapes) == [0, 0, 1] and scrapes
+        return (
+            len(terms) == 1
+            and terms != {0}
+            and sorted(m.one("tenon_broker_master") for m in scrapes) == [0, 0, 1]
+            and scrapes
+        )
+
     for m in wait_for("one leader in one term", agreed):
         assert promtool("check", "metrics", stdin=m.text) == ""
     group[2].kill()
@@ -190,7 +265,11 @@ def raft(ctx):
 def starting(ctx):
     """A broker that is still starting, here held up by a name server that does not respond, is alive but not ready."""
     with socket.create_server(("127.0.0.1", harness.free_port())) as silent:
-        web = Web(Broker(ctx, f"127.0.0.1:{silent.getsockname()[1]}", config={"registration": {"register_timeout_ms": 60_000}}))
+        web = Web(
+            Broker(
+                ctx, f"127.0.0.1:{silent.getsockname()[1]}", config={"registration": {"register_timeout_ms": 60_000}}
+            )
+        )
         web.broker.serves = lambda: cluster.listening(web.address)
         web.broker.start()
         silent.settimeout(HANG)
@@ -210,10 +289,23 @@ def guards(ctx):
     """Other origins, other host names and changes are refused."""
     web = serve(ctx, hosts=["Console.Example.org"])
     port = web.address.split(":")[1]
-    for host in (web.address, f"localhost:{port}", "LOCALHOST", f"[::1]:{port}", "console.example.org:443", "console.example.org."):
+    for host in (
+        web.address,
+        f"localhost:{port}",
+        "LOCALHOST",
+        f"[::1]:{port}",
+        "console.example.org:443",
+        "console.example.org.",
+    ):
         for path in ("/", "/metrics"):
             refused(web.get(path, Host=host), 200)
-    for host in ("other.example.org", f"localhost.example.org:{port}", f"127.0.0.1.example.org:{port}", f"localhost:{port}@example.org", ""):
+    for host in (
+        "other.example.org",
+        f"localhost.example.org:{port}",
+        f"127.0.0.1.example.org:{port}",
+        f"localhost:{port}@example.org",
+        "",
+    ):
         for path in ("/", "/main.js", "/metrics"):
             refused(web.get(path, Host=host), 403, "hosts")
         refused(web.post("overview", headers={"Host": host}), 403, "hosts")
@@ -228,7 +320,10 @@ def guards(ctx):
     refused(web.post("session", headers={"Content_Type": "text/plain"}), 415)
     refused(web.get("/api/session"), 405)
     page = web.get("/")
-    assert "default-src 'self'" in page.headers["Content-Security-Policy"] and page.headers["X-Content-Type-Options"] == "nosniff"
+    assert (
+        "default-src 'self'" in page.headers["Content-Security-Policy"]
+        and page.headers["X-Content-Type-Options"] == "nosniff"
+    )
 
     with web.broker.client() as c:
         give_up(c, "Billing", fill_orders(web, c)[0])
@@ -237,7 +332,10 @@ def guards(ctx):
     refused(web.post("send", topic="Orders", body="x"), 403, "read-only")
     refused(web.post("resend", group="Billing", queue=0, offset=0), 403, "read-only")
     refused(web.post("reset", group="Billing", topic="Orders", time=0), 403, "read-only")
-    assert web.broker.end() == end and web.scrape().one("tenon_consumer_queue_lag_messages", topic="Orders", queue="0") == 2
+    assert (
+        web.broker.end() == end
+        and web.scrape().one("tenon_consumer_queue_lag_messages", topic="Orders", queue="0") == 2
+    )
 
     web.broker.stop()
     web.options["console"] = False
@@ -283,9 +381,12 @@ def bad_requests(ctx):
 @case("bad-options")
 def bad_options(ctx):
     def complaint(**options):
-        result = subprocess.run(Web(Broker(ctx, None), **options).broker.argv(), capture_output=True, text=True, timeout=HANG, check=False)
+        result = subprocess.run(
+            Web(Broker(ctx, None), **options).broker.argv(), capture_output=True, text=True, timeout=HANG, check=False
+        )
         assert result.returncode != 0
         return result.stderr
+
     for listen in ("5557", ":5557", "127.0.0.1", "127.0.0.1:70000", "http://127.0.0.1:5557"):
         assert re.search(r"listen must be an IP address with a port.*broker\.toml:\d+", complaint(listen=listen))
     assert "no host name" in complaint(hosts=["https://console.example.org/"])
@@ -318,10 +419,19 @@ def read_messages(ctx):
         assert all_pages(time=since) == [m for m in stored if m["store_ms"] >= since]
         assert all_pages(time=stored[-1]["store_ms"] + 1) == []
         wait_for("the key is indexed", lambda: texts("find-key", topic="Orders", key="k69") == ["order 69"])
-        assert texts("find-id", topic="Orders", id=f" {7:032X} ") == texts("find-id", id=sent[7].ext["msgId"].lower()) == ["order 7"]
+        assert (
+            texts("find-id", topic="Orders", id=f" {7:032X} ")
+            == texts("find-id", id=sent[7].ext["msgId"].lower())
+            == ["order 7"]
+        )
         assert texts("find-id", topic="Orders", id=sent[8].ext["msgId"]) == ["order 8"]
         of_another_broker = "7F000002" + sent[7].ext["msgId"][8:]
-        assert texts("find-id", id=of_another_broker) == texts("find-id", id="nonsense") == texts("find-key", topic="Orders", key="k70") == []
+        assert (
+            texts("find-id", id=of_another_broker)
+            == texts("find-id", id="nonsense")
+            == texts("find-key", topic="Orders", key="k70")
+            == []
+        )
 
         done(c.send("Bodies", zlib.compress("€".encode() * 100_000), 0, sys_flag=1))
         done(c.send("Bodies", b"\xff\x00\x01", 0))
@@ -341,17 +451,28 @@ def changes(ctx):
         assert (record.body.decode(), record.props["TAGS"], record.props["KEYS"]) == ("grüß", "t", "a b")
         assert (told["id"], told["offset_id"], told["offset"]) == (record.props["UNIQ_KEY"], record.msg_id, 5)
 
-        give_up(c, "Billing", done(c.send("Orders", zlib.compress(b"failed"), 0, {"TAGS": "t", "own": "1"}, sys_flag=1)))
+        give_up(
+            c, "Billing", done(c.send("Orders", zlib.compress(b"failed"), 0, {"TAGS": "t", "own": "1"}, sys_flag=1))
+        )
         web.api("resend", group="Billing", queue=0, offset=0)
         [again] = c.read_queue("%RETRY%Billing", 0)
-        assert (again.body, again.reconsume, again.props["RETRY_TOPIC"], again.props["own"]) == (b"failed", 0, "Orders", "1")
+        assert (again.body, again.reconsume, again.props["RETRY_TOPIC"], again.props["own"]) == (
+            b"failed",
+            0,
+            "Orders",
+            "1",
+        )
         assert c.offset(remoting.MAX_OFFSET, "Orders", 0) == 6, "other groups must not get it again"
         refused(web.post("resend", group="Billing", queue=0, offset=1), 404, "no dead letter")
 
         commit(c, "Billing", "Orders", 0, 3)
         stored = [[r.stored for r in c.read_queue("Orders", q)] for q in (0, 1)]
         since = stored[1][5]
-        for target, offsets in ((-1, [6, 6]), (0, [0, 0]), (since, [sum(ms < since for ms in queue) for queue in stored])):
+        for target, offsets in (
+            (-1, [6, 6]),
+            (0, [0, 0]),
+            (since, [sum(ms < since for ms in queue) for queue in stored]),
+        ):
             web.api("reset", group="Billing", topic="Orders", time=target)
             assert committed(c, "Billing", "Orders", 2) == offsets, target
 
@@ -360,7 +481,10 @@ def changes(ctx):
         while (request := c.read()).code != 220:
             pass
         assert re.findall(rb"}:(\d+)", request.body) == [b"6", b"6"], request.body
-    wait_for("the log names the changes", lambda: all(f"action={action}" in web.broker.output() for action in ("send", "resend", "reset")))
+    wait_for(
+        "the log names the changes",
+        lambda: all(f"action={action}" in web.broker.output() for action in ("send", "resend", "reset")),
+    )
 
 
 @case("acl")
@@ -371,7 +495,22 @@ def acl(ctx):
         fill_orders(web, c)
         secret = done(c.send("Salaries", b"secret", 0, {"KEYS": "s"}))
         commit(c, "Payroll", "Salaries", 0, 1)
-    for name in ("session", "overview", "cluster", "topics", "topic", "groups", "group", "plugins", "browse", "find-id", "find-key", "send", "resend", "reset"):
+    for name in (
+        "session",
+        "overview",
+        "cluster",
+        "topics",
+        "topic",
+        "groups",
+        "group",
+        "plugins",
+        "browse",
+        "find-id",
+        "find-key",
+        "send",
+        "resend",
+        "reset",
+    ):
         for account in (None, (ADMIN[0], "wrong"), ("nobody", ADMIN[1])):
             refused(web.post(name, account, topic="Orders", group="Payroll", body="x"), 401)
     for name in ("overview", "cluster", "topics", "groups", "plugins"):
@@ -381,8 +520,14 @@ def acl(ctx):
     assert web.api("session", READER)["account"] == READER[0]
     assert len(web.api("browse", READER, topic="Orders")["messages"]) == 10
     end = web.broker.end()
-    for name, arguments in (("browse", {}), ("topic", {}), ("find-key", {"key": "s"}), ("find-id", {"id": secret.ext["msgId"]}), ("send", {"body": "x"}),
-                            ("reset", {"group": "Payroll", "time": 0})):
+    for name, arguments in (
+        ("browse", {}),
+        ("topic", {}),
+        ("find-key", {"key": "s"}),
+        ("find-id", {"id": secret.ext["msgId"]}),
+        ("send", {"body": "x"}),
+        ("reset", {"group": "Payroll", "time": 0}),
+    ):
         refused(web.post(name, READER, topic="Salaries", **arguments), 403)
     refused(web.post("find-id", READER, id=secret.ext["msgId"]), 403)
     assert web.api("find-id", READER, topic="Orders", id=secret.ext["msgId"])["messages"] == []
@@ -401,17 +546,29 @@ def acl(ctx):
 @case("dev")
 def dev(ctx):
     """`tenon dev` has a console on loopback; a second one finds another port."""
+
     def start(*flags):
-        argv = [os.path.join(cluster.BIN, "tenon"), "dev", "--memory", "--namesrv-port", "0", "--broker-port", "0", *flags]
+        argv = [
+            os.path.join(cluster.BIN, "tenon"),
+            "dev",
+            "--memory",
+            "--namesrv-port",
+            "0",
+            "--broker-port",
+            "0",
+            *flags,
+        ]
         log = os.path.join(ctx.temp("dev"), f"{time.monotonic_ns()}.log")
 
         def printed():
             with open(log) as f:
                 return re.search(r'"pid".*\n|\nmetrics: .*\n', f.read())
+
         return ctx.keep(cluster.Process(argv, log, printed, HANG)).text()
 
     def told(*flags):  # its log may warn of a slow machine
         return json.loads(re.search(r"^\{.*", start("--json", *flags), re.M)[0])
+
     first = re.search(r"^console: http://(127\.0\.0\.1:\d+)/$", start(), re.M)[1]
     second = re.fullmatch(r"http://(127\.0\.0\.1:\d+)/", told()["console"])[1]
     assert first != second

@@ -1,4 +1,5 @@
 """Two broker groups behind the HTTP API and the tool."""
+
 import json
 
 from tests import harness
@@ -14,14 +15,20 @@ class Site:
     def __init__(self, ctx, config=None, acl=False):
         self.namesrv, self.account = NameServer(ctx).start(), ADMIN if acl else None
         base = merged(PEER if acl else {}, config or {})
-        self.web, other = (Web(Broker(ctx, self.namesrv, config=merged(base, {"broker": {"name": name}})), acl=acl, writable=True) for name in ("broker-a", "broker-b"))
+        self.web, other = (
+            Web(Broker(ctx, self.namesrv, config=merged(base, {"broker": {"name": name}})), acl=acl, writable=True)
+            for name in ("broker-a", "broker-b")
+        )
         self.a, self.b = self.web.broker.start(), other.broker.start()
         self.web.until("both brokers", "cluster/overview", lambda r: len(r["brokers"]) == 2, self.account)
         self.web.v1("topics/set", self.account, topic="Orders", queues=2)
         self.wait_routed("Orders")
 
     def wait_routed(self, topic):
-        wait_for(f"both brokers in the route of {topic}", lambda: harness.tool(*self.argv("topic", "route", topic)).stdout.count("broker-") == 2)
+        wait_for(
+            f"both brokers in the route of {topic}",
+            lambda: harness.tool(*self.argv("topic", "route", topic)).stdout.count("broker-") == 2,
+        )
 
     def argv(self, *args):
         return ["--namesrv", self.namesrv.address, *map(str, args)]
@@ -38,7 +45,17 @@ class Site:
 def stock(broker, count, queue=0, topic="Orders", name="k", **properties):
     """Message i has the key and id `name`i. Returns once they can be read, and found by key."""
     with broker.client() as c:
-        sent = [done(c.send(topic, f"{name}{i}".encode(), queue, {"KEYS": f"{name}{i}", "UNIQ_KEY": f"ID-{name}{i}", **properties})) for i in range(count)]
+        sent = [
+            done(
+                c.send(
+                    topic,
+                    f"{name}{i}".encode(),
+                    queue,
+                    {"KEYS": f"{name}{i}", "UNIQ_KEY": f"ID-{name}{i}", **properties},
+                )
+            )
+            for i in range(count)
+        ]
     broker.wait_dispatched()
     return sent
 

@@ -1,14 +1,13 @@
 """Queues that the broker assigns, request modes, and the POP consumers of the SDK and the tool."""
+
 import contextlib
 import json
 import os
 import subprocess
 import sys
 
-from tests.harness import guarded
 from tests import harness
-from tests.harness import HANG, Broker, NameServer, case, cluster, tool, wait_for
-from tests.harness import popping
+from tests.harness import HANG, Broker, NameServer, case, cluster, guarded, popping, tool, wait_for
 from tests.harness.pair import TOPIC, Pair, fails, in_both_modes, succeeds
 from tests.harness.raft_group import Group
 
@@ -17,7 +16,10 @@ UPDATE_GROUP, DELETE_GROUP, GET_GROUP = 200, 207, 352
 
 def two_groups(ctx, config=None):
     namesrv = NameServer(ctx).start()
-    brokers = [Broker(ctx, namesrv, config=harness.merged(config or {}, {"broker": {"name": name}})).start() for name in ("broker-a", "broker-b")]
+    brokers = [
+        Broker(ctx, namesrv, config=harness.merged(config or {}, {"broker": {"name": name}})).start()
+        for name in ("broker-a", "broker-b")
+    ]
     wait_for("both are registered", lambda: namesrv.brokers("broker-a") and namesrv.brokers("broker-b"))
     return namesrv, brokers
 
@@ -42,29 +44,40 @@ def shares(ctx):
         c = stack.enter_context(a.client())
 
         def told(member, **how):
-            return " ".join(f"{broker[-1]}{queue}" for broker, queue, _ in popping.assignment(c, "g", "T", member, **how) or [])
+            return " ".join(
+                f"{broker[-1]}{queue}" for broker, queue, _ in popping.assignment(c, "g", "T", member, **how) or []
+            )
 
         def join(*members):
             for member in members:
                 popping.join(stack.enter_context(a.client()), "g", member)
+
         assert popping.assignment(c, "g", "T", "m1") is None
         join("m3", "m1", "m2")
         wait_for("the route of both", lambda: told("m3") == "b1")
         assert [told(m) for m in ("m1", "m2", "stranger")] == ["a0 a1", "a2 b0", ""]
         assert [told(m, strategy="AVG_BY_CIRCLE") for m in ("m1", "m2", "m3")] == ["a0 b0", "a1 b1", "a2"]
         assert popping.assignment(c, "g", "Absent", "m1") is None
-        unknown = c.call(popping.ASSIGNMENT, None, b'{"consumerGroup":"g","topic":"T","clientId":"m1","strategyName":"CONFIG"}')
+        unknown = c.call(
+            popping.ASSIGNMENT, None, b'{"consumerGroup":"g","topic":"T","clientId":"m1","strategyName":"CONFIG"}'
+        )
         assert unknown.code == 1 and "setClientRebalance(true)" in unknown.remark, unknown
 
         set_mode(a, "g", "T")
-        assert popping.assignment(c, "g", "T", "m2", strategy="CONFIG") == [("broker-a", -1, "POP"), ("broker-b", -1, "POP")]
+        assert popping.assignment(c, "g", "T", "m2", strategy="CONFIG") == [
+            ("broker-a", -1, "POP"),
+            ("broker-b", -1, "POP"),
+        ]
         assert told("m2", model="BROADCASTING") == "a0 a1 a2 b0 b1"
         set_mode(a, "g", "T", "POP", 1)
         assert [told(m) for m in ("m1", "m2", "m3")] == ["a0 a1 a2 b0", "a2 b0 b1", "a0 a1 b1"]
         join("m4", "m5", "m6", "m7")
         assert [told(f"m{i}") for i in range(1, 8)] == ["a0", "a1", "a2", "b0", "b1", "a0", "a1"]
         namesrv.kill()
-        wait_for("the broker misses the name server", lambda: told("m4") != "b0" or "no name server tells the route" in a.output())
+        wait_for(
+            "the broker misses the name server",
+            lambda: told("m4") != "b0" or "no name server tells the route" in a.output(),
+        )
         assert told("m4") == "b0"
 
 
@@ -88,9 +101,19 @@ def stored_modes(ctx):
     with broker.client() as c:
         popping.join(c, "g", "m")
         for topic, wanted in (("T", (0, "PULL")), ("U", (-1, "POP")), ("%RETRY%g", (0, "PULL"))):
-            assert wait_for("a route", lambda topic=topic: popping.assignment(c, "g", topic, "m")) == [("broker-a", *wanted)]
-        assert [popping.set_mode(c, "g", *wrong).code for wrong in (("Absent",), ("%RETRY%g",), ("T", "PUSH"))] == [17, 16, 1]
-        assert {c.call(code, None, body).code for code in (popping.ASSIGNMENT, popping.SET_MODE) for body in (b"", b"[", b'{"topic":"T"}')} == {1}
+            assert wait_for("a route", lambda topic=topic: popping.assignment(c, "g", topic, "m")) == [
+                ("broker-a", *wanted)
+            ]
+        assert [popping.set_mode(c, "g", *wrong).code for wrong in (("Absent",), ("%RETRY%g",), ("T", "PUSH"))] == [
+            17,
+            16,
+            1,
+        ]
+        assert {
+            c.call(code, None, body).code
+            for code in (popping.ASSIGNMENT, popping.SET_MODE)
+            for body in (b"", b"[", b'{"topic":"T"}')
+        } == {1}
 
 
 @case("modes-of-rocketmq")
@@ -107,11 +130,20 @@ def java_file(ctx):
         with open(path, "w") as f:
             f.write(text)
         return modes(broker.start())
-    table = {"T": {g: {"consumerGroup": g, "mode": "POP", "popShareQueueNum": 2, "topic": "T"} for g in ("g", "decided", "deleted")}}
+
+    table = {
+        "T": {
+            g: {"consumerGroup": g, "mode": "POP", "popShareQueueNum": 2, "topic": "T"}
+            for g in ("g", "decided", "deleted")
+        }
+    }
     wanted = {("g", "T"): ("POP", 2), ("decided", "T"): ("PULL", -1)}
     assert restart_with(json.dumps({"messageRequestModeMap": table})) == wanted
     with open(path) as f:
-        assert {g: m["mode"] for g, m in json.load(f)["messageRequestModeMap"]["T"].items()} == {"g": "POP", "decided": "PULL"}
+        assert {g: m["mode"] for g, m in json.load(f)["messageRequestModeMap"]["T"].items()} == {
+            "g": "POP",
+            "decided": "PULL",
+        }
     assert restart_with('{"messageRequestModeMap":{"T') == wanted
     broker.wait_logged("request modes are not taken over")
 
@@ -122,7 +154,11 @@ def rocksdb(ctx):
     broker = Broker(ctx, None)
     os.makedirs(os.path.join(broker.store, "kvStore"))
     open(os.path.join(broker.store, "kvStore", "CURRENT"), "w").close()
-    fails(subprocess.run(broker.argv(), capture_output=True, text=True, timeout=HANG, check=False), "kvStore", "mqadmin exportPopRecord")
+    fails(
+        subprocess.run(broker.argv(), capture_output=True, text=True, timeout=HANG, check=False),
+        "kvStore",
+        "mqadmin exportPopRecord",
+    )
 
 
 @case("without-the-feature")
@@ -158,6 +194,7 @@ def in_raft(ctx):
     def set_at_follower():
         with group[group.followers()[0]].client() as c:
             return popping.set_mode(c, "g", TOPIC).code == 0
+
     wait_for("the change", set_at_follower)
     wait_for("all have it", lambda: all(modes(node) for node in group.nodes.values()))
     group[group.leader()].kill()
@@ -169,16 +206,40 @@ def access(ctx):
     """Only an administrator sets a mode, and a consumer needs the right to topic and group."""
     namesrv = NameServer(ctx).start()
     broker = guarded.Broker(ctx, config={"broker": {"namesrv": [namesrv.address]}}).with_topics()
-    with broker.caller(guarded.APP) as app, broker.caller(guarded.OTHER) as other, broker.caller(guarded.ADMIN) as admin:
+    with (
+        broker.caller(guarded.APP) as app,
+        broker.caller(guarded.OTHER) as other,
+        broker.caller(guarded.ADMIN) as admin,
+    ):
         guarded.refused(popping.set_mode(app, "billing", "Orders"))
         guarded.done(popping.set_mode(admin, "billing", "Orders"))
-        guarded.refused(other.call(popping.ASSIGNMENT, None, b'{"consumerGroup":"billing","topic":"Orders","clientId":"m"}'))
+        guarded.refused(
+            other.call(popping.ASSIGNMENT, None, b'{"consumerGroup":"billing","topic":"Orders","clientId":"m"}')
+        )
         popping.join(app, "billing", "m")
-        assert wait_for("a route", lambda: popping.assignment(app, "billing", "Orders", "m")) == [("broker-a", -1, "POP")]
+        assert wait_for("a route", lambda: popping.assignment(app, "billing", "Orders", "m")) == [
+            ("broker-a", -1, "POP")
+        ]
         guarded.done(app.send("Orders", b"signed", 0))
 
     def consume(account):
-        return tool("consume", "--namesrv", namesrv.address, "--access-key", account[0], "--secret-key", account[1], "--pop", "-t", "Orders", "-g", "billing", "-n", 1)
+        return tool(
+            "consume",
+            "--namesrv",
+            namesrv.address,
+            "--access-key",
+            account[0],
+            "--secret-key",
+            account[1],
+            "--pop",
+            "-t",
+            "Orders",
+            "-g",
+            "billing",
+            "-n",
+            1,
+        )
+
     fails(consume(guarded.OTHER), "Orders")
     assert "signed" in succeeds(consume(guarded.APP))
 
@@ -191,8 +252,22 @@ def sdk(ctx):
     for setting, parts in (("", ()), ('namespace = "shop"', ("--only", "acknowledges"))):
         with open(config, "w") as f:
             f.write(f"api_timeout_ms = 30000\n{setting}\n")
-        succeeds(subprocess.run([os.path.join(cluster.BIN, "..", "tests", "sdk_pop"), "--namesrv", namesrv.address, "--config", config, *parts],
-                                capture_output=True, text=True, timeout=5 * HANG, check=False))
+        succeeds(
+            subprocess.run(
+                [
+                    os.path.join(cluster.BIN, "..", "tests", "sdk_pop"),
+                    "--namesrv",
+                    namesrv.address,
+                    "--config",
+                    config,
+                    *parts,
+                ],
+                capture_output=True,
+                text=True,
+                timeout=5 * HANG,
+                check=False,
+            )
+        )
 
 
 @case("tool")
@@ -210,6 +285,7 @@ def consume_command(ctx):
 
     def consume(group, count, *more):
         return [json.loads(line) for line in succeeds(tool(*argv, "-g", group, "-n", count, *more)).splitlines()]
+
     left = consume("g", 1, "--no-ack", "--invisible", "1s")[0]["body"]
     got = consume("g", 2) + consume("g", 4)
     assert sorted(m["body"] for m in got) == ["a0", "a1", "a2", "b0", "b1", "b2"]
@@ -217,17 +293,38 @@ def consume_command(ctx):
     fails(tool(*argv, "-g", "g", "-n", 1, "--timeout", "1s"), "0 of 1 message within")
     fails(tool(*argv, "-g", "g", "--sql", "-f", "a > 1"), "property_filter")
     with open("/dev/full", "w") as full:
-        assert subprocess.run([os.path.join(cluster.BIN, "tenon"), *argv, "-g", "full", "--invisible", "1h"], stdout=full, stderr=subprocess.DEVNULL, timeout=HANG, check=False).returncode == 1
+        assert (
+            subprocess.run(
+                [os.path.join(cluster.BIN, "tenon"), *argv, "-g", "full", "--invisible", "1h"],
+                stdout=full,
+                stderr=subprocess.DEVNULL,
+                timeout=HANG,
+                check=False,
+            ).returncode
+            == 1
+        )
     assert len(consume("full", 6)) == 6
 
     a.freeze()
-    waiting = ctx.keep(cluster.Process([os.path.join(cluster.BIN, "tenon"), *argv, "-g", "fifo", "--fifo"], os.path.join(ctx.folder, "output")))
+    waiting = ctx.keep(
+        cluster.Process(
+            [os.path.join(cluster.BIN, "tenon"), *argv, "-g", "fifo", "--fifo"], os.path.join(ctx.folder, "output")
+        )
+    )
     wait_for("the messages of the other broker", lambda: '"b2"' in waiting.text())
     a.kill()
     a.start()
     wait_for("all messages", lambda: '"a2"' in waiting.text())
-    wait_for("a reset", lambda: tool("group", "reset-offset", "fifo", "--namesrv", namesrv.address, "--topic", "T", "--to-start").returncode == 0)
-    wait_for("all messages again", lambda: all(waiting.text().count(f'"{body}"') >= 2 for body in ("a0", "a2", "b0", "b2")))
+    wait_for(
+        "a reset",
+        lambda: (
+            tool("group", "reset-offset", "fifo", "--namesrv", namesrv.address, "--topic", "T", "--to-start").returncode
+            == 0
+        ),
+    )
+    wait_for(
+        "all messages again", lambda: all(waiting.text().count(f'"{body}"') >= 2 for body in ("a0", "a2", "b0", "b2"))
+    )
 
 
 if __name__ == "__main__":

@@ -1,4 +1,6 @@
-"""tenon.feature.dedup with real processes: producers repeat their sends over kills and fail-overs, and every message is there once."""
+"""tenon.feature.dedup with real processes: producers repeat their sends over kills and fail-overs, and every message is
+there once."""
+
 import collections
 import concurrent.futures
 import itertools
@@ -9,8 +11,8 @@ import threading
 import time
 
 from tests import harness
-from tests.harness.audit import read_all
 from tests.harness import FULL, GONE, HANG, case, remoting, wait_for
+from tests.harness.audit import read_all
 from tests.harness.pair import FLUSH_SLAVE_TIMEOUT, TOPIC, Pair, lose_tail, succeeds, wait_tables
 from tests.harness.proxy import Proxy
 from tests.harness.raft_group import Group
@@ -19,7 +21,10 @@ from tests.harness.web import Scrape, Web
 END_TRANSACTION = 37
 KINDS = ("plain", "batch", "delayed", "scheduled", "half")
 PRODUCER_CONNECTIONS = 204
-DEDUP = {"feature": [{"plugin": "tenon.feature.dedup", "options": {"window": "1h", "keys_max": 200_000}}], "send": {"message_delay_level": "1s"}}
+DEDUP = {
+    "feature": [{"plugin": "tenon.feature.dedup", "options": {"window": "1h", "keys_max": 200_000}}],
+    "send": {"message_delay_level": "1s"},
+}
 
 
 def names(n):
@@ -29,15 +34,26 @@ def names(n):
 
 def batch_entry(name):
     body, text = name.encode().ljust(300), remoting.properties({"UNIQ_KEY": name}).encode()
-    return struct.pack(">iiiii", 22 + len(body) + len(text), 0, 0, 0, len(body)) + body + struct.pack(">h", len(text)) + text
+    return (
+        struct.pack(">iiiii", 22 + len(body) + len(text), 0, 0, 0, len(body))
+        + body
+        + struct.pack(">h", len(text))
+        + text
+    )
 
 
 def send(client, n, queue):
     """Send number n, as often as one likes."""
     kind, name = KINDS[n % len(KINDS)], names(n)[0]
     if kind == "batch":
-        return client.call(remoting.SEND_BATCH, client.send_header(TOPIC, queue, batch=True), b"".join(map(batch_entry, names(n))))
-    more = {"delayed": {"DELAY": 1}, "scheduled": {"TIMER_DELAY_MS": 1000}, "half": {"TRAN_MSG": "true", "PGROUP": "raw-producer"}}.get(kind, {})
+        return client.call(
+            remoting.SEND_BATCH, client.send_header(TOPIC, queue, batch=True), b"".join(map(batch_entry, names(n)))
+        )
+    more = {
+        "delayed": {"DELAY": 1},
+        "scheduled": {"TIMER_DELAY_MS": 1000},
+        "half": {"TRAN_MSG": "true", "PGROUP": "raw-producer"},
+    }.get(kind, {})
     header = client.send_header(TOPIC, queue, {"UNIQ_KEY": name, **more}, sys_flag=4 * (kind == "half"))
     return client.call(remoting.SEND, header, name.encode().ljust(300))
 
@@ -45,12 +61,25 @@ def send(client, n, queue):
 def place(response):
     """Without the host in the message ids, which is that of the broker that responds."""
     assert response.code == 0, (response.code, response.remark)
-    return response.ext["queueId"], response.ext["queueOffset"], [int(i[-16:], 16) for i in response.ext["msgId"].split(",")]
+    return (
+        response.ext["queueId"],
+        response.ext["queueOffset"],
+        [int(i[-16:], 16) for i in response.ext["msgId"].split(",")],
+    )
 
 
 def commit(client, n, where):
-    return client.call(END_TRANSACTION, {"producerGroup": "raw-producer", "tranStateTableOffset": where[1], "commitLogOffset": where[2][0],
-                                         "commitOrRollback": 8, "fromTransactionCheck": "false", "msgId": names(n)[0]})
+    return client.call(
+        END_TRANSACTION,
+        {
+            "producerGroup": "raw-producer",
+            "tranStateTableOffset": where[1],
+            "commitLogOffset": where[2][0],
+            "commitOrRollback": 8,
+            "fromTransactionCheck": "false",
+            "msgId": names(n)[0],
+        },
+    )
 
 
 def stored(broker):
@@ -82,6 +111,7 @@ class Repeaters:
                     pass
                 client = client and client.close()
                 return None
+
             return wait_for("a request succeeds", attempt)
 
         def deliver(n):
@@ -122,12 +152,16 @@ class Repeaters:
         expected = {name for n in [*self.places, *last] for name in names(n)}
         wait_for("every message is in the topic", lambda: expected <= set(stored(broker)), every=0.3)
         wrong = {name: count for name, count in stored(broker).items() if count != 1 or name not in expected}
-        assert not wrong, f"{len(wrong)} of {len(expected)} messages are not there exactly once, such as {list(wrong.items())[:5]}"
+        assert not wrong, (
+            f"{len(wrong)} of {len(expected)} messages are not there exactly once, such as {list(wrong.items())[:5]}"
+        )
 
 
 def rounds(count):
     deadline = time.monotonic() + 60 * harness.arguments.minutes
-    return itertools.takewhile(lambda i: i < count * (5 if FULL else 1) or time.monotonic() < deadline, itertools.count())
+    return itertools.takewhile(
+        lambda i: i < count * (5 if FULL else 1) or time.monotonic() < deadline, itertools.count()
+    )
 
 
 @case("kill-loop-alone")
@@ -184,13 +218,16 @@ def kill_pair(ctx):
     succeeds(pair.slave.tool("promote", "--force"))
     pair.swap()
     # Its tail may differ, so the old master joins as an empty slave.
-    pair.slave = harness.Broker(ctx, pair.namesrv, 2, "tenon.replication.sync", pair.master.config["replication"]["options"], DEDUP).start()
+    pair.slave = harness.Broker(
+        ctx, pair.namesrv, 2, "tenon.replication.sync", pair.master.config["replication"]["options"], DEDUP
+    ).start()
     load.wait_for_more()
     load.audit(pair.master)
 
 
 def lose_the_response(ctx, produce, settled=lambda broker: True):
-    """produce(name server) sends one message with a client library, whose connection breaks once the message is stored."""
+    """produce(name server) sends one message with a client library, whose connection breaks once the message is
+    stored."""
     namesrv = harness.NameServer(ctx).start()
     broker = harness.Broker(ctx, namesrv, config=DEDUP)
     proxy, web = Proxy(ctx, broker.address), Web(broker)
@@ -213,19 +250,27 @@ def lose_the_response(ctx, produce, settled=lambda broker: True):
 @case("client-retries-sdk")
 def sdk_retries(ctx):
     """The SDK repeats a send whose response is lost."""
-    lose_the_response(ctx, lambda namesrv: succeeds(harness.tool("send", "--namesrv", namesrv, "-t", TOPIC, "-b", "once", "--timeout", f"{HANG}s")))
+    lose_the_response(
+        ctx,
+        lambda namesrv: succeeds(
+            harness.tool("send", "--namesrv", namesrv, "-t", TOPIC, "-b", "once", "--timeout", f"{HANG}s")
+        ),
+    )
 
 
 @case("client-retries-java", needs=("java-5.3.3",))
 def java_retries(ctx):
     """So does an unmodified Java 5 client; 4.9.8 waits out its timeout and leaves the retry to the application."""
+
     def produce(namesrv):
         run = ctx.client("java-5.3.3", "produce", namesrv, group="Writers", topic=TOPIC, count=1)
         assert run.wait() == 0 and len(run.acknowledged()) == 1, run.describe()
 
     def has_heartbeat(broker):
-        """It sends one on a new connection. If that finds the connection broken, it makes another, and the send is never woken."""
+        """It sends one on a new connection. If that finds the connection broken, it makes another, and the send is
+        never woken."""
         return broker.call(PRODUCER_CONNECTIONS, {"producerGroup": "Writers"}).code == 0
+
     lose_the_response(ctx, produce, has_heartbeat)
 
 
@@ -237,7 +282,9 @@ def through_follower(ctx):
         places = []
         for i in group.nodes:
             with group[i].client() as c:
-                places.append(place(wait_for("a send succeeds", lambda c=c, n=n, i=i: (r := send(c, n, i)).code == 0 and r)))
+                places.append(
+                    place(wait_for("a send succeeds", lambda c=c, n=n, i=i: (r := send(c, n, i)).code == 0 and r))
+                )
         assert places == places[:1] * 3, (names(n), places)
 
 

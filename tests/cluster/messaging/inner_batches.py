@@ -1,4 +1,5 @@
 """Topics with queue.type=BatchCQ: a batch is one record, and each of its messages is served as if it had its own."""
+
 import json
 import os
 import shutil
@@ -6,11 +7,10 @@ import struct
 import sys
 from pathlib import Path
 
-from tests.harness import guarded
 from tests import harness
+from tests.harness import Broker, NameServer, case, free_port, guarded, remoting, topic_fields, wait_for
 from tests.harness.grpc_wire import Client
 from tests.harness.guarded import ADMIN, APP, OTHER, done, refused
-from tests.harness import Broker, NameServer, case, free_port, remoting, topic_fields, wait_for
 from tests.harness.pair import TOPIC, Pair, lose_tail, succeeds
 from tests.harness.pop_client import Consumer, put_group
 from tests.harness.raft_group import Group
@@ -28,12 +28,23 @@ def properties_of(n):
 
 def entry(n, body=None):
     body, text = body or b"message %d" % n, remoting.properties(properties_of(n)).encode()
-    return struct.pack(">iiiii", 22 + len(body) + len(text), 0, 0, n, len(body)) + body + struct.pack(">h", len(text)) + text
+    return (
+        struct.pack(">iiiii", 22 + len(body) + len(text), 0, 0, n, len(body))
+        + body
+        + struct.pack(">h", len(text))
+        + text
+    )
 
 
 def send(c, numbers, body=None, **header):
     """The positions in the ids, once the messages can be read."""
-    a = done(c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True, **header), b"".join(entry(n, body) for n in numbers)))
+    a = done(
+        c.call(
+            remoting.SEND_BATCH,
+            c.send_header(TOPIC, 0, batch=True, **header),
+            b"".join(entry(n, body) for n in numbers),
+        )
+    )
     wait_for("the dispatch", lambda: c.offset(remoting.MAX_OFFSET, TOPIC, 0) > numbers[-1])
     return [int(i[-16:], 16) for i in a.ext["msgId"].split(",")]
 
@@ -48,8 +59,23 @@ def fill(c):
 
 
 def pull(c, offset, count=32, **fields):
-    a = c.call(remoting.PULL, {"consumerGroup": "G", "topic": TOPIC, "queueId": 0, "queueOffset": offset, "maxMsgNums": count, "sysFlag": 4, "commitOffset": 0,
-                               "suspendTimeoutMillis": 0, "subscription": "*", "subVersion": 0, "expressionType": "TAG", **fields})
+    a = c.call(
+        remoting.PULL,
+        {
+            "consumerGroup": "G",
+            "topic": TOPIC,
+            "queueId": 0,
+            "queueOffset": offset,
+            "maxMsgNums": count,
+            "sysFlag": 4,
+            "commitOffset": 0,
+            "suspendTimeoutMillis": 0,
+            "subscription": "*",
+            "subVersion": 0,
+            "expressionType": "TAG",
+            **fields,
+        },
+    )
     assert a.code in (0, 19, 20), (a.code, a.remark)
     return remoting.records(a.body), int(a.ext["nextBeginOffset"])
 
@@ -67,8 +93,13 @@ def check(records, numbers, positions):
     assert [r.offset for r in records] == list(numbers), [r.offset for r in records]
     for r in records:
         n = r.offset
-        assert (r.body, r.flag, r.physical, r.sys_flag, r.topic) == (b"message %d" % n, n, positions[n], 0, TOPIC), (n, r.raw)
-        assert properties_of(n).items() <= r.props.items() and "CLUSTER" in r.props and "INNER_NUM" not in r.props, r.props
+        assert (r.body, r.flag, r.physical, r.sys_flag, r.topic) == (b"message %d" % n, n, positions[n], 0, TOPIC), (
+            n,
+            r.raw,
+        )
+        assert properties_of(n).items() <= r.props.items() and "CLUSTER" in r.props and "INNER_NUM" not in r.props, (
+            r.props
+        )
 
 
 def wait_indexed(c, n):
@@ -91,11 +122,17 @@ def store_tool(verb, broker, *args):
 
 def in_both_queues(name):
     """A topic that gets the attribute after its first message keeps its ordinary queues."""
+
     def register(function):
         for folder in ("batchconsumequeue", "consumequeue"):
+
             def prepare(broker, folder=folder):
                 with broker.client() as c:
-                    done(c.call(remoting.UPDATE_TOPIC, BATCH_CQ if folder == "batchconsumequeue" else topic_fields(TOPIC, 1)))
+                    done(
+                        c.call(
+                            remoting.UPDATE_TOPIC, BATCH_CQ if folder == "batchconsumequeue" else topic_fields(TOPIC, 1)
+                        )
+                    )
                     positions = send_single(c, 0)
                     done(c.call(remoting.UPDATE_TOPIC, BATCH_CQ))
                     positions += fill(c)
@@ -104,8 +141,10 @@ def in_both_queues(name):
 
             def run(ctx, prepare=prepare, folder=folder):
                 function(ctx, prepare, folder)
+
             run.__doc__ = function.__doc__
             case(f"{name}-{folder}")(run)
+
     return register
 
 
@@ -124,11 +163,20 @@ def pulls(ctx, prepare, _):
         assert sum(r.size for r in pull(c, 5, 1000, maxMsgBytes=1000)[0]) <= 1000
         check(read(c, subscription="A || C", innerBatch="true"), [n for n in range(420) if n % 3 != 1], positions)
         assert read(c, subscription="D") == []
-        check(read(c, 5, expressionType="SQL92", subscription="n > 390 AND TAGS = 'A' AND CLUSTER IS NOT NULL"), range(393, 420, 3), positions)
+        check(
+            read(c, 5, expressionType="SQL92", subscription="n > 390 AND TAGS = 'A' AND CLUSTER IS NOT NULL"),
+            range(393, 420, 3),
+            positions,
+        )
 
         whole = read(c, innerBatch="true")
         assert [(r.offset, r.props.get("INNER_NUM"), r.props.get("INNER_BASE")) for r in whole] == [
-            (0, None, None), (1, "399", "1"), (400, None, None), (401, "3", "401"), (404, "16", "404")]
+            (0, None, None),
+            (1, "399", "1"),
+            (400, None, None),
+            (401, "3", "401"),
+            (404, "16", "404"),
+        ]
         assert whole[1].sys_flag == 0xC0 and whole[1].body == b"".join(map(entry, range(1, 400)))
         assert pull(c, 200, 1, innerBatch="true")[1] == 400
 
@@ -139,8 +187,22 @@ def long_polls(ctx, prepare, _):
     broker = Broker(ctx, None).start()
     positions = prepare(broker)
     with broker.client() as c:
-        waiting = c.start(remoting.PULL, {"consumerGroup": "G", "topic": TOPIC, "queueId": 0, "queueOffset": 420, "maxMsgNums": 32, "sysFlag": 6, "commitOffset": 0,
-                                          "suspendTimeoutMillis": 3_000_000, "subscription": "B", "subVersion": 0, "expressionType": "TAG"})
+        waiting = c.start(
+            remoting.PULL,
+            {
+                "consumerGroup": "G",
+                "topic": TOPIC,
+                "queueId": 0,
+                "queueOffset": 420,
+                "maxMsgNums": 32,
+                "sysFlag": 6,
+                "commitOffset": 0,
+                "suspendTimeoutMillis": 3_000_000,
+                "subscription": "B",
+                "subVersion": 0,
+                "expressionType": "TAG",
+            },
+        )
         positions += send(c, range(420, 423))
         check(remoting.records(c.wait(waiting).body), [421], positions)
 
@@ -162,16 +224,35 @@ def lookups(ctx, prepare, _):
         located = done(c.call(LOCATE, {"key": "key123", "topic": TOPIC})).body.decode()
         assert f'"offset":123,"phys":{positions[123]}' in located and located.count('"phys"') == 1, located
 
-        done(c.call(SEND_BACK, {"offset": positions[123], "group": "G", "delayLevel": 1, "originTopic": TOPIC, "maxReconsumeTimes": 16}))
+        done(
+            c.call(
+                SEND_BACK,
+                {
+                    "offset": positions[123],
+                    "group": "G",
+                    "delayLevel": 1,
+                    "originTopic": TOPIC,
+                    "maxReconsumeTimes": 16,
+                },
+            )
+        )
         [again] = wait_for("the retry", lambda: c.read_queue("%RETRY%G", 0))
-        assert (again.body, again.reconsume, again.sys_flag, again.props["UNIQ_KEY"], again.props["RETRY_TOPIC"]) == (b"message 123", 1, 0, "id123", TOPIC)
+        assert (again.body, again.reconsume, again.sys_flag, again.props["UNIQ_KEY"], again.props["RETRY_TOPIC"]) == (
+            b"message 123",
+            1,
+            0,
+            "id123",
+            TOPIC,
+        )
 
 
 @in_both_queues("pop")
 def pop(ctx, prepare, _):
     """POP and gRPC deliver, acknowledge and repeat message by message."""
     namesrv, address = NameServer(ctx).start(), f"127.0.0.1:{free_port()}"
-    broker = Broker(ctx, namesrv, config={"service": [{"plugin": "tenon.service.grpc", "options": {"listen": address}}]}).start()
+    broker = Broker(
+        ctx, namesrv, config={"service": [{"plugin": "tenon.service.grpc", "options": {"listen": address}}]}
+    ).start()
     prepare(broker)
     put_group(broker)
     consumer = Consumer(broker, topic=TOPIC)
@@ -184,16 +265,23 @@ def pop(ctx, prepare, _):
     consumer.ack(again)
     wait_for("the commit", lambda: consumer.committed() == 420)
 
-    done(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "billing", "topic": TOPIC, "queueId": 0, "commitOffset": 395}))
+    done(
+        broker.call(
+            remoting.UPDATE_OFFSET, {"consumerGroup": "billing", "topic": TOPIC, "queueId": 0, "commitOffset": 395}
+        )
+    )
     consumer.close()
     with Client(address) as c:
         received = c.receive_all(TOPIC, "billing", 8, more={3: {1: 1, 2: "A"}})
-    assert [(m(4), m(3, ID), m(3, TAG), m(3).all(KEYS)[0]) for m in received] == [(b"message %d" % n, b"id%d" % n, b"A", b"key%d" % n) for n in range(396, 420, 3)]
+    assert [(m(4), m(3, ID), m(3, TAG), m(3).all(KEYS)[0]) for m in received] == [
+        (b"message %d" % n, b"id%d" % n, b"A", b"key%d" % n) for n in range(396, 420, 3)
+    ]
 
 
 @in_both_queues("recovery")
 def recovery(ctx, prepare, folder):
-    """Queues that are lost, cut within a batch or zeroed in its middle are made again, by the broker and by the tool."""
+    """Queues that are lost, cut within a batch or zeroed in its middle are made again, by the broker and by the
+    tool."""
     broker = Broker(ctx, None).start()
     positions = prepare(broker)
     units = Path(broker.store, folder, TOPIC, "0", "0" * 20)
@@ -215,7 +303,11 @@ def recovery(ctx, prepare, folder):
     before = units.read_bytes()
     store_tool("repair", broker, "--apply", "--all")
     assert units.read_bytes() == before
-    for selection, numbers in ((("--offset", "398..402"), range(398, 403)), (("--key", "key7"), [7]), (("--scan", "--key", "ten42"), range(420, 430))):
+    for selection, numbers in (
+        (("--offset", "398..402"), range(398, 403)),
+        (("--key", "key7"), [7]),
+        (("--scan", "--key", "ten42"), range(420, 430)),
+    ):
         lines = [json.loads(line) for line in store_tool("dump messages", broker, "-t", TOPIC, *selection).splitlines()]
         assert [(line["queue_offset"], line["body"]) for line in lines] == [(n, f"message {n}") for n in numbers], lines
 
@@ -253,7 +345,8 @@ def export(ctx, prepare, _):
 
 @case("what-is-not-kept")
 def not_kept(ctx):
-    """A batch of one, a compressed one and one with a tag of its own get a record for each message; so do all in a storage without inner batches."""
+    """A batch of one, a compressed one and one with a tag of its own get a record for each message; so do all in a
+    storage without inner batches."""
     broker = Broker(ctx, None).start()
     with broker.client() as c:
         done(c.call(remoting.UPDATE_TOPIC, BATCH_CQ))
@@ -263,7 +356,10 @@ def not_kept(ctx):
         assert [r.sys_flag & INNER_BATCH for r in read(c, innerBatch="true")] == [0] * 5
         send(c, [5, 6], props={"UNIQ_KEY": "whole", "colour": "red"})
         wait_indexed(c, 6)
-        assert [(r.props["UNIQ_KEY"], r.props["colour"]) for r in c.query(TOPIC, "whole", unique=True)[1]] == [("id5", "red"), ("id6", "red")]
+        assert [(r.props["UNIQ_KEY"], r.props["colour"]) for r in c.query(TOPIC, "whole", unique=True)[1]] == [
+            ("id5", "red"),
+            ("id6", "red"),
+        ]
         changed = c.call(remoting.UPDATE_TOPIC, dict(BATCH_CQ, attributes="+queue.type=SimpleCQ"))
         assert changed.code != 0 and "cannot be changed" in changed.remark
     memory = Broker(ctx, None)
@@ -276,7 +372,8 @@ def not_kept(ctx):
 
 @case("sdk")
 def sdk(ctx):
-    """The tool creates such a topic; the SDK takes whole records apart, from the middle too, and gives each message its id."""
+    """The tool creates such a topic; the SDK takes whole records apart, from the middle too, and gives each message its
+    id."""
     namesrv = NameServer(ctx).start()
     broker = Broker(ctx, namesrv).start()
     wait_for("the registration", namesrv.brokers)
@@ -285,20 +382,26 @@ def sdk(ctx):
         positions = send_single(c, 0) + fill(c)
         assert len(read(c, innerBatch="true")) == 5
         done(c.call(remoting.UPDATE_OFFSET, {"consumerGroup": "G", "topic": TOPIC, "queueId": 0, "commitOffset": 390}))
-    consumed = succeeds(harness.tool("--json", "--namesrv", namesrv.address, "consume", "-t", TOPIC, "-g", "G", "-n", "30"))
+    consumed = succeeds(
+        harness.tool("--json", "--namesrv", namesrv.address, "consume", "-t", TOPIC, "-g", "G", "-n", "30")
+    )
     lines = sorted((json.loads(line) for line in consumed.splitlines()), key=lambda line: line["queue_offset"])
-    assert [(m["queue_offset"], m["body"], m["id"], int(m["offset_id"][-16:], 16)) for m in lines] == [(n, f"message {n}", f"id{n}", positions[n]) for n in range(390, 420)], lines[0]
+    assert [(m["queue_offset"], m["body"], m["id"], int(m["offset_id"][-16:], 16)) for m in lines] == [
+        (n, f"message {n}", f"id{n}", positions[n]) for n in range(390, 420)
+    ], lines[0]
 
 
 @case("topic-show")
 def topic_show(ctx):
-    """The size counts each record once, also in samples that hold only a part of one. Setting the attribute late warns."""
+    """The size counts each record once, also in samples that hold only a part of one. Setting the attribute late
+    warns."""
     namesrv = NameServer(ctx).start()
     broker = Broker(ctx, namesrv).start()
     wait_for("the registration", namesrv.brokers)
 
     def topic(verb, *args):
         return harness.tool("--json", "--namesrv", namesrv.address, "topic", verb, TOPIC, *args)
+
     succeeds(topic("create", "--queues", "1"))
     assert not json.loads(succeeds(topic("show")))["keeps_batches"]
     assert "must be rebuilt" in topic("create", "--keep-batches").stderr
@@ -323,7 +426,14 @@ def access_control(ctx):
         # A record of this queue and offset at the position of message 150 of the next batch, 109 bytes into it.
         start = positions[0] - 1 + c.view(positions[0] - 1)[1][0].size
         at = start + 108
-        forged = struct.pack(">iIiiiqqiq8sq8siqi", 91 + len(TOPIC), 0xDAA320A7, 0, 0, 0, 3 + 107, at, 0, 0, b"", 0, b"", 0, 0, 0) + bytes([len(TOPIC)]) + TOPIC.encode() + bytes(2)
+        forged = (
+            struct.pack(
+                ">iIiiiqqiq8sq8siqi", 91 + len(TOPIC), 0xDAA320A7, 0, 0, 0, 3 + 107, at, 0, 0, b"", 0, b"", 0, 0, 0
+            )
+            + bytes([len(TOPIC)])
+            + TOPIC.encode()
+            + bytes(2)
+        )
         later = send(c, range(3, 203), body=forged)
         assert later[107] == at
         refused(c.call(remoting.VIEW, {"offset": at}))
@@ -362,8 +472,14 @@ def raft(ctx):
             with group[group.leader()].client() as c:
                 a = c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True), b"".join(map(entry, numbers)))
                 return a.code == 0 and [int(i[-16:], 16) for i in a.ext["msgId"].split(",")]
+
         return wait_for("a leader takes the batch", attempt)
-    positions = [at for numbers in ([0], range(1, 400), [400], range(401, 404), range(404, 420)) for at in send_to_leader(numbers)]
+
+    positions = [
+        at
+        for numbers in ([0], range(1, 400), [400], range(401, 404), range(404, 420))
+        for at in send_to_leader(numbers)
+    ]
     group[away].start()
     group.settle()
     old = group.leader()
@@ -378,15 +494,24 @@ def raft(ctx):
 
 @case("own-properties")
 def own_properties(ctx):
-    """Those of a batch override none of a message, and the keys that Java's automatic batch gathers go to no other message."""
+    """Those of a batch override none of a message, and the keys that Java's automatic batch gathers go to no other
+    message."""
     for fields in (BATCH_CQ, topic_fields(TOPIC, 1)):
         with Broker(ctx, None).start().client() as c:
             done(c.call(remoting.UPDATE_TOPIC, fields))
-            positions = send(c, [0, 1], props={"KEYS": "key0 key1", "TAGS": "all", "colour": "red"}) + send(c, [2, 3], props={"n": "all", "colour": "red"})
+            positions = send(c, [0, 1], props={"KEYS": "key0 key1", "TAGS": "all", "colour": "red"}) + send(
+                c, [2, 3], props={"n": "all", "colour": "red"}
+            )
             check(read(c), range(4), positions)
             assert {r.props["colour"] for r in read(c)} == {"red"}
             check(wait_for("the index", lambda c=c: c.query(TOPIC, "key1")[1]), [1], positions)
-            done(c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True, props={"KEYS": "k", "n": "all"}), guarded.batch({"KEYS": "k", "n": "own"}, {})))
+            done(
+                c.call(
+                    remoting.SEND_BATCH,
+                    c.send_header(TOPIC, 0, batch=True, props={"KEYS": "k", "n": "all"}),
+                    guarded.batch({"KEYS": "k", "n": "own"}, {}),
+                )
+            )
             wait_for("the dispatch", lambda c=c: c.offset(remoting.MAX_OFFSET, TOPIC, 0) == 6)
             assert [(r.props.get("KEYS"), r.props["n"]) for r in read(c)[4:]] == [("k", "own"), (None, "all")]
 

@@ -1,4 +1,5 @@
 """Lite topics come and go: on one broker, on replicas, over crashes, and as the tools show them."""
+
 import json
 import os
 import re
@@ -7,12 +8,31 @@ import sys
 import time
 from pathlib import Path
 
-from tests.harness import grpc_wire as wire
-from tests.harness import guarded
 from tests import harness
+from tests.harness import Broker, NameServer, case, cluster, free_port, guarded, tool, wait_for
+from tests.harness import grpc_wire as wire
 from tests.harness.browser import Browser
-from tests.harness import Broker, NameServer, case, cluster, free_port, tool, wait_for
-from tests.harness.lite_client import DELETE, LIST, NAME, NO_PLACE, NO_QUOTA, PARENT, RESET, UNSUBSCRIBED, Subscriber, ask, delete, on_disk, put, put_each, put_lite_group, put_parent, stored, with_lite, with_offsets
+from tests.harness.lite_client import (
+    DELETE,
+    LIST,
+    NAME,
+    NO_PLACE,
+    NO_QUOTA,
+    PARENT,
+    RESET,
+    UNSUBSCRIBED,
+    Subscriber,
+    ask,
+    delete,
+    on_disk,
+    put,
+    put_each,
+    put_lite_group,
+    put_parent,
+    stored,
+    with_lite,
+    with_offsets,
+)
 from tests.harness.pair import EXPIRING, Pair, expire_all_but_the_last_segment, fails, inject_faults, route_of, succeeds
 from tests.harness.pop_client import ACK, INVALID, POLL, STALE, Consumer, lone_broker, numbers, ok, send
 from tests.harness.proxy import Proxy
@@ -25,7 +45,10 @@ def lite_broker(ctx, config=None, **options):
 
 
 def wait_left(broker, *names):
-    wait_for(f"only {names} have files and offsets", lambda: on_disk(broker) == set(names) and with_offsets(broker) <= set(names))
+    wait_for(
+        f"only {names} have files and offsets",
+        lambda: on_disk(broker) == set(names) and with_offsets(broker) <= set(names),
+    )
 
 
 def lag(broker, group="G"):
@@ -36,7 +59,8 @@ def lag(broker, group="G"):
 
 @case("expiry")
 def expiry(ctx):
-    """An expired lite topic gives back its place, files and offsets, and its name can return. One that was not freed in time hides what has expired."""
+    """An expired lite topic gives back its place, files and offsets, and its name can return. One that was not freed in
+    time hides what has expired."""
     broker = lone_broker(ctx, with_lite(light_queues_max=3), start=False)
     switch = inject_faults(broker)
     switch("hour-behind")
@@ -71,7 +95,8 @@ def retention(ctx):
 
 @case("deletion")
 def deletion(ctx):
-    """A deleted lite topic leaves nothing to its successor, nor a deleted parent, whether or not the broker is killed at once."""
+    """A deleted lite topic leaves nothing to its successor, nor a deleted parent, whether or not the broker is killed
+    at once."""
     broker = lite_broker(ctx)
     for kill in (False, True):
         put(broker, "a", 1, 2, 3)
@@ -80,7 +105,9 @@ def deletion(ctx):
         held = Subscriber(broker, "a").take(2)
         assert stored(broker, "a") == [1, 2, 3]
         broker.stop()
-        assert delete(broker.start(), "a", "unknown") == 1 and on_disk(broker) == {"b"} and "a" not in with_offsets(broker)
+        assert (
+            delete(broker.start(), "a", "unknown") == 1 and on_disk(broker) == {"b"} and "a" not in with_offsets(broker)
+        )
         put(broker, "a", 5, 6, 7, 8)
         if kill:
             broker.kill()
@@ -106,7 +133,10 @@ def deletion(ctx):
 def memory_store(ctx):
     """A storage without drop_lmqs deletes them one by one."""
     broker = lone_broker(ctx, start=False)
-    broker.config["storage"] = {"plugin": "tenon.store.memory", "options": {"multi_dispatch": True, "light_queues_max": 1}}
+    broker.config["storage"] = {
+        "plugin": "tenon.store.memory",
+        "options": {"multi_dispatch": True, "light_queues_max": 1},
+    }
     c = Subscriber(put_parent(broker.start()), "ab")
     for number, name in enumerate("aba"):
         put_each(c.client, name, b"%d" % number)
@@ -136,7 +166,8 @@ def sent_while_freed(ctx):
 
 @case("raft")
 def raft_group(ctx):
-    """Followers free them too, also one that was away, and the next leader delivers what a name has had since it returned."""
+    """Followers free them too, also one that was away, and the next leader delivers what a name has had since it
+    returned."""
     group = Group(ctx, config=with_lite(), **STEADY).form()
     leader, (away, other) = put_parent(group[group.leader()]), group.followers()
     names = send_while_freed(leader, 150)
@@ -160,13 +191,17 @@ def raft_group(ctx):
 
 @case("slave-and-folding")
 def slave_and_folding(ctx):
-    """What is kept of deletions follows the lite topics that are alive. A slave that has missed them all, and a rebuild from the log, still find just those."""
+    """What is kept of deletions follows the lite topics that are alive. A slave that has missed them all, and a rebuild
+    from the log, still find just those."""
     pair = Pair(ctx, "async", with_lite(light_queues_max=250)).join()
     master, slave = put_parent(pair.master), pair.slave
     for name in ("kept", "missed", "told", "back"):
         put(master, name, 1, 2)
     pair.settle()
-    wait_for("the slave is known to follow deletions", lambda: master.call(DELETE, {"topic": PARENT, "liteTopics": "told"}).code == 0)
+    wait_for(
+        "the slave is known to follow deletions",
+        lambda: master.call(DELETE, {"topic": PARENT, "liteTopics": "told"}).code == 0,
+    )
     wait_left(slave, "kept", "missed", "back")
     slave.stop()
     delete(master, "missed", "back")
@@ -181,7 +216,10 @@ def slave_and_folding(ctx):
 
     def is_whole(broker):
         wait_left(broker, "kept", "back", "n0-0")
-        wait_for("their messages", lambda: [stored(broker, name) for name in ("kept", "back", "n0-0")] == [[1, 2], [3], [4]])
+        wait_for(
+            "their messages", lambda: [stored(broker, name) for name in ("kept", "back", "n0-0")] == [[1, 2], [3], [4]]
+        )
+
     pair.join()
     for broker in (slave, master):
         is_whole(broker)
@@ -238,7 +276,8 @@ def inside_a_batch(ctx):
 
 @case("waking")
 def waking(ctx):
-    """A waiting pop gets what an acknowledgement, a lapse or a lost response frees, and no lite topic starves another."""
+    """A waiting pop gets what an acknowledgement, a lapse or a lost response frees, and no lite topic starves
+    another."""
     broker = lite_broker(ctx)
     a, b = Subscriber(broker, "xy", client="a"), Subscriber(broker, "x", client="b")
     put(broker, "x", 1, 2, 3, 4)
@@ -273,7 +312,14 @@ def wildcard_and_exclusive(ctx):
     assert numbers(b.finish(waiting)) == [3]
 
     for group, rewinds in (("One", "false"), ("Again", "true")):
-        put_lite_group(broker, group, model="Exclusive", reset_offset_exclusive=rewinds, reset_offset_unsubscribe=rewinds, client_quota="1")
+        put_lite_group(
+            broker,
+            group,
+            model="Exclusive",
+            reset_offset_exclusive=rewinds,
+            reset_offset_unsubscribe=rewinds,
+            client_quota="1",
+        )
         a, b = Subscriber(broker, [group], group, "a"), Subscriber(broker, [], group, "b")
         put(broker, group, 1)
         a.gets(1)
@@ -308,15 +354,19 @@ def five_of_ten_wait(broker):
 
 @case("lag-and-reset")
 def lag_and_reset(ctx):
-    """The lag on the parent is that of the lite topics, and a reset there moves them; a consumer group that pops the parent keeps its own."""
+    """The lag on the parent is that of the lite topics, and a reset there moves them; a consumer group that pops the
+    parent keeps its own."""
     broker = lite_broker(ctx)
     c, since = five_of_ten_wait(broker)
     assert len(Consumer(broker, "Plain", PARENT).pop(1)) == 1 and lag(broker, "Plain") == 10
     info = ask(broker, 200078, group="G", topK=1)
-    assert (info["totalLagCount"], [one["liteTopic"] for one in info["lagCountTopK"]]) == (5, ["b"]) and info["earliestUnconsumedTimestamp"] >= since
+    assert (info["totalLagCount"], [one["liteTopic"] for one in info["lagCountTopK"]]) == (5, ["b"]) and info[
+        "earliestUnconsumedTimestamp"
+    ] >= since
 
     def reset(timestamp, topic=PARENT, **fields):
         return broker.call(222, {"group": "G", "topic": topic, "timestamp": timestamp, "isForce": "true", **fields})
+
     ok(reset(-1, isForce="false"))
     assert lag(broker) == 5 and "name a lite topic" in reset(0, queueId=0, offset=1).remark
     ok(reset(-1))
@@ -329,7 +379,10 @@ def lag_and_reset(ctx):
     broker.kill()
     assert lag(broker.start()) == 8
     Subscriber(broker, "a").gets(0, 1, 2, 4, 5)
-    assert "must be 0 to 5" in broker.call(RESET, {"topic": PARENT, "consumerGroup": "G", "liteTopic": "a", "offset": 6}).remark
+    assert (
+        "must be 0 to 5"
+        in broker.call(RESET, {"topic": PARENT, "consumerGroup": "G", "liteTopic": "a", "offset": 6}).remark
+    )
     assert ok(broker.call(200079, {"group": "G"})).body == b""
     assert ask(broker, LIST)["liteTopicCount"] == 3
 
@@ -349,19 +402,30 @@ def tool_and_http(ctx):
 
     def run(line):
         return tool("--namesrv", namesrv, *line.split())
-    assert web.scrape().one("rocketmq_consumer_lag_messages", consumer_group="G") == json.loads(succeeds(run("--json group show G")))["lag"] == 5
+
+    assert (
+        web.scrape().one("rocketmq_consumer_lag_messages", consumer_group="G")
+        == json.loads(succeeds(run("--json group show G")))["lag"]
+        == 5
+    )
     assert "2 of 3 lite topics; go on with --from=nobodys" in succeeds(run("lite list Chats --limit 2"))
     listed = json.loads(succeeds(run("--json lite list Chats --group G")))["lite_topics"]
-    assert [(row["lite_topic"], row["lag"]) for row in listed] == [("a", 2), ("b", 3)] and listed == web.v1("lite-topics/list", topic=PARENT, group="G")["lite_topics"]
+    assert [(row["lite_topic"], row["lag"]) for row in listed] == [("a", 2), ("b", 3)] and listed == web.v1(
+        "lite-topics/list", topic=PARENT, group="G"
+    )["lite_topics"]
     fails(run("lite list Chats --group Other"), "reads no lite topics")
     fails(run("group skip G --topic Chats --queue 0"), "reads lite topics")
     assert "skip offset 3 of lite topic a" in succeeds(run("group skip G --topic Chats --lite a"))
     web.v1("groups/skip", group="G", topic=PARENT, lite_topic="b", offset=2)
     c.gets(5, 6, 8)
-    assert "move 2 lite topics: 0 messages skipped, 9 delivered again" in succeeds(run("group reset-offset G --topic Chats --to-start"))
+    assert "move 2 lite topics: 0 messages skipped, 9 delivered again" in succeeds(
+        run("group reset-offset G --topic Chats --to-start")
+    )
     succeeds(run("group reset-offset G --topic Chats --lite a --to-offset 4"))
     web.v1("groups/reset", group="G", topic=PARENT, lite_topic="b", to="end")
-    assert [row["lite_topic"] for row in web.v1("lite-topics/list", topic=PARENT, group="G", waiting=True)["lite_topics"]] == ["a"]
+    assert [
+        row["lite_topic"] for row in web.v1("lite-topics/list", topic=PARENT, group="G", waiting=True)["lite_topics"]
+    ] == ["a"]
     c.gets(5)
     fails(run("lite delete Chats a misspelt"), "no lite topic misspelt")
     assert "with 4 messages" in succeeds(run("lite delete Chats b --dry-run"))
@@ -381,6 +445,7 @@ def console(ctx):
         b.wait_text(".preview:not(.stale)", plan)
         b.click("dialog button.primary:enabled")
         wait_for("the change is made", lambda: not b.texts("dialog"))
+
     b.open(f"{web.url}#/topics?topic={PARENT}")
     b.wait_text("main", "nobodys", "G: c", "3 of 3")
     b.screenshot("lite-topics")
@@ -396,7 +461,13 @@ def console(ctx):
 def grpc_exclusive(ctx):
     """A gRPC client gets the quota of its consumer group, and hears that another has taken its lite topic."""
     lite_push_consumer, address = 5, f"127.0.0.1:{free_port()}"
-    broker = put_parent(Broker(ctx, NameServer(ctx).start(), config=with_lite({"service": [{"plugin": "tenon.service.grpc", "options": {"listen": address}}]})).start())
+    broker = put_parent(
+        Broker(
+            ctx,
+            NameServer(ctx).start(),
+            config=with_lite({"service": [{"plugin": "tenon.service.grpc", "options": {"listen": address}}]}),
+        ).start()
+    )
     put_lite_group(broker, "G", model="Exclusive", client_quota="7")
     with wire.Client(address) as a:
         wait_for("the route", lambda: a.route(PARENT).code == wire.OK)
@@ -415,12 +486,14 @@ def grpc_exclusive(ctx):
 def mqadmin(ctx):
     """The six lite commands of RocketMQ 5.5.0."""
     namesrv, web, _ = routed_broker(ctx)
-    for line, expected in ((f"getBrokerLiteInfo -b {web.broker.address} -d", r'default +20000 +3 +2 .*"Chats":\["G"\]'),
-                           ("getParentTopicInfo -p Chats", r"broker-a +-1 +3 +3 +\[G\]"),
-                           ("getLiteTopicInfo -p Chats -l a -s", r"broker-a +0 +5 .*\[c@G\]"),
-                           ("getLiteClientInfo -p Chats -g G -c c -s", r"broker-a +2 .*Chats\$a"),
-                           ("getLiteGroupInfo -p Chats -g G", r"Total Lag Count: 5.*1 +b +3"),
-                           ("triggerLiteDispatch -p Chats -g G", "broker-a +dispatched")):
+    for line, expected in (
+        (f"getBrokerLiteInfo -b {web.broker.address} -d", r'default +20000 +3 +2 .*"Chats":\["G"\]'),
+        ("getParentTopicInfo -p Chats", r"broker-a +-1 +3 +3 +\[G\]"),
+        ("getLiteTopicInfo -p Chats -l a -s", r"broker-a +0 +5 .*\[c@G\]"),
+        ("getLiteClientInfo -p Chats -g G -c c -s", r"broker-a +2 .*Chats\$a"),
+        ("getLiteGroupInfo -p Chats -g G", r"Total Lag Count: 5.*1 +b +3"),
+        ("triggerLiteDispatch -p Chats -g G", "broker-a +dispatched"),
+    ):
         shown = cluster.mqadmin(namesrv, *line.split(), version="5.5.0")
         assert re.search(expected, shown, re.DOTALL), (line, shown)
 

@@ -1,4 +1,5 @@
 """tenon.feature.pop: the protocol on one broker, and then what survives which failure (pop_faults.py)."""
+
 import json
 import re
 import resource
@@ -8,7 +9,37 @@ import time
 from tests import harness
 from tests.cluster.messaging import pop_faults  # noqa: F401  (registers its cases)
 from tests.harness import case, remoting, topic_fields, wait_for
-from tests.harness.pop_client import ACK, BATCH_ACK, CANCEL, CHANGE, DEAD_LETTER, FEATURE, FULL, INVALID, LEASE, LITE_SUBSCRIPTIONS, LONG, NOTHING, NOTIFICATION, PEEK, POLL, POLLING_INFO, POP_LITE, SKIP, STALE, STATE, Consumer, lone_broker, numbers, ok, put_group, send, texts, typed_topic, with_options
+from tests.harness.pop_client import (
+    ACK,
+    BATCH_ACK,
+    CANCEL,
+    CHANGE,
+    DEAD_LETTER,
+    FEATURE,
+    FULL,
+    INVALID,
+    LEASE,
+    LITE_SUBSCRIPTIONS,
+    LONG,
+    NOTHING,
+    NOTIFICATION,
+    PEEK,
+    POLL,
+    POLLING_INFO,
+    POP_LITE,
+    SKIP,
+    STALE,
+    STATE,
+    Consumer,
+    lone_broker,
+    numbers,
+    ok,
+    put_group,
+    send,
+    texts,
+    typed_topic,
+    with_options,
+)
 from tests.harness.web import Web
 
 
@@ -28,9 +59,18 @@ def acknowledge(ctx):
     response = ok(a.ask(4))
     first, second = remoting.records(response.body), b.pop()
     assert (numbers(first), numbers(second)) == ([0, 1, 2, 3], [4, 5, 6, 7, 8, 9])
-    assert (response.ext["startOffsetInfo"], response.ext["msgOffsetInfo"], response.ext["restNum"]) == ("0 0 0", "0 0 0,1,2,3", "6")
+    assert (response.ext["startOffsetInfo"], response.ext["msgOffsetInfo"], response.ext["restNum"]) == (
+        "0 0 0",
+        "0 0 0,1,2,3",
+        "6",
+    )
     assert first[2].props["POP_CK"] == f"0 {response.ext['popTime']} {LONG} 0 0 broker-a 0 2"
-    assert (first[2].topic, first[2].reconsume, first[2].props["KEYS"], first[2].props["1ST_POP_TIME"]) == ("T", 0, "k", response.ext["popTime"])
+    assert (first[2].topic, first[2].reconsume, first[2].props["KEYS"], first[2].props["1ST_POP_TIME"]) == (
+        "T",
+        0,
+        "k",
+        response.ext["popTime"],
+    )
     assert a.pop() == [] and a.ask(code=PEEK).code == 19
     a.ack(first[0], first[2], first[2])
     assert ok(b.batch_ack(second[::2])).ext["staleCount"] == "0"
@@ -108,7 +148,10 @@ def filters(ctx):
     broker = lone_broker(ctx, {"topics": {"property_filter": True}})
     send(broker, ["collides"], TAGS="BB", n=1)
     with broker.client() as producer:
-        for opaque in [producer.start(remoting.SEND, producer.send_header("T", 0, {"TAGS": "x", "n": 2}), b"no") for _ in range(3000)]:
+        for opaque in [
+            producer.start(remoting.SEND, producer.send_header("T", 0, {"TAGS": "x", "n": 2}), b"no")
+            for _ in range(3000)
+        ]:
             ok(producer.wait(opaque))
     send(broker, ["last"], TAGS="Aa", n=3)
     tags, sql = Consumer(broker, "Tags", exp="Aa || y"), Consumer(broker, "Sql", expType="SQL92", exp="n <> 2")
@@ -149,19 +192,31 @@ def fifo(ctx):
 
 @case("dead-letters")
 def dead(ctx):
-    """After the group's attempts, after those of the request, or by handle; each once. The retry policy gives the delays."""
+    """After the group's attempts, after those of the request, or by handle; each once. The retry policy gives the
+    delays."""
     broker = lone_broker(ctx)
-    put_group(broker, retryMaxTimes=1, groupRetryPolicy={"type": "CUSTOMIZED", "customizedRetryPolicy": {"next": [7, 9]}})
-    put_group(broker, "Doubles", groupRetryPolicy={"type": "EXPONENTIAL", "exponentialRetryPolicy": {"initial": 4, "multiplier": 3, "max": 20}})
+    put_group(
+        broker, retryMaxTimes=1, groupRetryPolicy={"type": "CUSTOMIZED", "customizedRetryPolicy": {"next": [7, 9]}}
+    )
+    put_group(
+        broker,
+        "Doubles",
+        groupRetryPolicy={"type": "EXPONENTIAL", "exponentialRetryPolicy": {"initial": 4, "multiplier": 3, "max": 20}},
+    )
     send(broker, ["poison"], KEYS="k")
     c, doubles = Consumer(broker), Consumer(broker, "Doubles")
 
     def delays(consumer, count):
         return [int(consumer.change(consumer.take(1)[0], backoff="true").split()[2]) for _ in range(count)]
+
     assert delays(c, 2) == [7, 9] and delays(doubles, 3) == [4, 12, 20]
     wait_for("it is dead", lambda: not c.pop() and dead_letters(broker))
-    wait_for("it is dead for the other group", lambda: not doubles.pop(maxAttempts=3) and dead_letters(broker, "Doubles"))
-    assert [(r.body, r.reconsume, r.props["RETRY_TOPIC"], r.props["KEYS"]) for r in dead_letters(broker)] == [(b"poison", 2, "T", "k")]
+    wait_for(
+        "it is dead for the other group", lambda: not doubles.pop(maxAttempts=3) and dead_letters(broker, "Doubles")
+    )
+    assert [(r.body, r.reconsume, r.props["RETRY_TOPIC"], r.props["KEYS"]) for r in dead_letters(broker)] == [
+        (b"poison", 2, "T", "k")
+    ]
     send(broker, ["by hand"])
     message = c.pop()[0]
     assert c.by_handle(DEAD_LETTER, message).code == c.by_handle(DEAD_LETTER, message).code == 0
@@ -216,13 +271,16 @@ def priority(ctx):
 @case("priority-settings")
 def priority_settings(ctx):
     """Priority 0 can be the highest, and a retry can wait behind all new messages."""
-    for options, expected in (({}, [2, 2, 1, 0]), ({"priority_order_asc": False, "priority_retry_pct": 0}, [0, 1, 2, 0])):
+    for options, expected in (
+        ({}, [2, 2, 1, 0]),
+        ({"priority_order_asc": False, "priority_retry_pct": 0}, [0, 1, 2, 0]),
+    ):
         broker = lone_broker(ctx, with_options(**options))
         typed_topic(broker, "P", "PRIORITY", 3)
         for p in (1, 0, 2):
             send(broker, [p], "P", _SYS_MSG_PRIORITY_=p)
         c = Consumer(broker, topic="P")
-        first, = c.pop(1)
+        (first,) = c.pop(1)
         c.change(first)
         assert numbers([first, *c.pop(1), *c.pop(1), *c.pop(1)]) == expected
 
@@ -249,12 +307,15 @@ def memory_of_a_deleted_group(ctx):
 @case("limits")
 def limits(ctx):
     """Each limit is named by its refusal, and a full window still redelivers."""
-    broker = lone_broker(ctx, with_options(queue_unsettled_max=5, unsettled_max=8, windows_max=4, group_parked_max=2, parked_max=3))
+    broker = lone_broker(
+        ctx, with_options(queue_unsettled_max=5, unsettled_max=8, windows_max=4, group_parked_max=2, parked_max=3)
+    )
     broker.create_topic("Empty", 1)
     send(broker, range(20))
 
     def refused(response, limit):
         assert response.code == FULL and re.search(rf"\b{limit}\b", response.remark), response
+
     a, b = Consumer(broker, "A"), Consumer(broker, "B")
     held = a.pop()
     assert len(held) == 5 and len(b.pop()) == 3
@@ -293,6 +354,7 @@ def memory_cap(ctx):
             waits.start(poll=POLL)
         ok(waits.client.call(POLLING_INFO, {**waits.names, "queueId": -1}))
         return [a for a in waits.client.early.values() if a.code == FULL]
+
     assert "parked_max" in wait_for("a receive is refused", refused)[0].remark
     send(broker, ["still served"])
     with open(f"/proc/{broker.pid}/status") as f:
@@ -307,8 +369,16 @@ def bad_requests(ctx):
     broker = lone_broker(ctx)
     send(broker, [0])
     c = Consumer(broker)
-    for field, value in (("maxMsgNums", 0), ("maxMsgNums", 33), ("invisibleTime", 0), ("invisibleTime", 2**63 - 1), ("queueId", "x"),
-                         ("consumerGroup", ""), ("consumerGroup", "g" * 256), ("maxAttempts", -1)):
+    for field, value in (
+        ("maxMsgNums", 0),
+        ("maxMsgNums", 33),
+        ("invisibleTime", 0),
+        ("invisibleTime", 2**63 - 1),
+        ("queueId", "x"),
+        ("consumerGroup", ""),
+        ("consumerGroup", "g" * 256),
+        ("maxAttempts", -1),
+    ):
         response = c.ask(**{field: value})
         assert response.code == INVALID and field in response.remark, response
     assert c.ask(queueId=1).code == INVALID and c.ask(topic="None").code == c.ask(topic="TENON_POP_JOURNAL").code == 17
@@ -345,10 +415,20 @@ def statistics(ctx):
     held = c.pop(6)
     c.ack(*held[2:])
     stats = ok(broker.call(208, {"consumerGroup": "G"})).body.decode()
-    assert [re.search(rf'"{key}":(\d+)', stats)[1] for key in ("consumerOffset", "pullOffset", "brokerOffset", "settledAhead")] == ["0", "6", "10", "4"]
+    assert [
+        re.search(rf'"{key}":(\d+)', stats)[1]
+        for key in ("consumerOffset", "pullOffset", "brokerOffset", "settledAhead")
+    ] == ["0", "6", "10", "4"]
     m = web.scrape()
-    assert m.one("rocketmq_consumer_lag_messages", consumer_group="G") == m.one("rocketmq_messages_out_total", consumer_group="G") == 6
-    assert (m.one("tenon_pop_unsettled_messages", consumer_group="G", topic="T"), m.one("tenon_pop_acknowledged_total")) == (2, 4)
+    assert (
+        m.one("rocketmq_consumer_lag_messages", consumer_group="G")
+        == m.one("rocketmq_messages_out_total", consumer_group="G")
+        == 6
+    )
+    assert (
+        m.one("tenon_pop_unsettled_messages", consumer_group="G", topic="T"),
+        m.one("tenon_pop_acknowledged_total"),
+    ) == (2, 4)
     assert c.about(SKIP, 0).code == c.about(SKIP, 8).code == 0 and c.about(SKIP, 10).code == STALE
     assert [c.state(i) for i in (0, 7, 8)] == ["SETTLED", "NOT_REACHED", "SETTLED"]
     assert [(r.offset, r.reconsume) for r in c.pop()] == [(6, 0), (7, 0), (9, 0)]
@@ -381,7 +461,8 @@ def java_retry_topic(ctx):
 
 @case("idle-and-pull")
 def idle_and_pull(ctx):
-    """An idle window leaves its offset behind, and gives way to the commits of a pull consumer. A removed queue is drained."""
+    """An idle window leaves its offset behind, and gives way to the commits of a pull consumer. A removed queue is
+    drained."""
     broker = lone_broker(ctx, with_options(lease="1s", idle="1s"), queues=2)
     send(broker, range(6))
     send(broker, [100], queue=1)
@@ -394,6 +475,7 @@ def idle_and_pull(ctx):
     def commits():
         ok(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "G", "topic": "T", "queueId": 0, "commitOffset": 4}))
         return c.state(0) == "NOT_POPPED"
+
     wait_for("the window gives way", lambda: commits() and c.committed() == 4)
     got = c.pop()
     assert numbers(got) == [4, 5]
@@ -412,6 +494,7 @@ def lite_topics(ctx):
     def subscribe(client, names, action="PARTIAL_ADD", **more):
         change = {"action": action, "clientId": client, "group": "G", "topic": "L", "liteTopicSet": names, **more}
         return broker.call(LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode())
+
     a = Consumer(broker, topic="L", clientId="a")
     ok(subscribe("a", ["x", "y"]))
     waiting = a.start(1, poll=POLL, code=POP_LITE)
@@ -420,7 +503,10 @@ def lite_topics(ctx):
         send(broker, [i], "L", i % 2, **{"__LITE_TOPIC": name})
     first = a.finish(waiting)
     assert numbers(first) == [1] and numbers(a.take(1, code=POP_LITE)) == [4] and a.pop(code=POP_LITE) == []
-    assert a.client.send("L", b"x", 0, {"__LITE_TOPIC": "fourth"}).code == 2017 and a.client.send("L", b"x", 0, {"__LITE_TOPIC": "a,b"}).code == 13
+    assert (
+        a.client.send("L", b"x", 0, {"__LITE_TOPIC": "fourth"}).code == 2017
+        and a.client.send("L", b"x", 0, {"__LITE_TOPIC": "a,b"}).code == 13
+    )
     assert subscribe("a", [f"n{i}" for i in range(2000)]).code == 2018
     broker.kill()
     a, b = Consumer(broker.start(), topic="L", clientId="a"), Consumer(broker, topic="L", clientId="b")

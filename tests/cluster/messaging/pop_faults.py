@@ -1,12 +1,31 @@
 """What POP keeps over crashes, fail-overs, resets, deletions, retention and bad disks."""
+
 import json
 import os
 import socket
 
-from tests.harness.audit import segment_path, segments
 from tests.harness import case, remoting, topic_fields, wait_for
+from tests.harness.audit import segment_path, segments
 from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, Pair, expire_all_but_the_last_segment, inject_faults, succeeds
-from tests.harness.pop_client import ACK, FEATURE, LEASE, LITE_SUBSCRIPTIONS, POLL, POP_LITE, STALE, STATE, Consumer, lone_broker, numbers, ok, put_group, send, texts, typed_topic, with_options
+from tests.harness.pop_client import (
+    ACK,
+    FEATURE,
+    LEASE,
+    LITE_SUBSCRIPTIONS,
+    POLL,
+    POP_LITE,
+    STALE,
+    STATE,
+    Consumer,
+    lone_broker,
+    numbers,
+    ok,
+    put_group,
+    send,
+    texts,
+    typed_topic,
+    with_options,
+)
 from tests.harness.raft_group import Group
 from tests.harness.web import Web
 
@@ -50,8 +69,8 @@ def whole_states(broker):
     for start in segments(broker.store):
         with open(segment_path(broker.store, start), "rb") as f:
             data, at = f.read(), 0
-        while data[at + 4:at + 8] == bytes.fromhex("daa320a7"):
-            record = remoting.Record(data[at:at + int.from_bytes(data[at:at + 4], "big")])
+        while data[at + 4 : at + 8] == bytes.fromhex("daa320a7"):
+            record = remoting.Record(data[at : at + int.from_bytes(data[at : at + 4], "big")])
             found += [record.offset] if record.topic == JOURNAL.decode() and record.body.startswith(b"\1\1") else []
             at += record.size
     return found
@@ -70,7 +89,8 @@ def sigkill(ctx):
 
 @case("fault-unconfirmed-delivery")
 def unconfirmed(ctx):
-    """The next master knows which messages of a lease have arrived, and takes a late confirmation, but only the owner's and not after a doubt."""
+    """The next master knows which messages of a lease have arrived, and takes a late confirmation, but only the owner's
+    and not after a doubt."""
     broker = lone_broker(ctx, with_options(lease="1h"))
     send(broker, range(4))
     c = Consumer(broker, leaseOwner="a", confirm="true")
@@ -103,6 +123,7 @@ def sigkill_after_rewrite(ctx):
             assert churn.ask().code == 0
             ok(churn.client.call(LEASE, {"consumerGroup": "G", "leaseOwner": owner, "end": "true"}))
         return whole_states(broker) != before
+
     wait_for("the journal is written again", rewritten, every=0)
     assert broker.end() > 4 << 20 and len(whole_states(broker)) == len(before) + 1
     Consumer(broker).ack(held.pop(0))
@@ -165,14 +186,20 @@ def async_pair(ctx):
     pair.master.kill()
     pair.proxy.stop()
     # A table can be ahead of the log, as when it has come from a Java master.
-    ok(pair.slave.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Ahead", "topic": TOPIC, "queueId": 0, "commitOffset": 25}))
+    ok(
+        pair.slave.call(
+            remoting.UPDATE_OFFSET, {"consumerGroup": "Ahead", "topic": TOPIC, "queueId": 0, "commitOffset": 25}
+        )
+    )
     succeeds(pair.slave.tool("promote", "--force"))
     send(pair.slave, range(100, 112), TOPIC)
     for group, repeated in (("Ahead", []), ("Holds", list(range(10, 20)))):
         c, outdated = Consumer(pair.slave, group, TOPIC), old[group][10:]
         assert {c.by_handle(ACK, message).code for message in outdated} == {STALE}
         assert numbers(c.take(len(repeated) + 12)) == repeated + list(range(100, 112))
-        assert {c.by_handle(ACK, message).code for message in outdated} == {STALE} and ok(c.batch_ack(outdated)).ext["staleCount"] == "10"
+        assert {c.by_handle(ACK, message).code for message in outdated} == {STALE} and ok(c.batch_ack(outdated)).ext[
+            "staleCount"
+        ] == "10"
         assert {c.state(i) for i in range(20, 32)} == {"IN_FLIGHT"} and c.pop() == []
     assert [c.state(i) for i in (0, 1)] == ["IN_FLIGHT", "SETTLED"]
 
@@ -196,23 +223,39 @@ def client_does_not_read(ctx):
 
 @case("fault-lite-expiry")
 def lite_expiry(ctx):
-    """What a lite topic had before a long pause is not delivered: to nobody, by no master, and not with a later message."""
+    """What a lite topic had before a long pause is not delivered: to nobody, by no master, and not with a later
+    message."""
+
     def clock_behind(pair):
         switch = inject_faults(pair.master)
         pair.slave.env = pair.master.env
         switch("hour-behind")
         return switch, {node: Web(node) for node in (pair.master, pair.slave)}
-    pair = Pair(ctx, "async", {"storage": {"options": {"multi_dispatch": True, "light_queues_max": 5}}}, before_start=clock_behind).join()
+
+    pair = Pair(
+        ctx,
+        "async",
+        {"storage": {"options": {"multi_dispatch": True, "light_queues_max": 5}}},
+        before_start=clock_behind,
+    ).join()
     broker, (switch, webs) = pair.master, pair.prepared
 
     def expire_after(topic, minutes):
-        return broker.call(remoting.UPDATE_TOPIC, dict(topic_fields(topic, 1), attributes=f"+lite.topic.expiration={minutes}"))
+        return broker.call(
+            remoting.UPDATE_TOPIC, dict(topic_fields(topic, 1), attributes=f"+lite.topic.expiration={minutes}")
+        )
 
     def put(topic, name, *bodies):
         send(broker, bodies, topic, **{"__LITE_TOPIC": name})
 
     def subscriber(group, topic="L", names="xyz"):
-        change = {"action": "COMPLETE_ADD", "clientId": "c", "group": group, "topic": topic, "liteTopicSet": list(names)}
+        change = {
+            "action": "COMPLETE_ADD",
+            "clientId": "c",
+            "group": group,
+            "topic": topic,
+            "liteTopicSet": list(names),
+        }
         ok(broker.call(LITE_SUBSCRIPTIONS, body=json.dumps({"subscriptionSet": [change]}).encode()))
         return Consumer(broker, group, topic, clientId="c")
 
@@ -227,6 +270,7 @@ def lite_expiry(ctx):
     def wait_freed(group):
         c = Consumer(broker, group, "%LMQ%$L$x")
         wait_for("the lite topic is freed", lambda: c.committed() == -1 and not windows(group))
+
     for topic, minutes in (("L", 30), ("Busy", 90), ("Never", -1)):
         typed_topic(broker, topic, "LITE")
         ok(expire_after(topic, minutes))
@@ -270,7 +314,8 @@ def lite_expiry(ctx):
 
 @case("fault-reset")
 def reset(ctx):
-    """A reset wakes a pop and outdates handles. It survives a stale table of offsets, but not another broker's progress."""
+    """A reset wakes a pop and outdates handles. It survives a stale table of offsets, but not another broker's
+    progress."""
     broker = lone_broker(ctx)
     send(broker, range(10))
     c = Consumer(broker)
@@ -363,7 +408,8 @@ def retention(ctx):
 
 @case("fault-queue-added-while-away")
 def queue_added(ctx):
-    """A group of the topic begins it at its oldest message, by POP or by pulls, though the first has expired. A new group does not."""
+    """A group of the topic begins it at its oldest message, by POP or by pulls, though the first has expired. A new
+    group does not."""
     broker = lone_broker(ctx)
     broker.create_topic("Filler", 1)
     assert Consumer(broker).pop(initMode=1) == []
@@ -377,8 +423,15 @@ def queue_added(ctx):
     expire_all_but_the_last_segment(broker.start())
     c = Consumer(broker)
     wait_for("the queue is cut", lambda: c.client.offset(remoting.MIN_OFFSET, "T", 1) == 1)
-    assert numbers(c.pop(initMode=1, poll=POLL)) == list(range(1, 11)) and numbers(Consumer(broker, "New").pop(initMode=1, poll=POLL)) == [10]
-    assert c.client.pull("T", 1, c.client.offset(remoting.QUERY_OFFSET, "T", 1, consumerGroup="Pulls"), group="Pulls").ext["nextBeginOffset"] == "1"
+    assert numbers(c.pop(initMode=1, poll=POLL)) == list(range(1, 11)) and numbers(
+        Consumer(broker, "New").pop(initMode=1, poll=POLL)
+    ) == [10]
+    assert (
+        c.client.pull("T", 1, c.client.offset(remoting.QUERY_OFFSET, "T", 1, consumerGroup="Pulls"), group="Pulls").ext[
+            "nextBeginOffset"
+        ]
+        == "1"
+    )
     assert broker.call(remoting.QUERY_OFFSET, {"consumerGroup": "NewPulls", "topic": "T", "queueId": 1}).code == 22
 
 

@@ -1,4 +1,5 @@
 """A real Raft group under one fault at a time."""
+
 import json
 import os
 import random
@@ -7,9 +8,20 @@ import socket
 import struct
 import zlib
 
-from tests.harness.audit import Ledger, read_all, segment_path
 from tests.harness import HANG, case, merged, remoting, wait_for
-from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, commit, committed, fails, inject_faults, lose_tail, queue_ends, succeeds
+from tests.harness.audit import Ledger, read_all, segment_path
+from tests.harness.pair import (
+    EXPIRING,
+    SEGMENT,
+    TOPIC,
+    commit,
+    committed,
+    fails,
+    inject_faults,
+    lose_tail,
+    queue_ends,
+    succeeds,
+)
 from tests.harness.raft_group import CALM, STEADY, Group, details, raft
 
 UPDATE_GROUP, ALL_GROUPS, DELETE_GROUP, DELETE_TOPIC, LOCK, CLEAN_EXPIRED = 200, 201, 207, 215, 41, 329
@@ -22,7 +34,8 @@ def create_group(group, name):
 
 @case("fault-leader-killed")
 def leader_killed(ctx):
-    """Leaders die at any point of a send, of a change of segment and of dispatching; a follower's death changes nothing."""
+    """Leaders die at any point of a send, of a change of segment and of dispatching; a follower's death changes
+    nothing."""
     group = Group(ctx).form()
     producer = group.produce(size=9000, pause=0.002)
     for victim in (group.leader, lambda: group.followers()[0], group.leader, group.leader):
@@ -63,8 +76,8 @@ def power_cut(ctx):
 
 @case("fault-partition")
 def partition(ctx):
-    """A leader that is cut off, in both directions or in one, acknowledges and shows nothing and steps down; its tail is replaced.
-    A follower that was cut off does not depose the leader when it returns."""
+    """A leader that is cut off, in both directions or in one, acknowledges and shows nothing and steps down; its tail
+    is replaced. A follower that was cut off does not depose the leader when it returns."""
     group = Group(ctx, proxied=True, election_timeout="2s").form()
     group.fill(8)
     for outgoing in (True, False):
@@ -92,7 +105,8 @@ def partition(ctx):
 
 @case("fault-frozen-leader")
 def frozen_leader(ctx):
-    """A leader that wakes up after its successor was elected acknowledges only what the successor has stored, and does not get the route back."""
+    """A leader that wakes up after its successor was elected acknowledges only what the successor has stored, and does
+    not get the route back."""
     group = Group(ctx).form()
     group.create_topic("Frozen")
     group.fill(20)
@@ -106,7 +120,10 @@ def frozen_leader(ctx):
         code = c.wait(waiting).code
     assert code in (0, SYSTEM_ERROR, SERVICE_NOT_AVAILABLE)
     with group[group.leader()].client() as c:
-        wait_for("the successor has what was acknowledged, and nothing else", lambda: len(c.read_queue("Frozen", 0)) == (code == 0))
+        wait_for(
+            "the successor has what was acknowledged, and nothing else",
+            lambda: len(c.read_queue("Frozen", 0)) == (code == 0),
+        )
     group.heal()
     group.wait_routed()
     group.verify()
@@ -114,8 +131,8 @@ def frozen_leader(ctx):
 
 @case("fault-follower-behind-retention")
 def behind_retention(ctx):
-    """A follower that was away longer than retention starts again at the leader's oldest segment, with the tables and with the
-    offsets of queues that have no message left."""
+    """A follower that was away longer than retention starts again at the leader's oldest segment, with the tables and
+    with the offsets of queues that have no message left."""
     group = Group(ctx, config=EXPIRING, **STEADY).form()
     group.fill(4)
     group.settle()
@@ -125,9 +142,16 @@ def behind_retention(ctx):
     group.fill(28, ledger=quiet)
     group.fill(300, 3000)
     start = group[1].end() // SEGMENT * SEGMENT
-    wait_for("segments expire", lambda: group[1].call(CLEAN_EXPIRED).code == 0 and group[1].status()["log"]["min"] == start, every=0.2)
+    wait_for(
+        "segments expire",
+        lambda: group[1].call(CLEAN_EXPIRED).code == 0 and group[1].status()["log"]["min"] == start,
+        every=0.2,
+    )
     side_files = os.path.join(group[1].store, "plugins", "tenon.replication.raft")
-    wait_for("their index files go too", lambda: [n for n in os.listdir(side_files) if n.endswith(".index")] == [f"{start:020d}.index"])
+    wait_for(
+        "their index files go too",
+        lambda: [n for n in os.listdir(side_files) if n.endswith(".index")] == [f"{start:020d}.index"],
+    )
     group[3].start()
     group.settle()
     assert group[3].status()["log"]["min"] == start
@@ -144,7 +168,8 @@ def behind_retention(ctx):
 
 @case("fault-disk-full")
 def disk_full(ctx):
-    """A node with a full disk takes nothing and gives the leadership away; the group goes on, and the node catches up later."""
+    """A node with a full disk takes nothing and gives the leadership away; the group goes on, and the node catches up
+    later."""
     group = Group(ctx, config={"retention": {"round_ms": 100, "disk_full_pct": 90}}, **STEADY)
     switch = inject_faults(group[1])
     group.form().fill(20)
@@ -161,7 +186,8 @@ def disk_full(ctx):
 
 @case("fault-disk-slow-and-failing")
 def disk_slow_and_failing(ctx):
-    """A follower whose disk hangs is not waited for, a leader whose disk hangs hands over, and one whose sync fails ends."""
+    """A follower whose disk hangs is not waited for, a leader whose disk hangs hands over, and one whose sync fails
+    ends."""
     group = Group(ctx, election_timeout="2s")
     switch = {i: inject_faults(node) for i, node in group.nodes.items()}
     group.form().create_topic("Other")
@@ -204,7 +230,9 @@ def bit_rot(ctx):
     group[3].start()
     group.settle()
     group[1].wait_logged("the log is damaged")
-    wait_for("its log is repaired", lambda: "is repaired" in group[1].output() and "damaged_at" not in details(group[1]))
+    wait_for(
+        "its log is repaired", lambda: "is repaired" in group[1].output() and "damaged_at" not in details(group[1])
+    )
     group.verify()
 
 
@@ -261,14 +289,16 @@ def garbage(ctx):
     """Garbage, and nodes of other groups, are told why, closed and named in the log; the group does not notice."""
     group = Group(ctx, **STEADY).form()
     heartbeat_of_term_99 = frame(8, struct.pack(">9Q2B", 2, 2, 2, 99, 0, 0, 0, 0, 0, 0, 0))
-    for data, words in ((random.Random(1).randbytes(100000), "does not speak Tenon's Raft protocol"),
-                        (remoting.frame(28, {}), "does not speak Tenon's Raft protocol"),
-                        (b"RQRF\x02" + bytes(30), "another version"),
-                        (heartbeat_of_term_99, "did not begin with a hello"),
-                        (hello(name=b"broker-b"), "another group, broker DefaultCluster/broker-a"),
-                        (hello(segment=1 << 30), "they must be equal"),
-                        (hello() + heartbeat_of_term_99, "belongs to another Raft group"),
-                        (hello() + heartbeat_of_term_99[:-1] + b"\x01", "checksum")):
+    for data, words in (
+        (random.Random(1).randbytes(100000), "does not speak Tenon's Raft protocol"),
+        (remoting.frame(28, {}), "does not speak Tenon's Raft protocol"),
+        (b"RQRF\x02" + bytes(30), "another version"),
+        (heartbeat_of_term_99, "did not begin with a hello"),
+        (hello(name=b"broker-b"), "another group, broker DefaultCluster/broker-a"),
+        (hello(segment=1 << 30), "they must be equal"),
+        (hello() + heartbeat_of_term_99, "belongs to another Raft group"),
+        (hello() + heartbeat_of_term_99[:-1] + b"\x01", "checksum"),
+    ):
         with socket.create_connection(("127.0.0.1", group[1].port + 1), HANG) as s:
             s.sendall(data)
             assert words.encode() in s.makefile("rb").read()
@@ -284,7 +314,8 @@ def garbage(ctx):
 
 @case("fault-metadata")
 def metadata(ctx):
-    """Topics, groups, their deletion, consumer offsets and queue locks are at the next leader, and at a node that was away."""
+    """Topics, groups, their deletion, consumer offsets and queue locks are at the next leader, and at a node that was
+    away."""
     group = Group(ctx, **CALM).form()
     for name in ("Readers", "Gone"):
         create_group(group, name)
@@ -299,16 +330,26 @@ def metadata(ctx):
     leader = group[group.leader()]
 
     def lock(broker, client):
-        body = {"consumerGroup": "Readers", "clientId": client, "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": 0}]}
-        a = wait_for("a verdict on the lock", lambda: (r := broker.call(LOCK, body=json.dumps(body).encode())).code == 0 and r)
+        body = {
+            "consumerGroup": "Readers",
+            "clientId": client,
+            "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": 0}],
+        }
+        a = wait_for(
+            "a verdict on the lock", lambda: (r := broker.call(LOCK, body=json.dumps(body).encode())).code == 0 and r
+        )
         return bool(json.loads(a.body)["lockOKMQSet"])
+
     commit(leader, 0, 5)
     away.start()
     wait_for("a follower that returns gets the offsets", lambda: committed(away, 0) == 5)
     assert lock(leader, "owner")
     commit(leader, 0, 2)  # backwards, as a reset does
     wait_for("all have them", lambda: all(committed(node, 0) == 2 for node in group.nodes.values()))
-    assert away.call(remoting.UPDATE_TOPIC, {"topic": "Other", "readQueueNums": 1, "writeQueueNums": 1, "perm": 6}).code != 0
+    assert (
+        away.call(remoting.UPDATE_TOPIC, {"topic": "Other", "readQueueNums": 1, "writeQueueNums": 1, "perm": 6}).code
+        != 0
+    )
     leader.kill()
     successor = group[group.leader()]
     assert committed(successor, 0) == 2 and not lock(successor, "rival") and lock(successor, "owner")

@@ -1,4 +1,5 @@
 """Groups that form and mend themselves: auto_init, auto_rejoin and ordinals."""
+
 import shutil
 import subprocess
 
@@ -23,16 +24,23 @@ def lose_volume(node):
 
 
 def wait_voters(group, voters):
-    wait_for(f"the voters are {voters}", lambda: all((d["voters"], d["learners"]) == (voters, "") for d in (details(group[i]) for i in group.running())))
+    wait_for(
+        f"the voters are {voters}",
+        lambda: all((d["voters"], d["learners"]) == (voters, "") for d in (details(group[i]) for i in group.running())),
+    )
 
 
 @case("auto-rejoin")
 def rejoin(ctx):
-    """The group forms when its last node is there. Under load, its founder and then the same node again lose their volumes."""
+    """The group forms when its last node is there. Under load, its founder and then the same node again lose their
+    volumes."""
     group = self_formed(ctx)
     group[1].start()
     group[2].start()
-    wait_for("it names who is missing", lambda: details(group[1])["waiting_for"].endswith(f"no contact with node 3 at {group[3].peer_address}"))
+    wait_for(
+        "it names who is missing",
+        lambda: details(group[1])["waiting_for"].endswith(f"no contact with node 3 at {group[3].peer_address}"),
+    )
     group[3].start()
     group.create_topic(TOPIC)
     group.fill(400)
@@ -85,8 +93,12 @@ def twin(ctx):
 
 @case("auto-options")
 def options(ctx):
-    for wrong, words in (({"ordinal": 0, "node": 1}, "instead of node"), ({"ordinal": -1}, "from 0 to 65534"), ({"ordinal": 1}, "this node, 2 (ordinal 1)"),
-                         ({"node": 100, "peers": ["100@127.0.0.1:1"], "auto_rejoin": True}, "ids below 100")):
+    for wrong, words in (
+        ({"ordinal": 0, "node": 1}, "instead of node"),
+        ({"ordinal": -1}, "from 0 to 65534"),
+        ({"ordinal": 1}, "this node, 2 (ordinal 1)"),
+        ({"node": 100, "peers": ["100@127.0.0.1:1"], "auto_rejoin": True}, "ids below 100"),
+    ):
         broker = Broker(ctx, None, plugin=PLUGIN, options={"peers": ["1@127.0.0.1:1"], **wrong})
         result = subprocess.run(broker.argv(), capture_output=True, text=True, timeout=HANG, check=False)
         assert result.returncode == 2 and words in result.stderr, result.stderr

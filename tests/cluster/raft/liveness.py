@@ -1,9 +1,10 @@
 """A leader that cannot serve gives way, and one that can, stays; routes and status say what is true."""
+
 import shutil
 import time
 
-from tests.harness.audit import read_all
 from tests.harness import COMMAND, FULL, case, cluster, merged, remoting, wait_for
+from tests.harness.audit import read_all
 from tests.harness.pair import TOPIC, inject_faults, route_of, states, succeeds
 from tests.harness.proxy import Proxy
 from tests.harness.raft_group import STEADY, Group, details, raft
@@ -48,7 +49,10 @@ def commands_through_a_follower(ctx):
     for via, to in ((2, 3), (2, 2)):
         wait_for("it follows", lambda via=via: details(group[via])["leader"] == str(group.leader()))
         a = group[via].call(COMMAND, {"verb": "transfer", "to": to})
-        assert a.code == 0 and "masterAddr" not in a.ext and remoting.java_json(a.body.decode())["leader"] == str(to), (a.code, a.remark)
+        assert a.code == 0 and "masterAddr" not in a.ext and remoting.java_json(a.body.decode())["leader"] == str(to), (
+            a.code,
+            a.remark,
+        )
         wait_for(f"node {to} leads", lambda to=to: group.find_leader() == to)
     wait_for("it follows", lambda: details(group[1])["leader"] == "2")
     a = group[1].call(COMMAND, {"verb": "promote", "node": 9})
@@ -64,7 +68,10 @@ def large_packets_dropped(ctx):
     i, (one, other) = group.leader(), group.followers()
     group.links[i, one].drop_large_packets()
     group.fill(3, 50_000)
-    wait_for("it is not in sync", lambda: [p["state"] for p in group[i].status()["peers"] if p["id"] == str(one)] == ["catching-up"])
+    wait_for(
+        "it is not in sync",
+        lambda: [p["state"] for p in group[i].status()["peers"] if p["id"] == str(one)] == ["catching-up"],
+    )
     wait_for("nor does it think so", lambda: states(group[one]) == ["catching-up"])
     assert group.leader() == i
     group[i].wait_logged(f"heartbeats reach node {one}")
@@ -93,7 +100,8 @@ def slow_syncs(ctx):
 
 @case("liveness-narrow-links")
 def narrow_links(ctx):
-    """A burst far beyond what the links carry: each byte crosses once, also to a follower that returns, and sends go on."""
+    """A burst far beyond what the links carry: each byte crosses once, also to a follower that returns, and sends go
+    on."""
     group = Group(ctx, config=LARGE_SEGMENTS, proxied=True, election_timeout="5s", put_timeout="90s").form()
     i, (_, away) = group.leader(), group.followers()
     first_term = term(group)
@@ -132,7 +140,8 @@ def wiped_node_leaves_the_route(ctx):
 
 @case("liveness-route-without-a-majority")
 def route_without_a_majority(ctx):
-    """A name server that starts while there is no leader gets the topics from a follower, and the leader's when there is one."""
+    """A name server that starts while there is no leader gets the topics from a follower, and the leader's when there
+    is one."""
     group = Group(ctx, **STEADY).form()
     group.create_topic("Gone")
     group.fill(20)
@@ -148,12 +157,16 @@ def route_without_a_majority(ctx):
     wait_for("the survivor has a route", lambda: route_of(group.namesrv) == {3: group[3].address})
     assert sum(map(len, read_all(group[3].address, TOPIC))) == 20 and route_of(group.namesrv, "Gone")
     group.start().wait_routed()
-    assert len(route_of(group.namesrv)) == 3 and group.namesrv.call(remoting.ROUTE, {"topic": "Gone"}).code == TOPIC_NOT_EXIST
+    assert (
+        len(route_of(group.namesrv)) == 3
+        and group.namesrv.call(remoting.ROUTE, {"topic": "Gone"}).code == TOPIC_NOT_EXIST
+    )
 
 
 @case("liveness-name-server-dies-after-its-response")
 def name_server_dies_after_its_response(ctx):
-    """A follower sees the end of the connection before it acts on the last response. The next name server still gets its topics."""
+    """A follower sees the end of the connection before it acts on the last response. The next name server still gets
+    its topics."""
     group = Group(ctx, **STEADY)
     survivor, switch = group[3], inject_faults(group[3], "slow_shim.c")
     group.form().wait_routed()
@@ -188,6 +201,7 @@ def route_at_a_java_name_server(ctx):
         with remoting.Client(way.target) as c:
             route = c.route(TOPIC)
         return route and list(route["brokerDatas"][0]["brokerAddrs"].values())
+
     assert wait_for("the survivor has a route", addresses) == [group[3].address]
 
 
@@ -209,16 +223,26 @@ def dead_leader_is_not_shown(ctx):
 
 @case("liveness-slow-resolver")
 def slow_resolver(ctx):
-    """Nodes with named peers and a named name server form a group with look-ups of 5 s, and find each other again without any."""
+    """Nodes with named peers and a named name server form a group with look-ups of 5 s, and find each other again
+    without any."""
     group = Group(ctx, **STEADY)
     switches = [inject_faults(node, "slow_shim.c") for node in group.nodes.values()]
     peers = [f"{i}@node-{i}.test:{node.port + 1}" for i, node in group.nodes.items()]
     for node, switch in zip(group.nodes.values(), switches):
-        node.config = merged(node.config, {"broker": {"namesrv": [f"names.test:{group.namesrv.port}"]}, "replication": {"options": {"peers": peers}}})
+        node.config = merged(
+            node.config,
+            {"broker": {"namesrv": [f"names.test:{group.namesrv.port}"]}, "replication": {"options": {"peers": peers}}},
+        )
         switch("resolver-slow")
     group.start()
-    wait_for("all are in contact", lambda: all("no contact" not in details(node)["waiting_for"] for node in group.nodes.values()))
-    wait_for("the slow resolver is named", lambda: any("the resolver is slow" in node.output() for node in group.nodes.values()))
+    wait_for(
+        "all are in contact",
+        lambda: all("no contact" not in details(node)["waiting_for"] for node in group.nodes.values()),
+    )
+    wait_for(
+        "the slow resolver is named",
+        lambda: any("the resolver is slow" in node.output() for node in group.nodes.values()),
+    )
     group.form().wait_routed()
     for switch in switches:
         switch("resolver-slow", False)

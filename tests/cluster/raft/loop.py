@@ -1,4 +1,5 @@
 """Kills, freezes and partitions, round after round, under real clients with all kinds of messages."""
+
 import itertools
 import random
 import time
@@ -41,7 +42,18 @@ def stop_leader(group):
     group[group.leader()].stop()
 
 
-FAULTS = (kill_leader, freeze_leader, isolate_leader, kill_all, kill_leader, deafen_leader, stop_leader, kill_follower, freeze_leader, isolate_leader)
+FAULTS = (
+    kill_leader,
+    freeze_leader,
+    isolate_leader,
+    kill_all,
+    kill_leader,
+    deafen_leader,
+    stop_leader,
+    kill_follower,
+    freeze_leader,
+    isolate_leader,
+)
 
 
 def one_round(group, fault, clients):
@@ -55,7 +67,9 @@ def one_round(group, fault, clients):
             node.thaw()
     group.heal()
     group.start()
-    wait_for("all follow one leader", lambda: len({details(node)["leader"] or i for i, node in group.nodes.items()}) == 1)
+    wait_for(
+        "all follow one leader", lambda: len({details(node)["leader"] or i for i, node in group.nodes.items()}) == 1
+    )
 
 
 def finish(group, producer, clients):
@@ -72,7 +86,8 @@ JAVA = ("java-4.9.8", "java-5.3.3") if FULL else ("java-4.9.8",)
 
 @case("kill-loop", needs=JAVA, waits=True)
 def kill_loop(ctx):
-    """Nothing acknowledged is lost or stored twice, order holds, no queue offset is used twice, and the logs are byte-equal."""
+    """Nothing acknowledged is lost or stored twice, order holds, no queue offset is used twice, and the logs are
+    byte-equal."""
     group = Group(ctx, config=BRISK, proxied=True).form()
     clients = [Traffic(group, name) for name in ("sdk", *JAVA)]
     producer = group.produce(pause=0.05)

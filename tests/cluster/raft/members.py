@@ -1,11 +1,12 @@
 """Forming a Raft group, changing its members, and the ways into and out of it."""
+
 import json
 import os
 import shutil
 import subprocess
 
-from tests.harness.audit import audit, read_all, segment_path, segments
 from tests.harness import HANG, Broker, NameServer, case, cluster, merged, tool, wait_for
+from tests.harness.audit import audit, read_all, segment_path, segments
 from tests.harness.pair import SERVICE_NOT_AVAILABLE, TOPIC, fails, succeeds
 from tests.harness.raft_group import CALM, PLUGIN, STEADY, Group, Traffic, details, raft
 
@@ -53,7 +54,13 @@ def init(ctx):
     with group[1].client() as c:
         assert group.ledger.send(c).code == 0, "a follower forwards"
     assert group.verify() == 601
-    wait_for("both are in sync", lambda: [(p["id"], p["state"], p["lag_bytes"]) for p in group[2].status()["peers"]] == [("1", "in-sync", 0), ("3", "in-sync", 0)])
+    wait_for(
+        "both are in sync",
+        lambda: (
+            [(p["id"], p["state"], p["lag_bytes"]) for p in group[2].status()["peers"]]
+            == [("1", "in-sync", 0), ("3", "in-sync", 0)]
+        ),
+    )
     assert "1,2,3" in succeeds(raft(group[1], "status"))
     fails(group[1].tool("promote"))
 
@@ -62,16 +69,24 @@ def init(ctx):
 def options(ctx):
     """Wrong options, and a store of another node, end the start with the reason."""
     good = {"node": 1, "peers": ["1@127.0.0.1:1"]}
-    for wrong, words in (({"node": 0}, "from 1 to 65535"), ({"node": 2}, "must include this node"), ({"peers": []}, "must list 1 to 32"),
-                         ({"peers": ["127.0.0.1:1"]}, "not ID@HOST:PORT"), ({"peers": ["1@127.0.0.1:1", "1@127.0.0.1:2"]}, "repeats"),
-                         ({"election_timeout": "60ms"}, "four heartbeats"), ({"listen": "127.0.0.1"}, "HOST:PORT")):
+    for wrong, words in (
+        ({"node": 0}, "from 1 to 65535"),
+        ({"node": 2}, "must include this node"),
+        ({"peers": []}, "must list 1 to 32"),
+        ({"peers": ["127.0.0.1:1"]}, "not ID@HOST:PORT"),
+        ({"peers": ["1@127.0.0.1:1", "1@127.0.0.1:2"]}, "repeats"),
+        ({"election_timeout": "60ms"}, "four heartbeats"),
+        ({"listen": "127.0.0.1"}, "HOST:PORT"),
+    ):
         refuses_to_start(Broker(ctx, None, 0, PLUGIN, dict(good, **wrong)), words, "broker.toml:")
     group = Group(ctx, 1).form()
     group.fill(3)
     twin = Broker(ctx, None, 0, PLUGIN, group[1].config["replication"]["options"])
     refuses_to_start(twin, "cannot listen for Raft peers")
     group[1].stop()
-    group[1].config = merged(group[1].config, {"replication": {"options": {"node": 2, "peers": [f"2@{group[1].peer_address}"]}}})
+    group[1].config = merged(
+        group[1].config, {"replication": {"options": {"node": 2, "peers": [f"2@{group[1].peer_address}"]}}}
+    )
     refuses_to_start(group[1], "belongs to Raft node 1")
 
 
@@ -131,7 +146,8 @@ def wiped_node(ctx):
 
 @case("members-lost-majority")
 def lost_majority(ctx):
-    """force-alone brings a survivor back with all it had; a former member that returns is not heard until it is wiped."""
+    """force-alone brings a survivor back with all it had; a former member that returns is not heard until it is
+    wiped."""
     group = Group(ctx, **CALM).form()
     group.fill(300)
     group.settle()
@@ -156,7 +172,8 @@ def lost_majority(ctx):
 
 @case("members-rolling-restart", alone=True)
 def rolling_restart(ctx):
-    """Each node in turn is stopped while it leads. It hands over, so no send of our SDK fails and no election timeout passes."""
+    """Each node in turn is stopped while it leads. It hands over, so no send of our SDK fails and no election timeout
+    passes."""
     group = Group(ctx, **STEADY).form()
     traffic = Traffic(group, "sdk", "plain")
     for _ in range(3):
@@ -165,7 +182,9 @@ def rolling_restart(ctx):
         leader.stop()
         traffic.wait_for_more(20)
         leader.start()
-        wait_for("all are in sync", lambda: [p["state"] for p in group[group.leader()].status()["peers"]] == ["in-sync"] * 2)
+        wait_for(
+            "all are in sync", lambda: [p["state"] for p in group[group.leader()].status()["peers"]] == ["in-sync"] * 2
+        )
     traffic.stop_sending()
     with open(traffic.errors) as errors:
         assert all(line["ok"] for line in traffic.sends()), errors.read()
@@ -214,9 +233,17 @@ def java_opens_the_store(ctx):
     group.fill(400)
     group.verify()
     group[3].stop()
-    java = cluster.Java(ctx.temp("java"), namesrv=NameServer(ctx).start().address,
-                        settings=["mappedFileSizeCommitLog=262144", "maxHashSlotNum=1000", "maxIndexNum=20000", "diskMaxUsedSpaceRatio=95",
-                                  "cleanFileForciblyEnable=false"])
+    java = cluster.Java(
+        ctx.temp("java"),
+        namesrv=NameServer(ctx).start().address,
+        settings=[
+            "mappedFileSizeCommitLog=262144",
+            "maxHashSlotNum=1000",
+            "maxIndexNum=20000",
+            "diskMaxUsedSpaceRatio=95",
+            "cleanFileForciblyEnable=false",
+        ],
+    )
     shutil.move(group[3].store, java.store)
     ctx.keep(java.start())
     java.address = java.broker
@@ -240,7 +267,9 @@ def two_groups(ctx):
     traffic.stop_sending()
     one.start().settle()
     two.settle()
-    stored = [{r.body.decode() for queue in read_all(g[g.leader()].address, traffic.topic) for r in queue} for g in (one, two)]
+    stored = [
+        {r.body.decode() for queue in read_all(g[g.leader()].address, traffic.topic) for r in queue} for g in (one, two)
+    ]
     assert len(stored[0]) >= 20 and len(stored[1]) >= 60 and set(traffic.acknowledged()) <= stored[0] | stored[1]
 
 
@@ -264,6 +293,10 @@ def imported_dledger_store(ctx):
     assert group.leader() == 3 and expected["queues"]
     with group[3].client() as c:
         for q in expected["queues"]:
-            wanted = [m["queueOffset"] for m in expected["messages"] if (m["topic"], m["queueId"]) == (q["topic"], q["queueId"])]
+            wanted = [
+                m["queueOffset"]
+                for m in expected["messages"]
+                if (m["topic"], m["queueId"]) == (q["topic"], q["queueId"])
+            ]
             assert [r.offset for r in c.read_queue(q["topic"], q["queueId"])] == wanted
             assert int(c.send(q["topic"], b"goes on", q["queueId"]).ext["queueOffset"]) == q["maxOffset"]

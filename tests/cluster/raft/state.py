@@ -1,13 +1,15 @@
-"""What lies beside the log of a real Raft group: tables, offsets and locks, and Raft's own files when they are damaged."""
+"""What lies beside the log of a real Raft group: tables, offsets and locks, and Raft's own files when they are
+damaged."""
+
 import glob
 import json
 import os
 import struct
 import time
 
+from tests.harness import case, merged, remoting, topic_fields, verdict, wait_for
 from tests.harness.audit import segment_path
 from tests.harness.guarded import done
-from tests.harness import case, merged, remoting, topic_fields, verdict, wait_for
 from tests.harness.pair import GROUP, TOPIC, commit, committed, inject_faults, succeeds
 from tests.harness.raft_group import PLUGIN, STEADY, Group, details, raft
 
@@ -36,7 +38,11 @@ def flip(path, at):
 
 
 def lock(node, client, code=LOCK, queues=1):
-    body = {"consumerGroup": GROUP, "clientId": client, "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": q} for q in range(queues)]}
+    body = {
+        "consumerGroup": GROUP,
+        "clientId": client,
+        "mqSet": [{"topic": TOPIC, "brokerName": "broker-a", "queueId": q} for q in range(queues)],
+    }
     a = verdict(node, code, body=json.dumps(body).encode())
     assert a.code == 0, (a.code, a.remark)
     return code == LOCK and len(json.loads(a.body)["lockOKMQSet"]) == queues
@@ -60,8 +66,13 @@ def damaged_tables(ctx):
     """A node whose tables are cut short, outdated or gone leads with those of the group."""
     group = Group(ctx, **STEADY).form()
     group.fill(8)
-    for round_, (i, names) in enumerate(((2, ["topics.json"]), (3, ["topics.json", "topics.json.bak", "consumerOffset.json", "consumerOffset.json.bak"]),
-                                         (1, None))):
+    for round_, (i, names) in enumerate(
+        (
+            (2, ["topics.json"]),
+            (3, ["topics.json", "topics.json.bak", "consumerOffset.json", "consumerOffset.json.bak"]),
+            (1, None),
+        )
+    ):
         group.create_topic(f"Newest{round_}")
         commit(group[group.leader()], 0, round_)
         wait_for("the follower has it", lambda i=i, round_=round_: committed(group[i], 0) == round_)
@@ -84,8 +95,8 @@ def damaged_tables(ctx):
 
 @case("state-offsets")
 def offsets(ctx):
-    """A node that was away wins the election, and all nodes are killed: commits and resets that were answered are there, and one-way
-    commits follow."""
+    """A node that was away wins the election, and all nodes are killed: commits and resets that were answered are
+    there, and one-way commits follow."""
     group = Group(ctx, **STEADY).form()
     group.fill(80, 100)
     commit(group[1], 0, 3)
@@ -95,7 +106,10 @@ def offsets(ctx):
     for i in (2, 3):
         group[i].config = merged(group[i].config, {"replication": {"options": {"election_timeout": "1s"}}})
         group[i].start()
-    wait_for("the survivors have the commit", lambda: group.find_leader() and committed(group[2], 0) == committed(group[3], 0) == 18)
+    wait_for(
+        "the survivors have the commit",
+        lambda: group.find_leader() and committed(group[2], 0) == committed(group[3], 0) == 18,
+    )
     leader = group[group.leader()]
     with leader.client() as c:
         c.start(UPDATE_OFFSET, {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 1, "commitOffset": 7}, flag=2)
@@ -168,7 +182,9 @@ def acknowledged_tail(ctx):
         f.write(before)
     flip(segment_path(group[2].store, 0), start + 200)
     for i in (2, 3):
-        group[i].config = merged(group[i].config, {"replication": {"options": {"election_timeout": "200ms", "heartbeat": "20ms"}}})
+        group[i].config = merged(
+            group[i].config, {"replication": {"options": {"election_timeout": "200ms", "heartbeat": "20ms"}}}
+        )
         group[i].start()
     group[2].wait_logged("entries that were synced are lost")
     assert "has lost" in details(group[2])["waiting_for"]
@@ -190,10 +206,18 @@ def damaged_raft_files(ctx):
     def newest_slot(path):
         with open(path, "rb") as f:
             data = f.read()
-        return max((0, len(data) // 2), key=lambda at: struct.unpack(">Q", data[at + 8:at + 16])) + 30
+        return max((0, len(data) // 2), key=lambda at: struct.unpack(">Q", data[at + 8 : at + 16])) + 30
 
-    for pattern, pick, at in (("state", 0, newest_slot), ("state", 0, None), ("applied", 0, None), ("acknowledged", 0, 25), ("checkpoint", 0, 100),
-                              ("*.index", -1, 10), ("*.index", 0, None), ("*.bodies", -1, 3)):
+    for pattern, pick, at in (
+        ("state", 0, newest_slot),
+        ("state", 0, None),
+        ("applied", 0, None),
+        ("acknowledged", 0, 25),
+        ("checkpoint", 0, 100),
+        ("*.index", -1, 10),
+        ("*.index", 0, None),
+        ("*.bodies", -1, 3),
+    ):
         group.create_topic("Latest")
         group.settle()
         group[2].kill()

@@ -1,4 +1,5 @@
 """What RocketMQ 5's tools ask of a Raft group."""
+
 import json
 
 from tests.harness import case, wait_for
@@ -17,8 +18,12 @@ def ha_status_and_delete(ctx):
 
     def status(node):
         return json.loads(done(node.call(HA_STATUS)).body)
+
     wait_for("two followers in sync", lambda: status(leader)["inSyncSlaveNums"] == 2)
-    wait_for("they name the leader", lambda: all(status(f)["haClientRuntimeInfo"]["masterAddr"] == leader.address for f in followers))
+    wait_for(
+        "they name the leader",
+        lambda: all(status(f)["haClientRuntimeInfo"]["masterAddr"] == leader.address for f in followers),
+    )
     assert [status(node)["master"] for node in (leader, *followers)] == [True, False, False]
     done(followers[0].call(DELETE_TOPIC, {"topic": TOPIC}))
     assert TOPIC not in leader.topics()

@@ -1,4 +1,5 @@
 """Bits flip in the files of real brokers: nothing changed is served, and a peer or the log repairs them."""
+
 import json
 import os
 import shutil
@@ -9,9 +10,9 @@ from pathlib import Path
 
 from tests import harness
 from tests.cluster.access import secured_groups as secured
+from tests.harness import Broker, case, merged, remoting, runner, wait_for
 from tests.harness.audit import Ledger, audit, log_bytes, segment_path
 from tests.harness.guarded import refused
-from tests.harness import Broker, case, merged, remoting, runner, wait_for
 from tests.harness.pair import MODES, SEGMENT, TOPIC, Pair, problem, states, succeeds, wait_state
 from tests.harness.raft_group import STEADY, Group, details, raft
 from tests.harness.setups import wait_position_stored
@@ -21,7 +22,11 @@ runner.CASES.clear()  # those of secured_groups
 READ_LOG_RANGE, SYSTEM_ERROR, SERVICE_NOT_AVAILABLE = 9020, 1, 14
 WRITTEN = int(time.time()) - 3600
 BODY, QUEUE_OFFSET = 200, 27  # in a record
-NO_SCRUB = {"storage": {"options": {"checksum_interval": "50ms", "flush_least_pages": 0, "flush_interval": "50ms", "scrub_rate": "0B"}}}
+NO_SCRUB = {
+    "storage": {
+        "options": {"checksum_interval": "50ms", "flush_least_pages": 0, "flush_interval": "50ms", "scrub_rate": "0B"}
+    }
+}
 SCRUB = merged(NO_SCRUB, {"storage": {"options": {"scrub_rate": "8MiB", "scrub_interval": "200ms"}}})
 
 
@@ -37,18 +42,26 @@ def flip(broker, offset):
 
 def wait_checksums(*brokers):
     for broker in brokers:
-        wait_for("the whole log has checksums", lambda broker=broker: int(broker.runtime()["storeChecksumOffset"]) == broker.end())
+        wait_for(
+            "the whole log has checksums",
+            lambda broker=broker: int(broker.runtime()["storeChecksumOffset"]) == broker.end(),
+        )
 
 
 def wait_repaired(broker, count=1):
-    wait_for(f"{count} ranges are repaired", lambda: int(broker.runtime()["storeRepairedRanges"]) >= count and not broker.status()["damage"])
+    wait_for(
+        f"{count} ranges are repaired",
+        lambda: int(broker.runtime()["storeRepairedRanges"]) >= count and not broker.status()["damage"],
+    )
     broker.wait_logged("the log is damaged", begin=broker.logged_before)
     broker.wait_logged("a damaged range of the log is repaired", begin=broker.logged_before)
 
 
 def wait_restored(broker, log):
     """Damage next to a damaged range is found only after the repair of that, so the status may list none in between."""
-    wait_for("the log is as it was", lambda: log_bytes(broker.store, 0, len(log)) == log and not broker.status()["damage"])
+    wait_for(
+        "the log is as it was", lambda: log_bytes(broker.store, 0, len(log)) == log and not broker.status()["damage"]
+    )
 
 
 def pull(broker, receipt, **how):
@@ -191,17 +204,38 @@ def alone(ctx):
     [damage] = json.loads(succeeds(harness.tool("--json", "broker", "status", "--broker", broker.address)))["damage"]
     assert damage["offset"] <= bad.physical + 1500 < damage["offset"] + damage["bytes"]
     assert f"damaged        1024 bytes at {damage['offset']}" in succeeds(broker.tool("status"))
-    broker.wait_logged(f"phys={damage['offset']} bytes=1024 file={segment_path(broker.store, bad.physical // SEGMENT * SEGMENT)}")
+    broker.wait_logged(
+        f"phys={damage['offset']} bytes=1024 file={segment_path(broker.store, bad.physical // SEGMENT * SEGMENT)}"
+    )
     assert web.scrape().one("tenon_storage_damaged", part="log") == 1
     up_to = pull(broker, before)
-    assert [r.offset for r in remoting.records(up_to.body)] == [before.offset] and int(up_to.ext["nextBeginOffset"]) == bad.offset
+    assert [r.offset for r in remoting.records(up_to.body)] == [before.offset] and int(
+        up_to.ext["nextBeginOffset"]
+    ) == bad.offset
     assert "is damaged" in pull(broker, bad).remark and pull(broker, after).code == 0
-    filtered = broker.call(remoting.PULL, {"consumerGroup": "TOOLS_CONSUMER", "topic": TOPIC, "queueId": bad.queue, "queueOffset": bad.offset, "maxMsgNums": 32,
-                                           "sysFlag": 4, "commitOffset": 0, "suspendTimeoutMillis": 0, "subscription": "absent = 'x'", "subVersion": 0,
-                                           "expressionType": "SQL92"})
+    filtered = broker.call(
+        remoting.PULL,
+        {
+            "consumerGroup": "TOOLS_CONSUMER",
+            "topic": TOPIC,
+            "queueId": bad.queue,
+            "queueOffset": bad.offset,
+            "maxMsgNums": 32,
+            "sysFlag": 4,
+            "commitOffset": 0,
+            "suspendTimeoutMillis": 0,
+            "subscription": "absent = 'x'",
+            "subVersion": 0,
+            "expressionType": "SQL92",
+        },
+    )
     assert "is damaged" in filtered.remark, filtered.remark
     with broker.client() as c:
-        assert c.view(bad.physical)[0] == SERVICE_NOT_AVAILABLE and c.query(TOPIC, "key-596")[0] == SYSTEM_ERROR and c.query(TOPIC, "key-599")[0] == 0
+        assert (
+            c.view(bad.physical)[0] == SERVICE_NOT_AVAILABLE
+            and c.query(TOPIC, "key-596")[0] == SYSTEM_ERROR
+            and c.query(TOPIC, "key-599")[0] == 0
+        )
     assert "no replica" in broker.call(READ_LOG_RANGE, {"brokerName": "broker-a", "offset": 0, "bytes": 100}).remark
     ledger.fill(broker, 4)
     flip(broker, bad.physical + 1500)
@@ -226,16 +260,29 @@ def wrong_entry(ctx):
 def sound_stores(ctx):
     """The scrub finds nothing in what RocketMQ and earlier releases wrote."""
     data = Path(__file__).parents[2] / "data"
-    archives = [path for path in sorted([*data.glob("store/*/store.tar.gz"), *data.glob("release-*/store.tar.gz")]) if path.parent.name != "dledger"]
+    archives = [
+        path
+        for path in sorted([*data.glob("store/*/store.tar.gz"), *data.glob("release-*/store.tar.gz")])
+        if path.parent.name != "dledger"
+    ]
     assert len(archives) > 10
     for archive in archives:
         with tarfile.open(archive) as tar:
             tar.extractall(directory := ctx.temp(archive.parent.name))
         [log] = Path(directory).rglob("commitlog")
-        broker = Broker(ctx, None, config=merged(SCRUB, {"broker": {"store_root": str(log.parent)}, "storage": {"options": {"multi_dispatch": True}}})).start()
+        broker = Broker(
+            ctx,
+            None,
+            config=merged(
+                SCRUB, {"broker": {"store_root": str(log.parent)}, "storage": {"options": {"multi_dispatch": True}}}
+            ),
+        ).start()
         wait_for("a scrub", lambda broker=broker: int(broker.runtime()["storeScrubs"]) > 0)
         table = broker.runtime()
-        assert int(table["storeScrubbedBytes"]) > 0 and table["storeRebuilds"] == table["storeDamagedRanges"] == "0", (archive, broker.output())
+        assert int(table["storeScrubbedBytes"]) > 0 and table["storeRebuilds"] == table["storeDamagedRanges"] == "0", (
+            archive,
+            broker.output(),
+        )
         broker.stop()
 
 
@@ -256,7 +303,10 @@ def delayed(ctx):
 def scheduled(ctx):
     pair = Pair(ctx, "async", NO_SCRUB).join()
     with pair.master.client() as c:
-        at = int(c.send(TOPIC, b"scheduled " * 50, 0, {"TIMER_DELIVER_MS": int(time.time() + 5) * 1000}).ext["msgId"][-16:], 16)
+        at = int(
+            c.send(TOPIC, b"scheduled " * 50, 0, {"TIMER_DELIVER_MS": int(time.time() + 5) * 1000}).ext["msgId"][-16:],
+            16,
+        )
     pair.settle().master.stop()
     flip(pair.master, at + BODY)
     wait_repaired(pair.master.start())
@@ -270,7 +320,11 @@ def passed_over(ctx):
     broker = Broker(ctx, None, config=merged(NO_SCRUB, {"send": {"message_delay_level": "5s"}})).start()
     broker.create_topic(TOPIC)
     with broker.client() as c:
-        sent = [c.send(TOPIC, body * 4000, 0, properties) for properties in ({"DELAY": 1}, {"TIMER_DELIVER_MS": int(time.time() + 6) * 1000}) for body in (b"a", b"b")]
+        sent = [
+            c.send(TOPIC, body * 4000, 0, properties)
+            for properties in ({"DELAY": 1}, {"TIMER_DELIVER_MS": int(time.time() + 6) * 1000})
+            for body in (b"a", b"b")
+        ]
     broker.stop()
     for response in sent[::2]:
         flip(broker, int(response.ext["msgId"][-16:], 16) + 2000)
@@ -290,7 +344,12 @@ def with_access_control(ctx):
         with slave.client(account=account) as c:
             refused(c.call(READ_LOG_RANGE, request))
     assert len(master.call(READ_LOG_RANGE, request).body) == 100
-    for wrong, words in (({"brokerName": "other"}, "no replica"), ({"offset": -1}, "negative"), ({"bytes": 1 << 21}, "from 1 to"), ({"offset": 1 << 62}, "outside")):
+    for wrong, words in (
+        ({"brokerName": "other"}, "no replica"),
+        ({"offset": -1}, "negative"),
+        ({"bytes": 1 << 21}, "from 1 to"),
+        ({"offset": 1 << 62}, "outside"),
+    ):
         assert words in master.call(READ_LOG_RANGE, {**request, **wrong}).remark
     slave.stop()
     flip(slave, BODY)

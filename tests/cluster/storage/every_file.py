@@ -1,8 +1,10 @@
-"""Every file of one node's store, with every damage: the node starts, leads and takes sends, and all nodes pass the audit.
+"""Every file of one node's store, with every damage: the node starts, leads and takes sends, and all nodes pass the
+audit.
 
-The files are those that the store has after messages of every kind, so none is listed here. A run makes a few trials that its seed
-picks; with --minutes it goes on, through each kind of file before a second one of a kind. TENON_TRIALS=REGEX makes just those
-whose names match."""
+The files are those that the store has after messages of every kind, so none is listed here. A run makes a few trials
+that its seed picks; with --minutes it goes on, through each kind of file before a second one of a kind.
+TENON_TRIALS=REGEX makes just those whose names match."""
+
 import collections
 import copy
 import functools
@@ -20,17 +22,38 @@ from tests.harness.pop_client import Consumer, ok, put_group
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 from tests.harness.workload import BUSY, Workload, eventually, expect
 
-CONFIG = {"query": {"flush_consumer_offset_ms": 100},
-          "storage": {"options": {"queue_file_bytes": 1000, "index_items": 150, "checksum_interval": "50ms", "scrub_interval": "200ms",
-                                  "queue_flush_interval": "50ms", "queue_ext_file": "64KiB"}}}
+CONFIG = {
+    "query": {"flush_consumer_offset_ms": 100},
+    "storage": {
+        "options": {
+            "queue_file_bytes": 1000,
+            "index_items": 150,
+            "checksum_interval": "50ms",
+            "scrub_interval": "200ms",
+            "queue_flush_interval": "50ms",
+            "queue_ext_file": "64KiB",
+        }
+    },
+}
 TABLES = r"config/(topics|subscriptionGroup|consumerOffset|lmqConsumerOffset)\.json"
 # node: the one that is damaged. originals: the files that it has no other source for. always: trials of every run.
 Target = collections.namedtuple("Target", "setup node originals always", defaults=("", ""))
 TARGETS = {
-    "alone": Target(Alone, 0, originals=f"commitlog/.*|{TABLES}",
-                    always="killed:truncate:config/delayOffset.json|stopped:(delete:index/#2|(truncate|zero-tail):consumequeue/Busy/1/#1)"),
-    "master": Target(SyncPair, 0, originals="commitlog/.*",
-                     always="killed:(older|flip):config/(topics|consumerOffset).json|stopped:truncate:config/lmqConsumerOffset.json"),
+    "alone": Target(
+        Alone,
+        0,
+        originals=f"commitlog/.*|{TABLES}",
+        always=(
+            "killed:truncate:config/delayOffset.json|stopped:(delete:index/#2|(truncate|"
+            "zero-tail):consumequeue/Busy/1/#1)"
+        ),
+    ),
+    "master": Target(
+        SyncPair,
+        0,
+        originals="commitlog/.*",
+        always="killed:(older|flip):config/(topics|consumerOffset).json|stopped:truncate:config/lmqConsumerOffset.json",
+    ),
     "slave": Target(SyncPair, 1, always="killed:truncate:commitlog/#1"),
     "raft": Target(RaftGroup, 1, always="killed:delete:commitlog/#1"),
 }
@@ -45,7 +68,8 @@ ALL_GROUPS = 201
 
 
 def damaged(content, older, damage, rng):
-    """The new content; None for no file. Files are made at their full size, so this aims at the part before the last zeros."""
+    """The new content; None for no file. Files are made at their full size, so this aims at the part before the last
+    zeros."""
     used = len(content.rstrip(b"\0"))
     if damage in ("delete", "older"):
         return None if damage == "delete" else older
@@ -53,13 +77,15 @@ def damaged(content, older, damage, rng):
         return content
     at = rng.randrange(used)
     if damage == "flip":
-        return content[:at] + bytes([content[at] ^ 1 << rng.randrange(8)]) + content[at + 1:]
-    kept = content[:rng.choice((0, at, at, max(used - 20, 0), max(used - 20, 0)))]
+        return content[:at] + bytes([content[at] ^ 1 << rng.randrange(8)]) + content[at + 1 :]
+    kept = content[: rng.choice((0, at, at, max(used - 20, 0), max(used - 20, 0)))]
     return kept if damage == "truncate" else kept.ljust(len(content), b"\0")
 
 
 def contents(store):
-    return {str(path.relative_to(store)): path.read_bytes() for path in sorted(Path(store).rglob("*")) if path.is_file()}
+    return {
+        str(path.relative_to(store)): path.read_bytes() for path in sorted(Path(store).rglob("*")) if path.is_file()
+    }
 
 
 def kind_of(file):
@@ -103,7 +129,12 @@ class Bench:
         consumer.close()
         ok(master.call(remoting.UPDATE_OFFSET, dict(QUEUE, commitOffset=offset)))
         self.setup.settle()
-        harness.wait_for("all have the offset", lambda: all(n.call(remoting.QUERY_OFFSET, QUEUE).ext.get("offset") == str(offset) for n in self.setup.nodes))
+        harness.wait_for(
+            "all have the offset",
+            lambda: all(
+                n.call(remoting.QUERY_OFFSET, QUEUE).ext.get("offset") == str(offset) for n in self.setup.nodes
+            ),
+        )
         for n in self.setup.nodes:  # until then only a record's body has a check
             end = n.end()
             harness.wait_for("the log has checksums", lambda: int(n.runtime()["storeChecksumOffset"]) >= end)
@@ -128,7 +159,9 @@ class Bench:
                     name = f"{ending}:{damage}:{kind_of(file).replace('*', f'#{numbers[kind_of(file)]}')}"
                     rng = random.Random(f"{self.seed} {type(self.setup).__name__} {self.target.node} {name}")
                     if (new := damaged(content, self.older.get(file, content), damage, rng)) != content:
-                        found.append((rng.random(), (damage, re.sub(r"/.*/", "/", kind_of(file))), (name, ending, file, new)))
+                        found.append(
+                            (rng.random(), (damage, re.sub(r"/.*/", "/", kind_of(file))), (name, ending, file, new))
+                        )
         turns, ordered = collections.Counter(), []
         for lot, kind, trial in sorted(found):
             turns[kind] += 1
@@ -147,7 +180,9 @@ class Bench:
         if ":flip:" in name:  # as a disk does it
             os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
         # A start cannot read everything. All other damage it must find without the scrub.
-        self.victim.config["storage"]["options"]["scrub_rate"] = "8MiB" if ":flip:" in name or file.startswith("commitlog") else "0B"
+        self.victim.config["storage"]["options"]["scrub_rate"] = (
+            "8MiB" if ":flip:" in name or file.startswith("commitlog") else "0B"
+        )
         self.setup.set_clock(None)
         for n in self.setup.nodes:
             if n is not self.victim:
@@ -169,7 +204,9 @@ class Bench:
             except AssertionError:
                 refusal = self.victim.output().splitlines()[-1].replace(self.victim.store + "/", "")
             assert re.fullmatch(NOT_DERIVED, file), f"it does not start: {refusal}"
-            named = [other for other in contents(self.victim.store) if kind_of(other) == kind_of(file) and other in refusal]
+            named = [
+                other for other in contents(self.victim.store) if kind_of(other) == kind_of(file) and other in refusal
+            ]
             assert named and "move" in refusal, f"it does not start, and names no remedy: {refusal}"
             Path(self.victim.store, named[-1]).unlink()
 

@@ -1,6 +1,7 @@
 """Power cuts under load, on ext4 and XFS: whatever a producer or a consumer was told still holds afterwards.
 
 TENON_SEED repeats the settings, faults and messages of a run, though not its exact moments."""
+
 import concurrent.futures
 import contextlib
 import functools
@@ -10,24 +11,38 @@ import sys
 import threading
 import time
 
-from tests.harness import disk_image
 from tests import harness
+from tests.harness import GONE, case, cluster, disk_image, wait_for
 from tests.harness.audit import segment_path
-from tests.harness import GONE, case, cluster, wait_for
 from tests.harness.pair import SEGMENT
 from tests.harness.pop_client import Consumer
 from tests.harness.setups import Alone, RaftGroup, SyncPair, seeds
 from tests.harness.workload import AGAIN, BUSY, KINDS, QUEUES, QUIET, Workload
 
-SETUPS = {"alone": (Alone, "sync"), "unflushed": (Alone, "async"), "pair": (SyncPair, "sync"), "raft": (RaftGroup, "async")}
+SETUPS = {
+    "alone": (Alone, "sync"),
+    "unflushed": (Alone, "async"),
+    "pair": (SyncPair, "sync"),
+    "raft": (RaftGroup, "async"),
+}
 IN_EVERY_RUN = {"alone/ext4", "alone/xfs", "unflushed/ext4", "pair/ext4", "raft/xfs"}
 
 
 def settings(rng, flush):
-    return {"storage": {"options": {
-        "flush": flush, "flush_interval": rng.choice(("20ms", "500ms")), "checksum_interval": rng.choice(("50ms", "1s")),
-        "queue_flush_interval": "50ms", "queue_flush_thorough": rng.choice(("100ms", "1s", "60s")),
-        "queue_file_bytes": rng.choice((1000, 20000)), "queue_ext": rng.random() < 0.3, "queue_ext_file": "64KiB"}}}
+    return {
+        "storage": {
+            "options": {
+                "flush": flush,
+                "flush_interval": rng.choice(("20ms", "500ms")),
+                "checksum_interval": rng.choice(("50ms", "1s")),
+                "queue_flush_interval": "50ms",
+                "queue_flush_thorough": rng.choice(("100ms", "1s", "60s")),
+                "queue_file_bytes": rng.choice((1000, 20000)),
+                "queue_ext": rng.random() < 0.3,
+                "queue_ext_file": "64KiB",
+            }
+        }
+    }
 
 
 class Load:
@@ -47,6 +62,7 @@ class Load:
                     if not sent:
                         self.over.wait(0.05)
                         self.allowance.release()
+
         jobs = [(master.client, functools.partial(produce, random.Random(rng.random()))) for _ in range(3)]
         jobs += [(master.client, functools.partial(workload.pull_on, queue=queue)) for queue in range(QUEUES[BUSY])]
         jobs += [(lambda: Consumer(master, "Popping", BUSY), workload.pop_on)]
@@ -85,7 +101,14 @@ class Life:
         self.setup.settle()
         self.workload.prepare(self.setup.master())
         self.workload.send_each_kind(self.setup.master(), self.own_rng())
-        faults = [self.cut_at_once, self.cut_during_sync, self.cut_during_recovery, self.cut_after_recovery, self.cut_after_stop, self.fail_writes]
+        faults = [
+            self.cut_at_once,
+            self.cut_during_sync,
+            self.cut_during_recovery,
+            self.cut_after_recovery,
+            self.cut_after_stop,
+            self.fail_writes,
+        ]
         for fault in self.rng.sample(faults, len(faults)):
             nodes = self.setup.nodes
             victims = self.rng.sample(nodes, self.rng.choice((len(nodes), self.rng.randint(1, len(nodes)))))

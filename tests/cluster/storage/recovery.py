@@ -1,4 +1,6 @@
-"""Single, exact faults after which a queue, a checkpoint or the page cache disagrees with the log on the disk. The log counts."""
+"""Single, exact faults after which a queue, a checkpoint or the page cache disagrees with the log on the disk. The log
+counts."""
+
 import contextlib
 import functools
 import json
@@ -8,9 +10,9 @@ import time
 from pathlib import Path
 
 from tests import harness
+from tests.harness import GONE, Broker, case, remoting, wait_for
 from tests.harness.audit import Ledger, audit, read_all, segment_path
 from tests.harness.disk_image import KINDS, PAGE, Disk, extents
-from tests.harness import GONE, Broker, case, remoting, wait_for
 from tests.harness.pair import SEGMENT, TOPIC, Pair, inject_faults, queue_ends, remembers, succeeds
 from tests.harness.pop_client import ok
 from tests.harness.raft_group import STEADY, Group, raft
@@ -25,6 +27,7 @@ def for_each(name, variants):
     def register(function):
         for variant in variants:
             case(f"{name}/{variant}")(functools.wraps(function)(lambda ctx, variant=variant: function(ctx, variant)))
+
     return register
 
 
@@ -95,7 +98,8 @@ def transfer(group, to):
 
 @case("short-queue/raft")
 def short_queue_under_raft(ctx):
-    """A follower loses the last entry of a quiet queue and then leads: no offset is used twice, and no node drops anything."""
+    """A follower loses the last entry of a quiet queue and then leads: no offset is used twice, and no node drops
+    anything."""
     group, quiet = Group(ctx, **STEADY).form(), Ledger(QUIET, 1)
     group.create_topic(QUIET)
     group.fill(100, ledger=quiet)
@@ -123,10 +127,14 @@ def short_queue_in_a_pair(ctx, victim):
 
 @for_each("offset-used-again", ("raft", "raft-last-record", "pair"))
 def offset_used_again(ctx, variant):
-    """A master whose store vouches for a queue that it has lost, as one of RocketMQ's may, sends offset 0. Its replicas keep their queue,
-    also in a crash before their first flush of the queues, and if no later record shows that they have met this one."""
+    """A master whose store vouches for a queue that it has lost, as one of RocketMQ's may, sends offset 0. Its replicas
+    keep their queue, also in a crash before their first flush of the queues, and if no later record shows that they
+    have met this one."""
     kind, config = variant.split("-")[0], {"storage": {"options": {"queue_flush_interval": "1h"}}}
-    group, quiet = Group(ctx, config=config, **STEADY).form() if kind == "raft" else Pair(ctx, "sync", config).join(), Ledger(QUIET, 1)
+    group, quiet = (
+        Group(ctx, config=config, **STEADY).form() if kind == "raft" else Pair(ctx, "sync", config).join(),
+        Ledger(QUIET, 1),
+    )
     damaged, sound = (group[1], [group[2], group[3]]) if kind == "raft" else (group.master, [group.slave])
     take_lead = functools.partial(transfer, group, 1) if kind == "raft" else group.settle
     take_lead()
@@ -157,7 +165,8 @@ def offset_used_again(ctx, variant):
 
 @for_each("created-again", ("shorter", "longer"))
 def created_again(ctx, length):
-    """A topic is deleted and created again while the slave is away. It serves only the new messages, also after a crash and as master."""
+    """A topic is deleted and created again while the slave is away. It serves only the new messages, also after a crash
+    and as master."""
     pair, old, new = Pair(ctx, "async").join(), Ledger(QUIET, 2), Ledger(QUIET, 1)
     pair.master.create_topic(QUIET, 2)
     old.fill(pair.master, 20)
@@ -168,7 +177,11 @@ def created_again(ctx, length):
     new.fill(pair.master, 3 if length == "shorter" else 30)
 
     def has_only_the_new(broker):
-        return [[r.physical for r in queue] for queue in read_all(broker.address, QUIET, 2)] == [[r.physical for r in new.receipts.values()], []]
+        return [[r.physical for r in queue] for queue in read_all(broker.address, QUIET, 2)] == [
+            [r.physical for r in new.receipts.values()],
+            [],
+        ]
+
     pair.join()
     wait_for("the slave applies the deletion", lambda: queue_ends(pair.slave, QUIET)[:2] == [len(new.receipts), 0])
     wait_for("the slave has only the new messages", lambda: has_only_the_new(pair.slave))
@@ -181,7 +194,8 @@ def created_again(ctx, length):
 
 @case("deleted-while-away")
 def deleted_while_away(ctx):
-    """A master that starts takes the topics that it lacks from a slave with a later table, but none that it has deleted."""
+    """A master that starts takes the topics that it lacks from a slave with a later table, but none that it has
+    deleted."""
     pair = Pair(ctx, "async").join()
     pair.fill(4)
     wait_for("the master knows its slave", lambda: remembers(pair.master, pair.slave))
@@ -189,21 +203,26 @@ def deleted_while_away(ctx):
     ok(pair.master.call(DELETE_TOPIC, {"topic": TOPIC}))
     pair.master.stop()
     groups = [{"groupName": f"G{i}", "subscriptionDataSet": []} for i in range(5)]
-    ok(pair.slave.start().call(remoting.HEARTBEAT, body=json.dumps({"clientID": "reader@1", "consumerDataSet": groups}).encode()))
+    ok(
+        pair.slave.start().call(
+            remoting.HEARTBEAT, body=json.dumps({"clientID": "reader@1", "consumerDataSet": groups}).encode()
+        )
+    )
     topics = pair.master.start().topics()
     assert "%RETRY%G4" in topics and TOPIC not in topics, sorted(topics)
 
 
 @for_each("entry-without-record", KINDS)
 def entry_without_record(ctx, kind):
-    """A cut leaves the entry of a long record that is lost. It does not come back with a second cut, to hide what took its place."""
+    """A cut leaves the entry of a long record that is lost. It does not come back with a second cut, to hide what took
+    its place."""
     broker, disk, ledger = lone(ctx, kind)
     with start_with_flush(broker, "async").client() as c:
         ok(c.send(QUIET, b"lost" * 15_000, 0))
     broker.kill()
     disk.write_back(queue_file(broker))
     disk.cut()
-    assert any(Path(queue_file(broker)).read_bytes()[10 * ENTRY_BYTES:]), "the entry was to reach the disk"
+    assert any(Path(queue_file(broker)).read_bytes()[10 * ENTRY_BYTES :]), "the entry was to reach the disk"
     assert ledger.fill(start_with_flush(broker, "sync"), 100).offset == 109, "the record was to be lost"
     broker.kill()
     disk.cut()
@@ -212,7 +231,8 @@ def entry_without_record(ctx, kind):
 
 @for_each("failed-write", KINDS)
 def failed_write(ctx, kind):
-    """Pages whose write has failed stay in the cache and count as clean. What is acknowledged after the restart does not rest on them."""
+    """Pages whose write has failed stay in the cache and count as clean. What is acknowledged after the restart does
+    not rest on them."""
     broker, disk, ledger = lone(ctx, kind)
     ledger.fill(broker.start(), 1)
     with disk.failing_writes(segment_path(broker.store, 0)):
@@ -243,7 +263,8 @@ def failed_write_back(ctx, kind):
 
 @for_each("clock-set-back", KINDS)
 def clock_set_back(ctx, kind):
-    """The checkpoint is from a time that has not come yet. A later message of a quiet queue is found, segments before the end."""
+    """The checkpoint is from a time that has not come yet. A later message of a quiet queue is found, segments before
+    the end."""
     (broker, disk, quiet), busy = lone(ctx, kind), Ledger(TOPIC, 1)
     switch = inject_faults(broker)
     switch("hour-ahead")
@@ -262,7 +283,8 @@ def clock_set_back(ctx, kind):
 
 @for_each("reader-at-the-end", KINDS)
 def reader_at_the_end(ctx, kind):
-    """With synchronous flush nobody is shown a record before it is durable, so a consumer skips none that takes its offset."""
+    """With synchronous flush nobody is shown a record before it is durable, so a consumer skips none that takes its
+    offset."""
     broker, disk, ledger = lone(ctx, kind)
     switch = inject_faults(broker)
     ledger.fill(broker.start(), 1)
@@ -270,9 +292,15 @@ def reader_at_the_end(ctx, kind):
     switch("disk-hangs")
     with broker.client() as producer, broker.client() as c:
         producer.start(remoting.SEND, producer.send_header(QUIET, 0, {"KEYS": "unsynced"}), b"unsynced")
-        wait_for("the record is in the page cache", lambda: b"unsynced" in Path(segment_path(broker.store, 0)).read_bytes())
+        wait_for(
+            "the record is in the page cache", lambda: b"unsynced" in Path(segment_path(broker.store, 0)).read_bytes()
+        )
         reached = int(c.pull(QUIET, 0, 11, suspend_ms=300).ext["nextBeginOffset"])
-        shown = {"by key": c.query(QUIET, "unsynced")[1], "by id": c.view(position)[1], "as the end": c.offset(remoting.MAX_OFFSET, QUIET, 0) > 11}
+        shown = {
+            "by key": c.query(QUIET, "unsynced")[1],
+            "by id": c.view(position)[1],
+            "as the end": c.offset(remoting.MAX_OFFSET, QUIET, 0) > 11,
+        }
     broker.kill()
     disk.cut()
     switch("disk-hangs", False)
@@ -285,7 +313,8 @@ def reader_at_the_end(ctx, kind):
 
 @for_each("torn-record", ("topic", "properties", "last-bytes", "middle-page"))
 def torn_record(ctx, where):
-    """A page of the last record is lost that holds nothing of the body, which alone has a CRC. The record is not served."""
+    """A page of the last record is lost that holds nothing of the body, which alone has a CRC. The record is not
+    served."""
     broker = Broker(ctx, None, config={"storage": {"options": NO_ROUNDS}}).start()
     broker.create_topic(QUIET, 1)
     properties = {"note": "n" * (2 * PAGE if where == "middle-page" else 200), "TAGS": "tag", "KEYS": "key"}
@@ -293,7 +322,9 @@ def torn_record(ctx, where):
         ok(c.send(QUIET, b"1", 0, properties))
         first = wait_for("the first message", lambda: c.read_queue(QUIET, 0))[0]
     broker.stop()
-    tear = {"topic": first.raw.index(QUIET.encode()) + 2, "last-bytes": first.size - 3}.get(where, first.raw.index(b"nnnn") + 50)
+    tear = {"topic": first.raw.index(QUIET.encode()) + 2, "last-bytes": first.size - 3}.get(
+        where, first.raw.index(b"nnnn") + 50
+    )
     padding = -(first.size + tear) % PAGE
     with broker.start().client() as c:
         ok(c.send(QUIET, b"2" * (1 + padding), 0, properties))

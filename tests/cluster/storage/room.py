@@ -1,4 +1,5 @@
 """Full disks, a wrong clock and lost segments: one node's trouble costs the group nothing."""
+
 import errno
 import itertools
 import json
@@ -8,22 +9,42 @@ import re
 import sys
 import time
 
+from tests.harness import Broker, case, main, remoting, tool, wait_for
 from tests.harness.audit import Ledger, audit, segment_path, segments
 from tests.harness.disk_image import KINDS, Disk, files_in, opened
-from tests.harness import Broker, case, main, remoting, tool, wait_for
-from tests.harness.pair import GROUP, SEGMENT, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, fails, in_both_modes, inject_faults, succeeds, wait_state
+from tests.harness.pair import (
+    GROUP,
+    SEGMENT,
+    SERVICE_NOT_AVAILABLE,
+    TOPIC,
+    Pair,
+    commit,
+    fails,
+    in_both_modes,
+    inject_faults,
+    succeeds,
+    wait_state,
+)
 from tests.harness.raft_group import BRISK, PLUGIN, STEADY, Group, details, raft
 from tests.harness.setups import wait_position_stored
 
 LOCK = 41
-FORCING = {"retention": {"round_ms": 100, "clean_forcibly": True, "disk_clean_pct": 75, "disk_force_pct": 85, "disk_full_pct": 90}}
+FORCING = {
+    "retention": {
+        "round_ms": 100,
+        "clean_forcibly": True,
+        "disk_clean_pct": 75,
+        "disk_force_pct": 85,
+        "disk_full_pct": 90,
+    }
+}
 
 
 def log_min(broker):
     return broker.status()["log"]["min"]
 
 
-def keeps_all(broker, reason="has room\""):
+def keeps_all(broker, reason='has room"'):
     wait_for(f"{broker.address} decides", lambda: log_min(broker) or reason in broker.output())
     time.sleep(0.3)  # some more rounds
     assert log_min(broker) == 0, "unexpired messages are deleted"
@@ -37,16 +58,23 @@ def wait_cleaned(*brokers):
 def wait_checkpoint(node):
     """Raft itself keeps the segments from its checkpoint on."""
     path = pathlib.Path(node.store, "plugins", PLUGIN, "checkpoint.copy")
-    wait_for("a checkpoint in the last segment", lambda: int.from_bytes(path.read_bytes()[20:28], "big") > node.end() - SEGMENT)
+    wait_for(
+        "a checkpoint in the last segment",
+        lambda: int.from_bytes(path.read_bytes()[20:28], "big") > node.end() - SEGMENT,
+    )
 
 
 def transfer(group, to):
-    wait_for(f"node {to} leads", lambda: raft(group[group.leader()], "transfer", "--to", to).returncode == 0 and group.leader() == to)
+    wait_for(
+        f"node {to} leads",
+        lambda: raft(group[group.leader()], "transfer", "--to", to).returncode == 0 and group.leader() == to,
+    )
 
 
 @case("short-raft")
 def short_raft(ctx):
-    """A follower that is short of room falls behind and a leader hands over; segments go only when all nodes are short."""
+    """A follower that is short of room falls behind and a leader hands over; segments go only when all nodes are
+    short."""
     group = Group(ctx, config=FORCING, **STEADY)
     switch = {i: inject_faults(node) for i, node in group.nodes.items()}
     group.form().fill(40, 20000)
@@ -56,7 +84,9 @@ def short_raft(ctx):
     for i in (3, 1):
         switch[i]("disk-full")
         keeps_all(group[i])
-        wait_for("it follows", lambda i=i: details(group[i])["waiting_for"] == "space on its disk" and group.leader() != i)
+        wait_for(
+            "it follows", lambda i=i: details(group[i])["waiting_for"] == "space on its disk" and group.leader() != i
+        )
         group.fill(4)
         switch[i]("disk-full", False)
         transfer(group, i)
@@ -70,7 +100,13 @@ def short_raft(ctx):
 
 
 def forcing_pair(ctx, mode):
-    pair = Pair(ctx, mode, FORCING, before_start=lambda p: [inject_faults(p.master), inject_faults(p.slave)], slave_timeout_ms=3000).join()
+    pair = Pair(
+        ctx,
+        mode,
+        FORCING,
+        before_start=lambda p: [inject_faults(p.master), inject_faults(p.slave)],
+        slave_timeout_ms=3000,
+    ).join()
     with pair.master.client() as c:
         for _ in range(40):
             pair.ledger.send(c, 20000)
@@ -98,7 +134,8 @@ def short_pair(ctx, mode):
 
 @case("short-and-alone")
 def short_and_alone(ctx):
-    """A slave without its master deletes nothing. A master without a slave does, and the slave may then delete as much."""
+    """A slave without its master deletes nothing. A master without a slave does, and the slave may then delete as
+    much."""
     pair, at_master, at_slave = forcing_pair(ctx, "async")
     pair.master.kill()
     at_slave("disk-full")
@@ -120,7 +157,8 @@ def short_and_alone(ctx):
 
 @case("cost-of-forced-cleaning")
 def cost(ctx):
-    """A lone broker is its whole group. It logs what each consumer group has lost, and the messages that were waiting."""
+    """A lone broker is its whole group. It logs what each consumer group has lost, and the messages that were
+    waiting."""
     broker, ledger = Broker(ctx, None, config={**FORCING, "txn_check": BRISK["txn_check"]}), Ledger(TOPIC, 1)
     switch = inject_faults(broker)
     broker.start().create_topic(TOPIC)
@@ -131,11 +169,18 @@ def cost(ctx):
         assert c.send(TOPIC, b"half", 1, half, sys_flag=4).code == 0
     ledger.fill(broker, 40, 20000)
     commit(broker, 0, 5)
-    assert broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Quick", "topic": TOPIC, "queueId": 0, "commitOffset": 40}).code == 0
+    assert (
+        broker.call(
+            remoting.UPDATE_OFFSET, {"consumerGroup": "Quick", "topic": TOPIC, "queueId": 0, "commitOffset": 40}
+        ).code
+        == 0
+    )
     switch("disk-full")
     gone = sum(r.physical < 3 * SEGMENT for r in ledger.receipts.values())
     broker.wait_logged("unread messages")
-    assert re.findall("unread messages (.* count=[0-9]+)", broker.output()) == [f'group="{GROUP}" topic={TOPIC} count={gone - 5}']
+    assert re.findall("unread messages (.* count=[0-9]+)", broker.output()) == [
+        f'group="{GROUP}" topic={TOPIC} count={gone - 5}'
+    ]
     for text in ("level=18 count=2", "scheduled messages count=3", "half messages count=1"):
         broker.wait_logged(text)
 
@@ -159,6 +204,7 @@ def clock_ahead(ctx):
 def wait_repaired(broker, other):
     def content(of):
         return [pathlib.Path(segment_path(of.store, start)).read_bytes() for start in (0, SEGMENT)]
+
     assert log_min(broker) == 0
     wait_for("the segments are back", lambda: content(broker) == content(other) and not broker.status()["damage"])
 
@@ -198,12 +244,14 @@ def lost_segment_master(ctx):
 
 def fill_up(disk):
     """Until neither a block nor an empty file is to be had."""
+
     def until_full(step):
         try:
             for n in itertools.count():
                 step(n)
         except OSError as error:
             assert error.errno == errno.ENOSPC, error
+
     with opened(os.path.join(disk.folder, "filler"), os.O_WRONLY | os.O_CREAT) as fd:
         for size in (1 << 24, 1 << 18, 4096, 4096):
             until_full(lambda _, size=size: os.posix_fallocate(fd, os.fstat(fd).st_size, size))
@@ -212,7 +260,8 @@ def fill_up(disk):
 
 
 def full_start(ctx, kind, mode):
-    """A broker starts on a full disk, after a stop and after a kill, and serves reads; retention makes room for sends."""
+    """A broker starts on a full disk, after a stop and after a kill, and serves reads; retention makes room for
+    sends."""
     disk, ledger = Disk(ctx, kind), Ledger(TOPIC)
     group = Group(ctx, 1) if mode == "raft" else None
     broker = group[1] if group else Broker(ctx, None, plugin="tenon.replication.async" if mode == "master" else None)
@@ -262,16 +311,21 @@ def full_start_slave(ctx):
 
 @case("failed-write-raft")
 def failed_write(ctx):
-    """A write to Raft's files fails and the node exits. What it finds in the page cache at its next start reaches the disk."""
+    """A write to Raft's files fails and the node exits. What it finds in the page cache at its next start reaches the
+    disk."""
     group = Group(ctx, 1)
     node = group[1]
     disk = Disk(ctx).holds(node)
     group.form()
     node.create_topic(TOPIC, 1000)
     group.settle()
-    bodies = pathlib.Path(next(path for path in files_in(os.path.join(node.store, "plugins", PLUGIN)) if path.endswith(".bodies")))
+    bodies = pathlib.Path(
+        next(path for path in files_in(os.path.join(node.store, "plugins", PLUGIN)) if path.endswith(".bodies"))
+    )
     with disk.failing_writes(bodies), node.client() as c:
-        queues = [{"topic": TOPIC, "brokerName": "broker-a", "queueId": n} for n in range(1000)]  # a change of several pages
+        queues = [
+            {"topic": TOPIC, "brokerName": "broker-a", "queueId": n} for n in range(1000)
+        ]  # a change of several pages
         c.start(LOCK, {}, json.dumps({"consumerGroup": GROUP, "clientId": "one", "mqSet": queues}).encode())
         assert node.exit_code() > 0
     relied_on = bodies.read_bytes()
@@ -284,7 +338,8 @@ def failed_write(ctx):
 
 @case("check-uncommitted-tail")
 def uncommitted_tail(ctx):
-    """A Raft node that has stopped cleanly has no entries for what is not committed. Only the lack of others is an error."""
+    """A Raft node that has stopped cleanly has no entries for what is not committed. Only the lack of others is an
+    error."""
     group = Group(ctx, 2, **STEADY).form()
     group.fill(3)
     group.settle()
@@ -294,7 +349,10 @@ def uncommitted_tail(ctx):
         for queue in (0, 3):
             end, last = leader.end(), details(leader)["last_index"]
             c.start(remoting.SEND, c.send_header(TOPIC, queue, {"KEYS": "tail"}), b"tail")
-            wait_for("the record is proposed", lambda end=end, last=last: leader.end() > end and details(leader)["last_index"] != last)
+            wait_for(
+                "the record is proposed",
+                lambda end=end, last=last: leader.end() > end and details(leader)["last_index"] != last,
+            )
     leader.stop()
     report = succeeds(tool("store", "check", leader.store))
     assert "units-missing" in report and "index-behind" in report, report

@@ -1,4 +1,5 @@
 """A storage that is slow for one topic, or fails: its readers wait or are told why, and nobody else notices."""
+
 import os
 import select
 import struct
@@ -20,7 +21,10 @@ REASON = "the bucket is on fire"
 
 
 def plugin(kind, **options):
-    return {"path": os.path.normpath(os.path.join(cluster.BIN, "..", "tests", "plugins", f"test.{kind}.tenon.so")), **({"options": options} if options else {})}
+    return {
+        "path": os.path.normpath(os.path.join(cluster.BIN, "..", "tests", "plugins", f"test.{kind}.tenon.so")),
+        **({"options": options} if options else {}),
+    }
 
 
 def position(sent):
@@ -28,12 +32,16 @@ def position(sent):
 
 
 class Rig:
-    """A broker with 12 messages in each of the topics Fast and Slow. tests/plugins/slow_store.cpp names the switches."""
+    """A broker with 12 messages in each of the topics Fast and Slow. tests/plugins/slow_store.cpp names the
+    switches."""
 
     def __init__(self, ctx, kind, old_plugins=False, acl=False):
         self.folder = Path(ctx.temp("switches"))
-        config = {"storage_wrapper": [plugin("blocking")] * old_plugins + [plugin(kind, folder=str(self.folder))],
-                  "topics": {"property_filter": True}, **({"feature": [plugin("blocking")]} if old_plugins else {})}
+        config = {
+            "storage_wrapper": [plugin("blocking")] * old_plugins + [plugin(kind, folder=str(self.folder))],
+            "topics": {"property_filter": True},
+            **({"feature": [plugin("blocking")]} if old_plugins else {}),
+        }
         self.broker = Broker(ctx, None, config=with_lite(config))
         self.web = Web(self.broker, acl)
         self.broker.start()
@@ -57,23 +65,48 @@ class Rig:
         wait_for(f"{count} reads wait", lambda: misses.exists() and misses.stat().st_size >= count)
 
     def start_pull(self, **fields):
-        return self.client.start(remoting.PULL, {"consumerGroup": "G", "topic": "Slow", "queueId": 0, "queueOffset": 0, "maxMsgNums": 32, "sysFlag": 4, "commitOffset": 0,
-                                                 "suspendTimeoutMillis": 0, "subscription": "*", "subVersion": 0, "expressionType": "TAG", **fields})
+        return self.client.start(
+            remoting.PULL,
+            {
+                "consumerGroup": "G",
+                "topic": "Slow",
+                "queueId": 0,
+                "queueOffset": 0,
+                "maxMsgNums": 32,
+                "sysFlag": 4,
+                "commitOffset": 0,
+                "suspendTimeoutMillis": 0,
+                "subscription": "*",
+                "subVersion": 0,
+                "expressionType": "TAG",
+                **fields,
+            },
+        )
 
     def start_reads(self):
         start, queue = self.client.start, {"topic": "Slow", "queueId": 0}
-        return {"pull": self.start_pull(),
-                "filter": self.start_pull(subscription="n > 9", expressionType="SQL92"),
-                "id": start(remoting.VIEW, {"offset": position(self.slow[2])}),
-                "key": start(remoting.QUERY, {"topic": "Slow", "key": "k3", "maxNum": 8, "beginTimestamp": 0, "endTimestamp": 1 << 62}),
-                "time": start(SEARCH, {**queue, "timestamp": 1 << 60, "boundaryType": "lower"}),
-                "earliest": start(remoting.EARLIEST_TIME, queue),
-                "reset": start(RESET, {"topic": "Slow", "group": "Reset", "timestamp": 1, "isForce": "true"}),
-                "retry": start(SEND_BACK, {"group": "Retries", "offset": position(self.slow[4]), "delayLevel": -1})}
+        return {
+            "pull": self.start_pull(),
+            "filter": self.start_pull(subscription="n > 9", expressionType="SQL92"),
+            "id": start(remoting.VIEW, {"offset": position(self.slow[2])}),
+            "key": start(
+                remoting.QUERY,
+                {"topic": "Slow", "key": "k3", "maxNum": 8, "beginTimestamp": 0, "endTimestamp": 1 << 62},
+            ),
+            "time": start(SEARCH, {**queue, "timestamp": 1 << 60, "boundaryType": "lower"}),
+            "earliest": start(remoting.EARLIEST_TIME, queue),
+            "reset": start(RESET, {"topic": "Slow", "group": "Reset", "timestamp": 1, "isForce": "true"}),
+            "retry": start(SEND_BACK, {"group": "Retries", "offset": position(self.slow[4]), "delayLevel": -1}),
+        }
 
     def finish_reads(self, reads):
         got = {name: ok(self.client.wait(opaque)) for name, opaque in reads.items()}
-        assert [numbers(remoting.records(got[name].body)) for name in ("pull", "filter", "id", "key")] == [list(range(12)), [10, 11], [2], [3]]
+        assert [numbers(remoting.records(got[name].body)) for name in ("pull", "filter", "id", "key")] == [
+            list(range(12)),
+            [10, 11],
+            [2],
+            [3],
+        ]
         assert got["time"].ext["offset"] == "12" and int(got["earliest"].ext["timestamp"]) > 0
 
     def others_go_on(self):
@@ -143,7 +176,8 @@ def console_look_ups(ctx):
 
 @case("lite-store-times")
 def lite_store_times(ctx):
-    """The searches for an expiry and for a subscriber's start wait alone, and nothing that has expired is delivered meanwhile."""
+    """The searches for an expiry and for a subscriber's start wait alone, and nothing that has expired is delivered
+    meanwhile."""
     for kind in ("blocking", "parking"):
         rig, parent = Rig(ctx, kind), "SlowChats"
         rig.broker.stop()
@@ -159,7 +193,9 @@ def lite_store_times(ctx):
         assert REASON in first.ask(poll=POLL).remark
         rig.switch("hold")
         with ThreadPoolExecutor(1) as pool:
-            subscribed = pool.submit(late.subscribe, "a", offsetOption={"type": "TIMESTAMP", "value": int(time.time() + 60) * 1000})
+            subscribed = pool.submit(
+                late.subscribe, "a", offsetOption={"type": "TIMESTAMP", "value": int(time.time() + 60) * 1000}
+            )
             wait_for("the pop waits", lambda: "still being loaded" in first.ask().remark)
             rig.others_go_on()
             rig.switch()
@@ -196,18 +232,27 @@ def failures(ctx):
         rig.switch(*switches)
         for name, opaque in rig.start_reads().items():
             a = rig.client.wait(opaque)
-            assert a.code == (14 if name == "id" else 1) and a.remark.endswith(REASON), (switches, name, a.code, a.remark)
+            assert a.code == (14 if name == "id" else 1) and a.remark.endswith(REASON), (
+                switches,
+                name,
+                a.code,
+                a.remark,
+            )
         a = Consumer(rig.broker, "-".join(switches), "Slow").ask(poll=POLL)
         assert a.code == 1 and REASON in a.remark, (switches, a.code, a.remark)
         ok(rig.client.call(TOPIC_STATS, {"topic": "Slow"}))
         traced = rig.client.call(LOCATE, {"key": rig.slow[1].ext["msgId"]})
         assert REASON in (traced.remark or traced.body.decode()), switches
         scrape = rig.web.scrape()
-        assert scrape.one("rocketmq_consumer_lag_messages", consumer_group="Reset") == 7 and not scrape.all("tenon_consumer_lag_seconds", consumer_group="Reset")
+        assert scrape.one("rocketmq_consumer_lag_messages", consumer_group="Reset") == 7 and not scrape.all(
+            "tenon_consumer_lag_seconds", consumer_group="Reset"
+        )
     assert popper.ask(poll=POLL).code == 1
     rig.switch()
     assert numbers(wait_for("POP recovers", lambda: remoting.records(popper.ask(poll=POLL).body))) == list(range(12))
-    wait_for("the lag has an age", lambda: any(rig.web.scrape().all("tenon_consumer_lag_seconds", consumer_group="Reset")))
+    wait_for(
+        "the lag has an age", lambda: any(rig.web.scrape().all("tenon_consumer_lag_seconds", consumer_group="Reset"))
+    )
 
 
 @case("load-never-ends")
@@ -217,7 +262,11 @@ def never(ctx):
     rig.switch("hold")
     reads, pop = rig.start_reads(), popper.start(poll=POLL)
     ok(rig.broker.call(TOPIC_STATS, {"topic": "Slow"}))
-    for a in [Consumer(rig.broker, "Hasty", "Slow").ask(), *map(rig.client.wait, reads.values()), popper.client.wait(pop)]:
+    for a in [
+        Consumer(rig.broker, "Hasty", "Slow").ask(),
+        *map(rig.client.wait, reads.values()),
+        popper.client.wait(pop),
+    ]:
         assert a.code in (1, 2, 14) and "still being loaded" in a.remark, (a.code, a.remark)
     (rig.folder / "misses").unlink()
     rig.start_reads()
@@ -232,7 +281,11 @@ def gaps(ctx):
     earlier = Consumer(rig.broker, "Earlier", "Slow")
     held = earlier.take(12)
     rig.switch("compacted")
-    for fields, wanted, then in (({}, [2, 5, 8, 11], 12), ({"queueOffset": 3, "maxMsgNums": 2}, [5, 8], 11), ({"subscription": "n > 5", "expressionType": "SQL92"}, [8, 11], 12)):
+    for fields, wanted, then in (
+        ({}, [2, 5, 8, 11], 12),
+        ({"queueOffset": 3, "maxMsgNums": 2}, [5, 8], 11),
+        ({"subscription": "n > 5", "expressionType": "SQL92"}, [8, 11], 12),
+    ):
         a = ok(rig.client.wait(rig.start_pull(**fields)))
         assert (numbers(remoting.records(a.body)), int(a.ext["nextBeginOffset"])) == (wanted, then)
     popper = Consumer(rig.broker, "G", "Slow")
@@ -240,7 +293,10 @@ def gaps(ctx):
     for message in held:
         earlier.change(message)
     assert sorted(numbers(earlier.take(4))) == [2, 5, 8, 11]
-    wait_for("what is gone is settled", lambda: earlier.pop() == [] and [earlier.state(i)[0] for i in range(12)] == list("SSI" * 4))
+    wait_for(
+        "what is gone is settled",
+        lambda: earlier.pop() == [] and [earlier.state(i)[0] for i in range(12)] == list("SSI" * 4),
+    )
 
 
 @case("wrapper-as-feature")
@@ -253,12 +309,32 @@ def wrapper_as_feature(ctx):
     assert (seen["role"], seen["probed_at"], seen["served_at"]) == ("1", "4", "8"), seen
     ok(c.call(remoting.UPDATE_TOPIC, dict(topic_fields("Batches", 1), attributes="+queue.type=BatchCQ")))
     parts = [(b"first", b"KEYS\1a\2"), (b"\xff" * 300, b"TAGS\1b\2mine\1own"), (b"third", b"")]
-    body = b"".join(struct.pack(">5i", 22 + len(b) + len(p), 0, 0, len(b), len(b)) + b + struct.pack(">h", len(p)) + p for b, p in parts)
-    first = position(ok(c.call(remoting.SEND_BATCH, c.send_header("Batches", 0, {"zone": "shared", "UNIQ_KEY": "all", "more": "1"}, batch=True), body)))
+    body = b"".join(
+        struct.pack(">5i", 22 + len(b) + len(p), 0, 0, len(b), len(b)) + b + struct.pack(">h", len(p)) + p
+        for b, p in parts
+    )
+    first = position(
+        ok(
+            c.call(
+                remoting.SEND_BATCH,
+                c.send_header("Batches", 0, {"zone": "shared", "UNIQ_KEY": "all", "more": "1"}, batch=True),
+                body,
+            )
+        )
+    )
     wait_for("the dispatch", lambda: c.offset(remoting.MAX_OFFSET, "Batches", 0) == 3)
-    assert [ok(c.call(PARKING_PROBE, body=b"%d %d" % (first - 1, i))).body for i in range(4)] == [c.view(first + i)[1][0].raw for i in range(3)] + [b""]
-    twice = Broker(ctx, None, config={"storage_wrapper": [plugin("parking")], "feature": [plugin("parking", folder="other")]})
-    fails(subprocess.run(twice.argv(), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=HANG, check=False), "remove its [[feature]]")
+    assert [ok(c.call(PARKING_PROBE, body=b"%d %d" % (first - 1, i))).body for i in range(4)] == [
+        c.view(first + i)[1][0].raw for i in range(3)
+    ] + [b""]
+    twice = Broker(
+        ctx, None, config={"storage_wrapper": [plugin("parking")], "feature": [plugin("parking", folder="other")]}
+    )
+    fails(
+        subprocess.run(
+            twice.argv(), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=HANG, check=False
+        ),
+        "remove its [[feature]]",
+    )
 
 
 if __name__ == "__main__":

@@ -1,11 +1,12 @@
 """Wrappers around the store of real brokers, with the example that archives segments."""
+
 import os
 import subprocess
 import sys
 
 from tests import harness
-from tests.harness.audit import Ledger, segments
 from tests.harness import HANG, Broker, case, cluster, toml, wait_for
+from tests.harness.audit import Ledger, segments
 from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, expire_all_but_the_last_segment, fails, succeeds
 from tests.harness.raft_group import STEADY, Group
 
@@ -18,12 +19,18 @@ def wrap(broker, *tables):
         with open(command[-1], "a") as f:
             f.writelines("[[storage_wrapper]]\n" + toml(table, "storage_wrapper.") for table in tables)
         return command
+
     broker.argv = argv
     return broker
 
 
 def archive(directory):
-    return {"path": os.path.normpath(os.path.join(cluster.BIN, "..", "tests", "plugins", "org.example.store-archive.tenon.so")), "options": {"directory": directory}}
+    return {
+        "path": os.path.normpath(
+            os.path.join(cluster.BIN, "..", "tests", "plugins", "org.example.store-archive.tenon.so")
+        ),
+        "options": {"directory": directory},
+    }
 
 
 def copies(directory):
@@ -42,7 +49,10 @@ def two_wrappers(ctx):
     broker = wrap(Broker(ctx, None, config=EXPIRING), archive(outer), archive(inner)).start()
     broker.create_topic(TOPIC)
     Ledger(TOPIC).fill(broker, 200, 3000)
-    wait_for("the outer one has copied", lambda: list(copies(outer)) == [0, SEGMENT] and "cannot be archived" in broker.output())
+    wait_for(
+        "the outer one has copied",
+        lambda: list(copies(outer)) == [0, SEGMENT] and "cannot be archived" in broker.output(),
+    )
     assert broker.call(329).code == 0 and segments(broker.store)[0] == 0
     os.rmdir(os.path.join(inner, ".draft"))
     assert expire_all_but_the_last_segment(broker) == 2 * SEGMENT
@@ -67,15 +77,23 @@ def under_raft(ctx):
     assert group[2].call(329).code == 0 and group[2].status()["log"]["min"] == 0
     os.rmdir(os.path.join(directories[2], ".draft"))
     expire_all_but_the_last_segment(group[2])
-    assert list(copies(directories[1])) == [0, SEGMENT] and copies(directories[1]) == copies(directories[2]) == copies(directories[3])
+    assert list(copies(directories[1])) == [0, SEGMENT] and copies(directories[1]) == copies(directories[2]) == copies(
+        directories[3]
+    )
 
 
 @case("chain/wrong-configuration")
 def wrong_configuration(ctx):
-    for table, words in (({"plugin": "tenon.filter.tag"}, "tenon.storage-wrapper/1"), ({"plugin": "org.example.absent"}, "org.example.absent"),
-                         (dict(archive(""), options={}), "directory")):
+    for table, words in (
+        ({"plugin": "tenon.filter.tag"}, "tenon.storage-wrapper/1"),
+        ({"plugin": "org.example.absent"}, "org.example.absent"),
+        (dict(archive(""), options={}), "directory"),
+    ):
         argv = wrap(Broker(ctx, None), table).argv()
-        fails(subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=HANG, check=False), words)
+        fails(
+            subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=HANG, check=False),
+            words,
+        )
 
 
 if __name__ == "__main__":

@@ -1,12 +1,13 @@
 """Compressed bodies between our SDK and the Java and Go clients: every type, small and large, both ways."""
+
 import hashlib
 import os
 import subprocess
 
 from tests.harness import cluster as clusters
-from tests.interop.lib import messages as msg
 from tests.harness import remoting
 from tests.harness.runner import case
+from tests.interop.lib import messages as msg
 
 from .clients import create_topic, unique
 
@@ -30,8 +31,21 @@ def stored(cluster, topic, count):
     records = []
     with remoting.Client(cluster.broker) as c:
         while len(records) < count:
-            response = c.call(remoting.PULL, {"consumerGroup": "TOOLS_CONSUMER", "topic": topic, "queueId": 0, "queueOffset": len(records), "maxMsgNums": 32,
-                                              "sysFlag": 4, "commitOffset": 0, "suspendTimeoutMillis": 0, "subscription": "*", "subVersion": 0})
+            response = c.call(
+                remoting.PULL,
+                {
+                    "consumerGroup": "TOOLS_CONSUMER",
+                    "topic": topic,
+                    "queueId": 0,
+                    "queueOffset": len(records),
+                    "maxMsgNums": 32,
+                    "sysFlag": 4,
+                    "commitOffset": 0,
+                    "suspendTimeoutMillis": 0,
+                    "subscription": "*",
+                    "subVersion": 0,
+                },
+            )
             assert response.code == 0, response
             records += remoting.records(response.body)
     return {r.props["ident"]: r for r in records}
@@ -59,7 +73,9 @@ def ours_to(ctx, name):
         sent += messages
     records = stored(cluster, topic, len(sent))
     check_types(records, sent)
-    run = ctx.client(name, "consume", cluster.namesrv, group=unique("CompressedGroup_"), topic=topic, expect=len(sent), quiet=0.2)
+    run = ctx.client(
+        name, "consume", cluster.namesrv, group=unique("CompressedGroup_"), topic=topic, expect=len(sent), quiet=0.2
+    )
     run.wait()
     return run.received(), sent, records
 
@@ -101,6 +117,11 @@ def java_5(ctx):
 def go(ctx):
     """Go knows zlib only: that goes both ways, and it hands on other bodies as they are stored."""
     received, sent, records = ours_to(ctx, "go")
-    expected = {m.ident: msg.digest(m.spec) if m.ident.startswith("zlib") else hashlib.sha256(records[m.ident].stored_body).hexdigest() for m in sent}
+    expected = {
+        m.ident: msg.digest(m.spec)
+        if m.ident.startswith("zlib")
+        else hashlib.sha256(records[m.ident].stored_body).hexdigest()
+        for m in sent
+    }
     assert sorted((got["props"]["ident"], got["sha256"]) for got in received) == sorted(expected.items())
     to_ours(ctx, "go", ["zlib"])

@@ -1,13 +1,14 @@
 """What applications bring today: the Java client 5.5.0 and the Spring starter 2.3.6."""
+
 import os
 import re
 import subprocess
 from pathlib import Path
 
 from tests.harness import clients, remoting
-from tests.interop.lib import messages as msg
 from tests.harness.cluster import ROOT, Process, wait_for
 from tests.harness.runner import case
+from tests.interop.lib import messages as msg
 
 from .clients import create_topic, raw_send, unique
 from .groups import wait_consumed
@@ -30,7 +31,15 @@ def round_trip(ctx):
     cluster, topic = ctx.shared(), unique("Current_")
     messages = msg.full_set(topic, "current")
     ctx.produce("java-5.5.0", cluster.namesrv, messages)
-    run = ctx.client("java-5.5.0", "consume", cluster.namesrv, group=unique("CurrentGroup_"), topic=topic, expect=len(messages), quiet=1)
+    run = ctx.client(
+        "java-5.5.0",
+        "consume",
+        cluster.namesrv,
+        group=unique("CurrentGroup_"),
+        topic=topic,
+        expect=len(messages),
+        quiet=1,
+    )
     run.wait()
     bad = msg.compare(messages, run.received())
     assert not bad, (bad, run.describe())
@@ -44,11 +53,16 @@ def reset_lite_pull(ctx, name):
     run = more(ctx, name, "lite", cluster, group=group, topic=topic, expect=24)
     run.until("all messages", lambda r: len(lines(r, "text")) >= 12)
     reset(cluster, group, topic, 0)
-    assert run.wait() == 0 and sorted(values(run, "text")) == sorted([f"l{i}" for i in range(12)] * 2), (values(run, "text"), run.describe())
+    assert run.wait() == 0 and sorted(values(run, "text")) == sorted([f"l{i}" for i in range(12)] * 2), (
+        values(run, "text"),
+        run.describe(),
+    )
 
 
 for _name in ("java-4.9.8", "java-5.5.0"):
-    case(f"reset-lite-pull-{_name}", needs=("java",), full=_name != "java-5.5.0")(lambda ctx, name=_name: reset_lite_pull(ctx, name))
+    case(f"reset-lite-pull-{_name}", needs=("java",), full=_name != "java-5.5.0")(
+        lambda ctx, name=_name: reset_lite_pull(ctx, name)
+    )
 
 
 @case("reset-node", needs=("node",), full=True)
@@ -72,8 +86,13 @@ def spring(ctx):
     run = ctx.client("spring", "run", cluster.namesrv)
     run.started()
     orders = ["async", "batch 1", "batch 2", "committed", "delay level", "delay seconds", "one way", "sync"]
-    run.until("all messages", lambda r: len(values(r, "order")) >= len(orders) and len(values(r, "step")) >= 5 and values(r, "stock"))
-    requester = more(ctx, "java-5.5.0", "request", cluster, group="Asker", topic="Prices", count=1)  # the starter's own client, 5.3.2, cannot
+    run.until(
+        "all messages",
+        lambda r: len(values(r, "order")) >= len(orders) and len(values(r, "step")) >= 5 and values(r, "stock"),
+    )
+    requester = more(
+        ctx, "java-5.5.0", "request", cluster, group="Asker", topic="Prices", count=1
+    )  # the starter's own client, 5.3.2, cannot
     assert requester.wait() == 0 and values(requester, "reply") == ["REQUEST 0"], requester.lines
     reset(cluster, "SpringStock", "Stock", 0)
     run.until("the pulled message again", lambda r: values(r, "stock") == ["pulled"] * 2)
@@ -81,7 +100,12 @@ def spring(ctx):
     def traced():
         with remoting.Client(cluster.broker) as c:
             bodies = [r.body.decode() for q in range(4) for r in c.read_queue("RMQ_SYS_TRACE_TOPIC", q)]
-        return any(line.startswith("SubAfter") and values(run, "traced")[0] in line for body in bodies for line in body.split("\x02"))
+        return any(
+            line.startswith("SubAfter") and values(run, "traced")[0] in line
+            for body in bodies
+            for line in body.split("\x02")
+        )
+
     wait_for("the listener's trace", traced)
     assert (sorted(values(run, "order")), values(run, "step")) == (orders, list("01234")), run.lines
 
@@ -94,11 +118,18 @@ def first_message(ctx, client, main, source, *other_files):
     for name in (source, *other_files):
         Path(folder, name).write_text(re.search(f"`{name}`:\n\n```\\w+\n(.*?)```", page, re.S)[1])
     *java, libraries, _ = clients.command(client)
-    subprocess.run(["javac", "-J-XX:TieredStopAtLevel=1", "-cp", libraries, "-d", folder, os.path.join(folder, source)], check=True)
+    subprocess.run(
+        ["javac", "-J-XX:TieredStopAtLevel=1", "-cp", libraries, "-d", folder, os.path.join(folder, source)], check=True
+    )
     for _ in range(5):  # route requests keep their time-out of 3 s, which a busy machine misses
-        program = Process([*java, f"{folder}:{libraries}", f"-Duser.home={folder}", main], os.path.join(folder, "output.log"))
+        program = Process(
+            [*java, f"{folder}:{libraries}", f"-Duser.home={folder}", main], os.path.join(folder, "output.log")
+        )
         try:
-            outcome = wait_for("the program's output", lambda p=program: re.search('^received hello$|Exception in thread "main"|run failed', p.text(), re.M))
+            outcome = wait_for(
+                "the program's output",
+                lambda p=program: re.search('^received hello$|Exception in thread "main"|run failed', p.text(), re.M),
+            )
         finally:
             program.kill()
         if outcome[0] == "received hello":

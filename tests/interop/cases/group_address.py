@@ -1,4 +1,5 @@
 """A Raft group behind HAProxy, configured as configs/haproxy.cfg says."""
+
 import json
 import os
 import re
@@ -7,38 +8,46 @@ import unittest
 import urllib.error
 import urllib.request
 
-from tests.interop.lib import balancer
-from tests.harness import cluster, remoting
+from tests.harness import STATUS, cluster, remoting
 from tests.harness.cluster import free_port, mqadmin, wait_for
+from tests.harness.pair import Pair
+from tests.harness.raft_group import Group, Traffic
 from tests.harness.runner import FULL, case
+from tests.interop.lib import balancer
 from tests.interop.lib.steady import Steady
 
 from .addresses import address_in, tool
 
-from tests.harness import STATUS
-from tests.harness.pair import Pair
-from tests.harness.raft_group import Group, Traffic
-
 CLIENTS = ("java-4.9.8", "java-5.3.3", "go") if FULL else ("java-4.9.8", "go")
 NO_ROUTE_REFRESH = 15  # seconds; a client that waits for its route or heartbeat takes up to 30
 PULL_TIMEOUT = 30  # seconds that Java 4.9.8 and Go wait for a pull whose connection has closed
-QUICK_CHECK_BACK = {"txn_check": {"plugin": "tenon.txn.default", "options": {"interval": "1s"}}}  # for a commit that a crash has dropped
+QUICK_CHECK_BACK = {
+    "txn_check": {"plugin": "tenon.txn.default", "options": {"interval": "1s"}}
+}  # for a commit that a crash has dropped
 MEMBERS, CONNECTIONS = 38, 203
 
 
 class Balanced:
     def __init__(self, ctx, on_leader=None, **options):
-        """on_leader: whether the clients are connected to the leader, or to the followers; None leaves that to the balancer."""
+        """on_leader: whether the clients are connected to the leader, or to the followers; None leaves that to the
+        balancer."""
         self.group, self.address = Group(ctx, config=QUICK_CHECK_BACK, **options), f"127.0.0.1:{free_port()}"
         self.ports = {i: (free_port((0, -2)), free_port((0, -2)), free_port()) for i in self.group.nodes}
         with open(os.path.join(cluster.ROOT, "configs", "haproxy.cfg")) as f:
             config = f.read().replace("127.0.0.1:10901", self.address).replace("maxconn 4000", "maxconn 200")
-        config = config.replace("send-proxy-v2", f"send-proxy-v2 source {balancer.SOURCE}")  # the tests call the group ports too
+        config = config.replace(
+            "send-proxy-v2", f"send-proxy-v2 source {balancer.SOURCE}"
+        )  # the tests call the group ports too
         for i, (inside, outside, http) in self.ports.items():
             node = self.group[i]
             node.lingers = True
-            node.config["addresses"] = {"group_address": self.address, "group_port": inside, "proxy_protocol_from": [balancer.SOURCE],
-                                        "outside_group_address": "192.0.2.1:10911", "outside_group_port": outside}
+            node.config["addresses"] = {
+                "group_address": self.address,
+                "group_port": inside,
+                "proxy_protocol_from": [balancer.SOURCE],
+                "outside_group_address": "192.0.2.1:10911",
+                "outside_group_port": outside,
+            }
             node.config["[service]"] = {"plugin": "tenon.service.http", "options.listen": f"127.0.0.1:{http}"}
             config = re.sub(f"server node-{i} .*", f"server node-{i} 127.0.0.1:{inside} port {http}", config)
         self.group.form()
@@ -48,7 +57,10 @@ class Balanced:
         self.namesrv = self.group.namesrv.address
         wait_for("all nodes are ready", lambda: all(self.is_ready(i) for i in self.ports))
         self.haproxy = ctx.keep(balancer.HAProxy(ctx.temp("haproxy"), config, self.address))
-        wait_for("the group's address is in the route", lambda: self.route() == {"0": self.address} | {str(i): n.address for i, n in self.group.nodes.items()})
+        wait_for(
+            "the group's address is in the route",
+            lambda: self.route() == {"0": self.address} | {str(i): n.address for i, n in self.group.nodes.items()},
+        )
 
     def route(self):
         with remoting.Client(self.namesrv) as c:
@@ -57,7 +69,12 @@ class Balanced:
 
     def is_ready(self, i):
         try:
-            return urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{self.ports[i][2]}/readyz").status == 200
+            return (
+                urllib.request.build_opener(urllib.request.ProxyHandler({}))
+                .open(f"http://127.0.0.1:{self.ports[i][2]}/readyz")
+                .status
+                == 200
+            )
         except urllib.error.URLError:
             return False
 
@@ -66,9 +83,19 @@ class Balanced:
 
 
 def join(connection, client_id):
-    consumer = {"groupName": "g", "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING", "consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET",
-                "subscriptionDataSet": [{"topic": "T", "subString": "*", "subVersion": 1, "expressionType": "TAG"}]}
-    assert connection.call(remoting.HEARTBEAT, body=json.dumps({"clientID": client_id, "consumerDataSet": [consumer]}).encode()).code == 0
+    consumer = {
+        "groupName": "g",
+        "consumeType": "CONSUME_PASSIVELY",
+        "messageModel": "CLUSTERING",
+        "consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET",
+        "subscriptionDataSet": [{"topic": "T", "subString": "*", "subVersion": 1, "expressionType": "TAG"}],
+    }
+    assert (
+        connection.call(
+            remoting.HEARTBEAT, body=json.dumps({"clientID": client_id, "consumerDataSet": [consumer]}).encode()
+        ).code
+        == 0
+    )
 
 
 @case("group-address/every-node-is-the-master", needs=("java",))
@@ -78,8 +105,22 @@ def every_node(ctx):
     nodes, leader = list(site.ports), site.group.leader()
     for i in nodes:
         with site.through(i) as c, site.through(i, outside=True) as outside:
-            assert c.call(remoting.UPDATE_TOPIC, {"topic": f"T{i}", "defaultTopic": "TBW102", "readQueueNums": 1, "writeQueueNums": 1, "perm": 6,
-                                                  "topicFilterType": "SINGLE_TAG", "topicSysFlag": 0, "order": "false"}).code == 0
+            assert (
+                c.call(
+                    remoting.UPDATE_TOPIC,
+                    {
+                        "topic": f"T{i}",
+                        "defaultTopic": "TBW102",
+                        "readQueueNums": 1,
+                        "writeQueueNums": 1,
+                        "perm": 6,
+                        "topicFilterType": "SINGLE_TAG",
+                        "topicSysFlag": 0,
+                        "order": "false",
+                    },
+                ).code
+                == 0
+            )
             assert address_in(c.send(f"T{i}", b"x", 0).ext["msgId"]) == site.address
             assert address_in(outside.send(f"T{i}", b"y", 0).ext["msgId"]) == "192.0.2.1:10911"
             wait_for("both are in their queue", lambda c=c, i=i: c.offset(remoting.MAX_OFFSET, f"T{i}", 0) == 2)
@@ -96,9 +137,17 @@ def every_node(ctx):
     def seen_everywhere(expected):
         def listed(i):
             with site.through(i) as c:
-                ids, connections = (json.loads(c.call(code, {"consumerGroup": "g"}).body or "{}") for code in (MEMBERS, CONNECTIONS))
-                return sorted(ids.get("consumerIdList", [])) == sorted(one["clientId"] for one in connections.get("connectionSet", [])) == expected
+                ids, connections = (
+                    json.loads(c.call(code, {"consumerGroup": "g"}).body or "{}") for code in (MEMBERS, CONNECTIONS)
+                )
+                return (
+                    sorted(ids.get("consumerIdList", []))
+                    == sorted(one["clientId"] for one in connections.get("connectionSet", []))
+                    == expected
+                )
+
         wait_for(f"every node lists {expected}", lambda: all(listed(i) for i in nodes))
+
     seen_everywhere(["client-1", "client-2", "client-3"])
     assert "have one client id" not in site.group[leader].output()
     members[3].close()
@@ -113,7 +162,8 @@ def every_node(ctx):
 
 @case("group-address/health-check")
 def health_check(ctx):
-    """A node that stops says so while it still serves; a dead one resets its connections; one without a leader gets traffic only for as long as it holds requests."""
+    """A node that stops says so while it still serves; a dead one resets its connections; one without a leader gets
+    traffic only for as long as it holds requests."""
     site = Balanced(ctx, election_timeout="3s")
     leader = site.group.leader()
     stopping, last = (i for i in site.ports if i != leader)
@@ -140,6 +190,7 @@ def pair_behind_one_address(ctx):
         for node, port in zip((pair.master, pair.slave), ports):
             node.config["addresses"] = {"group_address": address, "group_port": port}
         pair.wait_routed = lambda _: wait_for("the route", lambda: pair.namesrv.brokers().get(0) == address)
+
     pair = Pair(ctx, "sync", before_start=configure).join()
     assert pair.namesrv.brokers() == {0: address, 1: pair.slave.address, 2: pair.master.address}
     with remoting.Client(f"127.0.0.1:{ports[1]}") as c:

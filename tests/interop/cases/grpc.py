@@ -1,4 +1,6 @@
-"""RocketMQ 5's gRPC clients: the scenarios of lib/grpc_scenarios.py against Tenon, and against RocketMQ to show that they are right."""
+"""RocketMQ 5's gRPC clients: the scenarios of lib/grpc_scenarios.py against Tenon, and against RocketMQ to show that
+they are right."""
+
 import functools
 import os
 import re
@@ -7,11 +9,20 @@ import sys
 import time
 from pathlib import Path
 
-from tests.interop.lib import balancer, grpc_driver, grpc_sites
 from tests.harness import cluster, remoting
-from tests.interop.lib.grpc_driver import LANGUAGES, Driver
-from tests.interop.lib.grpc_scenarios import FAIL_OVER, LEASES, NEVER_HIDDEN, NO_ROUTE, SCENARIOS, SECURED, Stage, eventually
 from tests.harness.runner import FULL, case
+from tests.interop.lib import balancer, grpc_driver, grpc_sites
+from tests.interop.lib.grpc_driver import LANGUAGES, Driver
+from tests.interop.lib.grpc_scenarios import (
+    FAIL_OVER,
+    LEASES,
+    NEVER_HIDDEN,
+    NO_ROUTE,
+    SCENARIOS,
+    SECURED,
+    Stage,
+    eventually,
+)
 
 BEYOND_THE_PROXY = ("lite_simple_consumer",)  # a type of client that 5.5.0 does not know
 # Priorities order what one broker group holds. Python's lite simple consumer polls only the first one of a route.
@@ -24,7 +35,9 @@ def chosen(names):
 
 
 def driver_for(ctx, language, site):
-    return ctx.keep(Driver(language, ctx.temp(language), {"GRPC_DEFAULT_SSL_ROOTS_FILE_PATH": site.ca} if site.ca else None))
+    return ctx.keep(
+        Driver(language, ctx.temp(language), {"GRPC_DEFAULT_SSL_ROOTS_FILE_PATH": site.ca} if site.ca else None)
+    )
 
 
 def play(ctx, site, languages=LANGUAGES, registry=SCENARIOS, without=()):
@@ -44,18 +57,25 @@ def quick_pass(ctx, language):
 
 
 def fail_over(ctx, language):
-    """SIGKILL of a Raft leader. The client has the address of every node; Node.js, which takes only one, that of a balancer."""
+    """SIGKILL of a Raft leader. The client has the address of every node; Node.js, which takes only one, that of a
+    balancer."""
     site = grpc_sites.tenon_raft(ctx)
     if language == "node":
-        servers = "".join(f"  server node-{i} {address} check inter 200ms\n" for i, address in enumerate(site.endpoints.split(";")))
+        servers = "".join(
+            f"  server node-{i} {address} check inter 200ms\n" for i, address in enumerate(site.endpoints.split(";"))
+        )
         site.endpoints = f"127.0.0.1:{cluster.free_port()}"
-        config = f"global\n  maxconn 200\nlisten grpc\n  bind {site.endpoints}\n  timeout connect 30s\n  timeout client 10m\n  timeout server 10m\n{servers}"
+        config = (
+            f"global\n  maxconn 200\nlisten grpc\n  bind {site.endpoints}\n  timeout connect 30s\n  timeout "
+            f"client 10m\n  timeout server 10m\n{servers}"
+        )
         ctx.keep(balancer.HAProxy(ctx.temp("haproxy"), config, site.endpoints))
     play(ctx, site, [language], FAIL_OVER)
 
 
 def longest_standstill(queues, sent_at, shown):
-    """The seconds for which a queue had a message for the consumer, and gave it no new one. queues: the ids of each, as stored."""
+    """The seconds for which a queue had a message for the consumer, and gave it no new one. queues: the ids of each, as
+    stored."""
     first_shown, longest = {m.id: m.at for m in reversed(shown)}, 0
     for ids in queues:
         moved_at = 0
@@ -66,11 +86,15 @@ def longest_standstill(queues, sent_at, shown):
 
 @case("grpc-fifo-fail-overs", needs=("go",), full=True, waits=True)
 def fifo_fail_overs(ctx):
-    """The leader is killed five times under traffic for Java's and Go's FIFO push consumers. Order holds, and no queue stands still for a minute."""
+    """The leader is killed five times under traffic for Java's and Go's FIFO push consumers. Order holds, and no queue
+    stands still for a minute."""
     site = grpc_sites.tenon_raft(ctx)
     stages = [Stage(ctx, driver_for(ctx, language, site), site) for language in ("java", "go")]
     topic, sent_at = stages[0].topic("FIFO", 8), {}
-    producer, consumers = stages[0].open("producer", topic), {s.language: s.open("push", topic, s.group(fifo=True)) for s in stages}
+    producer, consumers = (
+        stages[0].open("producer", topic),
+        {s.language: s.open("push", topic, s.group(fifo=True)) for s in stages},
+    )
 
     def send(count):
         for n in range(len(sent_at), len(sent_at) + count):
@@ -78,7 +102,13 @@ def fifo_fail_overs(ctx):
             sent_at[sent["id"]] = time.time()
 
     def wait_consumed():
-        cluster.wait_for("all is consumed", lambda: all(set(sent_at) <= {m.id for m in list(c.shown)} for c in consumers.values()), 2 * cluster.PATIENCE, every=0.5)
+        cluster.wait_for(
+            "all is consumed",
+            lambda: all(set(sent_at) <= {m.id for m in list(c.shown)} for c in consumers.values()),
+            2 * cluster.PATIENCE,
+            every=0.5,
+        )
+
     send(32)
     wait_consumed()
     for _ in range(5):
@@ -93,8 +123,13 @@ def fifo_fail_overs(ctx):
     assert all(queues) and set(sent_at) <= set().union(*queues)
     for language, consumer in consumers.items():
         numbers = list(dict.fromkeys(int(m.text) for m in consumer.shown))
-        assert sorted(numbers, key=lambda n: n % 32) == sorted(numbers, key=lambda n: (n % 32, n)), f"{language} got a message group out of order: {numbers}"
-    seconds = {language: round(longest_standstill(queues, sent_at, consumer.shown), 1) for language, consumer in consumers.items()}
+        assert sorted(numbers, key=lambda n: n % 32) == sorted(numbers, key=lambda n: (n % 32, n)), (
+            f"{language} got a message group out of order: {numbers}"
+        )
+    seconds = {
+        language: round(longest_standstill(queues, sent_at, consumer.shown), 1)
+        for language, consumer in consumers.items()
+    }
     assert max(seconds.values()) <= 60, f"a queue stood still for so many seconds: {seconds}"
     return f"the longest standstill in seconds: {seconds}"
 
@@ -111,7 +146,9 @@ def behind_nginx(ctx, language):
     driver = ctx.keep(Driver(language, ctx.temp(language), {"rocketmq.client.enableSsl": "false"}))
     registry = SCENARIOS | NEVER_HIDDEN | {"slow_listener": LEASES["slow_listener"]}
     # Go repeats a refused send with two authorization headers, which nginx rejects.
-    names = [name for name in chosen(registry) if name not in OF_ONE_BROKER_GROUP and (language, name) != ("go", "refusals")]
+    names = [
+        name for name in chosen(registry) if name not in OF_ONE_BROKER_GROUP and (language, name) != ("go", "refusals")
+    ]
     for name, outcome in Stage(ctx, driver, site, tls=False).play(names, registry).items():
         ctx.sub(name, *outcome)
 
@@ -129,7 +166,8 @@ of_each_language("grpc-nginx", behind_nginx, full=True)
 
 @case("grpc-two-groups", needs=("go",))
 def two_groups(ctx):
-    """One mapped port before two broker groups, of which one has no gRPC port. Node.js; with TENON_FULL=1 every client."""
+    """One mapped port before two broker groups, of which one has no gRPC port. Node.js; with TENON_FULL=1 every
+    client."""
     site, mapped = grpc_sites.tenon(ctx, groups=2), f"127.0.0.1:{cluster.free_port()}"
     ctx.keep(balancer.map_ports(ctx.temp("haproxy"), {mapped: int(site.endpoints.split(":")[1])}))
     site.endpoints = mapped
@@ -140,41 +178,65 @@ def two_groups(ctx):
 def transaction_id(ctx):
     """RocketMQ's proxy needs it in the response to a half message; this sends one as the proxy does."""
     with remoting.Client(ctx.fresh(memory=True).broker) as c:
-        answer = c.send("T", b"half", props={"TRAN_MSG": "true", "PGROUP": "T", "UNIQ_KEY": "01AB"}, sys_flag=4, group="T")
+        answer = c.send(
+            "T", b"half", props={"TRAN_MSG": "true", "PGROUP": "T", "UNIQ_KEY": "01AB"}, sys_flag=4, group="T"
+        )
     assert (answer.code, answer.ext.get("transactionId")) == (0, "01AB"), answer
 
 
 def example(language, folder):
     """The file name of a program on the page, and the command line that runs it with the client of the driver."""
     driver, built = grpc_driver.command(language), os.path.join(grpc_driver.OUT, language)
-    return {"java": ("First.java", [*driver[:-1], f"{folder}/First.java"]),
-            "go": ("first.go", [f"{folder}/first"]),
-            "python": ("first.py", [*driver[:-1], f"{folder}/first.py"]),
-            "node": ("first.js", ["env", f"NODE_PATH={built}/node_modules", "node", f"{folder}/first.js"])}[language]
+    return {
+        "java": ("First.java", [*driver[:-1], f"{folder}/First.java"]),
+        "go": ("first.go", [f"{folder}/first"]),
+        "python": ("first.py", [*driver[:-1], f"{folder}/first.py"]),
+        "node": ("first.js", ["env", f"NODE_PATH={built}/node_modules", "node", f"{folder}/first.js"]),
+    }[language]
 
 
 def run_example(ctx, page, language, namesrv, endpoints):
     folder = ctx.temp(language)
     name, argv = example(language, folder)
-    Path(folder, name).write_text(re.search(f"`{name}`.*?```\\w+\n(.*?)```", page, re.S)[1].replace("127.0.0.1:8081", endpoints))
+    Path(folder, name).write_text(
+        re.search(f"`{name}`.*?```\\w+\n(.*?)```", page, re.S)[1].replace("127.0.0.1:8081", endpoints)
+    )
     if language == "go":
-        subprocess.run([*grpc_driver.go(), "build", "-o", argv[0], f"{folder}/{name}"], cwd=os.path.join(grpc_driver.OUT, "go"), check=True)
+        subprocess.run(
+            [*grpc_driver.go(), "build", "-o", argv[0], f"{folder}/{name}"],
+            cwd=os.path.join(grpc_driver.OUT, "go"),
+            check=True,
+        )
     creation = re.search("^tenon (topic create .*)", page, re.M)[1].split()
-    subprocess.run([os.path.join(cluster.BIN, "tenon"), *creation, "--namesrv", namesrv], capture_output=True, check=True)
+    subprocess.run(
+        [os.path.join(cluster.BIN, "tenon"), *creation, "--namesrv", namesrv], capture_output=True, check=True
+    )
     with remoting.Client(namesrv) as c:
         cluster.wait_for("the topic has a route", lambda: c.route(creation[2]))
     for _ in range(5):  # the programs keep the clients' time-out of 3 s, which a busy machine misses
-        done = subprocess.run(argv, cwd=folder, env=grpc_driver.environment(folder), stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                              timeout=2 * cluster.PATIENCE, check=False)
+        done = subprocess.run(
+            argv,
+            cwd=folder,
+            env=grpc_driver.environment(folder),
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=2 * cluster.PATIENCE,
+            check=False,
+        )
         if done.returncode == 0 or not re.search(f"{grpc_driver.TOO_SLOW}|{NO_ROUTE}", done.stderr):
             break
-    assert done.returncode == 0 and "received hello" in done.stdout.splitlines(), f"{name}: {done.returncode} {done.stdout[-500:]} {done.stderr[-1000:]}"
+    assert done.returncode == 0 and "received hello" in done.stdout.splitlines(), (
+        f"{name}: {done.returncode} {done.stdout[-500:]} {done.stderr[-1000:]}"
+    )
 
 
 def first_message(ctx, language):
     """The program of docs/first-message.md, against `tenon dev`."""
     dev = ctx.fresh(memory=True)
-    endpoints = cluster.wait_for("the gRPC address", lambda: re.search(r"grpc://(127\.0\.0\.1:\d+)", dev.process.text()))[1]
+    endpoints = cluster.wait_for(
+        "the gRPC address", lambda: re.search(r"grpc://(127\.0\.0\.1:\d+)", dev.process.text())
+    )[1]
     run_example(ctx, Path(cluster.ROOT, "docs", "first-message.md").read_text(), language, dev.namesrv, endpoints)
 
 
@@ -183,16 +245,23 @@ of_each_language("grpc-first-message", first_message)
 
 def isolated_case(name):
     """A case with RocketMQ's proxy, which listens on every interface: it runs itself again in a network namespace."""
+
     def register(function):
         @functools.wraps(function)
         def run(ctx):
             if os.environ.get(grpc_sites.ISOLATED):
                 return function(ctx)
-            done = grpc_sites.without_network([sys.executable, "-m", "tests.interop", name, *(["--keep"] if ctx.runner.keep else [])],
-                                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+            done = grpc_sites.without_network(
+                [sys.executable, "-m", "tests.interop", name, *(["--keep"] if ctx.runner.keep else [])],
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+            )
             assert done.returncode == 0, done.stdout.split("\ninterop took")[-1]
             return done.stdout.splitlines()[-1]
+
         return case(name, needs=("java", "go"), alone=True, full=True)(run)
+
     return register
 
 

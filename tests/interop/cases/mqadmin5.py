@@ -1,14 +1,15 @@
 """Every command of mqadmin 5.5.0, against a master with a slave: it works, or the manual says why not."""
+
 import json
 import os
 import re
 import subprocess
 
 from tests.harness import clients, remoting
-from tests.interop.lib import messages as msg
 from tests.harness.cluster import ROOT, Tenon, live, wait_for
 from tests.harness.runner import case
 from tests.harness.secured import ADMIN, APPLICATION, Secured
+from tests.interop.lib import messages as msg
 
 from .clients import create_topic, raw_send
 from .groups import EXCEPTION, heartbeat, tool_commands, wait_consumed
@@ -21,11 +22,25 @@ class Pair(Tenon):
     """`tenon dev` with a synchronous slave."""
 
     def argv(self):
-        return [super().argv()[0], "dev", "--json", "--replication", "sync", "--store", self.store, "--namesrv-port", "0", "--broker-port", "0"]
+        return [
+            super().argv()[0],
+            "dev",
+            "--json",
+            "--replication",
+            "sync",
+            "--store",
+            self.store,
+            "--namesrv-port",
+            "0",
+            "--broker-port",
+            "0",
+        ]
 
     def start(self):
         super().start(ready='"brokers"')
-        told = json.loads(wait_for("the addresses", lambda: re.search(r'^\{.*"brokers".*\}$', self.process.text(), re.M)).group(0))
+        told = json.loads(
+            wait_for("the addresses", lambda: re.search(r'^\{.*"brokers".*\}$', self.process.text(), re.M)).group(0)
+        )
         self.namesrv, self.broker = told["namesrv"], told["broker"]
         self.slave = next(b["address"] for b in told["brokers"] if b["address"] != self.broker)
         return self
@@ -36,8 +51,14 @@ class Admin:
 
     def __init__(self, folder, namesrv):
         argv = clients.command("mqadmin-5.5.0")
-        self.process = subprocess.Popen([argv[0], f"-Drocketmq.namesrv.addr={namesrv}", f"-Duser.home={folder}", *argv[1:]], cwd=folder,
-                                        env=dict(os.environ, ROCKETMQ_HOME=folder), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.process = subprocess.Popen(
+            [argv[0], f"-Drocketmq.namesrv.addr={namesrv}", f"-Duser.home={folder}", *argv[1:]],
+            cwd=folder,
+            env=dict(os.environ, ROCKETMQ_HOME=folder),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
         live.add(self)
         self.commands, self.tried = set(self._next("commands")), set()
 
@@ -85,14 +106,26 @@ def reading(pair, name, record):
         "topicList": (["topicList"], [f"^{TOPIC}$"]),
         "queryMsgByKey": (["queryMsgByKey", "-t", TOPIC, "-k", "tool-key-0"], [record.props["UNIQ_KEY"] + r"\s+0\s+0"]),
         "queryMsgTraceById": (["queryMsgTraceById", "-i", record.props["UNIQ_KEY"]], [rf"^Sub\s+{GROUP}\s.*success"]),
-        "printMsgByQueue": (["printMsgByQueue", "-t", TOPIC, "-a", name, "-i", "0", "-p", "true"], ["MSGID: " + record.props["UNIQ_KEY"]]),
+        "printMsgByQueue": (
+            ["printMsgByQueue", "-t", TOPIC, "-a", name, "-i", "0", "-p", "true"],
+            ["MSGID: " + record.props["UNIQ_KEY"]],
+        ),
         "consumerProgress-inflight": (["consumerProgress", "-g", GROUP], [r"Consume Inflight Total: 0$"]),
         "updateSubGroup-never-run": (["updateSubGroup", "-c", CLUSTER, "-g", "NeverRun"], ["success"]),
-        "consumerProgress-never-run": (["consumerProgress", "-g", "NeverRun", "-t", TOPIC], [r"Consume Diff Total: [1-9]"]),
+        "consumerProgress-never-run": (
+            ["consumerProgress", "-g", "NeverRun", "-t", TOPIC],
+            [r"Consume Diff Total: [1-9]"],
+        ),
         "cleanUnusedTopic-cluster": (["cleanUnusedTopic", "-c", CLUSTER], ["success"]),
         "allocateMQ": (["allocateMQ", "-t", TOPIC, "-i", "10.0.0.1,10.0.0.2"], [r'"10.0.0.2":\[.*"queueId":3']),
-        "haStatus": (["haStatus", "-c", CLUSTER], [r"#MasterAddr\s+" + master, r"#InSyncSlaveNum\s+1", r"^\S+\s+[1-9]\d+\s+\d+\s+0.00\s+OK"]),
-        "haStatus-slave": (["haStatus", "-b", pair.slave], [r"#MasterAddr\s+" + master, r"#CommitLogMaxOffset\s+[1-9]", r"#LastReadTime\s+20"]),
+        "haStatus": (
+            ["haStatus", "-c", CLUSTER],
+            [r"#MasterAddr\s+" + master, r"#InSyncSlaveNum\s+1", r"^\S+\s+[1-9]\d+\s+\d+\s+0.00\s+OK"],
+        ),
+        "haStatus-slave": (
+            ["haStatus", "-b", pair.slave],
+            [r"#MasterAddr\s+" + master, r"#CommitLogMaxOffset\s+[1-9]", r"#LastReadTime\s+20"],
+        ),
         "getBrokerConfig-c": (["getBrokerConfig", "-c", CLUSTER], ["Slave: " + slave]),
         "getNamesrvConfig": (["getNamesrvConfig"], [r"^listenPort\s+=\s+\d+"]),
         "exportMetadata": (["exportMetadata", "-c", CLUSTER, "-f", pair.folder], [r"export \S+metadata.json success"]),
@@ -109,14 +142,29 @@ def changing(pair, name):
         "updateTopicList": (["updateTopicList", "-c", CLUSTER, "-f", topics], ["success"]),
         "updateSubGroupList": (["updateSubGroupList", "-c", CLUSTER, "-f", groups], ["success"]),
         "updateSubGroupList-seen": (["getConsumerConfig", "-g", "ListedGroup"], [r"retryMaxTimes\s+=\s+3"]),
-        "attribute": (["updateSubGroup", "-c", CLUSTER, "-g", "ListedGroup", "--attributes", "+priority.factor=50"], ["success"]),
+        "attribute": (
+            ["updateSubGroup", "-c", CLUSTER, "-g", "ListedGroup", "--attributes", "+priority.factor=50"],
+            ["success"],
+        ),
         "attribute-left-out": (["updateSubGroup", "-c", CLUSTER, "-g", "ListedGroup", "-r", "4"], ["success"]),
         "attribute-seen": (["getConsumerConfig", "-g", "ListedGroup"], [r"attributes\s+=\s+\{priority.factor=50\}"]),
-        "setConsumeMode": (["setConsumeMode", "-c", CLUSTER, "-t", TOPIC, "-g", "ListedGroup", "-m", "POP", "-q", "8"], ["success"]),
-        "setConsumeMode-seen": (["getConsumerConfig", "-g", "ListedGroup"], [rf"request.mode.{TOPIC}=POP", rf"pop.share.{TOPIC}=8"]),
+        "setConsumeMode": (
+            ["setConsumeMode", "-c", CLUSTER, "-t", TOPIC, "-g", "ListedGroup", "-m", "POP", "-q", "8"],
+            ["success"],
+        ),
+        "setConsumeMode-seen": (
+            ["getConsumerConfig", "-g", "ListedGroup"],
+            [rf"request.mode.{TOPIC}=POP", rf"pop.share.{TOPIC}=8"],
+        ),
         "updateTopicPerm": (["updateTopicPerm", "-c", CLUSTER, "-t", TOPIC, "-p", "4"], ["from 6 to 4"]),
-        "resetOffset-queue": (["resetOffsetByTime", "-g", "ListedGroup", "-t", TOPIC, "-s", "0", "-b", pair.broker, "-q", "0", "-o", "2"], ["offset to 2"]),
-        "resetOffset-queue-seen": (["consumerProgress", "-g", "ListedGroup", "-t", TOPIC], [TOPIC + r"\s+\S+\s+0\s+3\s+2\s+1\s+0\s"]),
+        "resetOffset-queue": (
+            ["resetOffsetByTime", "-g", "ListedGroup", "-t", TOPIC, "-s", "0", "-b", pair.broker, "-q", "0", "-o", "2"],
+            ["offset to 2"],
+        ),
+        "resetOffset-queue-seen": (
+            ["consumerProgress", "-g", "ListedGroup", "-t", TOPIC],
+            [TOPIC + r"\s+\S+\s+0\s+3\s+2\s+1\s+0\s"],
+        ),
         "updateKvConfig": (["updateKvConfig", "-s", "space", "-k", "key", "-v", "value"], ["success"]),
         "deleteKvConfig": (["deleteKvConfig", "-s", "space", "-k", "key"], ["success"]),
         "updateOrderConf": (["updateOrderConf", "-t", "Made", "-m", "put", "-v", name + ":2"], ["success"]),
@@ -146,8 +194,17 @@ def accounts(broker):
         "copyUser": (["copyUser", "-f", broker, "-t", broker, "-u", "shop"], ["success"]),
         "copyAcl": (["copyAcl", "-f", broker, "-t", broker, "-s", "User:shop"], ["success"]),
         "deleteAcl": (["deleteAcl", *to, "-s", "User:shop", "-r", "Group:shop"], ["success"]),
-        "getAcl": (["getAcl", *to, "-s", "User:shop"], [r"\A(?![\s\S]*Group:shop)", r"^User:shop\s+Custom\s+Topic:shop-\*\s+\[Pub, Sub\]\s+\[10.0.0.0/8, 127.0.0.1\]\s+Allow"]),
-        "listAcl": (["listAcl", "-c", CLUSTER], [rf"^User:{APPLICATION[0]}\s+Custom\s+Topic:Forbidden\s.*Deny", r"Default\s+Topic:\*\s"]),
+        "getAcl": (
+            ["getAcl", *to, "-s", "User:shop"],
+            [
+                r"\A(?![\s\S]*Group:shop)",
+                r"^User:shop\s+Custom\s+Topic:shop-\*\s+\[Pub, Sub\]\s+\[10.0.0.0/8, 127.0.0.1\]\s+Allow",
+            ],
+        ),
+        "listAcl": (
+            ["listAcl", "-c", CLUSTER],
+            [rf"^User:{APPLICATION[0]}\s+Custom\s+Topic:Forbidden\s.*Deny", r"Default\s+Topic:\*\s"],
+        ),
         "deleteUser": (["deleteUser", "-c", CLUSTER, "-u", "shop"], ["success"]),
         "deleteUser-seen": (["listUser", *to], [r"\A(?![\s\S]*shop)", f"^{APPLICATION[0]}"]),
     }
@@ -220,16 +277,27 @@ def every_command(ctx):
     check(changing(pair, name))
     with remoting.Client(pair.namesrv) as c:
         wait_for("the new consumer group's route", lambda: c.route("%RETRY%NeverRun"))
-    check({"consumerProgress-never-run-any-topic": (["consumerProgress", "-g", "NeverRun"], [r"Consume Diff Total: 0"])})
+    check(
+        {"consumerProgress-never-run-any-topic": (["consumerProgress", "-g", "NeverRun"], [r"Consume Diff Total: 0"])}
+    )
     delete_group(pair, check)
     check({"startMonitoring": (["startMonitoring"], [])})  # goes on in the background
     wait_for("the monitor's consumer", lambda: members_of(pair, "__MONITOR_CONSUMER"))
     admin.tried |= try_accounts(ctx)
     # tests/cluster/messaging/lite.py tries these in a full run, on a broker with lite topics.
-    admin.tried |= {"getBrokerLiteInfo", "getParentTopicInfo", "getLiteTopicInfo", "getLiteClientInfo", "getLiteGroupInfo", "triggerLiteDispatch"}
+    admin.tried |= {
+        "getBrokerLiteInfo",
+        "getParentTopicInfo",
+        "getLiteTopicInfo",
+        "getLiteClientInfo",
+        "getLiteGroupInfo",
+        "triggerLiteDispatch",
+    }
     listed = excused()
     assert not admin.tried & listed, f"listed as not working: {sorted(admin.tried & listed)}"
-    assert admin.tried | listed == admin.commands, f"neither tried nor listed, or no command: {sorted((admin.tried | listed) ^ admin.commands)}"
+    assert admin.tried | listed == admin.commands, (
+        f"neither tried nor listed, or no command: {sorted((admin.tried | listed) ^ admin.commands)}"
+    )
     return f"{len(admin.tried)} commands work, {len(listed)} are listed"
 
 
@@ -243,7 +311,12 @@ class Producer:
         assert self.client.call(remoting.HEARTBEAT, body=heartbeat("raw-producer-client", PRODUCER)).code == 0
 
     def traces(self, message_id):
-        return b"".join(r.body for q in range(4) for r in self.client.read_queue("RMQ_SYS_TRACE_TOPIC", q) if message_id.encode() in r.body)
+        return b"".join(
+            r.body
+            for q in range(4)
+            for r in self.client.read_queue("RMQ_SYS_TRACE_TOPIC", q)
+            if message_id.encode() in r.body
+        )
 
     def stop(self):
         self.client.close()

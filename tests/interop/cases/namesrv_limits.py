@@ -1,4 +1,5 @@
 """The name server at and beyond its limits with 512 MiB of memory, and brokers with very many topics."""
+
 import json
 import os
 import resource
@@ -23,8 +24,11 @@ def small_name_server(ctx):
 def compressed(names, servers=b"[]", count=None, version=1):
     def block(text):
         return struct.pack(">i", len(text)) + text
+
     lines = b"".join(block(name.encode() + b" 1 1 6 SINGLE_TAG") for name in names)
-    return zlib.compress(block(b'{"counter":%d}' % version) + struct.pack(">i", count or len(names)) + lines + block(servers), 1)
+    return zlib.compress(
+        block(b'{"counter":%d}' % version) + struct.pack(">i", count or len(names)) + lines + block(servers), 1
+    )
 
 
 @case("name-server-limits")
@@ -58,7 +62,9 @@ def limits(ctx):
         assert broker.call(REGISTER, BROKER, b'{"topicConfigSerializeWrapper":{' + members + b"}}").code == 0
         # Long names fill the route table soonest.
         for part in range(20):
-            response = broker.call(REGISTER, packed, compressed([f"{part}-{i}".ljust(1024, "t") for i in range(25_000)], version=2 + part))
+            response = broker.call(
+                REGISTER, packed, compressed([f"{part}-{i}".ljust(1024, "t") for i in range(25_000)], version=2 + part)
+            )
             if response.code != 0:
                 break
         assert "namesrv.route_max_bytes" in (response.remark or ""), response.remark
@@ -71,7 +77,9 @@ def limits(ctx):
 def many_topics(ctx, namesrv):
     count, folder, port = 200_000, ctx.temp("broker"), clusters.free_port((0, -2, 1))
     os.makedirs(os.path.join(folder, "store", "config"))
-    table = {f"Many{i}": {"topicName": f"Many{i}", "readQueueNums": 1, "writeQueueNums": 1, "perm": 6} for i in range(count)}
+    table = {
+        f"Many{i}": {"topicName": f"Many{i}", "readQueueNums": 1, "writeQueueNums": 1, "perm": 6} for i in range(count)
+    }
     with open(os.path.join(folder, "store", "config", "topics.json"), "w") as f:
         json.dump({"topicConfigTable": table}, f)
     ctx.keep(clusters.Process(clusters.broker_argv(folder, port, namesrv), os.path.join(folder, "broker.log")))
@@ -79,9 +87,25 @@ def many_topics(ctx, namesrv):
         clusters.wait_for("the last part of the registration", lambda: c.route("TBW102"), 300, every=0.5)
         assert set(table) <= set(json.loads(c.call(ALL_TOPICS).body)["topicList"])
         with remoting.Client(f"127.0.0.1:{port}", timeout=120) as broker:
-            assert broker.call(remoting.UPDATE_TOPIC, {"topic": "Many7", "defaultTopic": "TBW102", "readQueueNums": 3, "writeQueueNums": 3, "perm": 6,
-                                                       "topicFilterType": "SINGLE_TAG", "topicSysFlag": 0, "order": "false"}).code == 0
-        clusters.wait_for("the changed topic", lambda: c.route("Many7")["queueDatas"][0]["readQueueNums"] == 3, 120, every=0.1)
+            assert (
+                broker.call(
+                    remoting.UPDATE_TOPIC,
+                    {
+                        "topic": "Many7",
+                        "defaultTopic": "TBW102",
+                        "readQueueNums": 3,
+                        "writeQueueNums": 3,
+                        "perm": 6,
+                        "topicFilterType": "SINGLE_TAG",
+                        "topicSysFlag": 0,
+                        "order": "false",
+                    },
+                ).code
+                == 0
+            )
+        clusters.wait_for(
+            "the changed topic", lambda: c.route("Many7")["queueDatas"][0]["readQueueNums"] == 3, 120, every=0.1
+        )
 
 
 @case("many-topics-our-name-server", full=True)

@@ -1,4 +1,5 @@
 """POP over remoting with RocketMQ 5: its Java client, and the messages that its broker has in flight at a takeover."""
+
 import collections
 import contextlib
 import itertools
@@ -7,18 +8,16 @@ import os
 import shutil
 import subprocess
 
+from tests.harness import HANG, Broker, NameServer, popping, remoting, tool, wait_for
 from tests.harness import cluster as clusters
-from tests.harness import popping, remoting
+from tests.harness.pair import fails, node, succeeds
+from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.runner import case
 
 from .clients import create_topic
 from .messaging import lines
 from .replication import JavaBroker, ToolRun
 from .sdk import round_trip
-
-from tests.harness import HANG, Broker, NameServer, tool, wait_for
-from tests.harness.pair import fails, node, succeeds
-from tests.harness.raft_group import STEADY, Group, raft
 
 UPDATE_GROUP = 200
 TOPIC, HOUR = "Popped", 3_600_000
@@ -31,15 +30,25 @@ def send(client, topic, bodies, queues=4, **properties):
 
 
 def committed(client, group, topic, queue):
-    return int(client.call(remoting.QUERY_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue}).ext.get("offset", -1))
+    return int(
+        client.call(remoting.QUERY_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue}).ext.get(
+            "offset", -1
+        )
+    )
 
 
 def wait_all_settled(client, group, topic, queues):
-    wait_for(f"{group} has settled {topic}", lambda: all(committed(client, group, topic, q) == client.offset(remoting.MAX_OFFSET, topic, q) for q in range(queues)))
+    wait_for(
+        f"{group} has settled {topic}",
+        lambda: all(
+            committed(client, group, topic, q) == client.offset(remoting.MAX_OFFSET, topic, q) for q in range(queues)
+        ),
+    )
 
 
 def java_client(ctx, name):
-    """Three consumers share one queue and retry; a dead letter; a FIFO group; an orderly listener, which this client never lets pop."""
+    """Three consumers share one queue and retry; a dead letter; a FIFO group; an orderly listener, which this client
+    never lets pop."""
     cluster = ctx.fresh()
     create_topic(cluster, TOPIC, 1)
     groups = {"shared": {}, "strict": {"retryMaxTimes": 0}, "fifo": {"consumeMessageOrderly": True}, "orderly": {}}
@@ -49,18 +58,26 @@ def java_client(ctx, name):
         assert popping.set_mode(c, group, TOPIC).code == 0
     send(c, TOPIC, ["first"], 1)
     send(c, TOPIC, ["failing"], 1, fail="once")
-    run = ctx.client(name, "consume", cluster.namesrv, program="Popping", topic=TOPIC,
-                     member=["shared:concurrent"] * 3 + ["strict:concurrent", "fifo:single", "fifo:single", "orderly:orderly"])
+    run = ctx.client(
+        name,
+        "consume",
+        cluster.namesrv,
+        program="Popping",
+        topic=TOPIC,
+        member=["shared:concurrent"] * 3 + ["strict:concurrent", "fifo:single", "fifo:single", "orderly:orderly"],
+    )
     run.started()
 
     def got(group):
         return [line for line in lines(run, "group") if line["group"] == group]
+
     sent = ["first", "failing"]
 
     def all_members_got_some():
         sent.append(f"m{len(sent)}")
         send(c, TOPIC, sent[-1:], 1)
         return len(sent) >= 40 and len({line["member"] for line in got("shared")}) == 3
+
     wait_for("a message for each of three members", all_members_got_some, 2 * HANG, 0.1)
     retried = [("first", 0), ("failing", 0), ("failing", 1)] + [(body, 0) for body in sent[2:]]
     once = [(body, 0) for body in sent]
@@ -75,11 +92,14 @@ def java_client(ctx, name):
 
 
 for _name in ("java-5.5.0", "java-5.3.3"):
-    case(f"pop-{_name}", needs=("java",), waits=True, full=_name != "java-5.5.0")(lambda ctx, name=_name: java_client(ctx, name))
+    case(f"pop-{_name}", needs=("java",), waits=True, full=_name != "java-5.5.0")(
+        lambda ctx, name=_name: java_client(ctx, name)
+    )
 
 
 def leave_in_flight(java):
-    """Pops 100 messages for an hour and acknowledges half, in every way; the same with retried ones. Returns those that are left."""
+    """Pops 100 messages for an hour and acknowledges half, in every way; the same with retried ones. Returns those that
+    are left."""
     for topic in (TOPIC, "Retried"):
         java.create_topic(topic)
     with java.client() as c:
@@ -97,15 +117,22 @@ def leave_in_flight(java):
         for m in again[:2]:
             popping.ack(c, m)
         # Java commits this after the copies to the retry topic; without it they would rightly be repeated.
-        wait_for("the revive offset", lambda: any(committed(c, "CID_RMQ_SYS_REVIVE_GROUP", "rmq_sys_REVIVE_LOG_DefaultCluster", q) >= 0 for q in range(8)))
+        wait_for(
+            "the revive offset",
+            lambda: any(
+                committed(c, "CID_RMQ_SYS_REVIVE_GROUP", "rmq_sys_REVIVE_LOG_DefaultCluster", q) >= 0 for q in range(8)
+            ),
+        )
         return got[1::2] + again[2:]
 
 
 def check_taken_over(current, left, restart):
     """They are still invisible, Java's handles work, and nothing that was acknowledged before or after comes again."""
+
     def visible():
         with current().client() as c:
             return [m for topic in (TOPIC, "Retried") for m in popping.pop(c, "g", topic, HOUR)]
+
     assert not visible()
     with current().client() as c:
         assert popping.modes(c) == {("g", TOPIC): ("POP", 2)}
@@ -147,7 +174,9 @@ def take_over(ctx, version, *settings):
     tenon = on_copy(ctx, java, broker={"cluster": "Renamed"}).start()
     tenon.wait_logged("taken over from RocketMQ group=g")
     with tenon.client() as c:
-        for m in popping.take(c, "g", "Soon", 1, HOUR) + popping.pop(c, "g", "Soon", HOUR):  # twice if Java retried it while it stopped
+        for m in popping.take(c, "g", "Soon", 1, HOUR) + popping.pop(
+            c, "g", "Soon", HOUR
+        ):  # twice if Java retried it while it stopped
             popping.ack(c, m)
     check_taken_over(lambda: tenon, left, lambda: (tenon.kill(), tenon.start()))
     with tenon.client() as c:
@@ -162,12 +191,15 @@ def take_over(ctx, version, *settings):
         succeeds(raft(group[old], "transfer"))
         wait_for("another leader", lambda: group.leader() != old)
         group.settle()
+
     group.settle()
     check_taken_over(lambda: group[group.leader()], left, fail_over)
 
 
 case("pop-takeover-5.5.0", needs=("java",), waits=True)(lambda ctx: take_over(ctx, "5.5.0"))
-case("pop-takeover-5.3.3-retry-v2", needs=("java",), waits=True, full=True)(lambda ctx: take_over(ctx, "5.3.3", "enableRetryTopicV2=true"))
+case("pop-takeover-5.3.3-retry-v2", needs=("java",), waits=True, full=True)(
+    lambda ctx: take_over(ctx, "5.3.3", "enableRetryTopicV2=true")
+)
 
 
 @case("pop-there-and-back", needs=("java",), waits=True, full=True)
@@ -209,7 +241,12 @@ def there_and_back(ctx):
 
 def migrate(ctx, java, tenon, namesrv):
     run = ToolRun(ctx, "migrate", "--broker", tenon.address, "--namesrv", namesrv.address, "--drain", "1s")
-    wait_for("the request to stop Java", lambda: "stop the Java broker now" in run.text() or run.process.process.poll() is not None, 2 * HANG, 0.3)
+    wait_for(
+        "the request to stop Java",
+        lambda: "stop the Java broker now" in run.text() or run.process.process.poll() is not None,
+        2 * HANG,
+        0.3,
+    )
     java.stop()
     assert run.process.process.wait(HANG) == 0, run.text()
 
@@ -229,7 +266,9 @@ def live_migration(ctx):
 def rocksdb(ctx):
     """A start and a migration are refused, and what they advise brings the messages over."""
     namesrv = NameServer(ctx).start()
-    java = JavaBroker(ctx, "5.5.0", namesrv.address, "popConsumerKVServiceInit=true", "popConsumerKVServiceEnable=true").start()
+    java = JavaBroker(
+        ctx, "5.5.0", namesrv.address, "popConsumerKVServiceInit=true", "popConsumerKVServiceEnable=true"
+    ).start()
     slave = node(ctx, namesrv, 1, "async").start()
     java.create_topic(TOPIC)
     with java.client() as c:
@@ -237,13 +276,19 @@ def rocksdb(ctx):
         got = popping.take(c, "g", TOPIC, 20, HOUR)
         for m in got[:10]:
             popping.ack(c, m)
-        assert not popping.pop(c, "g", TOPIC, HOUR)  # in this mode only the next pop moves the committed offset past them
+        assert not popping.pop(
+            c, "g", TOPIC, HOUR
+        )  # in this mode only the next pop moves the committed offset past them
     fails(tool("migrate", "--broker", slave.address, "--namesrv", namesrv.address), "RocksDB", "exportPopRecord")
     for command in (("updateBrokerConfig", "-k", "popConsumerKVServiceEnable", "-v", "false"), ("exportPopRecord",)):
         clusters.mqadmin(namesrv.address, *command, "-b", java.address, version="5.5.0")
     migrate(ctx, java, slave, namesrv)
     tenon = on_copy(ctx, java)
-    fails(subprocess.run(tenon.argv(), capture_output=True, text=True, timeout=HANG, check=False), "kvStore", "exportPopRecord")
+    fails(
+        subprocess.run(tenon.argv(), capture_output=True, text=True, timeout=HANG, check=False),
+        "kvStore",
+        "exportPopRecord",
+    )
     shutil.rmtree(os.path.join(tenon.store, "kvStore"))
     for broker in (slave, tenon.start()):
         with broker.client() as c:
@@ -262,9 +307,14 @@ def like_java(ctx):
             for count in range(1, 8):
                 c = stack.enter_context(remoting.Client(cluster.broker))
                 popping.join(c, "g", f"m{count}")
-                for mode, strategy in itertools.product((("PULL", -1), ("POP", -1), ("POP", 1), ("POP", 2)), ("AVG", "AVG_BY_CIRCLE")):
+                for mode, strategy in itertools.product(
+                    (("PULL", -1), ("POP", -1), ("POP", 1), ("POP", 2)), ("AVG", "AVG_BY_CIRCLE")
+                ):
                     assert popping.set_mode(c, "g", TOPIC, *mode).code == 0
-                    told[count, mode, strategy][cluster.kind] = [[share[1:] for share in popping.assignment(c, "g", TOPIC, f"m{i + 1}", strategy)] for i in range(count)]
+                    told[count, mode, strategy][cluster.kind] = [
+                        [share[1:] for share in popping.assignment(c, "g", TOPIC, f"m{i + 1}", strategy)]
+                        for i in range(count)
+                    ]
     different = {key: both for key, both in told.items() if both["java"] != both["tenon"]}
     assert not different, different
 

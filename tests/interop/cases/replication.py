@@ -1,33 +1,66 @@
 """Master/slave replication with Java brokers on either side, consumers that switch over, and live migration."""
+
 import json
 import os
 import signal
 
+from tests.harness import HANG, Broker, NameServer, guarded, remoting, topic_fields, wait_for
 from tests.harness import cluster as clusters
-from tests.interop.lib import messages as msg
-from tests.harness import remoting
-from tests.harness.certificates import authority, issue
-from tests.harness.clients import write_messages
-from tests.harness.runner import case
-
-from .retention import SmallDisk
-
-from tests.harness import guarded
 from tests.harness.archive_mixed import assert_no_floor
 from tests.harness.archive_site import LONG, Bucket, set_topic
 from tests.harness.audit import Ledger, assert_same_logs, audit, read_all
-from tests.harness import HANG, Broker, NameServer, topic_fields, wait_for
-from tests.harness.pair import EXPIRING, GROUP, OK, SEGMENT, TOPIC, Pair, commit, committed, create_group, expire_all_but_the_last_segment, node, problem, queue_ends, states, succeeds, wait_state
+from tests.harness.certificates import authority, issue
+from tests.harness.clients import write_messages
+from tests.harness.pair import (
+    EXPIRING,
+    GROUP,
+    OK,
+    SEGMENT,
+    TOPIC,
+    Pair,
+    commit,
+    committed,
+    create_group,
+    expire_all_but_the_last_segment,
+    node,
+    problem,
+    queue_ends,
+    states,
+    succeeds,
+    wait_state,
+)
+from tests.harness.runner import case
+from tests.interop.lib import messages as msg
 
-SETTINGS = [f"mappedFileSizeCommitLog={SEGMENT}", "mappedFileSizeConsumeQueue=20000", "maxHashSlotNum=1000", "maxIndexNum=20000", "maxMessageSize=131072",
-            "fileReservedTime=87600", "diskMaxUsedSpaceRatio=95", "cleanFileForciblyEnable=false", "slaveReadEnable=true", "slaveTimeout=60000"]
+from .retention import SmallDisk
+
+SETTINGS = [
+    f"mappedFileSizeCommitLog={SEGMENT}",
+    "mappedFileSizeConsumeQueue=20000",
+    "maxHashSlotNum=1000",
+    "maxIndexNum=20000",
+    "maxMessageSize=131072",
+    "fileReservedTime=87600",
+    "diskMaxUsedSpaceRatio=95",
+    "cleanFileForciblyEnable=false",
+    "slaveReadEnable=true",
+    "slaveTimeout=60000",
+]
 AS_SLAVE = ["brokerRole=SLAVE", "brokerId=1"]
 CONSUMERS = ("java-4.9.8", "go")
 
 
 class JavaBroker(clusters.Java):
     """With the queries of harness.Broker."""
-    client, call, runtime, end, create_topic, topics = Broker.client, Broker.call, Broker.runtime, Broker.end, Broker.create_topic, Broker.topics
+
+    client, call, runtime, end, create_topic, topics = (
+        Broker.client,
+        Broker.call,
+        Broker.runtime,
+        Broker.end,
+        Broker.create_topic,
+        Broker.topics,
+    )
 
     def __init__(self, ctx, version, namesrv, *settings):
         super().__init__(ctx.temp("java"), version, namesrv, SETTINGS + list(settings))
@@ -40,7 +73,11 @@ class ToolRun:
 
     def __init__(self, ctx, *args):
         folder = ctx.temp("tool")
-        self.process = clusters.Process([os.path.join(clusters.BIN, "tenon"), *args], os.path.join(folder, "output"), env=dict(os.environ, HOME=folder))
+        self.process = clusters.Process(
+            [os.path.join(clusters.BIN, "tenon"), *args],
+            os.path.join(folder, "output"),
+            env=dict(os.environ, HOME=folder),
+        )
         self.text, self.stop = self.process.text, self.process.kill
         ctx.keep(self)
 
@@ -49,8 +86,25 @@ class Consumers:
     """Java's, Go's and ours, each in a group of its own."""
 
     def __init__(self, ctx, namesrv):
-        self.runs = {name: ctx.client(name, "consume", namesrv, group="Group-" + name.replace(".", "-"), topic=TOPIC, timeout=900) for name in CONSUMERS}
-        self.own = ToolRun(ctx, "consume", "--namesrv", namesrv, "--topic", TOPIC, "--group", "Group-tenon", "--from", "first", "--json")
+        self.runs = {
+            name: ctx.client(
+                name, "consume", namesrv, group="Group-" + name.replace(".", "-"), topic=TOPIC, timeout=900
+            )
+            for name in CONSUMERS
+        }
+        self.own = ToolRun(
+            ctx,
+            "consume",
+            "--namesrv",
+            namesrv,
+            "--topic",
+            TOPIC,
+            "--group",
+            "Group-tenon",
+            "--from",
+            "first",
+            "--json",
+        )
 
     def signal(self, number):
         for process in [run.process for run in self.runs.values()] + [self.own.process.process]:
@@ -58,11 +112,19 @@ class Consumers:
 
     def wait_for(self, places):
         """places: (queue, offset) of messages that each must get."""
+
         def own():
-            lines = [json.loads(line) for line in self.own.text().splitlines() if line.startswith("{") and line.endswith("}")]
+            lines = [
+                json.loads(line) for line in self.own.text().splitlines() if line.startswith("{") and line.endswith("}")
+            ]
             return {(m["queue_id"], m["queue_offset"]) for m in lines}
+
         for run in self.runs.values():
-            run.until(f"{len(places)} messages", lambda r: {(m["queueId"], m["queueOffset"]) for m in r.received()} >= places, 2 * HANG)
+            run.until(
+                f"{len(places)} messages",
+                lambda r: {(m["queueId"], m["queueOffset"]) for m in r.received()} >= places,
+                2 * HANG,
+            )
         wait_for("our consumer gets everything", lambda: own() >= places, 2 * HANG, 0.5)
 
 
@@ -89,11 +151,13 @@ def wait_metadata(master, slave):
     def delay_offset():
         with open(os.path.join(slave.store, "config", "delayOffset.json")) as f:
             return remoting.java_json(f.read() or "{}").get("offsetTable", {}).get("1")
+
     wait_for("the delay offset", lambda: delay_offset() == 1, every=0.3)
 
 
 def switch_over(ctx, namesrv, master, slave, ledger):
-    """For a synchronous pair that is connected: the consumers read from the slave what they had not got when the master died."""
+    """For a synchronous pair that is connected: the consumers read from the slave what they had not got when the master
+    died."""
     consumers = Consumers(ctx, namesrv)
     ledger.fill(master, 300, 1000)
     consumers.wait_for(places_of(ledger))
@@ -118,7 +182,9 @@ def own_pair(ctx):
 def java_master(ctx, version):
     """A Tenon slave copies all segments of a Java SYNC_MASTER, acknowledges its sends and takes over its consumers."""
     namesrv, ledger = NameServer(ctx).start(), Ledger(TOPIC)
-    master = JavaBroker(ctx, version, namesrv.address, "brokerRole=SYNC_MASTER", "inSyncReplicas=2", "totalReplicas=2").start()
+    master = JavaBroker(
+        ctx, version, namesrv.address, "brokerRole=SYNC_MASTER", "inSyncReplicas=2", "totalReplicas=2"
+    ).start()
     master.create_topic(TOPIC)
     with master.client() as c:
         for _ in range(300):
@@ -155,29 +221,52 @@ def migration(ctx, version):
     def routed():
         with remoting.Client(namesrv) as c:
             return c.route(TOPIC)
+
     wait_for("the route", routed)
     consumers = Consumers(ctx, namesrv)
     later = [{}, {"DELAY": "1"}, {"DELAY": "2"}] + ([{"TIMER_DELAY_SEC": "45"}] if version.startswith("5") else [])
-    stream = [msg.Message(TOPIC, f"live-{n}", f"rnd:300:{n}", **later[n % len(later) if n < 400 else 0]) for n in range(20_000)]
-    producer = ctx.client("java-5.3.3" if version.startswith("5") else "java-4.9.8", "produce", namesrv, messages=write_messages(ctx.folder, stream), interval=50)
+    stream = [
+        msg.Message(TOPIC, f"live-{n}", f"rnd:300:{n}", **later[n % len(later) if n < 400 else 0])
+        for n in range(20_000)
+    ]
+    producer = ctx.client(
+        "java-5.3.3" if version.startswith("5") else "java-4.9.8",
+        "produce",
+        namesrv,
+        messages=write_messages(ctx.folder, stream),
+        interval=50,
+    )
     producer.until("acknowledgements", lambda r: len(r.acknowledged()) > 20, HANG)
 
     tenon = node(ctx, namesrv, 1, "async", {"send": {"message_delay_level": "1s 45s"}}).start()
     migrate = ToolRun(ctx, "migrate", "--broker", tenon.address, "--namesrv", namesrv)
     ended = migrate.process.process.poll
-    wait_for("the request to stop Java", lambda: "stop the Java broker now" in migrate.text() or ended() is not None, 2 * HANG, 0.3)
+    wait_for(
+        "the request to stop Java",
+        lambda: "stop the Java broker now" in migrate.text() or ended() is not None,
+        2 * HANG,
+        0.3,
+    )
     assert ended() is None, migrate.text()
     java.stop()
     assert migrate.process.process.wait(HANG) == 0, migrate.text()
     assert tenon.status()["role"] == "master"
     here = f"7F000001{tenon.port:08X}"
-    producer.until("sends to Tenon", lambda r: sum(m["offsetMsgId"].startswith(here) for m in r.acknowledged()) > 20, 2 * HANG)
+    producer.until(
+        "sends to Tenon", lambda r: sum(m["offsetMsgId"].startswith(here) for m in r.acknowledged()) > 20, 2 * HANG
+    )
     producer.kill()
     acknowledged = {f"live-{m['n']}" for m in producer.acknowledged()}
 
     def stored(broker):
         return [r for queue in read_all(broker.address, TOPIC) for r in queue]
-    wait_for("all that was acknowledged, also the delayed", lambda: {r.props.get("ident") for r in stored(tenon)} >= acknowledged, 2 * HANG, 2)
+
+    wait_for(
+        "all that was acknowledged, also the delayed",
+        lambda: {r.props.get("ident") for r in stored(tenon)} >= acknowledged,
+        2 * HANG,
+        2,
+    )
     records = stored(tenon)
     assert {(r.queue, r.offset) for r in records if "ident" not in r.props} == places_of(ledger)
     consumers.wait_for({(r.queue, r.offset) for r in records})
@@ -198,12 +287,16 @@ def migration(ctx, version):
     back.settings = [s for s in back.settings if s not in AS_SLAVE]
     assert {r.raw for r in stored(back.start())} >= {r.raw for r in records}
     assert ledger.fill(back, 1).code == OK
-    return f"{len(acknowledged)} acknowledged and {len(producer.complaints())} failed sends, {len(idents) - len(set(idents))} stored twice"
+    return (
+        f"{len(acknowledged)} acknowledged and {len(producer.complaints())} failed sends, "
+        f"{len(idents) - len(set(idents))} stored twice"
+    )
 
 
 def register(name, function, version, full):
     def run(ctx):
         return function(ctx, version)
+
     run.__doc__ = function.__doc__
     case(f"replication-{name}-{version}", needs=("java", *CONSUMERS), waits=True, full=full)(run)
 
@@ -216,7 +309,8 @@ for peer in ("4.9.7", "5.3.3"):
 
 @case("replication-java-master-queues", needs=("java",), waits=True)
 def java_master_queues(ctx):
-    """Behind a Java master too, a slave knows where queues go on whose messages have expired, and follows a topic that is created again."""
+    """Behind a Java master too, a slave knows where queues go on whose messages have expired, and follows a topic that
+    is created again."""
     namesrv, lone, quiet = NameServer(ctx).start(), Broker(ctx, None, config=EXPIRING).start(), Ledger("Quiet")
     quiet.fill(lone, 28)
     Ledger(TOPIC).fill(lone, 300, 1000)
@@ -226,7 +320,11 @@ def java_master_queues(ctx):
     clusters.copy_store(lone.store, master.store)
     master.start()
     slave = node(ctx, namesrv, 1, "async").start()
-    wait_for("the slave knows the queues' ends", lambda: queue_ends(slave, "Quiet") == [7] * 4 and queue_ends(slave) == [75] * 4, every=0.3)
+    wait_for(
+        "the slave knows the queues' ends",
+        lambda: queue_ends(slave, "Quiet") == [7] * 4 and queue_ends(slave) == [75] * 4,
+        every=0.3,
+    )
     assert master.call(215, {"topic": TOPIC}).code == OK
     master.create_topic(TOPIC)
     again = Ledger(TOPIC)
@@ -254,9 +352,18 @@ def java_master_retention(ctx):
 def mutual_tls_but_for_java(ctx, namesrv, broker_id, accounts):
     folder = ctx.temp("keys")
     ca = authority(folder)
-    peer = {"access_key": guarded.ADMIN[0], "secret_key": guarded.ADMIN[1], "ca": ca.certificate, **issue(folder, "broker", ca)._asdict()}
+    peer = {
+        "access_key": guarded.ADMIN[0],
+        "secret_key": guarded.ADMIN[1],
+        "ca": ca.certificate,
+        **issue(folder, "broker", ca)._asdict(),
+    }
     replication = {"plugin": "tenon.replication.async", "options": {"mutual_tls": True, "plain_peers": ["127.0.0.1"]}}
-    return guarded.Broker(ctx, accounts, {"broker": {"id": broker_id, "namesrv": [namesrv.address]}, "peer": peer, "replication": replication}).start()
+    return guarded.Broker(
+        ctx,
+        accounts,
+        {"broker": {"id": broker_id, "namesrv": [namesrv.address]}, "peer": peer, "replication": replication},
+    ).start()
 
 
 def fill_signed(port):
@@ -306,6 +413,9 @@ def slave_without_space(ctx):
     disk.fill_to(100)
     pair.fill(100, 100_000)
     wait_state(pair.slave, "refused")
-    assert "cannot append" in problem(pair.slave) and pair.slave.end() < pair.master.end(), (states(pair.slave), problem(pair.slave))
+    assert "cannot append" in problem(pair.slave) and pair.slave.end() < pair.master.end(), (
+        states(pair.slave),
+        problem(pair.slave),
+    )
     disk.relieve()
     pair.verify()

@@ -1,4 +1,5 @@
 """The tool against the official broker."""
+
 import json
 import os
 import subprocess
@@ -15,9 +16,16 @@ def on_java_broker(ctx):
     cluster.start()
 
     def tool(*args):
-        done = subprocess.run([os.path.join(BIN, "tenon"), "--json", "--namesrv", cluster.namesrv, *map(str, args)], capture_output=True, text=True, timeout=120, check=False)
+        done = subprocess.run(
+            [os.path.join(BIN, "tenon"), "--json", "--namesrv", cluster.namesrv, *map(str, args)],
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
         assert done.returncode == 0, (args, done.stderr)
         return [json.loads(line) for line in done.stdout.splitlines()]
+
     tool("topic", "create", "T", "--queues", 2)
     assert tool("topic", "create", "T", "--permission", 6)[0]["queues"] == 2
     tool("group", "set", "g", "--retries", 3)
@@ -28,9 +36,25 @@ def on_java_broker(ctx):
     assert [m["body"] for m in tool("peek", "-t", "T", "--offset", 1)] == ["x #2", "x #3"]
     assert len(tool("peek", "-t", "T", "--back", "1h")) == len(tool("consume", "-t", "T", "-g", "g", "-n", 3)) == 3
     shown, status = tool("topic", "show", "T")[0], tool("cluster", "status")[0]
-    assert status["healthy"] and shown["bytes"] == status["brokers"][0]["log_end"] and [g["group"] for g in shown["groups"]] == ["g"], (shown, status)
+    assert (
+        status["healthy"]
+        and shown["bytes"] == status["brokers"][0]["log_end"]
+        and [g["group"] for g in shown["groups"]] == ["g"]
+    ), (shown, status)
     with remoting.Client(cluster.broker, 60) as c:
-        assert c.call(36, {"group": "g", "offset": int(sent[1]["offset_id"][-16:], 16), "delayLevel": -1, "maxReconsumeTimes": 3}).code == 0
+        assert (
+            c.call(
+                36,
+                {"group": "g", "offset": int(sent[1]["offset_id"][-16:], 16), "delayLevel": -1, "maxReconsumeTimes": 3},
+            ).code
+            == 0
+        )
     wait_for("the dead letter", lambda: tool("dlq", "list")[0] == [{"group": "g", "messages": 1, "not_resent": 1}])
     assert [tool("dlq", "resend", "g", "--all")[0]["resent"] for _ in range(2)] == [1, 0]
-    wait_for("the retry", lambda: [(m["id"], m["topic"], m["body"]) for m in tool("peek", "-t", "%RETRY%g")] == [(sent[1]["id"], "T", "x #2")], 60)
+    wait_for(
+        "the retry",
+        lambda: (
+            [(m["id"], m["topic"], m["body"]) for m in tool("peek", "-t", "%RETRY%g")] == [(sent[1]["id"], "T", "x #2")]
+        ),
+        60,
+    )

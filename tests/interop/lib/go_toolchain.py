@@ -1,4 +1,5 @@
 """A Go that is newer than Debian's. Go's releases are modules too, so an old one can download it."""
+
 import json
 import os
 import re
@@ -22,7 +23,10 @@ def _numbers(version):
 def _unpack():
     module = f"golang.org/toolchain@v0.0.1-go{VERSION}.linux-{_ask('env', 'GOHOSTARCH')}"
     ROOT.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=ROOT.parent) as folder, zipfile.ZipFile(json.loads(_ask("mod", "download", "-json", module))["Zip"]) as archive:
+    with (
+        tempfile.TemporaryDirectory(dir=ROOT.parent) as folder,
+        zipfile.ZipFile(json.loads(_ask("mod", "download", "-json", module))["Zip"]) as archive,
+    ):
         archive.extractall(folder)
         root = Path(folder, module)
         for program in [*root.glob("bin/*"), *root.glob("pkg/tool/*/*")]:

@@ -1,4 +1,5 @@
 """What users of the gRPC clients expect of a server. Every scenario has topics and groups of its own."""
+
 import concurrent.futures
 import itertools
 import math
@@ -7,23 +8,26 @@ import re
 import time
 import traceback
 
-from tests.interop.lib import messages
 from tests.harness.cluster import PATIENCE, wait_for
+from tests.harness.secured import APPLICATION
+from tests.interop.lib import messages
 from tests.interop.lib.grpc_driver import FOR_GOOD, LANGUAGES, Driver, Refused
 from tests.interop.lib.grpc_sites import BACK_OFF, RETRIES, Cable
-from tests.harness.secured import APPLICATION
 
 SCENARIOS = {}
 SHORTEST = 10  # seconds: the least invisible time of a receive
-NO_ROUTE = "failed to fetch topic:|Failed to fetch topic routes"  # all that Python and a starting Node.js client say when they are refused a route
+# All that Python and a starting Node.js client say when they are refused a route
+NO_ROUTE = "failed to fetch topic:|Failed to fetch topic routes"
 _numbers = itertools.count()
 
 
 def scenario(*languages, registry=SCENARIOS):
     """For the clients of these languages, or for all."""
+
     def register(function):
         registry[function.__name__] = (function, languages or LANGUAGES)
         return function
+
     return register
 
 
@@ -47,15 +51,24 @@ class Stage:
 
     def play(self, names=None, registry=SCENARIOS):
         """The scenarios side by side; for each its complaints and its seconds."""
+
         def outcome(function):
             began, complaints = time.monotonic(), []
             try:
                 function(self)
             except Exception as e:
                 frame = next(f for f in reversed(traceback.extract_tb(e.__traceback__)) if f.name == function.__name__)
-                complaints = [f"{type(e).__name__}: {str(e)[:600]} ({os.path.basename(frame.filename)}:{frame.lineno} {frame.line})"]
+                complaints = [
+                    f"{type(e).__name__}: {str(e)[:600]} ({os.path.basename(frame.filename)}:{frame.lineno} "
+                    f"{frame.line})"
+                ]
             return complaints, time.monotonic() - began
-        chosen = {name: function for name, (function, languages) in registry.items() if self.language in languages and name in (names or registry)}
+
+        chosen = {
+            name: function
+            for name, (function, languages) in registry.items()
+            if self.language in languages and name in (names or registry)
+        }
         with concurrent.futures.ThreadPoolExecutor(len(chosen)) as pool:
             return dict(zip(chosen, pool.map(outcome, chosen.values()), strict=True))
 
@@ -90,7 +103,9 @@ def eventually(action):
 
 
 def dead_letters(s, group):
-    return wait_for("a dead letter", lambda: [r for records in s.site.stored("%DLQ%" + group) for r in records], every=0.3)
+    return wait_for(
+        "a dead letter", lambda: [r for records in s.site.stored("%DLQ%" + group) for r in records], every=0.3
+    )
 
 
 @scenario()
@@ -98,8 +113,12 @@ def normal(s):
     """Every field arrives unchanged, once, in each of two groups."""
     topic = s.topic()
     producer, consumers = s.open("producer", topic), [s.open("simple", topic) for _ in range(2)]
-    fields = [{"body": b"x"}, {"body": bytes(range(256)), "tag": "标签-é", "keys": ["a", "ключ"]}, {"body": os.urandom(4 * messages.MEBI - 4096), "tag": "Large"},
-              {"body": b"p", "properties": {f"name{i}": f"value {i} äöü 值 😀 =&%+\"\\/" for i in range(30)}}]
+    fields = [
+        {"body": b"x"},
+        {"body": bytes(range(256)), "tag": "标签-é", "keys": ["a", "ключ"]},
+        {"body": os.urandom(4 * messages.MEBI - 4096), "tag": "Large"},
+        {"body": b"p", "properties": {f"name{i}": f'value {i} äöü 值 😀 =&%+"\\/' for i in range(30)}},
+    ]
     sent = {producer.send(**one)["id"]: one for one in fields}
     for consumer in consumers:
         got = consumer.take(len(sent), ack=True)
@@ -107,7 +126,10 @@ def normal(s):
         for m in got:
             one = sent[m.id]
             assert m.body == one["body"], f"a body of {len(one['body'])} bytes has changed"
-            expect((m.topic, m.tag, sorted(m.keys), m.attempt, m.group, m.due), (topic, one.get("tag"), one.get("keys", []), 1, None, None))
+            expect(
+                (m.topic, m.tag, sorted(m.keys), m.attempt, m.group, m.due),
+                (topic, one.get("tag"), one.get("keys", []), 1, None, None),
+            )
             expect(m.properties, one.get("properties", {}))
     for client in (producer, *consumers):
         client.close()
@@ -125,13 +147,14 @@ def plain_text(s):
 
 @scenario()
 def invisible_time(s):
-    """What is not acknowledged returns after its time, not before. What is acknowledged or prolonged in time does not."""
+    """What is not acknowledged returns after its time, not before. What is acknowledged or prolonged in time does
+    not."""
     topic = s.topic(queues=1)
     producer, consumer = s.open("producer", topic), s.open("simple", topic)
     began, gone = time.time(), set()
     for text, settle in (("acknowledged", consumer.ack), ("prolonged", lambda m: consumer.change(m, FOR_GOOD))):
         producer.send(text)
-        message, = consumer.take(1, SHORTEST)
+        (message,) = consumer.take(1, SHORTEST)
         try:
             settle(message)
         except Refused:
@@ -140,7 +163,9 @@ def invisible_time(s):
     sent, began = producer.send("left"), time.time()
     got = []
     wait_for("the second delivery", lambda: got.extend(consumer.take(1, SHORTEST)) or texts(got).count("left") == 2)
-    expect([(m.id, m.attempt, m.topic) for m in got if m.text == "left"], [(sent["id"], 1, topic), (sent["id"], 2, topic)])
+    expect(
+        [(m.id, m.attempt, m.topic) for m in got if m.text == "left"], [(sent["id"], 1, topic), (sent["id"], 2, topic)]
+    )
     assert got[-1].at >= began + SHORTEST - 0.01, f"it returned after {got[-1].at - began:.2f} s"
     expect(gone & set(texts(got)), set())
 
@@ -158,7 +183,7 @@ def change_of_invisible_time(s):
     consumer.change(hurried, FOR_GOOD // 2)
     began = time.time()
     consumer.change(hurried, 2)
-    again, = consumer.take(1, ack=True)
+    (again,) = consumer.take(1, ack=True)
     expect((again.id, again.attempt), (hurried.id, 2))
     assert again.at >= began + 1.99, f"it returned after {again.at - began:.2f} s"
 
@@ -169,7 +194,11 @@ def more_consumers_than_queues(s):
     topic, group = s.topic(queues=1), s.group()
     producer, members = s.open("producer", topic), [s.open("push", topic, group) for _ in range(2)]
     sent = []
-    wait_for("both members have work", lambda: sent.append(producer.send("work")["id"]) or all(member.shown for member in members), every=0.05)
+    wait_for(
+        "both members have work",
+        lambda: sent.append(producer.send("work")["id"]) or all(member.shown for member in members),
+        every=0.05,
+    )
     wait_for("all is consumed", lambda: sum(len(member.shown) for member in members) >= len(sent))
     expect(sorted(m.id for member in members for m in member.shown), sorted(sent))
 
@@ -179,7 +208,10 @@ def every_broker_group(s):
     """Each stores some of a producer's messages, and one consumer gets them all."""
     topic = s.topic()
     producer, sent = s.open("producer", topic), []
-    wait_for("each has messages", lambda: sent.extend(producer.send("spread")["id"] for _ in range(4)) or all(s.site.stored(topic)))
+    wait_for(
+        "each has messages",
+        lambda: sent.extend(producer.send("spread")["id"] for _ in range(4)) or all(s.site.stored(topic)),
+    )
     expect(sorted(m.id for m in s.open("simple", topic).take(len(sent), ack=True)), sorted(sent))
 
 
@@ -222,7 +254,7 @@ def fifo_simple(s):
     producer, consumer = s.open("producer", topic), s.open("simple", topic, s.group(fifo=True))
     for i in range(3):
         producer.send(f"step {i}", group="order-1")
-    first, = consumer.take(1)
+    (first,) = consumer.take(1)
     expect((first.text, first.group), ("step 0", "order-1"))
     expect(texts(consumer.receive()), [])
     consumer.change(first, 1)
@@ -239,7 +271,9 @@ def fifo_push(s):
         producer.send(str(i), group=key)
     wait_for("all is consumed", lambda: sum(len(member.shown) for member in members) >= 40)
     shown = sorted((m for member in members for m in member.shown), key=lambda m: m.receipt)
-    expect({key: "".join(m.text for m in shown if m.group == key) for key in "abcde"}, dict.fromkeys("abcde", "01234567"))
+    expect(
+        {key: "".join(m.text for m in shown if m.group == key) for key in "abcde"}, dict.fromkeys("abcde", "01234567")
+    )
 
 
 @scenario()
@@ -265,8 +299,10 @@ def delay(s):
     producer.send("later", due=due)
     producer.send("overdue", due=due - 3_600_000)
     shown = consumer.wait_shown("later", "overdue")
-    later, = (m for m in shown if m.text == "later")
-    expect(sorted((m.text, m.due, m.topic) for m in shown), [("later", due, topic), ("overdue", due - 3_600_000, topic)])
+    (later,) = (m for m in shown if m.text == "later")
+    expect(
+        sorted((m.text, m.due, m.topic) for m in shown), [("later", due, topic), ("overdue", due - 3_600_000, topic)]
+    )
     early = 1000 if s.site.java_broker else 0  # its timer works in whole seconds and rounds down
     assert later.at * 1000 >= due - early, f"{due - later.at * 1000:.0f} ms early"
 
@@ -293,7 +329,9 @@ def transactions(s):
     topic = s.topic("TRANSACTION", queues=1)
     producer, consumer = s.open("producer", topic), s.open("push", topic)
     # With these verdicts only the producer's own commit can deliver a message.
-    undecided, rolled_back, committed = (producer.send(text, half=True, tag="T", properties={"verdict": "UNKNOWN"}) for text in ("open", "back", "done"))
+    undecided, rolled_back, committed = (
+        producer.send(text, half=True, tag="T", properties={"verdict": "UNKNOWN"}) for text in ("open", "back", "done")
+    )
     producer.rollback(rolled_back)
     producer.commit(committed)
     expect([(m.id, m.tag, m.topic) for m in consumer.wait_shown("done")], [(committed["id"], "T", topic)])
@@ -306,12 +344,17 @@ def orphaned_transactions(s):
     """Another producer of the topic is asked about what one has left open."""
     topic = s.topic("TRANSACTION", queues=1)
     first, consumer = s.open("producer", topic), s.open("push", topic)
-    sent = {verdict: first.send(verdict, half=True, keys=["k"], properties={"verdict": verdict})["id"] for verdict in ("ROLLBACK", "UNKNOWN", "COMMIT")}
+    sent = {
+        verdict: first.send(verdict, half=True, keys=["k"], properties={"verdict": verdict})["id"]
+        for verdict in ("ROLLBACK", "UNKNOWN", "COMMIT")
+    }
     first.close()
     asked = s.open("producer", topic).wait_shown("UNKNOWN", "UNKNOWN")
     expect({(m.id, m.topic, *m.keys) for m in asked if m.text == "UNKNOWN"}, {(sent["UNKNOWN"], topic, "k")})
     delivered = [m.id for m in consumer.wait_shown("COMMIT")]
-    expect(sorted(set(delivered)) if s.site.java_broker else delivered, [sent["COMMIT"]])  # Java commits twice if it has asked twice
+    expect(
+        sorted(set(delivered)) if s.site.java_broker else delivered, [sent["COMMIT"]]
+    )  # Java commits twice if it has asked twice
 
 
 @scenario("java", "python", "node")
@@ -323,7 +366,10 @@ def priority(s):
         producer.send(str(level), priority=level)
     wait_for("all are in their queues", lambda: sum(map(len, s.site.stored(topic))) == 4)
     consumer = s.open("simple", topic)
-    expect([(m.text, m.priority) for _ in range(4) for m in consumer.take(1, ack=True)], [("9", 9), ("3", 3), ("2", 2), ("1", 1)])
+    expect(
+        [(m.text, m.priority) for _ in range(4) for m in consumer.take(1, ack=True)],
+        [("9", 9), ("3", 3), ("2", 2), ("1", 1)],
+    )
 
 
 @scenario("java", "python", "node")
@@ -337,7 +383,9 @@ def lite_topics(s):
     for i, lite in itertools.product(range(5), ("nobody", "red", "blue")):
         producer.send(str(i), lite=lite)
     for lite, member in members.items():
-        expect([(m.text, m.lite, m.topic) for m in member.wait_shown(*"01234")], [(text, lite, parent) for text in "01234"])
+        expect(
+            [(m.text, m.lite, m.topic) for m in member.wait_shown(*"01234")], [(text, lite, parent) for text in "01234"]
+        )
     members["red"].unsubscribe("red")
     members["red"].subscribe("green")
     producer.send("unwanted", lite="red")
@@ -348,7 +396,10 @@ def lite_topics(s):
 @scenario("python")
 def lite_simple_consumer(s):
     parent = s.topic("LITE")
-    producer, consumer = s.open("producer", parent), s.open("lite-simple", parent, s.group(fifo=True, lite_parent=parent))
+    producer, consumer = (
+        s.open("producer", parent),
+        s.open("lite-simple", parent, s.group(fifo=True, lite_parent=parent)),
+    )
     eventually(lambda: consumer.subscribe("red"))
     for i, lite in itertools.product(range(3), ("blue", "red")):
         producer.send(str(i), lite=lite)
@@ -357,8 +408,14 @@ def lite_simple_consumer(s):
 
 @scenario()
 def message_types(s):
-    """A topic takes its own type only, and one without a type is NORMAL. Mostly the client refuses, from what the route says."""
-    kinds = {None: {}, "FIFO": {"group": "g"}, "DELAY": {"due": int(time.time() + 3600) * 1000}, "TRANSACTION": {"half": True, "properties": {"verdict": "ROLLBACK"}}}
+    """A topic takes its own type only, and one without a type is NORMAL. Mostly the client refuses, from what the route
+    says."""
+    kinds = {
+        None: {},
+        "FIFO": {"group": "g"},
+        "DELAY": {"due": int(time.time() + 3600) * 1000},
+        "TRANSACTION": {"half": True, "properties": {"verdict": "ROLLBACK"}},
+    }
     for kind in kinds:
         producer = s.open("producer", s.topic(kind))
         for other, fields in kinds.items():
@@ -375,7 +432,9 @@ def refusals(s):
     producer, consumer = s.open("producer", topic), s.open("simple", topic)
     refused("40402|TOPIC_NOT_FOUND|" + NO_ROUTE, lambda: producer.send("x", topic="NoSuchTopic"))
     refused("40007|ILLEGAL_MESSAGE_PROPERTY_KEY", lambda: producer.send("x", properties={"UNIQ_KEY": "mine"}))
-    refused("43101|MESSAGE_PROPERTIES_TOO_LARGE", lambda: producer.send("x", properties={f"p{i}": "v" for i in range(129)}))
+    refused(
+        "43101|MESSAGE_PROPERTIES_TOO_LARGE", lambda: producer.send("x", properties={f"p{i}": "v" for i in range(129)})
+    )
     refused("40011|ILLEGAL_INVISIBLE_TIME", lambda: consumer.receive(invisible=13 * 3600))
     producer.send("fine")
     expect(texts(consumer.take(1, ack=True)), ["fine"])
@@ -385,17 +444,22 @@ def refusals(s):
 def remoting_clients(s):
     """In both directions with the remoting client for Go, which compresses large bodies."""
     topic = s.topic()
-    size = 1000 if s.language == "node" and s.site.java_proxy else 100000  # the proxy passes zlib off as gzip, and Node.js believes it
+    size = (
+        1000 if s.language == "node" and s.site.java_proxy else 100000
+    )  # the proxy passes zlib off as gzip, and Node.js believes it
     large = messages.Message(topic, "large", f"rep:{size}:3", tags="Old", keys="k1 k2", colour="grün")
     s.ctx.produce("go", s.site.namesrv, [large])
-    got, = s.open("simple", topic).take(1, ack=True)
-    expect((got.tag, sorted(got.keys), got.properties["colour"], got.body == messages.body(large.spec)), ("Old", ["k1", "k2"], "grün", True))
+    (got,) = s.open("simple", topic).take(1, ack=True)
+    expect(
+        (got.tag, sorted(got.keys), got.properties["colour"], got.body == messages.body(large.spec)),
+        ("Old", ["k1", "k2"], "grün", True),
+    )
 
     topic = s.topic()
     new = messages.Message(topic, "new", "rnd:5000:1", tags="New", keys="k3", colour="blå")
     sent = s.open("producer", topic).send(messages.body(new.spec), tag="New", keys=["k3"], properties=new.props)
     old = s.ctx.client("go", "consume", s.site.namesrv, group=s.group(), topic=topic)
-    line, = old.until("the message", lambda run: run.received())
+    (line,) = old.until("the message", lambda run: run.received())
     expect((new.difference(line), line["props"]["UNIQ_KEY"]), (None, sent["id"]))
 
 
@@ -436,7 +500,10 @@ NEVER_HIDDEN = {}  # RocketMQ's proxy fails these
 def lost_response(s):
     """The connection is cut under a response, and the same consumer gets the message within a minute."""
     topic, cable = s.topic("FIFO", 1), Cable(s.ctx, s.site.endpoints)
-    producer, consumer = s.open("producer", topic), s.driver.open("push", cable.address, topic, s.group(fifo=True), **s.options)
+    producer, consumer = (
+        s.open("producer", topic),
+        s.driver.open("push", cable.address, topic, s.group(fifo=True), **s.options),
+    )
     producer.send("first", group="order")
     consumer.wait_shown("first")
     time.sleep(3)  # for its acknowledgement and its next receive
@@ -471,7 +538,7 @@ def access_control(s):
     topic = s.topic()
     producer, simple, push = (s.open(kind, topic, account=APPLICATION) for kind in ("producer", "simple", "push"))
     producer.send("signed", properties={"failures": "1"})
-    message, = simple.take(1)
+    (message,) = simple.take(1)
     simple.change(message, FOR_GOOD)
     simple.ack(message)
     push.wait_shown("signed", "signed")
@@ -491,7 +558,8 @@ FAIL_OVER = {}
 
 @scenario(registry=FAIL_OVER)
 def leader_dies(s):
-    """Acknowledgements, invisibility, a blocked FIFO queue, a half message and a delayed one survive, and running clients go on."""
+    """Acknowledgements, invisibility, a blocked FIFO queue, a half message and a delayed one survive, and running
+    clients go on."""
     topic, ordered, halves, delayed = s.topic(queues=1), s.topic("FIFO"), s.topic("TRANSACTION"), s.topic("DELAY")
     producers = {name: s.open("producer", name) for name in (topic, ordered, halves, delayed)}
     simple, fifo = s.open("simple", topic), s.open("simple", ordered, s.group(fifo=True))
@@ -502,7 +570,7 @@ def leader_dies(s):
         producers[ordered].send(text, group="order-1")
     acknowledged, held = sorted(simple.take(2), key=lambda m: m.text)
     simple.ack(acknowledged)
-    first, = fifo.take(1)
+    (first,) = fifo.take(1)
     pushed[topic].wait_shown("acknowledged", "held")
     half = producers[halves].send("half", half=True, properties={"verdict": "COMMIT"})
     producers[delayed].send("delayed", due=math.ceil(time.time() + 3) * 1000)

@@ -1,8 +1,9 @@
 """The chart and the image in the directory TENON_PACKAGES, on a real Kubernetes of one node.
 
-TENON_PREVIOUS_PACKAGES has those of the release to upgrade from, as tests/compat/releases.py writes them. TENON_STEPS names the steps
-that `scenario` takes after the upgrade, with commas between them; the default is all of steps.py.
+TENON_PREVIOUS_PACKAGES has those of the release to upgrade from, as tests/compat/releases.py writes them. TENON_STEPS
+names the steps that `scenario` takes after the upgrade, with commas between them; the default is all of steps.py.
 """
+
 import collections
 import json
 import os
@@ -13,18 +14,16 @@ import time
 import urllib.request
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-
 from tests import harness
-from tests.harness import HANG, case, tool, wait_for
-from tests.package.kubernetes.installation import Installation, release
-from tests.harness import clients
+from tests.harness import HANG, case, clients, tool, wait_for
 from tests.interop.lib import grpc_driver
+from tests.package.kubernetes.installation import Installation, release
 from tests.package.kubernetes.load import GRPC, JAVA, Load
+from tests.package.kubernetes.steps import STEPS, first_pod_down
 from tests.package.pods import HOST, run
 from tests.package.probes import eventually, responds, round_trip, route, speaks_http2
-from tests.package.kubernetes.steps import STEPS, first_pod_down
 
+HERE = Path(__file__).resolve().parent
 PREVIOUS = os.environ.get("TENON_PREVIOUS_PACKAGES")
 
 
@@ -37,7 +36,8 @@ def sizes(mq):
 
 
 def upgrade(mq, _):
-    """An attempt with a missing image stops no pod. The upgrade leaves a further name server, which goes with the next."""
+    """An attempt with a missing image stops no pod. The upgrade leaves a further name server, which goes with the
+    next."""
     before = mq.uids()
     failed = mq.helm("image.tag=missing", "--timeout=10s", to=current())
     assert "pre-upgrade" in failed.stderr and before <= mq.uids(), failed.stderr
@@ -78,12 +78,27 @@ def assert_calm(log):
 def ports(ctx):
     """A first installation, used inside, through node ports, over IPv6, behind a balancer, and from its pods."""
     with Installation(ctx) as mq:
-        mq.upgrade("outside.enabled=true", f"outside.host={HOST}", "broker.outsidePort=30911", "ipv6=true", "console.writable=true", "console.hosts={mq.example.org}",
-                   "grpc.proxyProtocolFrom={10.0.0.0/8}", "namesrv.graceSeconds=3600", to=current())
+        mq.upgrade(
+            "outside.enabled=true",
+            f"outside.host={HOST}",
+            "broker.outsidePort=30911",
+            "ipv6=true",
+            "console.writable=true",
+            "console.hosts={mq.example.org}",
+            "grpc.proxyProtocolFrom={10.0.0.0/8}",
+            "namesrv.graceSeconds=3600",
+            to=current(),
+        )
         round_trip("Inside", "--namesrv", mq.namesrv)
         round_trip("Outside", "--namesrv", f"{HOST}:30876")
-        wait_for("inside clients get the Service", lambda: route(mq.namesrv, "Inside").get("broker-a", {}).get(0) == f"mq-broker-a.{mq.domain}:10911")
-        wait_for("outside clients get the node port", lambda: route(f"{HOST}:30876", "Inside") == {"broker-a": {0: f"{HOST}:30911"}})
+        wait_for(
+            "inside clients get the Service",
+            lambda: route(mq.namesrv, "Inside").get("broker-a", {}).get(0) == f"mq-broker-a.{mq.domain}:10911",
+        )
+        wait_for(
+            "outside clients get the node port",
+            lambda: route(f"{HOST}:30876", "Inside") == {"broker-a": {0: f"{HOST}:30911"}},
+        )
         assert speaks_http2((HOST, 30081), b"PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n")
         ipv6 = {name: service["spec"]["clusterIPs"][-1] for name, service in mq.items("services").items()}
         assert speaks_http2((ipv6["mq-grpc"], 8081))
@@ -92,7 +107,11 @@ def ports(ctx):
         for name, pod in mq.items("pods").items():
             assert [responds(address["ip"], 5557, "/metrics") for address in pod["status"]["podIPs"]] == [True, True]
             assert "Inside" in mq.tool("topic", "list", pod=name)
-        request = urllib.request.Request(f"http://{mq.ip('mq-broker-a-0')}:5557/api/v1/topics/list", b"{}", {"Host": "mq.example.org", "Content-Type": "application/json"})
+        request = urllib.request.Request(
+            f"http://{mq.ip('mq-broker-a-0')}:5557/api/v1/topics/list",
+            b"{}",
+            {"Host": "mq.example.org", "Content-Type": "application/json"},
+        )
         with urllib.request.urlopen(request, timeout=HANG) as page:
             assert json.load(page)["writable"]
         for pod in mq.items("pods"):
@@ -104,13 +123,62 @@ def ports(ctx):
 
 def create_secrets(mq, d):
     """With the names that the manual asks for in the certificate."""
-    run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=ca", "-keyout", f"{d}/ca.key", "-out", f"{d}/ca.crt")
-    run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=tenon", "-CA", f"{d}/ca.crt", "-CAkey", f"{d}/ca.key",
-        "-addext", f"subjectAltName=DNS:*.{mq.domain},DNS:*.mq-broker-a-pods.{mq.domain}", "-addext", "basicConstraints=CA:FALSE", "-keyout", f"{d}/tls.key", "-out", f"{d}/tls.crt")
-    mq.kubectl("create", "secret", "generic", "tls", *(f"--from-file={d}/{name}" for name in ("ca.crt", "tls.crt", "tls.key")))
-    mq.kubectl("create", "secret", "generic", "accounts", "--from-literal=accessKey=operator", "--from-literal=secretKey=123456789",
-               "--from-literal=plain_acl.yml=accounts:\n- {accessKey: operator, secretKey: 123456789, admin: true}\n")
-    mq.kubectl("create", "secret", "generic", "passwords", "--from-literal=SHOP=shop-password", "--from-literal=audit=audit-password")
+    run(
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "rsa:2048",
+        "-nodes",
+        "-subj",
+        "/CN=ca",
+        "-keyout",
+        f"{d}/ca.key",
+        "-out",
+        f"{d}/ca.crt",
+    )
+    run(
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "rsa:2048",
+        "-nodes",
+        "-subj",
+        "/CN=tenon",
+        "-CA",
+        f"{d}/ca.crt",
+        "-CAkey",
+        f"{d}/ca.key",
+        "-addext",
+        f"subjectAltName=DNS:*.{mq.domain},DNS:*.mq-broker-a-pods.{mq.domain}",
+        "-addext",
+        "basicConstraints=CA:FALSE",
+        "-keyout",
+        f"{d}/tls.key",
+        "-out",
+        f"{d}/tls.crt",
+    )
+    mq.kubectl(
+        "create", "secret", "generic", "tls", *(f"--from-file={d}/{name}" for name in ("ca.crt", "tls.crt", "tls.key"))
+    )
+    mq.kubectl(
+        "create",
+        "secret",
+        "generic",
+        "accounts",
+        "--from-literal=accessKey=operator",
+        "--from-literal=secretKey=123456789",
+        "--from-literal=plain_acl.yml=accounts:\n- {accessKey: operator, secretKey: 123456789, admin: true}\n",
+    )
+    mq.kubectl(
+        "create",
+        "secret",
+        "generic",
+        "passwords",
+        "--from-literal=SHOP=shop-password",
+        "--from-literal=audit=audit-password",
+    )
 
 
 SHOP = """
@@ -132,36 +200,67 @@ def secured(ctx):
         create_secrets(mq, mq.folder)
         file = Path(mq.folder, "definitions.toml")
         file.write_text(SHOP)
-        mq.upgrade("tls.secretName=tls", "accounts.secretName=accounts", "console.requireTls=true", "definitions.secretName=passwords", f"--set-file=definitions.file={file}", to=current())
+        mq.upgrade(
+            "tls.secretName=tls",
+            "accounts.secretName=accounts",
+            "console.requireTls=true",
+            "definitions.secretName=passwords",
+            f"--set-file=definitions.file={file}",
+            to=current(),
+        )
         server, tls = ("--namesrv", mq.namesrv), ("--tls-ca", f"{mq.folder}/ca.crt")
         account = ("--access-key", "operator", "--secret-key", "123456789")
         round_trip("Secured", *server, *tls, *account)
         for incomplete in (tls, account):
             assert tool("send", "--topic", "Secured", "--body", "x", *server, *incomplete).returncode != 0
         for user in ("shop", "audit"):
-            mq.tool("send", "--topic", "Orders", "--body", "x", "--access-key", user, "--secret-key", f"{user}-password")
+            mq.tool(
+                "send", "--topic", "Orders", "--body", "x", "--access-key", user, "--secret-key", f"{user}-password"
+            )
         assert "leader" in mq.tool("raft", "status", "--broker", f"mq-broker-a-1-pod.{mq.domain}:10911")
         mq.upgrade()
         assert "Secured" in mq.tool("topic", "list")
         mq.upgrade("definitions.delete={topics}")
         assert "Secured" not in mq.tool("topic", "list")
         file.write_text("[topics.Orders]\nqueus = 2\n")
-        assert mq.helm(f"--set-file=definitions.file={file}").returncode != 0 and "queus" in mq.kubectl("logs", "job/mq-apply")
+        assert mq.helm(f"--set-file=definitions.file={file}").returncode != 0 and "queus" in mq.kubectl(
+            "logs", "job/mq-apply"
+        )
 
 
 def rollback(ctx):
     """From the previous release, with TLS, accounts and node ports, to this one and back."""
     with Installation(ctx) as mq:
         create_secrets(mq, mq.folder)
-        mq.upgrade("tls.secretName=tls", "accounts.secretName=accounts", "outside.enabled=true", f"outside.host={HOST}", "broker.outsidePort=30911", to=release(PREVIOUS))
-        server = ("--namesrv", mq.namesrv, "--tls-ca", f"{mq.folder}/ca.crt", "--access-key", "operator", "--secret-key", "123456789")
+        mq.upgrade(
+            "tls.secretName=tls",
+            "accounts.secretName=accounts",
+            "outside.enabled=true",
+            f"outside.host={HOST}",
+            "broker.outsidePort=30911",
+            to=release(PREVIOUS),
+        )
+        server = (
+            "--namesrv",
+            mq.namesrv,
+            "--tls-ca",
+            f"{mq.folder}/ca.crt",
+            "--access-key",
+            "operator",
+            "--secret-key",
+            "123456789",
+        )
         mq.upgrade("broker.stableAddresses=false", to=current())
-        assert {name for name, service in mq.items("services").items() if "tenon/lingers" in service["spec"]["selector"]} == {"mq-namesrv", "mq-namesrv-outside"}
+        assert {
+            name for name, service in mq.items("services").items() if "tenon/lingers" in service["spec"]["selector"]
+        } == {"mq-namesrv", "mq-namesrv-outside"}
         round_trip("Upgraded", *server)
         run("helm", "-n", mq.namespace, "rollback", "mq", "1")
         mq.wait_rolled_out()
         assert sizes(mq) == {"mq-broker-a": 3, "mq-namesrv": 2}
-        assert {pod["spec"]["containers"][0]["image"] for pod in mq.items("pods").values()} == {f"localhost/tenon:{release(PREVIOUS).tag}"}
+        assert {pod["spec"]["containers"][0]["image"] for pod in mq.items("pods").values()} == {
+            f"localhost/tenon:{release(PREVIOUS).tag}"
+        }
         round_trip("Back", *server)
         assert "through Upgraded" in eventually("peek", "--topic", "Upgraded", *server)
 
@@ -171,7 +270,13 @@ def held_back(ctx):
     with Installation(ctx) as mq:
         mq.upgrade(to=release(PREVIOUS))
         before = mq.uids()
-        mq.upgrade("broker.updateStrategy=OnDelete", "namesrv.updateStrategy=OnDelete", "--server-side=false", to=current(), wait=False)
+        mq.upgrade(
+            "broker.updateStrategy=OnDelete",
+            "namesrv.updateStrategy=OnDelete",
+            "--server-side=false",
+            to=current(),
+            wait=False,
+        )
         assert sizes(mq) == {"mq-broker-a": 3, "mq-namesrv": 2} and mq.uids() == before
         mq.upgrade("namesrv.updateStrategy=RollingUpdate", wait=False)
         assert sizes(mq) == {"mq-broker-a": 3, "mq-namesrv": 3}
@@ -185,32 +290,97 @@ if PREVIOUS:
 @case("values")
 def values(_):
     def render(*settings):
-        return subprocess.run(["helm", "template", "t", current().chart, *(f"--set={s}" for s in settings)], capture_output=True, text=True, timeout=HANG, check=False)
-    outside, two = ["outside.enabled=true", "outside.host=h"], ["groups[0].name=a", "groups[1].name=b", "broker.outsidePort=30911"]
-    for misspelt in ("broker.replica", "broker.storage.class", "outside.enable", "image.repo", "metrics.podmonitor", "namesrv.replica", "grpc.enable", "definitions.files"):
+        return subprocess.run(
+            ["helm", "template", "t", current().chart, *(f"--set={s}" for s in settings)],
+            capture_output=True,
+            text=True,
+            timeout=HANG,
+            check=False,
+        )
+
+    outside, two = (
+        ["outside.enabled=true", "outside.host=h"],
+        ["groups[0].name=a", "groups[1].name=b", "broker.outsidePort=30911"],
+    )
+    for misspelt in (
+        "broker.replica",
+        "broker.storage.class",
+        "outside.enable",
+        "image.repo",
+        "metrics.podmonitor",
+        "namesrv.replica",
+        "grpc.enable",
+        "definitions.files",
+    ):
         result = render(f"{misspelt}=1")
         assert result.returncode != 0 and misspelt.split(".")[-1] in result.stderr, (misspelt, result.stderr)
-    for settings, words in ((["accounts.secretName=a"], "needs tls.secretName"), (["broker.replicas=2"], "replicas"), (["tls.secret=a"], "secret"),
-                            (["groups[0].name=a", "groups[1].name=a"], "repeated"), (["groups[0].name=" + "a" * 50], "longer than"),
-                            (["outside.enabled=true", "broker.outsidePort=30911"], "outside.host"), (outside, "outsidePort"),
-                            (["groups[0].name=a", "groups[0].replica=5"], "replica"), (["groups[0].name=a-pods"], "reserved"), (["console.enabled=no"], "boolean"),
-                            (["outside.host=h:30876"], "host"), (["outside.host=::1"], "host"), (["broker.storage.size=20GB"], "size"), (["image.pullSecrets={a}"], "pullSecrets"),
-                            (outside + two, "port 30911, which is taken"), ([*outside, "broker.outsidePort=30876"], "port 30876, which is taken"),
-                            ([*outside, *two, "outside.type=LoadBalancer"], "port 30911 of h, which is taken")):
+    for settings, words in (
+        (["accounts.secretName=a"], "needs tls.secretName"),
+        (["broker.replicas=2"], "replicas"),
+        (["tls.secret=a"], "secret"),
+        (["groups[0].name=a", "groups[1].name=a"], "repeated"),
+        (["groups[0].name=" + "a" * 50], "longer than"),
+        (["outside.enabled=true", "broker.outsidePort=30911"], "outside.host"),
+        (outside, "outsidePort"),
+        (["groups[0].name=a", "groups[0].replica=5"], "replica"),
+        (["groups[0].name=a-pods"], "reserved"),
+        (["console.enabled=no"], "boolean"),
+        (["outside.host=h:30876"], "host"),
+        (["outside.host=::1"], "host"),
+        (["broker.storage.size=20GB"], "size"),
+        (["image.pullSecrets={a}"], "pullSecrets"),
+        (outside + two, "port 30911, which is taken"),
+        ([*outside, "broker.outsidePort=30876"], "port 30876, which is taken"),
+        ([*outside, *two, "outside.type=LoadBalancer"], "port 30911 of h, which is taken"),
+    ):
         result = render(*settings)
         assert result.returncode != 0 and words in result.stderr, (settings, result.stderr)
-    for empty in ("cluster=", "clusterDomain=", *(f"{key}=null" for key in (
-            "cluster", "clusterDomain", "console", "console.enabled", "image.repository", "namesrv.replicas", "broker.replicas", "broker.storage.size", "outside.type"))):
+    for empty in (
+        "cluster=",
+        "clusterDomain=",
+        *(
+            f"{key}=null"
+            for key in (
+                "cluster",
+                "clusterDomain",
+                "console",
+                "console.enabled",
+                "image.repository",
+                "namesrv.replicas",
+                "broker.replicas",
+                "broker.storage.size",
+                "outside.type",
+            )
+        ),
+    ):
         result = render(empty)
-        assert result.returncode != 0 and "schema" in result.stderr and re.split("[.=]", empty)[-2] in result.stderr, (empty, result.stderr)
+        assert result.returncode != 0 and "schema" in result.stderr and re.split("[.=]", empty)[-2] in result.stderr, (
+            empty,
+            result.stderr,
+        )
     bucket = "archive.location=s3://b/p"
-    assert "needs either" in render(bucket).stderr and "location" in render("archive.location=/local").stderr and render("archive=null").returncode == 0
-    keys, role = render(bucket, "archive.secretName=s", "archive.pathStyle=true").stdout, render(bucket, "archive.serviceAccountName=a").stdout
-    assert "options.path_style = true" in keys and keys.count("AWS_SECRET_ACCESS_KEY") == 1 and "credentials" not in keys
+    assert (
+        "needs either" in render(bucket).stderr
+        and "location" in render("archive.location=/local").stderr
+        and render("archive=null").returncode == 0
+    )
+    keys, role = (
+        render(bucket, "archive.secretName=s", "archive.pathStyle=true").stdout,
+        render(bucket, "archive.serviceAccountName=a").stdout,
+    )
+    assert (
+        "options.path_style = true" in keys and keys.count("AWS_SECRET_ACCESS_KEY") == 1 and "credentials" not in keys
+    )
     assert 'options.credentials = "role"' in role and role.count("serviceAccountName") == 1
     assert render("broker.podAnnotations=null").returncode == 0
-    assert "needs tls.secretName" in render("console.requireTls=true").stderr and "require_tls" not in render("tls.secretName=a").stdout
-    assert re.search(r'require_tls = true\s+options.hosts = \["t-broker-a-0[-.a-z]*",', render("console.requireTls=true", "tls.secretName=a").stdout)
+    assert (
+        "needs tls.secretName" in render("console.requireTls=true").stderr
+        and "require_tls" not in render("tls.secretName=a").stdout
+    )
+    assert re.search(
+        r'require_tls = true\s+options.hosts = \["t-broker-a-0[-.a-z]*",',
+        render("console.requireTls=true", "tls.secretName=a").stdout,
+    )
     assert '"[::1]:30911"' in render(*outside, *two, "outside.type=LoadBalancer", "groups[1].outsideHost=[::1]").stdout
     assert render("metrics.podMonitor=true", "metrics.labels.release=p").stdout.count("kind: PodMonitor") == 2
 

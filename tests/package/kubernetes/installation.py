@@ -1,4 +1,5 @@
 """Releases on the node of with_node.sh: their images, volumes for them, and the chart installed in a namespace."""
+
 import collections
 import functools
 import json
@@ -13,8 +14,15 @@ from tests.package.pods import run
 
 Release = collections.namedtuple("Release", "chart tag")
 # One small node. Without minReadySeconds, which Kubernetes 1.33 ignores, readiness alone has to pace an upgrade.
-ON_THIS_NODE = ("image.pullPolicy=Never", "broker.antiAffinity=preferred", "broker.storage.className=local", "broker.minReadySeconds=0", "namesrv.minReadySeconds=0",
-                "broker.resources.requests.cpu=100m", "broker.resources.requests.memory=256Mi")
+ON_THIS_NODE = (
+    "image.pullPolicy=Never",
+    "broker.antiAffinity=preferred",
+    "broker.storage.className=local",
+    "broker.minReadySeconds=0",
+    "namesrv.minReadySeconds=0",
+    "broker.resources.requests.cpu=100m",
+    "broker.resources.requests.memory=256Mi",
+)
 
 
 def create(*objects):
@@ -27,7 +35,14 @@ def import_sandbox(archive):
     buildah = ("buildah", "--root", f"{folder}/images", "--runroot", f"{folder}/images-run", "--storage-driver", "vfs")
     container = run(*buildah, "from", "--quiet", f"oci-archive:{archive}").strip()
     run(*buildah, "config", "--entrypoint", '["sleep"]', "--cmd", "30d", container)
-    run(*buildah, "commit", "--rm", "--disable-compression", container, f"oci-archive:{folder}/sandbox.tar:localhost/sandbox:test")
+    run(
+        *buildah,
+        "commit",
+        "--rm",
+        "--disable-compression",
+        container,
+        f"oci-archive:{folder}/sandbox.tar:localhost/sandbox:test",
+    )
     run("ctr", "images", "import", f"{folder}/sandbox.tar")
 
 
@@ -37,7 +52,9 @@ def release(directory):
     (archive,), (chart,) = Path(directory).glob("*.oci.tar"), Path(directory).glob("tenon-*.tgz")
     if "sandbox" not in run("ctr", "images", "list", "--quiet"):
         import_sandbox(archive)
-    name, digest = re.search(r"unpacking (\S+) \(sha256:(\w{12})", run("ctr", "images", "import", str(archive))).groups()
+    name, digest = re.search(
+        r"unpacking (\S+) \(sha256:(\w{12})", run("ctr", "images", "import", str(archive))
+    ).groups()
     run("ctr", "images", "tag", "--force", name, f"localhost/tenon:build-{digest}")
     return Release(str(chart), f"build-{digest}")
 
@@ -45,9 +62,23 @@ def release(directory):
 def new_volume():
     name = f"volume-{uuid.uuid4()}"
     os.mkdir(os.path.join(os.environ["NODE"], name))
-    anywhere = {"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}]}}
-    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name},
-            "spec": {"storageClassName": "local", "capacity": {"storage": "20Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": f"/srv/{name}"}, "nodeAffinity": anywhere}}
+    anywhere = {
+        "required": {
+            "nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}]
+        }
+    }
+    return {
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {"name": name},
+        "spec": {
+            "storageClassName": "local",
+            "capacity": {"storage": "20Gi"},
+            "accessModes": ["ReadWriteOnce"],
+            "local": {"path": f"/srv/{name}"},
+            "nodeAffinity": anywhere,
+        },
+    }
 
 
 class Installation:
@@ -58,9 +89,21 @@ class Installation:
         self.domain = f"{self.namespace}.svc.cluster.local"
         self.namesrv, self.grpc = f"mq-namesrv.{self.domain}:9876", f"mq-grpc.{self.domain}:8081"
         self.release = None
-        create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}},
-               {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "local"}, "provisioner": "kubernetes.io/no-provisioner", "allowVolumeExpansion": True},
-               *(new_volume() for _ in range(8)))
+        create(
+            {
+                "apiVersion": "v1",
+                "kind": "Namespace",
+                "metadata": {"name": self.namespace, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}},
+            },
+            {
+                "apiVersion": "storage.k8s.io/v1",
+                "kind": "StorageClass",
+                "metadata": {"name": "local"},
+                "provisioner": "kubernetes.io/no-provisioner",
+                "allowVolumeExpansion": True,
+            },
+            *(new_volume() for _ in range(8)),
+        )
         ctx.keep(self)
 
     def kubectl(self, *arguments, **more):
@@ -70,7 +113,9 @@ class Installation:
         return {item["metadata"]["name"]: item for item in json.loads(self.kubectl("get", kind, "-o", "json"))["items"]}
 
     def uids(self):
-        return {pod["metadata"]["uid"] for pod in self.items("pods").values() if "job-name" not in pod["metadata"]["labels"]}
+        return {
+            pod["metadata"]["uid"] for pod in self.items("pods").values() if "job-name" not in pod["metadata"]["labels"]
+        }
 
     def ip(self, pod):
         return self.items("pods")[pod]["status"]["podIP"]
@@ -85,9 +130,27 @@ class Installation:
     def helm(self, *settings, to=None):
         """Installs, or upgrades with the earlier settings and these. Returns the finished process."""
         self.release = to or self.release
-        options = [s if s.startswith("--") else f"--set={s}" for s in (*ON_THIS_NODE, f"image.tag={self.release.tag}", *settings)]
-        return subprocess.run(["helm", "-n", self.namespace, "upgrade", "--install", "--reuse-values", "mq", self.release.chart, *options],
-                              capture_output=True, text=True, timeout=10 * HANG, check=False)
+        options = [
+            s if s.startswith("--") else f"--set={s}"
+            for s in (*ON_THIS_NODE, f"image.tag={self.release.tag}", *settings)
+        ]
+        return subprocess.run(
+            [
+                "helm",
+                "-n",
+                self.namespace,
+                "upgrade",
+                "--install",
+                "--reuse-values",
+                "mq",
+                self.release.chart,
+                *options,
+            ],
+            capture_output=True,
+            text=True,
+            timeout=10 * HANG,
+            check=False,
+        )
 
     def upgrade(self, *settings, to=None, wait=True):
         done = self.helm(*settings, to=to)
@@ -99,17 +162,28 @@ class Installation:
     def wait_rolled_out(self):
         def done():
             pods = self.items("pods").values()
-            assert all(c["restartCount"] < 3 for pod in pods for c in pod["status"].get("containerStatuses", [])), "a pod keeps crashing"
-            return all(s["status"].get("observedGeneration") == s["metadata"]["generation"] and
-                       s["spec"]["replicas"] == s["status"].get("updatedReplicas") == s["status"].get("availableReplicas") for s in self.items("statefulsets").values()
-                       ) and not any("deletionTimestamp" in pod["metadata"] for pod in pods)
+            assert all(c["restartCount"] < 3 for pod in pods for c in pod["status"].get("containerStatuses", [])), (
+                "a pod keeps crashing"
+            )
+            return all(
+                s["status"].get("observedGeneration") == s["metadata"]["generation"]
+                and s["spec"]["replicas"] == s["status"].get("updatedReplicas") == s["status"].get("availableReplicas")
+                for s in self.items("statefulsets").values()
+            ) and not any("deletionTimestamp" in pod["metadata"] for pod in pods)
+
         wait_for("all pods are up to date and available", done, 5 * HANG, every=4)
 
     def evict(self, pod):
         """As a drain does. False while the disruption budget forbids it."""
         eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}})
-        done = subprocess.run(["kubectl", "create", "--raw", f"/api/v1/namespaces/{self.namespace}/pods/{pod}/eviction", "-f", "-"],
-                              input=eviction, capture_output=True, text=True, timeout=2 * HANG, check=False)
+        done = subprocess.run(
+            ["kubectl", "create", "--raw", f"/api/v1/namespaces/{self.namespace}/pods/{pod}/eviction", "-f", "-"],
+            input=eviction,
+            capture_output=True,
+            text=True,
+            timeout=2 * HANG,
+            check=False,
+        )
         assert done.returncode == 0 or "disruption budget" in done.stderr, done.stderr
         return done.returncode == 0
 

@@ -1,4 +1,5 @@
 """Unmodified clients that use an installation while it is disturbed, and the audit of what they saw."""
+
 import collections
 import itertools
 import os
@@ -24,12 +25,24 @@ class Load:
         self.grpc_sends, self.routes, self.since = [], [], 0
         for topic in TOPICS:
             mq.tool("topic", "create", topic, "--queues", "4", "--namesrv", mq.namesrv)
-        wait_for("each name server has the topics", lambda: not any(self._route_problem(f"{mq.ip(f'mq-namesrv-{i}')}:9876") for i in (0, 1)), every=2)
-        self.java = ctx.client(JAVA, "steady", mq.namesrv, program="Steady", topic="Java", stop=self.stop_file, pause=400)
+        wait_for(
+            "each name server has the topics",
+            lambda: not any(self._route_problem(f"{mq.ip(f'mq-namesrv-{i}')}:9876") for i in (0, 1)),
+            every=2,
+        )
+        self.java = ctx.client(
+            JAVA, "steady", mq.namesrv, program="Steady", topic="Java", stop=self.stop_file, pause=400
+        )
         self.grpc_folder = ctx.temp("grpc")
         driver = ctx.keep(grpc_driver.Driver(GRPC, self.grpc_folder))
-        self.consumer, self.producer = driver.open("push", mq.grpc, "Grpc", "Grpc"), driver.open("producer", mq.grpc, "Grpc")
-        self.threads = [threading.Thread(target=self._repeat, args=job, daemon=True) for job in ((self._send, 0.25), (self._ask, 0.1))]
+        self.consumer, self.producer = (
+            driver.open("push", mq.grpc, "Grpc", "Grpc"),
+            driver.open("producer", mq.grpc, "Grpc"),
+        )
+        self.threads = [
+            threading.Thread(target=self._repeat, args=job, daemon=True)
+            for job in ((self._send, 0.25), (self._ask, 0.1))
+        ]
         for thread in self.threads:
             thread.start()
         ctx.keep(self)
@@ -65,19 +78,28 @@ class Load:
 
     def sends(self):
         """A one-way send has no acknowledgement."""
-        java = [Send(line["sent"], line["ok"], line["at"]) for line in list(self.java.lines) if "sent" in line and not line["sent"].startswith("oneway")]
+        java = [
+            Send(line["sent"], line["ok"], line["at"])
+            for line in list(self.java.lines)
+            if "sent" in line and not line["sent"].startswith("oneway")
+        ]
         return {"Java": java, "gRPC": list(self.grpc_sends)}
 
     def wait_flowing(self):
         now = time.monotonic()
-        wait_for("both clients get acknowledgements", lambda: all(sum(s.ok and s.at > now for s in sends) >= 20 for sends in self.sends().values()), every=1)
+        wait_for(
+            "both clients get acknowledgements",
+            lambda: all(sum(s.ok and s.at > now for s in sends) >= 20 for sends in self.sends().values()),
+            every=1,
+        )
 
     def begin(self):
         self.wait_flowing()
         self.since, self.routes = time.monotonic(), []
 
     def audit(self):
-        """Since begin(), every route request was answered; and all that was ever acknowledged arrives. Returns the figures as text."""
+        """Since begin(), every route request was answered; and all that was ever acknowledged arrives. Returns the
+        figures as text."""
         self.wait_flowing()
         routes, sent = list(self.routes), self.sends()
         unanswered = collections.Counter(filter(None, routes))
@@ -85,13 +107,21 @@ class Load:
         for client, sends in sent.items():
             recent = [s for s in sends if s.at > self.since]
             gap = max(b - a for a, b in itertools.pairwise([self.since, *(s.at for s in recent if s.ok)]))
-            figures += f"; {client}: {sum(not s.ok for s in recent)} of {len(recent)} sends failed, longest gap {gap:.1f} s"
+            figures += (
+                f"; {client}: {sum(not s.ok for s in recent)} of {len(recent)} sends failed, longest gap {gap:.1f} s"
+            )
         assert routes and not unanswered, f"{dict(unanswered)}: {figures}"
         grpc_log = Path(self.grpc_folder, "logs/rocketmqlogs/rocketmq_client_go.log").read_text()
         assert "no route from a name server" not in grpc_log, f"a broker gave the gRPC client no route: {figures}"
         acknowledged, end = {s.body for sends in sent.values() for s in sends if s.ok}, time.monotonic() + 3 * HANG
-        while lost := acknowledged - {line.get("got") for line in list(self.java.lines)} - {m.text for m in list(self.consumer.shown)}:
-            assert time.monotonic() < end, f"{len(lost)} acknowledged messages do not arrive, such as {sorted(lost)[:8]}: {figures}"
+        while (
+            lost := acknowledged
+            - {line.get("got") for line in list(self.java.lines)}
+            - {m.text for m in list(self.consumer.shown)}
+        ):
+            assert time.monotonic() < end, (
+                f"{len(lost)} acknowledged messages do not arrive, such as {sorted(lost)[:8]}: {figures}"
+            )
             time.sleep(1)
         return figures
 

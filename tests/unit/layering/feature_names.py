@@ -1,4 +1,5 @@
 """The kernel knows no topic, property or consumer group of a feature or of the tool, but for those listed here."""
+
 import re
 import unittest
 
@@ -9,41 +10,71 @@ ALLOWED = [  # file, names, reason
     ("log.cpp", "SCHEDULE_TOPIC_XXXX", "store format: its queue entries carry the delivery time"),
     ("topics.cpp topics.h", "SCHEDULE_TOPIC_XXXX", "store format: it is in every topics.json"),
     ("send_header.cpp", "DELAY", "store format: a dead letter has DELAY=-1"),
-    ("offset_check.cpp retention.cpp", "RMQ_SYS_TRANS_", "store format: consumerOffset.json has their positions, which are no consumer's"),
-    ("topics.cpp", "rmq_sys_wheel_timer RMQ_SYS_TRANS_HALF_TOPIC RMQ_SYS_TRANS_OP_HALF_TOPIC TRANS_CHECK_MAX_TIME_TOPIC",
-     "nobody may forge their records while the feature is left out"),
+    (
+        "offset_check.cpp retention.cpp",
+        "RMQ_SYS_TRANS_",
+        "store format: consumerOffset.json has their positions, which are no consumer's",
+    ),
+    (
+        "topics.cpp",
+        "rmq_sys_wheel_timer RMQ_SYS_TRANS_HALF_TOPIC RMQ_SYS_TRANS_OP_HALF_TOPIC TRANS_CHECK_MAX_TIME_TOPIC",
+        "nobody may forge their records while the feature is left out",
+    ),
     ("admin_queue.cpp", "rmq_sys_wheel_timer", "its queue is kept while the feature is left out"),
     ("bundled.cpp", f"TRAN_MSG DELAY {TIMES}", "such a send is rejected while the feature is left out"),
     ("send_answer.cpp stats_items.cpp", "SCHEDULE_TOPIC_XXXX", "RocketMQ's statistics count its sends by queue"),
     ("attributes.cpp", "DELAY", "a value of message.type, not the property"),
 ]
-FAMILIES = r"(?:SCHEDULE_TOPIC|TIMER_|TRAN_|TRANS_|TRANSACTION_|RMQ_SYS_TRANS|POP_|rmq_sys_\w|tenon_cli|tenon_bench)\w*|DELAY|PGROUP"
+FAMILIES = (
+    r"(?:SCHEDULE_TOPIC|TIMER_|TRAN_|TRANS_|TRANSACTION_|RMQ_SYS_TRANS|POP_|rmq_sys_\w|tenon_cli|"
+    r"tenon_bench)\w*|DELAY|PGROUP"
+)
 
 
 def constants(*folders):
     """Pairs of a name and its text."""
-    return [pair for folder in folders for path in (KERNEL.parent / folder).rglob("*") if path.suffix in (".h", ".cpp")
-            for pair in re.findall(r'string_view (k\w+) =\s*"(\w+)";', path.read_text())]
+    return [
+        pair
+        for folder in folders
+        for path in (KERNEL.parent / folder).rglob("*")
+        if path.suffix in (".h", ".cpp")
+        for pair in re.findall(r'string_view (k\w+) =\s*"(\w+)";', path.read_text())
+    ]
 
 
-OWN = {text for _, text in constants("plugins/feature", "plugins/storage/archive", "sdk/ops") if text.isupper() and "_" in text}
+OWN = {
+    text
+    for _, text in constants("plugins/feature", "plugins/storage/archive", "sdk/ops")
+    if text.isupper() and "_" in text
+}
 FOREIGN = re.compile(rf"\b(?:{FAMILIES}|{'|'.join(OWN)})\b")
 SHARED = {name: text for name, text in constants("kernel/lib") if FOREIGN.fullmatch(text)}
 
 
 def foreign_names(source):
     texts = " ".join(token[0] for token in TOKEN.finditer(source) if not token["comment"])
-    return set(FOREIGN.findall(texts)) | {SHARED[word] for word in re.findall(r"\w+", TOKEN.sub(" ", source)) if word in SHARED}
+    return set(FOREIGN.findall(texts)) | {
+        SHARED[word] for word in re.findall(r"\w+", TOKEN.sub(" ", source)) if word in SHARED
+    }
 
 
 class FeatureNames(unittest.TestCase):
     def test_texts_and_constants_count_and_comments_do_not(self):
-        self.assertEqual(foreign_names('f(proto::kTimerTopic, "tenon_cli_dlq", "x@TENON_POP_JOURNAL", "KEYS");  // kHalfTopic "POP_CK"'),
-                         {"rmq_sys_wheel_timer", "tenon_cli_dlq", "TENON_POP_JOURNAL"})
+        self.assertEqual(
+            foreign_names(
+                'f(proto::kTimerTopic, "tenon_cli_dlq", "x@TENON_POP_JOURNAL", "KEYS");  // kHalfTopic "POP_CK"'
+            ),
+            {"rmq_sys_wheel_timer", "tenon_cli_dlq", "TENON_POP_JOURNAL"},
+        )
 
     def test_the_kernel_has_only_the_listed_ones(self):
-        found = {(path.name, name) for part in ("broker", "cluster") for path in (KERNEL / part).rglob("*") if path.suffix in (".h", ".cpp")
-                 for name in foreign_names(path.read_text())}
+        found = {
+            (path.name, name)
+            for part in ("broker", "cluster")
+            for path in (KERNEL / part).rglob("*")
+            if path.suffix in (".h", ".cpp")
+            for name in foreign_names(path.read_text())
+        }
         allowed = {(file, name) for files, names, _ in ALLOWED for file in files.split() for name in names.split()}
         self.assertEqual(found - allowed, set(), "this knowledge belongs into a plug-in")
         self.assertEqual(allowed - found, set(), "these have gone: take them off the list")

@@ -3,6 +3,7 @@
 
 Files directly in ROOT wire the others: they may include anything, and no directory may include them.
 """
+
 import re
 import sys
 from pathlib import Path
@@ -19,7 +20,7 @@ def problems(root: Path, order: list[str]) -> list[str]:
             for included in INCLUDE.findall(file.read_text()):
                 beside = file.parent / included  # where the compiler looks first
                 target = (beside if beside.exists() else root / included).resolve()
-                if not any(target.is_relative_to(root / lower) for lower in order[:rank + 1]):
+                if not any(target.is_relative_to(root / lower) for lower in order[: rank + 1]):
                     found.append(f"{file.relative_to(root)} must not include {included}")
     return found
 

@@ -1,12 +1,17 @@
 #!/usr/bin/env python3
 """includes.py rejects each kind of wrong arrow, and accepts the tree without it."""
+
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-SOUND = {"low/a.h": '#include "tenon/base/result.h"\n', "high/b.h": '#include "low/a.h"\n', "high/b.cpp": '#include "high/b.h"\n',
-         "wiring.h": '#include "high/b.h"\n'}
+SOUND = {
+    "low/a.h": '#include "tenon/base/result.h"\n',
+    "high/b.h": '#include "low/a.h"\n',
+    "high/b.cpp": '#include "high/b.h"\n',
+    "wiring.h": '#include "high/b.h"\n',
+}
 
 
 def check(added, order=("low", "high")):
@@ -14,7 +19,12 @@ def check(added, order=("low", "high")):
         for name, text in (SOUND | added).items():
             Path(root, name).parent.mkdir(exist_ok=True)
             Path(root, name).write_text(text)
-        done = subprocess.run([sys.executable, Path(__file__).with_name("includes.py"), root, *order], capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            [sys.executable, Path(__file__).with_name("includes.py"), root, *order],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
     return done.returncode, done.stdout.strip().removeprefix("layering: ")
 
 

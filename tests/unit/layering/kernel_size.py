@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The kernel stays small. Blank lines, comments and includes do not count, so cutting them gains nothing."""
+
 import re
 import unittest
 from pathlib import Path
@@ -7,7 +8,10 @@ from pathlib import Path
 KERNEL = Path(__file__).resolve().parents[3] / "kernel"
 # Lines of code. Lower a limit when code leaves. A commit that raises one says why the code cannot be a plug-in.
 LIMITS = {"broker": 20_700, "cluster": 6_200, "host": 5_600}
-TOKEN = re.compile(r"""(?P<comment>//[^\n]*|/\*.*?\*/) | R"(?P<tag>\w*)\(.*?\)(?P=tag)" | "(?:\\.|[^"\\\n])*" | '(?:\\.|[^'\\\n])' """, re.DOTALL | re.VERBOSE)
+TOKEN = re.compile(
+    r"""(?P<comment>//[^\n]*|/\*.*?\*/) | R"(?P<tag>\w*)\(.*?\)(?P=tag)" | "(?:\\.|[^"\\\n])*" | '(?:\\.|[^'\\\n])' """,
+    re.DOTALL | re.VERBOSE,
+)
 
 
 def lines_of_code(text):
@@ -23,9 +27,15 @@ class KernelSize(unittest.TestCase):
     def test_each_part_is_within_its_limit(self):
         for part, limit in LIMITS.items():
             with self.subTest(part):
-                lines = sum(lines_of_code(path.read_text()) for path in (KERNEL / part).rglob("*") if path.suffix in (".h", ".hpp", ".c", ".cpp", ".inc"))
+                lines = sum(
+                    lines_of_code(path.read_text())
+                    for path in (KERNEL / part).rglob("*")
+                    if path.suffix in (".h", ".hpp", ".c", ".cpp", ".inc")
+                )
                 print(f"kernel/{part}: {lines} lines of code, limit {limit}")
-                self.assertLessEqual(lines, limit, f"kernel/{part} has outgrown its limit: a new capability is a plug-in")
+                self.assertLessEqual(
+                    lines, limit, f"kernel/{part} has outgrown its limit: a new capability is a plug-in"
+                )
                 self.assertGreaterEqual(lines, 0.95 * limit, f"kernel/{part} has shrunk or moved: lower its limit")
 
 

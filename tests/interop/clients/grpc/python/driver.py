@@ -1,4 +1,6 @@
-"""Calls the unmodified gRPC client as the lines of the standard input say; tests/interop/lib/grpc_driver.py describes them."""
+"""Calls the unmodified gRPC client as the lines of the standard input say; tests/interop/lib/grpc_driver.py describes
+them."""
+
 import base64
 import collections
 import itertools
@@ -23,9 +25,20 @@ def emit(**line):
 def describe(message):
     receipt = next(receipts)
     received[receipt] = message
-    return {"receipt": receipt, "id": message.message_id, "topic": message.topic, "body": base64.b64encode(message.body).decode(), "tag": message.tag,
-            "keys": list(message.keys), "properties": dict(message.properties), "attempt": message.delivery_attempt, "group": message.message_group,
-            "due": message.delivery_timestamp or None, "priority": message.priority, "lite": message.lite_topic}
+    return {
+        "receipt": receipt,
+        "id": message.message_id,
+        "topic": message.topic,
+        "body": base64.b64encode(message.body).decode(),
+        "tag": message.tag,
+        "keys": list(message.keys),
+        "properties": dict(message.properties),
+        "attempt": message.delivery_attempt,
+        "group": message.message_group,
+        "due": message.delivery_timestamp or None,
+        "priority": message.priority,
+        "lite": message.lite_topic,
+    }
 
 
 class Callbacks(rocketmq.MessageListener, rocketmq.TransactionChecker):
@@ -41,14 +54,22 @@ class Callbacks(rocketmq.MessageListener, rocketmq.TransactionChecker):
 
     def check(self, message):
         emit(client=self.client, message=describe(message))
-        return rocketmq.TransactionResolution.Value(message.properties["verdict"].replace("UNKNOWN", "TRANSACTION_RESOLUTION_UNSPECIFIED"))
+        return rocketmq.TransactionResolution.Value(
+            message.properties["verdict"].replace("UNKNOWN", "TRANSACTION_RESOLUTION_UNSPECIFIED")
+        )
 
 
 def start(call):
-    settings = rocketmq.ClientConfiguration(call["endpoints"], rocketmq.Credentials(call.get("key"), call.get("secret")), request_timeout=30)
+    settings = rocketmq.ClientConfiguration(
+        call["endpoints"], rocketmq.Credentials(call.get("key"), call.get("secret")), request_timeout=30
+    )
     topic, group, callbacks = call["topic"], call.get("group"), Callbacks(call["client"])
     tls = {"tls_enable": call["tls"]} if "tls" in call else {}
-    subscription = {topic: rocketmq.FilterExpression(call["sql"], FilterType.SQL) if "sql" in call else rocketmq.FilterExpression(call["filter"])}
+    subscription = {
+        topic: rocketmq.FilterExpression(call["sql"], FilterType.SQL)
+        if "sql" in call
+        else rocketmq.FilterExpression(call["filter"])
+    }
     client = {
         "producer": lambda: rocketmq.Producer(settings, (topic,), callbacks, **tls),
         "simple": lambda: rocketmq.SimpleConsumer(settings, group, subscription, await_duration=5, **tls),
@@ -67,7 +88,12 @@ def send(producer, call):
         message.keys = key  # adds one
     for name, value in call["properties"].items():
         message.add_property(name, value)
-    for field, attribute in (("tag", "tag"), ("group", "message_group"), ("priority", "priority"), ("lite", "lite_topic")):
+    for field, attribute in (
+        ("tag", "tag"),
+        ("group", "message_group"),
+        ("priority", "priority"),
+        ("lite", "lite_topic"),
+    ):
         if field in call:
             setattr(message, attribute, call[field])
     if "due" in call:

@@ -1,7 +1,9 @@
 """Runs a Python program that uses the gRPC client: offline.py PROGRAM.
 
-To learn its own address, the client connects a UDP socket to a public one. Tests stay on loopback, so it is told its address.
+To learn its own address, the client connects a UDP socket to a public one. Tests stay on loopback, so it is told its
+address.
 """
+
 import runpy
 import sys
 
