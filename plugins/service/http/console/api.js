@@ -14,7 +14,7 @@ export class ApiError extends Error {
 }
 
 export function setAccount(accessKey, secretKey) {
-  const user = accessKey.replaceAll('%', '%25').replaceAll(':', '%3A');
+  const user = accessKey.replaceAll("%", "%25").replaceAll(":", "%3A");
   const bytes = new TextEncoder().encode(`${user}:${secretKey}`);
   sessionStorage.setItem(STORAGE_KEY, `Basic ${btoa(String.fromCharCode(...bytes))}`);
 }
@@ -32,7 +32,12 @@ export async function call(name, args = {}) {
   if (authorization) headers.Authorization = authorization;
   let response, text;
   try {
-    response = await fetch(`api/v1/${name}`, { method: "POST", headers, body: JSON.stringify(args, keepNaN), signal: AbortSignal.timeout(60_000) });
+    response = await fetch(`api/v1/${name}`, {
+      method: "POST",
+      headers,
+      body: JSON.stringify(args, keepNaN),
+      signal: AbortSignal.timeout(60_000),
+    });
     text = await response.text();
   } catch {
     throw new ApiError(0, "the broker does not respond");
@@ -52,6 +57,8 @@ export class Rates {
   update(key, value, nowMs) {
     const last = this.#last.get(key);
     this.#last.set(key, { value, nowMs });
-    return last && nowMs > last.nowMs && value >= last.value ? ((value - last.value) * 1000) / (nowMs - last.nowMs) : null;
+    return last && nowMs > last.nowMs && value >= last.value
+      ? ((value - last.value) * 1000) / (nowMs - last.nowMs)
+      : null;
   }
 }

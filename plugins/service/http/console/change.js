@@ -9,7 +9,19 @@ const RETRY_MS = 2000;
 /** A button for a change; disabled, with the reason, where the console is read-only. */
 export function action(label, onclick) {
   const title = session.writable ? "" : "The console is read-only: set writable = true in its options.";
-  return h("button", { type: "button", disabled: !session.writable, title, onclick: (event) => { event.stopPropagation(); onclick(); } }, label);
+  return h(
+    "button",
+    {
+      type: "button",
+      disabled: !session.writable,
+      title,
+      onclick: (event) => {
+        event.stopPropagation();
+        onclick();
+      },
+    },
+    label,
+  );
 }
 
 /** A form in a dialog. submit() gives the text of the confirmation; an error stays in the dialog. */
@@ -46,12 +58,16 @@ export function askChange({ title, fields = [], label, danger, name, args, done,
   async function submit() {
     let [result, count] = [null, 0];
     const previewed = plan.warnings;
-    do { // a long change comes back unfinished now and then
+    do {
+      // a long change comes back unfinished now and then
       result = await call(name, { ...shown, allow_missing: anyway.checked });
       count += result.count;
     } while (result.more);
     then?.();
-    return [done(count, result), ...result.warnings.filter((warning) => !previewed.includes(warning)).map((warning) => `${sentence(warning)}.`)].join(" ");
+    return [
+      done(count, result),
+      ...result.warnings.filter((warning) => !previewed.includes(warning)).map((warning) => `${sentence(warning)}.`),
+    ].join(" ");
   }
   const { form, go } = askForm({ title, fields: [fields, preview], label, danger, submit });
   const allow = () => (go.disabled = !plan || plan.steps.length === 0 || (plan.missing.length > 0 && !anyway.checked));
@@ -66,11 +82,13 @@ export function askChange({ title, fields = [], label, danger, name, args, done,
     if ([0, 503].includes(result.status)) timer = setTimeout(() => form.isConnected && look(mine), RETRY_MS);
     if (result instanceof Error) return fill(preview, h("span.bad", sentence(result.message)));
     [shown, plan] = [wanted, result];
-    preview.replaceChildren(h("b", plan.steps.length > 0 ? "This will be done" : "There is nothing to do"),
+    preview.replaceChildren(
+      h("b", plan.steps.length > 0 ? "This will be done" : "There is nothing to do"),
       facts(plan.steps.map((step) => [step.broker || "name servers", step.effect])),
       ...plan.warnings.map((warning) => h("span.warn", `${sentence(warning)}.`)),
       ...plan.missing.map((m) => h("span.bad", `${m.broker} is missing and will not be changed.`)),
-      ...(plan.missing.length > 0 ? [check("Change the others anyway", anyway)] : []));
+      ...(plan.missing.length > 0 ? [check("Change the others anyway", anyway)] : []),
+    );
     allow();
   }
   function outdate(pauseMs) {

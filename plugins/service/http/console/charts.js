@@ -23,7 +23,8 @@ function roundTicks(scale) {
   const step = TICKS_MS.find((ms) => (scale.max - scale.min) / ms <= 5) ?? TICKS_MS.at(-1);
   const zone = new Date(scale.max).getTimezoneOffset() * 60_000;
   scale.ticks = [];
-  for (let value = Math.ceil((scale.min - zone) / step) * step + zone; value <= scale.max; value += step) scale.ticks.push({ value, step });
+  for (let value = Math.ceil((scale.min - zone) / step) * step + zone; value <= scale.max; value += step)
+    scale.ticks.push({ value, step });
 }
 
 export class Plot {
@@ -35,21 +36,34 @@ export class Plot {
   constructor(title, lines, format = f.compact) {
     Object.assign(this, { lines, format });
     this.#canvas.ariaLabel = title;
-    this.element = h("section.card", h("header.bar", h("h2", title), this.#legend), inside(h("div.plot", this.#canvas)));
+    this.element = h(
+      "section.card",
+      h("header.bar", h("h2", title), this.#legend),
+      inside(h("div.plot", this.#canvas)),
+    );
   }
 
   /** @param current  the last point is of the present, so the legend may tell it */
   show(points, now, current) {
     this.#chart ??= this.#create();
     const { datasets } = this.#chart.data;
-    Object.assign(this.#chart.options.scales.x, { min: Math.min(points[0]?.time_ms ?? now, now - SPAN_MIN_MS), max: now });
+    Object.assign(this.#chart.options.scales.x, {
+      min: Math.min(points[0]?.time_ms ?? now, now - SPAN_MIN_MS),
+      max: now,
+    });
     Object.keys(this.lines).forEach((key, i) => (datasets[i].data = points.map((point) => plotted(point, key))));
-    if (this.format === f.bytes) { // round in binary units
+    if (this.format === f.bytes) {
+      // round in binary units
       const highest = Math.max(4, ...datasets[0].data.map((p) => p.y));
       this.#chart.options.scales.y.ticks.stepSize = 2 ** Math.ceil(Math.log2(highest / 4));
     }
     this.#chart.update();
-    fill(this.#legend, datasets.map(({ label, data }, i) => h("span", h(`span.key.key${i}`), h("span.muted", `${label} `), current && this.#text(data.at(-1)))));
+    fill(
+      this.#legend,
+      datasets.map(({ label, data }, i) =>
+        h("span", h(`span.key.key${i}`), h("span.muted", `${label} `), current && this.#text(data.at(-1))),
+      ),
+    );
   }
 
   destroy() {
@@ -63,15 +77,35 @@ export class Plot {
   #create() {
     const colour = (name) => getComputedStyle(document.body).getPropertyValue(name).trim();
     // A value without neighbours makes no line.
-    const pointRadius = ({ dataset: { data }, dataIndex: i }) => ((data[i - 1]?.y ?? data[i + 1]?.y ?? null) === null ? 2 : 0);
-    const ifPartial = (style) => ({ p0, p1 }) => (p0.raw?.partial || p1.raw?.partial ? style : undefined);
+    const pointRadius = ({ dataset: { data }, dataIndex: i }) =>
+      (data[i - 1]?.y ?? data[i + 1]?.y ?? null) === null ? 2 : 0;
+    const ifPartial =
+      (style) =>
+      ({ p0, p1 }) =>
+        p0.raw?.partial || p1.raw?.partial ? style : undefined;
     const datasets = Object.values(this.lines).map((label, i) => {
       const line = colour(["--accent", "--second"][i]);
       const segment = { borderDash: ifPartial([3, 4]), backgroundColor: ifPartial("#0000") };
-      return { label, data: [], borderColor: line, backgroundColor: `${line}1c`, fill: i === 0, borderWidth: 2, pointRadius, segment };
+      return {
+        label,
+        data: [],
+        borderColor: line,
+        backgroundColor: `${line}1c`,
+        fill: i === 0,
+        borderWidth: 2,
+        pointRadius,
+        segment,
+      };
     });
-    const axis = (ticks, more) => ({ grid: { color: colour("--line"), drawBorder: false }, ticks: { color: colour("--muted"), ...ticks }, ...more });
-    const callbacks = { title: ([item]) => f.time(item?.parsed.x), label: (item) => `${item.dataset.label} ${this.#text(item.raw)}` };
+    const axis = (ticks, more) => ({
+      grid: { color: colour("--line"), drawBorder: false },
+      ticks: { color: colour("--muted"), ...ticks },
+      ...more,
+    });
+    const callbacks = {
+      title: ([item]) => f.time(item?.parsed.x),
+      label: (item) => `${item.dataset.label} ${this.#text(item.raw)}`,
+    };
     const clock = (ms, i, ticks) => f.time(ms).slice(11, ticks[i].step < 60_000 ? 19 : 16);
     return new Chart(this.#canvas, {
       type: "line",
@@ -83,14 +117,21 @@ export class Plot {
         plugins: { legend: { display: false }, tooltip: { callbacks } },
         scales: {
           x: axis({ callback: clock, maxRotation: 0 }, { type: "linear", afterBuildTicks: roundTicks }),
-          y: axis({ callback: (value) => this.format(value), maxTicksLimit: 5 }, { beginAtZero: true, suggestedMax: this.format === millis ? 0.1 : 4 }),
+          y: axis(
+            { callback: (value) => this.format(value), maxTicksLimit: 5 },
+            { beginAtZero: true, suggestedMax: this.format === millis ? 0.1 : 4 },
+          ),
         },
       },
     });
   }
 }
 
-export const pair = (...plots) => h("div.pair", plots.map((plot) => plot.element));
+export const pair = (...plots) =>
+  h(
+    "div.pair",
+    plots.map((plot) => plot.element),
+  );
 
 /** Plots of the call `name`, with a `bar` that chooses their span. `live` holds the points that the page takes itself. */
 export class Charts {
@@ -113,17 +154,30 @@ export class Charts {
     }
     if (this.#left) return;
     const { points: past, warnings } = this.#past;
-    const recent = span === "day" ? [] : (this.live ?? []).filter((point) => point.time_ms > (past.at(-1)?.time_ms ?? 0));
+    const recent =
+      span === "day" ? [] : (this.live ?? []).filter((point) => point.time_ms > (past.at(-1)?.time_ms ?? 0));
     const points = [...past, ...recent];
     this.plots.forEach((plot) => plot.show(points, now, recent.length > 0));
     const choose = (key) => () => ((chosenSpan = key), this.refresh(this.now));
-    const partial = points.some((point) => Object.keys(point).some((key) => key.endsWith("_at_least") && point[key] > 0));
-    fill(this.bar,
-      h("div.spans", Object.entries(SPANS).filter(([key]) => this.live || key !== "live").map(([key, label]) =>
-        h("button", { onclick: choose(key), ariaPressed: String(key === span) }, label))),
-      h("span.muted.small", points.length === 0 && warnings.length === 0 && "Nothing is recorded yet. ",
-        span === "day" && "For each ten minutes: the mean of rates, the highest of the others. ", partial && "Dashed: without the share of a broker group."),
-      warnings.map((warning) => h("span.warn.small", `${f.sentence(warning)}.`)));
+    const partial = points.some((point) =>
+      Object.keys(point).some((key) => key.endsWith("_at_least") && point[key] > 0),
+    );
+    fill(
+      this.bar,
+      h(
+        "div.spans",
+        Object.entries(SPANS)
+          .filter(([key]) => this.live || key !== "live")
+          .map(([key, label]) => h("button", { onclick: choose(key), ariaPressed: String(key === span) }, label)),
+      ),
+      h(
+        "span.muted.small",
+        points.length === 0 && warnings.length === 0 && "Nothing is recorded yet. ",
+        span === "day" && "For each ten minutes: the mean of rates, the highest of the others. ",
+        partial && "Dashed: without the share of a broker group.",
+      ),
+      warnings.map((warning) => h("span.warn.small", `${f.sentence(warning)}.`)),
+    );
   }
 
   leave() {
@@ -142,7 +196,11 @@ export class Charts {
       return { ...past, until: now + Math.min(past.step_ms, ASK_EVERY_MS) };
     } catch (error) {
       const denied = error.status === 403;
-      return { points: [], warnings: [denied ? "this account may not see the past" : error.message], until: denied ? Infinity : now };
+      return {
+        points: [],
+        warnings: [denied ? "this account may not see the past" : error.message],
+        until: denied ? Infinity : now,
+      };
     }
   }
 }

@@ -9,8 +9,18 @@ export function clientsPage() {
     placeholder: "Search by name or address",
     columns: [
       { title: "Client", sort: "name", value: (c) => c.client_id, rest: true },
-      { title: "Role", sort: "role", value: (c) => c.role, show: (role) => badge(role, role === "consumer" ? "info" : "muted") },
-      { title: "Producer or consumer group", sort: "group", value: (c) => c.group, show: (group, c) => (c.role === "consumer" ? groupLink(group) : group) },
+      {
+        title: "Role",
+        sort: "role",
+        value: (c) => c.role,
+        show: (role) => badge(role, role === "consumer" ? "info" : "muted"),
+      },
+      {
+        title: "Producer or consumer group",
+        sort: "group",
+        value: (c) => c.group,
+        show: (group, c) => (c.role === "consumer" ? groupLink(group) : group),
+      },
       { title: "Address", value: (c) => c.address, show: mono },
       { title: "Language", sort: "language", value: (c) => c.language },
       { title: "Version", sort: "version", value: (c) => c.release },

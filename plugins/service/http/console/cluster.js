@@ -14,7 +14,10 @@ const role = (broker) => (isMaster(broker) ? "master" : "replica");
 /** "connecting" is all that a node knows of one that is dead. */
 function linkState({ state: text, last_seen_ms: seen }, now) {
   if (text !== "connecting") return badge(text, PEER_TONES[text] ?? "bad");
-  return [badge("not connected", "bad"), seen > 0 && now > seen && h("span.muted", ` for ${f.duration((now - seen) / 1000)}`)];
+  return [
+    badge("not connected", "bad"),
+    seen > 0 && now > seen && h("span.muted", ` for ${f.duration((now - seen) / 1000)}`),
+  ];
 }
 // Release 1.1 does not say whether it knows.
 const knowsLag = (peer) => peer.lag_known ?? peer.state !== "connecting";
@@ -29,57 +32,146 @@ function state(broker) {
 
 /** A classic master lists only the connected ones as its peers. One that has moved keeps its id. */
 function goneSlaves(master, brokers) {
-  const gone = (master.status?.known_slaves ?? []).filter(({ id }) => !brokers.some((b) => (b.status?.id ?? b.id) === id));
+  const gone = (master.status?.known_slaves ?? []).filter(
+    ({ id }) => !brokers.some((b) => (b.status?.id ?? b.id) === id),
+  );
   const latest = new Map(gone.sort((a, b) => a.last_seen_ms - b.last_seen_ms).map((slave) => [slave.id, slave]));
   return [...latest.values()].map((slave) => ({ ...slave, state: "connecting" }));
 }
 
 function groupCard(title, brokers) {
   const plugin = brokers.find((broker) => broker.status?.plugin)?.status.plugin;
-  const peers = brokers.filter(isMaster).flatMap((broker) => [...(broker.status?.peers ?? []), ...goneSlaves(broker, brokers)]);
+  const peers = brokers
+    .filter(isMaster)
+    .flatMap((broker) => [...(broker.status?.peers ?? []), ...goneSlaves(broker, brokers)]);
   const { now_ms: now, draining_since_ms: drainingSince } = brokers.find(isMaster)?.status ?? {};
-  const members = new Table([
-    { title: "Broker", value: (b) => b.address, show: (address, b) => [h("span.mono", address), b.own && h("span.muted", " (this one)")], fixed: true },
-    { title: "Role", value: role, fixed: true },
-    { title: "State", value: (b) => b, show: state, rest: true, fixed: true },
-    { title: "Id", value: (b) => b.status?.id ?? b.id, number: true, fixed: true },
-    { title: brokers.some(isRaft) ? "Term" : "Epoch", value: (b) => b.status?.epoch, number: true, fixed: true },
-    { title: "Log end", value: (b) => b.status?.log.end, number: true, fixed: true },
-    { title: "Log size", value: (b) => b.status && b.status.log.end - b.status.log.min, show: f.bytes, number: true, fixed: true },
-  ], {});
-  const replicas = new Table([
-    { title: "Replica, as the master sees it", value: (p) => p, show: (p) => [h("span.mono", p.address || p.id), p.id > 0 && h("span.muted", ` member ${p.id}`), p.learner && " (learner)"], fixed: true },
-    { title: "State", value: (p) => p, show: (p) => linkState(p, now), rest: true, fixed: true },
-    { title: "Behind by", value: (p) => (knowsLag(p) ? p.lag_bytes : null), show: f.bytes, number: true, fixed: true },
-    { title: "Behind for", value: (p) => (knowsLag(p) ? p.lag_ms / 1000 : null), show: f.duration, number: true, fixed: true },
-    { title: "Last seen", value: (p) => p.last_seen_ms, show: f.time, number: true, fixed: true },
-  ], {});
+  const members = new Table(
+    [
+      {
+        title: "Broker",
+        value: (b) => b.address,
+        show: (address, b) => [h("span.mono", address), b.own && h("span.muted", " (this one)")],
+        fixed: true,
+      },
+      { title: "Role", value: role, fixed: true },
+      { title: "State", value: (b) => b, show: state, rest: true, fixed: true },
+      { title: "Id", value: (b) => b.status?.id ?? b.id, number: true, fixed: true },
+      { title: brokers.some(isRaft) ? "Term" : "Epoch", value: (b) => b.status?.epoch, number: true, fixed: true },
+      { title: "Log end", value: (b) => b.status?.log.end, number: true, fixed: true },
+      {
+        title: "Log size",
+        value: (b) => b.status && b.status.log.end - b.status.log.min,
+        show: f.bytes,
+        number: true,
+        fixed: true,
+      },
+    ],
+    {},
+  );
+  const replicas = new Table(
+    [
+      {
+        title: "Replica, as the master sees it",
+        value: (p) => p,
+        show: (p) => [
+          h("span.mono", p.address || p.id),
+          p.id > 0 && h("span.muted", ` member ${p.id}`),
+          p.learner && " (learner)",
+        ],
+        fixed: true,
+      },
+      { title: "State", value: (p) => p, show: (p) => linkState(p, now), rest: true, fixed: true },
+      {
+        title: "Behind by",
+        value: (p) => (knowsLag(p) ? p.lag_bytes : null),
+        show: f.bytes,
+        number: true,
+        fixed: true,
+      },
+      {
+        title: "Behind for",
+        value: (p) => (knowsLag(p) ? p.lag_ms / 1000 : null),
+        show: f.duration,
+        number: true,
+        fixed: true,
+      },
+      { title: "Last seen", value: (p) => p.last_seen_ms, show: f.time, number: true, fixed: true },
+    ],
+    {},
+  );
   const order = (a, b) => isMaster(b) - isMaster(a) || a.address.localeCompare(b.address);
-  return card([title, h("span.muted", ` · ${plugin ?? (brokers.length > 1 ? "replicated" : "not replicated")}`), drainingSince > 0 && [" ", badge("draining", "warn")]],
-    drainingSince > 0 && inside(notice("warn", `Producers have not been routed here since ${f.time(drainingSince)}. `,
-      h("code", `tenon broker drain ${brokers.find(isMaster).status.name} --status`), " tells what is left, and when it can be removed.")),
+  return card(
+    [
+      title,
+      h("span.muted", ` · ${plugin ?? (brokers.length > 1 ? "replicated" : "not replicated")}`),
+      drainingSince > 0 && [" ", badge("draining", "warn")],
+    ],
+    drainingSince > 0 &&
+      inside(
+        notice(
+          "warn",
+          `Producers have not been routed here since ${f.time(drainingSince)}. `,
+          h("code", `tenon broker drain ${brokers.find(isMaster).status.name} --status`),
+          " tells what is left, and when it can be removed.",
+        ),
+      ),
     !brokers.some(isMaster) && h("div.inside", notice("bad", "This broker group has no master and takes no sends.")),
-    members.show(brokers.sort(order)), peers.length > 0 && replicas.show(peers));
+    members.show(brokers.sort(order)),
+    peers.length > 0 && replicas.show(peers),
+  );
 }
 
 function goneCard({ broker, error }) {
-  const forget = () => askChange({ title: `Forget ${broker}`, label: "Forget", name: "cluster/forget", args: () => ({ name: broker }), done: () => `${broker} is forgotten.` });
-  return card([broker, " ", badge("missing", "bad")], inside(h("div.bar", `${f.sentence(error)}. If it has been taken out of service, this console can forget it.`, h("span.end", action("Forget", forget)))));
+  const forget = () =>
+    askChange({
+      title: `Forget ${broker}`,
+      label: "Forget",
+      name: "cluster/forget",
+      args: () => ({ name: broker }),
+      done: () => `${broker} is forgotten.`,
+    });
+  return card(
+    [broker, " ", badge("missing", "bad")],
+    inside(
+      h(
+        "div.bar",
+        `${f.sentence(error)}. If it has been taken out of service, this console can forget it.`,
+        h("span.end", action("Forget", forget)),
+      ),
+    ),
+  );
 }
 
 export function clusterPage() {
   const [groups, servers] = [h("div.stack"), h("div.stack")];
-  const nameServers = new Table([
-    { title: "Address", value: (s) => s.address, show: (address) => h("span.mono", address) },
-    { title: "State", value: (s) => s.error ?? "", show: (error) => (error ? [badge("no response", "bad"), " ", h("span.muted", error)] : badge("up", "good")), rest: true },
-    { title: "Brokers", value: (s) => s.brokers, number: true },
-  ], { whenEmpty: "None is configured, so clients cannot find this broker." });
+  const nameServers = new Table(
+    [
+      { title: "Address", value: (s) => s.address, show: (address) => h("span.mono", address) },
+      {
+        title: "State",
+        value: (s) => s.error ?? "",
+        show: (error) => (error ? [badge("no response", "bad"), " ", h("span.muted", error)] : badge("up", "good")),
+        rest: true,
+      },
+      { title: "Brokers", value: (s) => s.brokers, number: true },
+    ],
+    { whenEmpty: "None is configured, so clients cannot find this broker." },
+  );
 
   async function refresh() {
     const cluster = await call("cluster/nodes");
     const titles = [...new Set(cluster.brokers.map(groupOf))].sort();
     const gone = cluster.missing.filter((m) => m.unregistered);
-    fill(groups, gone.map(goneCard), titles.map((title) => groupCard(title, cluster.brokers.filter((broker) => groupOf(broker) === title))));
+    fill(
+      groups,
+      gone.map(goneCard),
+      titles.map((title) =>
+        groupCard(
+          title,
+          cluster.brokers.filter((broker) => groupOf(broker) === title),
+        ),
+      ),
+    );
     nameServers.show(cluster.name_servers);
     if (!nameServers.element.isConnected) fill(servers, card("Name servers", nameServers.element));
     return cluster;

@@ -40,7 +40,8 @@ export const exactTime = (ms) => (isTime(ms) ? localIso(ms).replace("T", " ") : 
 /** Spells out control characters but tab and newline, and those that reverse the direction of text. */
 export function visible(text) {
   return text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g, (c) =>
-    c === "\r" ? "\\r" : `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+    c === "\r" ? "\\r" : `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
 }
 
 export function permission(perm) {

@@ -4,7 +4,26 @@ import { action, askChange } from "./change.js";
 import { Charts, pair, Plot } from "./charts.js";
 import * as f from "./format.js";
 import { listPage } from "./list.js";
-import { badge, card, check, field, fill, go, groupLink, h, heading, link, mono, notice, select, shares, Table, tile, toast, topicLink } from "./ui.js";
+import {
+  badge,
+  card,
+  check,
+  field,
+  fill,
+  go,
+  groupLink,
+  h,
+  heading,
+  link,
+  mono,
+  notice,
+  select,
+  shares,
+  Table,
+  tile,
+  toast,
+  topicLink,
+} from "./ui.js";
 
 const NEW_GROUP = { retry_max: 16, retry_queues: 1, consume: true, broadcast: true, notify_members: true, fifo: false };
 const KINDS = { CONSUME_ACTIVELY: "pull", CONSUME_PASSIVELY: "push", CONSUME_POP: "POP" };
@@ -20,14 +39,30 @@ function stateBadge({ members, subscription_mismatch: mismatch, duplicate_client
 /** Only what differs from `now` is sent. */
 function askSettings(group, now) {
   const name = h("input", { name: "group", required: true });
-  const numbers = ["retry_max", "retry_queues"].map((key) => h("input", { name: key, type: "number", min: 0, required: true, value: now[key] }));
-  const boxes = ["consume", "broadcast", "notify_members", "fifo"].map((key) => h("input", { name: key, checked: now[key] }));
-  const values = () => [...numbers.map((n) => [n.name, Number(n.value)]), ...boxes.map((box) => [box.name, box.checked])];
+  const numbers = ["retry_max", "retry_queues"].map((key) =>
+    h("input", { name: key, type: "number", min: 0, required: true, value: now[key] }),
+  );
+  const boxes = ["consume", "broadcast", "notify_members", "fifo"].map((key) =>
+    h("input", { name: key, checked: now[key] }),
+  );
+  const values = () => [
+    ...numbers.map((n) => [n.name, Number(n.value)]),
+    ...boxes.map((box) => [box.name, box.checked]),
+  ];
   const named = () => group ?? name.value.trim();
   askChange({
     title: group ? `Settings of ${group}` : "Create a consumer group",
-    fields: [!group && field("Name", name), h("div.row", field("Retries before a dead letter", numbers[0]), field("Retry queues", numbers[1])),
-      h("div.bar", check("May consume", boxes[0]), check("May broadcast", boxes[1]), check("Members hear who comes and goes", boxes[2]), check("FIFO, for POP and gRPC", boxes[3]))],
+    fields: [
+      !group && field("Name", name),
+      h("div.row", field("Retries before a dead letter", numbers[0]), field("Retry queues", numbers[1])),
+      h(
+        "div.bar",
+        check("May consume", boxes[0]),
+        check("May broadcast", boxes[1]),
+        check("Members hear who comes and goes", boxes[2]),
+        check("FIFO, for POP and gRPC", boxes[3]),
+      ),
+    ],
     label: group ? "Change" : "Create",
     name: "groups/set",
     args: () => ({ group: named(), ...Object.fromEntries(values().filter(([key, value]) => value !== now[key])) }),
@@ -49,40 +84,86 @@ function groupList() {
     columns: [
       { title: "Consumer group", sort: "name", value: (g) => g.group, show: groupLink },
       { title: "State", value: (g) => g, show: stateBadge },
-      { title: "Topics", value: (g) => g.topics, show: (all) => all.slice(0, 20).map((t, i) => [i > 0 && ", ", topicLink(t)]), rest: true },
+      {
+        title: "Topics",
+        value: (g) => g.topics,
+        show: (all) => all.slice(0, 20).map((t, i) => [i > 0 && ", ", topicLink(t)]),
+        rest: true,
+      },
       { title: "Lag by broker", value: (g) => g.brokers, show: (all) => shares(all, (b) => b.lag, missing) },
       { title: "Out/s", value: (g) => g.rate, show: f.rate, number: true },
       { title: "Lag", sort: "lag", value: (g) => g.lag, show: partial, number: true },
-      { title: "Oldest", sort: "lag_ms", value: (g) => (g.lag_ms > 0 ? g.lag_ms / 1000 : null), show: f.duration, number: true },
-      { title: "Dead", sort: "dead_letters", value: (g) => g.dead_letters, show: (n, g) => (n > 0 ? link(partial(n), "dead-letters", { group: g.group }) : partial(0)), number: true },
+      {
+        title: "Oldest",
+        sort: "lag_ms",
+        value: (g) => (g.lag_ms > 0 ? g.lag_ms / 1000 : null),
+        show: f.duration,
+        number: true,
+      },
+      {
+        title: "Dead",
+        sort: "dead_letters",
+        value: (g) => g.dead_letters,
+        show: (n, g) => (n > 0 ? link(partial(n), "dead-letters", { group: g.group }) : partial(0)),
+        number: true,
+      },
     ],
     sortBy: "Lag",
     whenEmpty: "No consumer groups to show.",
     rows(response) {
       ({ missing } = response);
-      return response.groups.map((g) => ({ ...g, rate: rates.update(`${presence(response)} ${g.group}`, g.out, response.now_ms) }));
+      return response.groups.map((g) => ({
+        ...g,
+        rate: rates.update(`${presence(response)} ${g.group}`, g.out, response.now_ms),
+      }));
     },
   });
 }
 
 /** Of all queues of one of the topics, or of the one queue. */
 function askReset(group, topics, queue) {
-  const topic = select("topic", topics.map((name) => [name]));
-  const time = h("input", { name: "time", type: "datetime-local", step: 1, value: f.localIso(Date.now() - 3_600_000).slice(0, 19), required: true });
-  const offset = h("input", { name: "offset", type: "number", min: 0, value: queue?.consumer_offset ?? 0, required: true });
+  const topic = select(
+    "topic",
+    topics.map((name) => [name]),
+  );
+  const time = h("input", {
+    name: "time",
+    type: "datetime-local",
+    step: 1,
+    value: f.localIso(Date.now() - 3_600_000).slice(0, 19),
+    required: true,
+  });
+  const offset = h("input", {
+    name: "offset",
+    type: "number",
+    min: 0,
+    value: queue?.consumer_offset ?? 0,
+    required: true,
+  });
   const target = select("target", [
     ...(queue ? [["offset", "An offset"]] : []),
     ["time", "A time: continue with the first message since then"],
     ["start", "The start: consume all messages again"],
-    ["end", "The end: skip all waiting messages"]]);
+    ["end", "The end: skip all waiting messages"],
+  ]);
   const details = { time: field("Time, in this browser's time zone", time), offset: field("Offset", offset) };
-  target.onchange = () => Object.entries(details).forEach(([key, label]) => (label.hidden = label.control.disabled = key !== target.value));
+  target.onchange = () =>
+    Object.entries(details).forEach(([key, label]) => (label.hidden = label.control.disabled = key !== target.value));
   target.onchange();
-  const where = () => ({ time: { time_ms: new Date(time.value).getTime() }, offset: { offset: Number(offset.value) } })[target.value] ?? { to: target.value };
+  const where = () =>
+    ({ time: { time_ms: new Date(time.value).getTime() }, offset: { offset: Number(offset.value) } })[target.value] ?? {
+      to: target.value,
+    };
   askChange({
-    title: queue ? `Reset ${group} on ${queue.topic}, ${queue.broker}, queue ${queue.queue_id}` : `Reset the offsets of ${group}`,
-    fields: [!queue && field("Topic", topic), field("Reset to", target), Object.values(details),
-      h("p.muted", "Running members are told the new offsets; Java clients need about ten seconds.")],
+    title: queue
+      ? `Reset ${group} on ${queue.topic}, ${queue.broker}, queue ${queue.queue_id}`
+      : `Reset the offsets of ${group}`,
+    fields: [
+      !queue && field("Topic", topic),
+      field("Reset to", target),
+      Object.values(details),
+      h("p.muted", "Running members are told the new offsets; Java clients need about ten seconds."),
+    ],
     label: "Reset",
     name: "groups/reset",
     args: () => ({ group, topic: topic.value, broker: queue?.broker, queue_id: queue?.queue_id, ...where() }),
@@ -124,30 +205,90 @@ function groupDetail(group) {
   const [badges, alerts, tiles] = [h("span"), h("div.stack"), h("div.tiles")];
   let state = null;
   const isCommon = (subscription) => state.members.every((member) => subscriptionsOf(member).includes(subscription));
-  const waiting = (n, q) => (n > 0 ? link(f.count(n), "messages", { topic: q.topic, broker: q.broker, queue: q.queue_id, by: "offset", value: q.next_offset }) : "0");
+  const waiting = (n, q) =>
+    n > 0
+      ? link(f.count(n), "messages", {
+          topic: q.topic,
+          broker: q.broker,
+          queue: q.queue_id,
+          by: "offset",
+          value: q.next_offset,
+        })
+      : "0";
   const holder = (q) => (q.pop ? "all, by POP" : q.client_id);
-  const queues = new Table([
-    { title: "Topic", value: (q) => q.topic, show: (topic) => (isRetry(topic) ? link("(retries)", "topics", { topic }) : topicLink(topic)) },
-    { title: "Queue", value: (q) => `${q.broker} / ${q.queue_id}` },
-    { title: "Member", value: holder, show: (text) => text || h("span.muted", "–"), rest: true },
-    { title: "Committed", value: (q) => q.consumer_offset, number: true },
-    { title: "In flight", value: (q) => q.in_flight, number: true },
-    { title: "Lag", value: (q) => q.lag, show: waiting, number: true },
-    { title: "", value: (q) => q, show: (q) => [action("Move", () => askReset(group, [q.topic], q)), " ", q.lag > 0 && action("Skip one", () => askSkip(group, q))], fixed: true },
-  ], { whenEmpty: "This consumer group has committed no offsets." });
-  const members = new Table([
-    { title: "Client", value: (m) => m.client_id },
-    { title: "Address", value: (m) => m.address, show: mono },
-    { title: "Version", value: (m) => `${m.language} ${m.release}` },
-    { title: "Subscriptions", value: subscriptionsOf, show: (all) => h("div.links", all.map((s) => badge(s, isCommon(s) ? "muted" : "warn"))), rest: true, fixed: true },
-    { title: "Queues", value: (m) => state.queues.filter((q) => q.pop || q.client_id === m.client_id).length, number: true },
-  ], { whenEmpty: "No member is connected." });
+  const queues = new Table(
+    [
+      {
+        title: "Topic",
+        value: (q) => q.topic,
+        show: (topic) => (isRetry(topic) ? link("(retries)", "topics", { topic }) : topicLink(topic)),
+      },
+      { title: "Queue", value: (q) => `${q.broker} / ${q.queue_id}` },
+      { title: "Member", value: holder, show: (text) => text || h("span.muted", "–"), rest: true },
+      { title: "Committed", value: (q) => q.consumer_offset, number: true },
+      { title: "In flight", value: (q) => q.in_flight, number: true },
+      { title: "Lag", value: (q) => q.lag, show: waiting, number: true },
+      {
+        title: "",
+        value: (q) => q,
+        show: (q) => [
+          action("Move", () => askReset(group, [q.topic], q)),
+          " ",
+          q.lag > 0 && action("Skip one", () => askSkip(group, q)),
+        ],
+        fixed: true,
+      },
+    ],
+    { whenEmpty: "This consumer group has committed no offsets." },
+  );
+  const members = new Table(
+    [
+      { title: "Client", value: (m) => m.client_id },
+      { title: "Address", value: (m) => m.address, show: mono },
+      { title: "Version", value: (m) => `${m.language} ${m.release}` },
+      {
+        title: "Subscriptions",
+        value: subscriptionsOf,
+        show: (all) =>
+          h(
+            "div.links",
+            all.map((s) => badge(s, isCommon(s) ? "muted" : "warn")),
+          ),
+        rest: true,
+        fixed: true,
+      },
+      {
+        title: "Queues",
+        value: (m) => state.queues.filter((q) => q.pop || q.client_id === m.client_id).length,
+        number: true,
+      },
+    ],
+    { whenEmpty: "No member is connected." },
+  );
   const topics = () => [...new Set(state.queues.map((q) => q.topic))];
-  const settings = () => call("groups/settings", { group }).then(({ brokers }) => askSettings(group, brokers[0] ?? NEW_GROUP),
-    (error) => (error.status === 404 ? askSettings(group, NEW_GROUP) : toast(f.sentence(error.message))));
-  const reset = Object.assign(action("Reset offsets", () => askReset(group, topics(), null)), { hidden: true });
-  const charts = new Charts("groups/history", { group }, [new Plot("Messages per second", { out: "out" }), new Plot("Lag", { lag: "messages" })]);
-  const data = h("div.stack", { hidden: true }, alerts, tiles, charts.bar, pair(...charts.plots), card("Members", members.element), card("Queues", queues.element));
+  const settings = () =>
+    call("groups/settings", { group }).then(
+      ({ brokers }) => askSettings(group, brokers[0] ?? NEW_GROUP),
+      (error) => (error.status === 404 ? askSettings(group, NEW_GROUP) : toast(f.sentence(error.message))),
+    );
+  const reset = Object.assign(
+    action("Reset offsets", () => askReset(group, topics(), null)),
+    { hidden: true },
+  );
+  const charts = new Charts("groups/history", { group }, [
+    new Plot("Messages per second", { out: "out" }),
+    new Plot("Lag", { lag: "messages" }),
+  ]);
+  const data = h(
+    "div.stack",
+    { hidden: true },
+    alerts,
+    tiles,
+    charts.bar,
+    pair(...charts.plots),
+    card("Members", members.element),
+    card("Queues", queues.element),
+  );
 
   async function refresh() {
     state = await call("groups/get", { group });
@@ -158,24 +299,59 @@ function groupDetail(group) {
     data.hidden = false;
     reset.hidden = state.queues.length === 0;
     fill(badges, stateBadge({ ...state, members: state.members.length, duplicate_client_id: duplicates.length > 0 }));
-    fill(alerts,
+    fill(
+      alerts,
       duplicates.length > 0 &&
-        notice("warn", `Several members have the client id ${duplicates.join(", ")}, so they consume the same queues. Give each its own instance name.`),
+        notice(
+          "warn",
+          `Several members have the client id ${duplicates.join(", ")}, so they consume the same queues. Give each its own instance name.`,
+        ),
       state.subscription_mismatch &&
-        notice("warn", "The members subscribe differently. Each queue is read by one member only, so messages that another one wants are skipped."));
-    fill(tiles,
-      state.queues.length === 0 ? tile("Lag", f.count(null), "no offsets are known") :
-        tile("Lag", f.partial(state.lag, missing), shares(brokers, (b) => total("lag", state.queues.filter((q) => q.broker === b.broker)), missing)),
-      tile("In flight", f.partial(total("in_flight"), missing), state.queues.some((q) => q.pop) ? "delivered, or waiting for a retry" : "delivered, not yet committed"),
+        notice(
+          "warn",
+          "The members subscribe differently. Each queue is read by one member only, so messages that another one wants are skipped.",
+        ),
+    );
+    fill(
+      tiles,
+      state.queues.length === 0
+        ? tile("Lag", f.count(null), "no offsets are known")
+        : tile(
+            "Lag",
+            f.partial(state.lag, missing),
+            shares(
+              brokers,
+              (b) =>
+                total(
+                  "lag",
+                  state.queues.filter((q) => q.broker === b.broker),
+                ),
+              missing,
+            ),
+          ),
+      tile(
+        "In flight",
+        f.partial(total("in_flight"), missing),
+        state.queues.some((q) => q.pop) ? "delivered, or waiting for a retry" : "delivered, not yet committed",
+      ),
       tile("Committed/s", f.rate(rates.update(presence(state), total("consumer_offset"), state.now_ms))),
-      tile("Members", f.count(state.members.length), state.online && `${KINDS[state.kind]}, ${state.mode.toLowerCase()}`));
+      tile(
+        "Members",
+        f.count(state.members.length),
+        state.online && `${KINDS[state.kind]}, ${state.mode.toLowerCase()}`,
+      ),
+    );
     members.show(state.members);
     queues.show(state.queues);
     await charts.refresh(state.now_ms);
     return state;
   }
   const changes = [reset, action("Settings", settings), action("Delete", () => askDelete(group))];
-  return { content: [heading(group, badges, link("Dead letters", "dead-letters", { group }), changes), data], refresh, leave: () => charts.leave() };
+  return {
+    content: [heading(group, badges, link("Dead letters", "dead-letters", { group }), changes), data],
+    refresh,
+    leave: () => charts.leave(),
+  };
 }
 
 export const groupsPage = (params) => (params.get("group") ? groupDetail(params.get("group")) : groupList());

@@ -13,11 +13,33 @@ function openByName(noun) {
     event.preventDefault();
     location.hash = href(location.hash.match(/[a-z-]+/)[0], { [noun]: name.value.trim() });
   };
-  return card("This list is for administrators", inside(h("form.bar", { onsubmit }, field(`Open a ${noun === "group" ? "consumer group" : noun} by its name`, name), h("button.primary", "Open"))));
+  return card(
+    "This list is for administrators",
+    inside(
+      h(
+        "form.bar",
+        { onsubmit },
+        field(`Open a ${noun === "group" ? "consumer group" : noun} by its name`, name),
+        h("button.primary", "Open"),
+      ),
+    ),
+  );
 }
 
 /** rows(response) gives the table's rows; `system` is the label of the box that shows the system's own. */
-export function listPage({ title, noun, name, args = {}, columns, sortBy, whenEmpty, rows, system, placeholder = "Search by name", actions }) {
+export function listPage({
+  title,
+  noun,
+  name,
+  args = {},
+  columns,
+  sortBy,
+  whenEmpty,
+  rows,
+  system,
+  placeholder = "Search by name",
+  actions,
+}) {
   let [offset, timer, round] = [0, 0, 0];
   const turnTo = (first, pauseMs = 0) => {
     offset = first;
@@ -25,7 +47,13 @@ export function listPage({ title, noun, name, args = {}, columns, sortBy, whenEm
     timer = setTimeout(() => dispatchEvent(new Event("changed")), pauseMs);
   };
   const table = new Table(columns, { whenEmpty, sortBy, onSort: () => turnTo(0) });
-  const search = h("input", { type: "search", placeholder, ariaLabel: placeholder, size: 26, oninput: () => turnTo(0, TYPING_PAUSE_MS) });
+  const search = h("input", {
+    type: "search",
+    placeholder,
+    ariaLabel: placeholder,
+    size: 26,
+    oninput: () => turnTo(0, TYPING_PAUSE_MS),
+  });
   const withSystem = h("input", { onchange: () => turnTo(0) });
   const controls = h("div.bar", system && check(system, withSystem), search);
   const range = h("span.muted");
@@ -36,7 +64,14 @@ export function listPage({ title, noun, name, args = {}, columns, sortBy, whenEm
 
   async function refresh() {
     const mine = ++round;
-    const query = { ...args, search: search.value.trim(), sort: table.sorted.sort, descending: table.descending, offset, limit: PAGE_ROWS };
+    const query = {
+      ...args,
+      search: search.value.trim(),
+      sort: table.sorted.sort,
+      descending: table.descending,
+      offset,
+      limit: PAGE_ROWS,
+    };
     let response;
     try {
       response = await call(name, system ? { ...query, system: withSystem.checked } : query);
@@ -55,6 +90,11 @@ export function listPage({ title, noun, name, args = {}, columns, sortBy, whenEm
     fill(range, `${count(offset + 1)}–${count(Math.min(offset + PAGE_ROWS, total))} of ${count(total)}`);
     return response;
   }
-  const page = { content: [heading(title, controls, actions), list], refresh, leave: () => clearTimeout(timer), forAdministrators: !noun };
+  const page = {
+    content: [heading(title, controls, actions), list],
+    refresh,
+    leave: () => clearTimeout(timer),
+    forAdministrators: !noun,
+  };
   return page;
 }

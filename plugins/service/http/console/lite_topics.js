@@ -5,22 +5,39 @@ import * as f from "./format.js";
 import { card, check, empty, field, fill, h, inside, notice, select, Table } from "./ui.js";
 
 function askReset(lite) {
-  const to = select("to", [["start", "The start: consume all messages again"], ["end", "The end: skip all waiting messages"]]);
+  const to = select("to", [
+    ["start", "The start: consume all messages again"],
+    ["end", "The end: skip all waiting messages"],
+  ]);
   askChange({
-    title: `Reset ${lite.group} on the lite topic ${lite.lite_topic}`, fields: field("Reset to", to), label: "Reset", name: "groups/reset",
-    args: () => ({ ...lite, to: to.value }), done: () => `The offset of ${lite.group} on ${lite.lite_topic} is reset.`,
+    title: `Reset ${lite.group} on the lite topic ${lite.lite_topic}`,
+    fields: field("Reset to", to),
+    label: "Reset",
+    name: "groups/reset",
+    args: () => ({ ...lite, to: to.value }),
+    done: () => `The offset of ${lite.group} on ${lite.lite_topic} is reset.`,
   });
 }
 
-const askSkip = (lite, offset) => askChange({
-  title: `Skip a message for ${lite.group}`, label: "Skip", danger: true, name: "groups/skip",
-  args: () => ({ ...lite, offset }), done: () => `Offset ${offset} is skipped.`,
-});
+const askSkip = (lite, offset) =>
+  askChange({
+    title: `Skip a message for ${lite.group}`,
+    label: "Skip",
+    danger: true,
+    name: "groups/skip",
+    args: () => ({ ...lite, offset }),
+    done: () => `Offset ${offset} is skipped.`,
+  });
 
-const askDelete = (topic, name) => askChange({
-  title: `Delete the lite topic ${name}`, label: "Delete", danger: true, name: "lite-topics/delete",
-  args: () => ({ topic, lite_topics: [name] }), done: () => `Lite topic ${name} is deleted.`,
-});
+const askDelete = (topic, name) =>
+  askChange({
+    title: `Delete the lite topic ${name}`,
+    label: "Delete",
+    danger: true,
+    name: "lite-topics/delete",
+    args: () => ({ topic, lite_topics: [name] }),
+    done: () => `Lite topic ${name} is deleted.`,
+  });
 
 /** refresh() takes the response of topics/get. The element is empty unless the topic has the type lite. */
 export function liteTopics(topic) {
@@ -29,39 +46,72 @@ export function liteTopics(topic) {
   const group = h("select", { name: "lite_group", onchange }, h("option", { value: "" }, "any"));
   const waiting = h("input", { name: "lite_waiting", onchange });
   const named = (row) => ({ topic, group: group.value, broker: row.broker, lite_topic: row.lite_topic });
-  const changes = (row) => (row.lag === undefined
-    ? action("Delete", () => askDelete(topic, row.lite_topic))
-    : [action("Move", () => askReset(named(row))), " ", row.lag > 0 && action("Skip one", () => askSkip(named(row), row.next_offset))]);
-  const table = new Table([
-    { title: "Lite topic", value: (row) => row.lite_topic },
-    { title: "Broker", value: (row) => row.broker },
-    { title: "Subscribers", value: (row) => f.visible(row.subscribers.map((s) => `${s.group}: ${s.client_id}`).join(", ")), rest: true },
-    { title: "Messages", value: (row) => row.max_offset - row.min_offset, number: true },
-    { title: "Lag", value: (row) => row.lag ?? null, number: true },
-    { title: "Last message", value: (row) => row.last_store_ms, show: f.time, number: true },
-    { title: "", value: (row) => row, show: changes, fixed: true },
-  ], { whenEmpty: "No lite topics to show." });
+  const changes = (row) =>
+    row.lag === undefined
+      ? action("Delete", () => askDelete(topic, row.lite_topic))
+      : [
+          action("Move", () => askReset(named(row))),
+          " ",
+          row.lag > 0 && action("Skip one", () => askSkip(named(row), row.next_offset)),
+        ];
+  const table = new Table(
+    [
+      { title: "Lite topic", value: (row) => row.lite_topic },
+      { title: "Broker", value: (row) => row.broker },
+      {
+        title: "Subscribers",
+        value: (row) => f.visible(row.subscribers.map((s) => `${s.group}: ${s.client_id}`).join(", ")),
+        rest: true,
+      },
+      { title: "Messages", value: (row) => row.max_offset - row.min_offset, number: true },
+      { title: "Lag", value: (row) => row.lag ?? null, number: true },
+      { title: "Last message", value: (row) => row.last_store_ms, show: f.time, number: true },
+      { title: "", value: (row) => row, show: changes, fixed: true },
+    ],
+    { whenEmpty: "No lite topics to show." },
+  );
   const [element, foot] = [h("div", { hidden: true }), h("div")];
-  const filters = h("div.bar", field("From the name", from), field("Consumer group", group), check("Only with a lag", waiting));
+  const filters = h(
+    "div.bar",
+    field("From the name", from),
+    field("Consumer group", group),
+    check("Only with a lag", waiting),
+  );
   const content = card("Lite topics", inside(filters), table.element, foot);
   let page = null;
-  const turn = () => { from.value = page.next; onchange(); };
+  const turn = () => {
+    from.value = page.next;
+    onchange();
+  };
 
   async function refresh(state) {
     element.hidden = !state.brokers.some((b) => b.type === "lite");
     if (element.hidden) return;
     if (!content.isConnected) element.append(content);
     const known = [...group.options].map((option) => option.value);
-    group.append(...state.groups.filter((g) => !known.includes(g.group)).map((g) => h("option", { value: g.group }, g.group)));
+    group.append(
+      ...state.groups.filter((g) => !known.includes(g.group)).map((g) => h("option", { value: g.group }, g.group)),
+    );
     waiting.disabled = !group.value;
-    page = await call("lite-topics/list", { topic, group: group.value, from: from.value.trim(), waiting: waiting.checked && !waiting.disabled }).catch((error) => error);
+    page = await call("lite-topics/list", {
+      topic,
+      group: group.value,
+      from: from.value.trim(),
+      waiting: waiting.checked && !waiting.disabled,
+    }).catch((error) => error);
     table.element.hidden = page instanceof Error;
     if (table.element.hidden) {
       fill(foot, notice("bad", f.sentence(page.message)));
       return;
     }
     table.show(page.lite_topics);
-    fill(foot, empty(`${f.count(page.lite_topics.length)} of ${f.partial(page.total, page.missing)} `, page.next && h("button", { onclick: turn }, "Next page")));
+    fill(
+      foot,
+      empty(
+        `${f.count(page.lite_topics.length)} of ${f.partial(page.total, page.missing)} `,
+        page.next && h("button", { onclick: turn }, "Next page"),
+      ),
+    );
   }
   return { element, refresh };
 }

@@ -45,12 +45,25 @@ function report(error) {
 }
 
 function reportMissing(missing = []) {
-  fill(document.getElementById("missing"), missing.map(({ broker, error }) =>
-    notice("bad", h("b", broker), ` is missing: ${error}. Its share is not in what you see here.`)));
+  fill(
+    document.getElementById("missing"),
+    missing.map(({ broker, error }) =>
+      notice("bad", h("b", broker), ` is missing: ${error}. Its share is not in what you see here.`),
+    ),
+  );
 }
 
 function administratorsOnly() {
-  return card(null, empty("This page is for administrators. Other accounts can open their ", link("topics", "topics"), " and ", link("consumer groups", "groups"), " by name."));
+  return card(
+    null,
+    empty(
+      "This page is for administrators. Other accounts can open their ",
+      link("topics", "topics"),
+      " and ",
+      link("consumer groups", "groups"),
+      " by name.",
+    ),
+  );
 }
 
 function leavePage() {
@@ -64,11 +77,15 @@ function leavePage() {
 
 async function refresh(page) {
   const began = performance.now();
-  const [response, error] = await page.refresh().then((r) => [r, null], (e) => [null, e]);
+  const [response, error] = await page.refresh().then(
+    (r) => [r, null],
+    (e) => [null, e],
+  );
   if (page !== current) return;
   if (response) reportMissing(response.missing);
   if (error?.status === 401) return logIn();
-  if (error?.status === 403 && page.forAdministrators) return main.replaceChildren(page.content[0], administratorsOnly());
+  if (error?.status === 403 && page.forAdministrators)
+    return main.replaceChildren(page.content[0], administratorsOnly());
   report(error);
   clearTimeout(timer);
   // Repeating a denied call would only fill the broker's log. A broker that is slow to respond is asked less often.
@@ -99,14 +116,25 @@ function logIn(complaint) {
   forgetAccount();
   session.name = null;
   const accessKey = h("input", { name: "access_key", required: true, autocomplete: "username" });
-  const secretKey = h("input", { name: "secret_key", required: true, type: "password", autocomplete: "current-password" });
+  const secretKey = h("input", {
+    name: "secret_key",
+    required: true,
+    type: "password",
+    autocomplete: "current-password",
+  });
   const onsubmit = (event) => {
     event.preventDefault();
     setAccount(accessKey.value.trim(), secretKey.value);
     start(true);
   };
-  const form = h("form.stack", { onsubmit }, field("Access key", accessKey), field("Secret key", secretKey),
-    complaint && notice("bad", complaint), h("button.primary", "Log in"));
+  const form = h(
+    "form.stack",
+    { onsubmit },
+    field("Access key", accessKey),
+    field("Secret key", secretKey),
+    complaint && notice("bad", complaint),
+    h("button.primary", "Log in"),
+  );
   main.replaceChildren(h("div.login", card("Log in with an account of this cluster", inside(form))));
   fill(document.getElementById("session"));
   accessKey.focus();
@@ -123,8 +151,11 @@ async function start(typed) {
     return;
   }
   fill(document.getElementById("identity"), h("b", session.cluster), `through ${session.name}`);
-  fill(document.getElementById("session"), h("span", session.writable ? "Writable" : "Read-only"),
-    session.account && h("button", { onclick: logOut }, `Log out ${session.account}`));
+  fill(
+    document.getElementById("session"),
+    h("span", session.writable ? "Writable" : "Read-only"),
+    session.account && h("button", { onclick: logOut }, `Log out ${session.account}`),
+  );
   showPage();
 }
 

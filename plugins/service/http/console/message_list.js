@@ -18,8 +18,8 @@ function indented(text) {
   let depth = 0;
   const newline = () => `\n${"  ".repeat(Math.min(depth, 20))}`;
   return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
-    if (token === "{" || token === "[") return ++depth, token + newline();
-    if (token === "}" || token === "]") return --depth, newline() + token;
+    if (token === "{" || token === "[") return (++depth, token + newline());
+    if (token === "}" || token === "]") return (--depth, newline() + token);
     return token === "," ? token + newline() : token === ":" ? ": " : token.trim();
   });
 }
@@ -28,24 +28,51 @@ export function showMessage(m) {
   const plain = m.body ?? m.body_hex.slice(0, 8192).replace(/../g, "$& ").replace(/.{48}/g, "$&\n");
   const pretty = m.body === undefined ? plain : indented(plain);
   const body = h("pre", pretty);
-  const asStored = h("span.end", check("As stored", h("input", { onchange: (event) => fill(body, event.target.checked ? plain : pretty) })));
+  const asStored = h(
+    "span.end",
+    check("As stored", h("input", { onchange: (event) => fill(body, event.target.checked ? plain : pretty) })),
+  );
   const cut = m.body_cut || m.body_hex?.length > 8192;
   const { UNIQ_KEY: _, ...properties } = m.properties;
-  const dialog = modal("dialog.large", h("div.stack",
-    h("div.bar", h("h2", m.due_ms ? `${m.sent_to} on ${m.broker}, due ${f.time(m.due_ms)}` : `${m.topic} on ${m.broker}, queue ${m.queue_id}, offset ${m.queue_offset}`),
-      h("span.end", link("Where is it now?", "trace", { key: m.offset_id })), h("button", { onclick: () => dialog.close(), autofocus: true }, "Close")),
-    facts([
-      ["Message id", mono(m.id)],
-      ["Offset id", mono(m.offset_id)],
-      ["Stored", f.exactTime(m.store_ms)],
-      ["Sent", `${f.exactTime(m.born_ms)} from ${m.born_host}`],
-      ...((m.attempts ?? m.reconsume_times) > 0 ? [["Failed attempts", f.count(m.attempts ?? m.reconsume_times)]] : []),
-      ...Object.entries(properties).map(([name, value]) => [mono(name), mono(value)]),
-    ]),
-    h("div.bar", h("b", "Body"),
-      h("span.muted", f.bytes(m.body_bytes), m.body_compressed ? ", compressed" : m.body === undefined && ", binary", cut && "; only the beginning is shown"),
-      pretty !== plain && asStored),
-    body));
+  const dialog = modal(
+    "dialog.large",
+    h(
+      "div.stack",
+      h(
+        "div.bar",
+        h(
+          "h2",
+          m.due_ms
+            ? `${m.sent_to} on ${m.broker}, due ${f.time(m.due_ms)}`
+            : `${m.topic} on ${m.broker}, queue ${m.queue_id}, offset ${m.queue_offset}`,
+        ),
+        h("span.end", link("Where is it now?", "trace", { key: m.offset_id })),
+        h("button", { onclick: () => dialog.close(), autofocus: true }, "Close"),
+      ),
+      facts([
+        ["Message id", mono(m.id)],
+        ["Offset id", mono(m.offset_id)],
+        ["Stored", f.exactTime(m.store_ms)],
+        ["Sent", `${f.exactTime(m.born_ms)} from ${m.born_host}`],
+        ...((m.attempts ?? m.reconsume_times) > 0
+          ? [["Failed attempts", f.count(m.attempts ?? m.reconsume_times)]]
+          : []),
+        ...Object.entries(properties).map(([name, value]) => [mono(name), mono(value)]),
+      ]),
+      h(
+        "div.bar",
+        h("b", "Body"),
+        h(
+          "span.muted",
+          f.bytes(m.body_bytes),
+          m.body_compressed ? ", compressed" : m.body === undefined && ", binary",
+          cut && "; only the beginning is shown",
+        ),
+        pretty !== plain && asStored,
+      ),
+      body,
+    ),
+  );
 }
 
 /** Messages of `topic` in a table. `before` and `after` are columns around those that all have. */
@@ -54,21 +81,38 @@ export class MessageList {
   #foot = h("div");
   #round = 0;
 
-  constructor(topic, { first = [], time = { title: "Stored", value: (m) => m.store_ms, show: f.exactTime }, before = [], after = [], whenEmpty }) {
+  constructor(
+    topic,
+    {
+      first = [],
+      time = { title: "Stored", value: (m) => m.store_ms, show: f.exactTime },
+      before = [],
+      after = [],
+      whenEmpty,
+    },
+  ) {
     const open = async (m) => {
       const place = { topic, broker: m.broker, queue_id: m.queue_id, offset: m.queue_offset, limit: 1 };
       const longer = topic && m.body_cut && (await call("messages/browse", place).catch(() => null))?.messages[0];
       showMessage(longer?.offset_id === m.offset_id ? longer : m);
     };
-    this.table = new Table([
-      ...first,
-      time,
-      ...before,
-      { title: "Tag", value: (m) => m.tag, show: (text) => shortened(text, 30) },
-      { title: "Keys", value: (m) => m.keys, show: (text) => shortened(text, 40) },
-      { title: "Body", value: (m) => m.match ?? m.body ?? "", show: (text, m) => (m.body === undefined ? h("span.muted", "binary") : mono(text.slice(0, 300))), rest: true },
-      ...after,
-    ], { whenEmpty, open, keyOf: (m) => `${m.broker} ${m.offset_id} ${m.queue_offset}` });
+    this.table = new Table(
+      [
+        ...first,
+        time,
+        ...before,
+        { title: "Tag", value: (m) => m.tag, show: (text) => shortened(text, 30) },
+        { title: "Keys", value: (m) => m.keys, show: (text) => shortened(text, 40) },
+        {
+          title: "Body",
+          value: (m) => m.match ?? m.body ?? "",
+          show: (text, m) => (m.body === undefined ? h("span.muted", "binary") : mono(text.slice(0, 300))),
+          rest: true,
+        },
+        ...after,
+      ],
+      { whenEmpty, open, keyOf: (m) => `${m.broker} ${m.offset_id} ${m.queue_offset}` },
+    );
     this.whenEmpty = whenEmpty;
     this.element = h("section.card", { hidden: true }, this.table.element, this.#foot);
   }
@@ -87,13 +131,20 @@ export class MessageList {
     if (mine !== this.#round) return null;
     const messages = [...earlier, ...page.messages];
     const searched = searchedBefore + (page.searched ?? 0);
-    const next = () => this.load(fetchPage, messages, page.cursor, searched).catch((error) => this.#foot.append(inside(notice("bad", error.message))));
+    const next = () =>
+      this.load(fetchPage, messages, page.cursor, searched).catch((error) =>
+        this.#foot.append(inside(notice("bad", error.message))),
+      );
     this.table.whenEmpty = page.more ? "None so far; one search reads for two seconds at most." : this.whenEmpty;
     // Those of the first page are named above it. The cursor keeps the place of each.
     const lost = cursor ? page.missing : [];
     const more = page.more || lost.length > 0;
-    const foot = [searched > 0 && `${f.plural(searched, "message")} searched${more || page.missing.length > 0 ? " so far" : ", up to the end"}. `,
-      ...lost.map(({ broker, error }) => h("span.bad", `${broker} is missing: ${error}. `)), more && h("button", { onclick: next }, "Load more")];
+    const foot = [
+      searched > 0 &&
+        `${f.plural(searched, "message")} searched${more || page.missing.length > 0 ? " so far" : ", up to the end"}. `,
+      ...lost.map(({ broker, error }) => h("span.bad", `${broker} is missing: ${error}. `)),
+      more && h("button", { onclick: next }, "Load more"),
+    ];
     this.show(messages, ...(foot.some(Boolean) ? [empty(foot)] : []));
     return page;
   }

@@ -5,7 +5,14 @@ import { LISTED_BODY_BYTES, MessageList } from "./message_list.js";
 import { sendButton } from "./topics.js";
 import { badge, card, empty, field, fill, go, h, heading, inside, select } from "./ui.js";
 
-const SEARCHES = { newest: "Newest", live: "Follow live", time: "From a time", offset: "From an offset", key: "By key", id: "By id" };
+const SEARCHES = {
+  newest: "Newest",
+  live: "Follow live",
+  time: "From a time",
+  offset: "From an offset",
+  key: "By key",
+  id: "By id",
+};
 const LIVE_ROWS = 200;
 const LIVE_MS = 15 * 60_000;
 const isLookUp = (by) => by === "key" || by === "id";
@@ -15,8 +22,15 @@ export function topicInput(value) {
   const names = h("datalist", { id: "topic-names" });
   const input = h("input", { name: "topic", value, autocomplete: "off", size: 16 });
   let [timer, denied] = [0, false];
-  const suggest = () => call("topics/list", { search: input.value.trim(), limit: 20 })
-    .then(({ topics }) => fill(names, topics.map((t) => h("option", { value: t.topic }))), (error) => (denied = error.status === 403));
+  const suggest = () =>
+    call("topics/list", { search: input.value.trim(), limit: 20 }).then(
+      ({ topics }) =>
+        fill(
+          names,
+          topics.map((t) => h("option", { value: t.topic })),
+        ),
+      (error) => (denied = error.status === 403),
+    );
   input.setAttribute("list", names.id);
   input.onfocus = input.oninput = () => {
     clearTimeout(timer);
@@ -31,19 +45,38 @@ function searchForm(search) {
   const broker = h("input", { name: "broker", value: search.broker, placeholder: "all", size: 8 });
   const queue = h("input", { name: "queue", type: "number", min: 0, max: 9999, value: search.queue });
   const filter = h("input.mono", { name: "filter", value: search.filter });
-  const type = select("type", [["TAG", "Tags"], ["SQL92", "SQL92"]], search.type);
+  const type = select(
+    "type",
+    [
+      ["TAG", "Tags"],
+      ["SQL92", "SQL92"],
+    ],
+    search.type,
+  );
   const text = h("input", { name: "text", value: search.text, maxLength: 256, placeholder: "exact text" });
   const values = {
-    time: h("input", { type: "datetime-local", step: 1, value: f.localIso((search.by === "time" && Number(search.value)) || Date.now() - 600_000).slice(0, 19) }),
+    time: h("input", {
+      type: "datetime-local",
+      step: 1,
+      value: f.localIso((search.by === "time" && Number(search.value)) || Date.now() - 600_000).slice(0, 19),
+    }),
     offset: h("input", { type: "number", min: 0 }),
     key: h("input", { size: 36 }),
     id: h("input.mono", { size: 40 }),
   };
   if (search.by in values && search.by !== "time") values[search.by].value = search.value;
   const valueField = h("label");
-  const ofBrowsing = [field("Broker", broker), field("Queue", queue), h("div.break"), field("Filter by", type), h("label.wide", "Filter", filter), h("label.wide", "Body contains", text)];
+  const ofBrowsing = [
+    field("Broker", broker),
+    field("Queue", queue),
+    h("div.break"),
+    field("Filter by", type),
+    h("label.wide", "Filter", filter),
+    h("label.wide", "Body contains", text),
+  ];
 
-  type.onchange = () => (filter.placeholder = type.value === "TAG" ? "paid || refunded" : "amount > 100 AND region = 'eu'");
+  type.onchange = () =>
+    (filter.placeholder = type.value === "TAG" ? "paid || refunded" : "amount > 100 AND region = 'eu'");
   by.onchange = () => {
     const input = values[by.value];
     topic.required = !isLookUp(by.value);
@@ -52,7 +85,11 @@ function searchForm(search) {
     queue.placeholder = queue.required ? "" : "all";
     ofBrowsing.forEach((label) => (label.hidden = isLookUp(by.value)));
     valueField.hidden = !input;
-    if (input) valueField.replaceChildren({ time: "Time", offset: "Offset", key: "Key", id: "Message id" }[by.value], Object.assign(input, { name: "value", required: true }));
+    if (input)
+      valueField.replaceChildren(
+        { time: "Time", offset: "Offset", key: "Key", id: "Message id" }[by.value],
+        Object.assign(input, { name: "value", required: true }),
+      );
     else valueField.replaceChildren();
   };
   type.onchange();
@@ -60,10 +97,30 @@ function searchForm(search) {
   const onsubmit = (event) => {
     event.preventDefault();
     const value = by.value === "time" ? new Date(values.time.value).getTime() : values[by.value]?.value.trim();
-    const browsing = { broker: broker.value.trim(), queue: queue.value, filter: filter.value.trim(), type: filter.value.trim() && type.value, text: text.value };
+    const browsing = {
+      broker: broker.value.trim(),
+      queue: queue.value,
+      filter: filter.value.trim(),
+      type: filter.value.trim() && type.value,
+      text: text.value,
+    };
     go("messages", { topic: topic.value.trim(), by: by.value, value, ...(!isLookUp(by.value) && browsing) });
   };
-  return card(null, inside(h("form.bar", { onsubmit }, field("Topic", topic), names, field("Search", by), valueField, ofBrowsing, h("button.primary", "Search"))));
+  return card(
+    null,
+    inside(
+      h(
+        "form.bar",
+        { onsubmit },
+        field("Topic", topic),
+        names,
+        field("Search", by),
+        valueField,
+        ofBrowsing,
+        h("button.primary", "Search"),
+      ),
+    ),
+  );
 }
 
 /** The page for a topic that is followed. One that is faster than this jumps to its end again. */
@@ -74,13 +131,25 @@ function following(list, request) {
     async refresh() {
       if (busy) return null;
       busy = true;
-      const news = await call("messages/browse", { ...request, from: "end", limit: LIVE_ROWS, cursor }).finally(() => (busy = false));
+      const news = await call("messages/browse", { ...request, from: "end", limit: LIVE_ROWS, cursor }).finally(
+        () => (busy = false),
+      );
       cursor = news.more ? undefined : news.cursor;
       jumped ||= news.more;
       page.once = Date.now() > until;
-      list.show([...news.messages.reverse(), ...list.messages].slice(0, LIVE_ROWS), h("div.bar.pager",
-        page.once ? badge("stopped after 15 minutes") : badge("following", "good"),
-        h("span.muted", jumped ? "Messages arrive faster than they can be shown, so some are left out." : `The newest ${LIVE_ROWS} are kept.`)));
+      list.show(
+        [...news.messages.reverse(), ...list.messages].slice(0, LIVE_ROWS),
+        h(
+          "div.bar.pager",
+          page.once ? badge("stopped after 15 minutes") : badge("following", "good"),
+          h(
+            "span.muted",
+            jumped
+              ? "Messages arrive faster than they can be shown, so some are left out."
+              : `The newest ${LIVE_ROWS} are kept.`,
+          ),
+        ),
+      );
       return news;
     },
   };
@@ -88,10 +157,20 @@ function following(list, request) {
 }
 
 export function messagesPage(params) {
-  const search = Object.fromEntries(["topic", "broker", "queue", "value", "filter", "type", "text"].map((name) => [name, params.get(name) ?? ""]));
+  const search = Object.fromEntries(
+    ["topic", "broker", "queue", "value", "filter", "type", "text"].map((name) => [name, params.get(name) ?? ""]),
+  );
   search.by = Object.hasOwn(SEARCHES, params.get("by")) ? params.get("by") : "newest";
   const { topic, broker, queue, by, value, filter, type } = search;
-  const request = { topic, broker, queue_id: queue === "" ? undefined : Number(queue), filter, filter_type: type, body_contains: search.text, body_bytes: LISTED_BODY_BYTES };
+  const request = {
+    topic,
+    broker,
+    queue_id: queue === "" ? undefined : Number(queue),
+    filter,
+    filter_type: type,
+    body_contains: search.text,
+    body_bytes: LISTED_BODY_BYTES,
+  };
   const start = { time: { time_ms: Number(value) }, offset: { offset: Number(value) } }[by];
   async function fetchPage(cursor) {
     if (!isLookUp(by)) return call("messages/browse", { ...request, ...start, cursor });
@@ -100,13 +179,25 @@ export function messagesPage(params) {
   }
   const list = new MessageList(isLookUp(by) ? null : topic, {
     before: [
-      { title: "Queue", value: (m) => `${m.broker} / ${m.queue_id}`, show: (text, m) => (m.waits ? badge(m.waits.replace("_", " "), "info") : text) },
-      { title: "Offset", value: (m) => (m.waits ? null : m.queue_offset), number: true }],
+      {
+        title: "Queue",
+        value: (m) => `${m.broker} / ${m.queue_id}`,
+        show: (text, m) => (m.waits ? badge(m.waits.replace("_", " "), "info") : text),
+      },
+      { title: "Offset", value: (m) => (m.waits ? null : m.queue_offset), number: true },
+    ],
     after: [{ title: "Size", value: (m) => m.body_bytes, show: f.bytes, number: true }],
     whenEmpty: by === "live" ? "Waiting for new messages." : "No such message.",
   });
   const asked = isLookUp(by) ? value !== "" : topic !== "";
-  const page = asked && by === "live" ? following(list, request) : { refresh: async () => asked && list.load(fetchPage), once: true };
-  page.content = [heading("Messages", topic !== "" && sendButton(topic)), searchForm(search), asked ? list.element : card(null, empty("Name a topic, or search by key or id."))];
+  const page =
+    asked && by === "live"
+      ? following(list, request)
+      : { refresh: async () => asked && list.load(fetchPage), once: true };
+  page.content = [
+    heading("Messages", topic !== "" && sendButton(topic)),
+    searchForm(search),
+    asked ? list.element : card(null, empty("Name a topic, or search by key or id.")),
+  ];
   return page;
 }

@@ -42,7 +42,8 @@ const COUNTERS = {
 /** Adds each broker's rates to it. Gives their sums, and adds a point to the charts. */
 function record({ now_ms: now, brokers, missing }) {
   const point = {};
-  if (now - live.at(-1)?.time_ms > GAP_MS) { // what happened meanwhile is no rate of the present
+  if (now - live.at(-1)?.time_ms > GAP_MS) {
+    // what happened meanwhile is no rate of the present
     live.push({ time_ms: live.at(-1).time_ms + 1 });
     rates = new Rates();
     lastBuckets.clear();
@@ -53,10 +54,21 @@ function record({ now_ms: now, brokers, missing }) {
     for (const b of brokers) b[key] = rates.update(`${b.node} ${key}`, b.totals[name], now);
     point[key] = brokers.some((b) => b[key] === null) ? null : f.sum(brokers, (b) => b[key]);
   }
-  const sums = { in: point.sent, out: point.pulled, lag: f.sum(brokers, (b) => b.lag), log_bytes: f.sum(brokers, (b) => b.totals.rocketmq_storage_size) };
+  const sums = {
+    in: point.sent,
+    out: point.pulled,
+    lag: f.sum(brokers, (b) => b.lag),
+    log_bytes: f.sum(brokers, (b) => b.totals.rocketmq_storage_size),
+  };
   const sends = recentSends(brokers);
-  live.push({ time_ms: now, send_median_ms: quantile(sends, 0.5), send_p99_ms: quantile(sends, 0.99),
-    ...Object.fromEntries(Object.entries(sums).map(([key, sum]) => [missing.length > 0 ? `${key}_at_least` : key, sum])) });
+  live.push({
+    time_ms: now,
+    send_median_ms: quantile(sends, 0.5),
+    send_p99_ms: quantile(sends, 0.99),
+    ...Object.fromEntries(
+      Object.entries(sums).map(([key, sum]) => [missing.length > 0 ? `${key}_at_least` : key, sum]),
+    ),
+  });
   while (live[0].time_ms < now - LIVE_MS) live.shift();
   return point;
 }
@@ -67,9 +79,15 @@ function problemsOf({ broker, totals, peers_behind: peers, rejected }) {
   return [
     !totals.tenon_broker_master && say("bad", " has no master. These figures are those of a replica."),
     !totals.tenon_storage_writable && say("bad", " rejects sends: its disk is full or its storage has failed."),
-    Boolean(totals.tenon_storage_writable) && nearlyFull &&
-      say("warn", `: the disk is ${f.percent(totals.tenon_disk_used_ratio)} full; above ${f.percent(totals.tenon_disk_full_ratio)} sends are rejected.`),
-    Boolean(totals.tenon_broker_master) && peers.length > 0 && say("warn", ": ", link(f.plural(peers.length, "replica"), "cluster"), " not in sync."),
+    Boolean(totals.tenon_storage_writable) &&
+      nearlyFull &&
+      say(
+        "warn",
+        `: the disk is ${f.percent(totals.tenon_disk_used_ratio)} full; above ${f.percent(totals.tenon_disk_full_ratio)} sends are rejected.`,
+      ),
+    Boolean(totals.tenon_broker_master) &&
+      peers.length > 0 &&
+      say("warn", ": ", link(f.plural(peers.length, "replica"), "cluster"), " not in sync."),
     rejected > 0 && say("warn", ` rejects ${f.rate(rejected)} requests per second; its log says why.`),
   ];
 }
@@ -77,16 +95,34 @@ function problemsOf({ broker, totals, peers_behind: peers, rejected }) {
 function problems({ brokers, mismatched_groups: mismatched, groups_with_duplicate_ids: duplicated }) {
   return [
     brokers.map(problemsOf),
-    mismatched > 0 && notice("warn", "The members of ", link(f.plural(mismatched, "consumer group"), "groups"), " subscribe differently and may miss messages."),
-    duplicated > 0 && notice("warn", "Members of ", link(f.plural(duplicated, "consumer group"), "groups"), " share a client id, so they consume the same queues."),
+    mismatched > 0 &&
+      notice(
+        "warn",
+        "The members of ",
+        link(f.plural(mismatched, "consumer group"), "groups"),
+        " subscribe differently and may miss messages.",
+      ),
+    duplicated > 0 &&
+      notice(
+        "warn",
+        "Members of ",
+        link(f.plural(duplicated, "consumer group"), "groups"),
+        " share a client id, so they consume the same queues.",
+      ),
   ];
 }
 
 /** Of one broker group: [words, count, state in the list]. Not every broker tells retries and recalls apart. */
 function waitingKinds({ totals }) {
-  const { tenon_delayed_messages: levels = 0, tenon_delayed_retries: retries, tenon_scheduled_messages: scheduled } = totals;
+  const {
+    tenon_delayed_messages: levels = 0,
+    tenon_delayed_retries: retries,
+    tenon_scheduled_messages: scheduled,
+  } = totals;
   return [
-    scheduled === undefined ? ["scheduled or recalled", totals.rocketmq_timing_messages ?? 0, ""] : ["scheduled", scheduled, "scheduled"],
+    scheduled === undefined
+      ? ["scheduled or recalled", totals.rocketmq_timing_messages ?? 0, ""]
+      : ["scheduled", scheduled, "scheduled"],
     retries === undefined ? ["delayed or to retry", levels, ""] : ["delayed", Math.max(levels - retries, 0), "delayed"],
     ["to retry", retries ?? 0, "retry_waiting"],
     ["uncommitted", totals.rocketmq_half_messages ?? 0, null],
@@ -96,26 +132,49 @@ const waitingIn = (broker) => f.sum(waitingKinds(broker), ([, n]) => n);
 
 function waitingNote(brokers) {
   const kinds = new Map();
-  for (const [words, n, state] of brokers.flatMap(waitingKinds)) kinds.set(words, [n + (kinds.get(words)?.[0] ?? 0), state]);
-  const parts = [...kinds].filter(([, [n]]) => n > 0).map(([words, [n, state]], i) =>
-    [i > 0 && ", ", h("span.whole", state === null ? `${f.count(n)} ${words}` : link(`${f.count(n)} ${words}`, "waiting", { state }))]);
+  for (const [words, n, state] of brokers.flatMap(waitingKinds))
+    kinds.set(words, [n + (kinds.get(words)?.[0] ?? 0), state]);
+  const parts = [...kinds]
+    .filter(([, [n]]) => n > 0)
+    .map(([words, [n, state]], i) => [
+      i > 0 && ", ",
+      h("span.whole", state === null ? `${f.count(n)} ${words}` : link(`${f.count(n)} ${words}`, "waiting", { state })),
+    ]);
   return parts.length > 0 ? parts : "for their time or commit";
 }
 
 function brokerTable() {
-  const figure = (title, value, show = f.count) => ({ title, value: (b) => (b.totals ? value(b) : null), show, number: true });
-  const state = (b) => (!b.totals ? badge("missing", "bad") : b.totals.tenon_broker_master ? badge("up", "good") : badge("no master", "bad"));
-  return new Table([
-    { title: "Broker", value: (b) => b.broker, show: (name, b) => [link(name, "cluster"), " ", state(b)], rest: true },
-    figure("In/s", (b) => b.sent, f.rate),
-    figure("Out/s", (b) => b.pulled, f.rate),
-    figure("Lag", (b) => b.lag),
-    figure("Waiting", waitingIn),
-    figure("Dead letters", (b) => b.dead_letters),
-    figure("Log", (b) => b.totals.rocketmq_storage_size, f.bytes),
-    figure("Disk", (b) => b.totals.tenon_disk_used_ratio, f.percent),
-    figure("Oldest message", (b) => b.totals.rocketmq_storage_message_reserve_time / 1000 || null, f.duration),
-  ], { sortBy: "Broker" });
+  const figure = (title, value, show = f.count) => ({
+    title,
+    value: (b) => (b.totals ? value(b) : null),
+    show,
+    number: true,
+  });
+  const state = (b) =>
+    !b.totals
+      ? badge("missing", "bad")
+      : b.totals.tenon_broker_master
+        ? badge("up", "good")
+        : badge("no master", "bad");
+  return new Table(
+    [
+      {
+        title: "Broker",
+        value: (b) => b.broker,
+        show: (name, b) => [link(name, "cluster"), " ", state(b)],
+        rest: true,
+      },
+      figure("In/s", (b) => b.sent, f.rate),
+      figure("Out/s", (b) => b.pulled, f.rate),
+      figure("Lag", (b) => b.lag),
+      figure("Waiting", waitingIn),
+      figure("Dead letters", (b) => b.dead_letters),
+      figure("Log", (b) => b.totals.rocketmq_storage_size, f.bytes),
+      figure("Disk", (b) => b.totals.tenon_disk_used_ratio, f.percent),
+      figure("Oldest message", (b) => b.totals.rocketmq_storage_message_reserve_time / 1000 || null, f.duration),
+    ],
+    { sortBy: "Broker" },
+  );
 }
 
 export function overviewPage() {
@@ -129,14 +188,26 @@ export function overviewPage() {
   const charts = new Charts("cluster/history", {}, plots, live);
   let missing = [];
   const brokers = brokerTable();
-  const laggards = new Table([
-    { title: "Consumer group", value: (g) => g.group, show: groupLink, rest: true },
-    { title: "By broker", value: (g) => g.brokers, show: (all) => shares(all, (b) => b.lag, missing), fixed: true },
-    { title: "Lag", value: (g) => g.lag, show: (n) => f.partial(n, missing), number: true },
-    { title: "Oldest", value: (g) => (g.lag_ms > 0 ? g.lag_ms / 1000 : null), show: f.duration, number: true },
-  ], { whenEmpty: "No consumer group is behind." });
-  const data = h("div.stack", { hidden: true }, alerts, tiles, charts.bar, pair(plots[0], plots[1]), card(null, brokers.element),
-    card("Consumer groups that are furthest behind", laggards.element), pair(plots[2], plots[3]));
+  const laggards = new Table(
+    [
+      { title: "Consumer group", value: (g) => g.group, show: groupLink, rest: true },
+      { title: "By broker", value: (g) => g.brokers, show: (all) => shares(all, (b) => b.lag, missing), fixed: true },
+      { title: "Lag", value: (g) => g.lag, show: (n) => f.partial(n, missing), number: true },
+      { title: "Oldest", value: (g) => (g.lag_ms > 0 ? g.lag_ms / 1000 : null), show: f.duration, number: true },
+    ],
+    { whenEmpty: "No consumer group is behind." },
+  );
+  const data = h(
+    "div.stack",
+    { hidden: true },
+    alerts,
+    tiles,
+    charts.bar,
+    pair(plots[0], plots[1]),
+    card(null, brokers.element),
+    card("Consumer groups that are furthest behind", laggards.element),
+    pair(plots[2], plots[3]),
+  );
 
   async function refresh() {
     const state = await call("cluster/overview");
@@ -148,12 +219,26 @@ export function overviewPage() {
     const rate = (n) => f.rate(n) + (missing.length > 0 && n !== null ? " + ?" : "");
     data.hidden = false;
     fill(alerts, problems(state));
-    fill(tiles,
+    fill(
+      tiles,
       tile("Messages in/s", rate(point.sent), perSecond(point.sentBytes)),
       tile("Messages out/s", rate(point.pulled), perSecond(point.pulledBytes)),
-      tile("Consumer lag", f.partial(total((b) => b.lag), missing), "of all consumer groups"),
+      tile(
+        "Consumer lag",
+        f.partial(
+          total((b) => b.lag),
+          missing,
+        ),
+        "of all consumer groups",
+      ),
       tile("Waiting", f.partial(total(waitingIn), missing), waitingNote(state.brokers)),
-      tile("Dead letters", f.partial(dead, missing), dead > 0 ? link("show them", "dead-letters") : "pending", dead > 0 && "warn"));
+      tile(
+        "Dead letters",
+        f.partial(dead, missing),
+        dead > 0 ? link("show them", "dead-letters") : "pending",
+        dead > 0 && "warn",
+      ),
+    );
     brokers.show([...state.brokers, ...missing]);
     laggards.show(state.laggards);
     await charts.refresh(state.now_ms);

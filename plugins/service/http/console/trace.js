@@ -3,7 +3,22 @@ import { call } from "./api.js";
 import * as f from "./format.js";
 import { showMessage } from "./message_list.js";
 import { topicInput } from "./messages.js";
-import { badge, card, empty, field, fill, go, groupLink, h, heading, inside, link, mono, notice, topicLink } from "./ui.js";
+import {
+  badge,
+  card,
+  empty,
+  field,
+  fill,
+  go,
+  groupLink,
+  h,
+  heading,
+  inside,
+  link,
+  mono,
+  notice,
+  topicLink,
+} from "./ui.js";
 import { NO_RECALL, recallButton } from "./waiting.js";
 
 const TONES = {
@@ -14,38 +29,87 @@ const TONES = {
 };
 const toneOf = (state) => Object.keys(TONES).find((tone) => TONES[tone].includes(state)) ?? "muted";
 const stateBadge = ({ state }) => badge(state.replace("_", " "), toneOf(state));
-const told = (status) => f.sentence(status.text) + (status.until_ms ? `, until ${f.time(status.until_ms).replace(" ", "\u00a0").replaceAll("-", "\u2011")}` : "");
+const told = (status) =>
+  f.sentence(status.text) +
+  (status.until_ms ? `, until ${f.time(status.until_ms).replace(" ", "\u00a0").replaceAll("-", "\u2011")}` : "");
 
 function eventItem(event) {
-  return h(`li.${toneOf(event.state)}`, h("div", event.group && [groupLink(event.group), ": "], event.group ? told(event).replace(/^./, (c) => c.toLowerCase()) : told(event)),
-    h("div.muted", `${f.exactTime(event.time_ms)} on ${event.broker}`));
+  return h(
+    `li.${toneOf(event.state)}`,
+    h(
+      "div",
+      event.group && [groupLink(event.group), ": "],
+      event.group ? told(event).replace(/^./, (c) => c.toLowerCase()) : told(event),
+    ),
+    h("div.muted", `${f.exactTime(event.time_ms)} on ${event.broker}`),
+  );
 }
 
 function groupItem(view) {
   const { group, state, failures } = view;
-  const failed = failures > 0 && !["dead", "discarded"].includes(state) && h("span.muted", f.plural(failures, "failed attempt"));
-  return h("li", h("div.links", groupLink(group), stateBadge(view), failed, state === "dead" && h("span.small", link("resend or discard", "dead-letters", { group }))),
-    h("div.muted", told(view)));
+  const failed =
+    failures > 0 && !["dead", "discarded"].includes(state) && h("span.muted", f.plural(failures, "failed attempt"));
+  return h(
+    "li",
+    h(
+      "div.links",
+      groupLink(group),
+      stateBadge(view),
+      failed,
+      state === "dead" && h("span.small", link("resend or discard", "dead-letters", { group })),
+    ),
+    h("div.muted", told(view)),
+  );
 }
 
 function timelineCard(timeline) {
   const { message, events, groups, groups_left_out: leftOut } = timeline;
-  const outcome = ["rolled_back", "unknown"].includes(timeline.state) && h(`li.${toneOf(timeline.state)}`, h("div", told(timeline)));
+  const outcome =
+    ["rolled_back", "unknown"].includes(timeline.state) && h(`li.${toneOf(timeline.state)}`, h("div", told(timeline)));
   const unseen = timeline.state === "stored" ? "No consumer group reads this topic." : "No consumer group can see it.";
-  return h("section.card",
-    h("header.bar", h("h2", topicLink(timeline.topic)), stateBadge(timeline), mono(message.id), message.keys && h("span.muted", message.keys.slice(0, 80)),
-      h("button.end", { onclick: () => showMessage(message) }, "Show the message"), timeline.state === "scheduled" && recallButton(message),
-      timeline.state === "delayed" && h("span.muted.small", NO_RECALL)),
-    inside(h("div.story",
-      h("div", h("h3", "What has happened"), h("ol", events.map(eventItem), outcome)),
-      h("div", h("h3", "Consumer groups"), h("ul", groups.map(groupItem),
-        groups.length + leftOut === 0 && h("li.muted", unseen),
-        leftOut > 0 && h("li.muted", `${f.plural(leftOut, "consumer group")} left out: too many, or not permitted. Name one above.`))))));
+  return h(
+    "section.card",
+    h(
+      "header.bar",
+      h("h2", topicLink(timeline.topic)),
+      stateBadge(timeline),
+      mono(message.id),
+      message.keys && h("span.muted", message.keys.slice(0, 80)),
+      h("button.end", { onclick: () => showMessage(message) }, "Show the message"),
+      timeline.state === "scheduled" && recallButton(message),
+      timeline.state === "delayed" && h("span.muted.small", NO_RECALL),
+    ),
+    inside(
+      h(
+        "div.story",
+        h("div", h("h3", "What has happened"), h("ol", events.map(eventItem), outcome)),
+        h(
+          "div",
+          h("h3", "Consumer groups"),
+          h(
+            "ul",
+            groups.map(groupItem),
+            groups.length + leftOut === 0 && h("li.muted", unseen),
+            leftOut > 0 &&
+              h(
+                "li.muted",
+                `${f.plural(leftOut, "consumer group")} left out: too many, or not permitted. Name one above.`,
+              ),
+          ),
+        ),
+      ),
+    ),
+  );
 }
 
 export function tracePage(params) {
   const asked = Object.fromEntries(["key", "topic", "group"].map((name) => [name, params.get(name) ?? ""]));
-  const key = h("input.mono", { name: "key", value: asked.key, required: true, placeholder: "order-17, or the id that the send returned" });
+  const key = h("input.mono", {
+    name: "key",
+    value: asked.key,
+    required: true,
+    placeholder: "order-17, or the id that the send returned",
+  });
   const [topic, names] = topicInput(asked.topic);
   const group = h("input", { name: "group", value: asked.group, placeholder: "all", size: 14 });
   topic.placeholder = "any";
@@ -53,16 +117,36 @@ export function tracePage(params) {
     event.preventDefault();
     go("trace", { key: key.value.trim(), topic: topic.value.trim(), group: group.value.trim() });
   };
-  const form = h("form.bar", { onsubmit }, h("label.wide", "Key or message id", key), field("Topic", topic), names, field("Consumer group", group), h("button.primary", "Find"));
+  const form = h(
+    "form.bar",
+    { onsubmit },
+    h("label.wide", "Key or message id", key),
+    field("Topic", topic),
+    names,
+    field("Consumer group", group),
+    h("button.primary", "Find"),
+  );
   const results = h("div.stack");
 
   async function refresh() {
     if (asked.key === "") return key.focus();
     const trace = await call("messages/trace", asked);
-    fill(results, trace.warnings.map((warning) => notice("warn", `${warning}.`)), trace.timelines.map(timelineCard),
-      trace.timelines.length === 0 && card(null, empty("No message with this key or id is found. It may never have been stored, or retention has deleted it.")),
-      trace.more && empty("There are older messages with this key."));
+    fill(
+      results,
+      trace.warnings.map((warning) => notice("warn", `${warning}.`)),
+      trace.timelines.map(timelineCard),
+      trace.timelines.length === 0 &&
+        card(
+          null,
+          empty("No message with this key or id is found. It may never have been stored, or retention has deleted it."),
+        ),
+      trace.more && empty("There are older messages with this key."),
+    );
     return trace;
   }
-  return { content: [heading("Where is my message?"), card(null, inside(form)), results], refresh, once: asked.key === "" };
+  return {
+    content: [heading("Where is my message?"), card(null, inside(form)), results],
+    refresh,
+    once: asked.key === "",
+  };
 }

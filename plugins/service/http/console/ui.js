@@ -4,7 +4,10 @@ import { count, visible } from "./format.js";
 const ROWS_PER_STEP = 200;
 
 const nodes = (children) =>
-  children.flat(Infinity).filter((c) => c !== null && c !== undefined && c !== false).map((c) => (c instanceof Node ? c : visible(String(c))));
+  children
+    .flat(Infinity)
+    .filter((c) => c !== null && c !== undefined && c !== false)
+    .map((c) => (c instanceof Node ? c : visible(String(c))));
 
 /** h("button.primary", {onclick}, "Send"); the properties are optional. */
 export function h(selector, ...children) {
@@ -34,17 +37,30 @@ export const field = (label, control) => h("label", label, control);
 export const check = (label, box) => h("label.check", Object.assign(box, { type: "checkbox" }), label);
 export const mono = (text) => h("span.mono", text);
 export const select = (name, options, chosen) =>
-  h("select", { name }, options.map(([value, label]) => h("option", { value, selected: value === chosen }, label ?? value)));
+  h(
+    "select",
+    { name },
+    options.map(([value, label]) => h("option", { value, selected: value === chosen }, label ?? value)),
+  );
 export const inside = (...content) => h("div.inside", content);
 export const card = (title, ...content) => h("section.card", title && h("header.bar", h("h2", title)), content);
 export const heading = (title, ...rest) => h("div.bar", h("h1", title), h("div.bar.end", rest));
-export const facts = (pairs) => h("dl", pairs.map(([name, value]) => [h("dt", name), h("dd", value)]));
-export const tile = (label, value, note, tone) => h("div.card.tile", h("span.muted", label), h(tone ? `b.${tone}` : "b", value), h("span.muted", note));
+export const facts = (pairs) =>
+  h(
+    "dl",
+    pairs.map(([name, value]) => [h("dt", name), h("dd", value)]),
+  );
+export const tile = (label, value, note, tone) =>
+  h("div.card.tile", h("span.muted", label), h(tone ? `b.${tone}` : "b", value), h("span.muted", note));
 
 /** Label and figure of each broker, and a question mark for each that is missing. */
-export const shares = (brokers, value, missing) => h("div.shares",
-  [...brokers.map((b) => [b.broker, count(value(b))]), ...missing.map((m) => [m.broker, null])].sort().map(([name, text]) =>
-    h("span", h("span.muted", `${name} `), text ?? h("b.bad", "?"))));
+export const shares = (brokers, value, missing) =>
+  h(
+    "div.shares",
+    [...brokers.map((b) => [b.broker, count(value(b))]), ...missing.map((m) => [m.broker, null])]
+      .sort()
+      .map(([name, text]) => h("span", h("span.muted", `${name} `), text ?? h("b.bad", "?"))),
+  );
 
 /**
  * A sortable table that shows its rows in steps.
@@ -73,14 +89,26 @@ export class Table {
     this.#rows = rows;
     const ordered = key ? [...rows].sort((a, b) => compare(key(a), key(b)) * (this.descending ? -1 : 1)) : rows;
     this.#head.hidden = rows.length === 0;
-    fill(this.#head, this.columns.map((column) => this.#headCell(column)));
+    fill(
+      this.#head,
+      this.columns.map((column) => this.#headCell(column)),
+    );
     // Row by row: the buttons of a row that has not changed stay under the pointer.
     const fresh = ordered.slice(0, this.#limit).map((row) => this.#row(row));
-    [...this.#body.children].forEach((old, i) => (i >= fresh.length ? old.remove() : old.isEqualNode(fresh[i]) || old.replaceWith(fresh[i])));
+    [...this.#body.children].forEach((old, i) =>
+      i >= fresh.length ? old.remove() : old.isEqualNode(fresh[i]) || old.replaceWith(fresh[i]),
+    );
     this.#body.append(...fresh.slice(this.#body.children.length));
-    const more = () => { this.#limit += ROWS_PER_STEP; this.show(this.#rows); };
-    fill(this.#foot, rows.length === 0 && empty(this.whenEmpty),
-      rows.length > this.#limit && empty(`${count(this.#limit)} of ${count(rows.length)} `, h("button", { onclick: more }, "Show more")));
+    const more = () => {
+      this.#limit += ROWS_PER_STEP;
+      this.show(this.#rows);
+    };
+    fill(
+      this.#foot,
+      rows.length === 0 && empty(this.whenEmpty),
+      rows.length > this.#limit &&
+        empty(`${count(this.#limit)} of ${count(rows.length)} `, h("button", { onclick: more }, "Show more")),
+    );
     return this.element;
   }
 
@@ -92,16 +120,21 @@ export class Table {
       this.show(this.#rows);
     };
     const fixed = this.onSort ? !column.sort : column.fixed;
-    const cell = h(column.number ? "th.number" : "th", fixed ? column.title : h("button", { onclick: sort }, column.title));
+    const cell = h(
+      column.number ? "th.number" : "th",
+      fixed ? column.title : h("button", { onclick: sort }, column.title),
+    );
     if (this.sorted === column) cell.ariaSort = this.descending ? "descending" : "ascending";
     return cell;
   }
 
   #row(row) {
     const cells = this.columns.map(({ value, show, number, rest }) =>
-      h(number ? "td.number" : rest ? "td.rest" : "td", (show ?? (number ? count : (v) => v))(value(row), row)));
+      h(number ? "td.number" : rest ? "td.rest" : "td", (show ?? (number ? count : (v) => v))(value(row), row)),
+    );
     if (!this.open) return h("tr", cells);
-    const onkeydown = (event) => event.key === "Enter" && event.target === event.currentTarget && (event.preventDefault(), this.open(row));
+    const onkeydown = (event) =>
+      event.key === "Enter" && event.target === event.currentTarget && (event.preventDefault(), this.open(row));
     const element = h("tr.opens", { tabIndex: 0, onclick: () => this.open(row), onkeydown }, cells);
     element.dataset.key = this.keyOf(row);
     return element;
@@ -125,7 +158,10 @@ export function modal(selector, ...content) {
 
 /** Shows a page for these parameters, leaving out the empty ones; if it is there already, anew. */
 export function go(page, params) {
-  const target = href(page, Object.entries(params).filter(([, v]) => v !== "" && v !== undefined));
+  const target = href(
+    page,
+    Object.entries(params).filter(([, v]) => v !== "" && v !== undefined),
+  );
   if (location.hash === target) dispatchEvent(new Event("changed"));
   else location.hash = target;
 }
