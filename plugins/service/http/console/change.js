@@ -48,9 +48,9 @@ export function askForm({ title, fields, label, danger, submit }) {
 
 /**
  * The same for a call that can be planned. The button makes exactly the request whose plan is shown.
- * args() reads the fields; done(count, response) is the confirmation; then() runs after it.
+ * args() reads the fields; done(count, response) is the confirmation; after() runs then.
  */
-export function askChange({ title, fields = [], label, danger, name, args, done, then }) {
+export function askChange({ title, fields = [], label, danger, name, args, done, after }) {
   const preview = h("div.stack.preview");
   const anyway = h("input", { name: "allow_missing" });
   let [shown, plan, timer, round] = [null, null, 0, 0];
@@ -63,7 +63,7 @@ export function askChange({ title, fields = [], label, danger, name, args, done,
       result = await call(name, { ...shown, allow_missing: anyway.checked });
       count += result.count;
     } while (result.more);
-    then?.();
+    after?.();
     return [
       done(count, result),
       ...result.warnings.filter((warning) => !previewed.includes(warning)).map((warning) => `${sentence(warning)}.`),

@@ -67,7 +67,7 @@ function askSettings(group, now) {
     name: "groups/set",
     args: () => ({ group: named(), ...Object.fromEntries(values().filter(([key, value]) => value !== now[key])) }),
     done: () => `Consumer group ${named()} is ${group ? "changed" : "created"}.`,
-    then: () => go("groups", { group: named() }),
+    after: () => go("groups", { group: named() }),
   });
 }
 
@@ -193,7 +193,7 @@ function askDelete(group) {
     name: "groups/delete",
     args: () => ({ group, with_offsets: offsets.checked }),
     done: () => `Consumer group ${group} is deleted.`,
-    then: () => go("groups", {}),
+    after: () => go("groups", {}),
   });
 }
 

@@ -93,7 +93,7 @@ function askSettings(topic, now) {
       compact: compact.checked || undefined,
     }),
     done: () => `Topic ${named()} is ${topic ? "changed" : "created"}.`,
-    then: () => go("topics", { topic: named() }),
+    after: () => go("topics", { topic: named() }),
   });
 }
 
@@ -218,7 +218,7 @@ function topicDetail(topic) {
       name: "topics/delete",
       args: () => ({ topic }),
       done: () => `Topic ${topic} is deleted.`,
-      then: () => go("topics", {}),
+      after: () => go("topics", {}),
     });
   const changes = h(
     "div.bar",

@@ -71,7 +71,7 @@ function askUser(now) {
       enabled: enabled.checked,
     }),
     done: () => `User ${named()} is ${now ? "changed" : "created"}.`,
-    then: () => !now && go("users", { user: named() }),
+    after: () => !now && go("users", { user: named() }),
   });
 }
 
