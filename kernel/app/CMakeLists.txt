@@ -1,5 +1,5 @@
 # The broker's program and what both servers share. What tests look at is in libraries; a main only wires.
-tenon_library(app_support LAYER 3
+tenon_library(app_support LAYER 3 COLD
   PUBLIC tenon::base
   SOURCES
     src/support/completion.cpp
@@ -16,7 +16,7 @@ tenon_library(app_notify LAYER 3
   EXTERNAL_PRIVATE ${TENON_SYSTEMD}
   SOURCES src/support/service_manager.cpp)
 
-tenon_library(app_config LAYER 4
+tenon_library(app_config LAYER 4 COLD
   PUBLIC tenon::app_support tenon::app_notify tenon::config tenon::host tenon::logging tenon::tls
   PRIVATE tenon::api
   PRIVATE tenon::proto
@@ -32,7 +32,7 @@ tenon_library(app_config LAYER 4
     src/config/rocketmq_file.cpp
     src/servers/reloader.cpp)
 
-tenon_library(app_broker LAYER 6
+tenon_library(app_broker LAYER 6 COLD
   PUBLIC tenon::app_config tenon::broker tenon::host
   PRIVATE tenon::cluster tenon::proto
   SOURCES

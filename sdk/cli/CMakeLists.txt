@@ -9,7 +9,7 @@ tenon_library(app_report LAYER 3
 target_include_directories(tenon_app_report INTERFACE src)
 
 # What the commands do, apart from their options: nothing here includes CLI11, which is slow to compile.
-tenon_library(app_work LAYER 5
+tenon_library(app_work LAYER 5 COLD
   PUBLIC tenon::app_report tenon::app_support tenon::sdk_static tenon::net tenon::proto tenon::ops tenon::config
   SOURCES
     src/local/definitions_file.cpp

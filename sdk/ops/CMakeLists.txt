@@ -1,4 +1,4 @@
-tenon_library(ops LAYER 3
+tenon_library(ops LAYER 3 COLD
   PUBLIC tenon::base tenon::proto
   SOURCES
     src/cluster.cpp

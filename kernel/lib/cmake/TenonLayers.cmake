@@ -1,9 +1,10 @@
 # Declares libraries with their layer and refuses, at configure time, an arrow that points up.
 #
-#   tenon_library(<name> LAYER <n> [SHARED] [PUBLIC <tenon targets>] [PRIVATE <tenon targets>] [EXTERNAL <foreign targets>]
+#   tenon_library(<name> LAYER <n> [SHARED] [COLD] [PUBLIC <tenon targets>] [PRIVATE <tenon targets>] [EXTERNAL <foreign targets>]
 #                 [EXTERNAL_PRIVATE <foreign targets>] SOURCES <files> [HEADERS <public headers below include/>]
 #                 [ALONE <sources that are compiled by themselves in a unity build>])
 #
+# COLD is for code that no message passes through: it is optimised less, and so compiles quicker.
 # A library may depend on libraries of a lower layer only. Public headers live in include/ and are compiled alone by the target
 # all_verify_interface_header_sets; private ones live in src/ and are out of reach for others.
 
@@ -23,10 +24,13 @@ function(tenon_check_layer name layer)
   endforeach()
 endfunction()
 
-# tenon_compile_options(<target> [PLAIN]): PLAIN is without the precompiled header.
+# tenon_compile_options(<target> [PLAIN] [COLD]): PLAIN is without the precompiled header.
 function(tenon_compile_options target)
   if(NOT "PLAIN" IN_LIST ARGN)
     tenon_use_precompiled(${target} tenon_headers)
+  endif()
+  if("COLD" IN_LIST ARGN AND NOT TENON_SANITIZE)
+    target_compile_options(${target} PRIVATE $<$<CONFIG:Release,RelWithDebInfo>:-O1>)
   endif()
   target_compile_features(${target} PUBLIC cxx_std_20)
   target_compile_options(${target} PRIVATE
@@ -36,7 +40,7 @@ function(tenon_compile_options target)
 endfunction()
 
 function(tenon_library name)
-  cmake_parse_arguments(arg "SHARED" "LAYER" "PUBLIC;PRIVATE;EXTERNAL;EXTERNAL_PRIVATE;SOURCES;HEADERS;ALONE" ${ARGN})
+  cmake_parse_arguments(arg "SHARED;COLD" "LAYER" "PUBLIC;PRIVATE;EXTERNAL;EXTERNAL_PRIVATE;SOURCES;HEADERS;ALONE" ${ARGN})
   tenon_check_layer(tenon_${name} ${arg_LAYER} ${arg_PUBLIC} ${arg_PRIVATE})
   set_property(GLOBAL PROPERTY TENON_LAYER_tenon_${name} ${arg_LAYER})
   if(arg_SOURCES)
@@ -45,7 +49,11 @@ function(tenon_library name)
     else()
       add_library(tenon_${name} STATIC ${arg_SOURCES})
     endif()
-    tenon_compile_options(tenon_${name})
+    if(arg_COLD)
+      tenon_compile_options(tenon_${name} COLD)
+    else()
+      tenon_compile_options(tenon_${name})
+    endif()
     tenon_unity(tenon_${name} ${arg_ALONE})
     target_link_libraries(tenon_${name} PUBLIC ${arg_PUBLIC} ${arg_EXTERNAL} PRIVATE ${arg_PRIVATE} ${arg_EXTERNAL_PRIVATE})
     target_include_directories(tenon_${name} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/src)
@@ -62,12 +70,12 @@ function(tenon_library name)
   endif()
 endfunction()
 
-# tenon_program(<name> LAYER <n> SOURCES <files> LINK <tenon targets>): an installed program, checked like a library.
+# tenon_program(<name> LAYER <n> SOURCES <files> LINK <tenon targets>): an installed program, checked like a COLD library.
 function(tenon_program name)
   cmake_parse_arguments(arg "" "LAYER" "SOURCES;LINK" ${ARGN})
   tenon_check_layer(${name} ${arg_LAYER} ${arg_LINK})
   add_executable(${name} ${arg_SOURCES})
-  tenon_compile_options(${name})
+  tenon_compile_options(${name} COLD)
   tenon_unity(${name})
   target_link_libraries(${name} PRIVATE ${arg_LINK} CLI11::CLI11)
   target_include_directories(${name} PRIVATE src)

@@ -1,6 +1,6 @@
 find_path(TENON_TOMLPP_DIR toml++/toml.h REQUIRED)
 
-tenon_library(config LAYER 2
+tenon_library(config LAYER 2 COLD
   PUBLIC tenon::base
   SOURCES src/problems.cpp src/printer.cpp src/reader.cpp src/toml.cpp
   HEADERS

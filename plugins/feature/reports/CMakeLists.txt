@@ -1,4 +1,4 @@
-tenon_library(feature_reports LAYER 5
+tenon_library(feature_reports LAYER 5 COLD
   PUBLIC tenon::feature_common
   SOURCES
     src/clients.cpp

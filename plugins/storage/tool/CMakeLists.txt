@@ -1,4 +1,4 @@
-tenon_library(store_tool LAYER 5
+tenon_library(store_tool LAYER 5 COLD
   PUBLIC tenon::base tenon::proto tenon::store_common tenon::store_format
   SOURCES
     src/build.cpp
