@@ -98,10 +98,10 @@ void Stream::await(Socket::wait_type ready,
                    Done done,
                    std::size_t bytes,
                    std::function<void(Done)> next) {
-  socket_.async_wait(
-      ready, [this, call = std::move(done), bytes, resume = std::move(next)](ErrorCode error) {
-        error ? call(error, bytes) : resume(call);
-      });
+  socket_.async_wait(ready,
+                     [call = std::move(done), bytes, resume = std::move(next)](ErrorCode error) {
+                       error ? call(error, bytes) : resume(call);
+                     });
 }
 
 void Stream::async_handshake(Result<SslPtr> ssl, Done done) {

@@ -37,7 +37,7 @@ class CallArena {
  public:
   template <class Message>
   Message& make() {
-    return *google::protobuf::Arena::CreateMessage<Message>(&arena_);
+    return *Message::default_instance().New(&arena_);
   }
   /// Without the contents of long texts.
   std::size_t grown_bytes() const { return arena_.SpaceAllocated() - first_block_.size(); }

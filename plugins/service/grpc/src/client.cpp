@@ -30,7 +30,8 @@ std::string language_of(std::string_view word) {
 
 void write(Call& call, const google::protobuf::MessageLite& message) {
   if (call.is_open()) {
-    message.SerializeWithCachedSizesToArray(call.add_message(message.ByteSizeLong()));
+    static_cast<void>(
+        message.SerializeWithCachedSizesToArray(call.add_message(message.ByteSizeLong())));
   }
 }
 

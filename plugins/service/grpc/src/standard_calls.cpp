@@ -2,6 +2,8 @@
 
 #include "client.h"
 
+#include "tenon/base/check.h"
+
 #include <algorithm>
 
 #include <descriptors.pb.h>
@@ -9,7 +11,8 @@
 namespace tenon::service_grpc {
 
 StandardServices::StandardServices() {
-  descriptors_.ParseFromArray(pb::kDescriptors, sizeof pb::kDescriptors);
+  const bool parsed = descriptors_.ParseFromArray(pb::kDescriptors, sizeof pb::kDescriptors);
+  TENON_CHECK(parsed, "the built-in descriptors are damaged");
   for (const File& file : descriptors_.files()) {
     for (const auto& service : file.services()) {
       services_.push_back(file.package() + "." + service.name());
