@@ -44,9 +44,9 @@ class Tenon(ConanFile):
             raise ConanInvalidConfiguration("Tenon's SDK runs on Linux only")
 
     def system_requirements(self) -> None:
+        Apt(self).install_substitutes(["libboost1.81-dev"], ["libboost-dev"])  # Debian 12, Debian 13
         Apt(self).install(
             [
-                "libboost1.81-dev",
                 "libdeflate-dev",
                 "libfmt-dev",
                 "liblz4-dev",

@@ -1,17 +1,18 @@
 # shellcheck shell=bash
-# Sourced by the scripts that work in an empty Debian 12. Both functions need root.
+# Sourced by the scripts that work in an empty Debian. Both functions need root.
 
 # make_debian_root DIRECTORY [SUITE]: debootstrap's minbase, with this machine's mirrors, proxies and extra certificate authorities.
 make_debian_root() {
-  local root=$1 suite=${2:-bookworm} sources mirror log path
-  # On a machine that is no Debian 12 there are none, and debootstrap takes its default mirror.
+  local root=$1 suite=${2:-bookworm} own sources mirror log path
+  own=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+  # On a machine that is no Debian there are none, and debootstrap takes its default mirror.
   # shellcheck disable=SC2016 # apt expands these
-  sources=$(apt-get indextargets --format 'deb $(REPO_URI) $(RELEASE) main' 'Origin: Debian' 2>/dev/null | awk '$3 ~ /^bookworm/' | sort -u || true)
-  mirror=$(awk '$3 == "bookworm" { print $2; exit }' <<<"$sources")
+  sources=$(apt-get indextargets --format 'deb $(REPO_URI) $(RELEASE) main' 'Origin: Debian' 2>/dev/null | awk -v own="$own" 'index($3, own) == 1' | sort -u || true)
+  mirror=$(awk -v own="$own" '$3 == own { print $2; exit }' <<<"$sources")
   echo "making an empty Debian $suite in $root"
   install -d -m 755 "$root"
   log=$(debootstrap --variant=minbase "$suite" "$root" ${mirror:+"$mirror"} 2>&1) || { tail <<<"$log" >&2; return 1; }
-  [ -z "$sources" ] || echo "${sources//bookworm/$suite}" >"$root/etc/apt/sources.list"
+  [ -z "$sources" ] || echo "${sources// $own/ $suite}" >"$root/etc/apt/sources.list"
   apt-config dump Acquire | grep -iE '^Acquire::(https?::Proxy|Check-)' >"$root/etc/apt/apt.conf.d/50host" || true
   for path in /etc/hosts /etc/resolv.conf /usr/local/share/ca-certificates; do copy_if_present $path "$root$path"; done
 }

@@ -3,7 +3,8 @@ install(FILES ${PROJECT_SOURCE_DIR}/LICENSE TYPE DOC COMPONENT tenon_licenses)
 set(licenses ${CMAKE_INSTALL_DOCDIR}/licenses)
 
 foreach(package
-    libboost1.81-dev libcli11-dev libdeflate-dev libfmt-dev libjs-chart.js liblz4-dev libnghttp2-dev libprotobuf-dev libspdlog-dev
+    libboost${Boost_VERSION_MAJOR}.${Boost_VERSION_MINOR}-dev
+    libcli11-dev libdeflate-dev libfmt-dev libjs-chart.js liblz4-dev libnghttp2-dev libprotobuf-dev libspdlog-dev
     libssl-dev libsystemd-dev libtomlplusplus-dev libyaml-cpp-dev libzstd-dev prometheus-cpp-dev tao-pegtl-dev zlib1g-dev)
   file(REAL_PATH /usr/share/doc/${package}/copyright text)
   string(REGEX REPLACE "-dev$" "" name ${package})

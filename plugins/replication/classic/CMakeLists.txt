@@ -15,9 +15,6 @@ tenon_library(replication_classic LAYER 4
     src/channel.cpp
     src/waiter.cpp)
 target_include_directories(tenon_replication_classic INTERFACE src)
-if(TENON_FUZZ) # clang 14 cannot assemble coroutines with this check
-  target_compile_options(tenon_replication_classic PRIVATE -fno-sanitize=function)
-endif()
 tenon_add_builtin_plugin(tenon.replication.async
   LIB tenon::replication_classic ENTRY src/async.cpp ENTRY_SYMBOL tenon_entry_replication_async)
 tenon_add_builtin_plugin(tenon.replication.sync

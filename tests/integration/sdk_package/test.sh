@@ -50,10 +50,10 @@ static_flags=$(pkg-config --static --cflags --libs tenon-client)
 quiet 120 cc -std=c11 "$examples/c_client.c" -o "$tmp/c/c_static" ${static_flags/-ltenon/-l:libtenon.a}
 # The library is built by g++; programs may be built by clang (with g++'s standard library).
 clang=()
-if command -v clang++-14 >/dev/null; then
+if command -v clang++-19 >/dev/null; then
   clang=(send_clang)
   # shellcheck disable=SC2046
-  quiet 120 clang++-14 -std=c++20 -Wall -Wextra -Werror "$examples/send_async.cpp" -o "$tmp/out/send_clang" $(pkg-config --cflags --libs tenon-client) -Wl,-rpath,"$libdir"
+  quiet 120 clang++-19 -std=c++20 -Wall -Wextra -Werror "$examples/send_async.cpp" -o "$tmp/out/send_clang" $(pkg-config --cflags --libs tenon-client) -Wl,-rpath,"$libdir"
 fi
 
 quiet 60 "$tmp/out/tested"
