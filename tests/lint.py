@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Lints C and C++ (clang-tidy), Python (ruff, mypy), shell scripts (shellcheck) and Rust (clippy).
+"""Lints C and C++ (clang-tidy), Python (ruff, mypy), JavaScript (Biome), shell scripts (shellcheck) and Rust (clippy),
+and checks the format of Python and JavaScript.
 
 The files of the first release, listed in tests/lint_exempt.txt, are left alone; rename a line there when you move its
 file. `tests/install_packages.sh lint` installs the tools. clang-tidy reads the compile commands of a configured build
@@ -21,7 +22,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "tenon"
-PYTHON_TOOLS = CACHE / "lint-tools" / "bin"
+TOOLS = CACHE / "lint-tools" / "bin"
 SOURCES, HEADERS = (".c", ".cpp"), (".h", ".hpp")
 NOT_OURS = {"build", "target", "node_modules", "__pycache__", ".git", ".cache"}
 INCLUDE = re.compile(r'^\s*#\s*include\s+["<]([^">]+)[">]', re.MULTILINE)
@@ -120,7 +121,7 @@ def tidy_unit(unit: Unit, files: set[Path]) -> bool:
     read = sorted(closure(unit.path))
     reported = json.dumps([{"name": str(path)} for path in read if path in files])
     argv = [
-        "clang-tidy-14",
+        "clang-tidy-19",
         "--quiet",
         f"--config-file={ROOT}/.clang-tidy",
         f"--line-filter={reported}",
@@ -150,6 +151,16 @@ def is_test(script: Path) -> bool:
     return parts[0] == "tests" and len(parts) > 2 and parts[1] != "bench"
 
 
+def ruff(files: list[Path]) -> bool:
+    options = ["--no-cache", "--config=tests/ruff.toml", *map(str, files)]
+    commands = ["check", "--output-format=concise"], ["format", "--diff"]
+    return all([run([str(TOOLS / "ruff"), *command, *options]) for command in commands])
+
+
+def biome(files: list[Path]) -> bool:
+    return run([str(TOOLS / "biome"), "ci", "--error-on-warnings", "--colors=off", *map(str, files)], ROOT / "tests")
+
+
 def mypy(files: list[Path]) -> bool:
     options = [
         "--disallow-untyped-defs",
@@ -157,7 +168,7 @@ def mypy(files: list[Path]) -> bool:
         "--ignore-missing-imports",
         f"--cache-dir={ROOT}/build/mypy",
     ]
-    return all([run([str(PYTHON_TOOLS / "mypy"), *options, str(path)]) for path in files])
+    return run([str(TOOLS / "mypy"), "--explicit-package-bases", *options, *map(str, files)])
 
 
 def clippy(files: list[Path]) -> bool:
@@ -198,14 +209,14 @@ def main() -> int:
     def of_kind(*suffixes: str) -> list[Path]:
         return [path for path in files if path.suffix in suffixes]
 
-    ruff = [str(PYTHON_TOOLS / "ruff"), "check", "--no-cache", "--output-format=concise", "--config=tests/ruff.toml"]
     linters = [
         (
             "shellcheck",
             of_kind(".sh"),
             lambda paths: run(["shellcheck", "--severity=warning", "--format=gcc", *map(str, paths)]),
         ),
-        ("ruff", of_kind(".py"), lambda paths: run([*ruff, *map(str, paths)])),
+        ("ruff", of_kind(".py"), ruff),
+        ("biome", of_kind(".js"), biome),
         ("mypy", [path for path in of_kind(".py") if not is_test(path)], mypy),
         ("clippy", of_kind(".rs"), clippy),
         ("clang-tidy", of_kind(*SOURCES, *HEADERS), lambda paths: clang_tidy(paths, args.build.resolve(), args.jobs)),

@@ -98,7 +98,7 @@ const operations = {
     transactions.set(receipt.messageId, transaction);
     return { id: receipt.messageId, handle: receipt.recallHandle };
   },
-  close: (call, client) => client.shutdown(),
+  close: (_call, client) => client.shutdown(),
   commit: (call) => transactions.get(call.id).commit(),
   rollback: (call) => transactions.get(call.id).rollback(),
   recall: (call, producer) => producer.recallMessage(call.topic, call.handle),
