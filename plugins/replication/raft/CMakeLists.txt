@@ -35,8 +35,8 @@ endif()
 set(shim ${CMAKE_CURRENT_BINARY_DIR}/libtenon_raft_shim.a)
 add_custom_command(OUTPUT ${shim}
   COMMAND ${CMAKE_COMMAND} -E env ${protoc}
-    ${TENON_CARGO} build --quiet --release --locked --target-dir ${TENON_CARGO_TARGET_DIR}
-  COMMAND ${CMAKE_COMMAND} -E copy ${TENON_CARGO_TARGET_DIR}/release/libtenon_raft_shim.a ${shim}
+    ${TENON_CARGO} build --quiet --release --locked ${TENON_CARGO_OPTIONS}
+  COMMAND ${CMAKE_COMMAND} -E copy ${TENON_CARGO_OUTPUT}/release/libtenon_raft_shim.a ${shim}
   DEPENDS shim/Cargo.toml shim/Cargo.lock shim/src/lib.rs
   WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/shim
   COMMENT "Building raft-rs and its shim with cargo" VERBATIM)

@@ -7,8 +7,8 @@ string(REGEX REPLACE "^dev$" debug output ${TENON_S3_PROFILE})
 
 set(shim ${CMAKE_CURRENT_BINARY_DIR}/libtenon_s3_shim.a)
 add_custom_command(OUTPUT ${shim}
-  COMMAND ${TENON_CARGO} build --quiet --profile ${TENON_S3_PROFILE} --locked --target-dir ${TENON_CARGO_TARGET_DIR}
-  COMMAND ${CMAKE_COMMAND} -E copy ${TENON_CARGO_TARGET_DIR}/${output}/libtenon_s3_shim.a ${shim}
+  COMMAND ${TENON_CARGO} build --quiet --profile ${TENON_S3_PROFILE} --locked ${TENON_CARGO_OPTIONS}
+  COMMAND ${CMAKE_COMMAND} -E copy ${TENON_CARGO_OUTPUT}/${output}/libtenon_s3_shim.a ${shim}
   DEPENDS shim/Cargo.toml shim/Cargo.lock shim/src/lib.rs
   WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/shim
   COMMENT "Building object_store and its shim with cargo" VERBATIM)
