@@ -7,7 +7,8 @@
 #   tests/run.sh --quick         only: format build tests
 #   tests/run.sh --further       what CI runs afterwards: benchmarks instructions fuzz-targets interop asan-build lint asan-tests
 #   tests/run.sh --full          all of those with TENON_FULL=1 (fresh seeds, slow cases, more Java versions), and:
-#                                package tsan-build tsan-tests fuzz-build fuzz-tests long-loops disk-faults soak bench-smoke
+#                                package asan-cluster tsan-build tsan-tests tsan-cluster fuzz-build fuzz-tests long-loops
+#                                disk-faults soak bench-smoke newest arm64
 #   tests/run.sh STEP...         only these steps, on what was built before
 #   tests/run.sh --repeat N      builds, then runs each test of the release build N times in a row beside a busy loop
 #
@@ -15,10 +16,10 @@
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
 
-usage() { sed -n '2,14s/^# \?//p' tests/run.sh; exit 2; }
+usage() { sed -n '2,15s/^# \?//p' tests/run.sh; exit 2; }
 default_steps=(format build tests cluster clients)
 further_steps=(benchmarks instructions fuzz-targets interop asan-build lint asan-tests)
-full_steps=(package tsan-build tsan-tests fuzz-build fuzz-tests long-loops disk-faults soak bench-smoke)
+full_steps=(package asan-cluster tsan-build tsan-tests tsan-cluster fuzz-build fuzz-tests long-loops disk-faults soak bench-smoke newest arm64)
 steps=() interop=yes quick=no repeat=
 while [ $# -gt 0 ]; do
   case $1 in
@@ -124,6 +125,13 @@ run_interop() { # PART
   return $rc
 }
 
+asan_cluster() { build asan all && run_tests asan -j "$jobs" -L '^(cluster|tool)$'; }
+
+toolchain() { # COMMAND...: exit code 77 says that this machine cannot run it
+  "$@" && return
+  [ $? = 77 ] && counts='0 0 1'
+}
+
 long_loops() {
   TENON_LIFE_CYCLES=10000 build/release/tests/unit_testing -tc='many lives*' &&
     TENON_ROUNDS=1000 build/release/tests/unit_store_file -ts=store_file/crash,store_file/power
@@ -148,7 +156,7 @@ busy_loop() { while :; do :; done; }
 # The tests wait much of their time. These steps get only the processor time that the tests leave.
 idle_time_steps() {
   chrt --idle --pid 0 $BASHPID 2>/dev/null || renice -n 19 -p $BASHPID >/dev/null
-  step asan-build build build asan unit_tests
+  step asan-build build build asan unit_tests tenon tenon-broker tenon-namesrv plugins/all
   step lint - python3 tests/lint.py --jobs "$jobs"
 }
 
@@ -156,6 +164,7 @@ groups=(build test)
 [ "${TENON_FULL:-}" != 1 ] || groups+=(s3 nginx)
 ! chosen lint || groups+=(lint)
 ! chosen package || groups+=(deb release deb-test interop)
+! chosen arm64 || groups+=(chroot)
 ! chosen instructions || groups+=(profile)
 ! { chosen clients || chosen interop; } || [ $interop = no ] || groups+=(interop)
 bash tests/install_packages.sh "${groups[@]}" || exit 1
@@ -177,18 +186,22 @@ else
 fi
 step instructions benchmarks python3 -m tests.bench.instructions
 while chosen asan-build && [ ! -s "$results/asan-build" ] && kill -0 $idle 2>/dev/null; do sleep 1; done
-step asan-tests asan-build run_tests asan -j "$jobs" -L '^unit$'
+step asan-tests asan-build run_tests asan -j "$jobs" -L '^(unit|main_jobs)$'
 wait $idle
 
 step package build run_tests release -L '^package$'
+step asan-cluster asan-build asan_cluster
 step tsan-build - build tsan all
-step tsan-tests tsan-build run_tests tsan -j "$jobs" -LE '^cluster$'
+step tsan-tests tsan-build run_tests tsan -j "$jobs" -LE '^(cluster|tool)$'
+step tsan-cluster tsan-build run_tests tsan -j "$jobs" -L '^(cluster|tool)$'
 step fuzz-build - build fuzz fuzzers tenon_sdk_static # the SDK has to build with clang too
 step fuzz-tests fuzz-build run_tests fuzz -j "$jobs" -L '^fuzz$'
 step long-loops build long_loops
 step disk-faults build disk_faults
 step soak build python3 -m tests.soak.soak --seconds "${SOAK_SECONDS:-140}"
 step bench-smoke benchmarks bash tests/bench/smoke.sh
+step newest - toolchain bash tests/toolchains/newest.sh
+step arm64 - toolchain bash tests/in_empty_debian.sh --release 13 --share-ccache 'bash tests/toolchains/arm64.sh'
 [ $quick = no ] || skip others --quick
 
 broken=() again=()

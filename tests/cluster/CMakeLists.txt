@@ -1,5 +1,5 @@
-# Brokers as real processes. Their cases wait for timers, which sanitizers would only make longer.
-if(TENON_SANITIZE OR TENON_FUZZ)
+# Brokers as real processes.
+if(TENON_FUZZ)
   return()
 endif()
 
@@ -20,7 +20,7 @@ function(tenon_cluster_test module)
     list(APPEND command --jobs ${arg_JOBS})
   endif()
   add_test(NAME ${name} COMMAND ${command} ${arg_ARGUMENTS})
-  set_tests_properties(${name} PROPERTIES LABELS cluster TIMEOUT 1200)
+  set_tests_properties(${name} PROPERTIES LABELS cluster TIMEOUT ${TENON_CASES_TIMEOUT})
   if(arg_KILL_LOOP)
     add_custom_target(${name}_long
       COMMAND sh -c "exec \"$@\" --minutes \"\${MINUTES:-30}\" kill-loop" sh ${command}
@@ -42,6 +42,12 @@ if(TARGET tenon_plugin_${raft})
 else()
   set(modes_without_raft sync) # matches async too
   set(groups_without_raft pair/)
+endif()
+
+# What CI runs under AddressSanitizer: some of the cases below, and of the tool's.
+if(TENON_SANITIZE MATCHES "address")
+  tenon_cluster_test(main_jobs JOBS 3)
+  set_tests_properties(cluster_main_jobs PROPERTIES LABELS main_jobs)
 endif()
 
 tenon_cluster_test(access.acl JOBS 3)

@@ -8,10 +8,11 @@ import signal
 import time
 import traceback
 
-from tests.harness import clients, cluster, runner
+from tests.harness import clients, cluster, runner, sanitizers
 from tests.harness.servers import Server, arguments
 
 TAIL_LINES = 40  # of each log of a failed case
+REPORT_LINES = 200  # of each process that a sanitizer has reported
 
 
 def log_tails(ctx):
@@ -63,7 +64,7 @@ def main(description):
     cluster.BIN = os.path.abspath(arguments.bin)
     if arguments.list:
         for c in runner.CASES:
-            print(f"{c.name}  {(c.function.__doc__ or ' ').splitlines()[0]}")
+            print(c.name, "", *(c.function.__doc__ or "").split())
         return 0
 
     def interrupted(*_):
@@ -72,7 +73,14 @@ def main(description):
 
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, interrupted)
+    if sanitizers.runtime():
+        runner.CASES[:] = [c for c in runner.CASES if c.function not in sanitizers.left_out]
+    reports = sanitizers.watch()
     runner.CASES[:] = [c._replace(function=explaining(c.function)) for c in runner.CASES]
-    return runner.Runner(
+    code = runner.Runner(
         against="tenon", selected=arguments.names, keep=arguments.keep, no_skip=False, jobs=arguments.jobs
     ).run()
+    for name, text in reports().items():
+        print(f"FAIL {name}: a sanitizer reports", *text.splitlines()[:REPORT_LINES], sep="\n  | ")
+        code = 1
+    return code

@@ -5,11 +5,12 @@ import atexit
 import functools
 import json
 import os
+import resource
 import signal
 import subprocess
 import tempfile
 
-from tests.harness import cluster, remoting, runner
+from tests.harness import cluster, remoting, runner, sanitizers
 
 case = runner.case
 free_port = cluster.free_port
@@ -131,6 +132,11 @@ class Server:
     @property
     def pid(self):
         return self.process.pid
+
+    def limit_memory(self, limit):
+        """In bytes of data. A sanitizer needs far more address space, so there a case runs without the limit."""
+        if not sanitizers.runtime():
+            resource.prlimit(self.pid, resource.RLIMIT_DATA, (limit, limit))
 
     def output(self, begin=0):
         """What all its processes have logged so far. A line that must be there needs wait_logged."""

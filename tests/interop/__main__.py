@@ -28,7 +28,7 @@ def main():
         runner.CASES[:] = [c for c in runner.CASES if (c.name in BASIC) == (a.part == "basic")]
     if a.list:
         for c in runner.CASES:
-            print(c.name + ("" if c.java_too else "  (Tenon only)") + ("  (TENON_FULL=1)" if c.full else "") + f"  {(c.function.__doc__ or '').splitlines()[0] if c.function.__doc__ else ''}")
+            print(c.name + ("" if c.java_too else "  (Tenon only)") + ("  (TENON_FULL=1)" if c.full else "") + f"  {' '.join((c.function.__doc__ or '').split())}")
         return 0
 
     # A loaded machine is no reason to reject a send.

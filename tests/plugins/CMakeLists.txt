@@ -1,6 +1,5 @@
 # What an author of plug-ins uses: the conformance kit, the templates and the examples.
-# A program with a sanitizer cannot share a process with what these tests compile without.
-if(TENON_SANITIZE OR TENON_FUZZ)
+if(TENON_FUZZ)
   return()
 endif()
 
@@ -13,6 +12,11 @@ foreach(kind parking blocking)
   tenon_compile_options(tenon_plugin_test_${kind})
   target_compile_definitions(tenon_plugin_test_${kind} PRIVATE TENON_TEST_PARKS=$<IF:$<STREQUAL:${kind},parking>,true,false>)
 endforeach()
+
+# A program with a sanitizer cannot share a process with what these tests compile without.
+if(TENON_SANITIZE)
+  return()
+endif()
 
 add_test(NAME plugins_feature COMMAND ${TENON_PYTHON_MODULE} tests.plugins.own_feature --bin ${PROJECT_BINARY_DIR}/bin)
 set_tests_properties(plugins_feature PROPERTIES TIMEOUT 900 LABELS integration)

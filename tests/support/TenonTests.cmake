@@ -1,5 +1,9 @@
 # Followed by the name of a module, such as tests.cluster.raft.
 set(TENON_PYTHON_MODULE env PYTHONPATH=${PROJECT_SOURCE_DIR} python3 -B -m)
+set(TENON_CASES_TIMEOUT 1200) # seconds, for a program of many cases
+if(TENON_SANITIZE)
+  set(TENON_CASES_TIMEOUT 3600)
+endif()
 
 # Test code is half of a build, and most of it runs once, so it is not optimised. What it links is optimised as the preset says.
 set(TENON_TEST_OPTIONS -DDOCTEST_CONFIG_SUPER_FAST_ASSERTS)

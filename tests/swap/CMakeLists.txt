@@ -1,4 +1,4 @@
-# Plug-ins that are replaced while they serve. Not under the label cluster, so that sanitizers run it.
+# Plug-ins that are replaced while they serve.
 if(TENON_FUZZ)
   return()
 endif()

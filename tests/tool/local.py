@@ -11,6 +11,7 @@ import time
 from pathlib import Path
 
 from tests import harness
+from tests.harness import sanitizers
 from tests.tool.support import HANG, Site, cluster, environment, run
 
 case = harness.case
@@ -80,7 +81,7 @@ sdk.tenon_client_destroy(client)
         done = subprocess.run(
             [sys.executable, "-B", "-c", script, folder],
             cwd=loaded_in,
-            env=environment(),
+            env=environment(LD_PRELOAD=sanitizers.runtime() or "", LSAN_OPTIONS="detect_leaks=0"),  # Python has its own
             capture_output=True,
             text=True,
             timeout=HANG,

@@ -25,8 +25,7 @@ resource.setrlimit(resource.RLIMIT_STACK, (MIB, resource.getrlimit(resource.RLIM
 
 
 def cap(server):
-    limit = cluster.memory_kb(server.pid, "VmData") * KIB + ROOM
-    resource.prlimit(server.pid, resource.RLIMIT_DATA, (limit, limit))
+    server.limit_memory(cluster.memory_kb(server.pid, "VmData") * KIB + ROOM)
     return server
 
 

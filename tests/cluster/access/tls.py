@@ -12,7 +12,7 @@ import warnings
 from pathlib import Path
 
 from tests import harness
-from tests.harness import GONE, HANG, case, cluster, remoting
+from tests.harness import GONE, HANG, case, cluster, remoting, sanitizers
 from tests.harness.certificates import Identity, authority, issue, openssl
 
 MIB = 1 << 20
@@ -383,7 +383,7 @@ def large_pulls(ctx):
         }
         for opaque in [c.start(remoting.PULL, first) for _ in range(25)]:
             assert bodies[0] in c.wait(opaque).body
-            assert cluster.memory_kb(broker.pid) - before < 32 * 1024
+            assert sanitizers.runtime() or cluster.memory_kb(broker.pid) - before < 32 * 1024
 
 
 @case("any-segmentation")

@@ -7,7 +7,7 @@ import struct
 import sys
 
 from tests import harness
-from tests.harness import case, remoting, topic_fields, wait_for
+from tests.harness import case, remoting, sanitizers, topic_fields, wait_for
 
 DELETE_TOPIC, TOPIC_LIST, TOPIC_STATS, UPDATE_GROUP, DELETE_GROUP, ALL_GROUPS = 215, 18, 202, 200, 207, 201
 LOCK, CONSUME_STATS, UPDATE_CONFIG, MEMBERS, ALL_OFFSETS = 41, 208, 25, 38, 43
@@ -16,7 +16,7 @@ MIB = 1 << 20
 
 class LimitedBroker(harness.Broker):
     def argv(self):
-        return ["prlimit", f"--data={512 * MIB}", "--", *super().argv()]
+        return ([] if sanitizers.runtime() else ["prlimit", f"--data={512 * MIB}", "--"]) + super().argv()
 
 
 def done(answer):

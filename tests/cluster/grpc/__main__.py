@@ -5,7 +5,6 @@ import hashlib
 import json
 import os
 import re
-import resource
 import signal
 import socket
 import ssl
@@ -359,8 +358,7 @@ def limits(ctx):
     assert good.receive(name, "slow") == []
     for _ in range(200):
         expect(good.send(name, body))
-    cap = cluster.memory_kb(broker.pid, "VmData") * 1024 + 128 * MIB
-    resource.prlimit(broker.pid, resource.RLIMIT_DATA, (cap, cap))
+    broker.limit_memory(cluster.memory_kb(broker.pid, "VmData") * 1024 + 128 * MIB)
     quiet = topic(broker, "Quiet")
 
     @contextlib.contextmanager

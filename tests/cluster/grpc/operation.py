@@ -5,7 +5,7 @@ import json
 import re
 import time
 
-from tests.harness import Broker, NameServer, case, remoting, wait_for
+from tests.harness import Broker, NameServer, case, remoting, sanitizers, wait_for
 from tests.harness import grpc_wire as wire
 from tests.harness.grpc_site import (
     CONSUMERS,
@@ -143,6 +143,7 @@ def linger(ctx):
 
 
 @case("operation/exceptions")
+@sanitizers.without  # it replaces malloc
 def exceptions(ctx):
     """An exception in the gRPC or HTTP service is logged with its text, and fails one call or connection."""
     namesrv = NameServer(ctx).start()

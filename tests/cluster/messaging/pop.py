@@ -2,13 +2,12 @@
 
 import json
 import re
-import resource
 import sys
 import time
 
 from tests import harness
 from tests.cluster.messaging import pop_faults  # noqa: F401  (registers its cases)
-from tests.harness import case, remoting, topic_fields, wait_for
+from tests.harness import case, remoting, sanitizers, topic_fields, wait_for
 from tests.harness.pop_client import (
     ACK,
     BATCH_ACK,
@@ -286,12 +285,10 @@ def priority_settings(ctx):
 
 
 @case("memory-of-a-deleted-group")
+@sanitizers.without  # their allocators keep what is freed
 def memory_of_a_deleted_group(ctx):
     """It goes back to the system, though another consumer group has taken memory since."""
     broker, count = lone_broker(ctx, {"storage": {"options": {"commitlog_file": "16MiB"}}}), 4000
-    with open(f"/proc/{broker.pid}/maps") as f:
-        if re.search("lib[at]san", f.read()):
-            return  # their allocators keep what is freed
     send(broker, range(count))
     before = harness.cluster.memory_kb(broker.pid)
     for group in range(21):
@@ -340,7 +337,7 @@ def memory_cap(ctx):
     """Unsettled messages and waiting receives reach their limits within 128 MiB, and a restart has them all."""
     unsettled, parked = 192_000, 20_000
     broker = lone_broker(ctx, with_options(unsettled_max=unsettled, parked_max=parked, group_parked_max=parked))
-    resource.prlimit(broker.pid, resource.RLIMIT_DATA, (512 << 20, 512 << 20))  # with the stacks of threads
+    broker.limit_memory(512 << 20)  # with the stacks of threads
     broker.create_topic("Empty", 1)
     send(broker, range(640))
     c, waits = Consumer(broker), Consumer(broker, topic="Empty")
@@ -357,8 +354,7 @@ def memory_cap(ctx):
 
     assert "parked_max" in wait_for("a receive is refused", refused)[0].remark
     send(broker, ["still served"])
-    with open(f"/proc/{broker.pid}/status") as f:
-        assert int(re.search(r"RssAnon:\s*(\d+)", f.read())[1]) < 128 << 10
+    assert sanitizers.runtime() or harness.cluster.memory_kb(broker.pid) < 128 << 10
     broker.kill()
     assert "unsettled_max" in Consumer(broker.start()).ask().remark
 

@@ -1,5 +1,6 @@
 /* Preloaded into a broker. A fault is on while a file of its name exists in the directory $FAULTS. */
 #define _GNU_SOURCE
+#include <dlfcn.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -41,7 +42,9 @@ ssize_t write(int fd, const void* bytes, size_t count) {
     errno = ENOSPC;
     return -1;
   }
-  return syscall(SYS_write, fd, bytes, count);
+  ssize_t (*real)(int, const void*, size_t); /* ThreadSanitizer must see a thread wake another */
+  *(void**)&real = dlsym(RTLD_NEXT, "write");
+  return real(fd, bytes, count);
 }
 
 /* Half used or nearly full, whatever the machine's own disk is. */

@@ -1,0 +1,64 @@
+"""Cases of the cluster and the tool in which every bundled plug-in does its main job. They need only the product."""
+
+import importlib
+import json
+import sys
+
+from tests import harness
+from tests.harness import runner
+from tests.tool import strategies
+
+# A module below tests, the plug-ins that work in its cases, and those cases. Each precedes those that import it.
+JOBS = [
+    ("cluster.access.acl_users", "auth.acl", "acl-users acl-entries acl-tool"),
+    ("cluster.access.quota", "quota", "topics rate"),
+    ("cluster.access.secured_groups", "", "pair/copies-the-log raft/fail-over-keeps-accounts-revoked"),
+    ("cluster.archive.lone", "archive store.file", "reads/plain restore expiry-and-merging deleted-topic compaction"),
+    (
+        "cluster.broker.features",
+        "feature.delay feature.timer feature.transaction txn.default",
+        "without-transactions without-timer-for-a-while damaged-records",
+    ),
+    ("cluster.broker.reports", "feature.reports", "as-recorded"),
+    (
+        "cluster.classic.faults",
+        "replication.async replication.sync",
+        "fault-restarts-async fault-restarts-sync fault-divergence-sync",
+    ),
+    ("cluster.grpc.__main__", "service.grpc", "calls/both-directions calls/kinds calls/sessions standard-services tls"),
+    ("cluster.http.api", "service.http", "cluster groups dead-letters changes browse"),
+    ("cluster.http.service", "service.http", "metrics-values bad-requests"),
+    ("cluster.messaging.dedup", "feature.dedup", "retry-through-a-follower"),
+    ("cluster.messaging.lite", "store.memory", "memory-store deletion"),
+    (
+        "cluster.messaging.pop",
+        "feature.pop filter.tag filter.sql92",
+        "acknowledge invisible-time long-polling filters fifo dead-letters fault-sigkill",
+    ),
+    ("cluster.raft.faults", "replication.raft", "fault-leader-killed fault-metadata"),
+    ("tool.draining", "", "drain-counts-everything"),
+    ("tool.definitions", "", "definitions-apply"),
+]
+
+
+def every_plug_in(ctx):
+    named = {f"tenon.{name}" for _, names, _ in JOBS for name in names.split()}
+    named |= {*strategies.SELECTORS, *strategies.ALLOCATORS}
+    bundled = {plugin["id"] for plugin in json.loads(harness.tool("--json", "plugin", "list").stdout)}
+    assert bundled == named, bundled ^ named
+
+
+def select():
+    chosen = list(runner.CASES)  # the strategies
+    for module, _, names in JOBS:
+        runner.CASES.clear()
+        importlib.import_module(f"tests.{module}")
+        cases = {case.name: case for case in runner.CASES}
+        chosen += [cases[name]._replace(name=f"{module.split('.')[1]}/{name}") for name in names.split()]
+    runner.CASES[:] = chosen
+    harness.case("every-plug-in-has-a-case")(every_plug_in)
+
+
+if __name__ == "__main__":
+    select()
+    sys.exit(harness.main(__doc__))

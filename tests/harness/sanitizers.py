@@ -1,0 +1,44 @@
+"""Programs that are built with a sanitizer: a report of any of them fails the test, even if the process is killed
+afterwards or expected to fail."""
+
+import atexit
+import functools
+import os
+import re
+import subprocess
+import tempfile
+from pathlib import Path
+
+from tests.harness import cluster
+
+# Beside AddressSanitizer, UBSan writes its report to the program's output and only the summary to the file.
+OPTIONS = {
+    "ASAN_OPTIONS": "verify_asan_link_order=0",  # shims are preloaded
+    "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1",
+    "TSAN_OPTIONS": "second_deadlock_stack=1",
+}
+left_out = set()
+
+
+@functools.cache
+def runtime():
+    """The library of the sanitizer that the programs link, or None."""
+    linked = subprocess.run(["ldd", Path(cluster.BIN, "tenon-broker")], capture_output=True, text=True, check=False)
+    found = re.search(r"=> (\S+/lib[at]san\.so\S*)", linked.stdout)
+    return found and found[1]
+
+
+def without(function):
+    """Below @case: the case cannot work with a sanitizer."""
+    left_out.add(function)
+    return function
+
+
+def watch():
+    """Has every program that starts from now on report into a directory. Returns a function that reads the reports."""
+    directory = Path(tempfile.mkdtemp(prefix="tenon-sanitizer-"))
+    directory.chmod(0o1777)  # some programs run as another user
+    atexit.register(cluster.remove, directory)
+    for name, options in OPTIONS.items():
+        os.environ[name] = f"{options}:{os.environ.get(name, '')}:log_exe_name=1:log_path={directory}/report"
+    return lambda: {path.name: path.read_text(errors="replace") for path in sorted(directory.iterdir())}
