@@ -66,6 +66,7 @@ if(NOT TENON_SANITIZE AND NOT TENON_FUZZ)
   endif()
 endif()
 add_test(NAME doc_links COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/doc_links.py)
+add_test(NAME missing_packages COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/missing_packages.sh)
 tenon_example_test(c_client --topic Orders $<TARGET_FILE:example_c_client> Orders)
 # A library with a sanitizer cannot be loaded by a program without. Two libraries with the same things in them, hidden, are an
 # error to AddressSanitizer.
