@@ -254,13 +254,12 @@ struct FeatureSpy::Calls {
 };
 
 const tenon_entry* FeatureSpy::entry() noexcept {
-  static constexpr const char* kInterfaces[] = {
-      TENON_FEATURE_IID, TENON_STORAGE_WRAPPER_IID, nullptr};
+  static constexpr const char* kOffered[] = {TENON_FEATURE_IID, TENON_STORAGE_WRAPPER_IID, nullptr};
   static const tenon_descriptor kDescriptor = [] {
     auto d = sized<tenon_descriptor>();
     d.id = kId;
     d.version = "1.0.0";
-    d.interfaces = kInterfaces;
+    d.interfaces = kOffered;
     return d;
   }();
   static const tenon_factory kFactory{sizeof(tenon_factory),

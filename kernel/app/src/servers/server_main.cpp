@@ -7,9 +7,6 @@
 
 #include "tenon/logging/journal.h"
 
-#include <CLI/Config.hpp>
-#include <CLI/Formatter.hpp>
-
 #include <csignal>
 #include <cstdio>
 #include <exception>

@@ -5,7 +5,7 @@
 #include "support/ready.h"
 #include "support/stop_signal.h"
 
-#include <CLI/App.hpp>
+#include <CLI/CLI.hpp>
 
 #include <functional>
 #include <string>

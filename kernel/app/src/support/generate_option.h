@@ -5,7 +5,7 @@
 
 #include "tenon/base/text.h"
 
-#include <CLI/App.hpp>
+#include <CLI/CLI.hpp>
 
 #include <string>
 #include <utility>

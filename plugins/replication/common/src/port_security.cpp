@@ -3,7 +3,7 @@
 #include "tenon/base/resolve.h"
 #include "tenon/base/text.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <string>
 #include <utility>

@@ -9,7 +9,7 @@
 #include "tenon/abi/host.h"
 #include "tenon/base/check.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

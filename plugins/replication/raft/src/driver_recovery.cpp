@@ -6,7 +6,7 @@
 #include "tenon/abi/storage_types.h"
 #include "tenon/base/check.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <memory>

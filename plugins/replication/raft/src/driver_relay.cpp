@@ -5,7 +5,7 @@
 
 #include "tenon/abi/host.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 namespace tenon::raft {
 

@@ -3,7 +3,7 @@
 
 #include "tenon/abi/replication.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -4,7 +4,7 @@
 
 #include "tenon/base/check.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -19,7 +19,6 @@
 #include <unordered_set>
 
 #include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/wire_format_lite.h>
 #include <openssl/md5.h>
 
 namespace tenon::service_grpc {
@@ -329,20 +328,23 @@ void set_body(const proto::MessageView& record, std::size_t inflated_max_bytes, 
 /// Calls `visit` with the content of each field of that number.
 template <class F>
 void visit_fields(std::string_view bytes, std::uint32_t number, const F& visit) {
-  using Wire = google::protobuf::internal::WireFormatLite;
+  enum Wire : std::uint32_t { kVarint, kFixed64, kDelimited, kGroupBegins, kGroupEnds, kFixed32 };
   google::protobuf::io::CodedInputStream in(reinterpret_cast<const std::uint8_t*>(bytes.data()),
                                             static_cast<int>(bytes.size()));
+  std::size_t groups = 0;  // that are open; their fields are not the message's
   while (const std::uint32_t tag = in.ReadTag()) {
-    int size = 0;
-    if (tag != (number << 3u | Wire::WIRETYPE_LENGTH_DELIMITED)) {
-      if (!Wire::SkipField(&in, tag)) {
-        return;
-      }
-    } else if (in.ReadVarintSizeAsInt(&size) && in.Skip(size)) {
+    const std::uint32_t wire = tag & 7u;
+    int size = wire == kFixed64 ? 8 : wire == kFixed32 ? 4 : 0;
+    std::uint64_t unused = 0;
+    if (wire > kFixed32 || (wire == kGroupEnds && groups-- == 0) ||
+        (wire == kVarint && !in.ReadVarint64(&unused)) ||
+        (wire == kDelimited && !in.ReadVarintSizeAsInt(&size)) || !in.Skip(size)) {
+      return;
+    }
+    groups += wire == kGroupBegins ? 1 : 0;
+    if (groups == 0 && tag == (number << 3u | kDelimited)) {
       visit(bytes.substr(static_cast<std::size_t>(in.CurrentPosition() - size),
                          static_cast<std::size_t>(size)));
-    } else {
-      return;
     }
   }
 }

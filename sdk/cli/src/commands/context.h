@@ -12,9 +12,7 @@
 #include "tenon/sdk/client.h"
 #include "tenon/sdk/result.h"
 
-#include <CLI/App.hpp>
-#include <CLI/Config.hpp>
-#include <CLI/Formatter.hpp>
+#include <CLI/CLI.hpp>
 
 #include <chrono>
 #include <cstdint>

@@ -219,6 +219,17 @@ TEST_SUITE("grpc/convert") {
     const std::string bytes = request.SerializeAsString();
     CHECK(bytes_beside_bodies(bytes) == bytes.size() - 5004);
     CHECK(bytes_beside_bodies(bytes.substr(0, 100)) == 96);
+
+    // Unknown fields of each wire type come first. The group holds what looks like a message.
+    const std::string unknown =
+        "\x78\x80\x01"
+        "\x79........"
+        "\x7A\x02.."
+        "\x7B\x0A\x04\x22\x02..\x7C"
+        "\x7D....";
+    REQUIRE(request.ParseFromString(unknown + bytes));
+    CHECK(bytes_beside_bodies(unknown + bytes) == unknown.size() + bytes.size() - 5004);
+    CHECK(bytes_beside_bodies("\x7C" + bytes) == 1 + bytes.size());
   }
 
   TEST_CASE("headers as the clients write them") {
