@@ -12,7 +12,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.compat import interfaces, released_store
+from tests.compat import interfaces, released_definitions, released_plugins, released_store
 from tests.compat.interfaces import output_of
 
 HERE = Path(__file__).resolve().parent
@@ -39,6 +39,24 @@ def store(build, recording, scratch):
 
 def checksums(build, recording, scratch):
     stopped_and_crashed(recording, scratch, released_store.check_checksums)
+
+
+def manifest(build, recording, scratch):
+    stopped_and_crashed(recording, scratch, released_store.check_manifest)
+
+
+def archive(build, recording, scratch):
+    """The archives of the store and of the group are sound, and the first is enough to make a store."""
+    tenon = build / "bin" / "tenon"
+    lone = released_store.unpack(recording / "store.tar.gz", scratch / "lone") / "store" / "archive"
+    for location in (lone, released_store.unpack(recording / "group.tar.gz", scratch / "group") / "archive"):
+        output_of(tenon, "archive", "check", "--from", location)
+    output_of(tenon, "archive", "restore", "--from", lone, "--store", scratch / "store")
+    released_store.check_restored(scratch, lone, json.loads((recording / "store.json").read_text())["retention"])
+
+
+def definitions(build, recording, scratch):
+    released_definitions.check(recording, scratch)
 
 
 def checkpoints(build, recording, scratch):
@@ -141,6 +159,11 @@ def plugins(build, recording, scratch):
         )
     finally:
         cluster.stop()
+    if (old / "tests/examples/feature_1_4.c").exists():
+        (old / "parking.cpp").write_text('#define TENON_TEST_PARKS true\n#include "tests/plugins/slow_store.cpp"\n')
+        parking = compiled(old, "parking.cpp", "test.parking.tenon.so", "-shared", "-pthread")
+        keys_required = example("keys_required/keys_required.c", "keys-required")
+        released_plugins.check(scratch, keys_required, example("feature_1_4.c", "fixed"), parking)
 
 
 def programs(build, recording, scratch):
@@ -160,6 +183,8 @@ def programs(build, recording, scratch):
     runs = {"Orders": [scratch / "pull"], "FromC": [scratch / "c_client", "FromC"]}
     if (scratch / "pop").exists():
         runs["Invoices"] = [scratch / "pop"]
+    if (scratch / "requests_per_queue").exists():
+        runs["Batched"] = [scratch / "requests_per_queue"]
     for path in (recording / "client.toml", HERE / "client_keys.toml"):
         assert output_of(scratch / "read_client_toml", path) == "10.0.0.1:9876;10.0.0.2:9876 1000 /etc/app/ca.pem\n"
     cluster = released_store.clusters.Tenon(str(scratch), memory=True).start()
@@ -172,7 +197,8 @@ def programs(build, recording, scratch):
 
 
 def main():
-    checks = {check.__name__: check for check in (store, checksums, checkpoints, config_files, abi, plugins, programs)}
+    stored = (store, checksums, manifest, archive, checkpoints)
+    checks = {check.__name__: check for check in (*stored, definitions, config_files, abi, plugins, programs)}
     if len(sys.argv) < 4 or sys.argv[-1] not in {*checks, *interfaces.ALL}:
         sys.exit(f"{__doc__}\nCHECK: {', '.join([*checks, *interfaces.ALL])}")
     (build, *recordings), name = (Path(word).resolve() for word in sys.argv[1:-1]), sys.argv[-1]
@@ -186,12 +212,12 @@ def main():
             for recording in recordings:
                 checks[name](build, recording, Path(tempfile.mkdtemp(dir=scratch)))
             return
-        found = set(interfaces.ALL[name](SOURCE, build, Path(scratch)))
+        found = set(map(interfaces.comparable, interfaces.ALL[name](SOURCE, build, Path(scratch))))
     if lost := [
         (recording.name, line)
         for recording in recordings
         for line in (recording / f"{name}.txt").read_text().splitlines()
-        if line not in found
+        if interfaces.comparable(line) not in found
     ]:
         sys.exit("\n".join(f"ERROR: in {release}, and now missing or changed: {line}" for release, line in lost))
 

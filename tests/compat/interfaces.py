@@ -8,9 +8,9 @@ import subprocess
 from pathlib import Path
 
 from tests import harness
-from tests.compat import released_store
+from tests.compat import released_retention, released_store
 from tests.compat.released_store import clusters, ok
-from tests.harness import grpc_wire, pop_client, raft_group, web
+from tests.harness import archive_site, grpc_wire, lite_client, pop_client, raft_group, web
 
 
 def output_of(*argv, **options):
@@ -205,6 +205,10 @@ def http_calls(source, site, offset_id):
         "v1/groups/skip": group | topic | {"queue_id": 0},
         "reset": group | topic | {"time": -1},
         "v1/groups/reset": group | topic | {"to": "start"},
+        "v1/messages/waiting": topic,
+        "v1/messages/recall": topic | {"key": "later-0"},
+        "v1/lite-topics/list": {"topic": lite_client.PARENT, "group": "G"},
+        "v1/lite-topics/delete": {"topic": lite_client.PARENT, "lite_topics": ["a"]},
         "v1/users/set": user | {"password": "visitor-secret"},
         "v1/users/grant": right | {"actions": ["Sub"], "from": ["10.0.0.0/8"]},
         "v1/users/rights": user,
@@ -216,7 +220,11 @@ def http_calls(source, site, offset_id):
         "v1/topics/set": topic | {"queues": 8},
         "v1/topics/delete": topic,
     }
-    for name, arguments in calls.items():
+    further = [
+        ("v1/topics/get", {"topic": released_retention.LEDGER}),
+        ("v1/messages/browse", topic | {"body_contains": "1"}),
+    ]
+    for name, arguments in (*further, *calls.items()):
         yield from (f"POST /api/{name}: {member}" for member in members(site.api(name, web.ADMIN, **arguments)))
     for name, documented in re.findall(
         r"^\| `([a-z/-]+)` \|([^|]*)\|", (source / "docs/http-api.md").read_text(), re.MULTILINE
@@ -227,6 +235,23 @@ def http_calls(source, site, offset_id):
                 response.status == 400 and "unheard_of" in response.text
             ):  # it names the first member that it does not know
                 yield f"POST /api/v1/{name} takes {member}"
+
+
+def histories(site):
+    """Of a point, only the figures that are known without a send in its step."""
+    for name, arguments, figures in (
+        ("cluster", {}, ("in", "out", "lag", "log_bytes")),
+        ("topics", {"topic": "Orders"}, ("in", "out", "lag")),
+        ("groups", {"group": "Billing"}, ("out", "lag")),
+    ):
+
+        def known(found, figures=figures):
+            return found["points"] and all(found["points"][-1].get(figure) is not None for figure in figures)
+
+        history = site.until(f"{figures}", f"{name}/history", known, web.ADMIN, **arguments)
+        point = {key: history["points"][-1][key] for key in ("time_ms", *figures)}
+        stable = history | {"points": [point], "warnings": []}
+        yield from (f"POST /api/v1/{name}/history: {member}" for member in members(stable))
 
 
 def operator_commands(tenon, broker, scratch):
@@ -254,9 +279,43 @@ def operator_commands(tenon, broker, scratch):
         ("acl explain", "clerk pub Topic:Orders"),
         ("acl delete", "clerk Topic:Audit"),
         ("user list", ""),
+        ("export", ""),
         ("user delete", "clerk"),
+        ("topic show", released_retention.LEDGER),
+        ("topic create", "Quotes --retention 30m --dry-run"),
+        ("peek", "-t Orders --body 1"),
+        ("waiting list", ""),
+        ("waiting recall", "later-1 --topic Orders --yes"),
+        ("lite list", f"{lite_client.PARENT} --group G"),
+        ("lite delete", f"{lite_client.PARENT} b --yes"),
     ):
         tenon(command, *arguments.split())
+    (scratch / "shop.toml").write_text("[topics.Shop]\n[consumer_groups.shop]\n")
+    tenon("apply", scratch / "shop.toml", "--yes")
+    tenon("archive check", "--from", scratch / "archive")
+    tenon("archive restore", "--from", scratch / "archive", "--store", scratch / "restored")
+
+
+def use_retention_and_limits(broker, site):
+    """Leaves an archived topic, lite topics, waiting messages and a send over its quota."""
+    released_retention.create(broker, released_retention.LEDGER)
+    released_retention.put(broker, released_retention.LEDGER, "key", 1)
+    lite_client.put_parent(broker)
+    for name in "abc":
+        lite_client.put(broker, name, 1)
+    lite_client.Subscriber(broker, "abc").gets(1, 1, 1)
+    lite_client.put(broker, "a", 2)
+    harness.wait_for(
+        "a freed lite topic", lambda: broker.call(lite_client.DELETE, released_retention.deletion("c")).code == 0
+    )
+    broker.create_topic("Limited")
+    with broker.client() as c:
+        for n in range(2):
+            ok(c.send("Orders", b"x", 0, {"UNIQ_KEY": f"later-id-{n}", "KEYS": f"later-{n}", "TIMER_DELAY_SEC": 3600}))
+        harness.wait_for("the quota", lambda: "[QUOTA]" in (c.send("Limited", b"x", 0).remark or ""), every=0)
+    harness.wait_for("the upload", lambda: archive_site.report(broker, released_retention.LEDGER).get("archivedBytes"))
+    for gauge in ("scheduled_messages", "delayed_retries", "pop_lite_topics", "topic_oldest_message_timestamp_seconds"):
+        harness.wait_for(gauge, lambda gauge=gauge: site.scrape().all(f"tenon_{gauge}"))
 
 
 def served(source, build, scratch):
@@ -265,9 +324,20 @@ def served(source, build, scratch):
     ctx, grpc = harness.runner.Context(None, "served", str(scratch)), f"127.0.0.1:{harness.free_port()}"
     try:
         names = web.WebNameServer(harness.NameServer(ctx))
-        config = web.PEER | {"feature": [{"plugin": "tenon.feature.dedup"}]}
+        (archive := scratch / "archive").mkdir()
+        config = lite_client.with_lite(web.PEER) | {
+            "feature": [{"plugin": "tenon.feature.dedup"}],
+            "timer": {"recall_message": True},
+            "interceptor": [{"plugin": "tenon.quota", "options": {"limits": [{"topic": "Limited", "messages": 1}]}}],
+            "storage_wrapper": [
+                {"plugin": "tenon.archive", "options": {"location": str(archive), "upload_every": "1s"}}
+            ],
+        }
         group = raft_group.Group(ctx, 3, config, names.server.start(), allow_unprotected_port=True, **raft_group.STEADY)
-        broker, (site, *_) = group[1], [web.Web(node, acl=True, writable=True) for node in group.nodes.values()]
+        broker, (site, *_) = (
+            group[1],
+            [web.Web(node, acl=True, writable=True, history_interval="1s") for node in group.nodes.values()],
+        )
         broker.config["service"] = [{"plugin": "tenon.service.grpc", "options": {"listen": grpc}}]
         group.form().wait_routed()
         with broker.client() as c, grpc_wire.Client(grpc, web.ADMIN) as grpc_client:
@@ -290,12 +360,20 @@ def served(source, build, scratch):
                 harness.wait_for(
                     "the dead letters", lambda: c.query("%DLQ%Billing", "key-4")[1] and routes.route("%DLQ%Billing")
                 )
+            use_retention_and_limits(broker, site)
             group.settle()
+            group.wait_routed()
+            with names.server.client() as routes:
+                harness.wait_for("the last route", lambda: routes.route("Limited"))
             site.until("all nodes", "cluster/nodes", lambda nodes: len(nodes["brokers"]) == 3, web.ADMIN)
             harness.wait_for("the POP gauge", lambda: site.scrape().all("tenon_pop_unsettled_messages"))
-            found = {*metrics(site, "broker"), *metrics(names, "namesrv")}
-            operator_commands(functools.partial(note_json, build, names.server.address, found), broker, scratch)
-            return found | set(http_calls(source, site, sent.ext["msgId"]))
+            found = {*metrics(site, "broker"), *metrics(names, "namesrv"), *histories(site)}
+            tenon = functools.partial(note_json, build, names.server.address, found)
+            operator_commands(tenon, broker, scratch)
+            found.update(http_calls(source, site, sent.ext["msgId"]))
+            for flag in ("--force", "--undo"):
+                tenon("broker drain", "broker-a", flag)
+            return found
     finally:
         ctx.close()
 
@@ -361,7 +439,7 @@ def layout(source, build, scratch):
     probe = scratch / "probe.cpp"
     probe.write_text(includes)
     tree = output_of(
-        "clang++-14", *options, "-fsyntax-only", "-Xclang", "-ast-dump=json", "-Xclang", "-ast-dump-filter=tenon", probe
+        "clang++-19", *options, "-fsyntax-only", "-Xclang", "-ast-dump=json", "-Xclang", "-ast-dump-filter=tenon", probe
     )
     facts = [
         fact for node in json_values(tree) if node.get("name", "").startswith("tenon") for fact in declared(node, "")
@@ -372,6 +450,11 @@ def layout(source, build, scratch):
     probe.write_text(f"{includes}int main() {{\n{''.join(prints)}}}\n")
     output_of("c++", *options, "-fno-access-control", probe, "-o", scratch / "probe")
     return [*output_of(scratch / "probe").splitlines(), *(text for text, value in facts if not value)]
+
+
+def comparable(line):
+    """Clang 14 printed the type of a member with its scopes, and later versions print it as it is written."""
+    return re.sub(r"(?<=[( <])tenon::(\w+::)+", "", line)
 
 
 ALL = {

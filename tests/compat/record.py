@@ -7,7 +7,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.compat import interfaces, released_store
+from tests.compat import interfaces, released_definitions, released_store
 
 # Programs and plug-ins of the release, with the headers that they were written against.
 SOURCES = (
@@ -21,7 +21,15 @@ SOURCES = (
     "tests/examples/rate_limit/rate_limit.cpp",
     "sdk/examples/pop.cpp",
     *(f"sdk/kit/templates/{name}.cpp" for name in ("allocator", "feature", "filter", "wrapper")),
+    "tests/examples/keys_required/keys_required.c",
+    "tests/plugins/slow_store.cpp",
 )
+# For what no example of the release uses; by their names in the recording.
+HERE = Path(__file__).resolve().parent
+OWN_SOURCES = {
+    "sdk/examples/requests_per_queue.cpp": HERE / "requests_per_queue.cpp",
+    "tests/examples/feature_1_4.c": HERE / "feature_1_4.c",
+}
 FILES = ("configs/broker.toml", "configs/namesrv.toml", "sdk/examples/client.toml")
 
 
@@ -39,7 +47,10 @@ def main():
     for path in FILES:
         shutil.copy(source / path, output)
     shutil.copy(max((source / "api/abi/baseline").iterdir()), output / "abi.txt")
-    released_store.pack(output / "sources.tar.gz", {path: source / path for path in SOURCES})
+    released_store.pack(output / "sources.tar.gz", {path: source / path for path in SOURCES} | OWN_SOURCES)
+    with tempfile.TemporaryDirectory() as scratch:
+        definitions = shutil.copy(HERE / "definitions.toml", output)
+        (output / "exported.toml").write_text(released_definitions.exported_after(definitions, Path(scratch)))
     with tempfile.TemporaryDirectory() as scratch:
         store, contents = released_store.write(Path(scratch))
         released_store.pack(output / "store.tar.gz", {"store": store})

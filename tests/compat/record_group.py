@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.compat import released_features
+from tests.compat import released_features, released_retention
 from tests.compat import released_group as released
 from tests.compat.released_group import DELETED, EVENTS, GROUP, RECREATED, cluster, commit, wait_for
 from tests.compat.released_store import COMMIT, PRODUCERS, ROLLBACK, UPDATE_GROUP, bodies, end_transaction, ok, pack
@@ -38,9 +38,21 @@ def half(c, body, outcome=None):
         )
 
 
+def write_archive(group, location):
+    """Leaves the nodes stopped, and configured so that nothing more expires."""
+    lasting = {i: node.config | released_retention.config(location) for i, node in group.nodes.items()}
+    for node in group.nodes.values():
+        node.config = harness.merged(node.config, released_retention.config(location, hasty=True))
+    released_retention.archive(released.lead(group.form(), 1), group[2], group[3])
+    group.settle()
+    for i in (3, 2, 1):
+        group[i].stop()
+        group[i].config = lasting[i]
+
+
 def write(group):
     """Leaves the nodes stopped; returns what they served."""
-    group.form().fill(300)  # two segments
+    group.start().fill(300)  # two segments
     for topic in (EVENTS, DELETED, RECREATED):
         group.create_topic(topic)
     for name in (GROUP, "Gone"):
@@ -58,8 +70,10 @@ def write(group):
     features = released_features.write(group[2], group.namesrv.address)
     released.add_user(group[2], released.USERS[0])
     leader = released.lead(group, 1)
+    released_retention.fill(leader)
     group.settle()
     group[3].kill()
+    retention = released_retention.delete(leader)
     for topic in (DELETED, RECREATED):
         group.call(released.DELETE_TOPIC, {"topic": topic})
     group.create_topic(RECREATED)
@@ -83,9 +97,10 @@ def write(group):
         released.ADDED[0]: True,
     }, written
     released.wait_equal("the follower has it all", lambda: released.contents(group[2]), written)
+    released.check_retention(group[2], retention)
     for i in (2, 1):
         group[i].stop()
-    return written | {"features": features}
+    return written | {"features": features, "retention": retention}
 
 
 class Tap(Proxy):
@@ -125,10 +140,12 @@ def main():
         ctx = harness.runner.Context(None, "record", scratch)
         try:
             group = released.new_group(ctx, config=released.WITH_LITE_TOPICS)
+            write_archive(group, archive := Path(ctx.temp("archive")))
             written = write(group)
             pack(
                 output / "group.tar.gz",
-                {f"{i}/{path.name}": path for i, node in group.nodes.items() for path in (Path(node.store), node.file)},
+                {f"{i}/{path.name}": path for i, node in group.nodes.items() for path in (Path(node.store), node.file)}
+                | {"archive": archive},
             )
             (output / "group.json").write_text(json.dumps(written) + "\n")
             record_wire(ctx, output)

@@ -15,17 +15,20 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.compat import released_features
+from tests.compat import released_features, released_retention
 from tests.compat.released_store import (
     ALL_GROUPS,
     CHECK_TRANSACTION,
     COMMIT,
     PRODUCERS,
     UPDATE_GROUP,
+    assert_manifest_holds,
     bodies,
+    check_retention,
     end_transaction,
     ok,
     unpack,
+    wait_equal,
 )
 from tests.compat.releases import COMMITS, built_bin
 from tests.harness import case, cluster, guarded, pop_client, popping, remoting, wait_for
@@ -206,16 +209,14 @@ def old_contents(node, written):
     return found
 
 
-def wait_equal(what, get, expected):
-    with contextlib.suppress(AssertionError, TimeoutError):
-        wait_for(what, lambda: get() == expected, every=0.2)
-    found = get()
-    assert found == expected, f"{what}: { {key: found[key] for key in expected if found[key] != expected[key]} }"
-
-
 def wait_recorded(node, written):
     node.wait_serving()
-    wait_equal(f"{node.address} has what was recorded", lambda: old_contents(node, written), written)
+    expected = dict(written)
+    retention = expected.pop("retention", None)
+    wait_equal(f"{node.address} has what was recorded", lambda: old_contents(node, written), expected)
+    if retention:
+        check_retention(node, retention)
+        assert_manifest_holds(node.output())
 
 
 def unpack_group(ctx, recording):
@@ -225,7 +226,8 @@ def unpack_group(ctx, recording):
         json.loads((recording / "group.json").read_text()),
     )
     features = written.pop("features", None)
-    group = new_group(ctx, config=WITH_LITE_TOPICS if features else CONFIG)
+    archive = released_retention.config(recorded / "archive") if "retention" in written else {}
+    group = new_group(ctx, config=(WITH_LITE_TOPICS if features else CONFIG) | archive)
     for i, node in group.nodes.items():
         shutil.move(recorded / str(i) / "store", node.store)
         node.write((recorded / str(i) / node.file.name).read_text())
@@ -267,7 +269,9 @@ def recorded_whole(ctx, release):
     assert leader.lock("holder")
     for n, i in enumerate((3, 2, 1)):
         with lead(group, i).client() as c:
-            assert old_contents(group[i], written) == written
+            assert old_contents(group[i], written).items() <= written.items()
+            if "retention" in written:
+                check_retention(group[i], written["retention"])
             assert not group[i].lock("rival") and group[i].lock("holder")
             assert int(ok(c.send(TOPIC, b"new", 1)).ext["queueOffset"]) == len(written["records"][f"{TOPIC} 1"]) + n
             assert arrived(c) == PENDING, arrived(c)
@@ -276,6 +280,8 @@ def recorded_whole(ctx, release):
             released_features.check(group[i], group.namesrv.address, features)
     if features:
         released_features.carry_on(group[1], features)
+    if "retention" in written:
+        released_retention.carry_on(group[1])
 
 
 def recorded_without_leader(ctx, release):

@@ -10,8 +10,8 @@ import time
 import zlib
 from pathlib import Path
 
-from tests.compat import released_features
-from tests.harness import Broker, remoting
+from tests.compat import released_features, released_retention
+from tests.harness import Broker, archive_site, remoting, toml, wait_for
 from tests.harness import cluster as clusters
 
 UPDATE_CONFIG, GET_CONFIG, ALL_TOPICS, SEND_BACK, END_TRANSACTION, CHECK_TRANSACTION = 25, 26, 21, 36, 37, 39
@@ -24,7 +24,9 @@ CHANGED_SETTINGS = {"autoCreateTopicEnable": "false", "maxMessageSize": "20000"}
 PENDING = [(TOPIC, "pending delay"), (TOPIC, "pending half"), (TOPIC, "pending timer"), (RETRY, "plain 1")]
 INDEX_FLAGS = ["--index-slots", "100", "--index-items", "400"]
 # Small files, and nothing expires however old the recording gets.
-CONFIG = """[topics]
+CONFIG = """[broker]
+name = "broker-a"
+[topics]
 property_filter = true
 calc_filter_bitmap = true
 filter_clean_ms = "87600h"
@@ -47,7 +49,12 @@ max_checks = 1000
 
 
 class Dev(clusters.Tenon):
-    call = Broker.call
+    call, topics, runtime, end = Broker.call, Broker.topics, Broker.runtime, Broker.end
+    wait_dispatched = Broker.wait_dispatched
+
+    @property
+    def address(self):
+        return self.broker
 
     def client(self, timeout=60):
         return remoting.Client(self.broker, timeout)
@@ -71,6 +78,7 @@ def pack(archive, paths):
 
 def unpack(archive, directory):
     with tarfile.open(archive) as tar:
+        tar.extraction_filter = getattr(tarfile, "data_filter", None)  # Python 3.11.2 has no filters
         tar.extractall(directory)
     return directory
 
@@ -78,6 +86,21 @@ def unpack(archive, directory):
 def ok(response):
     assert response.code == 0, (response.code, response.remark)
     return response
+
+
+def wait_equal(what, get, expected):
+    with contextlib.suppress(AssertionError, TimeoutError):
+        wait_for(what, lambda: get() == expected, every=0.2)
+    found = get()
+    assert found == expected, f"{what}: { {key: found[key] for key in expected if found[key] != expected[key]} }"
+
+
+def check_retention(node, written):
+    wait_equal(f"what {node.address} has kept and given up", lambda: released_retention.served(node), written)
+
+
+def assert_manifest_holds(log):
+    assert not (complaint := re.search(r".*(manifest is not used|is rebuilt from the log).*", log)), complaint[0]
 
 
 @contextlib.contextmanager
@@ -175,6 +198,11 @@ def contents(cluster, c):
 
 def write(scratch):
     """Returns the directory of the stopped store and its contents."""
+    cluster = Dev(str(scratch), config=CONFIG + toml(released_retention.config(hasty=True))).start()
+    try:
+        released_retention.archive(cluster)
+    finally:
+        cluster.stop()
     cluster = broker(scratch).start()
     try:
         with remoting.Client(cluster.broker) as c:
@@ -276,6 +304,8 @@ def write(scratch):
                 ),
             )
             features = released_features.write(cluster, cluster.namesrv)
+            released_retention.fill(cluster)
+            retention = released_retention.delete(cluster)
             ok(
                 c.call(
                     UPDATE_CONFIG, body="".join(f"{key}={value}\n" for key, value in CHANGED_SETTINGS.items()).encode()
@@ -299,12 +329,12 @@ def write(scratch):
             assert not any(body in bodies(c, topic) for topic, body in PENDING) and bodies(c, DEAD) == ["plain 2"]
     finally:
         cluster.stop()
-    return Path(cluster.store), written | {"features": features}
+    return Path(cluster.store), written | {"features": features, "retention": retention}
 
 
 def check_checksums(scratch):
     """A property is changed before the start. No record's CRC covers it, so only the release's checksums can tell."""
-    segment = min((scratch / "store" / "commitlog").iterdir())
+    (segment,) = (path for path in (scratch / "store" / "commitlog").iterdir() if b"filler-50" in path.read_bytes())
     segment.write_bytes(segment.read_bytes().replace(b"filler-50", b"filler-5O"))
     cluster = broker(scratch).start()
     try:
@@ -312,6 +342,35 @@ def check_checksums(scratch):
             for sound in (40, 60, 119):
                 ok(c.pull(TOPIC, 2, sound, 1))
             assert "is damaged" in (c.pull(TOPIC, 2, 50, 1).remark or ""), "the release's checksums are not used"
+    finally:
+        cluster.stop()
+
+
+def check_manifest(scratch):
+    """The tag in an old queue entry is changed before the start. Only the release's manifest can name that queue."""
+    with min((scratch / "store" / "consumequeue" / TOPIC / "1").iterdir()).open("r+b") as entries:
+        entries.seek(12)
+        entries.write(bytes(8))
+    cluster = broker(scratch).start()
+    try:
+        rebuilt = re.findall(r"is rebuilt from the log.* queue=(\S+)", cluster.process.text())
+        assert rebuilt == [f"{TOPIC}/1"], f"the release's manifest is not used: {rebuilt} are rebuilt"
+        with cluster.client() as c:
+            assert [r.offset for r in remoting.records(c.pull(TOPIC, 1, 0, 2, "even").body)] == [0, 2]
+    finally:
+        cluster.stop()
+
+
+def check_restored(scratch, location, written):
+    """scratch/store was made from the archive alone, and has what had left the log."""
+    cluster = Dev(str(scratch), config=CONFIG + toml(released_retention.config(location))).start()
+    try:
+        topics = (released_retention.LEDGER, released_retention.PRICES)
+        wait_equal(
+            "the restored topics",
+            lambda: {topic: [r.sha[:16] for r in archive_site.read(cluster, topic)[:3]] for topic in topics},
+            {topic: [sha for *_, sha in written[topic][:3]] for topic in topics},
+        )
     finally:
         cluster.stop()
 
@@ -355,11 +414,14 @@ def check(scratch, written):
                     for body in bodies(c, topic)[len(written["records"][f"{topic} 0"]) :]
                 )
 
+            if "retention" in written:
+                check_retention(cluster, written["retention"])
+                assert_manifest_holds(cluster.process.text())
             found = contents(cluster, c)
             found["records"] = {
                 queue: found["records"].get(queue, [])[: len(old)] for queue, old in written["records"].items()
             }
-            for name in written.keys() - {"features"}:
+            for name in written.keys() - {"features", "retention"}:
                 assert found[name] == written[name], f"{name}: {found[name]} instead of {written[name]}"
             settings = set(ok(c.call(GET_CONFIG)).body.decode().splitlines())
             assert settings >= {f"{key}={value}" for key, value in CHANGED_SETTINGS.items()}, (
@@ -398,6 +460,8 @@ def check(scratch, written):
             assert "serviceProgress" not in cluster.process.text(), "the features do not take their checkpoints"
             released_features.check(cluster, cluster.namesrv, written["features"])
             released_features.carry_on(cluster, written["features"])
+        if "retention" in written:
+            released_retention.carry_on(cluster)
     finally:
         cluster.stop()
     assert SQL in Path(cluster.store, "config", "consumerFilter.json").read_text(), "the stored filter is lost"

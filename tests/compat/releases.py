@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""releases.py BUILD OUTPUT: writes the packages, image and chart of the latest release to OUTPUT.
+"""releases.py BUILD OUTPUT [RELEASE]: writes the packages, image and chart of a release, by default the latest.
 
 A release is built from the git history, below the directory BUILD, unless a variable such as TENON_RELEASE_BIN_1_1_0
 names the `bin` of a build of it.
@@ -12,7 +12,7 @@ import threading
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
-COMMITS = {"1.0.1": "83c9898", "1.1.0": "5be6fb6"}
+COMMITS = {"1.0.1": "83c9898", "1.1.0": "5be6fb6", "1.2.0": "df69dbd9"}
 PACKAGED = ("tenon", "tenon-broker", "tenon-namesrv", "plugins/all", "tenon_sdk", "tenon_sdk_bundle", "tenon_testing")
 building = threading.Lock()
 
@@ -60,6 +60,6 @@ def pack(release, build, output):
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
+    if len(sys.argv) not in (3, 4):
         sys.exit(__doc__)
-    pack(list(COMMITS)[-1], Path(sys.argv[1]).resolve(), sys.argv[2])
+    pack([*COMMITS, *sys.argv[3:]][-1], Path(sys.argv[1]).resolve(), sys.argv[2])

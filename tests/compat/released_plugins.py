@@ -1,0 +1,46 @@
+"""What plug-ins that were built with a release's headers can do since ABI 1.4."""
+
+import contextlib
+
+from tests import harness
+from tests.harness import attribute_site, guarded, remoting, web
+from tests.harness.pop_client import ok, send, texts
+
+RESET, PARKING_PROBE = 222, 7001
+
+
+def check(scratch, keys_required, fixed, parking):
+    """The files that were built from keys_required.c, feature_1_4.c and slow_store.cpp."""
+    config = {
+        "feature": [{"path": str(keys_required)}, {"path": str(fixed)}],
+        "storage_wrapper": [{"path": str(parking), "options": {"folder": str(scratch)}}],
+    }
+    with contextlib.closing(harness.runner.Context(None, "plugins", str(scratch))) as ctx:
+        site = web.serve(ctx, config=config)
+        broker = site.broker
+        ok(attribute_site.change(broker, "+keys=REQUIRED"))
+        assert attribute_site.keyless(broker) == {attribute_site.MESSAGE_ILLEGAL}
+
+        broker.create_topic("Fixed", 3)
+        assert "attributes are fixed" in attribute_site.change(broker, "+keys=REQUIRED", "Fixed").remark
+        reset = {"topic": "Fixed", "group": "G", "timestamp": -1, "isForce": "true"}
+        assert "offsets are fixed" in broker.call(RESET, reset).remark
+        assert site.scrape().one("example_queues", topic="Fixed") == 3
+
+        ok(broker.call(remoting.UPDATE_TOPIC, dict(harness.topic_fields("Batches"), attributes="+queue.type=BatchCQ")))
+        broker.create_topic("Slow", 1)
+        send(broker, ["far away"], "Slow")
+        with broker.client() as c:
+            header = c.send_header("Batches", 0, batch=True)
+            sent = ok(c.call(remoting.SEND_BATCH, header, guarded.batch({"KEYS": "first"}, {"KEYS": "second"})))
+            first = int(sent.ext["msgId"][16:32], 16)  # one more than the position of the batch
+            inner = ok(c.call(PARKING_PROBE, body=b"%d 1" % (first - 1)))
+            assert remoting.Record(inner.body).props["KEYS"] == "second"
+
+            (scratch / "hold").touch()
+            pull = {"consumerGroup": "G", "topic": "Slow", "queueId": 0, "queueOffset": 0, "maxMsgNums": 1}
+            pull |= {"sysFlag": 4, "commitOffset": 0, "suspendTimeoutMillis": 0, "subscription": "*", "subVersion": 0}
+            parked = c.start(remoting.PULL, pull)
+            harness.wait_for("the read is parked", (scratch / "misses").exists)
+            (scratch / "hold").unlink()
+            assert texts(remoting.records(ok(c.wait(parked)).body)) == ["far away"]
