@@ -25,6 +25,8 @@ from tests.package.probes import eventually, responds, round_trip, route, speaks
 
 HERE = Path(__file__).resolve().parent
 PREVIOUS = os.environ.get("TENON_PREVIOUS_PACKAGES")
+# Only the name servers of that chart need a stand-in while they are replaced.
+FROM_1_1 = bool(PREVIOUS) and Path(PREVIOUS, "tenon-1.1.0.tgz").exists()
 
 
 def current():
@@ -36,6 +38,14 @@ def sizes(mq):
 
 
 def upgrade(mq, _):
+    """Every pod is replaced, and none is added."""
+    before = mq.uids()
+    mq.upgrade(to=current())
+    assert not before & mq.uids() and not mq.items("jobs")
+    assert sizes(mq) == {"mq-broker-a": 3, "mq-namesrv": 2}
+
+
+def upgrade_from_1_1(mq, _):
     """An attempt with a missing image stops no pod. The upgrade leaves a further name server, which goes with the
     next."""
     before = mq.uids()
@@ -55,7 +65,7 @@ def scenario(ctx):
     """Under load, no route request goes unanswered and nothing acknowledged is lost."""
     steps = {name: STEPS[name] for name in os.environ.get("TENON_STEPS", ",".join(STEPS)).split(",") if name}
     if PREVIOUS:
-        steps = {"upgrade": upgrade, **steps}
+        steps = {"upgrade": upgrade_from_1_1 if FROM_1_1 else upgrade, **steps}
     else:
         ctx.runner.result("scenario/upgrade", "SKIP", 0, "TENON_PREVIOUS_PACKAGES is not set")
     with Installation(ctx) as mq:
@@ -250,10 +260,10 @@ def rollback(ctx):
             "--secret-key",
             "123456789",
         )
-        mq.upgrade("broker.stableAddresses=false", to=current())
+        mq.upgrade(*(["broker.stableAddresses=false"] if FROM_1_1 else []), to=current())
         assert {
             name for name, service in mq.items("services").items() if "tenon/lingers" in service["spec"]["selector"]
-        } == {"mq-namesrv", "mq-namesrv-outside"}
+        } == ({"mq-namesrv", "mq-namesrv-outside"} if FROM_1_1 else set())
         round_trip("Upgraded", *server)
         run("helm", "-n", mq.namespace, "rollback", "mq", "1")
         mq.wait_rolled_out()
@@ -266,7 +276,7 @@ def rollback(ctx):
 
 
 def held_back(ctx):
-    """Name servers of the previous release that OnDelete has kept get their stand-in when they are replaced."""
+    """Name servers of release 1.1.0 that OnDelete has kept get their stand-in when they are replaced."""
     with Installation(ctx) as mq:
         mq.upgrade(to=release(PREVIOUS))
         before = mq.uids()
@@ -282,8 +292,9 @@ def held_back(ctx):
         assert sizes(mq) == {"mq-broker-a": 3, "mq-namesrv": 3}
 
 
-if PREVIOUS:
+if FROM_1_1:
     case("held-back")(held_back)
+if PREVIOUS:
     case("rollback")(rollback)
 
 
