@@ -505,6 +505,31 @@ TEST_SUITE("store/contract") {
     CHECK(wrong == 0);
   }
 
+  TEST_CASE("a reader at the start of a queue takes no expiring entry for a damaged one") {
+    Served s;
+    const tenon_queue q = s.store.queue("TopicTest", 0, true);
+    std::atomic<bool> done{false};
+    std::atomic<int> failed{0};
+    std::thread reader([&] {
+      for (std::int64_t from = 0; !done;) {
+        tenon_index_entry entry{};
+        std::size_t n = 0;
+        std::int64_t next = 0;
+        const tenon_status status =
+            s.table->index_read(s.self, q, from, &entry, sizeof entry, 1, &n, &next, nullptr);
+        failed += status == TENON_IO ? 1 : 0;
+        from = status == TENON_RANGE_LOW ? next : from;
+      }
+    });
+    for (int i = 0; i < 300; ++i) {
+      s.put(kPerFile);
+      s.trim(1);
+    }
+    done = true;
+    reader.join();
+    CHECK(failed == 0);
+  }
+
   TEST_CASE("a replica takes raw bytes in any pieces and serves the same") {
     Served leader;
     if ((leader.table->caps & TENON_STORAGE_RAW) == 0) {
