@@ -277,7 +277,7 @@ void add_dev(CLI::App& app, Context& context) {
                     "IP address of the console, which anybody there can write with [127.0.0.1]");
   advertise->check(check_no_port);
   console_host->check(check_no_port);
-  c->add_option("--name", o->name, "Name of the broker [broker-a]");
+  c->add_option("--name", o->name, "Name of the broker [broker-a, or as --config has it]");
   CLI::Option* config = c->add_option(
       "--config,-c", o->config, "Broker's configuration file; options here override it");
   CLI::Option* console =
