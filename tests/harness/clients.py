@@ -8,12 +8,13 @@ import subprocess
 import threading
 import time
 
-from tests.harness.cluster import HERE, JAVA_CONNECT, PATIENCE, ROOT, live, peer_jars
+from tests.harness.cluster import HERE, JAVA_CONNECT, PATIENCE, ROOT, live
 
 OUT = os.path.join(ROOT, "build", "interop")
 SOURCES = os.path.join(HERE, "clients")
 NAMES = ("java-4.9.8", "java-5.3.3", "go", "node")
 JVM = ["-Xms32m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", JAVA_CONNECT]
+_compiling = threading.Lock()
 
 
 class Missing(Exception):
@@ -48,16 +49,14 @@ def _java(version):
     return ["java", *JVM, "-cp", f"{classes}:{jars}/*", "Scenario"]
 
 
-def _one_class(folder: str, main: str, jars: str) -> list[str]:
-    source, classes = os.path.join(SOURCES, folder, main + ".java"), os.path.join(OUT, "classes-" + folder)
-    if not _fresh(os.path.join(classes, main + ".class"), source):
-        _run(["javac", "-nowarn", "-proc:none", "-cp", jars, "-d", classes, source], SOURCES)
+def one_class(folder: str, main: str, jars: str, version: str = "") -> list[str]:
+    """The command line of a program in one source file, compiled against these jars. Raises Missing."""
+    _need("java", "javac")
+    source, classes = os.path.join(SOURCES, folder, main + ".java"), os.path.join(OUT, f"classes-{folder}{version}")
+    with _compiling:
+        if not _fresh(os.path.join(classes, main + ".class"), source):
+            _run(["javac", "-nowarn", "-proc:none", "-cp", jars, "-d", classes, source], SOURCES)
     return ["java", *JVM, "-cp", f"{classes}:{jars}", main]
-
-
-def _mqadmin() -> list[str]:
-    _need("java", "javac", "mvn")
-    return _one_class("admin", "Admin", peer_jars("5.5.0"))
 
 
 def _spring() -> list[str]:
@@ -66,7 +65,7 @@ def _spring() -> list[str]:
     if not _fresh(os.path.join(jars, ".complete"), pom):
         _run(["mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies", "-DoutputDirectory=" + jars], SOURCES)
         open(os.path.join(jars, ".complete"), "w").close()
-    return _one_class("spring", "Shop", jars + "/*")
+    return one_class("spring", "Shop", jars + "/*")
 
 
 def _go():
@@ -100,7 +99,7 @@ def command(name):
         if name not in _built:
             os.makedirs(OUT, exist_ok=True)
             try:
-                other = {"go": _go, "node": _node, "spring": _spring, "mqadmin-5.5.0": _mqadmin}.get(name)
+                other = {"go": _go, "node": _node, "spring": _spring}.get(name)
                 _built[name] = other() if other else _java(name.split("-")[1])
             except Missing as e:
                 _built[name] = e

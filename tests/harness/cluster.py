@@ -295,9 +295,6 @@ class Java:
         self._script("kill")
         self._script("stop")
 
-    def mqadmin(self, *args):
-        return mqadmin(self.namesrv, *args)
-
 
 class JavaNameServer:
     def __init__(self, folder, version="4.9.7", heap="128m"):
@@ -323,24 +320,6 @@ def peer_jars(version="4.9.7"):
     done = subprocess.run([os.path.join(HERE, "java_cluster.sh"), "jars"], env=dict(os.environ, ROCKETMQ_VERSION=version), stdin=subprocess.DEVNULL, capture_output=True, text=True)
     assert done.returncode == 0, f"the jars of {version} cannot be had: {done.stderr[-2000:]}"
     return os.path.join(done.stdout.strip(), "*")
-
-
-def mqadmin(namesrv, *args, seconds=120, version="4.9.7", home=None, tls=False):
-    """Output of the official admin tool. home: where it finds conf/tools.yml."""
-    home = home or os.path.join(ROOT, "build", "interop", "mqadmin-home")
-    os.makedirs(os.path.join(home, "conf"), exist_ok=True)
-    config = os.path.join(home, "conf", "logback_tools.xml")
-    if not os.path.exists(config):
-        with open(config, "w") as f:
-            f.write('<configuration><root level="OFF"/></configuration>')
-        with open(os.path.join(home, "conf", "rmq.tools.logback.xml"), "w") as f:
-            f.write("<configuration/>")
-    # The tool counts the loading of its classes against the 3 s of its first request, so it goes ahead of other cases' JVMs.
-    ahead = ["nice", "-n", "-10"] if os.geteuid() == 0 else []
-    done = subprocess.run([*ahead, "java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", JAVA_CONNECT, f"-Drocketmq.namesrv.addr={namesrv}", f"-Duser.home={home}", f"-Dtls.enable={tls}", "-cp", peer_jars(version),
-                           "org.apache.rocketmq.tools.command.MQAdminStartup", *args],
-                          cwd=home, env=dict(os.environ, ROCKETMQ_HOME=home), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=seconds)  # consumerStatus writes files where it runs
-    return done.stdout
 
 
 def copy_store(source, target):

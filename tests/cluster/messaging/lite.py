@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, cluster, free_port, guarded, tool, wait_for
+from tests.harness import Broker, NameServer, admin_tool, case, free_port, guarded, tool, wait_for
 from tests.harness import grpc_wire as wire
 from tests.harness.browser import Browser
 from tests.harness.lite_client import (
@@ -494,7 +494,7 @@ def mqadmin(ctx):
         ("getLiteGroupInfo -p Chats -g G", r"Total Lag Count: 5.*1 +b +3"),
         ("triggerLiteDispatch -p Chats -g G", "broker-a +dispatched"),
     ):
-        shown = cluster.mqadmin(namesrv, *line.split(), version="5.5.0")
+        shown = admin_tool.mqadmin(namesrv, *line.split(), version="5.5.0")
         assert re.search(expected, shown, re.DOTALL), (line, shown)
 
 

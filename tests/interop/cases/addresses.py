@@ -11,9 +11,10 @@ import subprocess
 import urllib.request
 
 from tests.harness import cluster, remoting
+from tests.harness.admin_tool import mqadmin
 from tests.harness.certificates import authority, issue
 from tests.harness.clients import write_messages
-from tests.harness.cluster import free_port, mqadmin, wait_for
+from tests.harness.cluster import free_port, wait_for
 from tests.harness.runner import case
 from tests.interop.lib import balancer
 from tests.interop.lib import messages as msg

@@ -3,7 +3,8 @@ import re
 
 from tests.interop.lib import messages as msg
 from tests.harness import remoting
-from tests.harness.cluster import mqadmin, wait_for
+from tests.harness.admin_tool import mqadmin
+from tests.harness.cluster import wait_for
 from tests.harness.runner import case
 
 from .clients import raw_send, unique, wait_routed

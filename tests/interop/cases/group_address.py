@@ -9,7 +9,8 @@ import urllib.error
 import urllib.request
 
 from tests.harness import STATUS, cluster, remoting
-from tests.harness.cluster import free_port, mqadmin, wait_for
+from tests.harness.admin_tool import mqadmin
+from tests.harness.cluster import free_port, wait_for
 from tests.harness.pair import Pair
 from tests.harness.raft_group import Group, Traffic
 from tests.harness.runner import FULL, case

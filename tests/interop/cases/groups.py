@@ -7,7 +7,8 @@ import time
 
 from tests.harness import clients, remoting
 from tests.interop.lib import messages as msg
-from tests.harness.cluster import BIN, Java, Process, mqadmin, wait_for
+from tests.harness.admin_tool import mqadmin
+from tests.harness.cluster import BIN, Java, Process, wait_for
 from tests.harness.runner import case
 
 from .clients import Feed, create_topic, queues_of, raw_send, unique, wait_routed

@@ -3,10 +3,10 @@
 import json
 import os
 import re
-import subprocess
 
-from tests.harness import clients, remoting
-from tests.harness.cluster import ROOT, Tenon, live, wait_for
+from tests.harness import remoting
+from tests.harness.admin_tool import Admin
+from tests.harness.cluster import ROOT, Tenon, wait_for
 from tests.harness.runner import case
 from tests.harness.secured import ADMIN, APPLICATION, Secured
 from tests.interop.lib import messages as msg
@@ -46,42 +46,21 @@ class Pair(Tenon):
         return self
 
 
-class Admin:
-    """Admin.java."""
+class Operator:
+    """Runs commands at one cluster, and notes which."""
 
-    def __init__(self, folder, namesrv):
-        argv = clients.command("mqadmin-5.5.0")
-        self.process = subprocess.Popen(
-            [argv[0], f"-Drocketmq.namesrv.addr={namesrv}", f"-Duser.home={folder}", *argv[1:]],
-            cwd=folder,
-            env=dict(os.environ, ROCKETMQ_HOME=folder),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-        )
-        live.add(self)
-        self.commands, self.tried = set(self._next("commands")), set()
-
-    def _next(self, key):
-        """Its logging library writes to the standard output too."""
-        return next(json.loads(line)[key] for line in self.process.stdout if line.startswith('{"' + key))
+    def __init__(self, ctx, namesrv, account=None):
+        self.admin = ctx.keep(Admin(ctx.temp("home"), "5.5.0", account))
+        self.namesrv, self.tried = namesrv, set()
 
     def run(self, args):
         """The output. A command that ran out of its own few seconds, as on a loaded machine, is repeated."""
         self.tried.add(args[0])
         for _ in range(3):
-            print("\t".join(args), file=self.process.stdin, flush=True)
-            output = self._next("output")
+            output = self.admin.run(self.namesrv, *args)
             if not re.search("Timeout\\w*Exception|RemotingConnectException|call timeout", output):
                 break
         return output
-
-    def kill(self):
-        live.discard(self)
-        self.process.kill()
-        self.process.wait()
-
-    stop = kill
 
 
 def excused():
@@ -212,15 +191,11 @@ def accounts(broker):
 
 def try_accounts(ctx):
     """The names of the commands that were tried."""
-    secured, home = ctx.keep(Secured(ctx.temp("secured"), tls=False, acl=True)).start(), ctx.temp("operator")
-    os.makedirs(os.path.join(home, "conf"), exist_ok=True)
-    with open(os.path.join(home, "conf", "tools.yml"), "w") as f:
-        f.write("accessKey: {}\nsecretKey: {}\n".format(*ADMIN))
-    admin = ctx.keep(Admin(home, secured.namesrv))
+    secured = ctx.keep(Secured(ctx.temp("secured"), tls=False, acl=True)).start()
+    operator = Operator(ctx, secured.namesrv, ADMIN)
     for command, (args, patterns) in accounts(secured.broker).items():
-        ctx.sub(command, complaints(admin.run(args), patterns))
-    admin.stop()
-    return admin.tried
+        ctx.sub(command, complaints(operator.run(args), patterns))
+    return operator.tried
 
 
 def complaints(output, patterns):
@@ -257,7 +232,7 @@ def every_command(ctx):
     create_topic(pair, TOPIC)
     raw_send(pair, [msg.Message(TOPIC, f"tool-{i}", f"text:{i}", tags="TagA", keys=f"tool-key-{i}") for i in range(12)])
     consumer = more(ctx, "java-5.5.0", "traced", pair, group=GROUP, topic=TOPIC)
-    admin = ctx.keep(Admin(ctx.temp("home"), pair.namesrv))
+    operator = Operator(ctx, pair.namesrv)
     consumer.until("all messages", lambda r: len(lines(r, "text")) >= 12)
     wait_consumed(pair, GROUP, TOPIC, [3, 3, 3, 3])
     with remoting.Client(pair.namesrv) as c:
@@ -269,7 +244,7 @@ def every_command(ctx):
     def check(commands):
         for command, (args, patterns) in commands.items():
             producer.beat()
-            ctx.sub(command, complaints(admin.run([name if a is None else a for a in args]), patterns))
+            ctx.sub(command, complaints(operator.run([name if a is None else a for a in args]), patterns))
 
     check(reading(pair, name, record))
     check(tool_commands(pair, "5.5.0", TOPIC, GROUP, PRODUCER, members_of(pair, GROUP)[0]["clientId"], record))
@@ -283,9 +258,9 @@ def every_command(ctx):
     delete_group(pair, check)
     check({"startMonitoring": (["startMonitoring"], [])})  # goes on in the background
     wait_for("the monitor's consumer", lambda: members_of(pair, "__MONITOR_CONSUMER"))
-    admin.tried |= try_accounts(ctx)
+    operator.tried |= try_accounts(ctx)
     # tests/cluster/messaging/lite.py tries these in a full run, on a broker with lite topics.
-    admin.tried |= {
+    operator.tried |= {
         "getBrokerLiteInfo",
         "getParentTopicInfo",
         "getLiteTopicInfo",
@@ -294,11 +269,11 @@ def every_command(ctx):
         "triggerLiteDispatch",
     }
     listed = excused()
-    assert not admin.tried & listed, f"listed as not working: {sorted(admin.tried & listed)}"
-    assert admin.tried | listed == admin.commands, (
-        f"neither tried nor listed, or no command: {sorted((admin.tried | listed) ^ admin.commands)}"
+    assert not operator.tried & listed, f"listed as not working: {sorted(operator.tried & listed)}"
+    assert operator.tried | listed == operator.admin.commands, (
+        f"neither tried nor listed, or no command: {sorted((operator.tried | listed) ^ operator.admin.commands)}"
     )
-    return f"{len(admin.tried)} commands work, {len(listed)} are listed"
+    return f"{len(operator.tried)} commands work, {len(listed)} are listed"
 
 
 class Producer:

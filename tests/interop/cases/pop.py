@@ -10,6 +10,7 @@ import subprocess
 
 from tests.harness import HANG, Broker, NameServer, popping, remoting, tool, wait_for
 from tests.harness import cluster as clusters
+from tests.harness.admin_tool import mqadmin
 from tests.harness.pair import fails, node, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.runner import case
@@ -281,7 +282,7 @@ def rocksdb(ctx):
         )  # in this mode only the next pop moves the committed offset past them
     fails(tool("migrate", "--broker", slave.address, "--namesrv", namesrv.address), "RocksDB", "exportPopRecord")
     for command in (("updateBrokerConfig", "-k", "popConsumerKVServiceEnable", "-v", "false"), ("exportPopRecord",)):
-        clusters.mqadmin(namesrv.address, *command, "-b", java.address, version="5.5.0")
+        mqadmin(namesrv.address, *command, "-b", java.address, version="5.5.0")
     migrate(ctx, java, slave, namesrv)
     tenon = on_copy(ctx, java)
     fails(

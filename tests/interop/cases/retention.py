@@ -6,6 +6,7 @@ import subprocess
 from tests.harness import clients
 from tests.harness import cluster as clusters
 from tests.harness import remoting
+from tests.harness.admin_tool import mqadmin
 from tests.harness.runner import case
 
 from .clients import create_topic, unique, wait_routed
@@ -45,11 +46,11 @@ def retention(ctx):
         clusters.wait_for("the key index", lambda: c.query(topic, "key-899")[0] == 0)
         before = {f: files(cluster.store, *f) for f in (("commitlog",), ("consumequeue", topic, "0"), ("index",))}
         ctx.sub("kept-before", [] if bounds(c, topic) == [(0, 225)] * QUEUES else [f"{bounds(c, topic)}"])
-        out = clusters.mqadmin(cluster.namesrv, "deleteExpiredCommitLog", "-b", cluster.broker)
+        out = mqadmin(cluster.namesrv, "deleteExpiredCommitLog", "-b", cluster.broker)
         assert "success" in out, out[-700:]
         written = sent[-1][2] // LOG_FILE * LOG_FILE  # the file that is being written stays, and what is prepared behind it
         clusters.wait_for("the deletion of all files but the last", lambda: int(files(cluster.store, "commitlog")[0]) == written)
-        out = clusters.mqadmin(cluster.namesrv, "cleanExpiredCQ", "-b", cluster.broker)
+        out = mqadmin(cluster.namesrv, "cleanExpiredCQ", "-b", cluster.broker)
         assert "success" in out, out[-700:]
         first = int(files(cluster.store, "commitlog")[0])
         left = [n for n, (_, _, at) in enumerate(sent) if at >= first]

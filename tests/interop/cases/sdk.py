@@ -7,6 +7,7 @@ import subprocess
 from tests.harness import cluster as clusters
 from tests.interop.lib import messages as msg
 from tests.harness import remoting
+from tests.harness.admin_tool import mqadmin
 from tests.harness.certificates import authority, issue
 from tests.harness.clients import write_messages
 from tests.harness.runner import case
@@ -105,7 +106,7 @@ def trace_in_tool(ctx):
     ident = re.search(r"^traced (\w+)$", done.stdout, re.M).group(1)
 
     def kinds():  # the last record may be under way to the index
-        rows = [l.split() for l in clusters.mqadmin(cluster.namesrv, "queryMsgTraceById", "-i", ident).splitlines()]
+        rows = [l.split() for l in mqadmin(cluster.namesrv, "queryMsgTraceById", "-i", ident).splitlines()]
         return {r[0] for r in rows if r and r[-1] == "success"}
     clusters.wait_for("records of both sides", lambda: {"Pub", "Sub"} <= kinds(), every=0.5)
 
@@ -208,7 +209,7 @@ def java_tools(ctx):
         return sum('"m' in l or topic in l for l in ours.text().splitlines())
 
     def tool(*args):
-        return clusters.mqadmin(cluster.namesrv, *args)
+        return mqadmin(cluster.namesrv, *args)
     clusters.wait_for("all messages", lambda: got() >= 6)
     with remoting.Client(cluster.broker) as c:
         client = json.loads(c.call(38, {"consumerGroup": group}).body)["consumerIdList"][0]

@@ -1,10 +1,11 @@
 """Unmodified clients, mqadmin and our SDK against servers with TLS, with access control and with both."""
 
+import functools
 import re
 from pathlib import Path
 
+from tests.harness.admin_tool import Admin
 from tests.harness.clients import write_messages
-from tests.harness.cluster import mqadmin
 from tests.harness.runner import case
 from tests.harness.secured import ADMIN, APPLICATION, Secured
 from tests.interop.lib import messages as msg
@@ -131,12 +132,12 @@ def admin_tool(ctx):
     """mqadmin 4.9.7 with TLS, with an account and with both, and its five commands for accounts."""
     started = clusters(ctx)
 
+    @functools.cache
+    def admin(account, tls):
+        return ctx.keep(Admin(ctx.temp("home"), account=account, tls=tls))
+
     def check(name, cluster, account, arguments, pattern):
-        home = Path(ctx.temp("home"))
-        (home / "conf").mkdir()
-        if cluster.acl:
-            (home / "conf" / "tools.yml").write_text("accessKey: {}\nsecretKey: {}\n".format(*account))
-        output = mqadmin(cluster.namesrv, *arguments.split(), home=str(home), tls=cluster.tls)
+        output = admin(account if cluster.acl else None, cluster.tls).run(cluster.namesrv, *arguments.split())
         ctx.sub(name, [] if re.search(pattern, output, re.S) else [f"no {pattern!r} in: {output[-900:]}"])
 
     create = "updateTopic -c DefaultCluster -t Orders"

@@ -10,6 +10,7 @@ import tarfile
 from tests.harness import cluster as clusters
 from tests.interop.lib import messages as msg
 from tests.harness import remoting
+from tests.harness.admin_tool import mqadmin
 from tests.harness.runner import case
 
 from .clients import raw_send, unique, wait_routed
@@ -403,7 +404,7 @@ def java_rocksdb(ctx):
         clusters.wait_for("Java's queues", lambda: c.offset(remoting.MAX_OFFSET, topic, 3) == 50)
         before = {q: [r.raw for r in c.read_queue(topic, q)] for q in range(4)}
     assert [len(before[q]) for q in range(4)] == [50] * 4 and os.path.exists(os.path.join(java.store, "consumequeue", "CURRENT"))
-    out = clusters.mqadmin(java.namesrv, "rocksDBConfigToJson", "-b", java.broker, version="5.3.3")
+    out = mqadmin(java.namesrv, "rocksDBConfigToJson", "-b", java.broker, version="5.3.3")
     assert "export done" in out, out[-700:]
     java.stop()
     tenon = ctx.keep(clusters.Tenon(ctx.temp("tenon"), store=java.store).start())
