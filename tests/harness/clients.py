@@ -1,10 +1,12 @@
 """Building and running the unmodified client libraries."""
 import glob
+import hashlib
 import json
 import os
 import shutil
 import signal
 import subprocess
+import tempfile
 import threading
 import time
 
@@ -14,6 +16,8 @@ OUT = os.path.join(ROOT, "build", "interop")
 SOURCES = os.path.join(HERE, "clients")
 NAMES = ("java-4.9.8", "java-5.3.3", "go", "node")
 JVM = ["-Xms32m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", JAVA_CONNECT]
+JAVAC = ["javac", "-J-XX:+UseSerialGC", "-J-XX:TieredStopAtLevel=1", "-nowarn", "-proc:none"]
+JARS = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "tenon", "client-jars")
 _compiling = threading.Lock()
 
 
@@ -37,16 +41,32 @@ def _fresh(target, *sources):
     return os.path.exists(target) and all(os.path.getmtime(s) <= os.path.getmtime(target) for s in sources)
 
 
+def library_jars(folder: str, *options: str) -> str:
+    """The class path of what the pom.xml in this folder of clients/ names. Maven runs only if the cache lacks it."""
+    pom = os.path.join(SOURCES, folder, "pom.xml")
+    with open(pom, encoding="utf-8") as f:
+        jars = os.path.join(JARS, hashlib.sha256(" ".join([f.read(), *options]).encode()).hexdigest()[:16])
+    if not os.path.isdir(jars):
+        _need("mvn")
+        os.makedirs(JARS, exist_ok=True)
+        env = dict(os.environ, MAVEN_OPTS="-XX:TieredStopAtLevel=1 " + os.environ.get("MAVEN_OPTS", ""))
+        with tempfile.TemporaryDirectory(dir=JARS) as work:
+            _run(["mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies", *options, f"-DoutputDirectory={work}/jars"], SOURCES, env)
+            try:
+                os.rename(work + "/jars", jars)
+            except OSError:
+                if not os.path.isdir(jars):  # else another run was faster
+                    raise
+    return jars + "/*"
+
+
 def _java(version):
-    _need("java", "javac", "mvn")
-    jars, classes = os.path.join(OUT, "client-" + version), os.path.join(OUT, "classes-" + version)
-    sources, pom = sorted(glob.glob(os.path.join(SOURCES, "java", "*.java"))), os.path.join(SOURCES, "java", "pom.xml")
-    if not _fresh(os.path.join(jars, ".complete"), pom):
-        _run(["mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies", "-Drocketmq.version=" + version, "-DoutputDirectory=" + jars], SOURCES)
-        open(os.path.join(jars, ".complete"), "w").close()
+    _need("java", "javac")
+    jars, classes = library_jars("java", "-Drocketmq.version=" + version), os.path.join(OUT, "classes-" + version)
+    sources = sorted(glob.glob(os.path.join(SOURCES, "java", "*.java")))
     if not _fresh(os.path.join(classes, "Scenario.class"), *sources):
-        _run(["javac", "-nowarn", "-cp", jars + "/*", "-d", classes, *sources], SOURCES)
-    return ["java", *JVM, "-cp", f"{classes}:{jars}/*", "Scenario"]
+        _run([*JAVAC, "-cp", jars, "-d", classes, *sources], SOURCES)
+    return ["java", *JVM, "-cp", f"{classes}:{jars}", "Scenario"]
 
 
 def one_class(folder: str, main: str, jars: str, version: str = "") -> list[str]:
@@ -55,17 +75,12 @@ def one_class(folder: str, main: str, jars: str, version: str = "") -> list[str]
     source, classes = os.path.join(SOURCES, folder, main + ".java"), os.path.join(OUT, f"classes-{folder}{version}")
     with _compiling:
         if not _fresh(os.path.join(classes, main + ".class"), source):
-            _run(["javac", "-nowarn", "-proc:none", "-cp", jars, "-d", classes, source], SOURCES)
+            _run([*JAVAC, "-cp", jars, "-d", classes, source], SOURCES)
     return ["java", *JVM, "-cp", f"{classes}:{jars}", main]
 
 
 def _spring() -> list[str]:
-    _need("java", "javac", "mvn")
-    jars, pom = os.path.join(OUT, "spring"), os.path.join(SOURCES, "spring", "pom.xml")
-    if not _fresh(os.path.join(jars, ".complete"), pom):
-        _run(["mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies", "-DoutputDirectory=" + jars], SOURCES)
-        open(os.path.join(jars, ".complete"), "w").close()
-    return one_class("spring", "Shop", jars + "/*")
+    return one_class("spring", "Shop", library_jars("spring"))
 
 
 def _go():

@@ -22,7 +22,7 @@ fetch_jars() { # once, also when several processes want them at the same time
   (
     flock 9
     [ -e "$jars/.complete" ] && exit
-    mvn -q -B -f "$here/peer/pom.xml" "${profile[@]}" dependency:copy-dependencies -Drocketmq.version="$version" -DoutputDirectory="$jars" >&2
+    MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" mvn -q -B -f "$here/peer/pom.xml" "${profile[@]}" dependency:copy-dependencies -Drocketmq.version="$version" -DoutputDirectory="$jars" >&2
     touch "$jars/.complete"
   ) 9>"$jars/.lock"
 }
@@ -45,7 +45,7 @@ start)
   } >"$dir/broker.conf"
   if [ "$ns" != 0 ]; then
     echo "$ns" >"$dir/namesrv.port"; echo "listenPort=$ns" >"$dir/namesrv.conf"
-    nohup java "${opens[@]}" -Xms256m -Xmx256m -cp "$jars/*" org.apache.rocketmq.namesrv.NamesrvStartup -c "$dir/namesrv.conf" >"$dir/namesrv.log" 2>&1 & echo $! >"$dir/namesrv.pid"
+    nohup java "${opens[@]}" -Xms64m -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$jars/*" org.apache.rocketmq.namesrv.NamesrvStartup -c "$dir/namesrv.conf" >"$dir/namesrv.log" 2>&1 & echo $! >"$dir/namesrv.pid"
     wait_port "$ns"
   fi
   t0=$(date +%s%N)

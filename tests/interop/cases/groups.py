@@ -218,17 +218,6 @@ def reset_cpp(ctx, cluster):
     return bad
 
 
-def orderly(version):
-    """Command line of Orderly.java, known to the harness under a name of its own."""
-    name = "java-orderly-" + version
-    jars = clients.command("java-" + version)[-2].split(":", 1)[1]
-    classes, source = os.path.join(clients.OUT, "classes-orderly-" + version), os.path.join(clients.SOURCES, "java", "Orderly.java")
-    if not clients._fresh(os.path.join(classes, "Orderly.class"), source):
-        clients._run(["javac", "-cp", jars, "-d", classes, source], clients.SOURCES)
-    clients._built[name] = ["java", *clients.JVM, "-cp", f"{classes}:{jars}", "Orderly"]
-    return name
-
-
 def events(run, queue):
     with run.condition:
         return [l for l in run.lines if l.get("queueId") == queue]
@@ -237,8 +226,7 @@ def events(run, queue):
 @case("orderly-killed", java_too=True, needs=("java-4.9.8",), waits=True)
 def orderly_killed_java(ctx):
     """Two orderly consumers of the Java client 4.9.8, see orderly_killed."""
-    name = orderly("4.9.8")
-    return orderly_killed(ctx, ctx.shared(), LOCK_SECONDS, lambda **options: ctx.client(name, "consume", **options))
+    return orderly_killed(ctx, ctx.shared(), LOCK_SECONDS, lambda **options: ctx.client("java-4.9.8", "consume", program="Orderly", **options))
 
 
 @case("orderly-killed-go", java_too=True, needs=("go",), waits=True)

@@ -62,13 +62,9 @@ def go():
 @functools.cache
 def _command(language):
     if language == "java":
-        folder = _make(
-            language,
-            ["pom.xml", "Driver.java"],
-            ["mvn", "-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=."],
-            ["javac", "-cp", "*", "Driver.java"],
-        )
-        return ["java", *clients.JVM, "-Dfile.encoding=UTF-8", "-cp", f"{folder}:{folder}/*", "Driver"]
+        jars = clients.library_jars("grpc/java")
+        folder = _make(language, ["pom.xml", "Driver.java"], [*clients.JAVAC, "-cp", jars, "Driver.java"])
+        return ["java", *clients.JVM, "-Dfile.encoding=UTF-8", "-cp", f"{folder}:{jars}", "Driver"]
     if language == "go":
         return [
             _make(
