@@ -84,7 +84,7 @@ def batching_ours(ctx):
     return round_trip(ctx, ctx.fresh(config='[send]\nmessage_max_bytes = "8KiB"\n'), "sdk_batching")
 
 
-@case("sdk-batching-on-java-broker", java_too=True, needs=("java",))
+@case("sdk-batching-on-java-broker", java_too=True, needs=("java",), full=True)
 def batching_java(ctx):
     """The same program on the Java broker 4.9.7."""
     return round_trip(ctx, ctx.keep(clusters.Java(ctx.temp("java"), settings=["maxMessageSize=8192"]).start()), "sdk_batching")

@@ -204,7 +204,7 @@ def java_serves(ctx, version, killed):
         assert code == 0 and by_key[-1].raw == found[-1].raw, code
 
 
-@case("java-4.9.7-serves-our-store", java_too=True, needs=("java",))
+@case("java-4.9.7-serves-our-store", java_too=True, needs=("java",), full=True)
 def java_4(ctx):
     """Java 4.9.7 on a copy of the folder after a clean stop, and back."""
     java_serves(ctx, "4.9.7", killed=False)

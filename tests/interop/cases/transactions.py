@@ -101,7 +101,7 @@ def ops(c):
 
 
 for _name in CLIENTS:
-    case(f"transactions-{_name}", java_too=True, needs=(_name,))(lambda ctx, name=_name: decisions(ctx, name))
+    case(f"transactions-{_name}", java_too=True, needs=(_name,), full=_name == "java-5.3.3")(lambda ctx, name=_name: decisions(ctx, name))
 
 
 @case("transactions-other-producer", java_too=True, needs=("java-4.9.8", "java-5.3.3"))
