@@ -19,7 +19,7 @@ def openssl(*args: str) -> None:
     assert done.returncode == 0, done.stderr
 
 
-def _make(folder: str, name: str, signer: Identity | None, kind: str, extension: str) -> Identity:
+def _make(folder: str, name: str, signer: Identity | None, kind: str, *extensions: str) -> Identity:
     made = Identity(os.path.join(folder, name + ".pem"), os.path.join(folder, name + ".key"))
     signed = ["-CA", signer.certificate, "-CAkey", signer.key] if signer else []
     openssl(
@@ -34,8 +34,7 @@ def _make(folder: str, name: str, signer: Identity | None, kind: str, extension:
         "2",
         "-subj",
         "/CN=" + name,
-        "-addext",
-        extension,
+        *(word for extension in extensions for word in ("-addext", extension)),
         *signed,
         "-keyout",
         made.key,
@@ -47,7 +46,9 @@ def _make(folder: str, name: str, signer: Identity | None, kind: str, extension:
 
 def authority(folder: str, name: str = "ca", signer: Identity | None = None) -> Identity:
     """A root, or with a signer an intermediate."""
-    return _make(folder, name, signer, "ec", "basicConstraints=critical,CA:TRUE")
+    return _make(
+        folder, name, signer, "ec", "basicConstraints=critical,CA:TRUE", "keyUsage=critical,keyCertSign,cRLSign"
+    )
 
 
 def issue(folder: str, name: str, signer: Identity, kind: str = "ec", subject: str = "IP:127.0.0.1") -> Identity:

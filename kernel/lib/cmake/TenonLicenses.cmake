@@ -6,9 +6,12 @@ foreach(package
     libboost${Boost_VERSION_MAJOR}.${Boost_VERSION_MINOR}-dev
     libcli11-dev libdeflate-dev libfmt-dev libjs-chart.js liblz4-dev libnghttp2-dev libprotobuf-dev libspdlog-dev
     libssl-dev libsystemd-dev libtomlplusplus-dev libyaml-cpp-dev libzstd-dev prometheus-cpp-dev tao-pegtl-dev zlib1g-dev)
+  if(NOT EXISTS /usr/share/doc/${package}/copyright)
+    continue()
+  endif()
   file(REAL_PATH /usr/share/doc/${package}/copyright text)
   string(REGEX REPLACE "-dev$" "" name ${package})
-  install(FILES ${text} DESTINATION ${licenses} RENAME ${name} COMPONENT tenon_licenses OPTIONAL)
+  install(FILES ${text} DESTINATION ${licenses} RENAME ${name} COMPONENT tenon_licenses)
 endforeach()
 
 if(TARGET tenon_raft_shim OR TARGET tenon_s3_shim)
