@@ -9,11 +9,12 @@ from tests.harness import runner
 from tests.tool import strategies
 
 # A module below tests, the plug-ins that work in its cases, and those cases. Each precedes those that import it.
+# None steps the clock: conda-forge's libstdc++ waits by the wall clock, which the shim moves only for the process.
 JOBS = [
     ("cluster.access.acl_users", "auth.acl", "acl-users acl-entries acl-tool"),
     ("cluster.access.quota", "quota", "topics rate"),
     ("cluster.access.secured_groups", "", "pair/copies-the-log raft/fail-over-keeps-accounts-revoked"),
-    ("cluster.archive.lone", "archive store.file", "reads/plain restore expiry-and-merging deleted-topic compaction"),
+    ("cluster.archive.lone", "archive store.file", "reads/plain restore deleted-topic compaction"),
     (
         "cluster.broker.features",
         "feature.delay feature.timer feature.transaction txn.default",
