@@ -50,10 +50,13 @@ ListenerPool::~ListenerPool() {
 void ListenerPool::wake(std::size_t slices) {
   if (executor_) {
     for (std::size_t i = 0; i < slices; ++i) {
-      executor_([self = shared_from_this()] {
-        std::unique_lock lock(self->mutex_);
-        if (!self->queue_.empty()) {
-          self->run_locked(lock);
+      // Weak: the executor may own its queue, and a task that never runs would keep both alive.
+      executor_([weak = weak_from_this()] {
+        if (const auto self = weak.lock()) {
+          std::unique_lock lock(self->mutex_);
+          if (!self->queue_.empty()) {
+            self->run_locked(lock);
+          }
         }
       });
     }

@@ -262,4 +262,20 @@ TEST_SUITE("sdk/listener_pool") {
     tasks[2]();  // came too late: nothing is called any more
     CHECK(calls == 2);
   }
+
+  TEST_CASE("a task that the executor never runs keeps neither the pool nor the executor alive") {
+    auto tasks = std::make_shared<std::vector<std::function<void()>>>();
+    auto pool = make_pool(
+        1,
+        1,
+        [tasks](std::function<void()> task) { tasks->push_back(std::move(task)); },
+        [](const std::shared_ptr<void>&, std::span<const MessageView>) { FAIL("it is called"); });
+    pool->submit(views(1), nullptr);
+    const std::function<void()> late = tasks->at(0);
+    const std::weak_ptr<void> queue = std::exchange(tasks, nullptr);
+    pool->stop();
+    pool.reset();
+    CHECK(queue.expired());
+    late();
+  }
 }
