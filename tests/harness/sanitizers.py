@@ -12,9 +12,10 @@ from pathlib import Path
 from tests.harness import cluster
 
 # Beside AddressSanitizer, UBSan writes its report to the program's output and only the summary to the file.
+# It therefore ends the program, so that the case fails and shows that output.
 OPTIONS = {
     "ASAN_OPTIONS": "verify_asan_link_order=0",  # shims are preloaded
-    "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1",
+    "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1:halt_on_error=1",
     "TSAN_OPTIONS": "second_deadlock_stack=1",
 }
 left_out = set()

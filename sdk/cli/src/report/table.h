@@ -17,7 +17,7 @@ class Table {
   /// One cell per column. Control characters are escaped.
   template <class... Cells>
   void add(const Cells&... cells) {
-    add_row({fmt::to_string(cells)...});
+    add_row({fmt::format("{}", cells)...});  // to_string would give memcpy an empty view's null
   }
 
   std::string text() const;  ///< without a final line end
