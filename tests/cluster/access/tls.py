@@ -204,6 +204,7 @@ def file_formats(ctx):
         )
 
     both = joined(folder, "both.pem", b"Bag Attributes\n", ec.key, b"subject=CN = server\n", ec.certificate)
+    legacy_last = joined(folder, "last.pem", ec.certificate, legacy(ec, "PBE-MD5-DES").key)
     for identity in (
         rsa,
         converted(rsa, "BEGIN RSA", "-traditional"),
@@ -217,6 +218,10 @@ def file_formats(ctx):
         legacy(rsa, "PBE-SHA1-RC4-128"),
         legacy(ec, "PBE-MD5-DES"),
         legacy(ec, "PBE-SHA1-RC2-40"),
+        Identity(legacy_last, legacy_last),
+        converted(
+            rsa, "DES-CBC", "-traditional", "-provider", "legacy", "-provider", "default", "-des", *encrypted[1:]
+        ),
     ):
         server = NameServer(ctx, key_password="sésame 1", **identity._asdict()).start()
         assert name_shown(server, ca) == "server", identity

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include <openssl/decoder.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/provider.h>
@@ -92,7 +93,7 @@ struct PasswordPrompt {
   bool asked = false;
 };
 
-KeyPtr decode_key(std::string_view pem, PasswordPrompt& prompt, OSSL_LIB_CTX* library) {
+KeyPtr decode_key(std::string_view pem, PasswordPrompt& prompt) {
   // Without a callback OpenSSL would ask on the terminal.
   const auto answer = [](char* out, int size, int /*writing*/, void* data) {
     auto& to = *static_cast<PasswordPrompt*>(data);
@@ -100,13 +101,30 @@ KeyPtr decode_key(std::string_view pem, PasswordPrompt& prompt, OSSL_LIB_CTX* li
     return static_cast<int>(to.password.copy(out, static_cast<std::size_t>(size)));
   };
   const BioPtr in(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())), BIO_free);
-  // Trap: the decoder of encrypted keys takes its cipher from the thread's default library.
-  OSSL_LIB_CTX* const before = OSSL_LIB_CTX_set0_default(library);
-  KeyPtr key(in ? PEM_read_bio_PrivateKey_ex(in.get(), nullptr, answer, &prompt, library, nullptr)
-                : nullptr,
-             EVP_PKEY_free);
+  return {in ? PEM_read_bio_PrivateKey(in.get(), nullptr, answer, &prompt) : nullptr,
+          EVP_PKEY_free};
+}
+
+/// Traps: the decoder of encrypted keys takes its cipher from the thread's default library. With
+/// that exchanged, OpenSSL never frees what it wraps a password callback in, so none is used.
+KeyPtr decode_legacy_key(std::string_view pem, std::string_view password) {
+  EVP_PKEY* key = nullptr;
+  const BioPtr in(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())), BIO_free);
+  OSSL_LIB_CTX* const before = OSSL_LIB_CTX_set0_default(legacy_library());
+  OSSL_DECODER_CTX* const decoder = OSSL_DECODER_CTX_new_for_pkey(
+      &key, "PEM", nullptr, nullptr, EVP_PKEY_KEYPAIR, legacy_library(), nullptr);
+  if (in && decoder != nullptr &&
+      OSSL_DECODER_CTX_set_passphrase(
+          decoder, reinterpret_cast<const unsigned char*>(password.data()), password.size()) == 1) {
+    // A call reads one block, and certificates may come first.
+    for (std::size_t left = SIZE_MAX; key == nullptr && BIO_ctrl_pending(in.get()) < left;) {
+      left = BIO_ctrl_pending(in.get());
+      OSSL_DECODER_from_bio(decoder, in.get());
+    }
+  }
+  OSSL_DECODER_CTX_free(decoder);
   OSSL_LIB_CTX_set0_default(before);
-  return key;
+  return {key, EVP_PKEY_free};
 }
 
 /// The same key in the process's own library.
@@ -119,7 +137,7 @@ KeyPtr copy_of_key(const EVP_PKEY* key) {
 Result<KeyPtr> read_key(const std::string& file, const std::string& password) {
   TENON_TRY(const std::string pem, read_pem("key", file));
   PasswordPrompt prompt{password};
-  if (KeyPtr key = decode_key(pem, prompt, nullptr)) {
+  if (KeyPtr key = decode_key(pem, prompt)) {
     return key;
   }
   if (!prompt.asked) {
@@ -134,7 +152,7 @@ Result<KeyPtr> read_key(const std::string& file, const std::string& password) {
                     "cannot be decrypted with key_password, or its cipher needs OpenSSL's legacy "
                     "provider, which is not installed");
   }
-  if (const KeyPtr old = decode_key(pem, prompt, legacy_library())) {
+  if (const KeyPtr old = decode_legacy_key(pem, password)) {
     if (KeyPtr key = copy_of_key(old.get())) {
       ERR_clear_error();
       return key;
