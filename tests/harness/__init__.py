@@ -2,7 +2,7 @@
 modules."""
 
 from tests.harness.cluster import free_port
-from tests.harness.program import main
+from tests.harness.program import explaining, main
 from tests.harness.runner import case
 from tests.harness.servers import (
     COMMAND,
@@ -33,6 +33,7 @@ __all__ = [
     "Server",
     "arguments",
     "case",
+    "explaining",
     "free_port",
     "main",
     "merged",

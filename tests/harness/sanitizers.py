@@ -14,7 +14,8 @@ from tests.harness import cluster
 # Beside AddressSanitizer, UBSan writes its report to the program's output and only the summary to the file.
 # It therefore ends the program, so that the case fails and shows that output.
 OPTIONS = {
-    "ASAN_OPTIONS": "verify_asan_link_order=0",  # shims are preloaded
+    # Shims are preloaded. The runtime guesses the size of a plug-in's thread-local storage, and may then crash on it.
+    "ASAN_OPTIONS": "verify_asan_link_order=0:intercept_tls_get_addr=0",
     "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1:halt_on_error=1",
     "TSAN_OPTIONS": "second_deadlock_stack=1",
 }

@@ -10,7 +10,7 @@ import sys
 import zlib
 
 from tests import harness
-from tests.harness import GONE, HANG, case, cluster, guarded, remoting, wait_for
+from tests.harness import GONE, HANG, case, cluster, guarded, remoting, sanitizers, wait_for
 from tests.harness.certificates import authority, issue
 from tests.harness.guarded import ADMIN
 from tests.harness.web import Web, fetch
@@ -113,6 +113,7 @@ def besiege(server, code):
 
 
 @case("broker")
+@sanitizers.without  # it waits for the limit to be reached
 def broker_port(ctx):
     broker = guarded.Broker(
         ctx, config={"send": {"message_max_bytes": "4MiB"}, "storage": {"options": {"commitlog_file": "8MiB"}}}
@@ -128,11 +129,13 @@ def broker_port(ctx):
 
 
 @case("name-server")
+@sanitizers.without  # it waits for the limit to be reached
 def name_server_port(ctx):
     besiege(guarded.NameServer(ctx).start(), remoting.CLUSTER_INFO)
 
 
 @case("unread-rejections")
+@sanitizers.without  # it waits for the limit to be reached
 def unread_rejections(ctx):
     """Strangers send requests and do not read that they are rejected."""
     broker = cap(guarded.Broker(ctx).with_topics())

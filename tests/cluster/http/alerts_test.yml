@@ -1,5 +1,5 @@
 # For `promtool test rules`: the alerts whose queries join series fire for the right ones only.
-rule_files: [../../configs/prometheus-alerts.yml]
+rule_files: [../../../configs/prometheus-alerts.yml]
 evaluation_interval: 1m
 tests:
   - interval: 1m
