@@ -17,12 +17,19 @@ class Table {
   /// One cell per column. Control characters are escaped.
   template <class... Cells>
   void add(const Cells&... cells) {
-    add_row({fmt::format("{}", cells)...});  // to_string would give memcpy an empty view's null
+    add_row({text_of(cells)...});
   }
 
   std::string text() const;  ///< without a final line end
 
  private:
+  template <class Cell>
+  static std::string text_of(const Cell& cell) {
+    return fmt::to_string(cell);
+  }
+  /// fmt would give memcpy the null pointer of an empty one.
+  static std::string text_of(std::string_view cell) { return std::string(cell); }
+
   void add_row(std::vector<std::string> cells);
 
   std::vector<bool> right_{};
