@@ -120,6 +120,7 @@ class BrokerImpl final : public Broker {
   BrokerHooks hooks_;
   const Clock& clock_;
   Advertised advertised_{};
+  std::atomic<bool> has_address_{false};
 
   host::Interceptors interceptors_{};
   DelayLevels levels_{};
@@ -292,6 +293,7 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
   };
   features_ = std::make_unique<Features>(FeatureDeps{config_,
                                                      clock_,
+                                                     has_address_,
                                                      advertised_.store_host,
                                                      advertised_.ip,
                                                      *log_,
@@ -339,6 +341,7 @@ Result<> BrokerImpl::open_ports() {
     config_.fast_port = false;
   }
   TENON_TRY(advertised_, advertise(config_, config_.port));
+  has_address_ = true;
   TENON_TRY(role_->before_ports_open());
   TENON_TRY(build_services());
   TENON_TRY(ports_.open_all());

@@ -233,7 +233,7 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
   const std::array<Setting, 23> settings{{
       {"broker.name", 0, c.name},
       {"broker.cluster", 0, c.cluster},
-      {"broker.broker_ip1", 0, deps.ip},
+      {"broker.broker_ip1", 0, deps.has_address ? std::string_view(deps.ip) : ""},
       {"broker.region_id", 0, c.region_id},
       {"broker.permission", c.permission.get()},
       {"send.message_max_bytes", c.message_max_bytes.get()},

@@ -35,7 +35,9 @@ class Topics;
 struct FeatureDeps {
   const BrokerConfig& config;
   const Clock& clock;
-  const proto::HostAddr& store_host;  ///< known before the first lead, like the next
+  /// Set before the first lead. Threads of features run earlier, and must not read the next two then.
+  const std::atomic<bool>& has_address;
+  const proto::HostAddr& store_host;
   const std::string& ip;
   Log& log;
   Topics& topics;

@@ -99,7 +99,7 @@ void state(Feature& f, tenon_feature_state* out) {
   now.tenure = d.log.tenure();
   now.safe_end = d.log.safe_end();
   now.check_version = d.check_policy.version();
-  now.store_host = record::to_abi(d.store_host);
+  now.store_host = record::to_abi(d.has_address ? d.store_host : proto::HostAddr{});
   now.config_version = d.topics.published().generation() + d.groups.published().generation();
   give(now, out);
 }
