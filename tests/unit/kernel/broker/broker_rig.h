@@ -70,8 +70,10 @@ struct Rig {
   Stats stats{0};
   CheckPolicy check_policy{};
   NameServers name_servers{config};
+  const std::atomic<bool> has_address{true};
   Features features{{config,
                      clock,
+                     has_address,
                      advertised.store_host,
                      advertised.ip,
                      *log,

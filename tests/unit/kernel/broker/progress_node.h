@@ -263,8 +263,10 @@ class Node {
   ConsumerFilters consumer_filters{config, clock, filters};
   Consumers consumers{consumer_filters};
   NameServers name_servers{config};
+  const std::atomic<bool> has_address{true};
   Features services{{config,
                      clock,
+                     has_address,
                      address,
                      ip,
                      *log,
