@@ -20,8 +20,8 @@
 set -euo pipefail
 
 missing=() names=() present=() python_tools=() needs_promtool=false needs_nginx=false needs_release_tools=false needs_seaweedfs=false needs_arm64=false
-boost=libboost-dev rust=cargo clippy=rust-clippy
-if grep -sqx VERSION_CODENAME=bookworm /etc/os-release; then boost=libboost1.81-dev rust=cargo-web clippy=rust-web-clippy; fi
+boost=libboost-dev rust=cargo clippy=rust-clippy promtool=promtool
+if grep -sqx VERSION_CODENAME=bookworm /etc/os-release; then boost=libboost1.81-dev rust=cargo-web clippy=rust-web-clippy promtool=prometheus; fi
 
 installed() { [ "$(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null || true)" = installed ]; }
 lacks() { missing+=("$1"); names+=("$2"); } # PACKAGE NAME
@@ -78,12 +78,15 @@ for_arm64() { case $3 in libcli11-dev | doctest-dev | tao-pegtl-dev) package "$3
 for group in "$@"; do
   case $group in
   build)
+    before=${#missing[@]}
     tool cmake cmake 3.25; tool ninja ninja-build; tool g++ g++ 12; tool ccache ccache; tool pkg-config pkg-config; tool git git
     tool cargo $rust 1.85; tool protoc protobuf-compiler 3.21
     [ -d /etc/ssl/certs ] && [ -n "$(ls /etc/ssl/certs)" ] || lacks ca-certificates "certificates of authorities"
     [ -e /usr/share/javascript/chart.js/chart.min.js ] || lacks libjs-chart.js "Chart.js 3, as /usr/share/javascript/chart.js/chart.min.js"
     libraries library
-    ! installed libc6-dev || present+=(libc6-dev linux-libc-dev) ;;
+    ! installed libc6-dev || present+=(libc6-dev linux-libc-dev)
+    # Before the first build, headers that are there are updated. A later group that did so on the way would have everything compiled again.
+    [ ${#missing[@]} != "$before" ] || present=() ;;
   test)
     tool clang-19 clang-19; tool clang-format-19 clang-format-19; tool python3 python3 3.11; tool make make
     tool zsh zsh; tool groff groff-base
@@ -143,7 +146,6 @@ install_debian_packages() {
   log=$(mktemp)
   trap 'rm -f "$log"' EXIT
   [ $needs_arm64 = false ] || "${root[@]}" dpkg --add-architecture arm64
-  # Headers that are there are updated now. A later installation that did it on the way would have everything compiled again.
   if ! { "${root[@]}" apt-get update -qq && "${root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" "${present[@]}"; } >"$log" 2>&1; then
     tail -n 20 "$log" >&2
     cannot_install "The packages could not be installed (see above)."
@@ -189,6 +191,6 @@ install_seaweedfs() {
 [ ${#missing[@]} = 0 ] || install_debian_packages
 [ $needs_seaweedfs = false ] || install_seaweedfs
 [ $needs_release_tools = false ] || install_release_tools
-[ $needs_promtool = false ] || unpack_program prometheus /usr/bin/promtool
+[ $needs_promtool = false ] || unpack_program $promtool /usr/bin/promtool
 [ $needs_nginx = false ] || unpack_program nginx /usr/sbin/nginx
 [ ${#python_tools[@]} = 0 ] || install_lint_tools
