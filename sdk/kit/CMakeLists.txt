@@ -8,7 +8,7 @@ tenon_library(kit LAYER 5
     src/feature.cpp src/feature_spy.cpp
     src/replication.cpp src/storage.cpp src/store_client.cpp
   HEADERS include/tenon/kit/check.h include/tenon/kit/scaffold.h)
-target_compile_options(tenon_kit PRIVATE $<$<NOT:$<CONFIG:Debug>>:-Og>)  # nothing here is hot
+tenon_optimise_less(tenon_kit -Og)  # nothing here is hot
 
 set(templates CMakeLists.txt.in)
 foreach(kind filter selector allocator txn-check interceptor wrapper service feature)

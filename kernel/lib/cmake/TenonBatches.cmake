@@ -56,6 +56,15 @@ function(tenon_precompile name)
   target_precompile_headers(${name} PRIVATE ${headers})
 endfunction()
 
+# tenon_optimise_less(<target> <-O option>): in a build that optimises. The precompiled header stays valid.
+function(tenon_optimise_less target level)
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13
+      AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64" AND NOT TENON_SANITIZE)
+    list(APPEND level -munroll-only-small-loops) # -O2 implies it, and a precompiled header records it
+  endif()
+  target_compile_options(${target} PRIVATE "$<$<CONFIG:Release,RelWithDebInfo>:${level}>")
+endfunction()
+
 # tenon_use_precompiled(<target> <name>): the target's C++ sources begin with that header, if this build has it.
 function(tenon_use_precompiled target name)
   get_target_property(sources ${target} SOURCES)

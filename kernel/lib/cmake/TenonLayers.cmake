@@ -30,7 +30,7 @@ function(tenon_compile_options target)
     tenon_use_precompiled(${target} tenon_headers)
   endif()
   if("COLD" IN_LIST ARGN AND NOT TENON_SANITIZE)
-    target_compile_options(${target} PRIVATE $<$<CONFIG:Release,RelWithDebInfo>:-O1>)
+    tenon_optimise_less(${target} -O1)
   endif()
   target_compile_features(${target} PUBLIC cxx_std_20)
   target_compile_options(${target} PRIVATE

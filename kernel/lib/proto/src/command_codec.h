@@ -5,6 +5,8 @@
 #include "tenon/proto/command.h"
 #include "tenon/proto/limits.h"
 
+#include <fmt/format.h>
+
 #include <cstddef>
 #include <span>
 
@@ -15,9 +17,8 @@ Result<> decode_json_header(std::span<std::byte> header, CommandView& out);
 Result<> decode_binary_header(std::span<const std::byte> header, CommandView& out);
 
 inline Error too_many_fields() {
-  return Error{
-      Errc::kLimit,
-      "header with more than the limit of " + std::to_string(kHeaderFieldsMax) + " fields"};
+  return Error{Errc::kLimit,
+               fmt::format("header with more than the limit of {} fields", kHeaderFieldsMax)};
 }
 
 }  // namespace tenon::proto::detail
