@@ -60,7 +60,7 @@ endfunction()
 function(tenon_optimise_less target level)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13
       AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64" AND NOT TENON_SANITIZE)
-    list(APPEND level -munroll-only-small-loops) # -O2 implies it, and a precompiled header records it
+    list(APPEND level -munroll-only-small-loops -mvzeroupper) # -O2 implies these, and a precompiled header records them
   endif()
   target_compile_options(${target} PRIVATE "$<$<CONFIG:Release,RelWithDebInfo>:${level}>")
 endfunction()
