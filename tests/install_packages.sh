@@ -44,7 +44,7 @@ library() {
   if [ $# = 4 ]; then
     version=$(pkg-config --modversion "$4" 2>/dev/null || true)
   else
-    version=$(printf '#define DOCTEST_CONFIG_DISABLE\n#include <%s>\n%s\n' "$4" "$5" | { g++ -E -P -x c++ - 2>/dev/null || echo; } | tail -n 1)
+    version=$(g++ -E -P -x c++ -DDOCTEST_CONFIG_DISABLE -include "$4" - <<<"$5" 2>/dev/null | tail -n 1) || version=
     version=${version:+$((${version% *})).$((${version#* }))}
   fi
   if ! at_least "$version" "$2"; then

@@ -34,3 +34,9 @@ says 1 'Installing needs root, and sudo does not give it. This is missing:
   ninja
   fmt 9.1 or later (found 8.1.1)
 On Debian 12 or 13, as root: apt-get install libfmt-dev ninja-build'
+
+rm "$tmp"/bin/{g++,pkg-config}
+output=$(PATH=$tmp/bin bash "$script" build 2>&1) && { echo 'ERROR: it needs no compiler'; exit 1; }
+for part in 'g++ 12 or later' 'PEGTL 3.2 or later' 'some of these may be there'; do
+  [[ $output = *"$part"* ]] || { echo "ERROR: without a compiler, '$part' is not in: $output"; exit 1; }
+done
