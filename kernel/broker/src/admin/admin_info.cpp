@@ -6,6 +6,7 @@
 #include "requests/store_view.h"
 #include "role/role.h"
 #include "stats/stats.h"
+#include "util/java_double.h"
 #include "util/workers.h"
 
 #include "tenon/base/clock.h"
@@ -47,9 +48,8 @@ void put_counters(proto::KvTable& t, const InfoDeps& s) {
   t["putMessageFailedTimes"] = number(totals.put_failed);
   t["putMessageSizeTotal"] = number(totals.put_bytes);
   t["putMessageAverageSize"] =
-      fmt::format("{:#}",
-                  static_cast<double>(totals.put_bytes) /
-                      static_cast<double>(std::max<std::uint64_t>(totals.put_count, 1)));
+      java_double(static_cast<double>(totals.put_bytes) /
+                  static_cast<double>(std::max<std::uint64_t>(totals.put_count, 1)));
   t["putTps"] = s.stats.rates(Stats::Rate::kPut);
   t["getFoundTps"] = s.stats.rates(Stats::Rate::kFound);
   t["getMissTps"] = s.stats.rates(Stats::Rate::kMiss);
