@@ -15,7 +15,7 @@ std::thread start_thread(const std::string& name, std::function<void()> body) {
   sigset_t all;
   sigset_t before;
   sigfillset(&all);
-  for (const int fault : {SIGBUS, SIGSEGV, SIGILL, SIGFPE}) {
+  for (const int fault : {SIGBUS, SIGSEGV, SIGILL, SIGFPE, SIGABRT}) {
     sigdelset(&all, fault);  // must reach its handler
   }
   pthread_sigmask(SIG_SETMASK, &all, &before);

@@ -70,7 +70,7 @@ void IoThreadImpl::start() {
   sigset_t all;
   sigset_t before;
   ::sigfillset(&all);
-  for (const int fault : {SIGBUS, SIGSEGV, SIGILL, SIGFPE}) {
+  for (const int fault : {SIGBUS, SIGSEGV, SIGILL, SIGFPE, SIGABRT}) {
     ::sigdelset(&all, fault);  // must reach its handler
   }
   ::pthread_sigmask(SIG_SETMASK, &all, &before);

@@ -30,7 +30,7 @@ void raise(const Error& error) {
 void prepare_thread(const char* name) noexcept {
   sigset_t all;
   sigfillset(&all);
-  for (const int fault : {SIGBUS, SIGSEGV, SIGILL, SIGFPE}) {
+  for (const int fault : {SIGBUS, SIGSEGV, SIGILL, SIGFPE, SIGABRT}) {
     sigdelset(&all, fault);  // must reach its handler
   }
   pthread_sigmask(SIG_SETMASK, &all, nullptr);
