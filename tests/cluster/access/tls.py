@@ -283,7 +283,7 @@ def expired_certificates(ctx):
             "-CAkey",
             signer.key,
             "-days",
-            "-1",
+            "0",  # it ends now; OpenSSL 3.5 takes no negative number
             "-out",
             path,
         )
