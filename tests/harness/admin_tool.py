@@ -10,11 +10,12 @@ import collections
 import os
 import queue
 import subprocess
+import tempfile
 import threading
 from pathlib import Path
 
 from tests.harness import clients
-from tests.harness.cluster import PATIENCE, live, peer_jars
+from tests.harness.cluster import PATIENCE, live, peer_jars, remove
 
 _idle = collections.defaultdict(list)  # by version
 
@@ -89,7 +90,9 @@ def mqadmin(namesrv: str, *args: str, seconds: float = PATIENCE, version: str = 
     try:
         admin = _idle[version].pop()
     except IndexError:
-        admin = Admin(os.path.join(clients.OUT, "mqadmin-home"), version)
+        home = tempfile.mkdtemp(prefix="tenon-mqadmin-")  # its own: each command reads the files there
+        atexit.register(remove, home)
+        admin = Admin(home, version)
     output = admin.run(namesrv, *args, seconds=seconds)
     _idle[version].append(admin)
     return output
