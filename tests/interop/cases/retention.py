@@ -50,6 +50,8 @@ def retention(ctx):
         assert "success" in out, out[-700:]
         written = sent[-1][2] // LOG_FILE * LOG_FILE  # the file that is being written stays, and what is prepared behind it
         clusters.wait_for("the deletion of all files but the last", lambda: int(files(cluster.store, "commitlog")[0]) == written)
+        # The request holds for some rounds, and the events of moved offsets below may begin a new file.
+        assert c.call(25, body=b"fileReservedTime=87600\n").code == 0
         out = mqadmin(cluster.namesrv, "cleanExpiredCQ", "-b", cluster.broker)
         assert "success" in out, out[-700:]
         first = int(files(cluster.store, "commitlog")[0])
