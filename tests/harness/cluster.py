@@ -36,7 +36,9 @@ def end_everything():
             print(f"could not end {thing}: {e}")
 
 
-_reserved = os.open(os.path.join(tempfile.gettempdir(), f"tenon-test-ports-{os.getuid()}"), os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+# A chroot has this machine's ports and /dev, but a /tmp of its own.
+_shared = "/dev/shm" if os.access("/dev/shm", os.W_OK) else tempfile.gettempdir()
+_reserved = os.open(os.path.join(_shared, f"tenon-test-ports-{os.getuid()}"), os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
 
 
 def find_program(name):

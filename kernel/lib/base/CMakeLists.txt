@@ -25,6 +25,7 @@ tenon_library(base LAYER 1
     include/tenon/base/properties.h
     include/tenon/base/resolve.h
     include/tenon/base/result.h
+    include/tenon/base/signal_mask.h
     include/tenon/base/similar.h
     include/tenon/base/text.h
     include/tenon/base/units.h

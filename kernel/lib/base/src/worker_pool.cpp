@@ -1,5 +1,7 @@
 #include "tenon/base/worker_pool.h"
 
+#include "tenon/base/signal_mask.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -12,12 +14,8 @@
 namespace tenon {
 
 std::thread start_thread(const std::string& name, std::function<void()> body) {
-  sigset_t all;
+  const sigset_t all = all_signals_but_faults();
   sigset_t before;
-  sigfillset(&all);
-  for (const int fault : {SIGBUS, SIGSEGV, SIGILL, SIGFPE, SIGABRT}) {
-    sigdelset(&all, fault);  // must reach its handler
-  }
   pthread_sigmask(SIG_SETMASK, &all, &before);
   struct Restore {
     const sigset_t& mask;

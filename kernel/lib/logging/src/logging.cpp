@@ -3,6 +3,7 @@
 #include "levels.h"
 
 #include "tenon/base/escape.h"
+#include "tenon/base/signal_mask.h"
 #include "tenon/logging/journal.h"
 
 #include <fmt/format.h>
@@ -81,9 +82,8 @@ class DoneSink final : public spdlog::sinks::base_sink<spdlog::details::null_mut
 };
 
 void prepare_writer_thread() {
-  sigset_t all;
-  sigfillset(&all);
-  pthread_sigmask(SIG_BLOCK, &all, nullptr);
+  const sigset_t all = all_signals_but_faults();
+  pthread_sigmask(SIG_SETMASK, &all, nullptr);
   pthread_setname_np(pthread_self(), "tenon-log");
 }
 

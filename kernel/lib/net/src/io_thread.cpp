@@ -4,6 +4,7 @@
 
 #include "tenon/base/check.h"
 #include "tenon/base/log.h"
+#include "tenon/base/worker_pool.h"
 
 #include <boost/asio/post.hpp>
 
@@ -11,7 +12,6 @@
 #include <exception>
 
 #include <pthread.h>
-#include <signal.h>
 #include <time.h>
 
 namespace tenon::net {
@@ -66,21 +66,11 @@ void IoThreadImpl::start() {
   work_.emplace(context_.get_executor());
   accepts_posts_ = true;
   running_.store(true, std::memory_order_release);
-  // Signals belong to the thread that the program chose for them.
-  sigset_t all;
-  sigset_t before;
-  ::sigfillset(&all);
-  for (const int fault : {SIGBUS, SIGSEGV, SIGILL, SIGFPE, SIGABRT}) {
-    ::sigdelset(&all, fault);  // must reach its handler
-  }
-  ::pthread_sigmask(SIG_SETMASK, &all, &before);
-  thread_ = std::thread([this] { run(); });
-  ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
+  thread_ = start_thread(name_, [this] { run(); });
 }
 
 void IoThreadImpl::run() {
   current_thread = this;
-  ::pthread_setname_np(::pthread_self(), name_.substr(0, 15).c_str());
   while (!context_.stopped()) {
     run_task([this] { context_.run(); });
   }

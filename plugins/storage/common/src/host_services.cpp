@@ -1,5 +1,7 @@
 #include "tenon/store/host_services.h"
 
+#include "tenon/base/signal_mask.h"
+
 #include <cstring>
 
 #include <pthread.h>
@@ -28,11 +30,7 @@ void raise(const Error& error) {
 }
 
 void prepare_thread(const char* name) noexcept {
-  sigset_t all;
-  sigfillset(&all);
-  for (const int fault : {SIGBUS, SIGSEGV, SIGILL, SIGFPE, SIGABRT}) {
-    sigdelset(&all, fault);  // must reach its handler
-  }
+  const sigset_t all = all_signals_but_faults();
   pthread_sigmask(SIG_SETMASK, &all, nullptr);
   char cut[16] = {};
   std::strncpy(cut, name, sizeof cut - 1);
