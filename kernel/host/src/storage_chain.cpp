@@ -219,6 +219,7 @@ void StorageChain::complete(Link& link) noexcept {
        &S::drop_topic,
        &S::drop_lmqs,
        &S::list_lmqs,
+       &S::deleted_at,
        &S::list_dropped,
        &S::list_queues,
        &S::seed_queue,

@@ -248,9 +248,12 @@ typedef struct tenon_storage {
    * below `from`, ascending by bytes, empty ones included: name, 0, handle. */
   TENON_FN(
       tenon_status, list_lmqs, void* self, tenon_str from, size_t cap, const tenon_queue_sink* out);
+  /* 40 [any-thread] Optional, since 1.5; reads nothing from disk. The log position at which the topic was
+   * last deleted. 0 if it never was, and perhaps if the log has nothing from before that any more. */
+  TENON_FN(tenon_status, deleted_at, void* self, tenon_str topic, uint64_t* phys);
 } tenon_storage;
 
-TENON_ASSERT_SIZE(tenon_storage, 320);
+TENON_ASSERT_SIZE(tenon_storage, 328);
 
 TENON_EXTERN_C_END
 

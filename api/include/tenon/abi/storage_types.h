@@ -37,6 +37,10 @@ enum { TENON_RECORD_INNER_BATCH = 16 };
  * offsets and times into the body of a TENON_RECORD_BATCH. */
 enum { TENON_RECORD_SURVEYED = 32 };
 
+/* Since 1.5, for a storage with TENON_INFO_READS_DELETIONS: a deletion record. It makes room, so it is
+ * taken as long as there is any. */
+enum { TENON_RECORD_DELETIONS = 64 };
+
 /* A message to append. properties is the serialised text (tenon_prop_next). */
 typedef struct tenon_record {
   tenon_str topic;
@@ -190,7 +194,11 @@ typedef struct tenon_key_result {
 } tenon_key_result;
 
 /* tenon_storage_info.flags */
-enum { TENON_INFO_SYNC_FLUSH = 1 /* the host responds to a send only when it is durable */ };
+enum {
+  TENON_INFO_SYNC_FLUSH = 1, /* the host responds to a send only when it is durable */
+  /* Since 1.5: dispatch obeys the records of tenon/plugin/deletion_record.hpp, so the host writes them. */
+  TENON_INFO_READS_DELETIONS = 2
+};
 
 /* What a host has to know of a storage's settings. Since 1.2. */
 typedef struct tenon_storage_info {

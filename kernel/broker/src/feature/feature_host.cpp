@@ -42,6 +42,7 @@ tenon_storage reading_part(const tenon_storage& all) {
   t.describe = all.describe;
   t.list_dropped = all.list_dropped;
   t.list_lmqs = all.list_lmqs;
+  t.deleted_at = all.deleted_at;
   return t;
 }
 

@@ -120,6 +120,7 @@ class Store : private StoreState {
   tenon_status drop_lmqs(tenon_lmq_deletion* lmqs, std::size_t n, tenon_error* err);
   tenon_status list_lmqs(tenon_str from, std::size_t cap, const tenon_queue_sink* out);
   tenon_status list_dropped(const tenon_queue_sink* out);
+  tenon_status deleted_at(tenon_str topic, std::uint64_t* phys);
   tenon_status list_queues(std::uint64_t phys, const tenon_queue_sink* out);
   tenon_status seed_queue(tenon_str topic,
                           std::uint32_t queue_id,

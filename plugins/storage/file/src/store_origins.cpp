@@ -190,6 +190,11 @@ tenon_status Store::drop_topics(const tenon_str* keep,
   return committed ? TENON_OK : store::report(err, committed.error());
 }
 
+tenon_status Store::deleted_at(tenon_str topic, std::uint64_t* phys) {
+  *phys = origins_.find(plugin::text(topic), kWholeTopic).value_or(QueueOrigin{}).phys;
+  return TENON_OK;
+}
+
 tenon_status Store::list_dropped(const tenon_queue_sink* out) {
   const std::uint64_t min = log_.min();
   origins_.read([&](const store_format::QueueOrigins& origins) {

@@ -117,6 +117,7 @@ class Store {
   tenon_status drop_topic(tenon_str topic, std::uint64_t phys, tenon_error* err);
   tenon_status list_lmqs(tenon_str from, std::size_t cap, const tenon_queue_sink* out);
   tenon_status list_dropped(const tenon_queue_sink* out);
+  tenon_status deleted_at(tenon_str topic, std::uint64_t* phys);
 
  private:
   struct Entry {

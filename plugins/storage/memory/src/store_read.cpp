@@ -389,6 +389,13 @@ tenon_status Store::drop_topic(tenon_str topic, std::uint64_t phys, tenon_error*
   return TENON_OK;
 }
 
+tenon_status Store::deleted_at(tenon_str topic, std::uint64_t* phys) {
+  const std::scoped_lock lock(mutex_);
+  const auto known = deleted_.find(std::string(plugin::text(topic)));
+  *phys = known == deleted_.end() ? 0 : known->second;
+  return TENON_OK;
+}
+
 tenon_status Store::list_dropped(const tenon_queue_sink* out) {
   const std::scoped_lock lock(mutex_);
   for (const auto& [topic, phys] : deleted_) {

@@ -90,6 +90,7 @@ struct Storage {
     TENON_BIND_OPTIONAL(survey_batch);
     TENON_BIND_OPTIONAL(drop_lmqs);
     TENON_BIND_OPTIONAL(list_lmqs);
+    TENON_BIND_OPTIONAL(deleted_at);
     return t;
   }
 };
