@@ -1,0 +1,119 @@
+"""Draws sequences of ordinary operations, and compares the brokers with a model of what they have acknowledged."""
+
+import argparse
+import contextlib
+import functools
+import sys
+import time
+from pathlib import Path
+
+from tests import harness
+from tests.cluster.model.checks import CHECKS, Audit
+from tests.cluster.model.drawing import draw
+from tests.cluster.model.findings import Finding
+from tests.cluster.model.model import ARCHIVED
+from tests.cluster.model.operations import OPERATIONS, VALUES, parse, perform, text_of
+from tests.cluster.model.shapes import Site
+from tests.cluster.model.shrinking import shrink
+from tests.cluster.model.world import World
+from tests.compat.releases import COMMITS, built_bin
+from tests.harness import cluster, runner
+
+QUICK_SEEDS = (1, 2, 3)
+FULL_SEEDS = 100
+
+
+@functools.cache
+def last_release():
+    return str(built_bin([*COMMITS][-1], Path(cluster.BIN).parent, ["tenon", "tenon-broker", "plugins/all"]))
+
+
+def run(ctx, steps, options, patience):
+    """Returns the finding, if there is one, with its place in `stage` and the steps that were begun in `steps`."""
+    words = {word for step in steps for word in step}
+    site = Site(ctx, patience, "set-clock" in words, bool({ARCHIVED, "expire"} & words), "cut" in words)
+    with contextlib.closing(World(site, last_release)) as world:
+        begun, stage = [], ""
+        try:
+            for step in steps:
+                begun.append(step)
+                stage = f"in step {len(begun)}, `{text_of([step])}`"
+                perform(world, step)
+            for stage in Audit(world, options.without).stages():
+                pass
+        except Finding as finding:
+            finding.stage, finding.steps = stage, begun
+            return finding
+    return None
+
+
+def shortest(ctx, finding, options):
+    """A finding of the same kind, with as few steps as the time allows."""
+    end, found = time.monotonic() + options.shrink, {}
+
+    def fails(steps):
+        if time.monotonic() > end:
+            return False
+        trial = runner.Context(ctx.runner, ctx.name, ctx.temp("shrinking"))
+        again = found[text_of(steps)] = run(trial, steps, options, min(options.patience, 5))
+        trial.close()
+        cluster.remove(trial.folder)
+        return again and again.kind == finding.kind
+
+    for steps in shrink(finding.steps, fails):
+        finding = found[text_of(steps)]
+    return finding
+
+
+def register(name, steps, options):
+    def check(ctx):
+        if finding := run(ctx, steps, options, options.patience):
+            short = shortest(ctx, finding, options)
+            without = f" --without {','.join(options.without)}" * bool(options.without)
+            raise AssertionError(
+                f"{short.stage}: {short}\n  --replay '{text_of(short.steps)}'{without}\n "
+            ) from finding
+
+    check.__doc__ = text_of(steps)
+    harness.case(name)(check)
+
+
+def seed_range(text):
+    first, _, last = text.partition("-")
+    return range(int(first), int(last or first) + 1)
+
+
+def main():
+    p = argparse.ArgumentParser(add_help=False, allow_abbrev=False, usage=argparse.SUPPRESS)
+    p.add_argument("--seeds", type=seed_range, metavar="FIRST[-LAST]", help="in place of the usual ones")
+    p.add_argument("--replay", metavar="STEPS", help="run this sequence")
+    p.add_argument(
+        "--without",
+        type=lambda text: text.split(","),
+        default=[],
+        metavar="NAME,...",
+        help=f"leave out operations, values of their arguments, or the checks {', '.join(CHECKS)}",
+    )
+    p.add_argument("--shrink", type=float, default=120, metavar="SECONDS", help="time for shrinking each failure")
+    p.add_argument("--patience", type=float, default=harness.HANG, metavar="SECONDS", help="how long a check may fail")
+    options, sys.argv[1:] = p.parse_known_args()
+    if {"-h", "--help"} & set(sys.argv):
+        p.print_help()
+    if unknown := set(options.without) - {*OPERATIONS, *CHECKS}.union(*VALUES.values()):
+        p.error(f"--without: no operation, value or check is called {', '.join(sorted(unknown))}")
+    if options.replay is not None:
+        try:
+            register("replay", parse(options.replay), options)
+        except ValueError as e:
+            p.error(f"--replay: {e}")
+    else:
+        first = runner.seed_of_run()
+        usual = [*QUICK_SEEDS, *range(first, first + FULL_SEEDS * harness.FULL)]
+        left_out = options.without + ["last-release"] * (not harness.FULL)  # it may have to be built
+        for seed in options.seeds or dict.fromkeys(usual):
+            register(f"seed-{seed}", draw(seed, left_out), options)
+    return harness.main(__doc__)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,163 @@
+"""What follows each sequence: every node becomes the master, one is rebuilt, and all must agree with the model."""
+
+from tests.cluster.model import operations
+from tests.cluster.model.consumers import MOVED, NO_MESSAGE, PASSED_OVER
+from tests.cluster.model.findings import accepted, expect, require
+from tests.cluster.model.model import ATTRIBUTES, PARENT, QUEUES
+from tests.cluster.model.producer import KEY
+from tests.cluster.model.shapes import table
+from tests.harness import remoting
+from tests.harness.workload import name_of
+
+CHECKS = ("tables", "keys", "committed", "probes", "consumers", "rotation", "rebuild")  # that can be left out
+
+
+def read(client, topic, queue):
+    """{offset by which it is pulled: record}"""
+    records, at = {}, client.offset(remoting.MIN_OFFSET, topic, queue)
+    while (response := client.pull(topic, queue, at)).code != NO_MESSAGE:
+        accepted(response, f"a pull of {topic}/{queue} at {at}", (0, PASSED_OVER, MOVED))
+        batch, following = remoting.records(response.body), int(response.ext["nextBeginOffset"])
+        if following <= at:
+            expect(response.code == MOVED, "stuck", f"a pull of {topic}/{queue} at {at} gets {response.ext}")
+            break
+        records.update(enumerate(batch, following - len(batch)))
+        at = following
+    return records
+
+
+class Audit:
+    def __init__(self, world, without):
+        self.w, self.site, self.model = world, world.site, world.model
+        self.checks = set(CHECKS) - set(without)
+        self.lite_offsets = {}  # name: its offset in its lite topic
+        self.readers = 0
+
+    def stages(self):
+        """Does the checks, and yields the name of each stage before it."""
+        yield "while all nodes come back"
+        self._restore()
+        first = self.site.master()
+        for node in [first] + [n for n in self.site.members if n is not first and "rotation" in self.checks]:
+            yield f"with {node} as the master"
+            self.site.lead(node)
+            self._check_master(node)
+        yield "while the consumers finish"
+        self._drain()
+        for node in self.site.members:
+            yield f"on {node} in the end"
+            self._check_node(node)
+        if "rebuild" in self.checks:
+            yield f"after {first} is rebuilt"
+            operations.rebuild(self.w, first)
+            self.site.lead(first)
+            self._check_master(first)
+        yield "after the deleted topics are created again"
+        for topic in sorted({m.topic for m in self.model.messages.values()}):
+            self.w.topic(topic)
+        self._check_master(self.site.master())
+        self._drain()
+        self.site.require_no_crash()
+
+    def _restore(self):
+        """Afterwards the nodes are alike, all queues are readable, and no message waits."""
+        self.w.upgrade()
+        for node in self.site.members:
+            if not node.options["multi_dispatch"]:
+                operations.toggle(self.w, node, "multi_dispatch")
+            if self.w.clocks_were_wrong:
+                node.set_clock("ahead")  # what was sent by such a clock is due by it
+        self.w.gather()
+        for topic, life in self.model.topics.items():
+            operations.create(self.w, topic, QUEUES)
+            self.w.transactions += [self.model.messages[name] for name in life.halves]
+        self.w.transactions = list({m.name: m for m in self.w.transactions}.values())
+        operations.end_transactions(self.w, "commit")
+        self.w.wait_until_due()
+
+    def _check_master(self, node):
+        self._check_node(node)
+        if "committed" in self.checks:
+            self.site.eventually(lambda: self._check_committed(node))
+        if "probes" in self.checks:
+            for topic in list(self.model.topics):
+                for queue in range(QUEUES):
+                    operations.send(self.w, topic, queue, "plain", 1)
+            self._check_node(node)
+        if PARENT in self.model.topics:
+            self.readers += 1
+            reader = self.w.consumer(f"lite-{self.readers}", PARENT)
+            self._drain_one(reader, PARENT)
+            self.w.delete_group(reader.group)
+
+    def _check_node(self, node):
+        def check():
+            if "tables" in self.checks:
+                self._check_tables(node)
+            with node.client() as c:
+                for topic in self.model.topics:
+                    self._check_topic(c, topic)
+                if PARENT in self.model.topics:
+                    self._check_lite_topics(c)
+
+        self.site.eventually(check)
+
+    def _check_tables(self, node):
+        for name, all_names, alive in (
+            ("topics", ATTRIBUTES, self.model.topics),
+            ("groups", operations.VALUES["group"], self.model.groups),
+        ):
+            there, alive = table(node, name).keys() & set(all_names), alive.keys() & set(all_names)
+            expect(not there - alive, "returned", f"its {name} include {sorted(there - alive)}")
+            expect(not alive - there, "lost", f"its {name} lack {sorted(alive - there)}")
+
+    def _check_topic(self, client, topic):
+        for queue in range(QUEUES):
+            records = read(client, topic, queue)
+            for offset, record in records.items():
+                self.model.served(topic, queue, offset, name_of(record))
+                require(record.offset == offset, "misplaced", f"{name_of(record)} at {offset} names {record.offset}")
+            self.w.note_expiry()
+            self.model.expect_whole(topic, queue, {offset: name_of(r) for offset, r in records.items()})
+        if "keys" in self.checks:
+            for name in set(map(name_of, client.query(topic, KEY)[1])) - self.model.topics[topic].names():
+                raise self.model.ghost(name, f"a key query of {topic}")
+
+    def _check_lite_topics(self, client):
+        """Until it is freed, an LMQ may begin with messages of a deleted parent, which subscribers do not get."""
+        life = self.model.topics[PARENT]
+        for lite, names in life.lite.items():
+            served = []
+            for offset, record in read(client, f"%LMQ%${PARENT}${lite}", 0).items():
+                name = name_of(record)
+                if name in names:
+                    known = self.lite_offsets.setdefault(name, offset)
+                    require(known == offset, "misplaced", f"{name} is at {offset} of {lite}, and was at {known}")
+                    served.append(name)
+                elif served or name in life.names():
+                    raise self.model.ghost(name, f"the lite topic {lite}")
+            self.w.note_expiry()
+            wanted = [name for name in names if name in served or not self.model.may_be_missing(name)]
+            expect(served == wanted, "lost", f"the lite topic {lite} has {served} in place of {wanted}")
+
+    def _read_topics(self):
+        return [
+            (name, topic)
+            for name, group in self.model.groups.items()
+            for topic in sorted(group.topics & self.model.topics.keys())
+        ]
+
+    def _check_committed(self, node):
+        """A consumer that started now would skip nothing. Its query could be taken for that of the running one."""
+        offsets = table(node, "offsets")
+        for group, topic in self._read_topics():
+            for queue, offset in offsets.get(f"{topic}@{group}", {}).items() if topic != PARENT else ():
+                skipped = self.model.owed(group, topic, int(queue), offset)
+                expect(not skipped, "skipped", f"{group} has the offset {offset} in {topic}/{queue}, beyond {skipped}")
+
+    def _drain(self):
+        for group, topic in self._read_topics() if "consumers" in self.checks else ():
+            self._drain_one(self.w.consumer(group, topic), topic)
+
+    def _drain_one(self, consumer, topic):
+        self.site.eventually(lambda: (self.w.note_expiry(), consumer.drain(topic)))

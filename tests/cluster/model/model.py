@@ -1,0 +1,166 @@
+"""What the brokers have acknowledged, and what follows from it. Nothing here talks to a broker."""
+
+import copy
+import dataclasses
+
+from tests.cluster.model.findings import Finding, expect, require
+
+QUEUES = 2
+PARENT, ARCHIVED, PROBE = "Lite", "Archived", "Probe"
+ATTRIBUTES = {
+    "A": "",
+    "B": "",
+    "Batches": "+queue.type=BatchCQ",
+    ARCHIVED: "+reserve.time=9600",
+    PARENT: "+message.type=LITE",
+    PROBE: "",
+}
+
+
+@dataclasses.dataclass
+class Message:
+    """Its name is NUMBER-KIND, and begins its body."""
+
+    name: str
+    topic: str
+    queue: int
+    position: int = None  # in the commit log; None if the send has no known outcome
+    half_offset: int = None
+    fate: str = "was sent to another queue"  # why it must not turn up where the model lacks it
+
+
+@dataclasses.dataclass
+class Queue:
+    """The offset of a message that waited, or whose send has no known outcome, is learnt when it is first seen."""
+
+    placed: dict = dataclasses.field(default_factory=dict)  # offset: name
+    due: set = dataclasses.field(default_factory=set)  # must come, and may come twice
+    possible: set = dataclasses.field(default_factory=set)
+
+    def names(self):
+        return {*self.placed.values(), *self.due, *self.possible}
+
+
+@dataclasses.dataclass
+class Topic:
+    """One life of a topic."""
+
+    width: int = QUEUES  # a topic that is shrunk keeps the messages of its other queues
+    queues: list = dataclasses.field(default_factory=lambda: [Queue() for _ in range(QUEUES)])
+    halves: list = dataclasses.field(default_factory=list)  # of open transactions
+    lite: dict = dataclasses.field(default_factory=dict)  # lite topic: names, in order
+
+    def names(self):
+        return set(self.halves).union(*(queue.names() for queue in self.queues))
+
+
+@dataclasses.dataclass
+class Group:
+    """One life of a consumer group."""
+
+    topics: set = dataclasses.field(default_factory=set)  # that it has read
+    done: set = dataclasses.field(default_factory=set)  # consumed, or passed by a reset
+    ever_done: set = dataclasses.field(default_factory=set)  # also before a reset to the start
+
+
+class Model:
+    def __init__(self):
+        self.messages, self.topics, self.groups = {}, {}, {}
+        self.log_start = 0  # the highest that any node has had
+
+    def new_message(self, kind, topic, queue):
+        message = Message(f"{len(self.messages)}-{kind}", topic, queue)
+        self.messages[message.name] = message
+        return message
+
+    def queue_of(self, message):
+        return self.topics[message.topic].queues[message.queue]
+
+    def condemn(self, names, fate):
+        for name in names:
+            self.messages[name].fate = fate
+
+    def stored(self, message, offset):
+        placed = self.queue_of(message).placed
+        where = f"{message.topic}/{message.queue}"
+        require(
+            offset > max(placed, default=-1),
+            "offset-reused",
+            f"{message.name} is acknowledged at offset {offset} of {where}, which has {placed}",
+        )
+        placed[offset] = message.name
+
+    def delete_topic(self, topic):
+        self.condemn(self.topics.pop(topic).names(), "was deleted with its topic")
+
+    def may_be_missing(self, name):
+        message = self.messages[name]
+        return message.position is None or (message.position < self.log_start and not self.outlives_log(message))
+
+    @staticmethod
+    def outlives_log(message):
+        """What still waits when its segment expires has not reached the archive."""
+        return message.topic == ARCHIVED and not message.name.endswith(("delayed", "scheduled", "half"))
+
+    def ghost(self, name, where):
+        fate = self.messages[name].fate if name in self.messages else "was never sent"
+        return Finding("ghost", f"{where} has {name}, which {fate}")
+
+    def served(self, topic, queue_id, offset, name):
+        """A broker has handed out this message."""
+        queue, where = self.topics[topic].queues[queue_id], f"offset {offset} of {topic}/{queue_id}"
+        if name not in queue.names():
+            raise self.ghost(name, where)
+        if name in queue.due | queue.possible:
+            queue.placed.setdefault(offset, name)
+        there = queue.placed.get(offset)
+        require(there == name, "misplaced", f"{where} has {name} in place of {there}")
+
+    def expect_whole(self, topic, queue_id, served):
+        """served: {offset: name} of a whole queue."""
+        queue = self.topics[topic].queues[queue_id]
+        missing = [name for offset, name in queue.placed.items() if offset not in served]
+        missing += sorted(queue.due - set(served.values()))
+        missing = [name for name in missing if not self.may_be_missing(name)]
+        expect(not missing, "lost", f"{topic}/{queue_id} lacks {missing}, and has {served}")
+
+    def owed(self, group, topic, queue_id, below=None):
+        """What a consumer group has yet to get of a queue, or of its offsets below this one."""
+        queue = self.topics[topic].queues[queue_id]
+        names = [name for offset, name in sorted(queue.placed.items()) if below is None or offset < below]
+        names += sorted(queue.due - set(names)) if below is None else []
+        return self.not_done(group, names)
+
+    def not_done(self, group, names):
+        return [name for name in names if name not in self.groups[group].done and not self.may_be_missing(name)]
+
+    def finish(self, group, names):
+        self.groups[group].done.update(names)
+        self.groups[group].ever_done.update(names)
+
+    def snapshot(self):
+        return copy.deepcopy((self.topics, self.groups))
+
+    def lose_tail(self, snapshot):
+        """A replica that has only this much becomes the master. Consumers keep what they have got."""
+        later, self.topics, groups = self.topics, *snapshot
+        kept = set().union(*(topic.names() for topic in self.topics.values()))
+        self.condemn(set().union(*(topic.names() for topic in later.values())) - kept, "was lost with its master")
+        for name in groups.keys() & self.groups.keys():
+            groups[name].ever_done |= self.groups[name].ever_done
+        self.groups = groups
+        self.lose_resets()
+
+    def lose_log_from(self, position):
+        for topic in self.topics.values():
+            lost = {name for name in topic.names() if (self.messages[name].position or 0) >= position}
+            self.condemn(lost, "was lost in a power cut")
+            for queue in topic.queues:
+                queue.placed = {offset: name for offset, name in queue.placed.items() if name not in lost}
+            topic.lite = {lite: [name for name in names if name not in lost] for lite, names in topic.lite.items()}
+        self.lose_resets()
+
+    def lose_resets(self):
+        """The broker may be back at any earlier committed offset."""
+        for group in self.groups.values():
+            group.done = set(group.ever_done)

@@ -1,0 +1,114 @@
+"""Creates topics and sends messages, and enters in the model what is acknowledged."""
+
+import struct
+
+from tests.cluster.model.findings import accepted
+from tests.cluster.model.model import ATTRIBUTES, PROBE, QUEUES, Topic
+from tests.harness import remoting, topic_fields
+from tests.harness.lite_client import NAME
+from tests.harness.pair import SEGMENT
+from tests.harness.workload import END_TRANSACTION, HALF
+
+STORED = (0, 10, 11, 12)  # the last three on the master alone
+KEY = "key"
+WAITING = {
+    "delayed": {"DELAY": "1"},
+    "scheduled": {"TIMER_DELAY_MS": "1000"},
+    "half": {"TRAN_MSG": "true", "PGROUP": "raw-producer"},
+}
+
+
+def body_of(message):
+    return f"{message.name} ".encode().ljust(SEGMENT // 3 if message.name.endswith("large") else 0, b"x")
+
+
+def properties_of(message, more):
+    return {"UNIQ_KEY": f"id-{message.name}", "KEYS": KEY, **more}
+
+
+def batch_entry(message):
+    body, text = body_of(message), remoting.properties(properties_of(message, {})).encode()
+    head = struct.pack(">iiiii", 22 + len(body) + len(text), 0, 0, 0, len(body))
+    return head + body + struct.pack(">h", len(text)) + text
+
+
+class Producer:
+    def __init__(self, site, model):
+        self.site, self.model = site, model
+        self.has_timed = False  # whether it has sent a delayed or scheduled message
+
+    def put_topic(self, topic, width=QUEUES):
+        def put():
+            master = self.site.master()
+            attributes = "" if topic in master.topics() else ATTRIBUTES[topic]
+            fields = dict(topic_fields(topic, width), attributes=attributes)
+            accepted(master.call(remoting.UPDATE_TOPIC, fields), f"the creation of {topic}")
+
+        self.site.persist(put)
+        self.model.topics.setdefault(topic, Topic()).width = width
+
+    def send(self, topic, queue, kind="plain", count=1, lite=None):
+        """Returns the messages. An attempt that fails is not repeated with the same ones."""
+        self.has_timed |= kind in ("delayed", "scheduled")
+        sizes = [count] if kind == "batch" else [1] * count
+        return [m for size in sizes for m in self.site.persist(lambda: self._attempt(topic, queue, kind, size, lite))]
+
+    def _attempt(self, topic, queue_id, kind, size, lite):
+        life = self.model.topics[topic]
+        queue = life.queues[queue_id]
+        with self.site.master().client() as c:
+            messages = [self.model.new_message(kind, topic, queue_id) for _ in range(size)]
+            first, names = messages[0], [m.name for m in messages]
+            queue.possible.update(names if kind != "half" else ())
+            if lite:
+                life.lite.setdefault(lite, []).append(first.name)
+            if kind == "batch":
+                header = c.send_header(topic, queue_id, batch=True)
+                response = c.call(remoting.SEND_BATCH, header, b"".join(map(batch_entry, messages)))
+            else:
+                properties = properties_of(first, {NAME: lite} if lite else WAITING.get(kind, {}))
+                response = c.send(topic, body_of(first), queue_id, properties, sys_flag=HALF * (kind == "half"))
+        accepted(response, f"a send to {topic}", STORED)
+        queue.possible.difference_update(names)
+        offset = int(response.ext["queueOffset"])
+        for i, message in enumerate(messages):
+            message.position = int(response.ext["msgId"].split(",")[0][-16:], 16)
+            if kind == "half":
+                message.half_offset, message.fate = offset, "is not committed"
+                life.halves.append(message.name)
+            elif kind in WAITING:
+                queue.due.add(message.name)
+            else:
+                self.model.stored(message, offset + i)
+        return messages
+
+    def end_transaction(self, message, outcome):
+        """Also of a message whose topic has been deleted since, where any response will do."""
+        life = self.model.topics.get(message.topic)
+        is_open = life and message.name in life.halves
+        fields = {
+            "producerGroup": "raw-producer",
+            "tranStateTableOffset": message.half_offset,
+            "commitLogOffset": message.position,
+            "commitOrRollback": {"commit": 8, "rollback": 12}[outcome],
+            "fromTransactionCheck": "false",
+            "msgId": f"id-{message.name}",
+        }
+
+        def end():
+            response = self.site.master().call(END_TRANSACTION, fields)
+            if is_open and message.position >= self.site.log_start():
+                accepted(response, f"the {outcome} of {message.name}", (0, 10, 12))
+
+        self.site.persist(end)
+        if is_open:
+            life.halves.remove(message.name)
+            message.fate = "was rolled back"
+            if outcome == "commit":
+                self.model.queue_of(message).due.add(message.name)
+
+    def probe(self, kind="plain", count=1):
+        """Sends to a topic that no operation names."""
+        if PROBE not in self.model.topics:
+            self.put_topic(PROBE)
+        return self.send(PROBE, 0, kind, count)

@@ -1,0 +1,110 @@
+"""The brokers, their clients and the model, and the steps that keep them together."""
+
+import json
+
+from tests.cluster.model import consumers
+from tests.cluster.model.findings import expect
+from tests.cluster.model.model import ARCHIVED, PARENT, PROBE, Group, Model
+from tests.cluster.model.producer import Producer
+from tests.harness import cluster
+from tests.harness.workload import name_of
+
+UPDATE_GROUP, DELETE_GROUP = 200, 207
+
+
+class World:
+    def __init__(self, site, release):
+        """release: gives the directory of the programs of the last release."""
+        self.site, self.release, self.model = site, release, Model()
+        self.producer = Producer(site, self.model)
+        self.consumers = {}  # by consumer group
+        self.transactions = []  # that their producer has not ended
+        self.replica_has = None  # the model when the replica of a pair stopped
+        self.clocks_were_wrong = False
+
+    def close(self):
+        for consumer in self.consumers.values():
+            consumer.close()
+        self.site.close()
+
+    def topic(self, name):
+        """Its present life, which begins now if it has none."""
+        if name not in self.model.topics:
+            if name == ARCHIVED or (name == PARENT and self.site.is_cut):  # every node must know of the attribute
+                self.gather()
+            self.producer.put_topic(name)
+        return self.model.topics[name]
+
+    def put_group(self, name):
+        self.site.call(UPDATE_GROUP, body=json.dumps({"groupName": name, "retryMaxTimes": 100000}).encode())
+        self.model.groups.setdefault(name, Group())
+
+    def consumer(self, group, topic):
+        self.topic(topic)
+        if group not in self.model.groups:
+            self.put_group(group)
+        self.model.groups[group].topics.add(topic)
+        if group not in self.consumers:
+            self.consumers[group] = consumers.KINDS[group.split("-")[0]](self.site, self.model, group)
+        return self.consumers[group]
+
+    def delete_group(self, name):
+        """Its consumer stops first."""
+        if consumer := self.consumers.pop(name, None):
+            consumer.close()
+        self.site.call(DELETE_GROUP, {"groupName": name, "removeOffset": "true"})
+        del self.model.groups[name]
+
+    def has_lite_topics(self):
+        return self.site.master().options["multi_dispatch"]
+
+    def note_expiry(self):
+        self.model.log_start = max(self.model.log_start, self.site.log_start())
+
+    def gather(self):
+        self.site.gather()
+        self.replica_has = None
+
+    def halt(self, node, how="stop"):
+        """The replica of a pair catches up first, so that the model knows what a fail-over to it loses."""
+        if node.process and self.site.is_pair and node is self.site.replica:
+            self.gather()
+            self.replica_has = self.model.snapshot()
+        elif self.site.is_cut:
+            self.gather()
+        self.site.require_no_crash()
+        getattr(node, how)()
+
+    def resume(self, node):
+        if self.site.is_pair and node is self.site.replica:
+            self.gather()
+        elif node in self.site.members and not self.site.is_fresh:
+            node.start()
+
+    def restart(self, node, change):
+        """A node that is down stays down."""
+        was_running = node.process
+        self.halt(node)
+        change()
+        if was_running:
+            self.resume(node)
+
+    def upgrade(self, *nodes):
+        for node in nodes or self.site.nodes.values():
+            if node.programs != cluster.BIN:
+                self.restart(node, lambda: setattr(node, "programs", cluster.BIN))
+
+    def wait_until_due(self):
+        """Until a delayed and a scheduled message have arrived that were sent after all others."""
+        if not self.producer.has_timed:
+            return
+        last = {m.name for kind in ("delayed", "scheduled") for m in self.producer.probe(kind)}
+
+        def arrived():
+            with self.site.master().client() as c:
+                there = set(map(name_of, c.read_queue(PROBE, 0)))
+            self.note_expiry()
+            late = [name for name in last - there if not self.model.may_be_missing(name)]
+            expect(not late, "lost", f"{late} do not arrive")
+
+        self.site.persist(arrived)
