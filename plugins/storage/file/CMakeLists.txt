@@ -46,6 +46,7 @@ tenon_library(store_file LAYER 5
     src/integrity.cpp
     src/key_index_check.cpp
     src/scrubber.cpp
+    src/segment_age.cpp
     src/segment_reader.cpp
     src/store_scrub.cpp
     src/store_search.cpp)

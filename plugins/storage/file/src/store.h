@@ -378,6 +378,7 @@ class Store : private StoreState {
   // store_retention.cpp
   struct Pressure;
   static Pressure pressure_of(const tenon_retention& p, std::uint32_t use);
+  bool has_expired(const MappedFile& segment, const tenon_retention& p);
   void delete_log_files(const tenon_retention& p, bool force, tenon_retention_result& result);
   void set_disk_full(const tenon_retention& p, std::uint32_t use);
   void report_held(std::size_t files);

@@ -71,8 +71,7 @@ DiskUse measure_disks(const Options& o) {
   return use;
 }
 
-/// The age of a file is its modification time, not the time of its messages (spec: store §11.1). Empty if
-/// it cannot be told; somebody who removed the name wants the space of the file, whatever its age.
+/// Empty if it cannot be told; 0 if the name is gone.
 std::optional<std::int64_t> modified_ms(const std::string& path) noexcept {
   struct stat st{};
   if (::stat(path.c_str(), &st) != 0) {
@@ -83,12 +82,27 @@ std::optional<std::int64_t> modified_ms(const std::string& path) noexcept {
 
 }  // namespace
 
+/// Both the file and its records must be old. But somebody who removed the name wants the space of the
+/// file, whatever its age.
+bool Store::has_expired(const MappedFile& segment, const tenon_retention& p) {
+  const std::int64_t expiry_ms = p.now_ms - p.keep_ms;
+  const auto modified = modified_ms(segment.path());
+  if (!modified || *modified > expiry_ms) {
+    return false;
+  }
+  const FilePin next = log_.files().pin(segment.end());
+  const std::int64_t horizon_ms = host_.wall_ms() + p.keep_ms;
+  return *modified == 0 ||
+         segment_age_.newest_ms(segment, next.get(), *modified, horizon_ms) <= expiry_ms;
+}
+
 /// Deletes files from the oldest on that are old enough, or whatever their age if `force`.
 void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retention_result& result) {
   const std::uint64_t floor = floor_.load(std::memory_order_acquire);
   while (result.files < p.max_files && log_.files().count() > 1) {
     std::uint64_t base = 0;
     std::string path;
+    bool expired = false;
     {
       const FilePin first = log_.files().pin_first();
       if (!first || first->end() > floor || first->end() > log_.frame_end() ||
@@ -97,9 +111,8 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
       }
       base = first->base();
       path = first->path();
+      expired = has_expired(*first.get(), p);
     }
-    const auto modified = modified_ms(path);
-    const bool expired = modified && p.now_ms - p.keep_ms >= *modified;
     if (!expired && !force) {
       return;
     }

@@ -11,6 +11,7 @@
 #include "origin_journal.h"
 #include "queue_table.h"
 #include "scrubber.h"
+#include "segment_age.h"
 #include "trash.h"
 #include "waker.h"
 
@@ -144,6 +145,7 @@ class StoreState {
   std::atomic<bool> read_error_{false};             ///< told that a queue cannot be read
   std::atomic<bool> disk_full_{false};              ///< by the policy of retention
   std::atomic<bool> append_full_{false};            ///< the last append found no space
+  SegmentAge segment_age_{};                        ///< by retention_mutex_
   std::uint64_t held_since_ns_ = 0;                 ///< readers hold deleted files; retention
   std::atomic<std::uint64_t> log_error_due_ns_{0};  ///< when to tell of an unreadable page again
   std::atomic<bool> replica_{false};

@@ -62,11 +62,12 @@ std::int64_t at_hour(int hour) {
 /// A broker with four log files of the given age.
 struct Aged {
   Aged(int hour, std::int64_t age_hours)
-      : clock(at_hour(hour)) {
+      : clock(at_hour(hour) - age_hours * 3'600'000) {
     for (int i = 0; i < kMessages; ++i) {
       REQUIRE(send().code == 0);
     }
-    const std::int64_t at = clock.wall_ms() / 1000 - age_hours * 3600;
+    const std::int64_t at = clock.wall_ms() / 1000;
+    clock.advance_ms(age_hours * 3'600'000);
     const timespec times[2] = {{at, 0}, {at, 0}};
     for (int i = 0; fs::exists(log_file(i)); ++i) {
       REQUIRE(::utimensat(AT_FDCWD, log_file(i).c_str(), times, 0) == 0);

@@ -9,6 +9,7 @@
 #include <atomic>
 #include <cerrno>
 #include <filesystem>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -60,7 +61,9 @@ struct ProbedDisk {
 
 /// A store with `files` log files of 4 KiB, 13 messages of 300 bytes in each.
 struct Full {
-  explicit Full(int files = 6) {
+  /// @param hours_of  how long ago each message was stored
+  explicit Full(
+      int files = 6, const std::function<std::int64_t(int)>& hours_of = [](int) { return 100; }) {
     host.fixed_wall_ms = kNow;
     host.set("commitlog_file", static_cast<std::int64_t>(kFile));
     host.set("queue_file_bytes", 20 * 13);
@@ -68,11 +71,13 @@ struct Full {
     host.set("index_items", 14);
     REQUIRE_MESSAGE(store.start() == TENON_OK, store.error());
     for (int i = 0; i < 13 * files; ++i) {
+      host.fixed_wall_ms = kNow - hours_of(i) * kHour;
       Message m;
       m.properties = properties_of({{"KEYS", "k" + std::to_string(i)}});
       m.body = std::string(300 - 91 - m.topic.size() - m.properties.size(), 'b');
       REQUIRE(store.append(m).bytes == 300);
     }
+    host.fixed_wall_ms = kNow;
     CHECK(host.wait([&] { return store.log().dispatched == store.log().end; }));
   }
   /// All log files as if written `hours` ago.
@@ -137,6 +142,35 @@ TEST_SUITE("store_file/retention") {
     g.age(71);
     CHECK(g.clean(TENON_RETENTION_DELETE_HOUR).files == 0);
     CHECK(g.clean(TENON_RETENTION_MANUAL).files == 0);
+  }
+
+  TEST_CASE("an old file stays while one of its records is young") {
+    const ProbedDisk disk;
+    SUBCASE("a busy log") {
+      Full f(6, [](int i) { return i < 2 * 13 + 5 ? 72 : 71; });
+      f.age(100);
+      CHECK(f.clean(TENON_RETENTION_MANUAL).files == 2);
+    }
+    SUBCASE("the last records are of a master whose clock was behind") {
+      Full f(6, [](int i) { return i == 13 + 6 ? 1 : i < 13 + 6 ? 110 : 100; });
+      f.age(100);
+      CHECK(f.clean(TENON_RETENTION_MANUAL).files == 1);
+      CHECK(f.clean(TENON_RETENTION_MANUAL).files == 0);
+      g_used_x100 = 8501;
+      CHECK(f.clean(0).files == 4);
+    }
+    SUBCASE("only the next segment has young ones") {
+      Full f(6, [](int i) { return i < 13 ? 100 : 1; });
+      f.age(100);
+      CHECK(f.clean(TENON_RETENTION_MANUAL).files == 1);
+    }
+  }
+
+  TEST_CASE("a record from the far future keeps no segment") {
+    const ProbedDisk disk;
+    Full f(6, [](int i) { return i == 13 || i == 30 ? -1000 : 100; });
+    f.age(100);
+    CHECK(f.clean(TENON_RETENTION_MANUAL).files == 5);
   }
 
   TEST_CASE("a file whose age cannot be told stays; one whose name is gone already goes") {
