@@ -276,8 +276,8 @@ class Broker(Server):
 
 
 def verdict(broker, code, fields=None, body=b""):
-    """The response to a change that may be repeated. Under Raft a broker waits 3 s for the disks, and then leaves the
-    outcome open."""
+    """The response to a change that may be repeated. Under Raft a broker waits put_timeout for the disks, and then
+    leaves the outcome open."""
 
     def decided():
         a = broker.call(code, fields, body)

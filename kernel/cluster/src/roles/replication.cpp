@@ -76,8 +76,11 @@ Result<> Replication::activate(PeerClient& rpc, std::string address) {
     table_->describe(table_.self, &info);
   }
   port_ = static_cast<std::uint16_t>(info.port);
-  d_.log.set_put_timeout(info.put_timeout_ms == 0 ? kDefaultPutTimeout
-                                                  : std::chrono::milliseconds(info.put_timeout_ms));
+  const std::chrono::milliseconds timeout = info.put_timeout_ms == 0
+                                                ? kDefaultPutTimeout
+                                                : std::chrono::milliseconds(info.put_timeout_ms);
+  d_.log.set_put_timeout(timeout);
+  metadata_.proposals().set_timeout(timeout);
   return ok();
 }
 

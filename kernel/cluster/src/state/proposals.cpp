@@ -12,20 +12,8 @@
 namespace tenon::broker {
 namespace {
 
-constexpr std::uint64_t kProposalTimeoutNs = 3'000'000'000;
-constexpr std::chrono::seconds kLongestCommitWait{10};
-
-Result<> wait_for_commit(const std::function<void(Waiters::Done)>& begin) {
-  auto promise = std::make_shared<std::promise<bool>>();
-  std::future<bool> committed = promise->get_future();
-  begin([promise](bool reached) { promise->set_value(reached); });
-  if (committed.wait_for(kLongestCommitWait) != std::future_status::ready || !committed.get()) {
-    return Error{Errc::kNotLeader,
-                 "the change was not committed in time or this broker lost the leadership; it may "
-                 "or may not take effect, so repeat it at the leader"};
-  }
-  return ok();
-}
+/// Beyond the time-out: a change may have none, or wait for the one before it.
+constexpr std::chrono::seconds kCommitWaitSlack{7};
 
 /// Empty if nothing has changed.
 std::string encode_changes(const Offsets::Changes& changes) {
@@ -41,8 +29,22 @@ std::string encode_changes(const Offsets::Changes& changes) {
 
 }  // namespace
 
+Result<> Proposals::wait_for_commit(const std::function<void(Waiters::Done)>& begin) const {
+  auto promise = std::make_shared<std::promise<bool>>();
+  std::future<bool> committed = promise->get_future();
+  begin([promise](bool reached) { promise->set_value(reached); });
+  if (committed.wait_for(timeout_.load() + kCommitWaitSlack) != std::future_status::ready ||
+      !committed.get()) {
+    return Error{Errc::kNotLeader,
+                 "the change was not committed in time or this broker lost the leadership; it may "
+                 "or may not take effect, so repeat it at the leader"};
+  }
+  return ok();
+}
+
 std::uint64_t Proposals::deadline() const {
-  return clock_.mono_ns() + kProposalTimeoutNs;
+  return clock_.mono_ns() +
+         static_cast<std::uint64_t>(std::chrono::nanoseconds(timeout_.load()).count());
 }
 
 tenon_token Proposals::enqueue(std::string_view change, Tenure tenure) {

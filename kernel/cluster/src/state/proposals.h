@@ -8,6 +8,7 @@
 #include "tenon/base/result.h"
 
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -35,6 +36,8 @@ class Proposals {
         clock_(clock) {}
 
   void connect(Propose propose) { propose_ = std::move(propose); }  ///< Thread: start
+  /// How long a change waits for its commit.
+  void set_timeout(std::chrono::milliseconds timeout) noexcept { timeout_ = timeout; }
   bool connected() const noexcept { return static_cast<bool>(propose_); }
 
   /// For a change that a later proposal confirms. Does nothing unless this broker leads: a replica's
@@ -65,12 +68,14 @@ class Proposals {
   [[nodiscard]] tenon_status enqueue_locked(std::string_view change, Tenure tenure);
   void watch(tenon_token token, std::uint64_t deadline_ns, Tenure tenure, Waiters::Done done);
   std::uint64_t deadline() const;
+  Result<> wait_for_commit(const std::function<void(Waiters::Done)>& begin) const;
   void propose_offsets(bool even_if_busy);
 
   Log& log_;
   Offsets& offsets_;
   const Clock& clock_;
   Propose propose_{};
+  std::atomic<std::chrono::milliseconds> timeout_{std::chrono::seconds(3)};
   Waiters waiters_{};  ///< by token
 
   std::mutex offsets_mutex_;  ///< changes of offsets keep their order; taken before mutex_
