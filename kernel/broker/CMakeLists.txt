@@ -7,6 +7,7 @@ tenon_library(broker LAYER 4
     src/log/waiters.cpp
     src/log/log.cpp
     src/log/retention.cpp
+    src/log/trusted_time.cpp
     src/broker.cpp
     src/address_keys.cpp
     src/broker_keys.cpp

@@ -1,5 +1,6 @@
 #include "route_table.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/proto/frame.h"
 
 #include <fmt/format.h>
@@ -86,7 +87,7 @@ MasterInfo RouteTable::register_broker(const Registration& r) {
   }
   broker.epoch = std::max(broker.epoch, version.state_version);
   const bool first = assign_id(broker, key);
-  live_[key.address] = {.last_ms = clock_.wall_ms(),
+  live_[key.address] = {.last_ms = steady_ms(clock_),
                         .timeout_ms = r.timeout_ms > 0 ? r.timeout_ms : timeout_ms_,
                         .version = version,
                         .connection = r.connection,
@@ -115,7 +116,7 @@ bool RouteTable::remove_address(Broker& broker, const std::string& address) {
     return false;
   }
   if (found->first == 0) {
-    broker.master_left_ms = clock_.wall_ms();
+    broker.master_left_ms = steady_ms(clock_);
   }
   broker.addresses.erase(found);
   return true;
@@ -147,7 +148,7 @@ std::map<std::int64_t, std::string> RouteTable::addresses_of(const Broker& broke
   const bool has_outside = !more.outside.empty() || !more.outside_group.empty();
   const std::string& group = from.outside && has_outside ? more.outside_group : more.group;
   const bool electing =
-      broker.master_left_ms && clock_.wall_ms() - *broker.master_left_ms < kElectionMs;
+      broker.master_left_ms && steady_ms(clock_) - *broker.master_left_ms < kElectionMs;
   if (group.empty() || (first_id != 0 && !electing && !out.empty())) {
     return out;
   }
@@ -295,7 +296,7 @@ std::vector<std::string> RouteTable::connection_closed(ConnectionId connection) 
 }
 
 std::vector<ConnectionId> RouteTable::drop_silent(std::vector<std::string>* addresses) {
-  const std::int64_t now = clock_.wall_ms();
+  const std::int64_t now = steady_ms(clock_);
   std::vector<ConnectionId> connections;
   std::vector<std::string> dropped;
   for (auto it = live_.begin(); it != live_.end();) {
@@ -371,7 +372,7 @@ bool RouteTable::is_changed(std::string_view address, const proto::DataVersion& 
   if (found == live_.end() || !(found->second.version == version)) {
     return true;
   }
-  found->second.last_ms = clock_.wall_ms();
+  found->second.last_ms = steady_ms(clock_);
   return false;
 }
 
@@ -385,7 +386,7 @@ std::optional<proto::DataVersion> RouteTable::version_of(std::string_view addres
 
 void RouteTable::refresh(std::string_view address) {
   if (const auto found = live_.find(address); found != live_.end()) {
-    found->second.last_ms = clock_.wall_ms();
+    found->second.last_ms = steady_ms(clock_);
   }
 }
 

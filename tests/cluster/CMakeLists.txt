@@ -77,6 +77,7 @@ tenon_cluster_test(broker.reports JOBS 2 NEEDS ${http})
 
 tenon_cluster_test(classic KILL_LOOP)
 
+tenon_cluster_test(groups.clocks JOBS 4 NEEDS ${raft})
 tenon_cluster_test(groups.confirmed JOBS 3 NEEDS ${raft})
 tenon_cluster_test(groups.dev_groups ARGUMENTS ${modes_without_raft})
 tenon_cluster_test(groups.forwarding JOBS 4 NEEDS ${raft})

@@ -1,5 +1,6 @@
 """A master with its slave, and stand-ins for either end of the HA port."""
 
+import contextlib
 import json
 import os
 import socket
@@ -104,6 +105,14 @@ def inject_faults(broker, source="fault_shim.c"):
             os.unlink(path)
 
     return switch
+
+
+def believe_clock(broker):
+    """Restarts the broker so that it takes a jump of its clock for time that has passed."""
+    broker.stop()
+    with contextlib.suppress(FileNotFoundError):
+        os.unlink(os.path.join(broker.store, "config", "trustedTime"))
+    broker.start()
 
 
 class Pair:

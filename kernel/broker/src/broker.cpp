@@ -5,6 +5,7 @@
 #include "cluster_factory.h"
 #include "feature/features.h"
 #include "log/offset_check.h"
+#include "log/trusted_time.h"
 #include "peers/name_servers.h"
 #include "peers/peer_client.h"
 #include "ports.h"
@@ -16,6 +17,7 @@
 #include "tables/rocksdb_tables.h"
 #include "util/local_address.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/cores.h"
 #include "tenon/base/log.h"
 #include "tenon/broker/check.h"
@@ -112,6 +114,8 @@ class BrokerImpl final : public Broker {
   void watch_tables();
   void expire_clients();
   void sample();
+  /// As the wall clock would be if nobody had set it since the start.
+  std::int64_t sample_ms() const { return stats_.start_ms() + steady_ms(clock_) - started_ms_; }
   template <class Fn>
   void every_on_worker(milliseconds period, Fn fn);
 
@@ -135,6 +139,8 @@ class BrokerImpl final : public Broker {
   QueueLocks locks_;
   HoldTable holds_;
   Stats stats_;
+  const std::int64_t started_ms_ = steady_ms(clock_);
+  std::optional<TrustedTime> trusted_time_{};
   std::unique_ptr<Log> log_{};
   std::unique_ptr<PullEngine> pulls_{};
   host::PluginList txn_plugins_{TENON_TXN_CHECK_IID};
@@ -281,6 +287,7 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
   IndexBitsSource* const bits = config_.calc_filter_bitmap ? &consumer_filters_ : nullptr;
   TENON_TRY(log_,
             Log::create(config_, registry_, slots.storage, clock_, levels_, hooks_.on_fault, bits));
+  trusted_time_.emplace(clock_, *log_, config_.store_root);
   TENON_TRY(log_->wrap(registry_, slots.storage_wrappers));
   // A storage that flushes synchronously is waited for, whoever asked for it.
   config_.sync_flush = config_.sync_flush || (log_->info().flags & TENON_INFO_SYNC_FLUSH) != 0;
@@ -308,7 +315,8 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
                                                      consumers_,
                                                      name_servers_,
                                                      slots.replication.plugin,
-                                                     delete_lmqs});
+                                                     delete_lmqs,
+                                                     [this] { return trusted_time_->now_ms(); }});
   return features_->attach(registry_, slots);
 }
 
@@ -327,6 +335,9 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
   TENON_TRY(features_->activate());
   log_->add(static_cast<ArrivalListener&>(holds_));
   log_->add(*features_);
+  if (log_->is_replicated()) {
+    log_->add(*trusted_time_);
+  }
   TENON_TRY(log_->activate());
   topics_.watch_batch_topics([this](std::string_view topic) { log_->expect_batches(topic); });
   TENON_TRY(role_->recovered());
@@ -394,11 +405,11 @@ void BrokerImpl::start_timers() {
                   [this] { expire_clients(); });
   every_on_worker(milliseconds(config_.retention.round_ms), [this] {
     others_->find_absent_consumers();
-    retention_.round(*log_, offsets_);
+    retention_.round(*log_, offsets_, trusted_time_->now_ms());
     others_->find_absent_consumers();
   });
   pool_->at(0).every(kSamplePeriod, [this] { sample(); });
-  every_on_worker(kItemsPeriod, [this] { stats_.sample_items(clock_.wall_ms(), config_.cluster); });
+  every_on_worker(kItemsPeriod, [this] { stats_.sample_items(sample_ms(), config_.cluster); });
   pool_->at(0).every(kSlowReadScan, [this] {
     log_->loads().expire();
     workers_->relieve(host::StorageChain::reading_workers());
@@ -419,9 +430,9 @@ void BrokerImpl::start_timers() {
 }
 
 void BrokerImpl::sample() {
-  const std::int64_t now_ms = clock_.wall_ms();
-  stats_.sample(now_ms);
-  const std::time_t seconds = static_cast<std::time_t>(now_ms / 1000);
+  stats_.sample(sample_ms());
+  trusted_time_->now_ms();
+  const std::time_t seconds = static_cast<std::time_t>(clock_.wall_ms() / 1000);
   std::tm tm{};
   ::localtime_r(&seconds, &tm);
   if (day_ >= 0 && day_ != tm.tm_yday) {
@@ -457,6 +468,7 @@ void BrokerImpl::persist_soon() {
 
 void BrokerImpl::persist_tables() {
   offset_check_->repeat();
+  trusted_time_->persist();
   log_unwritten({topics_.persist(),
                  groups_.persist(),
                  offsets_.persist(),
@@ -465,8 +477,8 @@ void BrokerImpl::persist_tables() {
 }
 
 void BrokerImpl::expire_clients() {
-  const std::int64_t before_ms = clock_.wall_ms() - config_.channel_expired_ms;
-  locks_.sweep(clock_.wall_ms());
+  const std::int64_t before_ms = steady_ms(clock_) - config_.channel_expired_ms;
+  locks_.sweep(steady_ms(clock_));
   // Better than Java: the rest of a group hears of it (broker §10.2).
   for (const auto& connection : consumers_.expire(before_ms, config_.notify_consumer_ids_changed)) {
     connection->close(net::CloseReason::kIdle);

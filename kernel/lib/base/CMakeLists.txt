@@ -7,6 +7,7 @@ tenon_library(base LAYER 1
     include/tenon/base/bus_error.h
     include/tenon/base/check.h
     include/tenon/base/clock.h
+    include/tenon/base/clock_jumps.h
     include/tenon/base/config_node.h
     include/tenon/base/cores.h
     include/tenon/base/crc32.h

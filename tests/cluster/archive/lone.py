@@ -34,7 +34,17 @@ from tests.harness.archive_site import (
 from tests.harness.audit import Ledger, audit, segment_path
 from tests.harness.grpc_site import with_grpc
 from tests.harness.grpc_wire import Client
-from tests.harness.pair import EXPIRING, GROUP, TOPIC, commit, create_group, fails, inject_faults, succeeds
+from tests.harness.pair import (
+    EXPIRING,
+    GROUP,
+    TOPIC,
+    believe_clock,
+    commit,
+    create_group,
+    fails,
+    inject_faults,
+    succeeds,
+)
 from tests.harness.pop_client import Consumer, put_group, send
 from tests.harness.web import Web, done, give_up
 
@@ -148,6 +158,7 @@ def shorter(ctx):
         send(broker, ["old"] * 3, topic, KEYS="k")
     assert len(read(broker)) == 3
     broker.prepared("hour-ahead")
+    believe_clock(broker)
     send(broker, ["new"], TOPIC, KEYS="k")
     wait_for("the old messages expire", lambda: min_offset(broker) == 3)
     restart(broker)
@@ -351,6 +362,7 @@ def expiry(ctx):
     assert audit(old, broker) == 24
     merged_object = bucket.objects()[0]
     broker.prepared("hour-ahead")
+    believe_clock(broker)
     new = filled(broker, 8)
     expire(broker)
     wait_for("the old object goes", lambda: not merged_object.exists())
@@ -374,6 +386,7 @@ def clock_jumps(ctx):
     wait_for("the upload", lambda: "8 messages" in bucket.tool("check").stdout, every=0.3)
     broker.prepared("hour-behind", False)
     broker.prepared("hour-ahead")
+    believe_clock(broker)
     wait_for("the messages are hidden", lambda: min_offset(broker) == 2)
     ledger.fill(broker, 8)
     expire(broker)
@@ -398,10 +411,11 @@ def jump_before_upload(ctx, has_catalog):
         roll(broker)
         switch("hour-behind", False)
         switch("hour-ahead")
-        for _ in ("running", "restarted"):
-            wait_for("the messages are hidden", lambda: min_offset(broker) == last.offset + 1)
-            assert_held(broker, last)
-            restart(broker)
+        assert_held(broker, last)
+        believe_clock(broker)
+        wait_for("the messages are hidden", lambda: min_offset(broker) == last.offset + 1)
+        assert_held(broker, last)
+        restart(broker)
     expire(broker)
     switch("hour-ahead", False)
     wait_for("they return", lambda: min_offset(broker) == 0)
@@ -569,6 +583,7 @@ def outage_and_expiry(ctx):
     with bucket.outage():
         filled(broker, 8)
         broker.prepared("hour-ahead")
+        believe_clock(broker)
         expire(broker)
 
 

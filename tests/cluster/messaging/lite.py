@@ -33,7 +33,16 @@ from tests.harness.lite_client import (
     with_lite,
     with_offsets,
 )
-from tests.harness.pair import EXPIRING, Pair, expire_all_but_the_last_segment, fails, inject_faults, route_of, succeeds
+from tests.harness.pair import (
+    EXPIRING,
+    Pair,
+    believe_clock,
+    expire_all_but_the_last_segment,
+    fails,
+    inject_faults,
+    route_of,
+    succeeds,
+)
 from tests.harness.pop_client import ACK, INVALID, POLL, STALE, Consumer, lone_broker, numbers, ok, send
 from tests.harness.proxy import Proxy
 from tests.harness.raft_group import STEADY, Group, raft
@@ -72,6 +81,7 @@ def expiry(ctx):
     c.gets(1, 2, 3)
     assert c.client.send(PARENT, b"0", 0, {NAME: "d"}).code == NO_PLACE and with_offsets(broker) == {"a"}
     switch("hour-behind", False)
+    believe_clock(broker)
     put(broker, "paused", 6)
     put_parent(broker, 30)
     wait_left(broker, "paused")

@@ -62,7 +62,8 @@ int statvfs(const char* path, struct statvfs* out) {
 int clock_gettime(clockid_t clock, struct timespec* out) {
   const int result = (int)syscall(SYS_clock_gettime, clock, out);
   if (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE) {
-    out->tv_sec += 3600 * (is_on("hour-ahead") - is_on("hour-behind"));
+    out->tv_sec +=
+        3600 * (is_on("hour-ahead") - is_on("hour-behind") + 100 * is_on("100-hours-ahead"));
   }
   return result;
 }

@@ -70,7 +70,8 @@ Result<Reply> commit_offset(const RoleAdminDeps& s, const Request& request, cons
     s.offsets.note_reset(q);
   }
   if (s.role.commits_changes()) {
-    s.role.when_offsets_committed(tenure, reply_once_committed(request, std::move(reply), s.role));
+    s.role.when_offsets_committed(tenure,
+                                  reply_once_committed(request, std::move(reply), s.role, s.log));
     return Reply::nothing();
   }
   return progress ? reply : reply_once_stored(s, request, std::move(reply), tenure);

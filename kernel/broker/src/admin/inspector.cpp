@@ -5,6 +5,7 @@
 #include "client/client_ids.h"
 #include "requests/interception.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/record/convert.h"
 
 #include <algorithm>
@@ -90,7 +91,8 @@ void names(Context& c, std::uint32_t list, tenon_str of, const tenon_sink* out) 
   }
 }
 
-void put_client(const tenon_row_sink* out,
+void put_client(const Clock& clock,
+                const tenon_row_sink* out,
                 tenon_str group,
                 const ClientChannel& client,
                 std::uint32_t flags) {
@@ -101,7 +103,7 @@ void put_client(const tenon_row_sink* out,
                              record::to_abi(client.connection->peer()),
                              static_cast<std::int32_t>(client.language),
                              client.version,
-                             client.last_update_ms,
+                             clock.wall_ms() - (steady_ms(clock) - client.last_update_ms),
                              client.connection->id()};
   out->put(out->ctx, &row);
 }
@@ -115,7 +117,7 @@ void producers(Context& c, const tenon_str* group, const tenon_row_sink* out) {
   }
   for (const auto& [name, channels] : found) {
     for (const ClientChannel& channel : channels) {
-      put_client(out, abi_str(name), channel, 0);
+      put_client(c.s.clock, out, abi_str(name), channel, 0);
     }
   }
 }
@@ -130,7 +132,7 @@ void consumers(Context& c, tenon_str group, const tenon_row_sink* out) {
   const ClientChannel* member = nullptr;
   for (const ClientChannel& channel : info.channels) {
     const bool same = member != nullptr && is_same_member(*member, channel);
-    put_client(out, group, channel, flags | flag_if(same, TENON_CLIENT_SAME_MEMBER));
+    put_client(c.s.clock, out, group, channel, flags | flag_if(same, TENON_CLIENT_SAME_MEMBER));
     member = same ? member : &channel;
   }
 }

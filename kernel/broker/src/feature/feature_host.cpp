@@ -225,6 +225,10 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
                                   std::string_view key,
                                   std::int64_t* number,
                                   tenon_str* text) noexcept {
+  if (key == "retention.trusted_ms" && number != nullptr && deps.trusted_ms) {
+    *number = deps.trusted_ms();
+    return TENON_OK;
+  }
   struct Setting {
     std::string_view key{};
     std::int64_t number = 0;

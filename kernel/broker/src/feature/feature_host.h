@@ -52,6 +52,7 @@ struct FeatureDeps {
   NameServers& name_servers;
   std::string replication{};  ///< its plug-in; empty on a lone broker
   std::function<Result<>(std::span<tenon_lmq_state>, Tenure)> delete_lmqs{};
+  std::function<std::int64_t()> trusted_ms{};
 };
 
 /// Shared by all features of a broker. Contracts and threads are those of tenon_host_feature.

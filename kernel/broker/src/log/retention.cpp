@@ -4,6 +4,7 @@
 #include "tables/limits.h"
 #include "tables/offsets.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/base/text.h"
@@ -175,7 +176,7 @@ Retention::Consent Retention::group_consent(const Log& log, const tenon_retentio
   return consent;
 }
 
-void Retention::round(const Log& log, const Offsets& offsets) {
+void Retention::round(const Log& log, const Offsets& offsets, std::int64_t trusted_ms) {
   const std::unique_lock lock(running_, std::try_to_lock);
   if (!lock) {
     return;
@@ -197,7 +198,7 @@ void Retention::round(const Log& log, const Offsets& offsets) {
   const Consent consent = log.is_replicated()
                               ? group_consent(log, policy)
                               : Consent{policy.now_ms, policy.max_files, policy.max_files};
-  policy.now_ms = consent.now_ms;
+  policy.now_ms = deletion_ms(trusted_ms, consent.now_ms);
   const std::uint32_t short_pct = short_pct_of(policy);
 
   // What has expired goes first, and may be enough.

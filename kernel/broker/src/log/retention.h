@@ -56,7 +56,8 @@ class Retention {
 
   /// Lets the storage delete what has expired, and tells it how full the disk may be. Blocks on the
   /// disk. A round that comes while one runs does nothing.
-  void round(const Log& log, const Offsets& offsets);
+  /// @param trusted_ms  see TrustedTime
+  void round(const Log& log, const Offsets& offsets, std::int64_t trusted_ms);
   /// Nothing of a replicated log is deleted without `survey`, which runs on a thread of its own between
   /// two rounds. Waits for a running one.
   void consult(std::function<GroupSurvey()> survey);

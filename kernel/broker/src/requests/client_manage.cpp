@@ -11,6 +11,7 @@
 #include "tables/topics.h"
 
 #include "tenon/base/clock.h"
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/endian.h"
 #include "tenon/broker/config.h"
 #include "tenon/host/interceptors.h"
@@ -39,7 +40,7 @@ Reply short_heartbeat(const ClientDeps& s,
                       const proto::HeartbeatData& beat) {
   bool known = true;
   for (const proto::ConsumerData& data : beat.consumers) {
-    known = s.consumers.refresh(request.connection, data.group, s.clock.wall_ms()) && known;
+    known = s.consumers.refresh(request.connection, data.group, steady_ms(s.clock)) && known;
   }
   Reply reply;
   reply.field("IS_SUPPORT_HEART_BEAT_V2", "true");
@@ -109,7 +110,7 @@ Result<> join_groups(const ClientDeps& s,
       beat.client_id,
       request.command.language,
       request.command.version,
-      s.clock.wall_ms(),
+      steady_ms(s.clock),
       s.config.notify_consumer_ids_changed,
       permit_of(s.interceptors, request.command, request.connection->peer(), &s.consumers.budget()),
       request.command.field_bool("pops").value_or(false)};

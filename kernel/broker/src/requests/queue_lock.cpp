@@ -9,7 +9,7 @@
 #include "tables/groups.h"
 #include "tables/limits.h"
 
-#include "tenon/base/clock.h"
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/endian.h"
 #include "tenon/proto/limits.h"
 
@@ -44,7 +44,7 @@ Result<Reply> lock_queues(const LockDeps& s, const Request& r) {
   };
   const std::size_t asked = granted.queues.size();
   const Budget& budget = s.consumers.budget();
-  granted.queues = s.locks.lock(granted, s.clock.wall_ms(), online, &budget);
+  granted.queues = s.locks.lock(granted, steady_ms(s.clock), online, &budget);
   constexpr std::size_t kLargestLockBytes = 2048;
   if (granted.queues.size() < asked && !budget.has_room(kLargestLockBytes)) {
     // The response stays a success: it renews the locks that the client has.
@@ -59,7 +59,7 @@ Result<Reply> lock_queues(const LockDeps& s, const Request& r) {
   }
   // The client hears of a lock only when every later leader will know of it, and of a renewal
   // only if no other leader has been elected.
-  s.role.when_committed(tenure, reply_once_committed(r, std::move(reply), s.role));
+  s.role.when_committed(tenure, reply_once_committed(r, std::move(reply), s.role, s.log));
   return Reply::nothing();
 }
 
@@ -73,7 +73,7 @@ Result<Reply> unlock_queues(const LockDeps& s, const Request& r) {
   if (!s.role.commits_changes() || r.command.is_oneway()) {
     return Reply();
   }
-  s.role.when_committed(tenure, reply_once_committed(r, {}, s.role));
+  s.role.when_committed(tenure, reply_once_committed(r, {}, s.role, s.log));
   return Reply::nothing();
 }
 

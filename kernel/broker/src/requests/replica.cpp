@@ -1,5 +1,6 @@
 #include "requests/replica.h"
 
+#include "log/log.h"
 #include "role/role.h"
 
 #include <memory>
@@ -20,15 +21,25 @@ GroupQueue named_group_queue(const proto::CommandView& c) {
           c.field_int("queueId").value_or(0)};
 }
 
-Waiters::Done reply_once_committed(const Request& request, Reply reply, const Role& role) {
-  return [&role, held = std::make_shared<const HeldRequest>(request), reply = std::move(reply)](
-             bool committed) {
-    send_reply(held->connection,
-               held->command,
-               committed ? reply
-                         : Reply::error(proto::ResponseCode::kServiceNotAvailable,
-                                        not_master_remark(role)));
-  };
+Waiters::Done reply_once_committed(const Request& request,
+                                   Reply reply,
+                                   const Role& role,
+                                   const Log& log) {
+  return
+      [&role, &log, held = std::make_shared<const HeldRequest>(request), reply = std::move(reply)](
+          bool committed) {
+        if (committed) {
+          send_reply(held->connection, held->command, reply);
+          return;
+        }
+        std::string remark =
+            log.is_replica() ? not_master_remark(role)
+                             : "the change was not committed in time by a majority of the broker "
+                               "group; it may or may not take effect, so repeat it";
+        send_reply(held->connection,
+                   held->command,
+                   Reply::error(proto::ResponseCode::kServiceNotAvailable, std::move(remark)));
+      };
 }
 
 }  // namespace tenon::broker

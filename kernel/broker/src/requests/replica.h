@@ -10,6 +10,7 @@
 
 namespace tenon::broker {
 
+class Log;
 class Role;
 
 /// Remark of code 1 for a put that was appended but not committed.
@@ -23,7 +24,10 @@ std::string not_master_remark(const Role& role);
 /// Whose offset a query or a commit is about.
 GroupQueue named_group_queue(const proto::CommandView& c);
 
-/// Sends `reply` if the change was committed, and else says that this broker does not lead.
-Waiters::Done reply_once_committed(const Request& request, Reply reply, const Role& role);
+/// Sends `reply` if the change was committed, and else says why it was not.
+Waiters::Done reply_once_committed(const Request& request,
+                                   Reply reply,
+                                   const Role& role,
+                                   const Log& log);
 
 }  // namespace tenon::broker

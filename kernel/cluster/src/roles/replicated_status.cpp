@@ -2,6 +2,7 @@
 
 #include "stats/metric_writer.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/proto/json.h"
 
 #include <fmt/format.h>
@@ -44,7 +45,7 @@ void ReplicatedStatus::sample_end() {
     samples_.pop_back();
   }
   if (samples_.empty() || samples_.back().end < end) {
-    samples_.push_back({d_.clock.wall_ms(), end});
+    samples_.push_back({steady_ms(d_.clock), end});
   }
   if (samples_.size() > kEndSamplesMax) {
     std::size_t i = 0;
@@ -58,7 +59,7 @@ std::int64_t ReplicatedStatus::lag_ms(const PeerState& peer) const {
   const auto first = std::ranges::upper_bound(samples_, peer.acked, {}, &Sample::end);
   return peer.lag_bytes == 0 || first == samples_.end()
              ? 0
-             : std::max<std::int64_t>(d_.clock.wall_ms() - first->ms, 0);
+             : std::max<std::int64_t>(steady_ms(d_.clock) - first->ms, 0);
 }
 
 RoleStatus::Summary ReplicatedStatus::summary() const {
@@ -81,7 +82,7 @@ void ReplicatedStatus::write_members(proto::JsonWriter& w, const Summary& role) 
                  std::to_string(node_.replication().port()));
     if (!role.master && !metadata_.ordered()) {
       w.member("metadata_age_ms",
-               following->synced_ms == 0 ? -1 : d_.clock.wall_ms() - following->synced_ms);
+               following->synced_ms == 0 ? -1 : steady_ms(d_.clock) - following->synced_ms);
       w.member("seeds_missing", following->seeds_missing);
     }
   }

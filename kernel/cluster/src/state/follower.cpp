@@ -3,6 +3,7 @@
 #include "feature/features.h"
 #include "role/role.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
 #include "tenon/proto/bodies_admin.h"
@@ -154,7 +155,7 @@ Result<> Follower::round(Session& session, bool hurry) {
   metadata_.accounts().heard_from_master();
   {
     const std::scoped_lock lock(mutex_);
-    state_.synced_ms = d_.clock.wall_ms();
+    state_.synced_ms = steady_ms(d_.clock);
     state_.synced_phys = phys;
     state_.java_master = session.java;
   }

@@ -5,6 +5,7 @@
 #include "tables/light_topics.h"
 
 #include "tenon/base/check.h"
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
 
 #include <fmt/format.h>
@@ -132,7 +133,7 @@ void Metadata::export_seeds(SectionWriter& out, std::uint64_t phys) const {
 void Metadata::export_progress(SectionWriter& out, bool with_logged) const {
   if (with_logged || !founded_ || state_requested_) {
     out.add(SectionKind::kOffsets, proto::encode(d_.offsets.table()));
-    for (const proto::LockRequest& held : d_.locks.held(d_.clock.wall_ms())) {
+    for (const proto::LockRequest& held : d_.locks.held(steady_ms(d_.clock))) {
       out.add(SectionKind::kHeldLocks, proto::encode(held));
     }
   }

@@ -2,6 +2,7 @@
 #include "state/metadata.h"
 #include "tables/light_topics.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 
@@ -79,7 +80,7 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
     case SectionKind::kHeldLocks: {
       // Where grants are ordered, a list of a recent moment only fills what a restart has forgotten.
       TENON_TRY(const auto held, proto::decode_lock_request(body));
-      d_.locks.adopt(held, d_.clock.wall_ms(), section.kind == SectionKind::kLock || !ordered());
+      d_.locks.adopt(held, steady_ms(d_.clock), section.kind == SectionKind::kLock || !ordered());
       return ok();
     }
     case SectionKind::kUnlock: {

@@ -3,6 +3,7 @@
 #include "tables/table_load.h"
 
 #include "tenon/base/check.h"
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/codes.h"
 
@@ -172,7 +173,7 @@ Result<> Metadata::follow_state() {
     local_commits_.overlay(offsets);
     d_.offsets.replace(offsets);
     // Renewals are not in the log, so every lock counts as renewed just now.
-    d_.locks.replace(state_.locks(), d_.clock.wall_ms());
+    d_.locks.replace(state_.locks(), steady_ms(d_.clock));
   }
   return ok();
 }
@@ -219,7 +220,7 @@ void Metadata::propose_initial_state() {
     whole.add(SectionKind::kWholeState, "");
     export_tables(whole);
     whole.add(SectionKind::kOffsets, proto::encode(d_.offsets.table()));
-    for (const proto::LockRequest& held : d_.locks.held(d_.clock.wall_ms())) {
+    for (const proto::LockRequest& held : d_.locks.held(steady_ms(d_.clock))) {
       whole.add(SectionKind::kLock, proto::encode(held));
     }
     accounts_.export_to(whole);

@@ -57,6 +57,11 @@ std::int64_t Broker::number(std::string_view key) const noexcept {
   return value;
 }
 
+std::int64_t Broker::trusted_ms() const noexcept {
+  const std::int64_t ms = number("retention.trusted_ms");
+  return ms > 0 ? ms : wall_ms();
+}
+
 std::string_view Broker::text(std::string_view key) const noexcept {
   tenon_str value{};
   api_.setting(api_.ctx, plugin::str(key), nullptr, &value);

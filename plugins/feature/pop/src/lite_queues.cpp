@@ -67,12 +67,12 @@ std::int64_t end_of_expired(feature::Broker& broker,
                             std::int64_t from,
                             StoreTime& searched,
                             LiteStamps& stamps) {
-  const std::int64_t wall_ms = broker.wall_ms();
+  const std::int64_t now_ms = broker.trusted_ms();
   const tenon_queue_bounds bounds = broker.log().bounds(queue);
   const std::int64_t last = bounds.max_offset - 1;
   const std::int64_t first = std::max(std::min(from, last), bounds.min_offset);
   std::int64_t end = 0;
-  while (first <= last && wall_ms - searched.ms >= expiry_ms) {
+  while (first <= last && now_ms - searched.ms >= expiry_ms) {
     if (searched.offset >= last) {
       return bounds.max_offset;
     }

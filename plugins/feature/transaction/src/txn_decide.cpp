@@ -2,6 +2,7 @@
 #include "txn_send.h"
 #include "txn_service.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/exchange.h"
@@ -180,7 +181,7 @@ tenon_status TxnService::note_decision(std::int64_t latest) {
 
 void TxnService::write_op_later(std::int64_t latest) {
   if (waiting_ops_.empty()) {
-    waiting_since_ms_ = clock_.wall_ms();
+    waiting_since_ms_ = steady_ms(clock_);
   }
   waiting_ops_.push_back(latest);
 }
@@ -220,7 +221,7 @@ void TxnService::flush_ops() {
                "status={}",
                waiting_ops_.size(),
                status);
-      waiting_since_ms_ = clock_.wall_ms() + kOpRetryMs - op_batch_ms_;
+      waiting_since_ms_ = steady_ms(clock_) + kOpRetryMs - op_batch_ms_;
       return;
     }
     waiting_ops_.erase(first, waiting_ops_.end());

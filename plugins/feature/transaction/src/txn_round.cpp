@@ -16,6 +16,8 @@ namespace {
 /// A record that is left where it is holds the saved position back. One that lies further behind the
 /// end is copied to it, uncharged, so that a start has a bounded stretch to read.
 constexpr std::int64_t kStretchMax = 1'000'000;
+/// While the wall clock is further ahead of the trusted time, no transaction is given up.
+constexpr std::int64_t kDoubtMaxMs = 60'000;
 
 }  // namespace
 
@@ -147,7 +149,9 @@ bool TxnService::online(Round& round, std::string_view group) const {
 void TxnService::judge(Round& round, Candidate& c, std::uint32_t verdict, const tenon_half& half) {
   c.action = TENON_TXN_SKIP;
   if (verdict == TENON_TXN_EXHAUSTED) {
-    const std::uint32_t what = policy_.exhausted(policy_self_, &half);
+    const bool doubts = clock_.wall_ms() - broker_.trusted_ms() > kDoubtMaxMs;
+    const std::uint32_t what =
+        doubts ? std::uint32_t{TENON_EXHAUSTED_KEEP} : policy_.exhausted(policy_self_, &half);
     if (what != TENON_EXHAUSTED_KEEP) {
       if (give_up(round, c, what)) {
         resolved(half, TENON_TXN_EXPIRED);

@@ -1,5 +1,6 @@
 #include "txn_service.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
 #include "tenon/feature/keep_running.h"
@@ -85,9 +86,12 @@ void TxnService::resolved(const tenon_half& half, std::uint32_t how) const {
 
 void TxnService::run(std::int64_t next_ms) {
   std::int64_t wake_ms = next_ms;
+  std::int64_t before_ms = clock_.wall_ms();
   while (wait(wake_ms)) {
     tick();
     const std::int64_t begin_ms = clock_.wall_ms();
+    // A clock that is set back puts no round off.
+    next_ms -= std::max<std::int64_t>(std::exchange(before_ms, begin_ms) - begin_ms, 0);
     if (begin_ms >= next_ms) {
       check_round();
       next_ms = plan(begin_ms);
@@ -100,7 +104,8 @@ void TxnService::run(std::int64_t next_ms) {
     wake_ms = next_ms;
     const std::scoped_lock lock(mutex_);
     if (!waiting_ops_.empty()) {
-      wake_ms = std::min(wake_ms, waiting_since_ms_ + op_batch_ms_);
+      const std::int64_t left_ms = waiting_since_ms_ + op_batch_ms_ - steady_ms(clock_);
+      wake_ms = std::min(wake_ms, clock_.wall_ms() + left_ms);
     }
   }
 }
@@ -108,7 +113,7 @@ void TxnService::run(std::int64_t next_ms) {
 void TxnService::tick() {
   {
     const std::scoped_lock lock(mutex_);
-    if (!waiting_ops_.empty() && clock_.wall_ms() - waiting_since_ms_ >= op_batch_ms_) {
+    if (!waiting_ops_.empty() && steady_ms(clock_) - waiting_since_ms_ >= op_batch_ms_) {
       flush_ops();
     }
   }

@@ -17,6 +17,10 @@ namespace {
 using Objects = std::span<const ObjectPtr>;
 using RecordFilter = std::function<bool(const proto::MessageView&)>;
 
+bool are_tombstones_ripe(const Context& context, const Compaction& state) {
+  return state.seen_ms <= context.broker.trusted_ms() - context.options.keep_tombstones_ms;
+}
+
 /// The position of the last message of each key, by 128 bits of its SHA-256.
 class LastPositions {
  public:
@@ -200,7 +204,7 @@ Result<> compact(Output& output, std::string_view topic, ArchivedTopic& entry) {
     TENON_TRY(for_each_record(output, objects.subspan(end, 1), note));
   }
   const std::int64_t now_ms = output.context().host.wall_ms();
-  const bool ripe = state.seen_ms <= now_ms - output.context().options.keep_tombstones_ms;
+  const bool ripe = are_tombstones_ripe(output.context(), state);
   state.tombstones = 0;
   const auto keeps = [&](const proto::MessageView& record) {
     const Span span = span_of(record);
@@ -243,8 +247,7 @@ bool is_merge_due(const Context& context, const ArchivedTopic& entry) {
   const Objects objects = entry.objects;
   const std::uint64_t fresh = total(objects.subspan(state.clean_objects), &Object::record_bytes);
   if (fresh == 0) {
-    return is_time && state.tombstones > 0 &&
-           state.seen_ms <= now_ms - context.options.keep_tombstones_ms;
+    return is_time && state.tombstones > 0 && are_tombstones_ripe(context, state);
   }
   return is_time || fresh >= total(objects.first(state.clean_objects), &Object::record_bytes);
 }

@@ -1,5 +1,7 @@
 #include "topics.h"
 
+#include "tenon/base/clock_jumps.h"
+
 #include <algorithm>
 
 namespace tenon::archive {
@@ -180,7 +182,7 @@ TopicPtr Topics::make_topic(const std::string& name,
     topic.uploads = topic.uploads && context_.broker.has_topic(name);
     topic.unknown = topic.uploads && (!known_.current() || known_.lead == 0);
   }
-  topic.seen_ms = context_.host.wall_ms();
+  topic.seen_ms = context_.broker.trusted_ms();
   if (topic.policy.retention_ms > 0) {
     topic.expiry_ms = topic.seen_ms - topic.policy.retention_ms;
   } else if (!topic.policy.compacted) {
@@ -247,7 +249,6 @@ void Topics::rebuild(bool thorough) {
 /// The clock may have jumped while the broker was down, so the time goes on from the catalog's, or
 /// without one from the oldest message that awaits its upload.
 void Topics::advance_clock(const TopicMap& topics, bool new_catalog, std::int64_t passed_ms) {
-  constexpr std::int64_t kCatchUpRate = 24;
   const std::int64_t now_ms = context_.host.wall_ms();
   const bool has_catalog = known_.catalog && !known_.catalog->topics.empty();
   if (has_catalog && new_catalog) {
@@ -258,12 +259,13 @@ void Topics::advance_clock(const TopicMap& topics, bool new_catalog, std::int64_
   } else if (trusted_ms_ == 0) {
     trusted_ms_ = std::min(now_ms, oldest_to_upload_ms(context_.local, topics));
   } else {
-    trusted_ms_ += std::clamp<std::int64_t>(now_ms - trusted_ms_, 0, kCatchUpRate * passed_ms);
+    trusted_ms_ = trust_by_degrees(trusted_ms_, now_ms, passed_ms);
   }
 }
 
 Topic Topics::as_trusted(Topic topic) const {
-  if (const std::int64_t doubted_ms = topic.seen_ms - trusted_ms() - kHourMs; doubted_ms > 0) {
+  if (const std::int64_t doubted_ms = topic.seen_ms - deletion_ms(trusted_ms(), topic.seen_ms);
+      doubted_ms > 0) {
     topic.expiry_ms -= doubted_ms;
     for (auto& [id, queue] : topic.queues) {
       queue.expired_below = 0;

@@ -242,7 +242,7 @@ Result<> Writer::delete_retired() {
   TENON_TRY(const auto catalogs, context_.bucket.list(output_.root() + "catalog/"));
   for (const ListedObject& other : catalogs) {
     if (!output_.names().contains(other.name) && !draft_.retired.contains(other.name) &&
-        other.modified_ms > context_.host.wall_ms() - context_.options.delete_after_ms) {
+        other.modified_ms > context_.broker.trusted_ms() - context_.options.delete_after_ms) {
       log_info("archive",
                "nothing is deleted while another writer's catalog is recent name={}",
                other.name);

@@ -5,6 +5,7 @@
 #include "state/metadata.h"
 #include "wait_until.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/endian.h"
 #include "tenon/record/convert.h"
 
@@ -217,7 +218,7 @@ TEST_SUITE("broker/role") {
     REQUIRE(restarted.metadata.restore(stored).has_value());
     REQUIRE(restarted.metadata.recovered().has_value());
     CHECK(restarted.offsets.query("G", "T", 0) == 4);
-    CHECK(restarted.locks.lock({"G", "rival", request.queues}, system_clock().wall_ms()).empty());
+    CHECK(restarted.locks.lock({"G", "rival", request.queues}, steady_ms(system_clock())).empty());
   }
 
   TEST_CASE("nothing is confirmed behind a change that the replication has rejected") {
@@ -346,7 +347,7 @@ TEST_SUITE("broker/role") {
     Ordered master;
     Ordered replica;
     const proto::MessageQueue queue{"T", "broker-a", 0};
-    const std::int64_t now_ms = master.clock.wall_ms();
+    const std::int64_t now_ms = steady_ms(master.clock);
     REQUIRE(master.locks.lock({"G", "first", {queue}}, now_ms).size() == 1);
     const std::string old_list = progress_of(master);
     REQUIRE(replica.metadata.adopt(old_list).has_value());

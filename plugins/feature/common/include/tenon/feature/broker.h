@@ -31,6 +31,8 @@ class Broker final : public Clock {
   proto::HostAddr store_host() const noexcept;
   std::int64_t wall_ms() const noexcept override { return host_.wall_ms(); }
   std::uint64_t mono_ns() const noexcept override { return host_.mono_ns(); }
+  /// The time by which messages are given up. After a jump of the wall clock it lags behind.
+  std::int64_t trusted_ms() const noexcept;
 
   void declare_trigger(std::string_view property) const noexcept;
   void declare_watch(std::string_view topic) const noexcept;
