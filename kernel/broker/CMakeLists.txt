@@ -5,6 +5,7 @@ tenon_library(broker LAYER 4
   ALONE src/util/snapshot.cpp
   SOURCES
     src/log/waiters.cpp
+    src/log/breaks.cpp
     src/log/log.cpp
     src/log/retention.cpp
     src/log/trusted_time.cpp
@@ -86,6 +87,7 @@ tenon_library(broker LAYER 4
     src/requests/other_brokers.cpp
     src/ports.cpp
     src/log/offset_check.cpp
+    src/log/position_check.cpp
     src/tables/limits.cpp
     src/tables/table_file.cpp
     src/tables/attributes.cpp

@@ -82,6 +82,7 @@ tenon_cluster_test(groups.confirmed JOBS 3 NEEDS ${raft})
 tenon_cluster_test(groups.dev_groups ARGUMENTS ${modes_without_raft})
 tenon_cluster_test(groups.forwarding JOBS 4 NEEDS ${raft})
 tenon_cluster_test(groups.hindrances JOBS 4)
+tenon_cluster_test(groups.positions JOBS 3 NEEDS ${raft})
 tenon_cluster_test(groups.returning JOBS 3 NEEDS ${all})
 
 tenon_cluster_test(grpc JOBS 3 NEEDS ${all})

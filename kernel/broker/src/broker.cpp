@@ -14,6 +14,7 @@
 #include "role/lone_master.h"
 #include "role/registrar.h"
 #include "service/service_host.h"
+#include "tables/light_topics.h"
 #include "tables/rocksdb_tables.h"
 #include "util/local_address.h"
 
@@ -448,6 +449,10 @@ void BrokerImpl::watch_tables() {
   role_->deletions().on_deleted(
       [this](std::string_view topic) {
         stats_.items().remove_topic(topic);
+        if (!is_lite_lmq(topic)) {
+          locks_.remove_topic(topic);
+          offset_check_->topic_deleted(topic);
+        }
         return consumer_filters_.remove_topic(topic);
       },
       [this](std::string_view group) {

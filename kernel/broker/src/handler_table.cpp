@@ -13,7 +13,7 @@ Handlers handler_table(const Services& s) {
       {s.config, s.clock, s.topics, s.groups, s.filters, s.consumers, s.producers, s.interceptors});
   add_lock_handlers(table, {s.clock, s.log, s.groups, s.consumers, s.locks, s.stats, s.role});
   add_consumer_offset_handlers(table, {s.log, s.topics, s.groups, s.offsets});
-  add_queue_offset_handlers(table, {s.log, s.topics});
+  add_queue_offset_handlers(table, {s.log, s.topics, s.offsets});
   add_query_handlers(table, {s.advertised, s.log, s.interceptors});
   add_account_handlers(table, {s.config, s.advertised, s.interceptors});
   add_topic_handlers(table, {s.log, s.topics, s.offsets, s.role.deletions()});

@@ -4,6 +4,7 @@
 #include "tenon/ops/status.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/seek.h"
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
@@ -164,6 +165,7 @@ Result<> commit_handled_offset(const Cluster& cluster,
                                std::int64_t offset) {
   Request request{proto::RequestCode::kUpdateConsumerOffset, passed_fields(group, range)};
   request.fields["commitOffset"] = std::to_string(offset);
+  request.fields[std::string(proto::kSeekField)] = "true";
   TENON_TRY(cluster.call(range.broker, std::move(request)));
   return ok();
 }

@@ -3,6 +3,7 @@
 #include "tenon/ops/lite_topics.h"
 #include "tenon/ops/status.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/seek.h"
 
 #include <fmt/format.h>
 
@@ -52,6 +53,7 @@ Result<> reset_at(const Cluster& cluster,
   for (const auto& [queue, offset] : targets) {
     Request commit{proto::RequestCode::kUpdateConsumerOffset, queue_fields(change, queue)};
     commit.fields["commitOffset"] = std::to_string(offset);
+    commit.fields[std::string(proto::kSeekField)] = "true";
     TENON_TRY(cluster.call(broker, std::move(commit)));
     outcome.offsets[{change.topic, broker, queue}] = offset;
   }

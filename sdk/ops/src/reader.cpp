@@ -3,6 +3,7 @@
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/seek.h"
 #include "tenon/proto/tag_expression.h"
 
 #include <fmt/format.h>
@@ -214,6 +215,7 @@ Result<std::int64_t> Reader::pull(const Cursor& cursor,
                       {"expressionType", options_.filter_type},
                       {"subVersion", "0"},
                       {"commitOffset", "0"},
+                      {std::string(proto::kSeekField), "true"},
                       {"suspendTimeoutMillis", "0"}},
                      {Code::kPullNotFound, Code::kPullRetryImmediately, Code::kPullOffsetMoved}}));
   pulled_bytes_ += pulled.body.size() + 1;

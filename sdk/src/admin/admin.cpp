@@ -12,6 +12,7 @@
 #include "tenon/base/name_servers.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/seek.h"
 
 #include <algorithm>
 #include <thread>
@@ -391,7 +392,7 @@ Result<Peeked> Admin::peek(const Queue& queue, std::int64_t offset, const PeekOp
   c.set("maxMsgNums", static_cast<std::int64_t>(options.max)).set("sysFlag", kExpressionInRequest);
   c.set("commitOffset", std::int64_t{0}).set("suspendTimeoutMillis", std::int64_t{0});
   c.set("subscription", wanted.value().sub_string).set("subVersion", std::int64_t{0});
-  c.set("expressionType", "TAG");
+  c.set("expressionType", "TAG").set(proto::kSeekField, "true");
   auto answer = client_->calls().ask(*address, std::move(c), kQueryTimeout);
   if (!answer) {
     return std::move(answer).error();

@@ -4,6 +4,7 @@
 #include "client/errors.h"
 
 #include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/seek.h"
 #include "tenon/sdk/admin.h"
 
 #include <algorithm>
@@ -181,6 +182,7 @@ Result<void> reset_offline(Admin& admin,
   proto::Command c = make_request(proto::RequestCode::kUpdateConsumerOffset);
   c.set("consumerGroup", group).set("topic", client.names().wrap(queue.topic));
   c.set("queueId", static_cast<std::int64_t>(queue.id)).set("commitOffset", *offset);
+  c.set(proto::kSeekField, "true");
   if (auto r = client.calls().ask_ok(address, std::move(c), kAnswerTimeout); !r) {
     return std::move(r).error();
   }

@@ -4,6 +4,7 @@
 #include "client/consumers.h"
 #include "feature/features.h"
 #include "log/log.h"
+#include "log/position_check.h"
 #include "pull/hold_table.h"
 #include "requests/remarks.h"
 #include "requests/store_view.h"
@@ -61,7 +62,6 @@ Result<> set_offset(const GroupOffsetDeps& s,
                     std::int32_t queue_id,
                     std::int64_t offset) {
   const std::int64_t previous = s.offsets.query(group, topic, queue_id);
-  s.offsets.clear_mark(group, topic, queue_id);
   TENON_TRY(s.offsets.commit_checked(group, topic, queue_id, offset));
   s.offsets.note_reset({group, topic, queue_id});
   return s.features.offset_set({group, topic, queue_id}, previous, offset);
@@ -156,15 +156,19 @@ Result<Reply> reset_offset(const GroupOffsetDeps& s, const Request& request) {
                           fmt::format(remark::kClientTooOld, member.client_id, member.version));
     }
   }
-  using Members = PullPositions::Members;
+  using Members = PositionCheck::Members;
   const Members kind = !online ? Members::kNone
                        : online->data.consume_type == proto::ConsumeType::kActively
                            ? Members::kPull
                            : Members::kPush;
   for (const auto& [queue, offset] : offsets) {
-    TENON_TRY(set_offset(s, reset.group, reset.topic, queue.queue_id, offset));
-    s.offsets.positions().reset(
-        {reset.group, reset.topic, queue.queue_id}, offset, kind, s.log.tenure());
+    // First, or a commit that is under way might undo it.
+    PositionCheck position(s.log, s.offsets, {reset.group, reset.topic, queue.queue_id});
+    position.reset(offset, kind);
+    if (auto set = set_offset(s, reset.group, reset.topic, queue.queue_id, offset); !set) {
+      position.end_reset();
+      return std::move(set).error();
+    }
   }
   push_reset(s, reset, members, offsets);
   for (const auto& [queue, offset] : offsets) {  // the next pull is the one that is corrected
@@ -202,6 +206,7 @@ Result<Reply> clone_offset(const GroupOffsetDeps& s, const Request& request) {
     }
     s.offsets.positions().forget(to, topic);
     for (const auto& [id, offset] : s.offsets.queues_of(from, topic)) {
+      PositionCheck(s.log, s.offsets, {to, topic, id}).end_reset();
       TENON_TRY(set_offset(s, to, topic, id, offset));
     }
   }

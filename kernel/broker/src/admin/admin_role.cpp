@@ -58,14 +58,14 @@ Result<Reply> commit_offset(const RoleAdminDeps& s, const Request& request, cons
     return reply;
   }
   if (began_as_replica && s.log.is_replica()) {
-    s.role.note_local_commit(q, before, after);
+    s.role.note_local_commit(q, after);
     return reply;
   }
   // Tools reset offsets this way too. A consumer's progress does not wait for the disk.
   const bool progress =
-      after >= before &&
-      (c.field(kOfReplicaField) || s.offsets.positions().puller(q) == request.connection->id() ||
-       s.consumers.is_member(request.connection, q.group));
+      after >= before && (c.field(kOfReplicaField) ||
+                          s.offsets.positions().find(q).puller == request.connection->id() ||
+                          s.consumers.is_member(request.connection, q.group));
   if (!progress) {
     s.offsets.note_reset(q);
   }

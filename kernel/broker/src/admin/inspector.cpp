@@ -225,9 +225,9 @@ std::int64_t pulled(
     Context& c, tenon_str group, tenon_str topic, std::int32_t id, std::uint64_t* connection) {
   const GroupQueue queue{text(group), text(topic), id};
   if (connection != nullptr) {
-    *connection = c.s.offsets.positions().puller(queue);
+    *connection = c.s.offsets.positions().find(queue).puller;
   }
-  return c.s.offsets.positions().next_offset(queue);
+  return c.s.offsets.positions().find(queue).next_offset;
 }
 
 /// The features that are asked on behalf of another have not agreed to TENON_CLAIM_PARKS.

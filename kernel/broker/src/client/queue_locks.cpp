@@ -106,6 +106,13 @@ void QueueLocks::sweep(std::int64_t now_ms) {
   }
 }
 
+void QueueLocks::remove_topic(std::string_view topic) {
+  const std::scoped_lock guard(mutex_);
+  for (auto& [group, queues] : groups_) {
+    std::erase_if(queues, [topic](const auto& queue) { return queue.first.topic == topic; });
+  }
+}
+
 std::size_t QueueLocks::size() const {
   const std::scoped_lock guard(mutex_);
   std::size_t n = 0;

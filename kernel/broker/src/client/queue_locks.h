@@ -40,6 +40,7 @@ class QueueLocks {
   void unlock(const proto::LockRequest& request);
   /// Notes locks that the master has given. @param overrule  also where another owner is known
   void adopt(const proto::LockRequest& held, std::int64_t now_ms, bool overrule);
+  void remove_topic(std::string_view topic);  ///< the listener does not hear of it
   /// These locks in place of all.
   void replace(const std::vector<proto::LockRequest>& all, std::int64_t now_ms);
   /// Hears of each lock that gets a new owner, is given up or is forgotten by sweep(), but of no

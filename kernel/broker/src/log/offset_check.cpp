@@ -1,5 +1,7 @@
 #include "log/offset_check.h"
 
+#include "log/breaks.h"
+#include "log/position_check.h"
 #include "tables/light_topics.h"
 #include "tables/limits.h"
 
@@ -9,11 +11,15 @@
 #include <algorithm>
 #include <cstdint>
 #include <string>
+#include <utility>
+#include <vector>
 
 namespace tenon::broker {
 namespace {
 
 constexpr std::size_t kFittedOffsetsLogged = 100;
+constexpr std::size_t kDeletionsKept = 10'000;
+constexpr std::uint64_t kNotesSweepNs = 60'000'000'000;
 constexpr std::chrono::seconds kFitDispatchTimeout{30};
 
 std::int64_t end_of_queue(const Log& log, std::string_view topic, std::int32_t queue_id) {
@@ -22,15 +28,90 @@ std::int64_t end_of_queue(const Log& log, std::string_view topic, std::int32_t q
 
 }  // namespace
 
+void OffsetCheck::topic_deleted(std::string_view topic) {
+  const std::uint64_t logged = log_.deleted_at(topic);
+  offsets_.set_note(Note::kLife,
+                    {.topic = topic},
+                    static_cast<std::int64_t>(logged > 0 ? logged : log_.log_bounds().end),
+                    Offsets::Keep::kAtSync);
+}
+
 void OffsetCheck::run() {
   const std::scoped_lock lock(mutex_);
+  // Another kind of broker may have gone on with this store.
+  offsets_.revise_notes(
+      Note::kPending, Offsets::Keep::kLikeCommit, [this](const GroupQueue& of, std::int64_t to) {
+        if (offsets_.query(of.group, of.topic, of.queue_id) != to) {
+          PositionCheck(log_, offsets_, of).end_reset();
+        }
+        return to;
+      });
+  const auto end = static_cast<std::int64_t>(log_.log_bounds().frame_end);
+  if (const std::int64_t since = offsets_.note(Note::kSince, {}); since < 0 || since > end) {
+    offsets_.set_note(Note::kSince, {}, end, Offsets::Keep::kAtSync);
+  }
   fit(kFitDispatchTimeout);
+  offsets_.positions().check_again();
 }
 
 void OffsetCheck::repeat() {
-  if (const std::unique_lock lock(mutex_, std::try_to_lock);
-      lock && !held_.empty() && log_.writable()) {
-    fit(std::chrono::seconds(1));
+  if (const std::unique_lock lock(mutex_, std::try_to_lock); lock && log_.writable()) {
+    if (!held_.empty()) {
+      fit(std::chrono::seconds(1));
+    }
+    if (const std::uint64_t now_ns = offsets_.positions().now_ns(); now_ns >= next_sweep_ns_) {
+      next_sweep_ns_ = now_ns + kNotesSweepNs;
+      sweep();
+    }
+  }
+}
+
+void OffsetCheck::note_cut() {
+  constexpr auto kKeep = Offsets::Keep::kAtSync;
+  const auto end = static_cast<std::int64_t>(log_.log_bounds().frame_end);
+  offsets_.revise_notes(Note::kSeen, kKeep, [end](const GroupQueue&, std::int64_t seen) {
+    return std::min(seen, end - 1);
+  });
+  offsets_.revise_notes(Note::kCuts, kKeep, [end](const GroupQueue&, std::int64_t cut) {
+    return cut < end ? cut : -1;
+  });
+  offsets_.revise_notes(Note::kLife, kKeep, [end](const GroupQueue&, std::int64_t deleted) {
+    return std::min(deleted, end);
+  });
+  GroupQueue free;
+  while (offsets_.note(Note::kCuts, free) >= 0) {
+    ++free.queue_id;
+  }
+  offsets_.set_note(Note::kCuts, free, end, kKeep);
+  offsets_.positions().cut(end);
+  offsets_.positions().check_again();
+}
+
+void OffsetCheck::sweep() {
+  constexpr auto kKeep = Offsets::Keep::kLikeCommit;
+  offsets_.revise_notes(Note::kCuts, kKeep, [this](const GroupQueue&, std::int64_t cut) {
+    return std::cmp_less(cut, log_.log_bounds().min_phys) ? -1 : cut;
+  });
+  offsets_.revise_notes(Note::kSeen, kKeep, [this](const GroupQueue& of, std::int64_t seen) {
+    const std::int64_t first = Breaks(log_, offsets_, of.topic, of.queue_id).first();
+    return first >= 0 && first <= seen ? seen : -1;
+  });
+  keep_latest(Note::kLife);
+  keep_latest(Note::kDeleted);
+}
+
+void OffsetCheck::keep_latest(Note kind) {
+  constexpr auto kKeep = Offsets::Keep::kLikeCommit;
+  std::vector<std::int64_t> values;
+  offsets_.revise_notes(kind, kKeep, [&](const GroupQueue&, std::int64_t value) {
+    return values.emplace_back(value);
+  });
+  if (values.size() > kDeletionsKept) {
+    std::ranges::sort(values);
+    const std::int64_t oldest = values[values.size() - kDeletionsKept];
+    offsets_.revise_notes(kind, kKeep, [oldest](const GroupQueue&, std::int64_t value) {
+      return value < oldest ? -1 : value;
+    });
   }
 }
 
@@ -55,7 +136,10 @@ void OffsetCheck::fit(std::chrono::milliseconds timeout) {
       if (done.has_error()) {
         break;
       }
-      offsets_.move_back(group, topic, queue_id, end);
+      offsets_.commit(group, topic, queue_id, end);
+      if (const GroupQueue of{group, topic, queue_id}; offsets_.note(Note::kPending, of) >= 0) {
+        offsets_.set_note(Note::kPending, of, end, Offsets::Keep::kLikeCommit);
+      }
       if (++fitted <= kFittedOffsetsLogged) {
         log_warn("broker",
                  "a committed offset is beyond the end of its queue, which has lost messages or "
@@ -71,6 +155,14 @@ void OffsetCheck::fit(std::chrono::milliseconds timeout) {
   }
   if (fitted > kFittedOffsetsLogged) {
     log_warn("broker", "committed offsets moved back to the end of their queue count={}", fitted);
+  }
+  if (lost_tail_.exchange(false) || fitted > 0) {
+    note_cut();
+    if (const auto kept = log_.commits() ? ok() : offsets_.sync(); kept.has_error()) {
+      log_warn("broker",
+               "where the log may have lost its tail is not written yet reason=\"{}\"",
+               kept.error().detail);
+    }
   }
   if (done.has_value() && !held_.empty() && !log_.commits()) {  // else they go into the log
     done = offsets_.persist();

@@ -6,7 +6,9 @@
 #include "tables/offsets.h"
 #include "tables/topics.h"
 
+#include <atomic>
 #include <chrono>
+#include <cstdint>
 #include <map>
 #include <mutex>
 #include <string>
@@ -17,6 +19,7 @@ namespace tenon::broker {
 /// Moves committed offsets that are beyond the end of their queue back to it: after a power cut or a
 /// fail-over the next messages get those offsets, and would be skipped. Until that is durable their
 /// topics take no messages. The broker starts all the same, so that a full disk can be consumed.
+/// For the positions that consumers have not committed, it notes a cut (breaks.h).
 ///
 /// Thread: any that may block on the disk.
 class OffsetCheck {
@@ -26,17 +29,25 @@ class OffsetCheck {
         topics_(topics),
         offsets_(offsets) {}
 
-  void run();     ///< on a master, before it takes sends
-  void repeat();  ///< if topics are still held
+  /// Consumers may have read messages that this log does not have. For the next run().
+  void expect_lost_tail() noexcept { lost_tail_ = true; }
+  void topic_deleted(std::string_view topic);  ///< in the log already
+  void run();                                  ///< on a master, before it takes sends
+  void repeat();  ///< if topics are still held; and drops the notes that are of no more use
 
  private:
   void fit(std::chrono::milliseconds timeout);
+  void note_cut();
+  void sweep();
+  void keep_latest(Note kind);
 
   Log& log_;
   const Topics& topics_;
   Offsets& offsets_;
+  std::atomic<bool> lost_tail_{false};
   std::mutex mutex_;
   std::map<std::string, HeldTopic> held_{};
+  std::uint64_t next_sweep_ns_ = 0;
 };
 
 /// For a topic that is being created: removes the offsets of groups that are beyond the end of a

@@ -1,5 +1,6 @@
 // Committed offsets: 14, 15, 43 (spec: broker §11, remoting §6.4).
 #include "log/log.h"
+#include "log/position_check.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
 #include "role/role.h"
@@ -9,7 +10,11 @@
 #include "tables/offsets.h"
 #include "tables/topics.h"
 
+#include "tenon/proto/seek.h"
+
 #include <fmt/format.h>
+
+#include <algorithm>
 
 namespace tenon::broker {
 namespace {
@@ -39,7 +44,11 @@ bool topic_exists(const ConsumerOffsetDeps& s, std::string_view topic) {
   return s.topics.find(topic) != nullptr || is_light_name(topic);
 }
 
-Result<> commit_offset(const ConsumerOffsetDeps& s, const GroupQueue& q, std::int64_t offset) {
+/// @return false if a reset stands against it
+Result<bool> commit_offset(const ConsumerOffsetDeps& s,
+                           const Request& request,
+                           const GroupQueue& q,
+                           std::int64_t offset) {
   if (s.offsets.query(q.group, q.topic, q.queue_id) < 0 && s.groups.find(q.group) == nullptr) {
     TENON_TRY(check_group_name(q.group));
     if (s.offsets.was_removed(q.group)) {
@@ -50,22 +59,43 @@ Result<> commit_offset(const ConsumerOffsetDeps& s, const GroupQueue& q, std::in
               q.group)};
     }
   }
-  const bool exists = topic_exists(s, q.topic);
-  if (!exists) {
+  if (!topic_exists(s, q.topic)) {
     TENON_TRY(check_length("the topic name", q.topic, limit::kConsumedTopicBytes));
   }
-  return s.offsets.commit_checked(q.group, q.topic, q.queue_id, offset, exists);
+  if (offset < 0) {
+    return true;
+  }
+  const proto::CommandView& c = request.command;
+  PositionCheck position(s.log, s.offsets, q);
+  if (const auto era = c.field_long(kEraField);
+      era && !position.holds(offset, {*era, c.field_long(kSeenField).value_or(-1)})) {
+    return Error{Errc::kStale, "the offset has changed since the replica took this commit"};
+  }
+  TENON_TRY(
+      const bool counts,
+      position.commit(offset, request.connection->id(), c.field(proto::kSeekField) == "true"));
+  if (counts) {
+    TENON_TRY(s.offsets.commit_checked(q.group, q.topic, q.queue_id, offset));
+  }
+  return counts;
 }
 
 Result<Reply> query(const ConsumerOffsetDeps& s, const Request& request) {
   TENON_TRY(const GroupQueue q, parse(request));
   Reply reply;
+  PositionCheck position(s.log, s.offsets, q);
+  const bool known = topic_exists(s, q.topic) && q.group.size() <= limit::kGroupBytes;
   if (request.command.field(kOfReplicaField)) {
-    if (const auto age_ms = s.offsets.ms_since_reset(q)) {
+    reply.field(kEraField, s.offsets.era(q));
+    if (const auto age_ms = s.offsets.era_age_ms(q)) {
       reply.field(kResetAgeField, *age_ms);
     }
-  } else if (topic_exists(s, q.topic)) {
-    s.offsets.clear_mark(q.group, q.topic, q.queue_id);
+    if (const auto seen = request.command.field_long(kSeenField);
+        seen && known && !s.log.is_replica()) {
+      position.passed(std::min(*seen, position.stamp().seen));
+    }
+  } else if (known) {
+    position.asked(request.connection->id());
   }
   const std::int64_t offset = s.offsets.query(q.group, q.topic, q.queue_id);
   if (offset >= 0) {
@@ -78,7 +108,9 @@ Result<Reply> query(const ConsumerOffsetDeps& s, const Request& request) {
     reply.field("offset", std::int64_t{0});
     return reply;
   }
-  return Reply::error(Code::kQueryNotFound, std::string(remark::kOffsetNotFound));
+  reply.code = Code::kQueryNotFound;
+  reply.remark = remark::kOffsetNotFound;
+  return reply;
 }
 
 Result<Reply> update(const ConsumerOffsetDeps& s, const Request& request) {
@@ -86,17 +118,16 @@ Result<Reply> update(const ConsumerOffsetDeps& s, const Request& request) {
   TENON_TRY(const auto offset, need_long(request.command, "commitOffset"));
   Reply reply;
   reply.empty_fields = true;
-  if (offset >= 0 && !s.offsets.positions().admit_commit(q, offset, s.log.tenure())) {
-    reply.remark = "the offset has been reset; the new one stays until the group pulls from it";
-    return reply;
-  }
-  if (auto committed = commit_offset(s, q, offset); committed.has_error()) {
+  const auto committed = commit_offset(s, request, q, offset);
+  if (committed.has_error()) {
     const Error& error = committed.error();
     return Reply::error(
         error.code == Errc::kNotFound ? Code::kSubscriptionGroupNotExist : Code::kSystemError,
         error.detail);
   }
-  if (offset < 0) {
+  if (!committed.value()) {
+    reply.remark = "the offset has been reset; the new one stays until the group pulls from it";
+  } else if (offset < 0) {
     reply.remark = "a negative offset means none; the committed offset stays";
   }
   return reply;
@@ -104,6 +135,7 @@ Result<Reply> update(const ConsumerOffsetDeps& s, const Request& request) {
 
 Reply all_offsets(const ConsumerOffsetDeps& s) {
   proto::ConsumerOffsetTable table = s.offsets.table();
+  std::erase_if(table.offsets, [](const auto& entry) { return is_note_key(entry.first); });
   // A 5.x slave does not persist offsets that come without a version. It never compares it.
   table.extra.try_emplace("dataVersion", proto::encode(proto::DataVersion{}));
   return Reply::with_body(proto::encode(table));

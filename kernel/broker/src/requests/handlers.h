@@ -134,6 +134,7 @@ void add_consumer_offset_handlers(Handlers& table, const ConsumerOffsetDeps& s);
 struct QueueOffsetDeps {
   Log& log;
   Topics& topics;
+  Offsets& offsets;
 };
 void add_queue_offset_handlers(Handlers& table, const QueueOffsetDeps& s);  ///< 29 30 31 32
 

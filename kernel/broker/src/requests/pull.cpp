@@ -7,6 +7,7 @@
 #include "tables/limits.h"
 
 #include "tenon/proto/inner_batch.h"
+#include "tenon/proto/seek.h"
 
 #include <algorithm>
 #include <chrono>
@@ -99,7 +100,6 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
     answer_error(caller, Code::kSystemError, parsed.error().detail);
     return;
   }
-  header.puller = request.connection->id();
   header.clearance = clearance_to_read(s_.interceptors, request, header.topic);
   const Checked checked = check(io, header, request.connection);
   if (checked.code != 0) {
@@ -112,10 +112,11 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
   PullResult result;
   const auto refusal = read_cleared(
       s_.pulls, read_of(header, queue, checked.filter), header.group, header.clearance, result);
-  const auto reset = s_.offsets.positions().correct_pull(
-      {header.group, header.topic, header.queue_id}, header.offset, s_.log.tenure());
-  if (redirect(caller, header, checked, result, reset)) {
-    return;
+  const bool served = !refusal && !result.failed && !result.need_worker;
+  const PositionCheck::Verdict verdict =
+      check_position(caller, header, served ? result.next_offset : header.offset, &request.command);
+  if (verdict.resume) {
+    return redirect(caller, header, checked, result, verdict);
   }
   if (may_be_early && header.offset > result.max_offset && !result.need_worker && !result.failed &&
       !s_.log.is_replica() && pull_code(result.status, header.offset) == Code::kPullOffsetMoved &&
@@ -123,20 +124,10 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
     await_tail(std::make_shared<const HeldRequest>(request), s_.log.log_bounds().frame_end, 0);
     return;
   }
-  const bool commits = (header.sys_flag & PullHeader::kCommit) != 0;
-  // Trap: a consumer drops what it holds when its offset is corrected, which a deposed master does
-  // for a consumer that has read on at the next one. So it goes back to what it has not finished.
-  // Java commits nothing with a pull while that is offset 0.
   if (result.status == PullStatus::kOffsetOverflowBadly) {
-    const std::int64_t unfinished =
-        commits && header.commit_offset >= 0
-            ? header.commit_offset
-            : s_.offsets.query(header.group, header.topic, header.queue_id);
-    if (unfinished >= 0) {
-      result.next_offset = std::min(result.next_offset, std::max(unfinished, result.min_offset));
-    }
+    result.next_offset = std::max(unfinished_from(header, result.next_offset), result.min_offset);
   }
-  if (commits && !s_.log.is_replica()) {
+  if ((header.sys_flag & PullHeader::kCommit) != 0 && !verdict.by_reset && !s_.log.is_replica()) {
     // Trap: also when the pull is parked, and whatever the status (broker §8.6).
     if (const auto committed = s_.offsets.commit_checked(
             header.group, header.topic, header.queue_id, header.commit_offset);
@@ -151,8 +142,6 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
     return answer_error(caller, refusal->code, refusal->remark);
   }
   if (result.need_worker) {
-    s_.offsets.positions().advance(
-        {header.group, header.topic, header.queue_id}, header.offset, header.puller);
     to_worker(caller, header, checked, queue);
     return;
   }
@@ -170,24 +159,51 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
   answer(caller, *checked.group, result, header.offset);
 }
 
-bool PullProcessor::redirect(const Caller& caller,
+PositionCheck::Verdict PullProcessor::check_position(const Caller& caller,
+                                                     const PullHeader& header,
+                                                     std::int64_t next_offset,
+                                                     const proto::CommandView* request) const {
+  const GroupQueue queue{header.group, header.topic, header.queue_id};
+  const std::uint64_t connection = caller.connection->id();
+  // A replica's log and table change without notice.
+  if (!s_.log.is_replica() &&
+      s_.offsets.positions().advance_checked(queue, header.offset, next_offset, connection)) {
+    return {};
+  }
+  return PositionCheck(s_.log, s_.offsets, queue)
+      .pull({.connection = connection,
+             .offset = header.offset,
+             .next_offset = next_offset,
+             .is_new = request != nullptr,
+             .is_seek = request != nullptr && request->field(proto::kSeekField) == "true"});
+}
+
+/// Trap: a consumer drops what it holds when its offset is corrected, which a deposed master does for a
+/// consumer that has read on at the next one. So it goes back to what it has not finished. Java commits
+/// nothing with a pull while that is offset 0.
+std::int64_t PullProcessor::unfinished_from(const PullHeader& header, std::int64_t offset) const {
+  const std::int64_t unfinished =
+      (header.sys_flag & PullHeader::kCommit) != 0 && header.commit_offset >= 0
+          ? header.commit_offset
+          : s_.offsets.query(header.group, header.topic, header.queue_id);
+  return unfinished >= 0 ? std::min(offset, unfinished) : offset;
+}
+
+void PullProcessor::redirect(const Caller& caller,
                              const PullHeader& header,
                              const Checked& checked,
                              const PullResult& read,
-                             std::optional<std::int64_t> reset) const {
-  const auto resume =
-      reset ? reset
-            : s_.offsets.redirect(header.group, header.topic, header.queue_id, header.offset);
-  if (!resume) {
-    return false;
-  }
+                             const PositionCheck::Verdict& verdict) const {
+  const std::int64_t resume = verdict.resume.value_or(0);
   PullResult moved;
   moved.status = PullStatus::kOffsetOverflowBadly;
   moved.min_offset = read.min_offset;
   moved.max_offset = read.max_offset;
-  moved.next_offset = std::max(*resume, read.min_offset);
-  answer(caller, *checked.group, moved, header.offset);
-  return true;
+  moved.next_offset =
+      std::max(verdict.by_reset ? resume : unfinished_from(header, resume), read.min_offset);
+  proto::SubscriptionGroupConfig at_master = *checked.group;
+  at_master.broker_id = 0;
+  answer(caller, at_master, moved, header.offset);
 }
 
 void PullProcessor::park(const Request& request,
@@ -301,8 +317,11 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
   PullResult result;
   const auto refusal = read_cleared(
       s_.pulls, read_of(header, queue, checked.filter), header.group, header.clearance, result);
-  if (redirect(caller, header, checked, result)) {
-    return;
+  const bool served = !refusal && !result.failed && !result.need_worker;
+  if (const auto verdict =
+          check_position(caller, header, served ? result.next_offset : header.offset, nullptr);
+      verdict.resume) {
+    return redirect(caller, header, checked, result, verdict);
   }
   if (refusal) {
     return answer_error(caller, refusal->code, refusal->remark);
@@ -409,6 +428,13 @@ void PullProcessor::to_worker(const Caller& caller,
     count_shared({group->name, topic, queue_id, result.count, result.bytes, 0, true},
                  result,
                  took_us / 1'000u);
+    if (!result.failed) {
+      s_.offsets.positions().update({group->name, topic, queue_id}, [&](auto& position) {
+        if (position.next_offset == read.offset) {  // unless a reset has come between
+          position.next_offset = result.next_offset;
+        }
+      });
+    }
     answer({connection, opaque, kind, false}, *group, result, read.offset);
     return {};
   };

@@ -1,6 +1,7 @@
 // PULL_MESSAGE 11 and LITE_PULL_MESSAGE 361 with long polling (spec: broker §8, remoting §6.2).
 #pragma once
 
+#include "log/position_check.h"
 #include "pull/hold_table.h"
 #include "pull/pull_engine.h"
 #include "requests/io_state.h"
@@ -33,7 +34,6 @@ struct PullHeader {
   std::string_view expression_type{};
   std::int32_t max_bytes = 0;  ///< of 5.x clients; 0 = no bound of their own
   bool whole_batches = false;
-  std::uint64_t puller = 0;  ///< id of the connection of a new pull
   ClearancePtr clearance{};  ///< null: every message of the topic may be shown
 
   static constexpr std::int32_t kCommit = 1;
@@ -102,13 +102,18 @@ class PullProcessor {
   Checked check(const IoState& io, const PullHeader& header, const net::ConnectionPtr& peer) const;
   void go_on_without_heartbeat(const PullHeader& header, Checked& out) const;
   void check_subscription(const PullHeader& header, Checked& out) const;
-  /// Sends back a pull at a position in a topic that was deleted, or in a part of the queue that was
-  /// lost, or to the offset of a `reset`. @return false if it is at no such position
-  bool redirect(const Caller& caller,
+  /// Notes where the group stands. @param request  null for a pull that has waited
+  PositionCheck::Verdict check_position(const Caller& caller,
+                                        const PullHeader& header,
+                                        std::int64_t next_offset,
+                                        const proto::CommandView* request) const;
+  /// Where a consumer that is sent back to `offset` has to go on.
+  std::int64_t unfinished_from(const PullHeader& header, std::int64_t offset) const;
+  void redirect(const Caller& caller,
                 const PullHeader& header,
                 const Checked& checked,
                 const PullResult& read,
-                std::optional<std::int64_t> reset = {}) const;
+                const PositionCheck::Verdict& verdict) const;
   void park(const Request& request,
             const PullHeader& header,
             const Checked& checked,

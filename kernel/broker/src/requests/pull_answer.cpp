@@ -136,10 +136,6 @@ void PullProcessor::answer(const Caller& caller,
 
 void PullProcessor::count(IoState& io, const PullHeader& header, const PullResult& result) const {
   ThreadStats& stats = io.stats;
-  if (!result.failed) {
-    s_.offsets.positions().advance(
-        {header.group, header.topic, header.queue_id}, result.next_offset, header.puller);
-  }
   if (result.status == PullStatus::kFound) {
     ThreadStats::add(stats.get_found, 1);
     ThreadStats::add(stats.get_count, result.count);
@@ -157,7 +153,6 @@ void PullProcessor::count_shared(StatsView::Got got,
                                  std::uint64_t took_ms) {
   if (result.status == PullStatus::kFound && !result.failed) {
     got.took_ms = took_ms;
-    s_.offsets.positions().advance({got.group, got.topic, got.queue_id}, result.next_offset);
     {
       const std::scoped_lock lock(worker_items_mutex_);
       worker_items_.got(got);

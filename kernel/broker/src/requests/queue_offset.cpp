@@ -1,6 +1,8 @@
 // Offsets and times of queues: 29, 30, 31, 32 (spec: broker §15.2, remoting §6.5).
 #include "log/log.h"
+#include "log/position_check.h"
 #include "requests/handlers.h"
+#include "requests/replica.h"
 #include "requests/store_view.h"
 #include "tables/light_topics.h"
 #include "tables/topics.h"
@@ -23,18 +25,31 @@ Result<tenon_queue> queue_of(const QueueOffsetDeps& s, const Request& request) {
   return existing_queue(s.log, *topic, id);
 }
 
+/// The client may go on from there, whatever has happened to the queue before.
+/// @param any  or from elsewhere: clients ask for the first offset before they seek
+Reply tell_offset(const QueueOffsetDeps& s,
+                  const Request& request,
+                  tenon_queue queue,
+                  std::int64_t offset,
+                  bool any = false) {
+  if (queue != 0) {
+    const GroupQueue named = named_group_queue(request.command);
+    PositionCheck(s.log, s.offsets, {{}, named.topic, named.queue_id})
+        .asked(request.connection->id(), any ? -1 : offset);
+  }
+  Reply reply;
+  reply.field("offset", offset);
+  return reply;
+}
+
 Result<Reply> max_offset(const QueueOffsetDeps& s, const Request& request) {
   TENON_TRY(const auto queue, queue_of(s, request));
-  Reply reply;
-  reply.field("offset", s.log.bounds(queue).max_offset);
-  return reply;
+  return tell_offset(s, request, queue, s.log.bounds(queue).max_offset);
 }
 
 Result<Reply> min_offset(const QueueOffsetDeps& s, const Request& request) {
   TENON_TRY(const auto queue, queue_of(s, request));
-  Reply reply;
-  reply.field("offset", s.log.bounds(queue).min_offset);
-  return reply;
+  return tell_offset(s, request, queue, s.log.bounds(queue).min_offset, true);
 }
 
 Result<Reply> search_by_time(const QueueOffsetDeps& s, const Request& request) {
@@ -48,9 +63,7 @@ Result<Reply> search_by_time(const QueueOffsetDeps& s, const Request& request) {
     boundary = TENON_BOUNDARY_UPPER;
   }
   TENON_TRY(const auto offset, search_offset(s.log, queue, time, boundary));
-  Reply reply;
-  reply.field("offset", offset);
-  return reply;
+  return tell_offset(s, request, queue, offset);
 }
 
 Result<Reply> earliest_time(const QueueOffsetDeps& s, const Request& request) {

@@ -16,6 +16,9 @@ class LoneMaster final : public Role {
 
   Result<> before_ports_open() override {
     d_.log.set_storage_role(TENON_ROLE_MASTER);
+    if (d_.log.recovered_from_crash()) {
+      d_.offset_check.expect_lost_tail();
+    }
     d_.offset_check.run();
     serving_ = true;
     return d_.features.start();

@@ -16,8 +16,11 @@
 namespace tenon::broker {
 
 /// Header fields: of the requests with which a replica passes on a commit of an offset, and of the
-/// response to their query.
+/// response to their query. Era and seen are those of PositionCheck::Stamp; replicas up to release
+/// 1.2.0 go by the age.
 inline constexpr std::string_view kOfReplicaField = "ofReplica";
+inline constexpr std::string_view kEraField = "offsetEra";
+inline constexpr std::string_view kSeenField = "breakSeen";
 inline constexpr std::string_view kResetAgeField = "resetAgeMs";
 
 /// Thread: any, unless a function says more.
@@ -61,9 +64,7 @@ class Role {
   virtual void expire_waits(std::uint64_t /*now_ns*/) {}
 
   /// A consumer has committed an offset on this replica, which the master has yet to get.
-  virtual void note_local_commit(const GroupQueue& /*queue*/,
-                                 std::int64_t /*before*/,
-                                 std::int64_t /*after*/) {}
+  virtual void note_local_commit(const GroupQueue& /*queue*/, std::int64_t /*offset*/) {}
   virtual Result<> persist_local_commits() { return ok(); }  ///< Thread: one that may block
 };
 

@@ -28,10 +28,17 @@ constexpr const char* kLightTable = "lmqOffsetTable";  ///< topic@group of group
 /// Too frequent to write the second file for each: at a start, the journal corrects that one too.
 constexpr std::string_view kLiteRemoval = R"({"removed":"%LMQ%$)";
 
-/// A mark that nobody meets.
-constexpr std::uint64_t kMarkKeptNs = std::uint64_t{86'400} * 1'000'000'000;
-/// One that is met: a client that insists on its position for so long means it.
-constexpr std::uint64_t kMarkEnforcedNs = std::uint64_t{60} * 1'000'000'000;
+/// The same for a note.
+std::string_view note_key(Note kind, std::string_view group, std::string_view topic) {
+  static constexpr std::array<std::string_view, 8> kNames{
+      "#since ", "#cuts ", "#life ", "#deleted ", "#reset ", "#pending ", "#running ", "#seen "};
+  thread_local std::string key;
+  key.assign(kNames.at(static_cast<std::size_t>(kind))).append(topic).append(1, ' ').append(group);
+  std::ranges::replace(key, '@', '!');
+  return key;
+}
+
+constexpr std::int64_t kRemovedGroupMs = 86'400'000;
 /// A topic@group takes about as much memory as so many further offsets of it.
 constexpr std::size_t kOffsetsPerKey = 10;
 
@@ -53,6 +60,10 @@ std::filesystem::file_time_type written_at(const std::filesystem::path& path) {
 std::pair<std::string_view, std::string_view> split_offset_key(std::string_view key) noexcept {
   const std::string_view topic = key.substr(0, key.find('@'));
   return {topic, key.substr(std::min(topic.size() + 1, key.size()))};
+}
+
+bool is_note_key(std::string_view key) noexcept {
+  return key.starts_with('#') && key.find('@') == std::string_view::npos;
 }
 
 Offsets::Offsets(const std::filesystem::path& store_root,
@@ -108,7 +119,10 @@ void Offsets::put_locked(std::string_view key, const QueueOffsets& queues, bool 
   Shard& s = shard(key);
   const std::scoped_lock lock(s.mutex);
   const auto [it, added] = s.offsets.try_emplace(std::string(key));
-  if (added) {
+  const bool is_note = is_note_key(key);
+  if (added && is_note) {
+    note_keys_.emplace(key);
+  } else if (added) {
     const auto [topic, group] = split_offset_key(it->first);
     if (topic.size() < key.size()) {
       by_topic_.emplace(topic, group);
@@ -116,7 +130,7 @@ void Offsets::put_locked(std::string_view key, const QueueOffsets& queues, bool 
       lite_keys_ += is_lite_lmq(key) ? 1U : 0U;
     }
   }
-  count_ -= it->second.size();
+  count_ -= is_note ? 0 : it->second.size();
   if (!merge) {
     it->second.clear();
   }
@@ -124,36 +138,44 @@ void Offsets::put_locked(std::string_view key, const QueueOffsets& queues, bool 
     it->second.insert_or_assign(queue_id, offset);
     s.track(key, queue_id, offset);
   }
-  count_ += it->second.size();
+  count_ += is_note ? 0 : it->second.size();
 }
 
-Offsets::QueueOffsets Offsets::erase_locked(std::string_view key) {
+void Offsets::erase_locked(std::string_view key) {
   Shard& s = shard(key);
   const std::scoped_lock lock(s.mutex);
   const auto it = s.offsets.find(key);
   if (it == s.offsets.end()) {
-    return {};
+    return;
   }
-  const auto [topic, group] = split_offset_key(key);
-  positions_.forget(group, topic);
-  lite_keys_ -= by_topic_.erase({topic, group}) > 0 && is_lite_lmq(key) ? 1U : 0U;
-  by_group_.erase({group, topic});
-  QueueOffsets queues = std::move(it->second);
-  count_ -= queues.size();
-  reset_ns_.erase(it->first);
+  if (note_keys_.erase(it->first) == 0) {
+    const auto [topic, group] = split_offset_key(key);
+    positions_.forget(group, topic);
+    lite_keys_ -= by_topic_.erase({topic, group}) > 0 && is_lite_lmq(key) ? 1U : 0U;
+    by_group_.erase({group, topic});
+    count_ -= it->second.size();
+  }
   if (s.tracked) {
     s.changed.erase(it->first);
     s.dropped.insert(it->first);
   }
   s.offsets.erase(it);
-  return queues;
+}
+
+/// What the group has seen stays true, and ends with the breaks.
+void Offsets::erase_with_notes_locked(std::string_view key) {
+  erase_locked(key);
+  const auto [topic, group] = split_offset_key(key);
+  for (const Note kind : {Note::kReset, Note::kPending, Note::kRunning}) {
+    erase_locked(note_key(kind, group, topic));
+  }
 }
 
 /// A record is {"removed": key}, or a table of the offsets that were reset.
 void Offsets::replay_locked(std::string_view record) {
   if (const auto parsed = proto::JsonDocument::parse(record);
       parsed.has_value() && !parsed.value().root()["removed"].string().empty()) {
-    erase_locked(parsed.value().root()["removed"].string());
+    erase_with_notes_locked(parsed.value().root()["removed"].string());
   } else if (const auto reset = proto::decode_consumer_offset_table(record); reset.has_value()) {
     adopt_locked(reset.value(), true);
   }
@@ -170,7 +192,7 @@ Result<> Offsets::load() {
   const auto parse = [this](std::string_view text) -> Result<> {
     TENON_TRY(auto table, proto::decode_consumer_offset_table(text));
     for (const auto& [key, queues] : table.offsets) {
-      if (key.find('@') == std::string::npos) {
+      if (key.find('@') == std::string::npos && !is_note_key(key)) {
         log_warn(
             "broker",
             "the entry '{}' of a file is not topic@group; it is kept, but no group uses it file={}",
@@ -243,6 +265,7 @@ Result<> Offsets::load_light() {
 
 std::string Offsets::light_text() const {
   proto::ConsumerOffsetTable t = table();
+  std::erase_if(t.offsets, [](const auto& entry) { return is_note_key(entry.first); });
   std::string more;
   proto::JsonWriter w(more);
   w.begin_object();
@@ -293,31 +316,12 @@ void Offsets::commit(std::string_view group,
 Result<> Offsets::commit_checked(std::string_view group,
                                  std::string_view topic,
                                  std::int32_t queue_id,
-                                 std::int64_t offset,
-                                 bool topic_exists) {
-  if (offset < 0) {
-    return ok();
-  }
-  const auto stale = [&] {
-    return Error{
-        Errc::kStale,
-        fmt::format("offset {} of queue {} of topic {} is from before the topic was deleted "
-                    "or the queue lost messages; query the offset and continue from there",
-                    offset,
-                    queue_id,
-                    excerpt(topic))};
-  };
+                                 std::int64_t offset) {
   const std::string_view key = key_of(group, topic);
-  if (check_mark(key, queue_id, offset, topic_exists)) {
-    return stale();
-  }
-  if (update_known(key, queue_id, offset)) {
+  if (offset < 0 || update_known(key, queue_id, offset)) {
     return ok();
   }
   const std::scoped_lock lock(keys_mutex_);
-  if (check_mark(key, queue_id, offset, topic_exists)) {
-    return stale();  // removed a moment ago
-  }
   if (queue_id < 0 || queue_id >= limit::kQueuesPerTopic) {
     return Error{
         Errc::kInvalid,
@@ -336,104 +340,111 @@ Result<> Offsets::commit_checked(std::string_view group,
   return ok();
 }
 
-std::optional<std::int64_t> Offsets::check_mark(std::string_view key,
-                                                std::int32_t queue_id,
-                                                std::int64_t offset,
-                                                bool topic_exists) {
-  if (!any_mark_.load(std::memory_order_acquire)) {
-    return std::nullopt;
-  }
-  Shard& s = shard(key);
-  const std::scoped_lock lock(s.mutex);
-  const auto marks = s.marks.find(key);
-  if (marks == s.marks.end() || !marks->second.contains(queue_id)) {
-    return std::nullopt;
-  }
-  Mark& mark = marks->second[queue_id];
-  if (!topic_exists) {
-    return mark.resume;
-  }
-  const std::uint64_t now_ns = clock_.mono_ns();
-  if (offset < mark.stale_from || now_ns >= mark.until_ns) {
-    marks->second.erase(queue_id);
-    return std::nullopt;
-  }
-  mark.until_ns = std::min(mark.until_ns, now_ns + kMarkEnforcedNs);
-  return mark.resume;
-}
-
-std::optional<std::int64_t> Offsets::redirect(std::string_view group,
-                                              std::string_view topic,
-                                              std::int32_t queue_id,
-                                              std::int64_t offset) {
-  return any_mark_.load(std::memory_order_acquire)
-             ? check_mark(key_of(group, topic), queue_id, offset, true)
-             : std::nullopt;
-}
-
-void Offsets::clear_mark(std::string_view group, std::string_view topic, std::int32_t queue_id) {
-  redirect(group, topic, queue_id, -1);
-}
-
-void Offsets::move_back(std::string_view group,
-                        std::string_view topic,
-                        std::int32_t queue_id,
-                        std::int64_t offset) {
-  const std::int64_t old = query(group, topic, queue_id);
-  commit(group, topic, queue_id, offset);
-  const std::string key(key_of(group, topic));
-  Shard& s = shard(key);
-  const std::scoped_lock lock(s.mutex);
-  s.marks[key][queue_id] = {std::max(old, offset + 1), offset, clock_.mono_ns() + kMarkKeptNs};
-  any_mark_.store(true, std::memory_order_release);
+/// Two masters that have not heard of each other do not begin the same era. Only equality counts, so
+/// a wrong clock does no harm.
+std::int64_t Offsets::next_era(std::int64_t era) const {
+  return std::max(era < INT64_MAX ? era + 1 : 1, clock_.wall_ms());
 }
 
 void Offsets::note_reset(const GroupQueue& queue) {
   const std::scoped_lock lock(keys_mutex_);
   if (const std::int64_t offset = query(queue.group, queue.topic, queue.queue_id); offset >= 0) {
-    const std::string key(key_of(queue.group, queue.topic));
-    reset_ns_[key][queue.queue_id] = clock_.mono_ns();
-    proto::ConsumerOffsetTable one;
-    one.offsets[key][queue.queue_id] = offset;
-    put_locked(
-        key, one.offsets[key], true);  // a change for replicas, even if the value is the same
-    record_locked(proto::encode(one));
+    proto::ConsumerOffsetTable reset;
+    reset.offsets[std::string(key_of(queue.group, queue.topic))][queue.queue_id] = offset;
+    const std::int64_t next = next_era(era(queue));
+    reset.offsets[std::string(note_key(Note::kReset, queue.group, queue.topic))][queue.queue_id] =
+        next;
+    adopt_locked(reset, true);  // a change for replicas, even if the offset is the same
+    record_locked(proto::encode(reset));
   }
 }
 
-std::optional<std::int64_t> Offsets::ms_since_reset(const GroupQueue& queue) const {
+std::int64_t Offsets::era(const GroupQueue& queue) const {
+  const std::int64_t reset = note(Note::kReset, queue);  // which a deletion removes
+  return reset > 0 ? reset : std::max<std::int64_t>(note(Note::kDeleted, {queue.group}), 0);
+}
+
+std::optional<std::int64_t> Offsets::era_age_ms(const GroupQueue& queue) const {
+  const std::int64_t begun = era(queue);
+  return begun == 0 ? std::nullopt
+                    : std::optional(std::max<std::int64_t>(clock_.wall_ms() - begun, 0));
+}
+
+bool Offsets::was_removed(std::string_view group) const {
+  return era_age_ms({group}).value_or(kRemovedGroupMs) < kRemovedGroupMs;
+}
+
+std::int64_t Offsets::note(Note kind, const GroupQueue& of) const {
+  return std::max<std::int64_t>(find(note_key(kind, of.group, of.topic), of.queue_id), -1);
+}
+
+Offsets::QueueOffsets Offsets::notes(Note kind, const GroupQueue& of) const {
+  QueueOffsets all = find(note_key(kind, of.group, of.topic));
+  std::erase_if(all, [](const auto& one) { return one.second < 0; });
+  return all;
+}
+
+/// Changes can only remove whole keys, so a note that has ended is -1 until the last of its key has.
+void Offsets::set_note_locked(std::string_view key,
+                              std::int32_t queue_id,
+                              std::int64_t value,
+                              Keep keep) {
+  if (find(key, queue_id) == value) {
+    return;
+  }
+  proto::ConsumerOffsetTable one;
+  one.offsets[std::string(key)][queue_id] = value;
+  adopt_locked(one, true);
+  if (value < 0 &&
+      std::ranges::all_of(find(key), [](const auto& queue) { return queue.second < 0; })) {
+    erase_locked(key);
+  }
+  if (keep == Keep::kAtSync) {
+    file_.record(proto::encode(one));
+  } else {
+    file_.changed();
+  }
+}
+
+void Offsets::set_note(Note kind, const GroupQueue& of, std::int64_t value, Keep keep) {
   const std::scoped_lock lock(keys_mutex_);
-  const auto it = reset_ns_.find(key_of(queue.group, queue.topic));
-  if (it == reset_ns_.end() || !it->second.contains(queue.queue_id)) {
-    return std::nullopt;
-  }
-  return static_cast<std::int64_t>((clock_.mono_ns() - it->second.at(queue.queue_id)) / 1'000'000);
+  set_note_locked(note_key(kind, of.group, of.topic), of.queue_id, value, keep);
 }
 
-void Offsets::sweep_marks() {
-  const std::uint64_t now_ns = clock_.mono_ns();
-  const std::scoped_lock keys(keys_mutex_);
-  // Beyond the limit of the table itself all of them go: they only spare consumers a wrong start.
-  const bool too_many = removed_groups_.size() > offsets_max_ / kOffsetsPerKey;
-  std::erase_if(removed_groups_,
-                [&](const auto& group) { return too_many || group.second <= now_ns; });
-  for (Shard& s : shards_) {
-    const std::scoped_lock lock(s.mutex);
-    std::size_t left = 0;
-    for (auto& [key, marks] : s.marks) {
-      std::erase_if(marks, [now_ns](const auto& mark) { return mark.second.until_ns <= now_ns; });
-      left += marks.size() + kOffsetsPerKey;
+bool Offsets::has_room_for_notes() const {
+  const std::scoped_lock lock(keys_mutex_);
+  return note_keys_.size() < offsets_max_;
+}
+
+void Offsets::revise_notes(Note kind, Keep keep, const Revise& revise) {
+  std::string prefix(note_key(kind, {}, {}));
+  prefix.pop_back();
+  std::vector<std::string> keys;
+  {
+    const std::scoped_lock lock(keys_mutex_);
+    for (auto it = note_keys_.lower_bound(prefix);
+         it != note_keys_.end() && it->starts_with(prefix);
+         ++it) {
+      keys.push_back(*it);
     }
-    std::erase_if(s.marks, [&](const auto& marks) {
-      return marks.second.empty() || left > offsets_max_ / 4;
-    });
+  }
+  for (const std::string& key : keys) {
+    const std::string_view names = std::string_view(key).substr(prefix.size());
+    const std::string_view topic = names.substr(0, names.find(' '));
+    const std::string_view group = names.substr(std::min(topic.size() + 1, names.size()));
+    for (const auto& [queue_id, value] : find(key)) {
+      const std::int64_t next = value < 0 ? value : revise({group, topic, queue_id}, value);
+      if (next == value) {
+        continue;
+      }
+      if (const std::scoped_lock lock(keys_mutex_); find(key, queue_id) == value) {
+        set_note_locked(key, queue_id, next, keep);
+      }
+    }
   }
 }
 
-std::int64_t Offsets::query(std::string_view group,
-                            std::string_view topic,
-                            std::int32_t queue_id) const {
-  const std::string_view key = key_of(group, topic);
+std::int64_t Offsets::find(std::string_view key, std::int32_t queue_id) const {
   const Shard& s = shard(key);
   const std::scoped_lock lock(s.mutex);
   const auto it = s.offsets.find(key);
@@ -444,13 +455,22 @@ std::int64_t Offsets::query(std::string_view group,
   return at == it->second.end() ? -1 : at->second;
 }
 
-std::map<std::int32_t, std::int64_t> Offsets::queues_of(std::string_view group,
-                                                        std::string_view topic) const {
-  const std::string_view key = key_of(group, topic);
+Offsets::QueueOffsets Offsets::find(std::string_view key) const {
   const Shard& s = shard(key);
   const std::scoped_lock lock(s.mutex);
   const auto it = s.offsets.find(key);
   return it == s.offsets.end() ? QueueOffsets{} : it->second;
+}
+
+std::int64_t Offsets::query(std::string_view group,
+                            std::string_view topic,
+                            std::int32_t queue_id) const {
+  return find(key_of(group, topic), queue_id);
+}
+
+std::map<std::int32_t, std::int64_t> Offsets::queues_of(std::string_view group,
+                                                        std::string_view topic) const {
+  return find(key_of(group, topic));
 }
 
 std::set<std::string> Offsets::partners(const Index& index, std::string_view name) const {
@@ -470,57 +490,38 @@ std::set<std::string> Offsets::groups_of(std::string_view topic) const {
   return partners(by_topic_, topic);
 }
 
-void Offsets::remove_locked(const std::string& key, bool mark) {
-  const QueueOffsets queues = erase_locked(key);
-  if (mark) {
-    Shard& s = shard(key);
-    const std::scoped_lock lock(s.mutex);
-    for (const auto& [queue_id, offset] : queues) {
-      s.marks[key][queue_id] = {
-          std::max<std::int64_t>(offset, 1), 0, clock_.mono_ns() + kMarkKeptNs};
-    }
-    any_mark_.store(true, std::memory_order_release);
-  }
+void Offsets::remove(std::string_view group, std::string_view topic) {
+  const std::string key(key_of(group, topic));
   std::string record;
   proto::JsonWriter(record).begin_object().member("removed", key).end_object();
+  const std::scoped_lock lock(keys_mutex_);
+  erase_with_notes_locked(key);
   record_locked(record);
 }
 
-void Offsets::remove(std::string_view group, std::string_view topic) {
-  const std::scoped_lock lock(keys_mutex_);
-  remove_locked(std::string(key_of(group, topic)), !is_lite_lmq(topic));
-}
-
 void Offsets::remove_topic(std::string_view topic) {
+  positions_.check_again();
   for (const std::string& group : groups_of(topic)) {
     remove(group, topic);
   }
 }
 
 void Offsets::remove_group(std::string_view group) {
+  set_note(Note::kDeleted, {group}, next_era(era({group})), Keep::kAtSync);
   for (const std::string& topic : topics_of(group)) {
-    const std::scoped_lock lock(keys_mutex_);
-    removed_groups_.insert_or_assign(std::string(group), clock_.mono_ns() + kMarkKeptNs);
-    remove_locked(std::string(key_of(group, topic)), false);
+    remove(group, topic);
   }
 }
 
-bool Offsets::was_removed(std::string_view group) const {
+void Offsets::drop(std::string_view key) {
   const std::scoped_lock lock(keys_mutex_);
-  return removed_groups_.find(group) != removed_groups_.end();
+  erase_locked(key);
+  changed();
 }
 
 void Offsets::adopt_locked(const proto::ConsumerOffsetTable& table, bool merge) {
   for (const auto& [key, queues] : table.offsets) {
     put_locked(key, queues, merge);
-    // The master has checked them against its own marks, which its consumers have cleared since.
-    Shard& s = shard(key);
-    const std::scoped_lock lock(s.mutex);
-    if (const auto marks = s.marks.find(key); marks != s.marks.end()) {
-      for (const auto& queue : queues) {
-        marks->second.erase(queue.first);
-      }
-    }
   }
 }
 
@@ -581,7 +582,6 @@ Result<> Offsets::sync() {
 }
 
 Result<> Offsets::persist() {
-  sweep_marks();
   positions_.sweep();
   TENON_TRY(file_.save([this] { return text(); }));
   return light_ ? light_file_.save_if_changed([this] { return light_text(); }) : ok();

@@ -13,9 +13,9 @@
 #include "tenon/proto/bodies.h"
 
 #include <array>
-#include <atomic>
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -30,14 +30,26 @@ namespace tenon::broker {
 /// Topic and group of "topic@group"; without '@' the group is empty.
 std::pair<std::string_view, std::string_view> split_offset_key(std::string_view key) noexcept;
 
-/// A consumer that runs while its topic is deleted, or its queue cut short, keeps a position that now
-/// means other messages. So each offset that is removed or moved back leaves a mark in memory: until
-/// the group asks for its offset or shows a lower position, commits at or above the old offset are
-/// rejected and pulls from there are sent back.
-///
+/// What orders offsets against deletions, resets and lost messages. A note is an entry of the table
+/// with the key "#kind topic group", so it is stored and replicated with the offsets. RocketMQ and
+/// earlier releases keep a key without '@', and do not use it. The names are stored.
+enum class Note : std::uint8_t {
+  kSince,    ///< of the store: the log position from which notes have been kept
+  kCuts,     ///< of the store, numbered: log positions behind which messages may have been lost
+  kLife,     ///< of a topic: the log position of its deletion, for when the log has forgotten it
+  kDeleted,  ///< of a group: the era that its deletion has begun
+  kReset,    ///< the era that the last reset has begun
+  kPending,  ///< the offset of a reset that the group has yet to meet
+  kRunning,  ///< 1 if consumers were running at that reset
+  kSeen      ///< the last break (log/breaks.h) that the group has passed
+};
+bool is_note_key(std::string_view key) noexcept;
+
 /// Thread: any.
 class Offsets {
  public:
+  using QueueOffsets = std::map<std::int32_t, std::int64_t>;
+
   explicit Offsets(const std::filesystem::path& store_root,
                    const LimitsConfig& limits = {},
                    const Clock& clock = system_clock());
@@ -53,31 +65,28 @@ class Offsets {
               std::string_view topic,
               std::int32_t queue_id,
               std::int64_t offset);
-  /// The same for a consumer's request. @param topic_exists  false: marks hold, whatever the offset
-  /// @return kStale against a mark, kLimit or kInvalid for a new entry
+  /// The same for a request. @return kLimit or kInvalid for a new entry
   Result<> commit_checked(std::string_view group,
                           std::string_view topic,
                           std::int32_t queue_id,
-                          std::int64_t offset,
-                          bool topic_exists = true);
-  /// For a pull. @return where it has to continue if `offset` is against a mark
-  std::optional<std::int64_t> redirect(std::string_view group,
-                                       std::string_view topic,
-                                       std::int32_t queue_id,
-                                       std::int64_t offset);
-  /// The group has asked where it stands, so its next positions are of this queue.
-  void clear_mark(std::string_view group, std::string_view topic, std::int32_t queue_id);
-  /// Sets a lower offset and leaves a mark.
-  void move_back(std::string_view group,
-                 std::string_view topic,
-                 std::int32_t queue_id,
-                 std::int64_t offset);
+                          std::int64_t offset);
   /// The present offset is no consumer's progress but a reset. The next sync() makes it durable.
   void note_reset(const GroupQueue& queue);
-  /// @return nothing if this process has seen none
-  std::optional<std::int64_t> ms_since_reset(const GroupQueue& queue) const;
+  /// Changes with each reset of the offset and each deletion of the group; 0 before the first.
+  std::int64_t era(const GroupQueue& queue) const;
+  /// Since the era began, by the wall clock. @return nothing in era 0
+  std::optional<std::int64_t> era_age_ms(const GroupQueue& queue) const;
   /// Whether remove_group() was called for it within the last day.
   bool was_removed(std::string_view group) const;
+
+  std::int64_t note(Note kind, const GroupQueue& of) const;   ///< -1 = none
+  QueueOffsets notes(Note kind, const GroupQueue& of) const;  ///< of all its queues
+  enum class Keep : std::uint8_t { kLikeCommit, kAtSync };
+  void set_note(Note kind, const GroupQueue& of, std::int64_t value, Keep keep);
+  bool has_room_for_notes() const;
+  /// Gives each note of a kind the value that `revise` returns; it is called without a lock.
+  using Revise = std::function<std::int64_t(const GroupQueue& of, std::int64_t value)>;
+  void revise_notes(Note kind, Keep keep, const Revise& revise);
 
   std::int64_t query(std::string_view group,
                      std::string_view topic,
@@ -88,9 +97,10 @@ class Offsets {
   std::set<std::string> topics_of(std::string_view group) const;
   std::set<std::string> groups_of(std::string_view topic) const;
   // The next sync() makes these durable.
-  void remove(std::string_view group, std::string_view topic);  ///< leaves marks
+  void remove(std::string_view group, std::string_view topic);
   void remove_group(std::string_view group);
-  void remove_topic(std::string_view topic);  ///< leaves marks
+  void remove_topic(std::string_view topic);
+  void drop(std::string_view key);  ///< as a master's Changes say
   /// Takes a master's offsets in place of all own ones. A reader sees each one old or new, never none.
   void replace(const proto::ConsumerOffsetTable& table);
   void merge(const proto::ConsumerOffsetTable& table);  ///< the same for those that it names
@@ -107,25 +117,18 @@ class Offsets {
   /// They are forgotten with the offsets of their topic and group.
   PullPositions& positions() noexcept { return positions_; }
 
-  proto::ConsumerOffsetTable table() const;
+  proto::ConsumerOffsetTable table() const;  ///< with the notes
   /// Writes the files if something changed since the last write; blocks on the disk.
   Result<> persist();
   /// Makes removals and resets durable; the cost does not grow with the table (see TableFile).
   Result<> sync();
 
  private:
-  using QueueOffsets = std::map<std::int32_t, std::int64_t>;
-  struct Mark {
-    std::int64_t stale_from = 0;
-    std::int64_t resume = 0;
-    std::uint64_t until_ns = 0;
-  };
   /// Two parts of a key in a shard, as views of it.
   using Index = std::set<std::pair<std::string_view, std::string_view>>;
   struct Shard {
     mutable std::mutex mutex{};
-    TextMap<QueueOffsets> offsets{};                ///< by topic@group
-    TextMap<std::map<std::int32_t, Mark>> marks{};  ///< the same
+    TextMap<QueueOffsets> offsets{};  ///< by topic@group
     bool tracked = false;
     TextMap<QueueOffsets> changed{};
     std::set<std::string, std::less<>> dropped{};
@@ -138,17 +141,15 @@ class Offsets {
   bool update_known(std::string_view key, std::int32_t queue_id, std::int64_t offset);
   /// Replaces the offsets of a key, or with `merge` those of the given queues. With keys_mutex_.
   void put_locked(std::string_view key, const QueueOffsets& queues, bool merge);
-  /// @return what it had. With keys_mutex_.
-  QueueOffsets erase_locked(std::string_view key);
+  void erase_locked(std::string_view key);
   void adopt_locked(const proto::ConsumerOffsetTable& table, bool merge);
-  void remove_locked(const std::string& key, bool mark);
-  std::optional<std::int64_t> check_mark(std::string_view key,
-                                         std::int32_t queue_id,
-                                         std::int64_t offset,
-                                         bool topic_exists);
+  void erase_with_notes_locked(std::string_view key);
+  void set_note_locked(std::string_view key, std::int32_t queue_id, std::int64_t value, Keep keep);
+  std::int64_t next_era(std::int64_t era) const;
+  std::int64_t find(std::string_view key, std::int32_t queue_id) const;
+  QueueOffsets find(std::string_view key) const;
   void record_locked(std::string_view record);
   void replay_locked(std::string_view record);
-  void sweep_marks();
   std::set<std::string> partners(const Index& index, std::string_view name) const;
   std::string text() const;
   Result<> load_light();
@@ -162,17 +163,15 @@ class Offsets {
   PullPositions positions_;
   bool light_ = false;
   mutable std::array<Shard, 16> shards_{};
-  std::atomic<bool> any_mark_{false};  ///< ever
   mutable std::mutex
       keys_mutex_{};  ///< adding and removing entries, and the rest; before a shard's
   Index by_topic_{};
   Index by_group_{};
-  TextMap<std::map<std::int32_t, std::uint64_t>> reset_ns_{};
+  std::set<std::string, std::less<>> note_keys_{};
   std::uint64_t records_ = 0;
   std::uint64_t light_records_ = 0;  ///< those that the second file has
   std::size_t count_ = 0;            ///< offsets
   std::size_t lite_keys_ = 0;  ///< bounded by the storage, so they leave the limit to the others
-  TextMap<std::uint64_t> removed_groups_{};  ///< until when they are remembered
   std::map<std::string, std::string> extra_{};
 };
 

@@ -1,16 +1,13 @@
 #include "tables/pull_positions.h"
 
-#include <string>
+#include <algorithm>
+#include <utility>
 
 namespace tenon::broker {
 namespace {
 
-constexpr std::uint64_t kSecondNs = 1'000'000'000;
-constexpr std::uint64_t kPositionKeptNs = 86'400 * kSecondNs;
-/// Within it, a pull of a push consumer may have crossed request 220.
-constexpr std::uint64_t kPushGraceNs = 3 * kSecondNs;
-/// Longer than a long poll and than the pause between heartbeats.
-constexpr std::uint64_t kRecentPullNs = 60 * kSecondNs;
+constexpr std::uint64_t kPositionKeptNs = std::uint64_t{86'400} * 1'000'000'000;
+constexpr std::uint64_t kToldKeptNs = std::uint64_t{600} * 1'000'000'000;
 
 /// In memory of this thread, valid until the next call on it.
 std::string_view position_key(std::string_view group, std::string_view topic) {
@@ -20,9 +17,41 @@ std::string_view position_key(std::string_view group, std::string_view topic) {
 
 }  // namespace
 
-void PullPositions::advance(const GroupQueue& queue,
-                            std::int64_t next_offset,
-                            std::uint64_t puller) {
+PullPositions::Entry* PullPositions::Shard::find(std::string_view key, std::int32_t queue_id) {
+  const auto it = queues.find(key);
+  if (it == queues.end()) {
+    return nullptr;
+  }
+  const auto at = it->second.find(queue_id);
+  return at == it->second.end() ? nullptr : &at->second;
+}
+
+bool PullPositions::advance_checked(const GroupQueue& queue,
+                                    std::int64_t offset,
+                                    std::int64_t next_offset,
+                                    std::uint64_t puller) {
+  const std::string_view key = position_key(queue.group, queue.topic);
+  Shard& s = shard(key);
+  const std::scoped_lock lock(s.mutex);
+  Entry* const entry = s.find(key, queue.queue_id);
+  if (entry == nullptr || entry->position.puller != puller ||
+      entry->position.checked != generation()) {
+    return false;
+  }
+  entry->position.pull(offset, next_offset);
+  entry->position.pulled_ns = clock_.mono_ns();
+  return true;
+}
+
+PullPositions::Position PullPositions::find(const GroupQueue& queue) const {
+  const std::string_view key = position_key(queue.group, queue.topic);
+  Shard& s = shard(key);
+  const std::scoped_lock lock(s.mutex);
+  const Entry* const entry = s.find(key, queue.queue_id);
+  return entry == nullptr ? Position{} : entry->position;
+}
+
+void PullPositions::update(const GroupQueue& queue, const std::function<void(Position&)>& change) {
   const std::string_view key = position_key(queue.group, queue.topic);
   Shard& s = shard(key);
   const std::scoped_lock lock(s.mutex);
@@ -33,132 +62,64 @@ void PullPositions::advance(const GroupQueue& queue,
     }
     it = s.queues.try_emplace(std::string(key)).first;
   }
-  Position& position = it->second[queue.queue_id];
-  position.touched_ns = clock_.mono_ns();
-  position.puller = puller != 0 ? puller : position.puller;
-  if (!position.reset || !position.reset->pending) {
-    position.next_offset = next_offset;
+  Entry& entry = it->second[queue.queue_id];
+  entry.changed_ns = clock_.mono_ns();
+  change(entry.position);
+}
+
+void PullPositions::tell(std::uint64_t connection, const GroupQueue& queue, Told told) {
+  told.at_ns = clock_.mono_ns();
+  const std::scoped_lock lock(mutex_);
+  if (told_.size() > keys_max_) {
+    told_.erase(told_.begin());  // of the oldest connection
+  }
+  Told& last =
+      told_[{connection, queue.queue_id, std::string(position_key(queue.group, queue.topic))}];
+  if (last.offset < 0 && last.seen >= told.seen) {
+    told.offset = -1;  // what it may choose does not get less
+  }
+  told.era = std::max(told.era, last.era);
+  last = told;
+}
+
+PullPositions::Told PullPositions::told(std::uint64_t connection, const GroupQueue& queue) const {
+  const std::scoped_lock lock(mutex_);
+  const auto it =
+      told_.find({connection, queue.queue_id, std::string(position_key(queue.group, queue.topic))});
+  return it == told_.end() ? Told{} : it->second;
+}
+
+void PullPositions::add_passage(Passage passage) {
+  const std::scoped_lock lock(mutex_);
+  if (passages_.size() <= keys_max_) {
+    passages_.push_back(std::move(passage));
   }
 }
 
-std::int64_t PullPositions::next_offset(const GroupQueue& queue) const {
-  const std::string_view key = position_key(queue.group, queue.topic);
-  Shard& s = shard(key);
-  const std::scoped_lock lock(s.mutex);
-  const auto it = s.queues.find(key);
-  if (it == s.queues.end()) {
-    return -1;
-  }
-  const auto at = it->second.find(queue.queue_id);
-  return at == it->second.end() ? -1 : at->second.next_offset;
+std::vector<PullPositions::Passage> PullPositions::take_passages() {
+  const std::scoped_lock lock(mutex_);
+  return std::exchange(passages_, {});
 }
 
-std::uint64_t PullPositions::puller(const GroupQueue& queue) const {
-  const std::string_view key = position_key(queue.group, queue.topic);
-  Shard& s = shard(key);
-  const std::scoped_lock lock(s.mutex);
-  const auto it = s.queues.find(key);
-  return it != s.queues.end() && it->second.contains(queue.queue_id)
-             ? it->second.at(queue.queue_id).puller
-             : 0;
+void PullPositions::unlinked_at(std::uint64_t end) noexcept {
+  const std::scoped_lock lock(mutex_);
+  unlinked_end_ = std::max(unlinked_end_.load(), end);
 }
 
-void PullPositions::reset(const GroupQueue& queue,
-                          std::int64_t offset,
-                          Members members,
-                          std::uint64_t tenure) {
-  const std::string key(position_key(queue.group, queue.topic));
-  const std::uint64_t now_ns = clock_.mono_ns();
-  Shard& s = shard(key);
-  const std::scoped_lock lock(s.mutex);
-  const auto [it, added] = s.queues[key].try_emplace(queue.queue_id);
-  Position& position = it->second;
-  // A consumer pulls before its first heartbeat to a broker that has just started.
-  const bool pulled = !added && !position.reset && now_ns - position.touched_ns < kRecentPullNs;
-  position = {
-      .next_offset = offset,
-      .touched_ns = now_ns,
-      .reset = Reset{.offset = offset,
-                     .tenure = tenure,
-                     .enforced_from_ns = now_ns + (members == Members::kPush ? kPushGraceNs : 0),
-                     .running = members != Members::kNone || pulled},
-      .puller = position.puller};
-  any_reset_.store(true, std::memory_order_release);
-}
-
-PullPositions::Position* PullPositions::find_reset(Shard& shard,
-                                                   std::string_view key,
-                                                   std::int32_t queue_id,
-                                                   std::uint64_t tenure) {
-  const auto it = shard.queues.find(key);
-  if (it == shard.queues.end()) {
-    return nullptr;
-  }
-  const auto at = it->second.find(queue_id);
-  if (at == it->second.end() || !at->second.reset) {
-    return nullptr;
-  }
-  if (at->second.reset->tenure != tenure) {
-    at->second.reset.reset();
-    return nullptr;
-  }
-  return &at->second;
-}
-
-std::optional<std::int64_t> PullPositions::correct_pull(const GroupQueue& queue,
-                                                        std::int64_t offset,
-                                                        std::uint64_t tenure) {
-  if (!any_reset_.load(std::memory_order_acquire)) {
-    return std::nullopt;
-  }
-  const std::string_view key = position_key(queue.group, queue.topic);
-  Shard& s = shard(key);
-  const std::scoped_lock lock(s.mutex);
-  Position* position = find_reset(s, key, queue.queue_id, tenure);
-  if (position == nullptr) {
-    return std::nullopt;
-  }
-  Reset& reset = *position->reset;
-  if (!reset.pending) {
-    if (offset < reset.offset) {  // the application has sought back
-      position->reset.reset();
+void PullPositions::cut(std::int64_t phys) {
+  for (Shard& s : shards_) {
+    const std::scoped_lock lock(s.mutex);
+    for (auto& [key, queues] : s.queues) {
+      for (auto& [id, entry] : queues) {
+        entry.position.seen = std::min(entry.position.seen, phys - 1);
+        entry.position.seen_before = std::min(entry.position.seen_before, phys - 1);
+        entry.position.run_from = -1;
+      }
     }
-    return std::nullopt;
   }
-  if (offset == reset.offset) {
-    reset.pending = false;
-  } else if (clock_.mono_ns() >= reset.enforced_from_ns) {
-    reset.pending = false;
-    return reset.offset;
-  }
-  return std::nullopt;
-}
-
-bool PullPositions::admit_commit(const GroupQueue& queue,
-                                 std::int64_t offset,
-                                 std::uint64_t tenure) {
-  if (!any_reset_.load(std::memory_order_acquire)) {
-    return true;
-  }
-  const std::string_view key = position_key(queue.group, queue.topic);
-  Shard& s = shard(key);
-  const std::scoped_lock lock(s.mutex);
-  Position* position = find_reset(s, key, queue.queue_id, tenure);
-  if (position == nullptr) {
-    return true;
-  }
-  const Reset& reset = *position->reset;
-  // Trap: a lite pull consumer that was sent forward commits its old position until it has polled
-  // another message.
-  const bool arrived = reset.pending ? offset == reset.offset : offset >= reset.offset;
-  if (!arrived && reset.running) {
-    return clock_.mono_ns() < reset.enforced_from_ns;
-  }
-  if (reset.pending) {
-    position->next_offset = offset;
-  }
-  position->reset.reset();
-  return true;
+  const std::scoped_lock lock(mutex_);
+  told_.clear();
+  passages_.clear();
 }
 
 void PullPositions::forget(std::string_view group, std::string_view topic) {
@@ -173,14 +134,18 @@ void PullPositions::forget(std::string_view group, std::string_view topic) {
 void PullPositions::sweep() {
   for (Shard& s : shards_) {
     const std::scoped_lock lock(s.mutex);
-    const std::uint64_t now_ns = clock_.mono_ns();
+    const std::uint64_t now = clock_.mono_ns();
     for (auto& [key, queues] : s.queues) {
-      std::erase_if(queues, [now_ns](const auto& queue) {
-        return now_ns - queue.second.touched_ns >= kPositionKeptNs;
+      std::erase_if(queues, [now](const auto& queue) {
+        return now - std::max(queue.second.changed_ns, queue.second.position.pulled_ns) >=
+               kPositionKeptNs;
       });
     }
     std::erase_if(s.queues, [](const auto& entry) { return entry.second.empty(); });
   }
+  const std::scoped_lock lock(mutex_);
+  const std::uint64_t now = clock_.mono_ns();
+  std::erase_if(told_, [now](const auto& told) { return now - told.second.at_ns >= kToldKeptNs; });
 }
 
 }  // namespace tenon::broker

@@ -1,5 +1,5 @@
-// Where each group's pulls stand, in memory only: for statistics, and to make a reset reach members
-// that ignore request 220, as Java's lite pull consumer does.
+// What this process has seen of each group's pulls, in memory only: for statistics, and for
+// log/position_check.h, whose durable part is in the notes of tables/offsets.h.
 #pragma once
 
 #include "util/hashing.h"
@@ -10,10 +10,13 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <mutex>
-#include <optional>
+#include <string>
 #include <string_view>
+#include <tuple>
+#include <vector>
 
 namespace tenon::broker {
 
@@ -23,69 +26,103 @@ struct GroupQueue {
   std::int32_t queue_id = 0;
 };
 
-/// A reset is pending until the group pulls or commits at the new offset, or one pull has been sent
-/// there. It holds only within the tenure of the master that took it.
-///
 /// Thread: any.
 class PullPositions {
  public:
+  struct Position {
+    std::int64_t next_offset = -1;  ///< what the last response has named
+    std::int64_t run_from = -1;     ///< since this offset each pull has continued the one before
+    std::uint64_t puller = 0;       ///< id of the connection that has pulled last
+    std::uint64_t pulled_ns = 0;
+    std::uint64_t checked = 0;  ///< the generation() in which the puller was found to be right
+
+    std::int64_t seen = -1;         ///< the last break that the group is known to have passed
+    std::int64_t seen_before = -1;  ///< what holds for other connections, until:
+    std::uint64_t others_due_ns = 0;
+    std::uint64_t sent_back = 0;  ///< the connection, and since when
+    std::uint64_t sent_back_ns = 0;
+
+    std::uint64_t reset_due_ns = 0;  ///< no pull is corrected before
+    std::int64_t floor = 0;          ///< commits below it are from before a reset
+
+    void pull(std::int64_t offset, std::int64_t next) noexcept {
+      run_from = offset == next_offset && run_from >= 0 ? run_from : offset;
+      floor = offset < floor ? 0 : floor;  // the application has sought back
+      next_offset = next;
+    }
+  };
+  /// What a connection has been told about a queue, and so may act on.
+  struct Told {
+    std::int64_t seen = -1;    ///< the last break at that time
+    std::int64_t era = -1;     ///< of the group's offset
+    std::int64_t offset = -1;  ///< it holds only for this one; -1 = for any
+    std::uint64_t at_ns = 0;
+  };
+  /// A group has passed a break on this replica.
+  struct Passage {
+    std::string group{};
+    std::string topic{};
+    std::int32_t queue_id = 0;
+    std::int64_t seen = -1;
+  };
+
   /// @param keys_max  pairs of topic and group beyond which pulls are not noted
   PullPositions(std::size_t keys_max, const Clock& clock)
       : keys_max_(keys_max),
         clock_(clock) {}
 
-  /// The offset that a pull's response has named as the next. Does not allocate for a known queue.
-  /// @param puller  id of the connection that has pulled; 0 = as before
-  void advance(const GroupQueue& queue, std::int64_t next_offset, std::uint64_t puller = 0);
-  std::uint64_t puller(const GroupQueue& queue) const;      ///< 0 = unknown
-  std::int64_t next_offset(const GroupQueue& queue) const;  ///< -1 = unknown
+  std::uint64_t now_ns() const { return clock_.mono_ns(); }
+  std::uint64_t generation() const noexcept { return generation_.load(std::memory_order_acquire); }
+  void check_again() noexcept { ++generation_; }  ///< the next pull of every queue
 
-  enum class Members : std::uint8_t {
-    kNone,
-    kPull,  ///< may ignore request 220
-    kPush   ///< have some seconds to act on it; two corrections would deliver messages twice
-  };
-  void reset(const GroupQueue& queue, std::int64_t offset, Members members, std::uint64_t tenure);
-  /// For a new pull. @return where it has to continue instead
-  std::optional<std::int64_t> correct_pull(const GroupQueue& queue,
-                                           std::int64_t offset,
-                                           std::uint64_t tenure);
-  /// @return false if the commit is a position from before a reset, and would undo it
-  bool admit_commit(const GroupQueue& queue, std::int64_t offset, std::uint64_t tenure);
+  /// Notes a pull of the connection that was checked last. Does not allocate.
+  /// @return false, and notes nothing, if it needs a check
+  bool advance_checked(const GroupQueue& queue,
+                       std::int64_t offset,
+                       std::int64_t next_offset,
+                       std::uint64_t puller);
+  Position find(const GroupQueue& queue) const;
+  /// Calls `change` with a lock, unless there is no room for another queue.
+  void update(const GroupQueue& queue, const std::function<void(Position&)>& change);
 
+  /// @param queue  without a group if the request had none
+  void tell(std::uint64_t connection, const GroupQueue& queue, Told told);
+  Told told(std::uint64_t connection, const GroupQueue& queue) const;
+
+  void add_passage(Passage passage);
+  std::vector<Passage> take_passages();
+  /// This log ends at `end` and follows no master, so it may differ from the next one's up to there.
+  void unlinked_at(std::uint64_t end) noexcept;
+  std::uint64_t unlinked_end() const noexcept { return unlinked_end_.load(); }
+
+  /// The log goes on from `phys`: nobody has passed a break there or behind it.
+  void cut(std::int64_t phys);
   void forget(std::string_view group, std::string_view topic);
-  /// Drops the queues that have been neither pulled nor reset for a day.
+  /// Drops the queues that have not been used for a day, and what was told long ago.
   void sweep();
 
  private:
-  struct Reset {
-    std::int64_t offset = 0;
-    std::uint64_t tenure = 0;
-    std::uint64_t enforced_from_ns = 0;
-    bool running = false;  ///< there are consumers with older positions
-    bool pending = true;
-  };
-  struct Position {
-    std::int64_t next_offset = -1;
-    std::uint64_t touched_ns = 0;
-    std::optional<Reset> reset{};
-    std::uint64_t puller = 0;
+  struct Entry {
+    Position position{};
+    std::uint64_t changed_ns = 0;
   };
   struct Shard {
     std::mutex mutex{};
-    TextMap<std::map<std::int32_t, Position>> queues{};  ///< by topic@group
+    TextMap<std::map<std::int32_t, Entry>> queues{};  ///< by topic@group
+
+    Entry* find(std::string_view key, std::int32_t queue_id);
   };
   Shard& shard(std::string_view key) const { return shards_[TextHash{}(key) % shards_.size()]; }
-  /// With the shard's lock. @return null if the queue has no reset that counts
-  static Position* find_reset(Shard& shard,
-                              std::string_view key,
-                              std::int32_t queue_id,
-                              std::uint64_t tenure);
 
   const std::size_t keys_max_;
   const Clock& clock_;
   mutable std::array<Shard, 16> shards_{};
-  std::atomic<bool> any_reset_{false};  ///< ever
+  std::atomic<std::uint64_t> generation_{1};
+  std::atomic<std::uint64_t> unlinked_end_{0};
+
+  mutable std::mutex mutex_{};  ///< the rest
+  std::map<std::tuple<std::uint64_t, std::int32_t, std::string>, Told> told_{};
+  std::vector<Passage> passages_{};
 };
 
 }  // namespace tenon::broker

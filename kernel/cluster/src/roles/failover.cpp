@@ -76,7 +76,8 @@ Error promotion_refused(std::string_view why) {
 }  // namespace
 
 Result<> Failover::start() {
-  TENON_TRY(stored_, load_role(d_.config.store_root, d_.config.id));
+  bool promoted = false;
+  TENON_TRY(stored_, load_role(d_.config.store_root, d_.config.id, &promoted));
   TENON_TRY(save());
   if (stored_.id != d_.config.id) {
     log_info("broker",
@@ -110,7 +111,13 @@ Result<> Failover::start() {
     const std::scoped_lock lock(mutex_);
     told.swap(told_master_);
   }
-  return told && told->rejected ? step_down_for(*told) : become_master();
+  if (told && told->rejected) {
+    return step_down_for(*told);
+  }
+  if (promoted || d_.log.recovered_from_crash()) {
+    d_.offset_check.expect_lost_tail();
+  }
+  return become_master();
 }
 
 /// Slaves copy the master's tables, so a master must not start with less than they have.
@@ -178,6 +185,7 @@ Result<> Failover::become_slave(std::int64_t id, const MasterInfo& master) {
                         .ha_address = master.ha_address};
   node_.set_current(role);
   node_.close_as_master();
+  d_.offsets.positions().unlinked_at(d_.log.log_bounds().frame_end);
   stored_.id = id;
   stored_.slave_id = id;
   auto saved = save();
@@ -290,6 +298,9 @@ void Failover::step() {
     RoleChange role = node_.current();
     const auto master = master_of(node_.replication());
     const bool streams = master && master->streams();
+    if (!streams) {
+      d_.offsets.positions().unlinked_at(d_.log.log_bounds().frame_end);
+    }
     if (streams && node_.follower().state().synced_ms != 0) {
       told_epoch_ = node_.follower().state().master_epoch;
       next.epoch = std::max(next.epoch, told_epoch_);
@@ -380,10 +391,12 @@ Result<> Failover::fence(const MasterInfo& successor) {
 }
 
 /// @param epoch  raised to the latest that is known
-Result<> Failover::check_promotion(std::uint64_t& epoch, bool force) {
+/// @param whole  whether the old master says that this log has all of its own
+Result<> Failover::check_promotion(std::uint64_t& epoch, bool& whole, bool force) {
   const std::string address = node_.master_address();
   const auto old = address.empty() ? std::nullopt : ask_role(node_.rpc(), address);
   epoch = std::max({epoch, node_.follower().state().master_epoch, old ? old->epoch : 0});
+  whole = old && !old->master && old->follows.empty() && old->log_end <= d_.log.log_bounds().end;
   if (force) {
     return ok();
   }
@@ -436,7 +449,11 @@ Result<> Failover::promote(bool force) {
     const std::scoped_lock lock(mutex_);
     epoch = std::max(epoch, later_epoch_);
   }
-  TENON_TRY(check_promotion(epoch, force));
+  bool whole = false;
+  TENON_TRY(check_promotion(epoch, whole, force));
+  if (!whole) {
+    d_.offset_check.expect_lost_tail();
+  }
   stored_.epoch = epoch + 1;
   stored_.replicas.clear();
   if (force && !before.master_address.empty()) {  // a Tenon master that lives stops before we begin

@@ -56,7 +56,7 @@ class Failover {
   Result<> become_master();
   Result<> become_slave(std::int64_t id, const MasterInfo& master);
   Result<> step_down_for(const MasterInfo& successor);
-  Result<> check_promotion(std::uint64_t& epoch, bool force);
+  Result<> check_promotion(std::uint64_t& epoch, bool& whole, bool force);
   bool drain();
   std::int64_t free_slave_id() const;
   std::optional<MasterInfo> find_successor(std::chrono::milliseconds silent_for);

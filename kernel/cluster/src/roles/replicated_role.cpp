@@ -78,16 +78,14 @@ void ReplicatedRole::resign() {
   }
 }
 
-void ReplicatedRole::note_local_commit(const GroupQueue& queue,
-                                       std::int64_t before,
-                                       std::int64_t after) {
+void ReplicatedRole::note_local_commit(const GroupQueue& queue, std::int64_t offset) {
+  const RoleDeps& d = node_.deps();
   metadata_.local_commits().note({.topic = std::string(queue.topic),
                                   .group = std::string(queue.group),
                                   .queue_id = queue.queue_id,
-                                  .offset = after,
-                                  .base = before,
-                                  .taken_ns = node_.deps().clock.mono_ns(),
-                                  .any_base = !metadata_.ordered()});
+                                  .offset = offset,
+                                  .stamp = PositionCheck(d.log, d.offsets, queue).stamp(),
+                                  .taken_ns = d.clock.mono_ns()});
 }
 
 bool ReplicatedRole::knows_offsets() const {

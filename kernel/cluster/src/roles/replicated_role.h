@@ -48,7 +48,7 @@ class ReplicatedRole final : public Role {
     metadata_.proposals().when_offsets_committed(tenure, std::move(done));
   }
   void expire_waits(std::uint64_t now_ns) override { metadata_.proposals().expire(now_ns); }
-  void note_local_commit(const GroupQueue& queue, std::int64_t before, std::int64_t after) override;
+  void note_local_commit(const GroupQueue& queue, std::int64_t offset) override;
   Result<> persist_local_commits() override { return metadata_.local_commits().persist(); }
 
   Metadata& metadata() noexcept { return metadata_; }

@@ -56,14 +56,21 @@ Result<StoredRole> decode_stored_role(std::string_view json) {
   return role;
 }
 
-Result<StoredRole> load_role(const std::filesystem::path& store_root, std::int64_t configured_id) {
+Result<StoredRole> load_role(const std::filesystem::path& store_root,
+                             std::int64_t configured_id,
+                             bool* promoted) {
   StoredRole role{.configured_id = configured_id, .id = configured_id, .slave_id = configured_id};
   TENON_TRY(load_json_file(role_path(store_root), [&](std::string_view text) -> Result<> {
     TENON_TRY(role, decode_stored_role(text));
     return ok();
   }));
   if (role.configured_id != configured_id) {
-    role.epoch += configured_id == 0 && role.id != 0 ? 1 : 0;
+    if (configured_id == 0 && role.id != 0) {
+      ++role.epoch;
+      if (promoted != nullptr) {
+        *promoted = true;
+      }
+    }
     role.configured_id = configured_id;
     role.id = configured_id;
     role.slave_id = configured_id != 0 ? configured_id : role.slave_id;

@@ -26,7 +26,9 @@ Result<StoredRole> decode_stored_role(std::string_view json);
 
 /// What the file says, unless `configured_id` was changed since: then the configuration wins, and a
 /// slave that it makes a master counts as promoted.
-Result<StoredRole> load_role(const std::filesystem::path& store_root, std::int64_t configured_id);
+Result<StoredRole> load_role(const std::filesystem::path& store_root,
+                             std::int64_t configured_id,
+                             bool* promoted = nullptr);
 Result<> save_role(const std::filesystem::path& store_root, const StoredRole& role);
 
 }  // namespace tenon::broker

@@ -29,6 +29,14 @@ proto::Command request_of(std::int32_t code) {
   return request;
 }
 
+proto::Command offset_query(const GroupQueue& queue) {
+  proto::Command request = request_of(proto::RequestCode::kQueryConsumerOffset);
+  request.set("consumerGroup", queue.group).set("topic", queue.topic);
+  request.set("queueId", queue.queue_id).set("setZeroIfNotFound", "false");
+  request.set(kOfReplicaField, "true");
+  return request;
+}
+
 Error rejection(std::int32_t request, const proto::Command& response) {
   return {Errc::kConflict,
           fmt::format("request {} got code {}: {}", request, response.code, response.remark)};
@@ -234,6 +242,19 @@ void Follower::settle_locked() {
 }
 
 Result<> Follower::return_commits(const Session& session) {
+  PullPositions& positions = d_.offsets.positions();
+  Result<> told = ok();
+  for (PullPositions::Passage& passage : positions.take_passages()) {
+    proto::Command request = offset_query({passage.group, passage.topic, passage.queue_id});
+    if (told.has_value()) {
+      const auto response = call(session, std::move(request.set(kSeenField, passage.seen)));
+      told = response.has_value() ? ok() : Result<>(response.error());
+    }
+    if (told.has_error()) {
+      positions.add_passage(std::move(passage));
+    }
+  }
+  TENON_TRY(told);
   for (const LocalCommits::Commit& commit : metadata_.local_commits().all()) {
     TENON_TRY(return_commit(session, commit));
   }
@@ -242,25 +263,21 @@ Result<> Follower::return_commits(const Session& session) {
 
 Result<> Follower::return_commit(const Session& session, const LocalCommits::Commit& commit) {
   using Response = proto::ResponseCode;
-  proto::Command request = request_of(proto::RequestCode::kQueryConsumerOffset);
-  request.set("consumerGroup", commit.group)
-      .set("topic", commit.topic)
-      .set("queueId", commit.queue_id);
-  request.set("setZeroIfNotFound", "false").set(kOfReplicaField, "true");
+  proto::Command request = offset_query(commit.queue());
   TENON_TRY(const auto theirs, call(session, request));
   if (theirs.code != Response::kSuccess && theirs.code != Response::kQueryNotFound) {
     return rejection(request.code, theirs);
   }
   std::int64_t offset = theirs.field_long("offset").value_or(-1);
-  const auto reset_age_ms = theirs.field_long(kResetAgeField);
-  const bool reset_since =
-      reset_age_ms &&
-      (!commit.taken_ns ||
-       std::cmp_less_equal(*reset_age_ms, (d_.clock.mono_ns() - *commit.taken_ns) / 1'000'000));
-  if (!reset_since && commit.advances(offset)) {
+  // Java and releases up to 1.2.0 do not judge a stamp. They get only what this process has taken.
+  const bool fresh = commit.taken_ns != 0 &&
+                     std::cmp_greater(theirs.field_long(kResetAgeField).value_or(INT64_MAX),
+                                      (d_.clock.mono_ns() - commit.taken_ns) / 1'000'000);
+  if (offset < commit.offset && (theirs.field(kEraField) || fresh)) {
     request.code = proto::RequestCode::kUpdateConsumerOffset;
+    request.set(kEraField, commit.stamp.era).set(kSeenField, commit.stamp.seen);
     TENON_TRY(const auto done, call(session, request.set("commitOffset", commit.offset)));
-    // Any other rejection is final: the topic or group is gone.
+    // Any other rejection is final: the commit no longer holds.
     if (done.code == Response::kServiceNotAvailable || done.code == Response::kSystemBusy) {
       return rejection(request.code, done);
     }

@@ -80,6 +80,9 @@ Result<> GroupState::apply(const Section& section) {
       topics.topics.erase(std::string(body));
       offsets.offsets.erase(offsets.offsets.lower_bound(std::string(body) + '@'),
                             offsets.offsets.lower_bound(std::string(body) + char{'@' + 1}));
+      for (auto& [group, owners] : lock_owners) {
+        std::erase_if(owners, [body](const auto& owner) { return owner.first.topic == body; });
+      }
       break;
     case SectionKind::kDeleteGroup:
       groups.groups.erase(std::string(body));

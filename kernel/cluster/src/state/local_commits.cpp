@@ -7,7 +7,8 @@
 namespace tenon::broker {
 namespace {
 
-constexpr const char* kBasesMember = "bases";
+constexpr const char* kErasMember = "eras";
+constexpr const char* kSeenMember = "seen";
 
 std::string commit_key(const LocalCommits::Commit& commit) {
   return commit.topic + '@' + commit.group;
@@ -22,20 +23,27 @@ std::int64_t offset_in(const proto::ConsumerOffsetTable& table,
              : -1;
 }
 
+Result<proto::ConsumerOffsetTable> member_table(const proto::ConsumerOffsetTable& table,
+                                                const char* name) {
+  const auto member = table.extra.find(name);
+  if (member == table.extra.end()) {
+    return proto::ConsumerOffsetTable{};
+  }
+  return proto::decode_consumer_offset_table(member->second);
+}
+
 }  // namespace
 
 Result<> LocalCommits::load() {
   return file_.load([this](std::string_view text) -> Result<> {
     TENON_TRY(const auto table, proto::decode_consumer_offset_table(text));
-    proto::ConsumerOffsetTable bases;
-    if (const auto member = table.extra.find(kBasesMember); member != table.extra.end()) {
-      TENON_TRY(bases, proto::decode_consumer_offset_table(member->second));
-    }
+    TENON_TRY(const auto eras, member_table(table, kErasMember));
+    TENON_TRY(const auto seen, member_table(table, kSeenMember));
     for (const auto& [key, queues] : table.offsets) {
       const auto [topic, group] = split_offset_key(key);
       for (const auto& [queue_id, offset] : queues) {
         Commit commit{std::string(topic), std::string(group), queue_id, offset};
-        commit.base = offset_in(bases, commit);
+        commit.stamp = {offset_in(eras, commit), offset_in(seen, commit)};
         note(commit);
       }
     }
@@ -46,20 +54,22 @@ Result<> LocalCommits::load() {
 Result<> LocalCommits::persist() {
   return file_.save_if_changed([this] {
     proto::ConsumerOffsetTable table;
-    proto::ConsumerOffsetTable bases;
+    proto::ConsumerOffsetTable eras;
+    proto::ConsumerOffsetTable seen;
     for (const Commit& commit : all()) {
       table.offsets[commit_key(commit)][commit.queue_id] = commit.offset;
-      bases.offsets[commit_key(commit)][commit.queue_id] = commit.base;
+      eras.offsets[commit_key(commit)][commit.queue_id] = commit.stamp.era;
+      seen.offsets[commit_key(commit)][commit.queue_id] = commit.stamp.seen;
     }
-    table.extra[kBasesMember] = proto::encode(bases);
+    table.extra[kErasMember] = proto::encode(eras);
+    table.extra[kSeenMember] = proto::encode(seen);
     return proto::encode(table, true);
   });
 }
 
 void LocalCommits::note(const Commit& commit) {
   const std::scoped_lock lock(mutex_);
-  commits_.try_emplace({commit_key(commit), commit.queue_id}, commit).first->second.offset =
-      commit.offset;
+  commits_[{commit_key(commit), commit.queue_id}] = commit;
   file_.changed();
 }
 
@@ -71,14 +81,14 @@ void LocalCommits::erase_if(Predicate gone) {
   }
 }
 
-void LocalCommits::overlay(proto::ConsumerOffsetTable& masters) {
-  erase_if([&](const Commit& commit) {
-    if (!commit.advances(offset_in(masters, commit))) {
-      return true;
+void LocalCommits::apply_to(const Log& log, Offsets& offsets) const {
+  for (const Commit& commit : all()) {
+    PositionCheck position(log, offsets, commit.queue());
+    if (position.holds(commit.offset, commit.stamp)) {
+      position.end_reset();  // which it has met, or the commit would not have been taken
+      offsets.commit(commit.group, commit.topic, commit.queue_id, commit.offset);
     }
-    masters.offsets[commit_key(commit)][commit.queue_id] = commit.offset;
-    return false;
-  });
+  }
 }
 
 std::vector<LocalCommits::Commit> LocalCommits::all() const {

@@ -90,8 +90,8 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
     }
     case SectionKind::kOffsets: {
       TENON_TRY(auto table, proto::decode_consumer_offset_table(body));
-      local_commits_.overlay(table);
       d_.offsets.replace(table);
+      local_commits_.apply_to(d_.log, d_.offsets);
       has_offsets_ = true;
       return ok();
     }
@@ -102,10 +102,7 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
       return ok();
     }
     case SectionKind::kDropOffsets:
-      if (const auto [topic, group] = split_offset_key(body);
-          !d_.offsets.queues_of(group, topic).empty()) {
-        d_.offsets.remove(group, topic);
-      }
+      d_.offsets.drop(body);
       return ok();
     case SectionKind::kRepeatsState:
       lacks_state_ = !state_.founded;

@@ -115,7 +115,9 @@ Result<> Metadata::recovered() {
   if (state_.founded && !state_.accounts.empty()) {
     TENON_TRY(apply({SectionKind::kAccounts, state_.accounts}, 0));
   }
-  return follow_state();
+  TENON_TRY(follow_state());
+  local_commits_.apply_to(d_.log, d_.offsets);
+  return ok();
 }
 
 Result<> Metadata::export_state(std::string& out) {
@@ -169,9 +171,7 @@ Result<> Metadata::follow_state() {
     TENON_TRY(copied(d_.groups.replace(std::move(groups))));
   }
   if (state_.founded) {
-    proto::ConsumerOffsetTable offsets = state_.offsets;
-    local_commits_.overlay(offsets);
-    d_.offsets.replace(offsets);
+    d_.offsets.replace(state_.offsets);
     // Renewals are not in the log, so every lock counts as renewed just now.
     d_.locks.replace(state_.locks(), steady_ms(d_.clock));
   }
@@ -181,21 +181,15 @@ Result<> Metadata::follow_state() {
 Result<> Metadata::begin_term() {
   TENON_CHECK(ordered(), "without ordered changes the state is empty, and would wipe the tables");
   const std::scoped_lock lock(state_mutex_);
-  const std::vector<LocalCommits::Commit> commits = local_commits_.all();
-  local_commits_.clear();
   TENON_TRY(follow_state());
   founded_ = state_.founded;
   d_.offsets.track_changes(true);
-  for (const LocalCommits::Commit& commit : commits) {
-    if (commit.advances(d_.offsets.query(commit.group, commit.topic, commit.queue_id))) {
-      d_.offsets.commit(commit.group, commit.topic, commit.queue_id, commit.offset);
-    }
-  }
   return ok();
 }
 
 void Metadata::own_offsets() {
   has_offsets_ = true;
+  local_commits_.apply_to(d_.log, d_.offsets);
   local_commits_.clear();
   drop_stale_lmq_offsets();
   d_.offset_check.run();
@@ -249,6 +243,7 @@ void Metadata::end_term() {
   if (const auto followed = follow_state(); followed.has_error()) {
     log_error("broker", "configuration not written reason=\"{}\"", followed.error().detail);
   }
+  local_commits_.apply_to(d_.log, d_.offsets);
 }
 
 }  // namespace tenon::broker

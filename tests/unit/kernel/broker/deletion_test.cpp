@@ -1,7 +1,6 @@
 // Committed offsets, filters and statistics against topics that are deleted and queues that are short.
 #include "meta_requests.h"
 #include "stats/stats_items.h"
-#include "tables/offsets.h"
 
 #include <doctest/doctest.h>
 
@@ -54,7 +53,8 @@ TEST_SUITE("broker/deletion") {
     CHECK(long_field(moved, "nextBeginOffset") == 0);
     CHECK_FALSE(
         mentions(c.call(command_of(proto::RequestCode::kGetAllConsumerOffset)).body, "T@CG"));
-    CHECK(c.call(pull_command({.group = "Other", .offset = 5})).code == 0);
+    CHECK(c.call(pull_command({.group = "Other", .offset = 5})).code == 21);
+    CHECK(c.call(pull_command({.group = "TOOLS_CONSUMER", .offset = 5})).code == 0);
     CHECK(messages_of(c.call(pull_command({.max = 5}))).size() == 5);
     CHECK(messages_of(c.call(pull_command({.offset = 5, .sys_flag = 5, .commit = 5}))).size() == 2);
     CHECK(query_offset(c) == 5);
@@ -83,17 +83,22 @@ TEST_SUITE("broker/deletion") {
   }
 
   TEST_CASE("a client that insists on its position for a minute gets it") {
-    const TempFolder folder;
     ManualClock clock;
-    Offsets offsets(folder.path(), {}, clock);
-    offsets.commit("CG", "T", 0, 5);
-    offsets.remove_topic("T");
-    clock.advance_ms(3'600'000);
-    CHECK(offsets.redirect("CG", "T", 0, 6).value_or(-1) == 0);
+    TestBroker b(test_config(""), &clock);
+    Client c(b.port());
+    consume_five(c);
+    REQUIRE(c.call(delete_topic("T")).code == 0);
+    send_messages(c, 7);
+    CHECK(c.call(pull_command({.offset = 6})).code == 21);
     clock.advance_ms(59'000);
-    CHECK(offsets.redirect("CG", "T", 0, 6).has_value());
+    CHECK(c.call(pull_command({.offset = 6})).code == 21);
     clock.advance_ms(1000);
-    CHECK_FALSE(offsets.redirect("CG", "T", 0, 6).has_value());
+    SUBCASE("on its connection") {
+      CHECK(c.call(pull_command({.offset = 6})).code == 0);
+    }
+    SUBCASE("not on another, since it may have missed the responses") {
+      CHECK(Client(b.port()).call(pull_command({.offset = 6})).code == 21);
+    }
   }
 
   TEST_CASE("a group that is deleted with its offsets cannot commit until it is there again") {

@@ -295,7 +295,7 @@ TEST_SUITE("broker/role") {
     master.offsets.commit("G", "T", 0, 10);
     master.offsets.commit("G", "T", 1, 10);
     REQUIRE(replica.metadata.adopt(progress_of(master)).has_value());
-    replica.metadata.local_commits().note({"T", "G", 1, 15, 10});
+    replica.metadata.local_commits().note({"T", "G", 1, 15, {.era = 0}});
     REQUIRE(replica.metadata.local_commits().persist().has_value());
     master.offsets.commit("G", "T", 0, 2);  // a reset to the past
     REQUIRE(replica.metadata.adopt(progress_of(master)).has_value());
@@ -304,24 +304,10 @@ TEST_SUITE("broker/role") {
     LocalCommits restarted(replica.config.store_root);
     REQUIRE(restarted.load().has_value());
     REQUIRE(restarted.all().size() == 1);
-    CHECK(restarted.all()[0].advances(10));
-    CHECK_FALSE(restarted.all()[0].advances(3));
-    master.offsets.commit("G", "T", 1, 15);
+    CHECK(restarted.all()[0].stamp.era == 0);
+    master.offsets.note_reset({"G", "T", 1});  // to the offset that it had
     REQUIRE(replica.metadata.adopt(progress_of(master)).has_value());
-    CHECK(replica.metadata.local_commits().all().empty());
-  }
-
-  TEST_CASE("a group that has read on in a re-created topic is not sent back by a replica") {
-    Ordered master;
-    Ordered replica;
-    replica.offsets.commit("G", "T", 0, 5);
-    const std::string deletion = SectionWriter().add(SectionKind::kDeleteTopic, "T").take();
-    REQUIRE(put_one(*replica.log, "T").status == TENON_OK);
-    REQUIRE(replica.metadata.apply_change(deletion, replica.log->log_bounds().end, 0).has_value());
-    REQUIRE(replica.offsets.redirect("G", "T", 0, 7).has_value());
-    master.offsets.commit("G", "T", 0, 7);
-    REQUIRE(replica.metadata.adopt(progress_of(master)).has_value());
-    CHECK_FALSE(replica.offsets.redirect("G", "T", 0, 7).has_value());
+    CHECK(replica.offsets.query("G", "T", 1) == 10);
   }
 
   TEST_CASE("a deletion beyond the log waits for it, and is forgotten with its master") {

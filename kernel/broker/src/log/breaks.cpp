@@ -1,0 +1,78 @@
+#include "log/breaks.h"
+
+#include "tenon/host/storage_chain.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace tenon::broker {
+
+Breaks::Breaks(const LogView& log,
+               const Offsets& offsets,
+               std::string_view topic,
+               std::int32_t queue_id)
+    : log_(log),
+      queue_(log.find_queue(topic, static_cast<std::uint32_t>(queue_id))) {
+  const std::int64_t since = offsets.note(Note::kSince, {});
+  if (since < 0) {
+    return;  // the master keeps no notes
+  }
+  const auto logged = static_cast<std::int64_t>(log.deleted_at(topic));
+  const std::int64_t deleted = logged > 0 ? logged : offsets.note(Note::kLife, {.topic = topic});
+  if (deleted > 0 && deleted >= since && log.bounds(queue_).min_offset <= 0) {
+    deletion_ = deleted + 1;
+    all_.push_back(deletion_);
+  }
+  for (const auto& [number, cut] : offsets.notes(Note::kCuts, {})) {
+    if (cut > deletion_ && std::cmp_greater_equal(cut, log.log_bounds().min_phys)) {
+      all_.push_back(cut);
+    }
+  }
+  std::ranges::sort(all_);
+}
+
+std::optional<std::int64_t> Breaks::unseen_below(std::int64_t offset, const Known& known) const {
+  for (const std::int64_t at : all_) {
+    if (at <= known.seen) {
+      continue;
+    }
+    const std::int64_t end = at == deletion_ ? 0 : end_at(at);
+    if (offset <= end) {
+      break;
+    }
+    const bool served_across =
+        at != deletion_ && at >= known.run_cuts && known.run_from >= 0 && known.run_from <= end;
+    if (known.committed <= end && !served_across) {
+      return end;
+    }
+  }
+  return std::nullopt;
+}
+
+std::int64_t Breaks::end_at(std::int64_t cut) const {
+  // What would have to be loaded has left the local log, which still has the cut.
+  host::ReadScope no_waiting(host::ReadScope::Parks::kEverybody);
+  const tenon_queue_bounds bounds = log_.bounds(queue_);
+  const std::uint64_t log_end = log_.log_bounds().end;
+  const auto is_before = [&](std::int64_t offset) {
+    record::QueueSlice slice;
+    if (!record::read_entries(log_, queue_, offset, slice)) {
+      return std::exchange(no_waiting.load, nullptr) != nullptr;
+    }
+    return std::cmp_less(slice.entries[0].phys, cut) || slice.entries[0].phys >= log_end;
+  };
+  // From the queue's end, where the index is in memory.
+  std::int64_t low = bounds.min_offset;
+  std::int64_t high = bounds.max_offset;
+  for (std::int64_t step = 1; low < high; step = std::min(2 * step, high - low)) {
+    const std::int64_t probe = std::max(high - step, low + (high - low) / 2);
+    if (is_before(probe)) {
+      low = probe + 1;
+    } else {
+      high = probe;
+    }
+  }
+  return low;
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,233 @@
+#include "log/position_check.h"
+
+#include "log/breaks.h"
+#include "tables/limits.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace tenon::broker {
+namespace {
+
+using Position = PullPositions::Position;
+
+constexpr std::uint64_t kPositionSecondNs = 1'000'000'000;
+/// Within it, a pull of a push consumer may have crossed request 220.
+constexpr std::uint64_t kPushGraceNs = 3 * kPositionSecondNs;
+/// Longer than a long poll and than the pause between heartbeats.
+constexpr std::uint64_t kRecentPullNs = 60 * kPositionSecondNs;
+/// Longer than a client waits for a response that it may have missed.
+constexpr std::uint64_t kInsistingNs = 60 * kPositionSecondNs;
+/// The other members of a broadcasting group return within it.
+constexpr std::uint64_t kOtherMembersNs = 120 * kPositionSecondNs;
+
+/// RocketMQ's tools read any offset under this name.
+constexpr std::string_view kGroupOfTools = "TOOLS_CONSUMER";
+
+}  // namespace
+
+std::optional<std::int64_t> PositionCheck::unseen_below(std::int64_t offset,
+                                                        std::uint64_t connection,
+                                                        bool is_pull,
+                                                        std::int64_t& last_break) const {
+  const Breaks breaks(log_, offsets_, queue_.topic, queue_.queue_id);
+  last_break = breaks.last();
+  if (last_break < 0) {
+    return std::nullopt;
+  }
+  const PullPositions& positions = offsets_.positions();
+  const Position position = positions.find(queue_);
+  const bool continues = is_pull ? offset == position.next_offset : offset <= position.next_offset;
+  Breaks::Known known{.seen = std::max(position.seen, offsets_.note(Note::kSeen, queue_)),
+                      .committed = offsets_.query(queue_.group, queue_.topic, queue_.queue_id),
+                      .run_from = continues && log_.is_replica() ? position.run_from : -1,
+                      .run_cuts = static_cast<std::int64_t>(positions.unlinked_end())};
+  if (!continues && positions.now_ns() < position.others_due_ns) {
+    known.seen = position.seen_before;
+  }
+  for (const GroupQueue& about : {queue_, GroupQueue{{}, queue_.topic, queue_.queue_id}}) {
+    if (const auto told = positions.told(connection, about);
+        told.offset < 0 ? is_pull || !about.group.empty() : told.offset == offset) {
+      known.seen = std::max(known.seen, told.seen);
+    }
+  }
+  return breaks.unseen_below(offset, known);
+}
+
+bool PositionCheck::send_back(std::uint64_t connection, std::uint64_t patience_ns) {
+  const std::uint64_t now_ns = offsets_.positions().now_ns();
+  bool insists = false;
+  offsets_.positions().update(queue_, [&](Position& position) {
+    if (position.sent_back == connection) {
+      insists = now_ns - position.sent_back_ns >= patience_ns;
+    } else {
+      position.sent_back = connection;
+      position.sent_back_ns = now_ns;
+    }
+  });
+  return !insists;
+}
+
+PositionCheck::Verdict PositionCheck::meet_reset(const Pull& pull, std::int64_t target) {
+  PullPositions& positions = offsets_.positions();
+  if (!pull.is_new) {
+    return {.by_reset = true};
+  }
+  if (pull.offset != target) {
+    if (log_.is_replica() || positions.now_ns() < positions.find(queue_).reset_due_ns) {
+      return {.by_reset = true};
+    }
+    if (send_back(pull.connection, 0)) {
+      return {.resume = target, .by_reset = true};
+    }
+  }
+  // Trap: a lite pull consumer that was sent forward commits its old position until it has polled
+  // another message.
+  if (offsets_.note(Note::kRunning, queue_) > 0) {
+    positions.update(queue_, [&](Position& position) { position.floor = target; });
+  }
+  end_reset();
+  return {};
+}
+
+PositionCheck::Verdict PositionCheck::pull(const Pull& pull) {
+  if (pull.is_seek) {
+    return {};
+  }
+  PullPositions& positions = offsets_.positions();
+  const std::uint64_t generation = positions.generation();
+  const std::int64_t target = offsets_.note(Note::kPending, queue_);
+  const Verdict verdict = target < 0 ? Verdict{} : meet_reset(pull, target);
+  if (verdict.resume) {
+    return verdict;
+  }
+  std::int64_t last_break = -1;
+  if (queue_.group != kGroupOfTools) {
+    const auto resume = unseen_below(pull.offset, pull.connection, true, last_break);
+    // A replica only refers to the master, so nobody insists there.
+    if (resume && (log_.is_replica() || send_back(pull.connection, kInsistingNs))) {
+      return {.resume = resume};
+    }
+  }
+  if (last_break >= 0) {
+    passed(last_break, true);
+    if (positions.now_ns() < positions.find(queue_).others_due_ns) {
+      positions.tell(pull.connection, queue_, {.seen = last_break});
+    }
+  }
+  const std::uint64_t now_ns = positions.now_ns();
+  positions.update(queue_, [&](Position& position) {
+    position.pulled_ns = now_ns;
+    position.puller = pull.is_new ? pull.connection : position.puller;
+    if (verdict.by_reset) {
+      position.checked = 0;
+      return;
+    }
+    position.pull(pull.offset, pull.next_offset);
+    position.sent_back = position.sent_back == pull.connection ? 0 : position.sent_back;
+    position.checked = position.puller == pull.connection ? generation : position.checked;
+  });
+  return verdict;
+}
+
+void PositionCheck::passed(std::int64_t seen, bool here) {
+  const std::int64_t noted = offsets_.note(Note::kSeen, queue_);
+  PullPositions& positions = offsets_.positions();
+  const std::int64_t before = std::max(noted, positions.find(queue_).seen);
+  if (seen > before) {
+    const std::uint64_t now_ns = positions.now_ns();
+    positions.update(queue_, [&](Position& position) {
+      position.seen = seen;
+      position.seen_before = before;
+      position.others_due_ns = here ? now_ns + kOtherMembersNs : 0;
+    });
+    if (log_.is_replica()) {
+      positions.add_passage(
+          {std::string(queue_.group), std::string(queue_.topic), queue_.queue_id, seen});
+    }
+  }
+  if (seen > noted && !log_.is_replica() && offsets_.has_room_for_notes()) {
+    offsets_.set_note(Note::kSeen, queue_, seen, Offsets::Keep::kLikeCommit);
+  }
+}
+
+Result<bool> PositionCheck::commit(std::int64_t offset, std::uint64_t connection, bool is_seek) {
+  PullPositions& positions = offsets_.positions();
+  const Position position = positions.find(queue_);
+  const std::int64_t target = offsets_.note(Note::kPending, queue_);
+  if (!is_seek) {
+    const bool undoes = target < 0 ? offset < position.floor
+                                   : offset != target && offsets_.note(Note::kRunning, queue_) > 0;
+    if (undoes && (connection == position.puller ||
+                   positions.told(connection, queue_).era != offsets_.era(queue_))) {
+      return false;
+    }
+    if (std::int64_t last_break = -1; unseen_below(offset, connection, false, last_break)) {
+      return Error{
+          Errc::kStale,
+          fmt::format("offset {} of queue {} of topic {} may be from before the topic was deleted "
+                      "or the queue lost messages; query the offset and continue from there",
+                      offset,
+                      queue_.queue_id,
+                      excerpt(queue_.topic))};
+    }
+  }
+  if (target >= 0 || position.floor > 0) {
+    end_reset();
+    positions.update(queue_, [&](Position& now) {
+      now.next_offset = target >= 0 ? offset : now.next_offset;
+      now.floor = 0;
+    });
+  }
+  return true;
+}
+
+void PositionCheck::asked(std::uint64_t connection, std::int64_t offset) {
+  const Stamp now = stamp();
+  if (now.seen >= 0 || offsets_.note(Note::kRunning, queue_) > 0) {
+    offsets_.positions().tell(
+        connection, queue_, {.seen = now.seen, .era = now.era, .offset = offset});
+  }
+}
+
+void PositionCheck::reset(std::int64_t offset, Members members) {
+  PullPositions& positions = offsets_.positions();
+  const std::uint64_t now_ns = positions.now_ns();
+  const Position before = positions.find(queue_);
+  // A consumer pulls before its first heartbeat to a broker that has just started.
+  const bool running = members != Members::kNone || offsets_.note(Note::kRunning, queue_) > 0 ||
+                       (before.puller != 0 && now_ns - before.pulled_ns < kRecentPullNs);
+  positions.update(queue_, [&](Position& position) {
+    position.next_offset = offset;
+    position.run_from = -1;
+    position.floor = 0;
+    position.sent_back = 0;
+    position.reset_due_ns = now_ns + (members == Members::kPush ? kPushGraceNs : 0);
+  });
+  if (running) {
+    offsets_.set_note(Note::kRunning, queue_, 1, Offsets::Keep::kAtSync);
+  }
+  offsets_.set_note(Note::kPending, queue_, offset, Offsets::Keep::kAtSync);
+  positions.check_again();
+}
+
+void PositionCheck::end_reset() {
+  for (const Note kind : {Note::kPending, Note::kRunning}) {
+    offsets_.set_note(kind, queue_, -1, Offsets::Keep::kLikeCommit);
+  }
+}
+
+PositionCheck::Stamp PositionCheck::stamp() const {
+  return {.era = offsets_.era(queue_),
+          .seen = Breaks(log_, offsets_, queue_.topic, queue_.queue_id).last()};
+}
+
+bool PositionCheck::holds(std::int64_t offset, const Stamp& stamp) const {
+  return stamp.era == offsets_.era(queue_) &&
+         offset > offsets_.query(queue_.group, queue_.topic, queue_.queue_id) &&
+         !Breaks(log_, offsets_, queue_.topic, queue_.queue_id)
+              .unseen_below(offset, {.seen = stamp.seen});
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,346 @@
+"""A consumer with an offset from before a deletion, a lost tail or a reset skips nothing. No other is sent back."""
+
+import functools
+import json
+import shutil
+import sys
+
+from tests import harness
+from tests.harness import Broker, case, remoting, wait_for
+from tests.harness.pair import (
+    EXPIRING,
+    GROUP,
+    TOPIC,
+    Pair,
+    commit,
+    committed,
+    expire_all_but_the_last_segment,
+    succeeds,
+)
+from tests.harness.raft_group import STEADY, Group
+from tests.harness.servers import verdict
+from tests.harness.setups import Alone, RaftGroup, SyncPair
+
+LOCK, DELETE_GROUP, DELETE_TOPIC, RESET = 41, 207, 215, 222
+NOT_FOUND, ASK_AGAIN, OFFSET_MOVED = 19, 20, 21
+QUEUE = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 0}
+OFTEN = {"query": {"flush_consumer_offset_ms": 100}}
+SETUPS = {"lone": Alone, "pair": SyncPair, "raft": RaftGroup}
+
+
+def for_each(name, variants):
+    def register(function):
+        for variant in variants:
+            case(f"{variant}/{name}")(functools.wraps(function)(functools.partial(function, variant=variant)))
+
+    return register
+
+
+def done(response):
+    assert response.code == 0, (response.code, response.remark)
+    return response
+
+
+def reset(broker, offset):
+    return broker.call(
+        RESET, {"topic": TOPIC, "group": GROUP, "timestamp": 0, "isForce": "true", "queueId": 0, "offset": offset}
+    )
+
+
+def fill(broker, prefix, count):
+    """Returns the bodies, once they can be read. A pair's master stores them also without its slave."""
+    names = [f"{prefix}{n}" for n in range(count)]
+    with broker.client() as c:
+        for call in [c.start(remoting.SEND, c.send_header(TOPIC, 0), name.encode()) for name in names]:
+            assert "msgId" in c.wait(call).ext
+        wait_for("they can be read", lambda: [r.body.decode() for r in c.read_queue(TOPIC, 0)][-count:] == names)
+    return names
+
+
+class Consumer:
+    """Keeps its position over any loss of its connection, as RocketMQ's clients do."""
+
+    def __init__(self, group=GROUP, offset=0):
+        self.group, self.offset = group, offset
+
+    def read(self, broker):
+        """The bodies up to the end of the queue."""
+        read = []
+        with broker.client() as c:
+            for _ in range(100):
+                response = c.pull(TOPIC, 0, self.offset, group=self.group)
+                assert response.code in (0, NOT_FOUND, OFFSET_MOVED), (response.code, response.remark)
+                read += [r.body.decode() for r in remoting.records(response.body)]
+                self.offset = int(response.ext["nextBeginOffset"])
+                if response.code == NOT_FOUND:
+                    return read
+        raise AssertionError("the consumer is sent back again and again")
+
+    def commit(self, broker):
+        return broker.call(remoting.UPDATE_OFFSET, dict(QUEUE, consumerGroup=self.group, commitOffset=self.offset))
+
+
+def formed(ctx, variant):
+    setup = SETUPS[variant](ctx, OFTEN)
+    setup.form()
+    setup.master().create_topic(TOPIC, 1)
+    setup.settle()
+    return setup
+
+
+def change_master(setup):
+    """A lone broker restarts."""
+    old = setup.master()
+    if len(setup.nodes) == 1:
+        old.stop()
+        return old.start()
+    setup.settle()
+    setup.lead(next(n for n in setup.nodes if n is not old))
+    return setup.master()
+
+
+@for_each("topic-created-again", SETUPS)
+def created_again(ctx, variant):
+    """The next master sends back a group that has committed, one that has not, and each member of a broadcasting one.
+    The master after that sends back none of them."""
+    setup = formed(ctx, variant)
+    consumers = [Consumer(), Consumer("Silent"), Consumer("Broadcast"), Consumer("Broadcast")]
+    old = fill(setup.master(), "old", 100)
+    assert all(consumer.read(setup.master()) == old for consumer in consumers)
+    done(consumers[0].commit(setup.master()))
+    done(setup.master().call(DELETE_TOPIC, {"topic": TOPIC}))
+    if variant == "pair":  # whose changes of role wait for the slave's tables, not for a topic
+        wait_for("the slave has deleted it", lambda: all(TOPIC not in n.topics() for n in setup.nodes))
+    master = change_master(setup)
+    master.create_topic(TOPIC, 1)
+    new = fill(master, "new", 130)
+    assert committed(master, 0) == 0  # a tool that asks changes nothing
+    assert [consumer.read(master) for consumer in consumers[1:]] == [new] * 3
+    assert "before the topic was deleted" in (consumers[0].commit(master).remark or "")
+    assert consumers[0].read(master) == new
+    master = change_master(setup)
+    more = fill(master, "more", 5)
+    assert [consumer.read(master) for consumer in consumers] == [more] * 4
+
+
+@case("lone/topic-created-after-retention")
+def created_much_later(ctx):
+    """The log has nothing of the first topic or its deletion any more."""
+    broker, consumer = Broker(ctx, None, config=EXPIRING).start(), Consumer()
+    broker.create_topic(TOPIC, 1)
+    assert fill(broker, "old", 10) == consumer.read(broker)
+    done(broker.call(DELETE_TOPIC, {"topic": TOPIC}))
+    with broker.client() as c:
+        for _ in range(5):
+            done(c.send("Other", bytes(100_000), 0))
+    assert expire_all_but_the_last_segment(broker) > 0
+    broker.stop()
+    broker.start().create_topic(TOPIC, 1)
+    assert fill(broker, "new", 13) == consumer.read(broker)
+
+
+@for_each("lock-of-a-deleted-topic", SETUPS)
+def deleted_lock(ctx, variant):
+    """It does not keep anybody from the next topic of that name."""
+
+    def gets_lock(client):
+        queues = [{"topic": TOPIC, "brokerName": "broker-a", "queueId": 0}]
+        body = json.dumps({"consumerGroup": GROUP, "clientId": client, "mqSet": queues}).encode()
+        return bool(json.loads(done(verdict(setup.master(), LOCK, body=body)).body)["lockOKMQSet"])
+
+    setup = formed(ctx, variant)
+    assert gets_lock("owner") and not gets_lock("heir")
+    done(setup.master().call(DELETE_TOPIC, {"topic": TOPIC}))
+    setup.master().create_topic(TOPIC, 1)
+    if variant != "lone":
+        change_master(setup)
+    assert gets_lock("heir")
+
+
+def power_cut(broker, meanwhile):
+    """Nothing that the broker writes during `meanwhile` reaches its disk."""
+    broker.freeze()
+    shutil.copytree(broker.store, broker.store + ".disk")
+    broker.thaw()
+    meanwhile()
+    broker.kill()
+    shutil.rmtree(broker.store)
+    shutil.move(broker.store + ".disk", broker.store)
+    broker.start()
+
+
+@for_each("power-cut", ("first-messages", "later-messages"))
+def lost_tail(ctx, variant):
+    """A consumer has read ten messages that are lost, twice. The producers return first, and the broker is killed once
+    more before the consumer returns."""
+    broker, consumer = Broker(ctx, None).start(), Consumer()
+    broker.create_topic(TOPIC, 1)
+    if variant == "later-messages":
+        assert fill(broker, "kept", 7) == consumer.read(broker)
+
+    def read_ten():
+        assert consumer.read(broker) == []
+        assert fill(broker, "lost", 10) == consumer.read(broker)
+
+    power_cut(broker, read_ten)
+    power_cut(broker, read_ten)
+    new = fill(broker, "new", 20)
+    broker.kill()
+    new += fill(broker.start(), "newer", 3)
+    assert consumer.read(broker) == new
+    broker.stop()
+    assert fill(broker.start(), "last", 3) == consumer.read(broker)
+
+
+@for_each("promoted-without-the-tail", ("forced", "configured"))
+def promoted_short(ctx, variant):
+    """A consumer has read ten messages that the slave never got."""
+    pair, consumer = Pair(ctx, "async").join(), Consumer()
+    assert fill(pair.master, "kept", 7) == consumer.read(pair.master)
+    pair.settle().slave.stop()
+    assert fill(pair.master, "lost", 10) == consumer.read(pair.master)
+    pair.master.kill()
+    if variant == "forced":
+        succeeds(pair.slave.start().tool("promote", "--force"))
+    else:
+        pair.slave.config["broker"]["id"] = 0
+        pair.slave.start()
+    assert fill(pair.slave, "new", 20) == consumer.read(pair.slave)
+
+
+@case("pair/reads-on-at-the-slave")
+def reads_on(ctx):
+    """It has turned there when the master was killed, and is not sent back when it returns to the master."""
+    pair, consumer = Pair(ctx, "async").join(), Consumer()
+    assert fill(pair.master, "first", 7) == consumer.read(pair.master)
+    pair.settle().master.kill()
+    assert consumer.read(pair.slave) == []
+    second = fill(pair.master.start(), "second", 10)
+    done(pair.master.call(remoting.UPDATE_OFFSET, dict(QUEUE, consumerGroup="Marker", commitOffset=3)))
+    wait_for(
+        "the slave has the new master's offsets",
+        lambda: pair.slave.call(remoting.QUERY_OFFSET, dict(QUEUE, consumerGroup="Marker")).ext.get("offset") == "3",
+    )
+    assert consumer.read(pair.settle().slave) == second
+    with pair.slave.client() as c:
+        assert c.pull(TOPIC, 0, 12, group="Stale").code == ASK_AGAIN
+    wait_for("the master believes it", lambda: consumer.commit(pair.master).code == 0)
+    assert fill(pair.master, "third", 3) == consumer.read(pair.master)
+
+
+@case("lone/seeks-after-a-crash")
+def seeks(ctx):
+    """In each of the ways of clients and tools. A client that has asked only for the end may go only there."""
+    broker = Broker(ctx, None).start()
+    broker.create_topic(TOPIC, 1)
+    fill(broker, "old", 5)
+    broker.kill()
+    fill(broker.start(), "new", 10)
+
+    def pulls(group, offset, *asked):
+        with broker.client() as c:
+            for code in asked:
+                c.offset(code, TOPIC, 0)
+            return c.pull(TOPIC, 0, offset, group=group).code
+
+    assert pulls("Blind", 8) == pulls("Lagging", 8, remoting.MAX_OFFSET) == OFFSET_MOVED
+    assert pulls("FromLast", 15, remoting.MAX_OFFSET) == NOT_FOUND
+    assert pulls("Seeking", 8, remoting.MIN_OFFSET, remoting.MAX_OFFSET) == pulls("TOOLS_CONSUMER", 8) == 0
+    done(broker.call(remoting.UPDATE_OFFSET, dict(QUEUE, consumerGroup="Set", commitOffset=8, seek="true")))
+    done(reset(broker, 8))
+    assert pulls("Set", 8) == pulls(GROUP, 8) == 0
+
+
+@for_each("reset-meets-the-next-master", SETUPS)
+def pending_reset(ctx, variant):
+    """A consumer that ignores request 220 neither undoes the reset nor passes over it, and is corrected only once."""
+    setup, consumer = formed(ctx, variant), Consumer()
+    names = fill(setup.master(), "m", 10)
+    assert consumer.read(setup.master()) == names
+    done(consumer.commit(setup.master()))
+    done(reset(setup.master(), 3))
+    master = change_master(setup)
+    consumer.commit(master)
+    assert committed(master, 0) == 3
+    assert consumer.read(master) == names[3:]
+    assert consumer.read(change_master(setup)) == []
+
+
+def delete_group(master):
+    done(master.call(DELETE_GROUP, {"groupName": GROUP, "removeOffset": "true"}))
+    with master.client() as c:
+        done(c.pull(TOPIC, 0, 0, group=GROUP))  # creates it again
+
+
+def create_topic_again(master):
+    done(master.call(DELETE_TOPIC, {"topic": TOPIC}))
+    master.create_topic(TOPIC, 4)
+    fill(master, "new", 20)
+    with master.client() as c:
+        done(c.pull(TOPIC, 0, 0, group=GROUP))
+
+
+EVENTS = {"reset": lambda master: done(reset(master, 0)), "group": delete_group, "topic": create_topic_again}
+
+
+def take_commits(replica):
+    """The second is passed on after the first, and nothing stands against it."""
+    commit(replica, 0, 18)
+    done(replica.call(remoting.UPDATE_OFFSET, dict(QUEUE, consumerGroup="Z", topic="Zero", commitOffset=1)))
+
+
+def assert_only_the_second_counts(master):
+    second = dict(QUEUE, consumerGroup="Z", topic="Zero")
+    wait_for("the second commit", lambda: master.call(remoting.QUERY_OFFSET, second).ext.get("offset") == "1")
+    assert committed(master, 0) == 0
+
+
+def prepare(master, event):
+    fill(master, "old", 20)
+    with master.client() as c:
+        done(c.send("Zero", b"one", 0))
+    if event == "reset":
+        commit(master, 0, 0)
+
+
+@for_each("held-by-a-follower", EVENTS)
+def held_by_a_follower(ctx, variant):
+    """A follower takes a commit without a leader, and is absent over a reset or a deletion, and a transfer."""
+    group = Group(ctx, config={"forwarding": {"hold_ms": 100}}, **STEADY).form()
+    prepare(group[1], variant)
+    group.settle()
+    for i in (2, 1):
+        group[i].kill()
+    take_commits(group[3])
+    group[3].stop()
+    for i in (2, 1):
+        group[i].config["replication"]["options"]["election_timeout"] = "3s" if i == 1 else "60s"
+        group[i].start()
+    wait_for("node 1 leads", lambda: group.find_leader() == 1)
+    EVENTS[variant](group[1])
+    group.transfer(2)
+    group[3].start()
+    assert_only_the_second_counts(group[2])
+    group.settle()
+    group.transfer(3)
+    assert committed(group[3], 0) == 0
+
+
+@for_each("held-by-a-slave", EVENTS)
+def held_by_a_slave(ctx, variant):
+    """The same with a master that restarts."""
+    pair = Pair(ctx, "async").join()
+    prepare(pair.master, variant)
+    wait_for("the slave has the topics", lambda: "Zero" in pair.slave.topics())
+    pair.settle().master.stop()
+    take_commits(pair.slave)
+    pair.slave.stop()
+    EVENTS[variant](pair.master.start())
+    pair.master.stop()
+    pair.master.start()
+    pair.slave.start()
+    assert_only_the_second_counts(pair.master)
+
+
+if __name__ == "__main__":
+    sys.exit(harness.main(__doc__))
