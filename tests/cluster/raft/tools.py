@@ -34,7 +34,7 @@ def ha_status_and_delete(ctx):
 
 @case("tools-reset")
 def reset(ctx):
-    """A reset's offset reaches the next leader; its correction does not wait for the old one's return."""
+    """A reset's offset and correction reach the next leader. The old one does not repeat them when it returns."""
     group = Group(ctx, **STEADY).form()
     old, new = group.leader(), group.followers()[0]
     fields = {"topic": TOPIC, "group": "G", "timestamp": 0, "isForce": "true"}
@@ -52,6 +52,8 @@ def reset(ctx):
     group.transfer(new)
     with group[new].client() as c:
         assert committed(c, "G", TOPIC, 1) == [0]
+        assert c.pull(TOPIC, 0, 2, group="G").code == OFFSET_MOVED
+        done(c.pull(TOPIC, 0, 0, group="G"))
     group.transfer(old)
     with group[old].client() as c:
         done(c.pull(TOPIC, 0, 2, group="G"))
