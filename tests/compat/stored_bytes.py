@@ -158,7 +158,7 @@ def timers(s):
     s.send("scheduled", TIMER_DELAY_MS=300)
     s.until("scheduled")
     s.send("overdue", TIMER_DELIVER_MS=5)
-    s.send("delivered-before", TIMER_DELAY_SEC=60, TIMER_OUT_MS=5)
+    s.send("delivered-before", TIMER_OUT_MS=5)
     s.send("beyond-the-horizon", TIMER_DELAY_SEC=10**9)
     far = s.send("recalled", TIMER_DELAY_SEC=3600)
     s.note("recall", s.c.call(RECALL, {"topic": "T", "recallHandle": far.ext["recallHandle"], "producerGroup": "P"}))
@@ -203,7 +203,7 @@ def stored_bytes(ctx):
         EXPECTED.write_text(
             "{\n" + ",\n".join(f"{json.dumps(key)}: {json.dumps(value)}" for key, value in found.items()) + "\n}\n"
         )
-    expected = json.loads(EXPECTED.read_text())
+    expected = json.loads(EXPECTED.read_text().replace(IGNORED_DELAY, ""))
     for key in expected | found:
         assert found.get(key) == expected.get(key), (key, found.get(key), expected.get(key))
 

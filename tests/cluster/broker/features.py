@@ -59,8 +59,8 @@ def without_all(ctx):
         assert (
             send(c, "plain").code == send(c, "level 0", DELAY=0).code == send(c, "not half", TRAN_MSG="false").code == 0
         )
-        assert send(c, "delivered before", TIMER_DELAY_SEC=5, TIMER_OUT_MS=5).code == 0
-        assert bodies(c) == ["plain", "level 0", "not half", "delivered before"]
+        needs(send(c, "sent on", TIMER_DELAY_SEC=5, TIMER_OUT_MS=5), TIMER)
+        assert bodies(c) == ["plain", "level 0", "not half"]
 
 
 @case("without-transactions")

@@ -19,7 +19,8 @@ typedef struct tenon_verdict {
   int32_t sys_flag;       /* as it is stored */
   uint32_t reserve_bytes; /* the properties must be able to grow by so much */
   uint32_t reserved0;
-  const tenon_sink* edits; /* each pair sets a property; an empty value removes it */
+  const tenon_sink* edits;  /* each pair sets a property; an empty value removes it */
+  tenon_str producer_group; /* since 1.5, read only: of the sender; empty if it is not known */
 } tenon_verdict;
 
 /* What a producer is told about its send. */
@@ -280,7 +281,7 @@ typedef struct tenon_feature_group {
   uint32_t reserved0;
 } tenon_feature_group;
 
-TENON_ASSERT_SIZE(tenon_verdict, 48);
+TENON_ASSERT_SIZE(tenon_verdict, 64);
 TENON_ASSERT_SIZE(tenon_send_receipt, 56);
 TENON_ASSERT_SIZE(tenon_claim, 40);
 TENON_ASSERT_SIZE(tenon_exchange, 88);

@@ -35,9 +35,10 @@ bool asks_for_level(std::string_view value, std::string_view, std::string_view) 
   return proto::parse_int(value).value_or(1) > 0;
 }
 
-/// A message that was delivered once keeps the property.
-bool asks_for_time(std::string_view, std::string_view, std::string_view properties) {
-  return !proto::find_property(properties, proto::prop::kTimerOutMs);
+/// So does a scheduled message that was delivered.
+bool asks_for_time(std::string_view, std::string_view topic, std::string_view properties) {
+  return !proto::holds_failed_messages(topic) ||
+         !proto::find_property(properties, proto::prop::kTimerOutMs);
 }
 
 constexpr std::array<Demand, 5> kDemands{{

@@ -111,6 +111,7 @@ std::optional<SendRejection> consult(const Feature& feature,
   verdict.queue_id = record.queue_id;
   verdict.sys_flag = record.sys_flag;
   verdict.edits = &edits;
+  verdict.producer_group = host::abi_str(plan.producer_group);
   host::ErrorBuffer error;
   if (ask_feature(feature, record, verdict, error.raw()) < 0) {
     const std::string_view remark = error.raw()->buf;
@@ -125,10 +126,10 @@ std::optional<SendRejection> consult(const Feature& feature,
         feature.instance->id() + " has set a property without a name, or with the byte 1 or 2"};
   }
   plan.sys_flag = verdict.sys_flag;
-  plan.queue_id = verdict.queue_id;
   plan.reserve_bytes += std::min<std::uint32_t>(verdict.reserve_bytes, 1U << 16);
   plan.edited = plan.edited || editor.changed();
   if (verdict.topic.len == 0) {
+    plan.queue_id = verdict.queue_id;
     return std::nullopt;
   }
   if ((record.flags & TENON_RECORD_BATCH) != 0) {
@@ -137,6 +138,7 @@ std::optional<SendRejection> consult(const Feature& feature,
   }
   plan.diverted_by = &feature;
   plan.topic = host::text(verdict.topic);
+  plan.diverted_queue_id = verdict.queue_id;
   return std::nullopt;
 }
 

@@ -21,13 +21,15 @@ namespace tenon::broker {
 struct SendPlan {
   FeatureSet concerned = 0;
   std::string_view properties{};
+  std::string_view producer_group{};
   std::int32_t sys_flag = 0;
   std::uint32_t reserve_bytes = 0;
   bool edited = false;
   const Feature* diverted_by = nullptr;
-  std::uint32_t queue_id = 0;
+  std::uint32_t queue_id = 0;  ///< of the send's own topic
   // Of a diversion.
   std::string_view topic{};
+  std::uint32_t diverted_queue_id = 0;
   std::string_view added{};  ///< properties that follow REAL_TOPIC and REAL_QID
 };
 
@@ -51,7 +53,7 @@ class SendHooks {
   bool watches_append(FeatureSet features) const noexcept { return (features & admitting_) != 0; }
 
   /// Runs the chain. Does not allocate unless the send is rejected.
-  /// @param plan  `concerned` is set; receives the rest
+  /// @param plan  `concerned` and `producer_group` are set; receives the rest
   std::optional<SendRejection> on_send(tenon_record record, Arena& arena, SendPlan& plan) const;
   /// As tenon_host_feature.route.
   tenon_status route(const Feature& from,

@@ -4,6 +4,7 @@
 #include "tenon/proto/properties.h"
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -24,16 +25,16 @@ class Triggers {
     if (name == "*") {
       always_ |= features;
     } else {
-      lengths_ |= length_bit(name);
+      lengths_[initial_of(name)] |= length_bit(name);
       names_.emplace_back(name, features);
     }
   }
 
   FeatureSet always() const noexcept { return always_; }
-  /// Most names are told apart by their length alone.
+  /// Most names are told apart by their first letter and length alone.
   FeatureSet of(std::string_view name) const noexcept {
     FeatureSet found = 0;
-    if ((lengths_ & length_bit(name)) != 0) {
+    if ((lengths_[initial_of(name)] & length_bit(name)) != 0) {
       for (const auto& [trigger, features] : names_) {
         found |= trigger == name ? features : 0;
       }
@@ -49,12 +50,17 @@ class Triggers {
   }
 
  private:
+  static constexpr std::size_t kInitials = 16;
+
+  static std::size_t initial_of(std::string_view name) noexcept {
+    return name.empty() ? 0 : static_cast<unsigned char>(name.front()) % kInitials;
+  }
   static std::uint64_t length_bit(std::string_view name) noexcept {
     return std::uint64_t{1} << std::min<std::size_t>(name.size(), 63);
   }
 
   FeatureSet always_ = 0;
-  std::uint64_t lengths_ = 0;
+  std::array<std::uint64_t, kInitials> lengths_{};
   std::vector<std::pair<std::string, FeatureSet>> names_{};
 };
 

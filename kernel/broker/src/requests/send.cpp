@@ -197,13 +197,12 @@ bool SendProcessor::add_single(IoState& io,
       .concerned = target.dead_letter ? 0 : properties.features | target.topic->triggers(),
       .properties = header.properties};
   if (plan.concerned != 0) {
-    const Target sent_to = target;
     if (!consult_features(io, request, header, target, plan)) {
       return false;
     }
     if (plan.diverted_by != nullptr) {
-      changes.real_topic = sent_to.topic->name();
-      changes.real_queue_id = sent_to.queue_id;
+      changes.real_topic = target.hooked->topic;
+      changes.real_queue_id = target.answer_queue_id;
       changes.added = plan.added;
     }
   }
@@ -248,6 +247,7 @@ bool SendProcessor::consult_features(IoState& io,
   sent.count = static_cast<std::uint32_t>(messages);
   sent.body = record::bytes_of(as_text(request.command.body));
   sent.properties = record::bytes_of(header.properties);
+  plan.producer_group = header.group;
   if (const auto rejection = s_.features.sends().on_send(sent, io.batch.arena, plan)) {
     refuse(request, rejection->code, rejection->remark);
     return false;
@@ -257,15 +257,15 @@ bool SendProcessor::consult_features(IoState& io,
                         HookedSend{.features = plan.concerned,
                                    .topic = target.topic->name(),
                                    .diverted_by = plan.diverted_by});
+  if (plan.queue_id != sent.queue_id &&
+      std::cmp_less(plan.queue_id, target.topic->config().write_queue_count)) {
+    target.queue_id = target.answer_queue_id = static_cast<std::int32_t>(plan.queue_id);
+  }
   if (plan.diverted_by == nullptr) {
-    if (plan.queue_id != sent.queue_id &&
-        std::cmp_less(plan.queue_id, target.topic->config().write_queue_count)) {
-      target.queue_id = target.answer_queue_id = static_cast<std::int32_t>(plan.queue_id);
-    }
     return true;
   }
   target.topic = io.find_topic(plan.topic);
-  target.queue_id = static_cast<std::int32_t>(plan.queue_id);
+  target.queue_id = static_cast<std::int32_t>(plan.diverted_queue_id);
   if (target.topic == nullptr) {
     refuse(request, Code::kSystemError, fmt::format(remark::kTopicUnknown, plan.topic));
   }

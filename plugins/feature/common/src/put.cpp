@@ -52,6 +52,28 @@ std::string_view restore_real_topic(proto::MessageRecord& m) noexcept {
                                           : "its topic is longer than 127 bytes or no file name";
 }
 
+std::string without_earlier_failure(const proto::MessageView& message) {
+  if (proto::holds_failed_messages(message.topic) ||
+      !proto::find_property(message.properties, proto::prop::kRetryTopic)) {
+    return std::string(message.properties);
+  }
+  return proto::without_property(
+      proto::without_property(message.properties, proto::prop::kRetryTopic),
+      proto::prop::kOriginMessageId);
+}
+
+bool has_waited_before(std::string_view properties) noexcept {
+  return proto::find_property(properties, proto::prop::kRealTopic) &&
+         proto::find_property(properties, proto::prop::kCluster);
+}
+
+void remove_timer_history(const tenon_verdict& verdict) noexcept {
+  using namespace proto::prop;
+  for (const auto name : {kTimerOutMs, kTimerEnqueueMs, kTimerDequeueMs, kTimerRollTimes}) {
+    edit(verdict, name, {});
+  }
+}
+
 tenon_status set_aside(Broker& broker,
                        const proto::MessageView& message,
                        std::int64_t mark,

@@ -8,6 +8,26 @@
 #include <fmt/format.h>
 
 namespace tenon::feature {
+namespace {
+
+/// Whether a delivered message is sent on with a delivery time, and its level is the one that it has
+/// waited for. A producer's level takes any time away, so a time beside it is new, unless the message
+/// was scheduled. Then the level is new, or that of a retry.
+bool has_time_after_level(const tenon_record& send, std::int64_t now_ms) noexcept {
+  using namespace proto::prop;
+  const auto find = [&send](std::string_view name) {
+    return proto::find_property(record::text_of(send.properties), name);
+  };
+  if (!has_waited_before(record::text_of(send.properties)) ||
+      proto::holds_failed_messages(plugin::text(send.topic)) ||
+      (find(kTimerOutMs) && !find(kRealTopic).value_or("").starts_with(proto::kRetryPrefix))) {
+    return false;
+  }
+  return find(kTimerDelaySec) || find(kTimerDelayMs) ||
+         proto::parse_long(find(kTimerDeliverMs).value_or("")).value_or(0) > now_ms;
+}
+
+}  // namespace
 
 std::optional<std::int32_t> delay_level_of(std::string_view properties) noexcept {
   return proto::parse_int(proto::find_property(properties, proto::prop::kDelay).value_or("0"));
@@ -41,6 +61,10 @@ tenon_status divert_to_level(const Broker& broker,
   if (*asked <= 0 || !may_be_delayed(send.sys_flag)) {
     return TENON_OK;
   }
+  if (has_time_after_level(send, broker.wall_ms())) {
+    edit(verdict, prop::kDelay, {});
+    return TENON_OK;
+  }
   const std::int32_t level = levels.clamp(*asked);
   if (level < 1) {
     return reject(verdict,
@@ -52,6 +76,7 @@ tenon_status divert_to_level(const Broker& broker,
   for (const auto name : {prop::kTimerDelaySec, prop::kTimerDelayMs, prop::kTimerDeliverMs}) {
     edit(verdict, name, {});
   }
+  remove_timer_history(verdict);
   verdict.topic = plugin::str(proto::kScheduleTopic);
   verdict.queue_id = static_cast<std::uint32_t>(level - 1);
   return TENON_OK;

@@ -241,7 +241,7 @@ Reply send_back(Broker& broker, const record::DelayLevels& levels, const Request
   }
   const std::uint64_t tenure = broker.log().tenure();
   Records reader(broker.log());
-  const auto original =
+  auto original =
       reader.fetch_at(back.offset) ? reader.record(0) : std::optional<proto::MessageView>{};
   if (!original || !request.may_use(back.offset)) {
     return {Code::kSystemError, fmt::format("look message by offset failed, {}", back.offset)};
@@ -256,6 +256,8 @@ Reply send_back(Broker& broker, const record::DelayLevels& levels, const Request
             fmt::format("look message by offset failed, {}: the message there has another id",
                         back.offset)};
   }
+  const std::string properties = without_earlier_failure(*original);
+  original->properties = properties;
   const std::int32_t max = request.command.version >= kVersionWithMax && back.max_reconsume_times
                                ? *back.max_reconsume_times
                                : group.retry_max_times;

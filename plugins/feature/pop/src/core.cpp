@@ -127,11 +127,7 @@ void Core::wake(const Place& place) {
 }
 
 QueueRead Core::read_of(const Window& window, std::int64_t offset) noexcept {
-  const Source& source = window.place().source;
-  return {window.queue,
-          source.queue_id,
-          source.kind == Kind::kLite ? std::string_view(window.stored_topic()) : std::string_view(),
-          offset};
+  return {window.queue, window.place().source.queue_id, lmq_name_of(window.stored_topic()), offset};
 }
 
 tenon_status Core::move_to_dead_letters(Window& window, const Stored& record) {
@@ -141,7 +137,8 @@ tenon_status Core::move_to_dead_letters(Window& window, const Stored& record) {
   const proto::MessageView& original = record.message;
   const Place& place = window.place();
   std::string properties;
-  for (proto::PropertyIterator it(original.properties); it.next();) {
+  const std::string own = feature::without_earlier_failure(original);
+  for (proto::PropertyIterator it(own); it.next();) {
     if (it.name() != prop::kDelay && !it.name().starts_with("INNER_MULTI_")) {
       proto::append_property(properties, it.name(), it.value());
     }

@@ -112,6 +112,7 @@ class PopFeature {
     broker.declare_watch("*");
     broker.declare_trigger(kPriorityProperty);
     broker.declare_trigger(kLiteTopicProperty);
+    broker.declare_trigger(proto::prop::kInnerMultiDispatch);
     const auto claim = [&broker](std::uint32_t flags, std::initializer_list<std::int32_t> codes) {
       for (const std::int32_t request : codes) {
         broker.declare_claim(
@@ -142,6 +143,7 @@ class PopFeature {
 
   /// A priority picks the queue, and a lite topic names an LMQ.
   tenon_status on_send(const tenon_record* send, tenon_verdict* verdict, tenon_error* err) {
+    remove_lite_queues(record::text_of(send->properties), *verdict);
     const auto topic = service_->catalog().topic(plugin::text(send->topic));
     if (topic == nullptr || (!topic->priority && !topic->lite)) {
       return TENON_OK;
@@ -250,6 +252,23 @@ class PopFeature {
  private:
   static tenon_status refuse(tenon_verdict& verdict, std::string_view remark, tenon_error* err) {
     return feature::reject(verdict, proto::ResponseCode::kMessageIllegal, remark, err);
+  }
+
+  /// Only the broker names the LMQ of a lite topic. A delivered message that is sent on still has it.
+  static void remove_lite_queues(std::string_view properties, const tenon_verdict& verdict) {
+    std::string_view names =
+        proto::find_property(properties, proto::prop::kInnerMultiDispatch).value_or("");
+    if (names.find(kLitePrefix) == std::string_view::npos) {
+      return;
+    }
+    std::string others;
+    while (!names.empty()) {
+      if (const std::string_view name = take_list_item(names); !name.starts_with(kLitePrefix)) {
+        others.append(others.empty() ? "" : ",").append(name);
+      }
+    }
+    feature::edit(verdict, proto::prop::kInnerMultiDispatch, others);
+    feature::edit(verdict, proto::prop::kInnerMultiQueueOffset, {});
   }
 
   tenon_status send_lite(std::string_view parent,

@@ -10,20 +10,13 @@
 namespace tenon::pop {
 namespace {
 
-std::string_view take_item(std::string_view& list) {
-  const std::size_t end = std::min(list.find(','), list.size());
-  const std::string_view item = list.substr(0, end);
-  list.remove_prefix(std::min(end + 1, list.size()));
-  return item;
-}
-
 /// -1 if the record does not name the queue.
 std::int64_t lmq_offset(std::string_view properties, std::string_view lmq) {
   auto names = proto::find_property(properties, proto::prop::kInnerMultiDispatch).value_or("");
   auto offsets = proto::find_property(properties, proto::prop::kInnerMultiQueueOffset).value_or("");
   while (!names.empty()) {
-    const std::string_view offset = take_item(offsets);
-    if (take_item(names) == lmq) {
+    const std::string_view offset = take_list_item(offsets);
+    if (take_list_item(names) == lmq) {
       return proto::parse_long(offset).value_or(-1);
     }
   }
@@ -53,8 +46,9 @@ struct Visitor {
       return false;
     }
     const proto::MessageView& m = stored.message;
-    const std::int64_t offset =
-        read.lmq.empty() ? m.queue_offset : lmq_offset(m.properties, read.lmq);
+    const std::int64_t offset = read.lmq.empty() || read.lmq == m.topic
+                                    ? m.queue_offset
+                                    : lmq_offset(m.properties, read.lmq);
     stored.offset = std::max(offset, next);  // inside of an inner batch that stays whole
     if (stored.offset == INT64_MAX) {  // no checksum covers the offset, and none follows this one
       return false;
@@ -76,6 +70,13 @@ tenon_pull pull_with(const Filter* filter) {
 }
 
 }  // namespace
+
+std::string_view take_list_item(std::string_view& list) noexcept {
+  const std::size_t end = std::min(list.find(','), list.size());
+  const std::string_view item = list.substr(0, end);
+  list.remove_prefix(std::min(end + 1, list.size()));
+  return item;
+}
 
 ReadResult read_queue(const feature::Broker& broker,
                       const QueueRead& read,

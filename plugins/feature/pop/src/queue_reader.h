@@ -28,6 +28,11 @@ struct QueueRead {
   std::uint32_t flags = 0;  ///< of tenon_pull
 };
 
+/// For QueueRead::lmq. A topic with the name of an LMQ is one.
+constexpr std::string_view lmq_name_of(std::string_view stored_topic) noexcept {
+  return stored_topic.starts_with("%LMQ%") ? stored_topic : std::string_view();
+}
+
 /// Views that live during the call that gets them.
 struct Stored {
   std::int64_t offset = 0;  ///< in the queue that was read
@@ -40,6 +45,9 @@ struct ReadResult {
   std::int64_t next = 0;
   std::string reason{};  ///< of a failure, if the storage has given one
 };
+
+/// Takes the first item off a list with commas.
+std::string_view take_list_item(std::string_view& list) noexcept;
 
 /// Thread: any that may block.
 ReadResult read_queue(const feature::Broker& broker,

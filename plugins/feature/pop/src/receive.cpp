@@ -464,8 +464,10 @@ ScanResult peek(Core& core, const Receive& request, std::vector<Source> sources)
     place.source = std::move(source);
     const Window* const window = core.ledger->find(place);
     const std::int32_t id = place.source.queue_id;
-    QueueRead read{
-        core.broker.log().find_queue(place.stored_topic(), static_cast<std::uint32_t>(id)), id};
+    const std::string topic = place.stored_topic();
+    QueueRead read{core.broker.log().find_queue(topic, static_cast<std::uint32_t>(id)),
+                   id,
+                   lmq_name_of(topic)};
     const tenon_queue_bounds bounds = core.broker.log().bounds(read.queue);
     read.offset = std::max(window != nullptr ? window->next() : core.start_of(place, true),
                            bounds.min_offset);

@@ -62,9 +62,19 @@ class TimerFeature {
 
   /// Into the timer topic, if the time is not now.
   tenon_status on_send(const tenon_record* send, tenon_verdict* verdict, tenon_error* err) {
-    const TimerWish wish = timer_wish_of(record::text_of(send->properties));
+    const std::string_view properties = record::text_of(send->properties);
+    TimerWish wish = timer_wish_of(properties);
     if (!wish.any() || (send->flags & TENON_RECORD_BATCH) != 0 || !may_be_delayed(send->sys_flag)) {
       return TENON_OK;
+    }
+    if (proto::find_property(properties, prop::kTimerOutMs)) {  // it was delivered before
+      if (proto::holds_failed_messages(plugin::text(send->topic))) {
+        return TENON_OK;
+      }
+      if (const std::string_view spent = remove_spent_delay(wish, properties); !spent.empty()) {
+        edit(*verdict, spent, {});
+      }
+      remove_timer_history(*verdict);
     }
     if (!enabled_) {
       return reject(*verdict,

@@ -52,8 +52,32 @@ TimerWish timer_wish_of(std::string_view properties) noexcept {
   wish.delay_sec = text(proto::prop::kTimerDelaySec);
   wish.delay_ms = text(proto::prop::kTimerDelayMs);
   wish.deliver_ms = text(proto::prop::kTimerDeliverMs);
-  wish.rewritten = !text(proto::prop::kTimerOutMs).empty();
   return wish;
+}
+
+std::string_view remove_spent_delay(TimerWish& wish, std::string_view properties) noexcept {
+  // A delay counts from the send, a little before the store time. A 5.x broker rounds it to a second.
+  constexpr std::int64_t kSlackMs = 5 * kSecondMs;
+  const auto number = [&](std::string_view name) {
+    return proto::parse_long(proto::find_property(properties, name).value_or(""));
+  };
+  const bool in_seconds = !wish.delay_sec.empty();
+  std::string_view& first = in_seconds ? wish.delay_sec : wish.delay_ms;
+  const bool has_other = !wish.deliver_ms.empty() || (in_seconds && !wish.delay_ms.empty());
+  const std::int64_t out_ms = number(prop::kTimerOutMs).value_or(-1);
+  if (first.empty() || !has_other || out_ms < 0 || out_ms > kLatestMs) {
+    return {};
+  }
+  // After a roll, TIMER_ENQUEUE_MS is the store time of the last copy.
+  const auto stored_ms = number(prop::kTimerEnqueueMs);
+  if (stored_ms && number(prop::kTimerRollTimes).value_or(0) == 0) {
+    const std::int64_t due_ms = wished_ms(wish, *stored_ms).value_or(INT64_MAX);
+    if (due_ms < out_ms - kSlackMs || due_ms > out_ms + kSlackMs) {
+      return {};
+    }
+  }
+  first = {};
+  return in_seconds ? prop::kTimerDelaySec : prop::kTimerDelayMs;
 }
 
 TimerDecision decide_timer(const TimerWish& wish,

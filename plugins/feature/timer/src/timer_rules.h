@@ -21,13 +21,15 @@ struct TimerWish {
   std::string_view delay_sec{};   ///< TIMER_DELAY_SEC
   std::string_view delay_ms{};    ///< TIMER_DELAY_MS
   std::string_view deliver_ms{};  ///< TIMER_DELIVER_MS
-  bool rewritten = false;  ///< TIMER_OUT_MS is there: delivered once before, no wish any more
 
   bool any() const noexcept {
-    return !rewritten && !(delay_sec.empty() && delay_ms.empty() && deliver_ms.empty());
+    return !(delay_sec.empty() && delay_ms.empty() && deliver_ms.empty());
   }
 };
 TimerWish timer_wish_of(std::string_view properties) noexcept;
+/// A delivered message keeps the delay that it has waited for. If it is sent on with another of the
+/// three properties, this takes the old one out of `wish`. @return its name; else empty
+std::string_view remove_spent_delay(TimerWish& wish, std::string_view properties) noexcept;
 
 enum class TimerFate : std::uint8_t {
   kNow,      ///< due already: an ordinary message

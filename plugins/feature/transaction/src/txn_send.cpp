@@ -35,6 +35,15 @@ tenon_status route_as_plain(const Broker& broker,
   return broker.api().route(broker.api().ctx, &message, &verdict, err);
 }
 
+/// A committed message keeps TRAN_MSG and PGROUP. A producer that begins a transaction with it puts
+/// its own group there, or it could not end it.
+bool is_sent_on(std::string_view properties, const tenon_verdict& verdict) noexcept {
+  const std::string_view sender =
+      verdict.size >= sizeof verdict ? plugin::text(verdict.producer_group) : "";
+  return !sender.empty() && has_waited_before(properties) &&
+         proto::find_property(properties, proto::prop::kProducerGroup).value_or(sender) != sender;
+}
+
 }  // namespace
 
 bool is_transactional(std::string_view properties) noexcept {
@@ -50,6 +59,14 @@ tenon_status divert_to_half_topic(const Broker& broker,
   if ((send.flags & TENON_RECORD_BATCH) != 0 ||
       !is_transactional(record::text_of(send.properties)) ||
       plugin::text(send.topic).starts_with(proto::kRetryPrefix)) {
+    return TENON_OK;
+  }
+  if (is_sent_on(record::text_of(send.properties), verdict)) {
+    for (const auto name :
+         {proto::prop::kTransactionPrepared, proto::prop::kProducerGroup, txn_prop::kCheckTimes}) {
+      edit(verdict, name, {});
+    }
+    verdict.sys_flag &= ~proto::sys_flag::kTransactionMask;  // Java's client sets it by TRAN_MSG
     return TENON_OK;
   }
   if (broker.flag("transactions.reject_transaction_message")) {

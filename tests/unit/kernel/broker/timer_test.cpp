@@ -162,13 +162,16 @@ TEST_SUITE("broker/timer") {
     const auto m = messages_of(pulled).at(0);
     CHECK(proto::find_property(m.properties, "DELAY") == "1");
     CHECK_FALSE(proto::find_property(m.properties, "TIMER_DELAY_SEC").has_value());
-    // Delivered before: sent again by a client, it is no timer message any more.
+    // Delivered before: sent on by a client, it waits again.
     REQUIRE(c.call(send_command({.body = "again",
                                  .properties = "TIMER_DELAY_SEC\x01"
                                                "500\x02TIMER_OUT_MS\x01"
                                                "5"}))
                 .code == 0);
-    CHECK(body_at(c, 1) == "again");
+    REQUIRE(c.call(send_command({.body = "plain"})).code == 0);
+    CHECK(body_at(c, 1) == "plain");
+    clock.advance_ms(500'000);
+    CHECK(body_at(c, 2) == "again");
     CHECK(c.call(send_command({.topic = "rmq_sys_wheel_timer"})).code == 16);
   }
 

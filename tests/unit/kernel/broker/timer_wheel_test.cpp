@@ -128,7 +128,6 @@ TEST_SUITE("broker/timer_rules") {
     CHECK(decide({.delay_ms = "soon"}).fate == TimerFate::kIllegal);
     CHECK(decide({.delay_sec = "9223372036854775807"}).fate == TimerFate::kIllegal);
     CHECK(decide({.delay_ms = "9223372036854775807"}).fate == TimerFate::kIllegal);
-    CHECK_FALSE(TimerWish{.delay_ms = "5", .rewritten = true}.any());
   }
 
   TEST_CASE("the time of a record, ours and a 5.x broker's") {

@@ -26,6 +26,11 @@ inline constexpr std::string_view kHalfTopic = "RMQ_SYS_TRANS_HALF_TOPIC";
 inline constexpr std::string_view kRetryPrefix = "%RETRY%";
 inline constexpr std::string_view kDlqPrefix = "%DLQ%";
 
+/// A retry or dead-letter topic.
+constexpr bool holds_failed_messages(std::string_view name) noexcept {
+  return name.starts_with(kRetryPrefix) || name.starts_with(kDlqPrefix);
+}
+
 /// One of kSystemTopics, or of the names that 5.x keeps for itself. Thread: any.
 inline bool is_system_topic(std::string_view name) noexcept {
   return name.starts_with("rmq_sys_") ||

@@ -48,6 +48,14 @@ std::string_view restore_real_topic(proto::MessageRecord& m) noexcept;
 inline constexpr std::string_view kRefusedByStore =
     "the store refuses it: too large for a log file, or its properties are too long";
 
+/// The properties for a retry or dead letter of this message. A retry that was sent on to an ordinary
+/// topic is a message of that topic, and loses RETRY_TOPIC and ORIGIN_MESSAGE_ID.
+std::string without_earlier_failure(const proto::MessageView& message);
+/// Whether a send is of a message that has waited in a broker, and that its consumer sends on.
+bool has_waited_before(std::string_view properties) noexcept;
+/// Removes from a send what the timer has added at an earlier delivery.
+void remove_timer_history(const tenon_verdict& verdict) noexcept;
+
 /// Whether a send with this flag may be held back: it is no part of a transaction, or a committed one.
 constexpr bool may_be_delayed(std::int32_t sys_flag) noexcept {
   const std::int32_t type = sys_flag & proto::sys_flag::kTransactionMask;
