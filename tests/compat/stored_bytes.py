@@ -203,7 +203,8 @@ def stored_bytes(ctx):
         EXPECTED.write_text(
             "{\n" + ",\n".join(f"{json.dumps(key)}: {json.dumps(value)}" for key, value in found.items()) + "\n}\n"
         )
-    expected = json.loads(EXPECTED.read_text().replace(IGNORED_DELAY, ""))
+    # That release ignored a delay beside TIMER_OUT_MS. It counts now, so the script leaves it out.
+    expected = json.loads(EXPECTED.read_text().replace("TIMER_DELAY_SEC=60|TIMER_OUT_MS=5", "TIMER_OUT_MS=5"))
     for key in expected | found:
         assert found.get(key) == expected.get(key), (key, found.get(key), expected.get(key))
 

@@ -125,11 +125,24 @@ struct FeatureSpy::Calls {
                      std::size_t n,
                      tenon_append_result* out,
                      std::size_t out_stride) noexcept {
+    append_from(ctx, tenure, flags, records, stride, n, out, out_stride, nullptr, 0);
+  }
+  static void append_from(void* ctx,
+                          std::uint64_t tenure,
+                          std::uint32_t flags,
+                          const tenon_record* records,
+                          std::size_t stride,
+                          std::size_t n,
+                          tenon_append_result* out,
+                          std::size_t out_stride,
+                          const tenon_origin* origins,
+                          std::size_t origin_count) noexcept {
     if (expect(non_blocking_hook == nullptr,
                "{} called append, which blocks or deadlocks the broker there",
                non_blocking_hook != nullptr ? non_blocking_hook : "") &&
         expect(spy->leading_, "it appended before lead or after resign")) {
-      spy->broker_.append(ctx, tenure, flags, records, stride, n, out, out_stride);
+      spy->broker_.append_from(
+          ctx, tenure, flags, records, stride, n, out, out_stride, origins, origin_count);
       return;
     }
     for (std::size_t i = 0; i < n; ++i) {
@@ -147,6 +160,7 @@ struct FeatureSpy::Calls {
     spy->offered_.declare_claim = declare_claim;
     spy->offered_.declare_attribute = declare_attribute;
     spy->offered_.append = append;
+    spy->offered_.append_from = append_from;
     spy->session_.calling("attach");
     const tenon_status status = spy->feature_->attach(self, &spy->offered_, err);
     spy->attached_ = true;

@@ -176,6 +176,21 @@ typedef struct tenon_host_feature {
            tenon_str group,
            tenon_str client_id,
            const tenon_request* request);
+  /* [worker] Since 1.5. As append, but a record gets NOT_FOUND if the topic of one of its origins was
+   * deleted behind that position, also if it exists again, and NOT_READY while it is being deleted. No
+   * deletion comes between this check and the append. A record may have any number of origins. */
+  TENON_FN(void,
+           append_from,
+           void* ctx,
+           uint64_t tenure,
+           uint32_t flags,
+           const tenon_record* records,
+           size_t stride,
+           size_t n,
+           tenon_append_result* out,
+           size_t out_stride,
+           const tenon_origin* origins,
+           size_t origin_count);
 } tenon_host_feature;
 
 /* Required: attach. Features are asked in the order of the configuration, the default ones last. The
@@ -284,7 +299,7 @@ typedef struct tenon_feature {
            const tenon_metric_sink* out);
 } tenon_feature;
 
-TENON_ASSERT_SIZE(tenon_host_feature, 312);
+TENON_ASSERT_SIZE(tenon_host_feature, 320);
 TENON_ASSERT_SIZE(tenon_feature, 160);
 
 TENON_EXTERN_C_END

@@ -262,6 +262,15 @@ typedef struct tenon_feature_state {
   uint64_t config_version; /* grows when a topic or group is created, changed or deleted */
 } tenon_feature_state;
 
+/* A record of an append stems from what the log has about a topic at a position, such as a message
+ * that waits for that topic. Since 1.5; its size is fixed. */
+typedef struct tenon_origin {
+  tenon_str topic;
+  uint64_t phys;
+  uint32_t record; /* index among the records of the append */
+  uint32_t reserved0;
+} tenon_origin;
+
 /* Flags of append. */
 enum { TENON_APPEND_COUNT = 1 /* counts in the statistics of sent messages */ };
 /* Modes of topic. */
@@ -295,6 +304,7 @@ TENON_ASSERT_SIZE(tenon_offset_reset, 64);
 TENON_ASSERT_SIZE(tenon_lmq_state, 40);
 TENON_ASSERT_SIZE(tenon_checkpoint, 48);
 TENON_ASSERT_SIZE(tenon_feature_state, 64);
+TENON_ASSERT_SIZE(tenon_origin, 32);
 TENON_ASSERT_SIZE(tenon_topic_info, 16);
 TENON_ASSERT_SIZE(tenon_feature_group, 16);
 

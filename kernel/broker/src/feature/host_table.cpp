@@ -108,14 +108,16 @@ tenon_status setting(Feature& f, tenon_str key, std::int64_t* number, tenon_str*
   return read_feature_setting(f.host.deps(), text(key), number, value);
 }
 
-void append(Feature& f,
-            std::uint64_t tenure,
-            std::uint32_t flags,
-            const tenon_record* first,
-            std::size_t stride,
-            std::size_t n,
-            tenon_append_result* out,
-            std::size_t out_stride) {
+void append_from(Feature& f,
+                 std::uint64_t tenure,
+                 std::uint32_t flags,
+                 const tenon_record* first,
+                 std::size_t stride,
+                 std::size_t n,
+                 tenon_append_result* out,
+                 std::size_t out_stride,
+                 const tenon_origin* origins,
+                 std::size_t origin_count) {
   for (std::size_t i = 0; i < n; ++i) {
     TENON_AT_MUT(tenon_append_result, out, out_stride, i)->status = TENON_NOMEM;
   }
@@ -126,7 +128,8 @@ void append(Feature& f,
                 TENON_AT(tenon_record, first, stride, i),
                 std::min(stride, sizeof(tenon_record)));
   }
-  f.host.deps().log.append({records.data(), n}, {results.data(), n}, tenure);
+  f.host.deps().log.append(
+      {records.data(), n}, {results.data(), n}, tenure, {origins, origin_count});
   for (std::size_t i = 0; i < n; ++i) {
     std::memcpy(TENON_AT_MUT(tenon_append_result, out, out_stride, i),
                 &results[i],
@@ -135,6 +138,17 @@ void append(Feature& f,
   if ((flags & TENON_APPEND_COUNT) != 0) {
     f.host.count_sent({records.data(), n}, {results.data(), n});
   }
+}
+
+void append(Feature& f,
+            std::uint64_t tenure,
+            std::uint32_t flags,
+            const tenon_record* first,
+            std::size_t stride,
+            std::size_t n,
+            tenon_append_result* out,
+            std::size_t out_stride) {
+  append_from(f, tenure, flags, first, stride, n, out, out_stride, nullptr, 0);
 }
 
 tenon_status await_kept(Feature& f, std::uint64_t tenure, std::uint64_t end) {
@@ -360,6 +374,7 @@ tenon_host_feature FeatureHost::table_for(Feature& feature) const {
   t.declare_attribute = abi::Guarded<abi::declare_attribute>::call;
   t.declare_capability = abi::Guarded<abi::declare_capability>::call;
   t.all_capable = abi::Guarded<abi::all_capable>::call;
+  t.append_from = abi::Guarded<abi::append_from>::call;
   return t;
 }
 

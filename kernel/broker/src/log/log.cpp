@@ -205,7 +205,8 @@ tenon_status Log::refusal(Gate needed) const noexcept {
 
 void Log::append(std::span<tenon_record> records,
                  std::span<tenon_append_result> results,
-                 Tenure tenure) noexcept {
+                 Tenure tenure,
+                 std::span<const tenon_origin> origins) noexcept {
   std::unique_lock lock(append_mutex_);
   while (paused_) {
     resumed_.wait(lock);
@@ -218,7 +219,23 @@ void Log::append(std::span<tenon_record> records,
     set_all(results, TENON_NOT_LEADER);
     return;
   }
-  append_locked(records, results, nullptr);
+  const auto bars = [this](const tenon_origin& origin) {
+    return is_held(host::text(origin.topic)) || origin.phys < deleted_at(host::text(origin.topic));
+  };
+  if (std::ranges::none_of(origins, bars)) {
+    append_locked(records, results, nullptr);
+    return;
+  }
+  for (std::size_t i = 0; i < records.size(); ++i) {
+    const auto bar = std::ranges::find_if(
+        origins, [&](const tenon_origin& origin) { return origin.record == i && bars(origin); });
+    if (bar == origins.end()) {
+      append_locked(records.subspan(i, 1), results.subspan(i, 1), nullptr);
+    } else {
+      set_all(results.subspan(i, 1),
+              is_held(host::text(bar->topic)) ? TENON_NOT_READY : TENON_NOT_FOUND);
+    }
+  }
 }
 
 tenon_append_result Log::put(const proto::MessageRecord& m, tenon_queue queue) noexcept {

@@ -118,9 +118,11 @@ class Log final : public LogView, public host::StorageEvents {
   /// Every result has a status afterwards. Blocks while others append or the gate is paused. Does
   /// not allocate.
   /// @param tenure  if it is over, nothing is appended
+  /// @param origins  as in tenon_host_feature.append_from
   void append(std::span<tenon_record> records,
               std::span<tenon_append_result> results,
-              Tenure tenure) noexcept;
+              Tenure tenure,
+              std::span<const tenon_origin> origins = {}) noexcept;
   /// The same for one message in the current tenure. Offsets and store time of `m` are ignored.
   /// @param queue  of m.topic; 0 = by its name
   [[nodiscard]] tenon_append_result put(const proto::MessageRecord& m,
@@ -131,6 +133,8 @@ class Log final : public LogView, public host::StorageEvents {
                                 std::span<tenon_append_result> results,
                                 std::chrono::microseconds patience,
                                 Admission* admission = nullptr) noexcept;
+  /// For an Admission, which has the lock.
+  bool is_held(std::string_view topic) const noexcept { return held_topics_.contains(topic); }
   /// Whether one append has held the lock for longer than the limit (spec: broker §3.2).
   bool page_cache_busy() const noexcept;
 

@@ -69,14 +69,4 @@ void LogView::list_dropped(QueueVisitor visit) const {
   call(storage_->list_dropped, &sink);
 }
 
-std::uint64_t LogView::deleted_at(std::string_view topic) const {
-  std::uint64_t phys = 0;
-  if (call(storage_->deleted_at, host::abi_str(topic), &phys) < 0) {
-    list_dropped([&](std::string_view name, std::uint32_t, std::int64_t at) {
-      phys = name == topic ? static_cast<std::uint64_t>(at) : phys;
-    });
-  }
-  return phys;
-}
-
 }  // namespace tenon::broker

@@ -75,9 +75,6 @@ class LogView : public record::LogReader {
   void list_queues(std::uint64_t phys, QueueVisitor visit) const;
   /// Deleted topics with the log position of their deletion.
   void list_dropped(QueueVisitor visit) const;
-  /// Where the present life of a topic begins: whatever stems from a log position below it is of an
-  /// earlier one. 0 if the log has none. With a storage of ABI 1.4 or earlier it searches a list.
-  std::uint64_t deleted_at(std::string_view topic) const;
 
  protected:
   host::Interface<tenon_storage> storage_{};

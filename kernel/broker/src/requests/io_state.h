@@ -58,7 +58,7 @@ struct SendBatch {
   Arena arena{};
   std::uint64_t since_ns = 0;  ///< when it was to be appended
   Tenure tenure = 0;           ///< of its append
-  bool admission = false;      ///< a feature watches the append of one of them
+  bool admission = false;      ///< one of them is diverted, or a feature watches its append
 
   void clear() {
     constexpr std::size_t kKept = 4096;  ///< records whose memory stays with the thread

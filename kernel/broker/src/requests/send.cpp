@@ -298,8 +298,8 @@ void SendProcessor::push(IoState& io,
       std::byte* const room = io.batch.arena.take(record.count * sizeof(std::uint64_t));
       target.hooked->named = {reinterpret_cast<std::uint64_t*>(room), record.count};
     }
-    io.batch.admission =
-        io.batch.admission || s_.features.sends().watches_append(target.hooked->features);
+    io.batch.admission = io.batch.admission || target.hooked->diverted_by != nullptr ||
+                         s_.features.sends().watches_append(target.hooked->features);
   }
   s_.log.prepare_append(record.queue);
   io.batch.records.push_back(record);

@@ -30,8 +30,9 @@ void drop_stored_messages(tenon_bytes& batch, std::span<const std::uint64_t> nam
 /// The sends of a batch from `first` on.
 class BatchAdmission final : public Admission {
  public:
-  BatchAdmission(const SendHooks& hooks, SendBatch& batch, std::size_t first)
-      : hooks_(hooks),
+  BatchAdmission(const SendDeps& deps, SendBatch& batch, std::size_t first)
+      : s_(deps),
+        hooks_(deps.features.sends()),
         sends_(std::span(batch.pending).subspan(first)),
         records_(std::span(batch.records).subspan(first)) {}
 
@@ -40,6 +41,14 @@ class BatchAdmission final : public Admission {
     // The second: what is left of a batch is appended again, after its queue was replaced.
     if (send.hooked == nullptr || send.hooked->named_offset) {
       return true;
+    }
+    // Behind the deletion of its topic, a waiting message would count as one of the next life.
+    if (const std::string_view topic = send.hooked->topic;
+        send.hooked->diverted_by != nullptr &&
+        (s_.log.is_held(topic) || s_.topics.published().get()->find(topic) == nullptr)) {
+      result = {};
+      result.status = TENON_NOT_READY;
+      return false;
     }
     const std::span<std::uint64_t> named = send.hooked->named;
     std::ranges::fill(named, TENON_NO_LIMIT);
@@ -90,6 +99,7 @@ class BatchAdmission final : public Admission {
             result};
   }
 
+  const SendDeps& s_;
   const SendHooks& hooks_;
   std::span<PendingSend> sends_;
   std::span<tenon_record> records_;
@@ -101,7 +111,7 @@ bool SendProcessor::try_append(SendBatch& batch,
                                std::size_t first,
                                std::size_t count,
                                std::chrono::microseconds patience) const {
-  BatchAdmission admission(s_.features.sends(), batch, first);
+  BatchAdmission admission(s_, batch, first);
   return s_.log.try_append(std::span(batch.records).subspan(first, count),
                            std::span(batch.results).subspan(first, count),
                            patience,

@@ -42,6 +42,24 @@ tenon_queue_bounds LogReader::bounds(tenon_queue queue) const noexcept {
   return b;
 }
 
+std::uint64_t LogReader::deleted_at(std::string_view topic) const noexcept {
+  struct Search {
+    std::string_view topic{};
+    std::uint64_t phys = 0;
+  } search{topic};
+  if (call(table_->deleted_at, tenon_str{topic.data(), topic.size()}, &search.phys) < 0) {
+    const auto put = [](void* ctx, tenon_str name, std::uint32_t, std::int64_t phys) noexcept {
+      if (auto& wanted = *static_cast<Search*>(ctx);
+          std::string_view(name.ptr, name.len) == wanted.topic) {
+        wanted.phys = static_cast<std::uint64_t>(phys);
+      }
+    };
+    const tenon_queue_sink sink{sizeof sink, 0, &search, put};
+    call(table_->list_dropped, &sink);
+  }
+  return search.phys;
+}
+
 tenon_log_bounds LogReader::log_bounds() const noexcept {
   tenon_log_bounds b{};
   b.size = sizeof b;

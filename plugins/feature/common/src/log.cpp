@@ -3,6 +3,8 @@
 #include "tenon/base/log.h"
 #include "tenon/plugin/views.hpp"
 
+#include <vector>
+
 namespace tenon::feature {
 
 Log::Log(const tenon_host_feature& api)
@@ -25,15 +27,37 @@ bool Log::writable() const noexcept {
 
 void Log::append(std::span<const tenon_record> records,
                  std::span<tenon_append_result> results,
-                 std::uint32_t flags) noexcept {
-  api_.append(api_.ctx,
-              tenure(),
-              flags,
-              records.data(),
-              sizeof(tenon_record),
-              records.size(),
-              results.data(),
-              sizeof(tenon_append_result));
+                 std::uint32_t flags,
+                 std::span<const Origin> origins) {
+  std::vector<tenon_origin> all;
+  for (std::uint32_t i = 0; i < origins.size(); ++i) {
+    for (const std::string_view topic : origins[i].topics) {
+      if (!topic.empty()) {
+        all.push_back({plugin::str(topic), origins[i].phys, i, 0});
+      }
+    }
+  }
+  if (all.empty() || api_.append_from == nullptr) {  // a broker of ABI 1.4 appends in any case
+    api_.append(api_.ctx,
+                tenure(),
+                flags,
+                records.data(),
+                sizeof(tenon_record),
+                records.size(),
+                results.data(),
+                sizeof(tenon_append_result));
+    return;
+  }
+  api_.append_from(api_.ctx,
+                   tenure(),
+                   flags,
+                   records.data(),
+                   sizeof(tenon_record),
+                   records.size(),
+                   results.data(),
+                   sizeof(tenon_append_result),
+                   all.data(),
+                   all.size());
 }
 
 bool Log::await_kept(std::uint64_t end) const noexcept {

@@ -7,10 +7,13 @@
 
 namespace tenon::feature {
 
-tenon_append_result put_message(Log& log, const proto::MessageRecord& m, std::uint32_t flags) {
+tenon_append_result put_message(Log& log,
+                                const proto::MessageRecord& m,
+                                std::uint32_t flags,
+                                const Origin& origin) {
   const tenon_record r = to_record(m.topic, 0, m);
   tenon_append_result result{};
-  log.append({&r, 1}, {&result, 1}, flags);
+  log.append({&r, 1}, {&result, 1}, flags, {&origin, 1});
   return result;
 }
 

@@ -27,10 +27,11 @@ bool is_waiting_retry(const proto::MessageView& message) {
   return target && target->starts_with(proto::kRetryPrefix);
 }
 
-WaitingPage::WaitingPage(const Clock& clock, const Request& request)
-    : clock_(clock),
+WaitingPage::WaitingPage(Broker& broker, const Request& request)
+    : clock_(broker),
+      log_(broker.log()),
       request_(request.command),
-      deadline_ns_(clock.mono_ns() + kWaitingPageNs),
+      deadline_ns_(broker.mono_ns() + kWaitingPageNs),
       room_(std::clamp(request_.field_int("max").value_or(kWaitingPageMax), 1, kWaitingPageMax)) {
   out_.begin_object().key("entries").begin_array();
 }
@@ -65,7 +66,7 @@ void WaitingPage::offer(const proto::MessageView& message,
   const auto names_it = [&](std::string_view property) {
     return proto::find_property(message.properties, property) == topic;
   };
-  if ((wanted.empty() || wanted == state) &&
+  if ((wanted.empty() || wanted == state) && !has_ended(log_, origin_of_waiting(message)) &&
       (topic.empty() || names_it(proto::prop::kRealTopic) ||
        (is_waiting_retry(message) && names_it(proto::prop::kRetryTopic)))) {
     out_.begin_object().member("phys", message.phys_offset).member("state", state);

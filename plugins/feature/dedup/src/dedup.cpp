@@ -119,7 +119,8 @@ std::optional<Dedup::Sent> Dedup::sent_of(const tenon_record& record,
 std::optional<Dedup::Original> Dedup::as_original(const proto::MessageView& m,
                                                   const Sent& sent) const noexcept {
   if (m.store_ms <= host_.wall_ms() - options_.window_ms || key_of(m.properties) != sent.key ||
-      is_by_broker(m) || !log_.is_queued(m)) {
+      is_by_broker(m) || std::cmp_less(m.phys_offset, log_.deleted_at(sent.topic)) ||
+      !log_.is_queued(m)) {
     return std::nullopt;
   }
   std::optional<std::int32_t> queue_id = m.queue_id;

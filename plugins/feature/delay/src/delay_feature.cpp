@@ -104,6 +104,11 @@ class DelayFeature {
 
   void metrics(const tenon_metric_sink* out) {
     put_metric(*out,
+               TENON_METRIC_COUNTER,
+               "tenon_delayed_dropped_total",
+               "Delayed messages and retries that were dropped because their topic was deleted.",
+               static_cast<double>(broker_->dropped().count()));
+    put_metric(*out,
                TENON_METRIC_GAUGE,
                "tenon_delayed_messages",
                "Pending messages with a delay level, retries included.",

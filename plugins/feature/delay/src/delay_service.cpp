@@ -322,7 +322,12 @@ tenon_status DelayService::deliver(const Level& level, const proto::MessageView&
   if (const std::string_view reason = restore_real_topic(m); !reason.empty()) {
     return set_aside(broker_, message, m.prepared_offset, reason);
   }
-  const tenon_append_result put = put_message(log_, m, TENON_APPEND_COUNT);
+  const tenon_append_result put =
+      put_message(log_, m, TENON_APPEND_COUNT, origin_of_waiting(message));
+  if (put.status == kOriginEnded) {
+    broker_.dropped().note(message);
+    return TENON_OK;
+  }
   if (is_permanent_failure(put.status)) {
     return set_aside(broker_, message, m.prepared_offset, kRefusedByStore);
   }

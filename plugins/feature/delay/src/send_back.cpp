@@ -182,7 +182,7 @@ class RetryCopy {
     m.properties = properties;
     m.topic = level > 0 ? proto::kScheduleTopic : std::string_view(target_.name);
     m.queue_id = level > 0 ? level - 1 : queue_id_;
-    return put_message(log_, m);
+    return put_message(log_, m, 0, origin_of_failed(original_));
   }
 
   Log& log_;
@@ -284,6 +284,10 @@ Reply send_back(Broker& broker, const record::DelayLevels& levels, const Request
             fmt::format("the topic {} cannot be written to the broker's disk", topic.name)};
   }
   const tenon_append_result result = RetryCopy(broker.log(), *original, topic).store(level);
+  if (result.status == kOriginEnded) {  // after an error the consumer would send the retry itself
+    broker.dropped().note(*original);
+    return {};
+  }
   if (result.status < 0) {
     return {Code::kSystemError, std::string(put_status_name(result.status))};
   }

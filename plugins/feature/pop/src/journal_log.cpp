@@ -40,7 +40,7 @@ std::unique_ptr<Ledger> JournalLog::replay(std::int64_t now_ms, std::int64_t lea
     expected = record.offset + 1;
     replayed_phys_ = static_cast<std::uint64_t>(record.message.phys_offset);
     if (crc32_java(record.message.body) == record.message.body_crc) {
-      replay.apply(as_text(record.message.body));
+      replay.apply(as_text(record.message.body), replayed_phys_);
     } else {
       replay.note_gap();
     }

@@ -200,7 +200,7 @@ std::vector<Window*> Ledger::take_moved() {
   return windows;
 }
 
-bool Replay::apply(std::string_view record) {
+bool Replay::apply(std::string_view record, std::uint64_t phys) {
   auto events = decode_journal_record(record);
   if (!events) {
     note_gap();
@@ -213,16 +213,17 @@ bool Replay::apply(std::string_view record) {
     } else if (rewritten_ != nullptr && event.type == EventType::kEnd) {
       live_ = std::move(rewritten_);
     } else if (Ledger* const ledger = rewritten_ != nullptr ? rewritten_.get() : live_.get()) {
-      change(*ledger, event);
+      change(*ledger, event, phys);
       ledger->journal().take();
     }
   }
   return true;
 }
 
-void Replay::change(Ledger& ledger, Event& event) const {
+void Replay::change(Ledger& ledger, Event& event, std::uint64_t phys) const {
   if (event.type == EventType::kOpen) {
-    ledger.open(std::move(event.place), event.offset, event.highest, event.window);
+    ledger.open(std::move(event.place), event.offset, event.highest, event.window).replayed_from =
+        phys;
     return;
   }
   Window* const window = ledger.find(event.window);

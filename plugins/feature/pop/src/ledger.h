@@ -97,7 +97,7 @@ class Replay {
         lease_until_ms_(lease_until_ms) {}
 
   /// @return false if the record is damaged; that counts as note_gap()
-  bool apply(std::string_view record);
+  bool apply(std::string_view record, std::uint64_t phys = UINT64_MAX);
   /// A record is missing. It may have named unsettled messages, so all windows are forgotten until
   /// the next whole state.
   void note_gap() noexcept;
@@ -105,7 +105,7 @@ class Replay {
   std::unique_ptr<Ledger> finish();
 
  private:
-  void change(Ledger& ledger, Event& event) const;
+  void change(Ledger& ledger, Event& event, std::uint64_t phys) const;
 
   const std::int64_t wall_ms_;
   const std::int64_t now_ms_;

@@ -146,22 +146,6 @@ void LiteQueues::visit(std::string_view prefix,
   }
 }
 
-/// A deletion is recorded before the table of topics changes.
-std::uint64_t LiteQueues::deletion_of(std::string_view parent) {
-  const std::scoped_lock lock(mutex_);
-  if (const std::uint64_t version = broker_.log().state().config_version;
-      std::exchange(version_, version) != version) {
-    deleted_.clear();
-    visit_deletions(broker_.api(), [this](std::string_view topic, std::uint64_t phys) {
-      if (!topic.starts_with(kLitePrefix)) {
-        deleted_.emplace(topic, phys);
-      }
-    });
-  }
-  const std::uint64_t* const phys = find_in(deleted_, parent);
-  return phys != nullptr ? *phys : 0;
-}
-
 bool LiteQueues::any_was_deleted() const {
   bool any = false;
   visit_deletions(broker_.api(), [&any](std::string_view topic, std::uint64_t) {
@@ -190,7 +174,8 @@ std::int64_t LiteQueues::first_unexpired(std::string_view parent,
                                          LiteStamps& stamps) {
   const tenon_queue_bounds bounds = broker_.log().bounds(queue);
   from = std::max(from, bounds.min_offset);
-  if (const std::uint64_t deleted_at = deletion_of(parent); bounds.min_phys < deleted_at) {
+  if (const std::uint64_t deleted_at = broker_.log().deleted_at(parent);
+      bounds.min_phys < deleted_at) {
     from = gallop_search(from, bounds.max_offset, [&](std::int64_t offset) {
       return stamps.phys_at(offset) < deleted_at;
     });

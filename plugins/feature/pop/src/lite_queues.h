@@ -5,7 +5,6 @@
 
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <string>
 #include <string_view>
 
@@ -58,13 +57,8 @@ class LiteQueues {
   bool any_was_deleted() const;
 
  private:
-  std::uint64_t deletion_of(std::string_view parent);
-
   feature::Broker& broker_;
   Catalog& catalog_;
-  std::mutex mutex_{};
-  std::uint64_t version_ = UINT64_MAX;
-  ByName<std::uint64_t> deleted_{};  ///< topics, and where in the log
 };
 
 }  // namespace tenon::pop

@@ -74,6 +74,12 @@ bool is_of_another_group(const Source& source, const Stored& record) noexcept {
   return source.kind == Kind::kRetry && record.message.born_host != record.message.store_host;
 }
 
+/// %RETRY%a_b outlasts the topic b.
+bool is_retry_of_deleted(const Core& core, const Place& place, const Stored& record) noexcept {
+  return place.source.kind == Kind::kRetry &&
+         std::cmp_less(record.message.phys_offset, core.broker.log().deleted_at(place.topic));
+}
+
 /// Takes messages from windows into one batch.
 class BatchCollector {
  public:
@@ -131,7 +137,8 @@ class BatchCollector {
 
   /// The broker's filter compares hashes of tags.
   bool wanted(const Window& window, const Stored& record) const {
-    if (is_of_another_group(window.place().source, record)) {
+    if (is_of_another_group(window.place().source, record) ||
+        is_retry_of_deleted(core_, window.place(), record)) {
       return false;
     }
     if (!tags_ || tags_->matches_all()) {
@@ -474,7 +481,8 @@ ScanResult peek(Core& core, const Receive& request, std::vector<Source> sources)
     if (count < request.count_max && reply.body.size() < kPeekBytes) {
       read.count_max = request.count_max - count;
       const ReadResult result = core.loader->read(place, read, [&](const Stored& record) {
-        if (!is_of_another_group(place.source, record)) {
+        if (!is_of_another_group(place.source, record) &&
+            !is_retry_of_deleted(core, place, record)) {
           reply.body.append(as_text(record.bytes));
           ++count;
         }

@@ -32,19 +32,23 @@ std::vector<Window*> all_windows(Core& core) {
   return all;
 }
 
+/// The one whose deletion ends the window.
+const std::string& topic_of(const Window& window) {
+  return window.place().source.kind == Kind::kLite ? window.place().topic : window.stored_topic();
+}
+
 /// Its topic was deleted, or made anew.
 bool is_orphan(Core& core, Window& window) {
   const Place& place = window.place();
   const auto queue_id = static_cast<std::uint32_t>(place.source.queue_id);
   const tenon_queue known = window.queue;
-  return core.catalog.topic(place.source.kind == Kind::kLite ? place.topic
-                                                             : window.stored_topic()) == nullptr ||
+  return core.catalog.topic(topic_of(window)) == nullptr ||
          (known != 0 && known != core.broker.log().find_queue(window.stored_topic(), queue_id)) ||
          window.next() > core.bounds(window).max_offset;
 }
 
 /// Whether the last message that it has passed was stored after the journal ended. Then a master
-/// without this feature has made the topic anew.
+/// that records no deletions has made the topic anew.
 bool is_newer_than_journal(const Core& core, const Window& window, std::uint64_t journal_phys) {
   feature::QueueSlice slice;
   QueueRead last = Core::read_of(window, window.next() - 1);
@@ -72,7 +76,8 @@ void reconcile(Core& core, std::uint64_t journal_phys) {
   for (Window* window : all_windows(core)) {
     window->used_ms = core.now_ms;
     const std::int64_t committed = core.committed(window->place());
-    if (is_orphan(core, *window) ||
+    if (window->replayed_from < core.broker.log().deleted_at(topic_of(*window)) ||
+        is_orphan(core, *window) ||
         (committed != window->oldest() && is_newer_than_journal(core, *window, journal_phys))) {
       core.ledger->retire(*window);
     } else if (committed > window->highest()) {

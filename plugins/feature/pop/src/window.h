@@ -68,10 +68,11 @@ class Window {
   std::vector<std::int64_t> due(std::int64_t now_ms, std::size_t max, bool ordered) const;
 
   // Not journaled.
-  tenon_queue queue = 0;        ///< 0 until the queue has had a message
-  std::int64_t committed = -1;  ///< what the table of offsets was last given
-  std::int64_t used_ms = 0;     ///< monotonic
-  StoreTime searched{};         ///< of a lite topic: how far it was searched for an expiry
+  tenon_queue queue = 0;                     ///< 0 until the queue has had a message
+  std::int64_t committed = -1;               ///< what the table of offsets was last given
+  std::int64_t used_ms = 0;                  ///< monotonic
+  std::uint64_t replayed_from = UINT64_MAX;  ///< position of the journal record that opened it
+  StoreTime searched{};  ///< of a lite topic: how far it was searched for an expiry
 
  private:
   friend class Ledger;

@@ -157,6 +157,11 @@ class TimerFeature {
 
   void metrics(const tenon_metric_sink* out) {
     put_metric(*out,
+               TENON_METRIC_COUNTER,
+               "tenon_scheduled_dropped_total",
+               "Scheduled messages that were dropped because their topic was deleted.",
+               static_cast<double>(broker_->dropped().count()));
+    put_metric(*out,
                TENON_METRIC_GAUGE,
                "rocketmq_timing_messages",
                "Pending scheduled messages.",

@@ -373,6 +373,8 @@ void TimerService::deliver_items(std::span<const TimerQueue::Item> items, std::i
     times[i] = read_timer_record(m->properties, m->store_ms);
     if (!times[i]) {
       give_up(items[i], "TIMER_OUT_MS is missing or no time", now_ms);
+    } else if (!times[i]->recalled.empty() && has_ended(log_, origin_of_waiting(*m))) {
+      times[i].reset();
     } else if (!times[i]->recalled.empty() && times[i]->out_ms <= now_ms) {
       recalls_[std::string(times[i]->recalled)] = {items[i].offset, times[i]->out_ms};
     }
@@ -439,10 +441,16 @@ void TimerService::append_batch(std::int64_t now_ms) {
     return;
   }
   results_.resize(records_.size());
-  log_.append(records_, results_);
+  std::array<Origin, TimerQueue::kBatch> origins{};
+  std::ranges::transform(origins_, origins.begin(), [](const TimerQueue::Item* item) {
+    return origin_of_waiting(*item->message);
+  });
+  log_.append(records_, results_, 0, std::span(origins).first(records_.size()));
   for (std::size_t i = 0; i < records_.size(); ++i) {
     if (results_[i].status >= 0) {
       appended_ = true;
+    } else if (results_[i].status == kOriginEnded) {
+      broker_.dropped().note(*origins_[i]->message);
     } else if (is_permanent_failure(results_[i].status)) {
       give_up(*origins_[i], kRefusedByStore, now_ms);
     } else {

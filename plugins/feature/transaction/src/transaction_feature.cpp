@@ -95,6 +95,11 @@ class TransactionFeature {
   }
 
   void metrics(const tenon_metric_sink* out) {
+    put_metric(*out,
+               TENON_METRIC_COUNTER,
+               "tenon_half_dropped_total",
+               "Half messages that were dropped because their topic was deleted.",
+               static_cast<double>(broker_->dropped().count()));
     const TxnService::Counts counts = service_->counts();
     put_metric(*out,
                TENON_METRIC_GAUGE,

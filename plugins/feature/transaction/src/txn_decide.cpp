@@ -64,7 +64,9 @@ EndAnswer TxnService::end(const EndTransaction& request) {
     answer.tenure = log_.tenure();
     told = describe(*half, true);
   }
-  if (answer.result == EndResult::kDone && !answer.repeated) {
+  if (answer.result == EndResult::kTopicDeleted) {
+    drop(*half);
+  } else if (answer.result == EndResult::kDone && !answer.repeated) {
     resolved(told, request.commit ? TENON_TXN_COMMITTED : TENON_TXN_ROLLED_BACK);
   }
   return answer;
@@ -82,7 +84,7 @@ Result<bool> TxnService::is_pending(std::int64_t phys) {
     return Error{Errc::kNotLeader, "this broker is not the master"};
   }
   const auto latest = table_.latest(table_.root_of(half->root, half->uniq_key));
-  return latest && table_.undecided(*latest);
+  return latest && table_.undecided(*latest) && !has_ended(log_, origin_of_waiting(*record));
 }
 
 EndAnswer TxnService::decide(const Half& half, bool commit) {
@@ -90,11 +92,13 @@ EndAnswer TxnService::decide(const Half& half, bool commit) {
   const std::int64_t root = table_.root_of(half.root, half.uniq_key);
   const auto latest = table_.latest(root);
   if (!latest) {
-    return {EndResult::kDone, 0, true};
+    const bool dropped = commit && has_ended(log_, origin_of_waiting(half.record));
+    return {dropped ? EndResult::kTopicDeleted : EndResult::kDone, 0, true};
   }
   const tenon_status status = commit ? store_commit(half, *latest) : note_decision(*latest);
   if (status < 0) {
-    return {EndResult::kPutFailed, status, false};
+    return {
+        status == kOriginEnded ? EndResult::kTopicDeleted : EndResult::kPutFailed, status, false};
   }
   table_.resolve(root, *latest);
   ++(commit ? committed_ : rolled_back_);
@@ -102,7 +106,7 @@ EndAnswer TxnService::decide(const Half& half, bool commit) {
 }
 
 /// The message and its op record in one append where the message cannot be refused on its own, so that
-/// a crash has nothing to come between. Under Raft it can: while its topic is being deleted.
+/// a crash has nothing to come between. It can while one of its LMQs is being deleted.
 tenon_status TxnService::store_commit(const Half& half, std::int64_t latest) {
   std::string properties = commit_properties(half);
   proto::MessageRecord m = record_of(half.record);
@@ -140,9 +144,13 @@ tenon_status TxnService::store_commit(const Half& half, std::int64_t latest) {
   const proto::MessageRecord op = op_record(body);
   records[1] = to_record(kOpTopic, 0, op);
   const bool together = op_batch_ms_ == 0 && !diverted &&
-                        half.real_topic.size() <= kHalfTopic.size() && !log_.commits();
+                        half.real_topic.size() <= kHalfTopic.size() && !log_.commits() &&
+                        !proto::find_property(properties, proto::prop::kInnerMultiDispatch);
+  const Origin origin = origin_of_waiting(half.record);
+  const std::array origins{origin, origin};
   const std::size_t n = together ? 2 : 1;
-  log_.append(std::span(records).first(n), std::span(results).first(n));
+  log_.append(
+      std::span(records).first(n), std::span(results).first(n), 0, std::span(origins).first(n));
   if (is_permanent_failure(results[0].status)) {
     return set_half_aside(kRefusedByStore);
   }

@@ -30,6 +30,9 @@ Reply answer(const EndAnswer& end) {
       return {Code::kSystemError, "The commit log offset wrong"};
     case EndResult::kIdWrong:
       return {Code::kSystemError, "the half message at this position has another msgId"};
+    case EndResult::kTopicDeleted:
+      return {Code::kTopicNotExist,
+              "the topic was deleted after this half message was sent, and the message with it"};
     case EndResult::kPutFailed:
       break;
   }
@@ -110,7 +113,7 @@ Reply resume_check(TxnService& service, const Request& request) {
     return system_error(id.error());
   }
   const EndAnswer done = service.resume(id.value().phys_offset);
-  if (done.result != EndResult::kDone) {
+  if (done.result != EndResult::kDone && done.result != EndResult::kTopicDeleted) {
     return {Code::kSystemError, "Put message back to RMQ_SYS_TRANS_HALF_TOPIC failed."};
   }
   return answer(done);

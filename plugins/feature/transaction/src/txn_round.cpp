@@ -91,6 +91,10 @@ void TxnService::check_slice(Round& round, const QueueSlice& slice, Records& rec
       pass_over(offsets[i], record);
       continue;
     }
+    if (has_ended(log_, origin_of_waiting(half->record))) {
+      drop(*half);
+      continue;
+    }
     const bool group_online = online(round, half->group);
     const std::scoped_lock lock(mutex_);
     halves[candidates.size()] = describe(*half, group_online);
@@ -240,7 +244,7 @@ tenon_status TxnService::move_aside(const Half& half) {
   proto::MessageRecord m = record_of(half.record);
   m.properties = half.record.properties;
   m.topic = kCheckMaxTopic;
-  const tenon_status status = put_message(log_, m).status;
+  const tenon_status status = put_message(log_, m, 0, origin_of_waiting(half.record)).status;
   return is_permanent_failure(status) ? set_aside(broker_, half.record, 0, kRefusedByStore)
                                       : status;
 }
@@ -249,6 +253,7 @@ void TxnService::requeue(Round& round, std::vector<Candidate>& list) {
   std::vector<std::string> properties(list.size());
   std::vector<proto::MessageRecord> copies(list.size());
   std::vector<tenon_record> records;
+  std::vector<Origin> origins;
   std::vector<std::size_t> taken;
   std::vector<tenon_append_result> results;
   std::uint64_t end = 0;
@@ -264,13 +269,14 @@ void TxnService::requeue(Round& round, std::vector<Candidate>& list) {
       copies[i] = record_of(half.record);
       copies[i].properties = properties[i];
       records.push_back(to_record(kHalfTopic, 0, copies[i]));
+      origins.push_back(origin_of_waiting(half.record));
       taken.push_back(i);
     }
     if (records.empty()) {
       return;
     }
     results.resize(records.size());
-    log_.append(records, results);
+    log_.append(records, results, 0, origins);
     for (std::size_t k = 0; k < taken.size(); ++k) {
       if (results[k].status >= 0) {
         table_.moved(list[taken[k]].half.root, list[taken[k]].offset, results[k].queue_offset);

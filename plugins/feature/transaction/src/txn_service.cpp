@@ -158,6 +158,20 @@ void TxnService::commit_offsets() {
   }
 }
 
+void TxnService::drop(const Half& half) {
+  std::unique_lock lock(mutex_);
+  const std::int64_t root = table_.root_of(half.root, half.uniq_key);
+  const auto latest = table_.latest(root);
+  if (!loaded_ || !latest || note_decision(*latest) < 0) {
+    return;
+  }
+  const tenon_half told = describe(half, false);
+  table_.resolve(root, *latest);
+  lock.unlock();
+  broker_.dropped().note(half.record);
+  resolved(told, TENON_TXN_EXPIRED);
+}
+
 EndAnswer TxnService::resume(std::int64_t phys) {
   const std::uint64_t tenure = log_.tenure();
   Records records(log_);
@@ -177,7 +191,10 @@ EndAnswer TxnService::resume(std::int64_t phys) {
   proto::MessageRecord m = record_of(*record);
   m.properties = properties;
   m.topic = kHalfTopic;
-  const tenon_append_result put = put_message(log_, m);
+  const tenon_append_result put = put_message(log_, m, 0, origin_of_waiting(*record));
+  if (put.status == kOriginEnded) {
+    return {EndResult::kTopicDeleted};
+  }
   if (put.status < 0) {
     return {EndResult::kPutFailed, put.status};
   }

@@ -42,8 +42,9 @@ enum class EndResult : std::uint8_t {
   kGroupWrong,        ///< of another producer group
   kTableOffsetWrong,  ///< the half has another queue offset
   kLogOffsetWrong,
-  kIdWrong,   ///< the half message is lost, and another has its place
-  kPutFailed  ///< the message could not be stored, see status; the transaction stays undecided
+  kIdWrong,       ///< the half message is lost, and another has its place
+  kTopicDeleted,  ///< since the half message was stored, so it is not delivered
+  kPutFailed      ///< the message could not be stored, see status; the transaction stays undecided
 };
 struct EndAnswer {
   EndResult result = EndResult::kDone;
@@ -95,6 +96,8 @@ class TxnService {
   void offer_checkpoint();
   bool wait(std::int64_t until_ms);
   void resolved(const tenon_half& half, std::uint32_t how) const;
+  /// Resolves the transaction of a deleted topic, if it is pending. Takes the lock.
+  void drop(const Half& half);
   // txn_recovery.cpp
   struct Undecided {
     std::int64_t root = 0;

@@ -22,6 +22,9 @@ class LogReader {
   tenon_queue find_queue(std::string_view topic, std::uint32_t queue_id) const noexcept;
   tenon_queue_bounds bounds(tenon_queue queue) const noexcept;  ///< zeros for 0 or unknown
   tenon_log_bounds log_bounds() const noexcept;
+  /// Where the present life of a topic begins: whatever stems from a log position below it is of an
+  /// earlier one. 0 if the log has none. With a storage of ABI 1.4 or earlier it searches a list.
+  std::uint64_t deleted_at(std::string_view topic) const noexcept;
   const tenon_storage_info& info() const noexcept { return info_; }
 
   tenon_status index_read(tenon_queue queue,

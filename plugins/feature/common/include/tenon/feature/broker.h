@@ -27,6 +27,7 @@ class Broker final : public Clock {
 
   const tenon_host_feature& api() const noexcept { return api_; }
   Log& log() noexcept { return log_; }
+  DroppedMessages& dropped() noexcept { return dropped_; }
   const std::filesystem::path& store_root() const noexcept { return store_root_; }
   proto::HostAddr store_host() const noexcept;
   std::int64_t wall_ms() const noexcept override { return host_.wall_ms(); }
@@ -61,6 +62,7 @@ class Broker final : public Clock {
   const plugin::Host& host_;
   const tenon_host_feature api_;
   Log log_;
+  DroppedMessages dropped_{*this};
   const std::filesystem::path store_root_;
 };
 

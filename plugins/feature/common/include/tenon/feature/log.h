@@ -2,6 +2,7 @@
 #pragma once
 
 #include "tenon/abi/feature.h"
+#include "tenon/feature/origin.h"
 #include "tenon/record/checkpoint.h"
 #include "tenon/record/log_reader.h"
 
@@ -34,9 +35,11 @@ class Log : public record::LogReader {
   bool commits() const noexcept { return (state().flags & TENON_STATE_COMMITS) != 0; }
 
   /// @param flags  TENON_APPEND_...
+  /// @param origins  of the first records; one whose origin has ended gets kOriginEnded
   void append(std::span<const tenon_record> records,
               std::span<tenon_append_result> results,
-              std::uint32_t flags = 0) noexcept;
+              std::uint32_t flags = 0,
+              std::span<const Origin> origins = {});
   /// @return false: the next master may or may not have the records up to `end`
   [[nodiscard]] bool await_kept(std::uint64_t end) const noexcept;
   [[nodiscard]] bool wait_safe(std::uint64_t end, std::chrono::milliseconds timeout) const noexcept;

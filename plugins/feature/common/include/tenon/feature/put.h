@@ -20,7 +20,8 @@ inline constexpr std::string_view kUndeliverableTopic = "TENON_UNDELIVERABLE";
 /// ignored. Blocks while others append. @param flags  TENON_APPEND_...
 [[nodiscard]] tenon_append_result put_message(Log& log,
                                               const proto::MessageRecord& m,
-                                              std::uint32_t flags = 0);
+                                              std::uint32_t flags = 0,
+                                              const Origin& origin = {});
 
 /// The fields that a copy of a stored record takes over; topic, queue and properties are the caller's.
 proto::MessageRecord copy_of(const proto::MessageView& view) noexcept;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tenon/base/clock.h"
+#include "tenon/feature/broker.h"
 #include "tenon/feature/exchange.h"
 #include "tenon/proto/json.h"
 
@@ -24,7 +25,7 @@ class WaitingPage {
   /// Where a list goes on. Each feature gives the numbers their meaning.
   using Cursor = std::vector<std::int64_t>;
 
-  WaitingPage(const Clock& clock, const Request& request);
+  WaitingPage(Broker& broker, const Request& request);
 
   /// Empty at the start; nothing if the request's is malformed.
   std::optional<Cursor> cursor() const;
@@ -43,6 +44,7 @@ class WaitingPage {
 
  private:
   const Clock& clock_;
+  const Log& log_;
   const proto::CommandView& request_;
   const std::uint64_t deadline_ns_;
   std::int32_t room_;
