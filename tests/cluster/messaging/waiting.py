@@ -29,7 +29,7 @@ from tests.harness.setups import Alone, RaftGroup, SyncPair
 from tests.harness.web import Web
 
 SEND_BACK, END, CHECK, DELETE_TOPIC, RESUME, LIST_DELAYED = 36, 37, 39, 215, 323, 9046
-NO_TOPIC = 17
+LOCATE, NO_TOPIC = 9041, 17
 TIMER, HALVES, RETRIES = "rmq_sys_wheel_timer", "RMQ_SYS_TRANS_HALF_TOPIC", "%RETRY%G"
 PRIORITY, DISPATCH = "_SYS_MSG_PRIORITY_", "INNER_MULTI_DISPATCH"
 HALF = {"TRAN_MSG": "true", "PGROUP": "raw-producer"}
@@ -234,6 +234,9 @@ def end_with_their_topic(setup):
     setup.settle()
     listed = json.loads(ok(master.call(LIST_DELAYED)).body)["entries"]
     assert len(listed) == 4, listed
+    for half, count in ((old_half, 0), (new_half, 2)):
+        located = ok(master.call(LOCATE, {"key": half.ext["msgId"], "topic": "T"}))
+        assert len(json.loads(located.body)["records"]) == count, located.body
     setup.set_clock("hour-ahead")
     wait_dropped(webs[master], delayed=3, scheduled=1, half=1)
     master.wait_logged("its topic was deleted", "real_topic=T")

@@ -34,6 +34,11 @@ bool is_in_transit(std::string_view topic) {
   return std::ranges::find(kTransitTopics, topic) != kTransitTopics.end();
 }
 
+bool is_waiting(std::string_view topic) {
+  return topic == proto::kScheduleTopic || topic == proto::kTimerTopic ||
+         topic == proto::kHalfTopic;
+}
+
 bool is_of_a_group(std::string_view topic) {
   return topic.starts_with(kRetryPrefix) || topic.starts_with(kDlqPrefix);
 }
@@ -202,7 +207,9 @@ class Locator {
 
   void note(const proto::MessageView& m) {
     const bool wanted = topic_.empty() || origin_topic(m) == topic_ || target_topic(m) == topic_;
-    if (!wanted || found_.contains(m.phys_offset) || !is_permitted(m)) {
+    const bool ended =
+        is_waiting(m.topic) && feature::has_ended(s_.log, feature::origin_of_waiting(m));
+    if (!wanted || ended || found_.contains(m.phys_offset) || !is_permitted(m)) {
       return;
     }
     Found& found = found_[m.phys_offset];
