@@ -3,6 +3,7 @@
 #include "block_sums.h"
 #include "segment_reader.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <cstdlib>
 #include <filesystem>
@@ -29,6 +30,18 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       const std::uint64_t next = reader.next_frame(pos, size);
       sound = next > pos && next <= size;
       pos = next;
+    }
+    const std::span all(data, size);
+    const auto read = [all](std::uint64_t pos, std::uint64_t bytes) {
+      const auto rest = all.subspan(std::min(pos, all.size()));
+      return rest.first(std::min(bytes, rest.size()));
+    };
+    const tenon::store_format::LogJudge judge(
+        {read, size, 0, size}, {.crashed = size % 2 == 0, .sealed = size / 3 * (size % 3)}, true);
+    for (std::uint64_t pos = 0; sound && pos < size;) {
+      const auto verdict = judge.at(all.subspan(pos), pos);
+      sound = verdict.ends_log() || (verdict.next > pos && verdict.next <= size);
+      pos = verdict.ends_log() ? size : verdict.next;
     }
   }
   BlockSums sums;

@@ -44,7 +44,6 @@ void index(std::span<const std::uint8_t> in) {
 
 void checkpoint(std::span<const std::uint8_t> in) {
   const Checkpoint c = parse_checkpoint(in);
-  TENON_CHECK(c.min_ms() >= 0, "minimum");
   std::uint8_t out[kCheckpointBytes] = {};
   write_checkpoint(c, out);
   const Checkpoint again = parse_checkpoint(out);

@@ -2,7 +2,9 @@ tenon_library(store_tool LAYER 5 COLD
   PUBLIC tenon::base tenon::proto tenon::store_common tenon::store_format
   SOURCES
     src/build.cpp
+    src/checksums.cpp
     src/dump.cpp
+    src/evidence.cpp
     src/exchange.cpp
     src/finding.cpp
     src/folder.cpp

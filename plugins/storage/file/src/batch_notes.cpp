@@ -1,8 +1,7 @@
 #include "batch_notes.h"
 
-#include "log_tail.h"
-
 #include "tenon/store/record.h"
+#include "tenon/store_format/torn.h"
 
 #include <memory>
 
@@ -26,7 +25,7 @@ class BatchNotesWriter {
       if (!proto::decode_message(body, m)) {
         return kNoWholeRecords;
       }
-      if (looks_torn(m.properties)) [[unlikely]] {
+      if (store_format::looks_torn(m.properties)) [[unlikely]] {
         return "the properties of a message in the batch end in a zero byte or have 512 in a row; "
                "send it by itself";
       }

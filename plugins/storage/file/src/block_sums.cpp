@@ -1,7 +1,5 @@
 #include "block_sums.h"
 
-#include "tenon/base/crc32.h"
-#include "tenon/base/endian.h"
 #include "tenon/store_format/names.h"
 
 #include <algorithm>
@@ -18,15 +16,8 @@ namespace tenon::store_file {
 
 namespace {
 
-constexpr std::size_t kSumBytes = 8;
+using store_format::kSumBytes;
 constexpr std::size_t kOpenSumFilesMax = 16;
-
-/// Linear, so that no single flipped bit passes.
-std::uint16_t check_of_sum(const BlockSum& sum, std::uint64_t block) noexcept {
-  std::uint64_t bits = (std::uint64_t{sum.bytes} << 32 | sum.crc) ^ block / kBlockBytes;
-  bits ^= bits >> 32;
-  return static_cast<std::uint16_t>(bits ^ bits >> 16 ^ 0x5a5a);
-}
 
 std::set<std::uint64_t> sum_files_in(const std::string& directory) {
   std::set<std::uint64_t> bases;
@@ -46,13 +37,9 @@ off_t sum_offset(std::uint64_t block, std::uint64_t segment_bytes) noexcept {
 
 }  // namespace
 
-BlockSum BlockSum::of(const std::uint8_t* block, std::uint64_t bytes) noexcept {
-  return {crc32(std::as_bytes(std::span(block, bytes))), static_cast<std::uint32_t>(bytes)};
-}
-
 void BlockSums::configure(const std::string& root, std::uint64_t segment_bytes, bool stale) {
   const std::scoped_lock lock(mutex_);
-  directory_ = root + "/checksums";
+  directory_ = store_format::sums_folder(root);
   segment_bytes_ = segment_bytes;
   stale_ = stale;
   open_.clear();
@@ -103,12 +90,7 @@ bool BlockSums::read(std::uint64_t block, std::span<BlockSum> out, bool may_wait
   const std::uint64_t stop = segment_end(block);
   const std::size_t count = got < 0 ? 0 : static_cast<std::size_t>(got) / kSumBytes;
   for (std::size_t i = 0; i < count && block < stop; ++i, block += kBlockBytes) {
-    const std::uint8_t* entry = &raw[i * kSumBytes];
-    const BlockSum sum{load_be<std::uint32_t>(entry), load_be<std::uint16_t>(entry + 4)};
-    if (sum.bytes <= std::min(kBlockBytes, stop - block) &&
-        load_be<std::uint16_t>(entry + 6) == check_of_sum(sum, block)) {
-      out[i] = sum;
-    }
+    out[i] = store_format::load_block_sum(&raw[i * kSumBytes], block, stop);
   }
   return true;
 }
@@ -116,10 +98,7 @@ bool BlockSums::read(std::uint64_t block, std::span<BlockSum> out, bool may_wait
 Result<> BlockSums::write(std::uint64_t block, std::span<const BlockSum> sums) {
   std::array<std::uint8_t, kPerCall * kSumBytes> raw{};
   for (std::size_t i = 0; i < sums.size(); ++i) {
-    std::uint8_t* entry = &raw[i * kSumBytes];
-    store_be(entry, sums[i].crc);
-    store_be(entry + 4, static_cast<std::uint16_t>(sums[i].bytes));
-    store_be(entry + 6, check_of_sum(sums[i], block + i * kBlockBytes));
+    store_format::store_block_sum(&raw[i * kSumBytes], block + i * kBlockBytes, sums[i]);
   }
   const std::size_t bytes = sums.size() * kSumBytes;
   const auto file = open_file(block, true);

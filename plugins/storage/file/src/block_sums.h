@@ -1,17 +1,10 @@
-// Checksums of the commit log. A record's own CRC covers only its body, so the directory `checksums`
-// has a file for each segment, of the same name, with an entry for each KiB:
-//
-//   0  4  CRC-32 of the block
-//   4  2  bytes that it covers: fewer than 1024 at the end of the log or the segment
-//   6  2  check of the entry and its position
-//
-// An entry is written only for bytes that are on the disk, so the files need no sync. One that is
-// zero or fails its check is absent, and is computed again.
+// The files of the log's checksums; see store_format/block_sum.h.
 #pragma once
 
 #include "io.h"
 
 #include "tenon/base/result.h"
+#include "tenon/store_format/block_sum.h"
 
 #include <cstdint>
 #include <map>
@@ -22,17 +15,8 @@
 
 namespace tenon::store_file {
 
-inline constexpr std::uint64_t kBlockBytes = 1024;
-
-struct BlockSum {
-  std::uint32_t crc = 0;
-  std::uint32_t bytes = 0;  ///< 0 = absent
-
-  static BlockSum of(const std::uint8_t* block, std::uint64_t bytes) noexcept;
-  bool fits(const std::uint8_t* block) const noexcept {
-    return bytes == 0 || of(block, bytes).crc == crc;
-  }
-};
+using store_format::BlockSum;
+using store_format::kBlockBytes;
 
 /// Thread: read() any; the others one at a time.
 class BlockSums {

@@ -74,21 +74,6 @@ bool is_of_same_log(const Damage& damage,
 
 }  // namespace
 
-Result<proto::MessageView> sound_record(std::span<const std::uint8_t> in,
-                                        std::uint64_t phys,
-                                        bool check_crc) {
-  const store::FrameHead head = store::peek_frame(in);
-  if (head.kind != store::FrameKind::kRecord) {
-    return Error{Errc::kCorrupt, "no record"};
-  }
-  auto m = store::parse_record(in.first(head.bytes), check_crc);
-  if (m && (m.value().total_bytes != static_cast<std::int32_t>(head.bytes) ||
-            m.value().phys_offset != static_cast<std::int64_t>(phys))) {
-    m = Error{Errc::kCorrupt, "not the record of this position"};
-  }
-  return m;
-}
-
 void Integrity::open(const std::string& root, bool ours) {
   sums_.configure(root, log_.file_bytes(), !ours);
   sealed_ = sums_.end();

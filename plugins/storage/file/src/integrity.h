@@ -9,6 +9,7 @@
 #include "tenon/abi/storage_types.h"
 #include "tenon/proto/message.h"
 #include "tenon/store/host_services.h"
+#include "tenon/store_format/frames.h"
 
 #include <boost/container/static_vector.hpp>
 
@@ -21,6 +22,8 @@
 #include <vector>
 
 namespace tenon::store_file {
+
+using store_format::sound_record;
 
 /// A range within one segment that is not served.
 struct Damage {
@@ -133,10 +136,5 @@ class Verifier {
   std::uint64_t window_to_ = 0;
   boost::container::static_vector<BlockSum, BlockSums::kPerCall> window_;
 };
-
-/// The record at the start of `in`, if it is whole and names `phys` as its position.
-Result<proto::MessageView> sound_record(std::span<const std::uint8_t> in,
-                                        std::uint64_t phys,
-                                        bool check_crc);
 
 }  // namespace tenon::store_file

@@ -178,12 +178,6 @@ bool was_not_tried(const Error& error) noexcept {
   return error.os_errno == EMFILE || error.os_errno == ENFILE || error.os_errno == ENOMEM;
 }
 
-bool is_zero(std::span<const std::uint8_t> bytes) noexcept {
-  // Each byte equals the one before it: the library compares many at a time.
-  return bytes.empty() ||
-         (bytes[0] == 0 && std::memcmp(bytes.data(), bytes.data() + 1, bytes.size() - 1) == 0);
-}
-
 bool is_hole_from(int fd, std::uint64_t from) noexcept {
   return ::lseek(fd, static_cast<off_t>(from), SEEK_DATA) < 0 && errno == ENXIO;
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "tenon/base/result.h"
+#include "tenon/store_format/torn.h"
 
 #include <cstddef>
 #include <cstdint>
@@ -102,7 +103,7 @@ Result<> remove_durably(const std::string& path);
 [[nodiscard]] bool sync_file_system(const std::string& folder);
 /// Whether a call failed as no descriptor or memory was left: it did nothing and may succeed later.
 bool was_not_tried(const Error& error) noexcept;
-bool is_zero(std::span<const std::uint8_t> bytes) noexcept;
+using store_format::is_zero;
 /// Whether a file has no blocks from there to its end; false where the file system does not tell.
 bool is_hole_from(int fd, std::uint64_t from) noexcept;
 /// Zeroes [from, to) of a mapped file and gives its blocks back where the file system can.

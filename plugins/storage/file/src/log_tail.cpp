@@ -1,23 +1,14 @@
 #include "log_tail.h"
 
-#include "tenon/proto/properties.h"
-
 #include <algorithm>
-#include <array>
 #include <cerrno>
-#include <cstring>
 #include <vector>
 
 namespace tenon::store_file {
 
 namespace {
-constexpr std::string_view kZeroCountProperty = "TENON_ZERO_BYTES";
 /// The largest folio: the page cache drops only whole ones.
 constexpr std::uint64_t kRewriteStep = 2u << 20;
-
-std::string zero_count_of(std::string_view text) {
-  return std::to_string(std::ranges::count(text, '\0'));
-}
 
 /// Leaves out pages of zeros, which may be holes: a full disk has no blocks for them.
 Result<> write_used_pages(const MappedFile& file,
@@ -42,31 +33,6 @@ Result<> write_used_pages(const MappedFile& file,
   return ok();
 }
 }  // namespace
-
-bool has_zero_sector(std::string_view text) noexcept {
-  static constexpr std::array<char, kSectorBytes> kZeros{};
-  return text.find('\0') != std::string_view::npos &&
-         ::memmem(text.data(), text.size(), kZeros.data(), kZeros.size()) != nullptr;
-}
-
-std::string with_zeros_counted(std::string_view properties) {
-  std::string text = proto::without_property(properties, kZeroCountProperty);
-  proto::append_property(text, kZeroCountProperty, zero_count_of(text));
-  return text;
-}
-
-bool is_torn(const MappedFile& file, const proto::MessageView& record) {
-  const auto end = static_cast<std::uint64_t>(record.phys_offset + record.total_bytes);
-  if (record.properties.empty() ? record.topic.ends_with('\0')
-                                : record.properties.ends_with('\0')) {
-    // Other brokers store such properties as they come. The next record in the sector shows that it is there.
-    const std::uint64_t rest = (kSectorBytes - (end - file.base()) % kSectorBytes) % kSectorBytes;
-    return is_zero({file.at(end), file.at(std::min(end + rest, file.end()))});
-  }
-  return has_zero_sector(record.properties) &&
-         proto::find_property(record.properties, kZeroCountProperty) !=
-             zero_count_of(record.properties);
-}
 
 Result<> write_again(const MappedFile& file, std::uint64_t from, std::uint64_t to) {
   const std::uint64_t end = std::min(page_up(to - file.base()), file.bytes());

@@ -1,10 +1,9 @@
 #include "segment_reader.h"
 
-#include "tenon/base/endian.h"
-#include "tenon/store/record.h"
-
 #include <algorithm>
 #include <cerrno>
+#include <memory>
+#include <optional>
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -13,7 +12,6 @@ namespace tenon::store_file {
 
 namespace {
 constexpr std::uint64_t kReaderChunkBytes = 256u << 10;
-constexpr std::uint64_t kOwnPositionEnd = proto::kRecordPhysOffsetAt + 8;
 }  // namespace
 
 SegmentReader::SegmentReader(const MappedFile& file, From from)
@@ -55,30 +53,27 @@ void SegmentReader::load(std::uint64_t from, std::uint64_t to) {
   }
 }
 
-bool SegmentReader::begins_frame(std::uint64_t pos) {
-  const auto head = at(pos, kOwnPositionEnd);
-  if (head.size() < store::kBlankBytes) {
-    return false;
-  }
-  const auto magic = load_be<std::int32_t>(&head[4]);
-  if (magic == proto::kBlankMagic) {
-    return load_be<std::uint32_t>(head.data()) == file_.end() - pos;
-  }
-  return (magic == proto::kMessageMagicV1 || magic == proto::kMessageMagicV2) &&
-         head.size() == kOwnPositionEnd &&
-         load_be<std::uint64_t>(&head[proto::kRecordPhysOffsetAt]) == pos;
+std::uint64_t SegmentReader::next_frame(std::uint64_t pos, std::uint64_t limit) {
+  return store_format::next_frame(
+      [this](std::uint64_t from, std::uint64_t bytes) { return at(from, bytes); },
+      pos,
+      limit,
+      file_.end());
 }
 
-/// Trap: a body can imitate a frame, so the search comes last.
-std::uint64_t SegmentReader::next_frame(std::uint64_t pos, std::uint64_t limit) {
-  const auto length = at(pos, 4);
-  const std::uint64_t next = pos + (length.size() < 4 ? 0 : load_be<std::uint32_t>(length.data()));
-  if (next > pos && (next == limit || (next < limit && begins_frame(next)))) {
-    return next;
-  }
-  while (++pos < limit && !begins_frame(pos)) {
-  }
-  return std::min(pos, limit);
+store_format::Segments segments_of(FileSet& files) {
+  auto read = [&files, reader = std::make_shared<std::optional<SegmentReader>>()](
+                  std::uint64_t pos, std::uint64_t bytes) -> std::span<const std::uint8_t> {
+    const MappedFile* file = files.find(pos);
+    if (file == nullptr) {
+      return {};
+    }
+    if (!reader->has_value() || &reader->value().file() != file) {
+      return reader->emplace(*file, SegmentReader::From::kCache).at(pos, bytes);
+    }
+    return reader->value().at(pos, bytes);
+  };
+  return {std::move(read), files.file_bytes(), files.first_base(), files.last_end()};
 }
 
 }  // namespace tenon::store_file

@@ -4,6 +4,8 @@
 
 #include "mapped_file.h"
 
+#include "tenon/store_format/log_judge.h"
+
 #include <cstdint>
 #include <span>
 #include <vector>
@@ -28,7 +30,6 @@ class SegmentReader {
 
  private:
   void load(std::uint64_t from, std::uint64_t to);
-  bool begins_frame(std::uint64_t pos);
 
   const MappedFile& file_;
   Fd direct_{};
@@ -37,5 +38,8 @@ class SegmentReader {
   std::uint64_t from_ = 0;        ///< offsets in the file of what is loaded
   std::uint64_t to_ = 0;
 };
+
+/// A log that is read in that way, while none of its files is removed.
+store_format::Segments segments_of(FileSet& files);
 
 }  // namespace tenon::store_file

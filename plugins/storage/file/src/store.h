@@ -200,14 +200,15 @@ class Store : private StoreState {
   Result<> open_files(const Layout& layout);
   Result<> recover_queue(const Layout& layout, const QueueFolder& folder, ConsumeQueue& queue);
   Error lost_files(const ConsumeQueue& queue);
-  std::size_t choose_start(const std::vector<std::uint64_t>& bases);
+  std::size_t choose_start(const std::vector<std::uint64_t>& bases, std::uint64_t known);
   Result<> scan_log(const tenon_recover_opts* o,
                     const std::vector<std::uint64_t>& bases,
-                    std::size_t start,
                     Scan& scan);
-  Result<> scan_files(const tenon_recover_opts* o, Scan& scan);
-  bool goes_on_behind(const MappedFile& file);
-  Result<> scan_file(const tenon_recover_opts* o, MappedFile& file, Scan& scan);
+  Result<> scan_files(const tenon_recover_opts* o, const LogJudge& judge, Scan& scan);
+  Result<> scan_file(const tenon_recover_opts* o,
+                     const LogJudge& judge,
+                     MappedFile& file,
+                     Scan& scan);
   Result<> settle(const Layout& layout, Scan& scan);
   Result<> settle_log(const Layout& layout, Scan& scan);
   Result<> settle_queue(ConsumeQueue& queue, std::uint64_t end);
@@ -396,7 +397,10 @@ class Store : private StoreState {
 
   // store_scrub.cpp
   void start_scrubber();
-  Result<std::uint64_t> step_over(MappedFile& file, Verifier& verifier, std::uint64_t pos);
+  Result<> keep_damaged(Verifier& verifier,
+                        const std::uint8_t* at,
+                        std::uint64_t pos,
+                        const Verdict& verdict);
   bool is_damaged(const Unit& unit);
   std::uint32_t verify(Verifier& verifier, const std::uint8_t* at, const tenon_extent& e);
   void suspect_entry(ConsumeQueue& queue, std::int64_t offset);

@@ -1,11 +1,11 @@
 // The append sequence: records into the log, offsets, and the queue units in line.
-#include "log_tail.h"
 #include "store.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/properties.h"
 #include "tenon/store/light_queues.h"
+#include "tenon/store_format/torn.h"
 
 namespace tenon::store_file {
 
@@ -16,7 +16,7 @@ bool is_store_wide(tenon_status s) noexcept {
 }
 
 tenon_record counting_zeros(tenon_record r, std::string& text) {
-  text = with_zeros_counted(as_text(std::as_bytes(plugin::bytes(r.properties))));
+  text = store_format::with_zeros_counted(as_text(std::as_bytes(plugin::bytes(r.properties))));
   r.properties = {reinterpret_cast<const std::uint8_t*>(text.data()), text.size()};
   return r;
 }
@@ -202,7 +202,7 @@ tenon_status Store::append(const tenon_record* recs,
     }
     tenon_append_result result{};
     result.status = whole != TENON_OK ? whole
-                    : looks_torn(as_text(std::as_bytes(plugin::bytes(r.properties))))
+                    : store_format::looks_torn(as_text(std::as_bytes(plugin::bytes(r.properties))))
                         ? append_one(counting_zeros(r, counted_text_), batch, result)
                         : append_one(r, batch, result);
     if (whole == TENON_OK && result.status < 0 && is_store_wide(result.status)) {

@@ -1,6 +1,7 @@
 // Single records that come in one call share one append, as those of a batch do.
-#include "log_tail.h"
 #include "store.h"
+
+#include "tenon/store_format/torn.h"
 
 namespace tenon::store_file {
 
@@ -19,7 +20,8 @@ std::size_t Store::collect_run(const tenon_record* recs, std::size_t stride, std
     const std::size_t bytes = store::encoded_bytes(r);
     const char* why = nullptr;
     if ((r.flags & ~kOrdinary) != 0 || !store::has_one_queue_entry(r.sys_flag) ||
-        store::check_limits(r, &why) < 0 || total + bytes > room || looks_torn(properties)) {
+        store::check_limits(r, &why) < 0 || total + bytes > room ||
+        store_format::looks_torn(properties)) {
       break;
     }
     RunRecord one{.record = &r, .bytes = bytes, .indexed = store::IndexedProperties(properties)};

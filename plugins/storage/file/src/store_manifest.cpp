@@ -11,9 +11,8 @@ std::optional<std::uint32_t> Store::log_crc_before(std::uint64_t position) {
   if (!file) {
     return std::nullopt;
   }
-  const std::uint64_t bytes = std::min(position - file->base(), kBlockBytes);
-  const auto crc =
-      crc_of_file(file->path(), position - file->base() - bytes, position - file->base(), 0);
+  const std::uint64_t from = store_format::log_crc_begin(position, log_.file_bytes());
+  const auto crc = crc_of_file(file->path(), from - file->base(), position - file->base(), 0);
   return crc ? std::optional(crc.value()) : std::nullopt;
 }
 

@@ -5,7 +5,6 @@
 
 #include "tenon/base/endian.h"
 #include "tenon/base/parallel.h"
-#include "tenon/store/light_queues.h"
 
 #include <fmt/format.h>
 
@@ -20,14 +19,6 @@ namespace tenon::store_file {
 
 namespace {
 constexpr std::uint64_t kReportNs = 5'000'000'000;
-/// Of a log without manifest or checksums, this much may have missed the disk in a crash.
-constexpr std::uint64_t kForeignTailBytes = 1u << 30;
-
-bool is_entry_of(const proto::MessageView& m, const ConsumeQueue& queue, std::int64_t offset) {
-  return offset >= m.queue_offset && m.queue_offset >= 0 &&
-         offset - m.queue_offset < offsets_taken_by(m, QueueType::kSimple) &&
-         m.queue_id == static_cast<std::int32_t>(queue.id()) && m.topic == queue.topic();
-}
 
 /// A master has to be asked first, or retention has to make room.
 bool can_be_left_to_dispatcher(const Error& error) noexcept {
@@ -256,29 +247,15 @@ Result<> Store::recover_queue(const Layout& layout,
 /// Index of the first file to scan: that of the manifest's position, or an earlier one for a rebuild.
 /// Without a manifest it is the first after a crash. After a clean stop it is the third-last, or the last if
 /// the queues have as many entries as at the stop, or the first if they have fewer; see also scan_log().
-std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases) {
+std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases, std::uint64_t known) {
   Checkpoint checkpoint;
   {
     const std::scoped_lock lock(checkpoint_mutex_);
     checkpoint = checkpoint_;
     checkpoint_.queue_units = 0;  // holds until the store is activated
   }
-  std::uint64_t known = 0;
-  found_topics_.clear();
-  for (const ConsumeQueue* queue : queues_.all()) {
-    known = std::max(known, queue->max_phys());
-    found_topics_.insert(queue->topic());
-  }
   settled_ = opened_manifest_position_;
   once_visible_ = std::max(known, settled_);
-  trusted_ = visible_limit_.load();  // what lies beyond one is for the replication to judge
-  if (trusted_ == TENON_NO_LIMIT) {
-    trusted_ = std::max({integrity_.sealed(), settled_, opening_.crashed ? 0 : known});
-  }
-  synced_ = std::max(integrity_.sealed(), settled_);
-  if (synced_ == 0) {
-    synced_ = known - std::min(known, kForeignTailBytes);
-  }
   if (opening_.proven != TENON_NO_LIMIT) {
     gaps_are_real_ = true;
     plan_rebuilds();
@@ -304,45 +281,38 @@ std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases) {
   return start;
 }
 
-/// A filler without its length is not whole, unless the log says otherwise.
-bool Store::goes_on_behind(const MappedFile& file) {
-  const MappedFile* next = log_.files().find(file.end());
-  return next != nullptr && load_be<std::uint32_t>(next->data()) != 0;
-}
-
-Result<> Store::scan_file(const tenon_recover_opts* o, MappedFile& file, Scan& scan) {
+Result<> Store::scan_file(const tenon_recover_opts* o,
+                          const LogJudge& judge,
+                          MappedFile& file,
+                          Scan& scan) {
   Verifier verifier(integrity_, true);
   std::uint64_t limit = std::min(visible_limit_.load(), scan.waits_at);
   while (scan.pos < file.end()) {
     const std::span<const std::uint8_t> rest{file.at(scan.pos),
                                              static_cast<std::size_t>(file.end() - scan.pos)};
-    const store::FrameHead head = store::peek_frame(rest);
-    if (head.kind == store::FrameKind::kBlank && (head.bytes != 0 || goes_on_behind(file))) {
+    const Verdict verdict = judge.at(rest, scan.pos);
+    const std::uint64_t next = verdict.next;
+    if (verdict.kind == Verdict::Kind::kFiller) {
       if (scan.dispatched == scan.pos && scan.pos < limit) {
-        scan.dispatched = file.end();
+        scan.dispatched = next;
       }
-      scan.pos = file.end();
+      scan.pos = next;
       return ok();
     }
-    const auto m = sound_record(rest, scan.pos, options_.check_crc);
-    if (const std::uint64_t end = scan.pos + head.bytes;
-        scan.pos < trusted_ && (!m || verifier.sound_until(rest.data(), scan.pos, end) != end)) {
-      TENON_TRY(scan.dispatched, step_over(file, verifier, scan.pos));
-      scan.stopped = std::exchange(scan.pos, scan.dispatched) == scan.dispatched;
-      if (scan.stopped) {
-        return ok();
-      }
+    if (verdict.kind == Verdict::Kind::kDamage ||
+        (!verdict.ends_log() && scan.pos < judge.trusted() &&
+         verifier.sound_until(rest.data(), scan.pos, next) != next)) {
+      TENON_TRY(keep_damaged(verifier, rest.data(), scan.pos, verdict));
+      scan.pos = scan.dispatched = next;
       continue;
     }
-    const bool cut = m && o != nullptr && TENON_HAS(o, tenon_recover_opts, judge_frame) &&
-                     o->judge_frame(o->ctx, scan.pos, {rest.data(), head.bytes}) == TENON_FRAME_CUT;
-    if (!m || cut ||
-        (opening_.crashed && scan.pos >= std::max(trusted_, synced_.load()) &&
-         is_torn(file, m.value()))) {
+    const auto& m = verdict.record;
+    if (verdict.ends_log() || !m ||
+        (o != nullptr && TENON_HAS(o, tenon_recover_opts, judge_frame) &&
+         o->judge_frame(o->ctx, scan.pos, {rest.data(), next - scan.pos}) == TENON_FRAME_CUT)) {
       scan.stopped = true;
       return ok();
     }
-    const std::uint64_t next = scan.pos + head.bytes;
     if (next > std::min(settled_, rescan_from_) && next <= std::max(limit, once_visible_)) {
       if (auto done = dispatch_record(m.value(), scan.pos); !done) {
         if (scan.pos < settled_ || !can_be_left_to_dispatcher(done.error())) {
@@ -382,13 +352,26 @@ Error Store::lost_files(const ConsumeQueue& queue) {
 /// missing still when all is read was deleted with the front of the log.
 Result<> Store::scan_log(const tenon_recover_opts* o,
                          const std::vector<std::uint64_t>& bases,
-                         std::size_t start,
                          Scan& scan) {
+  store_format::LogEvidence evidence{.crashed = opening_.crashed,
+                                     .sealed = integrity_.sealed(),
+                                     .manifest = opened_manifest_position_};
+  found_topics_.clear();
+  for (const ConsumeQueue* queue : queues_.all()) {
+    evidence.queued = std::max(evidence.queued, queue->max_phys());
+    found_topics_.insert(queue->topic());
+  }
+  if (const std::uint64_t limit = visible_limit_.load(); limit != TENON_NO_LIMIT) {
+    evidence.committed = limit;
+  }
+  const LogJudge judge(segments_of(log_.files()), evidence, options_.check_crc);
+  synced_ = judge.synced();
+  std::size_t start = choose_start(bases, evidence.queued);
   while (true) {
     gaps_are_real_ = gaps_are_real_ || start == 0;
     scan = Scan{};
     scan.pos = scan.from = scan.dispatched = bases[start];
-    const auto done = scan_files(o, scan);
+    const auto done = scan_files(o, judge, scan);
     if (done || done.error().code != Errc::kGap) {
       return done;
     }
@@ -401,7 +384,7 @@ Result<> Store::scan_log(const tenon_recover_opts* o,
   }
 }
 
-Result<> Store::scan_files(const tenon_recover_opts* o, Scan& scan) {
+Result<> Store::scan_files(const tenon_recover_opts* o, const LogJudge& judge, Scan& scan) {
   scan.reported_ns = host_.mono_ns();
   while (!scan.stopped) {
     if (o != nullptr && TENON_HAS(o, tenon_recover_opts, cancelled) && o->cancelled(o->ctx) != 0) {
@@ -411,7 +394,7 @@ Result<> Store::scan_files(const tenon_recover_opts* o, Scan& scan) {
     if (file == nullptr) {
       break;
     }
-    TENON_TRY(scan_file(o, *file, scan));
+    TENON_TRY(scan_file(o, judge, *file, scan));
     file->forget(file->base(), scan.pos);
     if (const std::uint64_t now = host_.mono_ns(); now - scan.reported_ns > kReportNs) {
       scan.reported_ns = now;
@@ -436,8 +419,7 @@ bool Store::is_record_of(const ConsumeQueue& queue,
   }
   const auto m = sound_record({file->at(unit.phys), unit.bytes}, unit.phys, false);
   if (!m || std::cmp_not_equal(m.value().total_bytes, unit.bytes) ||
-      (!is_entry_of(m.value(), queue, offset) &&
-       store::light_offset_of(m.value().properties, queue.topic()) != offset)) {
+      !store_format::names_place(m.value(), queue.topic(), queue.id(), offset)) {
     return false;
   }
   if (store_ms != nullptr) {
@@ -623,8 +605,7 @@ tenon_status Store::recover(const tenon_recover_opts* o,
     queues_.limit_mappings(opening_.crashed ? mappings - mappings / 8 : mappings / 4);
     TENON_TRY(open_files(layout));
     if (!layout.log_bases.empty()) {
-      const std::size_t start = choose_start(layout.log_bases);
-      TENON_TRY(scan_log(o, layout.log_bases, start, scan));
+      TENON_TRY(scan_log(o, layout.log_bases, scan));
       found_topics_ = {};
     }
     queues_.limit_mappings(mappings / 4);  // later there are bursts, and other parts

@@ -53,27 +53,13 @@ std::uint32_t Store::verify(Verifier& verifier, const std::uint8_t* at, const te
 }
 
 /// Recovery passes a damaged frame, which is kept for its repair.
-/// @return where the next one begins; `pos` if the log ends there
-Result<std::uint64_t> Store::step_over(MappedFile& file, Verifier& verifier, std::uint64_t pos) {
-  const std::uint64_t limit = std::min(file.end(), trusted_);
-  const auto m = sound_record({file.at(pos), limit - pos}, pos, false);
-  const std::uint64_t next =
-      m ? pos + static_cast<std::uint64_t>(m.value().total_bytes)
-        : SegmentReader(file, SegmentReader::From::kCache).next_frame(pos, limit);
-  // Every record has bytes other than zero near its end. Without them the end of the log is gone.
-  bool goes_on = limit == file.end()
-                     ? goes_on_behind(file)
-                     : !is_zero({file.at(std::max(limit, pos + 8) - 8), file.at(limit)});
-  // Several segments in a row may be lost.
-  for (const MappedFile* later = log_.files().find(file.end());
-       !goes_on && later != nullptr && later->end() <= trusted_;
-       later = log_.files().find(later->end())) {
-    goes_on = goes_on_behind(*later);
-  }
-  if (!m && next == limit && !goes_on) {
-    return pos;
-  }
-  if (verifier.sound_until(file.at(pos), pos, next) == next) {
+Result<> Store::keep_damaged(Verifier& verifier,
+                             const std::uint8_t* at,
+                             std::uint64_t pos,
+                             const Verdict& verdict) {
+  const std::uint64_t next = verdict.next;
+  const auto& m = verdict.record;
+  if (verifier.sound_until(at, pos, next) == next) {
     integrity_.note({.from = pos, .to = next, .proof = Damage::Proof::kRecords});
   }
   // Its queue and offset may be what is damaged: they are believed if they continue the queue.
@@ -85,7 +71,7 @@ Result<std::uint64_t> Store::step_over(MappedFile& file, Verifier& verifier, std
       TENON_TRY(dispatch_record(m.value(), pos));
     }
   }
-  return next;
+  return ok();
 }
 
 /// Recovery: whether a unit leads to a damaged record, rather than to none or another one.
@@ -102,8 +88,7 @@ bool Store::is_damaged(const Unit& unit) {
   }
   const std::uint64_t limit = visible_limit_.load();
   const bool was_durable = limit == TENON_NO_LIMIT ? !opening_.crashed : end <= limit;
-  return was_durable && load_be<std::uint64_t>(at + proto::kRecordPhysOffsetAt) == unit.phys &&
-         !sound_record({at, file->end() - unit.phys}, unit.phys, false);
+  return was_durable && store_format::is_broken_record({at, file->end() - unit.phys}, unit.phys);
 }
 
 /// The record of a damaged entry lies between those of its neighbours.

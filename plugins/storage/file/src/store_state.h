@@ -33,8 +33,10 @@
 
 namespace tenon::store_file {
 
+using store_format::LogJudge;
 using store_format::Manifest;
 using store_format::ManifestQueue;
+using store_format::Verdict;
 
 /// The base of Store, for nobody else. Who may touch what: see the threads in store.h.
 class StoreState {
@@ -123,8 +125,6 @@ class StoreState {
   /// Recovery: sound queues have all up to here. What they do not have was
   /// removed with its topic, which may have been made again since.
   std::uint64_t settled_ = 0;
-  /// Recovery: up to here the log was on the disk, so a bad record is damage and not its torn end.
-  std::uint64_t trusted_ = 0;
   /// Recovery: a queue has lost its units from here on to damage. By checkpoint_mutex_.
   std::uint64_t rescan_from_ = TENON_NO_LIMIT;
   /// Recovery: the end of what the queues know. It stays in them also behind a lower visible limit.
@@ -156,8 +156,8 @@ class StoreState {
 
   std::vector<RunRecord> run_{};
   std::vector<std::byte> notes_room_{};  ///< for a batch that the host has not had surveyed
-  std::string counted_text_{};  ///< properties of the record that is appended: see log_tail.h
-  std::string inner_text_{};    ///< properties of the inner batch that is appended
+  std::string counted_text_{};           ///< properties of the record that is appended: see torn.h
+  std::string inner_text_{};             ///< properties of the inner batch that is appended
   std::atomic<std::uint32_t> queue_rounds_{0};  ///< of the flusher
 
   std::vector<LightTarget> light_targets_{};  ///< of the record that is appended

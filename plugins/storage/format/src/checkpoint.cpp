@@ -2,8 +2,6 @@
 
 #include "tenon/base/endian.h"
 
-#include <algorithm>
-
 namespace tenon::store_format {
 
 namespace {
@@ -20,11 +18,6 @@ std::uint64_t checksums_stamp(const Checkpoint& c) noexcept {
          3 * static_cast<std::uint64_t>(c.logics_ms);
 }
 }  // namespace
-
-std::int64_t Checkpoint::min_ms() const noexcept {
-  const std::int64_t both = std::min(physic_ms, logics_ms);
-  return both <= 3000 ? 0 : both - 3000;
-}
 
 Checkpoint parse_checkpoint(std::span<const std::uint8_t> in) noexcept {
   Checkpoint c;

@@ -278,19 +278,6 @@ void Import::take_back() const {
   }
 }
 
-/// A body that does not fit its CRC, or a stretch without a record.
-Finding left_out(const Folder& folder, const Frame& frame) {
-  const bool body = frame.kind == Frame::Kind::kBadBody;
-  Finding f = folder.at_log(frame.at, body ? "record-crc" : "log-damage", Severity::kError);
-  f.text = body ? "left out: the body does not fit its CRC" : "left out: " + frame.text;
-  if (body) {
-    f.topic = frame.record.topic;
-    f.queue_id = frame.record.queue_id;
-    f.queue_offset = frame.record.queue_offset;
-  }
-  return f;
-}
-
 /// The recorded ones, and for the wanted topics those that only their queues show: a broker that records
 /// no deletion leaves the old messages in the log, before the one with offset 0.
 store_format::QueueOrigins origins_of(const Folder& folder, const ExportOptions& options) {
@@ -320,7 +307,7 @@ Result<Exported> write_export(const Folder& folder,
   Findings findings(options.sink, kFindingsPerFile);
   const store_format::QueueOrigins origins = origins_of(folder, options);
   const Sequence& log = folder.log();
-  LogWalk walk(log, log.first_base(), true);
+  LogWalk walk(log, log.first_base(), true, evidence_of(folder));
   Steps steps(options.progress, log.last_end() - log.first_base());
   Frame frame;
   while (walk.next(frame)) {
@@ -330,8 +317,9 @@ Result<Exported> write_export(const Folder& folder,
                         m.store_ms >= options.from_ms && m.store_ms <= options.to_ms &&
                         !(store::has_queue_entry(m.sys_flag) ? origins : folder.origins())
                              .hides(m.topic, static_cast<std::uint32_t>(m.queue_id), frame.at);
-    if (frame.kind == Frame::Kind::kDamage || (wanted && frame.kind == Frame::Kind::kBadBody)) {
-      findings.add(left_out(folder, frame));
+    if (frame.kind == Frame::Kind::kDamage || (wanted && frame.kind != Frame::Kind::kRecord)) {
+      frame.text.insert(0, "left out: ");
+      findings.add(finding_of(folder, frame));
     } else if (wanted) {
       TENON_TRY(out.add(log.at(frame.at, frame.bytes)));
       done.count(m);

@@ -461,7 +461,17 @@ void Folder::list_marks() {
              "has {} bytes, {} are expected", content.size(), store_format::kCheckpointBytes));
   }
   checkpoint_ = store_format::parse_checkpoint(content);
-  checkpoint_.checksums = checkpoint_.checksums && fs::exists(root_ + "/checksums", ec);
+}
+
+std::optional<store_format::Manifest> Folder::read_manifest() const {
+  const auto file = ReadFile::open(store_format::manifest_path(root_));
+  if (!file || !checkpoint_.checksums) {
+    return std::nullopt;
+  }
+  const auto bytes = file.value()->bytes();
+  auto manifest =
+      store_format::parse_manifest({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
+  return manifest ? std::optional(std::move(manifest).value()) : std::nullopt;
 }
 
 const QueueFiles* Folder::find_queue(std::string_view topic, std::uint32_t id) const noexcept {

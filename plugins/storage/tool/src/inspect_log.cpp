@@ -77,7 +77,6 @@ Result<Inspection> Inspector::run() {
   check_chains();
   TENON_TRY(walk_queues());
   missing_queues();
-  choose_cut();
   findings_.finish();
   result_.errors = findings_.errors();
   result_.warnings = findings_.warnings();
@@ -95,24 +94,74 @@ bool Inspector::is_damaged(std::uint64_t pos) const noexcept {
 Result<> Inspector::walk_log() {
   const Sequence& log = folder_.log();
   result_.log_min = log.first_base();
-  LogWalk walk(log, log.first_base(), options_.check_crc);
+  result_.evidence = evidence_of(folder_);
+  LogWalk walk(log, log.first_base(), options_.check_crc, result_.evidence);
   Steps steps(options_.progress, total_bytes_);
   Frame frame;
   while (walk.next(frame)) {
     TENON_TRY(steps.next(frame.at - result_.log_min));
-    switch (frame.kind) {
-      case Frame::Kind::kBlank:
-        break;
-      case Frame::Kind::kRecord:
-        see_record(frame);
-        break;
-      default:
-        see_bad(frame);
-        break;
+    if (const auto cut_at = walk.cut_at(); cut_at && !folder_.snapshot()) {
+      LogCut& cut = result_.cut ? *result_.cut : result_.cut.emplace(LogCut{.at = *cut_at});
+      cut.bytes += frame.bytes;
+      cut.records += frame.has_record() && frame.at > cut.at ? 1 : 0;
+    }
+    if (frame.kind != Frame::Kind::kRecord && frame.kind != Frame::Kind::kBlank) {
+      see_bad(frame);
+    }
+    const bool fits = fits_checksums(frame);
+    if (fits && frame.kind == Frame::Kind::kRecord) {
+      see_record(frame);
+    } else if (frame.has_record()) {
+      see_withheld(frame, fits);
     }
   }
   result_.log_end = std::max(walk.end(), result_.log_min);
   return ok();
+}
+
+/// Tells once of each row of frames that do not.
+bool Inspector::fits_checksums(const Frame& frame) {
+  if (folder_.snapshot() || !options_.check_crc || frame.kind == Frame::Kind::kDamage ||
+      frame.kind == Frame::Kind::kTail) {
+    return true;
+  }
+  const std::uint64_t end = frame.at + frame.bytes;
+  const std::uint64_t differs_at = checksums_.sound_until(frame.at, end);
+  if (differs_at == end) {
+    return true;
+  }
+  if (std::exchange(differs_until_, end) != frame.at && !is_damaged(frame.at - 1)) {
+    Finding f = at_log(differs_at, "log-checksum", Severity::kError);
+    f.text = "the log differs from its checksums here; a broker serves no message of such a KiB";
+    add(std::move(f));
+  }
+  return false;
+}
+
+void Inspector::note_damaged(const Frame& frame) {
+  if (damaged_.empty() || damaged_.back().to != frame.at) {
+    damaged_.push_back({.from = frame.at});
+  }
+  damaged_.back().to = frame.at + frame.bytes;
+}
+
+/// A whole record that is not served. Its queue and offset may be what is damaged: as at a start, they
+/// are believed if they continue the queue.
+void Inspector::see_withheld(const Frame& frame, bool fits) {
+  const proto::MessageView& m = frame.record;
+  const auto queue =
+      result_.queues.find(QueueKey(std::string(m.topic), static_cast<std::uint32_t>(m.queue_id)));
+  const bool believed =
+      m.queue_offset == (queue == result_.queues.end() ? 0 : queue->second.log_next);
+  if (!fits || !believed) {
+    note_damaged(frame);
+  }
+  if (believed) {
+    see_record(frame);
+  } else {
+    ++result_.records;
+    result_.doubted.push_back(frame.at);
+  }
 }
 
 void Inspector::see_record(const Frame& frame) {
@@ -138,7 +187,9 @@ void Inspector::see_record(const Frame& frame) {
   ++result_.records;
   result_.record_bytes += frame.bytes;
   result_.last_store_ms = std::max(result_.last_store_ms, m.store_ms);
-  match_index(m);
+  if (!is_damaged(frame.at)) {
+    match_index(m);
+  }
   if (store::has_queue_entry(m.sys_flag)) {
     if (!folder_.is_deleted(m)) {
       see_queue(m);
@@ -209,18 +260,10 @@ void Inspector::see_queue(const proto::MessageView& m) {
 }
 
 void Inspector::see_bad(const Frame& frame) {
-  bad_at_.push_back(frame.at);
   const bool tail = frame.kind == Frame::Kind::kTail;
-  if (frame.kind == Frame::Kind::kBadBody) {
+  if (frame.has_record()) {
     ++result_.bad_records;
-    Finding f = at_log(frame.at, "record-crc", Severity::kError);
-    f.topic = frame.record.topic;
-    f.queue_id = frame.record.queue_id;
-    f.queue_offset = frame.record.queue_offset;
-    f.text = fmt::format("the body of {} bytes does not fit its CRC", frame.record.body.size());
-    add(std::move(f));
-    // The rest of it is whole: its unit and its keys are checked like others.
-    see_record(frame);
+    add(finding_of(folder_, frame));
     return;
   }
   if (tail) {
@@ -229,55 +272,9 @@ void Inspector::see_bad(const Frame& frame) {
     }
   } else {
     ++result_.damages;
-    damaged_.push_back({frame.at, frame.at + frame.bytes});
+    note_damaged(frame);
   }
-  Finding f = at_log(
-      frame.at, tail ? "log-tail" : "log-damage", tail ? Severity::kWarning : Severity::kError);
-  f.text = frame.text;
-  add(std::move(f));
-}
-
-/// The file that recovery begins with, as the plug-in chooses it: the third-last after a clean stop,
-/// else the newest that the checkpoint covers; never behind what the queues know (spec: store §13.3).
-std::uint64_t Inspector::recovery_start() const {
-  const auto& files = folder_.log().files();
-  std::size_t start = files.size() > 3 ? files.size() - 3 : 0;
-  if (folder_.abort()) {
-    for (start = files.size() - 1; start > 0; --start) {
-      proto::MessageView m;
-      if (read_record(folder_.log().at(files[start].base), files[start].base, m) &&
-          m.store_ms != 0 && m.store_ms <= folder_.checkpoint().min_ms()) {
-        break;
-      }
-    }
-  }
-  while (start > 0 && files[start].base > known_) {
-    --start;
-  }
-  return files[start].base;
-}
-
-void Inspector::choose_cut() {
-  if (folder_.log().empty() || bad_at_.empty() || folder_.snapshot()) {
-    return;
-  }
-  // A broker that keeps checksums steps over damage, which a peer may repair.
-  const std::uint64_t from =
-      std::max(recovery_start(), folder_.checkpoint().checksums ? known_ : 0);
-  const auto at = std::lower_bound(bad_at_.begin(), bad_at_.end(), from);
-  if (at == bad_at_.end()) {
-    return;
-  }
-  LogCut cut;
-  cut.at = *at;
-  LogWalk walk(folder_.log(), cut.at, false);
-  Frame frame;
-  while (walk.next(frame)) {
-    const bool whole = frame.kind == Frame::Kind::kRecord;
-    cut.records += whole && (frame.at > cut.at) ? 1 : 0;
-    cut.bytes += frame.bytes;
-  }
-  result_.cut = cut;
+  add(finding_of(folder_, frame));
 }
 
 }  // namespace tenon::store_tool

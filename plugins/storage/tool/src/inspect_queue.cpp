@@ -46,14 +46,7 @@ Finding Inspector::at_unit(const QueueFiles& files,
 }
 
 void Inspector::read_manifest() {
-  const auto file = ReadFile::open(store_format::manifest_path(folder_.root()));
-  if (!file || !folder_.checkpoint().checksums) {  // another broker may have written since
-    return;
-  }
-  const auto bytes = file.value()->bytes();
-  const auto manifest =
-      store_format::parse_manifest({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
-  if (manifest) {
+  if (const auto manifest = folder_.read_manifest()) {
     dispatched_ = manifest.value().position;
     for (const auto& listed : manifest.value().queues) {
       dispatched_ends_[QueueKey(listed.topic, listed.id)] = listed.next_offset;
@@ -273,6 +266,7 @@ void Inspector::check_unit(const QueueFiles& files,
     return;
   }
   if (is_damaged(unit.phys)) {
+    state.damaged.push_back(placed);
     return;  // told where it is
   }
   proto::MessageView m;
@@ -284,12 +278,10 @@ void Inspector::check_unit(const QueueFiles& files,
   }
   auto [text, only_tags_code] = differs(files, placed, m);
   if (text.empty()) {
-    known_ = std::max(known_, unit.phys + unit.bytes);
     return;
   }
   // Delay levels are configured: with others the delivery times only look wrong.
   if (store::delay_level_of(m) > 0 && only_tags_code) {
-    known_ = std::max(known_, unit.phys + unit.bytes);
     const bool was_wrong = state.wrong;
     wrong("delay-level", Severity::kWarning, text + " with these delay levels");
     state.wrong = was_wrong;

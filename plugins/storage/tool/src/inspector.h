@@ -2,6 +2,8 @@
 // index, the queues.
 #pragma once
 
+#include "checksums.h"
+
 #include "tenon/proto/inner_batch.h"
 #include "tenon/store_tool/inspect.h"
 #include "tenon/store_tool/log_walk.h"
@@ -57,8 +59,9 @@ class Inspector {
   void see_queue(const proto::MessageView& m);
   void see_light_queues(const proto::MessageView& m);
   void see_bad(const Frame& frame);
-  void choose_cut();
-  std::uint64_t recovery_start() const;
+  bool fits_checksums(const Frame& frame);
+  void see_withheld(const Frame& frame, bool fits);
+  void note_damaged(const Frame& frame);
   // inspect_index.cpp
   void match_index(const proto::MessageView& m);
   void match_entry(const proto::MessageView& m, std::size_t nth);
@@ -103,9 +106,9 @@ class Inspector {
   Findings findings_;
   Inspection result_{};
   IndexStream stream_;
-  std::vector<Range> damaged_{};         ///< ascending
-  std::vector<std::uint64_t> bad_at_{};  ///< where recovery would stop, ascending
-  std::uint64_t known_ = 0;              ///< end of the last record that a good unit has
+  std::vector<Range> damaged_{};  ///< ascending
+  Checksums checksums_{folder_};
+  std::uint64_t differs_until_ = UINT64_MAX;  ///< end of the last frame that fails its checksums
   /// Where dispatch stood at the stop, and the queues' ends there. What follows was not committed.
   std::uint64_t dispatched_ = UINT64_MAX;
   std::map<QueueKey, std::int64_t> dispatched_ends_{};

@@ -1,126 +1,128 @@
 #include "tenon/store_tool/log_walk.h"
 
-#include "tenon/base/crc32.h"
-#include "tenon/base/endian.h"
-#include "tenon/store/record.h"
-
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cstring>
 
 namespace tenon::store_tool {
 
+using store_format::Verdict;
+
 namespace {
 
-constexpr std::size_t kRecordTailZeros = 8;
-
-/// Position of the next record behind the start of `in`, which lies at `phys`; in.size() if there is
-/// none. A record says its own position, so that data that looks like one is not taken for one.
-std::size_t find_record(std::span<const std::uint8_t> in, std::uint64_t phys) {
-  static constexpr std::uint8_t kMagicStart[] = {0xda, 0xa3, 0x20};
-  proto::MessageView m;
-  std::size_t at = 5;
-  while (at < in.size()) {
-    const void* found = ::memmem(in.data() + at, in.size() - at, kMagicStart, sizeof kMagicStart);
-    if (found == nullptr) {
-      break;
-    }
-    at = static_cast<std::size_t>(static_cast<const std::uint8_t*>(found) - in.data());
-    const std::size_t begin = at - 4;
-    if (read_record(in.subspan(begin), phys + begin, m)) {
-      return begin;
-    }
-    ++at;
-  }
-  return in.size();
+store_format::ReadLog reader_of(const Sequence& log) {
+  return [&log](std::uint64_t pos, std::uint64_t bytes) {
+    const auto rest = log.at(pos);
+    return rest.first(std::min(bytes, rest.size()));
+  };
 }
 
 }  // namespace
 
 bool read_record(std::span<const std::uint8_t> in, std::uint64_t phys, proto::MessageView& out) {
-  const store::FrameHead head = store::peek_frame(in);
-  if (head.kind != store::FrameKind::kRecord) {
-    return false;
+  const auto m = store_format::sound_record(in, phys, false);
+  if (m) {
+    out = m.value();
   }
-  auto m = store::parse_record(in.first(head.bytes), false);
-  if (!m || m.value().total_bytes != static_cast<std::int32_t>(head.bytes) ||
-      m.value().phys_offset != static_cast<std::int64_t>(phys)) {
-    return false;
-  }
-  out = m.value();
-  return true;
+  return m.has_value();
 }
+
+Finding finding_of(const Folder& folder, const Frame& frame) {
+  Finding f = folder.at_log(frame.at, "log-damage", Severity::kError);
+  f.text = frame.text;
+  if (frame.kind == Frame::Kind::kTail) {
+    f.kind = "log-tail";
+    f.severity = Severity::kWarning;
+  } else if (frame.has_record()) {
+    f.kind = frame.kind == Frame::Kind::kTorn ? "record-torn" : "record-crc";
+    f.topic = frame.record.topic;
+    f.queue_id = frame.record.queue_id;
+    f.queue_offset = frame.record.queue_offset;
+  }
+  return f;
+}
+
+LogWalk::LogWalk(const Sequence& log,
+                 std::uint64_t from,
+                 bool check_crc,
+                 const store_format::LogEvidence& evidence)
+    : log_(log),
+      judge_({reader_of(log),
+              std::max<std::uint64_t>(log.file_bytes(), 1),
+              log.first_base(),
+              log.last_end()},
+             evidence,
+             check_crc),
+      pos_(std::max(from, log.first_base())) {}
 
 bool LogWalk::next(Frame& frame) {
-  if (!begun_) {
-    begun_ = true;
-    pos_ = std::max(pos_, log_.first_base());
-    end_ = pos_;
-  }
   frame = Frame{};
-  while (!finished_) {
-    const SequenceFile* file = log_.file_of(pos_);
-    if (file == nullptr) {
-      const SequenceFile* behind = log_.file_behind(pos_);
-      if (behind == nullptr) {
-        return false;
-      }
-      pos_ = behind->base;  // a missing file: the folder has a finding
-      continue;
-    }
-    return step(log_.at(pos_), frame);
+  if (!finished_ && log_.file_of(pos_) == nullptr) {
+    const SequenceFile* behind =
+        log_.file_behind(pos_);  // a missing file: the folder has a finding
+    finished_ = behind == nullptr;
+    pos_ = finished_ ? pos_ : behind->base;
   }
-  return false;
+  return !finished_ && step(frame);
 }
 
-bool LogWalk::step(std::span<const std::uint8_t> rest, Frame& frame) {
-  const std::uint64_t file_end = log_.file_of(pos_)->base + log_.file_bytes();
+bool LogWalk::step(Frame& frame) {
   frame.at = pos_;
-  if (store::peek_frame(rest).kind == store::FrameKind::kBlank) {
+  Verdict verdict = judge_.at(log_.at(pos_), pos_);
+  if (verdict.ends_log() && !cut_at_) {
+    cut_at_ = pos_;
+  }
+  if (verdict.record) {
+    frame.record = *verdict.record;
+    if (verdict.kind == Verdict::Kind::kTorn) {
+      frame.kind = Frame::Kind::kTorn;
+      frame.text = "the properties have zeros where a sector has missed the disk";
+    } else if (verdict.kind != Verdict::Kind::kRecord) {
+      frame.kind = Frame::Kind::kBadBody;
+      frame.text =
+          fmt::format("the body of {} bytes does not fit its CRC", frame.record.body.size());
+    }
+  } else if (verdict.kind == Verdict::Kind::kFiller) {
     frame.kind = Frame::Kind::kBlank;
-    frame.bytes = file_end - pos_;
-    pos_ = end_ = file_end;
+  } else if (verdict.kind == Verdict::Kind::kDamage) {
+    for (; verdict.kind == Verdict::Kind::kDamage && !verdict.record;
+         verdict = judge_.at(log_.at(end_), end_)) {
+      end_ = verdict.next;
+    }
+    pass_damage(frame, end_);
     return true;
+  } else {
+    return search(frame);
   }
-  if (!read_record(rest, pos_, frame.record)) {
-    return damage(rest, frame);
-  }
-  const bool good = !check_crc_ || frame.record.body.empty() ||
-                    crc32_java(frame.record.body) == frame.record.body_crc;
-  frame.kind = good ? Frame::Kind::kRecord : Frame::Kind::kBadBody;
-  frame.bytes = static_cast<std::uint64_t>(frame.record.total_bytes);
-  pos_ = end_ = pos_ + frame.bytes;
+  frame.bytes = verdict.next - pos_;
+  pos_ = end_ = verdict.next;
   return true;
 }
 
-bool LogWalk::damage(std::span<const std::uint8_t> rest, Frame& frame) {
-  // Only what has data is searched: the rest of a file may be a gigabyte of hole. A record may end
-  // with two zeros, the length of its properties.
-  const auto searched = [](std::span<const std::uint8_t> in, std::size_t data) {
-    return in.first(std::min(data + kRecordTailZeros, in.size()));
-  };
-  const auto used = static_cast<std::size_t>(log_.data_end(pos_) - pos_);
-  const std::size_t found = find_record(searched(rest, used), pos_);
-  std::uint64_t next = found < used ? pos_ + found : 0;
-  for (const SequenceFile* f = log_.file_behind(pos_); next == 0 && f != nullptr;
-       f = log_.file_behind(f->base)) {
-    const auto content = log_.at(f->base);
-    const auto data = static_cast<std::size_t>(log_.data_end(f->base) - f->base);
-    proto::MessageView m;
-    if (read_record(content, f->base, m)) {
-      next = f->base;
-    } else if (const std::size_t at = find_record(searched(content, data), f->base); at < data) {
-      next = f->base + at;
+void LogWalk::pass_damage(Frame& frame, std::uint64_t next) {
+  const bool zeros = log_.data_end(pos_) == pos_;
+  frame.kind = Frame::Kind::kDamage;
+  frame.bytes = next - pos_;
+  frame.text = fmt::format(
+      "{}; the next is at {}", zeros ? "zeros in place of a record" : "no record", next);
+  pos_ = next;
+}
+
+/// For a whole record behind the end. Only what has data is searched: the rest of a file may be a
+/// gigabyte of hole.
+bool LogWalk::search(Frame& frame) {
+  std::uint64_t used = 0;
+  for (const SequenceFile* f = log_.file_of(pos_); f != nullptr; f = log_.file_behind(f->base)) {
+    std::uint64_t at = std::max(pos_, f->base);
+    const std::uint64_t data = log_.data_end(at);
+    used += data - at;
+    for (proto::MessageView m; at < data;
+         at = store_format::next_frame(reader_of(log_), at, data, f->base + log_.file_bytes())) {
+      if (read_record(log_.at(at), at, m)) {
+        pass_damage(frame, at);
+        return true;
+      }
     }
-  }
-  if (next != 0) {
-    frame.kind = Frame::Kind::kDamage;
-    frame.bytes = next - pos_;
-    frame.text = used == 0 ? fmt::format("zeros in place of a record; the next is at {}", next)
-                           : fmt::format("no record; the next is at {}", next);
-    pos_ = next;
-    return true;
   }
   finished_ = true;
   frame.kind = Frame::Kind::kTail;

@@ -1,5 +1,6 @@
 #include "tenon/store_tool/repair.h"
 
+#include "checksums.h"
 #include "light_entries.h"
 
 #include "tenon/proto/inner_batch.h"
@@ -79,6 +80,7 @@ class Work {
  private:
   Result<> write_new();
   Result<> keep_expired(const QueueKey& key, QueueBuilder& builder) const;
+  Result<> keep_damaged(const QueueKey& key, std::uint64_t phys, std::int64_t offset);
   Result<> add(const proto::MessageView& m);
   Result<> put(const QueueKey& key, const PlacedUnit& placed);
   Result<> cut_log();
@@ -92,8 +94,9 @@ class Work {
   std::string root_;
   std::string side_;
   std::map<QueueKey, std::unique_ptr<QueueBuilder>> queues_{};
+  std::map<QueueKey, std::span<const PlacedUnit>> damaged_{};  ///< units that are still to be kept
   IndexBuilder index_;
-  std::uint64_t end_ = 0;
+  std::uint64_t end_ = plan_.found.cut ? plan_.found.cut->at : plan_.found.log_end;
   std::int64_t last_store_ms_ = 0;
 };
 
@@ -113,6 +116,23 @@ Result<> Work::keep_expired(const QueueKey& key, QueueBuilder& builder) const {
     if (const auto placed = unit_at(*files, number)) {
       TENON_TRY(builder.put(*placed));
     }
+  }
+  return ok();
+}
+
+/// The units of damaged records before phys, up to that offset: a damaged message is not skipped.
+Result<> Work::keep_damaged(const QueueKey& key, std::uint64_t phys, std::int64_t offset) {
+  const auto found = damaged_.find(key);
+  if (found == damaged_.end()) {
+    return ok();
+  }
+  for (auto& units = found->second; !units.empty() && units[0].unit.phys < phys;
+       units = units.subspan(1)) {
+    PlacedUnit kept = units[0];
+    if (store_format::is_ext_address(kept.unit.tags_code)) {
+      kept.unit.tags_code = 0;  // the extension goes; the scrub mends this once the record is sound
+    }
+    TENON_TRY(kept.offset <= offset ? queues_.at(key)->put(kept) : ok());
   }
   return ok();
 }
@@ -162,7 +182,12 @@ Result<> Work::put(const QueueKey& key, const PlacedUnit& placed) {
   const auto state = plan_.found.queues.find(key);
   const bool earlier_life =
       state != plan_.found.queues.end() && placed.unit.phys < state->second.restart;
-  return earlier_life ? Result<>(ok()) : queue->second->put(placed);
+  if (earlier_life) {
+    return ok();
+  }
+  TENON_TRY(keep_damaged(key, placed.unit.phys, placed.offset - 1));
+  TENON_TRY(keep_damaged(key, placed.unit.phys + 1, placed.end() - 1));
+  return queue->second->put(placed);
 }
 
 Result<> Work::build() {
@@ -184,23 +209,23 @@ Result<> Work::write_new() {
                                        folder_.queue_file_bytes(type));
     TENON_TRY(keep_expired(key, *builder));
     queues_.emplace(key, std::move(builder));
-  }
-  const std::uint64_t stop = plan_.found.cut ? plan_.found.cut->at : ~std::uint64_t{0};
-  const std::uint64_t first = folder_.log().first_base();
-  LogWalk walk(folder_.log(), first, false);
-  Steps steps(options_.inspect.progress, std::min(stop, folder_.log().last_end()) - first);
-  Frame frame;
-  end_ = first;
-  while (walk.next(frame) && frame.at < stop) {
-    TENON_TRY(steps.next(frame.at - first));
-    if (frame.kind == Frame::Kind::kRecord) {
-      TENON_TRY(add(frame.record));
+    if (const auto state = plan_.found.queues.find(key);
+        state != plan_.found.queues.end() && !state->second.damaged.empty()) {
+      damaged_[key] = state->second.damaged;
     }
-    if (frame.kind == Frame::Kind::kRecord || frame.kind == Frame::Kind::kBlank) {
-      end_ = frame.at + frame.bytes;
+  }
+  const std::uint64_t first = folder_.log().first_base();
+  LogWalk walk(folder_.log(), first, false, plan_.found.evidence);
+  Steps steps(options_.inspect.progress, end_ - first);
+  Frame frame;
+  while (walk.next(frame) && frame.at < end_) {
+    TENON_TRY(steps.next(frame.at - first));
+    if (frame.has_record() && !std::ranges::binary_search(plan_.found.doubted, frame.at)) {
+      TENON_TRY(add(frame.record));
     }
   }
   for (const auto& queue : queues_) {
+    TENON_TRY(keep_damaged(queue.first, end_, store_format::kQueueOffsetMax));
     TENON_TRY(queue.second->finish());
   }
   return index_.finish();
@@ -266,7 +291,7 @@ Result<> Work::follow_end() const {
 store_format::Checkpoint Work::new_checkpoint() const {
   store_format::Checkpoint c;
   c.physic_ms = c.logics_ms = last_store_ms_;
-  c.checksums = folder_.checkpoint().checksums && !plan_.found.cut;
+  c.checksums = folder_.checkpoint().checksums;
   if (plan_.index) {
     c.index_ms = index_.complete_ms();
     c.index_last = index_.last_phys();
@@ -285,13 +310,23 @@ store_format::Checkpoint Work::new_checkpoint() const {
 }
 
 Result<> Work::swap() {
-  // From here on a death is a crash, and without a checkpoint its recovery reads the whole log.
+  // From here on a death leads to a start that compares the queues with the log. That start must keep
+  // what this one would: the checksums stay valid, and without any a clean stop does not become a crash
+  // while the log has damage, at which it would be cut.
+  const Inspection& found = plan_.found;
+  const bool needs_clean_stop =
+      !folder_.checkpoint().checksums && found.damages + found.bad_records > 0 && !found.cut;
   // Trap: the marker may be a link to the lock, which closing it would drop.
-  if (std::error_code unknown; !fs::exists(root_ + "/abort", unknown)) {
+  if (std::error_code unknown; !needs_clean_stop && !fs::exists(root_ + "/abort", unknown)) {
     TENON_TRY(write_file(root_ + "/abort", {}));
   }
-  TENON_TRY(move_path(root_ + "/checkpoint", side_ + "/checkpoint"));
+  if (std::error_code unknown; fs::exists(root_ + "/checkpoint", unknown)) {
+    TENON_TRY(copy_file(root_ + "/checkpoint", side_ + "/checkpoint"));
+  }
+  TENON_TRY(save_checkpoint(side_ + "/new", {.checksums = folder_.checkpoint().checksums}));
+  TENON_TRY(move_path(side_ + "/new/checkpoint", root_ + "/checkpoint"));
   TENON_TRY(sync_folder(root_));
+  TENON_TRY(Checksums(folder_).cut(end_));
   TENON_TRY(cut_log());
   TENON_TRY(follow_end());
   for (const QueueKey& key : plan_.queues) {

@@ -126,7 +126,7 @@ TEST_SUITE("store_tool/origins") {
   }
 
   TEST_CASE_FIXTURE(DeletedTopic, "a repair that cuts the log takes the deletion along") {
-    std::filesystem::remove_all(root / "checksums");
+    std::filesystem::rename(root / "checkpoint", root / "abort");  // a crash that left no proof
     write_at(root / "commitlog/00000000000000000000", last_old + 4, "junk");
     repair_all();
     CHECK(open_store(root.path())->origins().highest() == last_old);

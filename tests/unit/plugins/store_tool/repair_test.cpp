@@ -229,6 +229,7 @@ TEST_SUITE("store_tool/repair") {
       }
     }
     REQUIRE(log.finish().has_value());
+    REQUIRE(store_tool::write_file((root / "abort").string(), {}).has_value());
     const auto done = store_tool::repair(root.string(), options_of(true, false));
     REQUIRE_MESSAGE(done.has_value(), done.error().detail);
     CHECK(done.value().found.cut->records == 2);

@@ -28,9 +28,6 @@ struct Checkpoint {
   std::uint64_t index_last = 0;   ///< record of the newest entry of the index then; 0 = none
   std::uint64_t queue_units = 0;  ///< sum of the ends of all queues at a clean stop; 0 = not known
   bool checksums = false;         ///< no program that does not keep them has changed the log since
-
-  /// Store time up to which log and queues are on the disk for sure.
-  std::int64_t min_ms() const noexcept;
 };
 
 /// A short file is all zero; what is missing behind the three times counts as zero.

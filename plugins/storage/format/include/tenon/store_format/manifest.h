@@ -8,6 +8,7 @@
 
 #include "tenon/base/result.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -57,6 +58,11 @@ struct Manifest {
 
   bool operator==(const Manifest&) const = default;
 };
+
+/// Where the bytes of Manifest::log_crc begin, for a position above 0.
+inline std::uint64_t log_crc_begin(std::uint64_t position, std::uint64_t segment_bytes) noexcept {
+  return position - std::min<std::uint64_t>((position - 1) % segment_bytes + 1, 1024);
+}
 
 std::string manifest_path(const std::string& root);
 std::string encode_manifest(const Manifest& manifest);

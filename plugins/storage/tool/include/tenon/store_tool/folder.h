@@ -7,6 +7,7 @@
 #include "tenon/store_format/checkpoint.h"
 #include "tenon/store_format/index.h"
 #include "tenon/store_format/log_folders.h"
+#include "tenon/store_format/manifest.h"
 #include "tenon/store_format/queue_origins.h"
 #include "tenon/store_format/unit.h"
 #include "tenon/store_tool/finding.h"
@@ -78,6 +79,8 @@ class Folder {
   store_format::IndexShape index_shape() const noexcept { return index_shape_; }
   bool has_index_files() const noexcept { return has_index_files_; }
   const store_format::Checkpoint& checkpoint() const noexcept { return checkpoint_; }
+  /// Nothing if it is missing or damaged, or another broker may have written since.
+  std::optional<store_format::Manifest> read_manifest() const;
   /// Deleted topics, and queues that do not begin with their first record in the log.
   const store_format::QueueOrigins& origins() const noexcept { return origins_; }
   /// Whether a record is of a topic that was deleted since.

@@ -3,6 +3,7 @@
 
 #include "tenon/base/result.h"
 #include "tenon/proto/message.h"
+#include "tenon/store_format/log_judge.h"
 #include "tenon/store_tool/finding.h"
 #include "tenon/store_tool/folder.h"
 #include "tenon/store_tool/progress.h"
@@ -55,6 +56,7 @@ struct QueueState {
   bool wrong = false;  ///< has to be made anew, or goes on at the next start
   /// Units before log_first that are right: [file_begin, expired_end).
   std::int64_t expired_end = 0;
+  std::vector<PlacedUnit> damaged{};  ///< units of damaged records, which wait for their repair
 };
 
 /// Where recovery ends the log, if that is not its end.
@@ -66,7 +68,7 @@ struct LogCut {
 
 struct Inspection {
   std::uint64_t log_min = 0;
-  std::uint64_t log_end = 0;  ///< behind the last record
+  std::uint64_t log_end = 0;  ///< behind the last record, or the last damage that a start keeps
   std::uint64_t records = 0;
   std::uint64_t record_bytes = 0;
   std::uint64_t bad_records = 0;  ///< body does not fit its CRC
@@ -77,7 +79,10 @@ struct Inspection {
   std::uint64_t units = 0;
   std::uint64_t index_items = 0;
   bool index_wrong = false;
+  store_format::LogEvidence evidence{};
   std::optional<LogCut> cut{};
+  /// Ascending positions of damaged records whose queue and offset are not believed.
+  std::vector<std::uint64_t> doubted{};
   std::uint64_t errors = 0;
   std::uint64_t warnings = 0;
 };
