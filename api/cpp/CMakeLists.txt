@@ -4,6 +4,7 @@ tenon_library(plugin LAYER 1
   HEADERS
     include/tenon/plugin.hpp
     include/tenon/plugin/host.hpp
+    include/tenon/plugin/deletion_record.hpp
     include/tenon/plugin/inner_batch.hpp
     include/tenon/plugin/instance.hpp
     include/tenon/plugin/log.hpp

@@ -1,11 +1,12 @@
 tenon_library(broker LAYER 4
-  PUBLIC tenon::base tenon::config tenon::tls tenon::host tenon::record
+  PUBLIC tenon::base tenon::config tenon::tls tenon::host tenon::record tenon::plugin
   PRIVATE tenon::net tenon::proto tenon::api
   EXTERNAL tenon_ext_boost
   ALONE src/util/snapshot.cpp
   SOURCES
     src/log/waiters.cpp
     src/log/breaks.cpp
+    src/log/deletion_log.cpp
     src/log/log.cpp
     src/log/retention.cpp
     src/log/trusted_time.cpp
@@ -81,6 +82,7 @@ tenon_library(broker LAYER 4
     src/log/log_role.cpp
     src/log/log_view.cpp
     src/role/draining.cpp
+    src/role/deletion_records.cpp
     src/role/deletions.cpp
     src/role/role_status.cpp
     src/admin/admin_role.cpp

@@ -79,6 +79,7 @@ tenon_cluster_test(classic KILL_LOOP)
 
 tenon_cluster_test(groups.clocks JOBS 4 NEEDS ${raft})
 tenon_cluster_test(groups.confirmed JOBS 3 NEEDS ${raft})
+tenon_cluster_test(groups.deletions JOBS 3 NEEDS ${raft})
 tenon_cluster_test(groups.dev_groups ARGUMENTS ${modes_without_raft})
 tenon_cluster_test(groups.forwarding JOBS 4 NEEDS ${raft})
 tenon_cluster_test(groups.hindrances JOBS 4)

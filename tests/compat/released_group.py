@@ -9,6 +9,7 @@ import contextlib
 import functools
 import gzip
 import json
+import os
 import shutil
 import socket
 import sys
@@ -31,7 +32,7 @@ from tests.compat.released_store import (
     wait_equal,
 )
 from tests.compat.releases import COMMITS, built_bin
-from tests.harness import case, cluster, guarded, pop_client, popping, remoting, wait_for
+from tests.harness import case, cluster, guarded, merged, pop_client, popping, remoting, topic_lives, wait_for
 from tests.harness import lite_client as lite
 from tests.harness.archive_mixed import SCENARIOS, run_release
 from tests.harness.attribute_site import upgrade_last_node
@@ -45,6 +46,7 @@ from tests.harness.pair import (
     Pair,
     commit,
     committed,
+    create_group,
     inject_faults,
     succeeds,
     wait_tables,
@@ -534,6 +536,42 @@ def lite_topics_slave(ctx):
     assert slave.address in master.call(lite.DELETE, request).remark and lite.on_disk(master) == {"a"}
     slave.upgrade()
     wait_for("both free it", lambda: master.call(lite.DELETE, request).code == 0 and not lite.on_disk(slave))
+
+
+@case("1.2.0/upgrade/diverged-raft", full=True)
+def diverged_raft(ctx):
+    """Followers that serve what their founder had deleted heal, also where one of them leads, and their groups go back."""
+    group = new_group(ctx, release_bin("1.2.0"), WITH_LITE_TOPICS)
+    topic_lives.found_group_on(group, topic_lives.use_and_delete)
+    topic_lives.use_again(group)
+    group.transfer(2)
+    assert topic_lives.served(group[2]) == list(range(100))
+    create_group(group[2])
+    commit(group[2], 0, 100)
+    for i in (3, 2):
+        group[i].upgrade()
+    group.transfer(2)
+    assert "deletions" not in " ".join(os.listdir(Path(group[2].store, "consumequeue"))), "node 1 cannot read them"
+    group[1].upgrade()
+    for i in (2, 3, 1):
+        group.transfer(i)
+        wait_for(f"node {i} heals", lambda i=i: topic_lives.serves_only_the_new(group[i]))
+        wait_for("the group goes back", lambda i=i: committed(group[i], 0) == 0)
+
+
+@case("1.2.0/upgrade/without-lmqs", full=True)
+def without_lmqs(ctx):
+    """A node that ran without multi_dispatch gets the lite topics that it has left out."""
+    group = new_group(ctx, release_bin("1.2.0"))
+    group[1].config = merged(group[1].config, WITH_LITE_TOPICS)
+    group.form().transfer(1)
+    lite.put(lite.put_parent(group[1]), "a", 1, 2, 3)
+    group.settle()
+    group[2].config = merged(group[2].config, WITH_LITE_TOPICS)
+    group[2].upgrade()
+    group.transfer(2)
+    lite.put(group[2], "a", 4)
+    assert lite.stored(group[2], "a") == [1, 2, 3, 4]
 
 
 def add_case(release, name, function, **arguments):

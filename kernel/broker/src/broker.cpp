@@ -53,6 +53,7 @@ constexpr milliseconds kFlushScan{50};
 constexpr milliseconds kOverdueScan{50};
 constexpr milliseconds kSlowReadScan{100};
 constexpr milliseconds kSamplePeriod{1'000};
+constexpr milliseconds kDeletionsPeriod{500};
 constexpr milliseconds kItemsPeriod{10'000};
 constexpr std::int64_t kExpireScanMaxMs = 10'000;
 constexpr std::int64_t kExpireScansPerLife = 12;
@@ -333,6 +334,7 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
   watch_tables();
   TENON_TRY(role_->bind(registry_, slots.replication, interceptors_, tables));
   TENON_TRY(log_->recover());
+  role_->deletions().log_recovered();
   TENON_TRY(features_->activate());
   log_->add(static_cast<ArrivalListener&>(holds_));
   log_->add(*features_);
@@ -409,6 +411,7 @@ void BrokerImpl::start_timers() {
     retention_.round(*log_, offsets_, trusted_time_->now_ms());
     others_->find_absent_consumers();
   });
+  every_on_worker(kDeletionsPeriod, [this] { role_->deletions().tend(); });
   pool_->at(0).every(kSamplePeriod, [this] { sample(); });
   every_on_worker(kItemsPeriod, [this] { stats_.sample_items(sample_ms(), config_.cluster); });
   pool_->at(0).every(kSlowReadScan, [this] {

@@ -35,7 +35,7 @@ Handlers handler_table(const Services& s) {
                              s.holds,
                              s.calls,
                              s.features});
-  add_queue_admin_handlers(table, {s.log, s.retention, s.topics});
+  add_queue_admin_handlers(table, {s.log, s.retention, s.role.deletions()});
   add_role_handlers(
       table, {s.config, s.clock, s.log, s.topics, s.offsets, s.consumers, s.workers, s.role});
   return table;

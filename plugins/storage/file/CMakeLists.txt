@@ -28,10 +28,12 @@ tenon_library(store_file LAYER 5
     src/store_dispatch.cpp
     src/store_flush.cpp
     src/store_inner_batch.cpp
+    src/store_deletions.cpp
     src/store_light.cpp
     src/store_lmq_deletion.cpp
     src/trash.cpp
     src/store_lower_offset.cpp
+    src/store_rebuild.cpp
     src/store_manifest.cpp
     src/store_manifest_check.cpp
     src/store_read.cpp

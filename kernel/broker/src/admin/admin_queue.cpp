@@ -2,13 +2,9 @@
 #include "admin/handlers.h"
 #include "log/log.h"
 #include "log/retention.h"
-#include "tables/topics.h"
+#include "role/deletions.h"
 
 #include "tenon/base/log.h"
-
-#include <set>
-#include <string>
-#include <vector>
 
 namespace tenon::broker {
 namespace {
@@ -25,31 +21,12 @@ Result<Reply> clean_unused(const QueueAdminDeps& s, const Request& /*request*/) 
     reply.remark = "a replica removes queues only when its master deletes their topic";
     return reply;
   }
-  TENON_TRY(const auto dropped, drop_unlisted_topics(s.log, s.topics));
+  TENON_TRY(const auto dropped, s.deletions.delete_unlisted());
   log_info("broker", "queues of unknown topics removed queues={}", dropped);
   return Reply();
 }
 
 }  // namespace
-
-Result<std::uint32_t> drop_unlisted_topics(Log& log, const Topics& topics) {
-  const proto::TopicTable table = topics.table();
-  const std::set<std::string> system = topics.system_topics();
-  std::vector<tenon_str> keep{host::abi_str(proto::kTimerTopic)};
-  for (const auto& [topic, config] : table.topics) {
-    keep.push_back(host::abi_str(topic));
-  }
-  for (const std::string& topic : system) {
-    keep.push_back(host::abi_str(topic));
-  }
-  std::uint32_t dropped = 0;
-  host::ErrorBuffer error;
-  const tenon_status status = log.drop_topics(keep.data(), keep.size(), &dropped, error.raw());
-  if (status < 0) {
-    return error.make_error(status, "remove the queues of unknown topics");
-  }
-  return dropped;
-}
 
 void add_queue_admin_handlers(Handlers& table, const QueueAdminDeps& s) {
   using C = proto::RequestCode;

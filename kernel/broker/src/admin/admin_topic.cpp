@@ -140,15 +140,7 @@ Result<Reply> delete_topic(const TopicDeps& s, const Request& request) {
   for (const std::string& group : s.offsets.groups_of(name)) {
     TENON_TRY(s.deletions.delete_topic(fmt::format("{}{}+{}", kRetryPrefix, group, name)));
   }
-  TENON_TRY(const auto recorded, s.deletions.delete_topic(std::string(name)));
-  if (!recorded) {
-    if (const auto dropped = drop_unlisted_topics(s.log, s.topics); dropped.has_error()) {
-      log_warn("broker",
-               "queues of a deleted topic not dropped topic={} reason=\"{}\"",
-               name,
-               dropped.error().detail);
-    }
-  }
+  TENON_TRY(s.deletions.delete_topic(std::string(name)));
   return Reply();
 }
 

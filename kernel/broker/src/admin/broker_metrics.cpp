@@ -120,15 +120,7 @@ void write_traffic_metrics(const Services& s, MetricWriter& out) {
 
 /// From the storage's runtime table; one that checks nothing has none of these.
 void write_damage_metrics(const Log& log, MetricWriter& out) {
-  std::map<std::string, double, std::less<>> table;
-  const auto put = [](void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
-    for (const tenon_kv& row : std::span(kv, n)) {
-      double& value = (*static_cast<decltype(table)*>(ctx))[std::string(host::text(row.key))];
-      std::from_chars(row.value.ptr, row.value.ptr + row.value.len, value);
-    }
-  };
-  const tenon_sink sink{sizeof sink, 0, &table, put};
-  log.stats(&sink);
+  auto table = log.figures();
   if (!table.contains("storeDamagedRanges")) {
     return;
   }
@@ -136,6 +128,9 @@ void write_damage_metrics(const Log& log, MetricWriter& out) {
                                    "Damage that is known and not repaired."};
   out.gauge(damaged, table["storeDamagedRanges"], {{"part", "log"}});
   out.gauge(damaged, table["storeDamagedQueue"], {{"part", "queue"}});
+  if (table.contains("storeMisplacedRecords")) {
+    out.gauge(damaged, table["storeMisplacedRecords"], {{"part", "offsets"}});
+  }
   const MetricWriter::Name repairs{"tenon_storage_repairs_total", "Damage that was repaired."};
   out.counter(repairs, table["storeRepairedRanges"], {{"source", "peer"}});
   out.counter(repairs, table["storeRebuilds"], {{"source", "log"}});

@@ -95,7 +95,7 @@ void add_group_offset_handlers(Handlers& table, const GroupOffsetDeps& s);  ///<
 struct QueueAdminDeps {
   Log& log;
   Retention& retention;
-  Topics& topics;
+  Deletions& deletions;
 };
 void add_queue_admin_handlers(Handlers& table, const QueueAdminDeps& s);  ///< 306 316 329
 
@@ -111,11 +111,6 @@ struct RoleAdminDeps {
 };
 /// Also wraps the handlers whose changes must be durable: call it last.
 void add_role_handlers(Handlers& table, const RoleAdminDeps& s);  ///< 9001, draining
-
-/// Removes the queues of topics that are not in the table. Those of system topics stay: a feature
-/// that is switched off has messages there, and perhaps no topic (spec: broker §15.3). Thread: one
-/// that may write files. @return how many queues went
-Result<std::uint32_t> drop_unlisted_topics(Log& log, const Topics& topics);
 
 /// Acts on settings that have just been changed.
 void settings_changed(const ConfigDeps& s, const LiveConfig::Update& update);

@@ -6,6 +6,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
+#include <span>
 
 namespace tenon::broker {
 namespace {
@@ -57,6 +59,19 @@ std::vector<tenon_extent> LogView::damage() const {
   call(storage_->list_damage, ranges.data(), ranges.size(), &n);
   ranges.resize(std::min(n, ranges.size()));
   return ranges;
+}
+
+std::map<std::string, double, std::less<>> LogView::figures() const {
+  std::map<std::string, double, std::less<>> table;
+  const auto put = [](void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
+    for (const tenon_kv& row : std::span(kv, n)) {
+      double& value = (*static_cast<decltype(table)*>(ctx))[std::string(host::text(row.key))];
+      std::from_chars(row.value.ptr, row.value.ptr + row.value.len, value);
+    }
+  };
+  const tenon_sink sink{sizeof sink, 0, &table, put};
+  stats(&sink);
+  return table;
 }
 
 void LogView::list_queues(std::uint64_t phys, QueueVisitor visit) const {

@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,6 +38,7 @@ class LogView : public record::LogReader {
     return call(storage_->query_keys, query, out, sizeof *out, result, nullptr);
   }
   void stats(const tenon_sink* out) const noexcept { storage_->stats(storage_.self, out); }
+  std::map<std::string, double, std::less<>> figures() const;  ///< the same, as numbers
 
   bool takes_inner_batches() const noexcept {
     return (storage_->caps & TENON_STORAGE_INNER_BATCH) != 0;

@@ -4,6 +4,7 @@
 #include "log/held_topic.h"
 #include "tables/light_topics.h"
 
+#include "tenon/base/log.h"
 #include "tenon/host/call.h"
 
 #include <fmt/format.h>
@@ -13,35 +14,115 @@
 
 namespace tenon::broker {
 
-Result<bool> Deletions::delete_topic(const std::string& name) {
-  if (d_.topics.find(name) == nullptr) {
-    return true;
+Result<> Deletions::delete_topic(const std::string& name) {
+  return erase_topic(name, true);
+}
+
+Result<> Deletions::erase_topic(const std::string& name, bool listed) {
+  // A put behind the deletion's place would carry a queue offset of the old topic. So the topic is
+  // held until the outcome is known, also when the caller has stopped waiting.
+  const Tenure tenure = d_.log.tenure();
+  const Held held = std::make_shared<const HeldTopic>(d_.log, name);
+  if ((d_.topics.find(name) != nullptr) != listed) {
+    return ok();
   }
-  // A put behind the deletion's place would carry a queue offset of the old topic.
-  const HeldTopic held(d_.log, name);
+  const Deletion deletion{
+      Deletion::Kind::kTopic, name, static_cast<std::uint64_t>(d_.topics.version().counter)};
+  const auto recorded = record({&deletion, 1}, tenure, held);
+  const Result<> removed = recorded.has_error()   ? recorded.error()
+                           : recorded.value() > 0 ? ok()
+                                                  : remove_topic(name, held);
+  if (recorded.has_value() && recorded.value() == 0) {
+    unrecorded_ = true;
+  }
+  tables_changed();
+  if (removed.has_error() && (!listed || d_.topics.find(name) != nullptr)) {
+    return removed;
+  }
+  const Result<> told = d_.features.topic_deleted(name);
+  d_.offsets.remove_topic(name);  // what a feature has committed until it was told
+  TENON_TRY(removed);
+  TENON_TRY(told);
+  return d_.log.commits() ? ok() : d_.offsets.sync();
+}
+
+Result<> Deletions::remove_topic(const std::string& name, Held /*held*/) {
   const auto dropped = d_.log.drop_topic(name, d_.log.log_bounds().end);
   if (dropped.has_error() && dropped.error().code != Errc::kUnsupported) {
     return dropped.error();
   }
   TENON_TRY(d_.topics.remove(name));
-  const Result<> told = d_.features.topic_deleted(name);
-  TENON_TRY(forget_offsets(name));
-  TENON_TRY(told);
-  return dropped.has_value();
+  drop_offsets_of_topic(name);
+  if (dropped.has_error()) {  // a storage of ABI 1.1
+    if (const auto gone = drop_unlisted_queues(); gone.has_error()) {
+      log_warn("broker",
+               "queues of a deleted topic not dropped topic={} reason=\"{}\"",
+               name,
+               gone.error().detail);
+    }
+  }
+  return forget_topic(name);
 }
 
-Result<> Deletions::forget_offsets(std::string_view topic) {
-  d_.offsets.remove_topic(topic);
-  TENON_TRY(d_.offsets.sync());
-  return forget_topic(topic);
+/// A feature that is switched off has messages in its system topics, and perhaps no entry in the table.
+std::set<std::string> Deletions::kept_topics() const {
+  std::set<std::string> kept = d_.topics.system_topics();
+  kept.emplace(proto::kTimerTopic);
+  kept.emplace(plugin::kDeletionsTopic);
+  d_.topics.published().get()->for_each([&](const TopicPtr& one) { kept.insert(one->name()); });
+  return kept;
+}
+
+Result<std::uint32_t> Deletions::drop_unlisted_queues() {
+  const std::set<std::string> kept = kept_topics();
+  std::vector<tenon_str> keep;
+  keep.reserve(kept.size());
+  for (const std::string& topic : kept) {
+    keep.push_back(host::abi_str(topic));
+  }
+  std::uint32_t dropped = 0;
+  host::ErrorBuffer error;
+  const tenon_status status = d_.log.drop_topics(keep.data(), keep.size(), &dropped, error.raw());
+  if (status < 0) {
+    return error.make_error(status, "remove the queues of unknown topics");
+  }
+  return dropped;
+}
+
+Result<std::uint32_t> Deletions::delete_unlisted() {
+  if (!records_.usable() && !d_.log.is_replicated()) {
+    return drop_unlisted_queues();
+  }
+  const std::set<std::string> kept = kept_topics();
+  std::set<std::string> unlisted;
+  std::uint32_t queues = 0;
+  d_.log.list_queues(d_.log.log_bounds().end,
+                     [&](std::string_view topic, std::uint32_t, std::int64_t) {
+                       if (!topic.starts_with(kLightPrefix) && !kept.contains(std::string(topic))) {
+                         unlisted.emplace(topic);
+                         ++queues;
+                       }
+                     });
+  for (const std::string& topic : unlisted) {
+    TENON_TRY(erase_topic(topic, false));
+  }
+  return queues;
 }
 
 Result<> Deletions::delete_group(std::string_view name, bool with_offsets) {
-  TENON_TRY(remove_group(name, with_offsets));
+  const Deletion deletion{with_offsets ? Deletion::Kind::kGroupWithOffsets : Deletion::Kind::kGroup,
+                          std::string(name),
+                          static_cast<std::uint64_t>(d_.groups.version().counter)};
+  std::size_t recorded = 0;
+  if (records_groups()) {
+    TENON_TRY(recorded, record({&deletion, 1}, d_.log.tenure(), {}));
+  }
+  TENON_TRY(recorded > 0 ? ok() : remove_group(name, with_offsets));
   Result<> told = d_.features.group_deleted(name);
   if (with_offsets) {
     d_.offsets.remove_group(name);  // what a feature has committed until it was told
   }
+  tables_changed();
   return told;
 }
 
@@ -82,12 +163,24 @@ Result<> Deletions::delete_lmqs(std::span<tenon_lmq_state> lmqs, Tenure tenure) 
       due.push_back({lmq.name, d_.log.log_bounds().end, TENON_OK, 0});
     }
   }
-  return due.empty() ? ok() : remove_lmqs(due, tenure, std::move(held));
+  std::vector<Deletion> deletions;
+  deletions.reserve(due.size());
+  for (const tenon_lmq_deletion& lmq : due) {
+    deletions.push_back({Deletion::Kind::kLmq, std::string(host::text(lmq.name))});
+  }
+  TENON_TRY(const std::size_t recorded,
+            due.empty() ? Result<std::size_t>(0u) : record(deletions, tenure, held));
+  if (recorded == due.size()) {
+    return ok();
+  }
+  Result<> removed = remove_lmqs(std::span(due).subspan(recorded), tenure, std::move(held));
+  unrecorded_ = true;
+  return removed;
 }
 
 Result<> Deletions::remove_lmqs(std::span<tenon_lmq_deletion> lmqs,
                                 Tenure /*tenure*/,
-                                std::shared_ptr<const void> /*held*/) {
+                                Held /*held*/) {
   TENON_TRY(d_.offsets.sync());
   const auto forget = [this](std::string_view name, bool fresh) -> Result<> {
     if (!fresh) {

@@ -1,25 +1,40 @@
 // Deletes topics, consumer groups and LMQs on a master, with all that belongs to them. Replicated state
 // overrides the steps that replicas must hear of.
+//
+// A deletion is a record in the log, which every node obeys: its storage drops the queues, and this class
+// follows with the tables. How many records the table of offsets reflects is an offset in that table, the
+// *count*, so it is stored and copied with it. A broker group writes records once it has a count. Until
+// then, and while the log takes nothing, a deletion is only noted in the storage and logged later.
+//
+//   deletions.cpp         what a master is asked to delete
+//   deletion_records.cpp  writing and obeying the records
 #pragma once
 
+#include "log/deletion_log.h"
 #include "role/role_deps.h"
 
 #include "tenon/abi/plugin.h"
 
+#include <atomic>
 #include <functional>
 #include <memory>
+#include <mutex>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 namespace tenon::broker {
 
 /// Thread: any that may block on the disk.
 class Deletions {
  public:
-  explicit Deletions(RoleDeps deps)
-      : d_(deps) {}
+  static constexpr std::string_view kCapability = "deletion-records";
+  static constexpr std::string_view kCountGroup = "CID_RMQ_SYS_TENON_DELETIONS";
+
+  explicit Deletions(RoleDeps deps);
   virtual ~Deletions() = default;
 
   /// Who removes what else belongs to a deleted topic or group, on masters and replicas. Thread: start
@@ -29,20 +44,41 @@ class Deletions {
     forget_group_ = std::move(group);
   }
 
-  /// Removes the topic with its messages and offsets. @return false if the storage cannot record a
-  /// deletion, so that the caller has to drop the queues
-  virtual Result<bool> delete_topic(const std::string& name);
-  virtual Result<> delete_group(std::string_view name, bool with_offsets);
+  /// Removes the topic with its messages and offsets.
+  Result<> delete_topic(const std::string& name);
+  /// Removes the queues of topics that are not in the table. @return how many
+  Result<std::uint32_t> delete_unlisted();
+  Result<> delete_group(std::string_view name, bool with_offsets);
   /// As tenon_host_feature.delete_lmqs.
   Result<> delete_lmqs(std::span<tenon_lmq_state> lmqs, Tenure tenure);
 
+  void log_recovered() { count_ = records_.bounds().max_offset; }  ///< Thread: start
+  /// Brings the tables in line with the records that are dispatched.
+  /// @param to_lead  no later chance comes, so an error is logged and its record passed over
+  Result<> obey_records(bool to_lead);
+  /// On a master, regularly: begins to write records once every member can read them, and logs the
+  /// deletions that only this node knows.
+  void tend();
+  /// On a master: logs those of these earlier deletions that it does not know.
+  Result<> learn(std::vector<Deletion> earlier);
+
  protected:
-  virtual Result<> forget_offsets(std::string_view topic);
+  using Held = std::shared_ptr<const void>;  ///< keeps puts from topics as long as it lives
+
+  // Without a record.
+  virtual Result<> remove_topic(const std::string& name, Held held);
   virtual Result<> remove_group(std::string_view name, bool with_offsets);
-  /// @param held  keeps puts from these LMQs as long as it lives
-  virtual Result<> remove_lmqs(std::span<tenon_lmq_deletion> lmqs,
-                               Tenure tenure,
-                               std::shared_ptr<const void> held);
+  virtual Result<> remove_lmqs(std::span<tenon_lmq_deletion> lmqs, Tenure tenure, Held held);
+
+  /// Does what a record says that this master has written. @param own  by this process, just now
+  virtual Result<> carry_out(const DeletionLog::Record& record, bool own, Tenure tenure, Held held);
+  virtual bool records_groups() const noexcept { return false; }
+  virtual void lmqs_deleted(std::span<const tenon_lmq_deletion> /*lmqs*/) {}
+  virtual void tables_changed() {}
+  /// The next sync of the offsets makes these durable.
+  virtual void drop_offsets_of_topic(std::string_view topic) { d_.offsets.remove_topic(topic); }
+  virtual void drop_offsets_of_group(std::string_view group) { d_.offsets.remove_group(group); }
+
   /// @param dropped  is called for each, with false if it had been deleted before
   Result<> drop_lmq_queues(
       std::span<tenon_lmq_deletion> lmqs,
@@ -53,12 +89,33 @@ class Deletions {
   Result<> forget_group(std::string_view name) {
     return forget_group_ ? forget_group_(name) : ok();
   }
+  /// If so after a record that deleted the topic, the table has its next life.
+  bool has_messages(const std::string& topic) const;
+  std::int64_t stored_count() const;  ///< -1 = none
 
   const RoleDeps d_;
+  DeletionLog records_{d_.log};
 
  private:
+  Result<> erase_topic(const std::string& name, bool listed);
+  std::set<std::string> kept_topics() const;
+  Result<std::uint32_t> drop_unlisted_queues();
+  /// Records and carries out the first of these. @return how many; the log takes no record for the others
+  Result<std::size_t> record(std::span<const Deletion> deletions, Tenure tenure, const Held& held);
+  // With records_mutex_.
+  Result<> begin_records(Tenure tenure);
+  Result<> log_earlier(std::span<const Deletion> earlier, Tenure tenure);
+  void set_count(std::int64_t count);
+
   Forget forget_topic_{};
   Forget forget_group_{};
+  std::mutex records_mutex_;             ///< one writes or obeys records
+  std::int64_t count_ = 0;               ///< for a table of offsets that has none
+  Tenure tended_ = ~Tenure{};            ///< in which the log was seen to have all deletions
+  std::atomic<bool> unrecorded_{false};  ///< a deletion has come since
+  std::uint64_t begin_at_ns_ = 0;
+  std::uint64_t tend_at_ns_ = 0;
+  std::uint64_t tend_pause_ns_ = 0;
 };
 
 }  // namespace tenon::broker

@@ -36,6 +36,11 @@ std::string RoleStatus::json() const {
   w.end_array();
   write_members(w, role);
   write_details(w.key("details").begin_object());
+  if (const double misplaced = d_.log.figures()["storeMisplacedRecords"]; misplaced > 0) {
+    w.member("misplaced_records",
+             std::to_string(static_cast<std::uint64_t>(misplaced)) +
+                 " name an offset that another has, and are in no queue; see docs/storage.md");
+  }
   if (const Registration registration = last_registration(); !registration.problem.empty()) {
     w.member("not_registered", registration.problem);
   }

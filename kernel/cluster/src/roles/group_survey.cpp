@@ -67,8 +67,13 @@ NamedReplicas elected_replicas(const Mastership& node) {
   const auto routed = routed_member_ids(node.deps().config, node.rpc(), kCapabilityTimeout);
   NamedReplicas all;
   for (const PeerState& peer : node.replication().peers()) {
-    const auto it = std::ranges::find_if(
-        routed, [&peer](const auto& one) { return std::to_string(one.second) == peer.id; });
+    // Trap: a node that has rejoined is member 103, then 203, and stays broker 3 in the routes.
+    const auto routed_as = [&](std::int64_t id) {
+      return std::ranges::find_if(routed, [id](const auto& one) { return one.second == id; });
+    };
+    const std::int64_t id = proto::parse_long(peer.id).value_or(-1);
+    const auto it =
+        routed_as(id) != routed.end() || id % 100 == 0 ? routed_as(id) : routed_as(id % 100);
     all[fmt::format("node {} ({})", peer.id, peer.address)] = it == routed.end() ? "" : it->first;
   }
   return all;

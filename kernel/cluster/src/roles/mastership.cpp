@@ -51,10 +51,13 @@ Result<> Mastership::open_as_master(Tenure tenure, std::uint64_t epoch) {
   }
   TENON_TRY(metadata_.accounts().lead(epoch));
   d_.log.set_storage_role(TENON_ROLE_MASTER);
+  TENON_TRY(metadata_.ordered() ? ok() : metadata_.obey_records(true));
   metadata_.own_offsets();
   if (!d_.log.open_gate(Gate::kBroker, tenure)) {
     return overtaken;
   }
+  // A leader may have died between a record and its change.
+  TENON_TRY(metadata_.ordered() ? metadata_.obey_records(true) : ok());
   serving_ = true;
   TENON_TRY(d_.features.start());
   if (metadata_.ordered()) {

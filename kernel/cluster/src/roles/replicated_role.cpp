@@ -120,6 +120,19 @@ Result<proto::KvTable> ReplicatedRole::command(std::string_view verb, const prot
     TENON_TRY(metadata_.repeat_state());
     return proto::KvTable{};
   }
+  if (verb == Metadata::kEarlierDeletions && metadata_.ordered()) {
+    std::vector<Deletion> earlier;
+    for (const auto& [field, value] : args) {
+      if (const auto phys = proto::parse_long(value);
+          phys > 0 && field.starts_with(Metadata::kEarlierField)) {
+        earlier.push_back({Deletion::Kind::kEarlierTopic,
+                           field.substr(Metadata::kEarlierField.size()),
+                           static_cast<std::uint64_t>(phys.value_or(0))});
+      }
+    }
+    TENON_TRY(metadata_.learn(std::move(earlier)));
+    return proto::KvTable{};
+  }
   if (verb == GroupGuard::kCapabilitiesVerb) {
     return Error{Errc::kDenied, "only the broker itself tells its capabilities"};
   }

@@ -151,7 +151,7 @@ Result<> Follower::round(Session& session, bool hurry) {
       TENON_TRY(body_of(session, std::move(request.set("verb", Metadata::kRepeatState))));
       session.asked_for_state = true;
     }
-    return ok();
+    return session.told_deletions ? ok() : tell_deletions(session);
   }
   const std::uint64_t phys = d_.log.log_bounds().frame_end;
   if (!session.java) {
@@ -168,6 +168,22 @@ Result<> Follower::round(Session& session, bool hurry) {
     state_.java_master = session.java;
   }
   return return_commits(session);  // but for those of topics that have turned out to be deleted
+}
+
+Result<> Follower::tell_deletions(Session& session) {
+  constexpr std::size_t kPerRequest = 500;
+  const auto known = metadata_.unlogged_deletions();
+  for (std::size_t next = 0; known && next < known->size();) {
+    proto::Command request = request_of(proto::RequestCode::kReplicationCommand);
+    request.set("verb", Metadata::kEarlierDeletions);
+    for (const std::size_t end = std::min(next + kPerRequest, known->size()); next < end; ++next) {
+      request.set(std::string(Metadata::kEarlierField) + (*known)[next].name,
+                  static_cast<std::int64_t>((*known)[next].number));
+    }
+    TENON_TRY(body_of(session, std::move(request)));
+  }
+  session.told_deletions = known.has_value();
+  return ok();
 }
 
 Result<proto::Command> Follower::call(const Session& session, proto::Command request) {
@@ -218,11 +234,16 @@ void Follower::defer(Deferred deferred) {
 }
 
 Result<> Follower::apply_deferred() {
-  while (oldest_ && oldest_->log_end <= d_.log.log_bounds().dispatched) {
+  // Records come before the offsets that reflect them, and again after older ones.
+  for (;;) {
+    const std::uint64_t dispatched = d_.log.log_bounds().dispatched;
+    const Result<> obeyed = metadata_.ordered() ? ok() : metadata_.obey_records(false);
+    if (!oldest_ || oldest_->log_end > dispatched) {
+      return obeyed;
+    }
     const Deferred due = *std::exchange(oldest_, std::exchange(newest_, std::nullopt));
     TENON_TRY(due.apply());
   }
-  return ok();
 }
 
 void Follower::settle() {

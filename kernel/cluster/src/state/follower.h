@@ -68,10 +68,12 @@ class Follower {
     std::string lmqs_version = "none";
     std::uint64_t seeded_from = 0;
     bool asked_for_state = false;
+    bool told_deletions = false;
   };
 
   void run();
   Result<> round(Session& session, bool hurry);
+  Result<> tell_deletions(Session& session);
   Result<> fetch_from_tenon(Session& session, bool hurry);
   Result<> fetch_from_java(Session& session);
   Result<std::string> fetch_java_seeds(const Session& session);

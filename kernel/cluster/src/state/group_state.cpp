@@ -106,6 +106,7 @@ Result<> GroupState::apply(const Section& section) {
     case SectionKind::kDropped:
     case SectionKind::kSeed:
     case SectionKind::kRepeatsState:
+    case SectionKind::kRecorded:
       break;
   }
   return ok();

@@ -1,7 +1,6 @@
 #include "state/metadata.h"
 
 #include "feature/features.h"
-#include "log/held_topic.h"
 #include "tables/light_topics.h"
 
 #include "tenon/base/check.h"
@@ -74,25 +73,44 @@ Result<> Metadata::await_accounts(Accounts::Version version) {
   return ok();
 }
 
-Result<bool> Metadata::delete_topic(const std::string& name) {
+Result<> Metadata::remove_topic(const std::string& name, Held held) {
   if (!ordered()) {
-    Result<bool> deleted = Deletions::delete_topic(name);
-    wake_watchers();
-    return deleted;
+    return Deletions::remove_topic(name, std::move(held));
   }
-  if (d_.topics.find(name) == nullptr) {
-    return true;
+  return proposals_.propose_and_wait(SectionWriter().add(SectionKind::kDeleteTopic, name).take(),
+                                     d_.log.tenure(),
+                                     std::move(held));
+}
+
+/// Ordered tables follow a record by a change, which has the new count too.
+Result<> Metadata::carry_out(const DeletionLog::Record& record,
+                             bool own,
+                             Tenure tenure,
+                             Held held) {
+  if (!ordered()) {
+    return Deletions::carry_out(record, own, tenure, std::move(held));
   }
-  // A put behind the deletion's place would carry a queue offset of the old topic. So the topic is
-  // held until the outcome is known, also when the caller has stopped waiting.
-  const Tenure tenure = d_.log.tenure();
-  auto held = std::make_shared<const HeldTopic>(d_.log, name);
-  TENON_TRY(proposals_.propose_and_wait(
-      SectionWriter().add(SectionKind::kDeleteTopic, name).take(), tenure, std::move(held)));
-  const Result<> told = d_.features.topic_deleted(name);
-  d_.offsets.remove_topic(name);  // what a feature has committed until it was told
-  TENON_TRY(told);
-  return true;
+  SectionWriter change;
+  change.add(SectionKind::kRecorded,
+             QueueValue{plugin::kDeletionsTopic, 0, static_cast<std::int64_t>(record.phys)});
+  for (const Deletion& deletion : record.deletions) {
+    if (deletion.kind <= Deletion::Kind::kLmq && (own || !has_messages(deletion.name))) {
+      if (!own) {
+        drop_offsets_of_topic(deletion.name);  // the state may not have been founded
+      }
+      change.add(SectionKind::kDeleteTopic, deletion.name);
+    }
+  }
+  proto::ConsumerOffsetTable count;
+  count.offsets[fmt::format("{}@{}", plugin::kDeletionsTopic, kCountGroup)]
+               [plugin::kDeletionsQueue] = record.offset + 1;
+  change.add(SectionKind::kPutOffsets, proto::encode(count));
+  proposals_.propose_offsets_now();
+  return proposals_.propose_and_wait(change.take(), tenure, std::move(held));
+}
+
+std::optional<std::vector<Deletion>> Metadata::unlogged_deletions() const {
+  return stored_count() < 0 ? std::nullopt : std::optional(records_.unlogged(false));
 }
 
 Result<> Metadata::remove_group(std::string_view name, bool with_offsets) {
@@ -103,12 +121,6 @@ Result<> Metadata::remove_group(std::string_view name, bool with_offsets) {
   }
   return ordered() ? proposals_.propose_and_wait(change.take(), d_.log.tenure())
                    : adopt(change.take());
-}
-
-Result<> Metadata::delete_group(std::string_view name, bool with_offsets) {
-  Result<> deleted = Deletions::delete_group(name, with_offsets);
-  wake_watchers();
-  return deleted;
 }
 
 void Metadata::export_tables(SectionWriter& out) const {

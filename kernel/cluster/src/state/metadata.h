@@ -36,6 +36,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -68,8 +69,6 @@ class Metadata final : public Deletions {
 
   /// Before it takes sends: from here on its offsets are the group's.
   void own_offsets();
-  Result<bool> delete_topic(const std::string& name) override;
-  Result<> delete_group(std::string_view name, bool with_offsets) override;
   bool used_backup() const;  ///< for topics or groups
   /// Takes the tables from a slave, if it has later ones. @param ask  the body for a request code
   Result<> restore_files(const std::function<Result<std::string>(std::int32_t)>& ask);
@@ -108,6 +107,12 @@ class Metadata final : public Deletions {
   static constexpr std::string_view kRepeatState = "repeat-state";
   bool lacks_state() const noexcept { return lacks_state_.load(); }
   Result<> repeat_state();
+  /// A follower may know of deletions from before the founding, or from a time as leader of an earlier
+  /// release. It sends them with this verb, each as a field: kEarlierField and the name, the position.
+  static constexpr std::string_view kEarlierDeletions = "earlier-deletions";
+  static constexpr std::string_view kEarlierField = "at.";
+  /// @return nothing until the group writes deletion records
+  std::optional<std::vector<Deletion>> unlogged_deletions() const;
 
   // On a replica.
 
@@ -138,7 +143,17 @@ class Metadata final : public Deletions {
   Result<> apply(const Section& section, std::uint64_t phys);
   Result<> confirm(const Section& section);
   Result<bool> drop_messages(std::string_view topic, std::uint64_t phys);
-  Result<> forget_offsets(std::string_view topic) override;
+  Result<> forget_offsets(std::string_view topic);
+  Result<> carry_out(const DeletionLog::Record& record,
+                     bool own,
+                     Tenure tenure,
+                     Held held) override;
+  bool records_groups() const noexcept override { return !ordered(); }
+  void lmqs_deleted(std::span<const tenon_lmq_deletion> lmqs) override;
+  void tables_changed() override { wake_watchers(); }
+  void drop_offsets_of_topic(std::string_view topic) override;
+  void drop_offsets_of_group(std::string_view group) override;
+  Result<> remove_topic(const std::string& name, Held held) override;
   Result<> remove_group(std::string_view name, bool with_offsets) override;
   Result<> remove_lmqs(std::span<tenon_lmq_deletion> lmqs,
                        Tenure tenure,

@@ -22,9 +22,18 @@ Result<> Metadata::copied(Result<> written) const {
   return ok();
 }
 
-Result<> Metadata::forget_offsets(std::string_view topic) {
+void Metadata::drop_offsets_of_topic(std::string_view topic) {
   local_commits_.forget_topic(topic);
   d_.offsets.remove_topic(topic);
+}
+
+void Metadata::drop_offsets_of_group(std::string_view group) {
+  local_commits_.forget_group(group);
+  d_.offsets.remove_group(group);
+}
+
+Result<> Metadata::forget_offsets(std::string_view topic) {
+  drop_offsets_of_topic(topic);
   TENON_TRY(copied(d_.offsets.sync()));
   return copied(forget_topic(topic));
 }
@@ -73,8 +82,7 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
       return copied(forget_group(body));
     }
     case SectionKind::kDeleteGroupOffsets:
-      local_commits_.forget_group(body);
-      d_.offsets.remove_group(body);
+      drop_offsets_of_group(body);
       return copied(d_.offsets.sync());
     case SectionKind::kLock:
     case SectionKind::kHeldLocks: {
@@ -111,6 +119,7 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
       lacks_state_ = false;
       return ok();
     case SectionKind::kWholeState:
+    case SectionKind::kRecorded:
       return ok();
     case SectionKind::kServices:
       return d_.features.adopt_progress(body);
@@ -165,8 +174,14 @@ Result<> Metadata::apply_change(std::string_view change, std::uint64_t phys, ten
     TENON_TRY(const auto sections, read_sections(change));
     const std::scoped_lock lock(state_mutex_);
     std::vector<tenon_lmq_deletion> lmqs;
+    bool recorded = false;
     for (const Section& section : sections) {
-      const bool deletion = section.kind == SectionKind::kDeleteTopic ||
+      if (section.kind == SectionKind::kRecorded) {
+        TENON_TRY(const QueueValue record, read_queue_value(section.body));
+        phys = std::min(phys, static_cast<std::uint64_t>(record.value));
+        recorded = true;
+      }
+      const bool deletion = recorded || section.kind == SectionKind::kDeleteTopic ||
                             section.kind == SectionKind::kDeleteGroup ||
                             section.kind == SectionKind::kDeleteGroupOffsets;
       TENON_TRY(state_.apply(section));

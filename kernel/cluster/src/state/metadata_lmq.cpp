@@ -27,16 +27,18 @@ Result<> Metadata::remove_lmqs(std::span<tenon_lmq_deletion> lmqs,
   }
   TENON_TRY(d_.offsets.sync());
   Result<> dropped = drop_lmqs(lmqs);  // the queues go even if it fails
-  {
-    const std::scoped_lock lock(mutex_);
-    for (const tenon_lmq_deletion& lmq : lmqs) {
-      recent_lmqs_.emplace_back(host::text(lmq.name), lmq.phys);
-      if (++lmqs_deleted_ > kRecentLmqDeletions) {
-        recent_lmqs_.pop_front();
-      }
+  lmqs_deleted(lmqs);
+  return dropped;
+}
+
+void Metadata::lmqs_deleted(std::span<const tenon_lmq_deletion> lmqs) {
+  const std::scoped_lock lock(mutex_);
+  for (const tenon_lmq_deletion& lmq : lmqs) {
+    recent_lmqs_.emplace_back(host::text(lmq.name), lmq.phys);
+    if (++lmqs_deleted_ > kRecentLmqDeletions) {
+      recent_lmqs_.pop_front();
     }
   }
-  return dropped;
 }
 
 Result<> Metadata::drop_lmqs(std::span<tenon_lmq_deletion> lmqs) {
@@ -45,8 +47,7 @@ Result<> Metadata::drop_lmqs(std::span<tenon_lmq_deletion> lmqs) {
   }
   const auto forget = [this](std::string_view name, bool fresh) -> Result<> {
     if (fresh || state_.founded) {  // as in drop_messages()
-      local_commits_.forget_topic(name);
-      d_.offsets.remove_topic(name);
+      drop_offsets_of_topic(name);
       TENON_TRY(copied(forget_topic(name)));
     }
     return ok();

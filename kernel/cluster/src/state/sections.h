@@ -32,7 +32,8 @@ enum class SectionKind : std::uint8_t {
   kFounded = 17,            ///< empty: from here on, offsets and locks change only through the log
   kPutOffsets = 18,         ///< a table of the changed consumer offsets
   kDropOffsets = 19,        ///< topic@group
-  kRepeatsState = 20  ///< empty, in progress: the leader proposes the whole state again if asked
+  kRepeatsState = 20,  ///< empty, in progress: the leader proposes the whole state again if asked
+  kRecorded = 21  ///< QueueValue: the deletions that follow have their record at this log position
 };
 
 struct Section {

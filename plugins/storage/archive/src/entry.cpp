@@ -136,8 +136,9 @@ class ArchivePlugin : public OptionKeys {
                       tenon_append_result* out,
                       std::size_t out_stride,
                       tenon_error* err) {
-    // The marker makes room, and POP's journal lets consumers go on.
+    // The marker and deletions make room, and POP's journal lets consumers go on.
     if (!service_ || !service_->rejects_sends() || n == 0 ||
+        (records->flags & TENON_RECORD_DELETIONS) != 0 ||
         plugin::text(records->topic) == kMarkerTopic ||
         plugin::text(records->topic) == "TENON_POP_JOURNAL") [[likely]] {
       return local_.call(local_.api.append, records, stride, n, out, out_stride, err);

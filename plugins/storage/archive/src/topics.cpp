@@ -166,12 +166,21 @@ void Topics::read_settings(const Catalog* catalog) {
   });
 }
 
+std::uint64_t Topics::deleted_at(std::string_view name) const {
+  std::uint64_t phys = 0;
+  if (context_.local.call(context_.local.api.deleted_at, plugin::str(name), &phys) < 0) {
+    const auto listed = deletions_.find(std::string(name));
+    return listed == deletions_.end() ? 0 : listed->second;
+  }
+  return phys > context_.local.log_bounds().min_phys ? phys : 0;
+}
+
 TopicPtr Topics::make_topic(const std::string& name,
                             const TopicSettings& settings,
                             bool thorough) const {
   const TopicPtr before = find(name);
   Topic topic{name, settings.policy, is_archived(context_, settings.policy)};
-  topic.deleted_at = deletions_.contains(name) ? deletions_.at(name) : 0;
+  topic.deleted_at = deleted_at(name);
   if (const ArchivedTopic* entry = topic.entry_in(known_.catalog.get())) {
     topic.archived = {known_.catalog, entry};
     if (settings.lost) {
@@ -293,7 +302,10 @@ void Topics::refresh_if_due() {
 tenon_status Topics::changing(std::string_view name, const std::function<tenon_status()>& change) {
   const std::scoped_lock lock(refresh_mutex_);
   const tenon_status status = change();
-  if (status != TENON_UNCHANGED && (name.empty() ? any() : settings_.contains(name))) {
+  // The storage may have read of the deletion in the log before it is told.
+  const TopicPtr topic = name.empty() ? nullptr : find(name);
+  if ((status != TENON_UNCHANGED || (topic && topic->deleted_at < deleted_at(name))) &&
+      (name.empty() ? any() : settings_.contains(name))) {
     rebuild(true);
   }
   return status;

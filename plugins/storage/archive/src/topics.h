@@ -103,6 +103,7 @@ class Topics {
   void read_settings(const Catalog* catalog);
   void rebuild(bool thorough);
   void advance_clock(const TopicMap& topics, bool new_catalog, std::int64_t passed_ms);
+  std::uint64_t deleted_at(std::string_view name) const;
   TopicPtr make_topic(const std::string& name, const TopicSettings& settings, bool thorough) const;
   void opened(std::string_view topic, std::uint32_t id, tenon_queue handle);
   void publish(TopicMap topics);

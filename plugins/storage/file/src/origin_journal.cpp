@@ -37,6 +37,12 @@ void OriginJournal::add(std::string_view topic, std::uint32_t queue_id, QueueOri
   highest_.store(origins_.highest(), std::memory_order_release);
 }
 
+void OriginJournal::replace(std::string_view topic, std::uint64_t deleted_at) {
+  const std::scoped_lock lock(mutex_);
+  origins_.replace(topic, deleted_at);
+  outdated_ = true;
+}
+
 void OriginJournal::add_reused_zero(std::uint64_t phys) {
   if (!reuses_zero(phys)) {
     add(store_format::reused_zero_topic(phys), 0, {phys + 1, 0});

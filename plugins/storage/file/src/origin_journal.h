@@ -26,6 +26,8 @@ class OriginJournal {
   void open(const std::string& root, store_format::OriginsFile file);
 
   void add(std::string_view topic, std::uint32_t queue_id, QueueOrigin origin);
+  /// See QueueOrigins::replace().
+  void replace(std::string_view topic, std::uint64_t deleted_at);
   /// See QueueOrigins::reuses_zero().
   void add_reused_zero(std::uint64_t phys);
   bool reuses_zero(std::uint64_t phys) const;

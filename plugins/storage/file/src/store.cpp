@@ -111,7 +111,8 @@ void Store::deactivate() {
 }
 
 tenon_status Store::describe(tenon_storage_info* out) {
-  out->flags = options_.sync_flush ? std::uint32_t{TENON_INFO_SYNC_FLUSH} : 0u;
+  out->flags = TENON_INFO_READS_DELETIONS |
+               (options_.sync_flush ? std::uint32_t{TENON_INFO_SYNC_FLUSH} : 0u);
   out->segment_bytes = segment_bytes_.load();
   out->lmq_max = options_.multi_dispatch ? options_.light_queues_max : 0;
   return TENON_OK;

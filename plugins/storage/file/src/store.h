@@ -16,10 +16,12 @@
 #include "store_state.h"
 
 #include "tenon/plugin.hpp"
+#include "tenon/plugin/deletion_record.hpp"
 #include "tenon/proto/message.h"
 #include "tenon/store/record.h"
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -157,10 +159,34 @@ class Store : private StoreState {
   void open_origins(store_format::OriginsFile file);
   Result<> apply_origins();
 
+  // store_deletions.cpp
+  /// Topics, each with the log position at which its present life begins.
+  using Lives = std::map<std::string, std::uint64_t, std::less<>>;
+  std::vector<plugin::Deletion> deletions_at(std::uint64_t phys);
+  bool has_entries_before(std::string_view topic, std::uint64_t phys);
+  std::vector<std::string> lmqs_between(std::string_view bounds) const;
+  void drop_deleted_topic(const std::string& topic, std::uint64_t phys);
+  Result<> dispatch_deletions(std::uint64_t phys);
+  Result<Lives> lives_cut_at(std::uint64_t phys);
+
+  // store_rebuild.cpp
+  Result<> empty_queues(const std::vector<ConsumeQueue*>& queues);
+  Result<> put_again(std::string_view topic,
+                     std::uint32_t queue_id,
+                     std::int64_t offset,
+                     const proto::MessageView& m);
+  Result<> read_again(std::uint64_t from,
+                      std::uint64_t to,
+                      const std::function<bool(std::string_view)>& chosen);
+  Result<> rebuild_topics(const Lives& lives, std::uint64_t to);
+  Result<> complete_light_queues(std::uint64_t to);
+
   // store_lower_offset.cpp
   enum class LowerOffset : std::uint8_t { kBeginsAnew, kDamage, kNotKnown };
   void forget_deletions_told(std::uint64_t phys);
   LowerOffset judge_lower_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
+  Result<> misplace(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
+  std::uint64_t misplaced_records();
   Result<> follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
 
   // store_manifest.cpp

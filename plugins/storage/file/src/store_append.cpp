@@ -62,7 +62,10 @@ tenon_status Store::append_one(const tenon_record& r, Batch& batch, tenon_append
   if ((r.flags & (std::uint32_t{TENON_RECORD_BATCH} | TENON_RECORD_INNER_BATCH)) != 0) {
     return append_batch(r, queue, handle, batch, out);
   }
-  if (options_.multi_dispatch) [[unlikely]] {
+  // Every node believes the offsets in LMQs that a record names, so a producer's own must go.
+  if (options_.multi_dispatch ||
+      as_text(std::as_bytes(plugin::bytes(r.properties))).find("QUEUE_OFFSET") !=
+          std::string_view::npos) [[unlikely]] {
     const auto entered = with_light_offsets(r);
     return entered ? append_encoded(*entered, queue, handle, batch, out)
                    : plugin::fail(batch.err, TENON_LIMIT, store::kLiteRefused);
@@ -146,7 +149,8 @@ tenon_status Store::append(const tenon_record* recs,
   batch.err = err;
   batch.now_ms = host_.wall_ms();
   tenon_status whole = is_active() ? failed_.load(std::memory_order_acquire) : TENON_CLOSED;
-  if (disk_full_.load(std::memory_order_relaxed)) [[unlikely]] {
+  const bool deletes = n == 1 && (recs->flags & TENON_RECORD_DELETIONS) != 0;
+  if (disk_full_.load(std::memory_order_relaxed) && !deletes) [[unlikely]] {
     whole = whole == TENON_OK ? TENON_FULL : whole;  // spec: store §10.3
   }
   if (whole != TENON_OK) [[unlikely]] {
@@ -161,7 +165,7 @@ tenon_status Store::append(const tenon_record* recs,
   }
   const QueueTable::Visit visit(queues_);
   append_since_ms_.store(batch.now_ms, std::memory_order_relaxed);
-  if (whole == TENON_OK && !options_.sync_flush &&
+  if (whole == TENON_OK && !options_.sync_flush && !deletes &&
       visible_limit_.load(std::memory_order_acquire) == TENON_NO_LIMIT &&
       dispatched_.load(std::memory_order_acquire) == log_.end() &&
       !queue_error_.load(std::memory_order_relaxed) && take_dispatch_role()) {

@@ -40,7 +40,7 @@ tenon_status Store::append_batch(const tenon_record& r,
         notes != nullptr ? notes->objection : "the body is no plain batch of `count` messages");
   }
   const bool inner = (r.flags & TENON_RECORD_INNER_BATCH) != 0;
-  if (!inner && options_.multi_dispatch && notes->names_lmqs && store::claims_light_offsets(r)) {
+  if (!inner && notes->names_lmqs && store::claims_light_offsets(r)) {
     return plugin::fail(batch.err, TENON_INVALID, "a message of the batch has queue offsets");
   }
   const tenon_status status = inner ? write_inner_batch(r, *queue, batch, out)

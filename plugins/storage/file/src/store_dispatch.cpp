@@ -121,6 +121,9 @@ Result<> Store::dispatch_record(const proto::MessageView& m, std::uint64_t phys)
   }
   const Unit unit{
       phys, static_cast<std::uint32_t>(m.total_bytes), store::stored_tags_code(m, host_)};
+  if (m.topic == plugin::kDeletionsTopic) [[unlikely]] {
+    TENON_TRY(dispatch_deletions(phys));  // first: who finds its entry finds the queues gone
+  }
   // A light queue is a topic of its own: its offsets stay when the topic of a record is deleted.
   if (const auto id = static_cast<std::uint32_t>(m.queue_id); is_wanted(m.topic, id, unit)) {
     tenon_queue handle = 0;
@@ -130,7 +133,7 @@ Result<> Store::dispatch_record(const proto::MessageView& m, std::uint64_t phys)
     }
     TENON_TRY(dispatch_entry(*queue, handle, m.queue_offset, unit, m));
   }
-  return options_.multi_dispatch ? dispatch_light_record(m, unit) : ok();
+  return dispatch_light_record(m, unit);
 }
 
 /// A queue offset has no checksum: a damaged one may name the place of a record that is sound. The order
@@ -284,7 +287,8 @@ std::uint64_t Store::pump_run(MappedFile& file,
     return pos + store::kRecordMinBytes <= limit &&
            load_be<std::int32_t>(file.at(pos) + proto::kRecordQueueIdAt) == previous.queue_id;
   };
-  if (!names_same_queue_id() || !is_active() || previous.topic == store::kScheduleTopic) {
+  if (!names_same_queue_id() || !is_active() || previous.topic == store::kScheduleTopic ||
+      previous.topic == plugin::kDeletionsTopic) {
     return pos;
   }
   tenon_queue handle = 0;

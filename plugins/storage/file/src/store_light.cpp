@@ -11,6 +11,9 @@ std::optional<tenon_record> Store::with_light_offsets(const tenon_record& r) {
   light_targets_.clear();
   const auto changed = store::with_light_offsets(
       r, light_text_, [this](std::string_view name) -> std::optional<std::int64_t> {
+        if (!options_.multi_dispatch) {
+          return std::nullopt;
+        }
         tenon_queue handle = 0;
         const bool full =
             store::is_lite(name) &&
@@ -29,8 +32,8 @@ std::optional<tenon_record> Store::with_light_offsets(const tenon_record& r) {
   return changed.refused ? std::nullopt : std::optional(changed.record);
 }
 
-/// Trap: each queue has a mapped file; without a bound producers could use up all mappings. A lite
-/// topic is bounded where its message is appended: one that is in the log gets its queue.
+/// Trap: each queue has a mapped file; without a bound producers could use up all mappings. It binds
+/// appends alone: a record that is in the log gets its queues.
 ConsumeQueue* Store::light_queue(std::string_view name, tenon_queue& handle) {
   if (ConsumeQueue* known = queues_.find(name, store::kLightQueueId, handle)) {
     return known;
@@ -98,7 +101,8 @@ Result<> Store::dispatch_light_record(const proto::MessageView& m, const Unit& u
       done = Error{Errc::kNotReady, "the master's deletions are not known"};
       return;
     }
-    ConsumeQueue* queue = wanted ? light_queue(name, handle) : nullptr;
+    ConsumeQueue* queue =
+        wanted ? queues_.find_or_create(name, store::kLightQueueId, handle) : nullptr;
     if (queue != nullptr && (offset >= queue->max_offset() ||
                              ((unit.phys >= queue->max_phys() || phase_.load() == Phase::kIdle) &&
                               store::enters_light_queues(m.topic)))) {

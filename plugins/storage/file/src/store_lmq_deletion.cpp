@@ -62,7 +62,7 @@ void Store::drop_light_queues(const std::vector<ConsumeQueue*>& queues) {
 /// there. With origins_mutex_, which keeps the queues and their names alive.
 void Store::fold_light_deletions() {
   const std::uint64_t dispatched = dispatched_.load();
-  if (!options_.multi_dispatch || queues_are_short_.load() ||
+  if (queues_are_short_.load() ||
       origins_.unfolded() < queues_.light_count() / 4 + kUnfoldedDeletions) {
     return;
   }

@@ -1,5 +1,6 @@
-// A record that is newer than all of its queue, and has an offset that the queue has given away. Either
-// its topic was deleted and created again, or its writer's queue was damaged.
+// A record that is newer than all of its queue, and has an offset that the queue has given away. Where
+// deletions are records, its writer's queue or ours is damaged. But RocketMQ and releases up to 1.2.0 write
+// none, so in their part of the log an offset 0 may show a deletion. Only this file judges that.
 #include "store.h"
 
 #include "tenon/store/light_queues.h"
@@ -18,6 +19,9 @@ Store::LowerOffset Store::judge_lower_offset(ConsumeQueue& queue,
   if (placed.offset > 0 || origins_.reuses_zero(phys)) {
     return LowerOffset::kDamage;
   }
+  if (rebuilding_) {
+    return LowerOffset::kBeginsAnew;  // else the first reading would have noted it
+  }
   if (phase_.load() == Phase::kIdle &&
       (!replica_.load() || phys < settled_ || phys + placed.unit.bytes < once_visible_)) {
     // This store has met the record before, and would have recorded a new beginning. If it has lost
@@ -26,9 +30,73 @@ Store::LowerOffset Store::judge_lower_offset(ConsumeQueue& queue,
     return deleted ? LowerOffset::kBeginsAnew : LowerOffset::kDamage;
   }
   const std::scoped_lock lock(told_mutex_);
-  return phys < deletions_told_from_ ? LowerOffset::kBeginsAnew
-         : phys < deletions_told_to_ ? LowerOffset::kDamage
-                                     : LowerOffset::kNotKnown;
+  // A replication that orders deletions knows none from before its first record.
+  const std::uint64_t since = deletions_told_to_ == TENON_NO_LIMIT ? queue.max_phys() - 1 : phys;
+  return since < deletions_told_from_ ? LowerOffset::kBeginsAnew
+         : phys < deletions_told_to_  ? LowerOffset::kDamage
+                                      : LowerOffset::kNotKnown;
+}
+
+/// If the queue's entry at that offset is not what the log says, the queue is wrong and is rebuilt. Else the
+/// log has two records for one offset, and every node keeps the first.
+Result<> Store::misplace(ConsumeQueue& queue, const PlacedUnit& placed, bool own) {
+  const std::uint64_t phys = placed.unit.phys;
+  const auto count = [&](std::uint64_t more) {
+    const std::scoped_lock lock(told_mutex_);
+    auto& [records, last_phys] = misplaced_[queue.topic()];
+    records += phys > last_phys ? more : 0;
+    last_phys = more > 0 ? std::max(last_phys, phys) : last_phys;
+    return records;
+  };
+  const auto entry_is_wrong = [&] {
+    Unit there;
+    const auto read = queue.read(placed.offset, &there, 1);
+    return read && read.value() == 1 && placed.offset >= queue.min_offset() &&
+           queue.type() == QueueType::kSimple && !is_damaged(there) &&
+           !is_record_of(queue, placed.offset, there);
+  };
+  if (own && is_active() && replica_.load() && !rebuilding_ && count(0) == 0 && entry_is_wrong()) {
+    TENON_TRY(empty_queues({&queue}));
+    TENON_TRY(apply_origin(queue, false));
+    TENON_TRY(read_again(0, phys, [&](std::string_view topic) { return topic == queue.topic(); }));
+    host_.log(LogLevel::kWarn,
+              "a queue differed from the log, and is rebuilt from it queue={}/{}",
+              queue.topic(),
+              queue.id());
+    if (placed.offset >= queue.max_offset()) {
+      return ok();
+    }
+  }
+  if (placed.offset == 0 && (own || replica_.load())) {  // a rebuild has no master to ask
+    origins_.add_reused_zero(phys);
+    TENON_TRY(origins_.commit());
+  }
+  if (own) {  // a broker of an earlier release may have stored the LMQ offsets that a producer claimed
+    count(1);
+    host_.log(
+        LogLevel::kError,
+        "a record has an offset that its queue has given away, so the broker that stored it "
+        "had a damaged queue; the queue is kept, and this message is found only by its key or "
+        "id queue={}/{} next_offset={} new_offset={} phys={}",
+        queue.topic(),
+        queue.id(),
+        queue.max_offset(),
+        placed.offset,
+        phys);
+  }
+  return ok();
+}
+
+/// Those that this process has met, as long as the log has them and their topic lives.
+std::uint64_t Store::misplaced_records() {
+  const std::scoped_lock lock(told_mutex_);
+  std::uint64_t sum = 0;
+  for (const auto& [topic, found] : misplaced_) {
+    const bool gone = found.last_phys < log_.min() || found.last_phys >= log_.end() ||
+                      origins_.hides(topic, kWholeTopic, found.last_phys);
+    sum += gone ? 0 : found.records;
+  }
+  return sum;
 }
 
 /// Makes a queue ready for a record that does not continue it. Dispatch role.
@@ -60,17 +128,7 @@ Result<> Store::follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, boo
     return Error{Errc::kNotReady, "the master's deletions are not known"};
   }
   if (verdict == LowerOffset::kDamage) {
-    if (placed.offset == 0 && (own || replica_.load())) {  // a rebuild has no master to ask
-      origins_.add_reused_zero(phys);
-      TENON_TRY(origins_.commit());
-    }
-    if (own) {  // a broker without light queues stores any offsets that a producer claims
-      say(LogLevel::kError,
-          "a record has an offset that its queue has given away, so the broker that stored it had "
-          "a damaged queue; "
-          "the queue is kept, and this message is found only by its key or id");
-    }
-    return ok();
+    return misplace(queue, placed, own);
   }
   // The host looks among the deletions for lite topics whose offsets are of an earlier life.
   const bool deleted = placed.offset == 0 && store::is_lite(queue.topic());

@@ -148,11 +148,13 @@ tenon_status Store::drop_topic(tenon_str topic, std::uint64_t phys, tenon_error*
   }
   // Also if this fails the queues go: that makes room on a full disk, and the flusher tries again.
   const auto committed = origins_.commit();
-  if (!known) {
+  if (!known || queues_.retired() > 0) {  // dispatch leaves what it has dropped to this call
     const DispatchRole role(*this);
-    drop_queues_of(name, phys);
-    count_undispatched(phys, name);
-    follower_waker_.wake();
+    if (!known) {
+      drop_queues_of(name, phys);
+      count_undispatched(phys, name);
+      follower_waker_.wake();
+    }
     queues_.reclaim();
   }
   if (!committed) {

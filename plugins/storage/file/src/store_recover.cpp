@@ -573,6 +573,8 @@ Result<> Store::settle(const Layout& layout, Scan& scan) {
   synced_ = durable;
   TENON_TRY(integrity_.opened(scan.from));
   dispatched_.store(std::min({scan.dispatched, scan.waits_at, end}));
+  TENON_TRY(complete_light_queues(
+      std::min({std::max(scan.dispatched, once_visible_), scan.waits_at, end})));
   queue_thorough_phys_ = opened_manifest_position_;
   rebuild_counters_now();
   TENON_TRY(const std::uint64_t index_from, index_start());

@@ -96,6 +96,14 @@ Result<> Store::cut_to(std::uint64_t phys, bool durably) {
   if (phys < std::max(dispatched_.load(), opened_manifest_position_)) {
     TENON_TRY(withdraw_manifest());
   }
+  TENON_TRY(const Lives revived, lives_cut_at(phys));
+  if (!revived.empty()) {
+    TENON_TRY(withdraw_manifest());
+    for (const auto& [topic, begins] : revived) {
+      origins_.replace(topic, begins);
+    }
+    TENON_TRY(origins_.commit());
+  }
   TENON_TRY(integrity_.cut(phys));
   // Later files first: nothing behind the cut may survive a crash in between.
   TENON_TRY(remove_log_from(std::max(phys, log_.files().first_base() + 1)));
@@ -120,6 +128,7 @@ Result<> Store::cut_to(std::uint64_t phys, bool durably) {
       limit_mappings();
     }
   }
+  TENON_TRY(rebuild_topics(revived, std::min(phys, dispatched_.load())));
   TENON_TRY(durably ? sync_erasures() : ok());
   TENON_TRY(cut_index(phys, durably));
   log_.set_durable(std::min(log_.durable(), phys));
@@ -174,9 +183,7 @@ void Store::count_undispatched(std::uint64_t from, std::string_view only_topic) 
       return nullptr;
     }
     tenon_queue handle = 0;
-    ConsumeQueue* queue = store::is_light(topic) && id == store::kLightQueueId
-                              ? light_queue(topic, handle)
-                              : queues_.find_or_create(topic, id, handle);
+    ConsumeQueue* queue = queues_.find_or_create(topic, id, handle);
     return queue != nullptr && pos >= queue->max_phys() ? queue : nullptr;
   };
   while (pos < end && from < end) {
@@ -201,8 +208,7 @@ void Store::count_undispatched(std::uint64_t from, std::string_view only_topic) 
         queue->set_next(record.queue_offset + offsets_taken_by(record, queue->type()));
       }
       const store::LightTexts texts = store::light_texts(record.properties);
-      if (options_.multi_dispatch && store::enters_light_queues(record.topic) &&
-          store::are_light_names(texts.queues)) {
+      if (store::enters_light_queues(record.topic) && store::are_light_names(texts.queues)) {
         store::for_each_light(texts, [&](std::string_view name, std::int64_t offset) {
           if (auto* queue = queue_of_record(name, store::kLightQueueId)) {
             queue->set_next(std::min(offset, store_format::kQueueOffsetMax) + 1);
@@ -279,6 +285,7 @@ Result<> Store::begin_at(std::uint64_t start) {
   });
   index_.clear(true);
   origins_.clear();
+  TENON_TRY(complete_light_queues(0));
   TENON_TRY(origins_.commit());
   {
     const std::scoped_lock lock(checkpoint_mutex_);

@@ -286,6 +286,7 @@ void Store::stats(const tenon_sink* out) {
       {"storeReservedAheadBytes", fmt::format("{}", std::max(log_.reserved(), end) - end)},
       {"storeDamagedRanges", fmt::format("{}", integrity_.damage().size())},
       {"storeDamagedQueue", scrubber_.suspects_queue_damage() ? "1" : "0"},
+      {"storeMisplacedRecords", fmt::format("{}", misplaced_records())},
       {"storeRepairedRanges", fmt::format("{}", integrity_.repairs())},
       {"storeRebuilds", fmt::format("{}", rebuilds_.load())},
       {"storeChecksumOffset", fmt::format("{}", integrity_.sealed())},

@@ -119,8 +119,7 @@ bool Store::check_derived(const proto::MessageView& m) {
     return check_parts(m);
   }
   bool rebuilt = check_entry(m, m.topic, m.queue_offset);
-  if (const store::LightTexts texts =
-          options_.multi_dispatch ? store::light_texts(m.properties) : store::LightTexts{};
+  if (const store::LightTexts texts = store::light_texts(m.properties);
       !texts.offsets.empty() && store::enters_light_queues(m.topic)) {
     store::for_each_light(texts, [&](std::string_view name, std::int64_t offset) {
       rebuilt = check_entry(m, name, offset) || rebuilt;

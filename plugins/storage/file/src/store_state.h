@@ -119,7 +119,14 @@ class StoreState {
   std::array<tenon_arrival, 256> arrivals_{};  ///< dispatch role
   std::size_t arrival_count_ = 0;
   std::vector<std::uint8_t> bitmap_{};  ///< dispatch role
-  Opening opening_{};                   ///< what recovery found
+  bool rebuilding_ = false;             ///< the log is read again; dispatch role
+  /// Records that name an offset which another one has.
+  struct Misplaced {
+    std::uint64_t records = 0;
+    std::uint64_t last_phys = 0;
+  };
+  std::map<std::string, Misplaced> misplaced_{};  ///< by topic; told_mutex_
+  Opening opening_{};                             ///< what recovery found
   Proof proof_{};
   bool gaps_are_real_ = false;  ///< recovery: no queue misses what lies before the scan
   /// Recovery: sound queues have all up to here. What they do not have was

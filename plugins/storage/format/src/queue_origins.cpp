@@ -67,6 +67,14 @@ void QueueOrigins::add(std::string_view topic, std::uint32_t queue_id, QueueOrig
                          [&](const auto& queue) { return queue.second.phys <= origin.phys; });
 }
 
+void QueueOrigins::replace(std::string_view topic, std::uint64_t deleted_at) {
+  if (const auto known = topics_.find(topic); known != topics_.end()) {
+    size_ -= known->second.queues.size() + (known->second.deleted ? 1u : 0u);
+    topics_.erase(known);
+  }
+  add(topic, kWholeTopic, {deleted_at, 0});
+}
+
 void QueueOrigins::delete_other_lmqs(std::uint64_t phys, std::span<const std::string_view> spared) {
   for (const std::string_view name : spared) {
     const auto [it, added] = topics_.try_emplace(std::string(name));

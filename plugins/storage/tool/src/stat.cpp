@@ -111,7 +111,8 @@ Stat stat_of(const Folder& folder) {
     queue.units.unmap();
   }
   folder.origins().for_each([&](const std::string& topic, std::uint32_t id, const auto& origin) {
-    if (origin.offset > 0 && queues[{topic, id}].max_offset == 0) {  // seeded, and without a record
+    // Seeded, and without a record. A name with a slash is a note of the store.
+    if (origin.offset > 0 && !topic.starts_with('/') && queues[{topic, id}].max_offset == 0) {
       queues[{topic, id}] = {id, origin.offset, origin.offset};
     }
   });

@@ -53,6 +53,8 @@ class QueueOrigins {
   /// Of a queue; or, with kWholeTopic, a deletion, which ends the origins of the topic's queues up to it.
   /// @param topic  1 to 255 bytes
   void add(std::string_view topic, std::uint32_t queue_id, QueueOrigin origin);
+  /// Forgets all of a topic but a deletion at that position, which is 0 for none.
+  void replace(std::string_view topic, std::uint64_t deleted_at);
   /// Deletes every LMQ but these as of `phys`, and forgets the entries that this makes needless.
   void delete_other_lmqs(std::uint64_t phys, std::span<const std::string_view> spared);
   /// Whether an entry of this topic is needed, however old it is, in a log that begins there.

@@ -1,0 +1,246 @@
+#include "feature/features.h"
+#include "log/held_topic.h"
+#include "role/deletions.h"
+
+#include "tenon/base/escape.h"
+#include "tenon/base/log.h"
+#include "tenon/host/call.h"
+
+#include <algorithm>
+#include <list>
+#include <map>
+#include <tuple>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::uint64_t kTendPauseStepNs = 100'000'000;
+constexpr std::uint64_t kTendPauseMaxNs = 30'000'000'000;
+
+}  // namespace
+
+Deletions::Deletions(RoleDeps deps)
+    : d_(deps) {
+  if (records_.usable()) {
+    d_.features.capabilities().add(kCapability);
+  }
+}
+
+std::int64_t Deletions::stored_count() const {
+  return d_.offsets.query(kCountGroup, plugin::kDeletionsTopic, plugin::kDeletionsQueue);
+}
+
+void Deletions::set_count(std::int64_t count) {
+  count_ = count;
+  d_.offsets.commit(kCountGroup, plugin::kDeletionsTopic, plugin::kDeletionsQueue, count);
+  d_.offsets.note_reset({kCountGroup, plugin::kDeletionsTopic, plugin::kDeletionsQueue});
+}
+
+bool Deletions::has_messages(const std::string& topic) const {
+  const TopicPtr listed = d_.topics.find(topic);
+  for (std::int32_t id = 0; listed != nullptr && id < listed->config().write_queue_count; ++id) {
+    if (d_.log.bounds(d_.log.find_queue(topic, static_cast<std::uint32_t>(id))).max_offset > 0) {
+      return true;
+    }
+  }
+  return false;
+}
+
+/// No step waits for the success of another: the record is in the log, and offsets that stayed would skip.
+Result<> Deletions::carry_out(const DeletionLog::Record& record,
+                              bool own,
+                              Tenure /*tenure*/,
+                              Held /*held*/) {
+  Result<> done = own ? d_.log.flush() : ok();
+  const auto note = [&done](const auto& step) {
+    done = done.has_value() && step.has_error() ? Result<>(step.error()) : done;
+  };
+  // A replica's tables may be ahead of its log, and have the name's next life.
+  const auto lags = [own](const proto::DataVersion& version, const Deletion& deletion) {
+    return own || version.counter <= static_cast<std::int64_t>(deletion.number);
+  };
+  std::vector<tenon_lmq_deletion> lmqs;
+  for (const Deletion& deletion : record.deletions) {
+    const std::string& name = deletion.name;
+    if (deletion.kind == Deletion::Kind::kTopic) {
+      note(d_.log.drop_topic(name, record.phys));
+      if (own || (lags(d_.topics.version(), deletion) && !has_messages(name))) {
+        note(d_.topics.remove(name));
+      }
+      drop_offsets_of_topic(name);
+      note(forget_topic(name));
+    } else if (deletion.kind == Deletion::Kind::kLmq) {
+      lmqs.push_back({host::abi_str(name), record.phys, TENON_OK, 0});
+    } else if (deletion.kind == Deletion::Kind::kGroup ||
+               deletion.kind == Deletion::Kind::kGroupWithOffsets) {
+      if (lags(d_.groups.version(), deletion)) {
+        note(d_.groups.remove(name));
+      }
+      if (deletion.kind == Deletion::Kind::kGroupWithOffsets) {
+        drop_offsets_of_group(name);
+      }
+      note(forget_group(name));
+    }
+  }
+  if (!lmqs.empty()) {
+    note(drop_lmq_queues(lmqs, [](std::string_view, bool) { return ok(); }));
+    for (const tenon_lmq_deletion& lmq : lmqs) {
+      drop_offsets_of_topic(host::text(lmq.name));
+      note(forget_topic(host::text(lmq.name)));
+    }
+    if (own) {
+      lmqs_deleted(lmqs);
+    }
+  }
+  set_count(record.offset + 1);
+  note(own ? d_.offsets.sync() : ok());
+  return done;
+}
+
+Result<> Deletions::obey_records(bool to_lead) {
+  const std::scoped_lock lock(records_mutex_);
+  const tenon_queue_bounds bounds = records_.bounds();
+  const std::int64_t stored = stored_count();
+  const std::int64_t first = std::max(stored >= 0 ? stored : count_, bounds.min_offset);
+  Result<> done = ok();
+  for (std::int64_t next = first; done.has_value() && next < bounds.max_offset; ++next) {
+    const auto record = records_.read(next);
+    done = record ? carry_out(record.value(), false, d_.log.tenure(), {}) : record.error();
+    next = record ? record.value().offset : next;
+    if (to_lead && done.has_error() && done.error().code != Errc::kNotLeader) {
+      log_error("broker",
+                "a deletion may not have reached the topics, groups and offsets; check them, and "
+                "repeat it reason=\"{}\"",
+                std::exchange(done, ok()).error().detail);
+    }
+  }
+  // The log may have lost records that the table reflects.
+  if (to_lead && done.has_value() && stored >= 0 && stored_count() != bounds.max_offset) {
+    set_count(bounds.max_offset);
+  }
+  count_ = done.has_value() ? bounds.max_offset : count_;
+  const Result<> synced = stored_count() != stored ? d_.offsets.sync() : ok();
+  return done.has_value() && !to_lead ? synced : done;
+}
+
+Result<> Deletions::log_earlier(std::span<const Deletion> earlier, Tenure tenure) {
+  while (!earlier.empty()) {
+    TENON_TRY(const auto written, records_.append(plugin::kEarlierDeletionsQueue, earlier, tenure));
+    earlier = earlier.subspan(written.deletions.size());
+  }
+  return ok();
+}
+
+Result<> Deletions::begin_records(Tenure tenure) {
+  if (const auto all = d_.features.capabilities().check_all(kCapability); all.has_error()) {
+    return Error{Errc::kUnsupported, all.error().detail};
+  }
+  TENON_TRY(log_earlier(records_.unlogged(true), tenure));
+  set_count(records_.bounds().max_offset);
+  tables_changed();
+  return d_.offsets.sync();
+}
+
+Result<std::size_t> Deletions::record(std::span<const Deletion> deletions,
+                                      Tenure tenure,
+                                      const Held& held) {
+  std::unique_lock lock(records_mutex_);
+  std::size_t count = 0;
+  std::uint64_t end = 0;
+  if (records_.usable() && stored_count() < 0 && d_.clock.mono_ns() >= begin_at_ns_ &&
+      begin_records(tenure).has_error()) {
+    begin_at_ns_ = d_.clock.mono_ns() + kTendPauseMaxNs;  // a member that is away costs a second
+  }
+  const bool begun = records_.usable() && stored_count() >= 0;
+  while (begun && count < deletions.size()) {
+    const auto written = records_.append(plugin::kDeletionsQueue, deletions.subspan(count), tenure);
+    if (written.has_error() && written.error().code == Errc::kUnsupported) {
+      break;
+    }
+    TENON_TRY(written);
+    TENON_TRY(carry_out(written.value(), true, tenure, held));
+    count += written.value().deletions.size();
+    end = written.value().end;
+  }
+  lock.unlock();
+  if (end > 0 && !d_.log.commits()) {
+    (void)d_.log.await(end, tenure);  // a slave that is too late gets it like any message
+  }
+  return count;
+}
+
+void Deletions::tend() {
+  const std::unique_lock lock(records_mutex_, std::try_to_lock);
+  const Tenure tenure = d_.log.tenure();
+  if (!lock || !records_.usable() || d_.log.is_replica() || !d_.log.writable() ||
+      d_.clock.mono_ns() < tend_at_ns_ || (!unrecorded_.exchange(false) && tended_ == tenure)) {
+    return;
+  }
+  tended_ = ~Tenure{};
+  Result<> done = ok();
+  if (stored_count() >= 0) {
+    done = log_earlier(records_.unlogged(false), tenure);
+  } else if (d_.log.is_replicated() || !records_.unlogged(true).empty()) {
+    done = begin_records(tenure);
+  }
+  if (done.has_value()) {
+    tended_ = tenure;
+    tend_pause_ns_ = 0;
+    return;
+  }
+  log_debug("broker", "deletions are not in the log yet reason=\"{}\"", done.error().detail);
+  tend_pause_ns_ =
+      std::min(tend_pause_ns_ + tend_pause_ns_ / 4 + kTendPauseStepNs, kTendPauseMaxNs);
+  tend_at_ns_ = d_.clock.mono_ns() + tend_pause_ns_;
+}
+
+/// Where that changes a queue, the offsets of its groups were of the wrong messages.
+Result<> Deletions::learn(std::vector<Deletion> earlier) {
+  const std::scoped_lock lock(records_mutex_);
+  const Tenure tenure = d_.log.tenure();
+  if (stored_count() < 0 || d_.log.is_replica()) {
+    return Error{Errc::kNotReady, "this broker writes no deletion records"};
+  }
+  std::erase_if(earlier, [this](const Deletion& one) {
+    return one.number <= d_.log.deleted_at(one.name) || one.number > d_.log.log_bounds().end;
+  });
+  const auto bounds_of = [this](const std::string& topic, std::int32_t id) {
+    const auto bounds = d_.log.bounds(d_.log.find_queue(topic, static_cast<std::uint32_t>(id)));
+    return std::pair(bounds.min_offset, bounds.max_offset);
+  };
+  std::list<HeldTopic> held;
+  for (const Deletion& one : earlier) {
+    held.emplace_back(d_.log, one.name);
+  }
+  TENON_TRY(d_.log.wait_dispatched(d_.log.log_bounds().frame_end, tenure));
+  std::map<std::tuple<std::string, std::string, std::int32_t>, std::uint64_t> first_records;
+  const auto first_record = [&](const std::string& topic, std::int32_t id) {
+    record::QueueSlice slice;
+    const tenon_queue queue = d_.log.find_queue(topic, static_cast<std::uint32_t>(id));
+    return read_entries(d_.log, queue, bounds_of(topic, id).first, slice) ? slice.entries[0].phys
+                                                                          : TENON_NO_LIMIT;
+  };
+  for (const Deletion& one : earlier) {
+    for (const std::string& group : d_.offsets.groups_of(one.name)) {
+      for (const auto& [id, offset] : d_.offsets.queues_of(group, one.name)) {
+        first_records[{group, one.name, id}] = first_record(one.name, id);
+      }
+    }
+  }
+  TENON_TRY(log_earlier(earlier, tenure));
+  TENON_TRY(d_.log.wait_dispatched(d_.log.log_bounds().frame_end, tenure));
+  for (const auto& [key, before] : first_records) {
+    if (const auto& [group, topic, id] = key; first_record(topic, id) != before) {
+      d_.offsets.move_back(group, topic, id, bounds_of(topic, id).first);
+      log_warn("broker",
+               "a queue had messages of a deleted topic; the group reads it from the start "
+               "group={} topic={} queue={}",
+               quote_if_needed(group),
+               quote_if_needed(topic),
+               id);
+    }
+  }
+  return ok();
+}
+
+}  // namespace tenon::broker

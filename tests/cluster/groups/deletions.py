@@ -1,0 +1,241 @@
+"""Deletions are records in the log, so every node has the same queues and tables, whatever it was told."""
+
+import json
+import os
+import shutil
+import sys
+
+from tests import harness
+from tests.harness import Broker, NameServer, case, merged, remoting, wait_for
+from tests.harness import lite_client as lite
+from tests.harness.pair import GROUP, TOPIC, Pair, commit, committed, create_group, inject_faults, succeeds
+from tests.harness.raft_group import Group, raft
+from tests.harness.topic_lives import (
+    delete,
+    found_group_on,
+    put,
+    served,
+    serves_only_the_new,
+    use_again,
+    use_and_delete,
+)
+
+DELETE_GROUP, CLEAN_UNUSED = 207, 316
+LITE = lite.with_lite()
+
+
+def groups_of(broker):
+    return remoting.java_json(broker.call(201).body.decode())["subscriptionGroupTable"]
+
+
+def keep_only_the_log(broker):
+    for name in ("consumequeue", "index"):
+        shutil.rmtree(os.path.join(broker.store, name), ignore_errors=True)
+    for name in ("manifest", "checkpoint", "queue_origins"):
+        os.unlink(os.path.join(broker.store, name))
+
+
+@case("before-raft-init")
+def before_raft_init(ctx):
+    """What a lone broker has deleted stays deleted on the followers of the group that it founds."""
+    group = Group(ctx, config=LITE)
+    found_group_on(group, use_and_delete)
+    use_again(group)
+    for i in (2, 3):
+        group.transfer(i)
+        assert serves_only_the_new(group[i]), served(group[i])
+
+
+@case("from-the-log-alone")
+def log_alone(ctx):
+    """A start and `tenon store repair` need no other file to know of a deletion."""
+    broker = Broker(ctx, None, config=LITE).start()
+    use_and_delete(broker)
+    broker.create_topic(TOPIC)
+    put(broker, 200, 30)
+    lite.put(broker, "a", 4)
+    shape = ("--index-slots", 1000, "--index-items", 20000)
+    for repairs in (False, True):
+        broker.stop()
+        keep_only_the_log(broker)
+        if repairs:
+            succeeds(harness.tool("store", "repair", broker.store, "--apply", "--all", *shape))
+            succeeds(harness.tool("store", "check", broker.store, *shape))
+        assert serves_only_the_new(broker.start()), (repairs, served(broker), served(broker, queue=1))
+
+
+@case("older-tables")
+def older_tables(ctx):
+    """A broker that dies between the record and its tables finishes the deletion at its next start."""
+    broker = Broker(ctx, None).start()
+    for topic in ("First", TOPIC):
+        broker.create_topic(topic)
+    create_group(broker)
+    delete(broker, "First")
+    put(broker, 0, 10)
+    commit(broker, 0, 7)
+    broker.stop()
+    config, saved = os.path.join(broker.store, "config"), os.path.join(broker.folder, "saved")
+    shutil.copytree(config, saved)
+    delete(broker.start())
+    broker.stop()
+    shutil.rmtree(config)
+    os.rename(saved, config)
+    assert TOPIC not in broker.start().topics()
+    broker.create_topic(TOPIC)
+    assert put(broker, 10, 8) == served(broker) and not committed(broker, 0)
+    commit(broker, 0, 3)
+    broker.stop()
+    assert TOPIC in broker.start().topics() and committed(broker, 0) == 3, "a record is obeyed once"
+
+
+def misses_deletions(ctx):
+    """A slave that gets the log, but no tables any more. Its master deletes a topic and a group, and dies."""
+    pair = Pair(ctx, "async")
+    master, slave = pair.master, pair.slave
+    master.create_topic("Idle")
+    create_group(master)
+    assert master.call(200, body=json.dumps({"groupName": "Gone"}).encode()).code == 0
+    put(master, 0, 5)
+    commit(master, 0, 5)
+    delete(master, "Idle")
+    master.create_topic("Idle")
+    pair.join()
+    wait_for("the slave has the offset", lambda: committed(slave, 0) == 5)
+    slave.stop()
+    slave.config["broker"]["namesrv"] = []  # which names the master's client port
+    pair.configure_slave(master_ha_address=master.peer_address)
+    slave.start()
+    delete(master)
+    delete(master, "Idle")
+    assert master.call(DELETE_GROUP, {"groupName": "Gone"}).code == 0
+    master.create_topic(TOPIC)
+    put(master, 10, 8)
+    wait_for("the slave has the log", lambda: slave.end() == master.end())
+    master.kill()
+    return slave
+
+
+def has_obeyed(broker):
+    assert served(broker) == list(range(10, 18)) and not committed(broker, 0), committed(broker, 0)
+    assert "Idle" not in broker.topics() and "Gone" not in groups_of(broker) and GROUP in groups_of(broker)
+
+
+@case("missed-then-promoted")
+def missed_then_promoted(ctx):
+    """The offsets of the deleted topic skip nothing of the new one, and what was deleted does not return."""
+    slave = misses_deletions(ctx)
+    succeeds(slave.tool("promote", "--force"))
+    has_obeyed(slave)
+
+
+@case("missed-then-given-id-0")
+def missed_then_id_0(ctx):
+    """The same for a slave that is killed, and started as the master."""
+    slave = misses_deletions(ctx)
+    slave.kill()
+    slave.config["broker"]["id"] = 0
+    del slave.config["replication"]["options"]["master_ha_address"]
+    has_obeyed(slave.start())
+
+
+@case("lost-with-the-master")
+def lost_with_master(ctx):
+    """A master whose deletion never reached its successor gets the topic back with the successor's log."""
+    pair = Pair(ctx, "async", proxied=True, on_divergence="truncate").join()
+    old, new = pair.master, pair.slave
+    kept = put(old, 0, 6)
+    pair.settle()
+    new.stop()
+    old.create_topic("Other")
+    put(old, 0, 1, "Other")
+    delete(old)
+    old.kill()
+    del new.config["replication"]["options"]["master_ha_address"]
+    succeeds(new.start().tool("promote", "--force"))
+    kept += put(new, 6, 2)
+    pair.swap()
+    old.start()
+    pair.settle()
+    assert served(old) == kept
+
+
+@case("lmqs-node-by-node")
+def lmqs_node_by_node(ctx):
+    """A node has the lite topics that were sent before it got multi_dispatch, and believes no producer's offsets."""
+    group = Group(ctx)
+    group[1].config = merged(group[1].config, LITE)
+    group.form().transfer(1)
+    lite.put_parent(group[1])
+    lite.put(group[1], "a", 1, 2, 3)
+    group.transfer(2)
+    claims = {"INNER_MULTI_DISPATCH": f"%LMQ%${lite.PARENT}$a", "INNER_MULTI_QUEUE_OFFSET": "3"}
+    with group[2].client() as c:
+        c.send(TOPIC, b"9", 0, claims)
+    group.settle()
+    group[3].stop()
+    group[3].config = merged(group[3].config, LITE)
+    group.start().transfer(3)
+    lite.put(group[3], "a", 4)
+    assert lite.stored(group[3], "a") == [1, 2, 3, 4]
+    group.settle()
+    assert lite.stored(group[1], "a") == [1, 2, 3, 4]
+
+
+@case("clean-unused")
+def clean_unused(ctx):
+    """cleanUnusedTopic empties the queues on every node."""
+
+    def leave_queues(broker):
+        broker.create_topic(TOPIC)
+        put(broker, 0, 3)
+        broker.stop()
+        for name in os.listdir(config := os.path.join(broker.store, "config")):
+            if name.startswith("topics.json"):
+                os.unlink(os.path.join(config, name))
+        broker.start()
+
+    group = Group(ctx)
+    found_group_on(group, leave_queues)
+    group.call(CLEAN_UNUSED)
+    group.create_topic(TOPIC)
+    new = put(group[group.leader()], 10, 1)
+    group.settle()
+    assert [served(node) for node in group.nodes.values()] == [new] * 3
+
+
+@case("on-a-full-disk")
+def full_disk(ctx):
+    """A deletion gets into the log although sends do not."""
+    broker = Broker(ctx, NameServer(ctx).start(), config={"retention": {"disk_full_pct": 90, "round_ms": 100}})
+    switch = inject_faults(broker)
+    broker.start().create_topic(TOPIC)
+    put(broker, 0, 3)
+    switch("disk-full")
+    with broker.client() as c:
+        wait_for("sends are refused", lambda: c.send(TOPIC, b"0", 0).code == 14)
+    end = broker.end()
+    delete(broker)
+    assert broker.end() > end and TOPIC not in broker.topics()
+
+
+@case("after-a-rejoin")
+def after_rejoin(ctx):
+    """The leader can ask what all members support, as it must before the first record, although
+    a member has another id in Raft than in the routes."""
+    group = Group(ctx, auto_rejoin=True)
+    succeeds(raft(group.start()[1], "init"))
+    group.transfer(1)
+    group[3].stop()
+    shutil.rmtree(group[3].store)
+    group[3].start()
+    wait_for("it is a member", lambda: [p["id"] for p in group[1].status()["peers"]] == ["2", "103"])
+    group.wait_routed()
+    group.transfer(2)  # it has never asked the others
+    group.wait_routed()
+    fields = harness.servers.topic_fields(TOPIC) | {"attributes": "+reserve.time=1"}
+    assert (answer := group[2].call(remoting.UPDATE_TOPIC, fields)).code == 0, answer.remark
+
+
+if __name__ == "__main__":
+    sys.exit(harness.main(__doc__))
