@@ -103,8 +103,8 @@ def misses_deletions(ctx):
     pair.join()
     wait_for("the slave has the offset", lambda: committed(slave, 0) == 5)
     slave.stop()
-    slave.config["broker"]["namesrv"] = []  # which names the master's client port
-    pair.configure_slave(master_ha_address=master.peer_address)
+    slave.config["broker"]["namesrv"] = []  # it asks for tables only a master that they name
+    pair.configure_slave(master_address=master.address, master_ha_address=master.peer_address)
     slave.start()
     delete(master)
     delete(master, "Idle")
@@ -112,6 +112,7 @@ def misses_deletions(ctx):
     master.create_topic(TOPIC)
     put(master, 10, 8)
     wait_for("the slave has the log", lambda: slave.end() == master.end())
+    assert slave.status().get("metadata_age_ms", -1) == -1, "it was told"
     master.kill()
     return slave
 
@@ -135,7 +136,8 @@ def missed_then_id_0(ctx):
     slave = misses_deletions(ctx)
     slave.kill()
     slave.config["broker"]["id"] = 0
-    del slave.config["replication"]["options"]["master_ha_address"]
+    for key in ("master_address", "master_ha_address"):
+        del slave.config["replication"]["options"][key]
     has_obeyed(slave.start())
 
 
