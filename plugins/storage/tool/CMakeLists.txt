@@ -8,6 +8,7 @@ tenon_library(store_tool LAYER 5 COLD
     src/exchange.cpp
     src/finding.cpp
     src/folder.cpp
+    src/folder_deletions.cpp
     src/import_dledger.cpp
     src/inspect_index.cpp
     src/inspect_log.cpp

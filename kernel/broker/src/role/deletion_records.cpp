@@ -1,5 +1,6 @@
 #include "feature/features.h"
 #include "log/held_topic.h"
+#include "log/position_check.h"
 #include "role/deletions.h"
 
 #include "tenon/base/escape.h"
@@ -27,13 +28,12 @@ Deletions::Deletions(RoleDeps deps)
 }
 
 std::int64_t Deletions::stored_count() const {
-  return d_.offsets.query(kCountGroup, plugin::kDeletionsTopic, plugin::kDeletionsQueue);
+  return d_.offsets.note(Note::kObeyed, {});
 }
 
 void Deletions::set_count(std::int64_t count) {
   count_ = count;
-  d_.offsets.commit(kCountGroup, plugin::kDeletionsTopic, plugin::kDeletionsQueue, count);
-  d_.offsets.note_reset({kCountGroup, plugin::kDeletionsTopic, plugin::kDeletionsQueue});
+  d_.offsets.set_note(Note::kObeyed, {}, count, Offsets::Keep::kAtSync);
 }
 
 bool Deletions::has_messages(const std::string& topic) const {
@@ -231,7 +231,8 @@ Result<> Deletions::learn(std::vector<Deletion> earlier) {
   TENON_TRY(d_.log.wait_dispatched(d_.log.log_bounds().frame_end, tenure));
   for (const auto& [key, before] : first_records) {
     if (const auto& [group, topic, id] = key; first_record(topic, id) != before) {
-      d_.offsets.move_back(group, topic, id, bounds_of(topic, id).first);
+      PositionCheck(d_.log, d_.offsets, {group, topic, id})
+          .reset(bounds_of(topic, id).first, PositionCheck::Members::kPull);
       log_warn("broker",
                "a queue had messages of a deleted topic; the group reads it from the start "
                "group={} topic={} queue={}",

@@ -2,7 +2,7 @@
 // overrides the steps that replicas must hear of.
 //
 // A deletion is a record in the log, which every node obeys: its storage drops the queues, and this class
-// follows with the tables. How many records the table of offsets reflects is an offset in that table, the
+// follows with the tables. How many records the table of offsets reflects is a note in that table, the
 // *count*, so it is stored and copied with it. A broker group writes records once it has a count. Until
 // then, and while the log takes nothing, a deletion is only noted in the storage and logged later.
 //
@@ -32,7 +32,6 @@ namespace tenon::broker {
 class Deletions {
  public:
   static constexpr std::string_view kCapability = "deletion-records";
-  static constexpr std::string_view kCountGroup = "CID_RMQ_SYS_TENON_DELETIONS";
 
   explicit Deletions(RoleDeps deps);
   virtual ~Deletions() = default;

@@ -28,16 +28,6 @@ constexpr const char* kLightTable = "lmqOffsetTable";  ///< topic@group of group
 /// Too frequent to write the second file for each: at a start, the journal corrects that one too.
 constexpr std::string_view kLiteRemoval = R"({"removed":"%LMQ%$)";
 
-/// The same for a note.
-std::string_view note_key(Note kind, std::string_view group, std::string_view topic) {
-  static constexpr std::array<std::string_view, 8> kNames{
-      "#since ", "#cuts ", "#life ", "#deleted ", "#reset ", "#pending ", "#running ", "#seen "};
-  thread_local std::string key;
-  key.assign(kNames.at(static_cast<std::size_t>(kind))).append(topic).append(1, ' ').append(group);
-  std::ranges::replace(key, '@', '!');
-  return key;
-}
-
 constexpr std::int64_t kRemovedGroupMs = 86'400'000;
 /// A topic@group takes about as much memory as so many further offsets of it.
 constexpr std::size_t kOffsetsPerKey = 10;
@@ -60,6 +50,22 @@ std::filesystem::file_time_type written_at(const std::filesystem::path& path) {
 std::pair<std::string_view, std::string_view> split_offset_key(std::string_view key) noexcept {
   const std::string_view topic = key.substr(0, key.find('@'));
   return {topic, key.substr(std::min(topic.size() + 1, key.size()))};
+}
+
+std::string_view note_key(Note kind, std::string_view group, std::string_view topic) {
+  static constexpr std::array<std::string_view, 9> kNames{"#since ",
+                                                          "#cuts ",
+                                                          "#life ",
+                                                          "#deleted ",
+                                                          "#reset ",
+                                                          "#pending ",
+                                                          "#running ",
+                                                          "#seen ",
+                                                          "#obeyed "};
+  thread_local std::string key;
+  key.assign(kNames.at(static_cast<std::size_t>(kind))).append(topic).append(1, ' ').append(group);
+  std::ranges::replace(key, '@', '!');
+  return key;
 }
 
 bool is_note_key(std::string_view key) noexcept {

@@ -41,8 +41,11 @@ enum class Note : std::uint8_t {
   kReset,    ///< the era that the last reset has begun
   kPending,  ///< the offset of a reset that the group has yet to meet
   kRunning,  ///< 1 if consumers were running at that reset
-  kSeen      ///< the last break (log/breaks.h) that the group has passed
+  kSeen,     ///< the last break (log/breaks.h) that the group has passed
+  kObeyed    ///< of the store: how many deletion records the table reflects (role/deletions.h)
 };
+/// In memory of this thread, valid until the next call on it.
+std::string_view note_key(Note kind, std::string_view group, std::string_view topic);
 bool is_note_key(std::string_view key) noexcept;
 
 /// Thread: any.

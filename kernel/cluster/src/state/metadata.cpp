@@ -102,8 +102,7 @@ Result<> Metadata::carry_out(const DeletionLog::Record& record,
     }
   }
   proto::ConsumerOffsetTable count;
-  count.offsets[fmt::format("{}@{}", plugin::kDeletionsTopic, kCountGroup)]
-               [plugin::kDeletionsQueue] = record.offset + 1;
+  count.offsets[std::string(note_key(Note::kObeyed, {}, {}))][0] = record.offset + 1;
   change.add(SectionKind::kPutOffsets, proto::encode(count));
   proposals_.propose_offsets_now();
   return proposals_.propose_and_wait(change.take(), tenure, std::move(held));

@@ -164,7 +164,7 @@ class Store : private StoreState {
   using Lives = std::map<std::string, std::uint64_t, std::less<>>;
   std::vector<plugin::Deletion> deletions_at(std::uint64_t phys);
   bool has_entries_before(std::string_view topic, std::uint64_t phys);
-  std::vector<std::string> lmqs_between(std::string_view bounds) const;
+  std::vector<std::string> lmqs_between(const plugin::Deletion& deletion) const;
   void drop_deleted_topic(const std::string& topic, std::uint64_t phys);
   Result<> dispatch_deletions(std::uint64_t phys);
   Result<Lives> lives_cut_at(std::uint64_t phys);

@@ -36,13 +36,11 @@ bool Store::has_entries_before(std::string_view topic, std::uint64_t phys) {
   });
 }
 
-/// @param bounds  see Deletion::Kind::kEarlierLmqs
-std::vector<std::string> Store::lmqs_between(std::string_view bounds) const {
+std::vector<std::string> Store::lmqs_between(const Deletion& deletion) const {
   constexpr std::size_t kPage = 16;
-  const std::size_t comma = std::min(bounds.find(','), bounds.size());
-  const std::string_view below = bounds.substr(std::min(comma + 1, bounds.size()));
+  const auto [above, below] = plugin::bounds_of(deletion);
   std::vector<std::string> names;
-  for (std::string after(bounds.substr(0, comma));; after = names.back()) {
+  for (std::string after(above);; after = names.back()) {
     const std::vector<ConsumeQueue*> page = queues_.lights_from(after + '\0', kPage);
     for (const ConsumeQueue* queue : page) {
       if (!below.empty() && queue->topic() >= below) {
@@ -93,7 +91,7 @@ Result<> Store::dispatch_deletions(std::uint64_t phys) {
   };
   for (const Deletion& deletion : deletions_at(phys)) {
     if (deletion.kind == Deletion::Kind::kEarlierLmqs && deletion.number <= phys) {
-      for (const std::string& name : lmqs_between(deletion.name)) {
+      for (const std::string& name : lmqs_between(deletion)) {
         remove(name, deletion.number);
       }
     } else {

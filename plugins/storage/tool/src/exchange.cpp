@@ -3,6 +3,7 @@
 #include "topic_file.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/plugin/deletion_record.hpp"
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/json.h"
 #include "tenon/store/record.h"
@@ -93,6 +94,11 @@ Result<Arriving> look_through(ExportReader reader, const ImportOptions& options)
     }
     if (!options.topics.empty() && !options.topics.contains(std::string(m.topic))) {
       continue;
+    }
+    if (m.topic == plugin::kDeletionsTopic) {
+      return Error{
+          Errc::kInvalid,
+          fmt::format("{} would delete topics of this store; leave it out with --topic", m.topic)};
     }
     ++arriving.records;
     arriving.longest = std::max<std::uint64_t>(arriving.longest, record.size());

@@ -132,6 +132,9 @@ Result<std::unique_ptr<Folder>> Folder::open(const std::string& root, const Open
   TENON_TRY(folder->list_index(options));
   folder->list_marks();
   TENON_TRY(folder->list_origins());
+  if (options.reads_deletions) {
+    folder->read_deletion_records();
+  }
   if (folder->log_.empty() && folder->queues_.empty() && !folder->has_index_files_ &&
       !fs::exists(folder->log_.folders().front(), ec) && !fs::exists(root + "/checkpoint", ec)) {
     return Error{Errc::kNotFound,

@@ -280,7 +280,7 @@ Result<> Work::cut_log() {
 /// A deletion behind the end of the log would hide the records that come next.
 Result<> Work::follow_end() const {
   store_format::QueueOrigins origins = folder_.origins();
-  if (!origins.follow_end(end_)) {
+  if (!origins.follow_end(end_) && !folder_.origins_grew()) {
     return ok();
   }
   const std::string draft = store_format::origins_path(side_ + "/new");
@@ -405,7 +405,9 @@ RepairPlan plan_of(const Folder& folder, const RepairOptions& options, Inspectio
 
 Result<RepairPlan> repair(const std::string& root, const RepairOptions& options) {
   std::unique_ptr<WriteLock> lock;
-  TENON_TRY(const auto folder, Folder::open(root, options.open));
+  OpenOptions open = options.open;
+  open.reads_deletions = true;
+  TENON_TRY(const auto folder, Folder::open(root, open));
   if (options.apply) {
     TENON_TRY(lock, WriteLock::take(root));
   }

@@ -60,7 +60,7 @@ int check(const Context& context, const CheckOptions& o) {
   if (!delays) {
     return failed(context, delays.error().detail, kExitUsage);
   }
-  const auto folder = open_store(o);
+  const auto folder = open_store(o, true);
   if (!folder) {
     return failed(context, folder.error().detail);
   }
@@ -200,8 +200,10 @@ Result<store_tool::OpenOptions> open_options_of(const StoreOptions& options) {
   return o;
 }
 
-Result<std::unique_ptr<store_tool::Folder>> open_store(const StoreOptions& options) {
-  TENON_TRY(const store_tool::OpenOptions o, open_options_of(options));
+Result<std::unique_ptr<store_tool::Folder>> open_store(const StoreOptions& options,
+                                                       bool reads_deletions) {
+  TENON_TRY(store_tool::OpenOptions o, open_options_of(options));
+  o.reads_deletions = reads_deletions;
   return store_tool::Folder::open(root_of(options.root), o);
 }
 

@@ -34,7 +34,8 @@ std::string root_of(std::string path);
 /// Where the log lies; nothing named: commitlog below the root. @return kInvalid
 Result<store_format::LogFolders> log_folders_of(const StoreOptions& options);
 Result<store_tool::OpenOptions> open_options_of(const StoreOptions& options);
-Result<std::unique_ptr<store_tool::Folder>> open_store(const StoreOptions& options);
+Result<std::unique_ptr<store_tool::Folder>> open_store(const StoreOptions& options,
+                                                       bool reads_deletions = false);
 /// Draws progress in MiB; stops on Ctrl-C.
 store_tool::ProgressSink progress_of(const Context& context, Progress& bar);
 

@@ -148,7 +148,7 @@ struct ExportCommand : StoreOptions {
 };
 
 int export_topics(const Context& context, const ExportCommand& o) {
-  const auto folder = open_store(o);
+  const auto folder = open_store(o, true);
   if (!folder) {
     return failed(context, folder.error().detail);
   }

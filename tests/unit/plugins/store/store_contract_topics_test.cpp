@@ -24,7 +24,7 @@ TEST_SUITE("store/contract") {
       tenon_storage_info info{};
       info.size = sizeof info;
       REQUIRE(n.call(&tenon_storage::describe, &info) == TENON_OK);
-      CHECK(info.flags == 0);
+      CHECK((info.flags & ~std::uint32_t{TENON_INFO_READS_DELETIONS}) == 0);
       CHECK(info.segment_bytes == kFile);
       CHECK(info.lmq_max == 20'000);
     };

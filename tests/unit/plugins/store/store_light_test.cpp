@@ -211,7 +211,7 @@ TEST_SUITE("store/light") {
     CHECK(life.light("%LMQ%a") == Positions{twice.phys, next.phys});
   }
 
-  TEST_CASE("without the option the text is stored as it came") {
+  TEST_CASE("without the option a message enters no light queue, whatever it claims") {
     bool file = true;
     SUBCASE("file") {}
     SUBCASE("memory") {
@@ -221,7 +221,9 @@ TEST_SUITE("store/light") {
     Message m;
     m.properties = properties_of({{kQueues, "%LMQ%a"}, {kOffsets, "5"}});
     const auto put = life.store().append(m);
-    CHECK(life.text_at(put.phys) == m.properties);
+    // Only the file store's log is read again.
+    CHECK(life.text_at(put.phys) ==
+          (file ? properties_of({{kQueues, "%LMQ%a"}}) + '\x02' : m.properties));
     CHECK(life.light("%LMQ%a").empty());
   }
 

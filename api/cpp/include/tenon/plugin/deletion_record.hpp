@@ -13,6 +13,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace tenon::plugin {
@@ -96,6 +97,13 @@ inline std::uint64_t position_of(const Deletion& deletion, std::uint64_t phys) n
     return phys;
   }
   return deletion.kind == Kind::kEarlierTopic && deletion.number <= phys ? deletion.number : 0;
+}
+
+/// The two names of a kEarlierLmqs.
+inline std::pair<std::string_view, std::string_view> bounds_of(const Deletion& deletion) noexcept {
+  const std::string_view both = deletion.name;
+  const std::size_t comma = both.find(',');
+  return {both.substr(0, comma), comma == std::string_view::npos ? "" : both.substr(comma + 1)};
 }
 
 }  // namespace tenon::plugin

@@ -51,7 +51,8 @@ struct IndexFileView {
 };
 
 struct OpenOptions {
-  bool snapshot = false;  ///< a broker may be running on the folder: what grows is no fault
+  bool snapshot = false;         ///< a broker may be running on the folder: what grows is no fault
+  bool reads_deletions = false;  ///< from the whole log, and not only from `queue_origins`
   /// Tried first for index files; the sizes of RocketMQ's defaults.
   store_format::IndexShape index_shape{5'000'000, 20'000'000};
   /// Sizes for what the folder has no file of.
@@ -83,6 +84,7 @@ class Folder {
   std::optional<store_format::Manifest> read_manifest() const;
   /// Deleted topics, and queues that do not begin with their first record in the log.
   const store_format::QueueOrigins& origins() const noexcept { return origins_; }
+  bool origins_grew() const noexcept { return origins_grew_; }  ///< beyond what their file has
   /// Whether a record is of a topic that was deleted since.
   bool is_deleted(const proto::MessageView& m) const {
     return origins_.hides(
@@ -121,6 +123,7 @@ class Folder {
   Result<> list_index(const OpenOptions& options);
   void list_marks();
   Result<> list_origins();
+  void read_deletion_records();
   Result<> refuse_dledger() const;
   Result<> list_sequence(Sequence& sequence);
   Result<> list_folder(Sequence& sequence, std::uint32_t folder);
@@ -134,6 +137,7 @@ class Folder {
   store_format::IndexShape index_shape_{};
   store_format::Checkpoint checkpoint_{};
   store_format::QueueOrigins origins_{};
+  bool origins_grew_ = false;
   store_format::TopicNames batch_topics_{};
   std::vector<Finding> findings_{};
   std::uint64_t queue_file_bytes_ = 0;
