@@ -231,8 +231,11 @@ Result<> Deletions::learn(std::vector<Deletion> earlier) {
   TENON_TRY(d_.log.wait_dispatched(d_.log.log_bounds().frame_end, tenure));
   for (const auto& [key, before] : first_records) {
     if (const auto& [group, topic, id] = key; first_record(topic, id) != before) {
+      const std::int64_t first = bounds_of(topic, id).first;
+      d_.offsets.commit(group, topic, id, first);
+      d_.offsets.note_reset({group, topic, id});
       PositionCheck(d_.log, d_.offsets, {group, topic, id})
-          .reset(bounds_of(topic, id).first, PositionCheck::Members::kPull);
+          .reset(first, PositionCheck::Members::kPull);
       log_warn("broker",
                "a queue had messages of a deleted topic; the group reads it from the start "
                "group={} topic={} queue={}",
