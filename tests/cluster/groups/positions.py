@@ -4,6 +4,7 @@ import functools
 import json
 import shutil
 import sys
+from pathlib import Path
 
 from tests import harness
 from tests.harness import Broker, case, remoting, wait_for
@@ -137,6 +138,41 @@ def created_much_later(ctx):
     broker.stop()
     broker.start().create_topic(TOPIC, 1)
     assert fill(broker, "new", 13) == consumer.read(broker)
+
+
+@for_each("offsets-without-notes", ("upgraded", "lost"))
+def without_notes(ctx, variant):
+    """A deletion from before an upgrade sends nobody back. It does if a crash may have taken the notes."""
+    broker, consumer = Broker(ctx, None).start(), Consumer(offset=4)
+    for prefix in ("old", "new"):
+        broker.call(DELETE_TOPIC, {"topic": TOPIC})
+        broker.create_topic(TOPIC, 1)
+        names = fill(broker, prefix, 10)
+    (broker.stop if variant == "upgraded" else broker.kill)()
+    Path(broker.store, "config", "consumerOffset.json").write_text('{"offsetTable":{}}')
+    assert consumer.read(broker.start()) == (names[4:] if variant == "upgraded" else names)
+
+
+@case("lone/notes-expire")
+def notes_expire(ctx):
+    """Those of a cut go when the log has left it behind."""
+    broker, consumer = Broker(ctx, None, config=OFTEN).start(), Consumer()
+    broker.create_topic(TOPIC, 1)
+    table = Path(broker.store, "config", "consumerOffset.json")
+    fill(broker, "kept", 3)
+    broker.kill()
+    fill(broker.start(), "new", 5)
+    assert len(consumer.read(broker)) == 8
+    with broker.client() as c:
+        for _ in range(5):
+            done(c.send("Large", bytes(100_000), 0))
+    broker.stop()
+    assert "#cuts" in table.read_text() and f"#seen {TOPIC} {GROUP}" in table.read_text()
+    broker.config = harness.merged(broker.config, EXPIRING)
+    expire_all_but_the_last_segment(broker.start())
+    broker.stop()
+    broker.start()
+    wait_for("the notes go", lambda: not any(kind in table.read_text() for kind in ("#cuts", "#seen")))
 
 
 @for_each("lock-of-a-deleted-topic", SETUPS)

@@ -48,7 +48,8 @@ void OffsetCheck::run() {
       });
   const auto end = static_cast<std::int64_t>(log_.log_bounds().frame_end);
   if (const std::int64_t since = offsets_.note(Note::kSince, {}); since < 0 || since > end) {
-    offsets_.set_note(Note::kSince, {}, end, Offsets::Keep::kAtSync);
+    // After an orderly upgrade, the running consumers are behind every deletion so far.
+    offsets_.set_note(Note::kSince, {}, since < 0 && lost_tail_ ? 0 : end, Offsets::Keep::kAtSync);
   }
   fit(kFitDispatchTimeout);
   offsets_.positions().check_again();
