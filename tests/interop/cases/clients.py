@@ -1,6 +1,8 @@
 """Unmodified clients of all languages against one cluster."""
 import os
 import re
+import shutil
+import signal
 import threading
 import time
 
@@ -302,6 +304,43 @@ def sharing(ctx):
         except AssertionError as e:
             ctx.sub(n, [f"{len(missing)} of {len(feed.acknowledged)} messages never received, e.g. {sorted(missing)[:5]}", str(e)])
     return f"{len(feed.acknowledged)} messages fed"
+
+
+@case("offsets-used-again", waits=True, full=True)
+def offsets_used_again(ctx):
+    """Running consumers have read 40 messages that a power cut takes, and return when 80 others have their offsets."""
+    cluster, topic = ctx.fresh(), unique("Again_")
+    kept, lost, new = ([msg.Message(topic, f"{name}-{i}", f"text:{i}") for i in range(count)] for name, count in (("kept", 8), ("lost", 40), ("new", 80)))
+
+    def has(messages):
+        return lambda run: {m.ident for m in messages} <= {line["props"]["ident"] for line in run.received()}
+
+    raw_send(cluster, kept)
+    wait_routed(cluster, topic)
+    cluster.kill()
+    disk = shutil.copytree(cluster.store, cluster.store + ".disk")
+    cluster.start()
+    raw_send(cluster, lost)
+    runs = {n: ctx.client(n, "consume", cluster.namesrv, group=unique("Again_"), topic=topic, timeout=600) for n in available(ctx)}
+    for run in runs.values():
+        run.until("the messages before the power cut", has(kept + lost))
+    try:
+        for run in runs.values():
+            run.process.send_signal(signal.SIGSTOP)
+        cluster.kill()
+        shutil.rmtree(cluster.store)
+        shutil.move(disk, cluster.store)
+        cluster.start()
+        raw_send(cluster, new)
+    finally:
+        for run in runs.values():
+            run.process.send_signal(signal.SIGCONT)
+    for n, run in runs.items():
+        try:
+            run.until("the messages after the power cut", has(new), 120)
+            ctx.sub(n, [])
+        except AssertionError as e:
+            ctx.sub(n, [str(e)])
 
 
 @case("offsets-restart", java_too=True)
