@@ -27,7 +27,7 @@ tenon_test(unit_broker
     unreadable_queue_test.cpp
     channel_test.cpp
   OWN kMessages
-  LINK broker_harness tenon::feature_delay tenon::feature_transaction)
+  LINK broker_harness tenon::feature_delay tenon::feature_transaction tenon::store_format)
 
 # Delayed, scheduled, retried and transactional messages.
 tenon_test(unit_broker_scheduling
