@@ -84,7 +84,10 @@ def older_tables(ctx):
     assert TOPIC not in broker.start().topics()
     broker.create_topic(TOPIC)
     assert put(broker, 10, 8) == served(broker) and not committed(broker, 0)
-    commit(broker, 0, 3)
+    with broker.client() as c:
+        assert c.pull(TOPIC, 0, 0, count=3, group=GROUP).code == 0
+        fields = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 0, "commitOffset": 3}
+        assert c.call(remoting.UPDATE_OFFSET, fields).code == 0
     broker.stop()
     assert TOPIC in broker.start().topics() and committed(broker, 0) == 3, "a record is obeyed once"
 
