@@ -22,22 +22,22 @@ tenon_library(store_file LAYER 5
     src/queue_survey.cpp
     src/queue_table.cpp
     src/store.cpp
-    src/store_append.cpp
-    src/store_append_batch.cpp
-    src/store_append_run.cpp
-    src/store_dispatch.cpp
-    src/store_flush.cpp
+    src/appender.cpp
+    src/appender_batch.cpp
+    src/appender_run.cpp
+    src/dispatcher.cpp
+    src/flusher.cpp
     src/store_inner_batch.cpp
-    src/store_deletions.cpp
-    src/store_light.cpp
+    src/dispatcher_deletions.cpp
+    src/appender_light.cpp
     src/store_lmq_deletion.cpp
     src/trash.cpp
-    src/store_lower_offset.cpp
-    src/store_rebuild.cpp
-    src/store_manifest.cpp
-    src/store_manifest_check.cpp
+    src/dispatcher_lower_offset.cpp
+    src/dispatcher_rebuild.cpp
+    src/flusher_manifest.cpp
+    src/recovery_manifest.cpp
     src/store_read.cpp
-    src/store_recover.cpp
+    src/recovery.cpp
     src/store_replica.cpp
     src/store_retention.cpp
     src/log_tail.cpp

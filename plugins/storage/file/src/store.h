@@ -159,7 +159,7 @@ class Store : private StoreState {
   void open_origins(store_format::OriginsFile file);
   Result<> apply_origins();
 
-  // store_deletions.cpp
+  // dispatcher_deletions.cpp
   /// Topics, each with the log position at which its present life begins.
   using Lives = std::map<std::string, std::uint64_t, std::less<>>;
   std::vector<plugin::Deletion> deletions_at(std::uint64_t phys);
@@ -169,7 +169,7 @@ class Store : private StoreState {
   Result<> dispatch_deletions(std::uint64_t phys);
   Result<Lives> lives_cut_at(std::uint64_t phys);
 
-  // store_rebuild.cpp
+  // dispatcher_rebuild.cpp
   Result<> empty_queues(const std::vector<ConsumeQueue*>& queues);
   Result<> put_again(std::string_view topic,
                      std::uint32_t queue_id,
@@ -181,7 +181,7 @@ class Store : private StoreState {
   Result<> rebuild_topics(const Lives& lives, std::uint64_t to);
   Result<> complete_light_queues(std::uint64_t to);
 
-  // store_lower_offset.cpp
+  // dispatcher_lower_offset.cpp
   enum class LowerOffset : std::uint8_t { kBeginsAnew, kDamage, kNotKnown };
   void forget_deletions_told(std::uint64_t phys);
   LowerOffset judge_lower_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
@@ -189,7 +189,7 @@ class Store : private StoreState {
   std::uint64_t misplaced_records();
   Result<> follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
 
-  // store_manifest.cpp
+  // flusher_manifest.cpp
   /// A manifest without its checksums, and what they are to cover for each of its queues.
   struct ManifestDraft {
     struct Source {
@@ -207,7 +207,7 @@ class Store : private StoreState {
   void save_manifest(std::optional<ManifestDraft> draft);
   Result<> withdraw_manifest();
 
-  // store_manifest_check.cpp
+  // recovery_manifest.cpp
   void read_manifest(const Checkpoint& checkpoint);
   void distrust_manifest(std::string_view why);
   void open_manifest();
@@ -219,7 +219,7 @@ class Store : private StoreState {
   void plan_rebuilds();
   Result<> restore_next_offsets(std::uint64_t log_end);
 
-  // store_recover.cpp
+  // recovery.cpp
   struct Scan;
   Result<> open_folder(Layout& layout);
   Result<> open_log_folders() const;
@@ -252,7 +252,7 @@ class Store : private StoreState {
   void relieve(ConsumeQueue& queue);
   bool forget_all();  ///< false while a reader holds a file
 
-  // store_append.cpp
+  // appender.cpp
   /// One call of append.
   struct Batch {
     std::int64_t now_ms = 0;
@@ -287,7 +287,7 @@ class Store : private StoreState {
   tenon_status append_failed(const Error& error, tenon_error* err);
   void finish_append(Batch& batch);
 
-  // store_append_batch.cpp
+  // appender_batch.cpp
   const BatchNotes* notes_of(const tenon_record& r);
   tenon_status append_batch(const tenon_record& r,
                             ConsumeQueue* queue,
@@ -307,7 +307,7 @@ class Store : private StoreState {
                       bool inner,
                       const tenon_append_result& stored) noexcept;
 
-  // store_append_run.cpp
+  // appender_run.cpp
   std::size_t collect_run(const tenon_record* recs, std::size_t stride, std::size_t n);
   Result<> append_run(std::size_t bytes, Batch& batch);
 
@@ -333,7 +333,7 @@ class Store : private StoreState {
   void drop_light_queues(const std::vector<ConsumeQueue*>& queues);
   void fold_light_deletions();
 
-  // store_light.cpp
+  // appender_light.cpp
   bool awaits_deletions(std::string_view name, std::uint64_t phys);
   std::optional<tenon_record> with_light_offsets(const tenon_record& r);
   ConsumeQueue* light_queue(std::string_view name, tenon_queue& handle);
@@ -341,7 +341,7 @@ class Store : private StoreState {
   bool dispatch_light_targets(const Unit& unit, std::int64_t store_ms, tenon_bytes properties);
   Result<> dispatch_light_record(const proto::MessageView& m, const Unit& unit);
 
-  // store_dispatch.cpp
+  // dispatcher.cpp
   bool take_dispatch_role() noexcept { return !dispatch_role_.exchange(true); }
   void give_dispatch_role() noexcept { dispatch_role_.store(false, std::memory_order_release); }
   void wait_dispatch_role() noexcept;
@@ -379,7 +379,7 @@ class Store : private StoreState {
   void index_failed(const Error& error);
   bool is_drained() const noexcept;
 
-  // store_flush.cpp
+  // flusher.cpp
   void run_flusher();
   void run_helper();
   void wake_helper_if_due();
