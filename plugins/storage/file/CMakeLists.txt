@@ -1,55 +1,63 @@
 tenon_library(store_file LAYER 5
   PUBLIC tenon::base tenon::proto tenon::plugin tenon::store_common tenon::store_format
   SOURCES
+    # What appends, dispatch and reads call comes first, so that it shares one batch of a unity build.
+    src/appender.cpp
+    src/appender_batch.cpp
+    src/appender_light.cpp
+    src/appender_run.cpp
     src/batch_notes.cpp
     src/block_sums.cpp
     src/commit_log.cpp
+    src/commit_log_raw.cpp
+    src/commit_log_write.cpp
     src/consume_queue.cpp
     src/consume_queue_batch.cpp
     src/consume_queue_ext.cpp
-    src/file_sums.cpp
+    src/dispatcher.cpp
+    src/dispatcher_lower_offset.cpp
+    src/flusher.cpp
+    src/helper.cpp
     src/index_file.cpp
+    src/indexer.cpp
+    src/integrity.cpp
     src/io.cpp
     src/key_index.cpp
-    src/layout.cpp
-    src/lost_segments.cpp
     src/mapped_file.cpp
-    src/markers.cpp
-    src/options.cpp
+    src/origin_journal.cpp
     src/page_run.cpp
     src/pages_ahead.cpp
     src/pending_sums.cpp
-    src/queue_survey.cpp
+    src/queue_entries.cpp
     src/queue_table.cpp
-    src/store.cpp
-    src/appender.cpp
-    src/appender_batch.cpp
-    src/appender_run.cpp
-    src/dispatcher.cpp
-    src/flusher.cpp
     src/store_inner_batch.cpp
-    src/dispatcher_deletions.cpp
-    src/appender_light.cpp
-    src/store_lmq_deletion.cpp
-    src/trash.cpp
-    src/dispatcher_lower_offset.cpp
-    src/dispatcher_rebuild.cpp
-    src/flusher_manifest.cpp
-    src/recovery_manifest.cpp
     src/store_read.cpp
-    src/recovery.cpp
-    src/store_replica.cpp
-    src/store_retention.cpp
-    src/log_tail.cpp
-    src/commit_log_raw.cpp
-    src/commit_log_write.cpp
-    src/origin_journal.cpp
-    src/store_origins.cpp
-    src/integrity.cpp
+    src/store_scrub.cpp
+    src/store_search.cpp
+
+    src/dispatcher_deletions.cpp
+    src/dispatcher_rebuild.cpp
+    src/file_sums.cpp
+    src/flusher_manifest.cpp
     src/key_index_check.cpp
+    src/layout.cpp
+    src/log_tail.cpp
+    src/lost_segments.cpp
+    src/manifest_file.cpp
+    src/markers.cpp
+    src/options.cpp
+    src/queue_keeper.cpp
+    src/queue_survey.cpp
+    src/recovery.cpp
+    src/recovery_entries.cpp
+    src/recovery_manifest.cpp
     src/scrubber.cpp
     src/segment_age.cpp
     src/segment_reader.cpp
-    src/store_scrub.cpp
-    src/store_search.cpp)
+    src/store.cpp
+    src/store_lmq_deletion.cpp
+    src/store_origins.cpp
+    src/store_replica.cpp
+    src/store_retention.cpp
+    src/trash.cpp)
 tenon_add_builtin_plugin(tenon.store.file LIB tenon::store_file ENTRY src/entry.cpp ENTRY_SYMBOL tenon_entry_store_file)

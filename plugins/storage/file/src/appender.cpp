@@ -1,11 +1,12 @@
-// The append sequence: records into the log, offsets, and the queue units in line.
-#include "store.h"
+#include "appender.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/properties.h"
 #include "tenon/store/light_queues.h"
 #include "tenon/store_format/torn.h"
+
+#include <fmt/format.h>
 
 namespace tenon::store_file {
 
@@ -22,7 +23,7 @@ tenon_record counting_zeros(tenon_record r, std::string& text) {
 }
 }  // namespace
 
-ConsumeQueue* Store::queue_of(const tenon_record& r, tenon_queue& handle, tenon_status& status) {
+ConsumeQueue* Appender::queue_of(const tenon_record& r, tenon_queue& handle, tenon_status& status) {
   ConsumeQueue* queue = nullptr;
   if (r.queue != 0) {
     handle = r.queue;
@@ -38,7 +39,7 @@ ConsumeQueue* Store::queue_of(const tenon_record& r, tenon_queue& handle, tenon_
   return status < 0 ? nullptr : queue;
 }
 
-tenon_status Store::append_one(const tenon_record& r, Batch& batch, tenon_append_result& out) {
+tenon_status Appender::append_one(const tenon_record& r, Batch& batch, tenon_append_result& out) {
   const char* why = "";
   tenon_status status = store::check_limits(r, &why);
   if (status < 0) {
@@ -73,18 +74,18 @@ tenon_status Store::append_one(const tenon_record& r, Batch& batch, tenon_append
   return append_encoded(r, queue, handle, batch, out);
 }
 
-tenon_status Store::append_failed(const Error& error, tenon_error* err) {
+tenon_status Appender::append_failed(const Error& error, tenon_error* err) {
   if (log_.has_debris()) {
-    fail(error);
+    status_.fail(error);
   }
   return store::report(err, error);
 }
 
 /// @return where readers find it
-Result<std::uint8_t*> Store::write_record(const tenon_record& r,
-                                          std::int64_t queue_offset,
-                                          Batch& batch,
-                                          tenon_append_result& out) {
+Result<std::uint8_t*> Appender::write_record(const tenon_record& r,
+                                             std::int64_t queue_offset,
+                                             Batch& batch,
+                                             tenon_append_result& out) {
   const std::size_t bytes = store::encoded_bytes(r);
   store::Stamp stamp{.queue_offset = queue_offset, .store_ms = batch.store_ms_of(r)};
   auto stored = log_.append(bytes, [&](std::uint8_t* to, std::uint64_t phys) {
@@ -99,11 +100,11 @@ Result<std::uint8_t*> Store::write_record(const tenon_record& r,
 }
 
 /// A record by itself. @param queue  null: it has no entry
-tenon_status Store::append_encoded(const tenon_record& r,
-                                   ConsumeQueue* queue,
-                                   tenon_queue handle,
-                                   Batch& batch,
-                                   tenon_append_result& out) {
+tenon_status Appender::append_encoded(const tenon_record& r,
+                                      ConsumeQueue* queue,
+                                      tenon_queue handle,
+                                      Batch& batch,
+                                      tenon_append_result& out) {
   const auto stored = write_record(r, queue != nullptr ? queue->next() : 0, batch, out);
   if (!stored) [[unlikely]] {
     return append_failed(stored.error(), batch.err);
@@ -113,8 +114,9 @@ tenon_status Store::append_encoded(const tenon_record& r,
     const Unit unit{out.phys, out.bytes, r.tags_code};
     const tenon_bytes properties{stored.value() + out.bytes - r.properties.len, r.properties.len};
     if (batch.in_line) {
-      batch.in_line =
-          dispatch_one(*queue, handle, {unit, out.queue_offset, 1, out.store_ms}, properties);
+      assume_dispatch_role();
+      batch.in_line = dispatcher_.dispatch_one(
+          *queue, handle, {unit, out.queue_offset, 1, out.store_ms}, properties);
     }
     if (options_.multi_dispatch) [[unlikely]] {
       advance_light_targets();
@@ -127,7 +129,7 @@ tenon_status Store::append_encoded(const tenon_record& r,
   return TENON_OK;
 }
 
-void Store::prepare_append(tenon_queue q) {
+void Appender::prepare_append(tenon_queue q) {
   constexpr std::uint64_t kFewQueues = 256;  // their faults are too rare to hold up appends
   if (queues_.slots() <= kFewQueues) {
     return;
@@ -135,20 +137,20 @@ void Store::prepare_append(tenon_queue q) {
   const QueueTable::Visit visit(queues_);
   tenon_status status = TENON_OK;
   if (ConsumeQueue* queue = queues_.at(q, status)) {
-    queue->prepare_put(queue_rounds_.load(std::memory_order_relaxed));
+    queue->prepare_put(flusher_.queue_rounds());
   }
 }
 
-tenon_status Store::append(const tenon_record* recs,
-                           std::size_t stride,
-                           std::size_t n,
-                           tenon_append_result* out,
-                           std::size_t out_stride,
-                           tenon_error* err) {
+tenon_status Appender::append(const tenon_record* recs,
+                              std::size_t stride,
+                              std::size_t n,
+                              tenon_append_result* out,
+                              std::size_t out_stride,
+                              tenon_error* err) {
   Batch batch;
   batch.err = err;
   batch.now_ms = host_.wall_ms();
-  tenon_status whole = is_active() ? failed_.load(std::memory_order_acquire) : TENON_CLOSED;
+  tenon_status whole = status_.is_active() ? status_.failure() : TENON_CLOSED;
   const bool deletes = n == 1 && (recs->flags & TENON_RECORD_DELETIONS) != 0;
   if (disk_full_.load(std::memory_order_relaxed) && !deletes) [[unlikely]] {
     whole = whole == TENON_OK ? TENON_FULL : whole;  // spec: store §10.3
@@ -166,22 +168,17 @@ tenon_status Store::append(const tenon_record* recs,
   const QueueTable::Visit visit(queues_);
   append_since_ms_.store(batch.now_ms, std::memory_order_relaxed);
   if (whole == TENON_OK && !options_.sync_flush && !deletes &&
-      visible_limit_.load(std::memory_order_acquire) == TENON_NO_LIMIT &&
-      dispatched_.load(std::memory_order_acquire) == log_.end() &&
-      !queue_error_.load(std::memory_order_relaxed) && take_dispatch_role()) {
-    batch.dispatched = dispatched_.load(std::memory_order_relaxed);
-    batch.in_line = batch.dispatched == log_.end();
-    if (!batch.in_line) {
-      give_dispatch_role();
-    }
+      dispatcher_.begin_in_line(log_.end())) {
+    batch.dispatched = dispatcher_.dispatched();
+    batch.in_line = true;
   }
   struct Leave {  // also when a new queue finds no memory
-    Store& store;
+    Appender& appender;
     bool has_role;
-    ~Leave() {
-      store.append_since_ms_.store(0, std::memory_order_relaxed);
+    ~Leave() TENON_UNCHECKED {
+      appender.append_since_ms_.store(0, std::memory_order_relaxed);
       if (has_role) {
-        store.give_dispatch_role();
+        appender.dispatcher_.role().give();
       }
     }
   } leave{*this, batch.in_line};
@@ -197,7 +194,7 @@ tenon_status Store::append(const tenon_record* recs,
           *TENON_AT_MUT(tenon_append_result, out, out_stride, i + k) =
               run_[k].stamp.result(run_[k].bytes);
         }
-        last_append_ms_.store(run_.back().stamp.store_ms, std::memory_order_relaxed);
+        log_.set_newest_ms(run_.back().stamp.store_ms);
         i += run_.size() - 1;
         continue;
       }
@@ -213,7 +210,7 @@ tenon_status Store::append(const tenon_record* recs,
       whole = result.status;
     }
     if (result.status >= 0) {
-      last_append_ms_.store(result.store_ms, std::memory_order_relaxed);
+      log_.set_newest_ms(result.store_ms);
     }
     *TENON_AT_MUT(tenon_append_result, out, out_stride, i) = result;
   }
@@ -223,9 +220,9 @@ tenon_status Store::append(const tenon_record* recs,
     append_full_.store(false, std::memory_order_relaxed);
   }
   if (leave.has_role) {
-    flush_arrivals(batch.dispatched);
+    dispatcher_.flush_arrivals(batch.dispatched);
     queues_.relieve();
-    give_dispatch_role();
+    dispatcher_.role().give();
     leave.has_role = false;
   }
   if (batch.records > 0) {
@@ -234,21 +231,59 @@ tenon_status Store::append(const tenon_record* recs,
   return TENON_OK;
 }
 
-void Store::finish_append(Batch& batch) {
+void Appender::finish_append(Batch& batch) {
   appended_records_.fetch_add(batch.records, std::memory_order_relaxed);
   // Under a visible limit mostly nothing can be dispatched yet; who moves it wakes the follower.
-  if (!batch.in_line && dispatched_.load() < dispatch_limit()) {
-    follower_waker_.wake();
+  if (!batch.in_line && dispatcher_.dispatched() < dispatcher_.dispatch_limit()) {
+    dispatcher_.wake();
   }
   if (options_.sync_flush) {
-    request_flush(log_.end());  // readers wait for it, whether the sender does or not
+    flusher_.request_flush(log_.end());  // readers wait for it, whether the sender does or not
   }
-  wake_helper_if_due();
+  helper_.wake_if_due();
   std::uint32_t changed = TENON_CHANGED_END;
   if (batch.in_line) {
     changed |= TENON_CHANGED_DISPATCHED;
   }
-  publish(changed);
+  dispatcher_.publish(changed);
+}
+
+tenon_status Appender::append_raw(std::uint64_t phys,
+                                  const tenon_bytes* pieces,
+                                  std::size_t n,
+                                  tenon_error* err) {
+  const tenon_status failed = status_.failure();
+  if (!status_.is_active() || failed != TENON_OK) {
+    return plugin::fail(err, failed != TENON_OK ? failed : TENON_CLOSED, "the store is closed");
+  }
+  if (phys != log_.end()) {
+    return plugin::fail(
+        err,
+        TENON_CONFLICT,
+        fmt::format(
+            "bytes of position {} do not continue the log, which ends at {}", phys, log_.end()));
+  }
+  // Who sets a visible limit has promised the bytes to others already, and looks at the health before.
+  if (disk_full_.load(std::memory_order_relaxed) && dispatcher_.visible_limit() == TENON_NO_LIMIT) {
+    return plugin::fail(err, TENON_FULL, "the disk is fuller than retention allows; make room");
+  }
+  log_.set_raw_end(TENON_NO_LIMIT);  // the follower may see the bytes before this call goes on
+  const auto copied = log_.append_raw({pieces, n});
+  log_.set_raw_end(log_.end());
+  append_full_.store(!copied && copied.error().code == Errc::kFull, std::memory_order_relaxed);
+  if (!copied) {
+    return append_failed(copied.error(), err);
+  }
+  log_.set_newest_ms(host_.wall_ms());
+  if (dispatcher_.pump() == Dispatcher::Pumped::kRoleTaken) {
+    dispatcher_.wake();
+  }
+  if (dispatcher_.shows_only_synced()) {
+    flusher_.request_flush(log_.end());
+  }
+  helper_.wake_if_due();
+  dispatcher_.publish(TENON_CHANGED_END);
+  return TENON_OK;
 }
 
 }  // namespace tenon::store_file

@@ -1,6 +1,8 @@
 // The append of a producer's batch, as a record for each message or as one inner batch.
-#include "store.h"
+#include "appender.h"
 
+#include "tenon/proto/inner_batch.h"
+#include "tenon/proto/properties.h"
 #include "tenon/store/light_queues.h"
 
 #include <cstring>
@@ -8,7 +10,7 @@
 
 namespace tenon::store_file {
 
-void Store::survey_batch(tenon_record* batch, void* notes, std::size_t notes_bytes) {
+void Appender::survey_batch(tenon_record* batch, void* notes, std::size_t notes_bytes) {
   if (BatchNotes::take(*batch, {static_cast<std::byte*>(notes), notes_bytes}) != nullptr) {
     batch->flags |= TENON_RECORD_SURVEYED;
     batch->keys = {static_cast<const char*>(notes), 0};
@@ -16,7 +18,7 @@ void Store::survey_batch(tenon_record* batch, void* notes, std::size_t notes_byt
 }
 
 /// Null if the body cannot have as many messages as the record says.
-const BatchNotes* Store::notes_of(const tenon_record& r) {
+const BatchNotes* Appender::notes_of(const tenon_record& r) {
   if ((r.flags & TENON_RECORD_SURVEYED) != 0) {
     return reinterpret_cast<const BatchNotes*>(r.keys.ptr);
   }
@@ -27,11 +29,11 @@ const BatchNotes* Store::notes_of(const tenon_record& r) {
 }
 
 /// Of either kind. @param queue  null: its transaction type has no entries
-tenon_status Store::append_batch(const tenon_record& r,
-                                 ConsumeQueue* queue,
-                                 tenon_queue handle,
-                                 Batch& batch,
-                                 tenon_append_result& out) {
+tenon_status Appender::append_batch(const tenon_record& r,
+                                    ConsumeQueue* queue,
+                                    tenon_queue handle,
+                                    Batch& batch,
+                                    tenon_append_result& out) {
   const BatchNotes* const notes = queue == nullptr ? nullptr : notes_of(r);
   if (notes == nullptr || notes->objection != nullptr) {
     return plugin::fail(
@@ -55,9 +57,10 @@ tenon_status Store::append_batch(const tenon_record& r,
                             out.queue_offset,
                             static_cast<std::int32_t>(r.count),
                             out.store_ms};
+    assume_dispatch_role();
     // Trap: not the body in the log, whose pages may not be mapped.
-    batch.in_line =
-        dispatch_inner(*queue, handle, placed, std::as_bytes(plugin::bytes(r.body)), notes);
+    batch.in_line = dispatcher_.dispatch_inner(
+        *queue, handle, placed, std::as_bytes(plugin::bytes(r.body)), notes);
     batch.dispatched = batch.in_line ? out.phys + out.bytes : batch.dispatched;
   }
   for (std::uint32_t i = 0, at = 0; batch.in_line && !inner && i < r.count; ++i) {
@@ -72,10 +75,29 @@ tenon_status Store::append_batch(const tenon_record& r,
   return TENON_OK;
 }
 
-tenon_status Store::write_inner_batch(tenon_record r,
-                                      const ConsumeQueue& queue,
-                                      Batch& batch,
-                                      tenon_append_result& out) {
+/// Makes `r` the record that is stored.
+tenon_status Appender::with_inner_offsets(tenon_record& r, std::int64_t first, tenon_error* err) {
+  const auto count = static_cast<std::int32_t>(r.count);
+  constexpr std::int32_t kExcluded =
+      proto::sys_flag::kCompressed | proto::sys_flag::kTransactionMask;
+  if (!proto::is_inner_batch_range(first, count) || (r.sys_flag & kExcluded) != 0) {
+    return plugin::fail(err, TENON_INVALID, "the body is no plain batch of `count` messages");
+  }
+  inner_text_ = as_text(std::as_bytes(plugin::bytes(r.properties)));
+  proto::append_property(inner_text_, proto::prop::kInnerNum, std::to_string(count));
+  proto::append_property(inner_text_, proto::prop::kInnerBase, std::to_string(first));
+  if (inner_text_.size() > proto::kPropertiesMaxBytes) {
+    return plugin::fail(err, TENON_LIMIT, "the properties are longer than 32767 bytes");
+  }
+  r.properties = {reinterpret_cast<const std::uint8_t*>(inner_text_.data()), inner_text_.size()};
+  r.sys_flag |= proto::kInnerBatchFlags;
+  return TENON_OK;
+}
+
+tenon_status Appender::write_inner_batch(tenon_record r,
+                                         const ConsumeQueue& queue,
+                                         Batch& batch,
+                                         tenon_append_result& out) {
   if (const tenon_status status = with_inner_offsets(r, queue.next(), batch.err); status < 0) {
     return status;
   }
@@ -91,11 +113,11 @@ tenon_status Store::write_inner_batch(tenon_record r,
 }
 
 /// All of them go into one segment.
-tenon_status Store::write_records(const tenon_record& r,
-                                  const BatchNotes& notes,
-                                  const ConsumeQueue& queue,
-                                  Batch& batch,
-                                  tenon_append_result& out) {
+tenon_status Appender::write_records(const tenon_record& r,
+                                     const BatchNotes& notes,
+                                     const ConsumeQueue& queue,
+                                     Batch& batch,
+                                     tenon_append_result& out) {
   store::Stamp first{.queue_offset = queue.next(), .store_ms = batch.store_ms_of(r)};
   const auto fill = [&](std::uint8_t* to, std::uint64_t phys) {
     first.phys = phys;
@@ -125,9 +147,9 @@ tenon_status Store::write_records(const tenon_record& r,
   return TENON_OK;
 }
 
-void Store::hand_over_keys(const BatchNotes& notes,
-                           bool inner,
-                           const tenon_append_result& stored) noexcept {
+void Appender::hand_over_keys(const BatchNotes& notes,
+                              bool inner,
+                              const tenon_append_result& stored) noexcept {
   if (!options_.key_index || !notes.has_all_keys) {
     return;
   }
@@ -143,7 +165,7 @@ void Store::hand_over_keys(const BatchNotes& notes,
       phys += m.bytes;
     }
   };
-  key_handover_.offer(stored.phys, stored.phys + stored.bytes, notes.messages.size(), collect);
+  keys_.offer(stored.phys, stored.phys + stored.bytes, notes.messages.size(), collect);
 }
 
 }  // namespace tenon::store_file

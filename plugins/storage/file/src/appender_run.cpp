@@ -1,5 +1,5 @@
 // Single records that come in one call share one append, as those of a batch do.
-#include "store.h"
+#include "appender.h"
 
 #include "tenon/store_format/torn.h"
 
@@ -7,7 +7,7 @@ namespace tenon::store_file {
 
 /// Fills run_ with the first records, as far as nothing is special about them and the segment has room.
 /// @return their bytes
-std::size_t Store::collect_run(const tenon_record* recs, std::size_t stride, std::size_t n) {
+std::size_t Appender::collect_run(const tenon_record* recs, std::size_t stride, std::size_t n) {
   constexpr std::size_t kRunMaxBytes = std::size_t{512} << 10;  // it stays in the cache
   constexpr std::uint32_t kOrdinary = TENON_RECORD_WANT_DURABLE | TENON_RECORD_WANT_REPLICATED;
   const std::size_t room = std::min<std::uint64_t>(log_.room_in_segment(), kRunMaxBytes);
@@ -37,7 +37,7 @@ std::size_t Store::collect_run(const tenon_record* recs, std::size_t stride, std
 }
 
 /// Appends all of run_, or nothing.
-Result<> Store::append_run(std::size_t bytes, Batch& batch) {
+Result<> Appender::append_run(std::size_t bytes, Batch& batch) {
   const auto fill = [&](std::uint8_t* to, std::uint64_t phys) {
     for (RunRecord& one : run_) {
       one.stamp = {one.queue->next(), phys, batch.store_ms_of(*one.record)};
@@ -56,7 +56,7 @@ Result<> Store::append_run(std::size_t bytes, Batch& batch) {
   }
   batch.records += run_.size();
   if (const std::uint64_t begin = run_.front().stamp.phys; options_.key_index) {
-    key_handover_.offer(begin, begin + bytes, run_.size(), [this](KeyGroup& keys) {
+    keys_.offer(begin, begin + bytes, run_.size(), [this](KeyGroup& keys) {
       for (const RunRecord& one : run_) {
         keys.add(
             one.indexed, store::KeyHasher(one.queue->topic()), one.stamp.phys, one.stamp.store_ms);

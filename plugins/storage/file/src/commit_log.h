@@ -37,6 +37,13 @@ class CommitLog {
   std::uint64_t durable() const noexcept { return durable_.load(std::memory_order_acquire); }
   std::uint64_t reserved() const noexcept { return reserved_.load(std::memory_order_acquire); }
 
+  /// Up to here append_raw() may have written.
+  std::uint64_t raw_end() const noexcept { return raw_end_.load(); }
+  void set_raw_end(std::uint64_t pos) noexcept { raw_end_.store(pos); }
+  /// Store time of the last append.
+  std::int64_t newest_ms() const noexcept { return newest_ms_.load(std::memory_order_relaxed); }
+  void set_newest_ms(std::int64_t ms) noexcept { newest_ms_.store(ms, std::memory_order_relaxed); }
+
   /// Sets all positions after recovery, truncate or reset. No other call runs.
   void set_positions(std::uint64_t min, std::uint64_t end, std::uint64_t durable);
   void set_min(std::uint64_t min) noexcept { min_.store(min, std::memory_order_release); }
@@ -186,8 +193,10 @@ class CommitLog {
   // Written by the appender on every frame: its own cache line.
   alignas(64) std::atomic<std::uint64_t> end_{0};
   std::atomic<std::uint64_t> frame_end_{0};
+  std::atomic<std::int64_t> newest_ms_{0};
   alignas(64) std::atomic<std::uint64_t> durable_{0};
   std::atomic<std::uint64_t> min_{0};
+  std::atomic<std::uint64_t> raw_end_{0};
   alignas(64) std::atomic<std::uint64_t> reserved_{0};
   std::atomic<bool> writes_prevail_{false};
 };

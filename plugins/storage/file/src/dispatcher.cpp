@@ -1,10 +1,11 @@
-// Dispatch: from the log to the queues, to the host's arrivals and to the key index.
+#include "dispatcher.h"
+
 #include "arrival.h"
 #include "prefetch.h"
-#include "store.h"
+#include "queue_entries.h"
 #include "turn.h"
 
-#include <fmt/format.h>
+#include "tenon/store/light_queues.h"
 
 #include <algorithm>
 #include <chrono>
@@ -13,41 +14,19 @@
 namespace tenon::store_file {
 
 namespace {
-constexpr std::uint32_t kIndexStep = 64;
-constexpr std::size_t kIndexLookAhead = 4;  ///< records
 constexpr auto kPollMin = std::chrono::milliseconds(5);
 constexpr auto kPollMax = std::chrono::milliseconds(200);
-constexpr auto kRolePause = std::chrono::microseconds(200);
 constexpr auto kRetryPause = std::chrono::seconds(1);
-
-/// Neighbours are mostly of one size: this is near the properties of one and the head of the next.
-[[gnu::always_inline]] inline void prefetch_later_record(std::span<const std::uint8_t> rest,
-                                                         std::size_t bytes) noexcept {
-  if (const std::size_t later = bytes * kIndexLookAhead;
-      later >= 2 * kCacheLineBytes && later + kCacheLineBytes < rest.size()) {
-    prefetch_for_read(&rest[later - 2 * kCacheLineBytes], 4 * kCacheLineBytes);
-  }
-}
 
 }  // namespace
 
-void Store::wait_dispatch_role() noexcept {
-  for (int tries = 0; !take_dispatch_role(); ++tries) {
-    if (tries < 100) {
-      std::this_thread::yield();
-    } else {
-      std::this_thread::sleep_for(kRolePause);  // who has it waits for the disk, or catches up
-    }
-  }
-}
-
-bool Store::dispatch_one(ConsumeQueue& queue,
-                         tenon_queue handle,
-                         const PlacedUnit& placed,
-                         tenon_bytes properties) {
+bool Dispatcher::dispatch_one(ConsumeQueue& queue,
+                              tenon_queue handle,
+                              const PlacedUnit& placed,
+                              tenon_bytes properties) {
   tenon_arrival& arrival = arrivals_[arrival_count_];
   describe_arrival(queue, handle, placed, properties, arrival);
-  const auto put_extended = [&] {
+  const auto put_extended = [&]() TENON_REQUIRES(dispatch_role) {
     PlacedUnit extended = placed;
     extended.unit.tags_code = extend_unit(queue, arrival, placed.unit.bytes);
     return queue.put(extended);
@@ -57,16 +36,62 @@ bool Store::dispatch_one(ConsumeQueue& queue,
     index_failed(put.error());
     return false;
   }
-  last_dispatch_ms_.store(placed.store_ms, std::memory_order_release);
+  newest_ms_.store(placed.store_ms, std::memory_order_release);
   if (host_.wants_arrivals() && ++arrival_count_ == arrivals_.size()) {
     flush_arrivals(placed.unit.phys + placed.unit.bytes);
   }
   return true;
 }
 
-std::int64_t Store::extend_unit(ConsumeQueue& queue,
-                                const tenon_arrival& entry,
-                                std::uint32_t bytes) {
+bool Dispatcher::dispatch_inner(ConsumeQueue& queue,
+                                tenon_queue handle,
+                                const PlacedUnit& placed,
+                                std::span<const std::byte> body,
+                                const BatchNotes* notes) {
+  if (const auto put = put_inner(queue, placed, body); !put) [[unlikely]] {
+    index_failed(put.error());
+    return false;
+  }
+  newest_ms_.store(placed.store_ms, std::memory_order_release);
+  if (!host_.wants_arrivals()) {
+    return true;
+  }
+  std::uint32_t index = 0;
+  const auto first_phys = static_cast<std::uint64_t>(
+      proto::inner_position(static_cast<std::int64_t>(placed.unit.phys), 0));
+  const auto announce = [&](std::int64_t tags_code, std::span<const std::byte> properties) {
+    assume_dispatch_role();
+    tenon_arrival& next = arrivals_[arrival_count_];
+    describe_arrival(queue,
+                     handle,
+                     placed,
+                     {reinterpret_cast<const std::uint8_t*>(properties.data()), properties.size()},
+                     next);
+    next.flags = TENON_INNER;
+    next.queue_offset = placed.offset + index;
+    next.phys = first_phys + index++;
+    next.tags_code = tags_code;
+    if (++arrival_count_ == arrivals_.size()) {
+      flush_arrivals(placed.unit.phys + placed.unit.bytes);
+    }
+  };
+  if (notes != nullptr) {
+    for (const BatchNotes::Message& m : notes->messages) {
+      announce(m.tags_code, body.first(m.bytes).last(m.properties_bytes));
+      body = body.subspan(m.bytes);
+    }
+    return true;
+  }
+  proto::BatchReader reader(body);
+  for (proto::BatchEntry entry; reader.next(entry);) {
+    announce(proto::tags_code_of(entry.properties), as_bytes(entry.properties));
+  }
+  return true;
+}
+
+std::int64_t Dispatcher::extend_unit(ConsumeQueue& queue,
+                                     const tenon_arrival& entry,
+                                     std::uint32_t bytes) {
   if (queue.ext() == nullptr || entry.phys + bytes <= queue.max_phys() ||
       entry.queue_offset < queue.max_offset()) {
     return entry.tags_code;  // the queue has this one: put() will ignore it
@@ -90,21 +115,32 @@ std::int64_t Store::extend_unit(ConsumeQueue& queue,
   return address.value();
 }
 
-void Store::flush_arrivals(std::uint64_t dispatched) {
+void Dispatcher::flush_arrivals(std::uint64_t dispatched) {
   dispatched_.store(dispatched, std::memory_order_release);
   const std::size_t n = arrival_count_;
   arrival_count_ = 0;
   host_.arrivals(arrivals_.data(), n);
 }
 
-void Store::index_failed(const Error& error) {
+void Dispatcher::publish(std::uint32_t changed) {
+  tenon_progress p{};
+  p.size = sizeof p;
+  p.changed = changed;
+  p.end = log_.end();
+  p.durable = log_.durable();
+  p.dispatched = dispatched_.load(std::memory_order_acquire);
+  p.min_phys = log_.min();
+  host_.progress(p);
+}
+
+void Dispatcher::index_failed(const Error& error) {
   if (!queue_error_.exchange(true)) {
     host_.log(LogLevel::kError, "consume queue cannot be written, trying again: {}", error.detail);
   }
 }
 
 /// A record that is not of the appender's own hand: recovery, replica, visible limit.
-Result<> Store::dispatch_record(const proto::MessageView& m, std::uint64_t phys) {
+Result<> Dispatcher::dispatch_record(const proto::MessageView& m, std::uint64_t phys) {
   if (!store::has_queue_entry(m.sys_flag)) {
     return ok();
   }
@@ -136,158 +172,101 @@ Result<> Store::dispatch_record(const proto::MessageView& m, std::uint64_t phys)
   return dispatch_light_record(m, unit);
 }
 
-/// A queue offset has no checksum: a damaged one may name the place of a record that is sound. The order
-/// of the log tells whose place it is, then who was there first.
-/// @param there  what the queue has at that offset
-Result<bool> Store::is_place_of_another(ConsumeQueue& queue,
-                                        const PlacedUnit& there,
-                                        std::uint64_t phys) {
-  const auto message_of = [](const std::optional<PlacedUnit>& placed) {
-    return placed && !placed->unit.is_filler() ? std::optional(placed->unit) : std::nullopt;
-  };
-  const std::int64_t offset = there.offset;
-  const std::optional<Unit> found = message_of(there);
-  if (found && found->phys == phys) {
-    return false;
+/// One of the queue units of such a record.
+Result<> Dispatcher::dispatch_entry(ConsumeQueue& queue,
+                                    tenon_queue handle,
+                                    std::int64_t offset,
+                                    Unit unit,
+                                    const proto::MessageView& m) {
+  const tenon_bytes properties{reinterpret_cast<const std::uint8_t*>(m.properties.data()),
+                               m.properties.size()};
+  const bool own = m.topic == queue.topic();
+  const PlacedUnit placed{unit, offset, own ? offsets_taken_by(m, queue.type()) : 1, m.store_ms};
+  const bool inner =
+      own && (m.sys_flag & proto::sys_flag::kInnerBatch) != 0 && proto::InnerBatch(m).count() > 0;
+  if (replay_ != nullptr) {
+    return replay_->put_entry(queue, handle, placed, m, inner);
   }
-  if (found && found->phys > phys && is_record_of(queue, offset, *found)) {
-    return true;  // the topic was removed and made again since: the queue is that of the new one
-  }
-  TENON_TRY(const auto previous, queue.unit_at(offset - 1));
-  const std::optional<Unit> before = message_of(previous);
-  bool taken = before && before->phys >= phys && is_record_of(queue, offset - 1, *before);
-  if (!taken && found && found->phys < phys) {
-    taken = (!before || before->phys < found->phys) && is_record_of(queue, offset, *found);
-  }
-  if (taken) {
+  queues_.relieve();
+  TENON_TRY(follow_offset(queue, placed, own));
+  if (queue.max_phys() != 0 && !queue.can_reach(offset)) [[unlikely]] {
     host_.log(LogLevel::kError,
-              "record names a place in its queue that another record has; it is in no queue "
-              "phys={} queue={}/{} queue_offset={}",
-              phys,
+              "record is not dispatched, its queue offset is far beyond the end of its queue "
+              "phys={} queue={}/{} queue_offset={} next_offset={}",
+              unit.phys,
               queue.topic(),
               queue.id(),
-              offset);
+              offset,
+              queue.max_offset());
+    return ok();
   }
-  return taken;
-}
-
-/// Recovery: a record lies before the first entry of its queue, or behind a gap, if files were lost.
-/// @return kGap if the queue misses messages that lie before the scan
-Result<> Store::check_ends(ConsumeQueue& queue, const PlacedUnit& placed) {
-  const std::uint64_t phys = placed.unit.phys;
-  if (phys >= opening_.proven && placed.offset < queue.min_offset()) {
-    TENON_TRY(const auto first, queue.unit_at(queue.first_unit()));
-    if (first && phys < first->unit.phys) {
-      return restart_queue(queue, placed.offset);  // the scan brings all that it had
-    }
-  }
-  // A topic without any queue was removed: its records stay in the log, and nothing is lost.
-  if (!gaps_are_real_ && phys >= queue.max_phys() && placed.offset > queue.max_offset() &&
-      found_topics_.contains(queue.topic())) {
-    return Error{Errc::kGap,
-                 fmt::format("queue {}/{} ends at {}, the log goes on with {} at {}",
-                             queue.topic(),
-                             queue.id(),
-                             queue.max_offset(),
-                             placed.offset,
-                             phys)};
+  if (inner ? !dispatch_inner(queue, handle, placed, m.body)
+            : !dispatch_one(queue, handle, placed, properties)) {
+    return Error{Errc::kIo, "write a consume queue"};
   }
   return ok();
 }
 
-/// Recovery of a batch queue, whose units cannot be mended one by one: cuts it at the unit of this offset
-/// if that does not say what its record says. The scan brings the units from there on again.
-Result<> Store::cut_if_unsound(ConsumeQueue& queue, const PlacedUnit& wanted) {
-  TENON_TRY(const std::int64_t number, queue.number_of(wanted.offset));
-  TENON_TRY(const auto there, queue.unit_at(number));
-  if (!there || *there == wanted) {
-    return ok();
+/// A slave that catches up does not make all the lite topics that its master has deleted since.
+bool Dispatcher::awaits_deletions(std::string_view name, std::uint64_t phys) {
+  if (!store::is_lite(name) || !status_.is_active() ||
+      queues_.light_count() <= store::light_limit(name, options_.light_queues_max)) {
+    return false;
   }
-  // A queue offset has no checksum: a damaged one may name the place of another record.
-  const bool expired = there->unit.phys < log_.files().first_base();
-  const bool of_another = there->unit.phys != wanted.unit.phys &&
-                          (expired || is_record_of(queue, there->offset, there->unit));
-  return of_another ? ok() : queue.cut_units(number);
+  const Lock lock(told_mutex_);
+  if (phys >= deletions_told_to_) {
+    waits_at_ = phys;
+  }
+  return phys >= deletions_told_to_;
 }
 
-/// One of the queue units of such a record.
-Result<> Store::dispatch_entry(ConsumeQueue& queue,
-                               tenon_queue handle,
-                               std::int64_t offset,
-                               Unit unit,
-                               const proto::MessageView& m) {
-  const tenon_bytes properties{reinterpret_cast<const std::uint8_t*>(m.properties.data()),
-                               m.properties.size()};
-  const bool own = m.topic == queue.topic();
-  PlacedUnit placed{unit, offset, own ? offsets_taken_by(m, queue.type()) : 1, m.store_ms};
-  const bool inner =
-      own && (m.sys_flag & proto::sys_flag::kInnerBatch) != 0 && proto::InnerBatch(m).count() > 0;
-  if (is_active() || phase_.load(std::memory_order_relaxed) == Phase::kClosing) {
-    queues_.relieve();
-    TENON_TRY(follow_offset(queue, placed, own));
-    if (queue.max_phys() != 0 && !queue.can_reach(offset)) [[unlikely]] {
-      host_.log(LogLevel::kError,
-                "record is not dispatched, its queue offset is far beyond the end of its queue "
-                "phys={} queue={}/{} queue_offset={} next_offset={}",
-                unit.phys,
-                queue.topic(),
-                queue.id(),
-                offset,
-                queue.max_offset());
-      return ok();
-    }
-    if (inner ? !dispatch_inner(queue, handle, placed, m.body)
-              : !dispatch_one(queue, handle, placed, properties)) {
-      return Error{Errc::kIo, "write a consume queue"};
-    }
+/// The units of a record in the log, by the offsets it carries.
+Result<> Dispatcher::dispatch_light_record(const proto::MessageView& m, const Unit& unit) {
+  const store::LightTexts texts = store::light_texts(m.properties);
+  if (texts.offsets.empty() || !store::are_light_names(texts.queues)) {
     return ok();
   }
-  TENON_TRY(check_ends(queue, placed));
-  TENON_TRY(follow_offset(queue, placed, own));
-  if (!own && offset < queue.max_offset() && unit.phys >= queue.max_phys()) {
-    return ok();
-  }
-  if (queue.type() == QueueType::kBatch) {
-    TENON_TRY(cut_if_unsound(queue, placed));
-  } else if (unit.phys >= opening_.proven && offset < queue.max_offset()) {
-    last_dispatch_ms_.store(m.store_ms, std::memory_order_relaxed);
-    TENON_TRY(const auto there, queue.unit_at(offset));
-    if (!there) {
-      return ok();  // its file has expired
+  Result<> done = ok();
+  const bool whole = store::for_each_light(texts, [&](std::string_view name, std::int64_t offset) {
+    assume_dispatch_role();
+    tenon_queue handle = 0;
+    const bool wanted = done && offset <= store_format::kQueueOffsetMax &&
+                        is_wanted(name, store::kLightQueueId, unit);
+    if (wanted && awaits_deletions(name, unit.phys)) {
+      done = Error{Errc::kNotReady, "the master's deletions are not known"};
+      return;
     }
-    TENON_TRY(const bool taken, is_place_of_another(queue, *there, unit.phys));
-    if (taken) {
-      return ok();
+    ConsumeQueue* queue =
+        wanted ? queues_.find_or_create(name, store::kLightQueueId, handle) : nullptr;
+    if (queue != nullptr &&
+        (offset >= queue->max_offset() || ((unit.phys >= queue->max_phys() || !status_.is_open()) &&
+                                           store::enters_light_queues(m.topic)))) {
+      done = dispatch_entry(*queue, handle, offset, unit, m);
     }
-    return inner ? recover_parts(queue, placed, m.body) : queue.repair(*there, unit);
+  });
+  if (!whole && !light_misfit_.exchange(true)) {
+    host_.log(
+        LogLevel::kWarn,
+        "INNER_MULTI_QUEUE_OFFSET of a record does not fit its INNER_MULTI_DISPATCH: it is in "
+        "its own queue, perhaps in no light one (said once) phys={}",
+        unit.phys);
   }
-  if (options_.queue_ext && !inner) {
-    tenon_arrival arrival{};
-    describe_arrival(queue, handle, placed, properties, arrival);
-    placed.unit.tags_code = extend_unit(queue, arrival, unit.bytes);
-  }
-  auto put = inner ? put_inner(queue, placed, m.body) : queue.put(placed);
-  if (!put && put.error().code == Errc::kCorrupt) {
-    host_.log(LogLevel::kError, "record is not dispatched: {}", put.error().detail);
-    return ok();
-  }
-  last_dispatch_ms_.store(m.store_ms, std::memory_order_relaxed);
-  return put;
+  return done;
 }
 
 /// The short way for the ordinary records that follow `previous` in its queue, as those of a batch do.
 /// A replica hashes their keys in the same pass. @return how far it came
-std::uint64_t Store::pump_run(MappedFile& file,
-                              const proto::MessageView& previous,
-                              std::uint64_t pos,
-                              std::uint64_t limit) {
+std::uint64_t Dispatcher::pump_run(MappedFile& file,
+                                   const proto::MessageView& previous,
+                                   std::uint64_t pos,
+                                   std::uint64_t limit) {
   constexpr std::size_t kRunMaxRecords = 256;
   const std::uint64_t begin = pos;
   const auto names_same_queue_id = [&] {
     return pos + store::kRecordMinBytes <= limit &&
            load_be<std::int32_t>(file.at(pos) + proto::kRecordQueueIdAt) == previous.queue_id;
   };
-  if (!names_same_queue_id() || !is_active() || previous.topic == store::kScheduleTopic ||
+  if (!names_same_queue_id() || !status_.is_active() || previous.topic == store::kScheduleTopic ||
       previous.topic == plugin::kDeletionsTopic) {
     return pos;
   }
@@ -298,7 +277,7 @@ std::uint64_t Store::pump_run(MappedFile& file,
       origins_.hides(queue->topic(), queue->id(), pos)) {
     return pos;
   }
-  const bool hashes = options_.key_index && pos < raw_end_.load();
+  const bool hashes = options_.key_index && pos < log_.raw_end();
   const store::KeyHasher hasher(previous.topic);
   run_keys_.clear();
   std::size_t count = 0;
@@ -325,13 +304,16 @@ std::uint64_t Store::pump_run(MappedFile& file,
     pos += bytes;
   }
   if (hashes) {
-    copied_keys_.offer(begin, pos, count, [this](KeyGroup& keys) { std::swap(keys, run_keys_); });
+    indexer_.copied_keys().offer(begin, pos, count, [this](KeyGroup& keys) {
+      assume_dispatch_role();
+      std::swap(keys, run_keys_);
+    });
   }
   return pos;
 }
 
 /// Dispatches frames of one file; returns how far it came.
-std::uint64_t Store::pump_file(MappedFile& file, std::uint64_t pos, std::uint64_t limit) {
+std::uint64_t Dispatcher::pump_file(MappedFile& file, std::uint64_t pos, std::uint64_t limit) {
   while (pos < limit && pos < file.end()) {
     const std::span<const std::uint8_t> rest{file.at(pos),
                                              static_cast<std::size_t>(file.end() - pos)};
@@ -346,7 +328,7 @@ std::uint64_t Store::pump_file(MappedFile& file, std::uint64_t pos, std::uint64_
                        ? store::parse_record(rest.first(head.bytes), false)
                        : Result<proto::MessageView>(Error{Errc::kCorrupt, "unknown magic"});
     if (!m) {
-      if (replica_.load(std::memory_order_relaxed) || pos < raw_end_.load()) {
+      if (status_.is_replica() || pos < log_.raw_end()) {
         queue_error_.store(true);
         if (std::exchange(stuck_at_, pos) != pos) {
           host_.log(LogLevel::kError,
@@ -379,30 +361,30 @@ std::uint64_t Store::pump_file(MappedFile& file, std::uint64_t pos, std::uint64_
   return pos;
 }
 
-std::uint64_t Store::dispatch_limit() const noexcept {
+std::uint64_t Dispatcher::dispatch_limit() const noexcept {
   return std::min(log_.frame_end(),
                   (shows_only_synced() ? synced_ : visible_limit_).load(std::memory_order_acquire));
 }
 
 /// Before their sends are acknowledged, so that a producer can read what it has sent. Not for long: who
 /// has the dispatch role may be waiting for this sync to end.
-void Store::dispatch_synced() {
+void Dispatcher::dispatch_synced() {
   constexpr int kTries = 250;
   for (int tries = 0; pump() == Pumped::kRoleTaken; ++tries) {
     if (tries == kTries) {
-      follower_waker_.wake();
+      waker_.wake();
       return;
     }
-    std::this_thread::sleep_for(kRolePause);
+    std::this_thread::sleep_for(DispatchRole::kPause);
   }
 }
 
 /// One round of dispatch.
-Store::Pumped Store::pump() {
+Dispatcher::Pumped Dispatcher::pump() {
   if (dispatched_.load(std::memory_order_acquire) >= dispatch_limit()) {
     return Pumped::kNothing;
   }
-  if (!take_dispatch_role()) {
+  if (!role_.take()) {
     return Pumped::kRoleTaken;
   }
   queue_error_.store(false, std::memory_order_relaxed);
@@ -420,83 +402,20 @@ Store::Pumped Store::pump() {
     }
     pos = next;
   }
-  give_dispatch_role();
+  role_.give();
   if (pos != begin) {
     publish(TENON_CHANGED_DISPATCHED);
   }
   return pos != begin ? Pumped::kMoved : Pumped::kNothing;
 }
 
-/// Reads the keys of a few records from `pos` on into key_group_. @return how far it came
-std::uint64_t Store::collect_keys(std::uint64_t pos, std::uint64_t limit) {
-  key_group_.clear();
-  FilePin pin = log_.files().pin(pos);
-  // Trap: a file below the minimum counts until its name is gone: a crash before that brings it back.
-  if (!pin && pos < log_.min()) {
-    pos = log_.min();
-    pin = log_.files().pin(pos);
-  }
-  for (std::uint32_t i = 0; pin && i < kIndexStep && pos < limit && pos < pin->end(); ++i) {
-    const std::span<const std::uint8_t> rest{pin->at(pos),
-                                             static_cast<std::size_t>(pin->end() - pos)};
-    const store::FrameHead head = store::peek_frame(rest);
-    if (head.kind == store::FrameKind::kBlank) {
-      pos = pin->end();
-      break;
-    }
-    prefetch_later_record(rest, head.bytes);
-    const auto m = sound_record(rest, pos, false);
-    if (!m) {  // the scrubber adds its keys after a repair
-      pos = SegmentReader(*pin.get(), SegmentReader::From::kCache)
-                .next_frame(pos, std::min(limit, pin->end()));
-      break;
-    }
-    if (options_.key_index) {
-      KeyIndex::collect(m.value(), key_group_);
-    }
-    pos += head.bytes;
-  }
-  return pos;
-}
-
-/// Feeds the key index with a few records. True if something moved.
-bool Store::index_some() {
-  const std::scoped_lock lock(index_step_mutex_);
-  const std::uint64_t begin = indexed_.load(std::memory_order_relaxed);
-  const std::uint64_t limit = dispatched_.load(std::memory_order_acquire);
-  if (begin >= limit) {
-    return false;
-  }
-  KeyHandover& handover = begin < raw_end_.load() ? copied_keys_ : key_handover_;
-  const KeyHandover::KeyRange* const next = handover.first_from(begin);
-  const bool hashed = next != nullptr && next->from == begin && next->to <= limit;
-  const bool is_ahead = next != nullptr && next->from > std::max(begin, log_.min());
-  std::uint64_t pos = hashed ? handover.take_first(key_group_)
-                             : collect_keys(begin, is_ahead ? std::min(limit, next->from) : limit);
-  if (const auto added = index_.insert(key_group_); !added) {
-    if (!index_error_.exchange(true)) {
-      host_.log(LogLevel::kError, "key index cannot be written: {}", added.error().detail);
-    }
-    pos = key_group_.records.front().phys;
-  } else {
-    index_error_.store(false, std::memory_order_relaxed);
-  }
-  pos = std::min(pos, limit);
-  if (pos != begin) {
-    const std::scoped_lock notify(indexed_mutex_);
-    indexed_.store(pos, std::memory_order_release);
-    indexed_cv_.notify_all();
-  }
-  return pos != begin;
-}
-
-bool Store::is_drained() const noexcept {
+bool Dispatcher::is_drained() const noexcept {
   const std::uint64_t dispatched = dispatched_.load(std::memory_order_acquire);
   return (dispatched >= dispatch_limit() || dispatched == waits_at_.load()) &&
-         indexed_.load(std::memory_order_acquire) >= dispatched;
+         indexer_.indexed() >= dispatched;
 }
 
-void Store::run_follower() {
+void Dispatcher::run() {
   store::prepare_thread("store-follow");
   auto pause = kPollMin;
   std::chrono::steady_clock::time_point give_up{};
@@ -504,20 +423,20 @@ void Store::run_follower() {
   while (true) {
     const Pumped pumped = pump();
     bool moved = pumped == Pumped::kMoved;
-    for (int i = 0; i < 64 && index_some(); ++i) {
+    for (int i = 0; i < 64 && indexer_.index_some(dispatched_); ++i) {
       moved = true;
       if (visible_limit_.load(std::memory_order_relaxed) != TENON_NO_LIMIT) {
         pump();  // consumers do not wait for keys
       }
       turn.end_if_long();  // each key may cost a page fault
     }
-    if (stop_follower_.load(std::memory_order_acquire)) {
+    if (stopping_.load(std::memory_order_acquire)) {
       // What is not dispatched at a stop costs a recovery: try, but not for ever.
       const auto now = std::chrono::steady_clock::now();
       if (give_up == std::chrono::steady_clock::time_point{}) {
         give_up = now + std::chrono::seconds(30);
       }
-      if (is_drained() || (!moved && (queue_error_ || index_error_)) || now > give_up) {
+      if (is_drained() || (!moved && (has_error() || indexer_.has_error())) || now > give_up) {
         return;
       }
     }
@@ -526,16 +445,56 @@ void Store::run_follower() {
       turn.end_if_long();
       continue;
     }
-    if (queue_error_.load(std::memory_order_relaxed) ||
-        index_error_.load(std::memory_order_relaxed)) {
-      follower_waker_.wait_for(kRetryPause);
+    if (has_error() || indexer_.has_error()) {
+      waker_.wait_for(kRetryPause);
     } else if (pumped == Pumped::kRoleTaken && visible_limit_.load() != TENON_NO_LIMIT) {
-      follower_waker_.wait_for(kRolePause);  // who has it may not have seen the limit move
+      waker_.wait_for(DispatchRole::kPause);  // who has it may not have seen the limit move
     } else {
-      follower_waker_.wait_for(pause);
+      waker_.wait_for(pause);
       pause = std::min(pause * 2, kPollMax);
     }
     turn = {};
+  }
+}
+
+void Dispatcher::start() {
+  stopping_.store(false);
+  thread_ = std::thread([this] { run(); });
+}
+
+void Dispatcher::stop() {
+  stopping_.store(true, std::memory_order_release);
+  if (thread_.joinable()) {
+    waker_.wake();
+    thread_.join();
+  }
+}
+
+void Dispatcher::set_visible_limit(std::uint64_t phys) {
+  if (visible_limit_.exchange(phys) != phys && status_.is_active()) {
+    waker_.wake();
+  }
+}
+
+void Dispatcher::set_replay(Replay* replay) {
+  replay_ = replay;
+  if (replay != nullptr) {
+    waits_at_ = TENON_NO_LIMIT;
+  }
+}
+
+void Dispatcher::begin_at(std::uint64_t phys, std::int64_t newest_ms) {
+  dispatched_.store(phys);
+  newest_ms_.store(newest_ms);
+  stuck_at_ = TENON_NO_LIMIT;
+  queue_error_.store(false);
+}
+
+void Dispatcher::cut_to(std::uint64_t phys) {
+  forget_deletions_told(phys);
+  dispatched_.store(std::min(dispatched(), phys), std::memory_order_release);
+  if (std::exchange(stuck_at_, TENON_NO_LIMIT) != TENON_NO_LIMIT) {
+    queue_error_.store(false);
   }
 }
 

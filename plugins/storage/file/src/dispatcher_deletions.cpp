@@ -1,5 +1,5 @@
 // Deletion records: dispatch obeys them, and a cut of the log takes them back.
-#include "store.h"
+#include "dispatcher.h"
 
 #include "tenon/store/light_queues.h"
 
@@ -11,7 +11,7 @@ namespace tenon::store_file {
 using plugin::Deletion;
 
 /// Of the record at that position. A damaged name must not delete another topic, so its CRC counts.
-std::vector<Deletion> Store::deletions_at(std::uint64_t phys) {
+std::vector<Deletion> Dispatcher::deletions_at(std::uint64_t phys) {
   const FilePin file = log_.files().pin(phys);
   if (!file) {
     return {};
@@ -28,7 +28,7 @@ std::vector<Deletion> Store::deletions_at(std::uint64_t phys) {
 }
 
 /// Whether a queue of the topic has an entry of a record before that position.
-bool Store::has_entries_before(std::string_view topic, std::uint64_t phys) {
+bool Dispatcher::has_entries_before(std::string_view topic, std::uint64_t phys) {
   return std::ranges::any_of(queues_.of_topic(topic), [phys](ConsumeQueue* queue) {
     const auto first_after = queue->first_unit_from(phys);
     return queue->max_phys() > 0 &&
@@ -36,7 +36,7 @@ bool Store::has_entries_before(std::string_view topic, std::uint64_t phys) {
   });
 }
 
-std::vector<std::string> Store::lmqs_between(const Deletion& deletion) const {
+std::vector<std::string> Dispatcher::lmqs_between(const Deletion& deletion) const {
   constexpr std::size_t kPage = 16;
   const auto [above, below] = plugin::bounds_of(deletion);
   std::vector<std::string> names;
@@ -55,24 +55,25 @@ std::vector<std::string> Store::lmqs_between(const Deletion& deletion) const {
 }
 
 /// A recovery that makes a topic's queues from the log goes on with their type in its next life.
-void Store::drop_deleted_topic(const std::string& topic, std::uint64_t phys) {
+void Dispatcher::drop_deleted_topic(const std::string& topic, std::uint64_t phys) {
   const std::vector<ConsumeQueue*> queues = queues_.of_topic(topic);
-  const bool keeps_type = phase_.load() == Phase::kIdle && found_topics_.erase(topic) == 0 &&
-                          !queues.empty() && queues.front()->type() == QueueType::kBatch;
-  drop_queues_of(topic, phys);
+  const bool keeps_type = replay_ != nullptr && !replay_->forget_topic(topic) && !queues.empty() &&
+                          queues.front()->type() == QueueType::kBatch;
+  keeper_.drop_queues_of(topic, phys);
   if (keeps_type) {
     queues_.expect_batches(topic);
   }
 }
 
 /// Dispatch role. The origins need not be durable before the queues go: a start reads the record again.
-Result<> Store::dispatch_deletions(std::uint64_t phys) {
+Result<> Dispatcher::dispatch_deletions(std::uint64_t phys) {
   if (arrival_count_ > 0) {
     flush_arrivals(phys);  // they name the queues
   }
   Lives misjudged;
   std::vector<ConsumeQueue*> lmqs;
-  const auto remove = [&](const std::string& topic, std::uint64_t at) {
+  const auto remove = [&](const std::string& topic,
+                          std::uint64_t at) TENON_REQUIRES(dispatch_role) {
     if (!store::is_readable_topic(topic) ||
         origins_.find(topic, kWholeTopic).value_or(QueueOrigin{}).phys >= at) {
       return;
@@ -83,7 +84,9 @@ Result<> Store::dispatch_deletions(std::uint64_t phys) {
     }
     origins_.add(topic, kWholeTopic, {at, 0});
     if (store::is_light(topic)) {
-      found_topics_.erase(topic);
+      if (replay_ != nullptr) {
+        replay_->forget_topic(topic);
+      }
       std::ranges::copy(queues_.of_topic(topic), std::back_inserter(lmqs));
     } else {
       drop_deleted_topic(topic, at);
@@ -98,16 +101,16 @@ Result<> Store::dispatch_deletions(std::uint64_t phys) {
       remove(deletion.name, plugin::position_of(deletion, phys));
     }
   }
-  drop_light_queues(lmqs);
+  keeper_.drop_light_queues(lmqs);
   TENON_TRY(rebuild_topics(misjudged, phys));
-  if (phase_.load() == Phase::kIdle) {  // else the host calls drop_topic()
+  if (!status_.is_open()) {  // else the host calls drop_topic()
     queues_.reclaim();
   }
   return ok();
 }
 
 /// The topics that a cut of the log at `phys` brings back, each with the deletion before.
-Result<Store::Lives> Store::lives_cut_at(std::uint64_t phys) {
+Result<Dispatcher::Lives> Dispatcher::lives_cut_at(std::uint64_t phys) {
   Lives lives;
   for (const std::uint32_t id : {plugin::kDeletionsQueue, plugin::kEarlierDeletionsQueue}) {
     tenon_queue handle = 0;

@@ -1,16 +1,17 @@
 // A record that is newer than all of its queue, and has an offset that the queue has given away. Where
 // deletions are records, its writer's queue or ours is damaged. But RocketMQ and releases up to 1.2.0 write
 // none, so in their part of the log an offset 0 may show a deletion. Only this file judges that.
-#include "store.h"
+#include "dispatcher.h"
+#include "queue_entries.h"
 
 #include "tenon/store/light_queues.h"
 
 namespace tenon::store_file {
 
 /// @param own  the queue is that of the record, and no light one that it names
-Store::LowerOffset Store::judge_lower_offset(ConsumeQueue& queue,
-                                             const PlacedUnit& placed,
-                                             bool own) {
+Dispatcher::LowerOffset Dispatcher::judge_lower_offset(ConsumeQueue& queue,
+                                                       const PlacedUnit& placed,
+                                                       bool own) {
   if (queue.files().empty() ||
       (queue.max_phys() <= log_.files().first_base() && (own || placed.offset == 0))) {
     return LowerOffset::kBeginsAnew;  // which drops nothing
@@ -22,14 +23,11 @@ Store::LowerOffset Store::judge_lower_offset(ConsumeQueue& queue,
   if (rebuilding_) {
     return LowerOffset::kBeginsAnew;  // else the first reading would have noted it
   }
-  if (phase_.load() == Phase::kIdle &&
-      (!replica_.load() || phys < settled_ || phys + placed.unit.bytes < once_visible_)) {
-    // This store has met the record before, and would have recorded a new beginning. If it has lost
-    // that too, the queue differs from the manifest.
-    const bool deleted = (!proof_.manifest || is_rebuilt(queue)) && (own || replica_.load());
-    return deleted ? LowerOffset::kBeginsAnew : LowerOffset::kDamage;
+  if (const auto anew =
+          replay_ != nullptr ? replay_->begins_anew(queue, placed.unit, own) : std::nullopt) {
+    return *anew ? LowerOffset::kBeginsAnew : LowerOffset::kDamage;
   }
-  const std::scoped_lock lock(told_mutex_);
+  const Lock lock(told_mutex_);
   // A replication that orders deletions knows none from before its first record.
   const std::uint64_t since = deletions_told_to_ == TENON_NO_LIMIT ? queue.max_phys() - 1 : phys;
   return since < deletions_told_from_ ? LowerOffset::kBeginsAnew
@@ -39,10 +37,10 @@ Store::LowerOffset Store::judge_lower_offset(ConsumeQueue& queue,
 
 /// If the queue's entry at that offset is not what the log says, the queue is wrong and is rebuilt. Else the
 /// log has two records for one offset, and every node keeps the first.
-Result<> Store::misplace(ConsumeQueue& queue, const PlacedUnit& placed, bool own) {
+Result<> Dispatcher::misplace(ConsumeQueue& queue, const PlacedUnit& placed, bool own) {
   const std::uint64_t phys = placed.unit.phys;
   const auto count = [&](std::uint64_t more) {
-    const std::scoped_lock lock(told_mutex_);
+    const Lock lock(told_mutex_);
     auto& [records, last_phys] = misplaced_[queue.topic()];
     records += phys > last_phys ? more : 0;
     last_phys = more > 0 ? std::max(last_phys, phys) : last_phys;
@@ -52,12 +50,15 @@ Result<> Store::misplace(ConsumeQueue& queue, const PlacedUnit& placed, bool own
     Unit there;
     const auto read = queue.read(placed.offset, &there, 1);
     return read && read.value() == 1 && placed.offset >= queue.min_offset() &&
-           queue.type() == QueueType::kSimple && !is_damaged(there) &&
-           !is_record_of(queue, placed.offset, there);
+           queue.type() == QueueType::kSimple &&
+           !is_damaged(log_, integrity_, there, visible_limit()) &&
+           !is_record_of(log_, queue, placed.offset, there);
   };
-  if (own && is_active() && replica_.load() && !rebuilding_ && count(0) == 0 && entry_is_wrong()) {
+  if (own && status_.is_active() && status_.is_replica() && !rebuilding_ && count(0) == 0 &&
+      entry_is_wrong()) {
     TENON_TRY(empty_queues({&queue}));
-    TENON_TRY(apply_origin(queue, false));
+    TENON_TRY(keeper_.apply_origin(queue, false));
+    status_.count_rebuilds(1);
     TENON_TRY(read_again(0, phys, [&](std::string_view topic) { return topic == queue.topic(); }));
     host_.log(LogLevel::kWarn,
               "a queue differed from the log, and is rebuilt from it queue={}/{}",
@@ -67,7 +68,7 @@ Result<> Store::misplace(ConsumeQueue& queue, const PlacedUnit& placed, bool own
       return ok();
     }
   }
-  if (placed.offset == 0 && (own || replica_.load())) {  // a rebuild has no master to ask
+  if (placed.offset == 0 && (own || status_.is_replica())) {  // a rebuild has no master to ask
     origins_.add_reused_zero(phys);
     TENON_TRY(origins_.commit());
   }
@@ -88,8 +89,8 @@ Result<> Store::misplace(ConsumeQueue& queue, const PlacedUnit& placed, bool own
 }
 
 /// Those that this process has met, as long as the log has them and their topic lives.
-std::uint64_t Store::misplaced_records() {
-  const std::scoped_lock lock(told_mutex_);
+std::uint64_t Dispatcher::misplaced_records() {
+  const Lock lock(told_mutex_);
   std::uint64_t sum = 0;
   for (const auto& [topic, found] : misplaced_) {
     const bool gone = found.last_phys < log_.min() || found.last_phys >= log_.end() ||
@@ -99,16 +100,17 @@ std::uint64_t Store::misplaced_records() {
   return sum;
 }
 
-/// Makes a queue ready for a record that does not continue it. Dispatch role.
+/// Makes a queue ready for a record that does not continue it.
 /// @return kNotReady: dispatch has to wait before this record
-Result<> Store::follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own) {
+Result<> Dispatcher::follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own) {
   const std::uint64_t phys = placed.unit.phys;
   if (placed.offset == queue.max_offset() || phys < queue.max_phys()) [[likely]] {
     return ok();
   }
   const bool is_empty = queue.max_phys() <= log_.files().first_base();
   if (placed.offset > queue.max_offset()) {
-    return is_empty && !queue.can_reach(placed.offset) ? restart_queue(queue, placed.offset) : ok();
+    return is_empty && !queue.can_reach(placed.offset) ? keeper_.restart_queue(queue, placed.offset)
+                                                       : ok();
   }
   const auto say = [&](LogLevel level, std::string_view what) {
     host_.log(level,
@@ -136,26 +138,25 @@ Result<> Store::follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, boo
   TENON_TRY(origins_.commit());
   say(is_empty ? LogLevel::kInfo : LogLevel::kWarn,
       "queue begins anew, as after its topic was deleted and created again");
-  return restart_queue(queue, placed.offset);
+  return keeper_.restart_queue(queue, placed.offset);
 }
 
 /// For a log that is cut there.
-void Store::forget_deletions_told(std::uint64_t phys) {
-  const std::scoped_lock lock(told_mutex_);
+void Dispatcher::forget_deletions_told(std::uint64_t phys) {
+  const Lock lock(told_mutex_);
   if (deletions_told_to_ != TENON_NO_LIMIT) {
     deletions_told_to_ = std::min(deletions_told_to_, phys);
   }
   waits_at_ = TENON_NO_LIMIT;
 }
 
-tenon_status Store::set_deletions_told(std::uint64_t from, std::uint64_t to) {
-  const std::scoped_lock lock(told_mutex_);
+void Dispatcher::set_deletions_told(std::uint64_t from, std::uint64_t to) {
+  const Lock lock(told_mutex_);
   deletions_told_from_ = from;
   deletions_told_to_ = to;
   if (waits_at_.load() == dispatched_.load()) {
-    follower_waker_.wake();
+    waker_.wake();
   }
-  return TENON_OK;
 }
 
 }  // namespace tenon::store_file

@@ -1,6 +1,7 @@
 // Makes the queues of some topics anew from the log, where they turn out not to be what it says. Dispatch
 // waits meanwhile, and so does a promotion.
-#include "store.h"
+#include "dispatcher.h"
+#include "queue_entries.h"
 
 #include "tenon/store/light_queues.h"
 
@@ -14,21 +15,21 @@ constexpr std::string_view kLmqsAreWhole = "/lmqs";
 }  // namespace
 
 /// A crash during the rebuild must not leave a manifest that vouches for half a queue.
-Result<> Store::empty_queues(const std::vector<ConsumeQueue*>& queues) {
-  TENON_TRY(withdraw_manifest());
+Result<> Dispatcher::empty_queues(const std::vector<ConsumeQueue*>& queues) {
+  TENON_TRY(manifest_.withdraw());
   for (ConsumeQueue* queue : queues) {
     if (queue->max_phys() > log_.files().first_base()) {  // else it alone knows its next offset
-      const std::scoped_lock lock(trim_mutex_);
+      const Lock lock(keeper_.trim_mutex());
       queue->begin_anew(0);
     }
   }
-  return sync_erasures();
+  return keeper_.sync_erasures();
 }
 
-Result<> Store::put_again(std::string_view topic,
-                          std::uint32_t queue_id,
-                          std::int64_t offset,
-                          const proto::MessageView& m) {
+Result<> Dispatcher::put_again(std::string_view topic,
+                               std::uint32_t queue_id,
+                               std::int64_t offset,
+                               const proto::MessageView& m) {
   const auto phys = static_cast<std::uint64_t>(m.phys_offset);
   if (offset < 0 || offset > store_format::kQueueOffsetMax ||
       origins_.hides(topic, queue_id, phys)) {
@@ -52,16 +53,16 @@ Result<> Store::put_again(std::string_view topic,
   if (offset < queue->max_offset() || (queue->max_phys() != 0 && !queue->can_reach(offset))) {
     return ok();
   }
-  limit_mappings();
+  keeper_.limit_mappings();
   const bool inner =
       own && (m.sys_flag & proto::sys_flag::kInnerBatch) != 0 && proto::InnerBatch(m).count() > 0;
   return inner ? put_inner(*queue, placed, m.body) : queue->put(placed);
 }
 
 /// Gives the records in [from, to) their entries in the chosen topics. Nobody is told of an arrival.
-Result<> Store::read_again(std::uint64_t from,
-                           std::uint64_t to,
-                           const std::function<bool(std::string_view)>& chosen) {
+Result<> Dispatcher::read_again(std::uint64_t from,
+                                std::uint64_t to,
+                                const std::function<bool(std::string_view)>& chosen) {
   Result<> done = ok();
   rebuilding_ = true;
   for (std::uint64_t pos = std::max(from, log_.files().first_base()); done && pos < to;) {
@@ -89,6 +90,7 @@ Result<> Store::read_again(std::uint64_t from,
     }
     if (const auto texts = store::light_texts(m.properties); store::are_light_names(texts.queues)) {
       store::for_each_light(texts, [&](std::string_view name, std::int64_t offset) {
+        assume_dispatch_role();
         if (done && chosen(name)) {
           done = put_again(name, store::kLightQueueId, offset, m);
         }
@@ -96,15 +98,14 @@ Result<> Store::read_again(std::uint64_t from,
     }
   }
   rebuilding_ = false;
-  ++rebuilds_;
   if (!done) {
-    fail(done.error());  // the next start compares the queues with the whole log
+    status_.fail(done.error());  // the next start compares the queues with the whole log
   }
   return done;
 }
 
-/// From the log below `to`. Nothing appends to these topics meanwhile. Dispatch role.
-Result<> Store::rebuild_topics(const Lives& lives, std::uint64_t to) {
+/// From the log below `to`. Nothing appends to these topics meanwhile.
+Result<> Dispatcher::rebuild_topics(const Lives& lives, std::uint64_t to) {
   if (lives.empty()) {
     return ok();
   }
@@ -122,12 +123,13 @@ Result<> Store::rebuild_topics(const Lives& lives, std::uint64_t to) {
   TENON_TRY(empty_queues(queues));
   for (const auto& [topic, begins] : lives) {
     origins_.add(topic, kWholeTopic, {begins, 0});
-    const std::scoped_lock lock(told_mutex_);
+    const Lock lock(told_mutex_);
     misplaced_.erase(topic);
   }
   for (ConsumeQueue* queue : queues) {
-    TENON_TRY(apply_origin(*queue, false));
+    TENON_TRY(keeper_.apply_origin(*queue, false));
   }
+  status_.count_rebuilds(1);
   TENON_TRY(read_again(from, to, [&](std::string_view topic) { return lives.contains(topic); }));
   for (const auto& [topic, begins] : lives) {
     if (begins > 0) {
@@ -142,21 +144,73 @@ Result<> Store::rebuild_topics(const Lives& lives, std::uint64_t to) {
 
 /// Release 1.2.0 and earlier made no LMQs on a replica without multi_dispatch. So a replicated store reads
 /// its log once for them, when it first starts with that option. Recovery.
-Result<> Store::complete_light_queues(std::uint64_t to) {
-  if (!replica_.load() || !options_.multi_dispatch || origins_.find(kLmqsAreWhole, 0)) {
+Result<> Dispatcher::complete_light_queues(std::uint64_t to) {
+  if (!status_.is_replica() || !options_.multi_dispatch || origins_.find(kLmqsAreWhole, 0)) {
     return ok();
   }
   if (to > log_.files().first_base()) {
     host_.log(LogLevel::kInfo, "reading the log once, so that no LMQ lacks a message bytes={}", to);
     TENON_TRY(empty_queues(queues_.lights_from({}, kQueuesMax)));
     for (ConsumeQueue* queue : queues_.lights_from({}, kQueuesMax)) {
-      TENON_TRY(apply_origin(*queue, false));
+      TENON_TRY(keeper_.apply_origin(*queue, false));
     }
     TENON_TRY(read_again(0, to, store::is_light));
-    --rebuilds_;  // nothing was damaged
   }
   origins_.add(kLmqsAreWhole, 0, {0, 1});
   return ok();
+}
+
+/// From the queues, and from the records that are in none yet.
+void Dispatcher::rebuild_counters() {
+  queues_.for_each([](ConsumeQueue& queue) { queue.rebuild_counter(); });
+  count_undispatched(0, {});
+}
+
+/// Makes the counters follow the records from there on that are not dispatched.
+/// @param only_topic  empty: all
+void Dispatcher::count_undispatched(std::uint64_t from, std::string_view only_topic) {
+  std::uint64_t pos = std::max(dispatched_.load(std::memory_order_relaxed), log_.min());
+  const std::uint64_t end = log_.frame_end();
+  const auto queue_of_record = [&](std::string_view topic, std::uint32_t id) -> ConsumeQueue* {
+    if ((!only_topic.empty() && topic != only_topic) || origins_.hides(topic, id, pos)) {
+      return nullptr;
+    }
+    tenon_queue handle = 0;
+    ConsumeQueue* queue = queues_.find_or_create(topic, id, handle);
+    return queue != nullptr && pos >= queue->max_phys() ? queue : nullptr;
+  };
+  while (pos < end && from < end) {
+    MappedFile* file = log_.files().find(pos);
+    if (file == nullptr) {
+      return;
+    }
+    const std::span<const std::uint8_t> rest{file->at(pos),
+                                             static_cast<std::size_t>(file->end() - pos)};
+    const store::FrameHead head = store::peek_frame(rest);
+    if (head.kind != store::FrameKind::kRecord) {
+      pos = file->end();  // filler, or what dispatch will skip too
+      continue;
+    }
+    const auto m = store::parse_record(rest.first(head.bytes), false);
+    if (m && store::has_queue_entry(m.value().sys_flag) && m.value().queue_id >= 0 &&
+        m.value().queue_offset >= 0 && m.value().queue_offset <= store_format::kQueueOffsetMax &&
+        store::is_readable_topic(m.value().topic)) {
+      const proto::MessageView& record = m.value();
+      if (auto* queue =
+              queue_of_record(record.topic, static_cast<std::uint32_t>(record.queue_id))) {
+        queue->set_next(record.queue_offset + offsets_taken_by(record, queue->type()));
+      }
+      const store::LightTexts texts = store::light_texts(record.properties);
+      if (store::enters_light_queues(record.topic) && store::are_light_names(texts.queues)) {
+        store::for_each_light(texts, [&](std::string_view name, std::int64_t offset) {
+          if (auto* queue = queue_of_record(name, store::kLightQueueId)) {
+            queue->set_next(std::min(offset, store_format::kQueueOffsetMax) + 1);
+          }
+        });
+      }
+    }
+    pos += head.bytes;
+  }
 }
 
 }  // namespace tenon::store_file

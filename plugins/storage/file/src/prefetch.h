@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
 
 namespace tenon::store_file {
 
@@ -13,6 +14,16 @@ inline constexpr std::size_t kCacheLineBytes = 64;
                                                      std::size_t bytes = 1) noexcept {
   for (std::size_t at = 0; at < bytes; at += kCacheLineBytes) {
     __builtin_prefetch(from + at);
+  }
+}
+
+/// Neighbours are mostly of one size: this is near the properties of one and the head of the next.
+[[gnu::always_inline]] inline void prefetch_later_record(std::span<const std::uint8_t> rest,
+                                                         std::size_t bytes) noexcept {
+  constexpr std::size_t kLookAhead = 4;  // records
+  if (const std::size_t later = bytes * kLookAhead;
+      later >= 2 * kCacheLineBytes && later + kCacheLineBytes < rest.size()) {
+    prefetch_for_read(&rest[later - 2 * kCacheLineBytes], 4 * kCacheLineBytes);
   }
 }
 

@@ -1,7 +1,7 @@
-// Opening a folder: what is in it, where the log ends, what the queues lack (spec: store §13, §25).
+#include "recovery.h"
+
 #include "log_tail.h"
 #include "lost_segments.h"
-#include "store.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/base/parallel.h"
@@ -10,7 +10,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <fstream>
 
 #include <unistd.h>
@@ -31,14 +30,9 @@ std::size_t mappings_of_process() {
   return in >> most ? most : 65'530;
 }
 
-template <class T>
-void copy_out(T* out, T& result) noexcept {
-  result.size = std::min<std::uint32_t>(out->size, sizeof(T));
-  std::memcpy(out, &result, result.size);
-}
 }  // namespace
 
-struct Store::Scan {
+struct Recovery::Scan {
   std::uint64_t pos = 0;  ///< end of the last good frame
   std::uint64_t from = 0;
   std::uint64_t dispatched = 0;             ///< up to here
@@ -50,60 +44,41 @@ struct Store::Scan {
   bool stopped = false;
 };
 
-bool Store::forget_all() {
-  if (!queues_.clear() || !log_.files().clear()) {
-    return false;
-  }
-  index_.clear(false);
-  log_.set_positions(0, 0, 0);
-  dispatched_.store(0);
-  key_handover_.clear();
-  copied_keys_.clear();
-  indexed_.store(0);
-  failed_.store(TENON_OK);
-  {
-    const std::scoped_lock lock(durable_mutex_);
-    fault_told_ = false;
-  }
-  queue_error_.store(false);
-  index_error_.store(false);
-  disk_full_.store(false);
-  append_full_.store(false);
-  wanted_.store(0);
-  raw_end_.store(0);
-  stuck_at_ = TENON_NO_LIMIT;
-  waits_at_ = TENON_NO_LIMIT;
-  opening_ = {};
-  proof_ = {};
-  manifest_hash_ = 0;
-  queues_are_short_ = false;
-  last_append_ms_.store(0);
-  last_dispatch_ms_.store(0);
-  given_back_ = 0;
-  lock_.unlock();
-  return true;
+Recovery::Recovery(const Parts& parts,
+                   FolderLock& lock,
+                   QueueKeeper& keeper,
+                   Indexer& indexer,
+                   Dispatcher& dispatcher)
+    : host_(parts.host),
+      options_(parts.options),
+      status_(parts.status),
+      log_(parts.log),
+      queues_(parts.queues),
+      index_(parts.index),
+      origins_(parts.origins),
+      integrity_(parts.integrity),
+      checkpoint_(parts.checkpoint),
+      manifest_(parts.manifest),
+      lock_(lock),
+      keeper_(keeper),
+      indexer_(indexer),
+      dispatcher_(dispatcher) {
+  assume_dispatch_role();
+  dispatcher_.set_replay(this);
 }
 
-/// Recovery looks into every queue, and a store may have more than a process may map.
-void Store::relieve(ConsumeQueue& queue) {
-  if (queues_.has_many_mappings()) {
-    queue.unmap_unheld();
-  }
-}
-
-void Store::limit_mappings() {
-  if (queues_.has_many_mappings()) {
-    queues_.unmap_some(2 * queues_.size());
-  }
+Recovery::~Recovery() {
+  assume_dispatch_role();
+  dispatcher_.set_replay(nullptr);
 }
 
 /// Lock and look; nothing is changed before everything that lies there is understood.
-Result<> Store::open_folder(Layout& layout) {
+Result<> Recovery::open_folder(Layout& layout) {
   TENON_TRY(lock_.lock(options_.root, false));
   if (const auto checkpoint = load_checkpoint(options_.root)) {  // else open_files() says why
     read_manifest(checkpoint.value());
   }
-  if (replica_.load()) {
+  if (status_.is_replica()) {
     TENON_TRY(replace_lost_segments(options_, host_));
   }
   TENON_TRY(layout, scan_layout(options_, proof_.manifest ? &*proof_.manifest : nullptr));
@@ -122,7 +97,7 @@ Result<> Store::open_folder(Layout& layout) {
 
 /// Of several folders all are there from the first start on, so that one which is missing later means
 /// a disk that is missing.
-Result<> Store::open_log_folders() const {
+Result<> Recovery::open_log_folders() const {
   for (const std::string& folder : options_.log_folders.all()) {
     if (::access(folder.c_str(), F_OK) != 0) {
       if (options_.log_folders.several()) {
@@ -137,7 +112,7 @@ Result<> Store::open_log_folders() const {
   return ok();
 }
 
-Result<> Store::open_files(const Layout& layout) {
+Result<> Recovery::open_files(const Layout& layout) {
   IndexShape shape{options_.index_slots, options_.index_items};
   if (!layout.index_names.empty()) {
     TENON_TRY(shape,
@@ -152,21 +127,12 @@ Result<> Store::open_files(const Layout& layout) {
   }
   TENON_TRY(const Checkpoint checkpoint, load_checkpoint(options_.root));
   TENON_TRY(store_format::OriginsFile origins, store_format::read_origins(options_.root));
-  {
-    const std::scoped_lock lock(checkpoint_mutex_);
-    checkpoint_ = checkpoint;
-  }
+  checkpoint_.update([&](Checkpoint& c) { c = checkpoint; });
   log_.configure(options_.log_folders, layout.log_file_bytes);
   integrity_.open(options_.root, checkpoint.checksums);
-  rescan_from_ = TENON_NO_LIMIT;
-  segment_bytes_.store(layout.log_file_bytes);
   queues_.configure(
       options_.root, layout.queue_file_bytes, options_.queue_ext ? layout.ext_file_bytes : 0);
   queues_.configure_batches(layout.batch_topics, layout.batch_file_bytes);
-  blank_manifest_ = {.queue_file_bytes = layout.queue_file_bytes,
-                     .ext_file_bytes = layout.ext_file_bytes,
-                     .batch_file_bytes = layout.batch_file_bytes,
-                     .index_file_bytes = shape.file_bytes()};
   opening_.log_min = layout.log_bases.empty() ? 0 : layout.log_bases.front();
   for (std::size_t i = 0; i < layout.log_bases.size(); ++i) {
     log_.files().adopt(layout.log_bases[i], layout.log_places[i]);
@@ -184,8 +150,13 @@ Result<> Store::open_files(const Layout& layout) {
   for (const std::string& path : layout.empty_files) {
     TENON_TRY(remove_durably(path));
   }
-  open_origins(std::move(origins));
+  keeper_.open_origins(std::move(origins));
   open_manifest();
+  manifest_.open({.queue_file_bytes = layout.queue_file_bytes,
+                  .ext_file_bytes = layout.ext_file_bytes,
+                  .batch_file_bytes = layout.batch_file_bytes,
+                  .index_file_bytes = shape.file_bytes()},
+                 proof_.manifest ? proof_.manifest->position : 0);
   std::vector<ConsumeQueue*> queues;
   queues.reserve(layout.queues.size());
   for (const QueueFolder& folder : layout.queues) {
@@ -196,11 +167,12 @@ Result<> Store::open_files(const Layout& layout) {
     }
   }
   TENON_TRY(for_each_in_parallel(queues.size(), [&](std::size_t i) -> Result<> {
+    assume_dispatch_role();
     TENON_TRY(recover_queue(layout, layout.queues[i], *queues[i]));
-    relieve(*queues[i]);
+    keeper_.relieve(*queues[i]);
     return ok();
   }));
-  TENON_TRY(apply_origins());
+  TENON_TRY(keeper_.apply_origins());
   std::vector<store_format::ManifestIndexFile> listed;
   if (proof_.manifest) {
     listed = proof_.manifest->index;
@@ -210,9 +182,9 @@ Result<> Store::open_files(const Layout& layout) {
       index_folder(options_.root), shape, layout.index_names, opening_.crashed, listed);
 }
 
-Result<> Store::recover_queue(const Layout& layout,
-                              const QueueFolder& folder,
-                              ConsumeQueue& queue) {
+Result<> Recovery::recover_queue(const Layout& layout,
+                                 const QueueFolder& folder,
+                                 ConsumeQueue& queue) {
   for (const std::uint64_t base : folder.bases) {
     queue.files().adopt(base);
   }
@@ -238,8 +210,9 @@ Result<> Store::recover_queue(const Layout& layout,
   if (damaged || (last && last->offset >= queue.max_offset() && !last->unit.is_filler() &&
                   (last->unit.phys < integrity_.sealed() ||
                    last->unit.phys > log_.files().last_end() + 4 * log_.file_bytes()))) {
-    const std::scoped_lock lock(checkpoint_mutex_);
-    rescan_from_ = std::min(rescan_from_, queue.max_phys());
+    std::uint64_t seen = rescan_from_.load();
+    while (queue.max_phys() < seen && !rescan_from_.compare_exchange_weak(seen, queue.max_phys())) {
+    }
   }
   return ok();
 }
@@ -247,19 +220,17 @@ Result<> Store::recover_queue(const Layout& layout,
 /// Index of the first file to scan: that of the manifest's position, or an earlier one for a rebuild.
 /// Without a manifest it is the first after a crash. After a clean stop it is the third-last, or the last if
 /// the queues have as many entries as at the stop, or the first if they have fewer; see also scan_log().
-std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases, std::uint64_t known) {
-  Checkpoint checkpoint;
-  {
-    const std::scoped_lock lock(checkpoint_mutex_);
-    checkpoint = checkpoint_;
-    checkpoint_.queue_units = 0;  // holds until the store is activated
-  }
-  settled_ = opened_manifest_position_;
+std::size_t Recovery::choose_start(const std::vector<std::uint64_t>& bases, std::uint64_t known) {
+  const Checkpoint checkpoint = checkpoint_.get();
+  // It holds until the store is activated.
+  checkpoint_.update([](Checkpoint& c) { c.queue_units = 0; });
+  settled_ = manifest_.opened_position();
   once_visible_ = std::max(known, settled_);
   if (opening_.proven != TENON_NO_LIMIT) {
     gaps_are_real_ = true;
     plan_rebuilds();
-    const std::uint64_t from = std::min(std::max<std::uint64_t>(settled_, 1) - 1, rescan_from_);
+    const std::uint64_t from =
+        std::min(std::max<std::uint64_t>(settled_, 1) - 1, rescan_from_.load());
     return (std::clamp(from, bases.front(), bases.back()) - bases.front()) / log_.file_bytes();
   }
   // Another broker may have written here since: then the log goes on behind what was indexed. Without a
@@ -275,18 +246,18 @@ std::size_t Store::choose_start(const std::vector<std::uint64_t>& bases, std::ui
   }
   const std::size_t files = gaps_are_real_ ? 1 : 3;
   std::size_t start = bases.size() > files ? bases.size() - files : 0;
-  while (start > 0 && bases[start] > std::min(known, rescan_from_)) {
+  while (start > 0 && bases[start] > std::min(known, rescan_from_.load())) {
     --start;
   }
   return start;
 }
 
-Result<> Store::scan_file(const tenon_recover_opts* o,
-                          const LogJudge& judge,
-                          MappedFile& file,
-                          Scan& scan) {
+Result<> Recovery::scan_file(const tenon_recover_opts* o,
+                             const LogJudge& judge,
+                             MappedFile& file,
+                             Scan& scan) {
   Verifier verifier(integrity_, true);
-  std::uint64_t limit = std::min(visible_limit_.load(), scan.waits_at);
+  std::uint64_t limit = std::min(dispatcher_.visible_limit(), scan.waits_at);
   while (scan.pos < file.end()) {
     const std::span<const std::uint8_t> rest{file.at(scan.pos),
                                              static_cast<std::size_t>(file.end() - scan.pos)};
@@ -313,15 +284,15 @@ Result<> Store::scan_file(const tenon_recover_opts* o,
       scan.stopped = true;
       return ok();
     }
-    if (next > std::min(settled_, rescan_from_) && next <= std::max(limit, once_visible_)) {
-      if (auto done = dispatch_record(m.value(), scan.pos); !done) {
+    if (next > std::min(settled_, rescan_from_.load()) && next <= std::max(limit, once_visible_)) {
+      if (auto done = dispatcher_.dispatch_record(m.value(), scan.pos); !done) {
         if (scan.pos < settled_ || !can_be_left_to_dispatcher(done.error())) {
           return done;
         }
         once_visible_ = scan.waits_at = scan.pos;
         limit = std::min(limit, scan.pos);
       }
-      limit_mappings();
+      keeper_.limit_mappings();
     }
     if (next <= limit) {
       scan.dispatched = next;
@@ -335,7 +306,7 @@ Result<> Store::scan_file(const tenon_recover_opts* o,
 
 /// Trap: a disk that is not mounted takes the last files of the log along, and what the queues know of
 /// them would be cut off. After a crash this proves nothing: the log may have been cut just then.
-Error Store::lost_files(const ConsumeQueue& queue) {
+Error Recovery::lost_files(const ConsumeQueue& queue) {
   return Error{
       Errc::kNotFound,
       fmt::format("the log files in the folders of commitlog_folder end at {}, but queue {}/{} "
@@ -350,18 +321,17 @@ Error Store::lost_files(const ConsumeQueue& queue) {
 /// Reads the log from a file on. A queue that ends before what the log has next for it has lost units
 /// whose messages lie before that file: then from a file twice as far from the end, and so on. What is
 /// missing still when all is read was deleted with the front of the log.
-Result<> Store::scan_log(const tenon_recover_opts* o,
-                         const std::vector<std::uint64_t>& bases,
-                         Scan& scan) {
+Result<> Recovery::scan_log(const tenon_recover_opts* o,
+                            const std::vector<std::uint64_t>& bases,
+                            Scan& scan) {
   store_format::LogEvidence evidence{.crashed = opening_.crashed,
                                      .sealed = integrity_.sealed(),
-                                     .manifest = opened_manifest_position_};
-  found_topics_.clear();
+                                     .manifest = manifest_.opened_position()};
   for (const ConsumeQueue* queue : queues_.all()) {
     evidence.queued = std::max(evidence.queued, queue->max_phys());
     found_topics_.insert(queue->topic());
   }
-  if (const std::uint64_t limit = visible_limit_.load(); limit != TENON_NO_LIMIT) {
+  if (const std::uint64_t limit = dispatcher_.visible_limit(); limit != TENON_NO_LIMIT) {
     evidence.committed = limit;
   }
   const LogJudge judge(segments_of(log_.files()), evidence, options_.check_crc);
@@ -384,7 +354,7 @@ Result<> Store::scan_log(const tenon_recover_opts* o,
   }
 }
 
-Result<> Store::scan_files(const tenon_recover_opts* o, const LogJudge& judge, Scan& scan) {
+Result<> Recovery::scan_files(const tenon_recover_opts* o, const LogJudge& judge, Scan& scan) {
   scan.reported_ns = host_.mono_ns();
   while (!scan.stopped) {
     if (o != nullptr && TENON_HAS(o, tenon_recover_opts, cancelled) && o->cancelled(o->ctx) != 0) {
@@ -408,71 +378,17 @@ Result<> Store::scan_files(const tenon_recover_opts* o, const LogJudge& judge, S
   return ok();
 }
 
-/// Whether the record that a unit points at names this place of the queue as its own.
-bool Store::is_record_of(const ConsumeQueue& queue,
-                         std::int64_t offset,
-                         const Unit& unit,
-                         std::int64_t* store_ms) {
-  const MappedFile* file = log_.files().find(unit.phys);
-  if (unit.is_filler() || file == nullptr || unit.phys + unit.bytes > file->end()) {
-    return false;
-  }
-  const auto m = sound_record({file->at(unit.phys), unit.bytes}, unit.phys, false);
-  if (!m || std::cmp_not_equal(m.value().total_bytes, unit.bytes) ||
-      !store_format::names_place(m.value(), queue.topic(), queue.id(), offset)) {
-    return false;
-  }
-  if (store_ms != nullptr) {
-    *store_ms = m.value().store_ms;
-  }
-  return true;
-}
-
-/// Units whose record says something else come from an earlier life of the log (spec: store §13.3).
-Result<> Store::drop_ghosts(ConsumeQueue& queue) {
-  const std::uint64_t log_min = log_.files().first_base();
-  const ManifestQueue* listed = proven_part_of(queue);
-  const std::int64_t proven = listed != nullptr ? queue.number_at(listed->entries.end) : 0;
-  std::int64_t end = queue.end_unit();
-  for (; end > queue.first_unit(); --end) {
-    TENON_TRY(const auto last, queue.unit_at(end - 1));
-    if (!last) {
-      break;
-    }
-    const Unit& unit = last->unit;
-    // Trap: zeros are a page that a power cut took, not a message at the beginning of the log.
-    if (!unit.is_filler() && !unit.is_end() && unit.phys < log_min &&
-        (!proof_.manifest || is_rebuilt(queue) || unit.phys >= opening_.proven)) {
-      break;  // expired: the unit is all that keeps the queue's position
-    }
-    std::int64_t store_ms = 0;
-    if (is_record_of(queue, last->offset, unit, &store_ms)) {
-      queue.set_last_store_ms(store_ms);
-      break;
-    }
-    if (end <= proven || is_damaged(unit)) {
-      break;  // its offset must not be used again
-    }
-  }
-  return queue.cut_units(end);
-}
-
-Result<std::uint64_t> Store::index_start() {
+Result<std::uint64_t> Recovery::index_start() {
   const std::uint64_t newest = index_.last_phys();
   const std::uint64_t last = std::max(newest, log_.min());
-  std::uint64_t saved = 0;
-  std::uint64_t saved_newest = 0;
-  {
-    const std::scoped_lock lock(checkpoint_mutex_);
-    saved = checkpoint_.indexed;
-    saved_newest = checkpoint_.index_last;
-  }
+  const std::uint64_t saved = checkpoint_.get().indexed;
+  const std::uint64_t saved_newest = checkpoint_.get().index_last;
   if (!options_.key_index) {
     return log_.end();
   }
   if (opening_.crashed || index_.ends_full()) {
     // A part of the record's keys may be missing: all once more.
-    TENON_TRY(cut_index(newest, true));
+    TENON_TRY(indexer_.cut_index(newest, true));
     return last;
   }
   // Files of the index that somebody took away are made again.
@@ -490,20 +406,20 @@ Result<std::uint64_t> Store::index_start() {
   return at_frame ? saved : last;
 }
 
-Result<> Store::settle_queue(ConsumeQueue& queue, std::uint64_t end) {
+Result<> Recovery::settle_queue(ConsumeQueue& queue, std::uint64_t end) {
   const std::int64_t before = queue.max_offset();
   TENON_TRY(queue.truncate(end));
   if (opening_.crashed && queue.max_offset() != before) {
     TENON_TRY(drop_ghosts(queue));  // what is gone may have vouched for an older one before it
   }
   TENON_TRY(queue.settle(opening_));
-  TENON_TRY(apply_origin(queue, true));
-  relieve(queue);
+  TENON_TRY(keeper_.apply_origin(queue, true));
+  keeper_.relieve(queue);
   return ok();
 }
 
 /// Durably erases what lies behind the end that the scan found.
-Result<> Store::settle_log(const Layout& layout, Scan& scan) {
+Result<> Recovery::settle_log(const Layout& layout, Scan& scan) {
   const std::uint64_t end = scan.pos;
   for (const std::uint64_t base : layout.log_bases) {
     const MappedFile* file = log_.files().find(base);
@@ -511,7 +427,7 @@ Result<> Store::settle_log(const Layout& layout, Scan& scan) {
       scan.cut_bytes += file->bytes();
     }
     // A failed write that the last process did not live to hear of is reported to the next sync.
-    if (opening_.crashed && base <= end && file->end() > synced_.load()) {
+    if (opening_.crashed && base <= end && file->end() > synced_) {
       if (const auto synced = file->sync(base, file->end()); !synced) {
         host_.log(LogLevel::kWarn,
                   "a write before the crash has failed, and is repeated; check the disk: {}",
@@ -532,8 +448,7 @@ Result<> Store::settle_log(const Layout& layout, Scan& scan) {
       TENON_TRY(file->sync(end, file->end()));
     }
   }
-  for (std::uint64_t from = std::max(synced_.load(), opening_.log_min);
-       opening_.crashed && from < end;) {
+  for (std::uint64_t from = std::max(synced_, opening_.log_min); opening_.crashed && from < end;) {
     const MappedFile* file = log_.files().find(from);
     TENON_TRY(write_again(*file, from, std::min(end, file->end())));
     from = file->end();
@@ -542,10 +457,10 @@ Result<> Store::settle_log(const Layout& layout, Scan& scan) {
 }
 
 /// Cuts everything back to what the scan found, and settles all positions.
-Result<> Store::settle(const Layout& layout, Scan& scan) {
+Result<> Recovery::settle(const Layout& layout, Scan& scan) {
   const std::uint64_t end = scan.pos;
-  if (!proof_.manifest || end < opened_manifest_position_) {
-    TENON_TRY(withdraw_manifest());
+  if (!proof_.manifest || end < manifest_.opened_position()) {
+    TENON_TRY(manifest_.withdraw());
   }
   TENON_TRY(settle_log(layout, scan));
   TENON_TRY(restore_next_offsets(end));
@@ -558,68 +473,50 @@ Result<> Store::settle(const Layout& layout, Scan& scan) {
   TENON_TRY(origins_.follow_end(end));
   const std::vector<ConsumeQueue*> queues = queues_.all();
   TENON_TRY(for_each_in_parallel(queues.size(), [&](std::size_t i) {
+    assume_dispatch_role();
     return settle_queue(*queues[i], std::min(end, scan.waits_at));
   }));
-  TENON_TRY(sync_erasures());
+  TENON_TRY(keeper_.sync_erasures());
   proof_ = {};
   settled_ = 0;
   queues_.page_orders().clear();  // a queue that was made anew is not busy for that
-  TENON_TRY(cut_index(end, opening_.crashed));
+  const Lock index_lock(indexer_.step_mutex());
+  TENON_TRY(indexer_.cut_index(end, opening_.crashed));
   std::uint64_t durable = end;
   if (opening_.crashed) {
     TENON_TRY(durable, log_.sync_to(end));  // nobody knows what the disk has
   }
   log_.set_positions(opening_.log_min, end, durable);
-  synced_ = durable;
+  dispatcher_.set_synced(durable);
   TENON_TRY(integrity_.opened(scan.from));
-  dispatched_.store(std::min({scan.dispatched, scan.waits_at, end}));
-  TENON_TRY(complete_light_queues(
+  const std::uint64_t dispatched = std::min({scan.dispatched, scan.waits_at, end});
+  dispatcher_.begin_at(dispatched, scan.last_ms);
+  TENON_TRY(dispatcher_.complete_light_queues(
       std::min({std::max(scan.dispatched, once_visible_), scan.waits_at, end})));
-  queue_thorough_phys_ = opened_manifest_position_;
-  rebuild_counters_now();
+  dispatcher_.rebuild_counters();
   TENON_TRY(const std::uint64_t index_from, index_start());
-  indexed_.store(std::min(index_from, dispatched_.load()));
-  reindex_to_ = dispatched_.load();
-  last_append_ms_.store(scan.last_ms);
-  last_dispatch_ms_.store(scan.last_ms);
+  indexer_.opened(std::min(index_from, dispatched), dispatched);
+  log_.set_newest_ms(scan.last_ms);
   return ok();
 }
 
-tenon_status Store::recover(const tenon_recover_opts* o,
-                            tenon_recover_result* r,
-                            tenon_error* err) {
-  if (is_active()) {
-    return plugin::fail(err, TENON_INVALID, "the store is active");
-  }
-  phase_.store(Phase::kIdle);
-  if (!forget_all()) {
-    return plugin::fail(err, TENON_BUSY, "views of the earlier activation are still held");
-  }
+Result<tenon_recover_result> Recovery::run(const tenon_recover_opts* o) {
   Layout layout;
   Scan scan;
-  const auto run = [&]() -> Result<> {
-    TENON_TRY(open_folder(layout));
-    const std::uint32_t mode = o == nullptr ? 0 : o->mode;
-    opening_.crashed =
-        mode == TENON_RECOVER_CRASHED || (mode == TENON_RECOVER_DECIDE && layout.abort);
-    const std::size_t mappings = mappings_of_process();
-    // After a crash the scan goes through the busy queues in turns, and nobody else needs mappings yet.
-    queues_.limit_mappings(opening_.crashed ? mappings - mappings / 8 : mappings / 4);
-    TENON_TRY(open_files(layout));
-    if (!layout.log_bases.empty()) {
-      TENON_TRY(scan_log(o, layout.log_bases, scan));
-      found_topics_ = {};
-    }
-    queues_.limit_mappings(mappings / 4);  // later there are bursts, and other parts
-    TENON_TRY(settle(layout, scan));
-    return ok();
-  };
-  if (const auto done = run(); !done) {
-    const Error error = done.error();
-    forget_all();
-    return store::report(err, error);
+  TENON_TRY(open_folder(layout));
+  const std::uint32_t mode = o == nullptr ? 0 : o->mode;
+  opening_.crashed =
+      mode == TENON_RECOVER_CRASHED || (mode == TENON_RECOVER_DECIDE && layout.abort);
+  const std::size_t mappings = mappings_of_process();
+  // After a crash the scan goes through the busy queues in turns, and nobody else needs mappings yet.
+  queues_.limit_mappings(opening_.crashed ? mappings - mappings / 8 : mappings / 4);
+  TENON_TRY(open_files(layout));
+  if (!layout.log_bases.empty()) {
+    TENON_TRY(scan_log(o, layout.log_bases, scan));
+    found_topics_ = {};
   }
-  phase_.store(Phase::kRecovered);
+  queues_.limit_mappings(mappings / 4);  // later there are bursts, and other parts
+  TENON_TRY(settle(layout, scan));
   if (scan.cut_bytes > 0) {
     host_.log(LogLevel::kWarn,
               "the log is cut where its last sound record ends; a few bytes are normal after a "
@@ -643,10 +540,7 @@ tenon_status Store::recover(const tenon_recover_opts* o,
   result.cut_bytes = scan.cut_bytes;
   result.queues = static_cast<std::uint32_t>(queues_.size());
   result.last_store_ms = scan.last_ms;
-  if (r != nullptr) {
-    copy_out(r, result);
-  }
-  return TENON_OK;
+  return result;
 }
 
 }  // namespace tenon::store_file

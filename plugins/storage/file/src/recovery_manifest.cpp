@@ -1,6 +1,6 @@
 // Recovery holds each queue against the manifest. One that agrees needs the log only from the manifest's
 // position on; any other is cut back to what is sound, and rebuilt.
-#include "store.h"
+#include "recovery.h"
 
 #include <algorithm>
 #include <fstream>
@@ -9,7 +9,7 @@
 namespace tenon::store_file {
 
 /// Changes no file.
-void Store::read_manifest(const Checkpoint& checkpoint) {
+void Recovery::read_manifest(const Checkpoint& checkpoint) {
   const std::ifstream in(store_format::manifest_path(options_.root), std::ios::binary);
   // RocketMQ and Tenon 1.0 delete topics without a record: after them a missing queue proves nothing.
   if (!in || !checkpoint.checksums) {
@@ -27,7 +27,7 @@ void Store::read_manifest(const Checkpoint& checkpoint) {
   }
 }
 
-void Store::distrust_manifest(std::string_view why) {
+void Recovery::distrust_manifest(std::string_view why) {
   host_.log(LogLevel::kWarn,
             "{} is not used, and the queues are compared with the whole log: {}",
             store_format::manifest_path(options_.root),
@@ -37,19 +37,18 @@ void Store::distrust_manifest(std::string_view why) {
 }
 
 /// Once the log's files and the origins are open, and before the queues are.
-void Store::open_manifest() {
+void Recovery::open_manifest() {
   if (proof_.manifest && proof_.manifest->position > opening_.log_min &&
-      log_crc_before(proof_.manifest->position) != proof_.manifest->log_crc) {
+      log_crc_before(log_, proof_.manifest->position) != proof_.manifest->log_crc) {
     distrust_manifest(
         fmt::format("the log lacks what it had before position {}", proof_.manifest->position));
   }
   if (!proof_.manifest) {
     opening_.proven = opening_.crashed ? 0 : opening_.proven;
-    opened_manifest_position_ = 0;
     return;
   }
   const Manifest& manifest = *proof_.manifest;
-  opening_.proven = opened_manifest_position_ = manifest.position;
+  opening_.proven = manifest.position;
   if (const auto copy = store_format::parse_origins(manifest.origins)) {
     copy.value().origins.for_each([&](std::string_view topic, std::uint32_t id, QueueOrigin kept) {
       const auto known = origins_.find(topic, id);
@@ -70,7 +69,7 @@ void Store::open_manifest() {
 }
 
 /// The position in its files up to which a queue is what the manifest says; 0 if nothing of it can stay.
-Result<std::uint64_t> Store::sound_end_of(ConsumeQueue& queue, const ManifestQueue& listed) {
+Result<std::uint64_t> Recovery::sound_end_of(ConsumeQueue& queue, const ManifestQueue& listed) {
   const bool live = listed.max_phys > opening_.log_min;
   // Retention may have taken the first files since, but none with an entry that the log still has.
   if (live && queue.files().first_base() > listed.begin) {
@@ -91,7 +90,7 @@ Result<std::uint64_t> Store::sound_end_of(ConsumeQueue& queue, const ManifestQue
 }
 
 /// Right after the queue's recover(). Thread: several, each with queues of its own.
-Result<> Store::prove_queue(ConsumeQueue& queue) {
+Result<> Recovery::prove_queue(ConsumeQueue& queue) {
   std::int64_t proven = 0;
   if (const auto found = proof_.queues.find({queue.topic(), queue.id()});
       found != proof_.queues.end()) {
@@ -117,11 +116,7 @@ Result<> Store::prove_queue(ConsumeQueue& queue) {
   return unconfirmed ? queue.cut_units(proven) : ok();
 }
 
-/// Whether the scan has to put a record into a queue, or to compare it.
-bool Store::is_wanted(std::string_view topic, std::uint32_t queue_id, const Unit& unit) const {
-  if (origins_.hides(topic, queue_id, unit.phys)) {
-    return false;
-  }
+bool Recovery::is_wanted(std::string_view topic, std::uint32_t queue_id, const Unit& unit) const {
   if (unit.phys >= settled_) [[likely]] {
     return true;
   }
@@ -129,20 +124,31 @@ bool Store::is_wanted(std::string_view topic, std::uint32_t queue_id, const Unit
   return found != proof_.queues.end() && unit.phys + unit.bytes > found->second.rebuild_from;
 }
 
-/// What the manifest says of a queue that agrees with it; null for any other, and after recovery.
-const ManifestQueue* Store::proven_part_of(const ConsumeQueue& queue) const {
+std::optional<bool> Recovery::begins_anew(const ConsumeQueue& queue,
+                                          const Unit& unit,
+                                          bool own) const {
+  if (status_.is_replica() && unit.phys >= settled_ && unit.phys + unit.bytes >= once_visible_) {
+    return std::nullopt;
+  }
+  // This store has met the record before, and would have recorded a new beginning. If it has lost
+  // that too, the queue differs from the manifest.
+  return (!proof_.manifest || is_rebuilt(queue)) && (own || status_.is_replica());
+}
+
+/// What the manifest says of a queue that agrees with it; null for any other.
+const ManifestQueue* Recovery::proven_part_of(const ConsumeQueue& queue) const {
   const auto found = proof_.queues.find({queue.topic(), queue.id()});
   return found != proof_.queues.end() && found->second.rebuild_from == TENON_NO_LIMIT
              ? found->second.listed
              : nullptr;
 }
 
-bool Store::is_rebuilt(const ConsumeQueue& queue) const {
+bool Recovery::is_rebuilt(const ConsumeQueue& queue) const {
   return proof_.queues.contains({queue.topic(), queue.id()}) && proven_part_of(queue) == nullptr;
 }
 
 /// Says which queues are rebuilt, and sets rescan_from_ for them.
-void Store::plan_rebuilds() {
+void Recovery::plan_rebuilds() {
   constexpr std::uint64_t kNamedMax = 20;
   rescan_from_ = TENON_NO_LIMIT;
   std::uint64_t count = 0;
@@ -157,7 +163,7 @@ void Store::plan_rebuilds() {
       proof.rebuild_from = std::max(proof.rebuild_from, first);
     }
     if (proof.listed->max_phys > opening_.log_min) {
-      rescan_from_ = std::min(rescan_from_, proof.rebuild_from);
+      rescan_from_ = std::min(rescan_from_.load(), proof.rebuild_from);
     }
     if (++count <= kNamedMax) {
       host_.log(LogLevel::kWarn,
@@ -168,13 +174,13 @@ void Store::plan_rebuilds() {
                 proof.rebuild_from,
                 count == kNamedMax ? " (no more are named)" : "");
     }
-    manifest_is_due_ = true;
+    manifest_.set_due();
   }
-  rebuilds_ += count;
+  status_.count_rebuilds(count);
 }
 
 /// After the scan. An offset is not given again because its record has expired or cannot be read.
-Result<> Store::restore_next_offsets(std::uint64_t log_end) {
+Result<> Recovery::restore_next_offsets(std::uint64_t log_end) {
   for (const auto& [name, proof] : proof_.queues) {
     const ManifestQueue& listed = *proof.listed;
     if (proof.rebuild_from == TENON_NO_LIMIT || listed.max_phys > log_end ||

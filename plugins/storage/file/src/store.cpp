@@ -1,28 +1,20 @@
 // Life cycle of the store.
 #include "store.h"
 
+#include "recovery.h"
+
 #include "tenon/base/memory.h"
 
 #include <algorithm>
+#include <cstring>
 
 namespace tenon::store_file {
 
 Store::Store(plugin::Host& host)
-    : StoreState(host) {
+    : host_(host),
+      options_(read_options(host)) {
   memory_bytes_ = usable_memory() / 100 * options_.memory_percent;
   segment_bytes_ = find_log_file_bytes(options_);
-  index_.on_complete = [this](const IndexFile& full) {
-    if (const auto synced = full.sync(); !synced) {
-      fail(synced.error());
-      return;
-    }
-    {
-      const std::scoped_lock lock(checkpoint_mutex_);
-      checkpoint_.index_ms = full.header().end_ms;
-      checkpoint_.index_done = full.header().end_phys;
-    }
-    save_marks();
-  };
 }
 
 Store::~Store() {
@@ -31,28 +23,67 @@ Store::~Store() {
   }
 }
 
+bool Store::forget_all() {
+  if (!queues_.clear() || !log_.files().clear()) {
+    return false;
+  }
+  index_.clear(false);
+  const Lock index(indexer_.step_mutex());
+  const Lock sync(flusher_.sync_mutex());
+  set_positions(0);
+  status_.forget_failure();
+  appender_.set_disk_full(false);
+  appender_.expect_room();
+  lock_.unlock();
+  return true;
+}
+
+tenon_status Store::recover(const tenon_recover_opts* o,
+                            tenon_recover_result* r,
+                            tenon_error* err) {
+  if (is_active()) {
+    return plugin::fail(err, TENON_INVALID, "the store is active");
+  }
+  status_.enter(Phase::kIdle);
+  assume_dispatch_role();  // nobody dispatches in that phase
+  if (!forget_all()) {
+    return plugin::fail(err, TENON_BUSY, "views of the earlier activation are still held");
+  }
+  auto result = Recovery(parts_, lock_, keeper_, indexer_, dispatcher_).run(o);
+  if (!result) {
+    forget_all();
+    return store::report(err, result.error());
+  }
+  segment_bytes_.store(log_.file_bytes());
+  flusher_.opened(manifest_.opened_position());
+  status_.enter(Phase::kRecovered);
+  if (r != nullptr) {
+    result.value().size = std::min<std::uint32_t>(r->size, sizeof *r);
+    std::memcpy(r, &result.value(), result.value().size);
+  }
+  return TENON_OK;
+}
+
 void Store::activate() {
   if (is_active()) {
     return;
   }
-  if (phase_.load() != Phase::kRecovered) {
+  if (status_.phase() != Phase::kRecovered) {
     throw plugin::Failure(TENON_NOT_READY, "the store has to be recovered before it is activated");
   }
   // From here on a death is a crash. Created before the first change, unlike Java's.
   if (const auto created = create_abort(options_.root); !created) {
     store::raise(created.error());
   }
-  if (log_.end() == 0 && manifest_is_due_.exchange(false)) {
-    save_marks();
-    save_manifest(draft_manifest());
+  if (log_.end() == 0 && manifest_.take_due()) {
+    checkpoint_.save();
+    flusher_.save_manifest();
   }
-  stop_follower_.store(false);
-  stop_others_.store(false);
-  phase_.store(Phase::kActive, std::memory_order_release);
+  status_.enter(Phase::kActive);
   try {
-    follower_ = std::thread([this] { run_follower(); });
-    flusher_ = std::thread([this] { run_flusher(); });
-    helper_ = std::thread([this] { run_helper(); });
+    dispatcher_.start();
+    flusher_.start();
+    helper_.start();
     start_scrubber();
     // A segment that was lost is fetched before somebody needs it.
     for (std::uint64_t at = log_.min(); at + log_.file_bytes() <= log_.end();
@@ -71,43 +102,32 @@ void Store::deactivate() {
   if (!is_active()) {
     return;
   }
-  phase_.store(Phase::kClosing, std::memory_order_release);
-  const auto join = [](std::thread& t, Waker& waker) {
-    if (t.joinable()) {
-      waker.wake();
-      t.join();
-    }
-  };
+  status_.enter(Phase::kClosing);
   scrubber_.stop();
-  if (shows_only_synced()) {
-    sync_log(log_.end());
+  if (dispatcher_.shows_only_synced()) {
+    flusher_.sync_log(log_.end());
   }
-  stop_follower_.store(true, std::memory_order_release);
-  join(follower_, follower_waker_);
-  stop_others_.store(true, std::memory_order_release);
-  join(flusher_, flusher_waker_);
-  join(helper_, helper_waker_);
-  {
-    const std::scoped_lock lock(durable_mutex_, indexed_mutex_);
-    durable_cv_.notify_all();
-    indexed_cv_.notify_all();
-  }
-  const bool flushed = flush_everything();
-  const bool clean = flushed && failed_.load() == TENON_OK && is_drained();
+  dispatcher_.stop();
+  helper_.stop();
+  flusher_.stop();
+  status_.wake_waiters();
+  indexer_.wake_waiters();
+  const bool flushed = flusher_.flush_everything(indexer_.indexed());
+  const bool clean = flushed && status_.failure() == TENON_OK && dispatcher_.is_drained();
   // Files made ahead do not survive a clean stop (spec: store §2.5); the first one does when its
   // name carries the start of the log.
   const std::uint64_t first = log_.files().first_base();
   log_.files().remove_from(first == 0 ? log_.end() : std::max(log_.end(), first + 1));
   if (clean) {
     scrubber_.seal_rest();
-    save_marks();
-    save_manifest(draft_manifest());
+    checkpoint_.save();
+    flusher_.save_manifest();
     remove_abort(options_.root);
   } else {
     host_.log(LogLevel::kWarn, "store stops with the abort marker: the next start recovers");
   }
   lock_.unlock();
-  phase_.store(Phase::kIdle, std::memory_order_release);
+  status_.enter(Phase::kIdle);
 }
 
 tenon_status Store::describe(tenon_storage_info* out) {

@@ -1,35 +1,34 @@
 // The store: commit log, consume queues and key index behind tenon.storage/1, compatible with the
 // files of RocketMQ 4.9 (plug-in ABI §11, spec: store).
 //
-// Who does what:
-//   append sequence   encodes into the log, assigns offsets; writes queue units itself as long as
-//                     nothing is behind ("dispatch role")
-//   follower thread   dispatches what the appender could not (recovery, visible limit, errors), and
-//                     feeds the key index at its own pace, from the log or with what the appender hashed
-//   flusher thread    brings log and queues to the disk, moves the durable position
-//   helper thread     makes files and pages ready ahead of the appender, gives back those behind
-//   scrubber thread   writes the log's checksums and searches for damage
+// It owns the files and those who work on them, and itself reads, expires and cuts. See README.md.
 #pragma once
 
-#include "batch_notes.h"
+#include "appender.h"
+#include "dispatcher.h"
+#include "flusher.h"
+#include "helper.h"
+#include "indexer.h"
 #include "layout.h"
-#include "store_state.h"
+#include "parts.h"
+#include "queue_keeper.h"
+#include "scrubber.h"
+#include "segment_age.h"
 
 #include "tenon/plugin.hpp"
-#include "tenon/plugin/deletion_record.hpp"
 #include "tenon/proto/message.h"
 #include "tenon/store/record.h"
 
+#include <atomic>
 #include <cstdint>
-#include <functional>
+#include <mutex>
 #include <optional>
+#include <string>
 #include <string_view>
-#include <utility>
-#include <vector>
 
 namespace tenon::store_file {
 
-class Store : private StoreState {
+class Store {
  public:
   static constexpr plugin::About kAbout{
       .id = "tenon.store.file",
@@ -58,7 +57,9 @@ class Store : private StoreState {
                       std::size_t n,
                       tenon_append_result* out,
                       std::size_t out_stride,
-                      tenon_error* err);
+                      tenon_error* err) {
+    return appender_.append(recs, stride, n, out, out_stride, err);
+  }
   tenon_status open_queue(tenon_str topic,
                           std::uint32_t queue_id,
                           std::uint32_t flags,
@@ -93,8 +94,10 @@ class Store : private StoreState {
   tenon_status offset_by_time(
       tenon_queue q, std::int64_t ms, std::uint32_t boundary, std::int64_t* out, tenon_error* err);
   tenon_status time_of(tenon_queue q, std::int64_t offset, std::int64_t* ms, tenon_error* err);
-  tenon_status request_flush(std::uint64_t upto);
-  tenon_status flush_now(std::uint64_t upto, std::uint32_t timeout_ms, tenon_error* err);
+  tenon_status request_flush(std::uint64_t upto) { return flusher_.request_flush(upto); }
+  tenon_status flush_now(std::uint64_t upto, std::uint32_t timeout_ms, tenon_error* err) {
+    return flusher_.flush_now(upto, timeout_ms, err);
+  }
   tenon_status query_keys(const tenon_key_query* q,
                           tenon_extent* out,
                           std::size_t stride,
@@ -109,7 +112,9 @@ class Store : private StoreState {
   tenon_status append_raw(std::uint64_t phys,
                           const tenon_bytes* pieces,
                           std::size_t n,
-                          tenon_error* err);
+                          tenon_error* err) {
+    return appender_.append_raw(phys, pieces, n, err);
+  }
   tenon_status truncate(std::uint64_t phys, std::uint32_t flags, tenon_error* err);
   tenon_status reset(std::uint64_t start, tenon_error* err);
   tenon_status set_visible_limit(std::uint64_t phys);
@@ -131,276 +136,26 @@ class Store : private StoreState {
   tenon_status list_damage(tenon_extent* out, std::size_t cap, std::size_t* n);
   tenon_status repair(std::uint64_t phys, tenon_bytes copy, tenon_error* err);
   tenon_status report_damage(const tenon_extent* range, const std::uint32_t* crc);
-  void survey_batch(tenon_record* batch, void* notes, std::size_t notes_bytes);
-  void prepare_append(tenon_queue q);
+  void survey_batch(tenon_record* batch, void* notes, std::size_t notes_bytes) {
+    Appender::survey_batch(batch, notes, notes_bytes);
+  }
+  void prepare_append(tenon_queue q) { appender_.prepare_append(q); }
   tenon_status set_deletions_told(std::uint64_t from, std::uint64_t to);
 
  private:
-  /// Waits for the dispatch role and has it for a scope.
-  class DispatchRole {
-   public:
-    explicit DispatchRole(Store& store) noexcept
-        : store_(store) {
-      store_.wait_dispatch_role();
-    }
-    ~DispatchRole() { store_.give_dispatch_role(); }
-    DispatchRole(const DispatchRole&) = delete;
-    DispatchRole& operator=(const DispatchRole&) = delete;
+  using Phase = StoreStatus::Phase;
 
-   private:
-    Store& store_;
-  };
-
-  // store_origins.cpp
-  void drop_queue(ConsumeQueue& queue);
-  Result<> restart_queue(ConsumeQueue& queue, std::int64_t offset);
-  Result<> apply_origin(ConsumeQueue& queue, bool sound);
-  std::uint32_t drop_queues_of(std::string_view topic, std::uint64_t phys);
-  void open_origins(store_format::OriginsFile file);
-  Result<> apply_origins();
-
-  // dispatcher_deletions.cpp
-  /// Topics, each with the log position at which its present life begins.
-  using Lives = std::map<std::string, std::uint64_t, std::less<>>;
-  std::vector<plugin::Deletion> deletions_at(std::uint64_t phys);
-  bool has_entries_before(std::string_view topic, std::uint64_t phys);
-  std::vector<std::string> lmqs_between(const plugin::Deletion& deletion) const;
-  void drop_deleted_topic(const std::string& topic, std::uint64_t phys);
-  Result<> dispatch_deletions(std::uint64_t phys);
-  Result<Lives> lives_cut_at(std::uint64_t phys);
-
-  // dispatcher_rebuild.cpp
-  Result<> empty_queues(const std::vector<ConsumeQueue*>& queues);
-  Result<> put_again(std::string_view topic,
-                     std::uint32_t queue_id,
-                     std::int64_t offset,
-                     const proto::MessageView& m);
-  Result<> read_again(std::uint64_t from,
-                      std::uint64_t to,
-                      const std::function<bool(std::string_view)>& chosen);
-  Result<> rebuild_topics(const Lives& lives, std::uint64_t to);
-  Result<> complete_light_queues(std::uint64_t to);
-
-  // dispatcher_lower_offset.cpp
-  enum class LowerOffset : std::uint8_t { kBeginsAnew, kDamage, kNotKnown };
-  void forget_deletions_told(std::uint64_t phys);
-  LowerOffset judge_lower_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
-  Result<> misplace(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
-  std::uint64_t misplaced_records();
-  Result<> follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own);
-
-  // flusher_manifest.cpp
-  /// A manifest without its checksums, and what they are to cover for each of its queues.
-  struct ManifestDraft {
-    struct Source {
-      ConsumeQueue* queue = nullptr;
-      Unflushed entries{};
-      Unflushed extension{};
-    };
-    Manifest manifest{};
-    std::vector<Source> sources{};
-    std::uint64_t withdrawals = 0;
-  };
-  std::optional<std::uint32_t> log_crc_before(std::uint64_t position);
-  std::optional<ManifestDraft> draft_manifest();
-  Result<> write_manifest(ManifestDraft draft);
-  void save_manifest(std::optional<ManifestDraft> draft);
-  Result<> withdraw_manifest();
-
-  // recovery_manifest.cpp
-  void read_manifest(const Checkpoint& checkpoint);
-  void distrust_manifest(std::string_view why);
-  void open_manifest();
-  Result<std::uint64_t> sound_end_of(ConsumeQueue& queue, const ManifestQueue& listed);
-  Result<> prove_queue(ConsumeQueue& queue);
-  bool is_wanted(std::string_view topic, std::uint32_t queue_id, const Unit& unit) const;
-  const ManifestQueue* proven_part_of(const ConsumeQueue& queue) const;
-  bool is_rebuilt(const ConsumeQueue& queue) const;
-  void plan_rebuilds();
-  Result<> restore_next_offsets(std::uint64_t log_end);
-
-  // recovery.cpp
-  struct Scan;
-  Result<> open_folder(Layout& layout);
-  Result<> open_log_folders() const;
-  Result<> open_files(const Layout& layout);
-  Result<> recover_queue(const Layout& layout, const QueueFolder& folder, ConsumeQueue& queue);
-  Error lost_files(const ConsumeQueue& queue);
-  std::size_t choose_start(const std::vector<std::uint64_t>& bases, std::uint64_t known);
-  Result<> scan_log(const tenon_recover_opts* o,
-                    const std::vector<std::uint64_t>& bases,
-                    Scan& scan);
-  Result<> scan_files(const tenon_recover_opts* o, const LogJudge& judge, Scan& scan);
-  Result<> scan_file(const tenon_recover_opts* o,
-                     const LogJudge& judge,
-                     MappedFile& file,
-                     Scan& scan);
-  Result<> settle(const Layout& layout, Scan& scan);
-  Result<> settle_log(const Layout& layout, Scan& scan);
-  Result<> settle_queue(ConsumeQueue& queue, std::uint64_t end);
-  Result<> drop_ghosts(ConsumeQueue& queue);
-  bool is_record_of(const ConsumeQueue& queue,
-                    std::int64_t offset,
-                    const Unit& unit,
-                    std::int64_t* store_ms = nullptr);
-  Result<> cut_if_unsound(ConsumeQueue& queue, const PlacedUnit& wanted);
-  Result<bool> is_place_of_another(ConsumeQueue& queue,
-                                   const PlacedUnit& there,
-                                   std::uint64_t phys);
-  Result<std::uint64_t> index_start();
-  void limit_mappings();
-  void relieve(ConsumeQueue& queue);
-  bool forget_all();  ///< false while a reader holds a file
-
-  // appender.cpp
-  /// One call of append.
-  struct Batch {
-    std::int64_t now_ms = 0;
-    bool in_line = false;          ///< this call holds the dispatch role
-    std::uint64_t dispatched = 0;  ///< up to here, while in_line
-    std::uint64_t records = 0;
-    tenon_error* err = nullptr;
-
-    std::int64_t store_ms_of(const tenon_record& r) const noexcept {
-      return r.store_ms != 0 ? r.store_ms : now_ms;
-    }
-  };
-  tenon_status append_one(const tenon_record& r, Batch& batch, tenon_append_result& out);
-  Result<std::uint8_t*> write_record(const tenon_record& r,
-                                     std::int64_t queue_offset,
-                                     Batch& batch,
-                                     tenon_append_result& out);
-  ConsumeQueue* queue_of(const tenon_record& r, tenon_queue& handle, tenon_status& status);
-  tenon_status append_encoded(const tenon_record& r,
-                              ConsumeQueue* queue,
-                              tenon_queue handle,
-                              Batch& batch,
-                              tenon_append_result& out);
-  void dispatch_in_line(Batch& batch,
-                        ConsumeQueue& queue,
-                        tenon_queue handle,
-                        const PlacedUnit& placed,
-                        tenon_bytes properties) {
-    batch.in_line = batch.in_line && dispatch_one(queue, handle, placed, properties);
-    batch.dispatched = batch.in_line ? placed.unit.phys + placed.unit.bytes : batch.dispatched;
-  }
-  tenon_status append_failed(const Error& error, tenon_error* err);
-  void finish_append(Batch& batch);
-
-  // appender_batch.cpp
-  const BatchNotes* notes_of(const tenon_record& r);
-  tenon_status append_batch(const tenon_record& r,
-                            ConsumeQueue* queue,
-                            tenon_queue handle,
-                            Batch& batch,
-                            tenon_append_result& out);
-  tenon_status write_inner_batch(tenon_record r,
-                                 const ConsumeQueue& queue,
-                                 Batch& batch,
-                                 tenon_append_result& out);
-  tenon_status write_records(const tenon_record& r,
-                             const BatchNotes& notes,
-                             const ConsumeQueue& queue,
-                             Batch& batch,
-                             tenon_append_result& out);
-  void hand_over_keys(const BatchNotes& notes,
-                      bool inner,
-                      const tenon_append_result& stored) noexcept;
-
-  // appender_run.cpp
-  std::size_t collect_run(const tenon_record* recs, std::size_t stride, std::size_t n);
-  Result<> append_run(std::size_t bytes, Batch& batch);
+  bool is_active() const noexcept { return status_.is_active(); }
+  /// False while a reader holds a file.
+  bool forget_all() TENON_REQUIRES(dispatch_role);
 
   // store_inner_batch.cpp
-  tenon_status with_inner_offsets(tenon_record& r, std::int64_t first, tenon_error* err);
-  Result<> put_inner(ConsumeQueue& queue,
-                     const PlacedUnit& placed,
-                     std::span<const std::byte> body);
-  Result<> recover_parts(ConsumeQueue& queue,
-                         const PlacedUnit& placed,
-                         std::span<const std::byte> body);
-  /// As dispatch_one(), with an arrival for each message of the body.
-  bool dispatch_inner(ConsumeQueue& queue,
-                      tenon_queue handle,
-                      const PlacedUnit& placed,
-                      std::span<const std::byte> body,
-                      const BatchNotes* notes = nullptr);
   /// The message of an inner batch that has this position, as a record; empty if none has.
   std::string inner_message_at(MappedFile& file, std::uint64_t phys, std::uint64_t limit);
   bool is_queued(const proto::MessageView& m);
 
   // store_lmq_deletion.cpp
-  void drop_light_queues(const std::vector<ConsumeQueue*>& queues);
   void fold_light_deletions();
-
-  // appender_light.cpp
-  bool awaits_deletions(std::string_view name, std::uint64_t phys);
-  std::optional<tenon_record> with_light_offsets(const tenon_record& r);
-  ConsumeQueue* light_queue(std::string_view name, tenon_queue& handle);
-  void advance_light_targets() noexcept;
-  bool dispatch_light_targets(const Unit& unit, std::int64_t store_ms, tenon_bytes properties);
-  Result<> dispatch_light_record(const proto::MessageView& m, const Unit& unit);
-
-  // dispatcher.cpp
-  bool take_dispatch_role() noexcept { return !dispatch_role_.exchange(true); }
-  void give_dispatch_role() noexcept { dispatch_role_.store(false, std::memory_order_release); }
-  void wait_dispatch_role() noexcept;
-  /// Adds one entry to its queue and to the arrivals. False: the queue could not be written.
-  bool dispatch_one(ConsumeQueue& queue,
-                    tenon_queue handle,
-                    const PlacedUnit& placed,
-                    tenon_bytes properties);
-  /// Keeps what pulls with a filter want to know in the queue's extension. @return what the queue
-  /// unit holds in place of the tags code; that itself, if it cannot be kept.
-  std::int64_t extend_unit(ConsumeQueue& queue, const tenon_arrival& entry, std::uint32_t bytes);
-  Result<> dispatch_record(const proto::MessageView& m, std::uint64_t phys);
-  Result<> check_ends(ConsumeQueue& queue, const PlacedUnit& placed);
-  Result<> dispatch_entry(ConsumeQueue& queue,
-                          tenon_queue handle,
-                          std::int64_t offset,
-                          Unit unit,
-                          const proto::MessageView& m);
-  void flush_arrivals(std::uint64_t dispatched);
-  bool shows_only_synced() const noexcept {
-    return options_.sync_flush && visible_limit_.load(std::memory_order_acquire) == TENON_NO_LIMIT;
-  }
-  void dispatch_synced();
-  std::uint64_t dispatch_limit() const noexcept;
-  enum class Pumped : std::uint8_t { kNothing, kMoved, kRoleTaken };
-  Pumped pump();
-  std::uint64_t pump_file(MappedFile& file, std::uint64_t pos, std::uint64_t limit);
-  std::uint64_t pump_run(MappedFile& file,
-                         const proto::MessageView& previous,
-                         std::uint64_t pos,
-                         std::uint64_t limit);
-  bool index_some();
-  std::uint64_t collect_keys(std::uint64_t pos, std::uint64_t limit);
-  void run_follower();
-  void index_failed(const Error& error);
-  bool is_drained() const noexcept;
-
-  // flusher.cpp
-  void run_flusher();
-  void run_helper();
-  void wake_helper_if_due();
-  void flush_log_round(std::uint64_t now_ns);
-  void flush_queues_round(std::uint64_t now_ns);
-  void flush_many_queues(std::uint32_t least_pages);
-  [[nodiscard]] bool flush_queues(std::uint32_t least_pages);
-  void allocate_ahead();
-  void write_back(std::uint64_t upto);
-  /// A failure stops the store or is tried again; log_.durable() tells how far it came.
-  void sync_log(std::uint64_t target);
-  Result<> sync_erasures();
-  void flush_is_late();
-  [[nodiscard]] bool flush_everything();
-  bool commit_origins();
-  void save_marks();
-  void fail(const Error& error);
-  void give_back_pages();
-  bool sweep_pages(std::uint64_t now_ns);
-  void unmap_queues();
-  void publish(std::uint32_t changed);
 
   // store_retention.cpp
   struct Pressure;
@@ -423,11 +178,6 @@ class Store : private StoreState {
 
   // store_scrub.cpp
   void start_scrubber();
-  Result<> keep_damaged(Verifier& verifier,
-                        const std::uint8_t* at,
-                        std::uint64_t pos,
-                        const Verdict& verdict);
-  bool is_damaged(const Unit& unit);
   std::uint32_t verify(Verifier& verifier, const std::uint8_t* at, const tenon_extent& e);
   void suspect_entry(ConsumeQueue& queue, std::int64_t offset);
   bool check_derived(const proto::MessageView& m);
@@ -440,17 +190,60 @@ class Store : private StoreState {
 
   // store_replica.cpp
   tenon_status cut_log(std::uint64_t phys, bool durably, tenon_error* err);
-  Result<> cut_to(std::uint64_t phys, bool durably);
+  Result<> cut_to(std::uint64_t phys, bool durably) TENON_REQUIRES(dispatch_role,
+                                                                   indexer_.step_mutex(),
+                                                                   flusher_.sync_mutex(),
+                                                                   helper_.ahead_mutex());
   bool is_frame_boundary(std::uint64_t phys);
-  Result<> cut_index(std::uint64_t phys, bool durably);
-  Result<> remove_log_from(std::uint64_t phys);
-  Result<> begin_at(std::uint64_t start);
-  void rebuild_counters_now();
-  void count_undispatched(std::uint64_t from, std::string_view only_topic);
+  Result<> remove_log_from(std::uint64_t phys) TENON_REQUIRES(helper_.ahead_mutex());
+  void set_positions(std::uint64_t start)
+      TENON_REQUIRES(dispatch_role, indexer_.step_mutex(), flusher_.sync_mutex());
+  Result<> begin_at(std::uint64_t start) TENON_REQUIRES(dispatch_role,
+                                                        indexer_.step_mutex(),
+                                                        flusher_.sync_mutex(),
+                                                        helper_.ahead_mutex());
 
-  bool is_active() const noexcept {
-    return phase_.load(std::memory_order_acquire) == Phase::kActive;
-  }
+  store::HostServices host_;
+  Options options_;
+  StoreStatus status_{host_};
+  FolderLock lock_{};
+  CommitLog log_{};
+  QueueTable queues_{};
+  KeyIndex index_{host_};
+  OriginJournal origins_{};
+  Integrity integrity_{log_, host_};
+  CheckpointFile checkpoint_{host_, options_, status_, integrity_.sums()};
+  ManifestFile manifest_{options_};
+  const Parts parts_{host_,
+                     options_,
+                     status_,
+                     log_,
+                     queues_,
+                     index_,
+                     origins_,
+                     integrity_,
+                     checkpoint_,
+                     manifest_};
+
+  // Each knows only those before it.
+  QueueKeeper keeper_{parts_};
+  Indexer indexer_{parts_};
+  Dispatcher dispatcher_{parts_, keeper_, indexer_};
+  Flusher flusher_{parts_, keeper_, dispatcher_};
+  Helper helper_{parts_, dispatcher_.role(), flusher_};
+  Appender appender_{parts_, indexer_.appended_keys(), dispatcher_, flusher_, helper_};
+  Scrubber scrubber_{log_, integrity_, options_, host_};
+
+  std::uint64_t memory_bytes_ = 0;  ///< distance from the end within which data counts as hot
+  std::atomic<std::uint64_t> segment_bytes_{0};     ///< of the log's files, also before recovery
+  std::atomic<bool> read_error_{false};             ///< told that a queue cannot be read
+  std::atomic<std::uint64_t> log_error_due_ns_{0};  ///< when to tell of an unreadable page again
+
+  std::mutex retention_mutex_{};  ///< one round of retention, or a reset
+  std::mutex origins_mutex_{};    ///< one deletion or seed, or a cut of the log
+  std::atomic<std::uint64_t> floor_{TENON_NO_LIMIT};
+  SegmentAge segment_age_{};         ///< by retention_mutex_
+  std::uint64_t held_since_ns_ = 0;  ///< readers hold deleted files; by retention_mutex_
 };
 
 }  // namespace tenon::store_file

@@ -509,7 +509,7 @@ tenon_status Store::message_at(std::uint64_t phys,
   *out = {};
   *hold = {};
   out->fd = -1;
-  const std::uint64_t limit = dispatch_limit();
+  const std::uint64_t limit = dispatcher_.dispatch_limit();
   const std::uint8_t* at = nullptr;
   FilePin pin = phys < limit ? log_.pin_range(phys, store::kBlankBytes, at) : FilePin{};
   if (!pin) {
@@ -592,20 +592,17 @@ tenon_status Store::read_log(std::uint64_t phys,
 
 std::uint32_t Store::health() const noexcept {
   std::uint32_t bits = 0;
-  const std::int64_t since = append_since_ms_.load(std::memory_order_relaxed);
-  const std::int64_t held = since == 0 ? 0 : host_.wall_ms() - since;
+  const std::int64_t held = appender_.busy_ms();
   if (held > 1000 && held < 10'000'000) {
     bits |= TENON_HEALTH_PAGE_CACHE_BUSY;
   }
-  if (failed_.load(std::memory_order_acquire) != TENON_OK ||
-      queue_error_.load(std::memory_order_relaxed)) {
+  if (status_.failure() != TENON_OK || dispatcher_.has_error()) {
     bits |= TENON_HEALTH_NOT_WRITABLE;
   }
-  if (disk_full_.load(std::memory_order_relaxed) || append_full_.load(std::memory_order_relaxed)) {
+  if (appender_.is_full()) {
     bits |= TENON_HEALTH_DISK_FULL;
   }
-  if (index_error_.load(std::memory_order_relaxed) ||
-      queue_error_.load(std::memory_order_relaxed)) {
+  if (indexer_.has_error() || dispatcher_.has_error()) {
     bits |= TENON_HEALTH_INDEX_ERROR;
   }
   if (!is_active()) {
@@ -617,9 +614,9 @@ std::uint32_t Store::health() const noexcept {
 tenon_status Store::log_bounds(tenon_log_bounds* out) {
   // Ascending: each is read before one that is never smaller, so the order holds in the snapshot.
   out->min_phys = log_.min();
-  out->dispatched = dispatched_.load(std::memory_order_acquire);
-  out->durable = std::max(log_.durable(), shows_only_synced() ? out->dispatched : 0);
-  out->visible_limit = visible_limit_.load(std::memory_order_acquire);
+  out->dispatched = dispatcher_.dispatched();
+  out->durable = std::max(log_.durable(), dispatcher_.shows_only_synced() ? out->dispatched : 0);
+  out->visible_limit = dispatcher_.visible_limit();
   out->frame_end = log_.frame_end();
   out->end = log_.end();
   out->health = health();

@@ -1,7 +1,5 @@
-// What replication needs: raw bytes in, cuts, a fresh start, counters.
+// What replication needs: cuts, a fresh start, counters.
 #include "store.h"
-
-#include "tenon/store/light_queues.h"
 
 #include <fmt/format.h>
 
@@ -17,44 +15,6 @@ namespace {
 constexpr auto kHoldsDeadline = std::chrono::seconds(30);
 }
 
-tenon_status Store::append_raw(std::uint64_t phys,
-                               const tenon_bytes* pieces,
-                               std::size_t n,
-                               tenon_error* err) {
-  const tenon_status failed = failed_.load(std::memory_order_acquire);
-  if (!is_active() || failed != TENON_OK) {
-    return plugin::fail(err, failed != TENON_OK ? failed : TENON_CLOSED, "the store is closed");
-  }
-  if (phys != log_.end()) {
-    return plugin::fail(
-        err,
-        TENON_CONFLICT,
-        fmt::format(
-            "bytes of position {} do not continue the log, which ends at {}", phys, log_.end()));
-  }
-  // Who sets a visible limit has promised the bytes to others already, and looks at the health before.
-  if (disk_full_.load(std::memory_order_relaxed) && visible_limit_.load() == TENON_NO_LIMIT) {
-    return plugin::fail(err, TENON_FULL, "the disk is fuller than retention allows; make room");
-  }
-  raw_end_.store(TENON_NO_LIMIT);  // the follower may see the bytes before this call goes on
-  const auto copied = log_.append_raw({pieces, n});
-  raw_end_.store(log_.end());
-  append_full_.store(!copied && copied.error().code == Errc::kFull, std::memory_order_relaxed);
-  if (!copied) {
-    return append_failed(copied.error(), err);
-  }
-  last_append_ms_.store(host_.wall_ms(), std::memory_order_relaxed);
-  if (pump() == Pumped::kRoleTaken) {
-    follower_waker_.wake();
-  }
-  if (shows_only_synced()) {
-    request_flush(log_.end());
-  }
-  wake_helper_if_due();
-  publish(TENON_CHANGED_END);
-  return TENON_OK;
-}
-
 bool Store::is_frame_boundary(std::uint64_t phys) {
   if (phys == log_.frame_end() || phys % log_.file_bytes() == 0) {
     return true;
@@ -64,7 +24,7 @@ bool Store::is_frame_boundary(std::uint64_t phys) {
     return false;
   }
   // From the nearest boundary that is known: a cut is mostly behind what is dispatched.
-  const std::uint64_t dispatched = dispatched_.load(std::memory_order_acquire);
+  const std::uint64_t dispatched = dispatcher_.dispatched();
   std::uint64_t pos = dispatched <= phys ? std::max(dispatched, file->base()) : file->base();
   while (pos < phys) {
     const store::FrameHead head =
@@ -93,12 +53,12 @@ Result<> Store::remove_log_from(std::uint64_t phys) {
 }
 
 Result<> Store::cut_to(std::uint64_t phys, bool durably) {
-  if (phys < std::max(dispatched_.load(), opened_manifest_position_)) {
-    TENON_TRY(withdraw_manifest());
+  if (phys < std::max(dispatcher_.dispatched(), manifest_.opened_position())) {
+    TENON_TRY(manifest_.withdraw());
   }
-  TENON_TRY(const Lives revived, lives_cut_at(phys));
+  TENON_TRY(const Dispatcher::Lives revived, dispatcher_.lives_cut_at(phys));
   if (!revived.empty()) {
-    TENON_TRY(withdraw_manifest());
+    TENON_TRY(manifest_.withdraw());
     for (const auto& [topic, begins] : revived) {
       origins_.replace(topic, begins);
     }
@@ -121,110 +81,30 @@ Result<> Store::cut_to(std::uint64_t phys, bool durably) {
   for (ConsumeQueue* queue : queues_.all()) {
     if (queue->max_phys() == 0 || queue->max_phys() > phys) {
       {
-        const std::scoped_lock lock(trim_mutex_);
+        const Lock lock(keeper_.trim_mutex());
         TENON_TRY(queue->truncate(phys));
       }
-      TENON_TRY(apply_origin(*queue, true));
-      limit_mappings();
+      TENON_TRY(keeper_.apply_origin(*queue, true));
+      keeper_.limit_mappings();
     }
   }
-  TENON_TRY(rebuild_topics(revived, std::min(phys, dispatched_.load())));
-  TENON_TRY(durably ? sync_erasures() : ok());
-  TENON_TRY(cut_index(phys, durably));
-  log_.set_durable(std::min(log_.durable(), phys));
-  synced_ = log_.durable();
-  forget_deletions_told(phys);
+  TENON_TRY(dispatcher_.rebuild_topics(revived, std::min(phys, dispatcher_.dispatched())));
+  TENON_TRY(durably ? keeper_.sync_erasures() : ok());
+  TENON_TRY(indexer_.cut_index(phys, durably));
+  flusher_.cut_to(phys);
   log_.set_end(phys);
-  dispatched_.store(std::min(dispatched_.load(), phys), std::memory_order_release);
-  key_handover_.clear();
-  copied_keys_.clear();
-  indexed_.store(std::min(indexed_.load(), phys), std::memory_order_release);
-  wanted_.store(std::min(wanted_.load(), phys), std::memory_order_release);
-  raw_end_.store(std::min(raw_end_.load(), phys));
-  if (std::exchange(stuck_at_, TENON_NO_LIMIT) != TENON_NO_LIMIT) {
-    queue_error_.store(false);
-  }
-  rebuild_counters_now();
+  dispatcher_.cut_to(phys);
+  indexer_.begin_at(std::min(indexer_.indexed(), phys));
+  log_.set_raw_end(std::min(log_.raw_end(), phys));
+  dispatcher_.rebuild_counters();
   return ok();
-}
-
-/// After a crash the checkpoint vouches for full files. It takes its word back before one of them is
-/// touched: a file that was cut half would be believed otherwise.
-Result<> Store::cut_index(std::uint64_t phys, bool durably) {
-  if (index_.count() == 0 || index_.last_phys() < phys) {
-    return ok();
-  }
-  {
-    const std::scoped_lock lock(checkpoint_mutex_);
-    if (checkpoint_.index_done == 0 || checkpoint_.index_done >= phys) {
-      checkpoint_.index_done = phys == 0 ? 1 : phys - 1;
-    }
-  }
-  save_marks();
-  if (index_.cut(phys) && durably) {
-    TENON_TRY(index_.sync());
-  }
-  return ok();
-}
-
-/// From the queues, and from the records that are in none yet. Dispatch role.
-void Store::rebuild_counters_now() {
-  queues_.for_each([](ConsumeQueue& queue) { queue.rebuild_counter(); });
-  count_undispatched(0, {});
-}
-
-/// Makes the counters follow the records from there on that are not dispatched. Dispatch role.
-/// @param only_topic  empty: all
-void Store::count_undispatched(std::uint64_t from, std::string_view only_topic) {
-  std::uint64_t pos = std::max(dispatched_.load(std::memory_order_relaxed), log_.min());
-  const std::uint64_t end = log_.frame_end();
-  const auto queue_of_record = [&](std::string_view topic, std::uint32_t id) -> ConsumeQueue* {
-    if ((!only_topic.empty() && topic != only_topic) || origins_.hides(topic, id, pos)) {
-      return nullptr;
-    }
-    tenon_queue handle = 0;
-    ConsumeQueue* queue = queues_.find_or_create(topic, id, handle);
-    return queue != nullptr && pos >= queue->max_phys() ? queue : nullptr;
-  };
-  while (pos < end && from < end) {
-    MappedFile* file = log_.files().find(pos);
-    if (file == nullptr) {
-      return;
-    }
-    const std::span<const std::uint8_t> rest{file->at(pos),
-                                             static_cast<std::size_t>(file->end() - pos)};
-    const store::FrameHead head = store::peek_frame(rest);
-    if (head.kind != store::FrameKind::kRecord) {
-      pos = file->end();  // filler, or what dispatch will skip too
-      continue;
-    }
-    const auto m = store::parse_record(rest.first(head.bytes), false);
-    if (m && store::has_queue_entry(m.value().sys_flag) && m.value().queue_id >= 0 &&
-        m.value().queue_offset >= 0 && m.value().queue_offset <= store_format::kQueueOffsetMax &&
-        store::is_readable_topic(m.value().topic)) {
-      const proto::MessageView& record = m.value();
-      if (auto* queue =
-              queue_of_record(record.topic, static_cast<std::uint32_t>(record.queue_id))) {
-        queue->set_next(record.queue_offset + offsets_taken_by(record, queue->type()));
-      }
-      const store::LightTexts texts = store::light_texts(record.properties);
-      if (store::enters_light_queues(record.topic) && store::are_light_names(texts.queues)) {
-        store::for_each_light(texts, [&](std::string_view name, std::int64_t offset) {
-          if (auto* queue = queue_of_record(name, store::kLightQueueId)) {
-            queue->set_next(std::min(offset, store_format::kQueueOffsetMax) + 1);
-          }
-        });
-      }
-    }
-    pos += head.bytes;
-  }
 }
 
 tenon_status Store::truncate(std::uint64_t phys, std::uint32_t flags, tenon_error* err) {
   if (!is_active()) {
     return plugin::fail(err, TENON_CLOSED, "the store is closed");
   }
-  const std::uint64_t visible = visible_limit_.load(std::memory_order_acquire);
+  const std::uint64_t visible = dispatcher_.visible_limit();
   if (phys > log_.end() || phys < log_.min() || (visible != TENON_NO_LIMIT && phys < visible)) {
     return plugin::fail(
         err,
@@ -246,52 +126,50 @@ tenon_status Store::cut_log(std::uint64_t phys, bool durably, tenon_error* err) 
   Result<> cut = ok();
   {
     // The scrubber may wait for the disk, and never looks at an uncommitted tail.
-    const bool uncommitted = visible_limit_.load() != TENON_NO_LIMIT &&
-                             phys >= std::max(dispatched_.load(), integrity_.sealed());
+    const bool uncommitted = dispatcher_.visible_limit() != TENON_NO_LIMIT &&
+                             phys >= std::max(dispatcher_.dispatched(), integrity_.sealed());
     const auto scrub = uncommitted ? std::unique_lock<std::mutex>() : integrity_.lock();
     const std::scoped_lock deletions(origins_mutex_);
-    const DispatchRole role(*this);
-    const std::scoped_lock lock(index_step_mutex_, sync_mutex_, ahead_mutex_);
+    const DispatchRole::Holder role(dispatcher_.role());
+    const Lock index(indexer_.step_mutex());
+    const Lock sync(flusher_.sync_mutex());
+    const Lock ahead(helper_.ahead_mutex());
     cut = cut_to(phys, durably);
   }
   if (!cut) {
-    fail(cut.error());
+    status_.fail(cut.error());
     return store::report(err, cut.error());
   }
-  publish(TENON_CHANGED_END | TENON_CHANGED_DURABLE | TENON_CHANGED_DISPATCHED);
+  dispatcher_.publish(TENON_CHANGED_END | TENON_CHANGED_DURABLE | TENON_CHANGED_DISPATCHED);
   return TENON_OK;
+}
+
+/// For a store without records.
+void Store::set_positions(std::uint64_t start) {
+  log_.set_positions(start, start, start);
+  log_.set_raw_end(0);
+  log_.set_newest_ms(0);
+  flusher_.cut_to(start);
+  dispatcher_.begin_at(start, 0);
+  indexer_.begin_at(start);
+  helper_.forget_pages();
 }
 
 /// Of a store whose log has no file any more.
 Result<> Store::begin_at(std::uint64_t start) {
-  log_.set_positions(start, start, start);
-  synced_.store(start);
-  forget_deletions_told(0);
-  dispatched_.store(start);
-  key_handover_.clear();
-  copied_keys_.clear();
-  indexed_.store(start);
-  wanted_.store(0);
-  raw_end_.store(0);
-  given_back_.store(0);
-  stuck_at_ = TENON_NO_LIMIT;
-  queue_error_.store(false);
-  last_append_ms_.store(0);
-  last_dispatch_ms_.store(0);
+  set_positions(start);
+  dispatcher_.forget_deletions_told(0);
   queues_.for_each([this](ConsumeQueue& queue) {
-    const std::scoped_lock lock(trim_mutex_);
+    const Lock lock(keeper_.trim_mutex());
     queue.begin_anew(0);
     queue.rebuild_counter();
   });
   index_.clear(true);
   origins_.clear();
-  TENON_TRY(complete_light_queues(0));
+  TENON_TRY(dispatcher_.complete_light_queues(0));
   TENON_TRY(origins_.commit());
-  {
-    const std::scoped_lock lock(checkpoint_mutex_);
-    checkpoint_ = Checkpoint{};
-  }
-  save_marks();
+  checkpoint_.update([](Checkpoint& c) { c = {}; });
+  checkpoint_.save();
   // Trap: units that a power cut brings back would count as expired ones of the new log.
   if (!sync_file_system(options_.root)) {
     return os_error("sync " + options_.root, errno);
@@ -305,7 +183,7 @@ Result<> Store::begin_at(std::uint64_t start) {
 }
 
 tenon_status Store::reset(std::uint64_t start, tenon_error* err) {
-  if (phase_.load() != Phase::kRecovered && !is_active()) {
+  if (status_.phase() != Phase::kRecovered && !is_active()) {
     return plugin::fail(err, TENON_NOT_READY, "reset needs a store that is recovered");
   }
   if (start % log_.file_bytes() != 0) {
@@ -320,9 +198,11 @@ tenon_status Store::reset(std::uint64_t start, tenon_error* err) {
   {
     const auto scrub = integrity_.lock();
     const std::scoped_lock others(retention_mutex_, origins_mutex_);
-    const DispatchRole role(*this);
-    const std::scoped_lock lock(index_step_mutex_, sync_mutex_, ahead_mutex_);
-    if (const auto withdrawn = withdraw_manifest(); !withdrawn) {
+    const DispatchRole::Holder role(dispatcher_.role());
+    const Lock index(indexer_.step_mutex());
+    const Lock sync(flusher_.sync_mutex());
+    const Lock ahead(helper_.ahead_mutex());
+    if (const auto withdrawn = manifest_.withdraw(); !withdrawn) {
       return store::report(err, withdrawn.error());
     }
     if (const auto dropped = integrity_.cut(0); !dropped) {
@@ -334,25 +214,28 @@ tenon_status Store::reset(std::uint64_t start, tenon_error* err) {
     begun = begin_at(start);
   }
   if (!begun) {
-    fail(begun.error());
+    status_.fail(begun.error());
     return store::report(err, begun.error());
   }
   {
     // Trap: without a manifest a recovery takes the log for one whose deletions nobody recorded.
     const QueueTable::Visit visit(queues_);
-    save_manifest(draft_manifest());
+    flusher_.save_manifest();
   }
   if (is_active()) {
-    publish(TENON_CHANGED_END | TENON_CHANGED_DURABLE | TENON_CHANGED_DISPATCHED |
-            TENON_CHANGED_MIN_PHYS);
+    dispatcher_.publish(TENON_CHANGED_END | TENON_CHANGED_DURABLE | TENON_CHANGED_DISPATCHED |
+                        TENON_CHANGED_MIN_PHYS);
   }
   return TENON_OK;
 }
 
 tenon_status Store::set_visible_limit(std::uint64_t phys) {
-  if (visible_limit_.exchange(phys) != phys && is_active()) {
-    follower_waker_.wake();
-  }
+  dispatcher_.set_visible_limit(phys);
+  return TENON_OK;
+}
+
+tenon_status Store::set_deletions_told(std::uint64_t from, std::uint64_t to) {
+  dispatcher_.set_deletions_told(from, to);
   return TENON_OK;
 }
 
@@ -365,8 +248,8 @@ tenon_status Store::set_role(std::uint32_t role) {
   if (role != TENON_ROLE_MASTER && role != TENON_ROLE_REPLICA) {
     return TENON_INVALID;
   }
-  const DispatchRole waiting(*this);  // for add_missing_entry()
-  replica_.store(role == TENON_ROLE_REPLICA, std::memory_order_relaxed);
+  const DispatchRole::Holder waiting(dispatcher_.role());  // for add_missing_entry()
+  status_.set_replica(role == TENON_ROLE_REPLICA);
   return TENON_OK;
 }
 
@@ -375,8 +258,8 @@ tenon_status Store::rebuild_counters(tenon_error* err) {
   if (is_active() && log_.frame_end() != log_.end()) {
     return cut_log(log_.frame_end(), true, err);
   }
-  const DispatchRole role(*this);
-  rebuild_counters_now();
+  const DispatchRole::Holder role(dispatcher_.role());
+  dispatcher_.rebuild_counters();
   return TENON_OK;
 }
 

@@ -106,7 +106,7 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
     {
       const FilePin first = log_.files().pin_first();
       if (!first || first->end() > floor || first->end() > log_.frame_end() ||
-          first->end() > dispatched_.load(std::memory_order_acquire)) {
+          first->end() > dispatcher_.dispatched()) {
         return;
       }
       base = first->base();
@@ -166,7 +166,7 @@ Store::Pressure Store::pressure_of(const tenon_retention& p, std::uint32_t use) 
 
 void Store::set_disk_full(const tenon_retention& p, std::uint32_t use) {
   const bool full = pressure_of(p, use).full;
-  if (disk_full_.exchange(full, std::memory_order_relaxed) == full) {
+  if (!appender_.set_disk_full(full)) {
     return;
   }
   const double percent = use / 100.0;
@@ -194,7 +194,7 @@ tenon_status Store::retention(const tenon_retention* p,
   const Pressure pressure = pressure_of(*p, use.whole);
   set_disk_full(*p, use.whole);
   if (use.known && use.whole < 10'000) {
-    append_full_.store(false);  // the next append tells; a replica tries none while this is set
+    appender_.expect_room();  // the next append tells; a replica tries none while this is set
   }
   if (log_.spread() != nullptr) {
     log_.spread()->set_full(
@@ -210,21 +210,21 @@ tenon_status Store::retention(const tenon_retention* p,
   if (result.files > 0) {
     const QueueTable::Visit visit(queues_);
     for (ConsumeQueue* queue : queues_.all()) {
-      const std::scoped_lock lock(trim_mutex_);
+      const Lock lock(keeper_.trim_mutex());
       queue->remove_expired(log_.min());
       // One that stays too low costs a pull that finds nothing.
       static_cast<void>(queue->correct_min(log_.min()).has_value());
       if (queues_.has_many_mappings()) {
-        helper_waker_.wake();
+        helper_.wake();
       }
     }
     index_.remove_expired(log_.min());
     // Trap: a file of the log that a power cut brings back needs the deletions behind it.
     if (log_.sync_folders()) {
       origins_.remove_expired(log_.min());
-      commit_origins();
+      keeper_.commit_origins();
     }
-    publish(TENON_CHANGED_MIN_PHYS);
+    dispatcher_.publish(TENON_CHANGED_MIN_PHYS);
     use = measure_disks(options_);
     set_disk_full(*p, use.whole);
   }
@@ -269,8 +269,7 @@ tenon_status Store::disk_use(tenon_disk_use* out) {
 
 void Store::stats(const tenon_sink* out) {
   const std::uint64_t end = log_.end();
-  const std::uint64_t dispatched = dispatched_.load(std::memory_order_acquire);
-  const std::int64_t since = append_since_ms_.load(std::memory_order_relaxed);
+  const std::uint64_t dispatched = dispatcher_.dispatched();
   // -1: not known, as in Java's table.
   const auto ratio = [](std::optional<std::uint32_t> use) {
     return use ? fmt::format("{}", (*use + 99) / 100 / 100.0) : std::string("-1.0");
@@ -280,15 +279,15 @@ void Store::stats(const tenon_sink* out) {
       {"commitLogMaxOffset", fmt::format("{}", end)},
       {"dispatchBehindBytes", fmt::format("{}", end - std::min(dispatched, end))},
       {"consumeQueueDiskRatio", ratio(disk_use_of(options_.root))},
-      {"pageCacheLockTimeMills", fmt::format("{}", since == 0 ? 0 : host_.wall_ms() - since)},
+      {"pageCacheLockTimeMills", fmt::format("{}", appender_.busy_ms())},
       {"storeDurableOffset", fmt::format("{}", log_.durable())},
-      {"storeIndexedOffset", fmt::format("{}", indexed_.load(std::memory_order_acquire))},
+      {"storeIndexedOffset", fmt::format("{}", indexer_.indexed())},
       {"storeReservedAheadBytes", fmt::format("{}", std::max(log_.reserved(), end) - end)},
       {"storeDamagedRanges", fmt::format("{}", integrity_.damage().size())},
       {"storeDamagedQueue", scrubber_.suspects_queue_damage() ? "1" : "0"},
-      {"storeMisplacedRecords", fmt::format("{}", misplaced_records())},
+      {"storeMisplacedRecords", fmt::format("{}", dispatcher_.misplaced_records())},
       {"storeRepairedRanges", fmt::format("{}", integrity_.repairs())},
-      {"storeRebuilds", fmt::format("{}", rebuilds_.load())},
+      {"storeRebuilds", fmt::format("{}", status_.rebuilds())},
       {"storeChecksumOffset", fmt::format("{}", integrity_.sealed())},
       {"storeScrubbedBytes", fmt::format("{}", scrubber_.scrubbed_bytes())},
       {"storeScrubs", fmt::format("{}", scrubber_.passes())},
@@ -298,8 +297,7 @@ void Store::stats(const tenon_sink* out) {
        fmt::format("{}",
                    log_.files().count() * log_.file_bytes() + queues_.mapped_bytes() +
                        index_.mapped_bytes())},
-      {"storeAppendedRecords",
-       fmt::format("{}", appended_records_.load(std::memory_order_relaxed))},
+      {"storeAppendedRecords", fmt::format("{}", appender_.appended_records())},
   };
   // As Java's table has it: each folder, and the emptiest.
   std::optional<std::uint32_t> least = 10'000;

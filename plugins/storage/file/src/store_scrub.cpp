@@ -1,4 +1,5 @@
-// Damage: what recovery and readers check, what the scrubber rebuilds from the log, and repairs from outside.
+// Damage: what readers check, what the scrubber rebuilds from the log, and repairs from outside.
+#include "queue_entries.h"
 #include "store.h"
 
 #include "tenon/base/endian.h"
@@ -8,14 +9,9 @@
 
 namespace tenon::store_file {
 
-namespace {
-/// An index that differs again after its rebuild is not rebuilt without end.
-constexpr std::uint64_t kRebuildIndexAgainNs = 3'600'000'000'000;
-}  // namespace
-
 void Store::start_scrubber() {
-  scrubber_.start({.dispatched = [this] { return dispatched_.load(std::memory_order_acquire); },
-                   .before_first_seal = [this] { save_marks(); },
+  scrubber_.start({.dispatched = [this] { return dispatcher_.dispatched(); },
+                   .before_first_seal = [this] { checkpoint_.save(); },
                    .check_record = [this](const proto::MessageView& m) { return check_derived(m); },
                    .check_index =
                        [this] {
@@ -44,51 +40,12 @@ std::uint32_t Store::verify(Verifier& verifier, const std::uint8_t* at, const te
   // Checksums of the bytes as they were encoded here prove all. Others may be those of a damaged copy.
   const bool proven =
       fresh || (end <= sealed && !verifier.has_checksum_gap() &&
-                e.phys >= std::max(log_.pending_sums().complete_from(), raw_end_.load()));
+                e.phys >= std::max(log_.pending_sums().complete_from(), log_.raw_end()));
   if (!proven && !sound_record({at, e.bytes}, e.phys, options_.check_crc)) [[unlikely]] {
     integrity_.note({.from = e.phys, .to = end, .proof = Damage::Proof::kRecords});
     return TENON_DAMAGED;
   }
   return 0;
-}
-
-/// Recovery passes a damaged frame, which is kept for its repair.
-Result<> Store::keep_damaged(Verifier& verifier,
-                             const std::uint8_t* at,
-                             std::uint64_t pos,
-                             const Verdict& verdict) {
-  const std::uint64_t next = verdict.next;
-  const auto& m = verdict.record;
-  if (verifier.sound_until(at, pos, next) == next) {
-    integrity_.note({.from = pos, .to = next, .proof = Damage::Proof::kRecords});
-  }
-  // Its queue and offset may be what is damaged: they are believed if they continue the queue.
-  if (m && next > std::min(settled_, rescan_from_)) {
-    tenon_queue handle = 0;
-    const ConsumeQueue* queue =
-        queues_.find(m.value().topic, static_cast<std::uint32_t>(m.value().queue_id), handle);
-    if (m.value().queue_offset == (queue == nullptr ? 0 : queue->max_offset())) {
-      TENON_TRY(dispatch_record(m.value(), pos));
-    }
-  }
-  return ok();
-}
-
-/// Recovery: whether a unit leads to a damaged record, rather than to none or another one.
-bool Store::is_damaged(const Unit& unit) {
-  const MappedFile* file = log_.files().find(unit.phys);
-  const std::uint64_t end = unit.phys + unit.bytes;
-  if (unit.is_filler() || unit.is_end() || unit.bytes < store::kRecordMinBytes - 1 ||
-      file == nullptr || end > file->end()) {
-    return false;
-  }
-  const std::uint8_t* at = file->at(unit.phys);
-  if (Verifier(integrity_, true).sound_until(at, unit.phys, end) != end) {
-    return true;
-  }
-  const std::uint64_t limit = visible_limit_.load();
-  const bool was_durable = limit == TENON_NO_LIMIT ? !opening_.crashed : end <= limit;
-  return was_durable && store_format::is_broken_record({at, file->end() - unit.phys}, unit.phys);
 }
 
 /// The record of a damaged entry lies between those of its neighbours.
@@ -107,9 +64,16 @@ void Store::suspect_entry(ConsumeQueue& queue, std::int64_t offset) {
   }
 }
 
+/// From that file on; the dispatcher indexes the log again.
+void Store::rebuild_index(const std::optional<std::string>& path) {
+  if (path && indexer_.rebuild_from(*path, dispatcher_.dispatched())) {
+    dispatcher_.wake();
+  }
+}
+
 bool Store::check_derived(const proto::MessageView& m) {
   const auto phys = static_cast<std::uint64_t>(m.phys_offset);
-  if (options_.key_index && phys < indexed_.load(std::memory_order_acquire)) {
+  if (options_.key_index && phys < indexer_.indexed()) {
     rebuild_index(index_.file_that_lacks(m));
   }
   if (!store::has_queue_entry(m.sys_flag)) {
@@ -185,28 +149,28 @@ bool Store::check_entry(const proto::MessageView& m, std::string_view topic, std
   }
   const std::scoped_lock others(retention_mutex_, origins_mutex_);
   {
-    const DispatchRole role(*this);
-    const std::scoped_lock lock(trim_mutex_);
+    const DispatchRole::Holder role(dispatcher_.role());
+    const Lock lock(keeper_.trim_mutex());
     // The place is another record's if the topic was deleted and created again.
     if (queue->is_dropped() || origins_.hides(topic, queue_id, wanted.phys) || !differs(found) ||
         (found.phys != wanted.phys &&
          (integrity_.first_damaged(found.phys, found.phys + 1) == found.phys ||
-          is_record_of(*queue, offset, found))) ||
+          is_record_of(log_, *queue, offset, found))) ||
         !queue->repair({found, offset}, wanted)) {
       return false;
     }
   }
   const std::uint64_t position = queue->position_of(offset);
   if (const auto synced = queue->files().sync(position, position + kUnitBytes); !synced) {
-    fail(synced.error());
+    status_.fail(synced.error());
   }
   report_rebuilt(*queue, {wanted, offset});
   return true;
 }
 
 void Store::report_rebuilt(const ConsumeQueue& queue, const PlacedUnit& entry) {
-  ++rebuilds_;
-  manifest_is_due_ = true;
+  status_.count_rebuilds(1);
+  manifest_.set_due();
   host_.log(LogLevel::kWarn,
             "a damaged consume queue entry is rebuilt from the log; check the disk queue={}/{} "
             "queue_offset={} phys={}",
@@ -231,7 +195,7 @@ bool Store::check_batch_entry(ConsumeQueue& queue, const PlacedUnit& wanted) {
     TENON_TRY(const auto there, queue.unit_at(number));
     if (there && *there != wanted &&
         (there->unit.phys == wanted.unit.phys ||
-         !is_record_of(queue, there->offset, there->unit))) {
+         !is_record_of(log_, queue, there->offset, there->unit))) {
       damaged = number;
     }
     return damaged;
@@ -240,8 +204,8 @@ bool Store::check_batch_entry(ConsumeQueue& queue, const PlacedUnit& wanted) {
   if (const auto seen = damaged_number(); !seen || !seen.value()) {
     return false;
   }
-  const DispatchRole role(*this);
-  const std::scoped_lock lock(trim_mutex_);
+  const DispatchRole::Holder role(dispatcher_.role());
+  const Lock lock(keeper_.trim_mutex());
   const auto number = damaged_number();
   if (!number || !number.value() || !queue.repair_batch(number.value().value_or(0), wanted)) {
     return false;
@@ -257,14 +221,14 @@ bool Store::add_missing_entry(ConsumeQueue& queue, const proto::MessageView& m) 
   if (m.queue_offset != queue.max_offset()) {
     return false;
   }
-  const DispatchRole role(*this);
+  const DispatchRole::Holder role(dispatcher_.role());
   // A queue without any entry may be that of a topic which RocketMQ has deleted.
   if (m.queue_offset != queue.max_offset() || queue.max_phys() == 0 || phys < queue.max_phys()) {
     return false;
   }
-  if (!replica_.load()) {  // an append may be giving that offset away
-    if (!queues_are_short_.exchange(true)) {
-      manifest_is_due_ = true;
+  if (!status_.is_replica()) {  // an append may be giving that offset away
+    if (manifest_.note_short_queues()) {
+      manifest_.set_due();
       host_.log(LogLevel::kError,
                 "a consume queue lacks its last entries; restart the broker, which rebuilds them "
                 "queue={}/{} queue_offset={} phys={}",
@@ -275,39 +239,13 @@ bool Store::add_missing_entry(ConsumeQueue& queue, const proto::MessageView& m) 
     }
     return false;
   }
-  const bool added = dispatch_record(m, phys).has_value();
-  flush_arrivals(dispatched_.load());
+  const bool added = dispatcher_.dispatch_record(m, phys).has_value();
+  dispatcher_.flush_arrivals(dispatcher_.dispatched());
   queue.set_next(std::max(queue.next(), queue.max_offset()));
   if (added) {
     report_rebuilt(queue, {{.phys = phys}, m.queue_offset});
   }
   return added;
-}
-
-/// From that file on; the dispatcher indexes the log again.
-void Store::rebuild_index(const std::optional<std::string>& path) {
-  if (!path || host_.mono_ns() < rebuild_index_due_ns_) {
-    return;
-  }
-  rebuild_index_due_ns_ = host_.mono_ns() + kRebuildIndexAgainNs;
-  host_.log(LogLevel::kWarn,
-            "the key index differs from the log and is rebuilt; check the disk file={}",
-            *path);
-  const std::scoped_lock lock(index_step_mutex_);
-  reindex_to_ = dispatched_.load();
-  index_.remove_from(*path);
-  const std::uint64_t newest = index_.last_phys();  // more of its keys may have been in that file
-  {
-    const std::scoped_lock marks(checkpoint_mutex_);
-    checkpoint_.index_done = std::max<std::uint64_t>(newest, 2) - 1;
-  }
-  save_marks();
-  if (const auto cut = cut_index(newest, true); !cut) {
-    fail(cut.error());
-  }
-  indexed_.store(std::max(newest, log_.min()), std::memory_order_release);
-  ++rebuilds_;
-  follower_waker_.wake();
 }
 
 tenon_status Store::list_damage(tenon_extent* out, std::size_t cap, std::size_t* n) {

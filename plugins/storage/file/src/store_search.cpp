@@ -4,7 +4,6 @@
 #include "tenon/store/time_search.h"
 
 #include <algorithm>
-#include <chrono>
 #include <utility>
 
 namespace tenon::store_file {
@@ -151,15 +150,12 @@ tenon_status Store::query_keys(const tenon_key_query* q,
         err, TENON_UNSUPPORTED, "the key index is switched off (option key_index of the storage)");
   }
   // The index follows the log at its own pace: what was dispatched before the question counts.
-  const std::uint64_t target = dispatched_.load(std::memory_order_acquire);
-  if (indexed_.load(std::memory_order_acquire) < target && is_active()) {
-    follower_waker_.wake();
-    std::unique_lock lock(indexed_mutex_);
-    indexed_cv_.wait_for(lock, std::chrono::seconds(1), [&] {
-      return indexed_.load(std::memory_order_acquire) >= target || index_error_ || !is_active();
-    });
+  const std::uint64_t target = dispatcher_.dispatched();
+  if (indexer_.indexed() < target && is_active()) {
+    dispatcher_.wake();
+    indexer_.wait_for(target);
   }
-  const bool rebuilding = indexed_.load() < std::min(target, reindex_to_.load());
+  const bool rebuilding = indexer_.is_rebuilding(target);
   // The index knows hashes and whole seconds: ask it for more until enough records match.
   const std::string_view topic = plugin::text(q->topic);
   const std::uint64_t oldest =
