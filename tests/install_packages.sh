@@ -93,6 +93,7 @@ for group in "$@"; do
     tool chromium chromium; tool chromedriver chromium-driver; needs_promtool=true
     package libclang-rt-19-dev e2fsprogs xfsprogs mount ;;
   lint)
+    tool clang++-19 clang-19
     tool clang-tidy-19 clang-tidy-19; tool shellcheck shellcheck; tool node nodejs; tool npm npm; python_with_venv; package ca-certificates
     cargo clippy --version >/dev/null 2>&1 || package $rust $clippy
     python_tools=(ruff==0.17.8 mypy==2.5.0) biome=@biomejs/biome@2.6.12 ;;

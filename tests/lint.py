@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Lints C and C++ (clang-tidy), Python (ruff, mypy), JavaScript (Biome), shell scripts (shellcheck) and Rust (clippy),
-and checks the format of Python and JavaScript.
+and checks the format of Python and JavaScript. Clang's thread-safety analysis checks whatever includes locks.h.
 
-The files of the first release, listed in tests/lint_exempt.txt, are left alone; rename a line there when you move its
-file. `tests/install_packages.sh lint` installs the tools. clang-tidy reads the compile commands of a configured build
-and skips translation units that it has passed with the same content.
+The files of the first release, listed in tests/lint_exempt.txt, get only that analysis; rename a line there when you
+move its file. `tests/install_packages.sh lint` installs the tools. Both clang tools read the compile commands of a
+configured build and skip translation units that they have passed with the same content.
 """
 
 import argparse
@@ -25,6 +25,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "teno
 TOOLS = CACHE / "lint-tools" / "bin"
 SOURCES, HEADERS = (".c", ".cpp"), (".h", ".hpp")
 NOT_OURS = {"build", "target", "node_modules", "__pycache__", ".git", ".cache"}
+LOCKS = ROOT / "plugins/storage/file/src/locks.h"
 INCLUDE = re.compile(r'^\s*#\s*include\s+["<]([^">]+)[">]', re.MULTILINE)
 
 
@@ -130,6 +131,10 @@ def tidy_unit(unit: Unit, files: set[Path]) -> bool:
         "-w",
         *unit.flags,
     ]
+    return run_unless_passed(argv, read)
+
+
+def run_unless_passed(argv: list[str], read: list[Path]) -> bool:
     inputs = "\0".join([*argv, *(path.read_text(errors="replace") for path in [ROOT / ".clang-tidy", *read])])
     passed = CACHE / "lint-passed" / hashlib.sha256(inputs.replace(str(ROOT), "").encode()).hexdigest()
     if not passed.exists():
@@ -143,6 +148,12 @@ def tidy_unit(unit: Unit, files: set[Path]) -> bool:
 def clang_tidy(files: list[Path], build: Path, jobs: int) -> bool:
     with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
         return all(list(pool.map(functools.partial(tidy_unit, files=set(files)), units_covering(files, build))))
+
+
+def thread_safety(files: list[Path], build: Path) -> bool:
+    argv = ["clang++-19", "-fsyntax-only", "-Wno-everything", "-Werror=thread-safety"]
+    units = units_covering(files, build)
+    return all([run_unless_passed([*argv, *unit.flags, str(unit.path)], sorted(closure(unit.path))) for unit in units])
 
 
 def is_test(script: Path) -> bool:
@@ -204,7 +215,9 @@ def main() -> int:
             parser.error(f"{path} is not a file or directory of the project")
     exempt = {ROOT / line for line in (ROOT / "tests" / "lint_exempt.txt").read_text().splitlines()}
     wanted = {path.resolve() for path in args.paths}
-    files = [path for path in project_files() if path not in exempt and wanted.intersection([path, *path.parents])]
+    chosen = [path for path in project_files() if wanted.intersection([path, *path.parents])]
+    files = [path for path in chosen if path not in exempt]
+    locking = [path for path in chosen if path.suffix == ".cpp" and LOCKS in closure(path)]
 
     def of_kind(*suffixes: str) -> list[Path]:
         return [path for path in files if path.suffix in suffixes]
@@ -219,6 +232,7 @@ def main() -> int:
         ("biome", of_kind(".js"), biome),
         ("mypy", [path for path in of_kind(".py") if not is_test(path)], mypy),
         ("clippy", of_kind(".rs"), clippy),
+        ("thread-safety", locking, lambda paths: thread_safety(paths, args.build.resolve())),
         ("clang-tidy", of_kind(*SOURCES, *HEADERS), lambda paths: clang_tidy(paths, args.build.resolve(), args.jobs)),
     ]
     clean = True
