@@ -75,6 +75,7 @@ tenon_status Appender::append_one(const tenon_record& r, Batch& batch, tenon_app
 }
 
 tenon_status Appender::append_failed(const Error& error, tenon_error* err) {
+  TENON_CHECK(log_.frame_end() <= log_.end(), "a failed append has left frames beyond the log");
   if (log_.has_debris()) {
     status_.fail(error);
   }
@@ -269,6 +270,7 @@ tenon_status Appender::append_raw(std::uint64_t phys,
   }
   log_.set_raw_end(TENON_NO_LIMIT);  // the follower may see the bytes before this call goes on
   const auto copied = log_.append_raw({pieces, n});
+  TENON_CHECK(copied || log_.end() == phys, "a failed copy has moved the log's end from {}", phys);
   log_.set_raw_end(log_.end());
   append_full_.store(!copied && copied.error().code == Errc::kFull, std::memory_order_relaxed);
   if (!copied) {

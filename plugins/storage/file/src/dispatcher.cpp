@@ -458,6 +458,7 @@ void Dispatcher::run() {
 }
 
 void Dispatcher::start() {
+  TENON_CHECK(!thread_.joinable(), "the dispatcher runs already");
   stopping_.store(false);
   thread_ = std::thread([this] { run(); });
 }
@@ -477,6 +478,8 @@ void Dispatcher::set_visible_limit(std::uint64_t phys) {
 }
 
 void Dispatcher::set_replay(Replay* replay) {
+  TENON_CHECK(!status_.is_open() && (replay_ == nullptr) != (replay == nullptr),
+              "one recovery at a time, of a closed store");
   replay_ = replay;
   if (replay != nullptr) {
     waits_at_ = TENON_NO_LIMIT;
@@ -484,6 +487,7 @@ void Dispatcher::set_replay(Replay* replay) {
 }
 
 void Dispatcher::begin_at(std::uint64_t phys, std::int64_t newest_ms) {
+  TENON_CHECK(phys <= log_.end(), "dispatch begins at {}, the log ends at {}", phys, log_.end());
   dispatched_.store(phys);
   newest_ms_.store(newest_ms);
   stuck_at_ = TENON_NO_LIMIT;
@@ -491,6 +495,7 @@ void Dispatcher::begin_at(std::uint64_t phys, std::int64_t newest_ms) {
 }
 
 void Dispatcher::cut_to(std::uint64_t phys) {
+  TENON_CHECK(phys == log_.end(), "dispatch is cut at {}, the log at {}", phys, log_.end());
   forget_deletions_told(phys);
   dispatched_.store(std::min(dispatched(), phys), std::memory_order_release);
   if (std::exchange(stuck_at_, TENON_NO_LIMIT) != TENON_NO_LIMIT) {

@@ -64,6 +64,7 @@ Result<> Dispatcher::read_again(std::uint64_t from,
                                 std::uint64_t to,
                                 const std::function<bool(std::string_view)>& chosen) {
   Result<> done = ok();
+  TENON_CHECK(!rebuilding_, "one rebuild has begun another");
   rebuilding_ = true;
   for (std::uint64_t pos = std::max(from, log_.files().first_base()); done && pos < to;) {
     const FilePin file = log_.files().pin(pos);

@@ -62,6 +62,11 @@ void Flusher::sync_log(std::uint64_t target) {
       status_.fail(synced.error());
       return;
     }
+    TENON_CHECK(log_.durable() <= synced.value() && synced.value() <= target,
+                "a sync from {} to {} came to {}",
+                log_.durable(),
+                target,
+                synced.value());
     dispatcher_.set_synced(synced.value());
     if (dispatcher_.shows_only_synced()) {
       dispatcher_.dispatch_synced();
@@ -201,6 +206,7 @@ void Flusher::opened(std::uint64_t manifest_position) {
 }
 
 void Flusher::start() {
+  TENON_CHECK(!thread_.joinable(), "the flusher runs already");
   stopping_.store(false);
   thread_ = std::thread([this] { run(); });
 }
@@ -272,6 +278,7 @@ tenon_status Flusher::flush_now(std::uint64_t upto, std::uint32_t timeout_ms, te
 
 /// Everything to the disk, at a stop. False: not all of it is there.
 bool Flusher::flush_everything(std::uint64_t indexed) {
+  TENON_CHECK(!thread_.joinable(), "the last flush comes after the flusher's stop");
   const std::int64_t dispatched_ms = dispatcher_.newest_ms();
   sync_log(log_.end());
   if (log_.durable() < log_.end() || !flush_queues(0)) {

@@ -36,6 +36,7 @@ std::optional<Flusher::ManifestDraft> Flusher::draft_manifest() {
 
 Result<> Flusher::write_manifest(ManifestDraft draft) {
   Manifest& manifest = draft.manifest;
+  TENON_CHECK(draft.sources.size() == manifest.queues.size(), "each queue has its source");
   for (std::size_t i = 0; i < draft.sources.size(); ++i) {
     const ManifestDraft::Source& source = draft.sources[i];
     TENON_TRY(manifest.queues[i].entries,

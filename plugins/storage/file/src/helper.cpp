@@ -26,6 +26,7 @@ constexpr std::uint64_t kIndexSweepEvery = 256u << 20;
 }  // namespace
 
 void Helper::start() {
+  TENON_CHECK(!thread_.joinable(), "the helper runs already");
   stopping_.store(false);
   thread_ = std::thread([this] { run(); });
 }

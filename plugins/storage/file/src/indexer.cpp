@@ -90,6 +90,7 @@ bool Indexer::index_some(const std::atomic<std::uint64_t>& dispatched) {
     index_error_.store(false, std::memory_order_relaxed);
   }
   pos = std::min(pos, limit);
+  TENON_CHECK(pos >= begin, "the key index goes back from {} to {}", begin, pos);
   if (pos != begin) {
     const Lock notify(indexed_mutex_);
     indexed_.store(pos, std::memory_order_release);
@@ -162,6 +163,7 @@ void Indexer::begin_at(std::uint64_t phys) {
 }
 
 void Indexer::opened(std::uint64_t indexed, std::uint64_t dispatched) {
+  TENON_CHECK(indexed <= dispatched, "indexed to {}, but dispatched to {}", indexed, dispatched);
   begin_at(indexed);
   reindex_to_ = dispatched;
   index_error_ = false;

@@ -263,6 +263,10 @@ Result<> Recovery::scan_file(const tenon_recover_opts* o,
                                              static_cast<std::size_t>(file.end() - scan.pos)};
     const Verdict verdict = judge.at(rest, scan.pos);
     const std::uint64_t next = verdict.next;
+    TENON_CHECK(verdict.ends_log() || (next > scan.pos && next <= file.end()),
+                "the frame at {} ends at {}",
+                scan.pos,
+                next);
     if (verdict.kind == Verdict::Kind::kFiller) {
       if (scan.dispatched == scan.pos && scan.pos < limit) {
         scan.dispatched = next;
@@ -459,6 +463,9 @@ Result<> Recovery::settle_log(const Layout& layout, Scan& scan) {
 /// Cuts everything back to what the scan found, and settles all positions.
 Result<> Recovery::settle(const Layout& layout, Scan& scan) {
   const std::uint64_t end = scan.pos;
+  TENON_CHECK(opening_.log_min <= end && end <= log_.files().last_end(),
+              "the scan has ended at {}, outside the log's files",
+              end);
   if (!proof_.manifest || end < manifest_.opened_position()) {
     TENON_TRY(manifest_.withdraw());
   }
@@ -501,6 +508,7 @@ Result<> Recovery::settle(const Layout& layout, Scan& scan) {
 }
 
 Result<tenon_recover_result> Recovery::run(const tenon_recover_opts* o) {
+  TENON_CHECK(log_.files().empty(), "a recovery begins with no file open");
   Layout layout;
   Scan scan;
   TENON_TRY(open_folder(layout));
