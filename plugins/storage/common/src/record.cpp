@@ -57,8 +57,9 @@ bool is_readable_topic(std::string_view topic) noexcept {
          topic.find('/') == std::string_view::npos && topic.find('\0') == std::string_view::npos;
 }
 
-tenon_status check_limits(const tenon_record& r, const char** why) noexcept {
-  if (!is_storable_topic(plugin::text(r.topic))) {
+tenon_status check_limits(const tenon_record& r, const char** why, bool names_queue) noexcept {
+  if (names_queue ? r.topic.len > proto::kTopicMaxBytes
+                  : !is_storable_topic(plugin::text(r.topic))) {
     *why = "the topic is empty, longer than 127 bytes or no file name";
     return TENON_INVALID;
   }

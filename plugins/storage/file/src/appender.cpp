@@ -41,7 +41,8 @@ ConsumeQueue* Appender::queue_of(const tenon_record& r, tenon_queue& handle, ten
 
 tenon_status Appender::append_one(const tenon_record& r, Batch& batch, tenon_append_result& out) {
   const char* why = "";
-  tenon_status status = store::check_limits(r, &why);
+  tenon_status status =
+      store::check_limits(r, &why, r.queue != 0 && store::has_queue_entry(r.sys_flag));
   if (status < 0) {
     return plugin::fail(batch.err, status, why);
   }

@@ -20,7 +20,7 @@ std::size_t Appender::collect_run(const tenon_record* recs, std::size_t stride, 
     const std::size_t bytes = store::encoded_bytes(r);
     const char* why = nullptr;
     if ((r.flags & ~kOrdinary) != 0 || !store::has_one_queue_entry(r.sys_flag) ||
-        store::check_limits(r, &why) < 0 || total + bytes > room ||
+        store::check_limits(r, &why, r.queue != 0) < 0 || total + bytes > room ||
         store_format::looks_torn(properties)) {
       break;
     }

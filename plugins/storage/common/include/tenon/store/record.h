@@ -39,7 +39,10 @@ inline bool has_one_queue_entry(std::int32_t sys_flag) noexcept {
 /// PROPERTIES_SIZE_EXCEEDED. Does not allocate on success. Thread: any.
 tenon_status check_record(const tenon_record& r, const char** why) noexcept;
 /// The same without the shape of a batch.
-tenon_status check_limits(const tenon_record& r, const char** why) noexcept;
+/// @param names_queue  the caller compares the topic with that of a queue, so only its length is checked
+tenon_status check_limits(const tenon_record& r,
+                          const char** why,
+                          bool names_queue = false) noexcept;
 /// Whether the topic can be a folder name below consumequeue and fits into a V1 record. Thread: any.
 bool is_storable_topic(std::string_view topic) noexcept;
 /// The same of records that are there already: a V2 record of a 5.x broker has up to 255 bytes
