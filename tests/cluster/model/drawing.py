@@ -4,36 +4,64 @@ import random
 
 from tests.cluster.model.model import ARCHIVED, PARENT
 from tests.cluster.model.operations import OPERATIONS, VALUES
+from tests.cluster.model.shapes import SIZES
 
-MOST_VALUES = {"topic": 2, "kind": 2, "group": 2, "queue": 2, "option": 3}
+NODE_STEPS = 0.25  # their share; they take nearly all the time
+COMPANIONS = {
+    "cut": "fail-over",
+    "stop": "start",
+    "kill": "start",
+    "upgrade": "lead",
+}  # without which they would show little
+
+
+def draw_values(rng, shape):
+    def some(values):
+        return [rng.choice(values) for _ in range(rng.choice((1, 1, 2)))]
+
+    topics = some([*VALUES["topic"], PARENT])
+    return {
+        **VALUES,
+        **{kind: some(VALUES[kind]) for kind in ("queue", "kind", "group")},
+        "topic": topics,
+        "node": VALUES["node"][: SIZES[shape]],
+        "option": ["multi_dispatch"] if PARENT in topics else ["flush", "queue_ext"],
+    }
+
+
+def draw_names(rng, shape, values):
+    """The operations of clients, and those on nodes."""
+    has_effect = {
+        "end-transactions": "half" in values["kind"],
+        "wait": {"delayed", "scheduled"} & set(values["kind"]),
+        "delete-lite": PARENT in values["topic"],
+        "expire": ARCHIVED in values["topic"] or rng.random() < 0.3,
+        "cut": shape == "async",
+        "power-cut": shape == "lone",
+        **dict.fromkeys(("lead", "wipe", "fail-over"), shape != "lone"),
+    }
+    useful = {name: operation for name, operation in OPERATIONS.items() if has_effect.get(name, True)}
+    of_clients = [name for name, o in useful.items() if not o.on_nodes and rng.random() < 0.28 * o.weight]
+    on_nodes = [name for name, o in useful.items() if o.on_nodes]
+    on_nodes = rng.choices(on_nodes, [OPERATIONS[name].weight for name in on_nodes], k=rng.randint(1, 3))
+    return of_clients, on_nodes + [COMPANIONS[name] for name in on_nodes if name in COMPANIONS]
 
 
 def draw(seed, without=()):
     """without: names of operations and values. Leaving some out does not change the other steps."""
     rng = random.Random(seed)
-    values = dict(VALUES)
-    for kind, most in MOST_VALUES.items():
-        values[kind] = rng.sample(VALUES[kind], rng.choice((1, 1, most)))
     shape = rng.choice(VALUES["shape"])
-    useless = {
-        "end-transactions": "half" not in values["kind"],
-        "wait": not {"delayed", "scheduled"} & set(values["kind"]),
-        "delete-lite": PARENT not in values["topic"],
-        "expire": ARCHIVED not in values["topic"] and rng.random() < 0.7,
-        "cut": shape != "async",
-        "power-cut": shape != "lone",
-        "upgrade": rng.random() < 0.5,
-    }
-    names = [
-        name
-        for name, operation in OPERATIONS.items()
-        if not useless.get(name) and rng.random() < 0.28 * operation.weight
-    ]
+    values = draw_values(rng, shape)
+    of_clients, on_nodes = draw_names(rng, shape, values)
     steps = []
-    for name in rng.choices(names, [OPERATIONS[name].weight for name in names], k=rng.randrange(12, 36)):
+    for _ in range(rng.randrange(16, 40)):
+        if rng.random() < NODE_STEPS:
+            name = rng.choice(on_nodes)
+        else:
+            [name] = rng.choices(of_clients, [OPERATIONS[name].weight for name in of_clients])
         steps.append((name, *(rng.choice(values[kind]) for kind in OPERATIONS[name].arguments)))
     if shape != "lone":
         steps.insert(rng.choice((0, rng.randrange(len(steps)))), ("become", shape))
-    if "upgrade" in names:
+    if "upgrade" in on_nodes:
         steps.insert(0, ("last-release",))
     return [step for step in steps if not set(step) & set(without)]

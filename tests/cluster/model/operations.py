@@ -5,6 +5,7 @@ names, and starts nodes if there is no master. One that makes no sense at its pl
 """
 
 import collections
+import functools
 
 from tests.cluster.model.consumers import LITE_TOPICS
 from tests.cluster.model.findings import expect
@@ -34,16 +35,21 @@ VALUES = {
     "clock": ("right", "ahead", "behind"),
 }
 SETTINGS = {"multi_dispatch": (True, False), "flush": ("async", "sync"), "queue_ext": (False, True)}
-Operation = collections.namedtuple("Operation", "function arguments weight")
+Operation = collections.namedtuple("Operation", "function arguments weight on_nodes")
 OPERATIONS = {}
 
 
-def operation(arguments="", weight=1):
+def operation(arguments="", weight=1, on_nodes=False):
+    """weight: how often it is drawn. From 4 on, every seed has an operation of clients."""
+
     def register(function):
-        OPERATIONS[function.__name__.replace("_", "-")] = Operation(function, arguments.split(), weight)
+        OPERATIONS[function.__name__.replace("_", "-")] = Operation(function, arguments.split(), weight, on_nodes)
         return function
 
     return register
+
+
+node_operation = functools.partial(operation, on_nodes=True)
 
 
 def parse(text):
@@ -125,29 +131,6 @@ def clean_unused(w):
     w.site.call(CLEAN_UNUSED)
 
 
-@operation()
-def expire(w):
-    """All that was sent so far leaves every log."""
-    if w.clocks_were_wrong:
-        return
-    w.upgrade()
-    w.gather()
-    end = w.site.master().end()
-    w.producer.probe("large", 6)  # Raft keeps the segment of its last checkpoint
-    w.gather()
-    w.site.keep_log(0)
-
-    def expired():
-        for node in w.site.members:
-            node.call(CLEAN_LOG)
-        for node in w.site.members:
-            start = node.status()["log"]["min"]
-            expect(start > end - end % SEGMENT, "not-expired", f"the log of {node} begins at {start}, before {end}")
-
-    w.site.persist(expired)
-    w.site.keep_log(KEPT_HOURS)
-
-
 # --- Consumer groups. Whatever the step says, the parent of the lite topics is read by the consumer group `lite`.
 
 
@@ -208,36 +191,36 @@ def delete_group(w, group):
 # --- Nodes
 
 
-@operation("shape")
+@node_operation("shape", weight=2)
 def become(w, shape):
     if shape != w.site.shape:
         w.site.become(shape)
         w.replica_has = None
 
 
-@operation("node")
+@node_operation("node", weight=2)
 def stop(w, node):
     w.halt(node)
 
 
-@operation("node")
+@node_operation("node")
 def kill(w, node):
     w.halt(node, "kill")
 
 
-@operation("node")
+@node_operation("node", weight=0)
 def start(w, node):
     w.resume(node)
 
 
-@operation("node")
+@node_operation("node")
 def lead(w, node):
     if node in w.site.members:
         w.gather()
         w.site.lead(node)
 
 
-@operation("node")
+@node_operation("node")
 def wipe(w, node):
     """It loses its disk while the others have everything, and comes back empty."""
     if node in w.site.members and w.site.shape != "lone":
@@ -249,14 +232,14 @@ def wipe(w, node):
         w.gather()
 
 
-@operation("node")
+@node_operation("node")
 def repair(w, node):
     if node.has_log():
         w.upgrade()
         w.restart(node, node.repair)
 
 
-@operation("node")
+@node_operation("node")
 def rebuild(w, node):
     """It starts with nothing that is derived from its commit log."""
     if node in w.site.members and not w.site.is_fresh:
@@ -265,21 +248,21 @@ def rebuild(w, node):
         w.restart(node, lambda: node.remove(*DERIVED))
 
 
-@operation("node option", weight=2)
+@node_operation("node option", weight=2)
 def toggle(w, node, option):
     usual, other = SETTINGS[option]
     w.upgrade()
     w.restart(node, lambda: node.options.update({option: other if node.options.get(option, usual) == usual else usual}))
 
 
-@operation("node clock")
+@node_operation("node clock")
 def set_clock(w, node, clock):
     w.upgrade()
     w.clocks_were_wrong |= clock != "right"
     node.set_clock(clock)
 
 
-@operation(weight=3)
+@node_operation(weight=5)
 def cut(w):
     if w.site.shape == "async":
         w.upgrade()
@@ -287,7 +270,7 @@ def cut(w):
         w.site.cut()
 
 
-@operation("how", weight=3)
+@node_operation("how", weight=2)
 def fail_over(w, how):
     """The master dies. A pair loses what its replica lacks, and the operator creates again what the tables lack."""
     if w.site.shape == "raft":
@@ -313,7 +296,7 @@ def fail_over(w, how):
             w.put_group(group)
 
 
-@operation(weight=2)
+@node_operation(weight=2)
 def power_cut(w):
     """A lone broker loses the log that it has not flushed. The model cannot tell what that does to waiting messages."""
     if w.site.shape == "lone" and not any(name.endswith(tuple(WAITING)) for name in w.model.messages):
@@ -325,7 +308,30 @@ def power_cut(w):
         w.model.lose_log_from(durable)
 
 
-@operation(weight=0)
+@node_operation()
+def expire(w):
+    """All that was sent so far leaves every log."""
+    if w.clocks_were_wrong:
+        return
+    w.upgrade()
+    w.gather()
+    end = w.site.master().end()
+    w.producer.probe("large", 6)  # Raft keeps the segment of its last checkpoint
+    w.gather()
+    w.site.keep_log(0)
+
+    def expired():
+        for node in w.site.members:
+            node.call(CLEAN_LOG)
+        for node in w.site.members:
+            start = node.status()["log"]["min"]
+            expect(start > end - end % SEGMENT, "not-expired", f"the log of {node} begins at {start}, before {end}")
+
+    w.site.persist(expired)
+    w.site.keep_log(KEPT_HOURS)
+
+
+@node_operation(weight=0)
 def last_release(w):
     """All nodes begin with the last release. A step that it is known to get wrong upgrades them first."""
     if w.site.is_fresh:
@@ -333,6 +339,6 @@ def last_release(w):
             node.programs = w.release()
 
 
-@operation("node")
+@node_operation("node")
 def upgrade(w, node):
     w.upgrade(node)
