@@ -33,13 +33,14 @@ def run(ctx, steps, options, patience):
     words = {word for step in steps for word in step}
     site = Site(ctx, patience, "set-clock" in words, bool({ARCHIVED, "expire"} & words), "cut" in words)
     with contextlib.closing(World(site, last_release)) as world:
-        begun, stage = [], ""
+        audit, begun, stage = Audit(world, options.without), [], ""
         try:
             for step in steps:
                 begun.append(step)
                 stage = f"in step {len(begun)}, `{text_of([step])}`"
+                audit.before(step)
                 perform(world, step)
-            for stage in Audit(world, options.without).stages():
+            for stage in audit.stages():
                 pass
         except Finding as finding:
             finding.stage, finding.steps = stage, begun

@@ -1,4 +1,4 @@
-"""What follows each sequence: every node becomes the master, one is rebuilt, and all must agree with the model."""
+"""The checks. After each sequence every node becomes the master and one is rebuilt; all must agree with the model."""
 
 from tests.cluster.model import operations
 from tests.cluster.model.consumers import MOVED, NO_MESSAGE, PASSED_OVER
@@ -32,6 +32,18 @@ class Audit:
         self.checks = set(CHECKS) - set(without)
         self.lite_offsets = {}  # name: its offset in its lite topic
         self.readers = 0
+
+    def before(self, step):
+        """A deletion would take the evidence with it. This look waits for no message, so as not to prevent a race."""
+        if step[0] == "delete" and step[1] in self.model.topics and not self.w.has_last_release():
+            self.site.eventually(lambda: self._glance(self.site.master(), step[1]))
+
+    def _glance(self, master, topic):
+        with master.client() as c:
+            for queue in range(self.model.topics[topic].width):
+                self._served(c, topic, queue)
+        if "committed" in self.checks:
+            self._check_committed(master)
 
     def stages(self):
         """Does the checks, and yields the name of each stage before it."""
@@ -111,14 +123,18 @@ class Audit:
             expect(not there - alive, "returned", f"its {name} include {sorted(there - alive)}")
             expect(not alive - there, "lost", f"its {name} lack {sorted(alive - there)}")
 
+    def _served(self, client, topic, queue):
+        """{offset: name}, none of which contradicts the model."""
+        records = read(client, topic, queue)
+        for offset, record in records.items():
+            self.model.served(topic, queue, offset, name_of(record))
+            require(record.offset == offset, "misplaced", f"{name_of(record)} at {offset} names {record.offset}")
+        self.w.note_expiry()
+        return {offset: name_of(record) for offset, record in records.items()}
+
     def _check_topic(self, client, topic):
         for queue in range(QUEUES):
-            records = read(client, topic, queue)
-            for offset, record in records.items():
-                self.model.served(topic, queue, offset, name_of(record))
-                require(record.offset == offset, "misplaced", f"{name_of(record)} at {offset} names {record.offset}")
-            self.w.note_expiry()
-            self.model.expect_whole(topic, queue, {offset: name_of(r) for offset, r in records.items()})
+            self.model.expect_whole(topic, queue, self._served(client, topic, queue))
         if "keys" in self.checks:
             for name in set(map(name_of, client.query(topic, KEY)[1])) - self.model.topics[topic].names():
                 raise self.model.ghost(name, f"a key query of {topic}")
@@ -148,8 +164,10 @@ class Audit:
         ]
 
     def _check_committed(self, node):
-        """A consumer that started now would skip nothing. Its query could be taken for that of the running one."""
+        """A consumer that started now would skip nothing. A query of one offset would tell the broker that the
+        running consumer has begun anew, so this asks for the table."""
         offsets = table(node, "offsets")
+        self.w.note_expiry()
         for group, topic in self._read_topics():
             for queue, offset in offsets.get(f"{topic}@{group}", {}).items() if topic != PARENT else ():
                 skipped = self.model.owed(group, topic, int(queue), offset)

@@ -264,7 +264,7 @@ def set_clock(w, node, clock):
 
 @node_operation(weight=5)
 def cut(w):
-    if w.site.shape == "async":
+    if w.site.shape == "async" and not w.site.is_cut:
         w.upgrade()
         w.gather()
         w.site.cut()

@@ -89,6 +89,9 @@ class World:
         if was_running:
             self.resume(node)
 
+    def has_last_release(self):
+        return any(node.programs != cluster.BIN for node in self.site.members)
+
     def upgrade(self, *nodes):
         for node in nodes or self.site.nodes.values():
             if node.programs != cluster.BIN:
