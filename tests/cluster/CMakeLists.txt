@@ -100,6 +100,14 @@ tenon_cluster_test(messaging.lite JOBS 3 NEEDS ${all})
 tenon_cluster_test(messaging.pop JOBS 3 NEEDS ${raft})
 tenon_cluster_test(messaging.waiting JOBS 3 NEEDS ${raft})
 
+if(TENON_SANITIZE)
+  set(few_seeds --seeds 1-12 --without last-release)
+endif()
+tenon_cluster_test(model JOBS 3 NEEDS ${raft} ARGUMENTS ${few_seeds})
+if(TEST cluster_model) # with TENON_FULL=1 it may build the last release
+  set_tests_properties(cluster_model PROPERTIES TIMEOUT 5400 RESOURCE_LOCK release_build)
+endif()
+
 tenon_cluster_test(raft NEEDS ${raft} KILL_LOOP)
 if(TEST cluster_raft)
   set_tests_properties(cluster_raft PROPERTIES COST 1000) # the longest starts first
