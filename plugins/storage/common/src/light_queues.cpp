@@ -135,4 +135,20 @@ bool claims_light_offsets(const tenon_record& batch) {
   return false;
 }
 
+std::string with_claims_renamed(const tenon_record& batch) {
+  constexpr std::string_view kClaimed = "TENON_CLAIMED_LMQ_OFFSET";
+  static_assert(kClaimed.size() == proto::prop::kInnerMultiQueueOffset.size());
+  const auto* const begin = reinterpret_cast<const char*>(batch.body.ptr);
+  std::string body(begin, batch.body.len);
+  std::size_t pos = 0;
+  for (BatchItem item; next_batch_item(batch.body, pos, item);) {
+    for (proto::PropertyIterator it(item.properties); it.next();) {
+      if (it.name() == proto::prop::kInnerMultiQueueOffset) {
+        body.replace(static_cast<std::size_t>(it.name().data() - begin), kClaimed.size(), kClaimed);
+      }
+    }
+  }
+  return body;
+}
+
 }  // namespace tenon::store

@@ -171,7 +171,7 @@ class Appender {
   std::vector<RunRecord> run_{};
   std::vector<std::byte> notes_room_{};  ///< for a batch that the host has not had surveyed
   std::string counted_text_{};           ///< properties of the record that is appended: see torn.h
-  std::string inner_text_{};             ///< properties of the inner batch that is appended
+  std::string inner_text_{};             ///< what is changed of the batch that is appended
   std::vector<LightTarget> light_targets_{};  ///< of the record that is appended
   std::string light_text_{};                  ///< its properties
   std::atomic<bool> light_full_{false};       ///< told that there are too many

@@ -42,11 +42,16 @@ tenon_status Appender::append_batch(const tenon_record& r,
         notes != nullptr ? notes->objection : "the body is no plain batch of `count` messages");
   }
   const bool inner = (r.flags & TENON_RECORD_INNER_BATCH) != 0;
-  if (!inner && notes->names_lmqs && store::claims_light_offsets(r)) {
-    return plugin::fail(batch.err, TENON_INVALID, "a message of the batch has queue offsets");
-  }
-  const tenon_status status = inner ? write_inner_batch(r, *queue, batch, out)
-                                    : write_records(r, *notes, *queue, batch, out);
+  const auto write = [&] {
+    if (!notes->names_lmqs || !store::claims_light_offsets(r)) [[likely]] {
+      return write_records(r, *notes, *queue, batch, out);
+    }
+    inner_text_ = store::with_claims_renamed(r);
+    tenon_record renamed = r;
+    renamed.body.ptr = reinterpret_cast<const std::uint8_t*>(inner_text_.data());
+    return write_records(renamed, *notes, *queue, batch, out);
+  };
+  const tenon_status status = inner ? write_inner_batch(r, *queue, batch, out) : write();
   if (status < 0) {
     return status;
   }

@@ -245,7 +245,7 @@ TEST_SUITE("store/light") {
     CHECK(life.offsets_at(known.phys) == "1");
   }
 
-  TEST_CASE("a batch whose messages claim offsets is refused") {
+  TEST_CASE("the offsets that the messages of a batch claim are not stored") {
     bool file = true;
     SUBCASE("file") {}
     SUBCASE("memory") {
@@ -261,8 +261,12 @@ TEST_SUITE("store/light") {
     Message m;
     m.body.assign(reinterpret_cast<const char*>(body.data()), body.size());
     m.flags = TENON_RECORD_BATCH;
-    CHECK(life.store().append(m).status == TENON_INVALID);
-    CHECK(life.store().log().end == 0);
+    const auto put = life.store().append(m);
+    REQUIRE(put.status == (file ? TENON_OK : TENON_INVALID));
+    if (file) {
+      CHECK(life.text_at(put.phys) ==
+            properties_of({{kQueues, "%LMQ%a"}, {"TENON_CLAIMED_LMQ_OFFSET", "5"}}));
+    }
   }
 
   TEST_CASE("light queues outlive stops, crashes and the loss of all queue files") {

@@ -72,9 +72,10 @@ std::optional<std::int64_t> light_offset_of(std::string_view properties,
 /// A decimal number from 0 up; nullopt for anything else.
 std::optional<std::int64_t> parse_light_offset(std::string_view text) noexcept;
 
-/// Whether a message of the batch claims offsets. A batch keeps the text of its messages: such a one is
-/// to be refused.
+/// Whether a message of the batch claims offsets.
 bool claims_light_offsets(const tenon_record& batch);
+/// Its body, in which such a property is called TENON_CLAIMED_LMQ_OFFSET. The records keep their sizes.
+std::string with_claims_renamed(const tenon_record& batch);
 
 struct LightRecord {
   tenon_record record{};
