@@ -551,6 +551,7 @@ def diverged_raft(ctx):
     for i in (3, 2):
         group[i].upgrade()
     group.transfer(2)
+    wait_for("the status", lambda: "node 1" in group[2].status()["details"].get("deletions_not_in_log", ""))
     assert "deletions" not in " ".join(os.listdir(Path(group[2].store, "consumequeue"))), "node 1 cannot read them"
     group[1].upgrade()
     for i in (2, 3, 1):

@@ -16,7 +16,7 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::uint64_t kTendPauseStepNs = 100'000'000;
-constexpr std::uint64_t kTendPauseMaxNs = 30'000'000'000;
+constexpr std::uint64_t kTendPauseMaxNs = 10'000'000'000;
 
 }  // namespace
 
@@ -172,26 +172,32 @@ Result<std::size_t> Deletions::record(std::span<const Deletion> deletions,
 void Deletions::tend() {
   const std::unique_lock lock(records_mutex_, std::try_to_lock);
   const Tenure tenure = d_.log.tenure();
-  if (!lock || !records_.usable() || d_.log.is_replica() || !d_.log.writable() ||
-      d_.clock.mono_ns() < tend_at_ns_ || (!unrecorded_.exchange(false) && tended_ == tenure)) {
+  if (!lock || !records_.usable() || d_.log.is_replica() || !d_.log.writable()) {
     return;
   }
-  tended_ = ~Tenure{};
+  if (hindrance_.first != tenure) {
+    tend_at_ns_ = tend_pause_ns_ = 0;
+  }
+  if (d_.clock.mono_ns() < tend_at_ns_ || (!unrecorded_.exchange(false) && tended_ == tenure)) {
+    return;
+  }
   Result<> done = ok();
   if (stored_count() >= 0) {
     done = log_earlier(records_.unlogged(false), tenure);
   } else if (d_.log.is_replicated() || !records_.unlogged(true).empty()) {
     done = begin_records(tenure);
   }
-  if (done.has_value()) {
-    tended_ = tenure;
-    tend_pause_ns_ = 0;
-    return;
-  }
-  log_debug("broker", "deletions are not in the log yet reason=\"{}\"", done.error().detail);
+  tended_ = done ? tenure : ~Tenure{};
   tend_pause_ns_ =
-      std::min(tend_pause_ns_ + tend_pause_ns_ / 4 + kTendPauseStepNs, kTendPauseMaxNs);
+      done ? 0 : std::min(tend_pause_ns_ + tend_pause_ns_ / 4 + kTendPauseStepNs, kTendPauseMaxNs);
   tend_at_ns_ = d_.clock.mono_ns() + tend_pause_ns_;
+  const std::scoped_lock telling(hindrance_mutex_);
+  hindrance_ = {tenure, done ? "" : done.error().detail};
+}
+
+std::string Deletions::hindrance() const {
+  const std::scoped_lock lock(hindrance_mutex_);
+  return hindrance_.first == d_.log.tenure() ? hindrance_.second : "";
 }
 
 /// Where that changes a queue, the offsets of its groups were of the wrong messages.

@@ -58,6 +58,8 @@ class Deletions {
   /// On a master, regularly: begins to write records once every member can read them, and logs the
   /// deletions that only this node knows.
   void tend();
+  /// Why tend() has not succeeded in this tenure; empty if it has, or has not tried. Does not block.
+  std::string hindrance() const;
   /// On a master: logs those of these earlier deletions that it does not know.
   Result<> learn(std::vector<Deletion> earlier);
 
@@ -115,6 +117,8 @@ class Deletions {
   std::uint64_t begin_at_ns_ = 0;
   std::uint64_t tend_at_ns_ = 0;
   std::uint64_t tend_pause_ns_ = 0;
+  mutable std::mutex hindrance_mutex_;  ///< after records_mutex_; both are held for a change
+  std::pair<Tenure, std::string> hindrance_{};
 };
 
 }  // namespace tenon::broker

@@ -112,6 +112,9 @@ void ReplicatedStatus::write_details(proto::JsonWriter& details) const {
   if (metadata_.lacks_state()) {
     details.member("offsets", "beside the log, until the leader has sent the group's state");
   }
+  if (const std::string why = metadata_.hindrance(); !why.empty()) {
+    details.member("deletions_not_in_log", why);
+  }
   if (metadata_.accounts().used()) {
     details.member("accounts",
                    metadata_.accounts().outdated() ? "waiting for the master" : "current");
