@@ -66,6 +66,7 @@ class Group:
 class Model:
     def __init__(self):
         self.messages, self.topics, self.groups = {}, {}, {}
+        self.has_deleted = False  # any message
         self.log_start = 0  # the highest that any node has had
 
     def new_message(self, kind, topic, queue):
@@ -91,7 +92,14 @@ class Model:
         placed[offset] = message.name
 
     def delete_topic(self, topic):
-        self.condemn(self.topics.pop(topic).names(), "was deleted with its topic")
+        self._delete(self.topics.pop(topic).names(), "topic")
+
+    def delete_lite_topic(self, lite):
+        self._delete(self.topics[PARENT].lite.pop(lite), "lite topic")
+
+    def _delete(self, names, owner):
+        self.condemn(names, f"was deleted with its {owner}")
+        self.has_deleted |= not all(map(self.may_be_missing, names))
 
     def may_be_missing(self, name):
         message = self.messages[name]
@@ -139,11 +147,11 @@ class Model:
         self.groups[group].ever_done.update(names)
 
     def snapshot(self):
-        return copy.deepcopy((self.topics, self.groups))
+        return copy.deepcopy((self.topics, self.groups, self.has_deleted))
 
     def lose_tail(self, snapshot):
         """A replica that has only this much becomes the master. Consumers keep what they have got."""
-        later, self.topics, groups = self.topics, *snapshot
+        later, self.topics, groups, self.has_deleted = self.topics, *snapshot
         kept = set().union(*(topic.names() for topic in self.topics.values()))
         self.condemn(set().union(*(topic.names() for topic in later.values())) - kept, "was lost with its master")
         for name in groups.keys() & self.groups.keys():

@@ -123,7 +123,7 @@ def delete(w, topic):
 def delete_lite(w, name):
     if PARENT in w.model.topics and w.model.topics[PARENT].lite.get(name) and w.has_lite_topics():
         w.site.call(lite_client.DELETE, {"topic": PARENT, "liteTopics": name})
-        w.model.condemn(w.model.topics[PARENT].lite.pop(name), "was deleted with its lite topic")
+        w.model.delete_lite_topic(name)
 
 
 @operation()
@@ -245,6 +245,7 @@ def rebuild(w, node):
     if node in w.site.members and not w.site.is_fresh:
         w.upgrade()
         w.gather()
+        w.wait_deletions_logged()
         w.restart(node, lambda: node.remove(*DERIVED))
 
 

@@ -1,6 +1,7 @@
 """The brokers, their clients and the model, and the steps that keep them together."""
 
 import json
+from pathlib import Path
 
 from tests.cluster.model import consumers
 from tests.cluster.model.findings import expect
@@ -10,6 +11,7 @@ from tests.harness import cluster
 from tests.harness.workload import name_of
 
 UPDATE_GROUP, DELETE_GROUP = 200, 207
+DELETIONS = "rmq_sys_tenon.deletions"
 
 
 class World:
@@ -96,6 +98,18 @@ class World:
         for node in nodes or self.site.nodes.values():
             if node.programs != cluster.BIN:
                 self.restart(node, lambda: setattr(node, "programs", cluster.BIN))
+
+    def wait_deletions_logged(self):
+        """A master begins to log them once it has heard from every member, and then adds the earlier ones."""
+
+        def logged():
+            files = Path(self.site.master().store, "consumequeue", DELETIONS).glob("*/*")
+            expect(any(files), "not-logged", "the commit log has no deletion")
+
+        self.note_expiry()
+        if self.model.has_deleted and not self.model.log_start:
+            self.site.persist(logged)
+            self.gather()
 
     def wait_until_due(self):
         """Until a delayed and a scheduled message have arrived that were sent after all others."""
