@@ -56,7 +56,7 @@ from tests.harness.raft_group import Group, Node, raft
 SOURCE = Path(__file__).resolve().parent.parent.parent
 FIRST = "1.0.1"  # has no POP, forwarding or ACL 2.0, and does not tell its peers whether it has access control
 DATA = SOURCE / "tests" / "data"
-LOCK, PUT_ACCOUNT, DELETE_ACCOUNT, DELETE_GROUP, DELETE_TOPIC = 41, 50, 51, 207, 215
+SEARCH_OFFSET, LOCK, PUT_ACCOUNT, DELETE_ACCOUNT, DELETE_GROUP, DELETE_TOPIC = 29, 41, 50, 51, 207, 215
 EVENTS, DELETED, RECREATED = "Events", "Deleted", "Recreated"
 PENDING = ["pending delay", "pending half", "pending timer"]
 REVOKED, ADDED = ("revoked-key", "revoked-secret"), ("added-key", "added-secret")
@@ -538,26 +538,46 @@ def lite_topics_slave(ctx):
     wait_for("both free it", lambda: master.call(lite.DELETE, request).code == 0 and not lite.on_disk(slave))
 
 
-@case("1.2.0/upgrade/diverged-raft", full=True)
-def diverged_raft(ctx):
-    """Followers that serve what their founder had deleted heal, also where one of them leads, and their groups go back."""
-    group = new_group(ctx, release_bin("1.2.0"), WITH_LITE_TOPICS)
+def diverged_raft(ctx, release, leader):
+    """Followers that serve what their founder had deleted heal, whoever leads, and no consumer group misses a message."""
+    group = new_group(ctx, release_bin(release), WITH_LITE_TOPICS)
     topic_lives.found_group_on(group, topic_lives.use_and_delete)
     topic_lives.use_again(group)
     group.transfer(2)
     assert topic_lives.served(group[2]) == list(range(100))
+    topic_lives.put(group[2], 230, 2)  # at offsets 100 and 101
     create_group(group[2])
-    commit(group[2], 0, 100)
-    for i in (3, 2):
+    commit(group[2], 0, 102)
+    pop_client.put_group(group[2], "Popping")
+
+    def pops(node, last):
+        consumer, got = pop_client.Consumer(node, "Popping", TOPIC), set()
+
+        def has_all():
+            consumer.ack(*(batch := consumer.pop(poll=200)))
+            got.update(pop_client.numbers(batch))
+            return got >= set(last)
+
+        wait_for("the POP group gets them", has_all)
+
+    pops(group[2], [*range(105), 230, 231])
+    last = 3 - leader
+    for i in (3, leader):
         group[i].upgrade()
-    group.transfer(2)
-    wait_for("the status", lambda: "node 1" in group[2].status()["details"].get("deletions_not_in_log", ""))
-    assert "deletions" not in " ".join(os.listdir(Path(group[2].store, "consumequeue"))), "node 1 cannot read them"
-    group[1].upgrade()
+    group.transfer(leader)
+    wait_for("the status", lambda: f"node {last}" in group[leader].status()["details"].get("deletions_not_in_log", ""))
+    assert "deletions" not in " ".join(os.listdir(Path(group[leader].store, "consumequeue")))
+    group[last].upgrade()
+    wait_for("the group goes back", lambda: committed(group[leader], 0) == 0)
+    pops(group[leader], range(200, 230))
     for i in (2, 3, 1):
         group.transfer(i)
-        wait_for(f"node {i} heals", lambda i=i: topic_lives.serves_only_the_new(group[i]))
-        wait_for("the group goes back", lambda i=i: committed(group[i], 0) == 0)
+        group[i].wait_dispatched()
+        with group[i].client() as c:
+            first = remoting.records(c.pull(TOPIC, 0, 0, count=30).body)
+            assert [int(r.body) for r in first] == list(range(200, 230))
+            assert c.offset(SEARCH_OFFSET, TOPIC, 0, timestamp=0, boundaryType="LOWER") == 0, "before the gap"
+        assert topic_lives.served(group[i], queue=1) == [] and lite.stored(group[i], "a") == [4]
 
 
 @case("1.2.0/upgrade/without-lmqs", full=True)
@@ -589,6 +609,9 @@ for each in COMMITS:
     add_case(each, "upgrade/raft", upgrade_raft)
     for kind in MODES:
         add_case(each, f"upgrade/{kind}", upgrade_pair, mode=kind)
+
+add_case("1.2.0", "upgrade/diverged/founder-leads", diverged_raft, leader=1)
+add_case("1.2.0", "upgrade/diverged/follower-leads", diverged_raft, leader=2)
 
 
 @case("guarded-attribute/1.1.0", full=True)

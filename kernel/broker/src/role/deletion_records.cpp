@@ -9,14 +9,31 @@
 
 #include <algorithm>
 #include <list>
-#include <map>
-#include <tuple>
 
 namespace tenon::broker {
 namespace {
 
 constexpr std::uint64_t kTendPauseStepNs = 100'000'000;
 constexpr std::uint64_t kTendPauseMaxNs = 10'000'000'000;
+
+/// Its log position; TENON_NO_LIMIT for an empty queue.
+std::uint64_t first_record(const Log& log, std::string_view topic, std::int32_t id) {
+  record::QueueSlice slice;
+  const tenon_queue queue = log.find_queue(topic, static_cast<std::uint32_t>(id));
+  return read_entries(log, queue, log.bounds(queue).min_offset, slice) ? slice.entries[0].phys
+                                                                       : TENON_NO_LIMIT;
+}
+
+/// Those in which a group has an offset.
+std::set<std::int32_t> read_queues(const Offsets& offsets, std::string_view topic) {
+  std::set<std::int32_t> ids;
+  for (const std::string& group : offsets.groups_of(topic)) {
+    for (const auto& [id, offset] : offsets.queues_of(group, topic)) {
+      ids.insert(id);
+    }
+  }
+  return ids;
+}
 
 }  // namespace
 
@@ -135,7 +152,9 @@ Result<> Deletions::begin_records(Tenure tenure) {
   if (const auto all = d_.features.capabilities().check_all(kCapability); all.has_error()) {
     return Error{Errc::kUnsupported, all.error().detail};
   }
-  TENON_TRY(log_earlier(records_.unlogged(true), tenure));
+  const std::vector<Deletion> earlier = records_.unlogged(true);
+  TENON_TRY(log_earlier(earlier, tenure));
+  note_misread(earlier);
   set_count(records_.bounds().max_offset);
   tables_changed();
   return d_.offsets.sync();
@@ -170,6 +189,11 @@ Result<std::size_t> Deletions::record(std::span<const Deletion> deletions,
 }
 
 void Deletions::tend() {
+  log_known();
+  rewind_misread();
+}
+
+void Deletions::log_known() {
   const std::unique_lock lock(records_mutex_, std::try_to_lock);
   const Tenure tenure = d_.log.tenure();
   if (!lock || !records_.usable() || d_.log.is_replica() || !d_.log.writable()) {
@@ -200,7 +224,6 @@ std::string Deletions::hindrance() const {
   return hindrance_.first == d_.log.tenure() ? hindrance_.second : "";
 }
 
-/// Where that changes a queue, the offsets of its groups were of the wrong messages.
 Result<> Deletions::learn(std::vector<Deletion> earlier) {
   const std::scoped_lock lock(records_mutex_);
   const Tenure tenure = d_.log.tenure();
@@ -210,47 +233,70 @@ Result<> Deletions::learn(std::vector<Deletion> earlier) {
   std::erase_if(earlier, [this](const Deletion& one) {
     return one.number <= d_.log.deleted_at(one.name) || one.number > d_.log.log_bounds().end;
   });
-  const auto bounds_of = [this](const std::string& topic, std::int32_t id) {
-    const auto bounds = d_.log.bounds(d_.log.find_queue(topic, static_cast<std::uint32_t>(id)));
-    return std::pair(bounds.min_offset, bounds.max_offset);
-  };
   std::list<HeldTopic> held;
   for (const Deletion& one : earlier) {
     held.emplace_back(d_.log, one.name);
   }
   TENON_TRY(d_.log.wait_dispatched(d_.log.log_bounds().frame_end, tenure));
-  std::map<std::tuple<std::string, std::string, std::int32_t>, std::uint64_t> first_records;
-  const auto first_record = [&](const std::string& topic, std::int32_t id) {
-    record::QueueSlice slice;
-    const tenon_queue queue = d_.log.find_queue(topic, static_cast<std::uint32_t>(id));
-    return read_entries(d_.log, queue, bounds_of(topic, id).first, slice) ? slice.entries[0].phys
-                                                                          : TENON_NO_LIMIT;
-  };
   for (const Deletion& one : earlier) {
-    for (const std::string& group : d_.offsets.groups_of(one.name)) {
-      for (const auto& [id, offset] : d_.offsets.queues_of(group, one.name)) {
-        first_records[{group, one.name, id}] = first_record(one.name, id);
+    for (const std::int32_t id : read_queues(d_.offsets, one.name)) {
+      if (first_record(d_.log, one.name, id) < one.number) {
+        misread_.emplace(one.name, id);
       }
     }
   }
   TENON_TRY(log_earlier(earlier, tenure));
   TENON_TRY(d_.log.wait_dispatched(d_.log.log_bounds().frame_end, tenure));
-  for (const auto& [key, before] : first_records) {
-    if (const auto& [group, topic, id] = key; first_record(topic, id) != before) {
-      const std::int64_t first = bounds_of(topic, id).first;
-      d_.offsets.commit(group, topic, id, first);
-      d_.offsets.note_reset({group, topic, id});
-      PositionCheck(d_.log, d_.offsets, {group, topic, id})
-          .reset(first, PositionCheck::Members::kPull);
-      log_warn("broker",
-               "a queue had messages of a deleted topic; the group reads it from the start "
-               "group={} topic={} queue={}",
-               quote_if_needed(group),
-               quote_if_needed(topic),
-               id);
+  note_misread(earlier);
+  return ok();
+}
+
+/// Raft followers of release 1.2.0 kept the old messages of a queue that was deleted before their group was
+/// founded and begun anew after it. Nobody knows whether a consumer has read there.
+void Deletions::note_misread(std::span<const Deletion> earlier) {
+  const auto founded =
+      static_cast<std::uint64_t>(d_.log.commits() ? d_.log.figures()["storeDeletionsToldFrom"] : 0);
+  for (const Deletion& one : earlier) {
+    if (one.kind != Deletion::Kind::kEarlierTopic || one.number > founded) {
+      continue;
+    }
+    for (const std::int32_t id : read_queues(d_.offsets, one.name)) {
+      if (first_record(d_.log, one.name, id) >= founded) {
+        misread_.emplace(one.name, id);
+      }
     }
   }
-  return ok();
+}
+
+void Deletions::rewind_misread() {
+  std::unique_lock lock(records_mutex_, std::try_to_lock);
+  if (!lock || misread_.empty() || d_.log.is_replica()) {
+    return;
+  }
+  const auto queues = std::exchange(misread_, {});
+  lock.unlock();
+  for (const auto& [topic, id] : queues) {
+    const std::int64_t first =
+        d_.log.bounds(d_.log.find_queue(topic, static_cast<std::uint32_t>(id))).min_offset;
+    for (const std::string& group : d_.offsets.groups_of(topic)) {
+      const std::int64_t before = d_.offsets.query(group, topic, id);
+      if (before < 0) {
+        continue;
+      }
+      PositionCheck(d_.log, d_.offsets, {group, topic, id})
+          .reset(first, PositionCheck::Members::kPull);
+      d_.offsets.commit(group, topic, id, first);
+      d_.offsets.note_reset({group, topic, id});
+      const Result<> told = d_.features.offset_set({group, topic, id}, before, first);
+      log_warn("broker",
+               "a node may have served the messages of a deleted topic in this queue; the group "
+               "reads it from the start group={} topic={} queue={}{}",
+               quote_if_needed(group),
+               quote_if_needed(topic),
+               id,
+               told ? "" : "; reset it yourself: " + told.error().detail);
+    }
+  }
 }
 
 }  // namespace tenon::broker

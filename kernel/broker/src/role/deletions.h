@@ -107,6 +107,10 @@ class Deletions {
   Result<> begin_records(Tenure tenure);
   Result<> log_earlier(std::span<const Deletion> earlier, Tenure tenure);
   void set_count(std::int64_t count);
+  void note_misread(std::span<const Deletion> earlier);
+  void log_known();
+  // Without it: features are told, which may be deleting.
+  void rewind_misread();
 
   Forget forget_topic_{};
   Forget forget_group_{};
@@ -114,6 +118,8 @@ class Deletions {
   std::int64_t count_ = 0;               ///< for a table of offsets that has none
   Tenure tended_ = ~Tenure{};            ///< in which the log was seen to have all deletions
   std::atomic<bool> unrecorded_{false};  ///< a deletion has come since
+  std::set<std::pair<std::string, std::int32_t>>
+      misread_{};  ///< queues whose groups are to go back
   std::uint64_t begin_at_ns_ = 0;
   std::uint64_t tend_at_ns_ = 0;
   std::uint64_t tend_pause_ns_ = 0;

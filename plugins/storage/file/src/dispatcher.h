@@ -147,6 +147,7 @@ class Dispatcher {
   void set_deletions_told(std::uint64_t from, std::uint64_t to);
   void forget_deletions_told(std::uint64_t phys);
   std::uint64_t misplaced_records();
+  std::uint64_t deletions_told_from();
 
  private:
   enum class LowerOffset : std::uint8_t { kBeginsAnew, kDamage, kNotKnown };

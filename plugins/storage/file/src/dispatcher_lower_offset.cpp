@@ -100,6 +100,11 @@ std::uint64_t Dispatcher::misplaced_records() {
   return sum;
 }
 
+std::uint64_t Dispatcher::deletions_told_from() {
+  const Lock lock(told_mutex_);
+  return deletions_told_from_;
+}
+
 /// Makes a queue ready for a record that does not continue it.
 /// @return kNotReady: dispatch has to wait before this record
 Result<> Dispatcher::follow_offset(ConsumeQueue& queue, const PlacedUnit& placed, bool own) {

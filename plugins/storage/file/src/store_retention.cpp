@@ -299,6 +299,9 @@ void Store::stats(const tenon_sink* out) {
                        index_.mapped_bytes())},
       {"storeAppendedRecords", fmt::format("{}", appender_.appended_records())},
   };
+  if (const std::uint64_t from = dispatcher_.deletions_told_from(); from != TENON_NO_LIMIT) {
+    rows.emplace_back("storeDeletionsToldFrom", fmt::format("{}", from));
+  }
   // As Java's table has it: each folder, and the emptiest.
   std::optional<std::uint32_t> least = 10'000;
   for (const std::string& folder : options_.log_folders.growing) {

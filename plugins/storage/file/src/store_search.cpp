@@ -92,6 +92,16 @@ tenon_status Store::offset_by_time(
   }
   Result<> readable = ok();
   const auto time = [&](std::int64_t number) -> std::optional<std::int64_t> {
+    // Filler in a gap counts as what follows it: as old, it would hide the messages before it.
+    for (;; ++number) {
+      const auto placed = queue->unit_at(number);
+      if (!placed || !placed.value().value_or(PlacedUnit{}).unit.is_filler()) {
+        break;
+      }
+      if (number + 1 == queue->end_unit()) {
+        return queue->last_store_ms();
+      }
+    }
     const auto at = time_at(*queue, number);
     if (at) {
       return at.value();
