@@ -122,7 +122,10 @@ def delete(w, topic):
 @operation("lite")
 def delete_lite(w, name):
     if PARENT in w.model.topics and w.model.topics[PARENT].lite.get(name) and w.has_lite_topics():
-        w.site.call(lite_client.DELETE, {"topic": PARENT, "liteTopics": name})
+        fields = {"topic": PARENT, "liteTopics": name}
+        if w.site.call(lite_client.DELETE, fields, codes=(0, 1)).code:
+            w.gather()  # a master that has not heard from every member asks for that
+            w.site.call(lite_client.DELETE, fields)
         w.model.delete_lite_topic(name)
 
 
