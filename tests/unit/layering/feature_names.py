@@ -20,7 +20,7 @@ ALLOWED = [  # file, names, reason
         "rmq_sys_wheel_timer RMQ_SYS_TRANS_HALF_TOPIC RMQ_SYS_TRANS_OP_HALF_TOPIC TRANS_CHECK_MAX_TIME_TOPIC",
         "nobody may forge their records while the feature is left out",
     ),
-    ("admin_queue.cpp", "rmq_sys_wheel_timer", "its queue is kept while the feature is left out"),
+    ("deletions.cpp", "rmq_sys_wheel_timer", "its queue is kept while the feature is left out"),
     ("bundled.cpp", f"TRAN_MSG DELAY {TIMES}", "such a send is rejected while the feature is left out"),
     ("send_answer.cpp stats_items.cpp", "SCHEDULE_TOPIC_XXXX", "RocketMQ's statistics count its sends by queue"),
     ("attributes.cpp", "DELAY", "a value of message.type, not the property"),
