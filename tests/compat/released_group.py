@@ -539,7 +539,7 @@ def lite_topics_slave(ctx):
 
 
 def diverged_raft(ctx, release, leader):
-    """Followers that serve what their founder had deleted heal, whoever leads, and no consumer group misses a message."""
+    """Followers that serve what their founder had deleted heal, whoever leads, and no group misses a message."""
     group = new_group(ctx, release_bin(release), WITH_LITE_TOPICS)
     topic_lives.found_group_on(group, topic_lives.use_and_delete)
     topic_lives.use_again(group)

@@ -110,6 +110,7 @@ def skips(ctx):
         web.v1("topics/delete", topic="Orders")
         web.broker.create_topic("Orders", 1)
         stock(web.broker, 1, name="new")
+        c.call(remoting.QUERY_OFFSET, {"consumerGroup": "Pop", "topic": "Orders", "queueId": 0})  # as a seek begins
         commit(c, "Pop", "Orders", 0, 1)
         assert view(web, "new0", "Pop")["state"] == "passed"
 

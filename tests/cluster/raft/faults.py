@@ -340,6 +340,8 @@ def metadata(ctx):
         )
         return bool(json.loads(a.body)["lockOKMQSet"])
 
+    with leader.client() as c:  # else the commit might be of the deleted topic
+        assert c.pull(TOPIC, 0, 0, group="Readers").code == 0
     commit(leader, 0, 5)
     away.start()
     wait_for("a follower that returns gets the offsets", lambda: committed(away, 0) == 5)

@@ -136,7 +136,7 @@ Result<> Deletions::obey_records(bool to_lead) {
     set_count(bounds.max_offset);
   }
   count_ = done.has_value() ? bounds.max_offset : count_;
-  const Result<> synced = stored_count() != stored ? d_.offsets.sync() : ok();
+  Result<> synced = stored_count() != stored ? d_.offsets.sync() : ok();
   return done.has_value() && !to_lead ? synced : done;
 }
 

@@ -29,9 +29,9 @@ Result<> Deletions::erase_topic(const std::string& name, bool listed) {
   const Deletion deletion{
       Deletion::Kind::kTopic, name, static_cast<std::uint64_t>(d_.topics.version().counter)};
   const auto recorded = record({&deletion, 1}, tenure, held);
-  const Result<> removed = recorded.has_error()   ? recorded.error()
-                           : recorded.value() > 0 ? ok()
-                                                  : remove_topic(name, held);
+  Result<> removed = recorded.has_error()   ? recorded.error()
+                     : recorded.value() > 0 ? ok()
+                                            : remove_topic(name, held);
   if (recorded.has_value() && recorded.value() == 0) {
     unrecorded_ = true;
   }

@@ -237,7 +237,7 @@ Result<> Follower::apply_deferred() {
   // Records come before the offsets that reflect them, and again after older ones.
   for (;;) {
     const std::uint64_t dispatched = d_.log.log_bounds().dispatched;
-    const Result<> obeyed = metadata_.ordered() ? ok() : metadata_.obey_records(false);
+    Result<> obeyed = metadata_.ordered() ? ok() : metadata_.obey_records(false);
     if (!oldest_ || oldest_->log_end > dispatched) {
       return obeyed;
     }
