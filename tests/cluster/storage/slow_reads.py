@@ -12,7 +12,7 @@ from pathlib import Path
 from tests import harness
 from tests.harness import HANG, Broker, case, cluster, remoting, topic_fields, wait_for
 from tests.harness.lite_client import NAME, Subscriber, put_parent, with_lite
-from tests.harness.pair import fails, inject_faults
+from tests.harness.pair import believe_clock, fails, inject_faults
 from tests.harness.pop_client import DEAD_LETTER, PEEK, POLL, Consumer, numbers, ok, send
 from tests.harness.web import SEND_BACK, Web, commit, give_up
 
@@ -186,6 +186,7 @@ def lite_store_times(ctx):
         broker = put_parent(rig.broker.start(), parent=parent)
         send(broker, range(6), parent, **{NAME: "a"})
         clock("hour-behind", False)
+        believe_clock(broker)
         send(broker, [6, 7], parent, **{NAME: "a"})
         put_parent(broker, 30, parent)
         first, late = Subscriber(broker, "a", parent=parent), Subscriber(broker, group="Late", parent=parent)
