@@ -109,7 +109,7 @@ for group in "$@"; do
   arm64)
     tool cmake cmake 3.25; tool ninja ninja-build; tool ccache ccache; tool protoc protobuf-compiler; tool python3 python3 3.11
     tool cc gcc; tool aarch64-linux-gnu-g++ g++-aarch64-linux-gnu; tool qemu-aarch64 qemu-user; tool cargo $rust 1.85
-    package ca-certificates libc6-dev libnghttp2-14 libjs-chart.js libstd-rust-dev:arm64; libraries for_arm64; needs_arm64=true ;;
+    package ca-certificates libc6-dev libnghttp2-14 libjs-chart.js libstd-rust-dev:arm64; libraries for_arm64; needs_arm64=true needs_promtool=true ;;
   chroot)
     package debootstrap ;;
   bench)
