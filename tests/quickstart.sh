@@ -58,14 +58,17 @@ fi
 echo "built in $((SECONDS - began)) s"
 
 namesrv=$(pick 9876) broker=$(pick 10911 -2)
+: >"$folder/tenon.log"
 build/release/bin/tenon dev --store "$folder/store" --namesrv-port "$namesrv" --broker-port "$broker" >"$folder/tenon.log" 2>&1 &
 server=$!
-for _ in $(seq 200); do
+# The ports open before the broker has registered, and a send would find no route then.
+serves() { grep -q '^serving: ' "$folder/tenon.log"; }
+for _ in $(seq 1200); do
   if ! kill -0 "$server" 2>/dev/null; then server=; cat "$folder/tenon.log" >&2; give_up "the server did not start"; fi
-  ! free "$namesrv" && ! free "$broker" && break
+  serves && break
   sleep 0.05
 done
-! free "$broker" || { cat "$folder/tenon.log" >&2; give_up "the server does not listen on port $broker"; }
+serves || { cat "$folder/tenon.log" >&2; give_up "the server has not started within a minute"; }
 echo "name server on 127.0.0.1:$namesrv, broker on 127.0.0.1:$broker"
 echo
 build/release/bin/example_quickstart "127.0.0.1:$namesrv" "$messages" || give_up "the example failed; the server's output is in $folder/tenon.log"

@@ -219,6 +219,7 @@ class Folder:
             self.records[where] += [r.raw for r in found]
             self.sent += [(where[0], key, r.raw) for (key, _, _), r in zip(news, found)]
             position = self.mins[where] + len(self.records[where]) - 1  # one beyond the queue would be moved back at the next start
+            c.call(remoting.QUERY_OFFSET, {"consumerGroup": GROUP, "topic": where[0], "queueId": where[1]})  # else it might be from before the crash
             a = c.call(remoting.UPDATE_OFFSET, {"consumerGroup": GROUP, "topic": where[0], "queueId": where[1], "commitOffset": position})
             bad += [] if a.code == 0 else [f"commit: {a.code} {a.remark}"]
             self.committed[where[0], GROUP, where[1]] = position

@@ -256,6 +256,8 @@ TEST_SUITE("broker/role") {
   TEST_CASE("a deletion holds the topic, and takes effect only if it is committed") {
     Ordered a;
     Ordered b;
+    a.features.capabilities().consult(
+        [](std::string_view) { return Error{Errc::kUnsupported, "it reads no deletion records"}; });
     REQUIRE(a.topics.update(topic_named("T")).has_value());
     a.commit(b);
     REQUIRE(put_one(*a.log, "T").status == TENON_OK);
@@ -287,6 +289,34 @@ TEST_SUITE("broker/role") {
       CHECK(a.offsets.query("G", "T", 0) == 1);
       CHECK(put_one(*a.log, "T").queue_offset == 1);
     }
+  }
+
+  TEST_CASE("the next leader proposes the change that a deletion record lacks") {
+    Ordered a;
+    Ordered b;
+    REQUIRE(a.topics.update(topic_named("T")).has_value());
+    a.commit(b);
+    REQUIRE(put_one(*a.log, "T").status == TENON_OK);
+    a.offsets.commit("G", "T", 0, 1);
+    auto deleted = std::async(std::launch::async, [&] { return a.metadata.delete_topic("T"); });
+    REQUIRE(tenon::test::wait_until([&] { return a.pending() == 1; }));
+    a.log->close_gate();
+    a.metadata.proposals().gate_closed(a.log->tenure());
+    CHECK(deleted.get().has_error());
+    a.proposed.clear();
+    REQUIRE(a.log->catch_up(a.log->tenure()).has_value());
+    REQUIRE(a.log->open_gate(Gate::kOpen, a.log->tenure()));
+    REQUIRE(a.topics.find("T") != nullptr);
+    auto obeyed = std::async(std::launch::async, [&] { return a.metadata.obey_records(true); });
+    REQUIRE(tenon::test::wait_until([&] { return a.pending() == 1; }));
+    a.commit(b);
+    CHECK(obeyed.get().has_value());
+    CHECK(a.topics.find("T") == nullptr);
+    CHECK(b.topics.find("T") == nullptr);
+    CHECK(a.offsets.query("G", "T", 0) == -1);
+    CHECK(put_one(*a.log, "T").queue_offset == 0);
+    CHECK(a.metadata.obey_records(true).has_value());
+    CHECK(a.pending() == 0);
   }
 
   TEST_CASE("the master's offsets replace a replica's, but for those committed there") {
