@@ -149,6 +149,8 @@ def lost_with_master(ctx):
     """A master whose deletion never reached its successor gets the topic back with the successor's log."""
     pair = Pair(ctx, "async", proxied=True, on_divergence="truncate").join()
     old, new = pair.master, pair.slave
+    old.create_topic("First")
+    delete(old, "First")  # while the slave can say that it reads deletion records
     kept = put(old, 0, 6)
     pair.settle()
     new.stop()

@@ -131,6 +131,9 @@ def locks(ctx):
     group = Group(ctx, **STEADY).form()
     topics = [{"topicName": f"Many{i}", "readQueueNums": 1, "writeQueueNums": 1, "perm": 6} for i in range(300)]
     group.call(UPDATE_TOPICS, body=json.dumps({"topicConfigList": topics}).encode())
+    group.wait_routed()
+    group.call(DELETE_TOPIC, {"topic": "Many0"})  # else the switch to deletion records is stored at any moment
+    commit(group[1], 0, 0)  # with all that is still to be stored of the offsets
     assert lock(group[1], "owner", queues=16)
     before = stored_bytes(group[1])
     assert all(lock(group[1], "owner", queues=16) for _ in range(30))
