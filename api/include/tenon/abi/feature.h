@@ -32,7 +32,7 @@ typedef struct tenon_host_feature {
   uint32_t reserved0;
   void* ctx;
   /* The storage, with its reading functions and request_flush only; usable from the first lead,
-   * arrival, serve or detailed_metrics on.
+   * arrival, serve, holds or detailed_metrics on.
    * A read waits while the storage loads its data, for up to 10 s, and then fails with IO;
    * in [io] and [append] it fails at once. See TENON_CLAIM_PARKS and TENON_PULL_PARKS. */
   const tenon_storage* log;
@@ -297,10 +297,14 @@ typedef struct tenon_feature {
            const tenon_inspector* inspector,
            uint32_t detail,
            const tenon_metric_sink* out);
+  /* [worker, serial] Since 1.5, on every node, before a round of retention that could delete waiting
+   * messages. Puts a topic, a queue and a position for what still waits there. The log then stays from
+   * the lowest one on, within retention.waiting_reserved_hours and while the disk has room. */
+  TENON_FN(void, holds, void* self, const tenon_queue_sink* out);
 } tenon_feature;
 
 TENON_ASSERT_SIZE(tenon_host_feature, 320);
-TENON_ASSERT_SIZE(tenon_feature, 160);
+TENON_ASSERT_SIZE(tenon_feature, 168);
 
 TENON_EXTERN_C_END
 

@@ -180,6 +180,7 @@ struct Feature {
     TENON_BIND_OPTIONAL(check_attributes);
     TENON_BIND_OPTIONAL(reset_requested);
     TENON_BIND_OPTIONAL(detailed_metrics);
+    TENON_BIND_OPTIONAL(holds);
     return t;
   }
 };

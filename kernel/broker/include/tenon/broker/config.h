@@ -25,6 +25,8 @@ struct RetentionConfig {
   Live<bool> clean_forcibly{true};             ///< [cleanFileForciblyEnable]
   Live<std::uint32_t> disk_force_pct{85};      ///< [diskSpaceCleanForciblyRatio]
   Live<std::uint32_t> disk_full_pct{90};       ///< [diskSpaceWarningLevelRatio] 100 = off
+
+  Live<std::int64_t> waiting_reserved_hours{72};  ///< age of a log file that a feature holds
 };
 
 /// How much requests can make the broker keep. What a store already holds beyond them is served.
