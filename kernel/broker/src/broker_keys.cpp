@@ -9,7 +9,7 @@ namespace {
 
 // A new member changes this number: give it a key below, print configs/broker.toml anew, and change
 // the number.
-static_assert(sizeof(BrokerConfig) == 1464, "every member of BrokerConfig needs a key");
+static_assert(sizeof(BrokerConfig) == 1472, "every member of BrokerConfig needs a key");
 
 void describe_identity(config::Visitor& v, BrokerConfig& c) {
   v.key("cluster", &c.cluster, {.doc = "Name of the cluster.", .rocketmq = "brokerClusterName"});
@@ -297,6 +297,12 @@ void describe_retention(config::Visitor& v, RetentionConfig& c) {
          &c.file_reserved_hours,
          {.doc = "A file of the log is kept this long after its last change.",
           .rocketmq = "fileReservedTime",
+          .min = 0,
+          .max = 87'600});
+  v.live("waiting_reserved_hours",
+         &c.waiting_reserved_hours,
+         {.doc = "The same while waiting messages or unread retries need the file; at least an "
+                 "hour more than the longest delay level. 0: they expire like others.",
           .min = 0,
           .max = 87'600});
   v.key("delete_when",
