@@ -45,3 +45,12 @@ install(FILES cmake/TenonPlugin.cmake cmake/tenon_plugin.map
     ${CMAKE_CURRENT_BINARY_DIR}/tenonConfig.cmake ${CMAKE_CURRENT_BINARY_DIR}/tenonConfigVersion.cmake
   DESTINATION ${TENON_CMAKE_INSTALL_DIR} COMPONENT tenon_api)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/tenon.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT tenon_api)
+
+# The Rust crate, as source. `tenon plugin new` finds it from its own file, so a build has a link in the same place.
+set(crate ${CMAKE_INSTALL_DATADIR}/tenon/rust)
+install(DIRECTORY rust/src DESTINATION ${crate} COMPONENT tenon_api)
+install(FILES rust/Cargo.toml DESTINATION ${crate} COMPONENT tenon_api)
+file(RELATIVE_PATH crate ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_DATADIR}/tenon/rust)
+set(TENON_RUST_CRATE_FROM_BIN ${crate} PARENT_SCOPE)
+file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/share/tenon)
+file(CREATE_LINK ${CMAKE_CURRENT_SOURCE_DIR}/rust ${PROJECT_BINARY_DIR}/share/tenon/rust SYMBOLIC)

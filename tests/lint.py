@@ -183,6 +183,8 @@ def mypy(files: list[Path]) -> bool:
 
 
 def clippy(files: list[Path]) -> bool:
+    # A template is in no crate. The test that builds it denies warnings.
+    files = [path for path in files if path.parent != ROOT / "sdk/kit/templates"]
     crates = {next(above for above in path.parents if (above / "Cargo.toml").is_file()) for path in files}
     if os.environ.get("TENON_FULL") != "1":  # its dependencies take minutes
         crates.discard(ROOT / "plugins/storage/archive/s3/shim")

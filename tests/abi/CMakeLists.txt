@@ -39,3 +39,8 @@ list(JOIN cxx_compilers " " cxx_compilers)
 add_test(NAME abi_compile_matrix COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/compile_matrix.sh
   ${PROJECT_SOURCE_DIR} "${c_compilers}" "${cxx_compilers}")
 set_tests_properties(abi_compile_matrix PROPERTIES TIMEOUT 300)
+
+if(TENON_CARGO)
+  cmake_path(REPLACE_FILENAME TENON_CARGO rustc OUTPUT_VARIABLE rustc)
+  add_test(NAME abi_rust_bindings COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/rust_bindings.py ${rustc} ${CMAKE_C_COMPILER})
+endif()

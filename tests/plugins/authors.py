@@ -17,6 +17,7 @@ TENON = BUILD / "bin" / "tenon"
 JSON_FILTER = BUILD / "tests/plugins/org.example.json-filter.tenon.so"
 ARCHIVE = BUILD / "tests/plugins/org.example.store-archive.tenon.so"
 KINDS = ("filter", "selector", "allocator", "txn-check", "interceptor", "wrapper", "service", "feature")
+CARGO = shutil.which("cargo") or shutil.which("cargo", path=Path.home() / ".cargo/bin")
 
 
 cluster.BIN = str(BUILD / "bin")
@@ -78,16 +79,16 @@ class Case(unittest.TestCase):
             if Path(plugin["file"]).resolve().parent == BUILD / "plugins"
         }
 
-    def consumed(self, plugin, kind, expression, messages, count):
-        """The bodies that `tenon consume` gets of these messages, from a broker with this filter."""
-        broker = cluster.Tenon(
-            str(self.scratch),
-            memory=True,
-            config=f'[topics]\nproperty_filter = true\n[[filter]]\nplugin = "{plugin}"\n',
-        ).start()
+    def broker(self, config):
+        broker = cluster.Tenon(str(self.scratch), memory=True, config=config).start()
         self.addCleanup(broker.stop)
         with remoting.Client(broker.namesrv) as c:
             cluster.wait_for("the registration", lambda: c.route("TBW102"), 90)
+        return broker
+
+    def consumed(self, plugin, kind, expression, messages, count, options=""):
+        """The bodies that `tenon consume` gets of these messages, from a broker with this filter."""
+        broker = self.broker(f'[topics]\nproperty_filter = true\n[[filter]]\nplugin = "{plugin}"\n{options}')
         tool = [TENON, "--json", "--namesrv", broker.namesrv]
         self.succeed(*tool, "topic", "create", "Orders", "--queues", 1)
         for message in messages:
@@ -280,7 +281,7 @@ class Templates(Case):
                 f"enable_testing()\n{parts}"
             )
             projects[1:] = [(self.scratch, 2 * len(names[1:]))]
-        # With the compiler cache, the test of a kind is compiled once for both languages.
+        # With the compiler cache, the test of a kind is compiled once for all languages.
         launcher = {"CMAKE_CXX_COMPILER_LAUNCHER": "ccache"} if shutil.which("ccache") else {}
         warnings = "-Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror"
         environment = dict(os.environ, CFLAGS=warnings, CXXFLAGS=warnings, CCACHE_BASEDIR=str(self.scratch), **launcher)
@@ -307,24 +308,89 @@ class OwnType(Case):
 
 
 class Rust(Case):
-    def test_the_filter_conforms_and_filters(self):
-        cargo = shutil.which("cargo") or Path.home() / ".cargo/bin/cargo"
-        self.succeed(
-            cargo,
-            "build",
-            "--release",
-            "--locked",
-            "--offline",
-            "--target-dir",
-            self.scratch / "target",
-            cwd=TESTS / "examples/rust_filter",
-        )
-        file = shutil.copy(
-            self.scratch / "target/release/libhas_filter.so", self.scratch / "org.example.has-filter.tenon.so"
-        )
+    @classmethod
+    def setUpClass(cls):
+        cls.target = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="tenon-rust-")))
+
+    def built(self, crate, name):
+        self.succeed(CARGO, "build", "--locked", "--offline", "--target-dir", self.target, cwd=TESTS / crate)
+        return shutil.copy(self.target / f"debug/lib{name}.so", self.scratch / f"{name}.tenon.so")
+
+    def panics(self):
+        return self.built("plugins/rust_panics", "rust_panics")
+
+    def intercepted(self, options):
+        return self.broker(f'[[interceptor]]\nplugin = "{self.panics()}"\n[interceptor.options]\n{options}')
+
+    def test_the_example_conforms_and_filters(self):
+        file = self.built("examples/rust_filter", "has_filter")
         self.succeed(TENON, "plugin", "check", "--strict", "--timeout", "120s", file)
         messages = [["-b", "plain"], ["-b", "other", "-p", "coupons=3"], ["-b", "wanted", "-p", "coupon=X1"]]
         self.assertEqual(self.consumed(file, "HAS", "coupon", messages, 1), ["wanted"])
+
+    def test_the_crate_passes_its_own_tests(self):
+        test = [CARGO, "test", "--lib", "--locked", "--offline", "--target-dir", self.target]
+        self.assertRegex(self.succeed(*test, cwd=TESTS.parent / "api/rust"), r"ok. [1-9]\d* passed")
+
+    def test_no_panic_reaches_the_host(self):
+        check = ["plugin", "check", self.panics(), "--strict", "--timeout", "120s", "--option"]
+        for methods in (
+            "nothing",
+            "deactivate,status,drop,match_index,match_body,select,report,next_round,decide,exhausted,resolved,before",
+            "payload,match_properties,before_message,serve,state_version,export_state",
+        ):
+            with self.subTest(methods):
+                self.succeed(TENON, *check, f"panic_in={methods}")
+        for methods, reasons in (
+            ("new", ["panicked in init"]),
+            ("activate", ["panicked in activate"]),
+            (
+                "compile,allocate,import_state",
+                ['compile rejects "a"', "panicked in allocate", "panicked in import_state"],
+            ),
+            ("prepare,overflow", ["set_queues", "is repeated or beyond the"]),
+        ):
+            with self.subTest(methods):
+                done = run(TENON, *check, f"panic_in={methods}", "--expression", "a")
+                self.assertEqual([reason for reason in reasons if reason not in done.stdout], [], done.stdout)
+                self.assertNotIn("crashed", done.stdout)
+
+    def test_a_filter_that_panics_skips_no_message(self):
+        bodies = [["-b", "other"], ["-b", "marked", "-p", "poison=1"], ["-b", "poison"], ["-b", "wanted"]]
+        self.assertEqual(
+            self.consumed(self.panics(), "BODY", "wanted", bodies, 3, 'options.panic_in = "match_index"'),
+            ["marked", "poison", "wanted"],
+        )
+
+    def test_an_interceptor_that_panics_rejects_that_request_and_floods_no_log(self):
+        broker = self.intercepted('panic_in = ""')
+        with remoting.Client(broker.broker) as c:
+            for _ in range(100):
+                response = c.send("Orders", b"poison")
+                self.assertEqual((response.code, response.remark), (1, "the plug-in panicked in before"))
+            self.assertEqual(c.send("Orders", b"sound").code, 0)
+            response = c.call(28, {"reject": "nein, schön"})
+            self.assertEqual((response.code, response.remark), (16, "nein, schön"))
+            response = c.call(52, body=b"echo")
+            self.assertEqual((response.code, response.ext["ip"], response.body), (0, "127.0.0.1", b"echo"))
+        output = (self.scratch / "tenon.log").read_text
+        cluster.wait_for("the log line", lambda: "panics=64" in output(), 90)
+        self.assertRegex(output(), r"plug-in panicked.*function=before.*a private detail of the body")
+        self.assertLess(output().count("a private detail"), 40)
+
+    def test_options_of_each_type_arrive(self):
+        def shown(options):
+            broker = self.intercepted(f'panic_in = ""\n{options}')
+            status = self.succeed(TENON, "--json", "plugin", "status", "--broker", broker.broker)
+            broker.stop()
+            return status
+
+        self.assertIn("false (-3, 0.5) (2s, Bytes(7))", shown(""))
+        options = 'flag = true\ncount = -5000000000\nshare = 0.25\nwait = "3m"\nroom = "8GiB"'
+        self.assertIn("true (-5000000000, 0.25) (180s, Bytes(8589934592))", shown(options))
+        check = ["plugin", "check", self.panics(), "--strict", "--timeout", "120s"]
+        self.refused("give panic_in with --option", *check)
+        self.refused("needs a unit", *check, "--option", "panic_in=nothing", "--option", "wait=3")
 
 
 if __name__ == "__main__":
