@@ -303,6 +303,7 @@ void describe_retention(config::Visitor& v, RetentionConfig& c) {
          &c.waiting_reserved_hours,
          {.doc = "The same while waiting messages or unread retries need the file; at least an "
                  "hour more than the longest delay level. 0: they expire like others.",
+          .rocketmq = "waitingReservedHours",
           .min = 0,
           .max = 87'600});
   v.key("delete_when",
