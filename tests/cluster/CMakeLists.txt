@@ -61,6 +61,7 @@ tenon_cluster_test(access.tls JOBS 2)
 
 tenon_cluster_test(archive.groups NEEDS ${raft} KILL_LOOP)
 tenon_cluster_test(archive.lone JOBS 3 NEEDS ${all})
+tenon_cluster_test(archive.readers JOBS 3 NEEDS ${all})
 tenon_cluster_test(archive.retention_tool JOBS 3 NEEDS ${all})
 if(TENON_S3)
   tenon_cluster_test(archive.s3 JOBS 3)

@@ -262,7 +262,8 @@ def drain_lite_topics(ctx):
 @case("compacted-topics-never-drain")
 def compacted(ctx):
     site = Site(ctx)
-    site("apply", "-", stdin=b'topics.T = { queues = 2, attributes.cleanup.policy = "COMPACTION" }')
+    attributes = b'attributes = { cleanup.policy = "COMPACTION", queue.choice = "PRODUCER" }'
+    site("apply", "-", stdin=b"topics.T = { queues = 2, %s }" % attributes)
     send(site.broker, ["price"], queue=1, KEYS="k")
     commit(site.broker, "g", "T", 1, 1)
     assert "is compacted" in site("topic", "create", "T", "--queues", 1).err and counts(site.broker) == (1, 2)

@@ -6,4 +6,5 @@ tenon_library(record LAYER 3
     include/tenon/record/checkpoint.h
     include/tenon/record/convert.h
     include/tenon/record/delay_levels.h
-    include/tenon/record/log_reader.h)
+    include/tenon/record/log_reader.h
+    include/tenon/record/queue_start.h)

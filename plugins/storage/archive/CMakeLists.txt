@@ -11,6 +11,7 @@ tenon_library(archive LAYER 5
   EXTERNAL_PRIVATE OpenSSL::Crypto
   SOURCES
     src/cache.cpp
+    src/keyed_sends.cpp
     src/markers.cpp
     src/merge.cpp
     src/options.cpp

@@ -3,6 +3,7 @@
 #include "tenon/base/clock.h"
 #include "tenon/ops/changes.h"
 #include "tenon/ops/listing.h"
+#include "tenon/ops/retention.h"
 #include "tenon/ops/waiting.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/properties.h"
@@ -185,10 +186,21 @@ Result<std::string> check_closing(const Cluster& cluster,
     return part.kind == Backlog::Kind::kUnknown ? why_readers_are_unknown(whole)
                                                 : backlog_phrase(part);
   });
+  std::int64_t kept = 0;
+  for (const QueueRange& range : queues) {
+    kept += range.end - range.begin;
+  }
+  if (kept > 0 && !config.name.starts_with(proto::kRetryPrefix)) {
+    TENON_TRY(const bool archived, has_archived_history(cluster, broker, config));
+    if (archived) {
+      reasons.push_back(fmt::format("the topic is archived, and they hold {} of its history",
+                                    counted(kept, "message")));
+    }
+  }
   const auto is_recent = [since_ms = system_clock().wall_ms() - quiet_ms](const QueueRange& q) {
     return q.last_ms > since_ms;
   };
-  if (left.empty() &&
+  if (reasons.empty() &&
       ((used && config.write_queue_count > first) || std::ranges::any_of(queues, is_recent))) {
     reasons.emplace_back("producers may still have them in their routes");
   }

@@ -211,13 +211,18 @@ void plan_topic_creation(const std::string& broker,
   for (const auto& [key, value] : inherited_attributes(c)) {
     attributes.erase(key);  // the copy would be in force
   }
+  const bool was_compacted = is_compacted(c) && attributes.contains("cleanup.policy");
   Differences().edit(attributes, topic_edits(change));
+  AttributeEdits edits(attributes.begin(), attributes.end());
+  if (was_compacted) {
+    edits.try_emplace(kQueueChoiceKey);  // it keeps the placement that it has elsewhere
+  }
   plan.add(broker,
            fmt::format("create it with {}, permission {}{}",
                        counted(c.write_queue_count, "queue"),
                        c.perm,
                        Differences::listed(attributes)),
-           topic_request(c, {attributes.begin(), attributes.end()}));
+           topic_request(c, edits));
 }
 
 /// @param c  what the broker has; is changed
@@ -452,14 +457,23 @@ Result<TopicPlan> plan_topic(const Cluster& cluster,
   } else {
     like = configs.begin()->second;
   }
+  bool spreads = false;
   for (const std::string& broker : present_brokers(cluster)) {
     if (const auto [entry, added] = configs.try_emplace(broker, like); added) {
+      spreads = true;
       plan_topic_creation(broker, entry->second, change, plan);
     } else {
       TENON_TRY(plan_topic_update(cluster, broker, entry->second, change, plan));
     }
   }
   plan.config = configs.begin()->second;
+  if (spreads && configs.size() > 1 &&
+      (is_compacted(like) || topic_edits(change)["cleanup.policy"] == "COMPACTION")) {
+    plan.warnings.emplace_back(
+        "each broker group compacts by itself, so all messages of a key must reach the same one: "
+        "producers must select the queue by the hash of the key, as gRPC does by itself, and a "
+        "broker group that is added, drained or down moves keys");
+  }
   plan.steps.push_back(
       {"", "", [topic, configs](Cluster& c, Outcome&) { return await_route(c, topic, configs); }});
   return plan;

@@ -1,6 +1,7 @@
 // The steps that make each broker group match the definitions.
 #include "tenon/ops/definitions.h"
 #include "tenon/ops/listing.h"
+#include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
 
 #include <fmt/format.h>
@@ -85,6 +86,9 @@ class DefinitionsPlanner {
   Change with_removals(const std::string& name, Change change, const Configs& configs) {
     for (const auto& [broker, config] : configs) {
       for (const auto& [key, value] : attributes_in(config.extra)) {
+        if (key == kQueueChoiceKey && value == "KEY") {
+          continue;  // it came with the compaction, and cannot be removed
+        }
         if (options_.delete_attributes) {
           change.attributes.try_emplace(key);
         } else if (!change.attributes.contains(key)) {

@@ -3,6 +3,7 @@
 #include "tenon/ops/dead_letters.h"
 #include "tenon/ops/listing.h"
 #include "tenon/ops/lite_topics.h"
+#include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
 #include "tenon/proto/topics.h"
 
@@ -112,19 +113,31 @@ bool is_for_consumers(const Row& topic) {
   return !topic.system || topic.name.starts_with(proto::kRetryPrefix);
 }
 
+/// What is meant to stay although it is consumed.
+Result<> count_history(Cluster& one, const Row& topic, std::vector<Backlog>& left) {
+  TENON_TRY(const auto configs, topic_configs(one, topic.name));
+  for (const auto& [broker, config] : configs) {
+    if (is_compacted(config)) {
+      left.push_back({Backlog::Kind::kCompacted, topic.total.messages, topic.name});
+    } else if (!topic.name.starts_with(proto::kRetryPrefix)) {
+      TENON_TRY(const bool archived, has_archived_history(one, broker, config));
+      left.push_back({Backlog::Kind::kArchived, archived ? topic.total.messages : 0, topic.name});
+    }
+  }
+  return ok();
+}
+
 Result<std::vector<Backlog>> topic_backlog(Cluster& cluster, Cluster& one, const Row& topic) {
   std::vector<Backlog> left;
   if (topic.name.starts_with(proto::kDlqPrefix)) {
     TENON_TRY(left.emplace_back(), dead_letter_backlog(one, topic.name));
+    TENON_TRY(count_history(one, topic, left));
   } else if (topic.name == kUndeliverableTopic || topic.name == "TRANS_CHECK_MAX_TIME_TOPIC") {
     left.push_back({Backlog::Kind::kUndeliverable, topic.total.messages, topic.name});
   } else if (is_for_consumers(topic)) {
     TENON_TRY(const auto queues, find_queues(one, topic.name));
     TENON_TRY(left, queue_backlog(cluster, topic.name, queues));
-    TENON_TRY(const auto configs, topic_configs(one, topic.name));
-    if (!configs.empty() && is_compacted(configs.begin()->second)) {
-      left.push_back({Backlog::Kind::kCompacted, topic.total.messages, topic.name});
-    }
+    TENON_TRY(count_history(one, topic, left));
     if (topic.type == "lite") {
       TENON_TRY(count_lite_topics(one, topic.name, left));
     }

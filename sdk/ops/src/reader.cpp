@@ -178,7 +178,14 @@ Result<> Reader::fetch(Cursor& cursor) {
     }
     TENON_TRY(at, pull(cursor, at, rest.end, window));
   }
+  const std::int64_t before = cursor.step;
   cursor.step = std::min(cursor.step * 4, window.size() < 4 ? kSparseWindow : kPullMessages);
+  if (before < kSparseWindow && cursor.step == kSparseWindow && rest.begin == 0 && begin > 0) {
+    // A compacted queue begins at 0, which may be millions of offsets before its first message.
+    std::deque<Message> oldest;
+    TENON_TRY(const std::int64_t next, pull({.rest = rest}, 0, begin, oldest));
+    rest.begin = oldest.empty() ? next : oldest.front().offset;
+  }
   cursor.fetched.assign(std::move_iterator(window.rbegin()), std::move_iterator(window.rend()));
   rest.end = begin;
   return ok();

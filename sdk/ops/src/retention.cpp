@@ -88,6 +88,16 @@ Retentions topic_retentions(const Cluster& cluster, const TopicConfigs& configs)
   return all;
 }
 
+Result<bool> has_archived_history(const Cluster& cluster,
+                                  const std::string& broker,
+                                  const proto::TopicConfig& config) {
+  const auto has = retention_on(cluster, broker, config);
+  if (has.has_error()) {
+    return has.error().code == Errc::kUnsupported ? Result<bool>(false) : has.error();
+  }
+  return has.value().archived || has.value().archive_only_messages > 0;
+}
+
 void write_retentions(proto::JsonWriter& out, const Retentions& retentions) {
   const auto number = [&out](const char* key, std::optional<std::int64_t> value) {
     value ? out.key(key).value(*value) : out.key(key).null();
@@ -117,7 +127,8 @@ Attributes inherited_attributes(const proto::TopicConfig& config) {
   Attributes inherited;
   for (const auto& [key, value] : attributes_in(config.extra)) {
     const bool asks = (key == kReserveTimeKey && reserve_time_ms(value) != 0) ||
-                      (key == kCleanupPolicyKey && value != "DELETE");
+                      (key == kCleanupPolicyKey && value != "DELETE") ||
+                      (key == kQueueChoiceKey && value == "KEY");
     if (asks && in_force[key] != value) {
       inherited.emplace(key, value);
     }

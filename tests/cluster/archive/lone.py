@@ -450,7 +450,8 @@ def deleted(ctx):
 
 @case("compaction")
 def compaction(ctx):
-    broker, bucket = lone(ctx, COMPACT, 2, object_size="8KiB", keep_tombstones="30m", merge_every="500ms")
+    attributes = COMPACT + ",+queue.choice=PRODUCER"
+    broker, bucket = lone(ctx, attributes, 2, object_size="8KiB", keep_tombstones="30m", merge_every="500ms")
     put_group(broker)
     rng, last = random.Random(1), [{}, {}]
     with broker.client() as c:
@@ -476,7 +477,7 @@ def compaction(ctx):
     broker.start()
     last[:] = [{key: kept for key, kept in queue.items() if kept[1] or key == "end"} for queue in last]
     wait_for("tombstones go, but for the last message", compacted)
-    assert min_offset(broker) == min(last[0].values())[0] > 0
+    assert min_offset(broker) == 0 < min(last[0].values())[0]
     expected = sorted((q, offset) for q in (0, 1) for offset, _ in last[q].values())
     consumer = Consumer(broker, topic=TOPIC)
     popped = consumer.take(len(expected))

@@ -209,8 +209,11 @@ void Retention::round(const Log& log, const Offsets& offsets, std::int64_t trust
   tenon_retention_result result{};
   result.size = sizeof result;
   tenon_status status = log.retention(&expiry, &result, nullptr);
-  if (result.files > 0 && !log.is_replica()) {
-    report_overtaken(log, offsets);
+  // A topic's own retention deletes no file, and goes on all the time.
+  constexpr std::uint64_t kLookRounds = 6;
+  constexpr std::uint64_t kRepeatRounds = 60 * kLookRounds;
+  if ((++rounds_ % kLookRounds == 0 || result.files > 0) && !log.is_replica()) {
+    report_overtaken(log, offsets, result.files > 0 || rounds_ % kRepeatRounds == 0);
   }
 
   const bool is_short = result.disk_pct_x100 > short_pct * 100;
@@ -242,7 +245,7 @@ void Retention::round(const Log& log, const Offsets& offsets, std::int64_t trust
 }
 
 /// The count is of all that lie between the committed offsets and the oldest messages.
-void Retention::report_overtaken(const Log& log, const Offsets& offsets) {
+void Retention::report_overtaken(const Log& log, const Offsets& offsets, bool again) {
   auto logged = std::exchange(overtaken_, {});
   for (const auto& [key, queues] : offsets.table().offsets) {
     const auto [topic, group] = split_offset_key(key);
@@ -254,7 +257,9 @@ void Retention::report_overtaken(const Log& log, const Offsets& offsets) {
       const tenon_queue queue = log.find_queue(topic, static_cast<std::uint32_t>(id));
       count += std::max<std::int64_t>(log.bounds(queue).min_offset - offset, 0);
     }
-    if (count > 0 && (overtaken_[key] = count) != logged[key]) {
+    if (count > 0 && !again && logged.contains(key)) {
+      overtaken_[key] = logged[key];
+    } else if (count > 0 && (overtaken_[key] = count) != logged[key]) {
       log_warn("broker",
                "retention has overtaken a consumer group group={} topic={} missed={}",
                quote_text(excerpt(group)),

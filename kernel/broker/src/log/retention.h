@@ -77,7 +77,8 @@ class Retention {
   bool is_hour(std::int64_t now_ms) const;
   bool take_manual_round() noexcept;
   void report(tenon_status status, const tenon_retention_result& result);
-  void report_overtaken(const Log& log, const Offsets& offsets);
+  /// @param again  also those that were logged, if they have missed more since
+  void report_overtaken(const Log& log, const Offsets& offsets, bool again);
 
   const RetentionConfig& config_;
   const Clock& clock_;
@@ -89,6 +90,7 @@ class Retention {
   bool clock_ahead_ = false;                         ///< the same
   std::int64_t silent_ms_ = 0;                       ///< for so long, surveys have been incomplete
   std::map<std::string, std::int64_t> overtaken_{};  ///< by topic@group: the count that was logged
+  std::uint64_t rounds_ = 0;
   std::function<GroupSurvey()> surveyor_{};
   std::future<GroupSurvey> survey_{};
 };

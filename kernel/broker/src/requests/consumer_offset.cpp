@@ -10,11 +10,14 @@
 #include "tables/offsets.h"
 #include "tables/topics.h"
 
+#include "tenon/proto/json.h"
 #include "tenon/proto/seek.h"
+#include "tenon/record/queue_start.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <optional>
 
 namespace tenon::broker {
 namespace {
@@ -29,15 +32,28 @@ Result<GroupQueue> parse(const Request& request) {
   return q;
 }
 
-/// Whether a group without an offset starts at 0: the queue still has its first message.
+bool keeps_last_of_each_key(const Topic& topic) {
+  const auto& members = topic.config().extra;
+  const auto in_force = members.find("attributesInForce");
+  const auto json = proto::JsonDocument::parse(in_force == members.end() ? "{}" : in_force->second);
+  return json && json.value().root()["cleanup.policy"].string() == "COMPACTION";
+}
+
+/// Where a group without an offset starts, unless that is left to its client: at 0 while the log has
+/// the queue's first message, and in a compacted topic before every key.
 /// Trap: this decides, before consumeFromWhere, where a new group starts (broker §11).
-bool starts_at_zero(const ConsumerOffsetDeps& s, const GroupQueue& q) {
-  if (q.queue_id < 0 || (s.topics.find(q.topic) == nullptr && !is_light_name(q.topic))) {
-    return true;
+std::optional<std::int64_t> start_of_new_group(const ConsumerOffsetDeps& s, const GroupQueue& q) {
+  const TopicPtr topic = s.topics.find(q.topic);
+  if (q.queue_id < 0 || (topic == nullptr && !is_light_name(q.topic))) {
+    return 0;
   }
   const tenon_queue_bounds bounds =
       s.log.bounds(s.log.find_queue(q.topic, static_cast<std::uint32_t>(q.queue_id)));
-  return bounds.min_offset <= 0;
+  if (record::log_has_first_message(s.log, bounds) ||
+      (topic != nullptr && keeps_last_of_each_key(*topic))) {
+    return std::max<std::int64_t>(bounds.min_offset, 0);
+  }
+  return std::nullopt;
 }
 
 bool topic_exists(const ConsumerOffsetDeps& s, std::string_view topic) {
@@ -104,8 +120,8 @@ Result<Reply> query(const ConsumerOffsetDeps& s, const Request& request) {
   }
   // 5.x clients may ask for the plain truth.
   const bool zero_allowed = request.command.field_bool("setZeroIfNotFound").value_or(true);
-  if (zero_allowed && starts_at_zero(s, q)) {
-    reply.field("offset", std::int64_t{0});
+  if (const auto start = zero_allowed ? start_of_new_group(s, q) : std::nullopt) {
+    reply.field("offset", *start);
     return reply;
   }
   reply.code = Code::kQueryNotFound;

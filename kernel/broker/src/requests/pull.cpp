@@ -142,6 +142,7 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
     return answer_error(caller, refusal->code, refusal->remark);
   }
   if (result.need_worker) {
+    log_if_overtaken(request, header, result.min_offset);
     to_worker(caller, header, checked, queue);
     return;
   }
@@ -154,6 +155,7 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
     return;
   }
   if (!result.failed && code == Code::kPullOffsetMoved && !s_.log.is_replica()) {
+    log_if_overtaken(request, header, result.min_offset);
     report_moved(header, result.next_offset);
   }
   answer(caller, *checked.group, result, header.offset);

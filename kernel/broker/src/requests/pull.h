@@ -14,6 +14,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -134,6 +135,7 @@ class PullProcessor {
   void serve(IoState& io, const Request& request, bool may_be_early);
   void await_tail(std::shared_ptr<const HeldRequest> held, std::uint64_t end, int looks);
   void report_moved(const PullHeader& header, std::int64_t next_offset);
+  void log_if_overtaken(const Request& request, const PullHeader& header, std::int64_t min_offset);
 
   const PullDeps s_;
   StateOf state_of_;
@@ -144,6 +146,9 @@ class PullProcessor {
   ThreadStats& worker_stats_;  ///< of all workers together
   std::mutex worker_items_mutex_{};
   StatsView worker_items_;  ///< guarded by worker_items_mutex_
+  std::mutex overtaken_mutex_{};
+  std::set<std::string> overtaken_{};  ///< queues of groups that are not logged again, until:
+  std::uint64_t overtaken_until_ns_ = 0;
 };
 
 /// Code of a read's status (spec: broker §8.3).

@@ -8,6 +8,9 @@
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/seek.h"
+
+#include <fmt/format.h>
 
 #include <utility>
 
@@ -163,6 +166,38 @@ void PullProcessor::count_shared(StatsView::Got got,
     worker_stats_.get_bytes.fetch_add(result.bytes, std::memory_order_relaxed);
   } else {
     worker_stats_.get_miss.fetch_add(1, std::memory_order_relaxed);
+  }
+}
+
+/// A running consumer commits its corrected offset before a round of retention sees the old one.
+void PullProcessor::log_if_overtaken(const Request& request,
+                                     const PullHeader& header,
+                                     std::int64_t min_offset) {
+  constexpr std::uint64_t kQuietNs = 60'000'000'000;
+  constexpr std::size_t kLinesMax = 1024;  // in that time
+  if (header.offset >= min_offset || s_.log.is_replica() || header.group == "TOOLS_CONSUMER" ||
+      request.command.field(proto::kSeekField) == "true") {
+    return;
+  }
+  // A new group that asks for the oldest message has missed nothing, nor has one that seeks back.
+  const std::int64_t committed = s_.offsets.query(header.group, header.topic, header.queue_id);
+  if (header.offset < (committed >= 0 ? committed : 1)) {
+    return;
+  }
+  const std::scoped_lock lock(overtaken_mutex_);
+  if (const std::uint64_t now_ns = s_.clock.mono_ns(); now_ns >= overtaken_until_ns_) {
+    overtaken_.clear();
+    overtaken_until_ns_ = now_ns + kQuietNs;
+  }
+  if (overtaken_.size() < kLinesMax &&
+      overtaken_.insert(fmt::format("{}@{}@{}", header.topic, header.group, header.queue_id))
+          .second) {
+    log_warn("broker",
+             "a consumer is moved past expired messages group={} topic={} queue={} missed={}",
+             quote_text(excerpt(header.group)),
+             quote_if_needed(excerpt(header.topic)),
+             header.queue_id,
+             min_offset - header.offset);
   }
 }
 

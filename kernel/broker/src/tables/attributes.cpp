@@ -253,7 +253,12 @@ Result<> AttributeRules<Config>::apply(const Config* old,
   if (!after.in_force.empty()) {
     next.extra.emplace(kInForceMember, attributes_json(after.in_force));
   }
-  if (after != before) {
+  bool resized = false;
+  if constexpr (std::is_same_v<Config, proto::TopicConfig>) {
+    resized = old != nullptr && (old->read_queue_count != next.read_queue_count ||
+                                 old->write_queue_count != next.write_queue_count);
+  }
+  if (after != before || (resized && !after.in_force.empty())) {
     for (const Check& check : checks_) {
       TENON_TRY(check(next.name, old == nullptr ? "" : proto::encode(*old), proto::encode(next)));
     }

@@ -3,6 +3,7 @@
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/host/thread_tag.h"
+#include "tenon/record/queue_start.h"
 
 #include <fmt/format.h>
 
@@ -36,7 +37,7 @@ void AbsentConsumers::look() {
     bool used = false;
     for (std::uint32_t id = 0; whole && id < topic->queue_count(); ++id) {
       const tenon_queue_bounds bounds = d_.log.bounds(d_.log.find_queue(topic->name(), id));
-      whole = bounds.min_offset <= 0;
+      whole = record::log_has_first_message(d_.log, bounds);
       used = used || bounds.max_offset > 0;
     }
     if (whole) {

@@ -53,6 +53,7 @@ void read_settings(const proto::JsonNode& json, TopicSettings& topic) {
   topic.readable = (json["perm"].integer().value_or(0) & proto::kPermRead) != 0;
   topic.priority = type == "PRIORITY";
   topic.lite = type == "LITE";
+  topic.compacted = json["attributesInForce"]["cleanup.policy"].string() == "COMPACTION";
   topic.lite_expiry_ms =
       bounded(json["attributes"]["lite.topic.expiration"], 0, INT32_MAX) * 60'000;
 }

@@ -21,6 +21,7 @@ struct TopicSettings {
   bool readable = false;
   bool priority = false;
   bool lite = false;
+  bool compacted = false;
   std::int64_t lite_expiry_ms = 0;  ///< 0 = never
 };
 

@@ -7,6 +7,7 @@
 #include "tenon/plugin/views.hpp"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
+#include "tenon/record/queue_start.h"
 
 #include <fmt/format.h>
 
@@ -72,10 +73,14 @@ std::int64_t Core::start_of(const Place& place, bool from_oldest) const {
   if (const std::int64_t offset = committed(place); offset >= 0) {
     return std::clamp(offset, queue.min_offset, queue.max_offset);
   }
+  if (from_oldest || place.source.kind != Kind::kTopic ||
+      record::log_has_first_message(log, queue)) {
+    return queue.min_offset;
+  }
   // RocketMQ's rule, which takes in the last message: a notification may have announced it.
-  return from_oldest || place.source.kind != Kind::kTopic || queue.min_offset == 0
-             ? queue.min_offset
-             : std::max(queue.min_offset, queue.max_offset - 1);
+  const auto topic = catalog.topic(place.topic);
+  return topic != nullptr && topic->compacted ? queue.min_offset
+                                              : std::max(queue.min_offset, queue.max_offset - 1);
 }
 
 Window* Core::open(Place place, std::int64_t next) {

@@ -43,6 +43,8 @@ std::vector<BrokerQueues> brokers_of(const proto::TopicRoute& route) {
 void read_type(std::string_view json, Topic& topic) {
   const auto config = proto::JsonDocument::parse(json);
   topic.type = config ? config.value().root()["attributes"]["message.type"].string() : "";
+  topic.by_key =
+      config && config.value().root()["attributesInForce"]["queue.choice"].string() == "KEY";
   pb::MessageType only = pb::NORMAL;
   if (topic.type == "MIXED") {
     topic.accepted = {pb::NORMAL, pb::FIFO, pb::DELAY, pb::TRANSACTION};

@@ -29,6 +29,7 @@ struct Topic {
   std::vector<BrokerQueues> brokers{};  ///< by name
   std::string type{};                   ///< the attribute message.type
   std::vector<pb::MessageType> accepted{};
+  bool by_key = false;     ///< compacted, and the key of a message chooses its queue
   std::uint64_t turn = 0;  ///< for sends
 };
 using TopicPtr = std::shared_ptr<Topic>;

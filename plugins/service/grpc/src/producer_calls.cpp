@@ -2,6 +2,7 @@
 
 #include "tenon/base/text.h"
 #include "tenon/proto/codes.h"
+#include "tenon/proto/properties.h"
 
 #include <fmt/format.h>
 
@@ -21,7 +22,10 @@ struct Send {
   std::optional<Exchange> exchange{};
 
   /// Messages with the same key stay in one queue.
-  std::string_view key() const {
+  std::string_view key(const Topic& topic) const {
+    if (topic.by_key) {
+      return proto::find_property(fields.properties, proto::prop::kKeys).value_or("");
+    }
     const pb::SystemProperties& system = message->system_properties();
     return fields.type == pb::LITE ? system.lite_topic() : system.message_group();
   }
@@ -78,13 +82,13 @@ Status check_sends(const std::string& name, const Topic& topic, const CachedVect
 
 /// Whether another broker group may take the message if the first is unavailable.
 bool can_move(const Topic& topic, const Send& send) {
-  return topic.brokers.size() > 1 && send.key().empty();
+  return topic.brokers.size() > 1 && send.key(topic).empty();
 }
 
 void start_send(Context& context, const Caller& caller, Topic& topic, Send& send) {
   const std::int64_t now_ms = mono_ms();
-  QueueChoice queue =
-      send.key().empty() ? context.rotation.next(topic, now_ms) : queue_by_key(topic, send.key());
+  const std::string_view key = send.key(topic);
+  QueueChoice queue = key.empty() ? context.rotation.next(topic, now_ms) : queue_by_key(topic, key);
   if (send.fields.type == pb::PRIORITY) {
     queue.queue_id =
         std::min(send.message->system_properties().priority(), queue.broker->write_count - 1);

@@ -2,6 +2,10 @@
 
 #include "convert.h"
 
+#include "tenon/proto/properties.h"
+
+#include <cstdlib>
+
 namespace tenon::service_grpc {
 namespace {
 
@@ -15,7 +19,11 @@ QueueChoice queue_by_key(const Topic& topic, std::string_view key) {
   for (const BrokerQueues& broker : topic.brokers) {
     count += broker.write_count;
   }
-  std::int64_t index = count > 0 ? queue_of_group(key, count) : 0;
+  std::int64_t index = 0;
+  if (count > 0) {
+    // In a compacted topic, where a remoting producer's selector by hash sends the same key.
+    index = topic.by_key ? std::abs(proto::java_hash(key) % count) : queue_of_group(key, count);
+  }
   for (const BrokerQueues& broker : topic.brokers) {
     if (index < broker.write_count) {
       return {&broker, index};

@@ -1,4 +1,5 @@
 // tenon.archive: a wrapper of the storage, and a feature of the broker.
+#include "keyed_sends.h"
 #include "options.h"
 #include "report.h"
 
@@ -68,6 +69,7 @@ class ArchivePlugin : public OptionKeys {
       return plugin::fail(err, TENON_INCOMPATIBLE, "the broker is older than this plug-in");
     }
     declare_attributes(broker.api());
+    declare_queue_choice(broker.api());
     broker.declare_topic(kMarkerTopic, 0);
     tenon_claim claim{};
     claim.code = proto::RequestCode::kGetRetention;
@@ -82,6 +84,9 @@ class ArchivePlugin : public OptionKeys {
     if (change->table != TENON_CONFIG_TOPIC) {
       return TENON_OK;
     }
+    if (const auto placed = check_queue_choice(*change); !placed) {
+      return feature::status_of(placed, err);
+    }
     const auto checked = check_change(service_->context, *change);
     if (checked && settings_of(plugin::text(change->after)).policy != Policy{}) {
       service_->start_threads();
@@ -90,10 +95,13 @@ class ArchivePlugin : public OptionKeys {
   }
 
   /// Only sends to compacted topics come here.
-  tenon_status on_send(const tenon_record* send, tenon_verdict* /*verdict*/, tenon_error* err) {
-    return has_keys(*send)
-               ? TENON_OK
-               : plugin::fail(err, TENON_INVALID, "each message of a compacted topic needs a key");
+  tenon_status on_send(const tenon_record* send, tenon_verdict* verdict, tenon_error* err) {
+    const auto queue = keyed_sends_.place(service_->context.broker, *send);
+    if (!queue) {
+      return feature::status_of(queue.error(), err);
+    }
+    verdict->queue_id = queue.value();
+    return TENON_OK;
   }
 
   tenon_status serve(tenon_exchange* exchange, tenon_error* /*err*/) {
@@ -159,7 +167,10 @@ class ArchivePlugin : public OptionKeys {
     const tenon_status status = local_.call(local_.api.queue_bounds, q, out);
     if (status >= 0 && may_have(q)) {
       if (const Queue queue = service_->topics.find(q); queue.topic) {
-        out->min_offset = queue.min_offset(*out);
+        const std::int64_t local_min = std::exchange(out->min_offset, queue.min_offset(*out));
+        if (out->min_offset < local_min && !queue.topic->policy.compacted) {
+          out->min_phys = 1;  // somewhere before the log, where no new consumer group begins
+        }
       }
     }
     return status;
@@ -298,6 +309,7 @@ class ArchivePlugin : public OptionKeys {
   tenon_storage_wrapper wrapper_{};
   LocalLog local_{};
   Counters counters_{};
+  KeyedSends keyed_sends_{};
   std::optional<feature::Broker> broker_{};
   std::unique_ptr<Service> service_{};
 };

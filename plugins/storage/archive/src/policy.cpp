@@ -4,7 +4,6 @@
 #include "tenon/proto/json.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
-#include "tenon/record/convert.h"
 
 #include <algorithm>
 
@@ -133,28 +132,16 @@ Result<> check_change(const Context& context, const tenon_attribute_change& chan
   return is_archived(context, policy) ? check_can_archive(context) : ok();
 }
 
+/// Some clients put a blank behind each key, and others only between keys.
 std::string_view compaction_key(std::string_view properties) {
-  return proto::find_property(properties, proto::prop::kKeys).value_or("");
+  const std::string_view keys = proto::find_property(properties, proto::prop::kKeys).value_or("");
+  return keys.substr(0, keys.find_last_not_of(' ') + 1);
 }
 
 /// The property is for the clients that reject an empty body.
 bool is_tombstone(const proto::MessageView& message) {
   return message.body.empty() ||
          proto::find_property(message.properties, "TENON_TOMBSTONE") == "true";
-}
-
-bool has_keys(const tenon_record& send) {
-  const bool shared = !compaction_key(record::text_of(send.properties)).empty();
-  if (shared || (send.flags & TENON_RECORD_BATCH) == 0) {
-    return shared;
-  }
-  proto::BatchReader batch(std::as_bytes(plugin::bytes(send.body)));
-  for (proto::BatchEntry entry; batch.next(entry);) {
-    if (compaction_key(entry.properties).empty()) {
-      return false;
-    }
-  }
-  return true;
 }
 
 }  // namespace tenon::archive

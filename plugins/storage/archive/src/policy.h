@@ -26,8 +26,6 @@ bool is_archived(const Context& context, const Policy& policy);
 /// @return why this broker can archive no topic
 Result<> check_can_archive(const Context& context);
 Result<> check_change(const Context& context, const tenon_attribute_change& change);
-/// Whether each message of a send has the key that compaction goes by.
-bool has_keys(const tenon_record& send);
 std::string_view compaction_key(std::string_view properties);
 bool is_tombstone(const proto::MessageView& message);
 

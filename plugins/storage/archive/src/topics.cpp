@@ -76,7 +76,9 @@ std::span<const Piece> Queue::pieces(std::int64_t from) const {
 
 std::int64_t Queue::min_offset(const tenon_queue_bounds& local) const {
   std::int64_t first = topic->unknown ? 0 : local.min_offset;
-  if (const auto live = pieces(); !live.empty()) {
+  if (topic->archived && topic->policy.compacted) {
+    first = 0;  // what compaction has removed is a gap, at which a reader may stand
+  } else if (const auto live = pieces(); !live.empty()) {
     first = std::min(first, live.front().first);
   } else if (topic->archived && topic->uploads) {
     first = std::min(first, archived().next);  // the master may have more than this node

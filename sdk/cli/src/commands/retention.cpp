@@ -28,7 +28,7 @@ std::string archived_text(const ops::Retention& one) {
 }
 
 std::string flag_that_sets(const std::string& key, const std::string& value) {
-  if (key == "cleanup.policy") {
+  if (key == "cleanup.policy" || key == ops::kQueueChoiceKey) {
     return "--compact";
   }
   return "--retention " + value + (proto::parse_long(value) ? "h" : "");

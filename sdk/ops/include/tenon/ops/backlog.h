@@ -28,9 +28,10 @@ struct Backlog {
     kDeadLetters,
     kUndeliverable,
     kCompacted,  ///< consumed or not, the last message of each key is meant to stay
+    kArchived,   ///< consumed or not, they are meant to outlive the log
     kUnknown,    ///< a broker group that is missing may know of a consumer group that needs them
   };
-  static constexpr std::array<std::string_view, 12> kNames{"lag",
+  static constexpr std::array<std::string_view, 13> kNames{"lag",
                                                            "in-flight",
                                                            "retries",
                                                            "lite",
@@ -41,6 +42,7 @@ struct Backlog {
                                                            "dead-letters",
                                                            "undeliverable",
                                                            "compacted",
+                                                           "archived",
                                                            "unknown"};
 
   Kind kind = Kind::kLag;

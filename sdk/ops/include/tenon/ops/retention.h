@@ -30,10 +30,16 @@ using Retentions = std::map<std::string, Retention>;
 
 /// By broker, without those that do not tell, such as RocketMQ's.
 Retentions topic_retentions(const Cluster& cluster, const TopicConfigs& configs);
+/// Whether the broker keeps messages of the topic beyond its log.
+Result<bool> has_archived_history(const Cluster& cluster,
+                                  const std::string& broker,
+                                  const proto::TopicConfig& config);
 /// The member "retention" of an open object.
 void write_retentions(proto::JsonWriter& out, const Retentions& retentions);
 
-/// Its reserve.time and cleanup.policy, if they came with RocketMQ's store and are without effect.
+/// Brokers give it to a new compacted topic, with the value KEY, unless the request names it.
+inline constexpr const char* kQueueChoiceKey = "queue.choice";
+/// Its attributes of retention and compaction, if they came with RocketMQ's store and are without effect.
 Attributes inherited_attributes(const proto::TopicConfig& config);
 /// The value of reserve.time for "30m", "400d" or "broker". @return kInvalid
 Result<std::string> reserve_time_of(const std::string& retention);

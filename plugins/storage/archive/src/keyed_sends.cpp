@@ -1,0 +1,141 @@
+#include "keyed_sends.h"
+
+#include "policy.h"
+
+#include "tenon/proto/json.h"
+#include "tenon/proto/properties.h"
+#include "tenon/record/convert.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <utility>
+#include <vector>
+
+namespace tenon::archive {
+namespace {
+
+constexpr std::string_view kQueueChoice = "queue.choice";
+
+struct Placement {
+  bool named = false;  ///< the topic has queue.choice=KEY, perhaps from a store of RocketMQ
+  bool by_key = false;
+  bool by_priority = false;
+  std::int64_t read_queues = 0;
+  std::int64_t write_queues = 0;
+};
+
+Placement placement_of(std::string_view json) {
+  const auto document = proto::JsonDocument::parse(json);
+  const proto::JsonNode root = document ? document.value().root() : proto::JsonNode();
+  const bool named = root["attributes"][kQueueChoice].string() == "KEY";
+  return {.named = named,
+          .by_key = named && root["attributesInForce"][kQueueChoice].string() == "KEY",
+          .by_priority = root["attributes"]["message.type"].string() == "PRIORITY",
+          .read_queues = root["readQueueNums"].integer().value_or(0),
+          .write_queues = root["writeQueueNums"].integer().value_or(0)};
+}
+
+/// As they will be stored: the messages of a batch get its key only if none has its own.
+std::vector<std::string_view> keys_in(const tenon_record& send) {
+  std::vector<std::string_view> keys;
+  if ((send.flags & TENON_RECORD_BATCH) != 0) {
+    bool own = false;
+    proto::BatchReader batch(std::as_bytes(plugin::bytes(send.body)));
+    for (proto::BatchEntry entry; batch.next(entry);) {
+      keys.push_back(compaction_key(entry.properties));
+      own = own || proto::find_property(entry.properties, proto::prop::kKeys).has_value();
+    }
+    if (own) {
+      return keys;
+    }
+  }
+  return {compaction_key(record::text_of(send.properties))};
+}
+
+/// The queue that a selector by hash picks, so a producer can batch what belongs together.
+std::uint32_t queue_for_key(std::string_view key, std::int64_t queues) {
+  return static_cast<std::uint32_t>(std::abs(proto::java_hash(key) % queues));
+}
+
+}  // namespace
+
+void declare_queue_choice(const tenon_host_feature& broker) {
+  tenon_attribute attribute{};
+  attribute.size = sizeof attribute;
+  attribute.table = TENON_CONFIG_TOPIC;
+  attribute.key = plugin::str(kQueueChoice);
+  attribute.values = plugin::str("PRODUCER KEY");
+  attribute.neutral = plugin::str("PRODUCER");
+  attribute.flags = TENON_ATTRIBUTE_GUARDED | TENON_ATTRIBUTE_FIXED;
+  broker.declare_attribute(broker.ctx, &attribute);
+}
+
+Result<> check_queue_choice(const tenon_attribute_change& change) {
+  const Placement before = placement_of(plugin::text(change.before));
+  const Placement after = placement_of(plugin::text(change.after));
+  if (!after.by_key) {
+    return ok();
+  }
+  if ((change.before.len != 0 && !before.named) ||
+      !settings_of(plugin::text(change.after)).policy.compacted) {
+    return Error{Errc::kInvalid, "queue.choice=KEY can be set only on a new, compacted topic"};
+  }
+  if (after.by_priority) {
+    return Error{Errc::kInvalid,
+                 "key and priority cannot both choose the queue; create the topic with the "
+                 "attribute queue.choice=PRODUCER"};
+  }
+  if (before.by_key && after.write_queues != before.write_queues) {
+    return Error{Errc::kInvalid,
+                 "the key chooses the queue in this compacted topic, so it keeps its " +
+                     std::to_string(before.write_queues) +
+                     " queues; for another number, send its keys to a new topic"};
+  }
+  if (after.write_queues < 1 || after.read_queues < after.write_queues) {
+    return Error{Errc::kInvalid,
+                 "the key chooses the queue in this compacted topic, so it needs a write queue, "
+                 "and all of them must be readable"};
+  }
+  return ok();
+}
+
+Result<std::uint32_t> KeyedSends::place(feature::Broker& broker, const tenon_record& send) {
+  const std::vector<std::string_view> keys = keys_in(send);
+  if (std::ranges::any_of(keys, &std::string_view::empty)) {
+    return Error{Errc::kInvalid, "each message of a compacted topic needs a key"};
+  }
+  const std::uint32_t queues = queues_of(broker, plugin::text(send.topic));
+  if (queues == 0) {
+    return send.queue_id;
+  }
+  const std::uint32_t queue = queue_for_key(keys.front(), queues);
+  if (std::ranges::any_of(keys, [&](auto key) { return queue_for_key(key, queues) != queue; })) {
+    return Error{Errc::kInvalid,
+                 "the key chooses the queue in this compacted topic, and the keys of this batch "
+                 "belong to several; send them singly, or batch by the hash of the key"};
+  }
+  return queue;
+}
+
+std::uint32_t KeyedSends::queues_of(feature::Broker& broker, std::string_view topic) {
+  const std::scoped_lock lock(mutex_);
+  if (const std::uint64_t now = broker.log().state().config_version;
+      std::exchange(config_version_, now) != now) {
+    queues_.clear();
+  }
+  if (const auto known = queues_.find(topic); known != queues_.end()) {
+    return known->second;
+  }
+  std::string json;
+  const auto put = [](void* ctx, const tenon_kv* pair, std::size_t /*n*/) noexcept {
+    *static_cast<std::string*>(ctx) = plugin::text(pair->value);
+  };
+  const tenon_sink sink{sizeof sink, 0, &json, put};
+  broker.api().config(broker.api().ctx, TENON_CONFIG_TOPIC, plugin::str(topic), &sink);
+  const Placement placement = placement_of(json);
+  const std::int64_t queues =
+      placement.by_key ? std::clamp<std::int64_t>(placement.write_queues, 0, INT32_MAX) : 0;
+  return queues_[std::string(topic)] = static_cast<std::uint32_t>(queues);
+}
+
+}  // namespace tenon::archive
