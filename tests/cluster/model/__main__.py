@@ -11,7 +11,7 @@ from tests import harness
 from tests.cluster.model.checks import CHECKS, Audit
 from tests.cluster.model.drawing import draw
 from tests.cluster.model.findings import Finding
-from tests.cluster.model.model import ARCHIVED
+from tests.cluster.model.model import ARCHIVED, COMPACTED
 from tests.cluster.model.operations import OPERATIONS, VALUES, parse, perform, text_of
 from tests.cluster.model.shapes import Site
 from tests.cluster.model.shrinking import shrink
@@ -31,7 +31,8 @@ def last_release():
 def run(ctx, steps, options, patience):
     """Returns the finding, if there is one, with its place in `stage` and the steps that were begun in `steps`."""
     words = {word for step in steps for word in step}
-    site = Site(ctx, patience, "set-clock" in words, bool({ARCHIVED, "expire"} & words), "cut" in words)
+    archive = bool({ARCHIVED, COMPACTED, "expire", "retain", "archive-down"} & words)
+    site = Site(ctx, patience, "set-clock" in words, archive, "cut" in words)
     with contextlib.closing(World(site, last_release)) as world:
         audit, begun, stage = Audit(world, options.without), [], ""
         try:

@@ -1,15 +1,16 @@
 """The checks. After each sequence every node becomes the master and one is rebuilt; all must agree with the model."""
 
 from tests.cluster.model import operations
-from tests.cluster.model.consumers import MOVED, NO_MESSAGE, PASSED_OVER
+from tests.cluster.model.consumers import MOVED, NO_MESSAGE, NO_OFFSET, PASSED_OVER
 from tests.cluster.model.findings import accepted, expect, require
-from tests.cluster.model.model import ATTRIBUTES, PARENT, QUEUES
+from tests.cluster.model.model import ATTRIBUTES, COMPACTED, PARENT, QUEUES
 from tests.cluster.model.producer import KEY
 from tests.cluster.model.shapes import table
 from tests.harness import remoting
 from tests.harness.workload import name_of
 
-CHECKS = ("tables", "keys", "committed", "probes", "consumers", "rotation", "rebuild")  # that can be left out
+# Those that can be left out.
+CHECKS = ("tables", "keys", "committed", "starts", "compaction", "probes", "consumers", "rotation", "rebuild")
 
 
 def read(client, topic, queue):
@@ -21,7 +22,10 @@ def read(client, topic, queue):
         if following <= at:
             expect(response.code == MOVED, "stuck", f"a pull of {topic}/{queue} at {at} gets {response.ext}")
             break
-        records.update(enumerate(batch, following - len(batch)))
+        if topic == COMPACTED:
+            records.update((record.offset, record) for record in batch)
+        else:
+            records.update(enumerate(batch, following - len(batch)))
         at = following
     return records
 
@@ -36,7 +40,8 @@ class Audit:
     def before(self, step):
         """A deletion would take the evidence with it. This look waits for no message, so as not to prevent a race."""
         if step[0] == "delete" and step[1] in self.model.topics and not self.w.has_last_release():
-            self.site.eventually(lambda: self._glance(self.site.master(), step[1]))
+            glance = self.w.try_reading if self.site.archive_is_down else self.site.eventually
+            glance(lambda: self._glance(self.site.master(), step[1]))
 
     def _glance(self, master, topic):
         with master.client() as c:
@@ -73,6 +78,7 @@ class Audit:
 
     def _restore(self):
         """Afterwards the nodes are alike, all queues are readable, and no message waits."""
+        operations.archive_up(self.w)
         self.w.upgrade()
         for node in self.site.members:
             if not node.options["multi_dispatch"]:
@@ -91,6 +97,10 @@ class Audit:
         self._check_node(node)
         if "committed" in self.checks:
             self.site.eventually(lambda: self._check_committed(node))
+        if "starts" in self.checks:
+            self.site.eventually(lambda: self._check_starts(node))
+        if "compaction" in self.checks and COMPACTED in self.model.topics and not self.w.clocks_were_wrong:
+            self.site.eventually(lambda: self._check_compaction(node))
         if "probes" in self.checks:
             for topic in list(self.model.topics):
                 for queue in range(QUEUES):
@@ -138,6 +148,31 @@ class Audit:
         if "keys" in self.checks:
             for name in set(map(name_of, client.query(topic, KEY)[1])) - self.model.topics[topic].names():
                 raise self.model.ghost(name, f"a key query of {topic}")
+
+    def _has_left(self, name, log_start):
+        """Whether only the archive has it."""
+        message = self.model.messages[name]
+        return self.model.outlives_log(message) and message.position < log_start
+
+    def _check_starts(self, node):
+        """A new consumer group begins before every key of a compacted topic, and else not in the archive."""
+        log_start = node.status()["log"]["min"]
+        for topic, life in self.model.topics.items():
+            for queue_id, queue in enumerate(life.queues):
+                names = {"consumerGroup": "new", "topic": topic, "queueId": queue_id}
+                response = accepted(node.call(remoting.QUERY_OFFSET, names), "an offset query", (0, NO_OFFSET))
+                start = response.ext["offset"] if response.code == 0 else None
+                if topic == COMPACTED or any(self._has_left(name, log_start) for name in queue.placed.values()):
+                    wanted = "0" if topic == COMPACTED else None
+                    expect(start == wanted, "start", f"a new consumer group begins {topic}/{queue_id} at {start}")
+
+    def _check_compaction(self, node):
+        log_start = node.status()["log"]["min"]
+        with node.client() as c:
+            names = [name for queue in range(QUEUES) for name in self._served(c, COMPACTED, queue).values()]
+        stale = [name for name in names if self.model.is_superseded(self.model.messages[name], surely=True)]
+        stale = [name for name in stale if self._has_left(name, log_start)]
+        expect(not stale, "not-compacted", f"{COMPACTED} still has {stale}")
 
     def _check_lite_topics(self, client):
         """Until it is freed, an LMQ may begin with messages of a deleted parent, which subscribers do not get."""

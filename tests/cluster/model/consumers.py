@@ -4,7 +4,7 @@ import contextlib
 import json
 
 from tests.cluster.model.findings import NotYet, accepted, expect, require
-from tests.cluster.model.model import PARENT
+from tests.cluster.model.model import COMPACTED, PARENT
 from tests.harness import pop_client, remoting
 from tests.harness.guarded import heartbeat
 from tests.harness.lite_client import NAME
@@ -71,6 +71,8 @@ class Puller:
                 left -= 1
             self.positions[topic, queue] = int(response.ext["nextBeginOffset"])
             if response.code == MOVED:
+                moved_on = topic == COMPACTED and self.positions[topic, queue] > at and response.ext["minOffset"] != "0"
+                require(not moved_on, "illegal", f"compaction has made offset {at} of {topic}/{queue} illegal")
                 self._commit(topic, queue)
             if response.code == NO_MESSAGE:
                 self._require_none_skipped(topic, queue, at)

@@ -2,7 +2,7 @@
 
 import random
 
-from tests.cluster.model.model import ARCHIVED, PARENT
+from tests.cluster.model.model import ARCHIVED, COMPACTED, PARENT
 from tests.cluster.model.operations import OPERATIONS, VALUES
 from tests.cluster.model.shapes import SIZES
 
@@ -15,11 +15,17 @@ COMPANIONS = {
 }  # without which they would show little
 
 
-def draw_values(rng, shape):
+def is_about_archive(seed):
+    """A third of the seeds."""
+    return seed % 6 in (0, 5)
+
+
+def draw_values(rng, shape, archive):
     def some(values):
         return [rng.choice(values) for _ in range(rng.choice((1, 1, 2)))]
 
-    topics = some([*VALUES["topic"], PARENT])
+    usual = [topic for topic in VALUES["topic"] if topic != COMPACTED]
+    topics = some(["A", "Batches", ARCHIVED, COMPACTED, COMPACTED] if archive else [*usual, PARENT])
     return {
         **VALUES,
         **{kind: some(VALUES[kind]) for kind in ("queue", "kind", "group")},
@@ -51,8 +57,12 @@ def draw(seed, without=()):
     """without: names of operations and values. Leaving some out does not change the other steps."""
     rng = random.Random(seed)
     shape = rng.choice(VALUES["shape"])
-    values = draw_values(rng, shape)
+    values = draw_values(rng, shape, is_about_archive(seed))
     of_clients, on_nodes = draw_names(rng, shape, values)
+    if is_about_archive(seed):
+        values["kind"].append("plain")  # what waits may expire before it is archived
+        on_nodes += ["expire"] * 2 + ["retain"] * 2 * (set(values["topic"]) != {COMPACTED})
+        on_nodes += ["archive-down", "archive-down", "archive-up"] * (rng.random() < 0.6)
     steps = []
     for _ in range(rng.randrange(16, 40)):
         if rng.random() < NODE_STEPS:

@@ -6,12 +6,14 @@ import dataclasses
 from tests.cluster.model.findings import Finding, expect, require
 
 QUEUES = 2
-PARENT, ARCHIVED, PROBE = "Lite", "Archived", "Probe"
+PARENT, ARCHIVED, COMPACTED, PROBE = "Lite", "Archived", "Compacted", "Probe"
+RETENTIONS = {"long": "+reserve.time=9600", "broker": "+reserve.time=-1", "short": "+reserve.time=1s"}
 ATTRIBUTES = {
     "A": "",
     "B": "",
     "Batches": "+queue.type=BatchCQ",
-    ARCHIVED: "+reserve.time=9600",
+    ARCHIVED: RETENTIONS["long"],
+    COMPACTED: "+cleanup.policy=COMPACTION",
     PARENT: "+message.type=LITE",
     PROBE: "",
 }
@@ -26,7 +28,12 @@ class Message:
     queue: int
     position: int = None  # in the commit log; None if the send has no known outcome
     half_offset: int = None
+    key: str = None  # in the compacted topic
     fate: str = "was sent to another queue"  # why it must not turn up where the model lacks it
+
+    @property
+    def waits(self):
+        return self.name.endswith(("delayed", "scheduled", "half"))
 
 
 @dataclasses.dataclass
@@ -49,6 +56,9 @@ class Topic:
     queues: list = dataclasses.field(default_factory=lambda: [Queue() for _ in range(QUEUES)])
     halves: list = dataclasses.field(default_factory=list)  # of open transactions
     lite: dict = dataclasses.field(default_factory=dict)  # lite topic: names, in order
+    retention: str = "broker"
+    archived_from: int = 0  # with a long retention, the position at which the log began when it was set
+    exposed: set = dataclasses.field(default_factory=set)  # were there while the retention was short
 
     def names(self):
         return set(self.halves).union(*(queue.names() for queue in self.queues))
@@ -92,7 +102,16 @@ class Model:
         placed[offset] = message.name
 
     def delete_topic(self, topic):
-        self._delete(self.topics.pop(topic).names(), "topic")
+        self._delete(self.topics[topic].names(), "topic")
+        del self.topics[topic]
+
+    def set_retention(self, topic, retention):
+        life = self.topics[topic]
+        if life.retention == "short":
+            life.exposed |= life.names()
+        if life.retention != "long":
+            life.archived_from = self.log_start
+        life.retention = retention
 
     def delete_lite_topic(self, lite):
         self._delete(self.topics[PARENT].lite.pop(lite), "lite topic")
@@ -103,12 +122,26 @@ class Model:
 
     def may_be_missing(self, name):
         message = self.messages[name]
-        return message.position is None or (message.position < self.log_start and not self.outlives_log(message))
+        life = self.topics[message.topic]
+        if message.position is None or life.retention == "short" or name in life.exposed:
+            return True
+        return message.position < self.log_start and (not self.outlives_log(message) or self.is_superseded(message))
 
-    @staticmethod
-    def outlives_log(message):
+    def outlives_log(self, message):
         """What still waits when its segment expires has not reached the archive."""
-        return message.topic == ARCHIVED and not message.name.endswith(("delayed", "scheduled", "half"))
+        life = self.topics[message.topic]
+        is_archived = life.retention == "long" and message.position is not None
+        return is_archived and message.position >= life.archived_from and not message.waits
+
+    def is_superseded(self, message, surely=False):
+        """By a later message of its key, or unless `surely` by one whose send has no known outcome."""
+        if message.key is None:
+            return False
+        queue = self.queue_of(message)
+        at = min((offset for offset, name in queue.placed.items() if name == message.name), default=-1)
+        later = {name for offset, name in queue.placed.items() if offset > at}
+        later |= set() if surely else queue.possible - set(queue.placed.values())
+        return any(self.messages[name].key == message.key for name in later)
 
     def ghost(self, name, where):
         fate = self.messages[name].fate if name in self.messages else "was never sent"

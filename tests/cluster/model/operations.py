@@ -6,20 +6,22 @@ names, and starts nodes if there is no master. One that makes no sense at its pl
 
 import collections
 import functools
+import time
 
 from tests.cluster.model.consumers import LITE_TOPICS
 from tests.cluster.model.findings import expect
-from tests.cluster.model.model import ARCHIVED, PARENT
+from tests.cluster.model.model import ARCHIVED, COMPACTED, PARENT, RETENTIONS
 from tests.cluster.model.producer import WAITING
-from tests.cluster.model.shapes import DERIVED, KEPT_HOURS, SIZES
-from tests.harness import lite_client
+from tests.cluster.model.shapes import DERIVED, KEPT_HOURS, SIZES, table
+from tests.harness import lite_client, remoting, topic_fields
 from tests.harness.archive_site import CLEAN_LOG, DELETE_TOPIC
 from tests.harness.pair import SEGMENT, lose_tail
 
 RESET, CLEAN_UNUSED = 222, 316
 # The values of each kind of argument, the simplest first.
 VALUES = {
-    "topic": ("A", "B", "Batches", ARCHIVED, PARENT),
+    "topic": ("A", "B", "Batches", ARCHIVED, PARENT, COMPACTED),
+    "retention": tuple(RETENTIONS),
     "queue": (0, 1),
     "kind": ("plain", "batch", "large", *WAITING),
     "count": (1, 2, 3, 5, 8, 13),
@@ -103,7 +105,7 @@ def wait(w):
 @operation("topic width")
 def create(w, topic, width):
     """Or shrink, or widen."""
-    if w.topic(topic).width != width:
+    if w.topic(topic).width != width and topic != COMPACTED:
         w.producer.put_topic(topic, width)
 
 
@@ -146,14 +148,14 @@ def consumer_of(w, group, topic):
 @operation("group topic count", weight=4)
 def consume(w, group, topic, count):
     if consumer := consumer_of(w, group, topic):
-        w.site.persist(lambda: (consumer.take(topic, count), consumer.settle()))
+        w.try_reading(lambda: (consumer.take(topic, count), consumer.settle()))
 
 
 @operation("group topic count")
 def hold(w, group, topic, count):
     """Neither commits nor acknowledges."""
     if consumer := consumer_of(w, group, topic):
-        w.site.persist(lambda: consumer.take(topic, count))
+        w.try_reading(lambda: consumer.take(topic, count))
 
 
 @operation()
@@ -176,6 +178,7 @@ def reset(w, group, topic, target):
         return
     life = w.model.topics[topic]
     fields = {"group": consumer.group, "topic": topic, "timestamp": 0 if target == "start" else -1, "isForce": "true"}
+    archive_up(w)  # a reset searches it
     w.site.call(RESET, fields)
     consumer.forget(topic)
     names = set().union(*(queue.names() for queue in life.queues[: None if topic == PARENT else life.width]))
@@ -314,7 +317,7 @@ def power_cut(w):
 
 @node_operation()
 def expire(w):
-    """All that was sent so far leaves every log."""
+    """All that was sent so far leaves every log. While the archive is down, the logs only get their chance."""
     if w.clocks_were_wrong:
         return
     w.upgrade()
@@ -331,8 +334,42 @@ def expire(w):
             start = node.status()["log"]["min"]
             expect(start > end - end % SEGMENT, "not-expired", f"the log of {node} begins at {start}, before {end}")
 
-    w.site.persist(expired)
+    if w.site.archive_is_down:
+        for _ in range(5):
+            w.try_reading(expired)
+            time.sleep(0.2)
+    else:
+        w.site.persist(expired)
     w.site.keep_log(KEPT_HOURS)
+
+
+@node_operation("topic retention", weight=0)
+def retain(w, topic, retention):
+    if topic in (PARENT, COMPACTED):
+        return
+    fields = dict(topic_fields(topic, w.topic(topic).width), attributes=RETENTIONS[retention])
+    w.upgrade()
+    w.gather()
+    w.site.call(remoting.UPDATE_TOPIC, fields)
+
+    def known():
+        values = [table(node, "topics").get(topic, {}).get("attributes", {}) for node in w.site.members]
+        expect(all(one == values[0] for one in values), "behind", f"the nodes have the attributes {values}")
+
+    w.site.persist(known)
+    w.note_expiry()
+    w.model.set_retention(topic, retention)
+
+
+@node_operation(weight=0)
+def archive_down(w):
+    w.upgrade()
+    w.site.set_archive(down=True)
+
+
+@node_operation(weight=0)
+def archive_up(w):
+    w.site.set_archive(down=False)
 
 
 @node_operation(weight=0)

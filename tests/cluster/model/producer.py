@@ -2,8 +2,8 @@
 
 import struct
 
-from tests.cluster.model.findings import accepted
-from tests.cluster.model.model import ATTRIBUTES, PROBE, QUEUES, Topic
+from tests.cluster.model.findings import accepted, require
+from tests.cluster.model.model import ARCHIVED, ATTRIBUTES, COMPACTED, PROBE, QUEUES, Topic
 from tests.harness import remoting, topic_fields
 from tests.harness.lite_client import NAME
 from tests.harness.pair import SEGMENT
@@ -11,6 +11,7 @@ from tests.harness.workload import END_TRANSACTION, HALF
 
 STORED = (0, 10, 11, 12)  # the last three on the master alone
 KEY = "key"
+KEYS_OF_QUEUE = ("bdf", "ace")  # in the compacted topic; the last is for messages that wait
 WAITING = {
     "delayed": {"DELAY": "1"},
     "scheduled": {"TIMER_DELAY_MS": "1000"},
@@ -23,7 +24,9 @@ def body_of(message):
 
 
 def properties_of(message, more):
-    return {"UNIQ_KEY": f"id-{message.name}", "KEYS": KEY, **more}
+    """Some clients put a blank behind a key."""
+    keys = message.key + " " * message.name.startswith("1") if message.key else KEY
+    return {"UNIQ_KEY": f"id-{message.name}", "KEYS": keys, **more}
 
 
 def batch_entry(message):
@@ -45,7 +48,8 @@ class Producer:
             accepted(master.call(remoting.UPDATE_TOPIC, fields), f"the creation of {topic}")
 
         self.site.persist(put)
-        self.model.topics.setdefault(topic, Topic()).width = width
+        new = Topic(retention="long" if topic in (ARCHIVED, COMPACTED) else "broker")
+        self.model.topics.setdefault(topic, new).width = width
 
     def send(self, topic, queue, kind="plain", count=1, lite=None):
         """Returns the messages. An attempt that fails is not repeated with the same ones."""
@@ -59,18 +63,22 @@ class Producer:
         with self.site.master().client() as c:
             messages = [self.model.new_message(kind, topic, queue_id) for _ in range(size)]
             first, names = messages[0], [m.name for m in messages]
+            for number, message in enumerate(messages if topic == COMPACTED else (), len(self.model.messages) - size):
+                message.key = KEYS_OF_QUEUE[queue_id][-1 if message.waits else number % 2]
+            named = 1 - queue_id if topic == COMPACTED else queue_id  # there the key decides
             queue.possible.update(names if kind != "half" else ())
             if lite:
                 life.lite.setdefault(lite, []).append(first.name)
             if kind == "batch":
-                header = c.send_header(topic, queue_id, batch=True)
+                header = c.send_header(topic, named, batch=True)
                 response = c.call(remoting.SEND_BATCH, header, b"".join(map(batch_entry, messages)))
             else:
                 properties = properties_of(first, {NAME: lite} if lite else WAITING.get(kind, {}))
-                response = c.send(topic, body_of(first), queue_id, properties, sys_flag=HALF * (kind == "half"))
+                response = c.send(topic, body_of(first), named, properties, sys_flag=HALF * (kind == "half"))
         accepted(response, f"a send to {topic}", STORED)
         queue.possible.difference_update(names)
-        offset = int(response.ext["queueOffset"])
+        offset, chosen = int(response.ext["queueOffset"]), int(response.ext["queueId"])
+        require(chosen == queue_id, "misplaced", f"{first.name} is acknowledged in {topic}/{chosen}, not in {queue_id}")
         for i, message in enumerate(messages):
             message.position = int(response.ext["msgId"].split(",")[0][-16:], 16)
             if kind == "half":

@@ -94,7 +94,9 @@ class Site:
         except IndexError:
             self.ports = [free_port(), *(free_port((0, -2, 1)) for _ in range(3))]
         self.namesrv = Names(ctx, self.ports[0])
-        config = merged(Bucket(ctx).config() if archive else {}, CONFIG)
+        self.bucket, self.outage = Bucket(ctx) if archive else None, contextlib.ExitStack()
+        self.archive_is_down = False
+        config = merged(self.bucket.config(merge_every="500ms") if archive else {}, CONFIG)
         self.nodes = {i: Node(ctx, i, self.namesrv, self.ports[i], config) for i in (1, 2, 3)}
         for node in self.nodes.values():
             node.config["storage"]["options"] = dict(node.options)
@@ -291,6 +293,12 @@ class Site:
         self.head.remove("config/role.json", "config/role.json.bak")
         self.namesrv.kill()
         self._configure()
+
+    def set_archive(self, down):
+        self.outage.close()
+        if down:
+            self.outage.enter_context(self.bucket.outage())
+        self.archive_is_down = down
 
     def keep_log(self, hours):
         for node in self.members:

@@ -1,13 +1,14 @@
 """The brokers, their clients and the model, and the steps that keep them together."""
 
+import contextlib
 import json
 from pathlib import Path
 
 from tests.cluster.model import consumers
-from tests.cluster.model.findings import expect
-from tests.cluster.model.model import ARCHIVED, PARENT, PROBE, Group, Model
+from tests.cluster.model.findings import NotYet, expect
+from tests.cluster.model.model import ARCHIVED, COMPACTED, PARENT, PROBE, Group, Model
 from tests.cluster.model.producer import Producer
-from tests.harness import cluster
+from tests.harness import GONE, cluster
 from tests.harness.workload import name_of
 
 UPDATE_GROUP, DELETE_GROUP = 200, 207
@@ -32,7 +33,10 @@ class World:
     def topic(self, name):
         """Its present life, which begins now if it has none."""
         if name not in self.model.topics:
-            if name == ARCHIVED or (name == PARENT and self.site.is_cut):  # every node must know of the attribute
+            if name == COMPACTED:
+                self.upgrade()  # the last release lets the producer choose the queue
+            # Every node must know of the attribute.
+            if name in (ARCHIVED, COMPACTED) or (name == PARENT and self.site.is_cut):
                 self.gather()
             self.producer.put_topic(name)
         return self.model.topics[name]
@@ -56,6 +60,15 @@ class World:
             consumer.close()
         self.site.call(DELETE_GROUP, {"groupName": name, "removeOffset": "true"})
         del self.model.groups[name]
+
+    def try_reading(self, attempt):
+        """While the archive is down a read may fail, but what it returns counts."""
+        if not self.site.archive_is_down:
+            self.site.persist(attempt)
+            return
+        self.site.master()
+        with contextlib.suppress(NotYet, *GONE):
+            attempt()
 
     def has_lite_topics(self):
         return self.site.master().options["multi_dispatch"]
