@@ -19,7 +19,7 @@ from tests.cluster.model.world import World
 from tests.compat.releases import COMMITS, built_bin
 from tests.harness import cluster, runner
 
-QUICK_SEEDS = (1, 2, 8, 10, 25, 44, 103, 118, 981)  # most of them find a fault of release 1.2.0
+QUICK_SEEDS = (1, 2, 8, 10, 25, 42, 44, 48, 103, 118, 981)  # most of them find a fault of release 1.2.0
 FULL_SEEDS = 100
 
 
