@@ -3,19 +3,23 @@ include(bucket.cmake)
 tenon_library(archive_format LAYER 4
   PUBLIC tenon::archive_bucket tenon::proto tenon::store_common
   EXTERNAL_PRIVATE ${TENON_ZSTD}
-  SOURCES src/catalog.cpp src/codec.cpp src/inventory.cpp src/object.cpp
-  HEADERS include/tenon/archive/catalog.h include/tenon/archive/inventory.h include/tenon/archive/object.h)
+  SOURCES src/catalog.cpp src/codec.cpp src/inventory.cpp src/object.cpp src/positions.cpp
+  HEADERS include/tenon/archive/catalog.h include/tenon/archive/inventory.h include/tenon/archive/object.h
+    include/tenon/archive/positions.h)
 
 tenon_library(archive LAYER 5
   PUBLIC tenon::archive_format tenon::feature_common
   EXTERNAL_PRIVATE OpenSSL::Crypto
   SOURCES
     src/cache.cpp
+    src/jobs.cpp
     src/keyed_sends.cpp
     src/markers.cpp
     src/merge.cpp
+    src/merge_jobs.cpp
     src/options.cpp
     src/output.cpp
+    src/overdue.cpp
     src/policy.cpp
     src/read_queue.cpp
     src/read_search.cpp
@@ -23,6 +27,7 @@ tenon_library(archive LAYER 5
     src/service.cpp
     src/topics.cpp
     src/upload.cpp
+    src/upload_jobs.cpp
     src/writer.cpp)
 tenon_add_builtin_plugin(tenon.archive
   LIB tenon::archive ENTRY src/entry.cpp ENTRY_SYMBOL tenon_entry_archive)

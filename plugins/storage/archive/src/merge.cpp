@@ -1,5 +1,6 @@
 #include "merge.h"
 
+#include "jobs.h"
 #include "policy.h"
 
 #include "tenon/base/endian.h"
@@ -16,6 +17,8 @@ namespace {
 
 using Objects = std::span<const ObjectPtr>;
 using RecordFilter = std::function<bool(const proto::MessageView&)>;
+
+constexpr std::size_t kDownloadsAtOnce = 16;
 
 bool are_tombstones_ripe(const Context& context, const Compaction& state) {
   return state.seen_ms <= context.broker.trusted_ms() - context.options.keep_tombstones_ms;
@@ -110,25 +113,73 @@ Result<T> read_or_give_up(const Output& output, const std::function<Result<T>()>
   return T{};
 }
 
-/// In the order of queues and offsets.
+/// An object that was fetched with one request. If that has failed for its damage, each part is asked
+/// for by itself, since some may be sound.
+class Download final : public Bucket {
+ public:
+  Result<> fetch(const Output& output, const Object& object) {
+    TENON_TRY(output.check_leads());
+    bucket_ = &output.context().bucket;
+    if (auto whole = bucket_->get(object.name, 0, object.stored_bytes())) {
+      content_ = std::move(whole.value());
+    } else if (whole.error().code != Errc::kNotFound && whole.error().code != Errc::kCorrupt) {
+      return whole.error();
+    }
+    return ok();
+  }
+  /// A part that is damaged here is read from the bucket again.
+  template <class T>
+  Result<T> read(const Output& output, const std::function<Result<T>(Bucket&)>& from) {
+    if (Result<T> part = from(*this)) {
+      return part;
+    }
+    return read_or_give_up<T>(output, [&] { return from(*bucket_); });
+  }
+
+  Result<std::string> get(const std::string& name, std::uint64_t at, std::uint64_t bytes) override {
+    if (at > content_.size() || bytes > content_.size() - at) {
+      return Error{Errc::kCorrupt, name + " is too short"};
+    }
+    return content_.substr(at, bytes);
+  }
+  Result<> put(const std::string& /*name*/, std::string_view /*content*/) override {
+    return only_get();
+  }
+  Result<std::vector<ListedObject>> list(const std::string& /*prefix*/) override {
+    return only_get();
+  }
+  Result<> remove(const std::string& /*name*/) override { return only_get(); }
+
+ private:
+  static Error only_get() { return Error{Errc::kUnsupported, "a download can only be read"}; }
+
+  Bucket* bucket_ = nullptr;
+  std::string content_{};
+};
+
+/// In the order of queues and offsets. The objects are in memory together.
 Result<> for_each_record(
     const Output& output,
     Objects objects,
     const std::function<void(const proto::MessageView&, std::string_view)>& use) {
-  std::multimap<std::uint32_t, std::pair<const Object*, BlockPlace>> blocks;
-  for (const ObjectPtr& object : objects) {
-    const auto read = [&] { return read_index(output.context().bucket, *object); };
-    TENON_TRY(const auto index, read_or_give_up<ObjectIndex>(output, read));
+  std::vector<Download> downloads(objects.size());
+  TENON_TRY(in_parallel(objects.size(), kDownloadsAtOnce, [&](std::size_t i) {
+    return downloads[i].fetch(output, *objects[i]);
+  }));
+  std::multimap<std::uint32_t, std::pair<std::size_t, BlockPlace>> blocks;
+  for (std::size_t i = 0; i < objects.size(); ++i) {
+    const auto read = [&](Bucket& from) { return read_index(from, *objects[i]); };
+    TENON_TRY(const auto index, downloads[i].read<ObjectIndex>(output, read));
     for (const BlockPlace& place : index.blocks) {
-      blocks.emplace(place.queue_id, std::pair(object.get(), place));
+      blocks.emplace(place.queue_id, std::pair(i, place));
     }
   }
   for (const auto& one : blocks) {
     const auto& place = one.second;
-    const auto read = [&] {
-      return read_block(output.context().bucket, *place.first, place.second);
+    const auto read = [&](Bucket& from) {
+      return read_block(from, *objects[place.first], place.second);
     };
-    TENON_TRY(const auto block, read_or_give_up<Block>(output, read));
+    TENON_TRY(const auto block, downloads[place.first].read<Block>(output, read));
     for (const BlockRecord& record : block.records) {
       use(block.view_of(record), block.bytes_of(record));
     }
@@ -168,7 +219,7 @@ Result<std::vector<ObjectPtr>> rewrite(Output& output,
       rewritten.push_back(run.front());
       continue;
     }
-    ObjectBuilder builder(output.context().options.object_bytes);
+    ObjectBuilder builder(total(run, &Object::record_bytes));
     std::uint64_t unread = total(run, &Object::messages);
     const auto copy = [&](const proto::MessageView& record, std::string_view bytes) {
       const Span span = span_of(record);
@@ -200,8 +251,13 @@ Result<> compact(Output& output, std::string_view topic, ArchivedTopic& entry) {
     }
   };
   std::size_t end = state.clean_objects;
-  for (; end < objects.size() && last.has_room(objects[end]->messages); ++end) {
-    TENON_TRY(for_each_record(output, objects.subspan(end, 1), note));
+  while (end < objects.size() && last.has_room(objects[end]->messages)) {
+    Objects run = next_run(objects.subspan(end), output.context().options, {});
+    while (!last.has_room(total(run, &Object::messages))) {
+      run = run.first(run.size() - 1);
+    }
+    TENON_TRY(for_each_record(output, run, note));
+    end += run.size();
   }
   const std::int64_t now_ms = output.context().host.wall_ms();
   const bool ripe = are_tombstones_ripe(output.context(), state);

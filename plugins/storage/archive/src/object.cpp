@@ -35,6 +35,10 @@ std::int64_t Object::last_ms() const {
   return std::ranges::max(spans, {}, &Span::last_ms).last_ms;
 }
 
+const Part& ObjectIndex::page_for(std::uint32_t hash) const {
+  return pages[page_of(hash, pages.size())];
+}
+
 proto::MessageView Block::view_of(const BlockRecord& record) const {
   return proto::decode_message(as_bytes(bytes_of(record))).value();
 }
@@ -154,12 +158,12 @@ Result<std::vector<std::uint32_t>> find_blocks(Bucket& bucket,
                                                const Object& object,
                                                const ObjectIndex& index,
                                                std::uint32_t hash) {
-  const Part& page = index.pages[page_of(hash, index.pages.size())];
-  TENON_TRY(const std::string plain, read_part(bucket, object, page));
+  TENON_TRY(const std::string plain, read_part(bucket, object, index.page_for(hash)));
   return in_object(object.name, parse_page(plain, hash, index.blocks.size()));
 }
 
-ObjectBuilder::ObjectBuilder(std::size_t expected_bytes) {
+ObjectBuilder::ObjectBuilder(std::size_t expected_bytes, std::vector<std::uint64_t> hashes)
+    : hashes_(std::move(hashes)) {
   Encoder head;
   head.put(kObjectMagic, kFormatVersion);
   content_.reserve(expected_bytes + expected_bytes / 4);  // growing would hold it twice

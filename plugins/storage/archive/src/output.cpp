@@ -19,7 +19,16 @@ Output::Output(const Context& context, const Markers& markers, std::uint64_t lea
       markers_(markers),
       lead_(lead),
       root_(root.empty() ? prefix_of(context) + random_id() + "/" : std::move(root)),
-      writer_(random_id()) {}
+      writer_(random_id()),
+      writers_(*this) {}
+
+Output::Output(const Output* writers)
+    : context_(writers->context_),
+      markers_(writers->markers_),
+      lead_(writers->lead_),
+      root_(writers->root_),
+      writer_(writers->writer_),
+      writers_(*writers) {}
 
 std::string Output::prefix_of(const Context& context) {
   return fmt::format("v1/{}/{}/",
@@ -28,7 +37,7 @@ std::string Output::prefix_of(const Context& context) {
 }
 
 Result<> Output::check_leads() const {
-  if (!markers_.leads(lead_)) {
+  if (!markers_.leads(lead_) || cancelled_ || writers_.cancelled_) {
     return Error{Errc::kNotLeader, "this broker is not the master any more"};
   }
   return ok();
@@ -51,8 +60,20 @@ Result<> Output::check_location() const {
   return ok();
 }
 
+/// S3 has no mount that could go between two puts, so there one check serves many.
+Result<> Output::check_location_for_data() const {
+  constexpr std::int64_t kLocatedMs = 10'000;
+  if (context_.steady_ms() >= writers_.located_until_ms_) {
+    TENON_TRY(check_location());
+    if (context_.options.bucket.location.starts_with("s3://")) {
+      writers_.located_until_ms_ = context_.steady_ms() + kLocatedMs;
+    }
+  }
+  return ok();
+}
+
 Result<> Output::put(const std::string& name, std::string_view content) {
-  TENON_TRY(check_location());
+  TENON_TRY(is_catalog_name(name) ? check_location() : check_location_for_data());
   TENON_TRY(check_leads());
   names_.insert(name);
   TENON_TRY(context_.bucket.put(name, content));
@@ -64,10 +85,19 @@ Result<> Output::put(const std::string& name, std::string_view content) {
 Result<ObjectPtr> Output::put_object(std::string_view topic, ObjectBuilder& builder) {
   const std::string_view content = builder.finish();
   Object object = builder.object();
-  object.name = fmt::format(
-      "{}topics/{}/{:020}-{}-{}", root_, name_part(topic), object.first_phys, writer_, ++objects_);
+  object.name = fmt::format("{}topics/{}/{:020}-{}-{}",
+                            root_,
+                            name_part(topic),
+                            object.first_phys,
+                            writer_,
+                            ++writers_.objects_);
   TENON_TRY(put(object.name, content));
   return std::make_shared<const Object>(std::move(object));
+}
+
+Result<> Output::put_position_map(PositionMapBuilder builder) {
+  const auto [name, content] = builder.finish();
+  return put(fmt::format("{}{}-{}-{}", root_, name, writer_, ++writers_.objects_), content);
 }
 
 Result<CatalogName> Output::put_catalog(std::uint64_t sequence, std::string_view content) {

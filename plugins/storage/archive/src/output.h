@@ -3,30 +3,38 @@
 
 #include "markers.h"
 
+#include "tenon/archive/positions.h"
+
 #include <set>
 #include <string>
 
 namespace tenon::archive {
 
-/// Thread: the writer's.
+/// The writer has one, and each of its jobs. Thread: that of its owner.
 class Output {
  public:
   /// @param root  of the archive; empty to begin a new one
   Output(const Context& context, const Markers& markers, std::uint64_t lead, std::string root);
+  /// For a job. Its names are its own, so that no catalog retires them while it runs.
+  explicit Output(const Output* writers);
 
   /// Where the archives of this broker group are.
   static std::string prefix_of(const Context& context);
 
   const Context& context() const { return context_; }
   const std::string& root() const { return root_; }
+  /// Thread: any. Makes check_leads() fail; the writer's does so for its jobs too.
+  void cancel() { cancelled_ = true; }
   Result<> check_leads() const;
   Result<> check_location() const;
   Result<ObjectPtr> put_object(std::string_view topic, ObjectBuilder& builder);
   Result<CatalogName> put_catalog(std::uint64_t sequence, std::string_view content);
+  Result<> put_position_map(PositionMapBuilder builder);
   /// What the bucket may have and no catalog has retired. A put may succeed and report an error.
   std::set<std::string>& names() { return names_; }
 
  private:
+  Result<> check_location_for_data() const;
   Result<> put(const std::string& name, std::string_view content);
 
   const Context& context_;
@@ -34,7 +42,10 @@ class Output {
   const std::uint64_t lead_;
   const std::string root_;
   const std::string writer_;
-  std::uint64_t objects_ = 0;
+  const Output& writers_;  ///< may be this one; its two counters are those of all
+  mutable std::atomic<std::uint64_t> objects_{0};
+  mutable std::atomic<std::int64_t> located_until_ms_{0};
+  std::atomic<bool> cancelled_{false};
   std::set<std::string> names_{};
 };
 

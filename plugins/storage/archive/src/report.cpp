@@ -93,6 +93,7 @@ void put_topic_metrics(const Service& service,
 
 std::string problem_report(const Service& service) {
   std::string problem = service.problem();
+  problem = problem.empty() ? service.overdue.problem() : problem;
   if (!service.rejects_sends()) {
     return problem;
   }
@@ -133,6 +134,9 @@ void put_metrics(const Service& service, const tenon_metric_sink& out) {
   gauge("tenon_archive_failing",
         "1 while uploads, merges or deletions fail, or the catalog cannot be read.",
         service.problem().empty() ? 0 : 1);
+  gauge("tenon_archive_upload_overdue_seconds",
+        "For how long the earliest upload has been due that no catalog has yet.",
+        static_cast<std::uint64_t>(service.overdue.late_ms() / 1000));
   gauge("tenon_archive_held_bytes",
         "Full segments that cannot expire before they are archived.",
         service.held_bytes());

@@ -33,6 +33,7 @@ void Service::stop() {
       thread->join();
     }
   }
+  writer_.reset();
   cache.stop();
 }
 
@@ -82,6 +83,7 @@ void Service::run_ticker() {
   for (std::int64_t took_ms = 0; sleep(std::clamp<std::int64_t>(10 * took_ms, kTickMs, 5000));) {
     const std::int64_t began_ms = context.steady_ms();
     const auto done = without_exceptions([&]() -> Result<> {
+      overdue.log_change();
       markers.repeat();
       topics.refresh_if_due();
       return ok();
@@ -132,7 +134,7 @@ Result<> Service::bucket_step() {
         return ok();
       }
     }
-    writer_.emplace(context, markers, topics, known);
+    writer_.emplace(context, markers, topics, overdue, known);
   }
   return writer_->step();
 }

@@ -41,6 +41,7 @@ class Service {
   const Context context;
   Markers markers{context};
   Topics topics{context, markers};
+  Overdue overdue{context, markers};
   Cache cache{context};
   Reader reader{context, topics, cache};
 

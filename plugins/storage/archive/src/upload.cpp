@@ -16,10 +16,16 @@ constexpr std::size_t kEntriesAtOnce = 128;
 
 class TopicUpload {
  public:
-  TopicUpload(Output& output, const Topic& topic, ArchivedTopic& entry, UploadOutcome& outcome)
+  TopicUpload(Output& output,
+              const Topic& topic,
+              std::uint64_t expected_bytes,
+              ArchivedTopic& entry,
+              UploadOutcome& outcome)
       : output_(output),
         context_(output.context()),
         topic_(topic),
+        tag_(topic_tag(topic.name)),
+        expected_bytes_(std::min(expected_bytes, context_.options.object_bytes)),
         entry_(entry),
         outcome_(outcome) {}
 
@@ -137,12 +143,21 @@ class TopicUpload {
         return i > 0 || skip_damage(at);
       }
       if (!builder_) {
-        builder_.emplace(context_.options.object_bytes);
+        builder_.emplace(expected_bytes_);
       }
       builder_->add(record, bytes);
+      note_position(record);
       at.offset = span_of(record).end;
     }
     return true;
+  }
+
+  void note_position(const proto::MessageView& record) {
+    if (outcome_.positions && outcome_.positions->size() < kMappedPositions) {
+      outcome_.positions->add(tag_, record);
+    } else {
+      outcome_.positions.reset();
+    }
   }
 
   bool skip_damage(Cursor& at) {
@@ -163,6 +178,8 @@ class TopicUpload {
   Output& output_;
   const Context& context_;
   const Topic& topic_;
+  const std::uint16_t tag_;
+  const std::uint64_t expected_bytes_;
   ArchivedTopic& entry_;
   UploadOutcome& outcome_;
   std::optional<ObjectBuilder> builder_{};
@@ -172,12 +189,39 @@ class TopicUpload {
 
 }  // namespace
 
+std::uint64_t bytes_to_upload(const LocalLog& local,
+                              const Topic& topic,
+                              const ArchivedTopic& entry,
+                              std::uint64_t safe_end,
+                              std::uint64_t enough) {
+  std::uint64_t bytes = 0;
+  std::array<tenon_index_entry, kEntriesAtOnce> entries{};
+  for (const auto& [id, queue] : topic.queues) {
+    const std::int64_t end = local.bounds(queue.handle).max_offset;
+    std::uint64_t phys = 0;  // of the last record, which an inner batch lists many times
+    for (std::int64_t at = std::max(queue_in(&entry, id).next, queue.expired_below);
+         at < end && phys < safe_end && bytes <= enough;) {
+      std::size_t n = 0;
+      std::int64_t next = at;
+      ScopedHold held;
+      const tenon_status status =
+          local.index_read(queue.handle, at, entries.data(), entries.size(), &n, &next, &held);
+      for (const tenon_index_entry& one : std::span(entries).first(status < 0 ? 0 : n)) {
+        bytes += std::exchange(phys, one.phys) != one.phys && one.phys < safe_end ? one.bytes : 0;
+      }
+      at = next > at ? next : end;
+    }
+  }
+  return bytes;
+}
+
 Result<> upload_topic(Output& output,
                       const Topic& topic,
                       std::uint64_t safe_end,
+                      std::uint64_t expected_bytes,
                       ArchivedTopic& entry,
                       UploadOutcome& outcome) {
-  TopicUpload upload(output, topic, entry, outcome);
+  TopicUpload upload(output, topic, expected_bytes, entry, outcome);
   for (const auto& [id, queue] : topic.queues) {
     TENON_TRY(upload.copy_queue(id, queue, safe_end));
   }

@@ -1,8 +1,5 @@
 #include "writer.h"
 
-#include "merge.h"
-#include "upload.h"
-
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/json.h"
@@ -15,7 +12,9 @@ namespace tenon::archive {
 namespace {
 
 constexpr std::chrono::seconds kSafeTimeout{2};
-constexpr std::size_t kDeletionsInRound = 1000;
+constexpr std::size_t kDeletionsAtOnce = 16;
+/// For so long at most, a catalog waits for jobs that still run.
+constexpr std::int64_t kCatalogWaitMs = 2000;
 
 std::string table_json(const Context& context, std::uint32_t table, std::string_view member) {
   std::map<std::string, std::string> rows;
@@ -33,10 +32,21 @@ std::string table_json(const Context& context, std::uint32_t table, std::string_
 
 }  // namespace
 
-Writer::Writer(const Context& context, Markers& markers, Topics& topics, const ArchiveState& known)
+struct Writer::Deletion : Job {
+  using Job::Job;
+  std::vector<std::string> names{};
+  std::vector<std::uint8_t> removed{};  ///< for each name
+};
+
+Writer::Writer(const Context& context,
+               Markers& markers,
+               Topics& topics,
+               Overdue& overdue,
+               const ArchiveState& known)
     : context_(context),
       markers_(markers),
       topics_(topics),
+      overdue_(overdue),
       lead_(known.lead),
       output_(context, markers, lead_, known.catalog ? known.catalog->self.root() : ""),
       draft_(known.catalog ? *known.catalog : Catalog{}) {
@@ -81,7 +91,7 @@ bool Writer::is_round_due() const {
     return entry != nullptr ? entry->policy != topic.policy
                             : topic.uploads || draft_.topics.contains(topic.name);
   };
-  return more_ || context_.steady_ms() - round_ms_ >= context_.options.upload_every_ms ||
+  return round_wanted_ || context_.steady_ms() - round_ms_ >= context_.options.upload_every_ms ||
          context_.local.segment_of(context_.broker.log().state().safe_end) > round_segment_ ||
          std::ranges::any_of(*topics, is_outdated);
 }
@@ -89,6 +99,8 @@ bool Writer::is_round_due() const {
 /// Begins, expires and ends the topic's entry.
 void Writer::update_entry(const Topic& topic, std::uint64_t log_min) {
   if (topic.entry_in(&draft_) == nullptr) {
+    uploads_.cancel(topic.name);
+    merges_.cancel(topic.name);
     changed_ = draft_.topics.erase(topic.name) > 0 || topic.uploads || changed_;
     if (!topic.uploads) {
       return;
@@ -97,6 +109,10 @@ void Writer::update_entry(const Topic& topic, std::uint64_t log_min) {
         std::max(topic.deleted_at, log_min), topic.policy, context_.host.wall_ms()};
   }
   ArchivedTopic& entry = draft_.topics.at(topic.name);
+  if (merges_.runs(topic.name) && entry.policy == topic.policy) {
+    return;  // its objects expire after the merge
+  }
+  merges_.cancel(topic.name);
   const auto kept = std::ranges::find_if(
       entry.objects, [&](const ObjectPtr& object) { return object->last_ms() >= topic.expiry_ms; });
   const auto expired = static_cast<std::uint32_t>(kept - entry.objects.begin());
@@ -112,7 +128,7 @@ void Writer::update_entry(const Topic& topic, std::uint64_t log_min) {
   }
 }
 
-Result<> Writer::upload() {
+void Writer::begin_round() {
   const tenon_log_bounds log = context_.local.log_bounds();
   const std::uint64_t safe_end =
       context_.broker.log().wait_safe(log.dispatched, kSafeTimeout)
@@ -123,47 +139,56 @@ Result<> Writer::upload() {
   const auto topics = topics_.all();
   // Entries that were never published, of topics that have lost their policy since.
   std::erase_if(draft_.topics, [&](const auto& named) { return !topics->contains(named.first); });
-  UploadOutcome outcome;
+  const std::int64_t due_ms = round_ms_ + context_.options.upload_every_ms;
   round_ms_ = context_.steady_ms();
-  for (const auto& [name, shared] : *topics) {
-    const Topic topic = topics_.as_trusted(*shared);
-    update_entry(topic, log.min_phys);
-    if (topic.uploads) {
-      const auto uploaded = upload_topic(output_, topic, safe_end, draft_.topics.at(name), outcome);
-      changed_ = changed_ || outcome.changed;
-      TENON_TRY(uploaded);
+  for (const auto& [name, topic] : *topics) {
+    update_entry(topics_.as_trusted(*topic), log.min_phys);
+  }
+  uploads_.make_due(draft_, safe_end, std::min(due_ms, round_ms_));
+  round_wanted_ = false;
+  round_ends_ = true;
+}
+
+void Writer::start_merges() {
+  while (merges_.can_start()) {
+    const std::string name = merges_.next();
+    if (const TopicPtr topic = topics_.find(name); topic && topic->entry_in(&draft_) != nullptr) {
+      update_entry(topics_.as_trusted(*topic), context_.local.log_bounds().min_phys);
+      if (const ArchivedTopic* entry = draft_.find(name)) {
+        merges_.start(name, *entry);
+      }
     }
   }
+}
+
+/// One catalog serves many jobs, but a slow job does not hold back what the others have done.
+Result<> Writer::publish_when_ready() {
+  if (!changed_ && !round_ends_) {
+    return ok();
+  }
+  const std::int64_t now_ms = context_.steady_ms();
+  publish_by_ms_ = publish_by_ms_.value_or(
+      now_ms + std::min(kCatalogWaitMs, context_.options.upload_every_ms / 2));
+  if (now_ms < publish_by_ms_ && (uploads_.any_runs() || (!round_ends_ && merges_.any_waits()))) {
+    return ok();
+  }
+  publish_by_ms_ = now_ms;  // after an error, the next step tries at once
   if (!draft_.topics.empty()) {
     Tables now = tables();
     changed_ = changed_ || now != draft_.tables;
     draft_.tables = std::move(now);
   }
+  changed_ = uploads_.put_position_map() || changed_;
   TENON_TRY(publish());
-  more_ = outcome.more;
-  problem_ = outcome.problem;
-  return ok();
-}
-
-Result<> Writer::merge() {
-  const std::int64_t began_ms = context_.steady_ms();
-  for (auto& [name, entry] : draft_.topics) {
-    if (!is_archived(context_, entry.policy) || !is_merge_due(context_, entry)) {
-      continue;
-    }
-    const auto merged = merge_topic(output_, name, entry);
-    if (!merged) {
-      TENON_TRY(output_.check_leads());
-      problem_ = fmt::format("the objects of {} are not merged: {}", name, merged.error().detail);
-    } else if (merged.value()) {
-      changed_ = true;
-      if (context_.steady_ms() - began_ms > 10'000) {
-        more_ = true;  // uploads have their turn
-        break;
-      }
-    }
+  uploads_.published();
+  publish_by_ms_.reset();
+  if (std::exchange(round_ends_, false)) {
+    merges_.line_up(draft_);
   }
-  return publish();
+  if (const auto begun = delete_retired(); !begun) {
+    deletion_problem_ = begun.error().detail;
+  }
+  return ok();
 }
 
 Tables Writer::tables() const {
@@ -225,17 +250,22 @@ Result<> Writer::publish() {
 }
 
 Result<> Writer::delete_retired() {
+  if (deletion_) {
+    return ok();
+  }
+  const std::set<std::string> maps = useful_position_maps(draft_);
   const CatalogPtr safe = markers_.known().safe;
   const std::int64_t now_ms = context_.steady_ms();
   std::vector<std::string> due;
   for (const std::string& name : draft_.retired) {
-    if (safe && safe->retired.contains(name) &&
+    if (safe && safe->retired.contains(name) && !maps.contains(name) &&
         now_ms - retired_ms_.try_emplace(name, now_ms).first->second >=
             context_.options.delete_after_ms) {
       due.push_back(name);
     }
   }
   if (due.empty()) {
+    deletion_problem_.clear();
     return ok();
   }
   // A pair can have two masters, and the other's catalogs may name what this one has retired.
@@ -246,33 +276,74 @@ Result<> Writer::delete_retired() {
       log_info("archive",
                "nothing is deleted while another writer's catalog is recent name={}",
                other.name);
+      deletion_problem_.clear();
       return ok();
     }
   }
-  for (const std::string& name : std::span(due).first(std::min(due.size(), kDeletionsInRound))) {
-    TENON_TRY(output_.check_leads());
-    TENON_TRY(context_.bucket.remove(name));
-    draft_.retired.erase(name);
-    retired_ms_.erase(name);
-  }
-  more_ = more_ || due.size() > kDeletionsInRound;
+  const auto job = std::make_shared<Deletion>(output_);
+  job->removed.resize(due.size());
+  job->names = std::move(due);
+  jobs_.start(Jobs::Lane::kDeletion, job, [job] {
+    return in_parallel(job->names.size(), kDeletionsAtOnce, [&](std::size_t i) -> Result<> {
+      TENON_TRY(job->output.check_leads());
+      TENON_TRY(job->output.context().bucket.remove(job->names[i]));
+      job->removed[i] = 1;
+      return ok();
+    });
+  });
+  deletion_ = job;
   return ok();
 }
 
+void Writer::collect_deletion() {
+  if (!deletion_ || !deletion_->done) {
+    return;
+  }
+  const std::shared_ptr<Deletion> job = std::move(deletion_);
+  for (std::size_t i = 0; i < job->names.size(); ++i) {
+    if (job->removed[i] != 0) {
+      draft_.retired.erase(job->names[i]);
+      retired_ms_.erase(job->names[i]);
+    }
+  }
+  deletion_problem_ = job->result || !output_.check_leads() ? "" : job->result.error().detail;
+}
+
+void Writer::note_due_upload() {
+  DueUpload earliest = uploads_.earliest_due();
+  if (!draft_.topics.empty()) {
+    earliest.take_earlier(round_ms_ + context_.options.upload_every_ms, "");
+  }
+  overdue_.expect(lead_, std::move(earliest));
+}
+
+std::string Writer::problem() const {
+  std::string text = uploads_.problem();
+  text = text.empty() ? merges_.problem() : text;
+  return text.empty() && !deletion_problem_.empty()
+             ? "retired objects are not deleted: " + deletion_problem_
+             : text;
+}
+
 Result<> Writer::step() {
-  // Topics must have seen the last catalog, or upload() would take its entries for unpublished.
+  // Topics must have seen the last catalog, or a round would take its entries for unpublished.
   const CatalogPtr read = markers_.known().catalog;
-  if ((read ? read->self : CatalogName{}) != draft_.self || !(changed_ || is_round_due())) {
+  if ((read ? read->self : CatalogName{}) != draft_.self) {
     return ok();
   }
-  more_ = true;
-  TENON_TRY(upload());
-  if (!more_) {
-    TENON_TRY(merge());
+  if (uploads_.collect(draft_)) {
+    changed_ = round_ends_ = true;
   }
-  if (const auto deleted = delete_retired(); !deleted) {
-    problem_ = "retired objects are not deleted: " + deleted.error().detail;
+  changed_ = merges_.collect(draft_) || changed_;
+  collect_deletion();
+  if (is_round_due()) {
+    begin_round();
   }
+  uploads_.start(draft_);
+  note_due_upload();
+  TENON_TRY(publish_when_ready());
+  note_due_upload();
+  start_merges();
   return ok();
 }
 

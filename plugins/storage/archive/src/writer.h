@@ -1,8 +1,9 @@
-// A master's rounds: upload, expire, merge, publish a catalog, delete what is retired.
+// A master's rounds: it expires, starts the jobs that upload, merge and delete, and publishes what
+// they have done in catalogs.
 #pragma once
 
-#include "output.h"
-#include "topics.h"
+#include "merge_jobs.h"
+#include "upload_jobs.h"
 
 #include <map>
 #include <optional>
@@ -13,7 +14,15 @@ namespace tenon::archive {
 class Writer {
  public:
   /// @param known  its catalog is the last marker's
-  Writer(const Context& context, Markers& markers, Topics& topics, const ArchiveState& known);
+  Writer(const Context& context,
+         Markers& markers,
+         Topics& topics,
+         Overdue& overdue,
+         const ArchiveState& known);
+  /// Waits for its jobs, which stop at their next request.
+  ~Writer() { output_.cancel(); }
+  Writer(const Writer&) = delete;
+  Writer& operator=(const Writer&) = delete;
 
   /// For a master whose log has lost its markers: appends one for the newest catalog in the bucket
   /// that does not lead past the log. @return false if there is none
@@ -22,34 +31,48 @@ class Writer {
   std::uint64_t lead() const { return lead_; }
   /// Does what is due. After an error, the next call goes on.
   Result<> step();
-  bool has_more() const { return more_; }
+  /// Whether the next step should come soon.
+  bool has_more() const { return publish_by_ms_.has_value() || merges_.can_start(); }
   /// What fails without stopping the rounds.
-  const std::string& problem() const { return problem_; }
+  std::string problem() const;
 
  private:
+  struct Deletion;
+
   bool is_round_due() const;
-  Result<> upload();
+  void begin_round();
   void update_entry(const Topic& topic, std::uint64_t log_min);
-  Result<> merge();
+  void start_merges();
+  Result<> publish_when_ready();
   Tables tables() const;
   Result<> publish();
   Result<> delete_retired();
+  void collect_deletion();
+  void note_due_upload();
 
   const Context& context_;
   Markers& markers_;
   Topics& topics_;
+  Overdue& overdue_;
   const std::uint64_t lead_;
   Output output_;
+  Jobs jobs_{};
+  UploadJobs uploads_{output_, jobs_, topics_};
+  MergeJobs merges_{output_, jobs_};
 
   Catalog draft_{};  ///< `self` is the last that was published
   bool changed_ = false;
   std::optional<Catalog> base_{};
   std::uint64_t bytes_since_base_ = 0;
 
-  bool more_ = true;
+  bool round_wanted_ = true;
+  bool round_ends_ = false;  ///< the next catalog ends a round, or a part of its uploads
+  std::optional<std::int64_t> publish_by_ms_{};
   std::int64_t round_ms_ = 0;
   std::uint64_t round_segment_ = 0;
-  std::string problem_{};
+
+  std::shared_ptr<Deletion> deletion_{};
+  std::string deletion_problem_{};
   std::map<std::string, std::int64_t> retired_ms_{};  ///< since when a safe catalog has each
 };
 

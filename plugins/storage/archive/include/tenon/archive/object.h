@@ -55,6 +55,8 @@ struct BlockPlace : Span {
 struct ObjectIndex {
   std::vector<BlockPlace> blocks{};  ///< by queue and offset
   std::vector<Part> pages{};         ///< of the hash table; at least one
+
+  const Part& page_for(std::uint32_t hash) const;
 };
 
 struct BlockRecord : Span {
@@ -101,12 +103,13 @@ Result<std::vector<std::uint32_t>> find_blocks(Bucket& bucket,
 /// Makes one object in memory.
 class ObjectBuilder {
  public:
-  explicit ObjectBuilder(std::size_t expected_bytes);
+  /// @param hashes  entries for its pages, in an object that gets no records
+  explicit ObjectBuilder(std::size_t expected_bytes, std::vector<std::uint64_t> hashes = {});
 
   /// In the order of queues and offsets.
   void add(const proto::MessageView& record, std::string_view bytes);
   const Object& object() const { return object_; }
-  /// Once, after at least one add(). @return the content
+  /// Once. @return the content
   std::string_view finish();
 
  private:
