@@ -1,6 +1,7 @@
 // Catalogs, markers, and the parts of the archive's objects. The input is also taken as what is
 // behind checksum and compression, which no mutation would pass.
 #include "tenon/archive/catalog.h"
+#include "tenon/archive/positions.h"
 #include "tenon/base/check.h"
 
 #include <cstddef>
@@ -38,6 +39,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     }
   }
   std::ignore = archive::parse_index(in);
+  std::ignore = archive::parse_position_map(in);
+  std::ignore = archive::parse_position_map("v1/c/b/a/positions/" + in);
   std::ignore = archive::parse_page(in, 0, 4);
   return 0;
 }

@@ -79,23 +79,23 @@ def log_min(broker):
     return int(broker.runtime()["commitLogMinOffset"])
 
 
-def roll(master):
+def roll(master, segment=SEGMENT):
     """Begins a new segment; returns where the log ended before."""
     end = master.end()
     with master.client() as c:
         wait_for(
             "a new segment",
-            lambda: c.send(FILLER, bytes(100_000), 0).code == 0 and master.end() // SEGMENT > end // SEGMENT,
+            lambda: c.send(FILLER, bytes(100_000), 0).code == 0 and master.end() // segment > end // segment,
             every=0.01,
         )
     return end
 
 
-def expire(master, *replicas):
+def expire(master, *replicas, segment=SEGMENT):
     """Afterwards no local log has a message that was sent before."""
-    end = roll(master)
+    end = roll(master, segment)
     if replicas:
-        roll(master)  # Raft keeps the segment of its last checkpoint
+        roll(master, segment)  # Raft keeps the segment of its last checkpoint
     wait_for(
         "the segments expire",
         lambda: all([n.call(CLEAN_LOG).code == 0 and log_min(n) >= end for n in (master, *replicas)]),

@@ -14,6 +14,7 @@ tenon_library(archive LAYER 5
     src/cache.cpp
     src/jobs.cpp
     src/keyed_sends.cpp
+    src/losses.cpp
     src/markers.cpp
     src/merge.cpp
     src/merge_jobs.cpp
@@ -21,10 +22,12 @@ tenon_library(archive LAYER 5
     src/output.cpp
     src/overdue.cpp
     src/policy.cpp
+    src/read_position.cpp
     src/read_queue.cpp
     src/read_search.cpp
     src/report.cpp
     src/service.cpp
+    src/spill.cpp
     src/topics.cpp
     src/upload.cpp
     src/upload_jobs.cpp

@@ -26,6 +26,8 @@ using detail::masters_of;
 
 constexpr std::chrono::milliseconds kTimeout{5'000};
 constexpr std::chrono::milliseconds kQueryTimeout{6'000};
+/// Longer than a broker waits for its archive, so that its reason arrives.
+constexpr std::chrono::milliseconds kKeyQueryTimeout{12'000};
 
 proto::Command queue_request(const ClientCore& client,
                              proto::RequestCode::Value code,
@@ -114,6 +116,7 @@ Result<std::vector<MessageView>> query(ClientCore& client, const KeyQuery& q) {
   }
   std::vector<MessageView> found;
   Result<void> failure;
+  Result<void> unfinished;  // a broker has begun the search, and may have more
   std::size_t answered = 0;
   for (const TopicInfo::Broker& b : (*info)->brokers) {
     const std::string address = client.routes().address(b.name, 0, false);
@@ -127,14 +130,16 @@ Result<std::vector<MessageView>> query(ClientCore& client, const KeyQuery& q) {
     c.set("beginTimestamp", q.begin_ms);
     c.set("endTimestamp", q.end_ms);
     c.set("_UNIQUE_KEY_QUERY", std::string_view(q.unique ? "true" : "false"));
-    auto answer = client.calls().ask(address, std::move(c), kQueryTimeout);
+    auto answer = client.calls().ask(address, std::move(c), kKeyQueryTimeout);
     if (!answer) {
       failure = std::move(answer).error();
+      unfinished = failure.error().is(Errc::kTimeout) ? failure : unfinished;
       continue;
     }
     if (answer->code != proto::ResponseCode::kSuccess &&
         answer->code != proto::ResponseCode::kQueryNotFound) {
       failure = from_answer(answer->code, answer->remark, b.name);
+      unfinished = answer->code == proto::ResponseCode::kSystemError ? failure : unfinished;
       continue;
     }
     ++answered;
@@ -144,6 +149,9 @@ Result<std::vector<MessageView>> query(ClientCore& client, const KeyQuery& q) {
         found.push_back(std::move(m));
       }
     }
+  }
+  if (!unfinished && (found.empty() || !q.unique)) {
+    return std::move(unfinished).error();
   }
   if (found.empty()) {
     if (!failure && answered == 0) {

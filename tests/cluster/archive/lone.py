@@ -320,23 +320,6 @@ def restore_with_missing_object(ctx):
     assert f"lost: 1 message of topic {TOPIC}" in succeeds(bucket.tool("restore", "--store", ctx.temp("short")))
 
 
-@case("reads/a-key-beyond-the-searched-objects")
-def far_key(ctx):
-    broker, _ = lone(ctx, queues=1, object_size="4KiB")
-    ledger = filled(broker, 1, 1)
-    time.sleep(0.01)
-    ledger.fill(broker, 70, 5000)
-    expire(broker)
-    fails_with(
-        broker.call(
-            remoting.QUERY, {"topic": TOPIC, "key": "key-0", "maxNum": 9, "beginTimestamp": 0, "endTimestamp": 1 << 60}
-        ),
-        "narrower",
-    )
-    with broker.client() as c:
-        assert [r.offset for r in c.query(TOPIC, "key-0", end=read(broker)[0].stored)[1]] == [0]
-
-
 @case("reads/more-readers-than-the-cache-holds")
 def small_cache(ctx):
     broker, _ = lone(

@@ -7,8 +7,9 @@
 namespace tenon::archive {
 namespace {
 
-constexpr std::size_t kReadThreads = 8;
-constexpr std::size_t kSearchThreads = 2;
+constexpr std::array<std::pair<const char*, std::size_t>, 3> kLoadThreads{
+    {{"archive-read", 8}, {"archive-find", 4}, {"archive-key", 2}}};
+constexpr std::int64_t kTidyMs = 5000;
 constexpr std::size_t kWaitingLoads = 4096;
 /// Also bounds the time that find() takes.
 constexpr std::size_t kEntryMinBytes = 8192;
@@ -21,13 +22,14 @@ constexpr std::int64_t kKeepUsedMs = 30;
 LoadedPtr Cache::touch(Entries::iterator entry) {
   entries_.splice(entries_.begin(), entries_, entry);
   unused_bytes_ -= std::exchange(entry->used, true) ? 0 : entry->bytes;
+  entry->read = true;
   entry->kept_until_ms = context_.steady_ms() + kKeepUsedMs;
   return entry->value;
 }
 
-LoadedPtr Cache::insert(const std::string& key, Loaded value, bool used) {
+Cache::Entry& Cache::insert(const std::string& key, Loaded value, bool used, Lane lane) {
   if (const auto found = by_key_.find(key); found != by_key_.end()) {
-    return found->second->value;
+    return *found->second;
   }
   const std::size_t bytes = kEntryMinBytes + key.size() + value.block.bytes.capacity() +
                             value.block.records.capacity() * sizeof(BlockRecord) +
@@ -40,43 +42,70 @@ LoadedPtr Cache::insert(const std::string& key, Loaded value, bool used) {
   by_key_[entries_.front().key] = entries_.begin();
   bytes_ += bytes;
   unused_bytes_ += used ? 0 : bytes;
-  return entries_.front().value;
+  Entry& entry = entries_.front();
+  entry.favored = lane == Lane::kKey || !entry.value->index.pages.empty();
+  favored_bytes_ += entry.favored ? bytes : 0;
+  return entry;
 }
 
-bool Cache::make_room() {
+Cache::Entries::iterator Cache::erase(Entries::iterator entry) {
+  bytes_ -= entry->bytes;
+  unused_bytes_ -= entry->used ? 0 : entry->bytes;
+  favored_bytes_ -= entry->favored ? entry->bytes : 0;
+  by_key_.erase(entry->key);
+  return entries_.erase(entry);
+}
+
+bool Cache::make_room(std::unique_lock<std::mutex>& lock) {
+  const std::uint64_t limit = context_.options.cache_bytes;
   const std::int64_t now_ms = context_.steady_ms();
-  for (auto it = entries_.end();
-       bytes_ >= context_.options.cache_bytes && it != entries_.begin();) {
-    if (--it; it->kept_until_ms <= now_ms) {
-      bytes_ -= it->bytes;
-      unused_bytes_ -= it->used ? 0 : it->bytes;
-      by_key_.erase(it->key);
-      it = entries_.erase(it);
+  for (auto it = entries_.end(); bytes_ >= limit && it != entries_.begin();) {
+    --it;
+    if (it->kept_until_ms > now_ms || it->spilling ||
+        (it->favored && favored_bytes_ <= limit / 4)) {
+      continue;
     }
+    if (!it->unfinished) {
+      it = erase(it);
+      continue;
+    }
+    it->spilling = true;
+    const Entry leaving = *it;
+    lock.unlock();
+    std::ignore = without_exceptions([&]() -> Result<> {
+      spill_.keep(leaving.key, leaving.value->block);
+      return ok();
+    });
+    lock.lock();
+    if (const auto found = by_key_.find(leaving.key); found != by_key_.end()) {
+      found->second->spilling = found->second->unfinished = false;
+    }
+    it = entries_.end();
   }
-  return bytes_ < context_.options.cache_bytes;
+  return bytes_ < limit;
 }
 
-bool Cache::start(const std::string& key, Lane lane, Load load) {
+bool Cache::start(const std::string& key, Lane lane, bool unfinished, Load load) {
   if (stopped_ || loading_.contains(key)) {
     return !stopped_;
   }
   auto& pool = pools_.at(static_cast<std::size_t>(lane));
   if (!pool) {
-    pool = std::make_unique<WorkerPool>(
-        lane == Lane::kRead ? WorkerPool::Options{"archive-read", kReadThreads, kWaitingLoads}
-                            : WorkerPool::Options{"archive-find", kSearchThreads, kWaitingLoads});
+    const auto [name, threads] = kLoadThreads.at(static_cast<std::size_t>(lane));
+    pool = std::make_unique<WorkerPool>(WorkerPool::Options{name, threads, kWaitingLoads});
   }
-  if (!pool->try_post([this, key, work = std::move(load)] { run(key, work); })) {
+  if (!pool->try_post([this, key, lane, unfinished, work = std::move(load)] {
+        run(key, lane, unfinished, work);
+      })) {
     return false;
   }
   loading_[key] = ++numbers_;
   return true;
 }
 
-void Cache::run(const std::string& key, const Load& load) {
+void Cache::run(const std::string& key, Lane lane, bool unfinished, const Load& load) {
   std::unique_lock lock(mutex_);
-  while (!stopped_ && !make_room()) {
+  while (!stopped_ && !make_room(lock)) {
     stopping_.wait_for(lock, std::chrono::milliseconds(kKeepUsedMs / 3));
   }
   Result<Loaded> loaded = Error{Errc::kClosed, "the broker is stopping"};
@@ -89,7 +118,8 @@ void Cache::run(const std::string& key, const Load& load) {
   const std::uint64_t number = loading_[key];
   loading_.erase(key);
   if (loaded) {
-    insert(key, std::move(loaded.value()), false);
+    Entry& entry = insert(key, std::move(loaded.value()), false, lane);
+    entry.unfinished = unfinished && !entry.value->block.records.empty();
     lock.unlock();
     context_.host.storage.loaded(context_.host.ctx(), number, TENON_OK, {});
   } else {
@@ -116,11 +146,47 @@ tenon_status Cache::fail(std::string_view reason) {
 }
 
 LoadedPtr Cache::get_or_park(const std::string& key, Lane lane, Load load) {
+  return get_or_park(key, lane, false, std::move(load));
+}
+
+LoadedPtr Cache::block_or_park(const std::string& key, std::int64_t from, Load load) {
+  const auto slice = spill_.find(key, from);
+  if (!slice) {
+    return get_or_park(key, Lane::kRead, true, std::move(load));
+  }
+  return get_or_park(
+      slice->key,
+      Lane::kRead,
+      [this, key, read = slice->read, download = std::move(load)]() -> Result<Loaded> {
+        if (Result<Block> block = read()) {
+          return Loaded{.block = std::move(block.value())};
+        }
+        spill_.erase(key);
+        return download();
+      });
+}
+
+void Cache::follow(tenon_queue queue, std::int64_t from, const std::string& key, std::int64_t end) {
+  const std::scoped_lock lock(mutex_);
+  auto& [last_key, last_end] = followed_[queue];
+  if (last_end == from) {
+    spill_.erase(last_key);
+    if (const auto found = by_key_.find(last_key); found != by_key_.end()) {
+      found->second->unfinished = false;
+    }
+  }
+  last_key = key;
+  last_end = end;
+}
+
+LoadedPtr Cache::get_or_park(const std::string& key, Lane lane, bool unfinished, Load load) {
   std::unique_lock lock(mutex_);
   if (const auto found = by_key_.find(key); found != by_key_.end()) {
+    Entry& entry = *found->second;
+    entry.unfinished = entry.unfinished || (unfinished && !entry.value->lost);
     return touch(found->second);
   }
-  if (start(key, lane, std::move(load))) {
+  if (start(key, lane, unfinished, std::move(load))) {
     context_.host.storage.loading(context_.host.ctx(), loading_[key]);
   } else {
     const bool stopped = stopped_;
@@ -135,10 +201,17 @@ LoadedPtr Cache::expect(const std::string& key, Load load) {
   if (const auto found = by_key_.find(key); found != by_key_.end()) {
     return found->second->value;
   }
-  if (unused_bytes_ + loading_.size() * kBlockBytes < context_.options.cache_bytes / 3) {
-    start(key, Lane::kRead, std::move(load));
+  if (unused_bytes_ + loading_.size() * kBlockBytes < context_.options.cache_bytes / 3 &&
+      !spill_.has(key)) {
+    start(key, Lane::kRead, true, std::move(load));
   }
   return nullptr;
+}
+
+bool Cache::was_read(const std::string& key) {
+  const std::scoped_lock lock(mutex_);
+  const auto found = by_key_.find(key);
+  return found != by_key_.end() && found->second->read;
 }
 
 Result<LoadedPtr> Cache::load_now(const std::string& key, const Load& load) {
@@ -149,8 +222,8 @@ Result<LoadedPtr> Cache::load_now(const std::string& key, const Load& load) {
   lock.unlock();
   TENON_TRY(Loaded loaded, load());
   lock.lock();
-  make_room();
-  return insert(key, std::move(loaded), true);
+  make_room(lock);
+  return insert(key, std::move(loaded), true, Lane::kRead).value;
 }
 
 LoadedPtr Cache::find(std::uint64_t phys) {
@@ -160,11 +233,27 @@ LoadedPtr Cache::find(std::uint64_t phys) {
   return found == entries_.end() ? nullptr : touch(found);
 }
 
+void Cache::tidy() {
+  const std::int64_t now_ms = context_.steady_ms();
+  if (now_ms < next_tidy_ms_) {
+    return;
+  }
+  next_tidy_ms_ = now_ms + kTidyMs;
+  spill_.tidy();
+  const std::scoped_lock lock(mutex_);
+  for (auto it = entries_.begin(); it != entries_.end();) {
+    it = it->value->lost && it->kept_until_ms <= now_ms ? erase(it) : std::next(it);
+  }
+  if (followed_.size() > kWaitingLoads * 16) {
+    followed_.clear();  // most are of deleted topics
+  }
+}
+
 void Cache::clear() {
   const std::scoped_lock lock(mutex_);
   by_key_.clear();
   entries_.clear();
-  bytes_ = unused_bytes_ = 0;
+  bytes_ = unused_bytes_ = favored_bytes_ = 0;
 }
 
 void Cache::stop() {

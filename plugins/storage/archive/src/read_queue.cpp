@@ -88,17 +88,23 @@ std::string Reader::key_of(const Object& object, const BlockPlace& place) {
   return object.name + " " + std::to_string(place.part.at);
 }
 
-Cache::Load Reader::index_load(const ObjectPtr& object) const {
-  return [this, object]() -> Result<Loaded> {
-    TENON_TRY(ObjectIndex index, read_index(context_.bucket, *object));
-    return Loaded{.index = std::move(index)};
+Cache::Load Reader::index_load(const ObjectPtr& object) {
+  return [this, object] {
+    return losses_.load(*object, object->index, object->messages, [&]() -> Result<Loaded> {
+      TENON_TRY(ObjectIndex index, read_index(context_.bucket, *object));
+      return Loaded{.index = std::move(index)};
+    });
   };
 }
 
-Cache::Load Reader::block_load(const ObjectPtr& object, const BlockPlace& place) const {
-  return [this, object, place]() -> Result<Loaded> {
-    TENON_TRY(Block block, read_block(context_.bucket, *object, place));
-    return Loaded{.block = std::move(block)};
+Cache::Load Reader::block_load(const ObjectPtr& object, const BlockPlace& place) {
+  return [this, object, place] {
+    const auto offsets = static_cast<std::uint64_t>(place.end - place.first);
+    return losses_.load(
+        *object, place.part, std::min(offsets, object->messages), [&]() -> Result<Loaded> {
+          TENON_TRY(Block block, read_block(context_.bucket, *object, place));
+          return Loaded{.block = std::move(block)};
+        });
   };
 }
 
@@ -129,14 +135,14 @@ tenon_status Reader::index_read(tenon_queue handle, const IndexRead& read) {
   }
   const std::int64_t local_next = std::exchange(*read.next, read.from);
   if (read.from < now.archived().next) {
-    const tenon_status archived = read_archived(now, read);
+    const tenon_status archived = read_archived(handle, now, read);
     return archived == TENON_GAP ? gap_until(read, std::min(*read.next, local_next)) : archived;
   }
   return status == TENON_RANGE_LOW && now.topic->uploads ? cache_.fail(kNoCatalog)
                                                          : gap_until(read, local_next);
 }
 
-tenon_status Reader::read_archived(const Queue& queue, const IndexRead& read) {
+tenon_status Reader::read_archived(tenon_queue handle, const Queue& queue, const IndexRead& read) {
   const std::span<const Piece> pieces = queue.pieces(read.from);
   if (pieces.empty() || pieces.front().first > read.from) {
     return gap_until(read, pieces.empty() ? queue.archived().next : pieces.front().first);
@@ -146,18 +152,26 @@ tenon_status Reader::read_archived(const Queue& queue, const IndexRead& read) {
   if (!index) {
     return TENON_NOT_READY;
   }
+  if (index->lost) {
+    return gap_until(read, pieces.front().end);
+  }
   const auto blocks = blocks_from(index->index, queue.id, read.from);
   if (blocks.empty()) {
     return cache_.fail(object->name + " has other offsets than the catalog says");
   }
   const BlockPlace& place = blocks.front();
-  const LoadedPtr block =
-      cache_.get_or_park(key_of(*object, place), Cache::Lane::kRead, block_load(object, place));
+  const std::string key = key_of(*object, place);
+  const bool consumes = read.out.size > 2;  // not a look at one message
+  if (consumes) {
+    cache_.follow(handle, read.from, key, place.end);
+  }
+  const LoadedPtr block = cache_.block_or_park(key, read.from, block_load(object, place));
   if (!block) {
     return TENON_NOT_READY;
   }
-  const tenon_status status = list_entries(block->block, read);
-  if (status == TENON_OK && read.out.size > 2) {  // not for a look at one message
+  const tenon_status status =
+      block->lost ? gap_until(read, place.end) : list_entries(block->block, read);
+  if (status == TENON_OK && consumes) {
     read_ahead(queue, place.end);
   }
   return status;

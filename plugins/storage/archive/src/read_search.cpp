@@ -1,3 +1,4 @@
+#include "jobs.h"
 #include "reader.h"
 
 #include "tenon/proto/properties.h"
@@ -10,7 +11,11 @@
 namespace tenon::archive {
 namespace {
 
+/// A key query is answered in parts of so many objects. The cache keeps each, so a request that has
+/// timed out goes on when it is repeated, and one that is given up costs nothing more.
 constexpr std::size_t kSearchedObjects = 64;
+constexpr std::size_t kPagesAtOnce = 32;
+constexpr std::size_t kBlocksAtOnce = 8;
 constexpr std::size_t kFoundBytesMax = 16U << 20;  ///< no response is larger
 
 /// Behind the views of one read.
@@ -31,24 +36,18 @@ tenon_hold hold_of(std::unique_ptr<Copies> copies) {
   return {copies.release(), release, 0};
 }
 
-/// Part of the key of a search, whose result holds for these objects only.
-std::size_t fingerprint(const std::vector<ObjectPtr>& objects) {
-  std::size_t hash = 0;
-  for (const ObjectPtr& object : objects) {
-    hash = hash * 31 + std::hash<std::string>{}(object->name);
-  }
-  return hash;
+bool has_unique_id(const proto::MessageView& record, std::string_view id) {
+  bool found = false;
+  proto::for_each_message(record, [&](const proto::MessageView& message) {
+    found = found || proto::find_property(message.properties, proto::prop::kUniqKey) == id;
+  });
+  return found;
 }
 
 bool has_unique_id(const LocalLog& local, const tenon_extent& extent, std::string_view id) {
   record::Records records(local);
-  bool found = false;
-  if (const auto record = records.fetch({&extent, 1}) ? records.record(0) : std::nullopt) {
-    proto::for_each_message(*record, [&](const proto::MessageView& message) {
-      found = found || proto::find_property(message.properties, proto::prop::kUniqKey) == id;
-    });
-  }
-  return found;
+  const auto record = records.fetch({&extent, 1}) ? records.record(0) : std::nullopt;
+  return record && has_unique_id(*record, id);
 }
 
 /// Keeps the newest records within a number and a size.
@@ -60,12 +59,16 @@ class NewestRecords {
   void add(std::uint64_t phys, std::string_view record) {
     bytes_ += records_.emplace(phys, record).second ? record.size() : 0;
     while (records_.size() > most_ || (bytes_ > kFoundBytesMax && records_.size() > 1)) {
-      bytes_ -= records_.extract(records_.begin()).mapped().size();
+      const auto oldest = records_.extract(records_.begin());
+      bytes_ -= oldest.mapped().size();
+      dropped_phys_ = std::max(dropped_phys_, oldest.key());
     }
   }
   bool has_room_below(std::uint64_t phys) const {
-    return records_.size() < most_ || records_.begin()->first < phys;
+    return records_.size() < most_ ? dropped_phys_ < phys
+                                   : !records_.empty() && records_.begin()->first < phys;
   }
+  const std::map<std::uint64_t, std::string>& records() const { return records_; }
   std::string joined() const {
     std::string all;
     for (const auto& [phys, record] : records_) {
@@ -77,6 +80,7 @@ class NewestRecords {
  private:
   std::size_t most_;
   std::size_t bytes_ = 0;
+  std::uint64_t dropped_phys_ = 0;
   std::map<std::uint64_t, std::string> records_{};
 };
 
@@ -90,67 +94,21 @@ struct Reader::KeySearch {
   std::vector<ObjectPtr> objects{};  ///< the newest first
 };
 
-Result<> Reader::for_each_block(const ObjectPtr& object,
-                                std::uint32_t hash,
-                                const std::function<void(const Block&)>& use) {
-  TENON_TRY(const LoadedPtr index, cache_.load_now(object->name, index_load(object)));
-  TENON_TRY(const auto numbers, find_blocks(context_.bucket, *object, index->index, hash));
-  for (const std::uint32_t number : numbers) {
-    const BlockPlace& place = index->index.blocks[number];
-    TENON_TRY(const LoadedPtr block,
-              cache_.load_now(key_of(*object, place), block_load(object, place)));
-    use(block->block);
-  }
-  return ok();
-}
-
-Result<Loaded> Reader::search_position(const std::vector<ObjectPtr>& objects, std::uint64_t phys) {
-  std::string found;
-  Result<> searched = ok();
-  for (const ObjectPtr& object : objects) {
-    const auto read = for_each_block(object, hash_of_position(phys), [&](const Block& block) {
-      if (const BlockRecord* record = block.find(phys)) {
-        found = block.bytes_of(*record);
+Result<std::vector<BlockPlace>> Reader::blocks_with(const ObjectPtr& object, std::uint32_t hash) {
+  TENON_TRY(const LoadedPtr loaded, cache_.load_now(object->name, index_load(object)));
+  std::vector<BlockPlace> places;
+  if (!loaded->lost) {
+    const ObjectIndex& index = loaded->index;
+    const auto read_page = [&]() -> Result<Loaded> {
+      TENON_TRY(const auto numbers, find_blocks(context_.bucket, *object, index, hash));
+      for (const std::uint32_t number : numbers) {
+        places.push_back(index.blocks[number]);
       }
-    });
-    if (!found.empty()) {
-      TENON_TRY(Block block, parse_block(std::move(found)));
-      return Loaded{.block = std::move(block)};
-    }
-    if (!read && read.error().code != Errc::kCorrupt && read.error().code != Errc::kNotFound) {
-      return read.error();
-    }
-    searched = read ? searched : read;  // the damaged object may be of another topic
+      return Loaded{};
+    };
+    TENON_TRY(losses_.load(*object, index.page_for(hash), 0, read_page));
   }
-  TENON_TRY(searched);
-  return Loaded{};
-}
-
-tenon_status Reader::locate(std::uint64_t phys, LoadedPtr& found) {
-  found = cache_.find(phys);
-  if (found) {
-    return TENON_OK;
-  }
-  std::vector<ObjectPtr> objects;
-  bool unknown = false;
-  for (const auto topics = topics_.all(); const auto& [name, topic] : *topics) {
-    unknown = unknown || topic->unknown;
-    if (topic->archived) {
-      std::ranges::copy_if(
-          topic->archived->objects, std::back_inserter(objects), [&](const auto& o) {
-            return o->first_phys <= phys && phys < o->end_phys;
-          });
-    }
-  }
-  if (!objects.empty()) {
-    found = cache_.get_or_park(fmt::format("at {} {}", phys, fingerprint(objects)),
-                               Cache::Lane::kSearch,
-                               [this, objects, phys] { return search_position(objects, phys); });
-    if (!found || !found->block.records.empty()) {
-      return found ? TENON_OK : TENON_NOT_READY;
-    }
-  }
-  return unknown ? cache_.fail(kNoCatalog) : TENON_NOT_FOUND;
+  return places;
 }
 
 tenon_status Reader::complete_fetch(const tenon_extent* extents,
@@ -224,20 +182,72 @@ Result<Loaded> Reader::search_keys(const KeySearch& search) {
   query.topic = plugin::str(search.topic);
   query.key = plugin::str(search.key);
   NewestRecords found(query.max);
-  const auto collect = [&](const Block& block) {
+  std::mutex mutex;
+  const auto collect = [&](const ObjectPtr& object, const BlockPlace& place) -> Result<> {
+    if (const std::scoped_lock lock(mutex); !found.has_room_below(object->end_phys)) {
+      return ok();
+    }
+    TENON_TRY(const Loaded loaded, block_load(object, place)());
+    const Block& block = loaded.block;
     for (const BlockRecord& record : block.records) {
       if (record.phys < search.below_phys && store::matches(block.view_of(record), query)) {
+        const std::scoped_lock lock(mutex);
         found.add(record.phys, block.bytes_of(record));
       }
     }
+    return ok();
   };
-  for (const ObjectPtr& object : search.objects) {
-    if (found.has_room_below(object->end_phys)) {
-      TENON_TRY(for_each_block(object, hash_of_key(search.key), collect));
+  std::vector<std::vector<BlockPlace>> places(search.objects.size());
+  std::vector<Result<>> looked_up(search.objects.size(), Result<>(ok()));
+  TENON_TRY(in_parallel(places.size(), kPagesAtOnce, [&](std::size_t i) -> Result<> {
+    if (auto with_hash = blocks_with(search.objects[i], hash_of_key(search.key))) {
+      places[i] = std::move(with_hash.value());
+    } else if (is_loss(with_hash.error())) {
+      looked_up[i] = with_hash.error();  // newer objects may have enough
+    } else {
+      return with_hash.error();
+    }
+    return ok();
+  }));
+  std::vector<std::pair<ObjectPtr, BlockPlace>> blocks;
+  for (std::size_t i = 0; i < places.size(); ++i) {
+    for (const BlockPlace& place : places[i]) {
+      blocks.emplace_back(search.objects[i], place);
+    }
+  }
+  TENON_TRY(in_parallel(blocks.size(), kBlocksAtOnce, [&](std::size_t i) {
+    return collect(blocks[i].first, blocks[i].second);
+  }));
+  for (std::size_t i = 0; i < places.size(); ++i) {
+    if (found.has_room_below(search.objects[i]->end_phys)) {
+      TENON_TRY(looked_up[i]);
     }
   }
   TENON_TRY(Block block, parse_block(found.joined()));
   return Loaded{.block = std::move(block)};
+}
+
+LoadedPtr Reader::search_keys_or_park(KeySearch search) {
+  // Limits that exclude nothing move with the clock and the log, and must not make a new search.
+  std::size_t fingerprint = 0;
+  std::uint64_t end_phys = 0;
+  std::int64_t first_ms = INT64_MAX;
+  std::int64_t last_ms = 0;
+  for (const ObjectPtr& object : search.objects) {
+    fingerprint = with_object(fingerprint, *object);
+    end_phys = std::max(end_phys, object->end_phys);
+    first_ms = std::min(first_ms, object->first_ms());
+    last_ms = std::max(last_ms, object->last_ms());
+  }
+  const std::string name = fmt::format("key {} {} {} {} {} {}",
+                                       fingerprint,
+                                       std::min(search.below_phys, end_phys),
+                                       std::max(search.query.begin_ms, first_ms),
+                                       std::min(search.query.end_ms, last_ms),
+                                       search.query.max,
+                                       search.key);
+  return cache_.get_or_park(
+      name, Cache::Lane::kKey, [this, part = std::move(search)] { return search_keys(part); });
 }
 
 tenon_status Reader::query_keys(const Topic& topic,
@@ -260,44 +270,36 @@ tenon_status Reader::query_keys(const Topic& topic,
   if (!topic.archived) {
     return topic.unknown ? cache_.fail(kNoCatalog) : status;
   }
-  std::ranges::copy_if(
-      topic.archived->objects, std::back_inserter(search.objects), [&](const auto& o) {
-        return o->first_phys < search.below_phys && o->first_ms() <= query.end_ms &&
-               o->last_ms() >= begin_ms;
-      });
-  if (search.objects.empty()) {
-    return status;
-  }
-  const std::size_t candidates = search.objects.size();
-  std::ranges::reverse(search.objects);
-  search.objects.resize(std::min(candidates, kSearchedObjects));
-  const std::string name = fmt::format("key {} {} {} {} {} {}",
-                                       fingerprint(search.objects),
-                                       search.below_phys,
-                                       search.query.begin_ms,
-                                       query.end_ms,
-                                       query.max,
-                                       search.key);
-  const LoadedPtr found = cache_.get_or_park(
-      name, Cache::Lane::kSearch, [this, search] { return search_keys(search); });
-  if (!found) {
-    return TENON_NOT_READY;
-  }
-  const auto& records = found->block.records;
-  for (auto it = records.rbegin(); it != records.rend() && result.count < query.max; ++it) {
-    if (it->last_ms >= begin_ms) {
-      out[result.count++] = {it->phys, it->bytes, 0};
+  std::vector<ObjectPtr> left;
+  std::ranges::copy_if(topic.archived->objects, std::back_inserter(left), [&](const auto& o) {
+    return o->first_phys < search.below_phys && o->first_ms() <= query.end_ms &&
+           o->last_ms() >= begin_ms;
+  });
+  NewestRecords found(query.max - result.count);
+  const auto may_add = [&](const ObjectPtr& o) { return found.has_room_below(o->end_phys); };
+  // A unique id is only sent again within moments.
+  bool has_id = false;
+  for (std::size_t searched = 0;
+       !(has_id && searched >= kSearchedObjects) && std::ranges::any_of(left, may_add);
+       searched += search.objects.size()) {
+    const std::size_t older = (left.size() - 1) / kSearchedObjects * kSearchedObjects;
+    search.objects.assign(left.rbegin(), left.rend() - static_cast<std::ptrdiff_t>(older));
+    left.resize(older);
+    const LoadedPtr part = search_keys_or_park(search);
+    if (!part) {
+      return TENON_NOT_READY;
+    }
+    for (const BlockRecord& record : part->block.records) {
+      if (record.last_ms >= begin_ms) {
+        found.add(record.phys, part->block.bytes_of(record));
+        has_id = has_id || has_unique_id(part->block.view_of(record), search.key);
+      }
     }
   }
-  if (result.count == 0 && candidates > kSearchedObjects) {
-    return plugin::fail(err,
-                        TENON_IO,
-                        fmt::format("the newest {} of {} archived objects do not have the key; ask "
-                                    "for a narrower time range",
-                                    kSearchedObjects,
-                                    candidates));
+  for (auto it = found.records().rbegin(); it != found.records().rend(); ++it) {
+    out[result.count++] = {it->first, static_cast<std::uint32_t>(it->second.size()), 0};
   }
-  return TENON_OK;
+  return search.objects.empty() ? status : tenon_status{TENON_OK};
 }
 
 }  // namespace tenon::archive

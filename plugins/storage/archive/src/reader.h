@@ -1,7 +1,7 @@
 // Reads of the storage as topics with a policy see them. The local log serves what it has.
 #pragma once
 
-#include "cache.h"
+#include "losses.h"
 #include "topics.h"
 
 #include <optional>
@@ -30,8 +30,9 @@ struct IndexRead {
 /// Threads and statuses are those of tenon_storage. Nothing waits for the bucket.
 class Reader {
  public:
-  Reader(const Context& context, const Topics& topics, Cache& cache)
+  Reader(const Context& context, const Markers& markers, const Topics& topics, Cache& cache)
       : context_(context),
+        markers_(markers),
         topics_(topics),
         cache_(cache) {}
 
@@ -48,7 +49,7 @@ class Reader {
                        std::int64_t* ms,
                        tenon_error* err) const;
 
-  // By position and key: read_search.cpp
+  // By position and key: read_search.cpp, read_position.cpp
   /// Fills the views that the storage has left as removed.
   tenon_status complete_fetch(const tenon_extent* extents,
                               Strided<tenon_view> views,
@@ -63,28 +64,33 @@ class Reader {
  private:
   struct Neighbours;
   struct KeySearch;
+  class PositionSearch;
   static constexpr std::string_view kNoCatalog =
       "this broker has not read a catalog that has these messages; see its log";
 
   static std::string key_of(const Object& object, const BlockPlace& place);
-  Cache::Load index_load(const ObjectPtr& object) const;
-  Cache::Load block_load(const ObjectPtr& object, const BlockPlace& place) const;
-  tenon_status read_archived(const Queue& queue, const IndexRead& read);
+  /// Part of the key of a search, whose result holds for its objects only.
+  static std::size_t with_object(std::size_t fingerprint, const Object& object) {
+    return fingerprint * 31 + std::hash<std::string>{}(object.name);
+  }
+  Cache::Load index_load(const ObjectPtr& object);
+  Cache::Load block_load(const ObjectPtr& object, const BlockPlace& place);
+  tenon_status read_archived(tenon_queue handle, const Queue& queue, const IndexRead& read);
   void read_ahead(const Queue& queue, std::int64_t from);
   tenon_status find_time(const Queue& queue, std::int64_t ms, Neighbours& found);
 
   /// @return TENON_NOT_FOUND if no object has the position
   tenon_status locate(std::uint64_t phys, LoadedPtr& found);
-  /// Shows the blocks that may have a hash.
-  Result<> for_each_block(const ObjectPtr& object,
-                          std::uint32_t hash,
-                          const std::function<void(const Block&)>& use);
-  Result<Loaded> search_position(const std::vector<ObjectPtr>& objects, std::uint64_t phys);
+  /// The blocks that may have a hash. It waits for the bucket.
+  Result<std::vector<BlockPlace>> blocks_with(const ObjectPtr& object, std::uint32_t hash);
   Result<Loaded> search_keys(const KeySearch& search);
+  LoadedPtr search_keys_or_park(KeySearch search);
 
   const Context& context_;
+  const Markers& markers_;
   const Topics& topics_;
   Cache& cache_;
+  Losses losses_{context_, markers_};
 };
 
 }  // namespace tenon::archive

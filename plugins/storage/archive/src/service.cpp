@@ -84,6 +84,7 @@ void Service::run_ticker() {
     const std::int64_t began_ms = context.steady_ms();
     const auto done = without_exceptions([&]() -> Result<> {
       overdue.log_change();
+      cache.tidy();
       markers.repeat();
       topics.refresh_if_due();
       return ok();

@@ -43,7 +43,7 @@ class Service {
   Topics topics{context, markers};
   Overdue overdue{context, markers};
   Cache cache{context};
-  Reader reader{context, topics, cache};
+  Reader reader{context, markers, topics, cache};
 
  private:
   bool sleep(std::int64_t ms);  ///< @return false at the stop

@@ -86,8 +86,8 @@ void UploadJobs::start_one(const Catalog& draft, const std::string& name, State&
   jobs_.start(
       small ? Jobs::Lane::kSmallUpload : Jobs::Lane::kLargeUpload,
       job,
-      [job, topic = std::move(topic), safe_end = safe_end_, most = small ? bytes : UINT64_MAX] {
-        return upload_topic(job->output, topic, safe_end, most, job->after, job->outcome);
+      [job, trusted = std::move(topic), safe_end = safe_end_, most = small ? bytes : UINT64_MAX] {
+        return upload_topic(job->output, trusted, safe_end, most, job->after, job->outcome);
       });
   state.job = job;
   state.due_ms.reset();

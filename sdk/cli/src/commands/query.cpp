@@ -2,6 +2,7 @@
 #include "commands/changes.h"
 #include "commands/messages.h"
 #include "report/table.h"
+#include "report/times.h"
 
 #include "tenon/base/escape.h"
 #include "tenon/ops/timeline.h"
@@ -21,6 +22,9 @@ struct QueryCommand {
   std::string key{};
   std::string id{};
   std::string group{};
+  std::string since{};
+  std::string until{};
+  std::string search_for = "5m";
   int max = 32;
   BodyFormat format{};
 };
@@ -56,13 +60,40 @@ Findings locate(Cluster& cluster, const QueryCommand& o, const std::string& key)
   return found;
 }
 
+/// A broker that searches a large archive goes on where its time has run out.
+sdk::Result<std::vector<sdk::MessageView>> stored_with_key(Cluster& cluster,
+                                                           const QueryCommand& o) {
+  using Moment = std::chrono::system_clock::time_point;
+  const Moment since = o.since.empty() ? Moment() : moment_of(o.since);
+  const Moment until = o.until.empty() ? Moment::max() : moment_of(o.until);
+  const auto deadline = std::chrono::steady_clock::now() + duration_of(o.search_for);
+  for (bool first = true;; first = false) {
+    auto stored = cluster.admin().messages_by_key(o.topic, o.key, o.max, since, until);
+    if (stored || stored.error().remark.find("still being loaded") == std::string::npos) {
+      return stored;
+    }
+    if (std::chrono::steady_clock::now() >= deadline) {
+      sdk::Error error = stored.error();
+      error.remark = "the search is not finished; see --since, --until and --search-for";
+      return error;
+    }
+    if (first) {
+      print_note("the search goes on; --since and --until shorten it");
+    }
+  }
+}
+
 int query_key(const Context& context, const QueryCommand& o) {
   Cluster cluster(connect(context).value(), context.access);
-  const auto stored = cluster.admin().messages_by_key(o.topic, o.key, o.max);
+  const auto stored = stored_with_key(cluster, o);
   if (!stored && !stored.error().is(sdk::Errc::kNotFound)) {
     return failed(context, stored.error());
   }
   Findings found = locate(cluster, o, o.key);
+  std::erase_if(found, [&](const auto& one) {
+    return (!o.since.empty() && one.first.store_ms < time_of(o.since)) ||
+           (!o.until.empty() && one.first.store_ms > time_of(o.until));
+  });
   const bool traceable = !found.empty();
   std::erase_if(found, [](const auto& one) {
     return one.second != "delayed" && one.second != "scheduled" && one.second != "uncommitted";
@@ -172,6 +203,13 @@ void add_query(CLI::App& app, Context& context) {
   by_key->add_option("--max", o->max, "At most so many")
       ->capture_default_str()
       ->check(CLI::Range(1, 1024));
+  const CLI::Validator time(check_moment, "TIME");
+  by_key->add_option("--since", o->since, "Stored at this time or later: 2026-11-30T06:59")
+      ->check(time);
+  by_key->add_option("--until", o->until, "Stored at this time or before")->check(time);
+  by_key->add_option("--search-for", o->search_for, "In a large archive: give up after so long")
+      ->capture_default_str()
+      ->check(check_duration);
   CLI::App* by_id = c->add_subcommand("id", "One message by its id");
   by_id->add_option("ID", o->id, "The sender's id, or the broker's")->required();
   by_id->add_option("--topic,-t", o->topic, "Only in this topic");
