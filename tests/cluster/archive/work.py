@@ -153,7 +153,7 @@ def interleaved_topics(ctx, count):
     """Every topic's object spans the positions of the messages that are returned."""
     bucket = Bucket(ctx)
     broker = Broker(ctx, None, config=bucket.config(upload_every="1h", delete_after="100ms"))
-    broker.config["retention"]["round_ms"] = 60_000
+    broker.config["retention"]["round_ms"] = max(100, 5 * count)  # each round looks at all topics
     broker.config["storage"]["options"]["commitlog_file"] = "1MiB"
     broker.prepared = SlowBucket(broker)
     put_group(broker.start())
@@ -293,6 +293,20 @@ def damage(path):
         os.pwrite(f.fileno(), bytes([os.pread(f.fileno(), 1, 30)[0] ^ 2]), 30)
 
 
+def pulled_offsets(broker):
+    """A pull that finds only a gap at the end says "no message", and moves its consumer to the end."""
+    offsets, at = [], 0
+    with broker.client() as c:
+        while at < c.offset(remoting.MAX_OFFSET, TOPIC, 0):
+            answer = c.pull(TOPIC, 0, at)
+            assert answer.code in (0, 19, 20) and int(answer.ext["nextBeginOffset"]) > at, answer
+            offsets, at = (
+                offsets + [r.offset for r in remoting.records(answer.body)],
+                int(answer.ext["nextBeginOffset"]),
+            )
+    return offsets
+
+
 def skip_lost(ctx, lose):
     """Consumers get past it, also at a queue's end, but not past a volume that is not mounted."""
     broker, bucket = lone(ctx, queues=1, prepare=Web, object_size="4KiB")
@@ -310,13 +324,13 @@ def skip_lost(ctx, lose):
     (bucket.folder / "empty").mkdir()
     with bucket.outage("empty"), broker.client() as c:
         fails_with(c.pull(TOPIC, 0, 0), "the archive is not at")
-    assert [r.offset for r in read(broker)] == [0, 2, 3]
+    assert pulled_offsets(broker) == [0, 2, 3]
     assert broker.prepared.scrape().one("tenon_archive_skipped_messages_total") == 2
     broker.wait_logged(objects[1].name)
     send(broker, ["new"], TOPIC)
     assert sorted(r.offset for r in Consumer(broker, topic=TOPIC).take(4)) == [0, 2, 3, 5]
     objects[1].write_bytes(backup)
-    wait_for("what is copied back is read", lambda: [r.offset for r in read(broker)] == [0, 1, 2, 3, 5], every=0.3)
+    wait_for("what is copied back is read", lambda: pulled_offsets(broker) == [0, 1, 2, 3, 5], every=0.3)
 
 
 case("skip-damaged/a-missing-object")(lambda ctx: skip_lost(ctx, os.remove))
