@@ -10,7 +10,7 @@ tenon_library(kit LAYER 5
   HEADERS include/tenon/kit/check.h include/tenon/kit/scaffold.h)
 tenon_optimise_less(tenon_kit -Og)  # nothing here is hot
 
-set(templates CMakeLists.txt.in)
+set(templates CMakeLists.txt.in CMakeLists-rust.txt.in Cargo.toml.in filter.rs selector.rs allocator.rs txn-check.rs interceptor.rs)
 foreach(kind filter selector allocator txn-check interceptor wrapper service feature)
   list(APPEND templates ${kind}.c ${kind}.cpp ${kind}-test.cpp)
 endforeach()
@@ -22,3 +22,4 @@ foreach(name IN LISTS templates)
 endforeach()
 file(CONFIGURE OUTPUT templates.inc CONTENT "@entries@" @ONLY)
 target_include_directories(tenon_kit PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
+target_compile_definitions(tenon_kit PRIVATE TENON_RUST_CRATE_FROM_BIN="${TENON_RUST_CRATE_FROM_BIN}")

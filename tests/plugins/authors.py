@@ -17,6 +17,7 @@ TENON = BUILD / "bin" / "tenon"
 JSON_FILTER = BUILD / "tests/plugins/org.example.json-filter.tenon.so"
 ARCHIVE = BUILD / "tests/plugins/org.example.store-archive.tenon.so"
 KINDS = ("filter", "selector", "allocator", "txn-check", "interceptor", "wrapper", "service", "feature")
+RUST_KINDS = KINDS[:5]
 CARGO = shutil.which("cargo") or shutil.which("cargo", path=Path.home() / ".cargo/bin")
 
 
@@ -260,7 +261,20 @@ class Scaffold(Case):
         self.refused("bundled", "plugin", "new", "tenon.filter.tag", "--kind", "filter")
         self.refused("txn-check", "plugin", "new", "mine", "--kind", "storage")
         self.refused("cpp", "plugin", "new", "mine", "--kind", "filter", "--lang", "go")
+        self.refused(
+            "no feature template in Rust, only filter,", "plugin", "new", "mine", "--kind=feature", "--lang=rust"
+        )
         self.assertEqual(list(self.scratch.iterdir()), [])
+
+    def test_a_missing_crate_is_named(self):
+        prefix = self.scratch / "prefix"
+        (prefix / "bin").mkdir(parents=True)
+        done = run(
+            shutil.copy(TENON, prefix / "bin"), "plugin", "new", self.scratch / "mine", "--kind=filter", "--lang=rust"
+        )
+        self.assertEqual(done.returncode, 1)
+        self.assertIn(f"the Rust crate is not in {prefix.resolve()}/share/tenon/rust", done.stderr)
+        self.assertFalse((self.scratch / "mine").exists())
 
 
 class Templates(Case):
@@ -268,6 +282,7 @@ class Templates(Case):
         prefix = self.scratch / "prefix"
         self.succeed("cmake", "--install", BUILD, "--prefix", prefix)
         names = [f"org.example.{kind}-{language}" for kind in KINDS for language in ("c", "cpp")]
+        names += [f"org.example.{kind}-rust" for kind in RUST_KINDS if CARGO]
         for name in names:
             kind, language = name.removeprefix("org.example.").rsplit("-", 1)
             self.succeed(
@@ -285,6 +300,7 @@ class Templates(Case):
         launcher = {"CMAKE_CXX_COMPILER_LAUNCHER": "ccache"} if shutil.which("ccache") else {}
         warnings = "-Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror"
         environment = dict(os.environ, CFLAGS=warnings, CXXFLAGS=warnings, CCACHE_BASEDIR=str(self.scratch), **launcher)
+        environment["RUSTFLAGS"] = environment.get("RUSTFLAGS", "") + " --deny warnings"
         for project, tests in projects:
             build = project / "build"
             self.succeed(

@@ -7,6 +7,7 @@
 #include <cctype>
 #include <cerrno>
 #include <fstream>
+#include <iomanip>
 #include <sstream>
 #include <utility>
 
@@ -56,6 +57,37 @@ Result<std::string> id_of(const std::string& name) {
   return id;
 }
 
+/// The crate of this program's installation, as a string of TOML.
+Result<std::string> quoted_crate_directory() {
+  std::error_code error;
+  const std::filesystem::path program = std::filesystem::read_symlink("/proc/self/exe", error);
+  const auto crate = (program.parent_path() / TENON_RUST_CRATE_FROM_BIN).lexically_normal();
+  if (!std::filesystem::exists(crate / "Cargo.toml", error)) {
+    return Error{Errc::kNotFound,
+                 fmt::format("the Rust crate is not in {}; install Tenon's development files, on "
+                             "Debian the package libtenon-dev",
+                             crate.string())};
+  }
+  std::ostringstream text;
+  text << std::quoted(crate.string());
+  return text.str();
+}
+
+Result<> check_rust_kind(std::string_view kind) {
+  std::string kinds;
+  for (const std::string_view known : kKinds) {
+    if (template_text(fmt::format("{}.rs", known)).has_value()) {
+      if (known == kind) {
+        return ok();
+      }
+      kinds.append(kinds.empty() ? "" : ", ").append(known);
+    }
+  }
+  return Error{
+      Errc::kInvalid,
+      fmt::format("there is no {} template in Rust, only {}; use --lang c or cpp", kind, kinds)};
+}
+
 }  // namespace
 
 Result<Scaffold> write_scaffold(const std::filesystem::path& directory,
@@ -74,6 +106,15 @@ Result<Scaffold> write_scaffold(const std::filesystem::path& directory,
       {source, fmt::format("{}.{}", kind, language)},
       {"test.cpp", fmt::format("{}-test.cpp", kind)},
       {"CMakeLists.txt", "CMakeLists.txt.in"}};
+  std::string crate;
+  if (language == "rust") {
+    TENON_TRY(check_rust_kind(kind));
+    TENON_TRY(crate, quoted_crate_directory());
+    files = {{"src/lib.rs", fmt::format("{}.rs", kind)},
+             {"Cargo.toml", "Cargo.toml.in"},
+             {"test.cpp", fmt::format("{}-test.cpp", kind)},
+             {"CMakeLists.txt", "CMakeLists-rust.txt.in"}};
+  }
   for (auto& file : files) {
     std::string& text = file.second;
     TENON_TRY(text, template_text(text));
@@ -82,6 +123,7 @@ Result<Scaffold> write_scaffold(const std::filesystem::path& directory,
     boost::replace_all(text, "@NAME@", name);
     boost::replace_all(text, "@SOURCE@", source);
     boost::replace_all(text, "@TARGET@", "tenon_plugin_" + name);
+    boost::replace_all(text, "@CRATE@", crate);
   }
 
   std::error_code error;
@@ -90,10 +132,10 @@ Result<Scaffold> write_scaffold(const std::filesystem::path& directory,
     return Error{Errc::kConflict,
                  fmt::format("{} exists already; choose another name", directory.string())};
   }
-  if (fs::create_directories(normal, error); error) {
-    return os_error("create " + directory.string(), error.value());
-  }
   for (const auto& [file, text] : files) {
+    if (fs::create_directories((normal / file).parent_path(), error); error) {
+      return os_error("create " + directory.string(), error.value());
+    }
     std::ofstream out(made.files.emplace_back(directory / file));
     if (!(out << text).flush()) {
       return os_error("write " + made.files.back().string(), errno);

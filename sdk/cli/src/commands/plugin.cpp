@@ -312,7 +312,7 @@ void add_plugin(CLI::App& app, Context& context) {
       ->check(CLI::IsMember(std::vector<std::string>(kit::kKinds.begin(), kit::kKinds.end())));
   one->add_option("--lang", o->language, "Its language")
       ->capture_default_str()
-      ->check(CLI::IsMember({"c", "cpp"}));
+      ->check(CLI::IsMember({"c", "cpp", "rust"}));
   set_run(*one, context, o, write_new_plugin);
 }
 

@@ -20,8 +20,9 @@ struct Scaffold {
 };
 
 /// The last part of `directory` is the id, in lower case and with "-" for "_".
-/// @param language  "c" or "cpp"
-/// @return kInvalid for a name that gives no id, kConflict if the directory has something in it
+/// @param language  "c", "cpp" or "rust"
+/// @return kInvalid for a name that gives no id or a kind without a template in that language,
+///         kNotFound if the Rust crate is not installed, kConflict if the directory has something in it
 Result<Scaffold> write_scaffold(const std::filesystem::path& directory,
                                 std::string_view kind,
                                 std::string_view language);
