@@ -345,7 +345,7 @@ class Rust(Case):
         self.assertEqual(self.consumed(file, "HAS", "coupon", messages, 1), ["wanted"])
 
     def test_the_crate_passes_its_own_tests(self):
-        test = [CARGO, "test", "--lib", "--locked", "--offline", "--target-dir", self.target]
+        test = [CARGO, "test", "--tests", "--locked", "--offline", "--target-dir", self.target]
         self.assertRegex(self.succeed(*test, cwd=TESTS.parent / "api/rust"), r"ok. [1-9]\d* passed")
 
     def test_no_panic_reaches_the_host(self):
