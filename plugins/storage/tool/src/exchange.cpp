@@ -1,5 +1,6 @@
 #include "tenon/store_tool/exchange.h"
 
+#include "checksums.h"
 #include "topic_file.h"
 
 #include "tenon/base/endian.h"
@@ -315,9 +316,19 @@ Result<Exported> write_export(const Folder& folder,
   const Sequence& log = folder.log();
   LogWalk walk(log, log.first_base(), true, evidence_of(folder));
   Steps steps(options.progress, log.last_end() - log.first_base());
+  Checksums checksums(folder);
   Frame frame;
   while (walk.next(frame)) {
     TENON_TRY(steps.next(frame.at - log.first_base()));
+    // The damage may be in its topic, so nobody knows whether it is wanted.
+    if (const std::uint64_t end = frame.at + frame.bytes;
+        frame.kind == Frame::Kind::kRecord && !folder.snapshot() &&
+        checksums.sound_until(frame.at, end) < end) {
+      Finding differs = folder.at_log(frame.at, "log-checksum", Severity::kError);
+      differs.text = "left out: the log differs from its checksums here";
+      findings.add(std::move(differs));
+      continue;
+    }
     const proto::MessageView& m = frame.record;
     const bool wanted = options.topics.contains(std::string(m.topic)) &&
                         m.store_ms >= options.from_ms && m.store_ms <= options.to_ms &&
