@@ -1,15 +1,20 @@
 """Deletions are records in the log, so every node has the same queues and tables, whatever it was told."""
 
+import itertools
 import json
 import os
 import shutil
+import signal
+import subprocess
 import sys
 
 from tests import harness
 from tests.harness import Broker, NameServer, case, merged, remoting, wait_for
 from tests.harness import lite_client as lite
+from tests.harness.audit import segments
 from tests.harness.pair import GROUP, TOPIC, Pair, commit, committed, create_group, inject_faults, succeeds
 from tests.harness.raft_group import Group, raft
+from tests.harness.servers import shim
 from tests.harness.topic_lives import (
     delete,
     found_group_on,
@@ -44,6 +49,58 @@ def before_raft_init(ctx):
     for i in (2, 3):
         group.transfer(i)
         assert serves_only_the_new(group[i]), served(group[i])
+
+
+@case("by-rocketmq-before-raft-init")
+def by_rocketmq(ctx):
+    """It removes the queues of a topic, and leaves no other trace. Other topics keep their messages."""
+
+    def as_rocketmq_does(broker):
+        for topic in (TOPIC, "Kept"):
+            broker.create_topic(topic)
+        put(broker, 0, 2, "Kept")
+        put(broker, 0, 100)
+        put(broker, 100, 5, queue=1)
+        with broker.client() as c:
+            while len(segments(broker.store)) < 6:  # a start gives the records of the last three their entries again
+                assert c.send("Kept", bytes(100_000), 1).code == 0
+        put(broker, 2, 1, "Kept")
+        broker.stop()
+        shutil.rmtree(os.path.join(broker.store, "consumequeue", TOPIC))
+        os.unlink(os.path.join(broker.store, "manifest"))
+        with open(os.path.join(broker.store, "checkpoint"), "r+b") as checkpoint:
+            checkpoint.seek(24)
+            checkpoint.write(bytes(4096 - 24))
+        assert served(broker.start(), queue=1) == []
+
+    group = Group(ctx)
+    found_group_on(group, as_rocketmq_does)
+    new = put(group[group.leader()], 200, 30)
+    group.settle()
+    wait_for("the deletion is in the log", lambda: all(served(group[i], queue=1) == [] for i in (1, 2, 3)))
+    for i in (2, 3):
+        group.transfer(i)
+        assert (served(group[i]), served(group[i], "Kept")) == (new, [0, 1, 2])
+
+
+@case("interrupted-repair")
+def interrupted_repair(ctx):
+    """`tenon store repair` dies at each of its renames in turn, and a start serves the same messages."""
+    broker = Broker(ctx, None, config=LITE).start()
+    use_and_delete(broker)
+    broker.create_topic(TOPIC)
+    put(broker, 200, 30)
+    lite.put(broker, "a", 4)
+    repair = [os.path.join(harness.cluster.BIN, "tenon"), "store", "repair", broker.store, "--apply", "--all"]
+    for renames in itertools.count():
+        broker.stop()
+        env = dict(os.environ, LD_PRELOAD=shim("dying_shim.c"), RENAMES=str(renames))
+        ran = subprocess.run([*repair, "--index-slots=1000", "--index-items=20000"], env=env, capture_output=True)
+        assert ran.returncode in (0, -signal.SIGKILL), ran.stderr
+        assert serves_only_the_new(broker.start()), (renames, served(broker), served(broker, queue=1))
+        if ran.returncode == 0:
+            break
+    assert renames > 5
 
 
 @case("from-the-log-alone")

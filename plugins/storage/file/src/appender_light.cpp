@@ -1,4 +1,4 @@
-// Light queues: the offsets and entries of a message that is appended (spec: store §21, broker §19.10).
+// Light queues: the offsets and entries of a message that is appended.
 #include "appender.h"
 
 #include "tenon/store/light_queues.h"

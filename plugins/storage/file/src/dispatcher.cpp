@@ -338,7 +338,7 @@ std::uint64_t Dispatcher::pump_file(MappedFile& file, std::uint64_t pos, std::ui
                     file.path(),
                     m.error().detail);
         }
-        return pos;  // a replica waits for better bytes (spec: store §12)
+        return pos;  // a replica waits for better bytes
       }
       const std::uint64_t stop = std::min(limit, file.end());
       host_.log(LogLevel::kError,

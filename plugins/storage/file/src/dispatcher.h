@@ -135,6 +135,7 @@ class Dispatcher {
 
   // dispatcher_rebuild.cpp
   Result<> rebuild_topics(const Lives& lives, std::uint64_t to) TENON_REQUIRES(dispatch_role);
+  Result<> find_foreign_deletions(bool is_foreign, std::uint64_t to) TENON_REQUIRES(dispatch_role);
   Result<> complete_light_queues(std::uint64_t to) TENON_REQUIRES(dispatch_role);
   void rebuild_counters() TENON_REQUIRES(dispatch_role);
   void count_undispatched(std::uint64_t from, std::string_view only_topic)
@@ -194,6 +195,10 @@ class Dispatcher {
                      std::uint32_t queue_id,
                      std::int64_t offset,
                      const proto::MessageView& m) TENON_REQUIRES(dispatch_role);
+  Result<> for_each_record(std::uint64_t from,
+                           std::uint64_t to,
+                           const std::function<Result<>(const proto::MessageView&)>& use)
+      TENON_REQUIRES(dispatch_role);
   Result<> read_again(std::uint64_t from,
                       std::uint64_t to,
                       const std::function<bool(std::string_view)>& chosen)

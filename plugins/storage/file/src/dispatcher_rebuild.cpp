@@ -6,12 +6,15 @@
 #include "tenon/store/light_queues.h"
 
 #include <algorithm>
+#include <set>
 
 namespace tenon::store_file {
 
 namespace {
 /// An origin of this name says that no LMQ was left out because of an option. No topic has a slash.
 constexpr std::string_view kLmqsAreWhole = "/lmqs";
+/// The log up to this one's position is of a broker that noted no deletions; its offset is 1 once they are found.
+constexpr std::string_view kForeignLog = "/foreign";
 }  // namespace
 
 /// A crash during the rebuild must not leave a manifest that vouches for half a queue.
@@ -59,14 +62,12 @@ Result<> Dispatcher::put_again(std::string_view topic,
   return inner ? put_inner(*queue, placed, m.body) : queue->put(placed);
 }
 
-/// Gives the records in [from, to) their entries in the chosen topics. Nobody is told of an arrival.
-Result<> Dispatcher::read_again(std::uint64_t from,
-                                std::uint64_t to,
-                                const std::function<bool(std::string_view)>& chosen) {
-  Result<> done = ok();
-  TENON_CHECK(!rebuilding_, "one rebuild has begun another");
-  rebuilding_ = true;
-  for (std::uint64_t pos = std::max(from, log_.files().first_base()); done && pos < to;) {
+/// Those in [from, to) that can have an entry, until `use` fails.
+Result<> Dispatcher::for_each_record(
+    std::uint64_t from,
+    std::uint64_t to,
+    const std::function<Result<>(const proto::MessageView&)>& use) {
+  for (std::uint64_t pos = std::max(from, log_.files().first_base()); pos < to;) {
     const FilePin file = log_.files().pin(pos);
     if (!file) {  // it has expired
       pos += log_.file_bytes() - pos % log_.file_bytes();
@@ -83,9 +84,22 @@ Result<> Dispatcher::read_again(std::uint64_t from,
     }
     const proto::MessageView& m = read.value();
     pos += m.total_bytes;
-    if (!store::has_queue_entry(m.sys_flag) || m.queue_id < 0) {
-      continue;
+    if (store::has_queue_entry(m.sys_flag) && m.queue_id >= 0) {
+      TENON_TRY(use(m));
     }
+  }
+  return ok();
+}
+
+/// Gives the records in [from, to) their entries in the chosen topics. Nobody is told of an arrival.
+Result<> Dispatcher::read_again(std::uint64_t from,
+                                std::uint64_t to,
+                                const std::function<bool(std::string_view)>& chosen) {
+  TENON_CHECK(!rebuilding_, "one rebuild has begun another");
+  rebuilding_ = true;
+  Result<> all = for_each_record(from, to, [&](const proto::MessageView& m) {
+    assume_dispatch_role();
+    Result<> done = ok();
     if (chosen(m.topic) && store::is_readable_topic(m.topic)) {
       done = put_again(m.topic, static_cast<std::uint32_t>(m.queue_id), m.queue_offset, m);
     }
@@ -97,12 +111,13 @@ Result<> Dispatcher::read_again(std::uint64_t from,
         }
       });
     }
-  }
+    return done;
+  });
   rebuilding_ = false;
-  if (!done) {
-    status_.fail(done.error());  // the next start compares the queues with the whole log
+  if (!all) {
+    status_.fail(all.error());  // the next start compares the queues with the whole log
   }
-  return done;
+  return all;
 }
 
 /// From the log below `to`. Nothing appends to these topics meanwhile.
@@ -140,6 +155,42 @@ Result<> Dispatcher::rebuild_topics(const Lives& lives, std::uint64_t to) {
       queue->rebuild_counter();
     }
   }
+  return ok();
+}
+
+/// RocketMQ and Tenon 1.0 delete a topic by removing its queues. The followers of a Raft group have only the
+/// log, so its founder looks once for records that lie before all entries of their topic. Recovery.
+/// @param is_foreign  such a broker has written the log last
+Result<> Dispatcher::find_foreign_deletions(bool is_foreign, std::uint64_t to) {
+  if (is_foreign && to > log_.files().first_base()) {
+    origins_.add(kForeignLog, 0, {to, 0});
+  }
+  const auto foreign = origins_.find(kForeignLog, 0);
+  if (const Lock lock(told_mutex_); !foreign || foreign->offset > 0 || !status_.is_replica() ||
+                                    deletions_told_to_ != TENON_NO_LIMIT) {
+    return ok();
+  }
+  to = std::min(to, foreign->phys);
+  host_.log(LogLevel::kInfo, "reading the log once, to find its deleted topics bytes={}", to);
+  std::map<std::string, std::uint64_t, std::less<>> deleted;
+  std::set<std::string, std::less<>> begun;
+  TENON_TRY(for_each_record(0, to, [&](const proto::MessageView& m) {
+    assume_dispatch_role();
+    const auto phys = static_cast<std::uint64_t>(m.phys_offset);
+    if (begun.contains(m.topic) || !store::is_readable_topic(m.topic)) {
+      return ok();
+    }
+    if (has_entries_before(m.topic, phys + m.total_bytes)) {
+      begun.emplace(m.topic);
+    } else {
+      deleted[std::string(m.topic)] = phys + m.total_bytes;
+    }
+    return ok();
+  }));
+  for (const auto& [topic, phys] : deleted) {
+    origins_.add(topic, kWholeTopic, {phys, 0});
+  }
+  origins_.add(kForeignLog, 0, {to, 1});
   return ok();
 }
 

@@ -130,6 +130,7 @@ Result<> Recovery::open_files(const Layout& layout) {
   checkpoint_.update([&](Checkpoint& c) { c = checkpoint; });
   log_.configure(options_.log_folders, layout.log_file_bytes);
   integrity_.open(options_.root, checkpoint.checksums);
+  is_foreign_ = !checkpoint.checksums && checkpoint.physic_ms != 0;
   queues_.configure(
       options_.root, layout.queue_file_bytes, options_.queue_ext ? layout.ext_file_bytes : 0);
   queues_.configure_batches(layout.batch_topics, layout.batch_file_bytes);
@@ -498,6 +499,7 @@ Result<> Recovery::settle(const Layout& layout, Scan& scan) {
   TENON_TRY(integrity_.opened(scan.from));
   const std::uint64_t dispatched = std::min({scan.dispatched, scan.waits_at, end});
   dispatcher_.begin_at(dispatched, scan.last_ms);
+  TENON_TRY(dispatcher_.find_foreign_deletions(is_foreign_, dispatched));
   TENON_TRY(dispatcher_.complete_light_queues(
       std::min({std::max(scan.dispatched, once_visible_), scan.waits_at, end})));
   dispatcher_.rebuild_counters();

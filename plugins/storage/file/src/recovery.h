@@ -125,6 +125,7 @@ class Recovery final : private Replay {
 
   Opening opening_{};
   Proof proof_{};
+  bool is_foreign_ = false;     ///< RocketMQ or Tenon 1.0 has written last
   bool gaps_are_real_ = false;  ///< no queue misses what lies before the scan
   /// Sound queues have all up to here. What they do not have was removed with its topic, which may have
   /// been made again since.

@@ -169,7 +169,7 @@ Result<> Recovery::keep_damaged(Verifier& verifier,
   return ok();
 }
 
-/// Units whose record says something else come from an earlier life of the log (spec: store §13.3).
+/// Units whose record says something else come from an earlier life of the log.
 Result<> Recovery::drop_ghosts(ConsumeQueue& queue) {
   const std::uint64_t log_min = log_.files().first_base();
   const std::uint64_t limit = dispatcher_.visible_limit();
