@@ -326,7 +326,7 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
   if (!slots.txn_check.plugin.empty()) {
     TENON_TRY(replace_plugins(PluginKind::kTxnCheck, {&slots.txn_check, 1}));
   }
-  offset_check_.emplace(*log_, topics_, offsets_);
+  offset_check_.emplace(*log_, topics_, offsets_, config_.store_root);
   const RoleDeps deps{
       config_, clock_, *log_, topics_, groups_, offsets_, locks_, *features_, *offset_check_};
   role_ = slots.replication.plugin.empty() ? std::make_unique<LoneMaster>(deps)
@@ -334,6 +334,8 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
   watch_tables();
   TENON_TRY(role_->bind(registry_, slots.replication, interceptors_, tables));
   TENON_TRY(log_->recover());
+  offset_check_->log_recovered();
+  trusted_time_->log_recovered();
   role_->deletions().log_recovered();
   TENON_TRY(features_->activate());
   log_->add(static_cast<ArrivalListener&>(holds_));
@@ -412,6 +414,7 @@ void BrokerImpl::start_timers() {
     others_->find_absent_consumers();
   });
   every_on_worker(kDeletionsPeriod, [this] { role_->deletions().tend(); });
+  every_on_worker(kSamplePeriod, [this] { trusted_time_->persist(); });
   pool_->at(0).every(kSamplePeriod, [this] { sample(); });
   every_on_worker(kItemsPeriod, [this] { stats_.sample_items(sample_ms(), config_.cluster); });
   pool_->at(0).every(kSlowReadScan, [this] {

@@ -8,9 +8,16 @@ namespace tenon::broker {
 
 Handlers handler_table(const Services& s) {
   Handlers table;
-  add_client_handlers(
-      table,
-      {s.config, s.clock, s.topics, s.groups, s.filters, s.consumers, s.producers, s.interceptors});
+  add_client_handlers(table,
+                      {s.config,
+                       s.clock,
+                       s.topics,
+                       s.groups,
+                       s.filters,
+                       s.consumers,
+                       s.producers,
+                       s.interceptors,
+                       s.offsets});
   add_lock_handlers(table, {s.clock, s.log, s.groups, s.consumers, s.locks, s.stats, s.role});
   add_consumer_offset_handlers(table, {s.log, s.topics, s.groups, s.offsets});
   add_queue_offset_handlers(table, {s.log, s.topics, s.offsets});

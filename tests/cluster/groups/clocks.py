@@ -6,7 +6,7 @@ import os
 import sys
 import time
 
-from tests.harness import Broker, NameServer, case, cluster, main, wait_for
+from tests.harness import Broker, NameServer, case, cluster, main, merged, wait_for
 from tests.harness import lite_client as lite
 from tests.harness.archive_site import CLEAN_LOG, Bucket, log_min, min_offset, restart, set_topic
 from tests.harness.audit import Ledger, audit, segment_path, segments
@@ -125,6 +125,44 @@ def by_degrees(ctx):
     restart(broker)
     wait_for("what has expired stays so", lambda: min_offset(broker, "Short") == 1)
     assert min_offset(broker, "Long") == 0
+
+
+@case("short-retention/master-behind")
+def master_behind(ctx):
+    """Messages that a clock which is behind has stored get their retention, also over a restart."""
+    broker, switch = stepping(ctx, merged(Bucket(ctx).config(), lite.with_lite()))
+    ok(set_topic(broker, "+reserve.time=30m", "T", 1))
+    put_group(lite.put_parent(broker, 30))
+    for number, behind in enumerate((True, False)):
+        switch("hour-behind", behind)
+        send(broker, [number])
+        lite.put(broker, "a", number)
+        let_rounds_pass()
+    for end in (broker.kill, None):
+        assert min_offset(broker, "T") == 0, "fresh messages are hidden"
+        if end:
+            end()
+            broker.start()
+            let_rounds_pass()
+    assert numbers(lite.Subscriber(broker, ["a"]).pop(poll=20_000))[:1] == [0]
+    broker.wait_logged("a clock that was behind")
+
+
+@case("short-retention/leader-behind")
+def leader_behind(ctx):
+    """A node whose clock has always been an hour behind leads for a moment. The others keep what it has stored."""
+    group = Group(ctx, config=Bucket(ctx).config(), **STEADY)
+    inject_faults(group[2])("hour-behind")
+    group.form()
+    wait_for("the attribute", lambda: set_topic(group[1], "+reserve.time=30m", "T", 1).code == 0)
+    group.create_topic("Other")
+    for leader, topic in ((1, "Other"), (2, "T"), (1, "T"), (3, "T")):
+        if leader != group.leader():
+            group.transfer(leader)
+        send(group[leader], [1], topic)
+        group.settle()
+    let_rounds_pass()
+    assert [min_offset(group[i], "T") for i in (1, 2, 3)] == [0, 0, 0], "fresh messages are hidden"
 
 
 @case("lite-topic")

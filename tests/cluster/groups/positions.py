@@ -22,8 +22,8 @@ from tests.harness.raft_group import STEADY, Group
 from tests.harness.servers import verdict
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 
-LOCK, DELETE_GROUP, DELETE_TOPIC, RESET = 41, 207, 215, 222
-NOT_FOUND, ASK_AGAIN, OFFSET_MOVED = 19, 20, 21
+HEARTBEAT, LOCK, DELETE_GROUP, DELETE_TOPIC, RESET = 34, 41, 207, 215, 222
+NOT_FOUND, ASK_AGAIN, OFFSET_MOVED, NOT_SUBSCRIBED = 19, 20, 21, 24
 QUEUE = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 0}
 OFTEN = {"query": {"flush_consumer_offset_ms": 100}}
 SETUPS = {"lone": Alone, "pair": SyncPair, "raft": RaftGroup}
@@ -64,10 +64,14 @@ class Consumer:
     def __init__(self, group=GROUP, offset=0):
         self.group, self.offset = group, offset
 
+    def join(self, connection):
+        pass
+
     def read(self, broker):
         """The bodies up to the end of the queue."""
         read = []
         with broker.client() as c:
+            self.join(c)
             for _ in range(100):
                 response = c.pull(TOPIC, 0, self.offset, group=self.group)
                 assert response.code in (0, NOT_FOUND, OFFSET_MOVED), (response.code, response.remark)
@@ -79,6 +83,20 @@ class Consumer:
 
     def commit(self, broker):
         return broker.call(remoting.UPDATE_OFFSET, dict(QUEUE, consumerGroup=self.group, commitOffset=self.offset))
+
+
+class Member(Consumer):
+    """Of a broadcasting group."""
+
+    def __init__(self, name):
+        super().__init__("Broadcast")
+        self.name = name
+
+    def join(self, connection):
+        data = {"groupName": self.group, "consumeType": "CONSUME_PASSIVELY", "messageModel": "BROADCASTING"}
+        beat = {"clientID": f"10.0.0.1@{self.name}", "consumerDataSet": [data]}
+        call = connection.start(HEARTBEAT, body=json.dumps(beat).encode())
+        done(connection.wait(call))
 
 
 def formed(ctx, variant):
@@ -122,6 +140,25 @@ def created_again(ctx, variant):
     master = change_master(setup)
     more = fill(master, "more", 5)
     assert [consumer.read(master) for consumer in consumers] == [more] * 4
+
+
+@for_each("broadcasting-member-returns-late", ("lone", "raft"))
+def member_returns(ctx, variant):
+    """It is sent back long after the others have gone on. Those are not, and a pull without a name has to wait."""
+    setup = formed(ctx, variant)
+    early, late = Member("early"), Member("late")
+    assert fill(setup.master(), "old", 10) == early.read(setup.master()) == late.read(setup.master())
+    done(setup.master().call(DELETE_TOPIC, {"topic": TOPIC}))
+    setup.master().create_topic(TOPIC, 1)
+    new = fill(setup.master(), "new", 13)
+    assert early.read(setup.master()) == new
+    master = change_master(setup)
+    more = fill(master, "more", 2)
+    assert early.read(master) == more
+    assert late.read(master) == new + more
+    with master.client() as named, master.client() as nameless:
+        early.join(named)
+        assert nameless.pull(TOPIC, 0, 10, group="Broadcast").code == NOT_SUBSCRIBED
 
 
 @case("lone/topic-created-after-retention")
@@ -226,6 +263,22 @@ def lost_tail(ctx, variant):
     assert consumer.read(broker) == new
     broker.stop()
     assert fill(broker.start(), "last", 3) == consumer.read(broker)
+
+
+@case("lone/no-master-after-a-power-cut")
+def no_master_at_first(ctx):
+    """A start as a slave closes the store in good order, and the next one still knows of the lost tail."""
+    broker, consumer = Broker(ctx, None).start(), Consumer()
+    broker.create_topic(TOPIC, 1)
+    assert fill(broker, "kept", 7) == consumer.read(broker)
+    start, broker.start = broker.start, lambda: None
+    power_cut(broker, lambda: (fill(broker, "lost", 10), consumer.read(broker)))
+    alone = broker.config
+    broker.config = harness.merged(alone, {"broker": {"id": 1}, "replication": {"plugin": "tenon.replication.async"}})
+    start().stop()
+    broker.config = alone
+    assert not Path(broker.store, "abort").exists()
+    assert fill(start(), "new", 20) == consumer.read(broker)
 
 
 @for_each("promoted-without-the-tail", ("forced", "configured"))

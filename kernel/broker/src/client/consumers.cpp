@@ -461,6 +461,20 @@ bool Consumers::is_member(const net::ConnectionPtr& connection, std::string_view
   return it != s.groups.end() && it->second.channels.contains(connection->id());
 }
 
+std::optional<std::string> Consumers::broadcasting_member(std::uint64_t connection,
+                                                          std::string_view name) const {
+  const PullView view = pull_view(name, {});
+  if (!view.online || view.model != proto::MessageModel::kBroadcasting) {
+    return std::nullopt;
+  }
+  const Shard& s = shard(name);
+  const std::scoped_lock lock(s.mutex);
+  const auto it = s.groups.find(name);
+  return it != s.groups.end() && it->second.channels.contains(connection)
+             ? it->second.channels.at(connection).client_id
+             : "";
+}
+
 bool Consumers::has_left(std::string_view name, std::string_view topic) const {
   return shard(name).views.read([&](const Views& views) {
     const auto* found = views.find(name);

@@ -116,6 +116,9 @@ class Consumers {
 
   std::vector<std::string> client_ids(std::string_view group) const;  ///< each once
   bool is_member(const net::ConnectionPtr& connection, std::string_view group) const;
+  /// Nothing unless the group broadcasts. Else the connection's client id; empty if it is no member.
+  std::optional<std::string> broadcasting_member(std::uint64_t connection,
+                                                 std::string_view group) const;
   /// Whether the group runs with other topics than this one. Members that assign queues to
   /// themselves subscribe to none, and may be reading any.
   bool has_left(std::string_view group, std::string_view topic) const;

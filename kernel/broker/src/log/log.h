@@ -107,6 +107,7 @@ class Log final : public LogView, public host::StorageEvents {
   /// Gives the storage to a replication plug-in, which must outlive close(); closes the gate.
   Result<> bind(const host::Interface<tenon_replication>& replication);
   Result<> recover();  ///< may take minutes
+  std::int64_t recovered_store_ms() const noexcept { return recovered_.last_store_ms; }
   bool recovered_from_crash() const noexcept { return recovered_.was_abnormal != 0; }
   void add(ArrivalListener& listener);
   Result<> activate();

@@ -6,6 +6,7 @@
 #include "tables/limits.h"
 
 #include "tenon/base/escape.h"
+#include "tenon/base/file.h"
 #include "tenon/base/log.h"
 
 #include <algorithm>
@@ -27,6 +28,14 @@ std::int64_t end_of_queue(const Log& log, std::string_view topic, std::int32_t q
 }
 
 }  // namespace
+
+void OffsetCheck::log_recovered() {
+  std::error_code unknown;
+  crashed_ = log_.recovered_from_crash() || std::filesystem::exists(crash_file_, unknown);
+  if (log_.recovered_from_crash() && !log_.commits()) {
+    (void)replace_file(crash_file_, "", {.make_directory = true});  // a full disk stops no start
+  }
+}
 
 void OffsetCheck::topic_deleted(std::string_view topic) {
   const std::uint64_t logged = log_.deleted_at(topic);
@@ -163,6 +172,8 @@ void OffsetCheck::fit(std::chrono::milliseconds timeout) {
       log_warn("broker",
                "where the log may have lost its tail is not written yet reason=\"{}\"",
                kept.error().detail);
+    } else if (std::error_code ignored; crashed_.exchange(false)) {
+      std::filesystem::remove(crash_file_, ignored);
     }
   }
   if (done.has_value() && !held_.empty() && !log_.commits()) {  // else they go into the log

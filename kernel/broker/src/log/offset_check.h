@@ -9,6 +9,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <filesystem>
 #include <map>
 #include <mutex>
 #include <string>
@@ -24,10 +25,19 @@ namespace tenon::broker {
 /// Thread: any that may block on the disk.
 class OffsetCheck {
  public:
-  OffsetCheck(Log& log, const Topics& topics, Offsets& offsets)
+  OffsetCheck(Log& log,
+              const Topics& topics,
+              Offsets& offsets,
+              const std::filesystem::path& store_root)
       : log_(log),
         topics_(topics),
-        offsets_(offsets) {}
+        offsets_(offsets),
+        crash_file_(store_root / "config" / "crashed") {}
+
+  /// A crash is remembered in a file until its cut is stored: a start may fail or be stopped before.
+  void log_recovered();
+  /// Whether the log has not been continued as a master's since a crash.
+  bool crashed() const noexcept { return crashed_; }
 
   /// Consumers may have read messages that this log does not have. For the next run().
   void expect_lost_tail() noexcept { lost_tail_ = true; }
@@ -44,6 +54,8 @@ class OffsetCheck {
   Log& log_;
   const Topics& topics_;
   Offsets& offsets_;
+  const std::filesystem::path crash_file_;
+  std::atomic<bool> crashed_{false};
   std::atomic<bool> lost_tail_{false};
   std::mutex mutex_;
   std::map<std::string, HeldTopic> held_{};

@@ -1,6 +1,5 @@
 #include "log/position_check.h"
 
-#include "log/breaks.h"
 #include "tables/limits.h"
 
 #include <fmt/format.h>
@@ -19,7 +18,7 @@ constexpr std::uint64_t kPushGraceNs = 3 * kPositionSecondNs;
 constexpr std::uint64_t kRecentPullNs = 60 * kPositionSecondNs;
 /// Longer than a client waits for a response that it may have missed.
 constexpr std::uint64_t kInsistingNs = 60 * kPositionSecondNs;
-/// The other members of a broadcasting group return within it.
+/// The running members of a broadcasting group return within it, perhaps before any heartbeat.
 constexpr std::uint64_t kOtherMembersNs = 120 * kPositionSecondNs;
 
 /// RocketMQ's tools read any offset under this name.
@@ -27,13 +26,12 @@ constexpr std::string_view kGroupOfTools = "TOOLS_CONSUMER";
 
 }  // namespace
 
-std::optional<std::int64_t> PositionCheck::unseen_below(std::int64_t offset,
+std::optional<std::int64_t> PositionCheck::unseen_below(const Breaks& breaks,
+                                                        std::int64_t offset,
                                                         std::uint64_t connection,
                                                         bool is_pull,
-                                                        std::int64_t& last_break) const {
-  const Breaks breaks(log_, offsets_, queue_.topic, queue_.queue_id);
-  last_break = breaks.last();
-  if (last_break < 0) {
+                                                        std::string_view owner) const {
+  if (breaks.last() < 0) {
     return std::nullopt;
   }
   const PullPositions& positions = offsets_.positions();
@@ -43,7 +41,10 @@ std::optional<std::int64_t> PositionCheck::unseen_below(std::int64_t offset,
                       .committed = offsets_.query(queue_.group, queue_.topic, queue_.queue_id),
                       .run_from = continues && log_.is_replica() ? position.run_from : -1,
                       .run_cuts = static_cast<std::int64_t>(positions.unlinked_end())};
-  if (!continues && positions.now_ns() < position.others_due_ns) {
+  if (const GroupQueue own{owner, queue_.topic, queue_.queue_id}; !owner.empty()) {
+    known.seen = std::max(positions.find(own).seen, offsets_.note(Note::kSeen, own));
+    known.committed = -1;
+  } else if (!continues && positions.now_ns() < position.others_due_ns) {
     known.seen = position.seen_before;
   }
   for (const GroupQueue& about : {queue_, GroupQueue{{}, queue_.topic, queue_.queue_id}}) {
@@ -91,6 +92,34 @@ PositionCheck::Verdict PositionCheck::meet_reset(const Pull& pull, std::int64_t 
   return {};
 }
 
+PositionCheck::Verdict PositionCheck::pass_breaks(const Pull& pull) {
+  const Breaks breaks(log_, offsets_, queue_.topic, queue_.queue_id);
+  if (breaks.last() < 0) {
+    return {};
+  }
+  const Member member = pull.member ? pull.member() : std::nullopt;
+  const std::string owner = member ? fmt::format("{} {}", queue_.group, *member) : "";
+  if (const auto resume = unseen_below(breaks, pull.offset, pull.connection, true, owner)) {
+    if (member && member->empty()) {
+      return {.needs_heartbeat = true};
+    }
+    // A replica only refers to the master, so nobody insists there.
+    if (log_.is_replica() || send_back(pull.connection, kInsistingNs)) {
+      return {.resume = resume};
+    }
+  }
+  passed(breaks.last(), true);
+  const bool is_named = member && !member->empty();
+  if (is_named) {
+    PositionCheck(log_, offsets_, {owner, queue_.topic, queue_.queue_id}).passed(breaks.last());
+  }
+  PullPositions& positions = offsets_.positions();
+  if (!is_named && (member || positions.now_ns() < positions.find(queue_).others_due_ns)) {
+    positions.tell(pull.connection, queue_, {.seen = breaks.last()});
+  }
+  return {};
+}
+
 PositionCheck::Verdict PositionCheck::pull(const Pull& pull) {
   if (pull.is_seek) {
     return {};
@@ -102,19 +131,9 @@ PositionCheck::Verdict PositionCheck::pull(const Pull& pull) {
   if (verdict.resume) {
     return verdict;
   }
-  std::int64_t last_break = -1;
-  if (queue_.group != kGroupOfTools) {
-    const auto resume = unseen_below(pull.offset, pull.connection, true, last_break);
-    // A replica only refers to the master, so nobody insists there.
-    if (resume && (log_.is_replica() || send_back(pull.connection, kInsistingNs))) {
-      return {.resume = resume};
-    }
-  }
-  if (last_break >= 0) {
-    passed(last_break, true);
-    if (positions.now_ns() < positions.find(queue_).others_due_ns) {
-      positions.tell(pull.connection, queue_, {.seen = last_break});
-    }
+  if (const Verdict passage = queue_.group == kGroupOfTools ? Verdict{} : pass_breaks(pull);
+      passage.stops()) {
+    return passage;
   }
   const std::uint64_t now_ns = positions.now_ns();
   positions.update(queue_, [&](Position& position) {
@@ -163,7 +182,8 @@ Result<bool> PositionCheck::commit(std::int64_t offset, std::uint64_t connection
                    positions.told(connection, queue_).era != offsets_.era(queue_))) {
       return false;
     }
-    if (std::int64_t last_break = -1; unseen_below(offset, connection, false, last_break)) {
+    if (unseen_below(
+            Breaks(log_, offsets_, queue_.topic, queue_.queue_id), offset, connection, false)) {
       return Error{
           Errc::kStale,
           fmt::format("offset {} of queue {} of topic {} may be from before the topic was deleted "

@@ -4,11 +4,15 @@
 // are stored and replicated with them.
 #pragma once
 
+#include "log/breaks.h"
 #include "log/log.h"
 #include "tables/offsets.h"
 
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <string>
+#include <string_view>
 
 namespace tenon::broker {
 
@@ -20,16 +24,24 @@ class PositionCheck {
         offsets_(offsets),
         queue_(queue) {}
 
+  /// Nothing if the group does not broadcast. Else the client id of the connection, which is empty
+  /// before its first heartbeat. Each member keeps its own offsets, and so has to pass a break itself.
+  using Member = std::optional<std::string>;
+
   struct Pull {
     std::uint64_t connection = 0;
     std::int64_t offset = 0;
     std::int64_t next_offset = 0;  ///< if it is served
     bool is_new = true;            ///< not one that has waited
     bool is_seek = false;          ///< of a tool, which says nothing about the group's consumers
+    std::function<Member()> member{};  ///< is asked only if the queue has a break
   };
   struct Verdict {
     std::optional<std::int64_t> resume{};  ///< where it has to continue instead
     bool by_reset = false;                 ///< a reset is pending, so its commit does not count
+    bool needs_heartbeat = false;  ///< its offset is right for some members, and wrong for others
+
+    bool stops() const noexcept { return resume || needs_heartbeat; }
   };
   /// For a pull that PullPositions::advance_checked() has not taken.
   Verdict pull(const Pull& pull);
@@ -61,10 +73,13 @@ class PositionCheck {
   void passed(std::int64_t seen, bool here = false);
 
  private:
-  std::optional<std::int64_t> unseen_below(std::int64_t offset,
+  /// @param owner  the name under which a member's passage is noted; empty for the whole group
+  std::optional<std::int64_t> unseen_below(const Breaks& breaks,
+                                           std::int64_t offset,
                                            std::uint64_t connection,
                                            bool is_pull,
-                                           std::int64_t& last_break) const;
+                                           std::string_view owner = {}) const;
+  Verdict pass_breaks(const Pull& pull);
   Verdict meet_reset(const Pull& pull, std::int64_t target);
   /// Notes that it is sent back. @return false if it has been for so long that it means its offset
   bool send_back(std::uint64_t connection, std::uint64_t patience_ns);

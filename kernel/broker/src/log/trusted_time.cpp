@@ -23,13 +23,29 @@ constexpr std::int64_t kRestartMs = 60'000;
 /// Covers a record's way to the replica.
 constexpr std::int64_t kTransferMs = 5'000;
 constexpr std::int64_t kNotableDoubtMs = 60'000;
-
-std::string text_of_time(std::int64_t ms) {
-  const std::string number = std::to_string(ms);
-  return fmt::format("{} {:08x}\n", number, crc32(as_bytes(number)));
-}
+/// The default retention of the log. A clock that was set to 1970 must not stop expiry for good.
+constexpr std::int64_t kBehindCountsMs = std::int64_t{72} * 3'600'000;
+constexpr std::int64_t kLatestMs = std::int64_t{1} << 56;  ///< sums do not overflow
 
 }  // namespace
+
+std::string TrustedTimes::text() const {
+  const std::string numbers = fmt::format("{} {} {}", trusted_ms, behind_ms, behind_left_ms);
+  return fmt::format("{} {:08x}\n", numbers, crc32(as_bytes(numbers)));
+}
+
+std::optional<TrustedTimes> TrustedTimes::parse(std::string_view text) {
+  TrustedTimes times;
+  std::string_view rest = text;
+  for (std::int64_t* ms : {&times.trusted_ms, &times.behind_ms, &times.behind_left_ms}) {
+    const char* end = std::from_chars(rest.data(), rest.data() + rest.size(), *ms).ptr;
+    rest.remove_prefix(std::min(static_cast<std::size_t>(end - rest.data()) + 1, rest.size()));
+    if (*ms < 0 || *ms > kLatestMs) {
+      return std::nullopt;
+    }
+  }
+  return times.trusted_ms > 0 && text == times.text() ? std::optional(times) : std::nullopt;
+}
 
 TrustedTime::TrustedTime(const Clock& clock,
                          const Log& log,
@@ -37,22 +53,32 @@ TrustedTime::TrustedTime(const Clock& clock,
     : clock_(clock),
       log_(log),
       path_(store_root / "config" / "trustedTime"),
-      trusted_ms_(clock.wall_ms()),
+      times_{.trusted_ms = clock.wall_ms()},
       asked_ms_(steady_ms(clock)) {
-  if (const auto file = read_whole_file(path_)) {
-    const std::string& text = file.value();
-    std::int64_t ms = 0;
-    std::from_chars(text.data(), text.data() + text.size(), ms);
-    if (ms > 0 && text == text_of_time(ms)) {
-      stored_ms_ = ms;
-      trusted_ms_ = std::min(trusted_ms_ - kRestartMs, ms) + kRestartMs;
-    }
+  const auto file = read_whole_file(path_);
+  if (const auto stored = file ? TrustedTimes::parse(file.value()) : std::nullopt) {
+    times_ = *stored;
+    stored_ms_ = stored->trusted_ms;
+    times_.trusted_ms = std::min(clock.wall_ms() - kRestartMs, stored_ms_) + kRestartMs;
+  }
+}
+
+void TrustedTime::log_recovered() {
+  const std::scoped_lock lock(mutex_);
+  newest_ms_ = log_.recovered_store_ms();
+  log_end_ = log_.log_bounds().end;
+}
+
+void TrustedTime::note_store_time(std::int64_t ms) noexcept {
+  if (ms < newest_ms_.exchange(ms, std::memory_order_relaxed) - kNotableDoubtMs) {
+    went_back_to_ms_.store(ms, std::memory_order_relaxed);
   }
 }
 
 void TrustedTime::arrived(std::span<const tenon_arrival> arrivals) noexcept {
   if (!log_.writable() && !arrivals.empty()) {
     master_ms_.store(arrivals.back().store_ms, std::memory_order_relaxed);
+    note_store_time(arrivals.back().store_ms);
   }
 }
 
@@ -61,31 +87,56 @@ std::int64_t TrustedTime::now_ms() {
   const std::int64_t wall_ms = clock_.wall_ms();
   const std::int64_t before_ms = std::exchange(asked_ms_, steady_ms(clock_));
   const std::int64_t passed_ms = asked_ms_ - before_ms;
+  auto& [trusted_ms, behind_ms, behind_left_ms] = times_;
   if (const std::int64_t ms = master_ms_.exchange(0, std::memory_order_relaxed); ms > 0) {
-    trusted_ms_ = std::min(wall_ms - kTransferMs, ms) + kTransferMs;
+    trusted_ms = std::min(wall_ms - kTransferMs, ms) + kTransferMs;
   } else {
     const std::int64_t target_ms =
-        log_.writable() ? wall_ms : std::min(wall_ms, trusted_ms_ + passed_ms);
-    trusted_ms_ = trust_by_degrees(trusted_ms_, target_ms, passed_ms);
+        log_.writable() ? wall_ms : std::min(wall_ms, trusted_ms + passed_ms);
+    trusted_ms = trust_by_degrees(trusted_ms, target_ms, passed_ms);
   }
-  return std::min(trusted_ms_, wall_ms);
+  if (log_end_ != TENON_NO_LIMIT) {
+    const std::uint64_t end = log_.log_bounds().end;
+    if (std::exchange(log_end_, end) != end && log_.writable()) {
+      // The log may have been idle since long before the clock went back.
+      newest_ms_ = std::max(newest_ms_.load(), behind_left_ms > 0 ? 0 : trusted_ms);
+      note_store_time(wall_ms);
+    }
+  }
+  behind_ms += passed_ms;
+  behind_left_ms = std::max<std::int64_t>(behind_left_ms - passed_ms, 0);
+  if (const std::int64_t ms = went_back_to_ms_.exchange(0, std::memory_order_relaxed); ms > 0) {
+    behind_ms = behind_left_ms > 0 ? std::min(behind_ms, ms) : ms;
+    behind_left_ms = kBehindCountsMs;
+  }
+  return std::min({trusted_ms, wall_ms, behind_left_ms > 0 ? behind_ms : wall_ms});
 }
 
 void TrustedTime::persist() {
   const std::scoped_lock lock(file_mutex_);
-  const std::int64_t ms = now_ms();
-  const std::int64_t doubted_ms = clock_.wall_ms() - ms;
+  const std::int64_t doubted_ms = clock_.wall_ms() - now_ms();
+  TrustedTimes times;
+  {
+    const std::scoped_lock reading(mutex_);
+    times = times_;
+  }
+  const bool is_behind = times.behind_left_ms > 0;
   const bool doubts = doubted_ms > kNotableDoubtMs && log_.writable();
   if (!std::exchange(doubts_, doubts) && doubts) {
     log_info("broker",
-             "the clock has jumped ahead, or this broker was down; expiry catches up by at most a "
-             "day in each hour behind_seconds={}",
+             "{} behind_seconds={}",
+             is_behind
+                 ? "a clock that was behind has stored messages; expiry goes by it for three days"
+                 : "the clock has jumped ahead, or this broker was down; expiry catches up by "
+                   "at most a day in each hour",
              doubted_ms / 1000);
   }
   // A file that stays old only delays expiry after the next start.
-  if (std::abs(ms - stored_ms_) >= kStoreEveryMs &&
-      replace_file(path_, text_of_time(ms), {.make_directory = true})) {
-    stored_ms_ = ms;
+  const bool is_news = is_behind && !stored_behind_;
+  if ((is_news || std::abs(times.trusted_ms - stored_ms_) >= kStoreEveryMs) &&
+      replace_file(path_, times.text(), {.make_directory = true})) {
+    stored_ms_ = times.trusted_ms;
+    stored_behind_ = is_behind;
   }
 }
 

@@ -1,6 +1,7 @@
 // The time by which this broker gives messages up. A master's follows its wall clock by degrees. A
 // replica's follows the store times of its master, so a wrong clock gains nothing while it waits to
-// lead. A restart goes on from a file.
+// lead. Where store times go back along the log, it stays with the earlier time for three days, so that
+// those messages get their retention too. A restart goes on from a file.
 #pragma once
 
 #include "log/log.h"
@@ -11,15 +12,30 @@
 #include <cstdint>
 #include <filesystem>
 #include <mutex>
+#include <optional>
 #include <span>
+#include <string>
+#include <string_view>
 
 namespace tenon::broker {
+
+/// What the file holds.
+struct TrustedTimes {
+  std::int64_t trusted_ms = 0;
+  std::int64_t behind_ms = 0;       ///< the time by a clock that has stored messages as old ones,
+  std::int64_t behind_left_ms = 0;  ///< and for how long it still counts
+
+  std::string text() const;
+  static std::optional<TrustedTimes> parse(std::string_view text);
+};
 
 /// Thread: any.
 class TrustedTime final : public ArrivalListener {
  public:
   /// Without a sound file the wall clock is believed.
   TrustedTime(const Clock& clock, const Log& log, const std::filesystem::path& store_root);
+
+  void log_recovered();  ///< Thread: start
 
   /// Never after the wall clock. Call it every second or so: a jump is believed in proportion to
   /// the time since the last call.
@@ -30,17 +46,23 @@ class TrustedTime final : public ArrivalListener {
   void arrived(std::span<const tenon_arrival> arrivals) noexcept override;
 
  private:
+  void note_store_time(std::int64_t ms) noexcept;
+
   const Clock& clock_;
   const Log& log_;
   const std::filesystem::path path_;
-  std::atomic<std::int64_t> master_ms_{0};  ///< of the last record; 0 once it has been used
+  std::atomic<std::int64_t> master_ms_{0};        ///< of the last record; 0 once it has been used
+  std::atomic<std::int64_t> newest_ms_{0};        ///< the same, also of this node's own records
+  std::atomic<std::int64_t> went_back_to_ms_{0};  ///< 0 once it has been used
 
   std::mutex mutex_;
-  std::int64_t trusted_ms_;
+  TrustedTimes times_;
+  std::uint64_t log_end_ = TENON_NO_LIMIT;
   std::int64_t asked_ms_;  ///< monotonic
 
   std::mutex file_mutex_;
   std::int64_t stored_ms_ = 0;
+  bool stored_behind_ = false;
   bool doubts_ = false;  ///< logged on change
 };
 

@@ -75,9 +75,14 @@ Result<> join_as_consumer(const ClientDeps& s,
     who.notify = who.notify && group->notify_consumer_ids_changed_enable;
     ensure_retry_topic(s.topics, *group, data.unit_mode);
   }
+  const bool joins_broadcast = data.message_model == proto::MessageModel::kBroadcasting &&
+                               !s.consumers.is_member(who.connection, data.group);
   if (auto rejected = s.consumers.heartbeat(who, data)) {
     s.consumers.refresh(who.connection, data.group, who.now_ms);
     return std::move(*rejected);
+  }
+  if (joins_broadcast) {
+    s.offsets.positions().check_again();  // it may have passed a break without a name
   }
   return ok();
 }

@@ -109,6 +109,7 @@ struct ClientDeps {
   Consumers& consumers;
   Producers& producers;
   const host::Interceptors& interceptors;
+  Offsets& offsets;
 };
 void add_client_handlers(Handlers& table, const ClientDeps& s);  ///< 34 35 38 46
 

@@ -115,7 +115,7 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
   const bool served = !refusal && !result.failed && !result.need_worker;
   const PositionCheck::Verdict verdict =
       check_position(caller, header, served ? result.next_offset : header.offset, &request.command);
-  if (verdict.resume) {
+  if (verdict.stops()) {
     return redirect(caller, header, checked, result, verdict);
   }
   if (may_be_early && header.offset > result.max_offset && !result.need_worker && !result.failed &&
@@ -177,7 +177,10 @@ PositionCheck::Verdict PullProcessor::check_position(const Caller& caller,
              .offset = header.offset,
              .next_offset = next_offset,
              .is_new = request != nullptr,
-             .is_seek = request != nullptr && request->field(proto::kSeekField) == "true"});
+             .is_seek = request != nullptr && request->field(proto::kSeekField) == "true",
+             .member = [this, &header, connection] {
+               return s_.consumers.broadcasting_member(connection, header.group);
+             }});
 }
 
 /// Trap: a consumer drops what it holds when its offset is corrected, which a deposed master does for a
@@ -196,6 +199,11 @@ void PullProcessor::redirect(const Caller& caller,
                              const Checked& checked,
                              const PullResult& read,
                              const PositionCheck::Verdict& verdict) const {
+  if (verdict.needs_heartbeat) {
+    return answer_error(caller,
+                        Code::kSubscriptionNotExist,
+                        "the group broadcasts, and this connection has sent no heartbeat yet");
+  }
   const std::int64_t resume = verdict.resume.value_or(0);
   PullResult moved;
   moved.status = PullStatus::kOffsetOverflowBadly;
@@ -322,7 +330,7 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
   const bool served = !refusal && !result.failed && !result.need_worker;
   if (const auto verdict =
           check_position(caller, header, served ? result.next_offset : header.offset, nullptr);
-      verdict.resume) {
+      verdict.stops()) {
     return redirect(caller, header, checked, result, verdict);
   }
   if (refusal) {

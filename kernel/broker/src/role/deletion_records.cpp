@@ -153,8 +153,8 @@ Result<> Deletions::begin_records(Tenure tenure) {
     return Error{Errc::kUnsupported, all.error().detail};
   }
   const std::vector<Deletion> earlier = records_.unlogged(true);
-  TENON_TRY(log_earlier(earlier, tenure));
   note_misread(earlier);
+  TENON_TRY(log_earlier(earlier, tenure));
   set_count(records_.bounds().max_offset);
   tables_changed();
   return d_.offsets.sync();
@@ -241,14 +241,19 @@ Result<> Deletions::learn(std::vector<Deletion> earlier) {
   for (const Deletion& one : earlier) {
     for (const std::int32_t id : read_queues(d_.offsets, one.name)) {
       if (first_record(d_.log, one.name, id) < one.number) {
-        misread_.emplace(one.name, id);
+        note_misread(one.name, id);
       }
     }
   }
+  TENON_TRY(d_.offsets.sync());  // the rebuilt queues no longer show it
   TENON_TRY(log_earlier(earlier, tenure));
   TENON_TRY(d_.log.wait_dispatched(d_.log.log_bounds().frame_end, tenure));
   note_misread(earlier);
-  return ok();
+  return d_.offsets.sync();
+}
+
+void Deletions::note_misread(std::string_view topic, std::int32_t queue_id) {
+  d_.offsets.set_note(Note::kMisread, {{}, topic, queue_id}, 1, Offsets::Keep::kAtSync);
 }
 
 /// Raft followers of release 1.2.0 kept the old messages of a queue that was deleted before their group was
@@ -262,7 +267,7 @@ void Deletions::note_misread(std::span<const Deletion> earlier) {
     }
     for (const std::int32_t id : read_queues(d_.offsets, one.name)) {
       if (first_record(d_.log, one.name, id) >= founded) {
-        misread_.emplace(one.name, id);
+        note_misread(one.name, id);
       }
     }
   }
@@ -270,12 +275,13 @@ void Deletions::note_misread(std::span<const Deletion> earlier) {
 
 void Deletions::rewind_misread() {
   std::unique_lock lock(records_mutex_, std::try_to_lock);
-  if (!lock || misread_.empty() || d_.log.is_replica()) {
+  if (!lock || d_.log.is_replica() || !d_.log.writable() || stored_count() < 0) {
     return;
   }
-  const auto queues = std::exchange(misread_, {});
   lock.unlock();
-  for (const auto& [topic, id] : queues) {
+  const auto rewind = [this](const GroupQueue& queue, std::int64_t /*noted*/) -> std::int64_t {
+    const std::string_view topic = queue.topic;
+    const std::int32_t id = queue.queue_id;
     const std::int64_t first =
         d_.log.bounds(d_.log.find_queue(topic, static_cast<std::uint32_t>(id))).min_offset;
     for (const std::string& group : d_.offsets.groups_of(topic)) {
@@ -296,7 +302,9 @@ void Deletions::rewind_misread() {
                id,
                told ? "" : "; reset it yourself: " + told.error().detail);
     }
-  }
+    return -1;
+  };
+  d_.offsets.revise_notes(Note::kMisread, Offsets::Keep::kAtSync, rewind);
 }
 
 }  // namespace tenon::broker

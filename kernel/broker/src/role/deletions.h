@@ -108,6 +108,7 @@ class Deletions {
   Result<> log_earlier(std::span<const Deletion> earlier, Tenure tenure);
   void set_count(std::int64_t count);
   void note_misread(std::span<const Deletion> earlier);
+  void note_misread(std::string_view topic, std::int32_t queue_id);
   void log_known();
   // Without it: features are told, which may be deleting.
   void rewind_misread();
@@ -118,8 +119,6 @@ class Deletions {
   std::int64_t count_ = 0;               ///< for a table of offsets that has none
   Tenure tended_ = ~Tenure{};            ///< in which the log was seen to have all deletions
   std::atomic<bool> unrecorded_{false};  ///< a deletion has come since
-  std::set<std::pair<std::string, std::int32_t>>
-      misread_{};  ///< queues whose groups are to go back
   std::uint64_t begin_at_ns_ = 0;
   std::uint64_t tend_at_ns_ = 0;
   std::uint64_t tend_pause_ns_ = 0;

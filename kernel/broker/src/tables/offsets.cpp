@@ -53,15 +53,16 @@ std::pair<std::string_view, std::string_view> split_offset_key(std::string_view 
 }
 
 std::string_view note_key(Note kind, std::string_view group, std::string_view topic) {
-  static constexpr std::array<std::string_view, 9> kNames{"#since ",
-                                                          "#cuts ",
-                                                          "#life ",
-                                                          "#deleted ",
-                                                          "#reset ",
-                                                          "#pending ",
-                                                          "#running ",
-                                                          "#seen ",
-                                                          "#obeyed "};
+  static constexpr std::array<std::string_view, 10> kNames{"#since ",
+                                                           "#cuts ",
+                                                           "#life ",
+                                                           "#deleted ",
+                                                           "#reset ",
+                                                           "#pending ",
+                                                           "#running ",
+                                                           "#seen ",
+                                                           "#misread ",
+                                                           "#obeyed "};
   thread_local std::string key;
   key.assign(kNames.at(static_cast<std::size_t>(kind))).append(topic).append(1, ' ').append(group);
   std::ranges::replace(key, '@', '!');

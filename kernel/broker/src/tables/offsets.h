@@ -42,6 +42,7 @@ enum class Note : std::uint8_t {
   kPending,  ///< the offset of a reset that the group has yet to meet
   kRunning,  ///< 1 if consumers were running at that reset
   kSeen,     ///< the last break (log/breaks.h) that the group has passed
+  kMisread,  ///< of a queue: 1 while its groups have yet to go back to its start
   kObeyed    ///< of the store: how many deletion records the table reflects (role/deletions.h)
 };
 /// In memory of this thread, valid until the next call on it.

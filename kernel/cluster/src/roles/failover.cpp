@@ -114,7 +114,7 @@ Result<> Failover::start() {
   if (told && told->rejected) {
     return step_down_for(*told);
   }
-  if (promoted || d_.log.recovered_from_crash()) {
+  if (promoted || d_.offset_check.crashed()) {
     d_.offset_check.expect_lost_tail();
   }
   return become_master();
