@@ -1,5 +1,8 @@
-"""The archive's S3 back end, in a build with TENON_S3. Every endpoint is on loopback, and no case uses a role."""
+"""The archive's S3 back end, in a build with TENON_S3. Every endpoint is on loopback, and no case asks a metadata
+service."""
 
+import base64
+import hashlib
 import os
 import random
 import subprocess
@@ -168,6 +171,61 @@ def addressing(ctx):
         assert (request.path, request.headers["x-amz-security-token"]) == (f"http://{base}/some/prefix/a", "token")
         says(request.headers["Authorization"], "Credential=id/", "/north/s3/")
         assert "If-None-Match" not in request.headers
+
+
+@case("checksum-header")
+def checksum_header(ctx):
+    """Object Lock demands it. A server that rejects it gets none from then on, until it demands one."""
+    mock = Mock(ctx)
+    probe, digest = Probe(ctx, mock), base64.b64encode(hashlib.sha256(b"content").digest()).decode()
+
+    def headers_sent(wanted, rejection):
+        mock.will(lambda h: (respond(200) if h.headers["x-amz-checksum-sha256"] == wanted else rejection)(h))
+        assert (outcome := probe.put("a", b"content")) == "ok", outcome
+        assert mock.seen[-1].body == b"content"
+        return [one.headers["x-amz-checksum-sha256"] for one in mock.seen]
+
+    locked = error(400, "InvalidRequest")
+    assert headers_sent(digest, locked) == [digest]
+    for unknown in (error(400, "InvalidArgument"), error(501, "NotImplemented")):
+        assert headers_sent(None, unknown)[-2:] == [digest, None]
+        assert headers_sent(None, unknown) == [None]
+        assert headers_sent(digest, locked) == [None, digest]
+    mock.will(locked)
+    says(probe.put("a"), "InvalidRequest")
+
+
+@case("web-identity")
+def web_identity(ctx):
+    """The token goes to AWS_ENDPOINT_URL_STS. A request for any other host would end at the proxy, which is a mock."""
+    mock, sts = Mock(ctx), Mock(ctx, tls=True)
+    (token := Path(ctx.temp("token"), "token")).write_text("web-token")
+    sts.will(
+        respond(
+            200,
+            b"<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>"
+            b"<AccessKeyId>lent</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>session</SessionToken>"
+            b"<Expiration>2999-01-01T00:00:00Z</Expiration>"
+            b"</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>",
+        )
+    )
+    env = {
+        "AWS_WEB_IDENTITY_TOKEN_FILE": str(token),
+        "AWS_ROLE_ARN": "arn:aws-cn:iam::1:role/tenon",
+        "AWS_ROLE_SESSION_NAME": "broker-a",
+        "AWS_ENDPOINT_URL_STS": sts.endpoint,
+        "SSL_CERT_FILE": sts.certificate,
+        "http_proxy": mock.endpoint,
+        "https_proxy": mock.endpoint,
+        "no_proxy": "127.0.0.1",
+    }
+    role = {"credentials": "role", "access_key": "", "secret_key": ""}
+    assert (outcome := Probe(ctx, mock, env, **role).put("a")) == "ok", outcome
+    says(sts.seen[0].path, "WebIdentityToken=web-token", "RoleSessionName=broker-a")
+    says(mock.seen[0].headers["Authorization"], "Credential=lent/")
+    says(
+        Probe(ctx, mock, env | {"AWS_ENDPOINT_URL_STS": mock.endpoint}, **role).opened, "AWS_ENDPOINT_URL_STS", "https"
+    )
 
 
 @case("tls")

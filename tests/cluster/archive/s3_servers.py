@@ -126,7 +126,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.server.seen.append(self)
         step(self)
 
-    do_PUT = do_DELETE = do_GET
+    do_PUT = do_POST = do_DELETE = do_GET
 
     def log_message(self, *_):
         pass

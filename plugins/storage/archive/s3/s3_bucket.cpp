@@ -105,6 +105,9 @@ bool is_alphanumeric_or(std::string_view text, std::string_view others) {
 Result<std::string> resolve_credentials(BucketOptions& options) {
   const bool given = !options.access_key.empty() || !options.secret_key.empty();
   if (options.credentials == "role" && !given) {
+    if (!environment_text("AWS_ENDPOINT_URL_STS", "https://").starts_with("https://")) {
+      return Error{Errc::kInvalid, "AWS_ENDPOINT_URL_STS must begin with https://"};
+    }
     return std::string();
   }
   if (!options.credentials.empty() && options.credentials != "keys") {

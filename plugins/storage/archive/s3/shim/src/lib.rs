@@ -4,13 +4,14 @@ use std::ffi::{c_char, c_void, CStr};
 use std::future::Future;
 use std::panic::{catch_unwind, AssertUnwindSafe};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{select, Either};
 use futures::TryStreamExt;
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::path::Path;
 use object_store::{ClientOptions, GetOptions, ObjectStore, RetryConfig};
 use tokio::runtime::{Builder, Runtime};
@@ -28,11 +29,16 @@ const INTERNAL: i32 = -25;
 /// Less than the ten seconds for which a broker parks a read, so that its client gets the reason.
 const SILENCE_MAX: Duration = Duration::from_secs(8);
 const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 256 * 1024;
-const ROLE_VARIABLES: [&str; 3] = [
+const ROLE_VARIABLES: [&str; 5] = [
     "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
     "AWS_CONTAINER_CREDENTIALS_FULL_URI",
     "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+    "AWS_ENDPOINT_URL_STS",
+    "AWS_ROLE_SESSION_NAME",
 ];
+/// How servers reject an upload for a header that it has or lacks.
+const HEADER_ERRORS: [&str; 4] =
+    ["InvalidArgument:", "InvalidRequest:", "MissingContentMD5:", "501 Not Implemented"];
 
 #[repr(C)]
 pub struct Options {
@@ -50,6 +56,12 @@ type Reason = [u8; 400];
 type Listed = unsafe extern "C" fn(*mut c_void, *const u8, usize, u64, i64) -> bool;
 
 struct Failure(i32, String);
+
+impl Failure {
+    fn may_be_about_a_header(&self) -> bool {
+        HEADER_ERRORS.iter().any(|code| self.1.contains(code))
+    }
+}
 
 fn between<'a>(text: &'a str, open: &str, close: &str) -> Option<&'a str> {
     Some(text.split_once(open)?.1.split_once(close)?.0)
@@ -90,14 +102,17 @@ impl From<std::io::Error> for Failure {
 
 struct Clients {
     pooled: AmazonS3,
-    /// Keeps no connection, so that each upload can have a runtime of its own.
-    unpooled: AmazonS3,
+    /// These two keep no connection, so that each upload can have a runtime of its own.
+    with_checksum: AmazonS3,
+    without_checksum: AmazonS3,
     runtime: Runtime,
 }
 
 pub struct Bucket {
     builder: AmazonS3Builder,
     allow_http: bool,
+    /// Object Lock demands a checksum header, and some servers reject it.
+    sends_checksum: AtomicBool,
     clients: Mutex<Option<Arc<Clients>>>,
     cancelled: watch::Sender<bool>,
 }
@@ -109,18 +124,19 @@ impl Bucket {
         if let Some(clients) = slot.as_ref() {
             return Ok(Arc::clone(clients));
         }
-        let build = |idle_max| {
+        let builder = |idle_max| {
             let options = ClientOptions::new()
                 .with_allow_http(self.allow_http)
                 .with_connect_timeout(Duration::from_secs(3))
                 .with_timeout_disabled()
                 .with_pool_idle_timeout(Duration::from_secs(15))
                 .with_pool_max_idle_per_host(idle_max);
-            self.builder.clone().with_client_options(options).build()
+            self.builder.clone().with_client_options(options)
         };
         let clients = Clients {
-            pooled: build(32)?,
-            unpooled: build(0)?,
+            pooled: builder(32).build()?,
+            with_checksum: builder(0).with_checksum_algorithm(Checksum::SHA256).build()?,
+            without_checksum: builder(0).build()?,
             runtime: Builder::new_multi_thread()
                 .worker_threads(2)
                 .thread_name("s3")
@@ -197,7 +213,8 @@ pub unsafe extern "C" fn tenon_s3_open(options: &Options) -> Box<Bucket> {
     }
     if options.role {
         for name in ROLE_VARIABLES {
-            if let (Ok(key), Ok(value)) = (name.to_ascii_lowercase().parse(), std::env::var(name)) {
+            let value = std::env::var(name).ok().filter(|value| !value.is_empty());
+            if let (Ok(key), Some(value)) = (name.to_ascii_lowercase().parse(), value) {
                 builder = builder.with_config(key, value);
             }
         }
@@ -214,6 +231,7 @@ pub unsafe extern "C" fn tenon_s3_open(options: &Options) -> Box<Bucket> {
     Box::new(Bucket {
         builder,
         allow_http: endpoint.starts_with("http://"),
+        sends_checksum: AtomicBool::new(true),
         clients: Mutex::new(None),
         cancelled: watch::Sender::new(false),
     })
@@ -251,10 +269,18 @@ pub unsafe extern "C" fn tenon_s3_put(
             Bytes::from_static(std::slice::from_raw_parts(content, bytes))
         };
         let limit = SILENCE_MAX + Duration::from_secs(bytes as u64 / UPLOAD_BYTES_PER_SECOND_MIN);
-        let outcome =
-            runtime.block_on(bucket.within(limit, clients.unpooled.put(path, body.into())));
+        let put = |checksum| {
+            let client = if checksum { &clients.with_checksum } else { &clients.without_checksum };
+            runtime.block_on(bucket.within(limit, client.put(path, body.clone().into()))).map(drop)
+        };
+        let checksum = bucket.sends_checksum.load(Ordering::Relaxed);
+        let mut outcome = put(checksum);
+        if outcome.as_ref().is_err_and(Failure::may_be_about_a_header) && put(!checksum).is_ok() {
+            bucket.sends_checksum.store(!checksum, Ordering::Relaxed);
+            outcome = Ok(());
+        }
         runtime.shutdown_background();
-        outcome.map(drop)
+        outcome
     })
 }
 
