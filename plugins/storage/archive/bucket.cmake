@@ -1,7 +1,7 @@
 # Without TENON_S3 nothing refers to s3_bucket.cpp, which is compiled all the same so that it cannot rot.
 tenon_library(archive_bucket LAYER 3
   PUBLIC tenon::base
-  SOURCES src/bucket.cpp s3/s3_bucket.cpp
+  SOURCES src/bucket.cpp src/shared_file.cpp s3/s3_bucket.cpp
   ALONE s3/s3_bucket.cpp
   HEADERS include/tenon/archive/bucket.h)
 target_include_directories(tenon_archive_bucket PRIVATE s3)

@@ -1,6 +1,7 @@
 #include "tenon/archive/bucket.h"
 
 #include "s3_bucket.h"
+#include "shared_file.h"
 
 #include "tenon/base/file.h"
 
@@ -40,7 +41,7 @@ class DirectoryBucket final : public Bucket {
       : root_(std::move(root)) {}
 
   Result<> put(const std::string& name, std::string_view content) override {
-    return replace_file(root_ / name, content, {.make_directory = true});
+    return put_shared_file(root_, name, content);
   }
 
   Result<std::string> get(const std::string& name, std::uint64_t at, std::uint64_t bytes) override {
