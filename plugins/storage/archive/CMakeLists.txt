@@ -21,6 +21,7 @@ tenon_library(archive LAYER 5
     src/options.cpp
     src/output.cpp
     src/overdue.cpp
+    src/ownership.cpp
     src/policy.cpp
     src/read_position.cpp
     src/read_queue.cpp

@@ -14,6 +14,26 @@ namespace {
 constexpr std::uint32_t kCatalogMagic = 0x544E4143;  // TNAC
 constexpr std::size_t kCatalogHeadBytes = 8 + kPartBytes;
 constexpr std::string_view kCatalogDirectory = "/catalog/";
+// Release 1.2 ignores what follows the size in a marker.
+constexpr std::string_view kRestored = " restored ";
+constexpr std::string_view kRehearsal = " rehearsal";
+
+/// 0 if the text begins with none.
+std::uint64_t take_number(std::string_view& text) {
+  std::uint64_t number = 0;
+  const char* const end = std::from_chars(text.data(), text.data() + text.size(), number).ptr;
+  text.remove_prefix(static_cast<std::size_t>(end - text.data()));
+  return number;
+}
+
+CatalogSource source_in(Bucket& bucket) {
+  return [&bucket](const CatalogName& file) -> Result<std::string> {
+    if (file.bytes == 0) {
+      return Error{Errc::kCorrupt, file.name + " is empty"};
+    }
+    return bucket.get(file.name, 0, file.bytes);
+  };
+}
 
 bool is_plain_character(char c) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-';
@@ -119,8 +139,20 @@ std::string CatalogName::root() const {
   return name.substr(0, name.rfind(kCatalogDirectory) + 1);
 }
 
+std::uint64_t CatalogName::sequence() const {
+  std::string_view last = std::string_view(name).substr(name.rfind('/') + 1);
+  return take_number(last);
+}
+
+std::string CatalogName::writer() const {
+  return name.substr(name.find_last_of("/-") + 1);
+}
+
 std::string CatalogName::marker() const {
-  return fmt::format("{} {}", name, bytes);
+  if (generation > 0) {
+    return fmt::format("{} {}{}{}", name, bytes, kRestored, generation);
+  }
+  return fmt::format("{} {}{}", name, bytes, rehearsal ? kRehearsal : "");
 }
 
 std::set<std::string> Catalog::live_names() const {
@@ -157,7 +189,12 @@ bool is_catalog_name(std::string_view name) {
 std::optional<CatalogName> parse_marker(std::string_view body) {
   CatalogName found{std::string(body.substr(0, body.find(' ')))};
   body.remove_prefix(std::min(body.size(), found.name.size() + 1));
-  std::from_chars(body.data(), body.data() + body.size(), found.bytes);
+  found.bytes = take_number(body);
+  found.rehearsal = body == kRehearsal;
+  if (body.starts_with(kRestored)) {
+    body.remove_prefix(kRestored.size());
+    found.generation = std::min(take_number(body), kGenerationMax);
+  }
   return is_catalog_name(found.name) && found.bytes > 0 ? std::optional(found) : std::nullopt;
 }
 
@@ -229,8 +266,14 @@ Result<Catalog> read_catalog(const CatalogSource& source, const CatalogName& nam
 }
 
 Result<Catalog> read_catalog(Bucket& bucket, const CatalogName& name) {
-  return read_catalog([&](const CatalogName& file) { return bucket.get(file.name, 0, file.bytes); },
-                      name);
+  return read_catalog(source_in(bucket), name);
+}
+
+Result<std::int64_t> read_catalog_time(Bucket& bucket, const CatalogName& name) {
+  TENON_TRY(const std::string plain, catalog_body(source_in(bucket), name));
+  Catalog c;
+  Decoder(plain).get(c.base.name, c.base.bytes, c.sequence, c.written_ms);
+  return c.written_ms;
 }
 
 }  // namespace tenon::archive

@@ -14,19 +14,40 @@ std::string last_part(const std::string& name) {
   return name.substr(name.rfind('/') + 1);
 }
 
-/// The one with the highest sequence number, of the only archive that fits.
-Result<ListedObject> choose_catalog(const std::vector<ListedObject>& listed,
-                                    const std::string& archive,
-                                    const std::string& catalog) {
-  std::set<std::string> roots;
-  ListedObject chosen;
-  for (const ListedObject& object : listed) {
-    const std::string root = CatalogName{object.name}.root();
-    if (is_catalog_name(object.name) && root.find(archive) != std::string::npos &&
-        (catalog.empty() || last_part(object.name) == catalog)) {
-      roots.insert(root);
-      chosen = object.name > chosen.name ? object : chosen;
+std::uint64_t generation_of(const CatalogName& name) {
+  return name.sequence() / kGenerationCatalogs;
+}
+
+bool has_higher_sequence(const ListedObject& a, const ListedObject& b) {
+  return std::pair(CatalogName{a.name}.sequence(), a.name) >
+         std::pair(CatalogName{b.name}.sequence(), b.name);
+}
+
+/// The last one of each writer. @param catalogs  by falling sequence
+std::map<std::string, DatedCatalog> last_catalogs(Bucket& bucket,
+                                                  const std::vector<ListedObject>& catalogs) {
+  std::map<std::string, DatedCatalog> last;
+  for (const ListedObject& object : catalogs) {
+    if (const CatalogName name{object.name, object.bytes}; !last.contains(name.writer())) {
+      const auto written_ms = read_catalog_time(bucket, name);
+      last[name.writer()] = {name, written_ms ? written_ms.value() : object.modified_ms};
     }
+  }
+  return last;
+}
+
+/// Those that fit, by falling sequence, if they are of one archive.
+Result<std::vector<ListedObject>> find_catalogs(std::vector<ListedObject> listed,
+                                                const std::string& archive,
+                                                const std::string& catalog) {
+  std::erase_if(listed, [&](const ListedObject& object) {
+    return !is_catalog_name(object.name) ||
+           CatalogName{object.name}.root().find(archive) == std::string::npos ||
+           (!catalog.empty() && last_part(object.name) != catalog);
+  });
+  std::set<std::string> roots;
+  for (const ListedObject& object : listed) {
+    roots.insert(CatalogName{object.name}.root());
   }
   if (roots.empty()) {
     return Error{Errc::kNotFound,
@@ -39,7 +60,46 @@ Result<ListedObject> choose_catalog(const std::vector<ListedObject>& listed,
                  fmt::format("there are several archives; choose one with --archive: {}",
                              fmt::join(roots, ", "))};
   }
-  return chosen;
+  std::ranges::sort(listed, has_higher_sequence);
+  return listed;
+}
+
+/// Puts the first that is sound into `found`. @return its file
+Result<ListedObject> read_first(Bucket& bucket,
+                                const std::vector<ListedObject>& candidates,
+                                Inventory& found) {
+  for (const ListedObject& object : candidates) {
+    auto read = read_catalog(bucket, {object.name, object.bytes});
+    if (read) {
+      found.catalog = std::move(read.value());
+      return object;
+    }
+    const Errc code = read.error().code;
+    if (code != Errc::kCorrupt && code != Errc::kIncompatible && code != Errc::kNotFound) {
+      return read.error();
+    }
+    found.unreadable[object.name] = read.error().detail;
+  }
+  return Error{Errc::kCorrupt,
+               "no catalog can be read; copy them back from a backup: " +
+                   found.unreadable.at(candidates.front().name)};
+}
+
+/// A writer of an earlier generation is no rival: the restore has replaced it.
+Result<> check_no_rival(const Inventory& found) {
+  const Catalog& chosen = found.catalog;
+  for (const DatedCatalog& other : found.others) {
+    if (generation_of(other.self) == generation_of(chosen.self) &&
+        other.written_ms >= chosen.written_ms) {
+      return Error{
+          Errc::kConflict,
+          fmt::format(
+              "two masters have written catalogs; choose one with --catalog: {}, or the later {}",
+              last_part(chosen.self.name),
+              last_part(other.self.name))};
+    }
+  }
+  return ok();
 }
 
 }  // namespace
@@ -48,36 +108,56 @@ Result<Inventory> take_inventory(Bucket& bucket,
                                  const std::string& archive,
                                  const std::string& catalog) {
   TENON_TRY(const auto listed, bucket.list("v1/"));
-  TENON_TRY(const ListedObject chosen, choose_catalog(listed, archive, catalog));
+  TENON_TRY(const auto candidates, find_catalogs(listed, archive, catalog));
   Inventory found;
-  TENON_TRY(found.catalog, read_catalog(bucket, {chosen.name, chosen.bytes}));
-  const std::string root = found.catalog.self.root();
+  TENON_TRY(const ListedObject chosen, read_first(bucket, candidates, found));
+  const CatalogName& self = found.catalog.self;
   const std::set<std::string> live = found.catalog.live_names();
+  std::vector<ListedObject> others;
   for (const ListedObject& object : listed) {
-    if (!object.name.starts_with(root) || live.contains(object.name) ||
-        found.catalog.retired.contains(object.name)) {
+    if (!object.name.starts_with(self.root())) {
       continue;
     }
-    if (catalog.empty() && is_catalog_name(object.name) &&
-        object.modified_ms >= chosen.modified_ms) {
-      return Error{
-          Errc::kConflict,
-          fmt::format(
-              "two masters have written catalogs; choose one with --catalog: {}, or the later {}",
-              last_part(chosen.name),
-              last_part(object.name))};
+    const CatalogName name{object.name, object.bytes};
+    const bool is_catalog = is_catalog_name(object.name);
+    if (is_catalog) {
+      found.catalogs.push_back(name);
+      found.generation = std::max(found.generation, generation_of(name));
+    }
+    if (live.contains(object.name) || found.catalog.retired.contains(object.name) ||
+        found.unreadable.contains(object.name)) {
+      continue;
+    }
+    if (is_catalog && (name.writer() != self.writer() || name.sequence() > self.sequence())) {
+      others.push_back(object);
     }
     found.unnamed.push_back(object);
     if (object.modified_ms < chosen.modified_ms - kAbandonedAfterMs) {
       found.abandoned.push_back(object.name);
     }
   }
+  std::ranges::sort(others, has_higher_sequence);
+  for (auto& [writer, last] : last_catalogs(bucket, others)) {
+    found.others.push_back(std::move(last));
+  }
+  if (catalog.empty()) {
+    TENON_TRY(check_no_rival(found));
+  }
   return found;
+}
+
+void sort_newest_first(Bucket& bucket, std::vector<ListedObject>& catalogs) {
+  std::ranges::sort(catalogs, has_higher_sequence);
+  const auto last = last_catalogs(bucket, catalogs);
+  std::ranges::stable_sort(catalogs, std::greater(), [&](const ListedObject& object) {
+    return last.at(CatalogName{object.name}.writer()).written_ms;
+  });
 }
 
 Result<> verify_object(Bucket& bucket, std::string_view topic, const Object& object) {
   TENON_TRY(const ObjectIndex index, read_index(bucket, object));
   std::int64_t messages = 0;
+  std::vector<Span> damaged;
   for (const BlockPlace& place : index.blocks) {
     TENON_TRY(const Block block, read_block(bucket, object, place));
     const auto span = std::ranges::find(object.spans, place.queue_id, &Span::queue_id);
@@ -86,6 +166,9 @@ Result<> verify_object(Bucket& bucket, std::string_view topic, const Object& obj
                         record.first >= span->first && record.end <= span->end &&
                         block.view_of(record).topic == topic;
       messages += fits ? record.end - record.first : 0;
+      if (!has_sound_body(block.view_of(record))) {
+        damaged.push_back(record);
+      }
     }
   }
   for (const Part& page : index.pages) {
@@ -95,6 +178,15 @@ Result<> verify_object(Bucket& bucket, std::string_view topic, const Object& obj
     return Error{
         Errc::kCorrupt,
         fmt::format("{} has {} of its {} messages", object.name, messages, object.messages)};
+  }
+  if (!damaged.empty()) {
+    return Error{
+        Errc::kCorrupt,
+        fmt::format("{}: the body at offset {} of queue {} does not fit its CRC{}",
+                    object.name,
+                    damaged.front().first,
+                    damaged.front().queue_id,
+                    damaged.size() > 1 ? fmt::format(", nor do {} more", damaged.size() - 1) : "")};
   }
   return ok();
 }

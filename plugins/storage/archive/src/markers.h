@@ -31,7 +31,10 @@ struct ArchiveState {
 
   bool current() const { return last ? catalog && catalog->self == last->catalog : !lost; }
   /// Whether the log has to keep the marker.
-  bool in_use() const { return (catalog && !catalog->topics.empty()) || (last && !current()); }
+  bool in_use() const {
+    return (catalog && !catalog->topics.empty()) ||
+           (last && (!current() || last->catalog.rehearsal));
+  }
 };
 
 /// Thread: any that may block, unless said otherwise.

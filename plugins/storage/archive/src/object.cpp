@@ -62,6 +62,10 @@ Span span_of(const proto::MessageView& record) {
           ms};
 }
 
+bool has_sound_body(const proto::MessageView& record) {
+  return record.body.empty() || crc32_java(record.body) == record.body_crc;
+}
+
 std::uint32_t hash_of_key(std::string_view key) {
   return crc32(as_bytes(key));
 }

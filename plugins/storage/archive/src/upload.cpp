@@ -139,7 +139,7 @@ class TopicUpload {
       const std::string_view bytes = text_of(views[i]);
       if (!proto::decode_message(as_bytes(bytes), record) || record.topic != topic_.name ||
           std::cmp_not_equal(record.queue_id, at.id) || record.queue_offset != at.offset ||
-          std::cmp_not_equal(record.phys_offset, extents[i].phys)) {
+          std::cmp_not_equal(record.phys_offset, extents[i].phys) || !has_sound_body(record)) {
         return i > 0 || skip_damage(at);
       }
       if (!builder_) {

@@ -1,5 +1,6 @@
 #include "writer.h"
 
+#include "tenon/archive/inventory.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/json.h"
@@ -65,9 +66,7 @@ Writer::Writer(const Context& context,
 Result<bool> Writer::recover_marker(const Context& context, Markers& markers, std::uint64_t lead) {
   TENON_TRY(auto listed, context.bucket.list(Output::prefix_of(context)));
   std::erase_if(listed, [](const ListedObject& o) { return !is_catalog_name(o.name); });
-  std::ranges::sort(listed, std::greater(), [](const ListedObject& o) {
-    return std::tie(o.modified_ms, o.name);
-  });
+  sort_newest_first(context.bucket, listed);
   for (const ListedObject& object : listed) {
     TENON_TRY(const Catalog catalog, read_catalog(context.bucket, {object.name, object.bytes}));
     if (catalog.log_end <= markers.led_from()) {
@@ -270,6 +269,7 @@ Result<> Writer::delete_retired() {
   }
   // A pair can have two masters, and the other's catalogs may name what this one has retired.
   TENON_TRY(const auto catalogs, context_.bucket.list(output_.root() + "catalog/"));
+  TENON_TRY(ownership_.confirm(draft_, catalogs));
   for (const ListedObject& other : catalogs) {
     if (!output_.names().contains(other.name) && !draft_.retired.contains(other.name) &&
         other.modified_ms > context_.broker.trusted_ms() - context_.options.delete_after_ms) {
@@ -331,6 +331,8 @@ Result<> Writer::step() {
   if ((read ? read->self : CatalogName{}) != draft_.self) {
     return ok();
   }
+  TENON_TRY(const bool is_catalog_due, ownership_.claim(draft_));
+  changed_ = changed_ || is_catalog_due;
   if (uploads_.collect(draft_)) {
     changed_ = round_ends_ = true;
   }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "merge_jobs.h"
+#include "ownership.h"
 #include "upload_jobs.h"
 
 #include <map>
@@ -56,6 +57,7 @@ class Writer {
   Overdue& overdue_;
   const std::uint64_t lead_;
   Output output_;
+  Ownership ownership_{context_};
   Jobs jobs_{};
   UploadJobs uploads_{output_, jobs_, topics_};
   MergeJobs merges_{output_, jobs_};

@@ -15,6 +15,7 @@ struct ArchiveCommand {
   std::string catalog{};
   std::string store{};
   bool clean = false;
+  bool rehearse = false;
 };
 
 struct ArchiveFindings {
@@ -53,6 +54,28 @@ void describe_catalog(const Context& context, const archive::Catalog& catalog, J
   json.end_array();
 }
 
+/// Also the retired ones, on which a restore falls back.
+Result<> examine_catalogs(const Context& context,
+                          archive::Bucket& bucket,
+                          const archive::Inventory& inventory,
+                          ArchiveFindings& found) {
+  found.errors.insert(inventory.unreadable.begin(), inventory.unreadable.end());
+  const std::set<std::string> abandoned(inventory.abandoned.begin(), inventory.abandoned.end());
+  for (const archive::CatalogName& name : inventory.catalogs) {
+    if (context.stop.wait(std::chrono::milliseconds(0))) {
+      return Error{Errc::kCancelled, "interrupted"};
+    }
+    if (abandoned.contains(name.name)) {
+      continue;
+    }
+    if (const auto read = archive::read_catalog_time(bucket, name);
+        !read && read.error().code != Errc::kNotFound) {
+      found.errors.emplace(name.name, read.error().detail);
+    }
+  }
+  return ok();
+}
+
 Result<ArchiveFindings> examine_archive(const Context& context,
                                         const ArchiveCommand& o,
                                         archive::Bucket& bucket,
@@ -68,11 +91,17 @@ Result<ArchiveFindings> examine_archive(const Context& context,
       }
     }
   }
+  if (o.catalog.empty()) {
+    TENON_TRY(examine_catalogs(context, bucket, inventory, found));
+  }
   if (!found.errors.empty()) {
     // A running master may have replaced and deleted them meanwhile.
     TENON_TRY(const auto later, archive::take_inventory(bucket, o.archive, o.catalog));
-    const std::set<std::string> live = later.catalog.live_names();
-    std::erase_if(found.errors, [&](const auto& error) { return !live.contains(error.first); });
+    std::set<std::string> kept = later.catalog.live_names();
+    for (const archive::CatalogName& name : later.catalogs) {
+      kept.insert(name.name);
+    }
+    std::erase_if(found.errors, [&](const auto& error) { return !kept.contains(error.first); });
   }
   for (; o.clean && found.errors.empty() && found.removed < inventory.abandoned.size();
        ++found.removed) {
@@ -104,12 +133,44 @@ Result<int> check_archive(const Context& context, const ArchiveCommand& o) {
   return found.errors.empty() ? shown : kExitFailed;
 }
 
+archive::CatalogName marker_for(const ArchiveCommand& o, const archive::Inventory& inventory) {
+  archive::CatalogName marker = inventory.catalog.self;
+  marker.rehearsal = o.rehearse;
+  if (!o.rehearse) {
+    // The time tells two restores apart of which neither has written a catalog yet.
+    const auto seconds = static_cast<std::uint64_t>(
+        std::max<std::int64_t>(epoch_ms(std::chrono::system_clock::now()) / 1000, 0));
+    marker.generation =
+        std::min(std::max(inventory.generation + 1, seconds), archive::kGenerationMax);
+  }
+  return marker;
+}
+
+std::string how_to_start(const ArchiveCommand& o, const archive::Catalog& catalog) {
+  return escape_controls(fmt::format(
+      "start {} of {} on {}, with the same location{}",
+      catalog.broker,
+      catalog.cluster,
+      o.store,
+      o.rehearse ? " and with name servers of its own; it writes nothing to the archive"
+                 : "; it takes over the archive, so no node of the old broker group may run"));
+}
+
 Result<int> restore_archive(const Context& context, const ArchiveCommand& o) {
   TENON_TRY(const auto bucket, archive::open_bucket(o.bucket));
   TENON_TRY(const auto inventory, archive::take_inventory(*bucket, o.archive, o.catalog));
   const archive::Catalog& catalog = inventory.catalog;
+  if (!inventory.unreadable.empty()) {
+    return Error{
+        Errc::kCorrupt,
+        fmt::format("the newest catalog cannot be read: {}; copy it back from a backup, or "
+                    "restore the state of {} with --catalog {}",
+                    inventory.unreadable.rbegin()->second,
+                    time_text(catalog.written_ms),
+                    catalog.self.name.substr(catalog.self.name.rfind('/') + 1))};
+  }
   TENON_TRY(const auto listed, bucket->list(catalog.self.root()));
-  TENON_TRY(write_restored_store(catalog, o.store));
+  TENON_TRY(write_restored_store(catalog, marker_for(o, inventory), o.store));
   std::vector<std::string> losses{
       "later messages of these topics; their offsets are given out again",
       "later changes of topics, consumer groups and committed offsets",
@@ -130,11 +191,9 @@ Result<int> restore_archive(const Context& context, const ArchiveCommand& o) {
       }
     }
   }
-  for (const archive::ListedObject& other : inventory.unnamed) {
-    if (archive::is_catalog_name(other.name)) {
-      losses.push_back(
-          fmt::format("what only catalog {} of {} has", other.name, time_text(other.modified_ms)));
-    }
+  for (const archive::DatedCatalog& other : inventory.others) {
+    losses.push_back(fmt::format(
+        "what only catalog {} of {} has", other.self.name, time_text(other.written_ms)));
   }
   Json json;
   describe_catalog(context, catalog, json.begin_object());
@@ -145,13 +204,7 @@ Result<int> restore_archive(const Context& context, const ArchiveCommand& o) {
       print_line("lost: " + loss);
     }
   }
-  return print_line(
-      context.json ? json.end_array().end_object().text()
-                   : escape_controls(fmt::format("start {} of {} on {}, with the same location; no "
-                                                 "node of the old broker group may run",
-                                                 catalog.broker,
-                                                 catalog.cluster,
-                                                 o.store)));
+  return print_line(context.json ? json.end_array().end_object().text() : how_to_start(o, catalog));
 }
 
 void add_archive_options(CLI::App& command, ArchiveCommand& o) {
@@ -200,6 +253,8 @@ void add_archive(CLI::App& app, Context& context) {
       *parent.add_subcommand("restore", "Write a store for a broker group that was lost");
   add_archive_options(restoring, *o);
   restoring.add_option("--store", o->store, "A new or empty directory")->required();
+  restoring.add_flag(
+      "--rehearse", o->rehearse, "Brokers on this store write nothing to the archive");
   restoring.footer(
       "Example:\n  tenon archive restore --from /mnt/archive --store /var/lib/tenon/store");
   set_run(restoring, context, o, run_on_archive<restore_archive>);

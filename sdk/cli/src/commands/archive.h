@@ -9,8 +9,10 @@ namespace tenon::app {
 
 void add_archive(CLI::App& app, Context& context);
 
-/// Writes a store whose log begins behind the catalog's and names it. `root` is new or empty, and is
-/// empty again after an error.
-Result<> write_restored_store(const archive::Catalog& catalog, const std::string& root);
+/// Writes a store whose log begins behind the catalog's, with `marker`. `root` is new or empty, and
+/// is empty again after an error.
+Result<> write_restored_store(const archive::Catalog& catalog,
+                              const archive::CatalogName& marker,
+                              const std::string& root);
 
 }  // namespace tenon::app

@@ -3,6 +3,7 @@
 
 #include "tenon/base/endian.h"
 #include "tenon/base/file.h"
+#include "tenon/proto/bodies.h"
 #include "tenon/store_format/queue_origins.h"
 #include "tenon/store_tool/build.h"
 #include "tenon/store_tool/folder.h"
@@ -12,8 +13,8 @@
 namespace tenon::app {
 namespace {
 
-std::vector<std::uint8_t> marker_record(const archive::Catalog& catalog) {
-  const std::string body = catalog.self.marker();
+std::vector<std::uint8_t> marker_record(const archive::CatalogName& name) {
+  const std::string body = name.marker();
   proto::MessageRecord marker;
   marker.topic = archive::kMarkerTopic;
   marker.born_ms = marker.store_ms = epoch_ms(std::chrono::system_clock::now());
@@ -23,12 +24,25 @@ std::vector<std::uint8_t> marker_record(const archive::Catalog& catalog) {
   return record;
 }
 
-Result<> write_restored_files(const archive::Catalog& catalog, const std::string& root) {
+/// With the broker's notes of a cut at `start`: consumers may have read messages that were not
+/// uploaded, and are sent back to where their queue went on.
+Result<std::string> restored_offsets(const archive::Catalog& catalog, std::uint64_t start) {
+  TENON_TRY(auto table, proto::decode_consumer_offset_table(catalog.tables.offsets));
+  for (const char* note : {"#since  ", "#cuts  "}) {
+    table.offsets[note][0] = static_cast<std::int64_t>(start);
+  }
+  return proto::encode(table);
+}
+
+Result<> write_restored_files(const archive::Catalog& catalog,
+                              const archive::CatalogName& marker,
+                              const std::string& root) {
   // A broker does not start with an empty table of topics, so not on half a store.
   TENON_TRY(replace_file(root + "/config/topics.json", "", {.make_directory = true}));
   TENON_TRY(replace_file(root + "/config/subscriptionGroup.json", catalog.tables.groups));
-  TENON_TRY(replace_file(root + "/config/consumerOffset.json", catalog.tables.offsets));
   const std::uint64_t start = (catalog.log_end / catalog.segment_bytes + 1) * catalog.segment_bytes;
+  TENON_TRY(const std::string offsets, restored_offsets(catalog, start));
+  TENON_TRY(replace_file(root + "/config/consumerOffset.json", offsets));
   store_format::QueueOrigins origins;
   for (const auto& [name, topic] : catalog.topics) {
     for (const auto& [id, queue] : topic.queues) {
@@ -37,15 +51,17 @@ Result<> write_restored_files(const archive::Catalog& catalog, const std::string
   }
   TENON_TRY(replace_file(store_format::origins_path(root), origins.encode()));
   store_tool::LogWriter log({.growing = {root + "/commitlog"}}, catalog.segment_bytes, start);
-  std::vector<std::uint8_t> marker = marker_record(catalog);
-  TENON_TRY(log.append(marker));
+  std::vector<std::uint8_t> record = marker_record(marker);
+  TENON_TRY(log.append(record));
   TENON_TRY(log.finish());
   return replace_file(root + "/config/topics.json", catalog.tables.topics);
 }
 
 }  // namespace
 
-Result<> write_restored_store(const archive::Catalog& catalog, const std::string& root) {
+Result<> write_restored_store(const archive::Catalog& catalog,
+                              const archive::CatalogName& marker,
+                              const std::string& root) {
   std::error_code error;
   if (std::filesystem::exists(root, error) &&
       !(std::filesystem::is_directory(root, error) && std::filesystem::is_empty(root, error))) {
@@ -54,7 +70,7 @@ Result<> write_restored_store(const archive::Catalog& catalog, const std::string
   TENON_TRY(create_files_as_owner_of(root));
   TENON_TRY(store_tool::make_folders(root));
   TENON_TRY(const auto lock, store_tool::WriteLock::take(root));
-  auto written = write_restored_files(catalog, root);
+  auto written = write_restored_files(catalog, marker, root);
   for (std::filesystem::directory_iterator it(root, error); !written && !error && it != end(it);
        it.increment(error)) {
     std::filesystem::remove_all(it->path(), error);

@@ -62,12 +62,21 @@ struct Tables {
   bool operator==(const Tables&) const = default;
 };
 
+/// A restore begins a *generation*: the sequence numbers from a multiple of this on.
+inline constexpr std::uint64_t kGenerationCatalogs = 1'000'000'000;
+inline constexpr std::uint64_t kGenerationMax = 9'999'999'999;
+
 struct CatalogName {
   std::string name{};
   std::uint64_t bytes = 0;
+  // Only in the marker that a restore writes, and in its repetitions.
+  std::uint64_t generation = 0;  ///< that the next catalog begins
+  bool rehearsal = false;        ///< there is to be no next catalog
   bool operator==(const CatalogName&) const = default;
 
-  std::string root() const;    ///< v1/<cluster>/<broker>/<archive id>/
+  std::string root() const;  ///< v1/<cluster>/<broker>/<archive id>/
+  std::uint64_t sequence() const;
+  std::string writer() const;
   std::string marker() const;  ///< the body of the message that names it
 };
 
@@ -104,5 +113,7 @@ using CatalogSource = std::function<Result<std::string>(const CatalogName&)>;
 /// Asks the source for the catalog, and for its base if it has one.
 Result<Catalog> read_catalog(const CatalogSource& source, const CatalogName& name);
 Result<Catalog> read_catalog(Bucket& bucket, const CatalogName& name);
+/// Its `written_ms`. Verifies the whole file, and needs no base.
+Result<std::int64_t> read_catalog_time(Bucket& bucket, const CatalogName& name);
 
 }  // namespace tenon::archive

@@ -81,6 +81,7 @@ struct Block {
 };
 
 Span span_of(const proto::MessageView& record);
+bool has_sound_body(const proto::MessageView& record);  ///< by its CRC
 std::uint32_t hash_of_key(std::string_view key);
 std::uint32_t hash_of_position(std::uint64_t phys);
 
