@@ -8,7 +8,7 @@ namespace tenon::archive {
 
 void Jobs::start(Lane lane, const std::shared_ptr<Job>& job, std::function<Result<>()> work) {
   static constexpr std::array<std::pair<const char*, std::size_t>, 4> kThreads{
-      {{"archive-put", 16},
+      {{"archive-put", 32},
        {"archive-bulk", 4},
        {"archive-pack", kMergeThreads},
        {"archive-drop", 1}}};
