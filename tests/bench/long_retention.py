@@ -148,7 +148,7 @@ def compaction(ctx: Any, count: int) -> list[Figure]:
     """Each key has ten messages. Another topic is due every 2 s."""
     broker, bucket = start(ctx, segment_for(count), slow=True, upload_every="2s")
     with bucket.outage():
-        done(set_topic(broker, COMPACT, TOPIC, QUEUES))
+        done(set_topic(broker, COMPACT + ",+queue.choice=PRODUCER", TOPIC, QUEUES))
         done(set_topic(broker, LONG, "Other", 1))
         fill(broker, [TOPIC], QUEUES, count, min(count // 10, 100_000))
         end = broker.end()

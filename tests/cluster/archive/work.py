@@ -2,12 +2,13 @@
 searches."""
 
 import os
+import pathlib
 import shutil
 import sys
 import time
 
 from tests import harness
-from tests.compat.released_group import release_bin
+from tests.compat.releases import built_bin
 from tests.harness import Broker, NameServer, case, remoting, wait_for
 from tests.harness.archive_site import (
     COMPACT,
@@ -116,7 +117,9 @@ def compaction_beside_uploads(ctx):
 @case("compaction/reads-whole-objects")
 def compaction_requests(ctx):
     """Once to learn the keys and once to rewrite, however many queues they have."""
-    broker, bucket = lone(ctx, COMPACT, 32, {"storage": {"options": {"commitlog_file": "2MiB"}}}, SlowBucket)
+    broker, bucket = lone(
+        ctx, COMPACT + ",+queue.choice=PRODUCER", 32, {"storage": {"options": {"commitlog_file": "2MiB"}}}, SlowBucket
+    )
     broker.stop()
     with bucket.outage():
         with broker.start().client() as c:
@@ -210,7 +213,8 @@ def beside_release(ctx):
     broker, bucket, sent = interleaved_topics(ctx, 8)
     released = Broker(ctx, None, config=bucket.config(upload_every="200ms", delete_after="100ms"))
     released.config["storage"] = broker.config["storage"]
-    released.argv = lambda: [str(release_bin("1.2.0") / "tenon-broker"), *Broker.argv(released)[1:]]
+    programs = built_bin("1.2.0", pathlib.Path(harness.cluster.BIN).parent, ["tenon-broker", "plugins/all"])
+    released.argv = lambda: [str(programs / "tenon-broker"), *Broker.argv(released)[1:]]
     broker.stop()
     succeeds(bucket.tool("restore", "--store", released.store))
     released.start()
