@@ -288,8 +288,10 @@ def long_search(ctx):
     with broker.prepared.holding("GET", bucket.objects()[0].name):
         fails(query_key(namesrv, "--search-for", "11s"), "the search goes on", "not finished", "--since")
     broker.prepared.forget()
-    assert query_key(namesrv).stdout.split() == ["149", "70", "0"]
+    with broker.client() as c:
+        assert [r.offset for r in c.query(TOPIC, "far", count=32)[1]] == [0, 70, 149]
     assert not broker.prepared.requests("GET", bucket.objects()[-2].name)
+    assert query_key(namesrv).stdout.split() == ["149", "70", "0"]
 
 
 def damage(path):
