@@ -9,6 +9,7 @@ tenon_library(broker LAYER 4
     src/log/deletion_log.cpp
     src/log/log.cpp
     src/log/retention.cpp
+    src/log/split_batch.cpp
     src/log/trusted_time.cpp
     src/broker.cpp
     src/address_keys.cpp
@@ -45,6 +46,7 @@ tenon_library(broker LAYER 4
     src/admin/admin_offset.cpp
     src/admin/admin_queue.cpp
     src/admin/admin_topic.cpp
+    src/admin/queue_choice.cpp
     src/requests/claimed.cpp
     src/admin/ha_status.cpp
     src/requests/client_manage.cpp

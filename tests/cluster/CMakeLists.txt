@@ -60,6 +60,7 @@ tenon_cluster_test(access.strangers JOBS 3 NEEDS ${all})
 tenon_cluster_test(access.tls JOBS 2)
 
 tenon_cluster_test(archive.groups NEEDS ${raft} KILL_LOOP)
+tenon_cluster_test(archive.keyed JOBS 2 NEEDS ${all})
 tenon_cluster_test(archive.lone JOBS 3 NEEDS ${all})
 tenon_cluster_test(archive.readers JOBS 3 NEEDS ${all})
 tenon_cluster_test(archive.restore JOBS 3 NEEDS ${all})

@@ -200,6 +200,22 @@ std::int32_t plan_read_queues(const Cluster& cluster,
   return has.read_queue_count;
 }
 
+void warn_if_producers_choose(Cluster& cluster,
+                              const std::string& broker,
+                              const std::string& topic,
+                              Outcome& outcome) {
+  const auto made = topic_configs(cluster, topic);
+  if (made && made.value().contains(broker) &&
+      attributes_in(made.value().at(broker).extra)[kQueueChoiceKey] != "KEY") {
+    outcome.warnings.push_back(fmt::format(
+        "on {}, producers choose the queue in {} for good, and must send all messages of a key to "
+        "the same one; the key chooses only in topics that are created once every node is later "
+        "than release 1.2, and not in priority topics or state topics of Streams",
+        broker,
+        topic));
+  }
+}
+
 /// @param c  what another broker has, or the defaults; is changed
 void plan_topic_creation(const std::string& broker,
                          proto::TopicConfig& c,
@@ -216,6 +232,9 @@ void plan_topic_creation(const std::string& broker,
   AttributeEdits edits(attributes.begin(), attributes.end());
   if (was_compacted) {
     edits.try_emplace(kQueueChoiceKey);  // it keeps the placement that it has elsewhere
+    if (edits[kQueueChoiceKey] == "KEY" && !change.attributes.contains(kQueueChoiceKey)) {
+      edits.erase(kQueueChoiceKey);  // the broker gives it if all its nodes can
+    }
   }
   plan.add(broker,
            fmt::format("create it with {}, permission {}{}",
@@ -223,6 +242,14 @@ void plan_topic_creation(const std::string& broker,
                        c.perm,
                        Differences::listed(attributes)),
            topic_request(c, edits));
+  if (edits["cleanup.policy"] == "COMPACTION" && !edits.contains(kQueueChoiceKey)) {
+    auto& run = plan.steps.back().run;
+    run = [broker, topic = c.name, create = run](Cluster& now, Outcome& outcome) -> Result<> {
+      TENON_TRY(create(now, outcome));
+      warn_if_producers_choose(now, broker, topic, outcome);
+      return ok();
+    };
+  }
 }
 
 /// @param c  what the broker has; is changed
@@ -250,6 +277,12 @@ Result<> plan_topic_update(const Cluster& cluster,
   }
   const AttributeEdits edits = differences.edit(attributes, topic_edits(change));
   warn_of_expiry(cluster, broker, has, edits, plan);
+  if (c.write_queue_count > has.write_queue_count && attributes[kQueueChoiceKey] == "KEY" &&
+      !inherited_attributes(has).contains(kQueueChoiceKey)) {
+    warn_once(
+        plan,
+        "keys stay in their queues in this compacted topic, so the added queues get no messages");
+  }
   const bool batches = attributes[kQueueTypeKey] == "BatchCQ";
   if (keeps_batches(has) && (!batches || change.keep_batches == false)) {
     return Error{Errc::kConflict,

@@ -86,7 +86,7 @@ class DefinitionsPlanner {
   Change with_removals(const std::string& name, Change change, const Configs& configs) {
     for (const auto& [broker, config] : configs) {
       for (const auto& [key, value] : attributes_in(config.extra)) {
-        if (key == kQueueChoiceKey && value == "KEY") {
+        if ((key == kQueueChoiceKey && value == "KEY") || key == "key.queues") {
           continue;  // it came with the compaction, and cannot be removed
         }
         if (options_.delete_attributes) {

@@ -7,8 +7,7 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.compat.releases import built_bin
-from tests.harness import Broker, NameServer, case, cluster, merged, remoting, tool, wait_for
+from tests.harness import Broker, NameServer, case, merged, remoting, tool, wait_for
 from tests.harness.archive_site import (
     COMPACT,
     DELETE_TOPIC,
@@ -25,7 +24,8 @@ from tests.harness.archive_site import (
 from tests.harness.attribute_site import in_force, inherit
 from tests.harness.grpc_site import KEYS, connect, with_grpc
 from tests.harness.grpc_wire import expect
-from tests.harness.pair import TOPIC, Pair, believe_clock, inject_faults, succeeds
+from tests.harness.keyed_site import by_hash, places
+from tests.harness.pair import TOPIC, believe_clock, inject_faults, succeeds
 from tests.harness.pop_client import Consumer, send, texts
 from tests.harness.web import Web, done
 
@@ -79,23 +79,6 @@ def send_batch(client, keys, shared=None, queue=0):
 
     header = client.send_header(TOPIC, queue, shared, batch=True)
     return client.call(remoting.SEND_BATCH, header, b"".join(map(entry, keys)))
-
-
-def by_hash(key, queues):
-    """As Java's SelectMessageQueueByHash."""
-    code = 0
-    for letter in key:
-        code = (31 * code + ord(letter)) % 2**32
-    return min(code, 2**32 - code) % queues
-
-
-def places(broker, queues):
-    """{key: the queues that have it}"""
-    found = {}
-    for queue in range(queues):
-        for record in read(broker, queue=queue):
-            found.setdefault(record.props["KEYS"].strip(), set()).add(queue)
-    return found
 
 
 @case("new-groups/archived")
@@ -228,7 +211,6 @@ def keys_choose(ctx):
         done(c.send(TOPIC, b"v", 0, {"KEYS": "scheduled", "TIMER_DELAY_MS": "1000"}))
         done(send_batch(c, ["a", "i ", "a"]))
         done(send_batch(c, ["", ""], {"KEYS": "shared"}))
-        fails_with(send_batch(c, ["a", "b"]), "belong to several")
         fails_with(send_batch(c, ["a", ""], {"KEYS": "a"}), "needs a key")
         fails_with(c.send(TOPIC, b"v", 0, {"KEYS": " "}), "needs a key")
     client = connect(ctx, broker)
@@ -252,10 +234,9 @@ def keys_choose(ctx):
 def keys_stay(ctx):
     """Neither by a change of the topic, nor in one that was compacted before keys chose queues."""
     broker, _ = lone(ctx, COMPACT)
-    for queues in (2, 8):
-        fails_with(set_topic(broker, "", queues=queues), "keeps its 4 queues")
-    for change in ("-queue.choice", "+queue.choice=PRODUCER"):
-        fails_with(set_topic(broker, change), "cannot be changed")
+    fails_with(set_topic(broker, "", queues=2), "keeps its 4 queues")
+    fails_with(set_topic(broker, "+key.queues=2"), "keeps its 4 queues")
+    fails_with(set_topic(broker, "+queue.choice=PRODUCER"), "cannot be changed")
     fails_with(set_topic(broker, "+message.type=PRIORITY"), "priority")
     fails_with(set_topic(broker, "+queue.choice=KEY", "Plain"), "compacted")
     done(set_topic(broker, COMPACT))
@@ -266,11 +247,15 @@ def keys_stay(ctx):
         assert [send(broker, ["v"], name, queue, KEYS="a")[0].ext["queueId"] for queue in (0, 7)] == ["0", "7"]
     assert "queue.choice" not in broker.topics()["Old"]["attributes"]
 
+    done(set_topic(broker, "", "Kept", 8))
     broker.stop()
-    inherit(broker, "Chosen", {"cleanup.policy": "COMPACTION", "queue.choice": "KEY"})
-    assert send(broker.start(), ["v"], "Chosen", 7, KEYS="a")[0].ext["queueId"] == "7"
-    done(set_topic(broker, COMPACT, "Chosen", 8))
-    assert send(broker, ["v"], "Chosen", 7, KEYS="a")[0].ext["queueId"] == "1"
+    for name in ("Kept", "Chosen"):  # in the second, compaction is in force while producers choose
+        inherit(broker, name, {"cleanup.policy": "COMPACTION", "queue.choice": "KEY"})
+    broker.start()
+    for name, queue in (("Kept", "1"), ("Chosen", "7")):
+        assert send(broker, ["v"], name, 7, KEYS="a")[0].ext["queueId"] == "7"
+        done(set_topic(broker, COMPACT, name, 8))
+        assert send(broker, ["v"], name, 7, KEYS="a")[0].ext["queueId"] == queue
 
 
 @case("keys/several-broker-groups")
@@ -291,19 +276,6 @@ def several_groups(ctx):
     file = Path(ctx.temp("definitions"), "topics.toml")
     file.write_text('topics.New.attributes."cleanup.policy" = "COMPACTION"')
     site("apply", file, "--yes", "--delete", "attributes")
-
-
-@case("keys/beside-release-1.2.0", full=True)
-def beside_release(ctx):
-    """That node would scatter the keys as a master."""
-    programs = built_bin("1.2.0", Path(cluster.BIN).parent, ["tenon-broker", "plugins/all"])
-    pair = Pair(ctx, "async", Bucket(ctx).config())
-    pair.slave.argv = lambda: [str(programs / "tenon-broker"), *Broker.argv(pair.slave)[1:]]
-    pair.join()
-    wait_for("the attribute", lambda: set_topic(pair.master, BY_PRODUCER, "Chosen").code == 0, every=0.3)
-    fails_with(set_topic(pair.master, COMPACT, "Keyed"), "does not support queue.choice")
-    send(pair.master, ["v"], "Chosen", 3, KEYS="a")
-    wait_for("the old node serves it", lambda: "Chosen" in pair.slave.topics() and read(pair.slave, "Chosen", 3))
 
 
 @case("overtaken")

@@ -5,6 +5,7 @@ import types
 from tests.harness import remoting
 from tests.harness.archive_site import COMPACT, expire, lone, read
 from tests.harness.clients import write_messages
+from tests.harness.keyed_site import by_hash
 from tests.harness.pair import TOPIC
 from tests.harness.runner import case
 from tests.harness.servers import NameServer, wait_for
@@ -34,3 +35,22 @@ def compacted_topic(ctx):
         assert got == sorted(message.ident for message in sent[-KEYS:]), run.describe()
     with broker.client() as c:
         assert c.offset(remoting.MAX_OFFSET, "OFFSET_MOVED_EVENT", 0) == 0
+
+
+BATCHING = ("go", "java-4.9.8", "java-5.3.3")
+
+
+@case("compacted-topic-batches", needs=BATCHING)
+def compacted_topic_batches(ctx):
+    """The clients accept the response to a batch whose keys belong to several queues."""
+    namesrv = NameServer(ctx).start()
+    broker, _ = lone(ctx, COMPACT, 4, {"broker": {"namesrv": [namesrv.address]}})
+    wait_routed(types.SimpleNamespace(namesrv=namesrv.address), TOPIC)
+    expected = [[], [], [], []]
+    for name in BATCHING:
+        sent = [Message(TOPIC, f"{name}-{n}", "text:x", keys=f"k{n % KEYS}") for n in range(3 * KEYS)]
+        run = ctx.client(name, "produce", namesrv.address, messages=write_messages(ctx.folder, sent), batch=1)
+        assert run.wait() == 0, run.describe()
+        for message in sent:
+            expected[by_hash(message.keys, 4)].append(message.ident)
+    assert [[r.props["ident"] for r in read(broker, queue=q)] for q in range(4)] == expected

@@ -1,5 +1,6 @@
 // Administration of topics: 17, 18, 21, 215, 305, 351 (spec: broker §15.3, remoting §7.1).
 #include "admin/handlers.h"
+#include "admin/queue_choice.h"
 #include "log/log.h"
 #include "requests/remarks.h"
 #include "role/deletions.h"
@@ -14,7 +15,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -69,32 +69,13 @@ Result<Topics::Update> parse_topic(const proto::CommandView& c) {
   return update;
 }
 
-/// In a new compacted topic the key chooses the queue, unless the request says otherwise: RocketMQ's
-/// tools do not know that attribute. One that RocketMQ has kept comes into force with the compaction.
-void imply_queue_choice(const TopicPtr& old, AttributeChanges& changes) {
-  const auto compacts = std::ranges::find_if(changes, [](const AttributeChange& one) {
-    return one.key == "+cleanup.policy" && one.value == "COMPACTION";
-  });
-  if (compacts == changes.end() || std::ranges::any_of(changes, [](const AttributeChange& one) {
-        return one.key == "+queue.choice" || one.key == "-queue.choice";
-      })) {
-    return;
-  }
-  const auto had = proto::JsonDocument::parse(old == nullptr ? "{}" : proto::encode(old->config()));
-  if (old == nullptr ||
-      (had && had.value().root()["attributes"]["queue.choice"].string() == "KEY")) {
-    const bool copied = compacts->copied;
-    changes.push_back({"+queue.choice", "KEY", copied});
-  }
-}
-
 /// A group that consumes a topic gets an offset in each queue that is added. Without one it would
 /// count as new there, and skip the queue's messages once the first has expired.
 Result<> update_topics(const TopicDeps& s, std::vector<Topics::Update> updates) {
   std::vector<std::pair<TopicPtr, std::int32_t>> grown;  // as it was, and its new count
-  for (Topics::Update& update : updates) {
+  TENON_TRY(imply_queue_choice(s.topics, updates));
+  for (const Topics::Update& update : updates) {
     const TopicPtr old = s.topics.find(update.config.name);
-    imply_queue_choice(old, update.attributes);
     if (old != nullptr && old->config().read_queue_count < update.config.read_queue_count) {
       grown.emplace_back(old, update.config.read_queue_count);
     }

@@ -1,5 +1,6 @@
 #include "log/log.h"
 
+#include "log/split_batch.h"
 #include "tables/topics.h"
 
 #include "tenon/base/check.h"
@@ -306,7 +307,12 @@ void Log::append_locked(std::span<tenon_record> records,
       if (held_topics_.contains(host::text(records[i].topic)) || names_held_lmq(records[i])) {
         set_all(results.subspan(i, 1), TENON_NOT_READY);
       } else if (admission == nullptr || admission->admit(i, results[i])) {
-        store(records.subspan(i, 1), results.subspan(i, 1));
+        if ((records[i].flags & kSplitBatch) != 0) {
+          results[i] =
+              store_split_batch(records[i], [this](auto runs, auto out) { store(runs, out); });
+        } else {
+          store(records.subspan(i, 1), results.subspan(i, 1));
+        }
         if (admission != nullptr && results[i].status >= 0) {
           admission->appended(i, results[i]);
         }

@@ -229,12 +229,8 @@ bool SendProcessor::add_single(IoState& io,
   return true;
 }
 
-bool SendProcessor::consult_features(IoState& io,
-                                     const Request& request,
-                                     const SendHeader& header,
-                                     Target& target,
-                                     SendPlan& plan,
-                                     std::size_t messages) {
+bool SendProcessor::consult_features(
+    IoState& io, const Request& request, const SendHeader& header, Target& target, SendPlan& plan) {
   tenon_record sent{};
   sent.topic = host::abi_str(target.topic->name());
   sent.queue_id = static_cast<std::uint32_t>(target.queue_id);
@@ -244,7 +240,8 @@ bool SendProcessor::consult_features(IoState& io,
   sent.born_ms = header.born_ms;
   sent.born_host = record::to_abi(request.connection->peer());
   sent.reconsume_times = header.reconsume_times;
-  sent.count = static_cast<std::uint32_t>(messages);
+  sent.count = header.batch ? static_cast<std::uint32_t>(target.queues.size()) : 1;
+  sent.inner_phys = target.queues.data();
   sent.body = record::bytes_of(as_text(request.command.body));
   sent.properties = record::bytes_of(header.properties);
   plan.producer_group = header.group;

@@ -66,6 +66,8 @@ class SendProcessor {
     std::int32_t answer_queue_id = 0;
     bool dead_letter = false;
     HookedSend* hooked = nullptr;
+    /// Of a batch that concerns features: for each message a queue that they name, or TENON_NO_LIMIT.
+    std::span<std::uint64_t> queues{};
   };
   bool check(
       IoState& io, const Request& request, const SendHeader& header, Target& target, int attempt);
@@ -89,8 +91,7 @@ class SendProcessor {
                         const Request& request,
                         const SendHeader& header,
                         Target& target,
-                        SendPlan& plan,
-                        std::size_t messages = 1);
+                        SendPlan& plan);
   tenon_record base_record(const Request& request,
                            const SendHeader& header,
                            const Target& target) const;

@@ -1,4 +1,5 @@
 // The features' hooks around the append of sends, and their fields in the response.
+#include "log/split_batch.h"
 #include "requests/send.h"
 
 #include "tenon/base/endian.h"
@@ -42,9 +43,10 @@ class BatchAdmission final : public Admission {
     if (send.hooked == nullptr || send.hooked->named_offset) {
       return true;
     }
-    // Behind the deletion of its topic, a waiting message would count as one of the next life.
+    // Behind the deletion of its topic, a waiting message would count as one of the next life. A
+    // split batch has no queue handles by which the storage would notice.
     if (const std::string_view topic = send.hooked->topic;
-        send.hooked->diverted_by != nullptr &&
+        (send.hooked->diverted_by != nullptr || (records_[index].flags & kSplitBatch) != 0) &&
         (s_.log.is_held(topic) || s_.topics.published().get()->find(topic) == nullptr)) {
       result = {};
       result.status = TENON_NOT_READY;
@@ -83,6 +85,7 @@ class BatchAdmission final : public Admission {
  private:
   tenon_record shown(std::size_t index) const noexcept {
     tenon_record record = records_[index];
+    record.flags &= ~kSplitBatch;
     const HookedSend& hooked = *sends_[index].hooked;
     record.properties = record::bytes_of(hooked.properties);
     if (hooked.records.ptr != nullptr) {

@@ -1,4 +1,5 @@
 // Batches of messages in one send (spec: broker §5.4, store §4.5, remoting §6.1).
+#include "log/split_batch.h"
 #include "requests/remarks.h"
 #include "requests/send.h"
 #include "tables/limits.h"
@@ -13,6 +14,7 @@
 #include <algorithm>
 #include <cstring>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace tenon::broker {
@@ -140,6 +142,24 @@ bool fits_one_record(const SendHeader& header,
          survey.longest_properties + shared.size() + kOffsetPropertiesBytes <= properties_max_bytes;
 }
 
+/// Messages for which no feature has named a write queue get that of the batch, which then becomes
+/// that of its first message. @return whether they have several
+bool settle_queues(std::span<std::uint64_t> queues,
+                   const Topic& topic,
+                   std::int32_t& queue_id) noexcept {
+  bool several = false;
+  for (std::uint64_t& queue : queues) {
+    if (std::cmp_greater_equal(queue, topic.config().write_queue_count)) {
+      queue = static_cast<std::uint64_t>(queue_id);
+    }
+    several = several || queue != queues.front();
+  }
+  if (!queues.empty()) {
+    queue_id = static_cast<std::int32_t>(queues.front());
+  }
+  return several;
+}
+
 }  // namespace
 
 bool SendProcessor::add_batch(IoState& io,
@@ -154,8 +174,16 @@ bool SendProcessor::add_batch(IoState& io,
   const SendProperties outer = scan_properties(header.properties, s_.features.sends().triggers());
   SendPlan plan{.concerned = outer.features | target.topic->triggers(),
                 .properties = header.properties};
-  if (plan.concerned != 0 && !consult_features(io, request, header, target, plan, survey.count)) {
-    return false;
+  bool split = false;
+  if (plan.concerned != 0) {
+    std::byte* const room = io.batch.arena.take(survey.count * sizeof(std::uint64_t));
+    target.queues = {reinterpret_cast<std::uint64_t*>(room), survey.count};
+    std::ranges::fill(target.queues, TENON_NO_LIMIT);
+    if (!consult_features(io, request, header, target, plan)) {
+      return false;
+    }
+    split = settle_queues(target.queues, *target.topic, target.queue_id);
+    target.answer_queue_id = target.queue_id;
   }
   if (auto fits = check_batch_growth(request.command.body.size(),
                                      survey.count,
@@ -174,7 +202,7 @@ bool SendProcessor::add_batch(IoState& io,
                        survey.longest_properties + shared.size() > s_.config.properties_max_bytes ||
                        (header.sys_flag & proto::sys_flag::kTransactionMask) != 0 ||
                        request.command.body.size() > s_.config.message_max_bytes;
-  const bool as_one = target.topic->keeps_batches() && s_.log.takes_inner_batches() &&
+  const bool as_one = !split && target.topic->keeps_batches() && s_.log.takes_inner_batches() &&
                       fits_one_record(header, survey, shared, s_.config.properties_max_bytes) &&
                       !any_entry_has(request.command.body, chosen_names(shared));
   if (illegal || !(as_one ? keep_batch(io, request, shared, survey, target, record)
@@ -187,8 +215,12 @@ bool SendProcessor::add_batch(IoState& io,
   if (target.hooked != nullptr) {
     target.hooked->properties = shared;
   }
-  // A feature that admits sends may take messages out of the batch.
-  if (target.hooked == nullptr || !s_.features.sends().watches_append(target.hooked->features)) {
+  if (split) {
+    split_batch(record, target.queues);
+    io.batch.admission = true;
+  } else if (target.hooked == nullptr ||
+             !s_.features.sends().watches_append(target.hooked->features)) {
+    // Not otherwise: a feature that admits sends may take messages out of the batch.
     const std::size_t notes_bytes = 64 + 32 * survey.count;
     s_.log.survey_batch(record, {io.batch.arena.take(notes_bytes), notes_bytes});
   }

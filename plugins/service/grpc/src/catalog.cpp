@@ -4,6 +4,7 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/proto/codes.h"
+#include "tenon/proto/command.h"
 #include "tenon/proto/json.h"
 
 #include <fmt/format.h>
@@ -45,6 +46,10 @@ void read_type(std::string_view json, Topic& topic) {
   topic.type = config ? config.value().root()["attributes"]["message.type"].string() : "";
   topic.by_key =
       config && config.value().root()["attributesInForce"]["queue.choice"].string() == "KEY";
+  topic.key_queues =
+      topic.by_key ? proto::parse_long(config.value().root()["attributes"]["key.queues"].string())
+                         .value_or(0)
+                   : 0;
   pb::MessageType only = pb::NORMAL;
   if (topic.type == "MIXED") {
     topic.accepted = {pb::NORMAL, pb::FIFO, pb::DELAY, pb::TRANSACTION};

@@ -29,8 +29,9 @@ struct Topic {
   std::vector<BrokerQueues> brokers{};  ///< by name
   std::string type{};                   ///< the attribute message.type
   std::vector<pb::MessageType> accepted{};
-  bool by_key = false;     ///< compacted, and the key of a message chooses its queue
-  std::uint64_t turn = 0;  ///< for sends
+  bool by_key = false;          ///< compacted, and the key of a message chooses its queue
+  std::int64_t key_queues = 0;  ///< of each broker group that get keys; 0: all
+  std::uint64_t turn = 0;       ///< for sends
 };
 using TopicPtr = std::shared_ptr<Topic>;
 

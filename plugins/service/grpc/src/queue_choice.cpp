@@ -4,6 +4,7 @@
 
 #include "tenon/proto/properties.h"
 
+#include <algorithm>
 #include <cstdlib>
 
 namespace tenon::service_grpc {
@@ -15,9 +16,13 @@ constexpr std::int64_t kAvoidMs = 5000;
 }  // namespace
 
 QueueChoice queue_by_key(const Topic& topic, std::string_view key) {
+  const auto queues_at = [&topic](const BrokerQueues& broker) -> std::int64_t {
+    return topic.key_queues > 0 ? std::min<std::int64_t>(broker.write_count, topic.key_queues)
+                                : broker.write_count;
+  };
   std::int64_t count = 0;
   for (const BrokerQueues& broker : topic.brokers) {
-    count += broker.write_count;
+    count += queues_at(broker);
   }
   std::int64_t index = 0;
   if (count > 0) {
@@ -25,10 +30,10 @@ QueueChoice queue_by_key(const Topic& topic, std::string_view key) {
     index = topic.by_key ? std::abs(proto::java_hash(key) % count) : queue_of_group(key, count);
   }
   for (const BrokerQueues& broker : topic.brokers) {
-    if (index < broker.write_count) {
+    if (index < queues_at(broker)) {
       return {&broker, index};
     }
-    index -= broker.write_count;
+    index -= queues_at(broker);
   }
   return {};
 }

@@ -2,6 +2,7 @@
 
 #include "policy.h"
 
+#include "tenon/proto/command.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/properties.h"
 #include "tenon/record/convert.h"
@@ -15,6 +16,7 @@ namespace tenon::archive {
 namespace {
 
 constexpr std::string_view kQueueChoice = "queue.choice";
+constexpr std::string_view kKeyQueues = "key.queues";
 
 struct Placement {
   bool named = false;  ///< the topic has queue.choice=KEY, perhaps from a store of RocketMQ
@@ -22,17 +24,21 @@ struct Placement {
   bool by_priority = false;
   std::int64_t read_queues = 0;
   std::int64_t write_queues = 0;
+  std::int64_t key_queues = 0;  ///< the first so many get the keys
 };
 
 Placement placement_of(std::string_view json) {
   const auto document = proto::JsonDocument::parse(json);
   const proto::JsonNode root = document ? document.value().root() : proto::JsonNode();
   const bool named = root["attributes"][kQueueChoice].string() == "KEY";
+  const std::int64_t write_queues = root["writeQueueNums"].integer().value_or(0);
   return {.named = named,
           .by_key = named && root["attributesInForce"][kQueueChoice].string() == "KEY",
           .by_priority = root["attributes"]["message.type"].string() == "PRIORITY",
           .read_queues = root["readQueueNums"].integer().value_or(0),
-          .write_queues = root["writeQueueNums"].integer().value_or(0)};
+          .write_queues = write_queues,
+          .key_queues =
+              proto::parse_long(root["attributes"][kKeyQueues].string()).value_or(write_queues)};
 }
 
 /// As they will be stored: the messages of a batch get its key only if none has its own.
@@ -52,7 +58,7 @@ std::vector<std::string_view> keys_in(const tenon_record& send) {
   return {compaction_key(record::text_of(send.properties))};
 }
 
-/// The queue that a selector by hash picks, so a producer can batch what belongs together.
+/// The queue that a selector by hash picks, so that producers agree with it.
 std::uint32_t queue_for_key(std::string_view key, std::int64_t queues) {
   return static_cast<std::uint32_t>(std::abs(proto::java_hash(key) % queues));
 }
@@ -67,6 +73,12 @@ void declare_queue_choice(const tenon_host_feature& broker) {
   attribute.values = plugin::str("PRODUCER KEY");
   attribute.neutral = plugin::str("PRODUCER");
   attribute.flags = TENON_ATTRIBUTE_GUARDED | TENON_ATTRIBUTE_FIXED;
+  broker.declare_attribute(broker.ctx, &attribute);
+  attribute.key = plugin::str(kKeyQueues);
+  attribute.values = attribute.neutral = {};
+  attribute.min = 1;
+  attribute.max = INT32_MAX;
+  attribute.flags = TENON_ATTRIBUTE_NUMBER | TENON_ATTRIBUTE_FIXED;
   broker.declare_attribute(broker.ctx, &attribute);
 }
 
@@ -85,16 +97,13 @@ Result<> check_queue_choice(const tenon_attribute_change& change) {
                  "key and priority cannot both choose the queue; create the topic with the "
                  "attribute queue.choice=PRODUCER"};
   }
-  if (before.by_key && after.write_queues != before.write_queues) {
+  const std::int64_t needed =
+      std::max<std::int64_t>((before.by_key ? before : after).key_queues, 1);
+  if (after.key_queues != needed || std::min(after.read_queues, after.write_queues) < needed) {
     return Error{Errc::kInvalid,
                  "the key chooses the queue in this compacted topic, so it keeps its " +
-                     std::to_string(before.write_queues) +
-                     " queues; for another number, send its keys to a new topic"};
-  }
-  if (after.write_queues < 1 || after.read_queues < after.write_queues) {
-    return Error{Errc::kInvalid,
-                 "the key chooses the queue in this compacted topic, so it needs a write queue, "
-                 "and all of them must be readable"};
+                     std::to_string(needed) +
+                     " queues for reading and writing; to move its keys, send them to a new topic"};
   }
   return ok();
 }
@@ -108,13 +117,14 @@ Result<std::uint32_t> KeyedSends::place(feature::Broker& broker, const tenon_rec
   if (queues == 0) {
     return send.queue_id;
   }
-  const std::uint32_t queue = queue_for_key(keys.front(), queues);
-  if (std::ranges::any_of(keys, [&](auto key) { return queue_for_key(key, queues) != queue; })) {
-    return Error{Errc::kInvalid,
-                 "the key chooses the queue in this compacted topic, and the keys of this batch "
-                 "belong to several; send them singly, or batch by the hash of the key"};
+  if (keys.size() > 1) {
+    if (send.inner_phys == nullptr || keys.size() != send.count) {
+      return Error{Errc::kInvalid, "this broker cannot put a batch into the queues of its keys"};
+    }
+    std::ranges::transform(
+        keys, send.inner_phys, [queues](auto key) { return queue_for_key(key, queues); });
   }
-  return queue;
+  return queue_for_key(keys.front(), queues);
 }
 
 std::uint32_t KeyedSends::queues_of(feature::Broker& broker, std::string_view topic) {
@@ -134,7 +144,7 @@ std::uint32_t KeyedSends::queues_of(feature::Broker& broker, std::string_view to
   broker.api().config(broker.api().ctx, TENON_CONFIG_TOPIC, plugin::str(topic), &sink);
   const Placement placement = placement_of(json);
   const std::int64_t queues =
-      placement.by_key ? std::clamp<std::int64_t>(placement.write_queues, 0, INT32_MAX) : 0;
+      placement.by_key ? std::clamp<std::int64_t>(placement.key_queues, 0, INT32_MAX) : 0;
   return queues_[std::string(topic)] = static_cast<std::uint32_t>(queues);
 }
 

@@ -19,7 +19,8 @@ Result<> check_queue_choice(const tenon_attribute_change& change);
 /// Thread: any.
 class KeyedSends {
  public:
-  /// @return the queue in which the send is stored; kInvalid
+  /// Names the queue of each message of a batch in its inner_phys.
+  /// @return the queue of the first message; kInvalid
   Result<std::uint32_t> place(feature::Broker& broker, const tenon_record& send);
 
  private:
