@@ -1,6 +1,7 @@
 // Catalogs, markers, and the parts of the archive's objects. The input is also taken as what is
 // behind checksum and compression, which no mutation would pass.
 #include "tenon/archive/catalog.h"
+#include "tenon/archive/marker_notes.h"
 #include "tenon/archive/positions.h"
 #include "tenon/base/check.h"
 
@@ -32,6 +33,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (const auto name = archive::parse_marker(in)) {
     TENON_CHECK(archive::parse_marker(name->marker()) == name, "a marker has changed");
   }
+  const archive::MarkerNotes notes = archive::parse_marker_notes(in);
+  TENON_CHECK(archive::parse_marker_notes(notes.properties()) == notes, "notes have changed");
   if (const auto block = archive::parse_block(in)) {
     for (const archive::BlockRecord& record : block.value().records) {
       TENON_CHECK(block.value().find(record.phys) == &record, "a record is not found");

@@ -3,9 +3,9 @@ include(bucket.cmake)
 tenon_library(archive_format LAYER 4
   PUBLIC tenon::archive_bucket tenon::proto tenon::store_common
   EXTERNAL_PRIVATE ${TENON_ZSTD}
-  SOURCES src/catalog.cpp src/codec.cpp src/inventory.cpp src/object.cpp src/positions.cpp
+  SOURCES src/catalog.cpp src/codec.cpp src/inventory.cpp src/marker_notes.cpp src/object.cpp src/positions.cpp
   HEADERS include/tenon/archive/catalog.h include/tenon/archive/inventory.h include/tenon/archive/object.h
-    include/tenon/archive/positions.h)
+    include/tenon/archive/marker_notes.h include/tenon/archive/positions.h)
 
 tenon_library(archive LAYER 5
   PUBLIC tenon::archive_format tenon::feature_common
@@ -18,6 +18,7 @@ tenon_library(archive LAYER 5
     src/markers.cpp
     src/merge.cpp
     src/merge_jobs.cpp
+    src/mount.cpp
     src/options.cpp
     src/output.cpp
     src/overdue.cpp
@@ -26,6 +27,7 @@ tenon_library(archive LAYER 5
     src/read_position.cpp
     src/read_queue.cpp
     src/read_search.cpp
+    src/repair.cpp
     src/report.cpp
     src/service.cpp
     src/spill.cpp

@@ -201,7 +201,10 @@ tenon_status Log::refusal(Gate needed) const noexcept {
   // Nothing else bounds the uncommitted tail.
   const tenon_status ready =
       commits() ? replication_->ready(replication_.self, log_bounds().end) : tenon_status{TENON_OK};
-  return ready >= 0 ? TENON_OK : ready == TENON_NOT_LEADER ? TENON_NOT_LEADER : TENON_BUSY;
+  if (ready >= 0) {
+    return TENON_OK;
+  }
+  return ready == TENON_NOT_LEADER || ready == TENON_FULL ? ready : tenon_status{TENON_BUSY};
 }
 
 void Log::append(std::span<tenon_record> records,
@@ -212,7 +215,9 @@ void Log::append(std::span<tenon_record> records,
   while (paused_) {
     resumed_.wait(lock);
   }
-  if (const tenon_status refused = refusal(Gate::kBroker); refused < 0) {
+  if (const tenon_status refused = refusal(Gate::kBroker);
+      refused < 0 && (refused != TENON_FULL || records.size() != 1 ||
+                      (records[0].flags & TENON_RECORD_DELETIONS) == 0)) {
     set_all(results, refused);
     return;
   }

@@ -78,6 +78,11 @@ PutFailure put_failure(tenon_status status,
     case Errc::kNotLeader:
       return {Code::kServiceNotAvailable, not_master_remark(role)};
     case Errc::kFull:
+      return {Code::kServiceNotAvailable,
+              fmt::format(remark::kServiceNotAvailable, log.disk_ratios()) +
+                  " If this disk or those of most replicas are full: shorten the retention of "
+                  "archived topics or delete them, repair a failing archive, or lower "
+                  "retention.file_reserved_hours. The log of the broker says what is full."};
     case Errc::kNotReady:
     case Errc::kClosed:
       return {Code::kServiceNotAvailable,

@@ -184,6 +184,9 @@ class Driver {
   std::optional<std::uint64_t> acked_offset(NodeId id) const;
   bool is_in_sync(NodeId id) const;
   bool takes_writes() const;
+  bool group_lacks_room() const;
+  bool takes_entries() const;
+  bool would_drop_entries(NodeId id) const;
   bool is_fit() const;
   std::string waiting_for() const;
 

@@ -141,7 +141,7 @@ void Driver::step(const Message& m) {
     }
     return;
   }
-  if ((has_data(m) && !takes_writes()) || (m.type == Type::kTimeoutNow && leaving_) ||
+  if ((has_data(m) && !takes_entries()) || (m.type == Type::kTimeoutNow && leaving_) ||
       (now_ < full_until_ && (!m.entries.empty() || m.type == Type::kBase))) {
     return;
   }
@@ -226,7 +226,7 @@ void Driver::send_bulk(Message m) {
   const bool congested =
       target.loading >= 2 * settings_.inflight ||
       env_.network.backlog(m.to) > 2 * settings_.entry_bytes * settings_.inflight;
-  if (congested || (target.report.full && has_data(m)) ||
+  if (congested || (would_drop_entries(m.to) && has_data(m)) ||
       (!m.entries.empty() && m.index + 1 < index_.first())) {
     target.needs_progress |= m.type == Type::kProgress;
     library_->unreachable(m.to);  // it goes back to what is acknowledged, and trim() skips ahead

@@ -84,6 +84,34 @@ bool Driver::takes_writes() const {
   return now_ >= full_until_ && env_.log.bounds().writable;
 }
 
+/// No majority has room. The leader then appends only what makes room, and full nodes that are needed
+/// to commit that go beyond their limit.
+bool Driver::group_lacks_room() const {
+  int balance = 0;
+  bool any_full = false;
+  for (const Member& member : members().list) {
+    if (member.voter) {
+      const bool self = member.id == settings_.node;
+      const bool present = self || is_present(member.id);
+      const bool full = self ? !takes_writes() : present && peer(member.id).report.full;
+      any_full = any_full || full;
+      balance += present && !full ? 1 : -1;
+    }
+  }
+  return any_full && balance <= 0;
+}
+
+bool Driver::takes_entries() const {
+  return takes_writes() || (env_.log.bounds().over_limit && group_lacks_room());
+}
+
+/// A node that is far behind is spared what would fill its disk for good.
+bool Driver::would_drop_entries(NodeId id) const {
+  const Report& report = peer(id).report;
+  return report.full &&
+         (report.log_end + settings_.in_sync_bytes < applied_.offset || !group_lacks_room());
+}
+
 bool Driver::is_fit() const {
   const bool disk_hangs = syncing_ && now_ - sync_began_ > seconds(10);
   return takes_writes() && !disk_hangs && !leaving_ && !has_lost_entries();
@@ -141,6 +169,7 @@ View Driver::view() const {
   const Member* self = members().find(settings_.node);
   View view;
   view.has_group = state_.group != 0;
+  view.lacks_room = group_lacks_room();
   const char* const state = state_.group == 0                       ? "waiting"
                             : members().list.empty()                ? "joining"
                             : self == nullptr                       ? "removed"

@@ -121,6 +121,7 @@ struct View {
   };
 
   bool has_group = false;
+  bool lacks_room = false;
   std::uint64_t term = 0;
   NodeId leader = 0;
   std::string waiting_for;

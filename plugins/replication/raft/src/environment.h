@@ -39,6 +39,7 @@ class Log {
   struct Bounds {
     std::uint64_t min = 0, end = 0;
     bool writable = true;
+    bool over_limit = false;  ///< not writable only because its disk counts as full
   };
 
   virtual ~Log() = default;

@@ -259,6 +259,10 @@ void RaftPlugin::refresh_view() {
           {.id = id, .address = options_.settings.peers.at(id), .state = TENON_PEER_CONNECTING});
     }
   }
+  const std::uint64_t limit = next->lacks_room ? 0 : options_.max_uncommitted_bytes;
+  if (uncommitted_limit_.exchange(limit) != limit && limit == 0) {
+    host_.warn("no majority of the group has room on its disk, so sends are rejected");
+  }
   set_gauge(*term_gauge_, next->term);
   set_gauge(*has_leader_gauge_, next->leader != 0 ? 1 : 0);
   constexpr std::size_t kLoggedWaitsMax = 64;
@@ -302,7 +306,8 @@ tenon_status RaftPlugin::ready(std::uint64_t) {
   if (!broker_->leading()) {
     return TENON_NOT_LEADER;
   }
-  return broker_->uncommitted_bytes() > options_.max_uncommitted_bytes ? TENON_BUSY : TENON_OK;
+  const std::uint64_t limit = uncommitted_limit_.load(std::memory_order_relaxed);
+  return broker_->uncommitted_bytes() < limit ? TENON_OK : limit == 0 ? TENON_FULL : TENON_BUSY;
 }
 
 tenon_status RaftPlugin::peers(tenon_peer* out,

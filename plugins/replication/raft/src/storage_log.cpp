@@ -51,9 +51,8 @@ tenon_log_bounds StorageLog::raw_bounds() const {
 
 Log::Bounds StorageLog::bounds() {
   const tenon_log_bounds raw = raw_bounds();
-  return {raw.min_phys,
-          raw.end,
-          (raw.health & (TENON_HEALTH_DISK_FULL | TENON_HEALTH_NOT_WRITABLE)) == 0};
+  const std::uint32_t trouble = raw.health & (TENON_HEALTH_DISK_FULL | TENON_HEALTH_NOT_WRITABLE);
+  return {raw.min_phys, raw.end, trouble == 0, trouble == TENON_HEALTH_DISK_FULL};
 }
 
 bool StorageLog::short_of_space() {

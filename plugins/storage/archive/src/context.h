@@ -4,6 +4,7 @@
 #include "tenon/archive/bucket.h"
 #include "tenon/feature/broker.h"
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <exception>
@@ -73,12 +74,17 @@ auto without_exceptions(const Work& work) -> decltype(work()) {
 }
 
 struct Counters {
+  /// A lone broker's disk is short of room, and the archive is on it.
+  std::atomic<bool> crowds_store{false};
+  std::atomic<std::uint64_t> replaced_catalogs{0};
   std::atomic<std::uint64_t> uploads{0};
   std::atomic<std::uint64_t> uploaded_bytes{0};
   std::atomic<std::uint64_t> loads{0};
   std::atomic<std::uint64_t> failed_reads{0};
   std::atomic<std::uint64_t> skipped_messages{0};
 };
+
+class Mount;
 
 struct Context {
   const plugin::Host& host;
@@ -87,7 +93,12 @@ struct Context {
   const LocalLog& local;
   feature::Broker& broker;
   Counters& counters;
+  const Mount* mount = nullptr;  ///< the bucket, if it is a directory
 
+  /// How long a retired object stays. The time is for replicas and backups, and sends come first.
+  std::int64_t delete_after_ms() const {
+    return std::min(options.delete_after_ms, counters.crowds_store ? 1000 : INT64_MAX);
+  }
   std::int64_t broker_retention_ms() const {
     return broker.number("retention.file_reserved_hours") * kHourMs;
   }

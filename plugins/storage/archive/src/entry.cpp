@@ -1,5 +1,6 @@
 // tenon.archive: a wrapper of the storage, and a feature of the broker.
 #include "keyed_sends.h"
+#include "mount.h"
 #include "options.h"
 #include "report.h"
 
@@ -30,6 +31,12 @@ class ArchivePlugin : public OptionKeys {
       host.config().reject("location", "cannot be used: " + bucket.error().detail + ",");
     }
     bucket_ = std::move(bucket.value());
+    if (options_.bucket.location.starts_with('/')) {
+      auto mount = std::make_unique<Mount>(
+          std::move(bucket_), options_.bucket.location, host.directory(TENON_DIR_STORE_ROOT));
+      mount_ = mount.get();
+      bucket_ = std::move(mount);
+    }
     functions_ = plugin::StorageWrapper::functions<ArchivePlugin>();
   }
 
@@ -75,8 +82,8 @@ class ArchivePlugin : public OptionKeys {
     claim.code = proto::RequestCode::kGetRetention;
     claim.lane = TENON_LANE_ADMIN;
     broker.declare_claim(claim);
-    service_ =
-        std::make_unique<Service>(Context{host_, options_, *bucket_, local_, broker, counters_});
+    service_ = std::make_unique<Service>(
+        Context{host_, options_, *bucket_, local_, broker, counters_, mount_});
     return TENON_OK;
   }
 
@@ -144,10 +151,9 @@ class ArchivePlugin : public OptionKeys {
                       tenon_append_result* out,
                       std::size_t out_stride,
                       tenon_error* err) {
-    // The marker and deletions make room, and POP's journal lets consumers go on.
+    // Markers and deletions have the flag and make room, and POP's journal lets consumers go on.
     if (!service_ || !service_->rejects_sends() || n == 0 ||
         (records->flags & TENON_RECORD_DELETIONS) != 0 ||
-        plugin::text(records->topic) == kMarkerTopic ||
         plugin::text(records->topic) == "TENON_POP_JOURNAL") [[likely]] {
       return local_.call(local_.api.append, records, stride, n, out, out_stride, err);
     }
@@ -305,6 +311,7 @@ class ArchivePlugin : public OptionKeys {
   const plugin::Host& host_;
   const Options options_;
   std::unique_ptr<Bucket> bucket_{};
+  const Mount* mount_ = nullptr;
   tenon_storage functions_{};
   tenon_storage_wrapper wrapper_{};
   LocalLog local_{};

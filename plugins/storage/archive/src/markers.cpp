@@ -4,9 +4,14 @@
 #include "tenon/base/file.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/put.h"
+#include "tenon/plugin/deletion_record.hpp"
+
+#include <algorithm>
 
 namespace tenon::archive {
 namespace {
+
+constexpr std::uint64_t kNotesMaxBytes = 30'000;
 
 std::optional<Marker> read_marker(const LocalLog& local, tenon_queue queue, std::int64_t offset) {
   record::QueueSlice slice;
@@ -17,11 +22,34 @@ std::optional<Marker> read_marker(const LocalLog& local, tenon_queue queue, std:
   const tenon_extent extent{slice.entries[0].phys, slice.entries[0].bytes, 0};
   const auto message = records.fetch({&extent, 1}) ? records.record(0) : std::nullopt;
   const auto name = message ? parse_marker(as_text(message->body)) : std::nullopt;
-  return name ? std::optional(Marker{*name, extent.phys, extent.phys + extent.bytes})
-              : std::nullopt;
+  if (!name) {
+    return std::nullopt;
+  }
+  return Marker{
+      *name, extent.phys, extent.phys + extent.bytes, parse_marker_notes(message->properties)};
+}
+
+/// A broker group writes them once all its members can, and those know the notes of markers too.
+bool has_deletion_records(const LocalLog& local) {
+  const auto has_records = [&](std::uint32_t id) {
+    return local.bounds(local.find_queue(plugin::kDeletionsTopic, id)).max_offset > 0;
+  };
+  return has_records(plugin::kDeletionsQueue) || has_records(plugin::kEarlierDeletionsQueue);
 }
 
 }  // namespace
+
+DeletedTopics deleted_topics(const LocalLog& local) {
+  DeletedTopics deleted;
+  const auto put = [](void* ctx, tenon_str topic, std::uint32_t, std::int64_t phys) noexcept {
+    if (const std::string_view name = plugin::text(topic); !name.starts_with("%LMQ%")) {
+      static_cast<DeletedTopics*>(ctx)->emplace(name, static_cast<std::uint64_t>(phys));
+    }
+  };
+  const tenon_queue_sink sink{sizeof sink, 0, &deleted, put};
+  local.call(local.api.list_dropped, &sink);
+  return deleted;
+}
 
 Markers::Markers(const Context& context)
     : context_(context),
@@ -30,6 +58,7 @@ Markers::Markers(const Context& context)
 ArchiveState Markers::known() const {
   std::unique_lock lock(mutex_);
   ArchiveState now = read_;
+  const std::uint64_t cuts = cuts_;
   lock.unlock();
   now.lead = lead_.load();
   const tenon_queue queue = context_.local.find_queue(kMarkerTopic, 0);
@@ -37,6 +66,21 @@ ArchiveState Markers::known() const {
     now.last = read_marker(context_.local, queue, count - 1);
     now.lost = !now.last;
   }
+  if (!now.last || (now.safe_marker && now.safe_marker->phys >= now.last->phys) ||
+      context_.broker.log().state().safe_end < now.last->end) {
+    return now;
+  }
+  lock.lock();
+  if (cuts == cuts_ && (!read_.safe_marker || read_.safe_marker->phys < now.last->phys)) {
+    read_.safe_marker = now.last;
+    // The marker may expire before this node has read its catalog, which ends all before it.
+    if (now.last->notes.empty && read_phys_ < now.last->phys) {
+      read_.catalog = read_.safe = nullptr;
+    }
+  }
+  now.catalog = read_.catalog;
+  now.safe = read_.safe;
+  now.safe_marker = read_.safe_marker;
   return now;
 }
 
@@ -104,7 +148,6 @@ Result<> Markers::follow(bool may_download) {
     read_phys_ = now.last->phys;
     if (safe) {
       read_.safe = now.catalog;
-      read_.safe_phys = read_phys_;
     }
   }
   return ok();
@@ -116,6 +159,7 @@ void Markers::cut(std::uint64_t phys) {
   if (phys <= read_phys_) {
     read_ = {};
   }
+  read_.safe_marker.reset();
 }
 
 bool Markers::is_last(const ArchiveState& known) {
@@ -138,36 +182,77 @@ void Markers::resign() {
   appended_.reset();
 }
 
-Result<std::uint64_t> Markers::append_locked(const CatalogName& catalog) {
-  const std::string body = catalog.marker();
+MarkerNotes Markers::notes_for(const Catalog* catalog) const {
+  const LocalLog& local = context_.local;
+  const MarkerNotes before = appended_ ? appended_->notes : MarkerNotes{};
+  MarkerNotes notes{catalog == nullptr ? before.empty : catalog->topics.empty()};
+  if (notes.empty || !has_deletion_records(local)) {
+    return notes;
+  }
+  notes.checked_phys = local.log_bounds().dispatched;
+  notes.deleted = before.deleted;
+  DeletedTopics since = deleted_topics(local);
+  if (catalog == nullptr) {
+    std::erase_if(since, [&](const auto& one) { return one.second < before.checked_phys; });
+  } else {
+    const auto ends_nothing = [&](const auto& one) {
+      const ArchivedTopic* entry = catalog->find(one.first);
+      return entry == nullptr || entry->since_phys >= one.second;
+    };
+    std::erase_if(notes.deleted, ends_nothing);
+    std::erase_if(since, ends_nothing);
+  }
+  notes.add(since, std::min(kNotesMaxBytes, local.info().segment_bytes / 8));
+  return notes;
+}
+
+Result<std::uint64_t> Markers::append_locked(CatalogName name, const Catalog* catalog) {
+  MarkerNotes notes = notes_for(catalog);
+  const std::string body = name.marker();
+  const std::string properties = notes.properties();
   proto::MessageRecord message;
   message.topic = kMarkerTopic;
   message.born_ms = context_.host.wall_ms();
   message.born_host = message.store_host = context_.broker.store_host();
   message.body = as_bytes(body);
-  const tenon_append_result stored = feature::put_message(context_.broker.log(), message);
+  message.properties = properties;
+  tenon_record marker = feature::to_record(kMarkerTopic, 0, message);
+  // It lets segments and objects go, so a full disk takes it.
+  marker.flags |= TENON_RECORD_DELETIONS;
+  tenon_append_result stored{};
+  context_.broker.log().append({&marker, 1}, {&stored, 1});
   if (stored.status < 0) {
     const auto code = static_cast<Errc>(stored.status);
     return Error{code, "the log does not take the catalog's name: " + std::string(to_string(code))};
   }
-  appended_ = Marker{catalog, stored.phys, stored.phys + stored.bytes};
+  appended_ = Marker{std::move(name), stored.phys, stored.phys + stored.bytes, std::move(notes)};
   return appended_->end;
 }
 
-Result<std::uint64_t> Markers::append(std::uint64_t lead, const CatalogName& catalog) {
+Result<std::uint64_t> Markers::append(std::uint64_t lead, const Catalog& catalog) {
   const std::scoped_lock lock(append_mutex_);
   if (!leads(lead)) {
     return Error{Errc::kNotLeader, "this broker is not the master any more"};
   }
-  return append_locked(catalog);
+  return append_locked(catalog.self, &catalog);
 }
 
 void Markers::repeat() {
   const std::scoped_lock lock(append_mutex_);
   const LocalLog& local = context_.local;
-  if (appended_ && local.segment_of(appended_->phys) < local.segment_of(local.log_bounds().end) &&
-      known().in_use()) {
-    if (const auto end = append_locked(appended_->catalog); !end) {
+  if (!appended_) {
+    return;
+  }
+  const bool lacks_notes =
+      !appended_->notes.empty && appended_->notes.checked_phys == 0 && has_deletion_records(local);
+  if (!lacks_notes &&
+      local.segment_of(appended_->phys) >= local.segment_of(local.log_bounds().end)) {
+    return;
+  }
+  if (const ArchiveState now = known(); now.in_use()) {
+    const bool is_read = now.catalog && now.catalog->self == appended_->catalog;
+    if (const auto end = append_locked(appended_->catalog, is_read ? now.catalog.get() : nullptr);
+        !end) {
       log_debug("archive", "the marker is repeated later: {}", end.error().detail);
     }
   }

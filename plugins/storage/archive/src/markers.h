@@ -4,6 +4,7 @@
 #include "context.h"
 
 #include "tenon/archive/catalog.h"
+#include "tenon/archive/marker_notes.h"
 
 #include <filesystem>
 #include <memory>
@@ -18,7 +19,11 @@ struct Marker {
   CatalogName catalog{};
   std::uint64_t phys = 0;
   std::uint64_t end = 0;
+  MarkerNotes notes{};
 };
+
+/// Those that the log still has.
+DeletedTopics deleted_topics(const LocalLog& local);
 
 /// What a node knows of the archive at one moment.
 struct ArchiveState {
@@ -26,14 +31,14 @@ struct ArchiveState {
   bool lost = false;     ///< there was a marker, but the log does not have it any more
   CatalogPtr catalog{};  ///< the last that was read; readers go by it
   CatalogPtr safe{};     ///< the last whose marker cannot be cut; deletions go by it
-  std::uint64_t safe_phys = 0;
-  std::uint64_t lead = 0;  ///< differs for each time as master; 0 on a replica
+  std::optional<Marker> safe_marker{};  ///< the last that cannot be cut, read or not
+  std::uint64_t lead = 0;               ///< differs for each time as master; 0 on a replica
 
   bool current() const { return last ? catalog && catalog->self == last->catalog : !lost; }
   /// Whether the log has to keep the marker.
   bool in_use() const {
     return (catalog && !catalog->topics.empty()) ||
-           (last && (!current() || last->catalog.rehearsal));
+           (last && ((!current() && !last->notes.empty) || last->catalog.rehearsal));
   }
 };
 
@@ -57,20 +62,23 @@ class Markers {
   void resign();
   bool leads(std::uint64_t lead) const { return lead != 0 && lead_.load() == lead; }
   /// Appends a marker, unless that time as master is over. @return its end
-  Result<std::uint64_t> append(std::uint64_t lead, const CatalogName& catalog);
-  /// On a master: appends the last marker again if the log has begun a new segment since.
+  Result<std::uint64_t> append(std::uint64_t lead, const Catalog& catalog);
+  /// On a master: appends the last marker again if the log has begun a new segment since, or it can
+  /// have notes now.
   void repeat();
 
  private:
   void keep_copy(const CatalogName& name, std::string_view content) const;
   void remove_other_copies(const Catalog& catalog) const;
   std::filesystem::path copy_path(const CatalogName& name) const;
-  Result<std::uint64_t> append_locked(const CatalogName& catalog);
+  /// @param catalog  null if this node cannot read it; it is then that of the marker before
+  MarkerNotes notes_for(const Catalog* catalog) const;
+  Result<std::uint64_t> append_locked(CatalogName name, const Catalog* catalog);
 
   const Context& context_;
   const std::filesystem::path copies_;
   mutable std::mutex mutex_;
-  ArchiveState read_{};          ///< its catalogs
+  mutable ArchiveState read_{};  ///< its catalogs, and the safe marker
   std::uint64_t read_phys_ = 0;  ///< of the marker of read_.catalog
   std::uint64_t cuts_ = 0;
 

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <random>
 
 namespace tenon::archive {
@@ -13,6 +14,16 @@ std::string random_id() {
 }
 
 }  // namespace
+
+Error archive_is_missing(const Context& context, std::string_view root) {
+  return {
+      Errc::kNotFound,
+      fmt::format("the archive is not at {}; mount or copy it there, or if it is lost, create an "
+                  "empty {}{} there",
+                  context.options.bucket.location,
+                  root,
+                  kLostFile)};
+}
 
 Output::Output(const Context& context, const Markers& markers, std::uint64_t lead, std::string root)
     : context_(context),
@@ -46,16 +57,18 @@ Result<> Output::check_leads() const {
 /// A put also succeeds in a mount point without its volume, and the log would then expire.
 Result<> Output::check_location() const {
   const CatalogPtr last = markers_.known().catalog;
-  if (!last || last->topics.empty() || context_.bucket.get(last->self.name, 0, 1)) {
+  if (accepts_lost_ || !last || last->topics.empty() ||
+      context_.bucket.get(last->self.name, 0, 1)) {
     return ok();
   }
   TENON_TRY(const auto catalogs, context_.bucket.list(root_ + "catalog/"));
   if (catalogs.empty()) {
-    return Error{Errc::kNotFound,
-                 fmt::format("the archive is not at {}; mount or copy it there, or if it is lost, "
-                             "create an empty {}catalog/.lost there",
-                             context_.options.bucket.location,
-                             root_)};
+    return archive_is_missing(context_, root_);
+  }
+  // A catalog that went on from the lost one would let the log expire that can replace its objects.
+  if (std::ranges::any_of(catalogs,
+                          [](const auto& one) { return one.name.ends_with(kLostFile); })) {
+    return Error{Errc::kNotReady, "the archive is declared lost, and is about to be begun again"};
   }
   return ok();
 }

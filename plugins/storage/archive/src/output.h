@@ -10,6 +10,10 @@
 
 namespace tenon::archive {
 
+/// Below the archive's root. With it the operator declares that what is missing there is lost.
+inline constexpr std::string_view kLostFile = "catalog/.lost";
+Error archive_is_missing(const Context& context, std::string_view root);
+
 /// The writer has one, and each of its jobs. Thread: that of its owner.
 class Output {
  public:
@@ -27,6 +31,8 @@ class Output {
   void cancel() { cancelled_ = true; }
   Result<> check_leads() const;
   Result<> check_location() const;
+  /// Lets check_location() pass, for the catalog that follows `.lost`.
+  void accept_lost_archive() { accepts_lost_ = true; }
   Result<ObjectPtr> put_object(std::string_view topic, ObjectBuilder& builder);
   Result<CatalogName> put_catalog(std::uint64_t sequence, std::string_view content);
   Result<> put_position_map(PositionMapBuilder builder);
@@ -47,6 +53,7 @@ class Output {
   mutable std::atomic<std::int64_t> located_until_ms_{0};
   std::atomic<bool> cancelled_{false};
   std::set<std::string> names_{};
+  bool accepts_lost_ = false;
 };
 
 }  // namespace tenon::archive

@@ -94,11 +94,11 @@ void put_topic_metrics(const Service& service,
 std::string problem_report(const Service& service) {
   std::string problem = service.problem();
   problem = problem.empty() ? service.overdue.problem() : problem;
-  if (!service.rejects_sends()) {
-    return problem;
+  if (problem.empty() && service.rejects_sends()) {
+    problem = "uploads are behind";
   }
-  return "sends are rejected until the oldest segment is archived: " +
-         (problem.empty() ? "uploads are behind" : problem);
+  const std::string way_out = service.way_out();
+  return way_out + (way_out.empty() || problem.empty() ? "" : ": ") + problem;
 }
 
 std::string retention_report(const Service& service, std::string_view topic) {
@@ -132,7 +132,7 @@ void put_metrics(const Service& service, const tenon_metric_sink& out) {
   };
   const Counters& counters = service.context.counters;
   gauge("tenon_archive_failing",
-        "1 while uploads, merges or deletions fail, or the catalog cannot be read.",
+        "1 while uploads, merges or deletions fail or hang, or the catalog cannot be read.",
         service.problem().empty() ? 0 : 1);
   gauge("tenon_archive_upload_overdue_seconds",
         "For how long the earliest upload has been due that no catalog has yet.",
@@ -151,6 +151,9 @@ void put_metrics(const Service& service, const tenon_metric_sink& out) {
   counter("tenon_archive_read_failures_total",
           "Failed reads of archived messages.",
           counters.failed_reads);
+  counter("tenon_archive_replaced_catalogs_total",
+          "Catalogs that were damaged or declared lost, and were written again.",
+          counters.replaced_catalogs);
   counter("tenon_archive_skipped_messages_total",
           "Damaged messages that were left out of the archive.",
           counters.skipped_messages);

@@ -1,5 +1,7 @@
 #include "service.h"
 
+#include "mount.h"
+
 #include "tenon/base/log.h"
 
 #include <algorithm>
@@ -85,6 +87,7 @@ void Service::run_ticker() {
     const auto done = without_exceptions([&]() -> Result<> {
       overdue.log_change();
       cache.tidy();
+      log_hanging_call();
       markers.repeat();
       topics.refresh_if_due();
       return ok();
@@ -93,6 +96,15 @@ void Service::run_ticker() {
       log_error("archive", "minimum offsets are not brought up to date: {}", done.error().detail);
     }
     took_ms = context.steady_ms() - began_ms;
+  }
+}
+
+void Service::log_hanging_call() {
+  const std::string call = context.mount == nullptr ? "" : context.mount->hanging_call();
+  if (const bool before = std::exchange(hangs_, !call.empty()); hangs_ && !before) {
+    log_error("archive", "{}", call);
+  } else if (before && !hangs_) {
+    log_info("archive", "the file system responds again");
   }
 }
 
@@ -116,7 +128,15 @@ void Service::run_bucket_worker() {
 }
 
 Result<> Service::bucket_step() {
-  TENON_TRY(markers.follow(true));
+  if (auto followed = markers.follow(true); !followed) {
+    return repair_.without_catalog(std::move(followed.error()));
+  }
+  Result<> inspected = repair_.inspect(!problem().empty());
+  TENON_TRY(writer_step());
+  return inspected;
+}
+
+Result<> Service::writer_step() {
   const ArchiveState known = markers.known();
   if (writer_ && writer_->lead() != known.lead) {
     writer_.reset();
@@ -154,8 +174,20 @@ void Service::set_problem(const std::string& text) {
 }
 
 std::string Service::problem() const {
+  std::string call = context.mount == nullptr ? "" : context.mount->hanging_call();
   const std::scoped_lock lock(mutex_);
-  return problem_;
+  return call.empty() ? problem_ : call;
+}
+
+std::string Service::way_out() const {
+  if (rejects_) {
+    return "sends are rejected until the oldest segment is archived; repair the archive, make "
+           "room, shorten the retention of archived topics, or delete them";
+  }
+  return fills_store_
+             ? "sends are rejected, as the disk is full and has the archive on it; shorten "
+               "the retention of archived topics, delete them, or move the archive"
+             : "";
 }
 
 tenon_status Service::set_outer_floor(std::uint64_t phys) {
@@ -179,21 +211,27 @@ tenon_status Service::retention(const tenon_retention& policy,
   const std::uint64_t first_held = local.segment_of(std::clamp(floor, log.min_phys, log.end));
   const std::uint64_t held = local.segment_of(log.end) - first_held;
   held_bytes_ = held * local.info().segment_bytes;
-  // Trap: a node at disk_full_pct neither leads nor appends the marker that would make room.
+  // Replicas stop at disk_full_pct, and have to get as far as the marker that makes room.
   const std::int64_t limit_pct = std::min<std::int64_t>(
       context.broker.number("retention.disk_force_pct"), policy.disk_full_pct - 1);
   // One segment is held for a moment whenever the next begins.
   const bool rejects = status >= 0 && result->disk_pct_x100 > limit_pct * 100 &&
                        first_held == local.segment_of(log.min_phys) &&
                        held > (problem().empty() ? 1U : 0U);
-  if (const bool before = rejects_.exchange(rejects); rejects && !before) {
-    log_error("archive",
-              "sends are rejected: the disk is short of room, and the oldest segment is not "
-              "archived yet; repair the archive, make room, or shorten the topics' retention "
-              "held_bytes={}",
-              held_bytes());
-  } else if (before && !rejects) {
-    log_info("archive", "sends are accepted again");
+  const bool crowds = status >= 0 && result->disk_pct_x100 > limit_pct * 100 &&
+                      context.mount != nullptr && context.mount->is_on_store_disk() &&
+                      context.broker.text("replication.plugin").empty();
+  context.counters.crowds_store = crowds;
+  const std::string before = way_out();
+  rejects_ = rejects;
+  fills_store_ = crowds && (result->health & TENON_HEALTH_DISK_FULL) != 0 &&
+                 std::ranges::any_of(*topics.all(), [](const auto& named) {
+                   return named.second->archived && !named.second->archived->objects.empty();
+                 });
+  if (const std::string now = way_out(); now != before && !now.empty()) {
+    log_error("archive", "{} held_bytes={}", now, held_bytes());
+  } else if (now != before) {
+    log_info("archive", "the archive holds up no sends any more");
   }
   return status;
 }

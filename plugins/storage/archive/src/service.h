@@ -2,6 +2,7 @@
 #pragma once
 
 #include "reader.h"
+#include "repair.h"
 #include "writer.h"
 
 #include <condition_variable>
@@ -37,6 +38,8 @@ class Service {
   /// Of the full segments that the archive keeps from expiring.
   std::uint64_t held_bytes() const { return held_bytes_; }
   std::string problem() const;
+  /// Why sends are rejected and what ends that; empty unless the archive is the cause.
+  std::string way_out() const;
 
   const Context context;
   Markers markers{context};
@@ -50,6 +53,8 @@ class Service {
   void run_ticker();
   void run_bucket_worker();
   Result<> bucket_step();
+  Result<> writer_step();
+  void log_hanging_call();
   void set_problem(const std::string& text);
 
   mutable std::mutex mutex_;
@@ -59,12 +64,15 @@ class Service {
   std::thread clock_thread_{};
   std::thread bucket_thread_{};
   std::optional<Writer> writer_{};  ///< the bucket thread's
+  Repair repair_{context, markers, topics, [this] { writer_.reset(); }};
+  bool hangs_ = false;  ///< the clock thread's
 
   std::mutex floor_mutex_;
   std::uint64_t outer_floor_ = TENON_NO_LIMIT;
   std::uint64_t own_floor_ = TENON_NO_LIMIT;
   std::atomic<std::uint64_t> held_bytes_{0};
   std::atomic<bool> rejects_{false};
+  std::atomic<bool> fills_store_{false};
 };
 
 }  // namespace tenon::archive

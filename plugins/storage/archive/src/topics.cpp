@@ -169,12 +169,21 @@ void Topics::read_settings(const Catalog* catalog) {
 }
 
 std::uint64_t Topics::deleted_at(std::string_view name) const {
+  const auto find_in = [name](const DeletedTopics& deleted) -> std::uint64_t {
+    const auto found = deleted.find(name);
+    return found == deleted.end() ? 0 : found->second;
+  };
+  const std::uint64_t log_min = context_.local.log_bounds().min_phys;
   std::uint64_t phys = 0;
   if (context_.local.call(context_.local.api.deleted_at, plugin::str(name), &phys) < 0) {
-    const auto listed = deletions_.find(std::string(name));
-    return listed == deletions_.end() ? 0 : listed->second;
+    phys = find_in(deletions_);
   }
-  return phys > context_.local.log_bounds().min_phys ? phys : 0;
+  if (phys > log_min) {
+    return phys;
+  }
+  const std::uint64_t ended = find_in(ended_);  // one above the minimum was cut
+  return std::max(ended <= log_min ? ended : 0,
+                  known_.last ? find_in(known_.last->notes.deleted) : 0);
 }
 
 TopicPtr Topics::make_topic(const std::string& name,
@@ -239,20 +248,21 @@ void Topics::rebuild(bool thorough) {
     read_settings(known_.catalog.get());
     thorough = true;
   }
-  if (thorough && (!settings_.empty() || known_.safe)) {
-    deletions_.clear();
-    const auto put = [](void* ctx, tenon_str topic, std::uint32_t, std::int64_t phys) noexcept {
-      if (const std::string_view name = plugin::text(topic); !name.starts_with("%LMQ%")) {
-        static_cast<Topics*>(ctx)->deletions_.emplace(name, static_cast<std::uint64_t>(phys));
-      }
-    };
-    const tenon_queue_sink sink{sizeof sink, 0, this, put};
-    context_.local.call(context_.local.api.list_dropped, &sink);
+  if (thorough && (!settings_.empty() || known_.safe || known_.last)) {
+    deletions_ = deleted_topics(context_.local);
+  }
+  if (before != known_.catalog) {
+    ended_.clear();
   }
   TopicMap topics;
+  DeletedTopics ended;
   for (const auto& [name, settings] : settings_) {
-    topics[name] = make_topic(name, settings, thorough);
+    const TopicPtr& topic = topics[name] = make_topic(name, settings, thorough);
+    if (!topic->archived && known_.catalog && known_.catalog->find(name) != nullptr) {
+      ended[name] = topic->deleted_at;
+    }
   }
+  ended_ = std::move(ended);
   advance_clock(topics, before != known_.catalog, refreshed_ms_ - before_ms);
   publish(std::move(topics));
 }
@@ -324,37 +334,51 @@ tenon_status Topics::seed(tenon_str topic, std::uint32_t id, std::int64_t next, 
   return context_.local.call(context_.local.api.seed_queue, topic, id, next, err);
 }
 
-std::uint64_t Topics::floor() {
-  const LocalLog& local = context_.local;
-  const std::uint64_t dispatched = local.log_bounds().dispatched;
-  const std::scoped_lock lock(refresh_mutex_);
-  rebuild(true);
-  std::uint64_t floor = TENON_NO_LIMIT;
-  if (known_.safe && !known_.safe->topics.empty()) {
-    floor = known_.safe_phys;
-    for (const auto& [name, phys] : deletions_) {
-      if (const auto* entry = known_.safe->find(name);
-          entry != nullptr && entry->since_phys < phys) {
-        floor = std::min(floor, phys - 1);
-      }
-    }
-  } else if (known_.in_use()) {
+/// The marker, and the deletions that neither it nor its catalog has.
+std::uint64_t Topics::floor_of_markers() const {
+  if (!known_.in_use() && (!known_.safe || known_.safe->topics.empty())) {
+    return TENON_NO_LIMIT;
+  }
+  const std::optional<Marker>& marker = known_.safe_marker;
+  // With no sign of any archived topic, it may be the table that is missing.
+  if (!marker || (!known_.safe && settings_.empty() && marker->notes.deleted.empty())) {
     return 0;
   }
+  const bool is_read = known_.safe && known_.safe->self == marker->catalog;
+  std::uint64_t floor = marker->phys;
+  for (const auto& [name, phys] : deletions_) {
+    const ArchivedTopic* entry = is_read ? known_.safe->find(name) : nullptr;
+    const bool matters =
+        is_read ? entry != nullptr && entry->since_phys < phys : phys >= marker->notes.checked_phys;
+    if (matters && phys > 0 && !marker->notes.carries(name, phys)) {
+      floor = std::min(floor, phys - 1);
+    }
+  }
+  return floor;
+}
+
+std::uint64_t Topics::floor() {
+  const LocalLog& local = context_.local;
+  const tenon_log_bounds log = local.log_bounds();
+  const std::scoped_lock lock(refresh_mutex_);
+  rebuild(true);
+  std::uint64_t floor = floor_of_markers();
   for (const auto topics = all(); const auto& [name, topic] : *topics) {
     if (!topic->uploads) {
       continue;
     }
-    floor = std::min(floor, dispatched);
+    floor = std::min(floor, log.dispatched);
     // A catalog that is being written may have the topic of before its deletion.
-    if (topic->deleted_at > 0 && topic->entry_in(known_.safe.get()) == nullptr) {
+    if (topic->deleted_at > log.min_phys && topic->entry_in(known_.safe.get()) == nullptr &&
+        !(known_.safe_marker && known_.safe_marker->notes.carries(name, topic->deleted_at))) {
       floor = std::min(floor, topic->deleted_at - 1);
     }
     for (const Topic trusted = as_trusted(*topic); const auto& [id, queue] : trusted.queues) {
       const ArchivedQueue& archived = queue_in(topic->entry_in(known_.safe.get()), id);
-      const std::int64_t next = reuses_offsets(local, queue.handle, archived)
-                                    ? 0
-                                    : std::max(archived.next, queue.expired_below);
+      const std::int64_t next =
+          reuses_offsets(local, queue.handle, archived)
+              ? 0
+              : std::max(doubts_catalog_ ? 0 : archived.next, queue.expired_below);
       floor = std::min(floor, position_from(local, queue.handle, next));
     }
   }

@@ -29,7 +29,7 @@ struct Topic {
   Policy policy{};
   bool uploads = false;
   bool unknown = false;          ///< the archive may have messages of which this node knows nothing
-  std::uint64_t deleted_at = 0;  ///< the last deletion of the name that the log has
+  std::uint64_t deleted_at = 0;  ///< the last deletion of the name that still matters
   std::int64_t seen_ms = 0;      ///< the time from which its expiry was computed
   std::int64_t expiry_ms = 0;    ///< archived messages that were stored earlier have expired
   std::shared_ptr<const ArchivedTopic> archived{};
@@ -90,6 +90,8 @@ class Topics {
   tenon_status seed(tenon_str topic, std::uint32_t id, std::int64_t next, tenon_error* err);
   /// The log must be kept from here on.
   std::uint64_t floor();
+  /// While the catalog names objects that are lost, the floor does not rely on it. Thread: any.
+  void doubt_catalog(bool doubts) { doubts_catalog_ = doubts; }
   /// Follows the wall clock, but believes a jump ahead only by degrees.
   std::int64_t trusted_ms() const { return trusted_ms_.load(); }
   /// The topic with only those messages expired that may be given up for good.
@@ -104,6 +106,7 @@ class Topics {
   void rebuild(bool thorough);
   void advance_clock(const TopicMap& topics, bool new_catalog, std::int64_t passed_ms);
   std::uint64_t deleted_at(std::string_view name) const;
+  std::uint64_t floor_of_markers() const;
   TopicPtr make_topic(const std::string& name, const TopicSettings& settings, bool thorough) const;
   void opened(std::string_view topic, std::uint32_t id, tenon_queue handle);
   void publish(TopicMap topics);
@@ -117,7 +120,10 @@ class Topics {
   std::int64_t refreshed_ms_ = 0;
   std::atomic<std::int64_t> trusted_ms_{0};  ///< 0 while nothing is archived
   std::map<std::string, TopicSettings, std::less<>> settings_{};
-  std::map<std::string, std::uint64_t, std::less<>> deletions_{};
+  DeletedTopics deletions_{};
+  /// Those that end a topic of known_.catalog, which may be older than log and markers remember.
+  DeletedTopics ended_{};
+  std::atomic<bool> doubts_catalog_{false};
 
   mutable std::mutex mutex_;
   std::shared_ptr<const TopicMap> topics_ = std::make_shared<const TopicMap>();

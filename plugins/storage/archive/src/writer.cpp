@@ -70,7 +70,7 @@ Result<bool> Writer::recover_marker(const Context& context, Markers& markers, st
   for (const ListedObject& object : listed) {
     TENON_TRY(const Catalog catalog, read_catalog(context.bucket, {object.name, object.bytes}));
     if (catalog.log_end <= markers.led_from()) {
-      TENON_TRY(const std::uint64_t end, markers.append(lead, catalog.self));
+      TENON_TRY(const std::uint64_t end, markers.append(lead, catalog));
       log_warn("archive", "the log names no catalog, so the newest counts name={}", object.name);
       std::ignore = context.broker.log().wait_safe(end, kSafeTimeout);
       return true;
@@ -232,7 +232,7 @@ Result<> Writer::publish() {
   TENON_TRY(next.self, output_.put_catalog(next.sequence, content));
   // Read back, so that no marker names a catalog on which every node would fail.
   TENON_TRY(markers_.load(next.self, true));
-  TENON_TRY(const std::uint64_t end, markers_.append(lead_, next.self));
+  TENON_TRY(const std::uint64_t end, markers_.append(lead_, next));
 
   live.insert(next.self.name);
   output_.names() = std::move(live);
@@ -259,7 +259,7 @@ Result<> Writer::delete_retired() {
   for (const std::string& name : draft_.retired) {
     if (safe && safe->retired.contains(name) && !maps.contains(name) &&
         now_ms - retired_ms_.try_emplace(name, now_ms).first->second >=
-            context_.options.delete_after_ms) {
+            context_.delete_after_ms()) {
       due.push_back(name);
     }
   }
@@ -272,7 +272,7 @@ Result<> Writer::delete_retired() {
   TENON_TRY(ownership_.confirm(draft_, catalogs));
   for (const ListedObject& other : catalogs) {
     if (!output_.names().contains(other.name) && !draft_.retired.contains(other.name) &&
-        other.modified_ms > context_.broker.trusted_ms() - context_.options.delete_after_ms) {
+        other.modified_ms > context_.broker.trusted_ms() - context_.delete_after_ms()) {
       log_info("archive",
                "nothing is deleted while another writer's catalog is recent name={}",
                other.name);
@@ -346,7 +346,7 @@ Result<> Writer::step() {
   TENON_TRY(publish_when_ready());
   note_due_upload();
   start_merges();
-  return ok();
+  return context_.counters.crowds_store ? delete_retired() : ok();
 }
 
 }  // namespace tenon::archive

@@ -1,6 +1,7 @@
 #include "appender.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/plugin/deletion_record.hpp"
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/properties.h"
 #include "tenon/store/light_queues.h"
@@ -8,9 +9,31 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 namespace tenon::store_file {
 
 namespace {
+/// Whether a piece of the master's log has only what lets segments go: deletions, and the archive's
+/// markers. The log does not say which records had TENON_RECORD_DELETIONS.
+bool only_makes_room(const tenon_bytes& piece) {
+  for (std::span<const std::uint8_t> rest(piece.ptr, piece.len); !rest.empty();) {
+    const store::FrameHead head = store::peek_frame(rest);
+    if (head.kind == store::FrameKind::kNone || head.bytes == 0 || head.bytes > rest.size()) {
+      return false;
+    }
+    if (head.kind == store::FrameKind::kRecord) {
+      const auto record = store::parse_record(rest.first(head.bytes), false);
+      const std::string_view topic = record ? record.value().topic : "";
+      if (topic != plugin::kDeletionsTopic && topic != "TENON_ARCHIVE") {
+        return false;
+      }
+    }
+    rest = rest.subspan(head.bytes);
+  }
+  return true;
+}
+
 /// A failure of the whole store ends the batch; anything else concerns one record.
 bool is_store_wide(tenon_status s) noexcept {
   return s == TENON_FULL || s == TENON_IO || s == TENON_CLOSED || s == TENON_NOMEM;
@@ -266,8 +289,12 @@ tenon_status Appender::append_raw(std::uint64_t phys,
             "bytes of position {} do not continue the log, which ends at {}", phys, log_.end()));
   }
   // Who sets a visible limit has promised the bytes to others already, and looks at the health before.
-  if (disk_full_.load(std::memory_order_relaxed) && dispatcher_.visible_limit() == TENON_NO_LIMIT) {
-    return plugin::fail(err, TENON_FULL, "the disk is fuller than retention allows; make room");
+  if (disk_full_.load(std::memory_order_relaxed) && dispatcher_.visible_limit() == TENON_NO_LIMIT &&
+      !std::all_of(pieces, pieces + n, only_makes_room)) {
+    return plugin::fail(
+        err,
+        TENON_FULL,
+        "the disk is fuller than retention allows; make room, or keep messages for less long");
   }
   log_.set_raw_end(TENON_NO_LIMIT);  // the follower may see the bytes before this call goes on
   const auto copied = log_.append_raw({pieces, n});
