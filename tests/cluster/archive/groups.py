@@ -38,8 +38,8 @@ from tests.harness.workload import eventually, expect
 PRICES = "Prices"
 
 
-def create(master, attributes=LONG, topic=TOPIC):
-    wait_for("a master takes the topic", lambda: set_topic(master(), attributes, topic).code == 0)
+def create(master, attributes=LONG, topic=TOPIC, queues=4):
+    wait_for("a master takes the topic", lambda: set_topic(master(), attributes, topic, queues).code == 0)
 
 
 def expire_everywhere(master, nodes):
@@ -94,7 +94,7 @@ def kills(ctx, kind, power=False):
     setup.form()
     setup.settle()
     create(setup.master)
-    create(setup.master, COMPACT, PRICES)
+    create(setup.master, COMPACT, PRICES, 1)
     ledger, prices = Ledger(TOPIC), Prices()
     for rng in map(random.Random, seeds()):
         for _ in range(10 if FULL else 3):
