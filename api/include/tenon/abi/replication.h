@@ -169,7 +169,7 @@ typedef struct tenon_replication {
   /* [append and flush threads] Wait-free: set a flag, wake a thread. Once per append batch and
    * flush round. */
   TENON_FN(void, notify, void* self, const tenon_progress* p);
-  /* [any-thread] May a put that ends at end wait for replicas? OK, NOT_READY, NOT_LEADER. */
+  /* [any-thread] May a put that ends at end be replicated? OK, NOT_READY, NOT_LEADER, FULL. */
   TENON_FN(tenon_status, ready, void* self, uint64_t end);
   /* [append] Only with OWNS_APPEND, else NULL: the plug-in appends itself and completes the token.
    */

@@ -37,8 +37,8 @@ enum { TENON_RECORD_INNER_BATCH = 16 };
  * offsets and times into the body of a TENON_RECORD_BATCH. */
 enum { TENON_RECORD_SURVEYED = 32 };
 
-/* Since 1.5, for a storage with TENON_INFO_READS_DELETIONS: a deletion record. It makes room, so it is
- * taken as long as there is any. */
+/* Since 1.5, for a storage with TENON_INFO_READS_DELETIONS: a deletion record, or another that makes
+ * room, such as the archive's marker. It is taken as long as there is any. */
 enum { TENON_RECORD_DELETIONS = 64 };
 
 /* A message to append. properties is the serialised text (tenon_prop_next). */

@@ -117,7 +117,7 @@ class HttpService {
       plugin::key("protect_metrics",
                   TENON_TYPE_BOOL,
                   "false",
-                  "with access control, /metrics needs an administrator's account")};
+                  "with access control, /metrics needs the right Get on the cluster")};
 
   explicit HttpService(plugin::Host& host)
       : host_(host),

@@ -210,7 +210,7 @@ Result<HttpResponse> Site::metrics(const HttpRequest& request) const {
   if (options_.protect_metrics) {
     TENON_TRY(const bool admitted, broker.log_in(parse_basic(request.authorization)));
     if (!admitted) {
-      HttpResponse response = text_response(401, "the metrics need an administrator's account");
+      HttpResponse response = text_response(401, "the metrics need the right Get on the cluster");
       response.headers.emplace_back("WWW-Authenticate", "Basic realm=\"tenon\"");
       return response;
     }
