@@ -410,7 +410,11 @@ void BrokerImpl::start_timers() {
                   [this] { expire_clients(); });
   every_on_worker(milliseconds(config_.retention.round_ms), [this] {
     others_->find_absent_consumers();
-    retention_.round(*log_, offsets_, trusted_time_->now_ms());
+    Holds holds{.find = [this] { return features_->lowest_hold(); }};
+    for (std::int32_t level = 1; level <= levels_.max_level(); ++level) {
+      holds.longest_delay_ms = std::max(holds.longest_delay_ms, levels_.delay_ms(level));
+    }
+    retention_.round(*log_, offsets_, trusted_time_->now_ms(), holds);
     others_->find_absent_consumers();
   });
   every_on_worker(kDeletionsPeriod, [this] { role_->deletions().tend(); });

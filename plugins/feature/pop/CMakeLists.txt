@@ -29,6 +29,7 @@ tenon_library(feature_pop LAYER 5
     src/settle.cpp
     src/skips.cpp
     src/reconcile.cpp
+    src/unsettled_holds.cpp
     src/window.cpp)
 target_include_directories(tenon_feature_pop INTERFACE src)
 tenon_add_builtin_plugin(tenon.feature.pop

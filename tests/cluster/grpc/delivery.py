@@ -208,7 +208,7 @@ def forfeited_lease(ctx):
 def added_broker_group(ctx):
     """Consumer groups that are away begin at its oldest message, though the first has expired, and what they miss is
     logged. A new one does not."""
-    namesrv, a, b = two_groups(ctx, EXPIRING)
+    namesrv, a, b = two_groups(ctx, merged(EXPIRING, {"retention": {"waiting_reserved_hours": 0}}))
     c, name = connect(ctx, a), create(namesrv, [a], "T", queues=1)
     assert c.receive(name, "pops") == []
     for group, of in (("pulls", name), ("unrelated", create(namesrv, [a], "T2"))):

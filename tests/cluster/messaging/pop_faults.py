@@ -389,7 +389,7 @@ def retention(ctx):
     ok(broker.call(remoting.UPDATE_OFFSET, {"consumerGroup": "Away", "topic": "T", "queueId": 0, "commitOffset": 1}))
     send(broker, ["x" * 100_000] * 6, "Filler")
     broker.stop()
-    broker.config["retention"].update(EXPIRING["retention"])
+    broker.config["retention"].update(EXPIRING["retention"], waiting_reserved_hours=0)
     web = Web(broker)
     expire_all_but_the_last_segment(broker.start())
     c = Consumer(broker)

@@ -302,7 +302,7 @@ class Site:
 
     def keep_log(self, hours):
         for node in self.members:
-            node.config["retention"]["file_reserved_hours"] = hours
+            node.config["retention"].update(file_reserved_hours=hours, waiting_reserved_hours=hours)
             node.argv()  # writes the file
             self._tool(node, "reload")
 

@@ -360,6 +360,23 @@ std::optional<tenon_position> Features::position(const GroupQueue& queue) const 
   return std::nullopt;
 }
 
+Holds::Lowest Features::lowest_hold() const {
+  const auto put = [](void* ctx, tenon_str topic, std::uint32_t, std::int64_t phys) noexcept {
+    if (auto& lowest = *static_cast<Holds::Lowest*>(ctx); std::cmp_less(phys, lowest.phys)) {
+      lowest = {static_cast<std::uint64_t>(phys), std::string(host::text(topic))};
+    }
+  };
+  Holds::Lowest lowest;
+  const tenon_queue_sink sink{sizeof sink, 0, &lowest, put};
+  for (const Feature& feature : features_) {
+    if (feature.api->holds != nullptr) {
+      const host::Call call(feature.api.meter->plugin(), "holds", host::kNoBudget);
+      feature.api->holds(feature.api.self, &sink);
+    }
+  }
+  return lowest;
+}
+
 proto::KvTable Features::status() const {
   proto::KvTable table;
   table[Capabilities::kRuntimeKey] = host_.capabilities().text();

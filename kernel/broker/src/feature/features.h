@@ -8,6 +8,7 @@
 #include "feature/progress_file.h"
 #include "feature/send_hooks.h"
 #include "log/log.h"
+#include "log/retention.h"
 #include "tables/pull_positions.h"
 
 #include "tenon/base/result.h"
@@ -86,6 +87,8 @@ class Features final : public ArrivalListener {
   Result<bool> reset_requested(const tenon_offset_reset& reset) const;
   /// Nothing unless a feature settles the group's messages of that queue one by one.
   std::optional<tenon_position> position(const GroupQueue& queue) const;
+
+  Holds::Lowest lowest_hold() const;  ///< Thread: one at a time
 
   proto::KvTable status() const;  ///< for the runtime table
   /// With an inspector, the detailed ones in place of the others.

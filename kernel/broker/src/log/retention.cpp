@@ -31,6 +31,13 @@ std::uint32_t short_pct_of(const tenon_retention& policy) {
   return policy.disk_force_pct == 0 ? 100 : std::min(policy.disk_force_pct, policy.disk_full_pct);
 }
 
+bool is_older(const Log& log, std::uint64_t phys, std::int64_t than_ms) {
+  record::Records reader(log);
+  const auto found =
+      reader.fetch_at(static_cast<std::int64_t>(phys)) ? reader.record(0) : std::nullopt;
+  return found && found->store_ms <= than_ms;
+}
+
 /// Runs `clean` and logs the unread messages that it took from each consumer group.
 void account_for(const Log& log, const Offsets& offsets, const std::function<void()>& clean) {
   auto unread_from = offsets.table().offsets;
@@ -176,7 +183,66 @@ Retention::Consent Retention::group_consent(const Log& log, const tenon_retentio
   return consent;
 }
 
-void Retention::round(const Log& log, const Offsets& offsets, std::int64_t trusted_ms) {
+/// Segments that a feature holds expire later than the others.
+tenon_status Retention::expire(const Log& log,
+                               const Holds& holds,
+                               tenon_retention policy,
+                               tenon_retention_result& result) {
+  const std::int64_t hours = config_.waiting_reserved_hours;
+  const std::int64_t held_ms =
+      hours == 0 ? 0 : std::max(hours * kHourMs, holds.longest_delay_ms + kHourMs);
+  const std::uint64_t segment = log.info().segment_bytes;
+  if (held_ms <= policy.keep_ms || segment == 0) {
+    hold_ = {};
+    return log.retention(&policy, &result, nullptr);
+  }
+  // Trap: the features know nothing of what enters its queue after they were asked.
+  const tenon_log_bounds bounds = log.log_bounds();
+  const Holds::Lowest lowest = holds.find();
+  const std::uint64_t first_held =
+      std::max(std::min({lowest.phys, bounds.dispatched, bounds.visible_limit}), bounds.min_phys) /
+      segment;
+  const std::uint32_t allowed = policy.max_files;
+  policy.max_files = static_cast<std::uint32_t>(
+      std::min<std::uint64_t>(allowed, first_held - bounds.min_phys / segment));
+  tenon_status status = log.retention(&policy, &result, nullptr);
+  if (lowest.topic.empty() || result.min_phys / segment < first_held) {
+    hold_ = {};
+    return status;
+  }
+  const bool expired = is_older(log, (first_held + 1) * segment, policy.now_ms - policy.keep_ms);
+  const tenon_retention_result before = result;
+  policy.keep_ms = held_ms;
+  policy.max_files = allowed - std::min(allowed, before.files);
+  status = std::min(status, log.retention(&policy, &result, nullptr));
+  if (expired && result.files == 0) {
+    report_hold(lowest.topic, result.disk_pct_x100 > policy.disk_full_pct * 100);
+  }
+  result.files += before.files;
+  result.bytes += before.bytes;
+  return status;
+}
+
+void Retention::report_hold(const std::string& topic, bool full) {
+  if (const std::pair now(topic, full); std::exchange(hold_, now) == now) {
+    return;
+  }
+  if (full) {
+    log_error("broker",
+              "the disk is full, and expired segments stay for messages that wait; make room, or "
+              "give those up with retention.waiting_reserved_hours = 0 topic={}",
+              quote_if_needed(excerpt(topic)));
+  } else {
+    log_info("broker",
+             "expired segments stay for messages that wait topic={}",
+             quote_if_needed(excerpt(topic)));
+  }
+}
+
+void Retention::round(const Log& log,
+                      const Offsets& offsets,
+                      std::int64_t trusted_ms,
+                      const Holds& holds) {
   const std::unique_lock lock(running_, std::try_to_lock);
   if (!lock) {
     return;
@@ -208,7 +274,7 @@ void Retention::round(const Log& log, const Offsets& offsets, std::int64_t trust
   expiry.disk_force_pct = 0;
   tenon_retention_result result{};
   result.size = sizeof result;
-  tenon_status status = log.retention(&expiry, &result, nullptr);
+  tenon_status status = expire(log, holds, expiry, result);
   // A topic's own retention deletes no file, and goes on all the time.
   constexpr std::uint64_t kLookRounds = 6;
   constexpr std::uint64_t kRepeatRounds = 60 * kLookRounds;

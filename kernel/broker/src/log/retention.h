@@ -18,6 +18,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace tenon::broker {
@@ -48,6 +49,17 @@ struct GroupSurvey {
   bool alone = false;             ///< this is a master that no replica follows
 };
 
+/// What keeps segments beyond their age (tenon_feature.holds).
+struct Holds {
+  struct Lowest {
+    std::uint64_t phys = TENON_NO_LIMIT;
+    std::string topic{};
+  };
+
+  std::int64_t longest_delay_ms = 0;
+  std::function<Lowest()> find{};
+};
+
 /// Thread: round() one call at a time, on a worker; the rest any.
 class Retention {
  public:
@@ -57,7 +69,7 @@ class Retention {
   /// Lets the storage delete what has expired, and tells it how full the disk may be. Blocks on the
   /// disk. A round that comes while one runs does nothing.
   /// @param trusted_ms  see TrustedTime
-  void round(const Log& log, const Offsets& offsets, std::int64_t trusted_ms);
+  void round(const Log& log, const Offsets& offsets, std::int64_t trusted_ms, const Holds& holds);
   /// Nothing of a replicated log is deleted without `survey`, which runs on a thread of its own between
   /// two rounds. Waits for a running one.
   void consult(std::function<GroupSurvey()> survey);
@@ -74,6 +86,11 @@ class Retention {
   struct Consent;
 
   Consent group_consent(const Log& log, const tenon_retention& policy);
+  tenon_status expire(const Log& log,
+                      const Holds& holds,
+                      tenon_retention policy,
+                      tenon_retention_result& result);
+  void report_hold(const std::string& topic, bool full);
   bool is_hour(std::int64_t now_ms) const;
   bool take_manual_round() noexcept;
   void report(tenon_status status, const tenon_retention_result& result);
@@ -88,6 +105,7 @@ class Retention {
   bool failed_ = false;                              ///< the last round; logged on change
   std::string objection_{};                          ///< the same
   bool clock_ahead_ = false;                         ///< the same
+  std::pair<std::string, bool> hold_{};              ///< the same
   std::int64_t silent_ms_ = 0;                       ///< for so long, surveys have been incomplete
   std::map<std::string, std::int64_t> overtaken_{};  ///< by topic@group: the count that was logged
   std::uint64_t rounds_ = 0;

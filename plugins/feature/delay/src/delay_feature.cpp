@@ -3,6 +3,7 @@
 #include "delay_send.h"
 #include "delay_service.h"
 #include "send_back.h"
+#include "unread_retries.h"
 
 #include "tenon/base/log.h"
 #include "tenon/plugin.hpp"
@@ -102,6 +103,11 @@ class DelayFeature {
                      err);
   }
 
+  void holds(const tenon_queue_sink* out) {
+    service_->holds(*out);
+    unread_.hold(*broker_, *out);
+  }
+
   void metrics(const tenon_metric_sink* out) {
     put_metric(*out,
                TENON_METRIC_COUNTER,
@@ -133,6 +139,7 @@ class DelayFeature {
   DelayLevels levels_{};
   std::optional<DelayService> service_{};
   RetryCounter retries_{};
+  UnreadRetries unread_{};
 };
 
 }  // namespace

@@ -2,6 +2,7 @@
 
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
+#include "tenon/feature/holds.h"
 #include "tenon/feature/keep_running.h"
 #include "tenon/feature/log.h"
 #include "tenon/feature/put.h"
@@ -434,6 +435,14 @@ std::int64_t DelayService::pending() const {
     pending += std::max<std::int64_t>(bounds.max_offset - next, 0);
   }
   return pending;
+}
+
+void DelayService::holds(const tenon_queue_sink& out) const {
+  const auto safe = checkpoints_.safe();
+  DelayOffsets next = safe ? offsets_of(*safe) : offsets();
+  for (std::int32_t level = 1; level <= std::max(levels_.max_level(), kLevelsLookedFor); ++level) {
+    hold_from(log_, proto::kScheduleTopic, static_cast<std::uint32_t>(level - 1), next[level], out);
+  }
 }
 
 void DelayService::arrived() noexcept {

@@ -55,6 +55,7 @@ class DelayService {
   proto::KvTable status() const;     ///< scheduleMessageOffset_<level> of the runtime table
   DelayOffsets offsets() const;
   std::int64_t pending() const;  ///< messages of all levels that are not delivered yet
+  void holds(const tenon_queue_sink& out) const;  ///< as tenon_feature.holds
 
   void arrived() noexcept;  ///< an entry of a level
 

@@ -5,6 +5,7 @@
 #include "tenon/base/crc32.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
+#include "tenon/feature/holds.h"
 #include "tenon/feature/put.h"
 
 #include <algorithm>
@@ -121,7 +122,7 @@ tenon_status JournalLog::append(const std::vector<std::string>& bodies,
 void JournalLog::keep_ahead_of_retention(std::int64_t now_ms) {
   const feature::Log& log = broker_.log();
   if (state_offset_ >= 0 &&
-      (now_ms - state_ms_ >= kRewriteEveryMs ||
+      (now_ms - state_ms_ >= std::min(kRewriteEveryMs, feature::carry_after_ms(broker_)) ||
        log.bounds(log.find_queue(kJournalTopic, 0)).min_offset > state_offset_)) {
     invalidate();
   }

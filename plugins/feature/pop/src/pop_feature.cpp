@@ -4,6 +4,7 @@
 #include "java_import.h"
 #include "lite_admin.h"
 #include "pop_service.h"
+#include "unsettled_holds.h"
 
 #include "tenon/plugin.hpp"
 #include "tenon/proto/properties.h"
@@ -104,6 +105,7 @@ class PopFeature {
   tenon_status attach(const tenon_host_feature* api, tenon_error* err) {
     feature::Broker& broker = broker_.emplace(host_, api);
     service_.emplace(broker, options_);
+    holds_.emplace(broker, *service_);
     declare_attributes(broker.api());
     lite_admin_.emplace(broker,
                         *service_,
@@ -244,6 +246,7 @@ class PopFeature {
   tenon_status reset_requested(const tenon_offset_reset* reset, tenon_error* err) {
     return lite_progress_->reset(*reset, err);
   }
+  void holds(const tenon_queue_sink* out) { holds_->put(*out); }
   void metrics(const tenon_metric_sink* out) {
     service_->metrics(*out);
     reaper_->metrics(*out);
@@ -302,6 +305,7 @@ class PopFeature {
   const Options options_;
   std::optional<feature::Broker> broker_{};
   std::optional<PopService> service_{};
+  std::optional<UnsettledHolds> holds_{};
   std::optional<LiteProgress> lite_progress_{};
   std::optional<LiteReaper> reaper_{};
   std::optional<LiteAdmin> lite_admin_{};

@@ -155,6 +155,8 @@ class TimerFeature {
   }
   void resign() { service_->stop(); }
 
+  void holds(const tenon_queue_sink* out) { service_->holds(*out); }
+
   void metrics(const tenon_metric_sink* out) {
     put_metric(*out,
                TENON_METRIC_COUNTER,

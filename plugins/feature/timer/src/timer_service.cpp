@@ -2,6 +2,7 @@
 
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
+#include "tenon/feature/holds.h"
 #include "tenon/feature/keep_running.h"
 #include "tenon/feature/put.h"
 #include "tenon/proto/command.h"
@@ -158,10 +159,12 @@ void TimerService::serve_looks() {
 
 /// Stored again well before the file of the last storing expires.
 std::int64_t TimerService::roll_window_ms() const noexcept {
-  constexpr std::int64_t kHourMs = 3'600'000;
-  const std::int64_t kept_ms = broker_.number("retention.file_reserved_hours") * kHourMs;
-  return std::min(broker_.number("timer.timer_roll_window_sec") * 1000,
-                  std::max(kept_ms / 3 * 2, kHourMs / 60));
+  return std::min(broker_.number("timer.timer_roll_window_sec") * 1000, carry_after_ms(broker_));
+}
+
+void TimerService::holds(const tenon_queue_sink& out) const {
+  const auto safe = checkpoints_.safe();
+  hold_from(log_, proto::kTimerTopic, 0, safe ? timer_done_of(*safe).oldest : 0, out);
 }
 
 /// @return false if it was stopped or the queue cannot be read now

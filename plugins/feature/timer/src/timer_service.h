@@ -70,6 +70,8 @@ class TimerService {
 
   std::size_t pending() const noexcept { return pending_.load(std::memory_order_relaxed); }
   proto::KvTable status() const;  ///< the timer… keys of the runtime table (spec §16.2)
+  /// As tenon_feature.holds. It matters when no master has rolled the messages in time.
+  void holds(const tenon_queue_sink& out) const;
 
   bool is_rebuilding() const noexcept { return phase_.load() == Phase::kRebuilding; }
   /// TimerWheel::soonest(), between two steps of the thread. @return nothing if that takes long

@@ -94,6 +94,8 @@ class TransactionFeature {
     return TENON_OK;
   }
 
+  void holds(const tenon_queue_sink* out) { service_->holds(*out); }
+
   void metrics(const tenon_metric_sink* out) {
     put_metric(*out,
                TENON_METRIC_COUNTER,

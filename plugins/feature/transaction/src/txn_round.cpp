@@ -4,6 +4,7 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
+#include "tenon/feature/holds.h"
 #include "tenon/feature/put.h"
 
 #include <array>
@@ -14,7 +15,8 @@ namespace tenon::feature {
 namespace {
 
 /// A record that is left where it is holds the saved position back. One that lies further behind the
-/// end is copied to it, uncharged, so that a start has a bounded stretch to read.
+/// end is copied to it, uncharged, so that a start has a bounded stretch to read. So is one that
+/// would soon hold an expired segment.
 constexpr std::int64_t kStretchMax = 1'000'000;
 /// While the wall clock is further ahead of the trusted time, no transaction is given up.
 constexpr std::int64_t kDoubtMaxMs = 60'000;
@@ -178,7 +180,8 @@ void TxnService::judge(Round& round, Candidate& c, std::uint32_t verdict, const 
     return;
   }
   ++round.kept;
-  if (round.end - c.offset > kStretchMax) {
+  if (round.end - c.offset > kStretchMax ||
+      round.start_ms - c.half.record.store_ms > carry_after_ms(broker_)) {
     c.action = TENON_TXN_LATER;
     return;
   }

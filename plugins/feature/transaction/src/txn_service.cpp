@@ -3,6 +3,7 @@
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
+#include "tenon/feature/holds.h"
 #include "tenon/feature/keep_running.h"
 #include "tenon/feature/put.h"
 #include "tenon/proto/properties.h"
@@ -156,6 +157,16 @@ void TxnService::commit_offsets() {
       api.commit(api.ctx, plugin::str(kTransactionGroup), plugin::str(topic), 0, offset);
     }
   }
+}
+
+/// The op records lie behind their halves. Beside a RocketMQ master there are only its offsets.
+void TxnService::holds(const tenon_queue_sink& out) const {
+  const auto safe = checkpoints_.safe();
+  const tenon_host_feature& api = broker_.api();
+  const std::int64_t from =
+      safe ? safe->values.at(0)
+           : api.offset(api.ctx, plugin::str(kTransactionGroup), plugin::str(kHalfTopic), 0);
+  hold_from(log_, kHalfTopic, 0, from, out);
 }
 
 void TxnService::drop(const Half& half) {

@@ -70,6 +70,7 @@ class TxnService {
 
   /// Lets the offsets of the group follow the newest checkpoint that is safe. Thread: any
   void commit_offsets();
+  void holds(const tenon_queue_sink& out) const;  ///< as tenon_feature.holds
 
   /// Thread: a worker; may read the disk. The answer says what was wrong.
   EndAnswer end(const EndTransaction& request);

@@ -1,0 +1,23 @@
+// Messages that were delivered and not settled hold the log. Only the master knows them, so a
+// checkpoint tells the other nodes, and the next start, where the oldest is.
+#pragma once
+
+#include "pop_service.h"
+
+namespace tenon::pop {
+
+/// Thread: one at a time, which may block.
+class UnsettledHolds {
+ public:
+  /// Declares its checkpoint, so it belongs into attach.
+  UnsettledHolds(feature::Broker& broker, PopService& service);
+
+  void put(const tenon_queue_sink& out);  ///< as tenon_feature.holds
+
+ private:
+  feature::Broker& broker_;
+  PopService& service_;
+  feature::Checkpoints checkpoints_;
+};
+
+}  // namespace tenon::pop
