@@ -30,6 +30,7 @@ tenon_program(tenon LAYER 7
   SOURCES
     src/commands/accounts.cpp
     src/commands/archive.cpp
+    src/commands/archive_flush.cpp
     src/commands/archive_store.cpp
     src/commands/bench.cpp
     src/commands/bench_consume.cpp

@@ -12,6 +12,7 @@ tenon_library(archive LAYER 5
   EXTERNAL_PRIVATE OpenSSL::Crypto
   SOURCES
     src/cache.cpp
+    src/flush.cpp
     src/jobs.cpp
     src/keyed_sends.cpp
     src/losses.cpp

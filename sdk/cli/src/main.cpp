@@ -203,6 +203,7 @@ int parse_and_run(Context& context, int argc, char** argv) {
   add_config(app, context);
   add_store(app, context);
   add_archive(app, context);
+  add_archive_flush(*app.get_subcommand("archive"), context);
   add_broker(app, context);
   add_drain(*app.get_subcommand("broker"), context);
   add_raft(app, context);

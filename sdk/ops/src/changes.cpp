@@ -460,6 +460,9 @@ Result<> check_change(const TopicChange& change) {
   if (change.retention) {
     TENON_TRY(reserve_time_of(*change.retention));
   }
+  if (change.retention_size) {
+    TENON_TRY(reserve_size_of(*change.retention_size));
+  }
   TENON_TRY(check_range("queues", change.queues, 1, kQueuesMax));
   TENON_TRY(check_range("permission", change.permission, 0, 7));
   if (!std::ranges::all_of(change.type, [](unsigned char c) { return std::isalpha(c) != 0; })) {
@@ -560,7 +563,12 @@ Result<> check_change(const GroupChange& change) {
 
 Result<Plan> plan_group(Cluster& cluster, const std::string& group, const GroupChange& change) {
   TENON_TRY(GroupConfigs configs, group_configs(cluster, group));
-  return plan_group(cluster, group, change, std::move(configs));
+  TENON_TRY(Plan plan, plan_group(cluster, group, change, std::move(configs)));
+  if (const auto it = change.attributes.find(kReserveTopicKey);
+      it != change.attributes.end() && it->second) {
+    TENON_TRY(check_following(cluster, group, *it->second, plan));
+  }
+  return plan;
 }
 
 Result<Plan> plan_group(const Cluster& cluster,

@@ -2,6 +2,7 @@
 
 #include "tenon/base/clock.h"
 #include "tenon/base/units.h"
+#include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
 
@@ -12,8 +13,11 @@ namespace tenon::ops {
 namespace {
 
 constexpr const char* kReserveTimeKey = "reserve.time";
+constexpr const char* kReserveSizeKey = "reserve.size";
 constexpr const char* kCleanupPolicyKey = "cleanup.policy";
 constexpr std::int64_t kReserveUnitMs = 3'600'000;
+/// What a broker reports for a topic that only its size limits.
+constexpr std::int64_t kUnlimitedMs = kReserveUnitMs * 24 * 365'000;
 
 /// 0 = the broker's retention; nothing for a value that the broker rejects.
 std::optional<std::int64_t> reserve_time_ms(const std::string& value) {
@@ -32,6 +36,10 @@ Result<Retention> retention_on(const Cluster& cluster,
       cluster.call_json(broker, {proto::RequestCode::kGetRetention, {{"topic", config.name}}}));
   const proto::JsonNode row = json.root()["topics"].at(0);
   const bool archived = row["archived"].boolean().value_or(false);
+  std::set<std::string> followers;
+  for (std::size_t i = 0; i < json.root()["followers"].size(); ++i) {
+    followers.emplace(json.root()["followers"].at(i).string());
+  }
   return Retention{.own_ms = row["retentionMs"].integer().value_or(0),
                    .broker_ms = json.root()["brokerRetentionMs"].integer().value_or(0),
                    .compacted = row["compacted"].boolean().value_or(false),
@@ -40,7 +48,39 @@ Result<Retention> retention_on(const Cluster& cluster,
                    .archive_only_messages = row["archiveOnlyMessages"].integer(),
                    .oldest_ms = row["oldestMs"].integer(),
                    .problem = std::string(archived ? json.root()["problem"].string() : ""),
-                   .inherited = inherited_attributes(config)};
+                   .inherited = inherited_attributes(config),
+                   .bytes_max = row["retentionBytes"].integer().value_or(0),
+                   .follows = std::string(row["follows"].string()),
+                   .followers = std::move(followers)};
+}
+
+/// 0 = no limit, or a value that the broker rejects.
+std::int64_t reserve_size_bytes(const std::string& value) {
+  const auto bytes = parse_size_bytes(value);
+  return bytes ? bytes.value() : 0;
+}
+
+/// The value that a topic has after these edits; "-1" if it has none, or none in force.
+std::string value_after(const proto::TopicConfig& has,
+                        const AttributeEdits& edits,
+                        const std::string& key) {
+  if (const auto edit = edits.find(key); edit != edits.end()) {
+    return edit->second.value_or("-1");
+  }
+  const Attributes attributes = attributes_in(has.extra);
+  const bool counts = attributes.contains(key) && !attributes.at(key).empty() &&
+                      !inherited_attributes(has).contains(key);
+  return counts ? attributes.at(key) : "-1";
+}
+
+std::string loss_by_size(const Retention& has, std::int64_t bytes_max) {
+  const bool tighter = bytes_max > 0 && (has.bytes_max == 0 || bytes_max < has.bytes_max);
+  if (!tighter || !has.archived || has.archived_bytes.value_or(INT64_MAX) <= bytes_max) {
+    return {};
+  }
+  return fmt::format(
+      "the oldest archived messages beyond {} expire, consumed or not, and cannot be brought back",
+      format_size_bytes(bytes_max));
 }
 
 /// @return what a topic loses by this retention of its own; empty if nothing
@@ -70,7 +110,7 @@ std::string loss_by_retention(const Retention& has, std::int64_t own_ms) {
 
 std::optional<std::int64_t> Retention::effective_ms() const {
   if (own_ms > 0) {
-    return own_ms;
+    return bytes_max > 0 && own_ms >= kUnlimitedMs ? std::nullopt : std::optional(own_ms);
   }
   return compacted ? std::nullopt : std::optional(broker_ms);
 }
@@ -109,6 +149,8 @@ void write_retentions(proto::JsonWriter& out, const Retentions& retentions) {
     out.member("own", one.own_ms > 0)
         .member("compacted", one.compacted)
         .member("archived", one.archived);
+    number("retention_bytes", one.bytes_max > 0 ? std::optional(one.bytes_max) : std::nullopt);
+    out.member("follows", one.follows);
     number("archived_bytes", one.archived_bytes);
     number("oldest_ms", one.oldest_ms);
     out.member("problem", one.problem).key("without_effect").begin_object();
@@ -127,6 +169,7 @@ Attributes inherited_attributes(const proto::TopicConfig& config) {
   Attributes inherited;
   for (const auto& [key, value] : attributes_in(config.extra)) {
     const bool asks = (key == kReserveTimeKey && reserve_time_ms(value) != 0) ||
+                      (key == kReserveSizeKey && value != "-1") ||
                       (key == kCleanupPolicyKey && value != "DELETE") ||
                       (key == kQueueChoiceKey && value == "KEY");
     if (asks && in_force[key] != value) {
@@ -150,10 +193,25 @@ Result<std::string> reserve_time_of(const std::string& retention) {
                                           : format_duration_ms(ms.value());
 }
 
+Result<std::string> reserve_size_of(const std::string& size) {
+  if (size == "none") {
+    return std::string("-1");
+  }
+  if (reserve_size_bytes(size) == 0 || proto::parse_long(size)) {
+    return Error{Errc::kInvalid,
+                 "the retention size must be above 0, with a unit as in 500MiB or 50GiB, or the "
+                 "word none"};
+  }
+  return format_size_bytes(reserve_size_bytes(size));
+}
+
 AttributeEdits retention_edits(const TopicChange& change) {
   AttributeEdits edits;
   if (const auto value = reserve_time_of(change.retention.value_or(""))) {
     edits[kReserveTimeKey] = value.value();
+  }
+  if (const auto value = reserve_size_of(change.retention_size.value_or(""))) {
+    edits[kReserveSizeKey] = value.value();
   }
   if (change.compact) {
     edits[kCleanupPolicyKey] = *change.compact ? "COMPACTION" : "DELETE";
@@ -177,15 +235,56 @@ void warn_of_expiry(const Cluster& cluster,
       inherited_attributes(has).contains(kCleanupPolicyKey)) {
     warn("only the last message of each key stays, which cannot be undone");
   }
-  const auto it = edits.find(kReserveTimeKey);
-  if (const auto ms =
-          it == edits.end() ? std::nullopt : reserve_time_ms(it->second.value_or("0"))) {
-    if (const auto now = retention_on(cluster, broker, has)) {
-      warn(loss_by_retention(now.value(), *ms));
-    } else if (now.error().code != Errc::kUnsupported) {
-      warn("what this expires is unknown: " + now.error().detail);
+  const auto ms = reserve_time_ms(value_after(has, edits, kReserveTimeKey));
+  if (!ms || (!edits.contains(kReserveTimeKey) && !edits.contains(kReserveSizeKey))) {
+    return;
+  }
+  const auto now = retention_on(cluster, broker, has);
+  if (!now) {
+    warn(now.error().code == Errc::kUnsupported
+             ? ""
+             : "what this expires is unknown: " + now.error().detail);
+    return;
+  }
+  const std::int64_t bytes_max = reserve_size_bytes(value_after(has, edits, kReserveSizeKey));
+  const std::int64_t own_ms = *ms == 0 && bytes_max > 0 ? kUnlimitedMs : *ms;
+  warn(loss_by_retention(now.value(), own_ms));
+  warn(loss_by_size(now.value(), bytes_max));
+  const Retention& was = now.value();
+  const bool shorter =
+      was.own_ms == 0 ? own_ms != 0 && own_ms < was.broker_ms : own_ms < was.own_ms;
+  if (!was.followers.empty() &&
+      (shorter || (bytes_max > 0 && (was.bytes_max == 0 || bytes_max < was.bytes_max)))) {
+    warn("this also shortens the retention of " + some_names(was.followers));
+  }
+}
+
+Result<> check_following(Cluster& cluster,
+                         const std::string& group,
+                         const std::string& topic,
+                         Plan& plan) {
+  TENON_TRY(const TopicConfigs followed, topic_configs(cluster, topic));
+  if (followed.empty()) {
+    return cluster.not_found(fmt::format("topic {} does not exist", topic));
+  }
+  for (const std::string_view prefix : {proto::kRetryPrefix, proto::kDlqPrefix}) {
+    TENON_TRY(const TopicConfigs own, topic_configs(cluster, std::string(prefix) + group));
+    for (const auto& [broker, config] : own) {
+      const std::string time = value_after(config, {}, kReserveTimeKey);
+      if (time != "-1" || value_after(config, {}, kReserveSizeKey) != "-1" ||
+          attributes_in(config.extra)[kReserveTimeKey] == time) {
+        plan.warnings.push_back(
+            fmt::format("{} on {} keeps the retention that is set on it", config.name, broker));
+      } else if (followed.contains(broker)) {
+        AttributeEdits edits;
+        for (const char* key : {kReserveTimeKey, kReserveSizeKey}) {
+          edits[key] = value_after(followed.at(broker), {}, key);
+        }
+        warn_of_expiry(cluster, broker, config, edits, plan);
+      }
     }
   }
+  return ok();
 }
 
 }  // namespace tenon::ops

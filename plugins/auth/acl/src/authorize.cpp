@@ -393,8 +393,10 @@ Result<> authorize(const Accounts& accounts,
   if (account->unrestricted()) {
     return ok();
   }
-  if (rule != nullptr && rule->code == Code::kGetRetention &&
-      named_by(rule->topic, request).empty()) {
+  if (rule != nullptr && rule->code == Code::kGetRetention && request.field("flush")) {
+    rule = broker_rule(Code::kDeleteExpiredCommitlog);  // it makes the broker write
+  } else if (rule != nullptr && rule->code == Code::kGetRetention &&
+             named_by(rule->topic, request).empty()) {
     rule = broker_rule(Code::kGetSummary);  // it lists all topics
   }
   const Caller caller{*account, origin};

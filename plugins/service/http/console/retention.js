@@ -3,8 +3,13 @@ import * as f from "./format.js";
 import { card, fill, h, inside, notice, Table } from "./ui.js";
 
 function keptFor(ms, row) {
-  if (ms === null) return "compacted";
-  return f.duration(ms / 1000) + (row.own ? "" : " (the broker's)") + (row.compacted ? ", compacted" : "");
+  const parts = [
+    ms !== null && f.duration(ms / 1000) + (row.own ? "" : " (the broker's)"),
+    row.retention_bytes && `up to ${f.bytes(row.retention_bytes)}`,
+    row.compacted && "compacted",
+    row.follows && `follows ${row.follows}`,
+  ];
+  return parts.filter(Boolean).join(", ");
 }
 
 function notesOf({ broker, problem, without_effect: inherited }) {

@@ -65,6 +65,7 @@ function askSettings(topic, now) {
   const permission = select("permission", PERMISSIONS, String((now?.permission ?? 6) & 6));
   const type = select("type", [...(isTyped(now?.type ?? "") ? [] : [["", "not set"]]), ...TYPES], now?.type);
   const retention = h("input", { name: "retention", placeholder: now ? "unchanged" : "broker" });
+  const size = h("input", { name: "retention_size", placeholder: now ? "unchanged" : "none" });
   const compact = h("input", { name: "compact" });
   const first = new Map([queues, permission, type].map((input) => [input, input.value]));
   const changed = (input, convert) => (now && first.get(input) === input.value ? undefined : convert(input.value));
@@ -80,6 +81,7 @@ function askSettings(topic, now) {
         field("Message type", type),
       ),
       field("Retention: 30m, 12h, 400d, or broker", retention),
+      field("Size in the archive: 50GiB, or none", size),
       check("Compact a new topic: keep the last message of each key", compact),
     ],
     label: topic ? "Change" : "Create",
@@ -90,6 +92,7 @@ function askSettings(topic, now) {
       permission: changed(permission, Number),
       type: changed(type, String),
       retention: retention.value.trim() || undefined,
+      retention_size: size.value.trim() || undefined,
       compact: compact.checked || undefined,
     }),
     done: () => `Topic ${named()} is ${topic ? "changed" : "created"}.`,

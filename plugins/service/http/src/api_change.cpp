@@ -24,6 +24,10 @@ ops::Result<> set_topic(const ApiCall& call) {
   if (!retention.empty()) {
     change.retention = retention;
   }
+  TENON_TRY(const std::string size, call.in.text("retention_size"));
+  if (!size.empty()) {
+    change.retention_size = size;
+  }
   TENON_TRY(const ops::TopicPlan plan, ops::plan_topic(call.cluster, topic, change));
   return run_plan(call, plan);
 }
@@ -185,7 +189,7 @@ std::span<const Endpoint> changing_endpoints() {
   static constexpr std::array kEndpoints{
       Endpoint{"topics/set",
                set_topic,
-               "broker topic queues permission type keep_batches retention compact",
+               "broker topic queues permission type keep_batches retention retention_size compact",
                kPlanned},
       Endpoint{"topics/delete", delete_topic, "topic", kPlanned},
       Endpoint{"groups/set",

@@ -82,6 +82,9 @@ struct Counters {
   std::atomic<std::uint64_t> loads{0};
   std::atomic<std::uint64_t> failed_reads{0};
   std::atomic<std::uint64_t> skipped_messages{0};
+  std::atomic<std::uint64_t> flushes_asked{0};
+  /// What flushes_asked was when a round began whose catalog is published.
+  std::atomic<std::uint64_t> flushes_done{0};
 };
 
 class Mount;

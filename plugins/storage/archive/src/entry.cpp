@@ -1,4 +1,5 @@
 // tenon.archive: a wrapper of the storage, and a feature of the broker.
+#include "flush.h"
 #include "keyed_sends.h"
 #include "mount.h"
 #include "options.h"
@@ -89,7 +90,7 @@ class ArchivePlugin : public OptionKeys {
 
   tenon_status check_attributes(const tenon_attribute_change* change, tenon_error* err) {
     if (change->table != TENON_CONFIG_TOPIC) {
-      return TENON_OK;
+      return feature::status_of(check_change(service_->context, *change), err);
     }
     if (const auto placed = check_queue_choice(*change); !placed) {
       return feature::status_of(placed, err);
@@ -114,6 +115,9 @@ class ArchivePlugin : public OptionKeys {
   tenon_status serve(tenon_exchange* exchange, tenon_error* /*err*/) {
     const feature::Request request(*exchange);
     service_->apply_settings();
+    if (request.command.field("flush")) {
+      return feature::respond(*exchange, flush(*service_, request.command));
+    }
     return feature::respond(
         *exchange,
         {.body = retention_report(*service_, request.command.field("topic").value_or(""))});

@@ -1,25 +1,38 @@
-// The attributes reserve.time and cleanup.policy: what they mean, and when they can be set.
+// The attributes reserve.* and cleanup.policy: what they mean, and when they can be set.
 #pragma once
 
 #include "context.h"
 
 #include "tenon/archive/catalog.h"
 
+#include <string>
 #include <string_view>
 
 namespace tenon::archive {
 
 void declare_attributes(const tenon_host_feature& broker);
 
+/// Also the retention of a topic that only its size limits; catalogs know no size.
+inline constexpr std::int64_t kRetentionMaxMs = 365'000 * kDayMs;
+
 struct TopicSettings {
   Policy policy{};                ///< of the attributes that are in force
   std::uint32_t queue_count = 0;  ///< 0 without a policy
-  bool lost = false;              ///< see has_lost_policy
+  bool lost = false;  ///< it lacks the policy that it was archived with, which nobody has removed
+  std::uint64_t bytes_max = 0;  ///< in the archive; 0 = no limit
+  std::string follows{};  ///< of retries and dead letters: the topic whose retention they have
 };
+/// By the topic's own attributes alone.
 TopicSettings settings_of(std::string_view json);
-/// Whether a topic lacks the policy that it was archived with, although nobody has removed it: its
-/// table was lost, is an old copy, or was written by RocketMQ.
-bool has_lost_policy(std::string_view json, const Policy& archived);
+/// As they apply. @param archived  the policy of its entry in the catalog, if it has one
+TopicSettings settings_for(const Context& context,
+                           std::string_view name,
+                           std::string_view json,
+                           const Policy& archived);
+/// Release 1.2.0 has accepted such values.
+void warn_of_empty_retentions(const Context& context);
+/// How many of the oldest objects can go and still leave so many bytes; none with a limit of 0.
+std::size_t objects_beyond(std::uint64_t bytes_max, const ArchivedTopic& entry);
 
 /// Whether the topic's messages are to outlive the local log.
 bool is_archived(const Context& context, const Policy& policy);

@@ -44,6 +44,7 @@ void put_topic_row(proto::JsonWriter& json, const Service& service, const TopicP
       .member("topic", topic->name)
       .member("retentionMs", topic->policy.retention_ms);
   json.member("compacted", topic->policy.compacted).member("archived", topic->uploads);
+  json.member("retentionBytes", topic->bytes_max).member("follows", topic->follows);
   if (!topic->unknown) {
     json.member("archivedBytes", figures.bytes).member("archivedObjects", figures.objects);
     json.member("archiveOnlyMessages", figures.archive_only);
@@ -72,6 +73,11 @@ void put_topic_metrics(const Service& service,
     out.put(out.ctx, &metric);
   };
   const TopicFigures figures = figures_of(service, topic);
+  if (topic->bytes_max > 0) {
+    gauge("tenon_topic_retention_bytes",
+          "The size beyond which the topic's oldest objects expire.",
+          static_cast<double>(topic->bytes_max));
+  }
   if (topic->policy.retention_ms > 0) {
     gauge("tenon_topic_retention_seconds",
           "The topic's own retention.",
@@ -108,7 +114,13 @@ std::string retention_report(const Service& service, std::string_view topic) {
   json.begin_object().member("brokerRetentionMs", context.broker_retention_ms());
   json.member("location", context.options.bucket.location)
       .member("problem", problem_report(service));
-  json.key("topics").begin_array();
+  json.key("followers").begin_array();
+  for (const auto all = service.topics.all(); const auto& [name, known] : *all) {
+    if (!topic.empty() && known->follows == topic) {
+      json.value(name);
+    }
+  }
+  json.end_array().key("topics").begin_array();
   if (topic.empty()) {
     for (const auto all = service.topics.all(); const auto& [name, known] : *all) {
       put_topic_row(json, service, known);

@@ -18,6 +18,7 @@ void Service::activate() {
   if (const auto read = markers.follow(false); !read) {
     log_info("archive", "the catalog will be downloaded: {}", read.error().detail);
   }
+  warn_of_empty_retentions(context);
   active_ = true;
   apply_settings();
 }

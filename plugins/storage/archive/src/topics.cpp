@@ -161,9 +161,10 @@ void Topics::read_settings(const Catalog* catalog) {
   }
   context_.for_each_config(TENON_CONFIG_TOPIC, [&](std::string_view name, std::string_view json) {
     const ArchivedTopic* entry = catalog == nullptr ? nullptr : catalog->find(name);
-    if (TopicSettings found = settings_of(json); found.policy != Policy{} || entry != nullptr) {
-      found.lost = entry != nullptr && has_lost_policy(json, entry->policy);
-      settings_[std::string(name)] = found;
+    if (auto found =
+            settings_for(context_, name, json, entry != nullptr ? entry->policy : Policy{});
+        found.policy != Policy{} || entry != nullptr) {
+      settings_[std::string(name)] = std::move(found);
     }
   });
 }
@@ -191,6 +192,8 @@ TopicPtr Topics::make_topic(const std::string& name,
                             bool thorough) const {
   const TopicPtr before = find(name);
   Topic topic{name, settings.policy, is_archived(context_, settings.policy)};
+  topic.bytes_max = settings.bytes_max;
+  topic.follows = settings.follows;
   topic.deleted_at = deleted_at(name);
   if (const ArchivedTopic* entry = topic.entry_in(known_.catalog.get())) {
     topic.archived = {known_.catalog, entry};

@@ -34,6 +34,8 @@ struct Topic {
   std::int64_t expiry_ms = 0;    ///< archived messages that were stored earlier have expired
   std::shared_ptr<const ArchivedTopic> archived{};
   std::map<std::uint32_t, QueueState> queues{};
+  std::uint64_t bytes_max = 0;  ///< as in TopicSettings, like the next
+  std::string follows{};
 
   /// Its entry in a catalog, unless that is of a deleted topic.
   const ArchivedTopic* entry_in(const Catalog* catalog) const;

@@ -87,10 +87,13 @@ bool Writer::is_round_due() const {
   const auto is_outdated = [&](const auto& named) {
     const Topic& topic = *named.second;
     const ArchivedTopic* entry = topic.entry_in(&draft_);
-    return entry != nullptr ? entry->policy != topic.policy
-                            : topic.uploads || draft_.topics.contains(topic.name);
+    return entry != nullptr
+               ? entry->policy != topic.policy ||
+                     (objects_beyond(topic.bytes_max, *entry) > 0 && !merges_.runs(topic.name))
+               : topic.uploads || draft_.topics.contains(topic.name);
   };
-  return round_wanted_ || context_.steady_ms() - round_ms_ >= context_.options.upload_every_ms ||
+  return round_wanted_ || context_.counters.flushes_asked > round_flushes_ ||
+         context_.steady_ms() - round_ms_ >= context_.options.upload_every_ms ||
          context_.local.segment_of(context_.broker.log().state().safe_end) > round_segment_ ||
          std::ranges::any_of(*topics, is_outdated);
 }
@@ -113,7 +116,9 @@ void Writer::update_entry(const Topic& topic, std::uint64_t log_min) {
   }
   merges_.cancel(topic.name);
   const auto kept = std::ranges::find_if(
-      entry.objects, [&](const ObjectPtr& object) { return object->last_ms() >= topic.expiry_ms; });
+      entry.objects.begin() + static_cast<std::ptrdiff_t>(objects_beyond(topic.bytes_max, entry)),
+      entry.objects.end(),
+      [&](const ObjectPtr& object) { return object->last_ms() >= topic.expiry_ms; });
   const auto expired = static_cast<std::uint32_t>(kept - entry.objects.begin());
   entry.objects.erase(entry.objects.begin(), kept);
   entry.compaction.clean_objects -= std::min(expired, entry.compaction.clean_objects);
@@ -128,6 +133,7 @@ void Writer::update_entry(const Topic& topic, std::uint64_t log_min) {
 }
 
 void Writer::begin_round() {
+  round_flushes_ = context_.counters.flushes_asked;
   const tenon_log_bounds log = context_.local.log_bounds();
   const std::uint64_t safe_end =
       context_.broker.log().wait_safe(log.dispatched, kSafeTimeout)
@@ -180,6 +186,7 @@ Result<> Writer::publish_when_ready() {
   changed_ = uploads_.put_position_map() || changed_;
   TENON_TRY(publish());
   uploads_.published();
+  context_.counters.flushes_done = round_flushes_;
   publish_by_ms_.reset();
   if (std::exchange(round_ends_, false)) {
     merges_.line_up(draft_);

@@ -72,6 +72,7 @@ class Writer {
   std::optional<std::int64_t> publish_by_ms_{};
   std::int64_t round_ms_ = 0;
   std::uint64_t round_segment_ = 0;
+  std::uint64_t round_flushes_ = 0;
 
   std::shared_ptr<Deletion> deletion_{};
   std::string deletion_problem_{};

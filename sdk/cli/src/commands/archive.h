@@ -8,6 +8,7 @@
 namespace tenon::app {
 
 void add_archive(CLI::App& app, Context& context);
+void add_archive_flush(CLI::App& archive, Context& context);
 
 /// Writes a store whose log begins behind the catalog's, with `marker`. `root` is new or empty, and
 /// is empty again after an error.

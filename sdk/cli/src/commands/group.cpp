@@ -5,6 +5,7 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/ops/listing.h"
+#include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
 
 #include <fmt/format.h>
@@ -199,8 +200,14 @@ int set_group(const Context& context, const GroupOptions& o) {
   Cluster cluster(connect(context).value(), context.access);
   const std::string cluster_name = cluster.choose(o.cluster);
   ops::Cluster brokers = cluster.brokers(cluster_name);
-  if (!carry_out(context, o.consent, brokers, must(ops::plan_group(brokers, o.name, o.change)))) {
+  const ops::Plan plan = must(ops::plan_group(brokers, o.name, o.change));
+  const Consent consent =
+      plan.expires && !o.consent.ask ? o.consent.asking_at_a_terminal() : o.consent;
+  if (!carry_out(context, consent, brokers, plan)) {
     return kExitOk;
+  }
+  if (o.change.attributes.contains(ops::kReserveTopicKey)) {
+    print_some_notes(plan.warnings);
   }
   return print_line(context.json ? Json().begin_object().field("group", o.name).end_object().text()
                                  : fmt::format("consumer group {} set in cluster {}",
@@ -364,6 +371,12 @@ void add_group(CLI::App& app, Context& context) {
              "Do not tell members who comes and goes");
   add_switch(
       *one, "fifo", change.fifo, "POP and gRPC consumers get each queue in order", "In any order");
+  one->add_option_function<std::string>(
+      "--retention-of",
+      [&change](const std::string& topic) { change.attributes[ops::kReserveTopicKey] = topic; },
+      "Keep its retries and dead letters as long as this topic");
+  one->add_flag(
+      "--yes,-y", options->consent.yes, "Do not ask at a terminal before messages expire");
   add_attribute_options(*one, change.attributes);
   add_consent(*one, options->consent);
 

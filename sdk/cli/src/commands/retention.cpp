@@ -7,16 +7,26 @@
 #include "tenon/base/escape.h"
 #include "tenon/base/units.h"
 
+#include <fmt/ranges.h>
+
 namespace tenon::app {
 namespace {
 
 std::string kept_for_text(const ops::Retention& one) {
-  const auto ms = one.effective_ms();
-  if (!ms) {
-    return "compacted";
+  std::vector<std::string> parts;
+  if (const auto ms = one.effective_ms()) {
+    parts.push_back(format_duration_ms(*ms) + (one.own_ms > 0 ? "" : " (the broker's)"));
   }
-  return format_duration_ms(*ms) + (one.own_ms > 0 ? "" : " (the broker's)") +
-         (one.compacted ? ", compacted" : "");
+  if (one.bytes_max > 0) {
+    parts.push_back("up to " + format_size_bytes(one.bytes_max));
+  }
+  if (one.compacted) {
+    parts.emplace_back("compacted");
+  }
+  if (!one.follows.empty()) {
+    parts.push_back("follows " + one.follows);
+  }
+  return fmt::to_string(fmt::join(parts, ", "));
 }
 
 std::string archived_text(const ops::Retention& one) {
@@ -30,6 +40,9 @@ std::string archived_text(const ops::Retention& one) {
 std::string flag_that_sets(const std::string& key, const std::string& value) {
   if (key == "cleanup.policy" || key == ops::kQueueChoiceKey) {
     return "--compact";
+  }
+  if (key == "reserve.size") {
+    return "--retention-size " + value;
   }
   return "--retention " + value + (proto::parse_long(value) ? "h" : "");
 }

@@ -236,6 +236,14 @@ void add_topic(CLI::App& app, Context& context) {
         const auto value = ops::reserve_time_of(text);
         return value ? std::string() : value.error().detail;
       });
+  one->add_option_function<std::string>(
+         "--retention-size",
+         [options](const std::string& text) { options->change.retention_size = text; },
+         "How much of it each broker group archives: 50GiB, or none")
+      ->check([](const std::string& text) {
+        const auto value = ops::reserve_size_of(text);
+        return value ? std::string() : value.error().detail;
+      });
   one->add_flag_callback(
       "--compact",
       [options] { options->change.compact = true; },

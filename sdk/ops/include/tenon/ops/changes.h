@@ -79,6 +79,7 @@ struct TopicChange {
   // Unlike `attributes`, these two also put an inherited value in force.
   std::optional<std::string> retention{};  ///< "30m", "400d", "broker"
   std::optional<bool> compact{};
+  std::optional<std::string> retention_size{};  ///< "50GiB", "none"
 };
 /// @return kInvalid for what no broker would take
 Result<> check_change(const TopicChange& change);

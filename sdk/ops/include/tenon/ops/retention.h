@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 
 namespace tenon::ops {
@@ -22,8 +23,11 @@ struct Retention {
   std::optional<std::int64_t> oldest_ms{};  ///< also absent without a message
   std::string problem{};                    ///< why uploads fail
   Attributes inherited{};
+  std::int64_t bytes_max = 0;  ///< in the archive; 0 = no limit
+  std::string follows{};       ///< of retries and dead letters: the topic whose retention they have
+  std::set<std::string> followers{};
 
-  /// Nothing for a compacted topic that keeps each key for ever.
+  /// Nothing if age expires nothing: each key stays, or only the size counts.
   std::optional<std::int64_t> effective_ms() const;
 };
 using Retentions = std::map<std::string, Retention>;
@@ -43,7 +47,9 @@ inline constexpr const char* kQueueChoiceKey = "queue.choice";
 Attributes inherited_attributes(const proto::TopicConfig& config);
 /// The value of reserve.time for "30m", "400d" or "broker". @return kInvalid
 Result<std::string> reserve_time_of(const std::string& retention);
-/// The attributes for `retention` and `compact` of a change that has passed check_change().
+/// The value of reserve.size for "50GiB" or "none". @return kInvalid
+Result<std::string> reserve_size_of(const std::string& size);
+/// The attributes for `retention`, `retention_size` and `compact` of a change that has passed check_change().
 AttributeEdits retention_edits(const TopicChange& change);
 /// Adds a warning if these edits of an existing topic may expire messages that it has.
 void warn_of_expiry(const Cluster& cluster,
@@ -51,5 +57,14 @@ void warn_of_expiry(const Cluster& cluster,
                     const proto::TopicConfig& has,
                     const AttributeEdits& edits,
                     Plan& plan);
+
+/// Of a consumer group: the topic whose retention its retries and dead letters have.
+inline constexpr const char* kReserveTopicKey = "reserve.topic";
+/// Adds warnings if following that topic may expire retries or dead letters of the group.
+/// @return kNotFound if there is no such topic
+Result<> check_following(Cluster& cluster,
+                         const std::string& group,
+                         const std::string& topic,
+                         Plan& plan);
 
 }  // namespace tenon::ops
