@@ -32,7 +32,7 @@ Figure = tuple[str, float, str, bool]  # what, measured, target, met
 def start(ctx: Any, segment: int, slow: bool, upload_every: str = "10m") -> tuple[Any, Any]:
     """A broker, whose `mock` counts the requests if it is slow, and its bucket."""
     bucket = Bucket(ctx)
-    broker = Broker(ctx, NameServer(ctx).start(), config=bucket.config(upload_every=upload_every))
+    broker: Any = Broker(ctx, NameServer(ctx).start(), config=bucket.config(upload_every=upload_every))
     del broker.config["send"], broker.config["threads"]
     broker.config["storage"]["options"] = {"commitlog_file": f"{segment}B", "scrub_rate": "0B"}
     if slow:
