@@ -89,8 +89,13 @@ def ok(response):
 
 
 def wait_equal(what, get, expected):
+    def is_equal():
+        with contextlib.suppress(AssertionError):  # a broker answers with an error until it has read its catalog
+            return get() == expected
+        return False
+
     with contextlib.suppress(AssertionError, TimeoutError):
-        wait_for(what, lambda: get() == expected, every=0.2)
+        wait_for(what, is_equal, every=0.2)
     found = get()
     assert found == expected, f"{what}: { {key: found[key] for key in expected if found[key] != expected[key]} }"
 
