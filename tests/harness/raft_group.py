@@ -78,7 +78,12 @@ class Group:
         return self
 
     def form(self):
-        succeeds(raft(self.start()[1], "init"))
+        def decided():
+            """The tool waits 5 s for the other nodes, which the links of a busy test program may exceed."""
+            return None if "no contact with" in (done := raft(self[1], "init")).stderr else done
+
+        self.start()
+        succeeds(wait_for("node 1 reaches the others", decided))
         self.create_topic(TOPIC)
         self.wait_applied()
         return self
