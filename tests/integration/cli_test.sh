@@ -202,6 +202,7 @@ cp -r "$work/store" "$work/damaged"
 printf '\377' | dd of="$work/damaged/commitlog/00000000000000000000" bs=1 seek=95 conv=notrunc 2>/dev/null
 expect 1 'record-crc|log-damage' "$bin/tenon" store check "$work/damaged"
 expect 1 'left out.*CRC' "$bin/tenon" store export "$work/damaged" --topic Orders --to "$work/rest.export"
+expect 1 'exported, but .* may be altered' "$bin/tenon" store export "$work/damaged" --topic Orders --to "$work/doubted.export"
 expect 0 'imported 5 messages' "$bin/tenon" store import "$work/rest" --from "$work/rest.export"
 expect 2 'either --dry-run or --apply' "$bin/tenon" store repair "$work/damaged"
 rm -r "$work/damaged/consumequeue/Orders/0"

@@ -320,15 +320,6 @@ Result<Exported> write_export(const Folder& folder,
   Frame frame;
   while (walk.next(frame)) {
     TENON_TRY(steps.next(frame.at - log.first_base()));
-    // The damage may be in its topic, so nobody knows whether it is wanted.
-    if (const std::uint64_t end = frame.at + frame.bytes;
-        frame.kind == Frame::Kind::kRecord && !folder.snapshot() &&
-        checksums.sound_until(frame.at, end) < end) {
-      Finding differs = folder.at_log(frame.at, "log-checksum", Severity::kError);
-      differs.text = "left out: the log differs from its checksums here";
-      findings.add(std::move(differs));
-      continue;
-    }
     const proto::MessageView& m = frame.record;
     const bool wanted = options.topics.contains(std::string(m.topic)) &&
                         m.store_ms >= options.from_ms && m.store_ms <= options.to_ms &&
@@ -338,6 +329,15 @@ Result<Exported> write_export(const Folder& folder,
       frame.text.insert(0, "left out: ");
       findings.add(finding_of(folder, frame));
     } else if (wanted) {
+      // No broker serves it, but it may be sound, and this is the only way to save it.
+      if (const std::uint64_t end = frame.at + frame.bytes;
+          !folder.snapshot() && checksums.sound_until(frame.at, end) < end) {
+        Finding doubt = folder.at_log(frame.at, "log-checksum", Severity::kWarning);
+        doubt.text =
+            "exported, but all except its body may be altered: the log differs from its checksums "
+            "here";
+        findings.add(std::move(doubt));
+      }
       TENON_TRY(out.add(log.at(frame.at, frame.bytes)));
       done.count(m);
     }

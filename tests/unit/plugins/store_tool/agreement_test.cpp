@@ -213,15 +213,10 @@ TEST_SUITE("store_tool/agreement") {
     image.flip(image.sent[5].phys + 700);  // a property
     image.flip(image.sent[39].phys + 90);
     CHECK(check_store(image.root()).of("log-checksum").size() == 1);
-    const TempFolder to;
-    const auto exported =
-        store_tool::export_topics(*open_store(image.root()), to / "all", {.topics = {"TopicTest"}});
-    REQUIRE_MESSAGE(exported.has_value(), exported.error().detail);
     CHECK(image.repair(true).found.cut.has_value());
     const Started started = image.start();
     CHECK(started.altered.empty());
     CHECK(started.queued.size() == 39);
-    CHECK(exported.value().records == started.served.size());
   }
 
   TEST_CASE("a queue that is made anew does not skip a broken record") {
