@@ -274,12 +274,14 @@ void Deletions::note_misread(std::span<const Deletion> earlier) {
 }
 
 void Deletions::rewind_misread() {
-  std::unique_lock lock(records_mutex_, std::try_to_lock);
-  if (!lock || d_.log.is_replica() || !d_.log.writable() || stored_count() < 0) {
+  if (d_.log.is_replica() || !d_.log.writable() || stored_count() < 0) {
     return;
   }
-  lock.unlock();
-  const auto rewind = [this](const GroupQueue& queue, std::int64_t /*noted*/) -> std::int64_t {
+  const auto rewind = [this](const GroupQueue& queue, std::int64_t noted) -> std::int64_t {
+    // Whoever has set the note holds the lock until the queue is rebuilt.
+    if (!std::unique_lock(records_mutex_, std::try_to_lock)) {
+      return noted;
+    }
     const std::string_view topic = queue.topic;
     const std::int32_t id = queue.queue_id;
     const std::int64_t first =
