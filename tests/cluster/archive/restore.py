@@ -1,13 +1,16 @@
 """Restoring from an archive that was copied, is damaged or is still in use; and who can use its files."""
 
+import fcntl
 import json
 import os
 import random
 import shutil
+import signal
 import stat
 import sys
 import time
 import zlib
+from concurrent.futures import ThreadPoolExecutor, wait
 
 from tests import harness
 from tests.harness import Broker, case, remoting, wait_for
@@ -174,7 +177,7 @@ class Consumer:
         return names
 
 
-def ahead(ctx, start):
+def ahead(ctx, start, meanwhile=lambda master: None):
     """It has read 50 messages that were never uploaded, and returns after 60 new ones."""
     old, bucket = lone(ctx, queues=1)
     early, behind = Consumer("Ahead", 10), Consumer("Behind", 4)
@@ -185,6 +188,7 @@ def ahead(ctx, start):
     master = start(bucket)
     assert bodies(master) == kept
     new = fill(master, "new", 60)
+    meanwhile(master)
     assert early.read(master) == new
     assert behind.read(master) == kept[4:] + new
     assert fill(master, "newer", 3) == early.read(master)
@@ -197,6 +201,35 @@ def ahead_lone(ctx):
         return broker
 
     ahead(ctx, start)
+
+
+@case("a-consumer-that-was-ahead/returns-after-the-log-has-expired")
+def ahead_late(ctx):
+    """A further crash in between adds a cut, and makes the broker drop those that it no longer needs."""
+
+    def meanwhile(master):
+        expire(master)
+        master.kill()
+        expire(master.start())
+        restart(master)
+
+    ahead(ctx, lambda bucket: restored(ctx, bucket).start(), meanwhile)
+
+
+@case("a-read-waits-for-the-first-catalog")
+def first_catalog(ctx):
+    """A lease on a file holds up whoever opens it."""
+    old, bucket = lone(ctx, queues=1)
+    names = archived(old, "kept", 3)
+    old.stop()
+    broker = restored(ctx, bucket)
+    with ThreadPoolExecutor() as pool, open(bucket.catalogs()[-1]) as catalog:
+        fcntl.fcntl(catalog, fcntl.F_SETSIG, signal.SIGURG)  # which is ignored
+        fcntl.fcntl(catalog, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        reading = pool.submit(read, broker.start())
+        assert not wait([reading], timeout=0.5).done, reading.result()
+        fcntl.fcntl(catalog, fcntl.F_SETLEASE, fcntl.F_UNLCK)
+        assert [r.body.decode() for r in reading.result()] == names
 
 
 def founded(ctx, bucket, *flags):

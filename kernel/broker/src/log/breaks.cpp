@@ -24,11 +24,25 @@ Breaks::Breaks(const LogView& log,
     all_.push_back(deletion_);
   }
   for (const auto& [number, cut] : offsets.notes(Note::kCuts, {})) {
-    if (cut > deletion_ && std::cmp_greater_equal(cut, log.log_bounds().min_phys)) {
+    const std::int64_t end = offsets.note(Note::kEnds, {owner_of_ends(queue_id), topic, number});
+    const bool is_noted = cut > deleted && end >= log.bounds(queue_).min_offset;
+    if (is_noted || (cut > deletion_ && std::cmp_greater_equal(cut, log.log_bounds().min_phys))) {
       all_.push_back(cut);
+      cuts_[cut] = {number, is_noted ? end : -1};
     }
   }
   std::ranges::sort(all_);
+}
+
+Offsets::QueueOffsets Breaks::ends_to_note() const {
+  Offsets::QueueOffsets ends;
+  std::int64_t next_end = -1;
+  for (auto it = cuts_.rbegin(); it != cuts_.rend(); ++it) {
+    if (const std::int64_t end = end_at(it->first); std::exchange(next_end, end) != end) {
+      ends[it->second.number] = end;
+    }
+  }
+  return ends;
 }
 
 std::optional<std::int64_t> Breaks::unseen_below(std::int64_t offset, const Known& known) const {
@@ -50,6 +64,9 @@ std::optional<std::int64_t> Breaks::unseen_below(std::int64_t offset, const Know
 }
 
 std::int64_t Breaks::end_at(std::int64_t cut) const {
+  if (const std::int64_t noted = cuts_.at(cut).end; noted >= 0) {
+    return noted;
+  }
   // What would have to be loaded has left the local log, which still has the cut.
   host::ReadScope no_waiting(host::ReadScope::Parks::kEverybody);
   const tenon_queue_bounds bounds = log_.bounds(queue_);

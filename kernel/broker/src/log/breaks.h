@@ -7,14 +7,17 @@
 #include "tables/offsets.h"
 
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <vector>
 
 namespace tenon::broker {
 
-/// Those of one queue, each named by a number that rises with the log; -1 is before all. A cut counts
-/// while the log holds its place, a deletion until the new queue's first message has expired.
+/// Those of one queue, each named by a number that rises with the log; -1 is before all. A deletion counts
+/// until the new queue's first message has expired. So does a cut at which the queue's end is noted;
+/// another counts while the log holds its place.
 ///
 /// Thread: any; end_at() may read a few pages of the queue's index.
 class Breaks {
@@ -34,6 +37,11 @@ class Breaks {
   /// @return the first offset that the owner may not have seen, if `offset` is above it
   std::optional<std::int64_t> unseen_below(std::int64_t offset, const Known& known) const;
 
+  /// What its notes of the kind kEnds should be. A cut needs none if the next has the same end.
+  Offsets::QueueOffsets ends_to_note() const;
+  /// A queue's notes of that kind have this in place of a group, and the cuts' numbers as queue ids.
+  static std::string owner_of_ends(std::int32_t queue_id) { return std::to_string(queue_id); }
+
  private:
   /// The offset of the queue's first message behind a cut.
   std::int64_t end_at(std::int64_t cut) const;
@@ -42,6 +50,11 @@ class Breaks {
   tenon_queue queue_;
   std::int64_t deletion_ = -1;  ///< its position plus 1, to come behind a cut at the same place
   std::vector<std::int64_t> all_{};
+  struct Cut {
+    std::int32_t number = 0;
+    std::int64_t end = -1;  ///< as noted
+  };
+  std::map<std::int64_t, Cut> cuts_{};
 };
 
 }  // namespace tenon::broker

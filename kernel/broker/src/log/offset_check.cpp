@@ -11,7 +11,9 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <set>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -25,6 +27,15 @@ constexpr std::chrono::seconds kFitDispatchTimeout{30};
 
 std::int64_t end_of_queue(const Log& log, std::string_view topic, std::int32_t queue_id) {
   return log.bounds(log.find_queue(topic, static_cast<std::uint32_t>(queue_id))).max_offset;
+}
+
+/// A plug-in keeps messages longer by a guarded attribute of the topic, or of the consumer group.
+bool may_outlive_log(const Log& log, const proto::TopicConfig& topic, std::int32_t queue_id) {
+  if (topic.extra.contains("attributesInForce")) {
+    return true;
+  }
+  const auto bounds = log.bounds(log.find_queue(topic.name, static_cast<std::uint32_t>(queue_id)));
+  return proto::holds_failed_messages(topic.name) && bounds.min_offset < bounds.max_offset;
 }
 
 }  // namespace
@@ -88,20 +99,51 @@ void OffsetCheck::note_cut() {
   offsets_.revise_notes(Note::kLife, kKeep, [end](const GroupQueue&, std::int64_t deleted) {
     return std::min(deleted, end);
   });
+  offsets_.revise_notes(Note::kEnds, kKeep, [this](const GroupQueue& of, std::int64_t noted) {
+    return offsets_.note(Note::kCuts, {.queue_id = of.queue_id}) >= 0 ? noted : -1;
+  });
   GroupQueue free;
   while (offsets_.note(Note::kCuts, free) >= 0) {
     ++free.queue_id;
   }
   offsets_.set_note(Note::kCuts, free, end, kKeep);
+  note_ends(kKeep);
   offsets_.positions().cut(end);
   offsets_.positions().check_again();
 }
 
+/// Once the log has lost the place of a cut, a queue's end there cannot be found without a download.
+void OffsetCheck::note_ends(Offsets::Keep keep) {
+  if (offsets_.notes(Note::kCuts, {}).empty()) {
+    return;
+  }
+  std::set<std::tuple<std::string, std::string, std::int32_t>> noted;
+  std::set<std::int32_t> cuts;
+  for (const auto& [name, config] : topics_.table().topics) {
+    const std::int32_t count = std::max(config.read_queue_count, config.write_queue_count);
+    for (std::int32_t id = 0; id < count; ++id) {
+      if (!may_outlive_log(log_, config, id)) {
+        continue;
+      }
+      const std::string owner = Breaks::owner_of_ends(id);
+      for (const auto& [cut, end] : Breaks(log_, offsets_, name, id).ends_to_note()) {
+        offsets_.set_note(Note::kEnds, {owner, name, cut}, end, keep);
+        noted.emplace(owner, name, cut);
+        cuts.insert(cut);
+      }
+    }
+  }
+  offsets_.revise_notes(Note::kEnds, keep, [&](const GroupQueue& of, std::int64_t end) {
+    return noted.contains({std::string(of.group), std::string(of.topic), of.queue_id}) ? end : -1;
+  });
+  offsets_.revise_notes(Note::kCuts, keep, [&](const GroupQueue& of, std::int64_t cut) {
+    return std::cmp_less(cut, log_.log_bounds().min_phys) && !cuts.contains(of.queue_id) ? -1 : cut;
+  });
+}
+
 void OffsetCheck::sweep() {
   constexpr auto kKeep = Offsets::Keep::kLikeCommit;
-  offsets_.revise_notes(Note::kCuts, kKeep, [this](const GroupQueue&, std::int64_t cut) {
-    return std::cmp_less(cut, log_.log_bounds().min_phys) ? -1 : cut;
-  });
+  note_ends(kKeep);
   offsets_.revise_notes(Note::kSeen, kKeep, [this](const GroupQueue& of, std::int64_t seen) {
     const std::int64_t first = Breaks(log_, offsets_, of.topic, of.queue_id).first();
     return first >= 0 && first <= seen ? seen : -1;

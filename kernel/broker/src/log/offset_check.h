@@ -48,6 +48,7 @@ class OffsetCheck {
  private:
   void fit(std::chrono::milliseconds timeout);
   void note_cut();
+  void note_ends(Offsets::Keep keep);
   void sweep();
   void keep_latest(Note kind);
 

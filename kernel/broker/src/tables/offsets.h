@@ -36,6 +36,7 @@ std::pair<std::string_view, std::string_view> split_offset_key(std::string_view 
 enum class Note : std::uint8_t {
   kSince,    ///< of the store: the log position from which notes have been kept
   kCuts,     ///< of the store, numbered: log positions behind which messages may have been lost
+  kEnds,     ///< of a queue that outlives the log, numbered like the cuts: its ends at them
   kLife,     ///< of a topic: the log position of its deletion, for when the log has forgotten it
   kDeleted,  ///< of a group: the era that its deletion has begun
   kReset,    ///< the era that the last reset has begun

@@ -145,6 +145,27 @@ tenon_status Cache::fail(std::string_view reason) {
   return TENON_NOT_READY;
 }
 
+tenon_status Cache::lack_catalog() {
+  if (const std::scoped_lock lock(mutex_); catalog_load_ != 0) {
+    context_.host.storage.loading(context_.host.ctx(), catalog_load_);
+    return TENON_NOT_READY;
+  }
+  return fail(kNoCatalog);
+}
+
+void Cache::expect_catalog() {
+  const std::scoped_lock lock(mutex_);
+  catalog_load_ = ++numbers_;
+}
+
+void Cache::end_wait_for_catalog() {
+  std::unique_lock lock(mutex_);
+  if (const std::uint64_t number = std::exchange(catalog_load_, 0); number != 0) {
+    lock.unlock();
+    context_.host.storage.loaded(context_.host.ctx(), number, TENON_OK, {});
+  }
+}
+
 LoadedPtr Cache::get_or_park(const std::string& key, Lane lane, Load load) {
   return get_or_park(key, lane, false, std::move(load));
 }

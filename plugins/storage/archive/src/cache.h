@@ -16,6 +16,9 @@
 
 namespace tenon::archive {
 
+inline constexpr std::string_view kNoCatalog =
+    "this broker has not read a catalog that has these messages; see its log";
+
 /// An object's index, one of its blocks, or the records that a search has found.
 struct Loaded {
   ObjectIndex index{};
@@ -55,6 +58,10 @@ class Cache {
   LoadedPtr find(std::uint64_t phys);
   /// Within a read of the storage: fails it with a reason. @return what the read returns
   tenon_status fail(std::string_view reason);
+  /// The same for a read that needs a catalog. Between the next two calls it is parked instead.
+  tenon_status lack_catalog();
+  void expect_catalog();
+  void end_wait_for_catalog();
 
   /// To be called often. Forgets what was lost, as it may be copied back, and what readers have left.
   void tidy();
@@ -95,7 +102,8 @@ class Cache {
   std::mutex mutex_;
   std::condition_variable stopping_;
   bool stopped_ = false;
-  Entries entries_{};  ///< the most recently used first
+  std::uint64_t catalog_load_ = 0;  ///< the number that the host knows; 0 = none is expected
+  Entries entries_{};               ///< the most recently used first
   std::unordered_map<std::string_view, Entries::iterator> by_key_{};
   std::unordered_map<std::string, std::uint64_t>
       loading_{};  ///< with the number that the host knows

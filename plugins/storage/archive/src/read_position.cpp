@@ -154,7 +154,7 @@ tenon_status Reader::locate(std::uint64_t phys, LoadedPtr& found) {
       return found ? TENON_OK : TENON_NOT_READY;
     }
   }
-  return unknown ? cache_.fail(kNoCatalog) : TENON_NOT_FOUND;
+  return unknown ? cache_.lack_catalog() : TENON_NOT_FOUND;
 }
 
 }  // namespace tenon::archive

@@ -138,7 +138,7 @@ tenon_status Reader::index_read(tenon_queue handle, const IndexRead& read) {
     const tenon_status archived = read_archived(handle, now, read);
     return archived == TENON_GAP ? gap_until(read, std::min(*read.next, local_next)) : archived;
   }
-  return status == TENON_RANGE_LOW && now.topic->uploads ? cache_.fail(kNoCatalog)
+  return status == TENON_RANGE_LOW && now.topic->uploads ? cache_.lack_catalog()
                                                          : gap_until(read, local_next);
 }
 
@@ -235,7 +235,7 @@ tenon_status Reader::offset_by_time(tenon_queue handle,
   }
   offset = found.after ? std::min(found.after->offset, local.min_offset) : local.min_offset;
   if (queue.topic->uploads && offset > queue.archived().next) {
-    return cache_.fail(kNoCatalog);
+    return cache_.lack_catalog();
   }
   if (found.before && boundary != TENON_BOUNDARY_LOWER &&
       (boundary == TENON_BOUNDARY_UPPER || !found.after ||

@@ -268,7 +268,7 @@ tenon_status Reader::query_keys(const Topic& topic,
     return status;
   }
   if (!topic.archived) {
-    return topic.unknown ? cache_.fail(kNoCatalog) : status;
+    return topic.unknown ? cache_.lack_catalog() : status;
   }
   std::vector<ObjectPtr> left;
   std::ranges::copy_if(topic.archived->objects, std::back_inserter(left), [&](const auto& o) {

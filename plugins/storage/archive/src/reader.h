@@ -65,8 +65,6 @@ class Reader {
   struct Neighbours;
   struct KeySearch;
   class PositionSearch;
-  static constexpr std::string_view kNoCatalog =
-      "this broker has not read a catalog that has these messages; see its log";
 
   static std::string key_of(const Object& object, const BlockPlace& place);
   /// Part of the key of a search, whose result holds for its objects only.

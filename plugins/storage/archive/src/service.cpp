@@ -17,6 +17,7 @@ constexpr std::int64_t kRetryMaxMs = 10'000;
 void Service::activate() {
   if (const auto read = markers.follow(false); !read) {
     log_info("archive", "the catalog will be downloaded: {}", read.error().detail);
+    cache.expect_catalog();
   }
   warn_of_empty_retentions(context);
   active_ = true;
@@ -37,6 +38,7 @@ void Service::stop() {
     }
   }
   writer_.reset();
+  cache.end_wait_for_catalog();
   cache.stop();
 }
 
@@ -129,7 +131,12 @@ void Service::run_bucket_worker() {
 }
 
 Result<> Service::bucket_step() {
-  if (auto followed = markers.follow(true); !followed) {
+  auto followed = markers.follow(true);
+  if (!std::exchange(has_followed_, true)) {
+    topics.refresh_if_due();
+    cache.end_wait_for_catalog();
+  }
+  if (!followed) {
     return repair_.without_catalog(std::move(followed.error()));
   }
   Result<> inspected = repair_.inspect(!problem().empty());

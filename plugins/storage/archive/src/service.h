@@ -63,7 +63,8 @@ class Service {
   std::string problem_{};
   std::thread clock_thread_{};
   std::thread bucket_thread_{};
-  std::optional<Writer> writer_{};  ///< the bucket thread's
+  std::optional<Writer> writer_{};  ///< the bucket thread's, like the next
+  bool has_followed_ = false;
   Repair repair_{context, markers, topics, [this] { writer_.reset(); }};
   bool hangs_ = false;  ///< the clock thread's
 
