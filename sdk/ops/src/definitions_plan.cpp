@@ -126,6 +126,16 @@ class DefinitionsPlanner {
     return ok();
   }
 
+  /// The topic whose retention an existing group is to follow from now on; empty if none.
+  static std::string newly_followed(const GroupChange& change, const GroupConfigs& configs) {
+    const auto wanted = change.attributes.find(kReserveTopicKey);
+    const std::string topic = wanted == change.attributes.end() ? "" : wanted->second.value_or("");
+    const auto differs = [&](const auto& one) {
+      return attributes_in(one.second.extra)[kReserveTopicKey] != topic;
+    };
+    return std::ranges::any_of(configs, differs) ? topic : "";
+  }
+
   Result<> plan_groups(const std::map<std::string, proto::SubscriptionGroupTable>& tables) {
     std::map<std::string, GroupConfigs> has;
     for (const auto& [broker, table] : tables) {
@@ -134,10 +144,16 @@ class DefinitionsPlanner {
       }
     }
     for (const auto& [name, change] : wanted_.groups) {
-      const auto part =
-          plan_group(cluster_, name, with_removals(name, change, has[name]), has[name]);
+      auto part = plan_group(cluster_, name, with_removals(name, change, has[name]), has[name]);
       if (part.has_error()) {
         return failure_about("consumer group " + name, part.error());
+      }
+      if (const std::string topic = newly_followed(change, has[name]); !topic.empty()) {
+        // The file may be about to create it.
+        if (const auto checked = check_following(cluster_, name, topic, part.value());
+            checked.has_error() && checked.error().code != Errc::kNotFound) {
+          return failure_about("consumer group " + name, checked.error());
+        }
       }
       take("consumer group " + name, part.value(), changes_);
       has.erase(name);

@@ -321,6 +321,24 @@ def following(ctx):
         assert texts(read(broker, LETTERS)) == ["pending", "discarded"]
 
 
+@case("following-ends-once-no-archive-depends-on-it")
+def stop_following(ctx):
+    site = Site(ctx)
+    site("topic", "create", TOPIC, "--retention", "400d", "--queues", 1)
+    site("group", "set", GROUP, "--retention-of", TOPIC)
+    send_back(site.broker, -1, "pending")
+    expire(site.broker)
+    site("topic", "create", "Brief", "--retention", "1s")
+    file = Path(ctx.temp("definitions")) / "brief.toml"
+    file.write_text(f'[consumer_groups.{GROUP}]\nattributes = {{ "reserve.topic" = "Brief" }}\n')
+    wait_for("a warning of what would expire", lambda: LETTERS in site("apply", file, "--dry-run"), every=0.3)
+    fails_with(change_group(site.broker, {"-reserve.topic": ""}), f"tenon topic create {LETTERS} --retention")
+    site("topic", "create", LETTERS, "--retention", "400d")
+    ok(change_group(site.broker, {"-reserve.topic": ""}))
+    site("archive", "flush")
+    assert texts(read(site.broker, LETTERS)) == ["pending"]
+
+
 @case("new-attributes-are-guarded")
 def new_attributes(ctx):
     pair = Pair(ctx, "async", Bucket(ctx).config(), before_start=lambda p: leave_archive_out(p.slave)).join()

@@ -61,14 +61,15 @@ std::string_view group_of_failed(std::string_view topic) noexcept {
              : std::string_view();
 }
 
+bool may_follow(std::string_view settings) {
+  const std::string time = attribute_of(settings, kReserveTime);
+  return time != "-1" && time != "0" && !asks_for_retention(settings);
+}
+
 std::string followed_topic(const Broker& broker,
                            std::string_view topic,
                            std::string_view settings) {
-  if (!proto::holds_failed_messages(topic)) {
-    return {};
-  }
-  if (const std::string time = attribute_of(settings, kReserveTime);
-      time == "-1" || time == "0" || asks_for_retention(settings)) {
+  if (!proto::holds_failed_messages(topic) || !may_follow(settings)) {
     return {};
   }
   return attribute_in_force(settings_named(broker, TENON_CONFIG_GROUP, group_of_failed(topic)),

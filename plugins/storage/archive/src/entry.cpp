@@ -6,6 +6,7 @@
 #include "report.h"
 
 #include "tenon/feature/exchange.h"
+#include "tenon/feature/own_retention.h"
 #include "tenon/plugin.hpp"
 #include "tenon/proto/codes.h"
 
@@ -88,9 +89,31 @@ class ArchivePlugin : public OptionKeys {
     return TENON_OK;
   }
 
+  /// A consumer group may stop following a topic once no archive depends on that.
+  Result<> check_followers(const tenon_attribute_change& change) const {
+    if (!feature::attribute_in_force(plugin::text(change.after), feature::kReserveTopic).empty() ||
+        feature::attribute_in_force(plugin::text(change.before), feature::kReserveTopic).empty()) {
+      return ok();
+    }
+    for (const auto all = service_->topics.all(); const auto& [name, topic] : *all) {
+      if (feature::group_of_failed(name) == plugin::text(change.name) && topic->archived &&
+          !topic->archived->objects.empty() &&
+          feature::may_follow(
+              feature::settings_named(service_->context.broker, TENON_CONFIG_TOPIC, name))) {
+        return Error{Errc::kInvalid,
+                     fmt::format("reserve.topic keeps the archived messages of {0}; first give "
+                                 "that topic a retention of its own with tenon topic create {0} "
+                                 "--retention",
+                                 name)};
+      }
+    }
+    return ok();
+  }
+
   tenon_status check_attributes(const tenon_attribute_change* change, tenon_error* err) {
     if (change->table != TENON_CONFIG_TOPIC) {
-      return feature::status_of(check_change(service_->context, *change), err);
+      const auto kept = check_followers(*change);
+      return feature::status_of(kept ? check_change(service_->context, *change) : kept, err);
     }
     if (const auto placed = check_queue_choice(*change); !placed) {
       return feature::status_of(placed, err);

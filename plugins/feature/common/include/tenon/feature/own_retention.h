@@ -35,7 +35,9 @@ std::string attribute_in_force(std::string_view settings, std::string_view key);
 
 /// The consumer group of a retry or dead-letter topic; empty for other topics.
 std::string_view group_of_failed(std::string_view topic) noexcept;
-/// The topic whose retention this one follows; empty if there is none. Its own attributes win.
+/// Whether a topic's own attributes leave its retention open.
+bool may_follow(std::string_view settings);
+/// The topic whose retention this one follows; empty if there is none.
 std::string followed_topic(const Broker& broker, std::string_view topic, std::string_view settings);
 bool has_own_retention(const Broker& broker, std::string_view topic);
 
