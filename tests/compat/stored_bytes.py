@@ -1,9 +1,9 @@
 """Delayed, scheduled, transactional and retried messages are stored, and responded to, byte for byte as by release
 1.0.1.
 
-Left out are what differs between two runs (times, ports, positions in the log) and the properties MSG_REGION and
-TRACE_ON, which that release does not store. With TENON_RECORD=1 and --bin of that release, the expected data is
-written.
+Left out are what differs between two runs (times, ports, positions in the log) and the properties MSG_REGION,
+TRACE_ON and TENON_ROLLED_BACK, which that release does not store. With TENON_RECORD=1 and --bin of that release, the
+expected data is written.
 """
 
 import base64
@@ -55,7 +55,8 @@ def masked(text):
 
 def describe(record, names):
     """Every byte of a record, but for its lengths, which follow from the rest."""
-    properties = [p for p in record.property_text.split("\x02") if not p.startswith(("MSG_REGION\x01", "TRACE_ON\x01"))]
+    newer = ("MSG_REGION\x01", "TRACE_ON\x01", "TENON_ROLLED_BACK\x01")
+    properties = [p for p in record.property_text.split("\x02") if not p.startswith(newer)]
     return {
         "magic": record.magic,
         "crc": record.crc,

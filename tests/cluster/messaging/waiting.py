@@ -56,14 +56,14 @@ def position(response):
     return int(response.ext["msgId"][-16:], 16)
 
 
-def commit(broker, half, key):
+def commit(broker, half, key, outcome=8):
     return broker.call(
         END,
         {
             "producerGroup": "raw-producer",
             "tranStateTableOffset": half.ext["queueOffset"],
             "commitLogOffset": position(half),
-            "commitOrRollback": 8,
+            "commitOrRollback": outcome,
             "msgId": key,
         },
     )
@@ -385,6 +385,39 @@ def deleted_without_pop(ctx):
     c = Consumer(broker.start())
     assert c.by_handle(ACK, old[0]).code == STALE
     assert numbers(c.take(3)) == [10, 11, 12]
+
+
+@case("commit-after-rollback")
+def commit_after_rollback(ctx):
+    """It fails, and is logged and counted, also by a broker that has started since. A repeated outcome succeeds."""
+    rollback, too_late = 12, 604
+    check_soon = {"options": {"interval": "1s", "timeout": "1h", "reserved": "876000h", "max_checks": 1000}}
+    broker = lone_broker(ctx, {"txn_check": check_soon}, start=False)
+    web = Web(broker)
+    broker.start().create_topic("T", 1)
+    slow = sent(broker, "slow", HALF | {"KEYS": "o-17", "CHECK_IMMUNITY_TIME_IN_SECONDS": 0})
+    undone, kept = sent(broker, "undone", HALF), sent(broker, "kept", HALF)
+    with broker.client() as producer:
+        beat = {"clientID": "p", "producerDataSet": [{"groupName": "raw-producer"}]}
+        producer.start(remoting.HEARTBEAT, body=json.dumps(beat).encode())
+        asked = next(frame for frame in iter(producer.read, None) if frame.code == CHECK)
+    ok(broker.call(END, {**asked.ext, "producerGroup": "raw-producer", "commitOrRollback": rollback}))
+    ok(commit(broker, undone, "undone", rollback))
+    ok(commit(broker, kept, "kept"))
+    for end in (broker.stop, broker.kill, None):
+        begin = len(broker.output().encode())
+        for half, key in ((slow, "slow"), (undone, "undone")):
+            response = commit(broker, half, key)
+            assert response.code == too_late and "rolled back" in response.remark, response
+            ok(commit(broker, half, key, rollback))
+        ok(commit(broker, kept, "kept"))
+        broker.wait_logged(
+            "commit has come after the rollback", 'topic=T group=raw-producer id=slow keys="o-17"', begin=begin
+        )
+        assert web.scrape().one("tenon_half_late_commits_total") == 2 and texts(arrived(broker, 1)) == ["kept"]
+        if end:
+            end()
+            broker.start()
 
 
 if __name__ == "__main__":

@@ -24,6 +24,8 @@ namespace txn_prop {
 inline constexpr std::string_view kCheckTimes = "TRANSACTION_CHECK_TIMES";
 /// Queue offset of the transaction's first half, in every copy of it.
 inline constexpr std::string_view kFirstOffset = "TRAN_PREPARED_QUEUE_OFFSET";
+/// In an op record, and written like its body: the roots of those that end without a delivery.
+inline constexpr std::string_view kRolledBack = "TENON_ROLLED_BACK";
 inline constexpr std::string_view kImmunity = "CHECK_IMMUNITY_TIME_IN_SECONDS";
 }  // namespace txn_prop
 

@@ -118,6 +118,11 @@ class TransactionFeature {
                "rocketmq_rollback_messages_total",
                "Rolled-back transactions.",
                static_cast<double>(counts.rolled_back));
+    put_metric(*out,
+               TENON_METRIC_COUNTER,
+               "tenon_half_late_commits_total",
+               "Commits that were rejected because their transaction had been rolled back.",
+               static_cast<double>(counts.late_commits));
   }
 
  private:

@@ -4,6 +4,7 @@
 
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/endian.h"
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/exchange.h"
 #include "tenon/feature/put.h"
@@ -53,12 +54,16 @@ EndAnswer TxnService::end(const EndTransaction& request) {
   }
   EndAnswer answer;
   tenon_half told{};
+  std::int64_t root = 0;
+  std::optional<bool> rolled_back;
   {
     const std::scoped_lock lock(mutex_);
     if (!loaded_) {
       return {EndResult::kPutFailed, TENON_NOT_LEADER, false};
     }
+    root = table_.root_of(half->root, half->uniq_key);
     answer = decide(*half, request.commit);
+    rolled_back = request.commit && answer.repeated ? table_.rolled_back(root) : false;
     // Also if it is repeated: the first decision may still wait for its watermarks.
     answer.log_end = log_.log_bounds().frame_end;
     answer.tenure = log_.tenure();
@@ -68,8 +73,24 @@ EndAnswer TxnService::end(const EndTransaction& request) {
     drop(*half);
   } else if (answer.result == EndResult::kDone && !answer.repeated) {
     resolved(told, request.commit ? TENON_TXN_COMMITTED : TENON_TXN_ROLLED_BACK);
+  } else if (rolled_back.has_value() ? *rolled_back : find_rollback(*half, root)) {
+    answer.result = EndResult::kRolledBack;
+    note_late_commit(*half);
   }
   return answer;
+}
+
+void TxnService::note_late_commit(const Half& half) {
+  ++late_commits_;
+  const auto keys = proto::find_property(half.record.properties, proto::prop::kKeys);
+  log_warn("broker",
+           "a commit has come after the rollback, and its message is not delivered topic={} "
+           "group={} id={} keys={} age_ms={}",
+           quote_if_needed(half.real_topic),
+           quote_if_needed(half.group),
+           quote_if_needed(half.uniq_key),
+           quote_text(keys.value_or("")),
+           clock_.wall_ms() - half.record.born_ms);
 }
 
 Result<bool> TxnService::is_pending(std::int64_t phys) {
@@ -95,12 +116,16 @@ EndAnswer TxnService::decide(const Half& half, bool commit) {
     const bool dropped = commit && has_ended(log_, origin_of_waiting(half.record));
     return {dropped ? EndResult::kTopicDeleted : EndResult::kDone, 0, true};
   }
-  const tenon_status status = commit ? store_commit(half, *latest) : note_decision(*latest);
+  if (commit) {  // it may have been given up
+    std::erase(waiting_rollbacks_, root);
+  }
+  const tenon_status status = commit ? store_commit(half, *latest) : note_rollback(root, *latest);
   if (status < 0) {
     return {
         status == kOriginEnded ? EndResult::kTopicDeleted : EndResult::kPutFailed, status, false};
   }
   table_.resolve(root, *latest);
+  table_.set_rolled_back(root, !commit);
   ++(commit ? committed_ : rolled_back_);
   return {EndResult::kDone, 0, false};
 }
@@ -187,6 +212,15 @@ tenon_status TxnService::note_decision(std::int64_t latest) {
   return 0;
 }
 
+tenon_status TxnService::note_rollback(std::int64_t root, std::int64_t latest) {
+  waiting_rollbacks_.push_back(root);
+  const tenon_status status = note_decision(latest);
+  if (status < 0) {
+    std::erase(waiting_rollbacks_, root);
+  }
+  return status;
+}
+
 void TxnService::write_op_later(std::int64_t latest) {
   if (waiting_ops_.empty()) {
     waiting_since_ms_ = steady_ms(clock_);
@@ -197,8 +231,18 @@ void TxnService::write_op_later(std::int64_t latest) {
 tenon_status TxnService::write_ops(const std::vector<std::int64_t>& halves) {
   // Trap: 4.x cannot read the comma form: one offset is always written without (store §20).
   const std::string body = op_body(halves, halves.size() > 1);
-  const tenon_append_result result = put_message(log_, op_record(body));
+  proto::MessageRecord op = op_record(body);
+  std::string properties;
+  if (!waiting_rollbacks_.empty()) {
+    properties = kOpProperties;
+    append_if_room(properties,
+                   txn_prop::kRolledBack,
+                   op_body(waiting_rollbacks_, waiting_rollbacks_.size() > 1));
+    op.properties = properties;
+  }
+  const tenon_append_result result = put_message(log_, op);
   if (result.status >= 0) {
+    waiting_rollbacks_.clear();
     op_stored(result, *std::max_element(halves.begin(), halves.end()));
   }
   return result.status;

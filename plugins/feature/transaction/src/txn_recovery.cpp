@@ -24,6 +24,8 @@ constexpr std::uint64_t kWalkBytes = 64u * 1024 * 1024;
 /// Offsets that RocketMQ saved may be ahead of the log. It copies each undecided half once a minute, so
 /// what they say about the halves of the last minutes is looked up in the log.
 constexpr std::int64_t kHalfMarginMs = 600'000;
+/// Op records that are read to learn whether a commit comes after a rollback.
+constexpr std::int64_t kRollbackSearchMax = 100'000;
 
 /// The first entry of the queue whose record lies at `phys` or behind it; else the end of the queue.
 std::pair<std::int64_t, std::uint64_t> first_entry_from(const Log& log,
@@ -83,7 +85,9 @@ Result<> TxnService::load() {
   const std::int64_t op_from = std::clamp(from.op, ops.min_offset, ops.max_offset);
   const std::scoped_lock lock(mutex_);
   table_.reset(half_from, op_from);
+  table_.know_rollbacks_from(halves.max_offset);
   waiting_ops_.clear();
+  waiting_rollbacks_.clear();
   waiting_from_.reset();
   offered_ = {};
   TENON_TRY(load_ops(op_from, ops.max_offset));
@@ -191,6 +195,42 @@ Result<TxnService::ByPhys> TxnService::load_halves(std::int64_t from, std::int64
   }
   TENON_TRY(expect_all_read(kHalfTopic, std::max(from, slice.first), end));
   return undecided;
+}
+
+bool TxnService::find_rollback(const Half& half, std::int64_t root) const {
+  const tenon_queue queue = log_.find_queue(kOpTopic, 0);
+  const auto phys = static_cast<std::uint64_t>(half.record.phys_offset);
+  std::int64_t from = first_entry_from(log_, queue, phys).first;
+  const std::int64_t end = from + kRollbackSearchMax;
+  const auto names = [](std::string_view list, std::int64_t offset) {
+    std::vector<std::int64_t> offsets;
+    parse_op_body(list, offsets);
+    return std::ranges::find(offsets, offset) != offsets.end();
+  };
+  QueueSlice slice;
+  Records records(log_);
+  std::array<tenon_extent, QueueSlice::kMax> extents{};
+  bool found = false;
+  while (from < end && read_entries(log_, queue, from, slice)) {
+    for (std::size_t i = 0; i < slice.n; ++i) {
+      extents[i] = {slice.entries[i].phys, slice.entries[i].bytes, 0};
+    }
+    const bool whole = records.fetch({extents.data(), slice.n});
+    for (std::size_t i = 0; i < slice.n; ++i) {
+      const auto op = record_in_slice(records, whole, extents[i], i);
+      if (!op) {
+        continue;
+      }
+      if (names(proto::find_property(op->properties, txn_prop::kRolledBack).value_or(""), root)) {
+        found = true;  // if it was given up, a commit may follow
+      } else if (names(as_text(op->body), root) ||
+                 names(as_text(op->body), half.record.queue_offset)) {
+        return false;
+      }
+    }
+    from = slice.first + static_cast<std::int64_t>(slice.n);
+  }
+  return found;
 }
 
 void TxnService::find_commits_without_op(const ByPhys& undecided, std::uint64_t commits_from) {

@@ -33,6 +33,10 @@ Reply answer(const EndAnswer& end) {
     case EndResult::kTopicDeleted:
       return {Code::kTopicNotExist,
               "the topic was deleted after this half message was sent, and the message with it"};
+    case EndResult::kRolledBack:
+      return {Code::kIllegalOperation,
+              "the transaction was rolled back or given up before this commit came, so its message "
+              "is not delivered; a check-back must answer 'unknown' while a transaction runs"};
     case EndResult::kPutFailed:
       break;
   }

@@ -213,7 +213,7 @@ bool TxnService::give_up(Round& round, const Candidate& c, std::uint32_t what) {
     if (what != TENON_EXHAUSTED_ROLLBACK && what != TENON_EXHAUSTED_DROP) {
       status = move_aside(c.half);
     }
-    status = status < 0 ? status : note_decision(c.offset);
+    status = status < 0 ? status : note_rollback(c.half.root, c.offset);
   }
   if (status < 0) {
     log_error("broker",
@@ -231,6 +231,7 @@ bool TxnService::give_up(Round& round, const Candidate& c, std::uint32_t what) {
            quote_if_needed(c.half.group),
            c.offset,
            c.half.checks);
+  table_.set_rolled_back(c.half.root, what != TENON_EXHAUSTED_COMMIT);
   if (what == TENON_EXHAUSTED_TOPIC) {
     table_.give_up(c.half.root, c.offset);
   } else {

@@ -37,13 +37,14 @@ struct EndTransaction {
   std::string_view message_id{};
 };
 enum class EndResult : std::uint8_t {
-  kDone,              ///< also when it was decided before
+  kDone,              ///< also when it was decided before, except as follows
   kNotFound,          ///< no half there
   kGroupWrong,        ///< of another producer group
   kTableOffsetWrong,  ///< the half has another queue offset
   kLogOffsetWrong,
   kIdWrong,       ///< the half message is lost, and another has its place
   kTopicDeleted,  ///< since the half message was stored, so it is not delivered
+  kRolledBack,    ///< or given up, before this commit came; so it is not delivered
   kPutFailed      ///< the message could not be stored, see status; the transaction stays undecided
 };
 struct EndAnswer {
@@ -86,6 +87,7 @@ class TxnService {
     std::int64_t pending = 0;
     std::uint64_t committed = 0;  ///< since the start, like the next
     std::uint64_t rolled_back = 0;
+    std::uint64_t late_commits = 0;
   };
   Counts counts();  ///< Thread: any that may block
 
@@ -115,10 +117,15 @@ class TxnService {
   Result<> load_ops(std::int64_t from, std::int64_t end);
   Result<ByPhys> load_halves(std::int64_t from, std::int64_t end);
   void find_commits_without_op(const ByPhys& undecided, std::uint64_t commits_from);
-  // txn_decide.cpp; with the lock held
+  /// What the op records behind the half message say. Without the lock; may read the disk.
+  bool find_rollback(const Half& half, std::int64_t root) const;
+  // txn_decide.cpp
+  void note_late_commit(const Half& half);
+  // The same, with the lock held
   EndAnswer decide(const Half& half, bool commit);
   [[nodiscard]] tenon_status store_commit(const Half& half, std::int64_t latest);
   [[nodiscard]] tenon_status note_decision(std::int64_t latest);
+  [[nodiscard]] tenon_status note_rollback(std::int64_t root, std::int64_t latest);
   [[nodiscard]] tenon_status write_ops(const std::vector<std::int64_t>& halves);
   proto::MessageRecord op_record(std::string_view body) const;
   void op_stored(const tenon_append_result& result, std::int64_t highest_half);
@@ -162,11 +169,13 @@ class TxnService {
   bool loaded_ = false;
   TxnTable table_{};
   std::vector<std::int64_t> waiting_ops_{};
+  std::vector<std::int64_t> waiting_rollbacks_{};  ///< roots that the next op record names
   std::int64_t waiting_since_ms_ = 0;
   std::optional<std::uint64_t> waiting_from_{};  ///< position of the first commit among them
   std::int64_t newest_op_ms_ = 0;
   std::uint64_t committed_ = 0;
   std::uint64_t rolled_back_ = 0;
+  std::atomic<std::uint64_t> late_commits_{0};
 
   Checkpoint offered_{};          ///< thread: the service's
   std::uint64_t planned_by_ = 0;  ///< version of the policy that named the next round

@@ -8,6 +8,7 @@ namespace {
 
 /// Transactions that were given up and may still be decided.
 constexpr std::size_t kGivenUpMax = 100'000;
+constexpr std::size_t kRolledBackMax = 100'000;
 
 }  // namespace
 
@@ -102,6 +103,23 @@ void TxnTable::give_up(std::int64_t root, std::int64_t latest) {
   if (given_up_order_.size() > kGivenUpMax) {
     given_up_.erase(given_up_order_.front());
     given_up_order_.pop_front();
+  }
+}
+
+std::optional<bool> TxnTable::rolled_back(std::int64_t root) const {
+  const bool found = rolled_back_.contains(root);
+  return found || root >= rollbacks_known_from_ ? std::optional(found) : std::nullopt;
+}
+
+void TxnTable::set_rolled_back(std::int64_t root, bool is_rolled_back) {
+  if (!is_rolled_back) {
+    rolled_back_.erase(root);
+    return;
+  }
+  rolled_back_.insert(root);
+  if (rolled_back_.size() > kRolledBackMax) {
+    rollbacks_known_from_ = std::max(rollbacks_known_from_, *rolled_back_.begin() + 1);
+    rolled_back_.erase(rolled_back_.begin());
   }
 }
 

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <unordered_map>
 #include <unordered_set>
@@ -49,6 +50,11 @@ class TxnTable {
   void resolve(std::int64_t root, std::int64_t latest);
   /// Given up: like resolve(), but one late decision is still taken.
   void give_up(std::int64_t root, std::int64_t latest);
+  /// Whether it has ended without a delivery; nothing if only the op records can tell.
+  std::optional<bool> rolled_back(std::int64_t root) const;
+  void set_rolled_back(std::int64_t root, bool is_rolled_back);
+  /// Transactions below this root may have been decided before reset().
+  void know_rollbacks_from(std::int64_t root) noexcept { rollbacks_known_from_ = root; }
   /// A copy at `to` stands for it from now on.
   void moved(std::int64_t root, std::int64_t from, std::int64_t to);
   /// Looked at and left where it is. @return how often before
@@ -82,6 +88,8 @@ class TxnTable {
   std::unordered_map<std::size_t, std::int64_t> aliases_{};  ///< hash of UNIQ_KEY → root
   std::deque<std::int64_t> given_up_order_{};
   std::unordered_set<std::int64_t> given_up_{};
+  std::set<std::int64_t> rolled_back_{};  ///< the highest roots
+  std::int64_t rollbacks_known_from_ = 0;
   std::deque<Op> ops_{};
   std::vector<std::pair<std::int64_t, std::int64_t>> copies_read_{};  ///< (offset, root)
 };

@@ -91,9 +91,21 @@ TEST_SUITE("broker/txn_check") {
     CHECK(property_of(given_up.messages[0], "KEYS") == "given up");
     CHECK(property_of(given_up.messages[0], "REAL_TOPIC") == "T");
     CHECK(max_offset(c, "T", 1) == 0);
-    end(c, last.half, kCommitState);
-    end(c, half, kCommitState);
-    CHECK(max_offset(c, "T", 1) == 1);
+    SUBCASE("in time") {
+      end(c, last.half, kCommitState);
+      end(c, half, kCommitState);
+      b.restart();
+      Client again(b.port());
+      end(again, half, kCommitState);
+      CHECK(max_offset(again, "T", 1) == 1);
+    }
+    SUBCASE("after a restart it is too late, and the producer is told") {
+      b.restart();
+      Client again(b.port());
+      CHECK(again.call(end_command(half, kCommitState)).code ==
+            proto::ResponseCode::kIllegalOperation);
+      CHECK(max_offset(again, "T", 1) == 0);
+    }
   }
 
   // broker §23.50
@@ -294,7 +306,8 @@ TEST_SUITE("broker/txn_check") {
     const auto content = read_all(c, "T", 1);
     REQUIRE(content.messages.size() == 1);
     CHECK(body_of(content.messages[0]) == "committed");
-    end(c, dropped, kCommitState);  // too late
+    CHECK(c.call(end_command(dropped, kCommitState)).code ==
+          proto::ResponseCode::kIllegalOperation);
     CHECK(max_offset(c, "T", 1) == 1);
     producer_beat(c);
     b.clock().advance_ms(80LL * 3'600'000);  // nor is anything given up by its age

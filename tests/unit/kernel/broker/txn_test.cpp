@@ -134,7 +134,7 @@ TEST_SUITE("broker/txn") {
     end(c, half, kRollbackState);
     CHECK(max_offset(c, "T", 1) == 0);
     CHECK(max_offset(c, kOpTopicName, 0) == 1);
-    end(c, half, kCommitState);  // too late
+    CHECK(c.call(end_command(half, kCommitState)).code == proto::ResponseCode::kIllegalOperation);
     CHECK(max_offset(c, "T", 1) == 0);
   }
 
@@ -259,9 +259,11 @@ TEST_SUITE("broker/txn") {
     b.restart();
     Client again(b.port());
     CHECK(committed(again, kHalfTopicName) == 5);
-    for (const SentHalf& half : halves) {
-      end(again, half, kCommitState);
+    for (std::size_t i = 0; i < 5; ++i) {
+      CHECK(again.call(end_command(halves[i], kCommitState)).code ==
+            proto::ResponseCode::kIllegalOperation);
     }
+    end(again, halves[5], kCommitState);
     CHECK(max_offset(again, "T", 1) == 1);  // only the undecided one
   }
 
