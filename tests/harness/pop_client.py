@@ -126,8 +126,8 @@ class Consumer:
     def batch_ack(self, messages):
         bits = {}
         for message in messages:
-            start, pop_time, _, _, kind, _, queue, offset = message.props["POP_CK"].split()
-            key = (kind, int(queue), int(start), int(pop_time))
+            start, pop_time, _, revive_queue, kind, _, queue, offset = message.props["POP_CK"].split()
+            key = (kind, int(queue), int(start), int(pop_time), int(revive_queue))
             bits[key] = bits.get(key, 0) | 1 << int(offset) - int(start)
         acks = [
             {
@@ -137,9 +137,10 @@ class Consumer:
                 "q": queue,
                 "so": start,
                 "pt": pop_time,
+                "rq": revive_queue,
                 "b": base64.b64encode(b.to_bytes(b.bit_length() // 8 + 1, "little")).decode(),
             }
-            for (kind, queue, start, pop_time), b in bits.items()
+            for (kind, queue, start, pop_time, revive_queue), b in bits.items()
         ]
         return self.client.call(BATCH_ACK, body=json.dumps({"acks": acks}).encode())
 

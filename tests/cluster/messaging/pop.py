@@ -184,9 +184,70 @@ def fifo(ctx):
     b.wait_parked(1)
     b.ack(*remoting.records(again.body))
     repeated = a.finish(waiting)
-    assert numbers(repeated) == [2], "a repetition has no new messages"
-    a.ack(*repeated)
-    assert numbers(a.pop()) == [3, 4, 5]
+    assert [(r.offset, r.reconsume) for r in repeated] == [(2, 1), (3, 0), (4, 0), (5, 0)]
+
+
+@case("fifo-goes-back")
+def fifo_goes_back(ctx):
+    """A queue goes on from its first unacknowledged message with all that follow, also after SIGKILL and in smaller
+    batches. Acknowledgements count in any order while nothing before them repeats."""
+    broker = lone_broker(ctx)
+    put_group(broker, consumeMessageOrderly=True)
+    send(broker, range(12))
+    c = Consumer(broker)
+    first = c.pop(3)
+    c.ack(first[2], first[1], first[1])
+    assert [c.state(i) for i in range(3)] == ["IN_FLIGHT", "SETTLED", "SETTLED"] and c.pop() == []
+    c.change(first[0])
+    second = c.pop(4)
+    assert [(r.offset, r.reconsume) for r in second] == [(0, 1), (1, 1), (2, 1), (3, 0)]
+    ok(c.batch_ack(second[1:3]))
+    c.change(second[0])
+    late = c.change(second[3])
+    broker.kill()
+    c = Consumer(broker.start())
+    (alone,) = c.take(1)
+    assert c.by_handle(ACK, second[1]).code == c.by_handle(ACK, late).code == STALE
+    c.ack(alone)
+    third = c.pop(5)
+    assert numbers([alone, *third]) == list(range(6))
+    c.ack(*third[:0:-1])
+    broker.kill()
+    c = Consumer(broker.start())
+    c.ack(third[0])
+    assert numbers(c.take(6)) == list(range(6, 12))
+    wait_for("the commit", lambda: c.committed() == 6)
+
+
+@case("fifo-goes-back-over-what-is-settled")
+def fifo_goes_back_over_settled(ctx):
+    """What was skipped, filtered out or made a dead letter does not come again. What was acknowledged becomes no dead
+    letter, and repeats only in order."""
+    broker = lone_broker(ctx)
+    put_group(broker, consumeMessageOrderly=True, retryMaxTimes=1)
+    for number in range(6):
+        send(broker, [number], TAGS="other" if number == 3 else "wanted")
+    c = Consumer(broker, exp="wanted")
+    head, skipped, dead, good = c.pop(4)
+    ok(c.about(SKIP, skipped.offset))
+    ok(c.by_handle(DEAD_LETTER, dead))
+    for _ in range(3):  # more often than there are attempts
+        c.ack(good)
+        c.change(head, suspend="true")
+        head, good = c.pop(2)
+        assert numbers([head, good]) == [0, 4]
+    for _ in range(2):
+        c.ack(good)
+        c.change(head)
+        head, good = (c.pop(2) * 2)[:2]
+    assert head.offset == 5
+    wait_for("two are dead", lambda: numbers(dead_letters(broker)) == [2, 0])
+
+    other = Consumer(broker, "Other")
+    held = other.pop(2, order="true")
+    other.ack(held[1])
+    other.change(held[0])
+    assert numbers(other.take(3)) == [0, 2, 3]
 
 
 @case("dead-letters")

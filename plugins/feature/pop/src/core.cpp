@@ -184,11 +184,10 @@ bool Core::expire(Window& window, std::int64_t min_offset, std::string_view caus
   if (window.oldest() >= min_offset) {
     return false;
   }
-  const std::size_t before = window.unsettled().size();
-  while (!window.unsettled().empty() && window.oldest() < min_offset) {
+  std::size_t unsettled = 0;
+  for (; !window.unsettled().empty() && window.oldest() < min_offset; ++unsettled) {
     ledger->settle(window, window.oldest());
   }
-  const std::size_t unsettled = before - window.unsettled().size();
   const std::int64_t unread = std::max<std::int64_t>(min_offset - window.next(), 0);
   ledger->advance(window, min_offset);
   totals.expired += unsettled + static_cast<std::uint64_t>(unread);

@@ -74,21 +74,23 @@ void Ledger::release(Window& window, std::int64_t offset, std::int64_t now_ms, b
   const Delivery* const held = window.find(offset);
   TENON_CHECK(held != nullptr, "offset {} is released, but not held", offset);
   Delivery delivery = *held;
-  delivery.invisible_ms = 0;
-  delivery.due_ms = now_ms;
-  delivery.attempt_id = 0;
-  delivery.lease = nullptr;
+  delivery.detach(0, now_ms);
   delivery.attempts -= attempted || delivery.attempts == 0 ? 0 : 1;
   hold(window, offset, delivery);
 }
 
 void Ledger::settle(Window& window, std::int64_t offset) {
-  if (window.settle(offset)) {
+  while (window.settle(offset)) {
     TENON_CHECK(unsettled_ > window.unsettled().size(),
                 "the ledger counts less than one window holds");
     --unsettled_;
     journal_.settle(window.id(), offset);
     note_moved(window);
+    const auto first = window.unsettled().begin();
+    if (first == window.unsettled().end() || first->second.attempt_id != kEarlyAttempt) {
+      return;
+    }
+    offset = first->first;
   }
 }
 

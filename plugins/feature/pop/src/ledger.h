@@ -53,6 +53,7 @@ class Ledger {
   void hold(Window& window, std::int64_t offset, const Delivery& delivery);
   /// Makes an unsettled message visible. @param attempted  false: the delivery does not count
   void release(Window& window, std::int64_t offset, std::int64_t now_ms, bool attempted);
+  /// Also those with kEarlyAttempt whose turn comes by that.
   void settle(Window& window, std::int64_t offset);
   void advance(Window& window, std::int64_t next);
   void retire(Window& window);

@@ -107,10 +107,8 @@ class BatchCollector {
     loading_ = false;
     const std::size_t before = batch.count();
     const bool held_up = !redeliver(window);
-    // In order, a repetition comes without new messages; that of a lite topic may have them behind it.
-    const std::size_t in_front =
-        window.place().source.kind == Kind::kLite ? batch.count() - before : 0;
-    if (!held_up && (!ordered_ || window.unsettled().size() == in_front)) {
+    // In order, new messages follow only if this batch has all that is unsettled.
+    if (!held_up && (!ordered_ || window.unsettled().size() == batch.count() - before)) {
       deliver_new(window, bounds.max_offset);
     }
     if (!loading_) {
@@ -169,11 +167,23 @@ class BatchCollector {
   /// @return false if nothing more may be taken from the window now
   bool redeliver(Window& window) {
     const auto due = window.due(core_.now_ms, batch.room(), ordered_);
+    const std::size_t before = batch.count();
     for (auto it = due.begin(); it != due.end() && batch.room() > 0; ++it) {
+      const Delivery* const earlier = window.find(*it);
+      if (earlier == nullptr || earlier->attempt_id == kEarlyAttempt) {
+        ledger_.settle(window, *it);  // nothing before it is repeated in order
+        continue;
+      }
+      const bool first = batch.count() == before;
       const tenon_status status = redeliver_one(window, *it);
+      if (ordered_ && first && batch.count() > before) {
+        supersede_behind(window, *it);
+      }
       if (status == TENON_BUSY) {
         std::for_each(it + 1, due.end(), [&](std::int64_t offset) {
-          core_.loader->prefetch(window.place(), reread_of(window, offset));
+          if (window.find(offset) != nullptr) {
+            core_.loader->prefetch(window.place(), reread_of(window, offset));
+          }
         });
         return false;
       }
@@ -185,6 +195,23 @@ class BatchCollector {
       }
     }
     return true;
+  }
+
+  /// All that follows a repeated message comes again too, in this batch or in later ones.
+  void supersede_behind(Window& window, std::int64_t offset) {
+    const auto& unsettled = window.unsettled();
+    for (auto it = unsettled.upper_bound(offset); it != unsettled.end(); ++it) {
+      Delivery delivery = it->second;
+      if (delivery.pop_ms == 0 || delivery.attempt_id == kSupersededAttempt) {
+        continue;
+      }
+      if (delivery.attempt_id == kEarlyAttempt && attempts_max_ > 0 &&
+          delivery.attempts >= attempts_max_) {  // it has not failed, and is no dead letter
+        delivery.attempts = static_cast<std::uint32_t>(attempts_max_ - 1);
+      }
+      delivery.detach(kSupersededAttempt, core_.now_ms);
+      ledger_.hold(window, it->first, delivery);
+    }
   }
 
   QueueRead reread_of(const Window& window, std::int64_t offset) const {

@@ -202,6 +202,9 @@ Receipt read_batch_entry(FieldChecker& in, const proto::JsonNode& json, std::siz
                               static_cast<Kind>(number("r", "retry", 2)),
                               static_cast<std::int32_t>(number("q", "queueId", INT32_MAX))),
                   in.number("popTime", member("pt", "popTime").integer(), 1, INT64_MAX)};
+  if (member("rq", "reviveQueueId").integer() == kOrderedReviveQueue) {
+    receipt.revive_queue = kOrderedReviveQueue;
+  }
   const std::int64_t start = number("so", "startOffset", kOffsetMax);
   std::string text(member("b", "bitSet").string());
   std::ranges::replace(text, '+', '-');

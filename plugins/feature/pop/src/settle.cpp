@@ -13,11 +13,6 @@
 namespace tenon::pop {
 namespace {
 
-// A changed delivery belongs to no receive, so its attempt id says what the change meant. To any
-// release that is the id of a receive that is never repeated.
-constexpr std::uint64_t kReturnedAttempt = 1;  ///< its consumer has let go of it
-constexpr std::uint64_t kChangedAttempt = 2;   ///< that, or the consumer needs longer
-
 /// What a handle names.
 struct Held {
   enum class State : std::uint8_t { kCurrent, kSettled, kStale };
@@ -32,8 +27,12 @@ Held find_held(Core& core, const Receipt& receipt, std::int64_t offset) {
   }
   window->used_ms = core.now_ms;
   if (const Delivery* const delivery = window->find(offset)) {
-    return {delivery->pop_ms == receipt.pop_ms ? Held::State::kCurrent : Held::State::kStale,
-            window};
+    if (delivery->attempt_id == kEarlyAttempt) {
+      return {Held::State::kSettled, window};
+    }
+    const bool current =
+        delivery->pop_ms == receipt.pop_ms && delivery->attempt_id != kSupersededAttempt;
+    return {current ? Held::State::kCurrent : Held::State::kStale, window};
   }
   return {offset < window->next() ? Held::State::kSettled : Held::State::kStale, window};
 }
@@ -42,7 +41,17 @@ Outcome stale_handle() {
   return Outcome::refusal(
       proto::ResponseCode::kNoMessage,
       "the receipt handle is outdated: the message was delivered again, changed "
-      "or settled, or the group was reset");
+      "or settled, its FIFO queue has gone back, or the group was reset");
+}
+
+/// In order, an acknowledgement waits for those before it.
+void settle_in_turn(Core& core, Window& window, std::int64_t offset, bool ordered) {
+  if (!ordered || offset == window.oldest()) {
+    return core.ledger->settle(window, offset);
+  }
+  Delivery delivery = *window.find(offset);
+  delivery.detach(kEarlyAttempt, core.now_ms);
+  core.ledger->hold(window, offset, delivery);
 }
 
 /// Others may have waited for it: in order, or for room in the window.
@@ -96,7 +105,7 @@ Outcome acknowledge(Core& core, const Acknowledge& request) {
       const Held held = find_held(core, receipt, offset);
       stale += held.state == Held::State::kStale ? 1 : 0;
       if (held.state == Held::State::kCurrent) {
-        core.ledger->settle(*held.window, offset);
+        settle_in_turn(core, *held.window, offset, receipt.revive_queue == kOrderedReviveQueue);
         ++core.totals.acknowledged;
         wake_after_settling(core, *held.window);
       }
@@ -218,7 +227,7 @@ Outcome inspect(Core& core, const Inspect& request) {
     if (core.committed(lite_place(request.place.group, request.place.topic, {})) >= 0) {
       fields.emplace_back("lite", "true");
     }
-  } else if (delivery == nullptr) {
+  } else if (delivery == nullptr || delivery->attempt_id == kEarlyAttempt) {
     fields = {{"state", request.offset < window->next() ? "SETTLED" : "NOT_REACHED"}};
   } else if (delivery->pop_ms == 0) {
     fields = {{"state", "NOT_REACHED"}};

@@ -25,8 +25,25 @@ struct Lease {
   std::map<std::string, std::uint64_t, std::less<>> served{};
 };
 
+// A delivery that belongs to no receive any more says in its attempt id what has become of it. To
+// any release that is the id of a receive that is never repeated.
+inline constexpr std::uint64_t kReturnedAttempt = 1;  ///< its consumer has let go of it
+inline constexpr std::uint64_t kChangedAttempt = 2;   ///< that, or the consumer needs longer
+/// Acknowledged ahead of its turn. It is settled with those before it, unless one of them repeats.
+inline constexpr std::uint64_t kEarlyAttempt = 3;
+/// One before it has been repeated in order, so it must follow, whoever acknowledges it meanwhile.
+inline constexpr std::uint64_t kSupersededAttempt = 4;
+
 /// An unsettled message.
 struct Delivery {
+  /// Makes it visible, and takes it from its receive.
+  void detach(std::uint64_t outcome, std::int64_t now_ms) noexcept {
+    invisible_ms = 0;
+    due_ms = now_ms;
+    attempt_id = outcome;
+    lease = nullptr;
+  }
+
   std::int64_t pop_ms = 0;  ///< wall time, and what a handle must name; 0 = never delivered
   std::int64_t first_pop_ms = 0;
   std::int64_t invisible_ms = 0;  ///< from pop_ms on
