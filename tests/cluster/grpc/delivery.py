@@ -10,8 +10,10 @@ from tests.harness import HANG, Broker, NameServer, case, merged, remoting, wait
 from tests.harness import grpc_wire as wire
 from tests.harness.grpc_site import (
     ATTEMPT,
+    HALF,
     HANDLE,
     LARGE,
+    LITE,
     MIB,
     QUEUE,
     connect,
@@ -24,6 +26,7 @@ from tests.harness.grpc_site import (
 )
 from tests.harness.grpc_wire import Client, expect, message
 from tests.harness.guarded import done
+from tests.harness.lite_client import PARENT, put, with_lite
 from tests.harness.pair import EXPIRING, expire_all_but_the_last_segment
 from tests.harness.pop_client import STATE, Consumer, put_group, send, with_options
 
@@ -252,3 +255,62 @@ def fifo_queue(ctx):
         put_group(broker, group, consumeMessageOrderly=fifo)
         got = c.receive(name, group, lease=lease, more={2: {1: {2: name}, 2: 2, 4: {1: "broker-a"}}})
         assert sorted(m.number(3, QUEUE) for m in got) == queues
+
+
+@case("delivery/fifo-goes-back")
+def fifo_goes_back(ctx):
+    """What follows the first unacknowledged message comes again behind it, and new messages fill the batch."""
+    broker = lone(ctx)
+    c, name = connect(ctx, broker), topic(broker, "T", queues=1)
+    send(broker, range(6))
+    for group, lease in (("simple", False), ("push", True)):
+        put_group(broker, group, consumeMessageOrderly=True)
+        held = c.receive_all(name, group, 3, lease=lease)
+        expect(c.ack(group, *held[1:]))
+        expect(c.change(group, held[0], 0))
+        again = c.receive(name, group, wait=20, count=5, lease=lease)
+        assert [(int(m(4)), m(3, ATTEMPT)) for m in again] == [(0, 2), (1, 2), (2, 2), (3, 1), (4, 1)]
+
+
+@case("delivery/lite-in-any-broker-group")
+def lite_in_any_broker_group(ctx):
+    """A lite simple consumer names only the first broker group. It gets the lite topics of the other too: beside a
+    backlog, without waiting, and while it waits."""
+    namesrv, a, b = two_groups(ctx, with_lite())
+    c, name = connect(ctx, b), create(namesrv, [a, b], PARENT, "LITE", queues=1)
+    expect(c.next(c.consumer_settings(name, "g", wire.LITE_SIMPLE_CONSUMER)))
+    expect(c.call("SyncLiteSubscription", {2: {2: name}, 3: {2: "g"}, 4: ["near", "far"]}))
+
+    def acknowledged(messages):
+        for one in messages:
+            expect(c.ack("g", one))
+        return [(one(3, LITE).decode(), int(one(4))) for one in messages]
+
+    put(a, "near", *range(4))
+    put(b, "far", *range(4))
+    got = [pair for wait in (0, 0, 20, 20) for pair in acknowledged(c.receive(name, "g", wait=wait, count=2))]
+    assert sorted(got, key=lambda pair: pair[0]) == [(lite, n) for lite in ("far", "near") for n in range(4)]
+    assert {lite for lite, _ in got[:4]} == {"near", "far"}
+    for n, (broker, lite) in enumerate([(b, "far"), (b, "far"), (a, "near"), (a, "near")], 4):
+        for one in (a, b):
+            wait_parked(one, name, "g", 0)
+        waiting = c.start_receive(name, "g", wait=20)
+        wait_parked(broker, name, "g")
+        put(broker, lite, n)
+        assert acknowledged(c.received(waiting)) == [(lite, n)]
+
+    put(b, "far", 8)
+    [held] = c.receive_all(name, "g", 1)
+    without_lite_topic = {1: {2: "g"}, 2: held(1), 3: [{1: held(3, 3), 2: held(3, HANDLE)}]}
+    expect(c.call("AckMessage", without_lite_topic), 40013)
+    assert acknowledged([held]) == [("far", 8)]
+
+
+@case("delivery/commit-after-rollback")
+def commit_after_rollback(ctx):
+    """The producer is told that its message is not delivered."""
+    broker = lone(ctx)
+    c, name = connect(ctx, broker), topic(broker, "T", "TRANSACTION")
+    transaction = expect(c.send(name, system=HALF))(2, 3)
+    expect(c.end_transaction(name, transaction, commit=False))
+    expect(c.end_transaction(name, transaction), 40000, "rolled back")

@@ -82,6 +82,7 @@ class Client : public std::enable_shared_from_this<Client> {
   std::int64_t request_timeout_ms = 3000;
   std::int64_t called_ms = 0;     ///< its last call, in mono_ms()
   std::int64_t announced_ms = 0;  ///< its last heartbeat
+  std::size_t lite_turn = 0;      ///< among the broker groups, of a lite simple consumer
   bool finding_brokers = false;
   bool terminated = false;
   Leases leases{*this};

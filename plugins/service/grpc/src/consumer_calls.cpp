@@ -283,6 +283,7 @@ Detached pop_elsewhere(Context& context,
                        Caller caller,
                        pb::ReceiveMessageRequest request,
                        std::string broker_name,
+                       bool lite,
                        std::shared_ptr<Pops> pops) {
   request.mutable_message_queue()->mutable_broker()->set_name(broker_name);
   Charge held(caller.call->budget());
@@ -290,13 +291,28 @@ Detached pop_elsewhere(Context& context,
     co_return;
   }
   Exchange exchange = caller.ask(
-      broker_name, pop_request(*caller.client, request, poll_ms_of(caller, request), false));
+      broker_name, pop_request(*caller.client, request, poll_ms_of(caller, request), lite));
   pops->cancellers.push_back(exchange.canceller());
   const Command popped = co_await std::move(exchange);
   if (popped.code == proto::ResponseCode::kSuccess &&
       !deliver(context, caller, request, popped).failed()) {
     pops->delivered_elsewhere = true;
     caller.call->finish(GrpcStatus::kOk);
+  }
+}
+
+bool can_be_popped(const BrokerQueues& broker) noexcept {
+  return broker.has_master && broker.read_count > 0;
+}
+
+/// Other simple consumers name the broker groups in turn, but a lite one always names the first.
+void take_turn(Client& client, const Topic& topic, pb::ReceiveMessageRequest& request) {
+  for (std::size_t tries = 0; tries < topic.brokers.size(); ++tries) {
+    const BrokerQueues& broker = topic.brokers[client.lite_turn++ % topic.brokers.size()];
+    if (can_be_popped(broker)) {
+      request.mutable_message_queue()->mutable_broker()->set_name(broker.broker_name);
+      return;
+    }
   }
 }
 
@@ -308,15 +324,14 @@ Task<Command> pop_for(Context& context,
                       bool lite,
                       const std::shared_ptr<Pops>& pops) {
   const std::string& named = request.message_queue().broker().name();
-  if (!lite && !request.auto_renew() && topic.brokers.size() > 1 &&
-      poll_ms_of(caller, request) > 0) {
+  if (!request.auto_renew() && topic.brokers.size() > 1 && poll_ms_of(caller, request) > 0) {
     Command at_once = co_await caller.ask(named, pop_request(*caller.client, request, 0, lite));
     if (at_once.code != proto::ResponseCode::kPollingTimeout || caller.client->terminated) {
       co_return at_once;
     }
     for (const BrokerQueues& broker : topic.brokers) {
-      if (broker.broker_name != named && broker.has_master && broker.read_count > 0) {
-        pop_elsewhere(context, caller, request, broker.broker_name, pops);
+      if (broker.broker_name != named && can_be_popped(broker)) {
+        pop_elsewhere(context, caller, request, broker.broker_name, lite, pops);
       }
     }
   }
@@ -387,6 +402,9 @@ Task<Status> receive_message(Context& context,
   }
   if (client.terminated) {
     co_return Status{pb::BAD_REQUEST, "the client has announced its termination"};
+  }
+  if (lite && !request.auto_renew()) {
+    take_turn(client, *topic, request);
   }
   const auto pops = std::make_shared<Pops>();
   const Command popped = co_await pop_for(context, caller, request, *topic, lite, pops);
