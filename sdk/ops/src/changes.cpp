@@ -3,6 +3,7 @@
 
 #include "tenon/base/text.h"
 #include "tenon/ops/drain.h"
+#include "tenon/ops/lite_topics.h"
 #include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
 #include "tenon/proto/json.h"
@@ -603,6 +604,9 @@ Result<Plan> plan_group(const Cluster& cluster,
     if (AttributeEdits edits = differences.edit(attributes, change.attributes); !edits.empty()) {
       edits.insert(attributes.begin(), attributes.end());
       c.extra["attributes"] = edits_json(edits);
+    }
+    if (!fifo && has_lite_attribute(attributes)) {
+      warn_once(plan, lite_order_warning(group));
     }
     plan.add(
         broker,

@@ -75,6 +75,18 @@ Error lite_on_several_brokers(const OffsetChange& change) {
 
 }  // namespace
 
+bool has_lite_attribute(const Attributes& attributes) {
+  return std::ranges::any_of(attributes,
+                             [](const auto& one) { return one.first.starts_with("lite."); });
+}
+
+std::string lite_order_warning(const std::string& group) {
+  return fmt::format(
+      "it is not FIFO, so its push consumers work on the messages of a lite topic in any order; "
+      "tenon group set {} --fifo keeps the order",
+      group);
+}
+
 Result<LitePage> lite_topics(Cluster& cluster, const LiteQuery& query) {
   if (query.waiting && query.group.empty()) {
     return Error{Errc::kInvalid, "waiting needs a consumer group"};

@@ -307,6 +307,23 @@ def waking(ctx):
         assert numbers(got) == [expected]
 
 
+@case("goes-back")
+def goes_back(ctx):
+    """A lite topic goes on from its first unacknowledged message, as a FIFO queue does."""
+    broker = lite_broker(ctx)
+    c = Subscriber(broker, "x")
+    put(broker, "x", *range(5))
+    held = c.take(3)
+    c.ack(*held[1:])
+    waiting = c.start(4, poll=POLL)
+    c.wait_parked(1)
+    c.change(held[0])
+    again = c.finish(waiting)
+    assert numbers(again) == [0, 1, 2, 3]
+    c.ack(*reversed(again))
+    c.gets(4)
+
+
 @case("wildcard-and-exclusive")
 def wildcard_and_exclusive(ctx):
     """The attributes lite.sub.* of a consumer group."""
@@ -442,6 +459,24 @@ def tool_and_http(ctx):
     succeeds(run("lite delete Chats a"))
     web.v1("lite-topics/delete", topic=PARENT, lite_topics=["nobodys"])
     assert on_disk(web.broker) == {"b"}
+
+
+@case("tool-warns-of-any-order")
+def tool_warns_of_any_order(ctx):
+    """Of a consumer group that reads lite topics and is not FIFO, and not of the manual's."""
+    namesrv, _, _ = routed_broker(ctx)
+
+    def warns(line):
+        done = tool("--namesrv", namesrv, *line.split())
+        return "--fifo keeps the order" in succeeds(done) + done.stderr
+
+    page = Path(harness.cluster.ROOT, "docs", "lite-topics.md").read_text()
+    assert not warns(re.search("^tenon (group set .*)", page, re.M)[1])
+    assert warns("group set agents --no-fifo --dry-run") and warns("group set agents --no-fifo")
+    assert warns("lite list Chats --group G") and not warns("lite list Chats")
+    assert not warns("group set G --retries 3") and not warns("group show G")
+    assert warns("group set G --attribute lite.sub.model=Shared") and warns("group show G")
+    assert not any(warns(line) for line in ("group set G --fifo", "group show G", "lite list Chats --group G"))
 
 
 @case("console")

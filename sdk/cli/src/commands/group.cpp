@@ -5,6 +5,7 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/ops/listing.h"
+#include "tenon/ops/lite_topics.h"
 #include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
 
@@ -137,17 +138,28 @@ void show_text(const std::string& name, const ops::GroupStatus& status) {
 }
 
 /// Says nothing if the account may not read the settings.
-void note_where_stopped(ops::Cluster brokers, const std::string& name) {
+void note_settings(ops::Cluster brokers, const std::string& name) {
   const auto tables = ops::group_tables(brokers);
   if (tables.has_error()) {
     return;
   }
+  bool unordered_lite = false;
   for (const auto& [broker, table] : tables.value()) {
     const auto found = table.groups.find(name);
-    if (found != table.groups.end() && !found->second.consume_enable) {
+    if (found == table.groups.end()) {
+      continue;
+    }
+    const proto::SubscriptionGroupConfig& config = found->second;
+    if (!ops::is_fifo(config) && ops::has_lite_attribute(ops::attributes_in(config.extra))) {
+      unordered_lite = true;
+    }
+    if (!config.consume_enable) {
       print_note(escape_controls(fmt::format(
           "consuming is off on {}; tenon group set {} --consume turns it on", broker, name)));
     }
+  }
+  if (unordered_lite) {
+    print_note(escape_controls(ops::lite_order_warning(name)));
   }
 }
 
@@ -157,7 +169,7 @@ int show_group(const Context& context, const GroupOptions& o) {
   const ops::GroupStatus status = must(ops::group_status(brokers, o.name));
   if (!status.online && status.queues.empty()) {
     must(brokers.demand_all());
-    note_where_stopped(brokers, o.name);
+    note_settings(brokers, o.name);
     return failed(context,
                   fmt::format("consumer group {} is not online and has no offsets", o.name));
   }
@@ -168,7 +180,7 @@ int show_group(const Context& context, const GroupOptions& o) {
     print_line(json.end_object().text());
   } else {
     show_text(o.name, status);
-    note_where_stopped(brokers, o.name);
+    note_settings(brokers, o.name);
   }
   return report_missing(context, brokers);
 }
@@ -208,6 +220,9 @@ int set_group(const Context& context, const GroupOptions& o) {
   }
   if (o.change.attributes.contains(ops::kReserveTopicKey)) {
     print_some_notes(plan.warnings);
+  } else if (const std::string warning = ops::lite_order_warning(o.name);
+             std::ranges::count(plan.warnings, warning) > 0) {
+    print_note(escape_controls(warning));
   }
   return print_line(context.json ? Json().begin_object().field("group", o.name).end_object().text()
                                  : fmt::format("consumer group {} set in cluster {}",

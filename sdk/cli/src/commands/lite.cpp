@@ -3,7 +3,9 @@
 #include "commands/changes.h"
 #include "report/table.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/ops/lite_topics.h"
+#include "tenon/ops/status.h"
 
 #include <fmt/format.h>
 
@@ -34,6 +36,20 @@ std::string lite_table(const ops::LiteQuery& query, const ops::LitePage& page) {
                      page.next.empty() ? "" : "; go on with --from=" + page.next);
 }
 
+/// Says nothing if the account may not read the settings.
+void note_if_unordered(ops::Cluster brokers, const std::string& group) {
+  const auto tables = ops::group_tables(brokers);
+  if (tables.has_error()) {
+    return;
+  }
+  for (const auto& [broker, table] : tables.value()) {
+    const auto found = table.groups.find(group);
+    if (found != table.groups.end() && !ops::is_fifo(found->second)) {
+      return print_note(escape_controls(ops::lite_order_warning(group)));
+    }
+  }
+}
+
 int list_lite_topics(const Context& context, const LiteCommand& o) {
   Cluster cluster(connect(context).value(), context.access);
   ops::Cluster brokers = cluster.brokers_of_topic(o.query.topic, o.cluster);
@@ -42,6 +58,9 @@ int list_lite_topics(const Context& context, const LiteCommand& o) {
   ops::write_lite_page(json.begin_object().writer(), o.query, page);
   ops::write_missing(json.writer(), brokers);
   print_line(context.json ? json.end_object().text() : lite_table(o.query, page));
+  if (!o.query.group.empty()) {
+    note_if_unordered(brokers, o.query.group);
+  }
   return report_missing(context, brokers);
 }
 

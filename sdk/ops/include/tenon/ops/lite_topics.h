@@ -46,6 +46,11 @@ Result<Plan> plan_lite_deletion(Cluster& cluster,
                                 const std::string& topic,
                                 const std::vector<std::string>& names);
 
+/// Whether a consumer group has one that only readers of lite topics need.
+bool has_lite_attribute(const Attributes& attributes);
+/// For a consumer group that reads lite topics and is not FIFO.
+std::string lite_order_warning(const std::string& group);
+
 /// Whether a broker says that the consumer group reads the topic through its lite topics.
 bool reads_lite_topics(const Cluster& cluster,
                        const std::string& broker,
