@@ -2,6 +2,7 @@
 they are right."""
 
 import functools
+import itertools
 import os
 import re
 import subprocess
@@ -9,7 +10,8 @@ import sys
 import time
 from pathlib import Path
 
-from tests.harness import cluster, remoting
+from tests.harness import cluster, remoting, tool
+from tests.harness.pair import succeeds
 from tests.harness.runner import FULL, case
 from tests.interop.lib import balancer, grpc_driver, grpc_sites
 from tests.interop.lib.grpc_driver import LANGUAGES, Driver
@@ -22,11 +24,12 @@ from tests.interop.lib.grpc_scenarios import (
     SECURED,
     Stage,
     eventually,
+    texts,
 )
 
-BEYOND_THE_PROXY = ("lite_simple_consumer",)  # a type of client that 5.5.0 does not know
-# Priorities order what one broker group holds. Python's lite simple consumer polls only the first one of a route.
-OF_ONE_BROKER_GROUP = ("priority", "lite_simple_consumer")
+# A type of client that 5.5.0 does not know, and a failure that it does not report.
+BEYOND_THE_PROXY = ("lite_simple_consumer", "commit_after_rollback")
+OF_ONE_BROKER_GROUP = ("priority",)  # priorities order what one broker group holds
 ONLY = os.environ.get("TENON_SCENARIOS", "").split()  # names of scenarios and of languages, to try a few
 
 
@@ -241,6 +244,59 @@ def first_message(ctx, language):
 
 
 of_each_language("grpc-first-message", first_message)
+
+
+def lite_recipe(ctx, language, faults):
+    """The commands of docs/lite-topics.md keep order with a slow listener and a failing one. The faults are a killed
+    application and a killed leader."""
+    site = grpc_sites.tenon_raft(ctx) if faults else grpc_sites.tenon(ctx)
+    if language == "node":  # it takes one address, so not the leader's
+        site.endpoints = site.endpoints.split(";")[-1]
+    page = Path(cluster.ROOT, "docs", "lite-topics.md").read_text()
+    with remoting.Client(site.namesrv) as c:
+        cluster.wait_for("the broker is registered", lambda: c.route("TBW102"))
+        for line in re.findall("^tenon ((?:topic create|group set) .*)", page, re.M):
+            succeeds(tool("--namesrv", site.namesrv, *line.split()))
+        cluster.wait_for("the parent has a route", lambda: c.route("Chats"))
+    producer = driver_for(ctx, language, site).open("producer", site.endpoints, "Chats")
+
+    def start_application():
+        driver = driver_for(ctx, language, site)
+        consumer = driver.open("lite-push", site.endpoints, "Chats", "agents")
+        eventually(lambda: consumer.subscribe("c"))
+        return driver, consumer
+
+    def send(text, **properties):
+        eventually(lambda: producer.send(text, lite="c", properties=properties))
+
+    send("slow", hold="3")
+    send("failing", failures="1")
+    send("last")
+    driver, consumer = start_application()
+    shown = consumer.wait_shown("slow", "failing", "failing", "last")
+    assert texts(shown) == ["slow", "failing", "failing", "last"] and shown[1].at - shown[0].at > 1, shown
+    if not faults:
+        return
+    send("held", hold="5")
+    send("behind")
+    consumer.wait_shown("held")
+    driver.kill()
+    _, heir = start_application()
+    cluster.wait_for("the heir goes on", lambda: "behind" in texts(heir.shown), 3 * cluster.PATIENCE)
+    send("before", hold="5")
+    heir.wait_shown("before")
+    site.group[site.group.leader()].kill()
+    send("after")
+    cluster.wait_for("it goes on after the fail-over", lambda: "after" in texts(heir.shown), 3 * cluster.PATIENCE)
+    wanted, got = ["held", "behind", "before", "after"], texts(heir.shown)
+    assert [text for text, _ in itertools.groupby(got)] == wanted, got
+
+
+for _language in ("java", "python", "node"):
+    for _name, _faults in (("grpc-lite-recipe", False), ("grpc-lite-recipe-faults", True)):
+        case(f"{_name}/{_language}", full=_faults or _language != "python", waits=_faults)(
+            functools.wraps(lite_recipe)(functools.partial(lite_recipe, language=_language, faults=_faults))
+        )
 
 
 def isolated_case(name):

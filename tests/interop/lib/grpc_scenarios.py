@@ -8,6 +8,7 @@ import re
 import time
 import traceback
 
+from tests.harness import remoting
 from tests.harness.cluster import PATIENCE, wait_for
 from tests.harness.secured import APPLICATION
 from tests.interop.lib import messages
@@ -263,6 +264,22 @@ def fifo_simple(s):
 
 
 @scenario()
+def fifo_goes_back(s):
+    """What follows the first unacknowledged message comes again behind it, with new messages."""
+    topic = s.topic("FIFO")
+    producer = s.open("producer", topic)
+    for i in range(4):
+        producer.send(str(i), group="order-1")
+    wait_for("all are in their queue", lambda: sum(map(len, s.site.stored(topic))) == 4)
+    consumer = s.open("simple", topic, s.group(fifo=True))
+    first, *others = consumer.take(3)
+    for message in others:
+        consumer.ack(message)
+    consumer.change(first, 1)
+    expect(texts(wait_for("the repetition", consumer.receive)), list("0123"))
+
+
+@scenario()
 def fifo_push(s):
     """The order of each message group holds with two members."""
     topic, group = s.topic("FIFO"), s.group(fifo=True)
@@ -358,6 +375,21 @@ def orphaned_transactions(s):
 
 
 @scenario("java", "python", "node")
+def commit_after_rollback(s):
+    """A transaction outlasts a check-back that answers with a rollback. Its commit fails, which Go only logs."""
+    producer = s.open("producer", s.topic("TRANSACTION"))
+    sent = producer.send("slow", half=True, properties={"verdict": "ROLLBACK"})
+
+    def rolled_back(master):
+        with remoting.Client(master) as c:
+            halves, ops = (c.read_queue(f"RMQ_SYS_TRANS_{name}_TOPIC", 0) for name in ("HALF", "OP_HALF"))
+        return {r.offset for r in halves if r.props["UNIQ_KEY"] == sent["id"]} & {int(r.body) for r in ops}
+
+    wait_for("the rollback", lambda: any(map(rolled_back, s.site.masters)), every=0.5)
+    refused("rolled back", lambda: producer.commit(sent))
+
+
+@scenario("java", "python", "node")
 def priority(s):
     """The highest first; a priority beyond the queues counts as the highest."""
     topic = s.topic("PRIORITY", queues=5)
@@ -395,15 +427,20 @@ def lite_topics(s):
 
 @scenario("python")
 def lite_simple_consumer(s):
+    """It gets the lite topics of every broker group, each in order."""
     parent = s.topic("LITE")
     producer, consumer = (
         s.open("producer", parent),
         s.open("lite-simple", parent, s.group(fifo=True, lite_parent=parent)),
     )
-    eventually(lambda: consumer.subscribe("red"))
-    for i, lite in itertools.product(range(3), ("blue", "red")):
+    wanted = "abcdef"
+    for lite in wanted:
+        eventually(lambda lite=lite: consumer.subscribe(lite))
+    for i, lite in itertools.product(range(3), ("nobody", *wanted)):
         producer.send(str(i), lite=lite)
-    expect([(m.text, m.lite) for m in consumer.take(3, ack=True)], [(text, "red") for text in "012"])
+    assert all({r.props["__LITE_TOPIC"] for r in records} & set(wanted) for records in s.site.stored(parent))
+    got = sorted(consumer.take(18, ack=True), key=lambda m: m.lite)
+    expect([(m.lite, m.text) for m in got], list(itertools.product(wanted, "012")))
 
 
 @scenario()

@@ -116,7 +116,7 @@ def answer(call):
         "receive": lambda: [describe(message) for message in client.receive(call["count"], call["seconds"]) or ()],
         "ack": lambda: client.ack(received[call["receipt"]]),
         "change": lambda: client.change_invisible_duration(received[call["receipt"]], call["seconds"]),
-        "subscribe": lambda: client.subscribe_lite(call["lite"]),
+        "subscribe": lambda: client.subscribe_lite(call["lite"]) or client.subscribe_lite_all(),
         "unsubscribe": lambda: client.unsubscribe_lite(call["lite"]),
     }[call["op"]]
     try:
