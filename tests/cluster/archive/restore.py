@@ -14,13 +14,26 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 from tests import harness
 from tests.harness import Broker, case, remoting, wait_for
-from tests.harness.archive_site import DELETE_TOPIC, LONG, Bucket, expire, lone, read, report, restart, roll, set_topic
+from tests.harness.archive_site import (
+    CLEAN_LOG,
+    DELETE_TOPIC,
+    LONG,
+    Bucket,
+    expire,
+    log_min,
+    lone,
+    read,
+    report,
+    restart,
+    roll,
+    set_topic,
+)
 from tests.harness.audit import segment_path
 from tests.harness.pair import TOPIC, fails, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.web import done
 
-NOT_FOUND, OFFSET_MOVED = 19, 21
+COMMIT, NOT_FOUND, OFFSET_MOVED = 15, 19, 21
 
 
 def fill(broker, prefix, count):
@@ -214,6 +227,23 @@ def ahead_late(ctx):
         restart(master)
 
     ahead(ctx, lambda bucket: restored(ctx, bucket).start(), meanwhile)
+
+
+@case("a-consumer-that-was-ahead/with-a-cold-cache")
+def ahead_cold(ctx):
+    """Its group has committed the end. The topic is archived only after the crash, so the broker has to search for
+    that end, among messages that it would have to download."""
+    broker, _ = lone(ctx, "", queues=1)
+    fill(broker, "kept", 20)
+    done(broker.call(COMMIT, {"consumerGroup": "Ahead", "topic": TOPIC, "queueId": 0, "commitOffset": 20}))
+    end = roll(broker)
+    restart(broker)
+    broker.kill()
+    new = fill(broker.start(), "new", 60)
+    done(set_topic(broker, LONG, queues=1))
+    wait_for("the segment expires", lambda: broker.call(CLEAN_LOG).code == 0 and log_min(broker) >= end, every=0.1)
+    restart(broker)
+    assert Consumer("Ahead", 50).read(broker) == new
 
 
 @case("a-read-waits-for-the-first-catalog")

@@ -67,14 +67,14 @@ std::int64_t Breaks::end_at(std::int64_t cut) const {
   if (const std::int64_t noted = cuts_.at(cut).end; noted >= 0) {
     return noted;
   }
-  // What would have to be loaded has left the local log, which still has the cut.
-  host::ReadScope no_waiting(host::ReadScope::Parks::kEverybody);
   const tenon_queue_bounds bounds = log_.bounds(queue_);
   const std::uint64_t log_end = log_.log_bounds().end;
   const auto is_before = [&](std::int64_t offset) {
+    // What would have to be loaded, or has just expired, has left the log that still has the cut.
+    host::ReadScope no_waiting(host::ReadScope::Parks::kEverybody);
     record::QueueSlice slice;
     if (!record::read_entries(log_, queue_, offset, slice)) {
-      return std::exchange(no_waiting.load, nullptr) != nullptr;
+      return no_waiting.load != nullptr || offset < log_.bounds(queue_).min_offset;
     }
     return std::cmp_less(slice.entries[0].phys, cut) || slice.entries[0].phys >= log_end;
   };

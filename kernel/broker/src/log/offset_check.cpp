@@ -114,7 +114,12 @@ void OffsetCheck::note_cut() {
 
 /// Once the log has lost the place of a cut, a queue's end there cannot be found without a download.
 void OffsetCheck::note_ends(Offsets::Keep keep) {
-  if (offsets_.notes(Note::kCuts, {}).empty()) {
+  const auto is_dispatched = [this](const auto& cut) {
+    return log_.wait_dispatched(static_cast<std::uint64_t>(cut.second), log_.tenure(), {})
+        .has_value();
+  };
+  if (const auto all = offsets_.notes(Note::kCuts, {});
+      all.empty() || !std::ranges::all_of(all, is_dispatched)) {
     return;
   }
   std::set<std::tuple<std::string, std::string, std::int32_t>> noted;
