@@ -218,7 +218,8 @@ void warn_if_producers_choose(Cluster& cluster,
 }
 
 /// @param c  what another broker has, or the defaults; is changed
-void plan_topic_creation(const std::string& broker,
+void plan_topic_creation(const Cluster& cluster,
+                         const std::string& broker,
                          proto::TopicConfig& c,
                          const TopicChange& change,
                          Plan& plan) {
@@ -237,6 +238,7 @@ void plan_topic_creation(const std::string& broker,
       edits.erase(kQueueChoiceKey);  // the broker gives it if all its nodes can
     }
   }
+  warn_of_followers(cluster, broker, c.name, edits, plan);
   plan.add(broker,
            fmt::format("create it with {}, permission {}{}",
                        counted(c.write_queue_count, "queue"),
@@ -282,7 +284,15 @@ Result<> plan_topic_update(const Cluster& cluster,
       !inherited_attributes(has).contains(kQueueChoiceKey)) {
     warn_once(
         plan,
-        "keys stay in their queues in this compacted topic, so the added queues get no messages");
+        "within a broker group, keys stay in their queues in this compacted topic, so the added "
+        "queues get no messages");
+  }
+  if (c.write_queue_count != has.write_queue_count && is_compacted(has) &&
+      cluster.brokers().size() > 1) {
+    warn_once(plan,
+              "with another number of queues, keys move to other broker groups, and their old "
+              "values stay behind");
+    plan.expires = true;
   }
   const bool batches = attributes[kQueueTypeKey] == "BatchCQ";
   if (keeps_batches(has) && (!batches || change.keep_batches == false)) {
@@ -498,7 +508,7 @@ Result<TopicPlan> plan_topic(const Cluster& cluster,
   for (const std::string& broker : present_brokers(cluster)) {
     if (const auto [entry, added] = configs.try_emplace(broker, like); added) {
       spreads = true;
-      plan_topic_creation(broker, entry->second, change, plan);
+      plan_topic_creation(cluster, broker, entry->second, change, plan);
     } else {
       TENON_TRY(plan_topic_update(cluster, broker, entry->second, change, plan));
     }

@@ -259,6 +259,21 @@ void warn_of_expiry(const Cluster& cluster,
   }
 }
 
+void warn_of_followers(const Cluster& cluster,
+                       const std::string& broker,
+                       const std::string& topic,
+                       const AttributeEdits& edits,
+                       Plan& plan) {
+  if (!edits.contains(kReserveTimeKey) && !edits.contains(kReserveSizeKey)) {
+    return;
+  }
+  if (const auto now = retention_on(cluster, broker, {.name = topic})) {
+    for (const std::string& follower : now.value().followers) {
+      warn_of_expiry(cluster, broker, {.name = follower}, edits, plan);
+    }
+  }
+}
+
 Result<> check_following(Cluster& cluster,
                          const std::string& group,
                          const std::string& topic,

@@ -120,7 +120,8 @@ def more_queues(ctx):
     (a, b), run = with_tool(ctx, ("broker-a", "broker-b"))
     assert PRODUCERS_CHOOSE not in run("topic", "create", TOPIC, "--compact", "--queues", 2)
     done(set_topic(a, "", queues=8))  # as mqadmin does unless it is given a number
-    assert "get no messages" in run("topic", "create", TOPIC, "--queues", 8)
+    told = run("topic", "create", TOPIC, "--queues", 8)
+    assert "get no messages" in told and "keys move to other broker groups" in told, told
     client = connect(ctx, b)
     expect(client.call("SendMessage", {1: [message(TOPIC, system={KEYS: key}) for key in "abcdefgh"]}))
     assert places(a, 8) == {"d": {0}, "h": {0}, "a": {1}, "e": {1}}

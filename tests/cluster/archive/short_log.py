@@ -332,6 +332,8 @@ def stop_following(ctx):
     file = Path(ctx.temp("definitions")) / "brief.toml"
     file.write_text(f'[consumer_groups.{GROUP}]\nattributes = {{ "reserve.topic" = "Brief" }}\n')
     wait_for("a warning of what would expire", lambda: LETTERS in site("apply", file, "--dry-run"), every=0.3)
+    site("topic", "delete", TOPIC)
+    assert LETTERS in site("topic", "create", TOPIC, "--retention", "1s", "--dry-run")
     fails_with(change_group(site.broker, {"-reserve.topic": ""}), f"tenon topic create {LETTERS} --retention")
     site("topic", "create", LETTERS, "--retention", "400d")
     ok(change_group(site.broker, {"-reserve.topic": ""}))

@@ -263,6 +263,8 @@ def far_key(ctx):
     for more, bodies in (((), "149 70 0"), (("--since", middle), "149 70"), (("--until", middle), "70 0")):
         succeeds(ran := query_key(namesrv, *more))
         assert ran.stdout.split() == bodies.split(), (more, ran.stdout.split())
+    capped = harness.tool("--namesrv", namesrv.address, "query", "key", TOPIC, "other", "--lines", "--max", 100)
+    assert len(capped.stdout.split()) == 64 and "query.query_max" in capped.stderr, capped.stderr
 
 
 @case("a-key-query/is-whole-or-fails")

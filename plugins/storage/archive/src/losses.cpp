@@ -53,7 +53,10 @@ Result<Loaded> Losses::load(const Object& object,
     return loaded;
   }
   if (!context_.options.skip_damaged) {
-    loaded.error().detail += "; if it is lost, copy it back or set the option skip_damaged";
+    loaded.error().detail +=
+        "; check that the archive is mounted; if the object is lost, copy it back, or restart with "
+        "the "
+        "option skip_damaged";
     return loaded;
   }
   TENON_TRY(check_that_it_counts(object));

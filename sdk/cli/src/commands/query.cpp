@@ -84,6 +84,7 @@ sdk::Result<std::vector<sdk::MessageView>> stored_with_key(Cluster& cluster,
 }
 
 int query_key(const Context& context, const QueryCommand& o) {
+  constexpr int kUsualQueryMax = 64;
   Cluster cluster(connect(context).value(), context.access);
   const auto stored = stored_with_key(cluster, o);
   if (!stored && !stored.error().is(sdk::Errc::kNotFound)) {
@@ -102,6 +103,10 @@ int query_key(const Context& context, const QueryCommand& o) {
     return traceable
                ? failed(context, "no message with this key is stored or waits; see tenon trace")
                : failed(context, stored.error());
+  }
+  if (stored && std::ssize(*stored) >= kUsualQueryMax && std::ssize(*stored) < o.max) {
+    print_note(
+        "there may be older ones, as each broker returns at most its query.query_max; see --until");
   }
   for (const sdk::MessageView& message : stored ? *stored : std::vector<sdk::MessageView>()) {
     found.emplace_back(copy_message(message), "");

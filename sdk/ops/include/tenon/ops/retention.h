@@ -57,6 +57,12 @@ void warn_of_expiry(const Cluster& cluster,
                     const proto::TopicConfig& has,
                     const AttributeEdits& edits,
                     Plan& plan);
+/// The same for a new topic, which retries and dead letters may follow from an earlier one of its name.
+void warn_of_followers(const Cluster& cluster,
+                       const std::string& broker,
+                       const std::string& topic,
+                       const AttributeEdits& edits,
+                       Plan& plan);
 
 /// Of a consumer group: the topic whose retention its retries and dead letters have.
 inline constexpr const char* kReserveTopicKey = "reserve.topic";
