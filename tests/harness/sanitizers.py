@@ -17,7 +17,7 @@ OPTIONS = {
     # Shims are preloaded. The runtime guesses the size of a plug-in's thread-local storage, and may then crash on it.
     "ASAN_OPTIONS": "verify_asan_link_order=0:intercept_tls_get_addr=0",
     "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1:halt_on_error=1",
-    "TSAN_OPTIONS": "second_deadlock_stack=1",
+    "TSAN_OPTIONS": f"second_deadlock_stack=1:suppressions={os.path.dirname(os.path.abspath(__file__))}/tsan.supp",
 }
 left_out = set()
 
