@@ -12,6 +12,7 @@ tenon_library(sdk_static LAYER 4
     src/c/c_consumer.cpp
     src/c/c_hooks.cpp
     src/c/c_message.cpp
+    src/c/c_monitor.cpp
     src/c/c_producer.cpp
     src/c/c_pull.cpp
     src/c/c_send.cpp
@@ -22,6 +23,7 @@ tenon_library(sdk_static LAYER 4
     src/client/client_config.cpp
     src/client/client_core.cpp
     src/client/credentials.cpp
+    src/client/events.cpp
     src/client/hooked_rpc.cpp
     src/client/identity.cpp
     src/client/name_server_url.cpp
@@ -33,6 +35,7 @@ tenon_library(sdk_static LAYER 4
     src/client/serial_worker.cpp
     src/client/server_requests.cpp
     src/client/signing_rpc.cpp
+    src/client/statistics.cpp
     src/client/topic_info.cpp
     src/client/trace.cpp
     src/consumer/consume.cpp
@@ -45,6 +48,7 @@ tenon_library(sdk_static LAYER 4
     src/consumer/process_queue.cpp
     src/consumer/pull_consumer.cpp
     src/consumer/pull_loop.cpp
+    src/consumer/offsets.cpp
     src/consumer/push_consumer.cpp
     src/consumer/rebalance.cpp
     src/message/message_text.cpp
@@ -79,6 +83,7 @@ tenon_library(sdk_static LAYER 4
     include/tenon/client.h
     include/tenon/client_admin.h
     include/tenon/client_hooks.h
+    include/tenon/client_monitor.h
     include/tenon/client_pop.h
     include/tenon/client_pull.h
     include/tenon/client_push.h
@@ -88,6 +93,7 @@ tenon_library(sdk_static LAYER 4
     include/tenon/sdk/admin.h
     include/tenon/sdk/client.h
     include/tenon/sdk/credentials.h
+    include/tenon/sdk/events.h
     include/tenon/sdk/export.h
     include/tenon/sdk/function.h
     include/tenon/sdk/hooks.h
@@ -97,6 +103,7 @@ tenon_library(sdk_static LAYER 4
     include/tenon/sdk/pull_consumer.h
     include/tenon/sdk/push_consumer.h
     include/tenon/sdk/result.h
+    include/tenon/sdk/statistics.h
     include/tenon/sdk/task.h
     include/tenon/sdk/tls.h
     include/tenon/sdk/transaction.h)

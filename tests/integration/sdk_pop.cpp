@@ -275,7 +275,7 @@ void from_c(const Setup& s) {
   client_options.config_file = s.config.empty() ? nullptr : s.config.c_str();
   const tenon_subscription wanted{scene.topic.c_str(), nullptr, 0, 0};
   const tenon_pop_options options{
-      sizeof options, scene.group.c_str(), &wanted, 1, 3'600'000, TENON_START_FIRST, 0};
+      sizeof options, scene.group.c_str(), &wanted, 1, 3'600'000, TENON_START_FIRST, 0, nullptr};
   tenon_client* client = nullptr;
   tenon_pop* pop = nullptr;
   if (tenon_client_connect(&client_options, &client) != 0 ||

@@ -258,6 +258,13 @@ TENON_CLIENT_API const char* tenon_delivery_broker(const tenon_delivery* d,
 TENON_CLIENT_API const char* tenon_delivery_property(const tenon_delivery* d,
                                                      const char* name,
                                                      size_t* length) TENON_CLIENT_NOTHROW;
+/* The texts are not terminated by a zero byte. */
+typedef void (*tenon_property_fn)(
+    void* arg, const char* name, size_t name_length, const char* value, size_t value_length);
+/* Calls `each` for every property, those of the system included. */
+TENON_CLIENT_API int32_t tenon_delivery_properties(const tenon_delivery* d,
+                                                   tenon_property_fn each,
+                                                   void* arg) TENON_CLIENT_NOTHROW;
 /* The id of the sender's receipt, with a zero byte. @return its length, also if `room` bytes are not enough */
 TENON_CLIENT_API size_t tenon_delivery_id(const tenon_delivery* d,
                                           char* out,
@@ -288,10 +295,12 @@ typedef struct tenon_subscription {
   int32_t reserved;       /* 0 */
 } tenon_subscription;
 
+/* Where a queue without a committed offset starts. RocketMQ 4 brokers treat _TIME and _END as they do _LAST. */
 typedef enum tenon_start {
-  TENON_START_LAST = 0,
+  TENON_START_LAST = 0, /* at the beginning while the broker has the first message, else the end */
   TENON_START_FIRST = 1,
-  TENON_START_TIME = 2
+  TENON_START_TIME = 2,
+  TENON_START_END = 3 /* exactly at the end that it has when the consumer is opened */
 } tenon_start;
 
 #ifdef __cplusplus
@@ -300,6 +309,7 @@ typedef enum tenon_start {
 
 #include "tenon/client_admin.h"
 #include "tenon/client_hooks.h"
+#include "tenon/client_monitor.h"
 #include "tenon/client_pop.h"
 #include "tenon/client_pull.h"
 #include "tenon/client_push.h"

@@ -31,6 +31,9 @@ typedef struct tenon_send_attempt {
   int64_t cost_ms; /* after: since this attempt began */
 } tenon_send_attempt;
 
+/* Adds a property to a message, unless it has one of that name. Both texts are copied. */
+typedef void (*tenon_add_property_fn)(void* to, const char* name, const char* value);
+
 /* `check` and the first `before` are called on the sending thread, everything else there or on a thread of the client: they
  * must be quick and must not block. */
 typedef struct tenon_send_hook {
@@ -46,6 +49,8 @@ typedef struct tenon_send_hook {
                 const tenon_send_attempt* attempt,
                 int32_t code,
                 const tenon_receipt* receipt);
+  /* Once for each message, on the sending thread and before `check`. May call add(to, name, value), as for a trace context. */
+  void (*properties)(void* arg, const tenon_message* message, tenon_add_property_fn add, void* to);
 } tenon_send_hook;
 
 typedef enum tenon_consume_outcome {
@@ -55,7 +60,7 @@ typedef enum tenon_consume_outcome {
   TENON_CONSUME_FAILED = 3     /* all of it comes again */
 } tenon_consume_outcome;
 
-/* One call of the listener; of a pull consumer, one poll that returned something. */
+/* One call of the listener; of a pull consumer, one poll that returned something; of a POP consumer, one message. */
 typedef struct tenon_consume_call {
   size_t size;
   const char* group;
@@ -73,7 +78,7 @@ typedef struct tenon_consume_hook {
   void* arg; /* first argument of all */
   /* 0: the listener does not get the message, it counts as done. On a thread of the client: must be quick. */
   int32_t (*wants)(void* arg, const tenon_delivery* message);
-  /* On the listener's thread, or that of tenon_pull_poll(). */
+  /* On the listener's thread, or that of tenon_pull_poll() or tenon_pop_receive(). */
   void (*before)(void* arg, const tenon_consume_call* call);
   void (*after)(void* arg, const tenon_consume_call* call);
 } tenon_consume_hook;

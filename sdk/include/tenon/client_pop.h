@@ -20,6 +20,7 @@ typedef struct tenon_pop_options {
   int64_t invisible_ms; /* the group does not get a received message again for so long; 0: 30000 */
   int32_t start;        /* TENON_START_LAST or TENON_START_FIRST: where a new group starts */
   int32_t fifo; /* 1: a queue delivers nothing while earlier messages of it are unacknowledged */
+  const struct tenon_consume_hook* hook; /* sees every received message; NULL: nobody */
 } tenon_pop_options;
 
 TENON_CLIENT_API int32_t tenon_pop_open(tenon_client* client,

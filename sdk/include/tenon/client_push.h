@@ -46,7 +46,7 @@ typedef struct tenon_consumer_options {
   int32_t start;                 /* tenon_start: where a queue without a committed offset starts */
   int32_t broadcasting;          /* 1: each message to every member */
   int32_t orderly;               /* 1: messages of a queue one after another in their order */
-  int32_t max_attempts;          /* 0: 16; -1: endless, orderly only */
+  int32_t max_attempts;          /* then it is a dead letter; 0: 16; -1: endless, orderly only */
   uint32_t threads;              /* 0: 20 */
   uint32_t batch_max;            /* messages per call; 0: 1 */
   uint32_t pull_batch;           /* 0: 256 */
@@ -85,7 +85,8 @@ TENON_CLIENT_API int32_t tenon_consumer_unsubscribe(tenon_consumer* consumer,
 TENON_CLIENT_API int32_t tenon_consumer_owned(const tenon_consumer* consumer,
                                               tenon_queue_fn each,
                                               void* arg) TENON_CLIENT_NOTHROW;
-/* Stops pulling, waits for listeners and cached messages, commits, leaves. @return TENON_CLIENT_TIMEOUT if messages were left */
+/* Stops pulling, waits for listeners and cached messages, commits, leaves.
+ * @return why the commit failed, or why a broker denies access; TENON_CLIENT_TIMEOUT if messages were left */
 TENON_CLIENT_API int32_t tenon_consumer_close(tenon_consumer* consumer) TENON_CLIENT_NOTHROW;
 /* Waits for running listener calls only, commits and leaves. The listener is not called when this has returned, unless
  * it was called from the listener. */

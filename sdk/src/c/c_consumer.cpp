@@ -129,8 +129,10 @@ Result<StartPosition> start_position(std::int32_t start, std::int64_t start_ms) 
       return StartPosition(FromFirst{});
     case TENON_START_TIME:
       return StartPosition(FromTime{std::chrono::system_clock::time_point(milliseconds(start_ms))});
+    case TENON_START_END:
+      return StartPosition(FromEnd());
     default:
-      return Error{Errc::kInvalidArgument, -1, "start must be 0 to 2"};
+      return Error{Errc::kInvalidArgument, -1, "start must be 0 to 3"};
   }
 }
 
@@ -144,6 +146,19 @@ const void* tenon_delivery_body(const tenon_delivery* d, size_t* length) noexcep
   } catch (...) {  // no memory to inflate it
     return c::expose({}, length);
   }
+}
+int32_t tenon_delivery_properties(const tenon_delivery* d,
+                                  tenon_property_fn each,
+                                  void* arg) noexcept {
+  return c::guarded([&] {
+    if (each == nullptr) {
+      return c::failed(Errc::kInvalidArgument, "tenon_delivery_properties: each is NULL");
+    }
+    for (const auto& [name, value] : c::view(d).properties()) {
+      each(arg, c::expose(name, nullptr), name.size(), c::expose(value, nullptr), value.size());
+    }
+    return 0;
+  });
 }
 const char* tenon_delivery_topic(const tenon_delivery* d, size_t* length) noexcept {
   return c::expose(c::view(d).topic(), length);

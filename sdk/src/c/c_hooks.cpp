@@ -68,6 +68,15 @@ Result<void> ask(const tenon_send_hook& to, const Message& message) {
   return Error{code_of(answer), -1, reason[0] == '\0' ? "refused by a hook" : reason};
 }
 
+using AddedProperties = std::map<std::string, std::string>;
+
+void add_property(void* to, const char* name, const char* value) noexcept {
+  guarded([&] {
+    static_cast<AddedProperties*>(to)->try_emplace(text(name), text(value));
+    return 0;
+  });
+}
+
 /// A call as C sees it.
 class ShownCall {
  public:
@@ -103,6 +112,11 @@ Result<void> add_hook(const tenon_send_hook* in, std::vector<SendHook>& out) {
   tenon_send_hook to;
   if (!adopt(in, to)) {
     return Error{Errc::kInvalidArgument, -1, "options.hook.size is wrong"};
+  }
+  if (to.properties != nullptr) {
+    out.push_back(property_hook([to](const Message& message, AddedProperties& add) {
+      to.properties(to.arg, Shown(message).get(), add_property, &add);
+    }));
   }
   SendHook hook;
   if (to.check != nullptr) {

@@ -35,7 +35,11 @@ int32_t tenon_pop_open(tenon_client* client,
                                 .start = *start,
                                 .fifo = in.fifo != 0};
     c::set(settings.invisible, in.invisible_ms);
-    auto consumer = PopConsumer::open(client->client, std::move(settings));
+    std::vector<ConsumeHook> hooks;
+    if (auto r = c::add_hook(in.hook, hooks); !r) {
+      return c::failed(r.error());
+    }
+    auto consumer = PopConsumer::open(client->client, std::move(settings), std::move(hooks));
     if (!consumer) {
       return c::failed(consumer.error());
     }

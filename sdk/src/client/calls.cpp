@@ -14,11 +14,26 @@ proto::Command make_request(proto::RequestCode::Value code) {
   return c;
 }
 
+proto::Command queue_request(proto::RequestCode::Value code, const Queue& queue) {
+  proto::Command c = make_request(code);
+  c.set("topic", queue.topic);
+  c.set("queueId", static_cast<std::int64_t>(queue.id));
+  c.set("bname", queue.broker);
+  return c;
+}
+
 void Calls::start(std::string_view address,
                   proto::Command command,
                   std::chrono::milliseconds timeout,
                   CommandCallback done,
                   std::chrono::milliseconds connect_wait) {
+  if (on_probe_ && (command.code == proto::RequestCode::kHeartBeat ||
+                    command.code == proto::RequestCode::kGetRouteinfoByTopic)) {
+    done = [this, server = std::string(address), then = std::move(done)](Result<proto::Command> r) {
+      on_probe_(server, r);
+      then(std::move(r));
+    };
+  }
   const net::RpcEncoder encode = [&command](std::string& out, std::int32_t opaque) {
     command.opaque = opaque;
     command.encode(out);

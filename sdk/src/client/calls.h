@@ -4,12 +4,14 @@
 
 #include "tenon/net/rpc_client.h"
 #include "tenon/proto/command.h"
+#include "tenon/sdk/message.h"
 #include "tenon/sdk/result.h"
 
 #include <chrono>
 #include <functional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace tenon::sdk {
 
@@ -17,12 +19,19 @@ using CommandCallback = std::function<void(Result<proto::Command>)>;
 
 /// A request of ours: language CPP, JSON header (spec: client §3.7).
 proto::Command make_request(proto::RequestCode::Value code);
+/// The same about one queue.
+proto::Command queue_request(proto::RequestCode::Value code, const Queue& queue);
 
 /// Thread: any.
 class Calls {
  public:
-  explicit Calls(net::RpcClient& rpc) noexcept
-      : rpc_(rpc) {}
+  /// Sees what comes of heartbeats and route queries, which every server in use gets regularly.
+  using ProbeObserver =
+      std::function<void(const std::string& address, const Result<proto::Command>&)>;
+
+  explicit Calls(net::RpcClient& rpc, ProbeObserver on_probe = {}) noexcept
+      : rpc_(rpc),
+        on_probe_(std::move(on_probe)) {}
 
   /// The answer may carry any response code. `done` runs on an I/O thread, exactly once.
   /// @param connect_wait  0: a connection is waited for as long as the answer; see net::RpcClient
@@ -45,6 +54,7 @@ class Calls {
 
  private:
   net::RpcClient& rpc_;
+  const ProbeObserver on_probe_;
 };
 
 }  // namespace tenon::sdk

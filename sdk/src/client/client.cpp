@@ -80,8 +80,29 @@ Result<Client> Client::connect(ClientOptions options) {
 Client::Client(std::shared_ptr<detail::ClientCore> core) noexcept
     : core_(std::move(core)) {}
 Client::Client(Client&&) noexcept = default;
-Client& Client::operator=(Client&&) noexcept = default;
-Client::~Client() = default;
+
+Client& Client::operator=(Client&& other) noexcept {
+  if (this != &other) {
+    const Client old(std::move(*this));
+    core_ = std::move(other.core_);
+  }
+  return *this;
+}
+
+Client::~Client() {
+  if (core_) {
+    core_->events().set_callback({});
+  }
+}
+
+void Client::on_event(EventCallback callback) {
+  core_->events().set_callback(std::move(callback));
+}
+
+Statistics Client::statistics() {
+  const auto core = core_;
+  return core->statistics();
+}
 
 std::string_view Client::id() const noexcept {
   return core_->id();

@@ -34,6 +34,8 @@ constexpr std::chrono::milliseconds kUrlFirst{10'000};
 constexpr std::chrono::milliseconds kUrlPeriod{120'000};
 constexpr std::chrono::milliseconds kSwitchAfterMax{60'000};
 constexpr std::chrono::milliseconds kOldMasterGrace{1'000};
+constexpr std::chrono::milliseconds kProbeAfterClose{1'000};
+constexpr std::size_t kAwaitedCallsMax = 256;
 constexpr const char* kInnerGroup = "CLIENT_INNER_PRODUCER";
 
 Result<void> check(const ClientOptions& o) {
@@ -149,6 +151,7 @@ ClientCore::ClientCore(ClientOptions options, const CoreDeps& deps)
       fetch_(deps.fetch_name_servers),
       message_ids_(ip_, static_cast<std::uint16_t>(getpid()), std::random_device()()),
       plugins_(options_.plugin_dirs),
+      events_(clock_),
       timers_(clock_, deps.threads) {}
 
 Result<std::vector<std::string>> ClientCore::fetch_name_servers() {
@@ -226,7 +229,12 @@ Result<void> ClientCore::start(const CoreDeps& deps) {
   if (options_.stream_requests || !hooks.empty()) {
     rpc_ = hook_requests(std::move(rpc_), std::move(hooks), options_.stream_requests, clock_);
   }
-  calls_ = std::make_unique<Calls>(*rpc_);
+  calls_ = std::make_unique<Calls>(
+      *rpc_, [this](const std::string& address, const Result<proto::Command>& response) {
+        events_.on_probe(address, response);
+      });
+  awaited_calls_ =
+      std::make_shared<ListenerPool>(kAwaitedCallsMax, 1, Executor(), ListenerPool::Run(), timers_);
   routes_ = std::make_unique<Routes>(*calls_,
                                      std::move(name_servers),
                                      std::random_device()(),
@@ -257,6 +265,7 @@ void ClientCore::start_timers() {
       [this] {
         for (const std::string& address : routes_->clean_addresses()) {
           rpc_->disconnect(address);
+          events_.forget(address);
         }
         heartbeat();
       },
@@ -265,6 +274,9 @@ void ClientCore::start_timers() {
 
 ClientCore::~ClientCore() {
   // First end what others may wait for, then the waiting threads, then the loops.
+  if (awaited_calls_) {
+    awaited_calls_->stop();
+  }
   if (tracer_) {
     tracer_->log->close(kTraceEnd);
   }
@@ -292,6 +304,9 @@ Result<void> ClientCore::add(const std::shared_ptr<ProducerCore>& producer) {
                       "The producer group[" + producer->group() + "] has been created before");
   }
   slot = producer;
+  if (counts_sends_.load()) {
+    producer->count_sends();
+  }
   return {};
 }
 
@@ -472,9 +487,17 @@ proto::HeartbeatData ClientCore::heartbeat_data(bool& has_consumer) {
   return data;
 }
 
-void ClientCore::on_close(const net::ConnectionPtr&, net::CloseReason) {
+void ClientCore::on_close(const net::ConnectionPtr&, net::CloseReason reason) {
   for (const auto& p : producers()) {
     p->on_disconnect();
+  }
+  // Finds out whether the broker is lost. heartbeat_soon() would delay the one for a new master.
+  const bool broken = reason == net::CloseReason::kPeer || reason == net::CloseReason::kIoError;
+  if (broken && !probe_due_.exchange(true)) {
+    timers_.add(kProbeAfterClose, [this] {
+      probe_due_.store(false);
+      heartbeat();
+    });
   }
 }
 

@@ -3,6 +3,7 @@
 
 #include "client/blocking.h"
 #include "client/calls.h"
+#include "client/events.h"
 #include "client/failover.h"
 #include "client/identity.h"
 #include "client/name_space.h"
@@ -28,6 +29,7 @@
 
 namespace tenon::sdk::detail {
 
+class ListenerPool;
 class ProducerCore;
 class ConsumerCore;
 class TransactionCore;
@@ -62,6 +64,8 @@ class ClientCore final : public net::ConnectionHandler {
   SerialWorker& worker() noexcept { return worker_; }
   Routes& routes() noexcept { return *routes_; }
   Failover& failover() noexcept { return *failover_; }
+  Events& events() noexcept { return events_; }
+  ListenerPool& awaited_calls() noexcept { return *awaited_calls_; }  ///< see awaited.h
   Calls& calls() noexcept { return *calls_; }
   net::RpcClient& rpc() noexcept { return *rpc_; }
   MessageIds& message_ids() noexcept { return message_ids_; }
@@ -96,6 +100,9 @@ class ClientCore final : public net::ConnectionHandler {
   void wake_rebalance();
   /// Tells every broker that we leave a group; waits for the answers at most api_timeout.
   void unregister(const std::string& producer_group, const std::string& consumer_group);
+
+  /// As Client::statistics().
+  Statistics statistics();
 
   /// Sends what consumers could not send back (spec: client §5.12); made on first use.
   Result<std::shared_ptr<ProducerCore>> inner_producer();
@@ -142,6 +149,9 @@ class ClientCore final : public net::ConnectionHandler {
   std::function<Result<std::string>(const std::string& url)> fetch_;
   MessageIds message_ids_;
   Plugins plugins_;
+  Events events_;
+  std::shared_ptr<ListenerPool> awaited_calls_;
+  std::atomic<bool> counts_sends_{false};
   std::atomic<std::size_t> lanes_{0};
   std::unique_ptr<net::IoPool> pool_;
   std::unique_ptr<net::RpcClient> rpc_;
@@ -166,6 +176,7 @@ class ClientCore final : public net::ConnectionHandler {
   Heartbeat heartbeat_;  ///< guarded by heartbeat_mutex_
   std::atomic<bool> heartbeat_due_{false};
   std::atomic<std::int64_t> heartbeat_soon_ms_{0};  ///< of the last that heartbeat_soon() has sent
+  std::atomic<bool> probe_due_{false};
   std::atomic<bool> rebalance_pending_{false};
   std::atomic<bool> rebalance_again_{false};
   Scheduler timers_;

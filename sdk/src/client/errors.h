@@ -18,10 +18,18 @@ inline Error make_error(Errc code, std::string remark, std::string_view broker =
   return e;
 }
 
+/// The same error, whose remark ends with what it is about.
+inline Error about(Error error, std::string_view group, std::string_view topic) {
+  error.remark.append(" (group ").append(group).append(", topic ").append(topic).append(")");
+  return error;
+}
+
 /// Failure of a remote call: what net::RpcCallback documents.
 Error from_call(const tenon::Error& e, std::string_view broker);
 /// An answer with a code other than success.
 Error from_answer(std::int32_t code, std::string_view remark, std::string_view broker);
+/// Whether a server has rejected the account, or its right to do this.
+bool is_access_denied(const Error& error) noexcept;
 /// Anything else: plug-in host, codecs.
 Error from_base(const tenon::Error& e, Errc code);
 

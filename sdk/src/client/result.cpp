@@ -2,6 +2,7 @@
 
 #include "client/errors.h"
 
+#include "tenon/proto/remark_kind.h"
 #include "tenon/sdk/message.h"
 
 namespace tenon::sdk {
@@ -106,6 +107,12 @@ Error from_answer(std::int32_t code, std::string_view remark, std::string_view b
   Error out = make_error(Errc::kRefused, std::string(remark), broker);
   out.response = code;
   return out;
+}
+
+bool is_access_denied(const Error& error) noexcept {
+  return error.response == proto::ResponseCode::kNoPermission ||
+         (error.response > 0 &&
+          proto::remark_kind(error.remark) == proto::RemarkKind::kAccessDenied);
 }
 
 Error from_base(const tenon::Error& e, Errc code) {

@@ -24,6 +24,26 @@ constexpr int kExpiredPerRun = 16;
 
 }  // namespace
 
+void ConsumerCore::log_failure(std::string_view what,
+                               const MessageView& message,
+                               std::string_view why) const {
+  log_warn("sdk",
+           "{} group={} topic={} id={} reason=\"{}\"",
+           what,
+           shown_group_,
+           message.topic(),
+           message.id(),
+           why);
+}
+
+void ConsumerCore::report_given_up(const MessageView& message) {
+  client_.events().report({.kind = EventKind::kMessageGivenUp,
+                           .group = shown_group_,
+                           .topic = std::string(message.topic()),
+                           .message_id = message.id(),
+                           .server = std::string(message.broker())});
+}
+
 Ack ConsumerCore::call_listener(const Queue& queue, std::span<const MessageView> batch) noexcept {
   ObservedCall seen(*this, queue, batch);
   try {
@@ -31,9 +51,9 @@ Ack ConsumerCore::call_listener(const Queue& queue, std::span<const MessageView>
     seen.end(ConsumeOutcome::kSuccess, ack.done(batch.size()));
     return ack;
   } catch (const std::exception& e) {
-    log_warn("sdk", "listener threw, message comes again what=\"{}\"", e.what());
+    log_failure("listener threw, message comes again", batch.front(), e.what());
   } catch (...) {
-    log_warn("sdk", "listener threw, message comes again");
+    log_failure("listener threw, message comes again", batch.front(), "unknown exception");
   }
   seen.end(ConsumeOutcome::kException, 0);
   return Ack::retry();
@@ -56,8 +76,8 @@ void ConsumerCore::consume(const QueueStatePtr& state, std::span<const MessageVi
   const std::size_t done = ack.done(batch.size());
   counters_.ok.fetch_add(done, std::memory_order_relaxed);
   if (done == batch.size() || !clustering()) {
-    if (done < batch.size()) {
-      log_warn("sdk", "broadcast messages failed and are dropped count={}", batch.size() - done);
+    for (std::size_t i = done; i < batch.size(); ++i) {
+      report_given_up(batch[i]);
     }
     if (const std::int64_t offset = state->cache.remove(batch); offset >= 0) {
       state->advance(offset);
@@ -107,12 +127,13 @@ bool ConsumerCore::send_back(const MessageView& message, int delay_level) {
     auto r = client_.calls().ask_ok(address, std::move(c), kSendBackTimeout);
     if (r) {
       look_for_retry_topic();
+      if (delay_level < 0 ||
+          MessageBlock::slot_of(message).m.reconsume_times >= options_.max_attempts) {
+        report_given_up(message);
+      }
       return true;
     }
-    log_warn("sdk",
-             "send back refused, sent to the retry topic instead id={} reason=\"{}\"",
-             message.id(),
-             r.error().text());
+    log_failure("send back refused, sent to the retry topic instead", message, r.error().text());
     client_.doubt_master({client_.names().wrap(message.topic()), std::string(message.broker()), 0});
   }
   return send_to_retry_topic(message);
@@ -178,10 +199,9 @@ bool ConsumerCore::send_to_retry_topic(const MessageView& message) {
   put_property(raw.properties, proto::prop::kDelay, std::to_string(3 + times));
   auto r = (*producer)->send_raw(std::move(raw));
   if (!r) {
-    log_warn("sdk",
-             "retry not stored, tried again here in 5 s id={} reason=\"{}\"",
-             message.id(),
-             r.error().text());
+    log_failure("retry not stored, tried again here in 5 s", message, r.error().text());
+  } else if (times >= options_.max_attempts) {
+    report_given_up(message);
   }
   return r.has_value();
 }

@@ -1,4 +1,4 @@
-// Life of a consumer; its parts are in rebalance.cpp, pull_loop.cpp and consume.cpp.
+// Life of a consumer; its parts are in rebalance.cpp, offsets.cpp, pull_loop.cpp and consume.cpp.
 #include "consumer/consumer_core.h"
 
 #include "client/errors.h"
@@ -14,6 +14,13 @@
 
 namespace tenon::sdk::detail {
 namespace {
+
+constexpr std::int64_t kDenialSlackMs = 2'000;
+
+/// Any other failure of a route query leaves the topic to be found later.
+bool ends_subscribing(const Result<TopicInfoPtr>& route) {
+  return !route && (route.error().is(Errc::kNoNameServer) || is_access_denied(route.error()));
+}
 
 template <class T>
 Result<void> in_range(const char* name, T value, T low, T high) {
@@ -317,18 +324,83 @@ Result<void> ConsumerCore::check_sql(const SubscriptionState& subscription) {
   return {};
 }
 
+/// After a heartbeat and a route query. A heartbeat names all groups of the client, so a broker that
+/// has denied it is asked about this group and topic alone.
+Result<void> ConsumerCore::check_access(const std::string& topic) {
+  const TopicInfoPtr info = client_.routes().cached(topic);
+  if (!info || info->from_template) {
+    return {};
+  }
+  for (const TopicInfo::Broker& broker : info->brokers) {
+    if (!client_.events().is_denied_by(broker.master)) {
+      continue;
+    }
+    proto::Command c =
+        queue_request(proto::RequestCode::kQueryConsumerOffset, {topic, broker.name, 0});
+    c.set("consumerGroup", options_.group);
+    auto r = client_.calls().ask_ok(broker.master, std::move(c), client_.options().api_timeout);
+    if (!r && is_access_denied(r.error())) {
+      return about(std::move(r).error(), shown_group_, client_.names().unwrap(topic));
+    }
+  }
+  return {};
+}
+
+/// Tells the brokers of subscriptions whose routes were just looked up.
+Result<void> ConsumerCore::join(const std::vector<std::string>& topics) {
+  client_.heartbeat_blocking();
+  for (const std::string& topic : topics) {
+    if (auto r = check_access(topic); !r) {
+      return r;
+    }
+    commit_ends(topic);
+  }
+  return {};
+}
+
+void ConsumerCore::report(EventKind kind, std::string_view topic, Error error) {
+  std::string server = error.broker;
+  client_.events().report({.kind = kind,
+                           .group = shown_group_,
+                           .topic = client_.names().unwrap(topic),
+                           .server = std::move(server),
+                           .error = std::move(error)});
+}
+
+bool ConsumerCore::note_denial(std::string_view topic, const Error& error) {
+  if (!is_access_denied(error)) {
+    return false;
+  }
+  {
+    const std::scoped_lock lock(mutex_);
+    denial_ = about(error, shown_group_, client_.names().unwrap(topic));
+    denied_until_ms_ = client_.steady_ms() + options_.pull_error_delay.count() + kDenialSlackMs;
+  }
+  report(EventKind::kAccessDenied, topic, error);
+  return true;
+}
+
+Result<void> ConsumerCore::recent_denial() const {
+  const std::scoped_lock lock(mutex_);
+  return client_.steady_ms() < denied_until_ms_ ? Result<void>(denial_) : Result<void>();
+}
+
 Result<void> ConsumerCore::start() {
+  std::vector<std::string> topics;
   for (const SubscriptionPtr& s : subscriptions()) {
+    topics.push_back(s->data.topic);
     // A topic that does not exist yet is no error: it is found when it does.
     auto r = client_.routes().fetch_blocking(s->data.topic);
-    if (!r && r.error().is(Errc::kNoNameServer)) {
+    if (ends_subscribing(r)) {
       return std::move(r).error();
     }
     if (auto checked = check_sql(*s); !checked) {
       return checked;
     }
   }
-  client_.heartbeat_blocking();
+  if (auto r = join(topics); !r) {
+    return r;
+  }
   start_timers();
   client_.wake_rebalance();
   return {};
@@ -351,10 +423,14 @@ Result<void> ConsumerCore::subscribe(std::string_view topic, const Subscription&
   }
   auto route = client_.routes().fetch_blocking(name);
   Result<void> checked = check_sql(*subscription(name));
-  if (!route && route.error().is(Errc::kNoNameServer)) {
+  if (ends_subscribing(route)) {
     checked = std::move(route).error();
   }
+  if (checked) {
+    checked = join(before ? std::vector<std::string>() : std::vector{name});
+  }
   if (!checked) {
+    client_.heartbeat_soon();  // the last one may have named the subscription
     const std::scoped_lock lock(mutex_);
     if (before) {
       subscriptions_[name] = before;
@@ -363,7 +439,6 @@ Result<void> ConsumerCore::subscribe(std::string_view topic, const Subscription&
     }
     return checked;
   }
-  client_.heartbeat_blocking();
   client_.wake_rebalance();
   return {};
 }
@@ -473,7 +548,22 @@ bool ConsumerCore::drain(std::chrono::milliseconds limit) {
   return pool_->drain(limit, [&] { return !waits(false); }) && !waits(true);
 }
 
+Result<void> ConsumerCore::close() {
+  Result<void> before = poller_ ? poller_->before_stop() : Result<void>();
+  if (!poller_ && !drain(options_.drain_on_close)) {
+    before = make_error(
+        Errc::kTimeout,
+        "messages of group " + shown_group_ + " were left when the time of close() was over");
+  }
+  Result<void> committed = commit_and_stop();
+  return committed ? before : committed;
+}
+
 void ConsumerCore::stop() {
+  static_cast<void>(commit_and_stop().has_value());  // a failure has become an event
+}
+
+Result<void> ConsumerCore::commit_and_stop() {
   const bool first = !stopped_.exchange(true);
   closing_.store(true);
   hooks_.close();
@@ -483,7 +573,7 @@ void ConsumerCore::stop() {
   pool_->stop();
   expiry_.stop();
   if (!first) {
-    return;  // nothing of the program runs any more; the other caller does the rest
+    return {};  // nothing of the program runs any more; the other caller does the rest
   }
   for (const Scheduler::Id timer : timers_) {
     client_.timers().cancel(timer);
@@ -498,7 +588,7 @@ void ConsumerCore::stop() {
   }
   // Trap: committed after the last listener ended and before the group is left: the others read the
   // offsets at once (client §5.16).
-  commit_all(last);
+  Result<void> committed = commit_all(last);
   if (orderly_ && clustering()) {
     orderly_->unlock(last, true);
   }
@@ -508,6 +598,7 @@ void ConsumerCore::stop() {
   }
   client_.remove_consumer(options_.group);
   client_.unregister({}, options_.group);
+  return committed;
 }
 
 }  // namespace tenon::sdk::detail

@@ -75,6 +75,9 @@ struct SubscriptionState {
 tenon::Result<proto::SubscriptionData> subscription_data(std::string_view topic,
                                                          const Subscription& what);
 
+/// Whether it is a FromEnd.
+bool starts_at_end(const StartPosition& start) noexcept;
+
 /// Drops messages whose tag only has the same hash as a subscribed one (spec: client §5.3).
 void filter_by_tag(const std::vector<std::string>& tags, std::vector<MessageView>& messages);
 
@@ -134,10 +137,12 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
 
   /// Stops pulling and delivers what is cached within the limit. False if something was left.
   bool drain(std::chrono::milliseconds limit);
-  std::chrono::milliseconds drain_limit() const noexcept { return options_.drain_on_close; }
   /// Ends everything: listener calls, pulls, timers; commits; leaves the group. A second caller waits
   /// for the listener calls, too.
   void stop();
+  /// What the handles' close() does.
+  Result<void> close();
+  std::vector<QueueStatePtr> states() const;
 
   Poller& poller() noexcept { return *poller_; }  ///< of a pull consumer
   bool has_listener() const noexcept { return poller_ == nullptr; }
@@ -161,7 +166,16 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
   std::shared_ptr<Allocator> allocator() const;
   Result<void> add_subscriptions();
   Result<void> check_sql(const SubscriptionState& subscription);
+  Result<void> check_access(const std::string& topic);
+  Result<void> join(const std::vector<std::string>& topics);
+  Result<void> commit_and_stop();
   void start_timers();
+
+  /// @param topic  as servers call it
+  void report(EventKind kind, std::string_view topic, Error error = {});
+  /// Reports a failure if it is a denial of access. @return whether it is
+  bool note_denial(std::string_view topic, const Error& error);
+  Result<void> recent_denial() const;
 
   // rebalance.cpp
   void tell_queues(const std::string& topic);
@@ -172,15 +186,21 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
   bool own(const QueueStatePtr& state, std::int64_t start, bool locked);
   void drop_unsubscribed();
   void drop(const QueueStatePtr& state, bool persist_offset);
+
+  // offsets.cpp
   void restart_at(const Queue& queue, std::int64_t offset);
+  void commit_ends(const std::string& topic);
+  std::optional<std::int64_t> commit_end(const Queue& queue);
   std::optional<std::int64_t> start_offset(const Queue& queue, QueueState& state);
   std::optional<std::int64_t> stored_offset(const Queue& queue, bool& is_new);
   std::optional<std::int64_t> ask_offset(proto::RequestCode::Value code,
                                          const Queue& queue,
                                          std::int64_t timestamp);
   void persist(QueueState& state);
-  bool persist_now(const Queue& queue, std::int64_t offset);
-  bool commit_all(const std::vector<QueueStatePtr>& states);
+  Result<void> persist_now(const Queue& queue, std::int64_t offset);
+  Result<void> save_locally(const std::vector<QueueStatePtr>& states);
+  Result<void> commit_all(const std::vector<QueueStatePtr>& states);
+  Error commit_failed(const Queue& queue, Error error);
 
   // pull_loop.cpp
   void pull(const QueueStatePtr& state);
@@ -198,13 +218,14 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
   // consume.cpp
   void consume(const QueueStatePtr& state, std::span<const MessageView> batch);
   Ack call_listener(const Queue& queue, std::span<const MessageView> batch) noexcept;
+  void log_failure(std::string_view what, const MessageView& message, std::string_view why) const;
+  void report_given_up(const MessageView& message);
   bool send_back(const MessageView& message, int delay_level);
   void look_for_retry_topic();
   void look_again(int looks);
   bool send_to_retry_topic(const MessageView& message);
   void clean_expired();
 
-  std::vector<QueueStatePtr> states() const;
   bool clustering() const noexcept { return options_.mode == GroupMode::kClustering; }
 
   ClientCore& client_;
@@ -221,6 +242,9 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
   mutable std::mutex mutex_;
   std::map<std::string, SubscriptionPtr, std::less<>> subscriptions_;
   std::map<Queue, QueueStatePtr> owned_;
+  std::set<std::string> ends_committed_;  ///< topics of a FromEnd
+  Error denial_;                          ///< the last one
+  std::int64_t denied_until_ms_ = 0;      ///< steady; by then a denial that lasts has come again
   std::vector<Scheduler::Id> timers_;
   struct ToldQueues {
     std::vector<Queue> all{};

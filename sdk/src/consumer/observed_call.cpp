@@ -44,11 +44,7 @@ ObservedCall::ObservedCall(const ConsumerCore& core,
     request_ = log_->new_id();
     log_->consuming(request_, call_.group, messages);
   }
-  for (const ConsumeHook& hook : core_.options().hooks) {
-    if (hook.before) {
-      guarded_hook([&] { hook.before(call_); });
-    }
-  }
+  call_before_hooks(core_.options().hooks, call_);
 }
 
 void ObservedCall::end(ConsumeOutcome outcome, std::size_t done) {
@@ -67,11 +63,30 @@ void ObservedCall::end(ConsumeOutcome outcome, std::size_t done) {
   if (log_) {
     log_->consumed(request_, call_, result);
   }
-  for (const ConsumeHook& hook : core_.options().hooks) {
-    if (hook.after) {
-      guarded_hook([&] { hook.after(call_, result); });
+  call_after_hooks(core_.options().hooks, call_, result);
+}
+
+void call_before_hooks(const std::vector<ConsumeHook>& hooks, const ConsumeCall& call) {
+  for (const ConsumeHook& hook : hooks) {
+    if (hook.before) {
+      guarded_hook([&] { hook.before(call); });
     }
   }
+}
+
+void call_after_hooks(const std::vector<ConsumeHook>& hooks,
+                      const ConsumeCall& call,
+                      const ConsumeResult& result) {
+  for (const ConsumeHook& hook : hooks) {
+    if (hook.after) {
+      guarded_hook([&] { hook.after(call, result); });
+    }
+  }
+}
+
+bool is_wanted(const std::vector<ConsumeHook>& hooks, const MessageView& message) {
+  return std::ranges::all_of(
+      hooks, [&](const ConsumeHook& hook) { return !hook.wants || wanted_by(hook, message); });
 }
 
 void filter_by_hooks(const std::vector<ConsumeHook>& hooks, std::vector<MessageView>& messages) {

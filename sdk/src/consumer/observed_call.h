@@ -37,6 +37,11 @@ class ObservedCall {
   std::uint64_t begin_ns_ = 0;
 };
 
+void call_before_hooks(const std::vector<ConsumeHook>& hooks, const ConsumeCall& call);
+void call_after_hooks(const std::vector<ConsumeHook>& hooks,
+                      const ConsumeCall& call,
+                      const ConsumeResult& result);
+bool is_wanted(const std::vector<ConsumeHook>& hooks, const MessageView& message);
 /// Takes out what a hook does not want.
 void filter_by_hooks(const std::vector<ConsumeHook>& hooks, std::vector<MessageView>& messages);
 

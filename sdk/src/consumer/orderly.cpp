@@ -138,9 +138,9 @@ OrderAck Orderly::call_listener(const Queue& queue, std::span<const MessageView>
     seen.end(ConsumeOutcome::kSuccess, again ? 0 : batch.size());
     return ack;
   } catch (const std::exception& e) {
-    log_warn("sdk", "listener threw, queue is suspended what=\"{}\"", e.what());
+    core_.log_failure("listener threw, queue is suspended", batch.front(), e.what());
   } catch (...) {
-    log_warn("sdk", "listener threw, queue is suspended");
+    core_.log_failure("listener threw, queue is suspended", batch.front(), "unknown exception");
   }
   seen.end(ConsumeOutcome::kException, 0);
   return OrderAck::suspend();
@@ -260,6 +260,7 @@ std::vector<Queue> Orderly::lock(const std::vector<Queue>& queues) {
         address, request(proto::RequestCode::kLockBatchMq, of_broker), kLockTimeout);
     if (!answer) {
       log_debug("sdk", "locks refused broker={} reason=\"{}\"", broker, answer.error().text());
+      core_.note_denial(of_broker.front().topic, answer.error());
       core_.client_.doubt_master(of_broker.front());
       continue;
     }

@@ -131,16 +131,11 @@ Result<void> Poller::commit() {
     return not_here();
   }
   commit_in_memory();
-  std::vector<QueueStatePtr> moved;
-  for (const QueueStatePtr& state : core_.states()) {
-    if (state->memory_offset.load() >= 0) {
-      moved.push_back(state);
-    }
-  }
-  if (!core_.commit_all(moved)) {
-    return make_error(Errc::kTimeout, "not all brokers have confirmed the offsets");
-  }
-  return {};
+  return store_offsets();
+}
+
+Result<void> Poller::store_offsets() {
+  return core_.commit_all(core_.states());
 }
 
 Result<void> Poller::commit(const Queue& queue, std::int64_t offset) {
@@ -153,10 +148,7 @@ Result<void> Poller::commit(const Queue& queue, std::int64_t offset) {
                  : make_error(Errc::kNotFound, "the queue is not owned", queue.broker);
   }
   state->memory_offset.store(offset);
-  if (!core_.persist_now(queue, offset)) {
-    return make_error(Errc::kTimeout, "the broker has not confirmed the offset", queue.broker);
-  }
-  return {};
+  return core_.persist_now(queue, offset);
 }
 
 Result<void> Poller::not_here() const {

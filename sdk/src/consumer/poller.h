@@ -41,6 +41,9 @@ class Poller {
 
   std::vector<MessageView> poll(std::chrono::milliseconds timeout, const std::stop_token& stop);
   Result<void> commit();
+  // The two halves of commit(); only the second blocks.
+  void commit_in_memory();
+  Result<void> store_offsets();
   Result<void> commit(const Queue& queue, std::int64_t offset);
   Result<void> assign(std::span<const Queue> queues, const Subscription& wanted);
   bool assigns() const;
@@ -64,7 +67,6 @@ class Poller {
 
  private:
   std::vector<MessageView> take();
-  void commit_in_memory();
   QueueStatePtr owned(const Queue& queue) const;
   Result<void> restart_at(const Queue& queue, std::int64_t offset);
   Result<void> not_here() const;

@@ -1,5 +1,6 @@
 #include "tenon/sdk/pull_consumer.h"
 
+#include "client/awaited.h"
 #include "client/errors.h"
 #include "client/handles.h"
 #include "consumer/consumer_core.h"
@@ -164,10 +165,21 @@ Result<void> PullConsumer::close() {
   if (auto r = may_block(); !r) {
     return r;
   }
-  const auto held = hold(client_, core_);
-  auto committed = held->poller().before_stop();
-  held->stop();
-  return committed;
+  return hold(client_, core_)->close();
+}
+
+Task<std::vector<MessageView>> PullConsumer::async_poll(std::chrono::milliseconds timeout) {
+  return detail::awaited(client_,
+                         [core = core_, timeout] { return core->poller().poll(timeout, {}); });
+}
+
+Task<Result<void>> PullConsumer::async_commit() {
+  core_->poller().commit_in_memory();  // now: a later poll must not be part of it
+  return detail::awaited(client_, [core = core_] { return core->poller().store_offsets(); });
+}
+
+Task<Result<void>> PullConsumer::async_close() {
+  return detail::awaited(client_, [core = core_] { return core->close(); });
 }
 
 }  // namespace tenon::sdk

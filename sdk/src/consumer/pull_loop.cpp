@@ -229,6 +229,7 @@ void ConsumerCore::on_pull(const QueueStatePtr& state, tenon::Result<net::RpcAns
             state->queue.id,
             response.code,
             response.remark);
+  note_denial(state->queue.topic, from_answer(response.code, response.remark, state->pull_address));
   if (response.code == Code::kServiceNotAvailable) {
     client_.doubt_master(state->queue);
   }

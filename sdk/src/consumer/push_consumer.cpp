@@ -1,5 +1,6 @@
 #include "tenon/sdk/push_consumer.h"
 
+#include "client/awaited.h"
 #include "client/errors.h"
 #include "client/handles.h"
 #include "consumer/consumer_core.h"
@@ -88,13 +89,11 @@ Result<void> PushConsumer::close() {
   if (auto r = may_block(); !r) {
     return r;
   }
-  const auto held = detail::hold(client_, core_);
-  const bool drained = held->drain(held->drain_limit());
-  held->stop();
-  if (!drained) {
-    return make_error(Errc::kTimeout, "messages were left when the time of close() was over");
-  }
-  return {};
+  return detail::hold(client_, core_)->close();
+}
+
+Task<Result<void>> PushConsumer::async_close() {
+  return detail::awaited(client_, [core = core_] { return core->close(); });
 }
 
 }  // namespace tenon::sdk

@@ -1,4 +1,4 @@
-// Which queues this member consumes, and where they start (spec: client §5.4 to §5.7).
+// Which queues this member consumes (spec: client §5.4 to §5.7).
 #include "client/errors.h"
 #include "client/guarded_hook.h"
 #include "consumer/consumer_core.h"
@@ -8,84 +8,12 @@
 #include "tenon/base/log.h"
 
 #include <algorithm>
-#include <condition_variable>
 #include <random>
-#include <set>
 
 namespace tenon::sdk::detail {
 namespace {
 
-constexpr std::chrono::milliseconds kOffsetTimeout{5'000};
-constexpr std::chrono::milliseconds kAdminTimeout{6'000};
 constexpr std::int64_t kPullMaxIdleMs = 120'000;
-
-proto::Command offset_request(proto::RequestCode::Value code,
-                              std::string_view group,
-                              const Queue& queue) {
-  proto::Command c = make_request(code);
-  c.set("consumerGroup", group);
-  c.set("topic", queue.topic);
-  c.set("queueId", static_cast<std::int64_t>(queue.id));
-  c.set("bname", queue.broker);
-  return c;
-}
-
-proto::Command commit_request(std::string_view group, const Queue& queue, std::int64_t offset) {
-  proto::Command c = offset_request(proto::RequestCode::kUpdateConsumerOffset, group, queue);
-  c.set("commitOffset", offset);
-  return c;
-}
-
-bool is_retry_topic(std::string_view topic) noexcept {
-  return topic.starts_with("%RETRY%");
-}
-
-/// Offsets on their way to brokers. Answers may come when consumer and client are gone.
-class OffsetCommits : public std::enable_shared_from_this<OffsetCommits> {
- public:
-  OffsetCommits(ClientCore& client, std::string_view group)
-      : client_(client),
-        group_(group) {}
-
-  void send(const QueueState& state) {
-    {
-      const std::scoped_lock lock(mutex_);
-      ++open_;
-    }
-    const std::string address = client_.routes().address(state.queue.broker, 0, false);
-    if (address.empty()) {
-      end(false);
-      return;
-    }
-    client_.calls().start(address,
-                          commit_request(group_, state.queue, state.memory_offset.load()),
-                          client_.options().api_timeout,
-                          [self = shared_from_this()](Result<proto::Command> r) {
-                            self->end(r && r->code == proto::ResponseCode::kSuccess);
-                          });
-  }
-  /// @return whether all that were sent are confirmed; false at once on a thread that must not wait
-  bool wait(std::chrono::milliseconds limit) {
-    std::unique_lock lock(mutex_);
-    return !client_.on_own_thread() &&
-           ended_.wait_for(lock, limit, [this] { return open_ == 0; }) && !failed_;
-  }
-
- private:
-  void end(bool confirmed) {
-    const std::scoped_lock lock(mutex_);
-    failed_ = failed_ || !confirmed;
-    --open_;
-    ended_.notify_all();
-  }
-
-  ClientCore& client_;
-  std::string_view group_;
-  std::mutex mutex_;
-  std::condition_variable ended_;
-  std::size_t open_ = 0;
-  bool failed_ = false;
-};
 
 }  // namespace
 
@@ -99,6 +27,9 @@ bool ConsumerCore::rebalance() {
     const auto wanted = wanted_queues(s->data.topic, settled);
     if (wanted && !closing_.load() && apply(s->data.topic, *wanted, settled)) {
       changed.push_back(s);
+      if (!s->data.topic.starts_with("%RETRY%")) {
+        report(EventKind::kRebalanced, s->data.topic);
+      }
     }
   }
   drop_unsubscribed();
@@ -120,7 +51,7 @@ bool ConsumerCore::rebalance() {
 
 void ConsumerCore::tell_queues(const std::string& topic) {
   const TopicInfoPtr info = client_.routes().cached(topic);
-  if (!info || info->from_template || is_retry_topic(topic)) {
+  if (!info || info->from_template || topic.starts_with("%RETRY%")) {
     return;
   }
   ToldQueues now;
@@ -216,6 +147,7 @@ std::optional<std::vector<std::string>> ConsumerCore::group_members(const TopicI
                 options_.group,
                 broker.broker_name,
                 answer.error().text());
+      note_denial(info.topic, answer.error());
       if (answer.error().response >= 0) {
         client_.heartbeat_soon();
       } else {
@@ -365,7 +297,7 @@ void ConsumerCore::drop(const QueueStatePtr& state, bool persist_offset) {
   if (persist_offset && orderly_ && clustering() && offset >= 0) {
     // Trap: the next owner reads the offset as soon as it has the lock, so it must be there
     // (client §5.6).
-    persist_now(state->queue, offset);
+    static_cast<void>(persist_now(state->queue, offset).has_value());  // reported there
   } else if (persist_offset) {
     persist(*state);
   }
@@ -374,189 +306,6 @@ void ConsumerCore::drop(const QueueStatePtr& state, bool persist_offset) {
     orderly_->unlock({state}, false);
   }
   pool_->look_again();
-}
-
-/// For a queue that was just given up. Trap: the offset is not read back, because a pull or a commit
-/// that was on its way with the old one may reach the broker later.
-void ConsumerCore::restart_at(const Queue& queue, std::int64_t offset) {
-  restarts_[queue] = offset;
-  if (!persist_now(queue, offset)) {
-    log_warn("sdk", "corrected offset not stored topic={}", queue.topic);
-  }
-}
-
-std::optional<std::int64_t> ConsumerCore::start_offset(const Queue& queue, QueueState& state) {
-  bool is_new = false;
-  const auto restart = restarts_.find(queue);
-  const auto stored = restart != restarts_.end() ? restart->second : stored_offset(queue, is_new);
-  if (stored) {
-    state.memory_offset.store(*stored);
-    return stored;
-  }
-  // Trap: only "there is none" makes the group a new one; any other failure skips the queue until
-  // the next rebalance, or messages are lost (client §5.4, L1).
-  if (!is_new) {
-    return std::nullopt;
-  }
-  if (std::holds_alternative<FromFirst>(options_.start)) {
-    return 0;
-  }
-  if (std::holds_alternative<FromLast>(options_.start)) {
-    return is_retry_topic(queue.topic) ? std::optional<std::int64_t>(0)
-                                       : ask_offset(proto::RequestCode::kGetMaxOffset, queue, 0);
-  }
-  if (is_retry_topic(queue.topic)) {
-    return ask_offset(proto::RequestCode::kGetMaxOffset, queue, 0);
-  }
-  const auto when = std::get<FromTime>(options_.start).when;
-  return ask_offset(
-      proto::RequestCode::kSearchOffsetByTimestamp,
-      queue,
-      std::chrono::duration_cast<std::chrono::milliseconds>(when.time_since_epoch()).count());
-}
-
-std::optional<std::int64_t> ConsumerCore::stored_offset(const Queue& queue, bool& is_new) {
-  if (local_) {
-    const auto offset = local_->get(queue);
-    is_new = !offset.has_value();
-    return offset;
-  }
-  const std::string address = client_.routes().address(queue.broker, 0, false);
-  if (address.empty()) {
-    return std::nullopt;
-  }
-  auto answer = client_.calls().ask(
-      address,
-      offset_request(proto::RequestCode::kQueryConsumerOffset, options_.group, queue),
-      kOffsetTimeout);
-  if (!answer) {
-    log_warn("sdk",
-             "offset not readable group={} topic={} queue={} reason=\"{}\"",
-             options_.group,
-             queue.topic,
-             queue.id,
-             answer.error().text());
-    return std::nullopt;
-  }
-  if (answer->code == proto::ResponseCode::kSuccess) {
-    const auto offset = answer->field_long("offset");
-    if (offset && *offset >= 0) {
-      return offset;
-    }
-    is_new = offset.has_value();
-    return std::nullopt;
-  }
-  is_new = answer->code == proto::ResponseCode::kQueryNotFound;
-  return std::nullopt;
-}
-
-std::optional<std::int64_t> ConsumerCore::ask_offset(proto::RequestCode::Value code,
-                                                     const Queue& queue,
-                                                     std::int64_t timestamp) {
-  const std::string address = client_.routes().address(queue.broker, 0, false);
-  if (address.empty()) {
-    return std::nullopt;
-  }
-  proto::Command c = make_request(code);
-  c.set("topic", queue.topic);
-  c.set("queueId", static_cast<std::int64_t>(queue.id));
-  c.set("bname", queue.broker);
-  if (code == proto::RequestCode::kSearchOffsetByTimestamp) {
-    c.set("timestamp", timestamp);
-  }
-  auto answer = client_.calls().ask_ok(address, std::move(c), kAdminTimeout);
-  return answer ? answer->field_long("offset") : std::nullopt;
-}
-
-void ConsumerCore::persist(QueueState& state) {
-  const std::int64_t offset = state.memory_offset.load();
-  // Trap: an offset that does not exist is never stored (client §11 L4).
-  if (offset < 0) {
-    return;
-  }
-  if (local_) {
-    if (auto r = local_->save({{state.queue, offset}}); !r) {
-      log_error("sdk", "offsets not saved reason=\"{}\"", r.error().text());
-    }
-    return;
-  }
-  const std::string address = client_.routes().address(state.queue.broker, 0, false);
-  if (address.empty()) {
-    return;
-  }
-  client_.calls().oneway(address, commit_request(options_.group, state.queue, offset));
-}
-
-void ConsumerCore::persist_all() {
-  if (local_) {
-    OffsetMap offsets;
-    for (const QueueStatePtr& state : states()) {
-      if (const std::int64_t offset = state->memory_offset.load(); offset >= 0) {
-        offsets[state->queue] = offset;
-      }
-    }
-    if (auto r = local_->save(offsets); !r) {
-      log_error("sdk", "offsets not saved reason=\"{}\"", r.error().text());
-    }
-    return;
-  }
-  for (const QueueStatePtr& state : states()) {
-    persist(*state);
-  }
-}
-
-/// Waits for the answer: who reads the offset afterwards sees it.
-bool ConsumerCore::persist_now(const Queue& queue, std::int64_t offset) {
-  if (local_) {
-    return local_->save({{queue, offset}}).has_value();
-  }
-  const std::string address = client_.routes().address(queue.broker, 0, false);
-  if (address.empty()) {
-    return false;
-  }
-  return client_.calls()
-      .ask_ok(address, commit_request(options_.group, queue, offset), kOffsetTimeout)
-      .has_value();
-}
-
-/// @return false if a broker has not confirmed
-bool ConsumerCore::commit_all(const std::vector<QueueStatePtr>& states) {
-  if (local_) {
-    OffsetMap offsets;
-    for (const QueueStatePtr& state : states) {
-      if (const std::int64_t offset = state->memory_offset.load(); offset >= 0) {
-        offsets[state->queue] = offset;
-      }
-    }
-    auto r = local_->save(offsets);
-    if (!r) {
-      log_error("sdk", "offsets not saved reason=\"{}\"", r.error().text());
-    }
-    return r.has_value();
-  }
-  // Trap: a Java broker makes the table of a group and topic with the first commit, without a lock.
-  // Of first commits that meet there it confirms all and keeps one. So one queue goes ahead.
-  const auto commits = std::make_shared<OffsetCommits>(client_, options_.group);
-  std::set<std::pair<std::string_view, std::string_view>> tables;
-  std::vector<const QueueState*> others;
-  for (const QueueStatePtr& state : states) {
-    if (state->memory_offset.load() < 0) {
-      continue;
-    }
-    if (tables.emplace(state->queue.broker, state->queue.topic).second) {
-      commits->send(*state);
-    } else {
-      others.push_back(state.get());
-    }
-  }
-  const std::chrono::milliseconds limit = client_.options().api_timeout;
-  if (!others.empty()) {
-    commits->wait(limit / 2);  // a silent broker does not hold up the others for long
-  }
-  for (const QueueState* state : others) {
-    commits->send(*state);
-  }
-  return commits->wait(limit);
 }
 
 void ConsumerCore::on_reset_offset(std::map<proto::MessageQueue, std::int64_t> offsets) {

@@ -1,5 +1,6 @@
 #include "tenon/sdk/pop_consumer.h"
 
+#include "client/awaited.h"
 #include "client/errors.h"
 #include "client/handles.h"
 #include "message/validate.h"
@@ -25,14 +26,32 @@ Result<void> check_pop_options(const PopConsumerOptions& o) {
   return check_group(o.group);
 }
 
+Result<std::vector<Delivery>> checked_receive(detail::PopCore& core, ReceiveOptions options) {
+  if (options.max < 1 || options.max > kReceiveMax) {
+    return make_error(Errc::kInvalidArgument, "max must be 1 to 32");
+  }
+  if (options.invisible.count() < 0 || options.invisible > detail::kInvisibleMax) {
+    return make_error(Errc::kInvalidArgument, "invisible must be 0 to 12 h");
+  }
+  // A time such as milliseconds::max() must not overflow.
+  options.wait = std::clamp<std::chrono::milliseconds>(options.wait, {}, std::chrono::years(100));
+  return core.receive(options);
+}
+
 }  // namespace
 
 Result<PopConsumer> PopConsumer::open(Client& client, PopConsumerOptions options) {
+  return open(client, std::move(options), {});
+}
+
+Result<PopConsumer> PopConsumer::open(Client& client,
+                                      PopConsumerOptions options,
+                                      std::vector<ConsumeHook> hooks) {
   options.group = client.core_->names().wrap(options.group);
   if (auto r = check_pop_options(options); !r) {
     return std::move(r).error();
   }
-  auto core = detail::PopCore::create(*client.core_, std::move(options));
+  auto core = detail::PopCore::create(*client.core_, std::move(options), std::move(hooks));
   if (!core) {
     return std::move(core).error();
   }
@@ -61,17 +80,9 @@ Result<std::vector<Delivery>> PopConsumer::receive(const ReceiveOptions& options
   if (auto r = may_block(); !r) {
     return std::move(r).error();
   }
-  if (options.max < 1 || options.max > kReceiveMax) {
-    return make_error(Errc::kInvalidArgument, "max must be 1 to 32");
-  }
-  if (options.invisible.count() < 0 || options.invisible > detail::kInvisibleMax) {
-    return make_error(Errc::kInvalidArgument, "invisible must be 0 to 12 h");
-  }
-  ReceiveOptions bounded = options;  // a time such as milliseconds::max() must not overflow
-  bounded.wait = std::clamp<std::chrono::milliseconds>(options.wait, {}, std::chrono::years(100));
   const auto client = client_;  // another thread may destroy the handle to end the wait
   const auto core = core_;
-  return core->receive(bounded);
+  return checked_receive(*core, options);
 }
 
 Result<void> PopConsumer::ack(const Delivery& delivery) {
@@ -106,6 +117,38 @@ Result<void> PopConsumer::close() {
   }
   core_->stop();
   return {};
+}
+
+Task<Result<std::vector<Delivery>>> PopConsumer::async_receive(std::size_t max,
+                                                               std::chrono::milliseconds wait) {
+  return detail::awaited(client_, [core = core_, max, wait] {
+    return checked_receive(*core, {.max = max, .wait = wait});
+  });
+}
+
+Task<Result<void>> PopConsumer::async_ack(const Delivery& delivery) {
+  return async_ack(std::span(&delivery, 1));
+}
+
+Task<Result<void>> PopConsumer::async_ack(std::span<const Delivery> deliveries) {
+  std::vector<Delivery> copies(deliveries.begin(), deliveries.end());
+  return detail::awaited(client_, [client = client_, core = core_, all = std::move(copies)] {
+    return detail::acknowledge(*client, core->group(), all);
+  });
+}
+
+Task<Result<void>> PopConsumer::async_set_invisible(Delivery& delivery,
+                                                    std::chrono::milliseconds invisible) {
+  return detail::awaited(client_, [client = client_, core = core_, &delivery, invisible] {
+    return detail::change_invisible(*client, core->group(), delivery, invisible);
+  });
+}
+
+Task<Result<void>> PopConsumer::async_close() {
+  return detail::awaited(client_, [core = core_] {
+    core->stop();
+    return Result<void>();
+  });
 }
 
 }  // namespace tenon::sdk

@@ -3,6 +3,7 @@
 #include "client/client_core.h"
 #include "client/errors.h"
 #include "consumer/consumer_core.h"
+#include "consumer/observed_call.h"
 #include "message/validate.h"
 #include "pop/pop_settle.h"
 #include "pop/pop_wire.h"
@@ -56,12 +57,15 @@ bool is_transient(const Error& error) {
 
 }  // namespace
 
-PopCore::PopCore(ClientCore& client, PopConsumerOptions options)
+PopCore::PopCore(ClientCore& client, PopConsumerOptions options, std::vector<ConsumeHook> hooks)
     : client_(client),
-      options_(std::move(options)) {}
+      options_(std::move(options)),
+      hooks_(std::move(hooks)) {}
 
-Result<std::shared_ptr<PopCore>> PopCore::create(ClientCore& client, PopConsumerOptions options) {
-  auto core = std::make_shared<PopCore>(client, std::move(options));
+Result<std::shared_ptr<PopCore>> PopCore::create(ClientCore& client,
+                                                 PopConsumerOptions options,
+                                                 std::vector<ConsumeHook> hooks) {
+  auto core = std::make_shared<PopCore>(client, std::move(options), std::move(hooks));
   for (const auto& [topic, subscription] : core->options_.subscriptions) {
     if (auto r = core->add_topic(client.names().wrap(topic), subscription); !r) {
       return std::move(r).error();
@@ -302,15 +306,25 @@ std::vector<Delivery> PopCore::wanted_of(const Source& source, proto::Command re
   auto all =
       deliveries_of(std::move(response), source.wanted.topic, source.broker, client_.names());
   const auto& tags = source.wanted.tags;
-  const auto others =
-      std::stable_partition(all.begin(), all.end(), [&tags](const Delivery& delivery) {
-        return tags.empty() || tags.contains(std::string(delivery.message.tag()));
-      });
+  const auto others = std::stable_partition(all.begin(), all.end(), [&](const Delivery& delivery) {
+    return (tags.empty() || tags.contains(std::string(delivery.message.tag()))) &&
+           is_wanted(hooks_, delivery.message);
+  });
   if (auto r = acknowledge(client_, group(), {others, all.end()}); !r) {
     log_debug("sdk", "unwanted messages come again reason=\"{}\"", r.error().text());
   }
   all.erase(others, all.end());
   return all;
+}
+
+void PopCore::show_to_hooks(const std::vector<Delivery>& deliveries) const {
+  const std::string shown_group = client_.names().unwrap(group());
+  for (const Delivery& delivery : deliveries) {
+    const Queue queue = delivery.message.queue();
+    const ConsumeCall call{shown_group, queue, {&delivery.message, 1}};
+    call_before_hooks(hooks_, call);
+    call_after_hooks(hooks_, call, {.done = 1});
+  }
 }
 
 /// @return an error only if the caller has to be told
@@ -339,6 +353,9 @@ Result<std::vector<Delivery>> PopCore::pop(std::unique_lock<std::mutex>& lock,
   std::vector<Delivery> deliveries;
   if (response) {
     deliveries = wanted_of(source, std::move(*response));
+  }
+  if (!hooks_.empty()) {
+    show_to_hooks(deliveries);
   }
   lock.lock();
   if (!response) {

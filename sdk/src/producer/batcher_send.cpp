@@ -178,6 +178,9 @@ void Batcher::on_result(SendLine& line,
                         const std::shared_ptr<AutoBatch>& batch,
                         Result<Receipt>&& result) {
   if (result || !split(line, *batch, result.error())) {
+    if (!result && !result.error().is(Errc::kCancelled)) {
+      core_.count_failed(batch->size());
+    }
     deliver(batch, std::move(result));  // first: what the callbacks send makes one batch
   }
   vacate(line);
@@ -221,6 +224,7 @@ void Batcher::deliver(const std::shared_ptr<AutoBatch>& batch, Result<Receipt>&&
 void Batcher::fail(const SendLine::Waiting& waiting, Error error) {
   if (waiting.batch) {
     error.outcome_unknown = waiting.batch->outcome_unknown;
+    core_.count_failed(error.is(Errc::kCancelled) ? 0 : waiting.batch->size());
     deliver(waiting.batch, std::move(error));
   } else {
     core_.complete(waiting.op, std::move(error));

@@ -1,5 +1,6 @@
 #include "tenon/sdk/producer.h"
 
+#include "client/awaited.h"
 #include "client/errors.h"
 #include "client/handles.h"
 #include "producer/producer_core.h"
@@ -19,6 +20,16 @@ Result<std::shared_ptr<detail::ProducerCore>> open_producer_core(detail::ClientC
     }
   }
   return core;
+}
+
+Result<void> close_producer(detail::ProducerCore& core, std::chrono::milliseconds deadline) {
+  const bool drained = core.drain(deadline);
+  core.stop();
+  if (!drained) {
+    return make_error(Errc::kTimeout,
+                      "sends or requests were in flight at the deadline of close()");
+  }
+  return {};
 }
 
 }  // namespace
@@ -146,13 +157,12 @@ Result<void> Producer::close(std::chrono::milliseconds deadline) {
   if (auto r = may_block(); !r) {
     return r;
   }
-  const bool drained = core_->drain(deadline);
-  core_->stop();
-  if (!drained) {
-    return make_error(Errc::kTimeout,
-                      "sends or requests were in flight at the deadline of close()");
-  }
-  return {};
+  return close_producer(*core_, deadline);
+}
+
+Task<Result<void>> Producer::async_close(std::chrono::milliseconds deadline) {
+  return detail::awaited(client_,
+                         [core = core_, deadline] { return close_producer(*core, deadline); });
 }
 
 }  // namespace tenon::sdk

@@ -69,13 +69,13 @@ Result<Receipt> wait_for_receipt(Start&& start_it) {
 }
 
 /// Producers of the SDK itself are not seen by anybody.
-bool is_internal(std::string_view group) noexcept {
+bool is_internal_group(std::string_view group) noexcept {
   return group == "CLIENT_INNER_PRODUCER" || group == TraceLog::kGroup;
 }
 
 const NameSpace& names_of(const ClientCore& client, std::string_view group) noexcept {
   static const NameSpace none;
-  return is_internal(group) ? none : client.names();
+  return is_internal_group(group) ? none : client.names();
 }
 
 Result<void> check(const ProducerOptions& o) {
@@ -150,7 +150,13 @@ ProducerCore::ProducerCore(ClientCore& client, ProducerOptions options)
       options_(std::move(options)),
       shown_group_(names_.unwrap(options_.group)),
       lane_(client.next_lane()),
-      tracer_(is_internal(options_.group) ? nullptr : client.tracer()) {}
+      tracer_(is_internal_group(options_.group) ? nullptr : client.tracer()),
+      property_hooks_(property_hooks_of(options_.hooks)),
+      observed_(tracer_ != nullptr || !options_.hooks.empty()) {}
+
+bool ProducerCore::is_internal() const noexcept {
+  return is_internal_group(options_.group);
+}
 
 TopicSlotPtr ProducerCore::find_slot(std::string_view topic) const {
   const std::shared_lock lock(slots_mutex_);
@@ -335,7 +341,7 @@ void ProducerCore::start(Message&& message,
     checked = make_error(Errc::kCancelled, "the producer is closed");
   }
   if (checked && !options_.hooks.empty()) {
-    checked = check_hooks(message);
+    checked = run_hooks(message, extras != nullptr && extras->prepared);
   }
   if (checked && form == SendForm::kAsync) {
     checked = check_room(message.body.size());
@@ -352,6 +358,7 @@ void ProducerCore::start(Message&& message,
     }
   }
   if (!checked) {
+    count_failed(1);
     done(std::move(checked).error());
     return;
   }

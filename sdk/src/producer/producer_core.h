@@ -4,6 +4,7 @@
 #include "client/client_core.h"
 #include "producer/batcher.h"
 #include "producer/latency_faults.h"
+#include "producer/send_counters.h"
 #include "producer/send_op.h"
 
 #include "tenon/net/rpc_client.h"
@@ -90,6 +91,11 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
 
   Result<std::vector<Queue>> queues(std::string_view topic);
 
+  // send_hooks.cpp
+  void count_sends() noexcept;
+  ProducerStatistics statistics() const;
+
+  bool is_internal() const noexcept;  ///< one of the SDK itself
   void on_route(const TopicInfoPtr& info);
   Result<void> set_selector(const std::string& name, const std::string& options);
   Batcher* batcher() const noexcept { return batcher_.get(); }
@@ -177,7 +183,12 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   bool follow_master(SendOp* op, const Error& error);
 
   // send_hooks.cpp
+  static std::vector<AddProperties> property_hooks_of(const std::vector<SendHook>& hooks);
+  void add_properties(Message& message) const;
   Result<void> check_hooks(const Message& message) const;
+  /// @param prepared  add_properties() has seen it
+  Result<void> run_hooks(Message& message, bool prepared) const;
+  void count_failed(std::size_t sends);
   SendAttempt seen_attempt(const SendOp& op, std::size_t index) const;
   void see_begin(SendOp& op);
   void see_end(SendOp& op, const Result<Receipt>& result, bool traced);
@@ -192,6 +203,7 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   }
 
   void complete(SendOp* op, Result<Receipt>&& result);
+  void complete(SendOp* op, Error error);
   struct Cancelled {
     Callback done;
     Error error;
@@ -248,6 +260,10 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   std::atomic<std::uint64_t> inside_{0};  ///< threads: see Inside, and producer_end.cpp
   std::mutex posted_mutex_;
   std::deque<Function<void()>> posted_;  ///< callbacks that the executor has not begun
+  const std::vector<AddProperties> property_hooks_;
+  std::atomic<bool> observed_;  ///< by hooks, the trace or the counters
+  std::atomic<bool> counting_{false};
+  SendCounters counters_;
 };
 
 }  // namespace tenon::sdk::detail

@@ -123,6 +123,13 @@ void ProducerCore::complete(SendOp* op, Result<Receipt>&& result) {
   }
 }
 
+void ProducerCore::complete(SendOp* op, Error error) {
+  if (!op->batch && op->state.load() == SendOp::kActive) {  // the batcher counts those of a batch
+    count_failed(1);
+  }
+  complete(op, Result<Receipt>(std::move(error)));
+}
+
 /// An operation that the program does not wait for any more. What is under way ends by itself.
 std::optional<ProducerCore::Cancelled> ProducerCore::take_back(SendOp& op, const char* why) {
   std::uint8_t expected = SendOp::kActive;

@@ -99,6 +99,8 @@ void ProducerCore::start_request(Message message,
     request->select = *how.select;
   }
   request->sharding_key = std::string(how.sharding_key);
+  add_properties(request->message);  // it may be sent from another thread
+  request->extras.prepared = true;
   std::string& extra = request->extras.properties;
   put_property(extra, proto::prop::kCorrelationId, request->id);
   put_property(extra, proto::prop::kReplyToClient, client_.id());

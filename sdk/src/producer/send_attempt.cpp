@@ -189,7 +189,7 @@ void ProducerCore::attempt(SendOp* op) {
             Errc::kBrokerNotExist, "The broker[" + broker.name + "] not exist", broker.name));
     return;
   }
-  if (tracer_ != nullptr || !options_.hooks.empty()) {
+  if (observed_.load(std::memory_order_relaxed)) {
     see_begin(*op);
   }
   op->may_switch = may_switch(*op, remaining);

@@ -100,6 +100,12 @@ void ProducerCore::start_batch(std::span<const Message> messages,
                                const SendOptions& how,
                                SendForm form,
                                std::vector<Receipt>* sent) {
+  std::vector<Message> copies;
+  if (!property_hooks_.empty()) {
+    copies.assign(messages.begin(), messages.end());
+    std::ranges::for_each(copies, [this](Message& m) { add_properties(m); });
+    messages = copies;
+  }
   auto batch = std::make_shared<Batch>();
   Result<void> checked = check_batch(messages, how);
   if (checked) {
@@ -115,6 +121,7 @@ void ProducerCore::start_batch(std::span<const Message> messages,
     checked = check_room(bytes);
   }
   if (!checked) {
+    count_failed(1);
     done(std::move(checked).error());
     return;
   }

@@ -3,12 +3,21 @@
 #include "client/errors.h"
 #include "client/guarded_hook.h"
 #include "client/trace.h"
+#include "message/validate.h"
 #include "producer/producer_core.h"
 
 #include "tenon/proto/properties.h"
 
+#include <algorithm>
+
 namespace tenon::sdk::detail {
 namespace {
+
+/// SendHook's layout is released, so this travels in its `check`, where producers find it.
+struct PropertyHook {
+  AddProperties add;
+  Result<void> operator()(const Message& /*message*/) const { return {}; }
+};
 
 std::string_view send_property(std::string_view properties, std::string_view name) {
   return proto::find_property(properties, name).value_or(std::string_view());
@@ -29,6 +38,55 @@ SendKind kind_of_send(const SendOp& op) {
 }
 
 }  // namespace
+
+std::vector<AddProperties> ProducerCore::property_hooks_of(const std::vector<SendHook>& hooks) {
+  std::vector<AddProperties> out;
+  for (const SendHook& hook : hooks) {
+    if (const auto* found = hook.check.target<PropertyHook>(); found != nullptr && found->add) {
+      out.push_back(found->add);
+    }
+  }
+  return out;
+}
+
+void ProducerCore::add_properties(Message& message) const {
+  for (const AddProperties& hook : property_hooks_) {
+    guarded_hook([&] {
+      std::map<std::string, std::string> added;
+      hook(message, added);
+      message.properties.merge(added);
+    });
+  }
+}
+
+Result<void> ProducerCore::run_hooks(Message& message, bool prepared) const {
+  if (!prepared && !property_hooks_.empty()) {
+    add_properties(message);
+    if (auto r = check_message(message, options_.max_body_bytes); !r) {
+      return r;
+    }
+  }
+  return check_hooks(message);
+}
+
+void ProducerCore::count_sends() noexcept {
+  counting_.store(true);
+  observed_.store(true);
+}
+
+void ProducerCore::count_failed(std::size_t sends) {
+  if (counting_.load(std::memory_order_relaxed)) {
+    counters_.failed(sends);
+  }
+}
+
+ProducerStatistics ProducerCore::statistics() const {
+  ProducerStatistics out = counters_.snapshot();
+  out.group = shown_group_;
+  out.in_flight = in_flight_.load();
+  out.in_flight_bytes = bytes_in_flight_.load();
+  return out;
+}
 
 Result<void> ProducerCore::check_hooks(const Message& message) const {
   for (const SendHook& hook : options_.hooks) {
@@ -110,6 +168,11 @@ void ProducerCore::see_result(const SendOp& op,
                               bool traced) {
   SendAttempt attempt = seen_attempt(op, index);
   attempt.cost = std::chrono::milliseconds((client_.clock().mono_ns() - op.attempt_ns) / 1'000'000);
+  if (result && counting_.load(std::memory_order_relaxed)) {
+    counters_.stored(1 + static_cast<std::size_t>(std::ranges::count(attempt.id, ',')),
+                     attempt.body.size(),
+                     std::chrono::microseconds((client_.clock().mono_ns() - op.begin_ns) / 1'000));
+  }
   // Trap: a send that ended in an error leaves no record, one with another status does (client
   // §4.16).
   if (tracer_ != nullptr && traced && result && !attempt.oneway &&
@@ -124,3 +187,7 @@ void ProducerCore::see_result(const SendOp& op,
 }
 
 }  // namespace tenon::sdk::detail
+
+tenon::sdk::SendHook tenon::sdk::property_hook(AddProperties add) {
+  return {.check = detail::PropertyHook{std::move(add)}};
+}

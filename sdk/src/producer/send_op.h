@@ -49,6 +49,7 @@ struct SendExtras {
   std::string properties{};  ///< in wire form
   std::int32_t sys_flag = 0;
   bool reply = false;
+  bool prepared = false;  ///< hooks have added their properties, on the thread of the caller
 };
 
 struct SendOp {

@@ -1,5 +1,6 @@
 #include "tenon/sdk/transaction.h"
 
+#include "client/awaited.h"
 #include "client/errors.h"
 #include "client/handles.h"
 #include "producer/transaction_core.h"
@@ -7,6 +8,18 @@
 #include <string>
 
 namespace tenon::sdk {
+namespace {
+
+Result<void> close_transactions(detail::TransactionCore& core, std::chrono::milliseconds deadline) {
+  const bool drained = core.drain(deadline);
+  core.stop();
+  if (!drained) {
+    return make_error(Errc::kTimeout, "transactions were in flight at the deadline of close()");
+  }
+  return {};
+}
+
+}  // namespace
 
 Result<TransactionProducer> TransactionProducer::start(
     Client& client,
@@ -50,12 +63,12 @@ Result<void> TransactionProducer::close(std::chrono::milliseconds deadline) {
   if (auto r = may_block(); !r) {
     return r;
   }
-  const bool drained = core_->drain(deadline);
-  core_->stop();
-  if (!drained) {
-    return make_error(Errc::kTimeout, "transactions were in flight at the deadline of close()");
-  }
-  return {};
+  return close_transactions(*core_, deadline);
+}
+
+Task<Result<void>> TransactionProducer::async_close(std::chrono::milliseconds deadline) {
+  return detail::awaited(client_,
+                         [core = core_, deadline] { return close_transactions(*core, deadline); });
 }
 
 void TransactionProducer::begin(Message message, Callback done, const SendOptions& options) {

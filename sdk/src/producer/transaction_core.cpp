@@ -9,6 +9,8 @@
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
 
+#include <algorithm>
+
 namespace tenon::sdk::detail {
 namespace {
 
@@ -112,15 +114,42 @@ SendExtras TransactionCore::extras() const {
   return out;
 }
 
+std::shared_ptr<TransactionCore::Running> TransactionCore::begin_running() {
+  std::unique_lock lock(mutex_);
+  const auto entry = running_.insert(running_.end(), Running{.since_ms = client_.now_ms()});
+  lock.unlock();
+  return {&*entry, [self = shared_from_this(), entry](Running* /*running*/) {
+            const std::scoped_lock guard(self->mutex_);
+            self->running_.erase(entry);
+          }};
+}
+
+void TransactionCore::name_running(Running& running, const Receipt& half) {
+  const std::scoped_lock lock(mutex_);
+  running.id = half.id;
+}
+
+/// A check can overtake the receipt, so a send without one stands for every message born since.
+bool TransactionCore::is_running(const MessageView& half) {
+  const std::string id = half.id();
+  const auto born = half.born_time().time_since_epoch();
+  const std::scoped_lock lock(mutex_);
+  return std::ranges::any_of(running_, [&](const Running& r) {
+    return r.id.empty() ? born >= std::chrono::milliseconds(r.since_ms) : r.id == id;
+  });
+}
+
 Result<TransactionReceipt> TransactionCore::send(Message message, const SendOptions& how) {
   if (auto r = check_sendable_half(message); !r) {
     return std::move(r).error();
   }
   const SendExtras extra = extras();
+  const auto running = begin_running();
   auto half = producer_->send(Message(message), how, &extra);
   if (!half) {
     return std::move(half).error();
   }
+  name_running(*running, *half);
   return finish(message, std::move(*half));
 }
 
@@ -135,15 +164,16 @@ void TransactionCore::start(Message message,
   const SendExtras extra = extras();
   producer_->start(
       std::move(message),
-      [self = shared_from_this(), pending](Result<Receipt> half) {
+      [self = shared_from_this(), pending, running = begin_running()](Result<Receipt> half) {
         if (!half) {
           pending->call(std::move(half).error());
           return;
         }
+        self->name_running(*running, *half);
         // The local transaction may block: not on this thread.
         auto receipt = std::make_shared<Receipt>(std::move(*half));
         self->waiting_.fetch_add(1);
-        const bool posted = self->pool_->post([self, pending, receipt] {
+        const bool posted = self->pool_->post([self, pending, receipt, running] {
           self->waiting_.fetch_sub(1);
           pending->call(self->finish(pending->message, std::move(*receipt)));
         });
@@ -170,6 +200,14 @@ TransactionReceipt TransactionCore::finish(const Message& message, Receipt half)
     }
   } else {
     out.local = TxState::kRollback;
+  }
+  if (!remark.empty()) {
+    log_warn("sdk",
+             "execute() threw, the broker will ask group={} topic={} id={} what=\"{}\"",
+             shown_group_,
+             message.topic,
+             half.id,
+             remark);
   }
   end(message, half, out.local, remark);
   out.send = std::move(half);
@@ -203,7 +241,11 @@ void TransactionCore::end(const Message& message,
   const auto id = proto::parse_offset_message_id(half.offset_id);
   const std::string address = client_.routes().address(half.queue.broker, 0, true);
   if (id.has_error() || address.empty()) {
-    log_warn("sdk", "transaction not ended, the broker will ask id={}", half.id);
+    log_warn("sdk",
+             "transaction not ended, the broker will ask group={} topic={} id={}",
+             shown_group_,
+             message.topic,
+             half.id);
     return;
   }
   proto::Command c = end_request(state);
@@ -260,6 +302,9 @@ void TransactionCore::on_check(Check check, std::function<void(proto::Command)> 
   auto shared = std::make_shared<Check>(std::move(check));
   const bool posted = pool_->post([self = shared_from_this(), shared, answer = std::move(answer)] {
     self->waiting_.fetch_sub(1);
+    if (self->is_running(shared->message)) {
+      return;  // its end tells the broker, which otherwise asks again
+    }
     const auto log = self->trace_log();  // check() may end the producer
     TxState state = TxState::kUnknown;
     std::string remark;
@@ -282,6 +327,14 @@ void TransactionCore::on_check(Check check, std::function<void(proto::Command)> 
     c.remark = remark;
     const MessageView& m = shared->message;
     const std::string id = m.id();
+    if (!remark.empty()) {
+      log_warn("sdk",
+               "check() threw, the broker will ask again group={} topic={} id={} what=\"{}\"",
+               self->shown_group_,
+               m.topic(),
+               id,
+               remark);
+    }
     TransactionEnd told;
     told.group = self->shown_group_;
     told.topic = m.topic();

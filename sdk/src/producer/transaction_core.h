@@ -9,6 +9,7 @@
 
 #include <atomic>
 #include <functional>
+#include <list>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -55,6 +56,15 @@ class TransactionCore final : public std::enable_shared_from_this<TransactionCor
                   TransactionOptions options,
                   Execute execute,
                   CheckListener check);
+  /// A transaction from before its half message is sent until the broker was told its outcome.
+  struct Running {
+    std::int64_t since_ms = 0;
+    std::string id{};  ///< empty until the receipt has come
+  };
+  /// It counts as running as long as a copy of the result exists.
+  std::shared_ptr<Running> begin_running();
+  void name_running(Running& running, const Receipt& half);
+  bool is_running(const MessageView& half);
   Result<void> check_sendable_half(const Message& message) const;
   SendExtras extras() const;
   TransactionReceipt finish(const Message& message, Receipt half);
@@ -79,6 +89,7 @@ class TransactionCore final : public std::enable_shared_from_this<TransactionCor
   std::atomic<bool> stopped_{false};
   std::mutex mutex_;
   std::set<std::string> known_topics_;
+  std::list<Running> running_;
 };
 
 }  // namespace tenon::sdk::detail

@@ -471,11 +471,13 @@ TEST_SUITE("sdk/server_requests") {
       if (r.command.code != RequestCode::kUpdateConsumerOffset) {
         return std::nullopt;
       }
-      commits += r.oneway ? 0 : 1;
+      ++commits;
       return Outcome::ok();  // as if a pull with the old offset came right after each commit
     });
     std::atomic<int> delivered{0};
-    Consumer consumer(*client, options_for("g"), [&](std::span<const MessageView> batch) {
+    PushConsumerOptions options = options_for("g");
+    options.offset_interval = std::chrono::hours(1);  // only resets commit
+    Consumer consumer(*client, options, [&](std::span<const MessageView> batch) {
       delivered += static_cast<int>(batch.size());
       return Ack::success();
     });

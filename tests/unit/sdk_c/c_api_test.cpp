@@ -130,6 +130,14 @@ TEST_SUITE("sdk/c") {
     b.stop_name_server();
     CHECK(scenario_failing_send(address.c_str(), "T", TENON_CLIENT_NO_NAME_SERVER, -1, 0) == 0);
   }
+  TEST_CASE("events and statistics of a consumer that starts at the end") {
+    Broker b = broker();
+    CHECK(scenario_monitor(b.name_servers().c_str(), "T") == 0);
+  }
+  TEST_CASE("a send hook adds a property, and the hook of a POP consumer lists it") {
+    Broker b = broker();
+    CHECK(scenario_trace_context(b.name_servers().c_str(), "T") == 0);
+  }
   TEST_CASE("log lines go to a function") {
     std::atomic<int> lines{0};
     tenon_client_set_log(

@@ -37,6 +37,10 @@ int scenario_admin_groups(const char* name_servers, const char* topic);
 int scenario_hooks(const char* name_servers, const char* topic);
 int scenario_client_options(const char* url, const char* topic);
 
+/* scenarios_monitor.c */
+int scenario_monitor(const char* name_servers, const char* topic);
+int scenario_trace_context(const char* name_servers, const char* topic);
+
 #ifdef __cplusplus
 }
 #endif

@@ -3,3 +3,8 @@ tenon_test(unit_testing
   SOURCES auto_batch_test.cpp broker_test.cpp faults_test.cpp lifecycle_test.cpp name_space_test.cpp
   LINK tenon::testing_static
   TIMEOUT 300)
+# What an application sees of the SDK when things go wrong.
+tenon_test(unit_sdk_application
+  SOURCES awaiting_test.cpp defaults_test.cpp monitoring_test.cpp
+  LINK tenon::testing_static
+  TIMEOUT 300)

@@ -2,9 +2,11 @@
 #pragma once
 
 #include "tenon/sdk/credentials.h"
+#include "tenon/sdk/events.h"
 #include "tenon/sdk/hooks.h"
 #include "tenon/sdk/message.h"
 #include "tenon/sdk/result.h"
+#include "tenon/sdk/statistics.h"
 #include "tenon/sdk/tls.h"
 
 #include <chrono>
@@ -62,7 +64,8 @@ struct ClientOptions {
   /// Requests say that they are of a stream client (field ReqT) and the client id ends with @STREAM,
   /// as those of Java's pull consumers, for services that tell the two kinds apart.
   bool stream_requests = false;
-  Executor executor{};  ///< runs send callbacks and listeners; empty: I/O threads and own threads
+  /// Runs send callbacks and listeners, and resumes coroutines. Empty: I/O threads and own threads.
+  Executor executor{};
   HeaderEncoding header_encoding = HeaderEncoding::kBinary;  ///< of sends and consumers' pulls
   std::vector<std::string>
       plugin_dirs{};                     ///< where selector and allocator plug-ins are looked for,
@@ -111,6 +114,16 @@ class TENON_SDK_API Client {
 
   /// "ip@pid#nanoseconds": the member identity in groups.
   std::string_view id() const noexcept;
+
+  /// Receives the events of this client and its producers and consumers, which are logged otherwise.
+  /// It is called one event at a time, on a thread of the client, where calls that block fail. A
+  /// failure that lasts is reported once. An empty function removes it, and so does the destructor of
+  /// this handle. Both first let it see the events that wait, unless they run on a client's thread.
+  void on_event(EventCallback callback);
+
+  /// Producers count their sends from the first call on, so call it once at the start. Blocks up to
+  /// api_timeout to ask brokers for the ends of queues; on a client's thread the lag stays unknown.
+  Statistics statistics();
 
  private:
   friend class PopConsumer;

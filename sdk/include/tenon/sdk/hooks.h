@@ -49,7 +49,14 @@ struct SendHook {
   std::function<void(const SendAttempt&, const Result<Receipt>&)> after{};
 };
 
-/// One listener call; of a pull consumer, one poll.
+/// Puts properties for a message into `add`; a name that the message has already is left alone.
+using AddProperties = std::function<void(const Message&, std::map<std::string, std::string>& add)>;
+
+/// A hook that adds properties, such as a trace context. It runs once for each message, on the thread
+/// that calls the send and before every `check`. Do not replace the `check` of the result.
+TENON_SDK_API SendHook property_hook(AddProperties add);
+
+/// One listener call; of a pull consumer, one poll; of a POP consumer, one received message.
 struct ConsumeCall {
   std::string_view group{};
   const Queue& queue;  ///< of a retry the queue of the retry topic
@@ -74,7 +81,7 @@ struct ConsumeHook {
   /// False: the listener does not get the message, it counts as done. Called on an I/O thread: must
   /// be quick. An exception means true.
   std::function<bool(const MessageView&)> wants{};
-  /// On the listener's thread, or that of poll().
+  /// On the listener's thread, or that of poll() or receive().
   std::function<void(const ConsumeCall&)> before{};
   std::function<void(const ConsumeCall&, const ConsumeResult&)> after{};
 };

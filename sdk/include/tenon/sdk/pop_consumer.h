@@ -2,9 +2,11 @@
 #pragma once
 
 #include "tenon/sdk/client.h"
+#include "tenon/sdk/hooks.h"
 #include "tenon/sdk/message.h"
 #include "tenon/sdk/push_consumer.h"
 #include "tenon/sdk/result.h"
+#include "tenon/sdk/task.h"
 
 #include <chrono>
 #include <cstddef>
@@ -49,11 +51,16 @@ struct Delivery {
 /// Handle of a consumer that owns no queues: a group may have any number of members, and a slow
 /// message holds up no other. At-least-once: what is not acknowledged within its invisible time is
 /// delivered again, until the group's retries are used up. Nothing is fetched ahead.
-/// Thread: any number at once, but no I/O thread; every function blocks.
+/// Thread: any number at once, but no I/O thread; every function blocks, except the async ones.
 class TENON_SDK_API PopConsumer {
  public:
   /// @return kInvalidArgument naming the option; kConflict if the group is open in this Client
   static Result<PopConsumer> open(Client& client, PopConsumerOptions options);
+  /// The same with hooks. They run in receive(), `before` and `after` once for each message. What a
+  /// hook does not want is acknowledged.
+  static Result<PopConsumer> open(Client& client,
+                                  PopConsumerOptions options,
+                                  std::vector<ConsumeHook> hooks);
 
   PopConsumer(PopConsumer&&) noexcept;
   PopConsumer& operator=(PopConsumer&&) noexcept;
@@ -81,6 +88,16 @@ class TENON_SDK_API PopConsumer {
   /// Ends the calls of receive() and leaves the group. Unacknowledged messages stay invisible for
   /// their time.
   Result<void> close();
+
+  // For `co_await`, on any thread. They do what the functions above do.
+  /// Arguments as in ReceiveOptions. close() ends the wait.
+  Task<Result<std::vector<Delivery>>> async_receive(
+      std::size_t max = 32, std::chrono::milliseconds wait = std::chrono::seconds(20));
+  Task<Result<void>> async_ack(const Delivery& delivery);
+  Task<Result<void>> async_ack(std::span<const Delivery> deliveries);
+  /// The delivery must live until the task has finished.
+  Task<Result<void>> async_set_invisible(Delivery& delivery, std::chrono::milliseconds invisible);
+  Task<Result<void>> async_close();
 
  private:
   PopConsumer(std::shared_ptr<detail::PopCore> core,

@@ -226,6 +226,8 @@ class TENON_SDK_API Producer {
   /// @return kTimeout if something had to be cancelled; kInvalidArgument on an I/O thread, where the
   /// producer stays open: its destructor does not wait
   Result<void> close(std::chrono::milliseconds deadline);
+  /// For `co_await`, on any thread.
+  Task<Result<void>> async_close(std::chrono::milliseconds deadline);
 
  private:
   Producer(std::shared_ptr<detail::ProducerCore> core,

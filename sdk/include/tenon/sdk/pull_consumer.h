@@ -6,6 +6,7 @@
 #include "tenon/sdk/message.h"
 #include "tenon/sdk/push_consumer.h"
 #include "tenon/sdk/result.h"
+#include "tenon/sdk/task.h"
 
 #include <chrono>
 #include <cstddef>
@@ -75,6 +76,7 @@ class TENON_SDK_API PullConsumer {
   /// over or a stop was requested. Not on an I/O thread.
   std::vector<MessageView> poll(std::chrono::milliseconds timeout, std::stop_token stop = {});
   /// Everything that poll() has returned so far is done. Blocks until the brokers know it.
+  /// @return the first failure; if there is nothing to commit, why a broker denies access
   Result<void> commit();
   /// Everything before the offset is done. @return kNotFound if the queue is not owned
   Result<void> commit(const Queue& queue, std::int64_t offset);
@@ -123,8 +125,14 @@ class TENON_SDK_API PullConsumer {
   Result<void> set_allocator(const std::string& allocator, const std::string& options = {});
 
   /// Commits with auto_commit, leaves the group. Not on an I/O thread.
-  /// @return kTimeout if a broker has not confirmed
+  /// @return as commit()
   Result<void> close();
+
+  // For `co_await`, on any thread. They do what the functions above do.
+  Task<std::vector<MessageView>> async_poll(std::chrono::milliseconds timeout);
+  /// Commits what was polled before this call.
+  Task<Result<void>> async_commit();
+  Task<Result<void>> async_close();
 
  private:
   PullConsumer(std::shared_ptr<detail::ConsumerCore> core,

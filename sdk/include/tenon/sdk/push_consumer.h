@@ -5,6 +5,7 @@
 #include "tenon/sdk/hooks.h"
 #include "tenon/sdk/message.h"
 #include "tenon/sdk/result.h"
+#include "tenon/sdk/task.h"
 
 #include <algorithm>
 #include <chrono>
@@ -26,12 +27,22 @@ namespace detail {
 class ConsumerCore;
 }
 
-/// Where a queue starts that has no committed offset yet.
-struct FromLast {};   ///< at its end; a retry topic at its beginning
+// Where a queue starts that has no committed offset yet.
+
+/// As RocketMQ's default: the broker starts a new group at the beginning of a queue as long as it has
+/// the queue's first message, and only otherwise at the end. A retry topic starts at its beginning.
+struct FromLast {};
 struct FromFirst {};  ///< at its beginning
+/// At the first message stored at or after this. RocketMQ 4 brokers overrule it as they do FromLast.
 struct FromTime {
   std::chrono::system_clock::time_point when{};
-};  ///< at the first message stored at or after this
+};
+/// At the end that the queue has when the consumer is opened or subscribes, which is committed at
+/// once. Queues that appear later start at their beginning. RocketMQ 4 brokers overrule it too.
+struct FromEnd : FromTime {
+  FromEnd() noexcept
+      : FromTime{std::chrono::system_clock::time_point::max()} {}
+};
 using StartPosition = std::variant<FromLast, FromFirst, FromTime>;
 
 enum class FilterKind : std::uint8_t {
@@ -135,7 +146,8 @@ class OrderAck {
   static OrderAck success() noexcept { return OrderAck(Kind::kSuccess, {}); }
   /// The whole batch again after this pause, before anything else of the queue. Zero:
   /// PushConsumerOptions::suspend_delay. After max_attempts the batch goes to the retry topic, and
-  /// from there to the dead letter queue, so that the queue goes on.
+  /// from there to the dead letter queue, so that the queue goes on and later messages overtake it.
+  /// That is an EventKind::kMessageGivenUp. With max_attempts -1 the order holds for ever.
   static OrderAck suspend(std::chrono::milliseconds pause = {}) noexcept {
     return OrderAck(Kind::kSuspend, pause);
   }
@@ -181,7 +193,8 @@ class TENON_SDK_API PushConsumer {
   /// Joins the group and starts. The listener is called from several threads at once; an exception
   /// it throws means Ack::retry().
   /// @return kInvalidArgument naming the option, kConflict if the group is open in this client (two
-  /// members in one process need two Clients), kNotFound if the allocator is not installed
+  /// members in one process need two Clients), kNotFound if the allocator is not installed, kRefused
+  /// if a server rejects the account or its right to consume
   template <ConcurrentListener F>
   static Result<PushConsumer> concurrent(Client& client,
                                          PushConsumerOptions options,
@@ -210,7 +223,7 @@ class TENON_SDK_API PushConsumer {
   /// Adds a topic or replaces what is wanted of it, while running. All members of a group must do
   /// the same. Blocks until the brokers know. Not on an I/O thread.
   /// @return kInvalidArgument for the topic or the expression, kRefused if a broker does not
-  /// understand a SQL text
+  /// understand a SQL text or rejects the account
   Result<void> subscribe(std::string_view topic, Subscription subscription = {});
   /// Gives the queues of the topic up; their progress is committed. Not on an I/O thread.
   /// @return kNotFound if it is not subscribed
@@ -222,9 +235,12 @@ class TENON_SDK_API PushConsumer {
   Result<void> set_allocator(const std::string& allocator, const std::string& options = {});
 
   /// Stops pulling, waits for listeners and cached messages up to drain_on_close, commits, leaves
-  /// the group. @return kTimeout if messages were left; kInvalidArgument on an I/O thread, where the
-  /// consumer stays open: its destructor does not wait
+  /// the group. @return why the commit failed, or why a broker denies access; kTimeout if messages
+  /// were left; kInvalidArgument on an I/O thread, where the consumer stays open: its destructor does
+  /// not wait
   Result<void> close();
+  /// For `co_await`, on any thread.
+  Task<Result<void>> async_close();
 
  private:
   static Result<PushConsumer> open(Client& client, PushConsumerOptions options, Listener listener);

@@ -109,8 +109,8 @@ struct TaskPromise<void> : TaskPromiseBase<void> {
 }  // namespace detail
 
 /// The operation runs from the moment the Task exists and goes on if the Task is dropped. Awaited or
-/// read once. A waiting coroutine continues on the thread that completes the operation (an I/O
-/// thread of the Client, or its executor): it must not block there.
+/// read once. A waiting coroutine continues on ClientOptions::executor. Without one it continues on the
+/// thread that completes the operation; after a send that is an I/O thread, where it must not block.
 template <class T>
 class [[nodiscard]] Task {
  public:

@@ -41,6 +41,10 @@ struct TransactionReceipt {
 /// the group, or of this one before it was started again, so the state has to be looked up where all
 /// of them find it. Both may be called at the same time; an exception means kUnknown. Ending is
 /// not acknowledged, so a check may come even after a commit.
+///
+/// A producer does not call `check` for a transaction that it is still running, but another member
+/// may be asked meanwhile. So `check` may answer kRollback only once the transaction can no longer
+/// commit: finding no trace of it is not enough.
 template <class L>
 concept TransactionListener =
     requires(L& l, const Message& message, const Receipt& half, const MessageView& stored) {
@@ -117,6 +121,8 @@ class TENON_SDK_API TransactionProducer {
   /// @return kTimeout if something had to be cancelled; kInvalidArgument on an I/O thread, where the
   /// producer stays open
   Result<void> close(std::chrono::milliseconds deadline);
+  /// For `co_await`, on any thread.
+  Task<Result<void>> async_close(std::chrono::milliseconds deadline);
 
  private:
   static Result<TransactionProducer> start(

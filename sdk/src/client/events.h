@@ -1,0 +1,55 @@
+// Takes events to the program's callback or to the log, and knows which servers respond.
+#pragma once
+
+#include "client/serial_worker.h"
+
+#include "tenon/base/clock.h"
+#include "tenon/proto/command.h"
+#include "tenon/sdk/events.h"
+#include "tenon/sdk/statistics.h"
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <tuple>
+#include <vector>
+
+namespace tenon::sdk::detail {
+
+/// Thread: any.
+class Events {
+ public:
+  explicit Events(const Clock& clock)
+      : clock_(clock) {}
+
+  /// As Client::on_event().
+  void set_callback(EventCallback callback);
+  /// Never calls the callback itself, so the caller may hold locks.
+  void report(Event event);
+
+  /// What came of a heartbeat or a route query.
+  void on_probe(const std::string& address, const Result<proto::Command>& response);
+  void forget(const std::string& address);
+  bool is_denied_by(const std::string& address) const;
+  std::vector<ServerStatistics> servers() const;
+
+ private:
+  bool is_repetition(const Event& event);  ///< under mutex_
+  void deliver();
+
+  using Subject = std::tuple<EventKind, std::string, std::string, std::string>;
+
+  const Clock& clock_;
+  std::recursive_mutex calling_;  ///< held while the callback runs, which may replace itself
+  mutable std::mutex mutex_;
+  std::shared_ptr<const EventCallback> callback_;
+  std::deque<Event> waiting_;
+  std::map<Subject, std::uint64_t> last_seen_ns_;  ///< of failures that may last
+  std::map<std::string, ServerStatistics> servers_;
+  SerialWorker worker_;  ///< the last member: it is joined first
+};
+
+}  // namespace tenon::sdk::detail

@@ -1,0 +1,147 @@
+// Slow transactions, denied consumers, and where a new group starts.
+#include "recorder.h"
+
+#include <atomic>
+
+using namespace tenon::sdk;
+using namespace std::chrono_literals;
+using namespace fixture;
+using tenon::testing::Call;
+
+namespace {
+
+using Texts = std::vector<std::string>;
+
+/// Takes longer than two check-backs, and would deny the transaction if it were asked meanwhile.
+struct SlowLedger {
+  std::atomic<bool>* booked;
+  TxState execute(const Message&, const Receipt&) const {
+    std::this_thread::sleep_for(3500ms);
+    booked->store(true);
+    return TxState::kCommit;
+  }
+  TxState check(const MessageView&) const {
+    return booked->load() ? TxState::kCommit : TxState::kRollback;
+  }
+};
+
+PullConsumer pull_from(Rig& rig, StartPosition start, const std::string& topic = "T") {
+  return PullConsumer::open(rig.client,
+                            {.group = "c", .subscriptions = {{topic, {}}}, .start = start})
+      .value();
+}
+
+}  // namespace
+
+TEST_SUITE("sdk/defaults") {
+  TEST_CASE("a producer is not asked about a transaction that it is still running") {
+    Rig rig({.transaction_check = 1s});
+    std::atomic<bool> booked{false};
+    auto producer =
+        TransactionProducer::open(
+            rig.client, {.producer = {.group = "tx"}, .threads = 2}, SlowLedger{&booked})
+            .value();
+    SUBCASE("blocking") {
+      CHECK(producer.send(message("T", "order")).value().local == TxState::kCommit);
+    }
+    SUBCASE("awaited") {
+      CHECK(producer.async_send(message("T", "order")).get().value().local == TxState::kCommit);
+    }
+    auto consumer = pull_from(rig, FromFirst{});
+    CHECK(polled(consumer, 1) == Texts{"order"});
+  }
+
+  TEST_CASE("a consumer whose account is rejected does not open") {
+    Rig rig;
+    rig.broker.inject(denial(Call::kAny));
+    const auto pull = PullConsumer::open(rig.client, member<PullConsumerOptions>());
+    REQUIRE_FALSE(pull.has_value());
+    CHECK(pull.error().is(Errc::kRefused));
+    CHECK(mentions(pull.error().text(), "AclException: no (group c, topic T)"));
+    const auto open_push = [&] {
+      return PushConsumer::concurrent(
+          rig.client, member<PushConsumerOptions>(), [](auto) { return Ack::success(); });
+    };
+    CHECK_FALSE(open_push().has_value());
+    rig.broker.clear_faults();
+    CHECK(open_push().has_value());
+  }
+
+  TEST_CASE("a heartbeat that is denied for another group does not keep this one from opening") {
+    Rig rig;
+    rig.broker.inject(denial(Call::kHeartbeat));
+    CHECK(PullConsumer::open(rig.client, member<PullConsumerOptions>()).has_value());
+  }
+
+  TEST_CASE("a subscription that is denied is not added") {
+    Rig rig({.topics = {{"Secret", 1}}});
+    auto consumer = pull_from(rig, FromFirst{});
+    rig.broker.inject(denial(Call::kAny));
+    const auto added = consumer.subscribe("Secret");
+    REQUIRE_FALSE(added.has_value());
+    CHECK(mentions(added.error().text(), "topic Secret"));
+    CHECK(consumer.unsubscribe("Secret").error().is(Errc::kNotFound));
+  }
+
+  TEST_CASE("after access is withdrawn, commit() says so although there is nothing to commit") {
+    Rig rig;
+    rig.broker.inject(denial(Call::kPull));
+    auto consumer = pull_from(rig, FromFirst{});
+    REQUIRE(eventually([&] { return !consumer.commit(); }));
+    CHECK(mentions(consumer.commit().error().text(), "AclException"));
+    rig.broker.clear_faults();
+    CHECK(eventually([&] { return consumer.commit().has_value(); }));
+  }
+
+  TEST_CASE("close() of a push consumer returns why its commit failed") {
+    Rig rig;
+    rig.producer.send(message("T")).value();
+    std::atomic<bool> got{false};
+    auto consumer = PushConsumer::concurrent(rig.client, member<PushConsumerOptions>(), [&](auto) {
+                      got = true;
+                      return Ack::success();
+                    }).value();
+    REQUIRE(eventually([&] { return got.load(); }));
+    rig.broker.inject({.on = Call::kOffset, .topic = "T", .times = -1, .remark = "disk full"});
+    const auto closed = consumer.close();
+    REQUIRE_FALSE(closed.has_value());
+    CHECK(closed.error().response == 1);
+    CHECK(closed.error().remark == "disk full (group c, topic T)");
+  }
+
+  TEST_CASE("a new group with FromTime starts at that time") {
+    Rig rig;
+    rig.producer.send(message("T", "old")).value();
+    std::this_thread::sleep_for(5ms);
+    const FromTime between{std::chrono::system_clock::now()};
+    std::this_thread::sleep_for(200ms);  // the old one is nearer
+    rig.producer.send(message("T", "new")).value();
+    auto consumer = pull_from(rig, between);
+    CHECK(polled(consumer, 1) == Texts{"new"});
+  }
+
+  TEST_CASE("FromEnd skips the backlog and nothing else, also over a restart; FromLast does not") {
+    Rig rig;
+    rig.producer.send(message("T", "old")).value();
+    REQUIRE(eventually(
+        [&] { return Admin::open(rig.client)->max_offset({"T", "broker-a", 0}).value() == 1; }));
+    {
+      auto released_default = pull_from(rig, FromLast{});
+      CHECK(polled(released_default, 1) == Texts{"old"});
+    }
+    pull_from(rig, FromEnd{}).close().value();
+    rig.producer.send(message("T", "while it was away")).value();
+    auto consumer = pull_from(rig, FromEnd{});
+    CHECK(polled(consumer, 1) == Texts{"while it was away"});
+  }
+
+  TEST_CASE("FromEnd reads a topic that is created later from its beginning") {
+    Rig rig;
+    auto consumer = pull_from(rig, FromEnd{}, "Later");
+    rig.broker.inject({.on = Call::kOffset, .times = -1});  // not taken over before the send
+    rig.broker.create_topic("Later", 1).value();
+    rig.producer.send(message("Later", "first")).value();
+    rig.broker.clear_faults();
+    CHECK(polled(consumer, 1) == Texts{"first"});
+  }
+}
