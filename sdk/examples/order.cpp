@@ -4,7 +4,6 @@
 #include <mutex>
 #include <semaphore>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include <tenon/sdk.h>
@@ -30,10 +29,11 @@ int main() {
   std::mutex mutex;
   std::vector<std::string> events;
   std::counting_semaphore<> arrived(0);
-  bool failed_once = false;
+  int outage = 20;  // the database is away for more attempts than a consumer makes by default
   const auto apply = [&](const tenon::MessageView& message) {
     const std::scoped_lock lock(mutex);
-    if (message.body() == "paid" && !std::exchange(failed_once, true)) {
+    if (message.body() == "created" && outage-- > 0) {
+      std::fputs("the database is away\n", stderr);
       return false;
     }
     events.emplace_back(message.body());
@@ -41,16 +41,18 @@ int main() {
     return true;
   };
   // [consume in order]
-  auto consumer =
-      tenon::PushConsumer::orderly(
-          client,
-          {.group = "shipping", .subscriptions = {{"Orders", {}}}, .start = tenon::FromFirst{}},
-          [&](std::span<const tenon::MessageView> batch) {
-            // While this runs nothing else of the queue does. After suspend() the queue
-            // pauses and this message comes again: nothing overtakes it.
-            return apply(batch[0]) ? tenon::OrderAck::success() : tenon::OrderAck::suspend(100ms);
-          })
-          .value();
+  auto listener = [&](std::span<const tenon::MessageView> batch) {
+    // While this runs nothing else of the queue does. After suspend() the queue
+    // pauses and this message comes again: nothing overtakes it.
+    return apply(batch[0]) ? tenon::OrderAck::success() : tenon::OrderAck::suspend(100ms);
+  };
+  auto consumer = tenon::PushConsumer::orderly(client,
+                                               {.group = "shipping",
+                                                .subscriptions = {{"Orders", {}}},
+                                                .start = tenon::FromFirst{},
+                                                .max_attempts = -1},  // never give up
+                                               listener)
+                      .value();
   // [/consume in order]
   for (int i = 0; i < 3; ++i) {
     if (!arrived.try_acquire_for(20s)) {

@@ -33,8 +33,12 @@ int main() {
                                             .invisible = 60s})
                       .value();
   while (printed < 5) {
-    auto deliveries = consumer.receive({.max = 16, .wait = 20s}).value();
-    for (tenon::Delivery& delivery : deliveries) {
+    auto deliveries = consumer.receive({.max = 16, .wait = 20s});
+    if (!deliveries) {  // no broker could be asked, or access is denied
+      std::fprintf(stderr, "%s\n", deliveries.error().text().c_str());
+      continue;
+    }
+    for (tenon::Delivery& delivery : *deliveries) {
       auto settled = print(delivery.message) ? consumer.ack(delivery)
                                              : consumer.set_invisible(delivery, 1s);  // a retry
       if (!settled) {  // the message comes again

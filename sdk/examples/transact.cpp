@@ -4,8 +4,9 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <semaphore>
+#include <set>
 #include <string>
+#include <thread>
 
 #include <tenon/sdk.h>
 
@@ -13,38 +14,52 @@ using namespace std::chrono_literals;
 
 namespace {
 
-/// Stands for the database of the program, which every member of the group sees.
+/// Stands for the database of the program, which every member of the group sees. Its table of
+/// outcomes has the message id as its primary key, so the first row for a message stays.
 class Database {
  public:
-  bool book(const std::string& order, bool covered) {
+  /// One transaction: books the order, and inserts "committed". It fails if there is a row.
+  bool book(const std::string& id, const tenon::Message& order) {
+    if (order.body == "paid late") {
+      std::fputs("the database is slow\n", stderr);
+      std::this_thread::sleep_for(4s);
+    }
     const std::scoped_lock lock(mutex_);
-    booked_[order] = covered;
-    return covered;
+    const bool booked = order.body != "not covered" && outcomes_.try_emplace(id, true).second;
+    if (booked) {
+      orders_.insert(order.keys[0]);
+    }
+    return booked;
   }
-  bool booked(const std::string& order) {
+  /// Inserts "rolled back" unless there is a row. @return whether the row says "committed"
+  bool settle(const std::string& id) {
     const std::scoped_lock lock(mutex_);
-    return booked_[order];
+    return outcomes_.try_emplace(id, false).first->second;
+  }
+  std::set<std::string> orders() {
+    const std::scoped_lock lock(mutex_);
+    return orders_;
   }
 
  private:
   std::mutex mutex_;
-  std::map<std::string, bool> booked_;
+  std::map<std::string, bool> outcomes_;
+  std::set<std::string> orders_;
 };
 
 // [listener]
 struct Ledger {
   std::shared_ptr<Database> database;
 
-  // Runs when the broker has the message and before anybody sees it.
-  tenon::TxState execute(const tenon::Message& message, const tenon::Receipt&) {
-    const bool booked = database->book(message.keys[0], message.body != "not covered");
-    return booked ? tenon::TxState::kCommit : tenon::TxState::kRollback;
+  // Runs when the broker has the message and before anybody sees it. book() stores the
+  // order and the outcome "committed" in one transaction, which fails if the id has one.
+  tenon::TxState execute(const tenon::Message& message, const tenon::Receipt& half) {
+    return database->book(half.id, message) ? tenon::TxState::kCommit : tenon::TxState::kRollback;
   }
-  // The broker asks for an outcome that it lacks. It may ask another producer, so the
-  // answer comes from the database and not from this process.
+  // The broker may ask another producer while execute() still runs here. So settle() stores
+  // "rolled back" if the id has no outcome yet, and a late book() fails.
   tenon::TxState check(const tenon::MessageView& message) {
-    return database->booked(std::string(message.keys())) ? tenon::TxState::kCommit
-                                                         : tenon::TxState::kRollback;
+    return database->settle(message.id()) ? tenon::TxState::kCommit : tenon::TxState::kRollback;
   }
 };
 // [/listener]
@@ -69,21 +84,34 @@ int main() {
               broke->local == tenon::TxState::kCommit ? "committed" : "rolled back");
   // [/transaction]
 
-  std::counting_semaphore<> arrived(0);
-  bool wrong = false;
+  // Another instance of the application books slowly, so the first may be asked about its order.
+  auto other_client = tenon::Client::connect().value();
+  auto other = tenon::TransactionProducer::open(
+                   other_client, {.producer = {.group = "payments"}}, Ledger{database})
+                   .value();
+  if (!other.send({.topic = "Payments", .body = "paid late", .keys = {"o-19"}})) {
+    return 1;
+  }
+
+  std::mutex mutex;
+  std::set<std::string> delivered;
   auto consumer =
       tenon::PushConsumer::concurrent(
           client,
           {.group = "delivery", .subscriptions = {{"Payments", {}}}, .start = tenon::FromFirst{}},
           [&](std::span<const tenon::MessageView> batch) {
-            wrong = wrong || batch[0].body() != "paid";
-            arrived.release();
+            const std::scoped_lock lock(mutex);
+            delivered.emplace(batch[0].keys());
             return tenon::Ack::success();
           })
           .value();
-  const bool got = arrived.try_acquire_for(20s);
-  return got && consumer.close() && !wrong && paid->local == tenon::TxState::kCommit &&
-                 broke->local == tenon::TxState::kRollback
-             ? 0
-             : 1;
+  const auto agrees = [&] {
+    const std::scoped_lock lock(mutex);
+    return delivered == database->orders() && delivered.contains("o-17");
+  };
+  for (int i = 0; i < 300 && !agrees(); ++i) {
+    std::this_thread::sleep_for(100ms);
+  }
+  std::printf("%zu orders booked\n", database->orders().size());
+  return consumer.close() && agrees() && broke->local == tenon::TxState::kRollback ? 0 : 1;
 }

@@ -1,8 +1,9 @@
 // Runs a program while a broker of this process serves:
-//   with_broker [--limit SECONDS] [--topic NAME]... [--group NAME]... PROGRAM ARGUMENT...
+//   with_broker [--limit SECONDS] [--topic NAME]... [--group NAME]... [--rough] PROGRAM ARGUMENT...
 // The program finds the name server in NAMESRV_ADDR; an argument "{}" becomes its address. Exits as
 // the program does; after the limit the program is killed and its threads are listed. A broker that
-// does not stop is an error too.
+// does not stop is an error too. With --rough the broker checks transactions back every second, and
+// the first requests of each kind fail, except sends.
 #include "tenon/testing.h"
 
 #include <algorithm>
@@ -82,6 +83,17 @@ int wait_for(pid_t child, int limit_s) {
   }
 }
 
+void inject_faults(tenon::testing::Broker& broker) {
+  using tenon::testing::Call;
+  using tenon::testing::FaultKind;
+  broker.inject({.kind = FaultKind::kIgnore, .on = Call::kTransaction, .times = 2});
+  broker.inject({.kind = FaultKind::kCut, .on = Call::kPull, .times = 2});
+  broker.inject({.kind = FaultKind::kCut, .on = Call::kAdmin});
+  for (const Call call : {Call::kOffset, Call::kLock, Call::kSendBack}) {
+    broker.inject({.on = call, .code = 14});
+  }
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -103,9 +115,15 @@ int main(int argc, char** argv) {
   }
   if (i >= argc) {
     std::fprintf(stderr,
-                 "usage: %s [--limit SECONDS] [--topic NAME]... [--group NAME]... PROGRAM ARG...\n",
+                 "usage: %s [--limit SECONDS] [--topic NAME]... [--group NAME]... [--rough] "
+                 "PROGRAM ARG...\n",
                  argv[0]);
     return 2;
+  }
+  const bool rough = std::string(argv[i]) == "--rough" && i + 1 < argc;
+  if (rough) {
+    ++i;
+    options.transaction_check = std::chrono::seconds(1);
   }
   // Before the broker's threads, which inherit it; the program gets the former mask back.
   sigset_t ended;
@@ -117,6 +135,9 @@ int main(int argc, char** argv) {
   if (!broker) {
     std::fprintf(stderr, "%s\n", broker.error().text().c_str());
     return 1;
+  }
+  if (rough) {
+    inject_faults(*broker);
   }
   std::string address = broker->name_servers();
   ::setenv("NAMESRV_ADDR", address.c_str(), 1);

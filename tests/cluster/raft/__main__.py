@@ -4,6 +4,7 @@ import sys
 
 from tests import harness
 from tests.cluster.raft import (
+    examples,  # noqa: F401
     faults,  # noqa: F401
     joining,  # noqa: F401
     liveness,  # noqa: F401
