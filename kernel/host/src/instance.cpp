@@ -9,6 +9,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
 #include <condition_variable>
 #include <cstring>
 #include <mutex>
@@ -173,7 +174,7 @@ class InstanceImpl final : public Instance {
   std::unique_ptr<Services> services_;
   Exclusive exclusive_;
   tenon_plugin plugin_{};
-  State state_ = State::kCreated;
+  std::atomic<State> state_{State::kCreated};  ///< status() reads it on any thread
 };
 
 Result<> InstanceImpl::create() {
