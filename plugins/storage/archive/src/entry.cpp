@@ -10,6 +10,8 @@
 #include "tenon/plugin.hpp"
 #include "tenon/proto/codes.h"
 
+#include <fmt/format.h>
+
 namespace tenon::archive {
 namespace {
 
