@@ -152,7 +152,7 @@ std::optional<std::int64_t> ConsumerCore::start_offset(const Queue& queue, Queue
     return stored;
   }
   // Trap: only "there is none" makes the group a new one; any other failure skips the queue until
-  // the next rebalance, or messages are lost (client §5.4, L1).
+  // the next rebalance, or messages are lost.
   if (!is_new) {
     return std::nullopt;
   }
@@ -258,7 +258,7 @@ Result<void> ConsumerCore::save_locally(const std::vector<QueueStatePtr>& states
 /// Does not wait for the broker.
 void ConsumerCore::persist(QueueState& state) {
   const std::int64_t offset = state.memory_offset.load();
-  // Trap: an offset that does not exist is never stored (client §11 L4).
+  // Trap: an offset that does not exist is never stored.
   if (offset < 0) {
     return;
   }
