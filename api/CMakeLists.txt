@@ -6,6 +6,7 @@ tenon_library(api LAYER 0
     include/tenon/abi/feature.h
     include/tenon/abi/feature_types.h
     include/tenon/abi/filter.h
+    include/tenon/abi/findings.h
     include/tenon/abi/host.h
     include/tenon/abi/inspector.h
     include/tenon/abi/interceptor.h

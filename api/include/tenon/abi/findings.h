@@ -1,0 +1,56 @@
+/* Findings, since 1.5: what a plug-in of any kind tells operators is wrong. The plug-in lists this
+ * interface in its descriptor, beside that of its kind. */
+#ifndef TENON_ABI_FINDINGS_H
+#define TENON_ABI_FINDINGS_H
+
+#include "tenon/abi/types.h"
+
+TENON_EXTERN_C_BEGIN
+
+#define TENON_FINDINGS_IID "tenon.findings/1"
+
+/* tenon_finding.severity */
+enum {
+  TENON_FINDING_WARNING = 1, /* clients are served, but somebody should act */
+  TENON_FINDING_CRITICAL = 2 /* clients are not served, or messages are at risk */
+};
+
+/* Valid during the call that delivers it. */
+typedef struct tenon_finding {
+  uint32_t size;
+  uint32_t severity; /* TENON_FINDING_... */
+  tenon_str id;      /* the sort of trouble, [a-z0-9_]; it becomes the label of a metric */
+  tenon_str cause;   /* what is wrong, with names and figures */
+  tenon_str remedy;  /* what an operator can do */
+  tenon_str page;    /* a page of Tenon's manual, such as "retention.md", or a URL */
+} tenon_finding;
+
+typedef struct tenon_finding_sink {
+  uint32_t size;
+  uint32_t reserved0;
+  void* ctx;
+  TENON_FN(void, put, void* ctx, const tenon_finding* finding);
+} tenon_finding_sink;
+
+/* tenon_findings.caps */
+enum {
+  /* Under access control, each port of the plug-in admits only known peers or is a finding. */
+  TENON_FINDINGS_GUARDS_PORTS = 1
+};
+
+/* Required: list. */
+typedef struct tenon_findings {
+  uint32_t size;
+  uint32_t caps; /* TENON_FINDINGS_... */
+  /* [any-thread, active] Puts what is wrong now; a finding ends when it is left out. Called every
+   * few seconds, so it waits for no disk and no peer. */
+  TENON_FN(void, list, void* self, const tenon_finding_sink* out);
+} tenon_findings;
+
+TENON_ASSERT_SIZE(tenon_finding, 72);
+TENON_ASSERT_SIZE(tenon_finding_sink, 24);
+TENON_ASSERT_SIZE(tenon_findings, 16);
+
+TENON_EXTERN_C_END
+
+#endif
