@@ -17,7 +17,8 @@ from typing import Any
 
 from tests.bench.common import clusters, cpu, row, table, tenon_bench
 from tests.harness import Broker, NameServer, runner, wait_for
-from tests.harness.archive_site import CLEAN_LOG, COMPACT, LONG, RETENTION, Bucket, log_min, report, set_topic
+from tests.harness.archive_site import CLEAN_LOG, COMPACT, LONG, RETENTION, Bucket, report, set_topic
+from tests.harness.pair import log_min
 from tests.harness.pop_client import put_group
 from tests.harness.slow_bucket import SlowBucket, batch_of, send_batch
 from tests.harness.web import done, give_up

@@ -3,7 +3,7 @@ freed lite topics. A recording calls archive(), fill() and delete() in this orde
 
 from tests.harness import archive_site, merged, remoting, wait_for
 from tests.harness import lite_client as lite
-from tests.harness.pair import EXPIRING
+from tests.harness.pair import EXPIRING, log_min
 from tests.harness.pop_client import ok, put_group, send, texts
 
 CENTURY = "+reserve.time=876000"
@@ -52,7 +52,7 @@ def archive(master, *replicas):
     def expired():
         send(master, ["x" * 15000], archive_site.FILLER)
         nodes = (master, *replicas)
-        return all([n.call(archive_site.CLEAN_LOG).code == 0 and archive_site.log_min(n) >= end for n in nodes])
+        return all([n.call(archive_site.CLEAN_LOG).code == 0 and log_min(n) >= end for n in nodes])
 
     create(master, archive_site.FILLER)
     wait_for("the segments expire", expired, every=0.1)

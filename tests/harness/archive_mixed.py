@@ -3,10 +3,10 @@ give_archive() undoes it."""
 
 import time
 
-from tests.harness.archive_site import CLEAN_LOG, LONG, Bucket, log_min, min_offset, report, roll, set_topic
+from tests.harness.archive_site import CLEAN_LOG, LONG, Bucket, min_offset, report, roll, set_topic
 from tests.harness.attribute_site import in_force, inherit
 from tests.harness.audit import audit
-from tests.harness.pair import TOPIC, Pair, fails, succeeds, wait_state
+from tests.harness.pair import TOPIC, Pair, fails, log_min, succeeds, wait_state
 from tests.harness.raft_group import STEADY, Group, details, raft
 from tests.harness.servers import tool, wait_for
 

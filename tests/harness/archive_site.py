@@ -6,7 +6,7 @@ import os
 import pathlib
 
 from tests.harness import remoting
-from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, succeeds
+from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, expire_to, succeeds
 from tests.harness.servers import Broker, merged, tool, topic_fields, wait_for
 from tests.harness.web import done
 
@@ -75,10 +75,6 @@ def report(broker, topic=TOPIC):
     return dict(whole["topics"][0], problem=whole["problem"])
 
 
-def log_min(broker):
-    return int(broker.runtime()["commitLogMinOffset"])
-
-
 def roll(master, segment=SEGMENT):
     """Begins a new segment; returns where the log ended before."""
     end = master.end()
@@ -96,11 +92,7 @@ def expire(master, *replicas, segment=SEGMENT):
     end = roll(master, segment)
     if replicas:
         roll(master, segment)  # Raft keeps the segment of its last checkpoint
-    wait_for(
-        "the segments expire",
-        lambda: all([n.call(CLEAN_LOG).code == 0 and log_min(n) >= end for n in (master, *replicas)]),
-        every=0.1,
-    )
+    expire_to(end, master, *replicas)
 
 
 def read(broker, topic=TOPIC, queue=0):

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import socket
 import struct
 
@@ -71,14 +72,31 @@ def fails(done, *words):
     )
 
 
+def log_min(broker):
+    return int(broker.runtime()["commitLogMinOffset"])
+
+
+def expire_to(position, broker, *replicas):
+    """Waits until no log begins before it, and the broker's queues have followed: a round of retention moves their
+    beginnings after the log's, and then logs its result."""
+    was_behind = log_min(broker) < position
+    wait_for(
+        "the segments expire",
+        lambda: all([node.call(329).code == 0 and log_min(node) >= position for node in (broker, *replicas)]),
+        every=0.1,
+    )
+
+    def has_ended():
+        return any(int(at) >= position for at in re.findall(r"expired files .* min_offset=(\d+)", broker.output()))
+
+    wait_for("the round ends", lambda: not was_behind or has_ended())
+
+
 def expire_all_but_the_last_segment(broker):
     """For a broker with the settings EXPIRING; returns where its log begins now."""
     start = broker.end() // SEGMENT * SEGMENT
-    wait_for(
-        "segments expire",
-        lambda: broker.call(329).code == 0 and int(broker.runtime()["commitLogMinOffset"]) == start,
-        every=0.2,
-    )
+    expire_to(start, broker)
+    assert log_min(broker) == start
     return start
 
 

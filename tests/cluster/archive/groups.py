@@ -21,7 +21,6 @@ from tests.harness.archive_site import (
     Bucket,
     expire,
     fails_with,
-    log_min,
     min_offset,
     read,
     report,
@@ -29,7 +28,7 @@ from tests.harness.archive_site import (
     set_topic,
 )
 from tests.harness.audit import Ledger, Producer, audit
-from tests.harness.pair import TOPIC, Pair, commit, committed, create_group, fails, inject_faults, succeeds
+from tests.harness.pair import TOPIC, Pair, commit, committed, create_group, fails, inject_faults, log_min, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.setups import Alone, RaftGroup, SyncPair, seeds
 from tests.harness.web import done

@@ -22,7 +22,6 @@ from tests.harness.archive_site import (
     Bucket,
     expire,
     fails_with,
-    log_min,
     lone,
     min_offset,
     read,
@@ -43,6 +42,7 @@ from tests.harness.pair import (
     create_group,
     fails,
     inject_faults,
+    log_min,
     succeeds,
 )
 from tests.harness.pop_client import Consumer, put_group, send

@@ -20,7 +20,6 @@ from tests.harness.archive_site import (
     LONG,
     Bucket,
     expire,
-    log_min,
     lone,
     read,
     report,
@@ -29,7 +28,7 @@ from tests.harness.archive_site import (
     set_topic,
 )
 from tests.harness.audit import segment_path
-from tests.harness.pair import TOPIC, fails, succeeds
+from tests.harness.pair import TOPIC, fails, log_min, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.web import done
 

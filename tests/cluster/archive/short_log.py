@@ -19,7 +19,6 @@ from tests.harness.archive_site import (
     Bucket,
     expire,
     fails_with,
-    log_min,
     lone,
     min_offset,
     read,
@@ -30,7 +29,7 @@ from tests.harness.archive_site import (
 )
 from tests.harness.attribute_site import change_group, in_force
 from tests.harness.conf_files import hang_up
-from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, Pair, believe_clock, fails, inject_faults, succeeds
+from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, Pair, believe_clock, fails, inject_faults, log_min, succeeds
 from tests.harness.pop_client import Consumer, ok, put_group, send, texts
 from tests.harness.servers import merged, verdict
 from tests.harness.setups import Alone, RaftGroup, SyncPair

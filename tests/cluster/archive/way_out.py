@@ -17,7 +17,6 @@ from tests.harness.archive_site import (
     Bucket,
     expire,
     fails_with,
-    log_min,
     lone,
     min_offset,
     read,
@@ -28,7 +27,7 @@ from tests.harness.archive_site import (
 )
 from tests.harness.audit import Ledger, audit
 from tests.harness.disk_image import Disk
-from tests.harness.pair import EXPIRING, TOPIC, Pair, inject_faults
+from tests.harness.pair import EXPIRING, TOPIC, Pair, inject_faults, log_min
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.web import Web, done
 

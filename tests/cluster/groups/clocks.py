@@ -8,7 +8,7 @@ import time
 
 from tests.harness import Broker, NameServer, case, cluster, main, merged, wait_for
 from tests.harness import lite_client as lite
-from tests.harness.archive_site import CLEAN_LOG, Bucket, log_min, min_offset, restart, set_topic
+from tests.harness.archive_site import CLEAN_LOG, Bucket, min_offset, restart, set_topic
 from tests.harness.audit import Ledger, audit, segment_path, segments
 from tests.harness.pair import (
     GROUP,
@@ -17,6 +17,7 @@ from tests.harness.pair import (
     Pair,
     believe_clock,
     inject_faults,
+    log_min,
     succeeds,
 )
 from tests.harness.pop_client import Consumer, numbers, ok, put_group, send
