@@ -6,7 +6,7 @@ import os
 import random
 import time
 
-from tests.harness import HANG, NameServer, arguments, case, remoting, runner, topic_fields, wait_for
+from tests.harness import HANG, NameServer, arguments, case, remoting, runner, sanitizers, topic_fields, wait_for
 from tests.harness.audit import Producer, assert_same_logs, audit, read_all
 from tests.harness.pair import (
     GROUP,
@@ -362,10 +362,10 @@ def kill_loop(ctx):
 def large_tables(ctx):
     """A slave gets tables that are larger than the 16 MiB that a client's frame may have."""
     pair = Pair(ctx, "async")
-    names = [f"{'Topic' * 24}{n}" for n in range(55_000)]
-    text = json.dumps(
-        {"topicConfigTable": {n: {"topicName": n, "readQueueNums": 1, "writeQueueNums": 1, "perm": 6} for n in names}}
-    )
+    count, padding = (2_500, {"note": "x" * 7_000}) if sanitizers.runtime() else (55_000, {})  # it is slow with many
+    names = [f"{'Topic' * 24}{n}" for n in range(count)]
+    settings = {"readQueueNums": 1, "writeQueueNums": 1, "perm": 6, **padding}
+    text = json.dumps({"topicConfigTable": {n: {"topicName": n, **settings} for n in names}})
     assert len(text) > 16 << 20
     pair.master.stop()
     with open(os.path.join(pair.master.store, "config", "topics.json"), "w") as f:
@@ -373,3 +373,4 @@ def large_tables(ctx):
     pair.master.start()
     pair.slave.start()
     wait_for("the last topic", lambda: pair.slave.call(351, {"topic": names[-1]}).code == 0)
+    assert json.loads(pair.slave.call(351, {"topic": names[-1]}).body).items() >= settings.items()
