@@ -109,6 +109,8 @@ tenon_library(broker LAYER 4
     src/client/channel.cpp
     src/requests/pull_check.cpp
     src/admin/inspector.cpp
+    src/health/findings.cpp
+    src/health/sources.cpp
   HEADERS
     include/tenon/broker/broker.h
     include/tenon/broker/check.h

@@ -18,6 +18,8 @@ tenon_library(cluster LAYER 5
     src/roles/log_range.cpp
     src/roles/log_repair.cpp
     src/roles/mastership.cpp
+    src/roles/member_differences.cpp
+    src/roles/member_findings.cpp
     src/roles/replicated_role.cpp
     src/roles/replicated_status.cpp
     src/roles/replication.cpp
@@ -36,4 +38,5 @@ tenon_library(cluster LAYER 5
     src/state/proposals.cpp
     src/state/sections.cpp
   HEADERS include/tenon/cluster/cluster.h)
+set_source_files_properties(src/roles/member_differences.cpp PROPERTIES COMPILE_DEFINITIONS TENON_VERSION="${PROJECT_VERSION}")
 target_include_directories(tenon_cluster PRIVATE ../broker/src)

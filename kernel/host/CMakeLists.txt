@@ -10,6 +10,7 @@ tenon_library(host_loader LAYER 3
   HEADERS
     include/tenon/host/broker_access.h
     include/tenon/host/call.h
+    include/tenon/host/findings.h
     include/tenon/host/hold.h
     include/tenon/host/interceptors.h
     include/tenon/host/loads.h
@@ -27,4 +28,5 @@ target_compile_definitions(tenon_host_loader PRIVATE TENON_HOST_VERSION="${PROJE
 tenon_library(host LAYER 3
   PRIVATE tenon::asio tenon::proto
   EXTERNAL tenon::host_loader
-  SOURCES src/interceptors.cpp src/loads.cpp src/process_metrics.cpp src/plugin_list.cpp src/storage_chain.cpp src/watchdog.cpp)
+  SOURCES src/interceptors.cpp src/loads.cpp src/process_metrics.cpp src/plugin_list.cpp src/storage_chain.cpp src/watchdog.cpp
+    src/findings.cpp)

@@ -73,7 +73,8 @@ def differences(source: str) -> list[str]:
             check=True,
         )
         claims = subprocess.run([program], capture_output=True, text=True, check=True).stdout
-    head = '#include "tenon/abi/plugin.h"\n#define CLAIM(...) _Static_assert(__VA_ARGS__, #__VA_ARGS__)\n'
+    head = '#include "tenon/abi/findings.h"\n#include "tenon/abi/plugin.h"\n'
+    head += "#define CLAIM(...) _Static_assert(__VA_ARGS__, #__VA_ARGS__)\n"
     done = subprocess.run(
         [CC, "-std=gnu11", "-w", "-fsyntax-only", f"-I{API}/include", "-xc", "-"],
         input=head + claims,

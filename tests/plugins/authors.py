@@ -122,7 +122,10 @@ class Conformance(Case):
                     *self.options_for(plugin),
                 )
                 [report] = json.loads(output)
-                self.assertEqual({check["part"] for check in report["checks"]}, {"life cycle", *report["interfaces"]})
+                self.assertEqual(
+                    {check["part"] for check in report["checks"]},
+                    {"life cycle", *report["interfaces"]} - {"tenon.findings/1"},
+                )
                 self.assertEqual({check["outcome"] for check in report["checks"]}, {"passed"})
 
     def test_the_examples_keep_every_rule(self):

@@ -66,7 +66,8 @@ unsafe fn library() -> &'static Library {
 }
 
 fn describe<E: Export>() -> Library {
-    let interfaces = E::interfaces();
+    let mut interfaces = E::interfaces();
+    interfaces.push(crate::findings::interface::<E::Plugin>());
     let keys: Vec<_> = E::Plugin::OPTIONS
         .iter()
         .map(|key| key.describe())

@@ -15,6 +15,7 @@ pub mod allocator;
 pub mod entry;
 mod error;
 pub mod filter;
+mod findings;
 mod host;
 mod instance;
 pub mod interceptor;
@@ -26,6 +27,7 @@ pub mod sys;
 pub mod txn_check;
 
 pub use error::{Error, Result};
+pub use findings::{Finding, Severity};
 pub use host::{Host, Level, Log};
 pub use options::{Bytes, Declared, Key, Options, Value};
 pub use properties::Properties;
@@ -55,6 +57,11 @@ pub trait Plugin: Sized + Send + Sync + 'static {
 
     /// Names and values for `tenon --json plugin status`.
     fn status(&self) -> Vec<(String, String)> {
+        Vec::new()
+    }
+
+    /// What is wrong now, 16 at most. A broker asks every second, so wait for no disk and no peer.
+    fn findings(&self) -> Vec<Finding> {
         Vec::new()
     }
 }

@@ -625,3 +625,35 @@ pub struct tenon_interceptor {
         ) -> tenon_status,
     >,
 }
+
+pub const TENON_FINDINGS_IID: &str = "tenon.findings/1";
+pub const TENON_FINDING_WARNING: u32 = 1;
+pub const TENON_FINDING_CRITICAL: u32 = 2;
+
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct tenon_finding {
+    pub size: u32,
+    pub severity: u32,
+    pub id: tenon_str,
+    pub cause: tenon_str,
+    pub remedy: tenon_str,
+    pub page: tenon_str,
+}
+
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct tenon_finding_sink {
+    pub size: u32,
+    pub reserved0: u32,
+    pub ctx: *mut c_void,
+    pub put: Option<unsafe extern "C" fn(ctx: *mut c_void, finding: *const tenon_finding)>,
+}
+
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct tenon_findings {
+    pub size: u32,
+    pub caps: u32,
+    pub list: Option<unsafe extern "C" fn(self_: *mut c_void, out: *const tenon_finding_sink)>,
+}

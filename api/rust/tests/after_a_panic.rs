@@ -3,18 +3,19 @@ use ::tenon_plugin::interceptor::{Interceptor, Rejection, Request};
 use ::tenon_plugin::selector::{Attempt, Route, Selector};
 use ::tenon_plugin::sys::*;
 use ::tenon_plugin::txn_check::{Action, Exhausted, Half, TxnCheck};
-use ::tenon_plugin::{Host, Plugin, Result};
+use ::tenon_plugin::{Finding, Host, Plugin, Result, Severity};
 use std::ffi::CString;
 use std::mem::{size_of, zeroed};
 use std::os::raw::{c_char, c_void};
 use std::ptr::{null, null_mut};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Tells its state and that state's version once, and panics from then on.
+/// Tells its state, that state's version and its findings once, and panics from then on.
 #[derive(Default)]
 struct Brittle {
     told_version: AtomicBool,
     told_state: AtomicBool,
+    told_findings: AtomicBool,
 }
 
 impl Plugin for Brittle {
@@ -24,6 +25,17 @@ impl Plugin for Brittle {
 
     fn new(_: &Host) -> Result<Self> {
         Ok(Self::default())
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        assert!(!self.told_findings.swap(true, Ordering::Relaxed));
+        vec![Finding {
+            severity: Severity::Critical,
+            id: "brittle",
+            cause: "it is about to panic".into(),
+            remedy: "none".into(),
+            page: "",
+        }]
     }
 }
 
@@ -187,5 +199,27 @@ fn replicas_get_the_last_state_and_not_an_empty_one() {
                 assert_eq!(table.state_version.unwrap()(this), 7);
             }
         });
+    }
+}
+
+#[test]
+fn a_plug_in_that_cannot_tell_its_findings_does_not_pass_for_sound() {
+    unsafe extern "C" fn put(ctx: *mut c_void, finding: *const tenon_finding) {
+        let tenon_finding { id, severity, .. } = *finding;
+        let id = String::from_utf8_lossy(std::slice::from_raw_parts(id.ptr.cast(), id.len));
+        (*ctx.cast::<Vec<String>>()).push(format!("{id} {severity}"));
+    }
+    unsafe {
+        with(TENON_FINDINGS_IID, |findings: &tenon_findings, this| {
+            let mut seen = Vec::<String>::new();
+            let sink = tenon_finding_sink {
+                ctx: std::ptr::addr_of_mut!(seen).cast(),
+                put: Some(put),
+                ..sized()
+            };
+            findings.list.unwrap()(this, &sink);
+            findings.list.unwrap()(this, &sink);
+            assert_eq!(seen, ["brittle 2", "findings_invalid 1"]);
+        })
     }
 }

@@ -4,6 +4,7 @@
 #include "admin/handlers.h"
 #include "cluster_factory.h"
 #include "feature/features.h"
+#include "health/sources.h"
 #include "log/offset_check.h"
 #include "log/trusted_time.h"
 #include "peers/name_servers.h"
@@ -111,6 +112,7 @@ class BrokerImpl final : public Broker {
   Result<> open_ports();
   Result<> build_services();
   void start_timers();
+  void start_findings();
   void persist_soon();
   void persist_tables();
   void watch_tables();
@@ -150,6 +152,7 @@ class BrokerImpl final : public Broker {
   NameServers name_servers_{config_};
   std::unique_ptr<Features> features_{};
   std::optional<OffsetCheck> offset_check_{};
+  Findings findings_{clock_};
   std::unique_ptr<Role> role_{};
   std::unique_ptr<Workers> workers_{};
   std::unique_ptr<net::IoPool> pool_{};
@@ -229,6 +232,7 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
   persist_tables();
   TENON_TRY(role_->start(*registrar_, *rpc_, advertised_.address));
   others_->role_started();
+  start_findings();
   service_host_.attach(
       {*services_, *pool_, ports_.main_handler(), *rpc_, name_servers_, *others_, [this] {
          return ports_.connection_count();
@@ -327,8 +331,16 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
     TENON_TRY(replace_plugins(PluginKind::kTxnCheck, {&slots.txn_check, 1}));
   }
   offset_check_.emplace(*log_, topics_, offsets_, config_.store_root);
-  const RoleDeps deps{
-      config_, clock_, *log_, topics_, groups_, offsets_, locks_, *features_, *offset_check_};
+  const RoleDeps deps{config_,
+                      clock_,
+                      *log_,
+                      topics_,
+                      groups_,
+                      offsets_,
+                      locks_,
+                      *features_,
+                      *offset_check_,
+                      findings_};
   role_ = slots.replication.plugin.empty() ? std::make_unique<LoneMaster>(deps)
                                            : hooks_.cluster->replicated_role(deps);
   watch_tables();
@@ -438,6 +450,14 @@ void BrokerImpl::start_timers() {
     });
   }
   others_->start_timers();
+}
+
+void BrokerImpl::start_findings() {
+  findings_.add(store_findings(*log_, config_.retention));
+  findings_.add([this](std::vector<Finding>& out) { role_->status().find_unregistered(out); });
+  findings_.add(plugin_findings(registry_));
+  findings_.round();
+  every_on_worker(kSamplePeriod, [this] { findings_.round(); });
 }
 
 void BrokerImpl::sample() {

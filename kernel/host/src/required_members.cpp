@@ -1,5 +1,6 @@
 #include "required_members.h"
 
+#include "tenon/abi/findings.h"
 #include "tenon/abi/plugin.h"
 
 #include <fmt/format.h>
@@ -59,6 +60,7 @@ constexpr Member kTxnCheck[] = {TENON_MEMBER(tenon_txn_check, next_round),
 constexpr Member kInterceptor[] = {TENON_MEMBER(tenon_interceptor, before)};
 constexpr Member kService[] = {TENON_MEMBER(tenon_service, endpoints)};
 constexpr Member kFeature[] = {TENON_MEMBER(tenon_feature, attach)};
+constexpr Member kFindings[] = {TENON_MEMBER(tenon_findings, list)};
 
 #undef TENON_MEMBER
 
@@ -71,7 +73,8 @@ constexpr KnownInterface kKnown[] = {{TENON_STORAGE_IID, kStorage},
                                      {TENON_TXN_CHECK_IID, kTxnCheck},
                                      {TENON_INTERCEPTOR_IID, kInterceptor},
                                      {TENON_FEATURE_IID, kFeature},
-                                     {TENON_SERVICE_IID, kService}};
+                                     {TENON_SERVICE_IID, kService},
+                                     {TENON_FINDINGS_IID, kFindings}};
 
 const KnownInterface* find(std::string_view iid) {
   for (const KnownInterface& k : kKnown) {
@@ -85,7 +88,7 @@ const KnownInterface* find(std::string_view iid) {
 }  // namespace
 
 bool knows_interface(std::string_view iid) {
-  return find(iid) != nullptr;
+  return find(iid) != nullptr && iid != TENON_FINDINGS_IID;  // which is no kind
 }
 
 Result<> check_required_members(std::string_view iid, const void* table, std::size_t table_bytes) {

@@ -3,6 +3,8 @@
 
 #include "session.h"
 
+#include "tenon/abi/findings.h"
+
 #include <fmt/ranges.h>
 
 #include <algorithm>
@@ -208,6 +210,9 @@ Result<> check_plugin(const CheckOptions& options, Report& report) {
     return ok();
   }
   for (const std::string& iid : report.plugin.interfaces) {
+    if (iid == TENON_FINDINGS_IID) {
+      continue;  // it needs an active instance, so the part of each kind asks
+    }
     const Part* part = std::find_if(std::begin(kInterfaces),
                                     std::end(kInterfaces),
                                     [&](const Part& p) { return p.name == iid; });

@@ -1,6 +1,7 @@
 #include "subject.h"
 
 #include "tenon/base/log.h"
+#include "tenon/host/findings.h"
 #include "tenon/host/thread_tag.h"
 
 #include <cstdio>
@@ -99,6 +100,8 @@ void Subject::finish() {
   {
     const host::ThreadTag worker(TENON_AT_WORKER);
     instance_->status();
+    session_.calling("findings");
+    must(host::list_findings(*instance_, [](const tenon_finding&) {}));
   }
   session_.calling("quiesce");
   const bool pending = !must(instance_->quiesce(kQuiesceToken));

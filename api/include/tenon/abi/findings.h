@@ -43,7 +43,7 @@ typedef struct tenon_findings {
   uint32_t size;
   uint32_t caps; /* TENON_FINDINGS_... */
   /* [any-thread, active] Puts what is wrong now; a finding ends when it is left out. Called every
-   * few seconds, so it waits for no disk and no peer. */
+   * second, so it waits for no disk and no peer. */
   TENON_FN(void, list, void* self, const tenon_finding_sink* out);
 } tenon_findings;
 

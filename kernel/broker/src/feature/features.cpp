@@ -12,9 +12,11 @@
 
 #include <boost/container/small_vector.hpp>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
+#include <set>
 #include <utility>
 
 namespace tenon::broker {
@@ -375,6 +377,14 @@ Holds::Lowest Features::lowest_hold() const {
     }
   }
   return lowest;
+}
+
+std::string Features::ids() const {
+  std::set<std::string_view> all;
+  for (const Feature& feature : features_) {
+    all.insert(feature.instance->id());
+  }
+  return fmt::format("{}", fmt::join(all, " "));
 }
 
 proto::KvTable Features::status() const {

@@ -90,6 +90,7 @@ class Features final : public ArrivalListener {
 
   Holds::Lowest lowest_hold() const;  ///< Thread: one at a time
 
+  std::string ids() const;        ///< sorted, with blanks between them
   proto::KvTable status() const;  ///< for the runtime table
   /// With an inspector, the detailed ones in place of the others.
   void write_metrics(MetricWriter& out,

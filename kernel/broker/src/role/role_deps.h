@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/queue_locks.h"
+#include "health/findings.h"
 #include "log/log.h"
 #include "log/offset_check.h"
 #include "tables/groups.h"
@@ -24,6 +25,7 @@ struct RoleDeps {
   QueueLocks& locks;
   Features& features;
   OffsetCheck& offset_check;
+  Findings& findings;
 };
 
 }  // namespace tenon::broker

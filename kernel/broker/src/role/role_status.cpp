@@ -3,6 +3,8 @@
 #include "role/draining.h"
 #include "stats/metric_writer.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 namespace tenon::broker {
@@ -34,6 +36,7 @@ std::string RoleStatus::json() const {
     w.begin_object().member("offset", range.phys).member("bytes", range.bytes).end_object();
   }
   w.end_array();
+  d_.findings.write_json(w);
   write_members(w, role);
   write_details(w.key("details").begin_object());
   if (const double misplaced = d_.log.figures()["storeMisplacedRecords"]; misplaced > 0) {
@@ -82,6 +85,28 @@ Result<> RoleStatus::ready() const {
   return ok();
 }
 
+void RoleStatus::find_unregistered(std::vector<Finding>& out) const {
+  const Registration r = last_registration();
+  if (d_.config.namesrv.empty() || (r.known > 0 && r.admitting == r.known)) {
+    return;
+  }
+  // Without a problem, the first response is still awaited.
+  const std::chrono::seconds grace(r.problem.empty() ? 30 : 5);
+  const std::string why = r.problem.empty() ? "" : ": " + r.problem;
+  const bool none = r.admitting == 0;
+  out.push_back(
+      {none ? Severity::kCritical : Severity::kWarning,
+       none ? "not_registered" : "name_server_lost",
+       none ? "no name server has admitted this broker, so new clients cannot find it" + why
+            : fmt::format("only {} of {} name servers have admitted this broker{}",
+                          r.admitting,
+                          r.known,
+                          why),
+       "start the name server; check namesrv, the network and the account in [peer]",
+       "addresses.md",
+       grace});
+}
+
 Result<> RoleStatus::serves() const {
   return d_.log.writable() ? Result<>(ok()) : Error{Errc::kNotReady, "the storage has failed"};
 }
@@ -96,6 +121,9 @@ void RoleStatus::write_metrics(MetricWriter& out) const {
             registration.known);
   out.gauge({"tenon_name_servers_registered", "Those that have taken its last registration."},
             registration.admitting);
+  out.gauge({"tenon_broker_draining", "1 while producers are not routed to this broker group."},
+            draining_since_ms(d_.config, d_.topics) != 0);
+  d_.findings.write_metrics(out);
 }
 
 proto::KvTable RoleStatus::runtime_keys() const {

@@ -12,6 +12,7 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <vector>
 
 namespace tenon::broker {
 
@@ -28,6 +29,7 @@ class RoleStatus {
 
   std::string json() const;
   virtual void write_metrics(MetricWriter& out) const;
+  void find_unregistered(std::vector<Finding>& out) const;
   /// @return kNotReady with the reason, unless this is an open master or a replica in sync, and
   /// clients can find it
   Result<> ready() const;

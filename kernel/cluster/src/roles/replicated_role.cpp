@@ -2,6 +2,8 @@
 
 #include "feature/features.h"
 #include "roles/group_survey.h"
+#include "roles/member_differences.h"
+#include "roles/member_findings.h"
 
 #include "tenon/base/worker_pool.h"
 
@@ -33,6 +35,8 @@ Result<> ReplicatedRole::start(Registrar& registrar, PeerClient& rpc, std::strin
   status_.use(registrar);
   TENON_TRY(node_.start(registrar, rpc, std::move(address)));
   node_.deps().features.capabilities().consult(capability_surveyor(node_));
+  node_.deps().findings.add(member_findings(node_, guard_));
+  node_.deps().findings.add(member_differences(node_));
   if (!node_.elects()) {
     TENON_TRY(failover_.start());
   }

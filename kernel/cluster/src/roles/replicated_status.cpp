@@ -1,5 +1,6 @@
 #include "roles/replicated_status.h"
 
+#include "roles/member_differences.h"
 #include "stats/metric_writer.h"
 
 #include "tenon/base/clock_jumps.h"
@@ -75,6 +76,7 @@ RoleStatus::Summary ReplicatedStatus::summary() const {
 }
 
 void ReplicatedStatus::write_members(proto::JsonWriter& w, const Summary& role) const {
+  write_shared_settings(node_, w);
   const std::optional<Follower::State> following = node_.following();
   if (following) {
     w.member("ha_address",

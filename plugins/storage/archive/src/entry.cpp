@@ -25,7 +25,7 @@ class ArchivePlugin : public OptionKeys {
       .vendor = "Tenon",
       .doc = "expires a topic's messages early, keeps them beyond the local log, or compacts them"};
   static constexpr std::uint32_t kWrapperCaps = TENON_WRAPPER_PARKS | TENON_WRAPPER_IS_FEATURE;
-  using Interfaces = plugin::Offers<plugin::StorageWrapper, plugin::Feature>;
+  using Interfaces = plugin::Offers<plugin::StorageWrapper, plugin::Feature, plugin::Findings>;
 
   explicit ArchivePlugin(plugin::Host& host)
       : host_(host),
@@ -65,6 +65,11 @@ class ArchivePlugin : public OptionKeys {
   void status(const tenon_sink& out) const {
     if (const std::string problem = service_ ? problem_report(*service_) : ""; !problem.empty()) {
       feature::put_pair(out, "archiveProblem", problem);
+    }
+  }
+  void list_findings(const plugin::FindingSink& out) const {
+    if (service_) {
+      put_findings(*service_, out);
     }
   }
 

@@ -107,6 +107,34 @@ std::string problem_report(const Service& service) {
   return way_out + (way_out.empty() || problem.empty() ? "" : ": ") + problem;
 }
 
+void put_findings(const Service& service, const plugin::FindingSink& out) {
+  constexpr std::string_view kPage = "retention.md#longer-retention";
+  if (const std::string way_out = service.way_out(); !way_out.empty()) {
+    const std::size_t split = way_out.find("; ");
+    out.critical(
+        "archive_rejects_sends", way_out.substr(0, split), way_out.substr(split + 2), kPage);
+  }
+  const std::string failure = service.problem();
+  const std::string overdue = service.overdue.problem();
+  if (!failure.empty()) {
+    out.warning("archive_failing",
+                "archiving fails: " + failure,
+                "check the archive's mount, or the bucket and its keys",
+                kPage);
+  } else if (!overdue.empty()) {
+    out.warning(
+        "archive_behind", overdue, "check the speed of the archive's mount or bucket", kPage);
+  }
+  // A sound archive holds each segment until its next upload.
+  if (const std::uint64_t held = service.held_bytes();
+      held > 0 && !(failure.empty() && overdue.empty())) {
+    out.warning("archive_holds_log",
+                std::to_string(held) + " bytes of the log cannot expire before they are archived",
+                "repair the archive before the disk fills",
+                kPage);
+  }
+}
+
 std::string retention_report(const Service& service, std::string_view topic) {
   const Context& context = service.context;
   std::string text;

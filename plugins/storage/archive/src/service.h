@@ -38,7 +38,7 @@ class Service {
   /// Of the full segments that the archive keeps from expiring.
   std::uint64_t held_bytes() const { return held_bytes_; }
   std::string problem() const;
-  /// Why sends are rejected and what ends that; empty unless the archive is the cause.
+  /// Why sends are rejected and what ends that, with "; " between them; empty unless the archive is the cause.
   std::string way_out() const;
 
   const Context context;

@@ -92,7 +92,9 @@ struct Rig {
   Retention retention{config.retention, clock};
   LiveConfig live{config, clock};
   OffsetCheck offset_check{*log, topics, offsets, config.store_root};
-  RoleDeps deps{config, clock, *log, topics, groups, offsets, locks, features, offset_check};
+  Findings findings{clock};
+  RoleDeps deps{
+      config, clock, *log, topics, groups, offsets, locks, features, offset_check, findings};
   LoneMaster role{deps};
   OtherBrokers others{};
   std::function<Result<std::string>(std::string_view)> reload{};

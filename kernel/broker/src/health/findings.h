@@ -1,0 +1,71 @@
+// What is wrong with this broker, as one list for the tool, the console and the metric. Each id has
+// a row in docs/findings.md.
+#pragma once
+
+#include "tenon/base/clock.h"
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace tenon::proto {
+class JsonWriter;
+}
+
+namespace tenon::broker {
+
+class MetricWriter;
+
+/// As TENON_FINDING_WARNING and TENON_FINDING_CRITICAL.
+enum class Severity : std::uint8_t { kWarning, kCritical };
+
+/// The texts are those of tenon_finding. Several may have one id.
+struct Finding {
+  Severity severity = Severity::kWarning;
+  std::string id{};
+  std::string cause{};
+  std::string remedy{};
+  std::string page{};
+  /// It is listed once its id has been reported for so long without a break. That keeps out what
+  /// every start and every change of master brings.
+  std::chrono::seconds grace{0};
+  std::string plugin{};  ///< that has reported it; empty for the kernel
+};
+
+/// Thread: any. Readers get the last round's list, so a source that hangs holds up none of them.
+class Findings {
+ public:
+  /// Appends what is wrong now, and waits for no peer. Called on a worker, one call at a time, after
+  /// Role::start() and before Role::stop().
+  using Source = std::function<void(std::vector<Finding>& out)>;
+
+  explicit Findings(const Clock& clock)
+      : clock_(clock) {}
+
+  void add(Source source);
+  /// Asks all sources. A round that comes while one runs does nothing.
+  void round();
+
+  /// The member "findings" of an open object; none before the first round.
+  void write_json(proto::JsonWriter& out) const;
+  void write_metrics(MetricWriter& out) const;
+
+ private:
+  std::optional<std::vector<Finding>> current() const;
+  void publish(std::vector<Finding> list);
+
+  const Clock& clock_;
+  std::mutex round_mutex_;
+  std::vector<Source> sources_{};                   ///< by round_mutex_
+  std::map<std::string, std::int64_t> began_ms_{};  ///< by round_mutex_; steady time of each id
+  mutable std::mutex mutex_;
+  std::optional<std::vector<Finding>> list_{};
+  std::int64_t listed_ms_ = 0;  ///< steady
+};
+
+}  // namespace tenon::broker

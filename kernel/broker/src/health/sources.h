@@ -1,0 +1,20 @@
+// Sources of findings that every broker has. What they are given must outlive them.
+#pragma once
+
+#include "health/findings.h"
+
+namespace tenon::host {
+class PluginRegistry;
+}
+
+namespace tenon::broker {
+
+class Log;
+struct RetentionConfig;
+
+/// Disk use, failures and damage, as any storage tells them.
+Findings::Source store_findings(const Log& log, const RetentionConfig& retention);
+/// What the active plug-ins report.
+Findings::Source plugin_findings(host::PluginRegistry& registry);
+
+}  // namespace tenon::broker

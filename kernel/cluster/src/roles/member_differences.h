@@ -1,0 +1,17 @@
+// What must be the same on all members of a broker group, or a change of master changes what clients
+// get. Each replica compares itself with its master.
+#pragma once
+
+#include "health/findings.h"
+#include "roles/mastership.h"
+
+#include "tenon/proto/json.h"
+
+namespace tenon::broker {
+
+/// The member "shared_settings" of an open role status.
+void write_shared_settings(const Mastership& node, proto::JsonWriter& out);
+/// Asks the master for its role status in the background.
+Findings::Source member_differences(const Mastership& node);
+
+}  // namespace tenon::broker
