@@ -18,6 +18,7 @@ tenon_library(app_work LAYER 5 COLD
     src/report/output.cpp
     src/report/table.cpp
     src/report/times.cpp
+    src/report/findings.cpp
     src/remote/access.cpp
     src/remote/account_calls.cpp
     src/remote/cluster.cpp

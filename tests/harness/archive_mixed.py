@@ -6,6 +6,7 @@ import time
 from tests.harness.archive_site import CLEAN_LOG, LONG, Bucket, min_offset, report, roll, set_topic
 from tests.harness.attribute_site import in_force, inherit
 from tests.harness.audit import audit
+from tests.harness.findings import wait_found
 from tests.harness.pair import TOPIC, Pair, fails, log_min, succeeds, wait_state
 from tests.harness.raft_group import STEADY, Group, details, raft
 from tests.harness.servers import tool, wait_for
@@ -146,6 +147,14 @@ def pair_joins(ctx, take_archive):
     take_archive(pair.master)
     wait_named(pair.slave, f"the master {pair.master.start().address}")
     assert audit(pair.ledger, pair.slave) == 8
+    wait_found(pair.slave, "member_unfit", LACK)
+    if "argv" in vars(pair.master):  # it runs an older release
+        wait_found(pair.slave, "release_differs", pair.master.address)
+        pair.wait_routed(pair.master)
+        strict = tool("--namesrv", pair.namesrv.address, "cluster", "status", "--strict")
+        fails(strict, f"findings_unknown on broker-a {pair.master.address}")
+    else:
+        wait_found(pair.slave, "features_differ", "tenon.archive")
 
 
 def assert_no_floor(master, slave):

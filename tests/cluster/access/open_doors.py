@@ -7,6 +7,7 @@ import sys
 from tests import harness
 from tests.harness import case, guarded, merged, remoting, topic_fields, wait_for
 from tests.harness.certificates import authority, issue
+from tests.harness.findings import wait_ended, wait_found
 from tests.harness.guarded import ADMIN, APP, OTHER, done, refusal
 from tests.harness.pair import PATIENT, TOPIC, FakeSlave, problem, succeeds, wait_tables
 from tests.harness.raft_group import Group, Node, details
@@ -52,7 +53,7 @@ class Member(guarded.Guarded, Node):
         return self.call(DELETE_ACCOUNT, {"accessKey": account[0]})
 
     def names(self, node):
-        """In its status, its metrics and its log."""
+        """In its status, its findings, its metrics and its log."""
         wait_for(
             f"{self.address} names {node}",
             lambda: (
@@ -61,8 +62,10 @@ class Member(guarded.Guarded, Node):
                 and re.search(f'door=node nodes="{re.escape(node)}', self.output(self.logged_before))
             ),
         )
+        wait_found(self, "member_unprotected", node)
 
     def names_nobody(self):
+        wait_ended(self, "member_unprotected")
         wait_for(
             f"{self.address} names nobody",
             lambda: (
@@ -304,8 +307,10 @@ def registration(ctx):
     namesrv.write(guarded.ACCOUNTS.replace(ADMIN[1], "another-secret"))
     namesrv.start()
     shows(503, "AclException", 0)
+    wait_found(broker, "not_registered", "AclException")
     namesrv.write(guarded.ACCOUNTS)
     shows(200, "ok", 1)
+    wait_ended(broker, "not_registered")
 
 
 if __name__ == "__main__":

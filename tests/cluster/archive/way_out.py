@@ -27,6 +27,7 @@ from tests.harness.archive_site import (
 )
 from tests.harness.audit import Ledger, audit
 from tests.harness.disk_image import Disk
+from tests.harness.findings import wait_ended, wait_found
 from tests.harness.pair import EXPIRING, TOPIC, Pair, inject_faults, log_min
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.web import Web, done
@@ -96,9 +97,11 @@ def fills_store(ctx, variant):
         usage = shutil.disk_usage(disk.folder)
         pathlib.Path(disk.folder, "ballast").write_bytes(bytes(usage.free - (usage.used + usage.free) // 25))
         refused = wait_for("sends are rejected", lambda: (a := c.send(OTHER, b"x", 0)).code == 14 and a)
+        assert WAY_OUT in wait_found(broker, "archive_rejects_sends", "has the archive on it")["remedy"]
         variant(broker)
         wait_for("room comes back", lambda: shutil.disk_usage(disk.folder).free > 8 << 20)
         wait_for("sends are accepted", lambda: c.send(OTHER, b"x", 0).code == 0)
+    wait_ended(broker, "archive_rejects_sends")
     fails_with(refused, WAY_OUT)
     broker.wait_logged("has the archive on it", WAY_OUT)
 
@@ -198,7 +201,12 @@ def deleted_in_outage(ctx):
         expire(broker)
         new = Ledger(TOPIC)
         new.fill(broker, 8)
+        roll(broker)
+        assert wait_found(broker, "archive_failing")["plugin"] == "tenon.archive"
+        wait_found(broker, "archive_holds_log")
     expire(broker)
+    wait_ended(broker, "archive_failing")
+    wait_ended(broker, "archive_holds_log")
     assert audit(new, broker) == 8 and len(read(broker)) == 2
     wait_for("the old objects go", lambda: not objects & set(bucket.objects()))
 
@@ -344,6 +352,7 @@ def hanging_mount(ctx):
     wait_problem(broker, str(bucket.location), "hangs")
     broker.wait_logged(str(bucket.location), "hangs")
     assert "hangs" in broker.runtime()["archiveProblem"] and web.scrape().one("tenon_archive_failing") == 1
+    wait_found(broker, "archive_failing", "hangs")
     delete(broker, OTHER)
     expire(broker)
     broker.stop()

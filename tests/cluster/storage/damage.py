@@ -12,6 +12,7 @@ from tests import harness
 from tests.cluster.access import secured_groups as secured
 from tests.harness import Broker, case, merged, remoting, runner, wait_for
 from tests.harness.audit import Ledger, audit, log_bytes, segment_path
+from tests.harness.findings import wait_ended, wait_found
 from tests.harness.guarded import refused
 from tests.harness.pair import MODES, SEGMENT, TOPIC, Pair, problem, states, succeeds, wait_state
 from tests.harness.raft_group import STEADY, Group, details, raft
@@ -208,6 +209,7 @@ def alone(ctx):
         f"phys={damage['offset']} bytes=1024 file={segment_path(broker.store, bad.physical // SEGMENT * SEGMENT)}"
     )
     assert web.scrape().one("tenon_storage_damaged", part="log") == 1
+    wait_found(broker, "log_damaged", f"1024 bytes at {damage['offset']}")
     up_to = pull(broker, before)
     assert [r.offset for r in remoting.records(up_to.body)] == [before.offset] and int(
         up_to.ext["nextBeginOffset"]
@@ -240,6 +242,7 @@ def alone(ctx):
     ledger.fill(broker, 4)
     flip(broker, bad.physical + 1500)
     wait_for("the restored file counts", lambda: web.scrape().one("tenon_storage_damaged", part="log") == 0)
+    wait_ended(broker, "log_damaged")
     assert audit(ledger, broker) == 604
 
 

@@ -12,6 +12,7 @@ import time
 from tests.harness import Broker, case, main, remoting, tool, wait_for
 from tests.harness.audit import Ledger, audit, segment_path, segments
 from tests.harness.disk_image import KINDS, Disk, files_in, opened
+from tests.harness.findings import wait_ended, wait_found
 from tests.harness.pair import (
     GROUP,
     SEGMENT,
@@ -122,11 +123,14 @@ def short_pair(ctx, mode):
     with pair.master.client() as c:
         pair.ledger.send(c)
     wait_state(pair.slave, "refused")
+    wait_found(pair.slave, "disk_full", "copies no messages")
     at_slave("disk-full", False)
+    wait_ended(pair.slave, "disk_full")
     pair.verify()
     at_master("disk-full")
     keeps_all(pair.master)
     pair.fill(1, expect=SERVICE_NOT_AVAILABLE)
+    wait_found(pair.master, "disk_full", "sends are rejected")
     pair.verify()
     at_slave("disk-full")
     wait_cleaned(pair.master, pair.slave)

@@ -1,5 +1,7 @@
 #include "commands/broker_link.h"
 
+#include "report/findings.h"
+
 #include "tenon/base/escape.h"
 
 #include <fmt/format.h>
@@ -23,33 +25,7 @@ std::string peer_line(const proto::JsonNode& peer) {
                      known ? peer["lag_ms"].dump() + " ms" : "unknown");
 }
 
-}  // namespace
-
-int show_result(const Context& context,
-                const std::function<Result<proto::JsonDocument>(BrokerLink&)>& use,
-                const std::function<std::string(const proto::JsonNode&)>& text) {
-  auto link = BrokerLink::open(context.access);
-  if (!link) {
-    return failed(context, link.error().detail);
-  }
-  const auto result = use(link.value());
-  if (!result) {
-    return failed(context, result.error().detail);
-  }
-  return print_line(context.json ? result.value().root().dump() : text(result.value().root()));
-}
-
-std::string pairs_text(const proto::JsonNode& object) {
-  std::string out;
-  for (std::size_t i = 0; i < object.size(); ++i) {
-    const auto member = object.member(i);
-    out += fmt::format(
-        "{}{:<14} {}", i == 0 ? "" : "\n", member.first, escape_controls(member.second.string()));
-  }
-  return out.empty() ? "done" : out;
-}
-
-std::string status_text(const proto::JsonNode& status) {
+std::string role_text(const proto::JsonNode& status) {
   const std::string_view plugin = status["plugin"].string();
   const bool is_master = status["role"].string() == "master";
   std::string out = fmt::format("{}: {} (id {}), epoch {}, {}",
@@ -80,6 +56,11 @@ std::string status_text(const proto::JsonNode& status) {
   if (status["details"].size() > 0) {
     out += '\n' + pairs_text(status["details"]);
   }
+  return out;
+}
+
+std::string peers_text(const proto::JsonNode& status) {
+  std::string out;
   const proto::JsonNode peers = status["peers"];
   if (peers.size() > 0) {
     out += fmt::format("\n  {:<8} {:<6} {:<22} {:<12} {:>14} {:>13}",
@@ -89,13 +70,53 @@ std::string status_text(const proto::JsonNode& status) {
                        "STATE",
                        "LAG BYTES",
                        "LAG TIME");
-  } else if (!plugin.empty()) {
+  } else if (!status["plugin"].string().empty()) {
     out += "\nno peer is connected";
   }
   for (std::size_t i = 0; i < peers.size(); ++i) {
     out += peer_line(peers.at(i));
   }
   return out;
+}
+
+}  // namespace
+
+int show_result(const Context& context,
+                const std::function<Result<proto::JsonDocument>(BrokerLink&)>& use,
+                const std::function<std::string(const proto::JsonNode&)>& text) {
+  auto link = BrokerLink::open(context.access);
+  if (!link) {
+    return failed(context, link.error().detail);
+  }
+  const auto result = use(link.value());
+  if (!result) {
+    return failed(context, result.error().detail);
+  }
+  return print_line(context.json ? result.value().root().dump() : text(result.value().root()));
+}
+
+std::string pairs_text(const proto::JsonNode& object) {
+  std::string out;
+  for (std::size_t i = 0; i < object.size(); ++i) {
+    const auto member = object.member(i);
+    out += fmt::format(
+        "{}{:<14} {}", i == 0 ? "" : "\n", member.first, escape_controls(member.second.string()));
+  }
+  return out.empty() ? "done" : out;
+}
+
+std::string status_text(const proto::JsonNode& status) {
+  return role_text(status) + peers_text(status);
+}
+
+std::string status_and_findings_text(const proto::JsonNode& status) {
+  const std::string indent(15, ' ');
+  std::string findings;
+  for (const Finding& finding : findings_in(status)) {
+    findings += "\nfinding        " + finding_text(finding, indent);
+  }
+  return role_text(status) + (findings.empty() ? "\nfindings       none" : findings) +
+         peers_text(status);
 }
 
 CLI::App* add_broker_command(CLI::App& parent,

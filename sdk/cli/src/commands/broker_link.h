@@ -20,6 +20,7 @@ int show_result(const Context& context,
                 const std::function<Result<proto::JsonDocument>(BrokerLink&)>& use,
                 const std::function<std::string(const proto::JsonNode&)>& text);
 std::string status_text(const proto::JsonNode& status);
+std::string status_and_findings_text(const proto::JsonNode& status);
 std::string pairs_text(const proto::JsonNode& object);  ///< a line for each member
 
 /// Makes a broker reload; `fields` may name a slot.

@@ -43,16 +43,17 @@ CLI::Option* add_id_option(CLI::App* command,
 }
 
 void add_status_command(CLI::App& parent, Context& context, const RoleOptionsPtr& o) {
-  add_broker_command(
-      parent,
-      context,
-      "status",
-      "Role, peers, their state and lag",
-      {o, &o->address},
-      [&context, o] {
-        return show_result(
-            context, [&](BrokerLink& link) { return link.status(o->address); }, status_text);
-      });
+  add_broker_command(parent,
+                     context,
+                     "status",
+                     "Role, peers, their state and lag",
+                     {o, &o->address},
+                     [&context, o] {
+                       return show_result(
+                           context,
+                           [&](BrokerLink& link) { return link.status(o->address); },
+                           status_and_findings_text);
+                     });
 }
 
 CLI::App* add_role_command(CLI::App& parent,

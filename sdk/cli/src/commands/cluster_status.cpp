@@ -2,9 +2,9 @@
 #include "commands/changes.h"
 #include "commands/context.h"
 #include "remote/link.h"
+#include "report/findings.h"
 #include "report/table.h"
 
-#include "tenon/base/escape.h"
 #include "tenon/base/name_servers.h"
 #include "tenon/base/text.h"
 #include "tenon/ops/definitions.h"
@@ -59,15 +59,65 @@ struct AbsentMember {
   std::string address{};          ///< of a classic slave
 };
 
+struct Trouble;
+
 struct ClusterStatus {
   std::map<std::string, bool> name_servers{};  ///< address → it responds
   std::vector<NodeStatus> nodes{};
   std::vector<AbsentMember> absent{};
+  std::vector<Finding> findings{};
+  // Of those that the tool has found, the causes. Only problems fail a check that is not strict.
   std::vector<std::string> problems{};
-  // These fail only a strict check.
   std::vector<std::string> warnings{};
   std::vector<std::string> differences{};
+
+  void add(const Trouble& trouble, const std::string& cause);
 };
+
+struct Trouble {
+  std::vector<std::string> ClusterStatus::* causes = nullptr;
+  const char* id = "";
+  const char* remedy = "";
+  const char* page = "";
+};
+
+constexpr Trouble kNoResponse{&ClusterStatus::problems,
+                              "no_response",
+                              "start it; check the network, TLS and the account",
+                              "troubleshooting.md#a-client-cannot-connect"};
+constexpr Trouble kNotRouted{&ClusterStatus::problems,
+                             "not_routed",
+                             "start the broker, and give it the addresses of all name servers",
+                             "addresses.md"};
+constexpr Trouble kNoMaster{&ClusterStatus::problems,
+                            "no_master",
+                            "start the master or a majority of the members, or promote a replica",
+                            "replication.md#when-the-master-changes"};
+constexpr Trouble kMemberLacking{&ClusterStatus::warnings,
+                                 "replica_out_of_sync",
+                                 "start the replica, or check its disk and its network",
+                                 "replication.md"};
+constexpr Trouble kMemberUnfit{&ClusterStatus::warnings,
+                               "member_unfit",
+                               "upgrade it, and give it the same plug-ins",
+                               "upgrading.md"};
+constexpr Trouble kNotChecked{&ClusterStatus::warnings,
+                              "not_checked",
+                              "check the network and the rights of the account",
+                              "tool.md#cluster-status"};
+constexpr Trouble kDefinitionsDiffer{&ClusterStatus::differences,
+                                     "definitions_differ",
+                                     "correct it with tenon apply",
+                                     "definitions.md"};
+
+void ClusterStatus::add(const Trouble& trouble, const std::string& cause) {
+  (this->*trouble.causes).push_back(cause);
+  findings.push_back({trouble.causes == &ClusterStatus::problems,
+                      trouble.id,
+                      cause,
+                      trouble.remedy,
+                      trouble.page});
+}
 
 /// Name servers do not know each other, so each is asked, and a broker that one of them lacks counts.
 void ask_name_servers(BrokerLink& link,
@@ -84,7 +134,7 @@ void ask_name_servers(BrokerLink& link,
     const auto info = body ? proto::decode_cluster_info(body.value()) : body.error();
     s.name_servers[address] = info.has_value();
     if (!info) {
-      s.problems.push_back(info.error().detail);
+      s.add(kNoResponse, info.error().detail);
       continue;
     }
     std::set<std::string>& addresses = known[address];
@@ -100,14 +150,14 @@ void ask_name_servers(BrokerLink& link,
   for (const auto& [address, addresses] : known) {
     for (const std::string& broker : all) {
       if (!addresses.contains(broker)) {
-        s.problems.push_back(
-            fmt::format("name server {} does not know broker {}", address, broker));
+        s.add(kNotRouted, fmt::format("name server {} does not know broker {}", address, broker));
       }
     }
   }
   if (!known.empty() && all.empty()) {
-    s.problems.push_back(o.cluster.empty() ? "no broker is registered"
-                                           : "no broker is registered in cluster " + o.cluster);
+    s.add(kNotRouted,
+          o.cluster.empty() ? "no broker is registered"
+                            : "no broker is registered in cluster " + o.cluster);
   }
 }
 
@@ -123,12 +173,12 @@ void ask_brokers(BrokerLink& link, ClusterStatus& s) {
     if (table) {
       node.runtime = table.value();
     } else {
-      s.problems.push_back(table.error().detail);
+      s.add(kNoResponse, table.error().detail);
     }
     if (first == nullptr || first->name != node.name) {
       first = &node;
       if (node.id != 0) {
-        s.problems.push_back(fmt::format("{} has no master", node.name));
+        s.add(kNoMaster, fmt::format("{} has no master", node.name));
       }
     } else if (table && first->id == 0 && !first->runtime.empty()) {
       node.behind_bytes = std::max<std::int64_t>(
@@ -165,12 +215,13 @@ void check_raft_members(const NodeStatus& node,
                           seen_ms});
     }
     if (state == "connecting") {
-      s.warnings.push_back(member + " is down or cut off" +
-                           (seen_ms == 0 ? "" : ", last seen " + time_text(seen_ms)));
+      s.add(kMemberLacking,
+            member + " is down or cut off" +
+                (seen_ms == 0 ? "" : ", last seen " + time_text(seen_ms)));
     } else if (peer.present() && state != "in-sync") {
-      s.warnings.push_back(fmt::format("{} is not in sync: {}", member, state));
+      s.add(kMemberLacking, fmt::format("{} is not in sync: {}", member, state));
     } else if (absent) {
-      s.warnings.push_back(member + " is down or not registered");
+      s.add(kMemberLacking, member + " is down or not registered");
     }
   }
 }
@@ -192,24 +243,48 @@ void check_slaves(const std::vector<NodeStatus*>& nodes, proto::JsonNode view, C
   }
   for (const auto& [id, slave] : absent) {
     s.absent.push_back(slave);
-    s.warnings.push_back(fmt::format("member {} of {} is down or not registered, last seen {}",
-                                     id,
-                                     master.name,
-                                     time_text(slave.last_seen_ms)));
+    s.add(kMemberLacking,
+          fmt::format("member {} of {} is down or not registered, last seen {}",
+                      id,
+                      master.name,
+                      time_text(slave.last_seen_ms)));
   }
   const proto::JsonNode peers = view["peers"];
   for (std::size_t i = 0; i < peers.size(); ++i) {
     if (const std::string_view state = peers.at(i)["state"].string(); state != "in-sync") {
-      s.warnings.push_back(fmt::format(
-          "member {} of {} is not in sync: {}", peers.at(i)["id"].string(), master.name, state));
+      s.add(kMemberLacking,
+            fmt::format("member {} of {} is not in sync: {}",
+                        peers.at(i)["id"].string(),
+                        master.name,
+                        state));
     }
   }
   if (peers.size() + 1 < nodes.size()) {
-    s.warnings.push_back(fmt::format("{} has {} registered, but {} connected to its master",
-                                     master.name,
-                                     ops::counted(std::ssize(nodes) - 1, "replica"),
-                                     peers.size()));
+    s.add(kMemberLacking,
+          fmt::format("{} has {} registered, but {} connected to its master",
+                      master.name,
+                      ops::counted(std::ssize(nodes) - 1, "replica"),
+                      peers.size()));
   }
+}
+
+/// Adds the findings of a node. @return its role status
+Result<proto::JsonDocument> ask_node(BrokerLink& link, const NodeStatus& node, ClusterStatus& s) {
+  auto status = node.runtime.empty() ? Error{Errc::kNotReady, "it cannot be asked"}
+                                     : link.status(node.address);
+  std::vector<Finding> found;
+  if (status) {
+    found = findings_in(status.value().root());
+  } else {
+    const bool java = status.error().code == Errc::kUnsupported;
+    found.push_back(unknown_findings(java ? "it is not a Tenon broker" : status.error().detail));
+  }
+  for (Finding& finding : found) {
+    finding.broker = node.name;
+    finding.address = node.address;
+    s.findings.push_back(std::move(finding));
+  }
+  return status;
 }
 
 /// Name servers forget a node that has died; its broker group does not.
@@ -219,16 +294,20 @@ void ask_members(BrokerLink& link, ClusterStatus& s) {
     groups[node.name].push_back(&node);
   }
   for (const auto& [name, nodes] : groups) {
+    std::map<const NodeStatus*, Result<proto::JsonDocument>> statuses;
+    for (const NodeStatus* const node : nodes) {
+      statuses.emplace(node, ask_node(link, *node, s));
+    }
     const auto asked =
         std::ranges::find_if(nodes, [](const NodeStatus* n) { return !n->runtime.empty(); });
     if (asked == nodes.end()) {
       continue;
     }
-    const auto status = link.status((*asked)->address);
+    const auto& status = statuses.at(*asked);
     if (!status) {
       if (status.error().code != Errc::kUnsupported) {
-        s.warnings.push_back(
-            fmt::format("the members of {} are unknown: {}", name, status.error().detail));
+        s.add(kNotChecked,
+              fmt::format("the members of {} are unknown: {}", name, status.error().detail));
       }
       continue;
     }
@@ -239,8 +318,8 @@ void ask_members(BrokerLink& link, ClusterStatus& s) {
       node->draining = view["draining_since_ms"].integer().value_or(0) != 0;
     }
     if (const std::string_view why = view["details"]["must_not_be_master"].string(); !why.empty()) {
-      s.warnings.push_back(
-          fmt::format("{} has a member that must not become master: {}", name, why));
+      s.add(kMemberUnfit,
+            fmt::format("{} has a member that must not become master: {}", name, why));
     }
     if (view["details"]["voters"].present()) {
       check_raft_members(**asked, view, routed, s);
@@ -264,13 +343,16 @@ void compare_broker_groups(const Context& context, ClusterStatus& s) {
     try {
       Cluster cluster(connect(context).value(), context.access);
       ops::Cluster brokers = cluster.brokers_at(masters);
-      const auto found = ops::differences_between(must(ops::read_definitions(brokers)));
-      s.differences.insert(s.differences.end(), found.begin(), found.end());
+      for (const std::string& one :
+           ops::differences_between(must(ops::read_definitions(brokers)))) {
+        s.add(kDefinitionsDiffer, one);
+      }
       must(brokers.demand_all());
     } catch (const sdk::ResultError& problem) {
-      s.warnings.push_back(fmt::format("the broker groups of {} are not all compared: {}",
-                                       name,
-                                       explain(problem.error(), context.access)));
+      s.add(kNotChecked,
+            fmt::format("the broker groups of {} are not all compared: {}",
+                        name,
+                        explain(problem.error(), context.access)));
     }
   }
 }
@@ -318,6 +400,10 @@ std::string cluster_json(const ClusterStatus& s) {
     for (const std::string& text : *texts) {
       json.value(text);
     }
+  }
+  json.end_array().key("findings").begin_array();
+  for (const Finding& finding : s.findings) {
+    write_finding(json, finding);
   }
   return json.end_array().end_object().text();
 }
@@ -372,6 +458,21 @@ std::string cluster_text(const ClusterStatus& s) {
   return name_servers.text() + (s.nodes.empty() ? "" : "\n\n" + brokers.text());
 }
 
+void print_findings(const std::vector<Finding>& findings) {
+  constexpr std::size_t kShownOfAnId = 20;
+  std::map<std::string, std::size_t> counts;
+  for (const Finding& finding : findings) {
+    if (++counts[finding.id] <= kShownOfAnId) {
+      print_note(finding_text(finding, "       "));
+    }
+  }
+  for (const auto& [id, count] : counts) {
+    if (count > kShownOfAnId) {
+      print_note(fmt::format("and {} more of {}", count - kShownOfAnId, id));
+    }
+  }
+}
+
 int cluster_status(const Context& context, const StatusCommand& o) {
   auto link = BrokerLink::open(context.access);
   if (!link) {
@@ -382,14 +483,10 @@ int cluster_status(const Context& context, const StatusCommand& o) {
   ask_brokers(link.value(), status);
   ask_members(link.value(), status);
   compare_broker_groups(context, status);
+  std::ranges::stable_partition(status.findings, &Finding::critical);
   print_line(context.json ? cluster_json(status) : cluster_text(status));
-  for (const std::string& problem : status.problems) {
-    print_note(escape_controls(problem));
-  }
-  print_some_notes(status.warnings);
-  print_some_notes(status.differences);
-  const bool flawless = status.warnings.empty() && status.differences.empty();
-  return status.problems.empty() && (flawless || !o.strict) ? kExitOk : kExitFailed;
+  print_findings(status.findings);
+  return (o.strict ? status.findings.empty() : status.problems.empty()) ? kExitOk : kExitFailed;
 }
 
 }  // namespace
@@ -401,9 +498,7 @@ void add_cluster(CLI::App& app, Context& context) {
   CLI::App* status = cluster->add_subcommand(
       "status", "Role, rates, log size and disk of each broker; exit code 1 if something is wrong");
   status->add_option("--cluster", o->cluster, "Only this cluster");
-  status->add_flag("--strict",
-                   o->strict,
-                   "Exit code 1 also if a member is down or behind, or broker groups differ");
+  status->add_flag("--strict", o->strict, "Exit code 1 for any finding");
   set_run(*status, context, o, cluster_status);
 }
 

@@ -1,0 +1,222 @@
+"""Findings: a sound cluster has none, each names its cause, and it ends with the repair."""
+
+import json
+import sys
+import time
+
+from tests.harness import Broker, NameServer, case, main, merged, tool, wait_for
+from tests.harness.audit import Ledger, Producer
+from tests.harness.findings import ever_found, findings, wait_ended, wait_found, wait_sound, watcher
+from tests.harness.pair import TOPIC, Pair, fails, inject_faults, succeeds
+from tests.harness.raft_group import STEADY, Group
+from tests.harness.web import Web, promtool
+
+LONGEST_GRACE = 10  # seconds, of what a start or a change of master could bring
+UPDATE_CONFIG = 25
+
+
+def cluster_status(namesrv, *flags):
+    return tool("--namesrv", namesrv.address, "cluster", "status", *flags)
+
+
+def listed(namesrv):
+    return json.loads(cluster_status(namesrv, "--json").stdout)["findings"]
+
+
+def wait_strictly_sound(namesrv):
+    wait_for("a strict check passes", lambda: cluster_status(namesrv, "--strict").returncode == 0, every=0.3)
+
+
+def assert_never_found(namesrv, *nodes):
+    wait_strictly_sound(namesrv)
+    assert [ever_found(node) for node in nodes] == [set()] * len(nodes)
+
+
+def change(broker, setting):
+    assert broker.call(UPDATE_CONFIG, body=setting.encode()).code == 0
+
+
+@case("sound/lone-and-pair")
+def sound_pair(ctx):
+    """Under load, from the start and through a planned change of master."""
+    pair = Pair(ctx, "async").join()
+    lone = Broker(ctx, other := NameServer(ctx).start()).start()
+    lone.create_topic(TOPIC)
+    Producer(ctx, alone := Ledger(TOPIC), lambda: lone.address, threads=1, pause=0.02)
+    Producer(ctx, pair.ledger, lambda: pair.master.address, threads=1, pause=0.02)
+    wait_for("load", lambda: len(pair.ledger.receipts) > 20 and len(alone.receipts) > 20)
+    succeeds(pair.master.tool("demote"))
+    succeeds(pair.slave.tool("promote"))
+    pair.swap()
+    time.sleep(LONGEST_GRACE + 2)
+    assert_never_found(pair.namesrv, pair.master, pair.slave)
+    assert_never_found(other, lone)
+    assert "\nfindings       none" in succeeds(lone.tool("status"))
+
+
+@case("sound/raft")
+def sound_raft(ctx):
+    """A node that waits for `raft init` has no master, which a slow machine may give it time to find."""
+    group = Group(ctx, **STEADY).form()
+    nodes = group.nodes.values()
+    wait_sound(*nodes)
+    begins = {node: len(node.output()) for node in nodes}
+    group.produce(pause=0.03)
+    group.fill(20)
+    group.transfer(group.followers()[0])
+    time.sleep(LONGEST_GRACE + 2)
+    wait_strictly_sound(group.namesrv)
+    assert [ever_found(node, begins[node]) for node in nodes] == [set()] * 3
+
+
+@case("disk")
+def disk(ctx):
+    """The tool and the metric show one list. Plain exit codes and /readyz keep their meaning."""
+    namesrv = NameServer(ctx).start()
+    broker = Broker(ctx, namesrv, config={"retention": {"round_ms": 100}})
+    web, switch = Web(broker), inject_faults(broker)
+    broker.start().create_topic(TOPIC)
+    wait_strictly_sound(namesrv)
+    assert web.scrape().all("tenon_findings") == [0]
+    switch("disk-full")
+    assert wait_found(broker, "disk_filling", "above 100%")["severity"] == "warning"
+    change(broker, "diskSpaceWarningLevelRatio=90")
+    found = wait_found(broker, "disk_full", "sends are rejected", "disk_full_pct is 90")
+    with broker.client() as c:
+        assert c.send(TOPIC, b"x", 0).code == 14
+    assert listed(namesrv) == [dict(found, broker="broker-a", address=broker.address)]
+    fails(cluster_status(namesrv, "--strict"), f"critical disk_full on broker-a {broker.address}", found["remedy"])
+    assert json.loads(succeeds(cluster_status(namesrv, "--json")))["healthy"] and web.get("/readyz").status == 200
+    assert f"critical disk_full: {found['cause']}" in succeeds(broker.tool("status"))
+    assert web.scrape().one("tenon_findings", id="disk_full", severity="critical") == 1
+    switch("disk-full", False)
+    wait_strictly_sound(namesrv)
+    assert web.scrape().all("tenon_findings") == [0]
+
+
+@case("name-servers")
+def name_servers(ctx):
+    one, other = NameServer(ctx).start(), NameServer(ctx)
+    broker = Broker(ctx, one, config={"broker": {"namesrv": [one.address, other.address]}}).start()
+    assert wait_found(broker, "name_server_lost", "1 of 2", other.address)["severity"] == "warning"
+    one.stop()
+    assert wait_found(broker, "not_registered")["severity"] == "critical"
+    one.start()
+    other.start()
+    wait_sound(broker)
+
+
+@case("unknown")
+def unknown(ctx):
+    """A node that cannot be asked is not taken for sound."""
+    broker = Broker(ctx, namesrv := NameServer(ctx).start()).start()
+    wait_strictly_sound(namesrv)
+    broker.freeze()
+    assert [(f["id"], f["address"]) for f in listed(namesrv)] == [
+        ("no_response", ""),
+        ("findings_unknown", broker.address),
+    ]
+
+
+@case("members/pair")
+def lost_members(ctx):
+    """One pair loses its replica, and another its master."""
+    one, other = Pair(ctx, "async").join(), Pair(ctx, "async").join()
+    one.slave.kill()
+    other.master.kill()
+    wait_found(one.master, "no_replica")
+    assert wait_found(other.slave, "no_master")["severity"] == "critical"
+    one.slave.start()
+    succeeds(other.slave.tool("promote"))
+    wait_sound(one.master, one.slave)
+    wait_ended(other.slave, "no_master")
+
+
+@case("members/raft")
+def lost_follower(ctx):
+    group = Group(ctx, **STEADY).form()
+    leader, gone = group[group.leader()], group.followers()[0]
+    group[gone].kill()
+    wait_found(leader, "replica_out_of_sync", f"replica {gone} ", "takes no log")
+    group[gone].start()
+    wait_sound(*group.nodes.values())
+
+
+@case("differences")
+def differences(ctx):
+    """The replica reports them, so they reach its metric."""
+    pair = Pair(ctx, "async")
+    replica, same = pair.slave, pair.slave.config
+    web, switch = Web(replica), inject_faults(replica)
+    replica.config = merged(
+        same,
+        {
+            "replication": {"plugin": "tenon.replication.sync"},
+            "send": {"sync_flush": True},
+            "feature": [{"plugin": "tenon.feature.dedup"}],
+        },
+    )
+    replica.start()
+    switch("hour-ahead")
+    change(pair.master, "fileReservedTime=48")
+    wait_found(replica, "replication_differs", "tenon.replication.sync here", "tenon.replication.async on the master")
+    wait_found(replica, "flush_differs", "true here, but false")
+    wait_found(replica, "features_differ", "tenon.feature.dedup")
+    wait_found(replica, "retention_differs", "87600 here, but 48", pair.master.address)
+    wait_found(replica, "clock_differs", "ahead of")
+    assert web.scrape().one("tenon_findings", id="flush_differs", severity="warning") == 1
+    fails(cluster_status(pair.namesrv, "--strict"), "flush_differs", "clock_differs")
+    switch("hour-ahead", False)
+    change(pair.master, "fileReservedTime=87600")
+    wait_ended(replica, "clock_differs")
+    wait_ended(replica, "retention_differs")
+    assert "flush_differs" in findings(replica)
+
+
+@case("plug-in")
+def plugin(ctx):
+    """A plug-in in C, replaced by reloads. What it reports is bounded, and a broken report is a finding itself."""
+    broker = Broker(ctx, None, config=watcher("relay"))
+    web = Web(broker)
+    broker.start()
+
+    def report(what):
+        broker.config.update(watcher(what))
+        broker.argv()
+        succeeds(broker.tool("reload"))
+
+    assert wait_found(broker, "watcher_relay_down") == {
+        "id": "watcher_relay_down",
+        "severity": "critical",
+        "cause": "the relay <b>east</b> does not answer",
+        "remedy": "start the relay",
+        "page": "https://example.org/watcher",
+        "plugin": "test.watcher",
+    }
+    assert "start the relay (https://example.org/watcher)" in succeeds(broker.tool("status"))
+    report("noise")
+    cause = wait_found(broker, "watcher_relay_down", "xxx")["cause"]
+    assert cause.isprintable() and cause.isascii() and len(cause) < 1100, cause
+    report("many")
+    wait_found(broker, "findings_invalid", "test.watcher", "more than 16")
+    assert web.scrape().one("tenon_findings", id="watcher_relay_down") == 16
+    for what, flaw in (
+        ("bad-id", "the id of"),
+        ("bad-severity", "severity"),
+        ("short", "the id of"),
+        ("null-text", "is NULL"),
+        ("no-list", "member list is null"),
+    ):
+        report(what)
+        wait_found(broker, "findings_invalid", flaw)
+        assert list(findings(broker)) == ["findings_invalid"]
+    assert promtool("check", "metrics", stdin=web.scrape().text) == ""
+    report("nothing")
+    wait_sound(broker)
+    file = watcher("")["interceptor"][0]["path"]
+    succeeds(tool("plugin", "check", "--strict", "--timeout", "120s", file))
+    fails(tool("plugin", "check", "--timeout", "120s", file, "--option", "report=bad-id"), "the id of a finding")
+
+
+if __name__ == "__main__":
+    sys.exit(main(__doc__))
