@@ -6,7 +6,8 @@ import sys
 from tests import harness
 from tests.harness import FULL, Broker, NameServer, case, remoting, wait_for
 from tests.harness.browser import Browser
-from tests.harness.pair import node, succeeds, wait_tables
+from tests.harness.findings import watcher
+from tests.harness.pair import inject_faults, node, succeeds, wait_tables
 from tests.harness.raft_group import STEADY, Group
 from tests.harness.raft_group import raft as raft_command
 from tests.harness.web import ADMIN, PEER, READER, Web, commit, committed, done, fail, give_up, join, serve
@@ -278,6 +279,9 @@ def past_and_waiting(ctx):
     b.click("nav a", "Cluster")
     b.wait_text(".card", "draining", "tenon broker drain broker-b --status")
     b.screenshot("draining")
+    b.wait_text("tr", other.address, "draining")
+    b.click("nav a", "Overview")
+    b.wait_text("tr", "broker-b draining")
 
     b.open(web.url + "#/groups?group=Misspelt")
     b.wait_text(".tile", "Lag\n–")
@@ -292,6 +296,36 @@ def past_and_waiting(ctx):
     lag_chart_has("p.y === 4 && p.partial")
     b.wait_text("main", "Dashed", "The share of broker-b is not recorded")
     b.screenshot("past-partial")
+    assert b.errors() == []
+
+
+@case("findings")
+def findings(ctx):
+    """The banner is on every page, shows a plug-in's text as text, and goes with the repair."""
+    namesrv = NameServer(ctx).start()
+    web = serve(ctx, namesrv)
+    config = {"broker": {"name": "broker-b"}}
+    other = Broker(ctx, namesrv, config={**config, **watcher("relay")})
+    switch = inject_faults(other)
+    switch("disk-full")
+    other.start()
+    b = Browser(ctx)
+    b.open(web.url)
+    b.wait_text("#findings .bad", "broker-b", other.address, "the relay <b>east</b> does not answer", "Start the relay")
+    b.wait_text("#findings .warn", "of the disk is used", "disk_filling", "docs/retention.md")
+    b.wait_text("#findings a", "https://example.org/watcher")
+    b.wait_text("tr", "broker-b")
+    b.screenshot("findings")
+    b.click("nav a", "Topics")
+    b.wait_text("h1", "Topics")
+    assert len(b.texts("#findings .notice")) == 2
+    switch("disk-full", False)
+    other.config.update(watcher("nothing"))
+    other.argv()
+    succeeds(other.tool("reload"))
+    wait_for("the banner goes", lambda: not b.texts("#findings .notice"))
+    other.freeze()
+    b.wait_text("#findings .warn", "broker-b", "its health is unknown")
     assert b.errors() == []
 
 

@@ -25,6 +25,7 @@ const knowsLag = (peer) => peer.lag_known ?? peer.state !== "connecting";
 function state(broker) {
   if (broker.error) return [badge("no status", "bad"), " ", h("span.muted", { title: broker.error }, broker.error)];
   if (!broker.registered) return badge("not registered", "warn");
+  if (isMaster(broker) && broker.status?.draining_since_ms > 0) return badge("draining", "warn");
   if (!broker.status || isMaster(broker)) return badge("up", "good");
   const link = broker.status.peers.find((peer) => peer.master);
   return link ? linkState(link, broker.status.now_ms) : badge("no master", "bad");

@@ -7,6 +7,7 @@ import { call, forgetAccount, session, setAccount } from "./api.js";
 import { clientsPage } from "./clients.js";
 import { clusterPage } from "./cluster.js";
 import { deadLettersPage } from "./dead_letters.js";
+import { hideFindings, watchFindings } from "./findings.js";
 import { sentence } from "./format.js";
 import { groupsPage } from "./groups.js";
 import { messagesPage } from "./messages.js";
@@ -113,6 +114,7 @@ function logOut() {
 
 function logIn(complaint) {
   leavePage();
+  hideFindings();
   forgetAccount();
   session.name = null;
   const accessKey = h("input", { name: "access_key", required: true, autocomplete: "username" });
@@ -156,6 +158,7 @@ async function start(typed) {
     h("span", session.writable ? "Writable" : "Read-only"),
     session.account && h("button", { onclick: logOut }, `Log out ${session.account}`),
   );
+  watchFindings();
   showPage();
 }
 

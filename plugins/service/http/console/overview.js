@@ -73,21 +73,10 @@ function record({ now_ms: now, brokers, missing }) {
   return point;
 }
 
-function problemsOf({ broker, totals, peers_behind: peers, rejected }) {
-  const nearlyFull = totals.tenon_disk_used_ratio >= totals.tenon_disk_full_ratio - 0.05;
+function problemsOf({ broker, totals, rejected }) {
   const say = (tone, ...text) => notice(tone, h("b", broker), ...text);
   return [
     !totals.tenon_broker_master && say("bad", " has no master. These figures are those of a replica."),
-    !totals.tenon_storage_writable && say("bad", " rejects sends: its disk is full or its storage has failed."),
-    Boolean(totals.tenon_storage_writable) &&
-      nearlyFull &&
-      say(
-        "warn",
-        `: the disk is ${f.percent(totals.tenon_disk_used_ratio)} full; above ${f.percent(totals.tenon_disk_full_ratio)} sends are rejected.`,
-      ),
-    Boolean(totals.tenon_broker_master) &&
-      peers.length > 0 &&
-      say("warn", ": ", link(f.plural(peers.length, "replica"), "cluster"), " not in sync."),
     rejected > 0 && say("warn", ` rejects ${f.rate(rejected)} requests per second; its log says why.`),
   ];
 }
@@ -150,12 +139,11 @@ function brokerTable() {
     show,
     number: true,
   });
-  const state = (b) =>
-    !b.totals
-      ? badge("missing", "bad")
-      : b.totals.tenon_broker_master
-        ? badge("up", "good")
-        : badge("no master", "bad");
+  const state = ({ totals }) => {
+    if (!totals) return badge("missing", "bad");
+    if (!totals.tenon_broker_master) return badge("no master", "bad");
+    return totals.tenon_broker_draining ? badge("draining", "warn") : badge("up", "good");
+  };
   return new Table(
     [
       {
