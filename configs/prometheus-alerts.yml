@@ -1,5 +1,6 @@
 # Alert rules for servers that run tenon.service.http; see docs/monitoring.md. Add this file to rule_files in
-# prometheus.yml, and name the scrape jobs "tenon" (brokers) and "tenon-namesrv".
+# prometheus.yml, and name the scrape jobs "tenon" (brokers) and "tenon-namesrv". If one Prometheus watches several
+# installations, their targets must differ in the label "namespace" or "installation".
 groups:
   - name: tenon
     rules:
@@ -10,47 +11,54 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} gives no metrics: it is down, unreachable or still recovering its store."
 
+      # A deleted pod is no target, so no "up" falls to 0. An installation is known by its name servers and by its past.
+      - alert: TenonNoBroker
+        expr: |
+          group by (namespace, installation) (up{job="tenon-namesrv"} or last_over_time(up{job="tenon"}[1d]))
+            unless on (namespace, installation) up{job="tenon"}
+          or absent(up{job="tenon-namesrv"} or last_over_time(up{job="tenon"}[1d]))
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus has no target for any broker {{ $labels.namespace }} {{ $labels.installation }}: all pods are gone."
+
+      - alert: TenonBrokerGroupGone
+        expr: |
+          group by (namespace, installation, cluster, node_id) (last_over_time(tenon_broker_master[1d]))
+            unless on (namespace, installation, cluster, node_id) (tenon_broker_master or last_over_time(tenon_broker_draining[1d]) == 1)
+            and on (namespace, installation) tenon_broker_master
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.node_id }} gives metrics, and it was not drained."
+
+      - alert: TenonFinding
+        expr: tenon_findings{severity="critical"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $labels.id }}; `tenon broker status` gives the cause and the remedy."
+
+      - alert: TenonFinding
+        expr: tenon_findings{severity="warning"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $labels.id }}; `tenon broker status` gives the cause and the remedy."
+
+      - alert: TenonFindingsUnknown
+        expr: tenon_broker_master unless on (namespace, installation, instance) tenon_findings
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is too old to report findings, so a full disk or damage there raises no alert."
+
       - alert: TenonNoMaster
-        expr: sum by (cluster, node_id) (tenon_broker_master) == 0
+        expr: sum by (namespace, installation, cluster, node_id) (tenon_broker_master) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node_id }} has no master and takes no sends. Promote a replica, or bring back a majority of the Raft nodes."
-
-      - alert: TenonBrokerNotRegistered
-        expr: tenon_name_servers_registered == 0 and tenon_name_servers > 0
-        for: 2m
-        labels: {severity: critical}
-        annotations:
-          summary: "No name server takes the registration of {{ $labels.instance }}, so clients cannot find it; `tenon broker status` says why."
-
-      - alert: TenonNodeWithoutAccessControl
-        expr: tenon_nodes_without_access_control > 0
-        for: 15m
-        labels: {severity: critical}
-        annotations:
-          summary: "A node of {{ $labels.node_id }} gives the broker group's messages to anybody; `tenon broker status` on {{ $labels.instance }} names it."
-
-      - alert: TenonStorageNotWritable
-        expr: tenon_storage_writable == 0 and tenon_broker_master == 1
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} rejects sends: its disk is full or has failed."
-
-      - alert: TenonStorageDamaged
-        expr: tenon_storage_damaged > 0
-        for: 2m
-        labels: {severity: critical}
-        annotations:
-          summary: "The {{ $labels.part }} of {{ $labels.instance }} is damaged and not repaired; consumers wait there. Its log says where."
-
-      - alert: TenonArchiveFailing
-        expr: tenon_archive_failing > 0
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} cannot work with its archive. Its log says why."
 
       - alert: TenonArchiveHoldsLog
         expr: tenon_archive_held_bytes > 0
@@ -58,12 +66,6 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Segments of {{ $labels.instance }} cannot expire before they are archived; its disk will fill up."
-
-      - alert: TenonArchiveRejectsSends
-        expr: tenon_archive_rejecting > 0
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} takes no sends, because what is not archived fills its disk."
 
       - alert: TenonArchiveUnreadable
         expr: increase(tenon_archive_read_failures_total[5m]) > 0
@@ -78,27 +80,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has repaired damaged files; check its disk."
 
-      - alert: TenonDiskFilling
-        expr: tenon_disk_used_ratio > tenon_disk_full_ratio - 0.1
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full. Add space or shorten the retention."
-
-      - alert: TenonReplicaOutOfSync
-        expr: tenon_replication_peer_in_sync == 0 and on (instance) tenon_broker_master == 1
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "Replica {{ $labels.peer }} of {{ $labels.node_id }} is disconnected or behind; `tenon broker status` says why."
-
-      - alert: TenonMasterWithoutReplica
-        expr: tenon_replication_peers_in_sync == 0 and tenon_broker_master == 1
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "No replica of {{ $labels.node_id }} is in sync; losing its master would lose messages."
-
       - alert: TenonFrequentElections
         expr: changes(tenon_replication_epoch[15m]) > 3
         labels: {severity: warning}
@@ -107,7 +88,7 @@ groups:
 
       - alert: TenonSendsRejected
         expr: |
-          sum by (instance, cluster, node_id, response_code) (rate(tenon_rejections_total{
+          sum by (namespace, installation, instance, cluster, node_id, response_code) (rate(tenon_rejections_total{
             response_code=~"system_busy|service_not_available|flush_disk_timeout|flush_slave_timeout|slave_not_available"}[2m])) > 0
         for: 5m
         labels: {severity: warning}
@@ -116,7 +97,7 @@ groups:
 
       - alert: TenonSlowSends
         expr: |
-          histogram_quantile(0.99, sum by (instance, cluster, node_id, le) (
+          histogram_quantile(0.99, sum by (namespace, installation, instance, cluster, node_id, le) (
             rate(rocketmq_rpc_latency_bucket{request_code="send_message_v2"}[5m]))) > 500
         for: 10m
         labels: {severity: warning}
@@ -125,8 +106,8 @@ groups:
 
       - alert: TenonConsumerLagging
         expr: |
-          max by (cluster, consumer_group, topic) (
-            tenon_consumer_lag_seconds{is_system="false"} and on (instance) tenon_broker_master == 1) > 600
+          max by (namespace, installation, cluster, consumer_group, topic) (
+            tenon_consumer_lag_seconds{is_system="false"} and on (namespace, installation, instance) tenon_broker_master == 1) > 600
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -134,23 +115,23 @@ groups:
 
       - alert: TenonConsumerLagUnknown
         expr: |
-          max by (cluster, consumer_group, topic) (
+          max by (namespace, installation, cluster, consumer_group, topic) (
             (rocketmq_consumer_lag_messages{is_system="false"} > 0 unless tenon_consumer_lag_seconds)
-            and on (instance) tenon_broker_master == 1)
+            and on (namespace, installation, instance) tenon_broker_master == 1)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The storage cannot read the oldest message that {{ $labels.consumer_group }} waits for on {{ $labels.topic }}."
 
       - alert: TenonSubscriptionsDiffer
-        expr: max by (cluster, consumer_group) (tenon_consumer_subscription_mismatch) == 1
+        expr: max by (namespace, installation, cluster, consumer_group) (tenon_consumer_subscription_mismatch) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "The members of {{ $labels.consumer_group }} subscribe differently and may miss messages."
 
       - alert: TenonDuplicateClientId
-        expr: max by (cluster, consumer_group) (tenon_consumer_duplicate_client_id) == 1
+        expr: max by (namespace, installation, cluster, consumer_group) (tenon_consumer_duplicate_client_id) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -159,10 +140,11 @@ groups:
       # The second part is for a group's first dead letter, with which its series begins.
       - alert: TenonDeadLetters
         expr: |
-          sum by (cluster, consumer_group) (increase(rocketmq_send_to_dlq_messages_total[15m])) > 0
+          sum by (namespace, installation, cluster, consumer_group) (increase(rocketmq_send_to_dlq_messages_total[15m])) > 0
           or
-          sum by (cluster, consumer_group) (rocketmq_send_to_dlq_messages_total) > 0
-            unless on (cluster, consumer_group) last_over_time(rocketmq_send_to_dlq_messages_total[1d] offset 15m)
+          sum by (namespace, installation, cluster, consumer_group) (rocketmq_send_to_dlq_messages_total) > 0
+            unless on (namespace, installation, cluster, consumer_group)
+              last_over_time(rocketmq_send_to_dlq_messages_total[1d] offset 15m)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has new dead letters."
@@ -207,7 +189,9 @@ groups:
           summary: "Name server {{ $labels.instance }} gives no metrics."
 
       - alert: TenonNoNameServer
-        expr: max(up{job="tenon-namesrv"}) == 0
+        expr: |
+          group by (namespace, installation) (last_over_time(up{job="tenon-namesrv"}[1d]))
+            unless on (namespace, installation) up{job="tenon-namesrv"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -215,10 +199,11 @@ groups:
 
       - alert: TenonMasterNotRouted
         expr: |
-          max by (cluster, node_id) (tenon_broker_master) == 1
-            and on (cluster, node_id)
-          (sum by (cluster, node_id) (tenon_namesrv_has_master) or 0 * max by (cluster, node_id) (tenon_broker_master))
-            < scalar(count(tenon_namesrv_topics))
+          (max by (namespace, installation, cluster, node_id) (tenon_broker_master) == 1)
+            and on (namespace, installation, cluster, node_id) (
+              (sum by (namespace, installation, cluster, node_id) (tenon_namesrv_has_master)
+                or 0 * max by (namespace, installation, cluster, node_id) (tenon_broker_master))
+              < on (namespace, installation) group_left count by (namespace, installation) (tenon_namesrv_topics))
         for: 3m
         labels: {severity: warning}
         annotations:

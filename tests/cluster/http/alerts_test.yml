@@ -4,20 +4,57 @@ evaluation_interval: 1m
 tests:
   - interval: 1m
     input_series:
-      - {series: 'tenon_name_servers{instance="alone"}', values: 0x30}
-      - {series: 'tenon_name_servers_registered{instance="alone"}', values: 0x30}
-      - {series: 'tenon_name_servers{instance="known"}', values: 2x30}
-      - {series: 'tenon_name_servers_registered{instance="known"}', values: 1x30}
-      - {series: 'tenon_name_servers{instance="denied"}', values: 2x30}
-      - {series: 'tenon_name_servers_registered{instance="denied"}', values: 0x30}
-      - {series: 'tenon_nodes_without_access_control{instance="forgotten"}', values: 1x30}
-      - {series: 'tenon_nodes_without_access_control{instance="rolling"}', values: 0x20 1x10}
+      - {series: 'up{job="tenon",instance="full"}', values: 1x30}
+      - {series: 'tenon_broker_master{node_id="a",instance="sound"}', values: 1x30}
+      - {series: 'tenon_findings{instance="sound",id="checks_stalled",severity="warning"}', values: 0x30}
+      - {series: 'tenon_broker_master{node_id="b",instance="old"}', values: 1x30}
+      - {series: 'tenon_findings{instance="full",id="disk_full",severity="critical"}', values: _x22 1x8}
+      - {series: 'tenon_findings{instance="rolling",id="release_differs",severity="warning"}', values: _x20 1x10}
+      - {series: 'tenon_findings{instance="forgotten",id="flush_differs",severity="warning"}', values: 1x30}
+      - {series: 'tenon_findings{instance="repaired",id="log_damaged",severity="critical"}', values: 1x20 stale}
     promql_expr_test:
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, instance, id, severity) (ALERTS{alertstate="firing"})
         eval_time: 25m
         exp_samples:
-          - {labels: '{alertname="TenonBrokerNotRegistered",instance="denied"}', value: 1}
-          - {labels: '{alertname="TenonNodeWithoutAccessControl",instance="forgotten"}', value: 1}
+          - {labels: '{alertname="TenonFinding",instance="full",id="disk_full",severity="critical"}', value: 1}
+          - {labels: '{alertname="TenonFinding",instance="forgotten",id="flush_differs",severity="warning"}', value: 1}
+          - {labels: '{alertname="TenonFindingsUnknown",instance="old",severity="warning"}', value: 1}
+  # Deleted pods, and installations with the same names inside.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tenon",namespace="sound",instance="b"}', values: 1x30}
+      - {series: 'up{job="tenon-namesrv",namespace="sound",instance="n"}', values: 1x30}
+      - {series: 'up{job="tenon",namespace="all-gone",instance="b"}', values: 1x10 stale}
+      - {series: 'up{job="tenon-namesrv",namespace="all-gone",instance="n"}', values: 1x10 stale}
+      - {series: 'up{job="tenon-namesrv",namespace="sound",installation="never-came",instance="n"}', values: 1x30}
+      - {series: 'tenon_broker_master{namespace="all-gone",cluster="c",node_id="a",instance="b"}', values: 1x10 stale}
+      - {series: 'tenon_broker_master{namespace="sound",cluster="c",node_id="a",instance="b"}', values: 1x30}
+      - {series: 'tenon_broker_master{namespace="headless",cluster="c",node_id="a",instance="b"}', values: 0x30}
+      - {series: 'tenon_broker_master{namespace="sound",cluster="c",node_id="lost",instance="l"}', values: 1x10 stale}
+      - {series: 'tenon_broker_draining{namespace="sound",cluster="c",node_id="lost",instance="l"}', values: 1x3 0x6 stale}
+      - {series: 'tenon_broker_master{namespace="sound",cluster="c",node_id="drained",instance="d"}', values: 1x10 stale}
+      - {series: 'tenon_broker_draining{namespace="sound",cluster="c",node_id="drained",instance="d"}', values: 0x3 1x6 stale}
+      - {series: 'tenon_consumer_lag_seconds{namespace="headless",cluster="c",instance="b",is_system="false"}', values: 900x30}
+      - {series: 'tenon_namesrv_topics{namespace="sound",instance="n"}', values: 9x30}
+      - {series: 'tenon_namesrv_has_master{namespace="sound",cluster="c",node_id="a",instance="n"}', values: 1x30}
+      - {series: 'tenon_namesrv_topics{namespace="unrouted",instance="n"}', values: 9x30}
+      - {series: 'tenon_broker_master{namespace="unrouted",cluster="c",node_id="a",instance="b"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname, namespace, installation, node_id) (ALERTS{alertstate="firing",alertname!="TenonFindingsUnknown"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="TenonNoBroker",namespace="all-gone"}', value: 1}
+          - {labels: '{alertname="TenonNoNameServer",namespace="all-gone"}', value: 1}
+          - {labels: '{alertname="TenonNoBroker",namespace="sound",installation="never-came"}', value: 1}
+          - {labels: '{alertname="TenonNoMaster",namespace="headless",node_id="a"}', value: 1}
+          - {labels: '{alertname="TenonBrokerGroupGone",namespace="sound",node_id="lost"}', value: 1}
+          - {labels: '{alertname="TenonMasterNotRouted",namespace="unrouted",node_id="a"}', value: 1}
+  - interval: 1m
+    input_series: []
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{alertname="TenonNoBroker"}', value: 1}]
   - interval: 1m
     input_series:
       - {series: 'tenon_broker_master{cluster="c",node_id="a",instance="a0"}', values: 1x60}
@@ -29,14 +66,11 @@ tests:
       - {series: 'rocketmq_consumer_lag_messages{cluster="c",instance="a0",consumer_group="stuck",topic="T",is_system="false"}', values: 7x60}
       - {series: 'rocketmq_send_to_dlq_messages_total{cluster="c",consumer_group="old"}', values: 5x60}
       - {series: 'rocketmq_send_to_dlq_messages_total{cluster="c",consumer_group="first"}', values: _x50 1x10}
-      - {series: 'tenon_storage_damaged{cluster="c",node_id="b",instance="b1",part="log"}', values: 1x60}
-      - {series: 'tenon_storage_damaged{cluster="c",node_id="a",instance="a0",part="log"}', values: 0x53 1 0x6}
     promql_expr_test:
-      - expr: count by (alertname, node_id, consumer_group) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, node_id, consumer_group) (ALERTS{alertstate="firing",alertname!~"TenonNoBroker|TenonFindingsUnknown"})
         eval_time: 55m
         exp_samples:
           - {labels: '{alertname="TenonNoMaster",node_id="b"}', value: 1}
-          - {labels: '{alertname="TenonStorageDamaged",node_id="b"}', value: 1}
           - {labels: '{alertname="TenonConsumerLagging",consumer_group="slow"}', value: 1}
           - {labels: '{alertname="TenonConsumerLagUnknown",consumer_group="stuck"}', value: 1}
           - {labels: '{alertname="TenonDeadLetters",consumer_group="first"}', value: 1}
@@ -68,7 +102,7 @@ tests:
       - {series: 'tenon_namesrv_has_master{cluster="c",node_id="known",instance="n2"}', values: 1x60}
       - {series: 'tenon_namesrv_has_master{cluster="c",node_id="half-known",instance="n1"}', values: 1x60}
     promql_expr_test:
-      - expr: count by (alertname, instance, node_id) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, instance, node_id) (ALERTS{alertstate="firing",alertname!~"TenonNoBroker|TenonFindingsUnknown"})
         eval_time: 55m
         exp_samples:
           - {labels: '{alertname="TenonDescriptorsRunningOut",instance="leaks"}', value: 1}
@@ -88,15 +122,12 @@ tests:
         exp_samples: [{labels: '{}', value: 1}]
   - interval: 1m
     input_series:
-      - {series: 'tenon_archive_failing{node_id="down"}', values: 1x60}
       - {series: 'tenon_archive_held_bytes{node_id="down"}', values: 1+1x60}
-      - {series: 'tenon_archive_rejecting{node_id="down"}', values: 0x53 1x7}
       - {series: 'tenon_archive_read_failures_total{node_id="down"}', values: 0+1x60}
-      - {series: 'tenon_archive_failing{node_id="blip"}', values: 0x53 1x7}
       - {series: 'tenon_archive_held_bytes{node_id="blip"}', values: 0x53 1x7}
       - {series: 'tenon_archive_read_failures_total{node_id="blip"}', values: 0x53 1x7}
     promql_expr_test:
       - expr: count by (node_id) (ALERTS{alertstate="firing",alertname=~"TenonArchive.*"})
         eval_time: 55m
         exp_samples:
-          - {labels: '{node_id="down"}', value: 4}
+          - {labels: '{node_id="down"}', value: 2}

@@ -17,6 +17,8 @@ spec:
     - port: http
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ $job }}}
+        # The alerts tell installations apart by this and the namespace.
+        - {action: replace, targetLabel: installation, replacement: {{ $.Release.Name | quote }}}
         # Not the address, which changes with each restart.
         - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
 {{- end }}
