@@ -176,6 +176,23 @@ void ClientCore::renew_name_servers() {
   }
 }
 
+std::unique_ptr<net::RpcClient> ClientCore::signed_and_hooked(
+    std::unique_ptr<net::RpcClient> rpc) const {
+  if (credentials_) {
+    rpc = sign_requests(std::move(rpc), credentials_);
+  }
+  std::vector<RpcHook> hooks = options_.rpc_hooks;
+  if (!options_.name_space_v2.empty()) {
+    hooks.emplace_back().before = [ns = options_.name_space_v2](const RpcRequest&, auto& add) {
+      add.insert({{"ns", ns}, {"nsd", "true"}});
+    };
+  }
+  if (options_.stream_requests || !hooks.empty()) {
+    rpc = hook_requests(std::move(rpc), std::move(hooks), options_.stream_requests, clock_);
+  }
+  return rpc;
+}
+
 Result<void> ClientCore::start(const CoreDeps& deps) {
   std::vector<std::string> name_servers = split_name_servers(options_.name_servers);
   if (!name_server_url_.empty()) {
@@ -217,18 +234,8 @@ Result<void> ClientCore::start(const CoreDeps& deps) {
     }
     rpc_ = net::RpcClient::create(*pool_, rpc, this);
   }
-  if (*credentials) {
-    rpc_ = sign_requests(std::move(rpc_), std::move(*credentials));
-  }
-  std::vector<RpcHook> hooks = options_.rpc_hooks;
-  if (!options_.name_space_v2.empty()) {
-    hooks.emplace_back().before = [ns = options_.name_space_v2](const RpcRequest&, auto& add) {
-      add.insert({{"ns", ns}, {"nsd", "true"}});
-    };
-  }
-  if (options_.stream_requests || !hooks.empty()) {
-    rpc_ = hook_requests(std::move(rpc_), std::move(hooks), options_.stream_requests, clock_);
-  }
+  credentials_ = std::move(*credentials);
+  rpc_ = signed_and_hooked(std::move(rpc_));
   calls_ = std::make_unique<Calls>(
       *rpc_, [this](const std::string& address, const Result<proto::Command>& response) {
         events_.on_probe(address, response);

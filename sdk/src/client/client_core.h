@@ -118,6 +118,8 @@ class ClientCore final : public net::ConnectionHandler {
  private:
   ClientCore(ClientOptions options, const CoreDeps& deps);
   Result<void> start(const CoreDeps& deps);
+  /// The same, with the signature and the fields that every request gets.
+  std::unique_ptr<net::RpcClient> signed_and_hooked(std::unique_ptr<net::RpcClient> rpc) const;
   void start_timers();
   Result<void> check_consumer_group(const std::string& group) const;  ///< under mutex_
   Result<std::vector<std::string>> fetch_name_servers();
@@ -147,6 +149,7 @@ class ClientCore final : public net::ConnectionHandler {
   const NameSpace names_;
   const std::string name_server_url_;  ///< empty: the list was given
   std::function<Result<std::string>(const std::string& url)> fetch_;
+  CredentialsSource credentials_;  ///< empty: requests are not signed
   MessageIds message_ids_;
   Plugins plugins_;
   Events events_;

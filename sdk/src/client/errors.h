@@ -19,8 +19,12 @@ inline Error make_error(Errc code, std::string remark, std::string_view broker =
 }
 
 /// The same error, whose remark ends with what it is about.
-inline Error about(Error error, std::string_view group, std::string_view topic) {
-  error.remark.append(" (group ").append(group).append(", topic ").append(topic).append(")");
+inline Error about(Error error,
+                   std::string_view group,
+                   std::string_view topic,
+                   std::string_view message_id = {}) {
+  error.remark.append(" (group ").append(group).append(", topic ").append(topic);
+  error.remark.append(message_id.empty() ? "" : ", message ").append(message_id).append(")");
   return error;
 }
 

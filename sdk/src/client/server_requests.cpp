@@ -35,6 +35,42 @@ void reply(const net::ConnectionPtr& connection,
   connection->send(std::move(out));
 }
 
+/// Writes one-way requests to one connection, whatever their address. It takes no others.
+class OnewayOver final : public net::RpcClient {
+ public:
+  explicit OnewayOver(net::ConnectionPtr connection)
+      : connection_(std::move(connection)) {}
+
+  void oneway(std::string_view /*address*/,
+              const net::RpcEncoder& encode,
+              std::size_t /*lane*/) override {
+    std::string out;
+    encode(out, 0);
+    connection_->send(std::move(out));
+  }
+  void call(std::string_view /*address*/,
+            const net::RpcEncoder& /*encode*/,
+            std::chrono::milliseconds /*timeout*/,
+            net::RpcCallback done,
+            std::size_t /*lane*/,
+            std::chrono::milliseconds /*connect_wait*/) override {
+    done(tenon::Error{tenon::Errc::kInvalid, "no response is read here"});
+  }
+  void oneway_within(std::string_view address,
+                     const net::RpcEncoder& encode,
+                     std::chrono::milliseconds /*connect_wait*/,
+                     net::RpcCallback done,
+                     std::size_t lane) override {
+    oneway(address, encode, lane);
+    done(net::RpcAnswer{});
+  }
+  void disconnect(std::string_view /*address*/) override {}
+  void stop() override {}
+
+ private:
+  const net::ConnectionPtr connection_;
+};
+
 }  // namespace
 
 void ClientCore::on_commands(const net::ConnectionPtr& connection,
@@ -151,11 +187,10 @@ void ClientCore::on_transaction_check(const net::ConnectionPtr& connection,
   check.log_offset = request.field_long("commitLogOffset").value_or(0);
   check.transaction_id = std::string(request.field("transactionId").value_or(""));
   check.message_id = std::string(request.field("msgId").value_or(""));
-  transactions->on_check(std::move(check), [connection](proto::Command end) {
-    end.flag |= proto::kFlagOneway;
-    std::string out;
-    end.encode(out);
-    connection->send(std::move(out));
+  transactions->on_check(std::move(check), [this, connection](proto::Command end) {
+    // Trap: this is a request, which access control drops in silence unless it is signed.
+    const auto rpc = signed_and_hooked(std::make_unique<OnewayOver>(connection));
+    Calls(*rpc).oneway(proto::to_string(connection->peer()), std::move(end));
   });
 }
 

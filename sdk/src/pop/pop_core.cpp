@@ -284,18 +284,22 @@ std::int64_t PopCore::next_deadline_ms() const {
   return next_ms;
 }
 
+Error PopCore::named(Error error, std::string_view topic) const {
+  return about(std::move(error), client_.names().unwrap(group()), client_.names().unwrap(topic));
+}
+
 /// Nothing if any broker works.
 std::optional<Error> PopCore::failure() const {
   std::optional<Error> error;
   for (const auto& [name, topic] : topics_) {
     if (topic->sources.empty() && topic->error) {
-      error = topic->error;
+      error = named(*topic->error, name);
     }
     for (const auto& [broker, source] : topic->sources) {
       if (!source->error) {
         return std::nullopt;
       }
-      error = source->error;
+      error = named(*source->error, name);
     }
   }
   return error;
@@ -362,7 +366,7 @@ Result<std::vector<Delivery>> PopCore::pop(std::unique_lock<std::mutex>& lock,
     source.attempt_id = std::move(attempt_id);  // with it the same messages are delivered again
     note_failure(source, response.error());
     return is_transient(response.error()) ? Result(std::move(deliveries))
-                                          : std::move(response).error();
+                                          : named(std::move(response).error(), source.wanted.topic);
   }
   source.error.reset();
   source.ready = !deliveries.empty();

@@ -69,6 +69,7 @@ class PopCore : public std::enable_shared_from_this<PopCore> {
   void plan_watch(const SourcePtr& source, Requests& out);
   SourcePtr next_ready();
   std::int64_t next_deadline_ms() const;
+  Error named(Error error, std::string_view topic) const;
   std::optional<Error> failure() const;
   void note_failure(Source& source, Error error);
   void announce();

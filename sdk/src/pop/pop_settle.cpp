@@ -41,6 +41,15 @@ Result<proto::Command> ask_master_of(ClientCore& client,
   }
 }
 
+Error about_delivery(Error error,
+                     const NameSpace& names,
+                     std::string_view group,
+                     const PopHandle& handle,
+                     const Delivery* delivery) {
+  const std::string id = delivery != nullptr && delivery->message ? delivery->message.id() : "";
+  return about(std::move(error), names.unwrap(group), names.unwrap(handle.topic), id);
+}
+
 Result<void> acknowledge_at(ClientCore& client,
                             std::string_view group,
                             std::span<const PopHandle> handles) {
@@ -89,10 +98,11 @@ Result<void> acknowledge(ClientCore& client,
     for (std::span rest(handles); !rest.empty();) {
       const std::size_t count = std::min(rest.size(), kAcksPerRequest);
       auto done = acknowledge_at(client, group, rest.first(count));
-      rest = rest.subspan(!done && is_retriable(done.error()) ? rest.size() : count);
       if (outcome && !done) {
-        outcome = std::move(done);
+        const Delivery* only = deliveries.size() == 1 ? deliveries.data() : nullptr;
+        outcome = about_delivery(done.error(), client.names(), group, rest.front(), only);
       }
+      rest = rest.subspan(!done && is_retriable(done.error()) ? rest.size() : count);
     }
   }
   return outcome;
@@ -114,7 +124,7 @@ Result<void> change_invisible(ClientCore& client,
   request.set("invisibleTime", invisible.count());
   auto response = ask_master_of(client, *handle, request);
   if (!response) {
-    return std::move(response).error();
+    return about_delivery(std::move(response).error(), client.names(), group, *handle, &delivery);
   }
   // Trap: a Java broker ignores a later acknowledgement unless the handle starts at the message.
   handle->start = handle->offset;

@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <utility>
 
 namespace tenon::sdk::detail {
 namespace {
@@ -267,12 +268,12 @@ void Batcher::on_timer(std::uint64_t at_ns) {
   }
   const std::uint64_t now = core_.client_.clock().mono_ns();
   const std::vector<SendLine*> lines = waiting_lines();
-  std::vector<SendLine::Waiting> late;
+  std::vector<std::pair<const SendLine*, SendLine::Waiting>> late;
   std::uint64_t next_ns = kNever;
   for (SendLine* line : lines) {
     for (const SendLine::Waiting& waiting : line->waiting) {
       if (waiting.deadline_ns <= now) {
-        late.push_back(waiting);
+        late.emplace_back(line, waiting);
         continue;
       }
       for (const std::uint64_t at : {waiting.due_ns, waiting.late_ns, waiting.deadline_ns}) {
@@ -285,8 +286,12 @@ void Batcher::on_timer(std::uint64_t at_ns) {
   wake_ns_ = kNever;
   wake_at(next_ns);
   lock.unlock();
-  for (const SendLine::Waiting& waiting : late) {
-    fail(waiting, make_error(Errc::kTimeout, "earlier sends to the queue took all the time"));
+  for (const auto& [line, waiting] : late) {
+    Error error = make_error(Errc::kTimeout, "earlier sends to the queue took all the time");
+    if (waiting.batch) {  // complete() names the others
+      error = about(std::move(error), core_.shown_group_, core_.names_.unwrap(line->queue.topic));
+    }
+    fail(waiting, std::move(error));
   }
   for (SendLine* line : lines) {
     advance(*line);

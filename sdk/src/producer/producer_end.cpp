@@ -127,6 +127,10 @@ void ProducerCore::complete(SendOp* op, Error error) {
   if (!op->batch && op->state.load() == SendOp::kActive) {  // the batcher counts those of a batch
     count_failed(1);
   }
+  if (!error.is(Errc::kNoRoute)) {  // that remark ends with the topic already
+    const std::string_view id = op->header.batch ? std::string_view() : op->id;
+    error = about(std::move(error), shown_group_, shown_topic(*op), id);
+  }
   complete(op, Result<Receipt>(std::move(error)));
 }
 

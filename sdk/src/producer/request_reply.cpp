@@ -320,7 +320,7 @@ Result<std::string> ProducerCore::recall(std::string_view topic, std::string_vie
   c.set("bname", broker);
   auto answer = client_.calls().ask_ok(address, std::move(c), kRecallTimeout);
   if (!answer) {
-    return std::move(answer).error();
+    return about(std::move(answer).error(), shown_group_, topic);
   }
   std::string id(answer->field("msgId").value_or(""));
   if (tracer_ != nullptr && tracer_->log->traces(topic)) {

@@ -10,11 +10,48 @@
 #include "tenon/proto/properties.h"
 
 #include <algorithm>
+#include <thread>
 
 namespace tenon::sdk::detail {
 namespace {
 
 constexpr std::size_t kThreadsMax = 64;
+/// A transaction that takes longer may have been checked back, so its commit waits for the verdict.
+constexpr std::int64_t kQuickTransactionMs = 500;
+/// After a commit has waited in vain, those that queue behind it do not wait as well.
+constexpr std::int64_t kNoConfirmationMs = 10'000;
+
+/// Whether a commit that has ended so leaves no check-back to deliver the message. RocketMQ 5 has the
+/// code 604 too, with another remark, for a late commit that a check-back makes up for.
+bool is_lost_commit(const Error& error) noexcept {
+  using Code = proto::ResponseCode;
+  return error.response == Code::kTopicNotExist ||
+         (error.response == Code::kIllegalOperation &&
+          error.remark.find("rolled back") != std::string::npos);
+}
+
+/// Only then may a commit be sent again: a Java broker stores the message once for each.
+bool has_reached_no_master(const Error& error) noexcept {
+  using Code = proto::ResponseCode;
+  return error.is(Errc::kConnect) || error.is(Errc::kBrokerNotExist) ||
+         error.response == Code::kSlaveNotAvailable || error.response == Code::kServiceNotAvailable;
+}
+
+void log_not_ended(std::string_view group, const Receipt& half) {
+  log_warn("sdk",
+           "transaction not ended, the broker will ask group={} topic={} id={}",
+           group,
+           half.queue.topic,
+           half.id);
+}
+
+void log_failed_commit(const Error& error) {
+  if (is_lost_commit(error)) {
+    log_warn("sdk", "commit rejected, the message is not delivered reason=\"{}\"", error.text());
+  } else if (!error.is(Errc::kCancelled)) {
+    log_info("sdk", "commit not confirmed, the broker will ask reason=\"{}\"", error.text());
+  }
+}
 
 std::int64_t wire_state(TxState state) noexcept {
   switch (state) {
@@ -116,7 +153,9 @@ SendExtras TransactionCore::extras() const {
 
 std::shared_ptr<TransactionCore::Running> TransactionCore::begin_running() {
   std::unique_lock lock(mutex_);
-  const auto entry = running_.insert(running_.end(), Running{.since_ms = client_.now_ms()});
+  const auto entry = running_.insert(
+      running_.end(),
+      Running{.since_ms = client_.now_ms(), .since_steady_ms = client_.steady_ms()});
   lock.unlock();
   return {&*entry, [self = shared_from_this(), entry](Running* /*running*/) {
             const std::scoped_lock guard(self->mutex_);
@@ -150,7 +189,7 @@ Result<TransactionReceipt> TransactionCore::send(Message message, const SendOpti
     return std::move(half).error();
   }
   name_running(*running, *half);
-  return finish(message, std::move(*half));
+  return finish(message, std::move(*half), *running);
 }
 
 void TransactionCore::start(Message message,
@@ -175,7 +214,7 @@ void TransactionCore::start(Message message,
         self->waiting_.fetch_add(1);
         const bool posted = self->pool_->post([self, pending, receipt, running] {
           self->waiting_.fetch_sub(1);
-          pending->call(self->finish(pending->message, std::move(*receipt)));
+          pending->call(self->finish(pending->message, std::move(*receipt), *running));
         });
         if (!posted) {
           self->waiting_.fetch_sub(1);
@@ -186,7 +225,9 @@ void TransactionCore::start(Message message,
       &extra);
 }
 
-TransactionReceipt TransactionCore::finish(const Message& message, Receipt half) {
+Result<TransactionReceipt> TransactionCore::finish(const Message& message,
+                                                   Receipt half,
+                                                   const Running& running) {
   make_known(message.topic);
   TransactionReceipt out;
   std::string remark;
@@ -209,7 +250,15 @@ TransactionReceipt TransactionCore::finish(const Message& message, Receipt half)
              half.id,
              remark);
   }
-  end(message, half, out.local, remark);
+  if (auto end = announce_end(message, half, out.local, remark)) {
+    const std::int64_t now_ms = client_.steady_ms();
+    if (out.local != TxState::kCommit || now_ms - running.since_steady_ms < kQuickTransactionMs ||
+        now_ms < confirm_from_ms_.load()) {
+      tell(half, out.local, std::move(*end));
+    } else if (auto confirmed = confirm_commit(half, *end); !confirmed) {
+      return std::move(confirmed).error();
+    }
+  }
   out.send = std::move(half);
   return out;
 }
@@ -233,20 +282,18 @@ proto::Command TransactionCore::end_request(TxState state) const {
   return c;
 }
 
-/// Nobody confirms it: a lost one is made up for by a check.
-void TransactionCore::end(const Message& message,
-                          const Receipt& half,
-                          TxState state,
-                          const std::string& remark) {
+std::string TransactionCore::master_of(const Receipt& half) const {
+  return client_.routes().address(half.queue.broker, 0, true);
+}
+
+std::optional<proto::Command> TransactionCore::announce_end(const Message& message,
+                                                            const Receipt& half,
+                                                            TxState state,
+                                                            const std::string& remark) {
   const auto id = proto::parse_offset_message_id(half.offset_id);
-  const std::string address = client_.routes().address(half.queue.broker, 0, true);
-  if (id.has_error() || address.empty()) {
-    log_warn("sdk",
-             "transaction not ended, the broker will ask group={} topic={} id={}",
-             shown_group_,
-             message.topic,
-             half.id);
-    return;
+  if (id.has_error()) {
+    log_not_ended(shown_group_, half);
+    return std::nullopt;
   }
   proto::Command c = end_request(state);
   c.set("tranStateTableOffset", half.queue_offset);
@@ -272,8 +319,61 @@ void TransactionCore::end(const Message& message,
   told.keys = keys;
   told.broker = half.queue.broker;
   told.state = state;
-  see(told, trace_log().get(), address, half.region);
-  client_.calls().oneway(address, std::move(c));
+  see(told, trace_log().get(), master_of(half), half.region);
+  return c;
+}
+
+/// Waits for nothing: a lost request is made up for by a check-back.
+void TransactionCore::tell(const Receipt& half, TxState state, proto::Command end) {
+  const std::string address = master_of(half);
+  if (address.empty()) {
+    log_not_ended(shown_group_, half);
+  } else if (state != TxState::kCommit) {
+    client_.calls().oneway(address, std::move(end));
+  } else {
+    auto done = [group = shown_group_, queue = half.queue, id = half.id](Result<proto::Command> r) {
+      if (!r || r->code != proto::ResponseCode::kSuccess) {
+        const Error why = r ? from_answer(r->code, r->remark, queue.broker) : r.error();
+        log_failed_commit(about(why, group, queue.topic, id));
+      }
+    };
+    client_.calls().start(address, std::move(end), client_.options().api_timeout, std::move(done));
+  }
+}
+
+Result<void> TransactionCore::confirm_commit(const Receipt& half, const proto::Command& commit) {
+  const std::string topic = client_.names().wrap(half.queue.topic);
+  const TopicInfoPtr route = client_.routes().cached(topic);
+  const TopicInfo::Broker* broker = route ? route->broker(half.queue.broker) : nullptr;
+  const bool replicated = broker != nullptr && broker->replicated;
+  const std::chrono::milliseconds timeout = client_.options().api_timeout;
+  const std::int64_t deadline_ms = client_.steady_ms() + (Failover::kElection + timeout).count();
+  for (;;) {
+    const std::string address = master_of(half);
+    auto response =
+        address.empty()
+            ? Result<proto::Command>(
+                  make_error(Errc::kBrokerNotExist, "the route names no master", half.queue.broker))
+            : client_.calls().ask_ok(address, commit, timeout);
+    if (response) {
+      return {};
+    }
+    Error error = about(std::move(response).error(), shown_group_, half.queue.topic, half.id);
+    if (is_lost_commit(error)) {
+      error.outcome_unknown = true;  // execute() has run: programs must not take it for not sent
+      return error;
+    }
+    const bool follows = replicated && has_reached_no_master(error);
+    if (!follows || stopped_.load() || client_.steady_ms() >= deadline_ms) {
+      if (follows || error.is(Errc::kTimeout)) {
+        confirm_from_ms_.store(client_.steady_ms() + kNoConfirmationMs);
+      }
+      log_failed_commit(error);
+      return {};
+    }
+    client_.failover().watch(topic);
+    std::this_thread::sleep_for(Failover::kPause);
+  }
 }
 
 std::shared_ptr<TraceLog> TransactionCore::trace_log() const {

@@ -12,6 +12,7 @@
 #include <list>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -59,6 +60,7 @@ class TransactionCore final : public std::enable_shared_from_this<TransactionCor
   /// A transaction from before its half message is sent until the broker was told its outcome.
   struct Running {
     std::int64_t since_ms = 0;
+    std::int64_t since_steady_ms = 0;
     std::string id{};  ///< empty until the receipt has come
   };
   /// It counts as running as long as a copy of the result exists.
@@ -67,8 +69,16 @@ class TransactionCore final : public std::enable_shared_from_this<TransactionCor
   bool is_running(const MessageView& half);
   Result<void> check_sendable_half(const Message& message) const;
   SendExtras extras() const;
-  TransactionReceipt finish(const Message& message, Receipt half);
-  void end(const Message& message, const Receipt& half, TxState state, const std::string& remark);
+  Result<TransactionReceipt> finish(const Message& message, Receipt half, const Running& running);
+  /// @return nothing if the receipt does not say where the half message is
+  std::optional<proto::Command> announce_end(const Message& message,
+                                             const Receipt& half,
+                                             TxState state,
+                                             const std::string& remark);
+  void tell(const Receipt& half, TxState state, proto::Command end);
+  /// @return an error only if the message will never be delivered
+  Result<void> confirm_commit(const Receipt& half, const proto::Command& commit);
+  std::string master_of(const Receipt& half) const;
   std::shared_ptr<TraceLog> trace_log() const;
   void see(const TransactionEnd& end,
            TraceLog* log,
@@ -87,6 +97,7 @@ class TransactionCore final : public std::enable_shared_from_this<TransactionCor
   std::shared_ptr<ListenerPool> pool_;
   std::atomic<std::size_t> waiting_{0};
   std::atomic<bool> stopped_{false};
+  std::atomic<std::int64_t> confirm_from_ms_{0};  ///< no commit waits before this steady time
   std::mutex mutex_;
   std::set<std::string> known_topics_;
   std::list<Running> running_;

@@ -182,7 +182,7 @@ TEST_SUITE("sdk/producer") {
       REQUIRE_FALSE(r.has_value());
       CHECK(r.error().is(Errc::kRefused));
       CHECK(r.error().response == code);
-      CHECK(r.error().remark == "because");
+      CHECK(r.error().remark.starts_with("because (group "));
       CHECK_FALSE(r.error().outcome_unknown);
       CHECK(f.sends().size() == 1);
     }
@@ -274,7 +274,9 @@ TEST_SUITE("sdk/producer") {
     CHECK(f.producer->send(to("T"), selected)->queue == Queue{"T", "b", 2});
     const Selector bad = [](std::span<const Queue>, const Message&) { return 8; };
     selected.select = &bad;
-    CHECK(f.producer->send(to("T"), selected).error().remark == "select message queue return null");
+    CHECK(f.producer->send(to("T"), selected)
+              .error()
+              .remark.starts_with("select message queue return null"));
     const Selector throws = [](std::span<const Queue>, const Message&) -> int {
       throw std::runtime_error("broken");
     };

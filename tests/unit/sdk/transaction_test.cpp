@@ -11,6 +11,7 @@
 #include <atomic>
 #include <stdexcept>
 #include <string>
+#include <thread>
 
 using namespace tenon::sdk;
 using namespace tenon::sdk::test;
@@ -29,9 +30,9 @@ Message payment() {
 }
 
 struct Fixture {
-  explicit Fixture(TransactionOptions options = {}) {
+  explicit Fixture(TransactionOptions options = {}, ClientOptions client_options = {}) {
     cluster.add_topic("T", {"a"}, 1);
-    client = cluster.client();
+    client = cluster.client(nullptr, std::move(client_options));
     options.producer.group = "pay";
     core = TransactionCore::create(
                *client,
@@ -41,6 +42,9 @@ struct Fixture {
                  executed_id = half.id;
                  if (m.tag == "throw") {
                    throw std::runtime_error("ledger closed");
+                 }
+                 if (m.tag == "slow") {
+                   std::this_thread::sleep_for(600ms);
                  }
                  return local;
                },
@@ -116,7 +120,7 @@ TEST_SUITE("sdk/transaction") {
       const auto ends = f.ends();
       REQUIRE(ends.size() == 1);
       const proto::Command& end = ends[0].command;
-      CHECK(ends[0].oneway);
+      CHECK(ends[0].oneway == (r->local != TxState::kCommit));
       CHECK(ends[0].address == "a:10911");
       CHECK(end.field("commitOrRollback") == std::string_view(wire));
       CHECK(end.field("producerGroup") == "pay");
@@ -209,6 +213,31 @@ TEST_SUITE("sdk/transaction") {
       CHECK(end.field("transactionId") == "tid");
       CHECK(end.field("producerGroup") == "pay");
       CHECK(f.cluster.requests(RequestCode::kEndTransaction).empty());
+    }
+  }
+
+  TEST_CASE("the answer to a check is signed, and has the fields of every request") {
+    Fixture f({}, {.name_space_v2 = "shop", .credentials = {"app", "secret"}});
+    const proto::Command end = ask(*f.client, Fixture::check("paid", "pay"));
+    CHECK(end.flag == proto::kFlagOneway);
+    CHECK(end.field("AccessKey") == "app");
+    CHECK(end.field("Signature").has_value());
+    CHECK(end.field("ns") == "shop");
+  }
+
+  TEST_CASE("a commit that a check-back can make up for is no error, and is sent once") {
+    // The last is how RocketMQ 5 rejects a late commit.
+    for (const int code : {1, 11, 604}) {
+      Fixture f;
+      f.cluster.set_hook([code](const Request& r) {
+        return r.command.code == RequestCode::kEndTransaction
+                   ? std::optional(Outcome::code(code, "not set any response code"))
+                   : std::nullopt;
+      });
+      Message m = payment();
+      m.tag = "slow";
+      CHECK(f.core->send(m, {}).value().local == TxState::kCommit);
+      CHECK(f.ends().size() == 1);
     }
   }
 

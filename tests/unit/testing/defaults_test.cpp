@@ -2,6 +2,7 @@
 #include "recorder.h"
 
 #include <atomic>
+#include <functional>
 
 using namespace tenon::sdk;
 using namespace std::chrono_literals;
@@ -23,6 +24,17 @@ struct SlowLedger {
   TxState check(const MessageView&) const {
     return booked->load() ? TxState::kCommit : TxState::kRollback;
   }
+};
+
+/// Commits after another member has denied the transaction.
+struct OvertakenLedger {
+  std::function<void(const Receipt&)> while_running{};
+  std::function<TxState(const MessageView&)> on_check{};
+  TxState execute(const Message&, const Receipt& half) const {
+    while_running(half);
+    return TxState::kCommit;
+  }
+  TxState check(const MessageView& half) const { return on_check(half); }
 };
 
 PullConsumer pull_from(Rig& rig, StartPosition start, const std::string& topic = "T") {
@@ -49,6 +61,58 @@ TEST_SUITE("sdk/defaults") {
     }
     auto consumer = pull_from(rig, FromFirst{});
     CHECK(polled(consumer, 1) == Texts{"order"});
+  }
+
+  TEST_CASE("a commit after another member's rollback is an error that names the message") {
+    Rig rig({.transaction_check = 1s});
+    std::string id;
+    const OvertakenLedger ledger{
+        .while_running =
+            [&](const Receipt& half) {
+              id = half.id;
+              CHECK(eventually([&] { return rig.broker.requests(Call::kTransaction) > 0; }));
+              std::this_thread::sleep_for(1500ms);
+            },
+        .on_check = [](const MessageView&) { return TxState::kRollback; }};
+    auto elsewhere = Client::connect({.name_servers = rig.broker.name_servers()}).value();
+    const TransactionOptions options{.producer = {.group = "tx"}, .threads = 2};
+    const auto other = TransactionProducer::open(elsewhere, options, ledger).value();
+    Producer::open(elsewhere).value().send(message("T", "makes the broker known")).value();
+    auto producer = TransactionProducer::open(rig.client, options, ledger).value();
+    Error error;
+    const auto keep = [&](const Result<TransactionReceipt>& sent) {
+      REQUIRE_FALSE(sent.has_value());
+      error = sent.error();
+    };
+    SUBCASE("blocking") {
+      keep(producer.send(message("T", "order")));
+    }
+    SUBCASE("awaited") {
+      keep(producer.async_send(message("T", "order")).get());
+    }
+    CHECK(error.response == 604);
+    CHECK(error.outcome_unknown);
+    CHECK(mentions(error.text(), "is not delivered"));
+    CHECK(mentions(error.text(), "(group tx, topic T, message " + id + ")"));
+  }
+
+  TEST_CASE("errors of sends and of a POP consumer name group, topic and message") {
+    Rig rig;
+    const std::string id = rig.producer.send(message("T")).value().id;
+    rig.broker.fail_next(2, 13, "no");
+    const std::string one = rig.producer.send(message("T")).error().remark;
+    CHECK(one.starts_with("no (group g, topic T, message "));
+    CHECK(one.size() == std::string_view("no (group g, topic T, message )").size() + id.size());
+    CHECK(rig.producer.send_batch(std::vector{message("T"), message("T")}).error().remark ==
+          "no (group g, topic T)");
+
+    auto consumer = PopConsumer::open(rig.client, member<PopConsumerOptions>()).value();
+    Delivery delivery = consumer.receive().value().at(0);
+    rig.broker.inject(denial(Call::kAny));
+    const std::string named = "no (group c, topic T, message " + id + ")";
+    CHECK(consumer.ack(delivery).error().remark.ends_with(named));
+    CHECK(consumer.set_invisible(delivery, 1s).error().remark.ends_with(named));
+    CHECK(consumer.receive().error().remark.ends_with("no (group c, topic T)"));
   }
 
   TEST_CASE("a consumer whose account is rejected does not open") {

@@ -48,7 +48,7 @@ TEST_SUITE("testing/faults") {
     const auto r = rig.producer.send(message("T"));
     REQUIRE_FALSE(r.has_value());
     CHECK(r.error().response == 13);
-    CHECK(r.error().remark == "illegal on purpose");
+    CHECK(r.error().remark.starts_with("illegal on purpose (group g, topic T, message "));
     CHECK_FALSE(r.error().outcome_unknown);
     CHECK(stored(rig) == 0);
     CHECK(rig.producer.send(message("T")).has_value());
