@@ -32,7 +32,9 @@ int main(int argc, char** argv) {
                   m.body().data());
       ++received;
     }
-    return tenon::Ack::success();  // or retry(), partial(n), dead_letter()
+    // Success means that they do not come again, so the lines must have left the process.
+    const bool written = std::fflush(stdout) == 0 && std::ferror(stdout) == 0;
+    return written ? tenon::Ack::success() : tenon::Ack::retry();  // or partial(n), dead_letter()
   };
   auto consumer = tenon::PushConsumer::concurrent(client,
                                                   {.group = "example_consume",
@@ -48,6 +50,7 @@ int main(int argc, char** argv) {
   }
   if (auto r = consumer.close(); !r) {  // waits for listeners, commits, leaves the group
     std::fprintf(stderr, "%s\n", r.error().text().c_str());
+    return 1;
   }
   std::printf("%d messages\n", received.load());
 }

@@ -1,9 +1,9 @@
 // Messages for later: delay (name servers from NAMESRV_ADDR)
 #include <chrono>
 #include <cstdio>
+#include <map>
 #include <mutex>
 #include <semaphore>
-#include <set>
 #include <string>
 
 #include <tenon/sdk.h>
@@ -14,6 +14,7 @@ int main() {
   auto client = tenon::Client::connect().value();
   auto producer = tenon::Producer::open(client, {.group = "reminders"}).value();
 
+  const auto begin = std::chrono::steady_clock::now();
   // [delay]
   // By level, which every broker understands: 1 is 1 s, 2 is 5 s … 18 is 2 h.
   auto soon = producer.send({.topic = "Reminders", .body = "soon", .delay_level = 1});
@@ -28,9 +29,9 @@ int main() {
   auto recalled = producer.recall("Reminders", never->recall_handle);
   // [/delay]
 
-  const auto begin = std::chrono::steady_clock::now();
+  std::fputs("the reminders are set\n", stderr);
   std::mutex mutex;
-  std::multiset<std::string> bodies;
+  std::map<std::string, std::chrono::milliseconds> came_after;
   std::counting_semaphore<> arrived(0);
   auto consumer =
       tenon::PushConsumer::concurrent(
@@ -38,19 +39,20 @@ int main() {
           {.group = "reminded", .subscriptions = {{"Reminders", {}}}, .start = tenon::FromFirst{}},
           [&](std::span<const tenon::MessageView> batch) {
             const std::scoped_lock lock(mutex);
-            bodies.emplace(batch[0].body());
-            arrived.release();
+            const auto waited = std::chrono::ceil<std::chrono::milliseconds>(
+                std::chrono::steady_clock::now() - begin);
+            if (came_after.emplace(batch[0].body(), waited).second) {
+              arrived.release();
+            }
             return tenon::Ack::success();
           })
           .value();
-  const bool both = arrived.try_acquire_for(20s) && arrived.try_acquire_for(20s);
-  const auto took = std::chrono::steady_clock::now() - begin;
-  std::printf("%zu reminders after %lld ms, recalled: %s\n",
-              bodies.size(),
-              static_cast<long long>(took / 1ms),
-              recalled ? recalled->c_str() : recalled.error().text().c_str());
+  const bool both = arrived.try_acquire_for(40s) && arrived.try_acquire_for(40s);
   const std::scoped_lock lock(mutex);
-  return both && recalled && took > 500ms && bodies == std::multiset<std::string>{"soon", "then"}
-             ? 0
-             : 1;
+  for (const auto& [body, waited] : came_after) {
+    std::printf("%s after %lld ms\n", body.c_str(), static_cast<long long>(waited.count()));
+  }
+  std::printf("recalled: %s\n", recalled ? recalled->c_str() : recalled.error().text().c_str());
+  const bool none_early = came_after["soon"] >= 990ms && came_after["then"] >= 1490ms;
+  return both && recalled && none_early && came_after.size() == 2 ? 0 : 1;
 }

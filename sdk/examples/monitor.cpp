@@ -122,7 +122,7 @@ int main() {
       return 1;
     }
   }
-  const auto lags = [](const tenon::QueueStatistics& q) { return q.lag == 3; };
+  const auto lags = [](const tenon::QueueStatistics& q) { return q.lag >= 3; };
   for (int i = 0; i < 300 && std::ranges::none_of(client.statistics().queues, lags); ++i) {
     std::this_thread::sleep_for(100ms);
   }
@@ -130,7 +130,7 @@ int main() {
   std::printf("%s", page.c_str());
   const auto has = [&](const char* text) { return page.find(text) != std::string::npos; };
   return has("app_send_seconds_count{group=\"orders\"} 3\n") &&
-                 page.find("\"} 3\n", page.find("app_lag_messages{")) != std::string::npos
+                 has("app_lag_messages{group=\"audit\",topic=\"Orders\"")
              ? 0
              : 1;
 }

@@ -18,8 +18,10 @@ int main() {
           {.group = "prices", .subscriptions = {{"Prices", {}}}, .start = tenon::FromFirst{}},
           [&](std::span<const tenon::MessageView> batch) {
             const std::string what(batch[0].body());
-            auto sent = answers.reply(batch[0], {.body = "42 EUR for " + what});
-            return sent ? tenon::Ack::success() : tenon::Ack::retry();
+            if (auto sent = answers.reply(batch[0], {.body = "42 EUR for " + what}); !sent) {
+              std::fprintf(stderr, "%s\n", sent.error().text().c_str());
+            }
+            return tenon::Ack::success();  // no retry: by then nobody waits for the reply
           })
           .value();
   // [/reply]

@@ -89,7 +89,8 @@ int main() {
   auto other = tenon::TransactionProducer::open(
                    other_client, {.producer = {.group = "payments"}}, Ledger{database})
                    .value();
-  if (!other.send({.topic = "Payments", .body = "paid late", .keys = {"o-19"}})) {
+  if (auto late = other.send({.topic = "Payments", .body = "paid late", .keys = {"o-19"}}); !late) {
+    std::fprintf(stderr, "%s\n", late.error().text().c_str());
     return 1;
   }
 

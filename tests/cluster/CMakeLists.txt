@@ -102,6 +102,7 @@ tenon_cluster_test(http.insight JOBS 2 NEEDS ${all})
 
 tenon_cluster_test(messaging.assignment JOBS 3 NEEDS ${raft})
 tenon_cluster_test(messaging.dedup NEEDS ${raft} KILL_LOOP)
+tenon_cluster_test(messaging.examples JOBS 3 NEEDS ${raft})
 tenon_cluster_test(messaging.inner_batches JOBS 3 NEEDS ${raft} service_grpc)
 tenon_cluster_test(messaging.lite JOBS 3 NEEDS ${all})
 tenon_cluster_test(messaging.pop JOBS 3 NEEDS ${raft})

@@ -26,7 +26,7 @@ from tests.harness.pop_client import (
     typed_topic,
     with_options,
 )
-from tests.harness.raft_group import Group
+from tests.harness.raft_group import CALM, Group
 from tests.harness.web import Web
 
 JOURNAL = b"TENON_POP_JOURNAL"
@@ -157,6 +157,25 @@ def raft(ctx):
     send(leader, ["after"], TOPIC)
     response = idle.client.wait(waiting)
     assert texts(remoting.records(response.body) or Consumer(leader, "Idle", TOPIC).take(1)) == ["after"]
+
+
+@case("fault-raft-fifo-goes-back")
+def raft_fifo_goes_back(ctx):
+    """The next leader knows that only the later messages of a FIFO batch are acknowledged: it holds the queue, and then
+    repeats them behind the first."""
+    group = Group(ctx, **CALM).form()
+    leader = group[group.leader()]
+    put_group(leader, consumeMessageOrderly=True)
+    send(leader, range(6), TOPIC)
+    c = Consumer(leader, topic=TOPIC)
+    first, *others = c.pop(3)
+    c.ack(*others)
+    group.settle()
+    leader.kill()
+    c = Consumer(group[group.leader()], topic=TOPIC)
+    assert [c.state(i) for i in range(3)] == ["IN_FLIGHT", "SETTLED", "SETTLED"] and c.pop() == []
+    c.change(first)
+    assert [(r.offset, r.reconsume) for r in c.pop(5)] == [(0, 1), (1, 1), (2, 1), (3, 0), (4, 0)]
 
 
 @case("fault-sync-pair")

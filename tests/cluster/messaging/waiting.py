@@ -24,6 +24,7 @@ from tests.harness.pop_client import (
     texts,
     typed_topic,
 )
+from tests.harness.raft_group import CALM, Group
 from tests.harness.servers import merged, verdict
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 from tests.harness.web import Web
@@ -418,6 +419,28 @@ def commit_after_rollback(ctx):
         if end:
             end()
             broker.start()
+
+
+@case("commit-after-rollback-raft")
+def commit_after_rollback_raft(ctx):
+    """The next leader knows the outcomes that the killed one has stored, also when a follower forwards the commit."""
+    rollback, too_late = 12, 604
+    group = Group(ctx, **CALM).form()
+    group.create_topic("T")
+    old = group[group.leader()]
+    undone, kept, running = (sent(old, key, HALF) for key in ("undone", "kept", "running"))
+    ok(commit(old, undone, "undone", rollback))
+    ok(commit(old, kept, "kept"))
+    old.kill()
+    group.settle()
+    leader = group[group.leader()]
+    for node in (leader, group[group.followers()[0]]):
+        response = commit(node, undone, "undone")
+        assert response.code == too_late and "rolled back" in response.remark, response
+        ok(commit(node, kept, "kept"))
+    ok(commit(leader, running, "running"))
+    leader.wait_logged("commit has come after the rollback", "id=undone", count=2)
+    assert texts(arrived(leader, 2)) == ["kept", "running"]
 
 
 if __name__ == "__main__":

@@ -4,7 +4,6 @@ import sys
 
 from tests import harness
 from tests.cluster.raft import (
-    examples,  # noqa: F401
     faults,  # noqa: F401
     joining,  # noqa: F401
     liveness,  # noqa: F401

@@ -37,6 +37,7 @@ exported=$(nm -D --defined-only --format=just-symbols "$out/org.example.last-que
 if [ $# = 1 ]; then
   quiet 1500 ninja -C "$out" -j "${JOBS:-$(nproc)}"
   for program in app app_static; do quiet 120 "$1" --limit 100 "$out/$program" --namesrv {} Embedded; done
+  monitored "$1" "$out/monitor"
   quiet 60 cmake --install "$out" --prefix "$tmp/prefix"
   installed=$(cd "$tmp/prefix" && find . ! -type d | LC_ALL=C sort | xargs)
   [[ $installed =~ ^\./lib/libtenon\.so\.1\ \./lib/libtenon\.so\.1[.0-9]+$ ]] || fail "the project installs: $installed"

@@ -32,3 +32,12 @@ quiet() {
   running=
   wait "$pid" || { cat "$tmp/log"; fail "$*"; }
 }
+
+# monitored WITH_BROKER PROGRAM: the example monitor.cpp hears of its rebalance, and serves its sends and its lag.
+monitored() {
+  quiet 120 "$1" --limit 100 --topic Orders "$2"
+  local line
+  for line in '^note: queues rebalanced group=audit' '^app_send_seconds_count.* 3$' '^app_lag_messages.* 3$' '^app_server_up.* 1$'; do
+    grep -q "$line" "$tmp/log" || { cat "$tmp/log"; fail "$2 does not print $line"; }
+  done
+}

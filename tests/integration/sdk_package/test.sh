@@ -61,7 +61,7 @@ quiet 60 "$tmp/out/tested_pc"
 for program in app send_static send_pc send_async foreign_shared foreign_static "${clang[@]}"; do
   quiet 60 "$with_broker" --limit 45 "$tmp/out/$program" --namesrv {} Package
 done
-quiet 60 "$with_broker" --limit 45 --topic Orders "$tmp/out/monitor"
+monitored "$with_broker" "$tmp/out/monitor"
 quiet 60 "$with_broker" --limit 45 --topic Package "$tmp/c/c_client" Package
 quiet 60 "$with_broker" --limit 45 --topic Package "$tmp/c/c_static" Package
 echo ok

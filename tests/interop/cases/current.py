@@ -3,10 +3,13 @@
 import os
 import re
 import subprocess
+import types
 from pathlib import Path
 
 from tests.harness import clients, remoting
-from tests.harness.cluster import ROOT, Process, wait_for
+from tests.harness.cluster import PATIENCE, ROOT, Process, wait_for
+from tests.harness.pop_client import send
+from tests.harness.raft_group import CALM, Group
 from tests.harness.runner import case
 from tests.interop.lib import messages as msg
 
@@ -110,40 +113,112 @@ def spring(ctx):
     assert (sorted(values(run, "order")), values(run, "step")) == (orders, list("01234")), run.lines
 
 
-def first_message(ctx, client, main, source, *other_files):
-    """Runs a program of docs/first-message.md with the libraries of that client."""
-    cluster, folder = ctx.fresh(memory=True), ctx.temp("program")
-    create_topic(cluster, "Greetings")
-    page = Path(ROOT, "docs", "first-message.md").read_text("utf-8").replace("127.0.0.1:9876", cluster.namesrv)
+# Takes the place of System.out in a listener: "slow" takes its time, "failing" fails once, and "held" does not return
+# while the file of the property `hold` exists.
+TROUBLE = """package trouble;
+public class Out {
+    static final java.util.Set<String> seen = java.util.concurrent.ConcurrentHashMap.newKeySet();
+    public static void println(String line) {
+        if (line.endsWith("failing") && seen.add(line)) throw new IllegalStateException("no database");
+        System.out.println("begun: " + line);
+        try {
+            if (line.endsWith("slow")) Thread.sleep(3000);
+            while (line.endsWith("held") && new java.io.File(System.getProperty("hold")).exists()) Thread.sleep(100);
+        } catch (InterruptedException e) { throw new IllegalStateException(e); }
+        System.out.println(line);
+    }
+}
+"""
+
+
+def compiled_example(ctx, namesrv, client, main, source, *other_files, hold=None):
+    """Compiles a program of docs/first-message.md with the libraries of that client. Returns a function that runs it
+    until it has received its message."""
+    folder = ctx.temp("program")
+    page = Path(ROOT, "docs", "first-message.md").read_text("utf-8").replace("127.0.0.1:9876", namesrv)
+    if hold:
+        page = page.replace("System.out.", "trouble.Out.")
     for name in (source, *other_files):
         Path(folder, name).write_text(re.search(f"`{name}`:\n\n```\\w+\n(.*?)```", page, re.S)[1])
+    Path(folder, "Out.java").write_text(TROUBLE)
     *java, libraries, _ = clients.command(client)
     subprocess.run(
-        ["javac", "-J-XX:TieredStopAtLevel=1", "-cp", libraries, "-d", folder, os.path.join(folder, source)], check=True
+        ["javac", "-J-XX:TieredStopAtLevel=1", "-cp", libraries, "-d", ".", source, "Out.java"], cwd=folder, check=True
     )
-    for _ in range(5):  # route requests keep their time-out of 3 s, which a busy machine misses
-        program = Process(
-            [*java, f"{folder}:{libraries}", f"-Duser.home={folder}", main], os.path.join(folder, "output.log")
-        )
-        try:
+    argv = [*java, f"{folder}:{libraries}", f"-Duser.home={folder}", f"-Dhold={hold}", main]
+
+    def start():
+        for _ in range(5):  # route requests keep their time-out of 3 s, which a busy machine misses
+            program = Process(argv, os.path.join(folder, "output.log"))
+            ctx.keep(types.SimpleNamespace(stop=program.kill))
             outcome = wait_for(
                 "the program's output",
                 lambda p=program: re.search('^received hello$|Exception in thread "main"|run failed', p.text(), re.M),
             )
-        finally:
+            if outcome[0] == "received hello":
+                return program
             program.kill()
-        if outcome[0] == "received hello":
-            return
-    raise AssertionError(program.text()[-2000:])
+        raise AssertionError(program.text()[-2000:])
+
+    return start
+
+
+def first_message(ctx, *example):
+    cluster = ctx.fresh(memory=True)
+    create_topic(cluster, "Greetings")
+    compiled_example(ctx, cluster.namesrv, *example)()
+
+
+def first_message_in_trouble(ctx, *example):
+    group = Group(ctx, config={"send": {"message_delay_level": "1s 1s 1s"}}, **CALM).form()
+    group.create_topic("Greetings")
+    group.wait_routed()
+    hold = Path(ctx.temp("hold"), "hold")
+    hold.touch()
+    start = compiled_example(ctx, group.namesrv.address, *example, hold=hold)
+
+    def put(*bodies):
+        send(group[group.leader()], bodies, "Greetings")
+
+    def wait_printed(program, *wanted):
+        wait_for(f"it prints {wanted}", lambda: set(wanted) <= set(program.text().splitlines()), 3 * PATIENCE)
+
+    first = start()
+    put("slow", "failing", "held", "behind")
+    wait_printed(first, "received slow", "received failing", "begun: received held", "received behind")
+    first.kill()
+    put("while it was away")
+    hold.unlink()
+    second = start()
+    wait_printed(second, "received held", "received while it was away")
+    group[group.leader()].kill()
+    put("after the fail-over")
+    wait_printed(second, "received after the fail-over")
+
+
+CLASSIC = ("java-4.9.8", "Classic", "Classic.java")
+SPRING = ("spring", "example.App", "App.java", "application.properties")
 
 
 @case("first-message/4.x", needs=("java",), full=True)
 def first_message_classic(ctx):
     """The manual's program for the 4.x client."""
-    first_message(ctx, "java-4.9.8", "Classic", "Classic.java")
+    first_message(ctx, *CLASSIC)
 
 
 @case("first-message/spring", needs=("java",), full=True)
 def first_message_spring(ctx):
     """The manual's program for Spring."""
-    first_message(ctx, "spring", "example.App", "App.java", "application.properties")
+    first_message(ctx, *SPRING)
+
+
+@case("first-message-faults/4.x", needs=("java",), full=True, waits=True)
+def first_message_classic_faults(ctx):
+    """It gets every message with a slow and a failing listener, over its own restart and a fail-over."""
+    first_message_in_trouble(ctx, *CLASSIC)
+
+
+@case("first-message-faults/spring", needs=("java",), full=True, waits=True)
+def first_message_spring_faults(ctx):
+    """The same for Spring."""
+    first_message_in_trouble(ctx, *SPRING)
