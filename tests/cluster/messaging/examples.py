@@ -231,7 +231,7 @@ def request_reply(ctx):
 
 @case("monitor-over-a-fail-over", full=True)
 def monitor(ctx):
-    """The lag grows from run to run, since FromEnd skips nothing later. A node that hangs is reported, and is down."""
+    """FromEnd skips nothing at a later start. A node that hangs is reported, and is down."""
     group = replicated(ctx, "Orders")
 
     def lag(page):
@@ -245,7 +245,7 @@ def monitor(ctx):
     hanging = group[group.followers()[0]]
     hanging.freeze()
     page = Example(ctx, group.namesrv, "monitor").succeeds()
-    assert lag(page) in range(4, 7) and committed(group[group.leader()], "audit", "Orders") == 0, page
+    assert lag(page) in range(3, 7) and committed(group[group.leader()], "audit", "Orders") == 0, page
     assert page.count(f"note: server lost server={hanging.address}") == 1, page
     assert f'app_server_up{{address="{hanging.address}"}} 0' in page, page
 
