@@ -259,6 +259,20 @@ def not_shared(ctx, variant):
     assert "delete the archived topics" in told, told
 
 
+@case("an-entry-without-topic-or-messages")
+def void_entry(ctx):
+    """A round that runs in the middle of a deletion leaves one. It would keep the archive in use for ever."""
+    broker, bucket = lone(ctx)
+    wait_for("the catalog", bucket.catalogs)
+    assert len(bucket.check()["topics"]) == 1
+    expire(broker)
+    broker.stop()
+    for path in pathlib.Path(broker.store, "config").glob("topics.json*"):
+        path.write_text(path.read_text().replace(TOPIC, OTHER).replace("reserve.time", "unknown"))
+    broker.start()
+    wait_for("the entry ends", lambda: not bucket.check()["topics"])
+
+
 def declare_lost(catalogs):
     catalogs.mkdir(parents=True, exist_ok=True)
     (lost := catalogs / ".lost").touch()

@@ -82,13 +82,23 @@ Result<bool> Writer::recover_marker(const Context& context, Markers& markers, st
   return false;
 }
 
+/// Trap: the table has a topic for a moment after the log has its deletion, so a round may take it
+/// for created again. No further deletion would end that entry.
+bool Writer::is_void(const Topic& topic, const ArchivedTopic& entry) const {
+  const auto is_empty = [this](const auto& queue) {
+    return context_.local.bounds(queue.second.handle).max_offset == 0;
+  };
+  return entry.queues.empty() && entry.objects.empty() && !context_.broker.has_topic(topic.name) &&
+         std::ranges::all_of(topic.queues, is_empty);
+}
+
 bool Writer::is_round_due() const {
   const auto topics = topics_.all();
   const auto is_outdated = [&](const auto& named) {
     const Topic& topic = *named.second;
     const ArchivedTopic* entry = topic.entry_in(&draft_);
     return entry != nullptr
-               ? entry->policy != topic.policy ||
+               ? entry->policy != topic.policy || is_void(topic, *entry) ||
                      (objects_beyond(topic.bytes_max, *entry) > 0 && !merges_.runs(topic.name))
                : topic.uploads || draft_.topics.contains(topic.name);
   };
@@ -126,7 +136,7 @@ void Writer::update_entry(const Topic& topic, std::uint64_t log_min) {
   if (expired > 0) {
     log_info("archive", "objects have expired topic={} count={}", topic.name, expired);
   }
-  if (!topic.uploads && entry.objects.empty()) {
+  if ((!topic.uploads && entry.objects.empty()) || is_void(topic, entry)) {
     draft_.topics.erase(topic.name);
     changed_ = true;
   }

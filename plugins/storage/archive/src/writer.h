@@ -40,6 +40,7 @@ class Writer {
  private:
   struct Deletion;
 
+  bool is_void(const Topic& topic, const ArchivedTopic& entry) const;
   bool is_round_due() const;
   void begin_round();
   void update_entry(const Topic& topic, std::uint64_t log_min);
