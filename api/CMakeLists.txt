@@ -1,6 +1,7 @@
 # The plug-in ABI: C headers (tenon::api), C++ glue (tenon::plugin, in cpp/), tenon_add_plugin() and the installed package.
 tenon_library(api LAYER 0
   HEADERS
+    include/tenon/abi/allocators.h
     include/tenon/abi/channel.h
     include/tenon/abi/entry.h
     include/tenon/abi/feature.h

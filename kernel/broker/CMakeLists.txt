@@ -21,6 +21,7 @@ tenon_library(broker LAYER 4
     src/client/wanted.cpp
     src/config.cpp
     src/feature/bundled.cpp
+    src/feature/allocators.cpp
     src/feature/check_policy.cpp
     src/feature/checkpoints.cpp
     src/feature/declared_attributes.cpp

@@ -3,6 +3,7 @@
 
 #include "admin/handlers.h"
 #include "cluster_factory.h"
+#include "feature/allocators.h"
 #include "feature/features.h"
 #include "health/sources.h"
 #include "log/offset_check.h"
@@ -149,6 +150,7 @@ class BrokerImpl final : public Broker {
   std::unique_ptr<PullEngine> pulls_{};
   host::PluginList txn_plugins_{TENON_TXN_CHECK_IID};
   CheckPolicy check_policy_{};
+  Allocators allocators_{};
   NameServers name_servers_{config_};
   std::unique_ptr<Features> features_{};
   std::optional<OffsetCheck> offset_check_{};
@@ -206,6 +208,7 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
     TENON_TRY(tables);
   }
   TENON_TRY(replace_plugins(PluginKind::kFilter, slots.filters));
+  TENON_TRY(replace_plugins(PluginKind::kAllocator, slots.allocators));
   TENON_TRY(consumer_filters_.load());
   TENON_TRY(open_store(slots, tables));
   workers_ = std::make_unique<Workers>(config_);
@@ -276,6 +279,9 @@ Result<host::Started> BrokerImpl::replace_plugins(PluginKind kind,
       });
     case PluginKind::kInterceptor:
       return interceptors_.load(registry_, specs("interceptor"), state_owner());
+    case PluginKind::kAllocator:
+      return allocators_.load(
+          registry_, specs("allocator"), instance_options(config_, clock_, "allocator", {}));
     case PluginKind::kService:
       break;
   }
@@ -322,7 +328,8 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
                                                      name_servers_,
                                                      slots.replication.plugin,
                                                      delete_lmqs,
-                                                     [this] { return trusted_time_->now_ms(); }});
+                                                     [this] { return trusted_time_->now_ms(); },
+                                                     &allocators_.table()});
   return features_->attach(registry_, slots);
 }
 

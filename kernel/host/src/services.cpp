@@ -1,5 +1,6 @@
 #include "services.h"
 
+#include "tenon/abi/allocators.h"
 #include "tenon/base/log.h"
 
 #include <string_view>
@@ -25,6 +26,7 @@ Services::Services(const InstanceOptions& options,
       replication_events(options.replication_events),
       completion_events(options.completion_events),
       broker_access(options.broker_access),
+      allocators(options.allocators),
       host_name(registry.host_name),
       store_root(options.store_root.string()),
       private_dir(options.private_dir.string()),
@@ -88,7 +90,7 @@ const void* Services::find(const char* iid) const noexcept {
   if (id == TENON_HOST_CHANNEL_IID && broker_access != nullptr) {
     return &tables::kChannel;
   }
-  return nullptr;
+  return id == TENON_HOST_ALLOCATORS_IID ? allocators : nullptr;
 }
 
 std::stop_token Services::deactivation() const {

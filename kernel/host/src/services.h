@@ -40,6 +40,7 @@ class Services {
   ReplicationEvents* const replication_events;
   CompletionEvents* const completion_events;
   BrokerAccess* const broker_access;
+  const void* const allocators;
   const std::string host_name, store_root, private_dir, temp_dir, cluster;
   InstanceConfig config;
   InstanceMetrics metrics;

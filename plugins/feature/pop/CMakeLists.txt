@@ -28,6 +28,7 @@ tenon_library(feature_pop LAYER 5
     src/revive_scan.cpp
     src/settle.cpp
     src/skips.cpp
+    src/strategies.cpp
     src/reconcile.cpp
     src/unsettled_holds.cpp
     src/window.cpp)

@@ -1,13 +1,15 @@
 """Queues that the broker assigns, request modes, and the POP consumers of the SDK and the tool."""
 
 import contextlib
+import hashlib
 import json
 import os
 import subprocess
 import sys
 
 from tests import harness
-from tests.harness import HANG, Broker, NameServer, case, cluster, guarded, popping, tool, wait_for
+from tests.harness import HANG, Broker, NameServer, allocators, case, cluster, guarded, popping, tool, wait_for
+from tests.harness.findings import wait_ended, wait_found
 from tests.harness.pair import TOPIC, Pair, fails, in_both_modes, succeeds
 from tests.harness.raft_group import Group
 
@@ -79,6 +81,82 @@ def shares(ctx):
             lambda: told("m4") != "b0" or "no name server tells the route" in a.output(),
         )
         assert told("m4") == "b0"
+
+
+class Members:
+    """Three members of the group g on a broker with the topic T of six queues."""
+
+    def __init__(self, ctx, stack, **config):
+        self.namesrv = NameServer(ctx).start()
+        self.broker = Broker(ctx, self.namesrv, config=config).start()
+        self.broker.create_topic("T", 6)
+        self.client = stack.enter_context(self.broker.client())
+        for member in ("m1", "m2", "m3"):
+            popping.join(stack.enter_context(self.broker.client()), "g", member)
+        wait_for("the route", lambda: self.told() == ["01", "23", "45"])
+
+    def told(self, strategy="AVG"):
+        shares = [popping.assignment(self.client, "g", "T", member, strategy) for member in ("m1", "m2", "m3")]
+        return [None if share is None else "".join(str(queue) for _, queue, _ in share) for share in shares]
+
+    def set_group(self, *args):
+        return tool("group", "set", "g", "--namesrv", self.namesrv.address, *args)
+
+
+@case("allocators/bundled")
+def bundled_allocator(ctx):
+    """CONSISTENT_HASH needs no configuration, and takes its options from the file."""
+    with contextlib.ExitStack() as stack:
+        site = Members(ctx, stack)
+        assert site.told("CONSISTENT_HASH") == on_ring(10)
+        allocators.reload(site.broker, {"plugin": "tenon.allocator.consistent-hash", "options": {"virtual_nodes": 3}})
+        assert site.told("CONSISTENT_HASH") == on_ring(3) != on_ring(10)
+
+
+def on_ring(points):
+    def place(text):
+        return hashlib.md5(text.encode()).digest()[:4]
+
+    ring = sorted((place(f"m{m + 1}-{n}"), m) for m in range(3) for n in range(points))
+    keys = [place(f"MessageQueue [topic=T, brokerName=broker-a, queueId={queue}]") for queue in range(6)]
+    owners = [next((m for at, m in ring if at >= key), ring[0][1]) for key in keys]
+    return ["".join(str(queue) for queue, owner in enumerate(owners) if owner == m) for m in range(3)]
+
+
+@case("allocators/outside")
+def outside_allocator(ctx):
+    """It is chosen by the client or by the group, and is reloaded. If it is gone or fails, nothing is guessed."""
+    standby = {"path": allocators.build(ctx.folder)}
+    with contextlib.ExitStack() as stack:
+        site = Members(ctx, stack, allocator=[standby])
+        assert site.told("STANDBY") == ["012345", "", ""]
+        fails(site.set_group("--attribute", "allocator=STANDBI"), "STANDBI", "CONSISTENT_HASH, STANDBY")
+        succeeds(site.set_group("--attribute", "allocator=STANDBY"))
+        assert site.told() == site.told("CONFIG") == ["012345", "", ""]
+        allocators.reload(site.broker, standby | {"options": {"active": 2}})
+        assert site.told() == ["024", "135", ""]
+        set_mode(site.broker, "g", "T", "POP", 1)
+        assert site.told() == ["012345", "135", "024"]
+        set_mode(site.broker, "g", "T", "PULL")
+        for wrong, cause in (([standby | {"options": {"active": 0}}], "must be positive"), ([standby] * 2, "keep one")):
+            site.broker.config["allocator"] = wrong
+            site.broker.argv()
+            fails(tool("plugin", "reload", "--broker", site.broker.address), cause)
+            assert site.told() == ["024", "135", ""]
+
+        allocators.reload(site.broker)
+        assert site.told() == [None] * 3
+        wait_found(site.broker, "allocator_failing")
+        succeeds(site.set_group("--retries", 3))
+        allocators.build(ctx.folder, "= queue;", "= queue + 1;")
+        allocators.reload(site.broker, standby)
+        assert site.told()[0] is None
+        allocators.build(ctx.folder)
+        allocators.reload(site.broker, standby)
+        assert site.told() == ["012345", "", ""]
+        wait_ended(site.broker, "allocator_failing")
+        succeeds(site.set_group("--remove-attribute", "allocator"))
+        assert site.told() == ["01", "23", "45"]
 
 
 @case("modes")

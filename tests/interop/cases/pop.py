@@ -8,7 +8,7 @@ import os
 import shutil
 import subprocess
 
-from tests.harness import HANG, Broker, NameServer, popping, remoting, tool, wait_for
+from tests.harness import HANG, Broker, NameServer, allocators, popping, remoting, tool, wait_for
 from tests.harness import cluster as clusters
 from tests.harness.admin_tool import mqadmin
 from tests.harness.pair import fails, node, succeeds
@@ -20,7 +20,7 @@ from .messaging import lines
 from .replication import JavaBroker, ToolRun
 from .sdk import round_trip
 
-UPDATE_GROUP = 200
+MEMBERS, UPDATE_GROUP = 38, 200
 TOPIC, HOUR = "Popped", 3_600_000
 
 
@@ -296,6 +296,48 @@ def rocksdb(ctx):
             for m in got[10:]:
                 popping.change(c, m, 0)
             assert sorted(m.body for m in popping.take(c, "g", TOPIC, 10)) == sorted(m.body for m in got[10:])
+
+
+@case("allocators-in-the-broker", needs=("java",), waits=True)
+def allocators_in_the_broker(ctx):
+    """Java consumers follow a bundled allocator by their strategy, and an outside one by their group."""
+    namesrv = NameServer(ctx).start()
+    broker = Broker(ctx, namesrv, config={"allocator": [{"path": allocators.build(ctx.temp("standby"))}]}).start()
+    broker.create_topic(TOPIC, 8)
+    wait_for("the broker", namesrv.brokers)
+    succeeds(tool("group", "set", "standby", "--namesrv", namesrv.address, "--attribute", "allocator=STANDBY"))
+    members = ["standby:concurrent"] * 2 + ["hashed:hash"] * 2
+    run = ctx.client("java-5.5.0", "consume", namesrv.address, program="Popping", topic=TOPIC, member=members)
+    run.started()
+    rounds = itertools.count()
+
+    def owners_of_a_round():
+        bodies = [f"{n}-{queue}" for n in [next(rounds)] for queue in range(8)]
+        with broker.client() as c:
+            send(c, TOPIC, bodies, 8)
+
+        def owners(group):
+            seen = [line for line in lines(run, "group") if line["group"] == group and line["body"] in bodies]
+            return sorted((line["queueId"], line["member"]) for line in seen)
+
+        wait_for("the round", lambda: all(len(dict(owners(group))) == 8 for group in ("standby", "hashed")), 2 * HANG)
+        return owners("standby"), owners("hashed")
+
+    def wanted(group, strategy, first):
+        with broker.client() as c:
+            ids = sorted(json.loads(c.call(MEMBERS, {"consumerGroup": group}).body)["consumerIdList"])
+            shares = [popping.assignment(c, group, TOPIC, member, strategy) or [] for member in ids]
+        return sorted((queue, first + m) for m, share in enumerate(shares) for _, queue, _ in share)
+
+    for active in (1, 2):
+        allocators.reload(broker, broker.config["allocator"][0] | {"options": {"active": active}})
+        standby = [(queue, queue % active) for queue in range(8)]
+        wait_for(
+            f"{active} member(s) consume",
+            lambda standby=standby: owners_of_a_round() == (standby, wanted("hashed", "CONSISTENT_HASH", 2)),
+            3 * HANG,
+            0.5,
+        )
 
 
 @case("pop-assignment-like-java", needs=("java",), full=True)

@@ -72,6 +72,9 @@ broker::PluginSlots BrokerProgram::slots() const {
   for (const config::Slot& feature : features) {
     out.features.push_back(plugin_slot(feature));
   }
+  for (const config::Slot& allocator : allocators) {
+    out.allocators.push_back(plugin_slot(allocator));
+  }
   out.without = without;
   out.storage_wrappers = broker::wrapper_slots(out);
   return out;
@@ -105,6 +108,12 @@ void describe(config::Visitor& v, BrokerProgram& c, const SlotExamples& examples
          {.doc = "When producers are asked about transactions that they left undecided.",
           .options_example = examples.txn_check,
           .interface = TENON_TXN_CHECK_IID});
+  v.slots("allocator",
+          c.allocators,
+          {.doc = "Further ways to share queues among consumers that leave this to the broker: one "
+                  "[[allocator]] for each, with its options in [allocator.options]. AVG, "
+                  "AVG_BY_CIRCLE and CONSISTENT_HASH need none.",
+           .interface = TENON_QUEUE_ALLOCATOR_IID});
   v.slot("replication",
          c.replication,
          {.doc = "How the log gets to other brokers of this name: tenon.replication.async, "

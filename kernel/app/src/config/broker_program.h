@@ -32,6 +32,7 @@ struct BrokerProgram {
   std::vector<config::Slot> features{};
   std::vector<std::string> without{};
   std::vector<config::Slot> storage_wrappers{};
+  std::vector<config::Slot> allocators{};
   std::vector<std::string> notes{};  ///< about the file, for the log
 
   /// The slots as the broker takes them; points into this object.

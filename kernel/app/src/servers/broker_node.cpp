@@ -29,6 +29,7 @@ BrokerNode::BrokerNode(BrokerProgram program, ReadProgram read, LogScope& log)
   add_table("txn_check", broker::PluginKind::kTxnCheck);
   add_table("interceptor", broker::PluginKind::kInterceptor);
   add_table("service", broker::PluginKind::kService);
+  add_table("allocator", broker::PluginKind::kAllocator);
   reloader_.add_fixed_table("storage", *registry_);
   reloader_.add_fixed_table("storage_wrapper", *registry_);
   reloader_.add_fixed_table("replication", *registry_);
@@ -72,6 +73,7 @@ Result<std::unique_ptr<BrokerNode>> BrokerNode::start(BrokerProgram program,
   };
   std::erase_if(own.filters, left_out);
   std::erase_if(own.services, left_out);
+  std::erase_if(own.allocators, left_out);
   std::erase_if(own.features, left_out);
   std::erase_if(own.storage_wrappers, left_out);
   if (left_out(own.txn_check)) {

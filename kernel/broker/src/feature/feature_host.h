@@ -53,6 +53,7 @@ struct FeatureDeps {
   std::string replication{};  ///< its plug-in; empty on a lone broker
   std::function<Result<>(std::span<tenon_lmq_state>, Tenure)> delete_lmqs{};
   std::function<std::int64_t()> trusted_ms{};
+  const void* allocators = nullptr;  ///< a tenon_host_allocators
 };
 
 /// Shared by all features of a broker. Contracts and threads are those of tenon_host_feature.

@@ -84,8 +84,9 @@ Result<> Features::attach(host::PluginRegistry& registry, const PluginSlots& slo
     TENON_TRY(add(wrapper));
   }
   for (const PluginSlot& slot : feature_slots(slots)) {
-    TENON_TRY(auto instance,
-              registry.create(slot.plugin, instance_options(d_.config, d_.clock, "feature", slot)));
+    host::InstanceOptions options = instance_options(d_.config, d_.clock, "feature", slot);
+    options.allocators = d_.allocators;
+    TENON_TRY(auto instance, registry.create(slot.plugin, options));
     if (std::ranges::count(d_.log.feature_wrappers(), instance->id(), &host::Instance::id) > 0) {
       if (std::ranges::count(slots.storage_wrappers, slot.options, &PluginSlot::options) > 0) {
         continue;  // no option is lost

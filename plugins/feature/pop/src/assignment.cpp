@@ -8,10 +8,12 @@
 #include "tenon/record/convert.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <limits>
 #include <set>
+#include <span>
 
 namespace tenon::pop {
 namespace {
@@ -25,41 +27,32 @@ constexpr std::int32_t kEveryQueue = -1;
 
 using AssignedQueue = std::pair<std::string_view, std::int32_t>;  // broker, id
 
-/// Whether a member's share by Java's strategy AVG or AVG_BY_CIRCLE has the queue. Both are indexes.
-bool is_share_of(
-    std::size_t queue, std::size_t queues, std::size_t member, std::size_t members, bool circle) {
-  if (circle) {
-    return queue % members == member;
-  }
-  const auto first = [&](std::size_t m) {
-    return m * (queues / members) + std::min(m, queues % members);
-  };
-  return queue >= first(member) && queue < first(member + 1);
-}
-
-/// @param members  sorted, not empty
-std::set<AssignedQueue> share_queues(const std::vector<AssignedQueue>& queues,
-                                     const std::vector<std::string>& members,
-                                     std::string_view client,
-                                     RequestMode mode,
-                                     bool circle) {
+/// @param in  has members; self_index is their number for a client that is none of them
+Result<std::set<AssignedQueue>> share_queues(Strategies& strategies,
+                                             const std::string& strategy,
+                                             tenon_allocate in,
+                                             RequestMode mode) {
+  const std::span queues(in.queues, in.queue_count);
   std::set<AssignedQueue> share;
-  const auto self = static_cast<std::size_t>(std::ranges::find(members, client) - members.begin());
-  const std::size_t others = mode.pop ? static_cast<std::size_t>(std::max(mode.share, 0)) : 0;
-  if (mode.pop && (others == 0 || others + 1 >= members.size())) {
-    for (const AssignedQueue& queue : queues) {
-      share.emplace(queue.first, kEveryQueue);
+  const auto add = [&share](const tenon_queue_ref& queue) {
+    share.emplace(plugin::text(queue.broker), static_cast<std::int32_t>(queue.queue_id));
+  };
+  const std::uint32_t self = in.self_index;
+  const std::uint32_t others = mode.pop ? static_cast<std::uint32_t>(std::max(mode.share, 0)) : 0;
+  if (mode.pop && (others == 0 || others + 1 >= in.client_count)) {
+    for (const tenon_queue_ref& queue : queues) {
+      share.emplace(plugin::text(queue.broker), kEveryQueue);
     }
-  } else if (self == members.size() || queues.empty()) {
+  } else if (self == in.client_count || queues.empty()) {
     return share;
-  } else if (mode.pop && members.size() > queues.size()) {
-    share.insert(queues[self % queues.size()]);
+  } else if (mode.pop && in.client_count > queues.size()) {
+    add(queues[self % queues.size()]);
   } else {
-    for (std::size_t q = 0; q < queues.size(); ++q) {
-      for (std::size_t m = self; m <= self + others; ++m) {
-        if (is_share_of(q, queues.size(), m % members.size(), members.size(), circle)) {
-          share.insert(queues[q]);
-        }
+    for (std::uint32_t member = self; member <= self + others; ++member) {
+      in.self_index = member % in.client_count;
+      TENON_TRY(const auto indexes, strategies.share(strategy, in));
+      for (const std::uint32_t index : indexes) {
+        add(queues[index]);
       }
     }
   }
@@ -83,9 +76,10 @@ std::string assignment_json(std::string_view topic,
 
 }  // namespace
 
-Assignment::Assignment(feature::Broker& broker)
+Assignment::Assignment(plugin::Host& host, feature::Broker& broker)
     : broker_(broker),
-      modes_(broker) {
+      modes_(broker),
+      strategies_(host, broker) {
   tenon_claim claim{};
   claim.code = proto::RequestCode::kQueryAssignment;
   claim.replica_code = proto::ResponseCode::kServiceNotAvailable;
@@ -151,35 +145,59 @@ feature::Reply Assignment::assign(const proto::JsonNode& request) {
   const std::string topic(request["topic"].string());
   const std::string_view group = request["consumerGroup"].string();
   const bool broadcast = request["messageModel"].string() == "BROADCASTING";
-  const std::string strategy = request["strategyName"].text().value_or("AVG");
   RequestMode mode = modes_.of(group, topic);
   mode.pop = mode.pop && !broadcast;  // each member needs every message
   // Trap: a Java client whose first request fails shares the queues itself and pulls from then on.
-  // POP is therefore never rejected, and what cannot be told yet is a response without assignments,
-  // on which the client keeps what it has.
-  if (!mode.pop && !broadcast && strategy != "AVG" && strategy != "AVG_BY_CIRCLE") {
-    return {proto::ResponseCode::kSystemError,
-            fmt::format("the broker shares queues by AVG or AVG_BY_CIRCLE; {} needs "
-                        "setClientRebalance(true)",
-                        strategy)};
+  // POP and a group with an allocator are therefore never rejected, and what cannot be told is a
+  // response without assignments, on which the client keeps what it has.
+  std::string strategy = strategies_.of_group(group);
+  if (strategy.empty()) {
+    strategy = request["strategyName"].text().value_or("AVG");
+    if (const auto names = strategies_.names(); !names.contains(strategy)) {
+      if (!mode.pop && !broadcast) {
+        return {proto::ResponseCode::kSystemError,
+                fmt::format("the broker shares queues by {}; {} needs an [[allocator]] in its "
+                            "file, or setClientRebalance(true)",
+                            fmt::join(names, ", "),
+                            strategy)};
+      }
+      strategy = "AVG";
+    }
   }
   const std::vector<std::string> members = members_of(group);
   const auto counts = broker_.has_topic(topic) ? queues_of(topic) : std::nullopt;
   if (!counts || (members.empty() && !broadcast)) {
     return {.body = "{}"};
   }
-  std::vector<AssignedQueue> queues;
+  std::vector<tenon_queue_ref> queues;
+  std::set<AssignedQueue> all;
   for (const auto& [broker, count] : *counts) {
     for (std::int32_t id = 0; id < std::min(count, kAssignedQueuesMax); ++id) {
-      queues.emplace_back(broker, id);
+      tenon_queue_ref& queue = queues.emplace_back();
+      queue.broker = plugin::str(broker);
+      queue.queue_id = static_cast<std::uint32_t>(id);
+      if (broadcast) {
+        all.emplace(broker, id);
+      }
     }
   }
-  const auto share =
-      broadcast
-          ? std::set(queues.begin(), queues.end())
-          : share_queues(
-                queues, members, request["clientId"].string(), mode, strategy == "AVG_BY_CIRCLE");
-  return {.body = assignment_json(topic, share, mode)};
+  if (broadcast) {
+    return {.body = assignment_json(topic, all, mode)};
+  }
+  std::vector<tenon_str> clients(members.size());
+  std::ranges::transform(members, clients.begin(), [](auto& id) { return plugin::str(id); });
+  const auto self = std::ranges::find(members, request["clientId"].string()) - members.begin();
+  const tenon_allocate in{.size = sizeof in,
+                          .self_index = static_cast<std::uint32_t>(self),
+                          .group = plugin::str(group),
+                          .topic = plugin::str(topic),
+                          .clients = clients.data(),
+                          .client_count = static_cast<std::uint32_t>(clients.size()),
+                          .queue_count = static_cast<std::uint32_t>(queues.size()),
+                          .queues = queues.data(),
+                          .stride = sizeof(tenon_queue_ref)};
+  const auto share = share_queues(strategies_, strategy, in, mode);
+  return {.body = share ? assignment_json(topic, share.value(), mode) : "{}"};
 }
 
 std::vector<std::string> Assignment::members_of(std::string_view group) const {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "request_modes.h"
+#include "strategies.h"
 
 #include "tenon/feature/broker.h"
 #include "tenon/feature/exchange.h"
@@ -23,11 +24,12 @@ namespace tenon::pop {
 class Assignment {
  public:
   /// Declares its claims, so it belongs into attach.
-  explicit Assignment(feature::Broker& broker);
+  Assignment(plugin::Host& host, feature::Broker& broker);
 
   static bool serves(std::int32_t code) noexcept;
   tenon_status serve(tenon_exchange& exchange);
   RequestModes& modes() noexcept { return modes_; }
+  const Strategies& strategies() const noexcept { return strategies_; }
 
  private:
   /// Readable queues by broker name.
@@ -46,6 +48,7 @@ class Assignment {
 
   feature::Broker& broker_;
   RequestModes modes_;
+  Strategies strategies_;
   std::mutex mutex_{};
   std::map<std::string, Route> routes_{};
   std::uint64_t ask_from_ns_ = 0;  ///< name servers that hang must not hold every worker

@@ -1,6 +1,8 @@
 // The attributes of topics and consumer groups that POP acts on.
 #pragma once
 
+#include "strategies.h"
+
 #include "tenon/abi/feature.h"
 #include "tenon/plugin/views.hpp"
 #include "tenon/proto/json.h"
@@ -48,6 +50,7 @@ inline void declare_attributes(const tenon_host_feature& api) {
   text(TENON_CONFIG_GROUP, "lite.sub.reset.offset.exclusive", "true false");
   text(TENON_CONFIG_GROUP, "lite.sub.reset.offset.unsubscribe", "true false");
   number(TENON_CONFIG_GROUP, "lite.sub.client.quota", -1, INT32_MAX);
+  text(TENON_CONFIG_GROUP, kAllocatorAttribute, "");
   text(TENON_CONFIG_GROUP, "request.mode.", "PULL POP");
   number(TENON_CONFIG_GROUP, "pop.share.", 0, INT32_MAX);
 }

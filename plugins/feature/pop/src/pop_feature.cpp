@@ -96,7 +96,7 @@ class PopFeature {
           TENON_TYPE_DURATION,
           "10m",
           "after so long without a pop, only a queue's committed offset is kept, 1s to 1d")};
-  using Interfaces = plugin::Offers<plugin::Feature>;
+  using Interfaces = plugin::Offers<plugin::Feature, plugin::Findings>;
 
   explicit PopFeature(plugin::Host& host)
       : host_(host),
@@ -134,13 +134,17 @@ class PopFeature {
            Requests::kGetMessageState,
            Requests::kSkipMessage,
            Requests::kLiteSubscriptionCtl});
-    assignment_.emplace(broker);
+    assignment_.emplace(host_, broker);
     SkipJournal(broker).declare();
     return feature::status_of(import_.emplace(broker).check_store(), err);
   }
 
   tenon_status check_attributes(const tenon_attribute_change* change, tenon_error* err) const {
-    return check_bound_topic(*change, err);
+    const tenon_status bound = check_bound_topic(*change, err);
+    return bound < 0 ? bound : assignment_->strategies().check(*change, err);
+  }
+  void list_findings(const plugin::FindingSink& out) const {
+    assignment_->strategies().list_findings(out);
   }
 
   /// A priority picks the queue, and a lite topic names an LMQ.

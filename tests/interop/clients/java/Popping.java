@@ -1,5 +1,5 @@
 // Push consumers of the unmodified Java client 5.x that leave the assignment of queues to the broker.
-// Each --member is GROUP:KIND, with KIND concurrent, single (pops one message at a time) or orderly.
+// Each --member is GROUP:KIND, with KIND concurrent, single (pops one message at a time), hash (by CONSISTENT_HASH) or orderly.
 // A message with the property "fail" fails at its first delivery. Further: --namesrv, --topic.
 import java.util.ArrayList;
 import java.util.List;
@@ -8,8 +8,10 @@ import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueConsistentHash;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.common.message.MessageQueue;
 
 public class Popping {
     /** Whether the message is done. */
@@ -25,6 +27,11 @@ public class Popping {
         DefaultMQPushConsumer.class.getMethod("setClientRebalance", boolean.class).invoke(consumer, false);
         DefaultMQPushConsumer.class.getMethod("setPopInvisibleTime", long.class).invoke(consumer, 300_000L);
         if (kind.equals("single")) DefaultMQPushConsumer.class.getMethod("setPopBatchNums", int.class).invoke(consumer, 1);
+        if (kind.equals("hash")) consumer.setAllocateMessageQueueStrategy(new AllocateMessageQueueConsistentHash() {
+            @Override public List<MessageQueue> allocate(String g, String self, List<MessageQueue> queues, List<String> members) {
+                return new ArrayList<>(); // so whatever it consumes, the broker has assigned
+            }
+        });
         consumer.setInstanceName("member-" + member);
         consumer.setNamesrvAddr(namesrv);
         consumer.setMqClientApiTimeout(15000);

@@ -33,7 +33,7 @@ struct PluginSlot {
 };
 
 /// The plug-ins that can change while the broker runs.
-enum class PluginKind : std::uint8_t { kFilter, kTxnCheck, kInterceptor, kService };
+enum class PluginKind : std::uint8_t { kFilter, kTxnCheck, kInterceptor, kService, kAllocator };
 
 /// Which plug-ins a broker uses.
 struct PluginSlots {
@@ -46,6 +46,8 @@ struct PluginSlots {
   std::vector<PluginSlot> features{};  ///< tenon.feature/1, asked before those that load by default
   std::vector<std::string> without{};  ///< ids of default features that are left out
   std::vector<PluginSlot> storage_wrappers{};  ///< tenon.storage-wrapper/1, the first outermost
+  std::vector<PluginSlot>
+      allocators{};  ///< tenon.queue-allocator/1, for queues that the broker assigns
 };
 
 struct ClusterFactory;

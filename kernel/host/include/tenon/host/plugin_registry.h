@@ -104,6 +104,7 @@ struct InstanceOptions {
   std::chrono::milliseconds shutdown_timeout{5000};
   bool in_place = false;  ///< never replaced: maps the file itself, where profilers find it
   std::string cluster{};  ///< of the broker
+  const void* allocators = nullptr;  ///< a tenon_host_allocators
 };
 
 /// An interface adopted by the size rule of plug-in ABI §5: the common prefix copied into a zeroed

@@ -1,0 +1,54 @@
+// The ways in which the broker shares queues, by the names that clients know: AVG and AVG_BY_CIRCLE,
+// and the broker's allocator plug-ins, which may also replace those two.
+#pragma once
+
+#include "tenon/abi/allocators.h"
+#include "tenon/base/result.h"
+#include "tenon/feature/broker.h"
+#include "tenon/plugin/findings.hpp"
+
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace tenon::pop {
+
+/// Of a consumer group: the strategy that counts instead of its clients'.
+inline constexpr std::string_view kAllocatorAttribute = "allocator";
+
+/// Thread: any that may block.
+class Strategies {
+ public:
+  Strategies(plugin::Host& host, const feature::Broker& broker);
+
+  std::set<std::string> names() const;
+  /// The group's attribute; empty if it has none.
+  std::string of_group(std::string_view group) const;
+  /// Indexes into the queues. A failure is a finding until the group's next share of that topic, or
+  /// until its members have stopped asking.
+  Result<std::vector<std::uint32_t>> share(const std::string& name, const tenon_allocate& in);
+
+  /// As tenon_feature.check_attributes.
+  tenon_status check(const tenon_attribute_change& change, tenon_error* err) const;
+  void list_findings(const plugin::FindingSink& out) const;
+
+ private:
+  struct Failure {
+    std::uint64_t at_ns = 0;
+    std::string cause{};
+  };
+
+  Result<std::vector<std::uint32_t>> ask(const std::string& name, const tenon_allocate& in) const;
+
+  const feature::Broker& broker_;
+  tenon_host_allocators allocators_{};  ///< all zero before ABI 1.5
+  mutable std::mutex mutex_{};
+  std::map<std::pair<std::string, std::string>, Failure> failures_{};  ///< by group and topic
+};
+
+}  // namespace tenon::pop
