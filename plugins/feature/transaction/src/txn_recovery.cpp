@@ -50,15 +50,32 @@ std::pair<std::int64_t, std::uint64_t> first_entry_from(const Log& log,
   return {low, found};
 }
 
-/// Record `i` of a slice. One damaged record fails the read of all, and must not hide the others.
-std::optional<proto::MessageView> record_in_slice(Records& records,
-                                                  bool whole,
-                                                  const tenon_extent& extent,
-                                                  std::size_t i) {
-  if (whole) {
-    return records.record(i);
+using Stored = std::optional<proto::MessageView>;  ///< none if it is damaged
+
+/// Calls `visit(offset, record)` for whole slices up to `end`, as long as that returns true.
+/// @return the offset at which reading has stopped
+template <class Visit>
+std::int64_t visit_records(
+    const Log& log, tenon_queue queue, std::int64_t from, std::int64_t end, Visit visit) {
+  QueueSlice slice;
+  Records records(log);
+  std::array<tenon_extent, QueueSlice::kMax> extents{};
+  while (from < end && read_entries(log, queue, from, slice)) {
+    for (std::size_t i = 0; i < slice.n; ++i) {
+      extents[i] = {slice.entries[i].phys, slice.entries[i].bytes, 0};
+    }
+    // One damaged record fails the read of all, and must not hide the others.
+    const bool whole = records.fetch({extents.data(), slice.n});
+    for (std::size_t i = 0; i < slice.n; ++i) {
+      const bool read = whole || records.fetch({&extents[i], 1});
+      from = slice.first + static_cast<std::int64_t>(i);
+      if (!visit(from, read ? records.record(whole ? i : 0) : Stored())) {
+        return from;
+      }
+    }
+    from = slice.first + static_cast<std::int64_t>(slice.n);
   }
-  return records.fetch({&extent, 1}) ? records.record(0) : std::nullopt;
+  return std::max(from, slice.first);  // which lies behind a gap
 }
 
 Result<> expect_all_read(std::string_view topic, std::int64_t stopped_at, std::int64_t end) {
@@ -132,104 +149,72 @@ TxnService::Positions TxnService::find_positions() {
 
 /// Trap: what is not read here is asked about, and perhaps committed, once more.
 Result<> TxnService::load_ops(std::int64_t from, std::int64_t end) {
-  const tenon_queue queue = log_.open_queue(kOpTopic, 0);
-  QueueSlice slice;
-  Records records(log_);
-  std::array<tenon_extent, QueueSlice::kMax> extents{};
   std::vector<std::int64_t> offsets;
-  while (read_entries(log_, queue, from, slice)) {
-    for (std::size_t i = 0; i < slice.n; ++i) {
-      extents[i] = {slice.entries[i].phys, slice.entries[i].bytes, 0};
+  const auto read = [&](std::int64_t at, const Stored& op) {
+    offsets.clear();
+    if (op && proto::find_property(op->properties, proto::prop::kTags) == "d" &&
+        !parse_op_body(as_text(op->body), offsets)) {
+      log_warn("broker", "op record of a transaction is damaged queue_offset={}", at);
     }
-    const bool whole = records.fetch({extents.data(), slice.n});
-    for (std::size_t i = 0; i < slice.n; ++i) {
-      const std::int64_t at = slice.first + static_cast<std::int64_t>(i);
-      offsets.clear();
-      if (const auto op = record_in_slice(records, whole, extents[i], i);
-          op && proto::find_property(op->properties, proto::prop::kTags) == "d" &&
-          !parse_op_body(as_text(op->body), offsets)) {
-        log_warn("broker", "op record of a transaction is damaged queue_offset={}", at);
-      }
-      table_.op_read(at, offsets);
-    }
-    from = slice.first + static_cast<std::int64_t>(slice.n);
-  }
-  return expect_all_read(kOpTopic, slice.first, end);
+    table_.op_read(at, offsets);
+    return true;
+  };
+  const tenon_queue queue = log_.open_queue(kOpTopic, 0);
+  return expect_all_read(kOpTopic, visit_records(log_, queue, from, INT64_MAX, read), end);
 }
 
 Result<TxnService::ByPhys> TxnService::load_halves(std::int64_t from, std::int64_t end) {
   const tenon_queue queue = log_.open_queue(kHalfTopic, 0);
   ByPhys undecided;
   std::unordered_map<std::uint64_t, std::int64_t> by_identity;  // of those, their offset
-  QueueSlice slice;
-  Records records(log_);
-  std::array<tenon_extent, QueueSlice::kMax> extents{};
-  while (from < end && read_entries(log_, queue, from, slice)) {
-    for (std::size_t i = 0; i < slice.n; ++i) {
-      extents[i] = {slice.entries[i].phys, slice.entries[i].bytes, 0};
+  const auto read = [&](std::int64_t at, const Stored& record) {
+    const auto half = record ? read_half(*record) : std::nullopt;
+    if (!half) {
+      return true;  // the next round reports it
     }
-    const bool whole = records.fetch({extents.data(), slice.n});
-    for (std::size_t i = 0; i < slice.n; ++i) {
-      const auto record = record_in_slice(records, whole, extents[i], i);
-      const auto half = record ? read_half(*record) : std::nullopt;
-      if (!half) {
-        continue;  // the next round reports it
-      }
-      const std::int64_t at = slice.first + static_cast<std::int64_t>(i);
-      table_.half_read(at, half->root, half->checks > 0 ? half->uniq_key : std::string_view{});
-      if (table_.undecided(at)) {
-        undecided[record->phys_offset] = {half->root, record->born_ms};
-      }
-      // Trap: Java's copy does not name its original, which only Java's offset says is done.
-      const std::uint64_t identity = identity_of(*record);
-      if (const auto older = by_identity.find(identity);
-          older != by_identity.end() && half->checks > 0 && half->root == at) {
-        table_.replaced(older->second);
-        by_identity.erase(older);
-      }
-      if (table_.undecided(at)) {
-        by_identity[identity] = at;
-      }
+    table_.half_read(at, half->root, half->checks > 0 ? half->uniq_key : std::string_view{});
+    if (table_.undecided(at)) {
+      undecided[record->phys_offset] = {half->root, record->born_ms};
     }
-    from = slice.first + static_cast<std::int64_t>(slice.n);
-  }
-  TENON_TRY(expect_all_read(kHalfTopic, std::max(from, slice.first), end));
+    // Trap: Java's copy does not name its original, which only Java's offset says is done.
+    const std::uint64_t identity = identity_of(*record);
+    if (const auto older = by_identity.find(identity);
+        older != by_identity.end() && half->checks > 0 && half->root == at) {
+      table_.replaced(older->second);
+      by_identity.erase(older);
+    }
+    if (table_.undecided(at)) {
+      by_identity[identity] = at;
+    }
+    return true;
+  };
+  TENON_TRY(expect_all_read(kHalfTopic, visit_records(log_, queue, from, end, read), end));
   return undecided;
 }
 
 bool TxnService::find_rollback(const Half& half, std::int64_t root) const {
   const tenon_queue queue = log_.find_queue(kOpTopic, 0);
   const auto phys = static_cast<std::uint64_t>(half.record.phys_offset);
-  std::int64_t from = first_entry_from(log_, queue, phys).first;
-  const std::int64_t end = from + kRollbackSearchMax;
+  const std::int64_t from = first_entry_from(log_, queue, phys).first;
   const auto names = [](std::string_view list, std::int64_t offset) {
     std::vector<std::int64_t> offsets;
     parse_op_body(list, offsets);
     return std::ranges::find(offsets, offset) != offsets.end();
   };
-  QueueSlice slice;
-  Records records(log_);
-  std::array<tenon_extent, QueueSlice::kMax> extents{};
   bool found = false;
-  while (from < end && read_entries(log_, queue, from, slice)) {
-    for (std::size_t i = 0; i < slice.n; ++i) {
-      extents[i] = {slice.entries[i].phys, slice.entries[i].bytes, 0};
+  visit_records(log_, queue, from, from + kRollbackSearchMax, [&](std::int64_t, const Stored& op) {
+    if (!op) {
+      return true;
     }
-    const bool whole = records.fetch({extents.data(), slice.n});
-    for (std::size_t i = 0; i < slice.n; ++i) {
-      const auto op = record_in_slice(records, whole, extents[i], i);
-      if (!op) {
-        continue;
-      }
-      if (names(proto::find_property(op->properties, txn_prop::kRolledBack).value_or(""), root)) {
-        found = true;  // if it was given up, a commit may follow
-      } else if (names(as_text(op->body), root) ||
-                 names(as_text(op->body), half.record.queue_offset)) {
-        return false;
-      }
+    if (names(proto::find_property(op->properties, txn_prop::kRolledBack).value_or(""), root)) {
+      found = true;  // if it was given up, a commit may follow
+    } else if (names(as_text(op->body), root) ||
+               names(as_text(op->body), half.record.queue_offset)) {
+      found = false;
+      return false;
     }
-    from = slice.first + static_cast<std::int64_t>(slice.n);
-  }
+    return true;
+  });
   return found;
 }
 
