@@ -142,7 +142,7 @@ void Metadata::export_seeds(SectionWriter& out, std::uint64_t phys) const {
 }
 
 void Metadata::export_progress(SectionWriter& out, bool with_logged) const {
-  if (with_logged || !founded_ || state_requested_) {
+  if (with_logged || !founded_ || steady_ms(d_.clock) < state_wanted_until_ms_) {
     out.add(SectionKind::kOffsets, proto::encode(d_.offsets.table()));
     for (const proto::LockRequest& held : d_.locks.held(steady_ms(d_.clock))) {
       out.add(SectionKind::kHeldLocks, proto::encode(held));

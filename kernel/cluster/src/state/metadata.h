@@ -176,8 +176,9 @@ class Metadata final : public Deletions {
   Source source_ = Source::kNone;  ///< of state_
   std::atomic<bool> lacks_state_{false};
   std::atomic<bool> has_offsets_{false};
-  std::atomic<bool> founded_{false};          ///< of state_, on a leader
-  std::atomic<bool> state_requested_{false};  ///< a follower has asked for it in vain
+  std::atomic<bool> founded_{false};  ///< of state_, on a leader
+  /// A follower has asked for it in vain. It asks again before this steady time, unless it has got it.
+  std::atomic<std::int64_t> state_wanted_until_ms_{0};
   Result<> files_ = ok();
   std::map<std::int32_t, TableOrigin> to_compare_{};  ///< by the request code that gets the table
 

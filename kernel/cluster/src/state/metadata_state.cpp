@@ -223,8 +223,9 @@ void Metadata::propose_initial_state() {
 }
 
 Result<> Metadata::repeat_state() {
+  constexpr std::int64_t kAskedAgainMs = 10'000;
   const Tenure tenure = d_.log.tenure();
-  state_requested_ = true;
+  state_wanted_until_ms_ = steady_ms(d_.clock) + kAskedAgainMs;
   TENON_TRY(proposals_.propose_and_wait({}, tenure));
   const std::scoped_lock lock(state_mutex_);
   SectionWriter whole;
@@ -232,7 +233,7 @@ Result<> Metadata::repeat_state() {
   if (!state_.founded || !proposals_.propose_if_idle(whole.take(), tenure)) {
     return Error{Errc::kBusy, "other changes are under way"};
   }
-  state_requested_ = false;
+  state_wanted_until_ms_ = 0;
   return ok();
 }
 
