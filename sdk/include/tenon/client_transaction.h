@@ -22,8 +22,8 @@ typedef struct tenon_transaction_listener {
   /* Runs the local transaction after the half message was stored. The arguments are valid during the call. */
   int32_t (*execute)(void* arg, const tenon_message* message, const tenon_receipt* half);
   /* Says later what became of one, when the broker did not hear of the end: maybe of a message of another member of the group,
-   * or of this one before it was started again, so the state has to be looked up where all of them find it. Ending is not
-   * acknowledged, so a check may come even after a commit. */
+   * or of this one before it was started again, so the state has to be looked up where all of them find it. A commit can be lost,
+   * so a check may follow it. The send fails with response 604 if a check has rolled back first. */
   int32_t (*check)(void* arg, const tenon_delivery* stored);
 } tenon_transaction_listener;
 

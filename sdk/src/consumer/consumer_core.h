@@ -69,6 +69,7 @@ struct SubscriptionState {
   proto::SubscriptionData data{};
   std::vector<std::string> tags{};  ///< exact ones; empty: all
   std::atomic<std::int64_t> version{0};
+  std::atomic<bool> missed{false};  ///< the log has been told that the topic does not exist
 };
 
 /// A subscription as brokers are told it. @return kInvalid for a malformed expression

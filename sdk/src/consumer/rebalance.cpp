@@ -80,7 +80,16 @@ std::optional<std::vector<Queue>> ConsumerCore::wanted_queues(const std::string&
                                                               bool& settled) {
   const TopicInfoPtr info = client_.routes().cached(topic);
   if (!info || info->from_template) {
-    client_.routes().fetch(topic, [](Result<TopicInfoPtr>) {});
+    auto tell = [s = subscription(topic), group = options_.group](Result<TopicInfoPtr> route) {
+      if (!route && route.error().response == proto::ResponseCode::kTopicNotExist && s &&
+          !s->data.topic.starts_with("%RETRY%") && !s->missed.exchange(true)) {
+        log_warn("sdk",
+                 "a subscribed topic does not exist, waiting for it group={} topic={}",
+                 group,
+                 s->data.topic);
+      }
+    };
+    client_.routes().fetch(topic, std::move(tell));
     return std::nullopt;
   }
   if (poller_) {

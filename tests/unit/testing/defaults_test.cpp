@@ -201,7 +201,9 @@ TEST_SUITE("sdk/defaults") {
 
   TEST_CASE("FromEnd reads a topic that is created later from its beginning") {
     Rig rig;
+    Warnings warnings;
     auto consumer = pull_from(rig, FromEnd{}, "Later");
+    REQUIRE(eventually([&] { return warnings.count("waiting for it group=c topic=Later") == 1; }));
     rig.broker.inject({.on = Call::kOffset, .times = -1});  // not taken over before the send
     rig.broker.create_topic("Later", 1).value();
     rig.producer.send(message("Later", "first")).value();

@@ -303,6 +303,7 @@ void RpcSession::arm_deadline_locked(std::int64_t deadline_ms) {
 void RpcSession::on_deadline() {
   std::vector<RpcCallback> expired;
   std::int64_t unheard_ms = 0;
+  bool was_heard = false;
   bool sent = false;
   {
     const std::scoped_lock lock(mutex_);
@@ -314,6 +315,7 @@ void RpcSession::on_deadline() {
     }
     sent = state_ == State::kOpen;
     // On a narrow link, one large response to another call may be arriving all the while.
+    was_heard = heard_ms_ != 0;
     if (sent && unheard_ms >= kSilenceMaxMs) {
       const auto quiet = time_since_last_input(connection_->descriptor());
       unheard_ms = quiet && quiet->count() < unheard_ms / 2 ? 0 : unheard_ms;
@@ -327,8 +329,13 @@ void RpcSession::on_deadline() {
     // Who is gone without a word would let every call wait for its time-out, so the next ones get a
     // new connection (spec: client §3.1, closeSocketIfTimeout).
     if (unheard_ms >= kSilenceMaxMs) {
-      log_warn(
-          "net", "connection given up, the peer is silent address={} ms={}", address_, unheard_ms);
+      // The connections that follow a peer's last word would warn without end.
+      if (was_heard) {
+        log_warn("net",
+                 "connection given up, the peer is silent address={} ms={}",
+                 address_,
+                 unheard_ms);
+      }
       end(Errc::kClosed, "the peer is silent");
     }
     finish(expired, Errc::kTimeout, "no answer in time");

@@ -39,8 +39,8 @@ struct TransactionReceipt {
 /// `execute` runs the local transaction after the half message was stored. `check` says later what
 /// became of one, when the broker did not hear of the end: maybe of a message of another member of
 /// the group, or of this one before it was started again, so the state has to be looked up where all
-/// of them find it. Both may be called at the same time; an exception means kUnknown. Ending is
-/// not acknowledged, so a check may come even after a commit.
+/// of them find it. Both may be called at the same time; an exception means kUnknown. A commit can be
+/// lost, so a check may follow it. send() fails with response 604 if a check has rolled back first.
 ///
 /// A producer does not call `check` for a transaction that it is still running, but another member
 /// may be asked meanwhile. So `check` may answer kRollback only once the transaction can no longer
