@@ -198,7 +198,8 @@ def example(language, folder):
     }[language]
 
 
-def run_example(ctx, page, language, namesrv, endpoints):
+def compiled_example(ctx, page, language, endpoints):
+    """Returns a function that runs the page's program to its end."""
     folder = ctx.temp(language)
     name, argv = example(language, folder)
     Path(folder, name).write_text(
@@ -210,27 +211,39 @@ def run_example(ctx, page, language, namesrv, endpoints):
             cwd=os.path.join(grpc_driver.OUT, "go"),
             check=True,
         )
+
+    def run():
+        for _ in range(5):  # the programs keep the clients' time-out of 3 s, which a busy machine misses
+            done = subprocess.run(
+                argv,
+                cwd=folder,
+                env=grpc_driver.environment(folder),
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                timeout=2 * cluster.PATIENCE,
+                check=False,
+            )
+            if done.returncode == 0 or not re.search(f"{grpc_driver.TOO_SLOW}|{NO_ROUTE}", done.stderr):
+                break
+        return done
+
+    return run
+
+
+def create_topic_of(page, namesrv):
     creation = re.search("^tenon (topic create .*)", page, re.M)[1].split()
-    subprocess.run(
-        [os.path.join(cluster.BIN, "tenon"), *creation, "--namesrv", namesrv], capture_output=True, check=True
-    )
     with remoting.Client(namesrv) as c:
+        cluster.wait_for("the topic", lambda: tool(*creation, "--namesrv", namesrv).returncode == 0)
         cluster.wait_for("the topic has a route", lambda: c.route(creation[2]))
-    for _ in range(5):  # the programs keep the clients' time-out of 3 s, which a busy machine misses
-        done = subprocess.run(
-            argv,
-            cwd=folder,
-            env=grpc_driver.environment(folder),
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=2 * cluster.PATIENCE,
-            check=False,
-        )
-        if done.returncode == 0 or not re.search(f"{grpc_driver.TOO_SLOW}|{NO_ROUTE}", done.stderr):
-            break
+
+
+def run_example(ctx, page, language, namesrv, endpoints):
+    run = compiled_example(ctx, page, language, endpoints)
+    create_topic_of(page, namesrv)
+    done = run()
     assert done.returncode == 0 and "received hello" in done.stdout.splitlines(), (
-        f"{name}: {done.returncode} {done.stdout[-500:]} {done.stderr[-1000:]}"
+        f"{language}: {done.returncode} {done.stdout[-500:]} {done.stderr[-1000:]}"
     )
 
 
@@ -243,7 +256,28 @@ def first_message(ctx, language):
     run_example(ctx, Path(cluster.ROOT, "docs", "first-message.md").read_text(), language, dev.namesrv, endpoints)
 
 
+def first_message_faults(ctx, language):
+    """The same program dies before it acknowledges, and then the leader does. A later run gets that message."""
+    acknowledges, dies = {
+        "java": ("consumer.ack(message)", "Runtime.getRuntime().halt(9)"),
+        "go": ("check(consumer.Ack(ctx, message))", 'log.Fatal("dies")'),
+        "python": ("consumer.ack(message)", "import os, sys; sys.stdout.flush(); os._exit(9)"),
+        "node": ("await consumer.ack(message)", "process.exit(9)"),
+    }[language]
+    site = grpc_sites.tenon_raft(ctx)
+    follower = site.endpoints.split(";")[-1]
+    page = Path(cluster.ROOT, "docs", "first-message.md").read_text()
+    create_topic_of(page, site.namesrv)
+    died = compiled_example(ctx, page.replace(acknowledges, dies).replace("hello", "unsettled"), language, follower)()
+    assert died.returncode != 0 and "received unsettled" in died.stdout.splitlines(), died
+    site.group[site.group.leader()].kill()
+    site.group.leader()
+    run = compiled_example(ctx, page, language, follower)
+    cluster.wait_for("it comes again", lambda: "received unsettled" in run().stdout, 2 * cluster.PATIENCE, 8)
+
+
 of_each_language("grpc-first-message", first_message)
+of_each_language("grpc-first-message-faults", first_message_faults, full=True, waits=True)
 
 
 def lite_recipe(ctx, language, faults):
