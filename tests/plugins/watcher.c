@@ -4,6 +4,7 @@
 #include <tenon/abi/findings.h>
 #include <tenon/abi/options.h>
 #include <tenon/abi/plugin.h>
+#include <unistd.h>
 
 typedef struct instance {
   tenon_plugin plugin;
@@ -39,6 +40,8 @@ static void list(void* self, const tenon_finding_sink* out) {
     finding.severity = 0;
   } else if (reports(me, "null-text")) {
     finding.remedy.ptr = NULL;
+  } else if (reports(me, "slowly")) {
+    sleep(35);
   } else if (reports(me, "short")) {
     finding.size = 8;
   }

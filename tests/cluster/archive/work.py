@@ -24,6 +24,7 @@ from tests.harness.archive_site import (
     restart,
     set_topic,
 )
+from tests.harness.findings import wait_ended, wait_found
 from tests.harness.pair import TOPIC, Pair, fails, succeeds
 from tests.harness.pop_client import Consumer, put_group, send
 from tests.harness.slow_bucket import SlowBucket, batch_of, replay_in_turns, send_batch
@@ -71,11 +72,13 @@ def hanging_upload(ctx):
         wait_for("the report", lambda: "the upload of topic Slow" in report(broker)["problem"], every=0.3)
         assert web.scrape().one("tenon_archive_upload_overdue_seconds") >= 5
         broker.wait_logged("s overdue")
+        wait_found(broker, "archive_behind", "topic Slow")
         done(broker.call(DELETE_TOPIC, {"topic": "Slowly-deleted"}))
         done(set_topic(broker, LONG, "Slowly-deleted", 1))
         send(broker, ["new"], "Slowly-deleted")
     expire(broker)
     wait_for("the report ends", lambda: not report(broker)["problem"])
+    wait_ended(broker, "archive_behind")
     wait_for("the deleted topic's object goes", lambda: len(bucket.objects("Slowly-deleted")) == 1)
     assert [r.body for name in ("Slow", "Slowly-deleted") for r in read(broker, name)] == [b"old", b"new"]
 

@@ -55,7 +55,7 @@ std::vector<SharedSetting> shared_settings(const Mastership& node) {
 /// A role status of the master, and when it was asked for and came by this node's wall clock.
 struct MasterAnswer {
   std::string address{};
-  Result<std::string> body = std::string();
+  std::string body{};
   std::int64_t asked_ms = 0;
   std::int64_t came_ms = 0;
 };
@@ -136,9 +136,20 @@ class MasterComparison : public std::enable_shared_from_this<MasterComparison> {
     ask_if_due(master);
     std::unique_lock lock(mutex_);
     const MasterAnswer answer = last_;
+    std::string failure = failure_;
     lock.unlock();
+    // What differed at the last answer stays a finding while the master is silent.
     if (answer.address == master) {
-      judge(answer, out);
+      const Result<> judged = judge(answer, out);
+      failure = judged.has_error() ? judged.error().detail : failure;
+    }
+    if (!failure.empty()) {
+      out.push_back({Severity::kWarning,
+                     "master_not_compared",
+                     fmt::format("the settings of the master {} are unknown: {}", master, failure),
+                     "check that its client port can be reached with the account in [peer]",
+                     "security.md#between-servers",
+                     kSilenceGrace});
     }
   }
 
@@ -151,38 +162,32 @@ class MasterComparison : public std::enable_shared_from_this<MasterComparison> {
     next_ms_ = steady_ms(clock) + kComparePeriodMs;
     const auto keep = [self = shared_from_this(), &clock, master, asked_ms = clock.wall_ms()](
                           const Result<net::RpcAnswer>& answer) {
+      Result<std::string> body = status_body(answer);
       const std::scoped_lock lock(self->mutex_);
-      self->last_ = {master, status_body(answer), asked_ms, clock.wall_ms()};
+      self->failure_ = body.has_error() ? body.error().detail : "";
+      if (body.has_value()) {
+        self->last_ = {master, std::move(body).value(), asked_ms, clock.wall_ms()};
+      }
     };
     proto::Command request;
     request.code = proto::RequestCode::kGetRoleStatus;
     node_.rpc().call(master, std::move(request), kCompareTimeout, keep);
   }
 
-  void judge(const MasterAnswer& answer, std::vector<Finding>& out) const {
-    const auto status =
-        answer.body ? proto::JsonDocument::parse(answer.body.value()) : answer.body.error();
-    if (status.has_error()) {
-      out.push_back({Severity::kWarning,
-                     "master_not_compared",
-                     fmt::format("the settings of the master {} are unknown: {}",
-                                 answer.address,
-                                 status.error().detail),
-                     "check that its client port can be reached with the account in [peer]",
-                     "security.md#between-servers",
-                     kSilenceGrace});
-      return;
-    }
-    compare_settings(node_, answer.address, status.value().root()["shared_settings"], out);
-    if (const auto master_ms = status.value().root()["now_ms"].number()) {
+  Result<> judge(const MasterAnswer& answer, std::vector<Finding>& out) const {
+    TENON_TRY(const auto status, proto::JsonDocument::parse(answer.body));
+    compare_settings(node_, answer.address, status.root()["shared_settings"], out);
+    if (const auto master_ms = status.root()["now_ms"].number()) {
       compare_clocks(answer, *master_ms, out);
     }
+    return ok();
   }
 
   const Mastership& node_;
   std::int64_t next_ms_ = 0;  ///< steady; of find()
   std::mutex mutex_;
   MasterAnswer last_{};
+  std::string failure_{};  ///< of the last call
 };
 
 }  // namespace
