@@ -435,7 +435,7 @@ def tool(ctx):
         )
     shown = {p["slot"]: p for p in json.loads(broker.plugin_tool("status", "--json").stdout)["plugins"]}
     assert (
-        set(shown) == {"storage", "storage_wrapper", "filter", "txn_check", "interceptor", "feature"}
+        set(shown) == {"storage", "storage_wrapper", "filter", "txn_check", "interceptor", "feature", "allocator"}
         and shown["storage"]["calls"] == 1
     ), shown
     assert (shown["filter"]["calls"], shown["filter"]["errors"]) == (4, 1) and shown["filter"]["time_us"] >= 200, shown
