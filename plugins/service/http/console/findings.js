@@ -17,7 +17,9 @@ const unknown = (reason) => ({
 });
 
 function findingsOf({ address, name, status, error }) {
-  const findings = status?.findings ?? [unknown(error ?? (status ? "it is an older Tenon" : "it is not a Tenon broker"))];
+  const findings = status?.findings ?? [
+    unknown(error ?? (status ? "it is an older Tenon" : "it is not a Tenon broker")),
+  ];
   return findings.map((finding) => ({ ...finding, broker: status?.name ?? name, address }));
 }
 
