@@ -453,9 +453,9 @@ def tool(ctx):
     )
     for slot in (str(broker.file), "send"):
         result = broker.plugin_tool("reload", slot)
-        assert result.returncode == 1 and "must be one of filter, interceptor, service, txn_check" in result.stderr, (
-            result
-        )
+        assert (
+            result.returncode == 1 and "one of allocator, filter, interceptor, service, txn_check" in result.stderr
+        ), result
     assert broker.plugin_tool("reload", "storage").stdout == "needs a restart  storage\n"
     os.replace(shutil.copy(store, store.with_suffix(".new")), store)
     result = broker.plugin_tool("reload", "--json")
