@@ -70,7 +70,7 @@ void add_live_plugin_commands(CLI::App& plugin, Context& context) {
                      "Make a broker's plug-ins what its configuration and their files now say",
                      {o, &o->address},
                      [&context, o] { return reload_plugins(context, *o); })
-      ->add_option("SLOT", o->slot, "Only this table: filter, txn_check, interceptor or service");
+      ->add_option("SLOT", o->slot, "Only this table, such as filter, allocator or interceptor");
 }
 
 }  // namespace tenon::app
