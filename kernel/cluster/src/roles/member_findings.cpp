@@ -42,8 +42,7 @@ void look_at_replicas(const Mastership& node, std::vector<Finding>& out) {
           peer.streams() ? fmt::format("is {} bytes behind", peer.lag_bytes) : "takes no log")));
     }
   }
-  // A plug-in whose sends wait for a replica reports that none succeeds.
-  if (peers.empty() && (node.elects() || !node.replication().has(TENON_REPLICATION_WAITS))) {
+  if (peers.empty()) {
     out.push_back({Severity::kWarning,
                    "no_replica",
                    "no replica is connected, so only this master has the new messages",
