@@ -13,6 +13,7 @@ from tests.harness.raft_group import STEADY, Group
 from tests.harness.web import Web, promtool
 
 LONGEST_GRACE = 10  # seconds, of what a start or a change of master could bring
+REGISTRATION_GRACE = 5
 UPDATE_CONFIG = 25
 
 
@@ -36,8 +37,10 @@ class Stopwatch:
 
     def lap(self):
         now = time.monotonic()
+        if now - self.began > REGISTRATION_GRACE - 2:
+            self.excused.add("not_registered")
         if now - self.began > LONGEST_GRACE - 2:
-            self.excused = {"no_master", "no_replica", "replica_out_of_sync", "not_registered"}
+            self.excused |= {"no_master", "no_replica", "replica_out_of_sync"}
         self.began = now
 
 
