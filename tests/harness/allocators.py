@@ -5,14 +5,12 @@ import subprocess
 from pathlib import Path
 
 from . import Broker, tool
-from .pair import succeeds
-
-ROOT = Path(__file__).resolve().parents[2]
+from .cluster import ROOT
 
 
 def build(folder: str, old: str = "", new: str = "") -> str:
     """Replaces `old` in its source, and returns the path of the library."""
-    source = (ROOT / "sdk/kit/templates/allocator.c").read_text()
+    source = Path(ROOT, "sdk/kit/templates/allocator.c").read_text()
     assert old in source
     path = os.path.join(folder, "standby.tenon.so")
     subprocess.run(
@@ -25,7 +23,7 @@ def build(folder: str, old: str = "", new: str = "") -> str:
     return path
 
 
-def reload(broker: Broker, *allocators: dict[str, object]) -> None:
+def reload(broker: Broker, *allocators: dict[str, object]) -> subprocess.CompletedProcess[str]:
     broker.config["allocator"] = list(allocators)
     broker.argv()  # writes the file
-    succeeds(tool("plugin", "reload", "--broker", broker.address))
+    return tool("plugin", "reload", "--broker", broker.address)

@@ -109,7 +109,11 @@ def bundled_allocator(ctx):
     with contextlib.ExitStack() as stack:
         site = Members(ctx, stack)
         assert site.told("CONSISTENT_HASH") == on_ring(10)
-        allocators.reload(site.broker, {"plugin": "tenon.allocator.consistent-hash", "options": {"virtual_nodes": 3}})
+        succeeds(
+            allocators.reload(
+                site.broker, {"plugin": "tenon.allocator.consistent-hash", "options": {"virtual_nodes": 3}}
+            )
+        )
         assert site.told("CONSISTENT_HASH") == on_ring(3) != on_ring(10)
 
 
@@ -133,26 +137,24 @@ def outside_allocator(ctx):
         fails(site.set_group("--attribute", "allocator=STANDBI"), "STANDBI", "CONSISTENT_HASH, STANDBY")
         succeeds(site.set_group("--attribute", "allocator=STANDBY"))
         assert site.told() == site.told("CONFIG") == ["012345", "", ""]
-        allocators.reload(site.broker, standby | {"options": {"active": 2}})
+        succeeds(allocators.reload(site.broker, standby | {"options": {"active": 2}}))
         assert site.told() == ["024", "135", ""]
         set_mode(site.broker, "g", "T", "POP", 1)
         assert site.told() == ["012345", "135", "024"]
         set_mode(site.broker, "g", "T", "PULL")
         for wrong, cause in (([standby | {"options": {"active": 0}}], "must be positive"), ([standby] * 2, "keep one")):
-            site.broker.config["allocator"] = wrong
-            site.broker.argv()
-            fails(tool("plugin", "reload", "--broker", site.broker.address), cause)
+            fails(allocators.reload(site.broker, *wrong), cause)
             assert site.told() == ["024", "135", ""]
 
-        allocators.reload(site.broker)
+        succeeds(allocators.reload(site.broker))
         assert site.told() == [None] * 3
         wait_found(site.broker, "allocator_failing")
         succeeds(site.set_group("--retries", 3))
         allocators.build(ctx.folder, "= queue;", "= queue + 1;")
-        allocators.reload(site.broker, standby)
+        succeeds(allocators.reload(site.broker, standby))
         assert site.told()[0] is None
         allocators.build(ctx.folder)
-        allocators.reload(site.broker, standby)
+        succeeds(allocators.reload(site.broker, standby))
         assert site.told() == ["012345", "", ""]
         wait_ended(site.broker, "allocator_failing")
         succeeds(site.set_group("--remove-attribute", "allocator"))

@@ -330,7 +330,7 @@ def allocators_in_the_broker(ctx):
         return sorted((queue, first + m) for m, share in enumerate(shares) for _, queue, _ in share)
 
     for active in (1, 2):
-        allocators.reload(broker, broker.config["allocator"][0] | {"options": {"active": active}})
+        succeeds(allocators.reload(broker, broker.config["allocator"][0] | {"options": {"active": active}}))
         standby = [(queue, queue % active) for queue in range(8)]
         wait_for(
             f"{active} member(s) consume",
