@@ -66,7 +66,8 @@ make_archive() {
 
 make_image() {
   local root=$work/image/root library package applet busybox
-  install -d "$root"/{bin,etc,usr/{lib/ssl,share/doc/tenon},var/lib/dpkg/status.d} "$work/image/data"
+  install -d "$root"/{bin,etc,usr/{lib/ssl,share/doc/tenon},var/lib/dpkg/status.d}
+  install -d -m 775 "$work/image/data/tenon"
   install -d -m 1777 "$root/tmp"
   mkdir -p "$root/usr/$libdir"
   cp -a "$tree/bin" "$root/usr"

@@ -51,6 +51,26 @@ def image(ctx):
     assert responds("127.0.0.1", 5557, "/") and speaks_http2(("127.0.0.1", 8081))
 
 
+@case("any-user")
+def any_user(ctx):
+    """As OpenShift and `docker run --user` start it: without a name, in group 0, on a volume like the image's
+    directory."""
+    m, folder = machine(), ctx.temp("any-user")
+    assert os.stat(f"{m.root}/var/lib").st_uid == 0
+    run("cp", "-a", f"{m.root}/var/lib/tenon", f"{m.root}/tmp", folder)
+    box = Sandbox(m)
+    box.start(
+        f"{folder}/dev.log",
+        ["tenon", "dev", "--host", "0.0.0.0", "--advertise", box.ip],
+        mounts={"/var/lib/tenon": (f"{folder}/tenon", True), "/tmp": (f"{folder}/tmp", True)},
+        user="1000680000:0",
+    )
+    ctx.keep(box)
+    round_trip("Hello", "--namesrv", f"{box.ip}:9876")
+    (segment,) = glob.glob(f"{folder}/tenon/.local/**/commitlog/{0:020}", recursive=True)
+    assert os.stat(segment).st_uid == 1000680000
+
+
 @case("compose")
 def compose(ctx):
     """Commands, environment, ports and health checks as `docker compose config` reads them."""

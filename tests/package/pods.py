@@ -80,8 +80,8 @@ class Sandbox:
             ip -n {self.name} route add default via {HOST}""",
         )
 
-    def argv(self, command, env=None, mounts=None):
-        """mounts: {path: (source, writable)}. The command is process 1 and runs as the image's user."""
+    def argv(self, command, env=None, mounts=None, user=None):
+        """mounts: {path: (source, writable)}. The command is process 1 and runs as UID:GID, or the image's user."""
         root, config = self.machine.root, self.machine.config
         mounts = {"/etc/hosts": (self.machine.hosts, False), "/dev": ("/dev", True), **(mounts or {})}
         script = [f"mkdir -p {root}/proc; touch {root}/etc/hosts"] + [
@@ -92,7 +92,7 @@ class Sandbox:
             f"mount --bind -o {'rw' if writable else 'ro'} {source} {root}{path}"
             for path, (source, writable) in mounts.items()
         ]
-        user, group = config["User"].split(":")
+        user, group = (user or config["User"]).split(":")
         inner = [
             "env",
             "-i",

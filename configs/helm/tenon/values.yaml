@@ -11,6 +11,9 @@ cluster: DefaultCluster
 clusterDomain: cluster.local
 # Listen on IPv6 as well as IPv4, and give the Services of clients both families where the cluster has them.
 ipv6: false
+# The id of the pods' user and group, or `assigned`: the platform chooses them, and gives the volumes to that group.
+# auto is assigned on OpenShift, and 10911 elsewhere.
+runAs: auto
 
 namesrv:
   replicas: 2

@@ -205,7 +205,7 @@ rights = [{ resource = "Topic:Orders", allow = ["Pub"] }]
 
 @case("secured")
 def secured(ctx):
-    """TLS and accounts from Secrets, and topics and users from a definitions file."""
+    """TLS and accounts from Secrets, and topics and users from a definitions file, as a user that the image lacks."""
     with Installation(ctx) as mq:
         create_secrets(mq, mq.folder)
         file = Path(mq.folder, "definitions.toml")
@@ -214,6 +214,7 @@ def secured(ctx):
             "tls.secretName=tls",
             "accounts.secretName=accounts",
             "console.requireTls=true",
+            "runAs=1000680000",
             "definitions.secretName=passwords",
             f"--set-file=definitions.file={file}",
             to=current(),
@@ -298,17 +299,35 @@ if PREVIOUS:
     case("rollback")(rollback)
 
 
+def render(*settings):
+    return subprocess.run(
+        ["helm", "template", "t", current().chart, *(s if s.startswith("--") else f"--set={s}" for s in settings)],
+        capture_output=True,
+        text=True,
+        timeout=HANG,
+        check=False,
+    )
+
+
+@case("user-ids")
+def user_ids(_):
+    """OpenShift's default constraint rejects a pod that names a user or group outside its project's range."""
+
+    def ids(*settings):
+        text = render("definitions.file=[topics.T]", *settings).stdout
+        assert text.count("runAsNonRoot: true") == 3, text  # brokers, name servers and the Job
+        return collections.Counter(re.findall(r"(?:runAsUser|runAsGroup|fsGroup): (.*)", text))
+
+    openshift = "--api-versions=security.openshift.io/v1"
+    assert ids() == ids("runAs=null") == ids(openshift, "runAs=10911") == {"10911": 9}
+    assert ids(openshift) == ids(openshift, "runAs=null") == ids("runAs=assigned") == {}
+    assert ids("runAs=1000680000") == ids("--set-json=runAs=1000680000") == {"1000680000": 9}
+    for wrong in ("runAs=0", "runAs=tenon"):
+        assert "runAs" in render(wrong).stderr
+
+
 @case("values")
 def values(_):
-    def render(*settings):
-        return subprocess.run(
-            ["helm", "template", "t", current().chart, *(f"--set={s}" for s in settings)],
-            capture_output=True,
-            text=True,
-            timeout=HANG,
-            check=False,
-        )
-
     outside, two = (
         ["outside.enabled=true", "outside.host=h"],
         ["groups[0].name=a", "groups[1].name=b", "broker.outsidePort=30911"],

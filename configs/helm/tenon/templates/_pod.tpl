@@ -16,9 +16,15 @@ nodeSelector: {{ toJson .values.nodeSelector }}
 tolerations: {{ toJson .values.tolerations }}
 securityContext:
   runAsNonRoot: true
-  runAsUser: 10911
-  runAsGroup: 10911
-  fsGroup: 10911
+  {{- $runAs := .root.Values.runAs | default "auto" }}
+  {{- if eq (toString $runAs) "auto" }}
+  {{- $runAs = .root.Capabilities.APIVersions.Has "security.openshift.io/v1" | ternary "assigned" 10911 }}
+  {{- end }}
+  {{- if ne (toString $runAs) "assigned" }}
+  runAsUser: {{ int $runAs }}
+  runAsGroup: {{ int $runAs }}
+  fsGroup: {{ int $runAs }}
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 {{- end }}
