@@ -13,6 +13,7 @@ tenon_library(ops LAYER 3 COLD
     src/definitions.cpp
     src/definitions_plan.cpp
     src/offsets.cpp
+    src/export.cpp
     src/lite_topics.cpp
     src/dead_letters.cpp
     src/timeline.cpp
@@ -27,6 +28,7 @@ tenon_library(ops LAYER 3 COLD
     include/tenon/ops/dead_letters.h
     include/tenon/ops/definitions.h
     include/tenon/ops/drain.h
+    include/tenon/ops/export.h
     include/tenon/ops/listing.h
     include/tenon/ops/lite_topics.h
     include/tenon/ops/message.h

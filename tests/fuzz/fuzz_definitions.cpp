@@ -2,6 +2,7 @@
 #include "local/definitions_file.h"
 
 #include "tenon/base/check.h"
+#include "tenon/ops/export.h"
 
 #include <cstdint>
 

@@ -8,11 +8,11 @@
 #include "tenon/base/escape.h"
 #include "tenon/base/text.h"
 #include "tenon/config/toml.h"
+#include "tenon/ops/export.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cctype>
 #include <cstdlib>
 #include <filesystem>
 #include <set>
@@ -30,38 +30,15 @@ struct DefinitionsCommand {
   Consent consent{};
 };
 
-void name_password_variables(ops::Definitions& definitions) {
-  std::set<std::string> taken;
-  for (auto& [name, user] : definitions.users) {
-    std::string variable = "TENON_PASSWORD_" + name;
-    std::ranges::transform(variable, variable.begin(), [](unsigned char c) {
-      return std::isalnum(c) != 0 ? static_cast<char>(std::toupper(c)) : '_';
-    });
-    while (!taken.insert(variable).second) {
-      variable += '_';
-    }
-    user.password_env = variable;
-  }
-}
-
 int export_definitions(const Context& context, const DefinitionsCommand& o) {
   Cluster cluster(connect(context).value(), context.access);
   ops::Cluster brokers = cluster.brokers(cluster.choose(o.cluster));
   must(brokers.narrow(o.broker));
-  ops::BrokerDefinitions each = must(ops::read_definitions(brokers));
-  must(brokers.demand_all());
-  if (const auto differences = ops::differences_between(each); !differences.empty()) {
+  const auto [text, differences] = must(ops::export_definitions(brokers));
+  if (!differences.empty()) {
     print_some_notes(differences);
     print_note("each is exported from the first broker group that has it; see --broker-name");
   }
-  ops::Definitions all;
-  for (auto& [broker, own] : each) {
-    all.topics.merge(own.topics);
-    all.groups.merge(own.groups);
-    all.users.merge(own.users);
-  }
-  name_password_variables(all);
-  const std::string text = print_definitions(all);
   write_output(context.json ? Json().begin_object().field("toml", text).end_object().text() + '\n'
                             : text);
   if (const auto again = parse_definitions(text, "output"); !again) {

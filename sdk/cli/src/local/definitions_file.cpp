@@ -261,70 +261,6 @@ class DefinitionsReader {
   config::Problems problems_{};
 };
 
-std::string toml_value(const std::string& text) {
-  std::string out = "\"";
-  for (const char c : text) {
-    if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f) {
-      out += fmt::format("\\u{:04x}", int{c});
-    } else {
-      out.append(c == '"' || c == '\\' ? "\\" : "").push_back(c);
-    }
-  }
-  return out + '"';
-}
-
-std::string toml_value(std::integral auto value) {
-  return fmt::format("{}", value);
-}
-
-std::string toml_value(const std::set<std::string>& texts) {
-  std::string out;
-  for (const std::string& text : texts) {
-    out += (out.empty() ? "" : ", ") + toml_value(text);
-  }
-  return '[' + out + ']';
-}
-
-std::string toml_key(const std::string& name) {
-  const auto is_bare = [](unsigned char c) { return std::isalnum(c) != 0 || c == '_' || c == '-'; };
-  return !name.empty() && std::ranges::all_of(name, is_bare) ? name : toml_value(name);
-}
-
-std::string rights_lines(const std::set<ops::Right>& rights) {
-  std::string out;
-  for (const ops::Right& right : rights) {
-    out += fmt::format("  {{ resource = {}, {} = {}{}{} }},\n",
-                       toml_value(right.resource),
-                       right.allow ? "allow" : "deny",
-                       toml_value(right.actions),
-                       right.sources.empty() ? "" : ", from = " + toml_value(right.sources),
-                       right.default_policy ? ", default = true" : "");
-  }
-  return out.empty() ? out : "rights = [\n" + out + "]\n";
-}
-
-template <class Definition>
-void print_tables(std::string& out,
-                  std::string_view kind,
-                  const std::map<std::string, Definition>& all) {
-  for (const auto& entry : all) {
-    const Definition& definition = entry.second;
-    out += fmt::format("\n[{}.{}]\n", kind, toml_key(entry.first));
-    for_each_setting(definition, [&](const char* key, auto setting) {
-      if (const auto& value = definition.*setting) {
-        out += fmt::format("{} = {}\n", key, toml_value(*value));
-      }
-    });
-    if constexpr (std::is_same_v<Definition, ops::UserDefinition>) {
-      out += rights_lines(definition.rights);
-    } else {
-      for (const auto& [key, value] : definition.attributes) {
-        out += fmt::format("attributes.{} = {}\n", toml_key(key), toml_value(value.value_or("")));
-      }
-    }
-  }
-}
-
 }  // namespace
 
 Result<ops::Definitions> parse_definitions(std::string_view bytes, std::string_view name) {
@@ -334,14 +270,6 @@ Result<ops::Definitions> parse_definitions(std::string_view bytes, std::string_v
   }
   TENON_TRY(const ConfigNode root, config::parse_toml(text.value(), name));
   return DefinitionsReader().read(root);
-}
-
-std::string print_definitions(const ops::Definitions& definitions) {
-  std::string out = "# Definitions for `tenon apply`.\n";
-  print_tables(out, "topics", definitions.topics);
-  print_tables(out, "consumer_groups", definitions.groups);
-  print_tables(out, "users", definitions.users);
-  return out;
 }
 
 }  // namespace tenon::app

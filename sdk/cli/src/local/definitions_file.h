@@ -1,4 +1,4 @@
-// Definitions as TOML.
+// Definitions from TOML; tenon/ops/export.h writes them.
 #pragma once
 
 #include "tenon/base/result.h"
@@ -12,7 +12,5 @@ namespace tenon::app {
 /// Reads no password. @param bytes  as an editor has saved them
 /// @return kInvalid with a line "name:line:column: reason" for each mistake
 Result<ops::Definitions> parse_definitions(std::string_view bytes, std::string_view name);
-/// Prints no password.
-std::string print_definitions(const ops::Definitions& definitions);
 
 }  // namespace tenon::app

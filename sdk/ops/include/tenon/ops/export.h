@@ -1,0 +1,21 @@
+// A cluster's definitions as the TOML that `tenon apply` reads.
+#pragma once
+
+#include "tenon/ops/definitions.h"
+
+#include <string>
+#include <vector>
+
+namespace tenon::ops {
+
+/// Prints no password.
+std::string print_definitions(const Definitions& definitions);
+
+struct Export {
+  std::string toml{};  ///< has each definition of the first broker group that has it
+  std::vector<std::string> differences{};  ///< between the broker groups
+};
+/// Fails if a broker is missing.
+Result<Export> export_definitions(Cluster& cluster);
+
+}  // namespace tenon::ops
