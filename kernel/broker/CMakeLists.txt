@@ -107,6 +107,7 @@ tenon_library(broker LAYER 4
     src/service/service_host.cpp
     src/pull/plugin_filters.cpp
     src/admin/admin_plugins.cpp
+    src/admin/shown_settings.cpp
     src/client/channel.cpp
     src/requests/pull_check.cpp
     src/admin/inspector.cpp

@@ -12,6 +12,7 @@ tenon_library(host_loader LAYER 3
     include/tenon/host/call.h
     include/tenon/host/findings.h
     include/tenon/host/hold.h
+    include/tenon/host/instance_options.h
     include/tenon/host/interceptors.h
     include/tenon/host/loads.h
     include/tenon/host/metrics.h

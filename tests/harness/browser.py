@@ -4,6 +4,8 @@ import base64
 import json
 import os
 import shutil
+import tempfile
+from pathlib import Path
 
 from tests.harness import cluster
 from tests.harness.servers import HANG, free_port, wait_for
@@ -37,7 +39,7 @@ class Browser:
         chromium, driver = shutil.which("chromium"), shutil.which("chromedriver")
         assert chromium and driver, "chromium or chromedriver is missing: run tests/install_packages.sh test"
         folder, port = ctx.temp("browser"), free_port()
-        self.address, self.session = f"127.0.0.1:{port}", ""
+        self.folder, self.address, self.session = folder, f"127.0.0.1:{port}", ""
         self.driver = cluster.Process(
             [driver, f"--port={port}"],
             os.path.join(folder, "driver.log"),
@@ -122,6 +124,28 @@ class Browser:
     def type(self, selector, keys):
         self._act(selector, "", "clear", {})
         self._act(selector, "", "value", {"text": keys})
+
+    def download(self, selector, text):
+        """Clicks, and returns the name and the bytes of the file that the browser saves."""
+        folder = Path(tempfile.mkdtemp(dir=self.folder))
+        self.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(folder))
+        self.click(selector, text)
+
+        def saved():
+            files = list(folder.iterdir())
+            return len(files) == 1 and files[0].suffix != ".crdownload" and files[0].name[0] != "." and files[0]
+
+        file = wait_for("the download", lambda: (found := saved()) and found.stat().st_size and found)
+        return file.name, file.read_bytes()
+
+    def clipboard(self):
+        """By pasting it, as a user would."""
+        self.run(
+            "window.pasted = null; addEventListener('paste', (e) => (window.pasted = e.clipboardData.getData('text')), "
+            "{once: true})"
+        )
+        self.devtools("Input.dispatchKeyEvent", type="keyDown", commands=["paste"])
+        return wait_for("the paste", lambda: self.run("return window.pasted"))
 
     def errors(self):
         """Exceptions and violations of the content security policy since the last call; not the statuses of failed

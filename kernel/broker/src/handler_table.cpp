@@ -29,7 +29,7 @@ Handlers handler_table(const Services& s) {
       table, {s.config, s.clock, s.log, s.consumers, s.workers, s.stats, s.features, s.role});
   add_ha_status_handler(table, {s.role});
   add_config_handlers(table, {s.config, s.log, s.topics, s.live, s.reload});
-  add_plugin_handlers(table, {s.plugins});
+  add_plugin_handlers(table, {s.plugins, s.config, s.log, s.retention});
   add_consumer_relay_handlers(table, {s.config, s.log, s.consumers, s.calls});
   add_group_offset_handlers(table,
                             {s.config,

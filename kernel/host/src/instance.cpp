@@ -4,6 +4,7 @@
 
 #include "tenon/base/log.h"
 #include "tenon/host/call.h"
+#include "tenon/host/instance_options.h"
 #include "tenon/host/thread_tag.h"
 
 #include <fmt/format.h>
@@ -147,12 +148,20 @@ class InstanceImpl final : public Instance {
   HoldCounter& holds() noexcept override { return services_->holds; }
   void* self() const noexcept override { return plugin_.self; }
   const void* raw_interface(const char* iid) override;
+  ConfigNode options() const {
+    const std::scoped_lock lock(options_mutex_);
+    return options_;
+  }
 
  protected:
   Result<> adopt(const char* iid, void* table, std::size_t table_bytes) override;
 
  private:
   Result<bool> begin_quiesce(tenon_token token);
+  void note_options() {
+    const std::scoped_lock lock(options_mutex_);
+    options_ = services_->config.root();
+  }
   Call calling(const char* function) const noexcept {
     return {services_->meter.plugin(), function, kControlBudget};
   }
@@ -175,6 +184,8 @@ class InstanceImpl final : public Instance {
   Exclusive exclusive_;
   tenon_plugin plugin_{};
   std::atomic<State> state_{State::kCreated};  ///< status() reads it on any thread
+  mutable std::mutex options_mutex_{};
+  ConfigNode options_{};  ///< a copy, since the original belongs to the control thread
 };
 
 Result<> InstanceImpl::create() {
@@ -223,6 +234,7 @@ Result<> InstanceImpl::init() {
   if (auto unknown = services_->config.check_unknown(info_); !unknown) {
     return failure("init", unknown.error());
   }
+  note_options();
   state_ = State::kInited;
   return ok();
 }
@@ -297,6 +309,7 @@ Result<> InstanceImpl::reconfigure(const ConfigNode* options) {
     services_->config.replace(before);
     return failure("reconfigure", err.make_error(s));
   }
+  note_options();
   return ok();
 }
 
@@ -371,6 +384,10 @@ InstanceImpl::~InstanceImpl() {
 }
 
 }  // namespace
+
+ConfigNode options_in_force(const Instance& instance) {
+  return dynamic_cast<const InstanceImpl&>(instance).options();
+}
 
 Result<std::unique_ptr<Instance>> create_instance(std::shared_ptr<const Library> library,
                                                   const PluginInfo& plugin,

@@ -164,6 +164,7 @@ def by_http(door, account, records):
             "v1/messages/browse": {"topic": place},
             "find-key": {"topic": place, "key": "k"},
             "find-id": {"id": there[0].msg_id},
+            "v1/messages/get": {"broker": "broker-a", "offset_id": there[0].msg_id},
             "v1/messages/trace": {"key": there[0].msg_id},
         }.items():
             yield route, place, door.post(route, account, arguments).text

@@ -118,6 +118,8 @@ def user_of_one_broker(ctx):
             [True, True],
             [True, False],
         ], name
+    assert a.v1("cluster/settings", ADMIN, node=b.broker.address)["settings"]
+    assert "has admitted" in a.refusal(403, "cluster/settings", CLERK, node=b.broker.address)
 
     # There the user now sees the queues, but not the group.
     a.v1("users/set", ADMIN, user=CLERK[0], password=CLERK[1], broker="broker-a2")

@@ -2,6 +2,7 @@
 
 import json
 import sys
+import zlib
 
 from tests import harness
 from tests.harness import FULL, Broker, NameServer, case, remoting, wait_for
@@ -175,10 +176,10 @@ def pages(ctx):
 
     b.click("nav a", "Plug-ins")
     b.wait_text(".card", "tenon.store.file", "storage")
-    b.wait_text(".card", "tenon.service.http", web.url)
-    b.screenshot("plugins")
+    b.wait_text(".card", "tenon.service.http", web.url, "writable\ttrue")
     assert b.run("return performance.getEntriesByType('resource').every((r) => r.name.startsWith(location.origin))")
 
+    b.click("nav a", "Topics")
     web.broker.stop()
     b.wait_text("#problem", "does not respond")
     web.broker.start()
@@ -326,6 +327,82 @@ def findings(ctx):
     wait_for("the banner goes", lambda: not b.texts("#findings .notice"))
     other.freeze()
     b.wait_text("#findings .warn", "broker-b", "its health is unknown")
+    assert b.errors() == []
+
+
+@case("settings-and-files")
+def settings_and_files(ctx):
+    """Each broker's settings and options; bodies and definitions as files and on the clipboard."""
+    namesrv = NameServer(ctx).start()
+    web = serve(ctx, namesrv, {"send": {"message_max_bytes": "1MiB"}})
+    other = node(ctx, namesrv, 0, "async", {"broker": {"name": "broker-b"}, "storage": {"options": {"flush": "sync"}}})
+    other.start()
+    web.until("both groups", "cluster/overview", lambda r: len(r["brokers"]) == 2)
+    long, binary = ("订单 17\r\n" * 20_000).encode(), bytes(range(256)) * 400
+    web.broker.create_topic("Orders")
+    with web.broker.client() as c:
+        for name, body, flag in (
+            ("long", zlib.compress(long), 1),
+            ("binary", binary, 0),
+            ("short", MARKUP.encode(), 0),
+        ):
+            done(c.send("Orders", body, 0, {"KEYS": "order-17", "TAGS": name, "UNIQ_KEY": name.upper()}, sys_flag=flag))
+    web.until("they are indexed", "messages/trace", lambda r: len(r["timelines"]) == 3, key="order-17")
+    b = Browser(ctx)
+
+    b.open(web.url + "#/settings")
+    b.wait_text(".tile", "Flush\nasync")
+    b.wait_text(".tile", "Replication\nnone")
+    b.wait_text("tr", "send.message_max_bytes\t1MiB", "default 4MiB")
+    assert not any("hold_ms" in row for row in b.texts("tr"))
+    b.screenshot("settings")
+    b.type("input[type=search]", "hold_ms")
+    b.wait_text("tr", "forwarding.hold_ms\t2800")
+    b.click("select[name=node] option", "broker-b")
+    b.wait_text(".tile", "Flush\nsync")
+    b.wait_text(".tile", "Replication\nasync")
+    b.click("a", "Options of the plug-ins")
+    b.wait_text(".card", "tenon.store.file", "flush\tsync", "default async")
+    b.wait_text(".card", "tenon.replication.async", "slave_timeout_ms")
+    assert "scrub_rate" not in b.texts("main")[0] and "offset" not in b.texts(".card")[0].lower()
+    b.screenshot("plugins")
+    b.click("summary", "at the default")
+    b.wait_text("tr", "scrub_rate\t8MiB")
+    b.click("summary", "File and status")
+    b.screenshot("plugins-unfolded")
+
+    b.open(web.url + "#/trace?key=order-17")
+    for shown in (("long", "订单 17"), ("binary binary",), ("short", MARKUP)):
+        b.wait_text(".content-line", *shown)
+    b.screenshot("cards-of-a-key")
+
+    b.open(web.url + "#/messages?topic=Orders")
+    for tag, file, body, copied in (
+        ("long", "LONG.txt", long, long.decode()),
+        ("binary", "BINARY.bin", binary, binary.hex()),
+        ("short", "SHORT.txt", MARKUP.encode(), MARKUP),
+    ):
+        b.click("tbody tr", tag)
+        assert b.download("dialog button", "Download") == (file, body)
+        if tag == "short":  # as over plain HTTP from another machine
+            b.run("Object.defineProperty(navigator, 'clipboard', {value: undefined})")
+        b.click("dialog button", "Copy")
+        b.wait_text("dialog [role=status]", "Copied")
+        assert b.clipboard() == copied
+        b.screenshot(f"body-{tag}")
+        b.click("dialog button", "Close")
+
+    b.click("nav a", "Cluster")
+    b.click("button", "Export definitions")
+    b.wait_text("dialog", "[topics.Orders]", "is missing on broker-b")
+    b.screenshot("export")
+    exported = succeeds(harness.tool("--namesrv", namesrv.address, "export"))
+    assert b.download("dialog button", "Download") == ("definitions.toml", exported.encode())
+    b.click("dialog button", "Close")
+    other.kill()
+    web.until("it is gone", "cluster/overview", lambda r: r["missing"])
+    b.click("button", "Export definitions")
+    b.wait_text("#toast", "Nothing is exported", "broker-b")
     assert b.errors() == []
 
 

@@ -68,6 +68,9 @@ void add_config_handlers(Handlers& table, const ConfigDeps& s);  ///< 25 26 9006
 
 struct PluginDeps {
   host::PluginRegistry* plugins;
+  const BrokerConfig& config;
+  Log& log;
+  Retention& retention;
 };
 void add_plugin_handlers(Handlers& table, const PluginDeps& s);  ///< 9007
 

@@ -1,8 +1,9 @@
 // Brokers by group, with the role that each reports and how far its replicas are.
 import { call } from "./api.js";
 import { action, askChange } from "./change.js";
+import { exportButton } from "./export.js";
 import * as f from "./format.js";
-import { badge, card, fill, h, heading, inside, notice, Table } from "./ui.js";
+import { badge, card, fill, h, heading, inside, link, notice, Table } from "./ui.js";
 
 const PEER_TONES = { "in-sync": "good", "catching-up": "warn" };
 
@@ -27,8 +28,8 @@ function state(broker) {
   if (!broker.registered) return badge("not registered", "warn");
   if (isMaster(broker) && broker.status?.draining_since_ms > 0) return badge("draining", "warn");
   if (!broker.status || isMaster(broker)) return badge("up", "good");
-  const link = broker.status.peers.find((peer) => peer.master);
-  return link ? linkState(link, broker.status.now_ms) : badge("no master", "bad");
+  const master = broker.status.peers.find((peer) => peer.master);
+  return master ? linkState(master, broker.status.now_ms) : badge("no master", "bad");
 }
 
 /** A classic master lists only the connected ones as its peers. One that has moved keeps its id. */
@@ -51,7 +52,10 @@ function groupCard(title, brokers) {
       {
         title: "Broker",
         value: (b) => b.address,
-        show: (address, b) => [h("span.mono", address), b.own && h("span.muted", " (this one)")],
+        show: (address, b) => [
+          link(h("span.mono", address), "settings", { node: address }),
+          b.own && h("span.muted", " (this one)"),
+        ],
         fixed: true,
       },
       { title: "Role", value: role, fixed: true },
@@ -177,5 +181,5 @@ export function clusterPage() {
     if (!nameServers.element.isConnected) fill(servers, card("Name servers", nameServers.element));
     return cluster;
   }
-  return { content: [heading("Cluster"), groups, servers], refresh, forAdministrators: true };
+  return { content: [heading("Cluster", exportButton()), groups, servers], refresh, forAdministrators: true };
 }

@@ -13,6 +13,7 @@ import { groupsPage } from "./groups.js";
 import { messagesPage } from "./messages.js";
 import { overviewPage } from "./overview.js";
 import { pluginsPage } from "./plugins.js";
+import { settingsPage } from "./settings.js";
 import { topicsPage } from "./topics.js";
 import { tracePage } from "./trace.js";
 import { card, empty, field, fill, h, inside, link, notice } from "./ui.js";
@@ -31,6 +32,7 @@ const PAGES = new Map([
   ["waiting", waitingPage],
   ["dead-letters", deadLettersPage],
   ["users", usersPage],
+  ["settings", settingsPage],
   ["plugins", pluginsPage],
 ]);
 

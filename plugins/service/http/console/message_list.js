@@ -1,6 +1,7 @@
 // A table of messages, and one message in full.
 import { call } from "./api.js";
 import * as f from "./format.js";
+import { copy, download, reporting } from "./take_away.js";
 import { check, empty, facts, fill, h, inside, link, modal, mono, notice, Table } from "./ui.js";
 
 /** Of each body in a list; the rest is fetched when the message is opened. */
@@ -24,13 +25,41 @@ function indented(text) {
   });
 }
 
+/** A list has only the beginning of a long body. */
+async function whole(m) {
+  if (!m.body_cut) return m;
+  const { message } = await call("messages/get", { broker: m.broker, offset_id: m.offset_id });
+  if (message.id !== m.id) throw new Error("the broker no longer has this message");
+  if (message.body_cut) throw new Error("the body is too large for the console; use tenon peek");
+  return message;
+}
+
+function bodyButtons(m) {
+  const save = async () => {
+    const { body, body_hex: hex } = await whole(m);
+    const byte = (_, i) => Number.parseInt(hex.slice(2 * i, 2 * i + 2), 16);
+    download(`${m.id}.${body === undefined ? "bin" : "txt"}`, body ?? new Uint8Array(hex.length / 2).map(byte));
+    return "";
+  };
+  const toClipboard = async () => {
+    const { body, body_hex: hex } = await whole(m);
+    await copy(body ?? hex);
+    return "Copied";
+  };
+  return [reporting(m.body === undefined ? "Copy as hex" : "Copy", toClipboard), reporting("Download", save)];
+}
+
+/** The beginning of a body, for one line. */
+export const bodyLine = (m, text = m.body) =>
+  m.body === undefined ? h("span.muted", "binary") : mono(text.slice(0, 300));
+
 export function showMessage(m) {
   const plain = m.body ?? m.body_hex.slice(0, 8192).replace(/../g, "$& ").replace(/.{48}/g, "$&\n");
   const pretty = m.body === undefined ? plain : indented(plain);
   const body = h("pre", pretty);
-  const asStored = h(
-    "span.end",
-    check("As stored", h("input", { onchange: (event) => fill(body, event.target.checked ? plain : pretty) })),
+  const asStored = check(
+    "As stored",
+    h("input", { onchange: (event) => fill(body, event.target.checked ? plain : pretty) }),
   );
   const cut = m.body_cut || m.body_hex?.length > 8192;
   const { UNIQ_KEY: _, ...properties } = m.properties;
@@ -68,7 +97,7 @@ export function showMessage(m) {
           m.body_compressed ? ", compressed" : m.body === undefined && ", binary",
           cut && "; only the beginning is shown",
         ),
-        pretty !== plain && asStored,
+        h("div.bar.end", pretty !== plain && asStored, bodyButtons(m)),
       ),
       body,
     ),
@@ -106,7 +135,7 @@ export class MessageList {
         {
           title: "Body",
           value: (m) => m.match ?? m.body ?? "",
-          show: (text, m) => (m.body === undefined ? h("span.muted", "binary") : mono(text.slice(0, 300))),
+          show: (text, m) => bodyLine(m, text),
           rest: true,
         },
         ...after,

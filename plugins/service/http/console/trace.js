@@ -1,7 +1,7 @@
 // Where is my message? What has happened to it, and how far each group is.
 import { call } from "./api.js";
 import * as f from "./format.js";
-import { showMessage } from "./message_list.js";
+import { bodyLine, showMessage } from "./message_list.js";
 import { topicInput } from "./messages.js";
 import {
   badge,
@@ -66,6 +66,9 @@ function timelineCard(timeline) {
   const { message, events, groups, groups_left_out: leftOut } = timeline;
   const outcome =
     ["rolled_back", "unknown"].includes(timeline.state) && h(`li.${toneOf(timeline.state)}`, h("div", told(timeline)));
+  const content =
+    (message.tag !== "" || message.body_bytes > 0) &&
+    h("div.content-line", message.tag && badge(message.tag.slice(0, 80), "info"), " ", bodyLine(message));
   const unseen = timeline.state === "stored" ? "No consumer group reads this topic." : "No consumer group can see it.";
   return h(
     "section.card",
@@ -80,6 +83,7 @@ function timelineCard(timeline) {
       timeline.state === "delayed" && h("span.muted.small", NO_RECALL),
     ),
     inside(
+      content,
       h(
         "div.story",
         h("div", h("h3", "What has happened"), h("ol", events.map(eventItem), outcome)),

@@ -57,6 +57,7 @@ std::span<const Endpoint> unversioned_endpoints();
 ops::Result<> show_session(const ApiCall& call);
 ops::Result<> list_plugins(const ApiCall& call);
 ops::Result<> show_nodes(const ApiCall& call);
+ops::Result<> show_settings(const ApiCall& call);
 /// Writes the body of a response as the member `key`, in strict JSON; null if there is none.
 void copy_json(proto::JsonWriter& out, std::string_view key, std::string_view body);
 

@@ -12,6 +12,7 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <chrono>
 #include <cstddef>
 #include <utility>
@@ -25,6 +26,7 @@ constexpr std::int64_t kBodyShownBytes = std::int64_t{64} << 10;
 /// What a page may keep, and what it may pull for that, both exceeded by one pull at most.
 constexpr std::int64_t kPageKeptBytes = std::int64_t{4} << 20;
 constexpr std::size_t kPagePulledBytes = std::size_t{64} << 20;
+constexpr std::size_t kWholeBodyBytes = std::size_t{16} << 20;
 constexpr std::chrono::seconds kPageTime{2};
 constexpr std::size_t kSearchMaxBytes = 1024;
 
@@ -186,6 +188,26 @@ ops::Result<> trace_message(const ApiCall& call) {
   return ok();
 }
 
+ops::Result<> get_message(const ApiCall& call) {
+  constexpr std::size_t kPositionDigits = 16;
+  TENON_TRY(const std::string broker, call.in.name("broker"));
+  TENON_TRY(const std::string id, call.in.name("offset_id"));
+  const char* const end = id.data() + id.size();
+  std::int64_t phys = -1;
+  if (id.size() <= kPositionDigits ||
+      std::from_chars(end - kPositionDigits, end, phys, 16).ptr != end || phys < 0) {
+    return Error{Errc::kInvalid, "offset_id must be that of an earlier response"};
+  }
+  TENON_TRY(const auto message,
+            ops::message_at(call.cluster, broker, phys, {.max_bytes = kWholeBodyBytes}));
+  if (!message) {
+    return Error{Errc::kNotFound, fmt::format("{} has no message {} any more", broker, id)};
+  }
+  ops::write_message(call.out.key("message").begin_object(), *message);
+  call.out.end_object();
+  return ok();
+}
+
 ops::Result<std::string> body_of(const Arguments& in) {
   TENON_TRY(std::string body, in.text("body"));
   TENON_TRY(std::string encoded, in.text("body_base64"));
@@ -332,6 +354,7 @@ std::span<const Endpoint> message_endpoints() {
                browse_topic,
                "broker topic queue_id from time_ms offset filter filter_type body_contains limit "
                "body_bytes cursor"},
+      Endpoint{"messages/get", get_message, "broker offset_id"},
       Endpoint{"messages/waiting", show_waiting, "broker topic state limit body_bytes cursor"},
       Endpoint{"messages/recall", recall_message, "broker key topic", Effect::kPlanned},
       Endpoint{"messages/trace", trace_message, "broker key topic group limit"},

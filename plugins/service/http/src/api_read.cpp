@@ -2,6 +2,7 @@
 #include "api.h"
 
 #include "tenon/ops/dead_letters.h"
+#include "tenon/ops/export.h"
 #include "tenon/ops/listing.h"
 #include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
@@ -144,6 +145,16 @@ ops::Result<> show_group_settings(const ApiCall& call) {
              : call.cluster.not_found("there is no consumer group " + group);
 }
 
+ops::Result<> show_export(const ApiCall& call) {
+  TENON_TRY(const ops::Export exported, ops::export_definitions(call.cluster));
+  call.out.member("toml", exported.toml).key("warnings").begin_array();
+  for (const std::string& difference : exported.differences) {
+    call.out.value(difference);
+  }
+  call.out.end_array();
+  return ok();
+}
+
 constexpr std::string_view kListMembers =
     "broker search having sort descending system offset limit";
 
@@ -184,6 +195,8 @@ std::span<const Endpoint> reading_endpoints() {
       Endpoint{"cluster/overview", show_overview, "broker"},
       Endpoint{"cluster/nodes", show_nodes},
       Endpoint{"cluster/plugins", list_plugins},
+      Endpoint{"cluster/export", show_export, "broker"},
+      Endpoint{"cluster/settings", show_settings, "node"},
       Endpoint{"topics/list",
                [](const ApiCall& c) {
                  return show_list(c, "topics", ops::list_topics, ops::write_topic);

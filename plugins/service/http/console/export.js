@@ -1,0 +1,43 @@
+// The cluster's definitions as the file that `tenon apply` takes.
+import { call } from "./api.js";
+import * as f from "./format.js";
+import { copy, download, reporting } from "./take_away.js";
+import { h, modal, notice, toast } from "./ui.js";
+
+const WARNINGS_SHOWN = 8;
+
+function showDefinitions({ toml, warnings }) {
+  const dialog = modal(
+    "dialog.large",
+    h(
+      "div.stack",
+      h(
+        "div.bar",
+        h("h2", "Topics, consumer groups, users and rights"),
+        h("button.end", { onclick: () => dialog.close(), autofocus: true }, "Close"),
+      ),
+      warnings.length > 0 &&
+        notice(
+          "warn",
+          warnings.slice(0, WARNINGS_SHOWN).map((warning) => h("div", f.sentence(warning))),
+          warnings.length > WARNINGS_SHOWN && h("div", `And ${f.count(warnings.length - WARNINGS_SHOWN)} more`),
+        ),
+      h("pre", toml),
+      h(
+        "div.bar",
+        h("span.muted", h("code", "tenon apply"), " takes this file. It has no passwords."),
+        h(
+          "div.bar.end",
+          reporting("Copy", () => copy(toml).then(() => "Copied")),
+          h("button.primary", { onclick: () => download("definitions.toml", toml) }, "Download"),
+        ),
+      ),
+    ),
+  );
+}
+
+export function exportButton() {
+  const onclick = () =>
+    call("cluster/export").then(showDefinitions, (error) => toast(`Nothing is exported: ${error.message}`));
+  return h("button", { onclick }, "Export definitions");
+}

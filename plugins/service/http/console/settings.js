@@ -1,0 +1,49 @@
+// The strategies and settings with which a broker runs.
+import { keyTable, nodePage, plain } from "./node_page.js";
+import { check, empty, fill, h, link, tile } from "./ui.js";
+
+const FLUSH = { sync: "a send waits for the disk", async: "a power cut loses the last sends" };
+
+function strategyTiles({ flush, tls, settings, plugins, partial }) {
+  const flushTile = tile("Flush", flush ?? "–", FLUSH[flush] ?? "not told");
+  if (partial) return flushTile;
+  const inSlot = (slot) => plugins.filter((plugin) => plugin.slot === slot).map((plugin) => plugin.id);
+  const setting = (name) => plain(settings.find(({ key }) => key === name).value);
+  const [[storage], [replication]] = [inSlot("storage"), inSlot("replication")];
+  const lastWord = (id) => id.split(".").at(-1);
+  return [
+    tile("Replication", replication ? lastWord(replication) : "none", replication ?? "a lone broker"),
+    flushTile,
+    tile("Storage", lastWord(storage), storage),
+    tile("Retention", `${setting("retention.file_reserved_hours")} h`, "of the commit log"),
+    tile("TLS", tls, "on the ports for clients"),
+  ];
+}
+
+function settingsCard({ node, settings, partial }) {
+  const rows = h("div.scroll");
+  const search = h("input", { type: "search", placeholder: "Search all settings", ariaLabel: "Search" });
+  const all = h("input", { name: "all", checked: Boolean(partial) });
+  const show = () => {
+    const text = search.value.trim().toLowerCase();
+    const wanted = settings.filter((s) =>
+      text === "" ? all.checked || s.changed : `${s.key} ${s.doc ?? ""}`.toLowerCase().includes(text),
+    );
+    fill(rows, wanted.length > 0 ? keyTable(wanted) : empty("No such setting."));
+  };
+  search.oninput = all.onchange = show;
+  show();
+  return h(
+    "section.card",
+    h(
+      "header.bar",
+      h("h2", "In force"),
+      !partial && link("Options of the plug-ins", "plugins", { node }),
+      h("div.bar.end", !partial && check("With defaults", all), search),
+    ),
+    rows,
+  );
+}
+
+export const settingsPage = (params) =>
+  nodePage("settings", "Settings", params, (node) => [h("div.tiles", strategyTiles(node)), settingsCard(node)]);
