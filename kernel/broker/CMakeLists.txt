@@ -108,6 +108,7 @@ tenon_library(broker LAYER 4
     src/pull/plugin_filters.cpp
     src/admin/admin_plugins.cpp
     src/admin/shown_settings.cpp
+    src/role/store_label.cpp
     src/client/channel.cpp
     src/requests/pull_check.cpp
     src/admin/inspector.cpp

@@ -83,6 +83,7 @@ tenon_cluster_test(broker.reports JOBS 2 NEEDS ${http})
 
 tenon_cluster_test(classic KILL_LOOP)
 
+tenon_cluster_test(groups.changing JOBS 2 NEEDS ${raft})
 tenon_cluster_test(groups.clocks JOBS 4 NEEDS ${raft})
 tenon_cluster_test(groups.confirmed JOBS 3 NEEDS ${raft})
 tenon_cluster_test(groups.deletions JOBS 3 NEEDS ${raft})
@@ -95,7 +96,7 @@ tenon_cluster_test(groups.returning JOBS 3 NEEDS ${all})
 
 tenon_cluster_test(grpc JOBS 3 NEEDS ${all})
 
-foreach(program access api console process_metrics service)
+foreach(program access api console process_metrics service settings)
   tenon_cluster_test(http.${program} JOBS 2 NEEDS ${http})
 endforeach()
 tenon_cluster_test(http.insight JOBS 2 NEEDS ${all})
@@ -121,7 +122,7 @@ if(TEST cluster_raft)
   set_tests_properties(cluster_raft PROPERTIES COST 1000) # the longest starts first
 endif()
 
-foreach(program damage every_file power_cuts recovery room store_chain)
+foreach(program damage every_file other_plugin power_cuts recovery room store_chain)
   tenon_cluster_test(storage.${program} JOBS 3 NEEDS ${raft})
 endforeach()
 tenon_cluster_test(storage.slow_reads JOBS 2 NEEDS ${http})

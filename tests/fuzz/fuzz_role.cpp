@@ -1,10 +1,13 @@
-// What a replica reads from its master and from config/role.json.
+// What a replica reads from its master and from config/role.json and config/strategy.
+#include "role/store_label.h"
 #include "roles/role_file.h"
 #include "state/accounts.h"
 #include "state/group_state.h"
 #include "state/sections.h"
 
 #include "tenon/base/check.h"
+#include "tenon/base/crc32.h"
+#include "tenon/base/endian.h"
 
 #include <cstdint>
 
@@ -39,6 +42,14 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     TENON_CHECK(again.has_value() && again.value().id == role.value().id &&
                     again.value().epoch == role.value().epoch,
                 "role changed");
+  }
+  for (const std::string& line :
+       {std::string(in), fmt::format("{:08x} {}", crc32(as_bytes(in)), in)}) {
+    if (const auto strategy = decode_strategy(line); strategy.has_value()) {
+      const auto again = decode_strategy(encode(strategy.value()));
+      TENON_CHECK(again.has_value() && again.value().follows == strategy.value().follows,
+                  "strategy changed");
+    }
   }
   return 0;
 }

@@ -7,7 +7,7 @@ from tests.harness.archive_site import CLEAN_LOG, LONG, Bucket, min_offset, repo
 from tests.harness.attribute_site import in_force, inherit
 from tests.harness.audit import audit
 from tests.harness.findings import wait_found
-from tests.harness.pair import TOPIC, Pair, fails, log_min, succeeds, wait_state
+from tests.harness.pair import TOPIC, Pair, fails, forget_strategy, log_min, succeeds, wait_state
 from tests.harness.raft_group import STEADY, Group, details, raft
 from tests.harness.servers import tool, wait_for
 
@@ -17,6 +17,7 @@ LACK = "does not support reserve.time"
 def leave_archive_out(node):
     node.wrappers = node.config.pop("storage_wrapper")
     node.config["plugins"] = {"without": ["tenon.archive"]}
+    forget_strategy(node)
 
 
 def give_archive(node):

@@ -6,6 +6,7 @@ import os
 import re
 import socket
 import struct
+import subprocess
 
 from tests.harness import remoting
 from tests.harness.audit import Ledger, assert_same_logs, audit, segment_path, segments
@@ -90,6 +91,16 @@ def expire_to(position, broker, *replicas):
         return any(int(at) >= position for at in re.findall(r"expired files .* min_offset=(\d+)", broker.output()))
 
     wait_for("the round ends", lambda: not was_behind or has_ended())
+
+
+def refuses_to_start(broker, *words):
+    fails(subprocess.run(broker.argv(), capture_output=True, text=True, timeout=HANG, check=False), *words)
+
+
+def forget_strategy(broker):
+    """What an operator does to overrule the checks of a start, and how releases up to 1.2.0 leave a store."""
+    with contextlib.suppress(FileNotFoundError):
+        os.unlink(os.path.join(broker.store, "config", "strategy"))
 
 
 def expire_all_but_the_last_segment(broker):

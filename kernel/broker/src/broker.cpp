@@ -15,6 +15,7 @@
 #include "requests/services.h"
 #include "role/lone_master.h"
 #include "role/registrar.h"
+#include "role/store_label.h"
 #include "service/service_host.h"
 #include "tables/light_topics.h"
 #include "tables/rocksdb_tables.h"
@@ -56,6 +57,7 @@ constexpr milliseconds kOverdueScan{50};
 constexpr milliseconds kSlowReadScan{100};
 constexpr milliseconds kSamplePeriod{1'000};
 constexpr milliseconds kDeletionsPeriod{500};
+constexpr milliseconds kLabelPeriod{500};
 constexpr milliseconds kItemsPeriod{10'000};
 constexpr std::int64_t kExpireScanMaxMs = 10'000;
 constexpr std::int64_t kExpireScansPerLife = 12;
@@ -156,6 +158,7 @@ class BrokerImpl final : public Broker {
   std::optional<OffsetCheck> offset_check_{};
   Findings findings_{clock_};
   std::unique_ptr<Role> role_{};
+  std::optional<StoreLabel> label_{};
   std::unique_ptr<Workers> workers_{};
   std::unique_ptr<net::IoPool> pool_{};
   Retention retention_{config_.retention, clock_};
@@ -175,6 +178,7 @@ class BrokerImpl final : public Broker {
   std::mutex stop_mutex_;
   bool stopped_ = false;
   bool tables_loaded_ = false;
+  bool has_role_ = false;
   std::atomic<bool> persist_pending_{false};
   int day_ = -1;
 };
@@ -234,6 +238,9 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
   start_timers();
   persist_tables();
   TENON_TRY(role_->start(*registrar_, *rpc_, advertised_.address));
+  has_role_ = true;
+  label_->note(role_->may_trail());
+  every_on_worker(kLabelPeriod, [this] { label_->note(role_->may_trail()); });
   others_->role_started();
   start_findings();
   service_host_.attach(
@@ -352,7 +359,9 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
                                            : hooks_.cluster->replicated_role(deps);
   watch_tables();
   TENON_TRY(role_->bind(registry_, slots.replication, interceptors_, tables));
+  TENON_TRY(label_.emplace(deps).check(registry_, slots));
   TENON_TRY(log_->recover());
+  TENON_TRY(label_->claim());
   offset_check_->log_recovered();
   trusted_time_->log_recovered();
   role_->deletions().log_recovered();
@@ -578,6 +587,9 @@ void BrokerImpl::stop() {
     log_->loads().close();
     workers_->stop();  // answers what waits there; later requests are answered "busy"
   }
+  if (has_role_) {
+    label_->note(role_->may_trail());
+  }
   if (role_ != nullptr) {
     role_->stop();
     log_->expire_waits(kNoDeadline);
@@ -595,6 +607,7 @@ void BrokerImpl::stop() {
     log_unwritten({topics_.flush(), groups_.flush()});
     features_->persist();
     persist_tables();
+    label_->release();
   }
   if (log_ != nullptr) {
     log_->close();

@@ -41,6 +41,7 @@ from tests.harness.pair import (
     commit,
     create_group,
     fails,
+    forget_strategy,
     inject_faults,
     log_min,
     succeeds,
@@ -722,7 +723,9 @@ def lost_marker(ctx):
     expire(broker)
     wrappers = broker.config.pop("storage_wrapper")
     broker.config["plugins"] = {"without": ["tenon.archive"]}
-    restart(broker)
+    broker.stop()
+    forget_strategy(broker)
+    broker.start()
     expire(broker)
     broker.config |= {"plugins": {}, "storage_wrapper": wrappers}
     restart(broker)

@@ -239,6 +239,8 @@ class Site:
         if not self.is_fresh:
             self.heal()
             self.master().stop()
+            if self.shape == "raft":  # nobody has sent since it handed over
+                self.head.remove("config/strategy")
         others = [node for node in self.nodes.values() if node is not self.head]
         for node in others:
             node.wipe()

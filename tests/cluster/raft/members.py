@@ -3,20 +3,15 @@
 import json
 import os
 import shutil
-import subprocess
 
-from tests.harness import HANG, Broker, NameServer, case, cluster, merged, tool, wait_for
+from tests.harness import Broker, NameServer, case, cluster, merged, tool, wait_for
 from tests.harness.audit import audit, read_all, segment_path, segments
-from tests.harness.pair import SERVICE_NOT_AVAILABLE, TOPIC, fails, succeeds
+from tests.harness.pair import SERVICE_NOT_AVAILABLE, TOPIC, fails, forget_strategy, refuses_to_start, succeeds
 from tests.harness.raft_group import CALM, PLUGIN, STEADY, Group, Traffic, details, raft
 
 
 def wait_says(broker, words):
     wait_for(f"the node waits for '{words}'", lambda: words in details(broker)["waiting_for"])
-
-
-def refuses_to_start(broker, *words):
-    fails(subprocess.run(broker.argv(), capture_output=True, text=True, timeout=HANG, check=False), *words)
 
 
 def wipe(broker):
@@ -217,6 +212,7 @@ def plain_store(ctx):
     last = group[3]
     last.stop()
     replicated = last.config.pop("replication")
+    forget_strategy(last)
     audit(group.ledger, last.start())
     group.ledger.fill(last, 4)
     last.stop()

@@ -10,6 +10,7 @@
 #include "tenon/host/interceptors.h"
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -51,6 +52,9 @@ class Role {
   virtual Deletions& deletions() noexcept = 0;
   /// Of a replica; empty if unknown.
   virtual std::string master_address() const { return {}; }
+  /// Whether another node may go on without this one; nothing while that is not known. Between
+  /// start() and stop().
+  virtual std::optional<bool> may_trail() const { return false; }
   virtual bool accounts_outdated() const noexcept { return false; }
 
   /// On a master: returns when tables and resets of offsets, as they are now, are committed, or else

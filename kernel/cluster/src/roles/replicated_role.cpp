@@ -4,8 +4,12 @@
 #include "roles/group_survey.h"
 #include "roles/member_differences.h"
 #include "roles/member_findings.h"
+#include "roles/routed_members.h"
 
 #include "tenon/base/worker_pool.h"
+#include "tenon/proto/json.h"
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -16,6 +20,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kRoleTick{100};
 constexpr std::chrono::milliseconds kSyncNowTimeout{20'000};
+constexpr std::chrono::milliseconds kFoundingTimeout{2'000};
 
 }  // namespace
 
@@ -100,6 +105,50 @@ bool ReplicatedRole::knows_offsets() const {
                                       std::ranges::any_of(node_.replication().peers(), is_ahead));
 }
 
+std::optional<bool> ReplicatedRole::may_trail() const {
+  const RoleChange role = node_.current();
+  if (!node_.elects()) {
+    return !role.master;
+  }
+  if (!node_.replication().peers().empty()) {
+    return true;
+  }
+  // Only a leader lists all members.
+  return role.master && role.tenure == node_.deps().log.tenure() ? std::optional(false)
+                                                                 : std::nullopt;
+}
+
+/// A new group would take the route from a master that has the messages and goes on storing more. A
+/// former replica makes the name servers keep an epoch that may be above the new group's.
+Result<> ReplicatedRole::refuse_beside_another_group() const {
+  for (const auto& [address, id] :
+       routed_member_ids(node_.deps().config, node_.rpc(), kFoundingTimeout)) {
+    if (address == node_.address()) {
+      continue;
+    }
+    const auto response = node_.rpc().call_blocking(
+        address, {.code = proto::RequestCode::kGetRoleStatus}, kFoundingTimeout);
+    if (!response) {
+      continue;
+    }
+    const auto status = proto::JsonDocument::parse(response.value().body);
+    if (status ? status.value().root()["plugin"].string() != node_.replication().id()
+               : response.value().code == proto::ResponseCode::kRequestCodeNotSupported) {
+      const std::string_view remedy =
+          id == 0 ? ", start it with this plug-in, and run init against it, so that its messages "
+                    "are kept"
+                  : " first";
+      return Error{Errc::kConflict,
+                   fmt::format("{} has a {} at {}: stop it{}",
+                               node_.deps().config.name,
+                               id == 0 ? "master" : "replica",
+                               address,
+                               remedy)};
+    }
+  }
+  return ok();
+}
+
 bool ReplicatedRole::follows_java() const {
   return node_.following().value_or(Follower::State{}).java_master;
 }
@@ -139,6 +188,9 @@ Result<proto::KvTable> ReplicatedRole::command(std::string_view verb, const prot
   }
   if (verb == GroupGuard::kCapabilitiesVerb) {
     return Error{Errc::kDenied, "only the broker itself tells its capabilities"};
+  }
+  if (verb == "init" && node_.elects()) {
+    TENON_TRY(refuse_beside_another_group());
   }
   if (verb != "sync-metadata") {
     guard_.review_needs();

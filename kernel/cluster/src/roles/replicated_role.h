@@ -36,6 +36,7 @@ class ReplicatedRole final : public Role {
   const RoleStatus& status() const noexcept override { return status_; }
   Deletions& deletions() noexcept override { return metadata_; }
   std::string master_address() const override { return node_.master_address(); }
+  std::optional<bool> may_trail() const override;
   bool accounts_outdated() const noexcept override {
     return node_.metadata().accounts().outdated();
   }
@@ -65,6 +66,7 @@ class ReplicatedRole final : public Role {
 
  private:
   void run();
+  Result<> refuse_beside_another_group() const;
 
   Metadata metadata_;
   Mastership node_;
