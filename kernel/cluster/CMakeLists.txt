@@ -11,21 +11,27 @@ tenon_library(cluster LAYER 5
     src/forwarding/other_groups.cpp
     src/forwarding/relayed_clients.cpp
     src/roles/account_sharing.cpp
+    src/roles/compared_replicas.cpp
     src/roles/election.cpp
     src/roles/failover.cpp
     src/roles/group_guard.cpp
     src/roles/group_survey.cpp
+    src/roles/log_comparison.cpp
     src/roles/log_range.cpp
     src/roles/log_repair.cpp
+    src/roles/log_sum.cpp
     src/roles/mastership.cpp
     src/roles/member_differences.cpp
     src/roles/member_findings.cpp
+    src/roles/queue_starts.cpp
     src/roles/replicated_role.cpp
     src/roles/replicated_status.cpp
     src/roles/replication.cpp
+    src/roles/rival_masters.cpp
     src/roles/role_file.cpp
     src/roles/role_handlers.cpp
     src/roles/routed_members.cpp
+    src/roles/safety_findings.cpp
     src/state/absent_consumers.cpp
     src/state/accounts.cpp
     src/state/follower.cpp

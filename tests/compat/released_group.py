@@ -37,6 +37,7 @@ from tests.harness import lite_client as lite
 from tests.harness.archive_mixed import SCENARIOS, run_release
 from tests.harness.attribute_site import upgrade_last_node
 from tests.harness.audit import Producer, audit
+from tests.harness.findings import wait_ended, wait_found
 from tests.harness.pair import (
     GROUP,
     MODES,
@@ -567,7 +568,10 @@ def diverged_raft(ctx, release, leader):
     group.transfer(leader)
     wait_for("the status", lambda: f"node {last}" in group[leader].status()["details"].get("deletions_not_in_log", ""))
     assert "deletions" not in " ".join(os.listdir(Path(group[leader].store, "consumequeue")))
+    if leader == 1:
+        wait_found(group[3], "queues_differ", TOPIC)
     group[last].upgrade()
+    wait_ended(group[3], "queues_differ")
     wait_for("the group goes back", lambda: committed(group[leader], 0) == 0)
     pops(group[leader], range(200, 230))
     for i in (2, 3, 1):

@@ -1,5 +1,6 @@
-// What a replica reads from its master and from config/role.json and config/strategy.
+// What a replica reads from its master and from role.json, comparedLog.json and strategy in config/.
 #include "role/store_label.h"
+#include "roles/log_comparison.h"
 #include "roles/role_file.h"
 #include "state/accounts.h"
 #include "state/group_state.h"
@@ -50,6 +51,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       TENON_CHECK(again.has_value() && again.value().follows == strategy.value().follows,
                   "strategy changed");
     }
+  }
+  if (const auto compared = decode_compared_log(in); compared.has_value()) {
+    TENON_CHECK(compared.value().differs_at.value_or(0) <= INT64_MAX, "a negative position");
   }
   return 0;
 }

@@ -8,7 +8,7 @@ import socket
 import struct
 import subprocess
 
-from tests.harness import remoting
+from tests.harness import cluster, remoting
 from tests.harness.audit import Ledger, assert_same_logs, audit, segment_path, segments
 from tests.harness.proxy import Proxy
 from tests.harness.servers import HANG, Broker, NameServer, case, free_port, merged, shim, verdict, wait_for
@@ -36,6 +36,12 @@ def in_both_modes(name):
 
 def node(ctx, namesrv, broker_id, mode, config=None, **options):
     return Broker(ctx, namesrv, broker_id, f"tenon.replication.{mode}", dict(PATIENT, **options), config)
+
+
+def naive(link):
+    """tests/plugins/naive_replication.cpp, for [replication]."""
+    path = os.path.normpath(os.path.join(cluster.BIN, "..", "tests", "plugins", "test.naive.tenon.so"))
+    return {"path": path, "options": {"link": link}}
 
 
 def states(broker):

@@ -98,7 +98,9 @@ class ReplicatedMember final : public ClusterMember {
   ReplicatedMember(const Deps& deps, ReplicatedRole& role)
       : ClusterMember(deps),
         role_(role),
-        forwarding_(forward_deps(), deps.pool) {}
+        forwarding_(forward_deps(), deps.pool, role.node().comparison()) {
+    role.node().comparison().on_withheld([&holds = s_.holds] { holds.wake_all(); });
+  }
 
   void add_handlers(Handlers& table) override {
     ClusterMember::add_handlers(table);
@@ -119,6 +121,7 @@ class ReplicatedMember final : public ClusterMember {
     const std::string& self = s_.advertised.address;
     s_.retention.consult(group_surveyor(s_.config, *rpc_, role_, self));
     repair_.emplace(s_.config, s_.log, *rpc_, self, [this] { return role_.master_address(); });
+    role_.rivals().start();
   }
   /// It may have been elected since the last tick.
   void before_resign() override { forwarding_.note_role(); }
@@ -134,6 +137,7 @@ class ReplicatedMember final : public ClusterMember {
   void stop_forwarding() override { forwarding_.stop(); }
   void disconnect() override {
     repair_.reset();
+    role_.rivals().stop();
     ClusterMember::disconnect();
     s_.retention.consult({});
   }

@@ -7,9 +7,9 @@ import sys
 from tests import harness
 from tests.harness import case, guarded, merged, remoting, topic_fields, wait_for
 from tests.harness.certificates import authority, issue
-from tests.harness.findings import wait_ended, wait_found
+from tests.harness.findings import findings, wait_ended, wait_found
 from tests.harness.guarded import ADMIN, APP, OTHER, done, refusal
-from tests.harness.pair import PATIENT, TOPIC, FakeSlave, problem, succeeds, wait_tables
+from tests.harness.pair import PATIENT, TOPIC, FakeSlave, naive, problem, succeeds, wait_tables
 from tests.harness.raft_group import Group, Node, details
 from tests.harness.web import Web
 
@@ -117,6 +117,30 @@ def ports(ctx):
         log = start_log(broker.protect() if protected else broker)
         assert sorted(re.findall(r"door=(\w+)", log)) == expected, (plugin, options, config, log)
         assert ("send messages" in log) == (console == {"writable": True}), log
+
+
+@case("replication-ports")
+def replication_ports(ctx):
+    """Under access control: a plug-in that says nothing of its port, and bundled ones whose port is open."""
+    public = {"broker": {"listen_host": "0.0.0.0"}}
+    open_port = {"allow_unprotected_port": True}
+    for plugin, options, protected, expected in (
+        (None, {}, True, {"replication_port_unknown"}),
+        (None, {}, False, set()),
+        (ASYNC, open_port, True, {"replication_port_open"}),
+        (ASYNC, open_port, False, set()),
+        ("tenon.replication.sync", {"allowed_slaves": ["127.0.0.2"]}, True, set()),
+        (RAFT, open_port, True, {"replication_port_open"}),
+    ):
+        broker = Member(ctx, None, 0, plugin, options, public)
+        if plugin is None:
+            broker.config["replication"] = naive(f"{broker.folder}/link")
+            broker.serves = lambda broker=broker: harness.Broker.serves(broker)
+        elif plugin == RAFT:
+            broker.config["replication"]["options"].update(node=1, peers=[f"1@{broker.peer_address}"])
+        (broker.protect() if protected else broker).start()
+        assert {found for found in findings(broker) if "replication_port" in found} == expected, (plugin, options)
+        broker.stop()
 
 
 @case("grpc-port")

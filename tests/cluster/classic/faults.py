@@ -16,6 +16,7 @@ from tests.harness.audit import (
     read_all,
     segment_path,
 )
+from tests.harness.findings import wait_ended, wait_found, wait_sound
 from tests.harness.pair import (
     EXPIRING,
     FLUSH_SLAVE_TIMEOUT,
@@ -155,7 +156,10 @@ def divergence(ctx, mode):
     assert end in [r.physical for r in pair.ledger.receipts.values()], "the offsets alone would fit"
     wait_state(slave.start(), "diverged")
     pair.fill(1, expect=pair.alone)
-    assert slave.end() == end and "diverged" in problem(slave)
+    wait_for("the plug-in's own verdict", lambda: "diverged" in problem(slave))
+    wait_found(slave, "replica_diverged")
+    with slave.client() as c:
+        assert slave.end() == end and c.view(offset)[0] == SERVICE_NOT_AVAILABLE
     slave.wait_logged("diverged")
     fails(pair.master.tool("truncate"), "slave")
 
@@ -172,6 +176,7 @@ def divergence(ctx, mode):
         assert f.read() == tail
     pair.settle().fill(10)
     pair.verify()
+    wait_ended(slave, "replica_diverged")
     fails(slave.tool("truncate"), "not diverged")
 
 
@@ -233,8 +238,9 @@ def slow_slave(ctx, mode):
     wait_for("the master has noted the age of its log", lambda: pair.master.status()["peers"][0]["lag_ms"])
     [peer] = json.loads(succeeds(pair.master.tool("status", "--json")))["peers"]
     assert peer["lag_bytes"] == pair.master.end() and peer["lag_ms"] > 0, peer
+    wait_found(pair.master, *(("sends_unconfirmed",) if mode == "sync" else ("replica_out_of_sync", "behind")))
     pair.slave.thaw()
-    pair.settle()
+    wait_sound(pair.settle().master)
     with pair.master.client() as c:
         wait_for("SEND_OK", lambda: pair.ledger.send(c).code == OK)
     pair.verify()
@@ -274,6 +280,7 @@ def late_slave(ctx):
         assert [[r.raw for r in q] for q in read_all(slave.address, TOPIC)] == [
             [r.raw for r in q] for q in read_all(pair.master.address, TOPIC)
         ]
+        assert "has diverged" not in slave.output()
 
 
 @case("fault-expired-queues")
@@ -425,7 +432,9 @@ def offsets_on_the_slave(ctx):
     wait_for("the offsets reach the slave", lambda: [committed(pair.slave, q) for q in (0, 1)] == [5, 5])
     pair.settle().master.stop()
     commit(pair.slave, 0, 20)
+    wait_found(pair.slave, "no_master")
     pair.master.start()
+    wait_ended(pair.slave, "no_master")
     wait_for("the offset reaches the master", lambda: committed(pair.master, 0) == 20)
     commit(pair.master, 1, 9)
     wait_for("the slave follows again", lambda: committed(pair.slave, 1) == 9)

@@ -10,6 +10,7 @@ import zlib
 
 from tests.harness import HANG, case, merged, remoting, wait_for
 from tests.harness.audit import Ledger, read_all, segment_path
+from tests.harness.findings import ever_found
 from tests.harness.pair import (
     EXPIRING,
     SEGMENT,
@@ -32,6 +33,11 @@ def create_group(group, name):
     group.call(UPDATE_GROUP, body=json.dumps({"groupName": name, "consumeEnable": True, "retryQueueNums": 1}).encode())
 
 
+def assert_never_diverged(group):
+    for node in group.nodes.values():
+        assert "has diverged" not in node.output() and not {"queues_differ", "two_masters"} & ever_found(node)
+
+
 @case("fault-leader-killed")
 def leader_killed(ctx):
     """Leaders die at any point of a send, of a change of segment and of dispatching; a follower's death changes
@@ -47,6 +53,7 @@ def leader_killed(ctx):
     producer.stop()
     group.wait_routed()
     group.verify()
+    assert_never_diverged(group)
 
 
 @case("fault-power-cut")
@@ -101,6 +108,7 @@ def partition(ctx):
     group.heal()
     group.verify()
     assert details(group[i])["term"] == term
+    assert_never_diverged(group)
 
 
 @case("fault-frozen-leader")
@@ -164,6 +172,7 @@ def behind_retention(ctx):
     assert [quiet.fill(group[3], 1).offset for _ in range(4)] == [7] * 4
     for node in group.nodes.values():
         wait_for("all have the new messages in their queues", lambda node=node: queue_ends(node, "Quiet") == [8] * 4)
+    assert_never_diverged(group)
 
 
 @case("fault-disk-full")

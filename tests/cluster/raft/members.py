@@ -6,6 +6,7 @@ import shutil
 
 from tests.harness import Broker, NameServer, case, cluster, merged, tool, wait_for
 from tests.harness.audit import audit, read_all, segment_path, segments
+from tests.harness.findings import wait_ended, wait_found, wait_sound
 from tests.harness.pair import SERVICE_NOT_AVAILABLE, TOPIC, fails, forget_strategy, refuses_to_start, succeeds
 from tests.harness.raft_group import CALM, PLUGIN, STEADY, Group, Traffic, details, raft
 
@@ -131,12 +132,14 @@ def wiped_node(ctx):
     group[2].start()
     group[3].stop()
     group.settle()
+    wait_found(group[group.leader()], "replica_out_of_sync", "replica 3")
     succeeds(raft(group[1], "remove", "--node", 3))
     del group.nodes[3]
     group.new_node(4)
     join(group, 4, group[1])
     group.fill(10)
     group.verify()
+    wait_sound(*group.nodes.values())
 
 
 @case("members-lost-majority")
@@ -151,8 +154,10 @@ def lost_majority(ctx):
     group[2].kill()
     wait_says(group[3], "no contact with node 1")
     wait_says(group[3], "node 2 at")
+    wait_found(group[3], "no_master", "no contact with node 1")
     fails(raft(group[3], "force-alone"), "confirm")
     succeeds(raft(group[3], "force-alone", "--confirm"))
+    wait_ended(group[3], "no_master")
     group.fill(10)
     wait_says(group[1].start(), "another Raft group")
     group[3].wait_logged("another Raft group")

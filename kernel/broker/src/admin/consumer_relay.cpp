@@ -185,7 +185,7 @@ void add_consumer_relay_handlers(Handlers& table, const ConsumerRelayDeps& s) {
   using C = proto::RequestCode;
   table[C::kGetConsumerRunningInfo] = {Run::kAdmin, handler(s, running_info), OnReplica::kServe};
   table[C::kConsumeMessageDirectly] = {
-      Run::kAdmin, handler(s, consume_directly), OnReplica::kServe};
+      Run::kAdmin, handler(s, consume_directly), OnReplica::kServe, Needs::kSoundLog};
   table[C::kInvokeBrokerToGetConsumerStatus] = {
       Run::kAdmin, handler(s, consumer_status), OnReplica::kServe};
 }

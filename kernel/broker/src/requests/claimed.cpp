@@ -172,6 +172,10 @@ Result<> add_claimed_handlers(Handlers& table, const ClaimDeps& s) {
             claim.lane);
     entry.handler = handler(s, claim.lane == TENON_LANE_IO ? serve_deferrable : serve_on_worker);
     entry.on_replica = claim.replica_code == 0 ? OnReplica::kServe : OnReplica::kForward;
+    // Tools show the figures of a diverged replica too. Any other claim may hand out messages.
+    const bool figures = code != proto::RequestCode::kQueryConsumeQueue &&
+                         std::ranges::find(kReportCodes, code) != kReportCodes.end();
+    entry.needs = figures ? Needs::kCurrentAccounts : Needs::kSoundLog;
     entry.replica_code = claim.replica_code;
     entry.replica_remark = claim.replica_remark;
     entry.polls = claim.polls;

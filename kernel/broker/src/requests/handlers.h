@@ -51,7 +51,8 @@ enum class OnReplica : std::uint8_t {
 /// A replica that has lost touch with its master may hold outdated accounts.
 enum class Needs : std::uint8_t {
   kCurrentAccounts,
-  kNothing,  ///< touches no message, and is needed to repair the group or repeated only after 30 s
+  kSoundLog,  ///< also a log that is not known to differ from the master's, as with Run::kLookup
+  kNothing,   ///< touches no message, and is needed to repair the group or repeated only after 30 s
 };
 
 /// The request's views live during the call. Thread: as `run` says.

@@ -87,8 +87,10 @@ Result<Reply> earliest_time(const QueueOffsetDeps& s, const Request& request) {
 
 void add_queue_offset_handlers(Handlers& table, const QueueOffsetDeps& s) {
   using C = proto::RequestCode;
-  table[C::kGetMaxOffset] = {Run::kInline, handler(s, max_offset), OnReplica::kServe};
-  table[C::kGetMinOffset] = {Run::kInline, handler(s, min_offset), OnReplica::kServe};
+  table[C::kGetMaxOffset] = {
+      Run::kInline, handler(s, max_offset), OnReplica::kServe, Needs::kSoundLog};
+  table[C::kGetMinOffset] = {
+      Run::kInline, handler(s, min_offset), OnReplica::kServe, Needs::kSoundLog};
   table[C::kSearchOffsetByTimestamp] = {
       Run::kLookup, handler(s, search_by_time), OnReplica::kServe};
   table[C::kGetEarliestMsgStoretime] = {Run::kLookup, handler(s, earliest_time), OnReplica::kServe};

@@ -42,9 +42,24 @@ Reply not_supported(std::int32_t code) {
   return Reply::error(Code::kRequestCodeNotSupported, fmt::format(remark::kNotSupported, code));
 }
 
-Reply accounts_outdated() {
+Reply lacking(Role::Lack lack) {
   return Reply::error(Code::kServiceNotAvailable,
-                      "this broker waits for the accounts of its master");
+                      lack == Role::Lack::kAccounts
+                          ? "this broker waits for the accounts of its master"
+                          : "this replica's log has diverged from its master's, or has not been "
+                            "compared yet; ask the master");
+}
+
+bool is_held_up(const Handlers& handlers, std::int32_t code, Role::Lack lack) {
+  const auto it = handlers.find(code);
+  if (it == handlers.end()) {
+    return lack == Role::Lack::kAccounts || is_pull(code);
+  }
+  const HandlerEntry& entry = it->second;
+  return lack == Role::Lack::kAccounts
+             ? entry.needs != Needs::kNothing
+             : entry.on_replica == OnReplica::kServe &&
+                   (entry.needs == Needs::kSoundLog || entry.run == Run::kLookup);
 }
 
 std::size_t request_bytes(const proto::CommandView& command) noexcept {
@@ -317,18 +332,13 @@ void Router::arm_mark(IoState& io) {
   });
 }
 
-bool Router::needs_current_accounts(std::int32_t code) const {
-  const auto it = handlers_.find(code);
-  return it == handlers_.end() || it->second.needs == Needs::kCurrentAccounts;
-}
-
 void Router::one(IoState& io, const Request& request, bool pulls_served) {
   try {
     if (is_send(request.command.code)) {
       sends_.add(io, request, 0);
-    } else if (s_.role.accounts_outdated() && needs_current_accounts(request.command.code)) {
-      write_reply(
-          request.connection->out(), request.command, noted(s_, request, accounts_outdated()));
+    } else if (const Role::Lack lack = s_.role.lacks();
+               lack != Role::Lack::kNothing && is_held_up(handlers_, request.command.code, lack)) {
+      write_reply(request.connection->out(), request.command, noted(s_, request, lacking(lack)));
     } else if (is_pull(request.command.code) && pulls_served) {
       pulls_.handle(io, request);
     } else if (is_reply(request.command.code)) {

@@ -64,7 +64,6 @@ class Router {
   void arm_mark(IoState& io);
   bool intercepted(const host::InterceptorChain& chain, const Request& request);
   bool awaits_introductions(const Request& request);
-  bool needs_current_accounts(std::int32_t code) const;
   void one(IoState& io, const Request& request, bool pulls_served);
   void other(const Request& request, bool pulls_served);
   void to_worker(const HandlerEntry& entry, const Request& request);

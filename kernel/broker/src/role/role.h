@@ -55,7 +55,9 @@ class Role {
   /// Whether another node may go on without this one; nothing while that is not known. Between
   /// start() and stop().
   virtual std::optional<bool> may_trail() const { return false; }
-  virtual bool accounts_outdated() const noexcept { return false; }
+  /// Why a replica serves less than usual. Who lacks the accounts serves no messages either.
+  enum class Lack : std::uint8_t { kNothing, kAccounts, kSoundLog };
+  virtual Lack lacks() const noexcept { return Lack::kNothing; }
 
   /// On a master: returns when tables and resets of offsets, as they are now, are committed, or else
   /// on this disk and with synchronous replication on the slaves that follow. Thread: one that may block

@@ -1,6 +1,7 @@
 #include "forwarding/forwarding.h"
 
 #include "requests/router.h"
+#include "roles/log_comparison.h"
 
 #include "tenon/base/check.h"
 
@@ -49,12 +50,17 @@ bool Forwarding::ThreadState::offer(const Request& request, bool admitted, const
   if (is_send(code)) {
     forwarder.note_producer(request.connection);
   }
-  return is_for_master(forwarder, request, router) &&
+  // Consumers stay with a replica that only responds with errors.
+  const bool withheld =
+      !admitted && owner.comparison_.withholds() &&
+      (code == proto::RequestCode::kPullMessage || code == proto::RequestCode::kLitePullMessage);
+  return (withheld || is_for_master(forwarder, request, router)) &&
          forwarder.take(request, admitted, !is_send(code) && router.polls(code));
 }
 
-Forwarding::Forwarding(ForwardDeps deps, net::IoPool& pool)
+Forwarding::Forwarding(ForwardDeps deps, net::IoPool& pool, const LogComparison& comparison)
     : deps_(std::move(deps)),
+      comparison_(comparison),
       totals_{Budget(deps_.config.hold_bytes_max)} {
   TENON_CHECK(deps_.log != nullptr && deps_.log->is_replicated(),
               "only a replicated broker has a master");

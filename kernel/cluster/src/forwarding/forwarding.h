@@ -14,11 +14,13 @@
 
 namespace tenon::broker {
 
+class LogComparison;
+
 /// Life cycle: constructor → stop(), before the pool stops. Thread: any, except where a function says
 /// otherwise.
 class Forwarding {
  public:
-  Forwarding(ForwardDeps deps, net::IoPool& pool);
+  Forwarding(ForwardDeps deps, net::IoPool& pool, const LogComparison& comparison);
 
   RequestForwarder& forwarder(const net::IoThread& thread) { return threads_[thread.index()]; }
   /// Thread: that of the connection.
@@ -46,16 +48,19 @@ class Forwarding {
  private:
   struct ThreadState final : RequestForwarder {
     ThreadState(Forwarding& all, net::IoThread& io)
-        : thread(io),
+        : owner(all),
+          thread(io),
           forwarder(all.deps_, all.totals_, io) {}
     bool offer(const Request& request, bool admitted, const Router& router) override;
     void flush(const net::Connection& connection) override { forwarder.flush(connection); }
 
+    const Forwarding& owner;
     net::IoThread& thread;
     Forwarder forwarder;
   };
 
   const ForwardDeps deps_;
+  const LogComparison& comparison_;
   ForwardTotals totals_;
   std::deque<ThreadState> threads_{};
   std::atomic<std::int64_t> led_ms_{0};  ///< when it was last seen as the master; 0: never

@@ -1,5 +1,7 @@
 #include "roles/election.h"
 
+#include "roles/role_file.h"
+
 #include "tenon/base/check.h"
 #include "tenon/base/log.h"
 
@@ -39,9 +41,13 @@ void Election::step() {
     RoleChange deposed = before;
     deposed.master = false;
     deposed.master_address.clear();
+    node_.comparison().distrust();
     node_.set_current(deposed);
     node_.announce();
     node_.close_as_master();
+  }
+  if (next && (next->master || !next->master_address.empty())) {
+    forget_role(d_.config.store_root);
   }
   // What the last leader told comes before our own term.
   if (const auto progress = node_.replication().take_progress(); progress && !node_.serving()) {

@@ -116,8 +116,20 @@ Result<> Failover::start() {
   }
   if (promoted || d_.offset_check.crashed()) {
     d_.offset_check.expect_lost_tail();
+    if (!stored_.replicas.empty()) {
+      node_.replicas().doubt_at_first();
+    }
   }
   return become_master();
+}
+
+/// A plug-in that knows the master may acknowledge at once, so the logs are compared first.
+Result<> Failover::tell_plugin(RoleChange role) {
+  if (!node_.comparison().answered()) {
+    role.master_address.clear();
+    role.ha_address.clear();
+  }
+  return std::exchange(given_, role) == role ? ok() : node_.replication().set_role(role);
 }
 
 /// Slaves copy the master's tables, so a master must not start with less than they have.
@@ -156,6 +168,7 @@ Result<> Failover::become_master() {
   TENON_CHECK(!node_.elects(), "only the election makes a master where there is one");
   node_.follower().follow({});
   const RoleChange role{.master = true, .epoch = stored_.epoch, .slave_id = stored_.slave_id};
+  given_.reset();
   TENON_TRY(node_.replication().set_role(role));
   if (stored_.id != 0) {
     TENON_TRY(d_.log.catch_up(d_.log.tenure()));
@@ -189,7 +202,7 @@ Result<> Failover::become_slave(std::int64_t id, const MasterInfo& master) {
   stored_.id = id;
   stored_.slave_id = id;
   auto saved = save();
-  TENON_TRY(node_.replication().set_role(role));
+  TENON_TRY(tell_plugin(role));
   log_info("broker", "role changed role=slave id={} epoch={}", id, role.epoch);
   announce();
   return saved;
@@ -217,6 +230,8 @@ Result<> Failover::step_down_for(const MasterInfo& successor) {
       stored_.epoch,
       successor.address.empty() ? "unknown" : successor.address);
   metadata_.accounts().distrust();
+  node_.replication().close_gate(stored_.epoch, TENON_NOT_LEADER);
+  node_.comparison().distrust();
   stored_.epoch = std::max(stored_.epoch, successor.epoch);
   told_epoch_ = stored_.epoch;
   return become_slave(successor.free_id > 0 ? successor.free_id : free_slave_id(), successor);
@@ -315,8 +330,8 @@ void Failover::step() {
         node_.follower().follow({});  // before a byte of the other master arrives
       }
       node_.set_current(role);
-      done = node_.replication().set_role(role);
     }
+    done = tell_plugin(role);
     // Positions in the master's metadata mean nothing for a log that has diverged from its log.
     node_.follower().follow(
         streams ? Follower::Target{role.master_address, node_.address(), role.slave_id, role.epoch}
@@ -409,8 +424,9 @@ Result<> Failover::check_promotion(std::uint64_t& epoch, bool& whole, bool force
   }
   const auto master = master_of(node_.replication());
   const std::uint64_t end = d_.log.log_bounds().end;
-  if (master && master->state == TENON_PEER_DIVERGED) {
-    return promotion_refused("this log has diverged from the master's");
+  node_.compare_logs();
+  if (const std::string why = node_.comparison().doubt(); !why.empty()) {
+    return promotion_refused(why);
   }
   if (!old && (!master || master->last_seen_ms == 0)) {
     return promotion_refused(

@@ -25,7 +25,7 @@ class Failover {
         metadata_(node.metadata()) {}
 
   Result<> start();  ///< within the sequence of the start
-  void step();       ///< Thread: the role's
+  void step();       ///< takes the sequence
 
   /// @param id  the slave's id afterwards; 0: the one it had before, or a free one
   Result<> demote(std::int64_t id, bool force);
@@ -57,6 +57,7 @@ class Failover {
   Result<> become_slave(std::int64_t id, const MasterInfo& master);
   Result<> step_down_for(const MasterInfo& successor);
   Result<> check_promotion(std::uint64_t& epoch, bool& whole, bool force);
+  Result<> tell_plugin(RoleChange role);
   bool drain();
   std::int64_t free_slave_id() const;
   std::optional<MasterInfo> find_successor(std::chrono::milliseconds silent_for);
@@ -67,8 +68,9 @@ class Failover {
   Metadata& metadata_;
   // Within a sequence.
   StoredRole stored_{};
-  StoredRole saved_{};            ///< what the file has
-  std::uint64_t told_epoch_ = 0;  ///< what a slave tells the name servers
+  StoredRole saved_{};                 ///< what the file has
+  std::optional<RoleChange> given_{};  ///< what the plug-in has
+  std::uint64_t told_epoch_ = 0;       ///< what a slave tells the name servers
   Steady::time_point next_watch_{};
 
   mutable std::mutex mutex_;

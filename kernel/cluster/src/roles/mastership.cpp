@@ -4,13 +4,38 @@
 
 #include "tenon/base/check.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace tenon::broker {
 
 Result<> Mastership::bind(host::PluginRegistry& registry, const PluginSlot& slot) {
   TENON_TRY(replication_, Replication::open(d_, metadata_, registry, slot, [this] { wake(); }));
+  comparison_->load();
+  replicas_ = std::make_unique<ComparedReplicas>(d_, *replication_, *comparison_);
+  replication_->correct_peers([this](std::vector<PeerState>& peers) {
+    if (const auto master = std::ranges::find_if(peers, &PeerState::is_master);
+        master != peers.end()) {
+      comparison_->correct(*master);
+    } else {
+      replicas_->correct(peers);
+    }
+  });
   return ok();
+}
+
+void Mastership::compare_logs() {
+  if (current().master) {
+    replicas_->step();
+    return;
+  }
+  const std::vector<PeerState> peers = replication_->reported_peers();
+  const auto master = std::ranges::find_if(peers, &PeerState::is_master);
+  comparison_->step(master == peers.end() ? 0 : master->state);
+}
+
+std::string Mastership::ha_address() const {
+  return address_.substr(0, address_.rfind(':') + 1) + std::to_string(replication_->port());
 }
 
 RoleChange Mastership::current() const {
@@ -19,6 +44,9 @@ RoleChange Mastership::current() const {
 }
 
 void Mastership::set_current(const RoleChange& role) {
+  if (!role.master) {
+    comparison_->follow(role);
+  }
   const std::scoped_lock lock(mutex_);
   current_ = role;
 }
@@ -63,6 +91,7 @@ Result<> Mastership::open_as_master(Tenure tenure, std::uint64_t epoch) {
   if (metadata_.ordered()) {
     metadata_.propose_initial_state();
   }
+  comparison_->lead();
   return d_.log.open_gate(Gate::kOpen, tenure) ? ok() : Result<>(overtaken);
 }
 
@@ -124,6 +153,7 @@ Result<> Mastership::start(Registrar& registrar, PeerClient& rpc, std::string ad
     const std::scoped_lock lock(mutex_);
     follower_ = std::move(follower);
   }
+  comparison_->start(rpc, address_);
   return replication_->activate(rpc, address_);
 }
 
@@ -134,6 +164,7 @@ void Mastership::stop_serving() {
 }
 
 void Mastership::stop() {
+  comparison_->stop();
   stop_serving();
   if (replication_ != nullptr) {  // else bind() has failed
     replication_->close_gate(0, TENON_CLOSED);

@@ -3,6 +3,8 @@
 #pragma once
 
 #include "role/registrar.h"
+#include "roles/compared_replicas.h"
+#include "roles/log_comparison.h"
 #include "roles/replication.h"
 #include "state/follower.h"
 
@@ -22,13 +24,16 @@ class Mastership {
  public:
   Mastership(RoleDeps deps, Metadata& metadata)
       : d_(deps),
-        metadata_(metadata) {}
+        metadata_(metadata),
+        comparison_(std::make_unique<LogComparison>(deps, [this] { wake(); })) {}
 
   Result<> bind(host::PluginRegistry& registry, const PluginSlot& slot);
   const RoleDeps& deps() const noexcept { return d_; }
   Metadata& metadata() const noexcept { return metadata_; }
   bool elects() const noexcept { return replication_->has(TENON_REPLICATION_ELECTS); }
   Replication& replication() const noexcept { return *replication_; }
+  LogComparison& comparison() const noexcept { return *comparison_; }
+  ComparedReplicas& replicas() const noexcept { return *replicas_; }
 
   // Thread: any.
   RoleChange current() const;
@@ -41,10 +46,12 @@ class Mastership {
   PeerClient& rpc() const noexcept { return *rpc_; }
   Follower& follower() const noexcept { return *follower_; }
   const std::string& address() const noexcept { return address_; }
+  std::string ha_address() const;
 
   /// Held through a change of role, and for all the functions from here to stop().
   std::unique_lock<std::mutex> begin_sequence() { return std::unique_lock(sequence_mutex_); }
   Result<> start(Registrar& registrar, PeerClient& rpc, std::string address);
+  void compare_logs();  ///< at each step of the role
   void set_current(const RoleChange& role);
   /// Tells the name servers. @param followed_epoch  what a slave that nobody elected tells
   void announce(std::uint64_t followed_epoch = 0);
@@ -77,7 +84,9 @@ class Mastership {
   bool stopping_ = false;
   RoleChange current_{};
 
+  std::unique_ptr<LogComparison> comparison_;
   std::unique_ptr<Replication> replication_{};
+  std::unique_ptr<ComparedReplicas> replicas_{};
   std::unique_ptr<Follower> follower_{};
 };
 

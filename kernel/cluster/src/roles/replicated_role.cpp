@@ -5,6 +5,7 @@
 #include "roles/member_differences.h"
 #include "roles/member_findings.h"
 #include "roles/routed_members.h"
+#include "roles/safety_findings.h"
 
 #include "tenon/base/worker_pool.h"
 #include "tenon/proto/json.h"
@@ -35,7 +36,7 @@ Result<> ReplicatedRole::bind(host::PluginRegistry& registry,
 }
 
 Result<> ReplicatedRole::start(Registrar& registrar, PeerClient& rpc, std::string address) {
-  const auto sequence = node_.begin_sequence();
+  auto sequence = node_.begin_sequence();
   guard_.review_needs();
   status_.use(registrar);
   TENON_TRY(node_.start(registrar, rpc, std::move(address)));
@@ -46,6 +47,9 @@ Result<> ReplicatedRole::start(Registrar& registrar, PeerClient& rpc, std::strin
     TENON_TRY(failover_.start());
   }
   thread_ = start_thread("role", [this] { run(); });
+  node_.deps().findings.add(safety_findings(node_, rivals_));
+  sequence.unlock();
+  node_.comparison().await_start();
   return ok();
 }
 
@@ -56,6 +60,7 @@ void ReplicatedRole::run() {
     } else {
       failover_.step();
     }
+    node_.compare_logs();
     status_.sample_end();
     guard_.step();
   } while (node_.sleep(kRoleTick));
@@ -191,6 +196,15 @@ Result<proto::KvTable> ReplicatedRole::command(std::string_view verb, const prot
   }
   if (verb == "init" && node_.elects()) {
     TENON_TRY(refuse_beside_another_group());
+  }
+  if (verb == "truncate" && !node_.elects()) {
+    node_.comparison().waive_answer();
+    failover_.step();  // the plug-in needs the master's address
+    proto::KvTable with_offset = args;
+    if (const auto differs_at = node_.comparison().known().differs_at) {
+      with_offset["offset"] = std::to_string(*differs_at);
+    }
+    return node_.replication().command(verb, with_offset);
   }
   if (verb != "sync-metadata") {
     guard_.review_needs();

@@ -8,6 +8,7 @@
 #include "roles/group_guard.h"
 #include "roles/mastership.h"
 #include "roles/replicated_status.h"
+#include "roles/rival_masters.h"
 
 #include <string>
 #include <string_view>
@@ -37,8 +38,10 @@ class ReplicatedRole final : public Role {
   Deletions& deletions() noexcept override { return metadata_; }
   std::string master_address() const override { return node_.master_address(); }
   std::optional<bool> may_trail() const override;
-  bool accounts_outdated() const noexcept override {
-    return node_.metadata().accounts().outdated();
+  Lack lacks() const noexcept override {
+    return node_.metadata().accounts().outdated() ? Lack::kAccounts
+           : node_.comparison().withholds()       ? Lack::kSoundLog
+                                                  : Lack::kNothing;
   }
   Result<> await_tables(Tenure tenure) override;
   bool commits_changes() const noexcept override { return metadata_.ordered(); }
@@ -56,6 +59,8 @@ class ReplicatedRole final : public Role {
   Failover& failover() noexcept { return failover_; }
   AccountSharing& accounts() noexcept { return accounts_; }
   GroupGuard& guard() noexcept { return guard_; }
+  const Mastership& node() const noexcept { return node_; }
+  RivalMasters& rivals() noexcept { return rivals_; }
 
   Result<proto::KvTable> command(std::string_view verb, const proto::KvTable& args);
   /// Of a replica: whether an offset that it lacks is one that the group lacks, as far as it can
@@ -73,6 +78,7 @@ class ReplicatedRole final : public Role {
   Election election_{node_};
   Failover failover_{node_};
   GroupGuard guard_{node_};
+  RivalMasters rivals_{node_};
   AccountSharing accounts_{node_, election_, guard_};
   ReplicatedStatus status_{node_, guard_, failover_};
   bool resigned_ = false;  ///< of the thread that stops the broker

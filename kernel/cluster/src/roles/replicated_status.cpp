@@ -79,9 +79,7 @@ void ReplicatedStatus::write_members(proto::JsonWriter& w, const Summary& role) 
   write_shared_settings(node_, w);
   const std::optional<Follower::State> following = node_.following();
   if (following) {
-    w.member("ha_address",
-             node_.address().substr(0, node_.address().rfind(':') + 1) +
-                 std::to_string(node_.replication().port()));
+    w.member("ha_address", node_.ha_address());
     if (!role.master && !metadata_.ordered()) {
       w.member("metadata_age_ms",
                following->synced_ms == 0 ? -1 : steady_ms(d_.clock) - following->synced_ms);
@@ -110,6 +108,9 @@ void ReplicatedStatus::write_details(proto::JsonWriter& details) const {
     for (const auto& [key, value] : node_.replication().status()) {
       details.member(key, value);
     }
+  }
+  if (const std::string why = node_.comparison().doubt(); !why.empty()) {
+    details.member("not_served", why);
   }
   if (metadata_.lacks_state()) {
     details.member("offsets", "beside the log, until the leader has sent the group's state");
@@ -152,6 +153,9 @@ Result<> ReplicatedStatus::serves() const {
     return Error{Errc::kNotReady,
                  "this replica is not in sync with its master: " +
                      std::string(peer_state_name(master->state))};
+  }
+  if (const std::string why = node_.comparison().doubt(); !why.empty()) {
+    return Error{Errc::kNotReady, why};
   }
   if (metadata_.accounts().outdated()) {
     return Error{Errc::kNotReady, "this replica waits for the accounts of its master"};

@@ -1,5 +1,6 @@
 #include "roles/replication.h"
 
+#include "tenon/abi/findings.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/broker/check.h"
@@ -48,6 +49,10 @@ Result<std::unique_ptr<Replication>> Replication::open(RoleDeps deps,
   TENON_TRY(self->instance_->init());
   TENON_TRY(self->table_, self->instance_->interface<tenon_replication>(TENON_REPLICATION_IID));
   const host::Interface<tenon_replication>& table = self->table_;
+  if (std::ranges::count(self->instance_->plugin().interfaces, TENON_FINDINGS_IID) > 0) {
+    const auto findings = self->instance_->interface<tenon_findings>(TENON_FINDINGS_IID);
+    self->guards_ports_ = findings && (findings.value()->caps & TENON_FINDINGS_GUARDS_PORTS) != 0;
+  }
   Proposals::Propose propose;
   const bool keeps_state = self->has(TENON_REPLICATION_KEEPS_STATE);
   if (self->has(TENON_REPLICATION_METADATA)) {
@@ -124,7 +129,42 @@ Result<> Replication::set_role(const RoleChange& role) {
                     : ok();
 }
 
+void Replication::progress(const tenon_progress& p) noexcept {
+  if (has(TENON_REPLICATION_COMMITS)) {
+    d_.log.replication_progress(p);
+  } else if ((p.changed & TENON_CHANGED_REPLICATED) != 0 &&
+             p.replicated <= d_.log.log_bounds().end) {  // else it is of a longer log
+    const std::scoped_lock lock(acks_mutex_);
+    claimed_ = p.replicated;
+    claim_in_doubt_ = doubt_ == Doubt::kForGood;
+    publish_replicated();
+  }
+}
+
+void Replication::doubt_acknowledgements(Doubt doubt, std::uint64_t compared_to) {
+  const std::scoped_lock lock(acks_mutex_);
+  doubt_ = doubt;
+  compared_to_ = compared_to;
+  claim_in_doubt_ = claim_in_doubt_ || doubt == Doubt::kForGood;
+  publish_replicated();
+}
+
+void Replication::publish_replicated() {
+  tenon_progress p{};
+  p.size = sizeof p;
+  p.changed = TENON_CHANGED_REPLICATED;
+  p.replicated =
+      claim_in_doubt_ || doubt_ != Doubt::kNone ? std::min(claimed_, compared_to_) : claimed_;
+  d_.log.replication_progress(p);
+}
+
 std::vector<PeerState> Replication::peers() const {
+  std::vector<PeerState> all = reported_peers();
+  correct_(all);
+  return all;
+}
+
+std::vector<PeerState> Replication::reported_peers() const {
   tenon_peer blank{};
   blank.size = sizeof blank;
   std::vector<tenon_peer> raw(kPeersMax, blank);
@@ -189,6 +229,11 @@ std::optional<std::string> Replication::take_progress() {
 
 tenon_status Replication::close_gate(std::uint64_t, tenon_status) noexcept {
   d_.log.close_gate();
+  {
+    const std::scoped_lock lock(acks_mutex_);
+    claimed_ = 0;
+    publish_replicated();
+  }
   metadata_.proposals().gate_closed(d_.log.tenure());
   wake_();
   return TENON_OK;

@@ -70,7 +70,19 @@ class Replication final : public host::ReplicationEvents, public host::Completio
   bool has(std::uint32_t caps) const noexcept { return (table_->caps & caps) != 0; }
   std::uint16_t port() const noexcept { return port_.load(); }
   Result<> set_role(const RoleChange& role);
+  /// What the plug-in says of its peers, and the same with what the kernel knows better.
+  std::vector<PeerState> reported_peers() const;
   std::vector<PeerState> peers() const;
+  using Correction = std::function<void(std::vector<PeerState>&)>;
+  void correct_peers(Correction correct) { correct_ = std::move(correct); }  ///< before activate()
+  bool can_replicate() const { return table_->ready(table_.self, d_.log.log_bounds().end) >= 0; }
+  bool guards_ports() const noexcept { return guards_ports_; }
+
+  /// kForGood: what the plug-in publishes until the doubt ends is not believed afterwards either.
+  enum class Doubt : std::uint8_t { kNone, kForNow, kForGood };
+  /// What is in doubt counts as replicated only up to `compared_to`.
+  void doubt_acknowledgements(Doubt doubt, std::uint64_t compared_to);
+
   std::vector<std::pair<std::string, std::string>> status() const { return instance_->status(); }
   Result<proto::KvTable> command(std::string_view verb, const proto::KvTable& args);
   [[nodiscard]] bool push_progress(std::string_view progress);
@@ -80,7 +92,7 @@ class Replication final : public host::ReplicationEvents, public host::Completio
   std::optional<std::string> take_progress();
 
   // host::ReplicationEvents
-  void progress(const tenon_progress& p) noexcept override { d_.log.replication_progress(p); }
+  void progress(const tenon_progress& p) noexcept override;
   tenon_status close_gate(std::uint64_t epoch, tenon_status why) noexcept override;
   tenon_status role_changed(const tenon_role& role) noexcept override;
   tenon_status metadata_in(std::uint32_t kind, std::span<const std::byte> body) noexcept override;
@@ -106,14 +118,24 @@ class Replication final : public host::ReplicationEvents, public host::Completio
         metadata_(metadata),
         wake_(std::move(wake)) {}
 
+  void publish_replicated();  ///< with acks_mutex_
+
   RoleDeps d_;
   Metadata& metadata_;
   std::function<void()> wake_;
   PeerClient* rpc_ = nullptr;
   std::string address_{};
   bool access_control_ = false;
+  bool guards_ports_ = false;
+  Correction correct_{};
   std::atomic<std::uint16_t> port_{0};
   std::atomic<bool> registered_{false};
+
+  std::mutex acks_mutex_;
+  std::uint64_t claimed_ = 0;  ///< the plug-in's last watermark
+  bool claim_in_doubt_ = false;
+  Doubt doubt_ = Doubt::kNone;
+  std::uint64_t compared_to_ = 0;
 
   std::mutex mutex_;
   std::optional<RoleChange> role_{};

@@ -1,6 +1,7 @@
 #include "roles/role_file.h"
 
 #include "tenon/base/json_file.h"
+#include "tenon/base/log.h"
 #include "tenon/proto/json.h"
 
 namespace tenon::broker {
@@ -89,6 +90,17 @@ Result<> save_role(const std::filesystem::path& store_root, const StoredRole& ro
     }
   }
   return saved;
+}
+
+void forget_role(const std::filesystem::path& store_root) {
+  for (const char* suffix : {".bak", ""}) {  // the backup first, or it would take the file's place
+    const std::string path = role_path(store_root).string() + suffix;
+    if (std::error_code ignored; std::filesystem::exists(path, ignored)) {
+      if (const auto removed = remove_file(path); removed.has_error()) {
+        log_error("broker", "an outdated role stays reason=\"{}\"", removed.error().detail);
+      }
+    }
+  }
 }
 
 }  // namespace tenon::broker

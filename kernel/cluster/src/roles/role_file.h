@@ -30,5 +30,7 @@ Result<StoredRole> load_role(const std::filesystem::path& store_root,
                              std::int64_t configured_id,
                              bool* promoted = nullptr);
 Result<> save_role(const std::filesystem::path& store_root, const StoredRole& role);
+/// Once an election has decided, the stored role must not come back into force. Logs a failure.
+void forget_role(const std::filesystem::path& store_root);
 
 }  // namespace tenon::broker

@@ -259,6 +259,21 @@ Result<Reply> leave_deletion_to_java(const MemberDeps& s,
   return serve(request);
 }
 
+Result<Reply> compare_or_read_log(const MemberDeps& s,
+                                  const Request& request,
+                                  const Handler& read) {
+  const proto::CommandView& c = request.command;
+  if (!c.field("compare") && !c.field("rival")) {
+    return read(request);
+  }
+  TENON_TRY(need_same_group(s, c));
+  if (const auto rival = c.field("rival")) {
+    s.role.rivals().note(*rival);
+    return Reply();
+  }
+  return s.role.node().replicas().respond(c);
+}
+
 Reply offsets_unknown() {
   return Reply::error(proto::ResponseCode::kServiceNotAvailable,
                       "this broker does not know the offset: it is no member of its group, or has "
@@ -324,6 +339,7 @@ void add_member_handlers(Handlers& table, const MemberDeps& s) {
       Run::kAdmin, handler(s, replication_command), OnReplica::kServe, Needs::kNothing};
   table[RequestCode::kGetReplicaState] = {
       Run::kQuery, handler(s, poll_replica_state), OnReplica::kServe, Needs::kNothing};
+  wrap_handlers(table, s, compare_or_read_log, {RequestCode::kReadLogRange});
   wrap_broker_handlers(table, s);
 }
 

@@ -1,7 +1,9 @@
 #include "replicator.h"
 
 #include <algorithm>
+#include <charconv>
 #include <cstring>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -59,7 +61,13 @@ void Replicator::activate() {
   master_.open({listen_host, port_});
   if ((!tls_ || lists_everybody(options_.plain_peers)) &&
       (options_.allowed_slaves.empty() || lists_everybody(options_.allowed_slaves))) {
-    replication::warn_of_open_port(host_, listen_host, "HA", kHaPortRemedy);
+    port_is_open_ = replication::warn_of_open_port(host_, listen_host, "HA", kHaPortRemedy);
+  }
+}
+
+void Replicator::list_findings(const plugin::FindingSink& out) const {
+  if (port_is_open_ && access_control_.present) {
+    replication::report_open_port(out, "HA", kHaPortRemedy);
   }
 }
 
@@ -150,7 +158,7 @@ void Replicator::status(const tenon_sink& out) const {
 }
 
 tenon_status Replicator::command(
-    tenon_str verb, const tenon_kv*, std::size_t, const tenon_sink* out, tenon_error* err) {
+    tenon_str verb, const tenon_kv* args, std::size_t n, const tenon_sink* out, tenon_error* err) {
   if (plugin::text(verb) != "truncate") {
     return plugin::fail(err, TENON_UNSUPPORTED, "master/slave replication knows only truncate");
   }
@@ -158,7 +166,13 @@ tenon_status Replicator::command(
   if (role_.load() != TENON_ROLE_REPLICA) {
     return plugin::fail(err, TENON_CONFLICT, "only a slave's log can be truncated");
   }
-  const TruncatedTail cut = slave_.truncate();
+  std::uint64_t differs_at = TENON_NO_LIMIT;
+  for (const tenon_kv& arg : std::span(args, n)) {
+    if (plugin::text(arg.key) == "offset") {
+      std::from_chars(arg.value.ptr, arg.value.ptr + arg.value.len, differs_at);
+    }
+  }
+  const TruncatedTail cut = slave_.truncate(differs_at);
   put_pair(*out, "offset", std::to_string(cut.range.begin));
   put_pair(*out, "bytes", std::to_string(cut.range.size()));
   put_pair(*out, "file", cut.file.string());

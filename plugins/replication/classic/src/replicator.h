@@ -9,6 +9,7 @@
 #include "slave.h"
 
 #include "tenon/plugin.hpp"
+#include "tenon/plugin/findings.hpp"
 
 #include <atomic>
 #include <cstddef>
@@ -20,7 +21,8 @@ namespace tenon::classic {
 
 class Replicator {
  public:
-  using Interfaces = plugin::Offers<plugin::Replication>;
+  using Interfaces = plugin::Offers<plugin::Replication, plugin::Findings>;
+  static constexpr std::uint32_t kFindingsCaps = TENON_FINDINGS_GUARDS_PORTS;
   static constexpr const auto& kKeys = Options::kKeys;
 
   explicit Replicator(plugin::Host& host);
@@ -28,6 +30,7 @@ class Replicator {
   void activate();
   void deactivate();
   void status(const tenon_sink& out) const;
+  void list_findings(const plugin::FindingSink& out) const;
 
   tenon_status bind(const tenon_storage* log, void* log_self, tenon_error* err);
   tenon_status recovered(const tenon_recover_result* result, tenon_error* err);
@@ -36,7 +39,7 @@ class Replicator {
   tenon_status ready(std::uint64_t end) const noexcept;
   tenon_status peers(tenon_peer* out, std::size_t stride, std::size_t cap, std::size_t* n) const;
   tenon_status describe(tenon_replication_info* out) const noexcept;
-  /// One verb, "truncate"; its results are offset, bytes and file.
+  /// One verb, "truncate", perhaps with the offset of a difference; its results are offset, bytes and file.
   tenon_status command(
       tenon_str verb, const tenon_kv* args, std::size_t n, const tenon_sink* out, tenon_error* err);
 
@@ -51,6 +54,7 @@ class Replicator {
   Master master_;
   Slave slave_;
   std::uint16_t port_ = 0;
+  bool port_is_open_ = false;
   std::mutex change_mutex_;             ///< one change of role, or one command, at a time
   std::atomic<std::uint32_t> role_{0};  ///< TENON_ROLE_...; 0 until the host has said
 };

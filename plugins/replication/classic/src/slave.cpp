@@ -303,7 +303,7 @@ TruncatedTail Slave::cut(const RemoteLog& remote, Range theirs) {
   return done;
 }
 
-TruncatedTail Slave::truncate() {
+TruncatedTail Slave::truncate(std::uint64_t differs_at) {
   pause();
   TruncatedTail done;
   try {
@@ -315,10 +315,11 @@ TruncatedTail Slave::truncate() {
     if (!ours.empty() && ours.end < theirs.begin) {
       throw plugin::Failure(TENON_CONFLICT, "no cut can help: " + expired_text(ours, theirs));
     }
-    if (ours.empty() || !find_divergence(log_, remote, theirs, std::nullopt)) {
+    if (ours.empty() ||
+        (differs_at >= ours.end && !find_divergence(log_, remote, theirs, std::nullopt))) {
       throw plugin::Failure(TENON_CONFLICT, "this log has not diverged from the master's");
     }
-    done = cut(remote, theirs);
+    done = cut(remote, {theirs.begin, std::clamp(differs_at, theirs.begin, theirs.end)});
   } catch (...) {
     start();
     throw;

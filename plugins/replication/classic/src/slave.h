@@ -37,7 +37,8 @@ class Slave {
   /// On return nothing is appended any more, and the master is forgotten.
   void stop() noexcept;
   /// Cuts a diverged tail and goes on.
-  TruncatedTail truncate();
+  /// @param differs_at  where the broker has found a difference, which equal tails would hide
+  TruncatedTail truncate(std::uint64_t differs_at);
 
   /// The master, as it was last seen.
   Peer peer() const;

@@ -43,14 +43,14 @@ MutualTls mutual_tls_of(const tenon_node_info& node) {
 
 }  // namespace
 
-void warn_of_open_port(const plugin::Host& host,
+bool warn_of_open_port(const plugin::Host& host,
                        const std::string& listen_host,
                        std::string_view port,
                        std::string_view remedy) {
   const Result<std::string> ip = resolve_host(listen_host);
   if (ip.has_value() && (ip.value().starts_with("127.") || ip.value() == "::1" ||
                          ip.value().starts_with("::ffff:127."))) {
-    return;
+    return false;
   }
   host.warn(
       fmt::format("open port: anybody who reaches the {} port can read all messages, whatever "
@@ -59,6 +59,18 @@ void warn_of_open_port(const plugin::Host& host,
                   port,
                   remedy),
       {{"door", ascii_lower(port)}, {"listen_host", listen_host}});
+  return true;
+}
+
+void report_open_port(const plugin::FindingSink& out,
+                      std::string_view port,
+                      std::string_view remedy) {
+  out.warning("replication_port_open",
+              fmt::format("access control is on, but anybody who reaches the {} port can read all "
+                          "messages",
+                          port),
+              fmt::format("in [replication.options] set {}", remedy),
+              "security.md#between-servers");
 }
 
 PortSecurity PortSecurity::read(const plugin::Config& config) {

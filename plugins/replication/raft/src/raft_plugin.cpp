@@ -121,7 +121,8 @@ void RaftPlugin::activate() {
                      options_.security.apply(broker, "Raft", kRaftPortRemedy),
                      access_control_.required);
   if (!options_.security.mutual_tls) {
-    replication::warn_of_open_port(host_, options_.listen->host, "Raft", kRaftPortRemedy);
+    port_is_open_ =
+        replication::warn_of_open_port(host_, options_.listen->host, "Raft", kRaftPortRemedy);
   }
   driver_->set_broker_address(std::string(plugin::text(broker.address)));
   try {
@@ -281,6 +282,12 @@ std::shared_ptr<const View> RaftPlugin::view() {
 
 void RaftPlugin::status(const tenon_sink& out) {
   put_pairs(out, view()->details);
+}
+
+void RaftPlugin::list_findings(const plugin::FindingSink& out) const {
+  if (port_is_open_ && access_control_.present) {
+    replication::report_open_port(out, "Raft", kRaftPortRemedy);
+  }
 }
 
 tenon_status RaftPlugin::set_role(const tenon_role* role, tenon_error* err) {

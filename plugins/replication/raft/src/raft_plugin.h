@@ -11,6 +11,7 @@
 #include "worker_threads.h"
 
 #include "tenon/plugin.hpp"
+#include "tenon/plugin/findings.hpp"
 
 #include <atomic>
 #include <functional>
@@ -70,7 +71,8 @@ class RaftPlugin {
                   "Sends are rejected as busy while more than this waits for a majority"),
       replication::PortSecurity::kMutualTlsKey,
       replication::PortSecurity::kAllowUnprotectedKey};
-  using Interfaces = plugin::Offers<plugin::Replication>;
+  using Interfaces = plugin::Offers<plugin::Replication, plugin::Findings>;
+  static constexpr std::uint32_t kFindingsCaps = TENON_FINDINGS_GUARDS_PORTS;
   static constexpr std::uint32_t kReplicationCaps =
       TENON_REPLICATION_ACKS | TENON_REPLICATION_COMMITS | TENON_REPLICATION_ELECTS |
       TENON_REPLICATION_MEMBERSHIP | TENON_REPLICATION_METADATA | TENON_REPLICATION_KEEPS_STATE;
@@ -81,6 +83,7 @@ class RaftPlugin {
   tenon_status quiesce(tenon_token token);
   void deactivate();
   void status(const tenon_sink& out);
+  void list_findings(const plugin::FindingSink& out) const;
 
   tenon_status bind(const tenon_storage* log, void* log_self, tenon_error* err);
   tenon_status recovered(const tenon_recover_result* result, tenon_error* err);
@@ -121,6 +124,7 @@ class RaftPlugin {
   std::vector<std::uint64_t> threads_;
   std::atomic<bool> active_ = false, woken_ = false;
   bool ended_ = false;
+  bool port_is_open_ = false;
   std::set<std::string> logged_waits_;  ///< contact with a peer may come and go many times
   /// Appends are taken below so many uncommitted bytes; 0 while the group lacks room.
   std::atomic<std::uint64_t> uncommitted_limit_ = 0;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "tenon/abi/replication.h"
+#include "tenon/plugin/findings.hpp"
 #include "tenon/plugin/host.hpp"
 #include "tenon/plugin/instance.hpp"
 #include "tenon/tls/context.h"
@@ -32,10 +33,16 @@ struct AccessControl {
 };
 
 /// For a port that lets anybody in: logs a warning unless `listen_host` is loopback.
-void warn_of_open_port(const plugin::Host& host,
+/// @return whether it did
+bool warn_of_open_port(const plugin::Host& host,
                        const std::string& listen_host,
                        std::string_view port,
                        std::string_view remedy);
+
+/// The finding about a port of which warn_of_open_port() has warned, under access control.
+void report_open_port(const plugin::FindingSink& out,
+                      std::string_view port,
+                      std::string_view remedy);
 
 struct PortSecurity {
   static constexpr tenon_config_key kMutualTlsKey =

@@ -1,0 +1,131 @@
+#include "roles/compared_replicas.h"
+
+#include "roles/log_sum.h"
+#include "roles/queue_starts.h"
+
+#include "tenon/base/endian.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <tuple>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::size_t kComparedReplicasMax = 64;
+constexpr std::size_t kComparedAddressMaxBytes = 300;
+constexpr std::chrono::seconds kFirstDoubt{2};
+constexpr std::chrono::seconds kToldFresh{3};
+/// For a diverged replica that has fallen silent, while the plug-in has a peer that may be it.
+constexpr std::chrono::seconds kToldRemembered{60};
+
+}  // namespace
+
+Reply ComparedReplicas::respond(const proto::CommandView& c) {
+  const auto number = [&c](std::string_view field) {
+    return static_cast<std::uint64_t>(std::max<std::int64_t>(c.field_long(field).value_or(0), 0));
+  };
+  const Tenure tenure = d_.log.tenure();
+  const std::string tenure_text = fmt::format("{}.{}", born_, tenure);
+  const std::uint64_t end = comparable_end(d_.log);
+  const std::uint64_t from = std::min(number("sumFrom"), end);
+  const LogSum sum = sum_of_log(d_.log, from, std::min(number("sumBytes"), end - from));
+  Reply reply;
+  if (!d_.log.writable() || tenure != d_.log.tenure()) {
+    reply.remark = "this broker is not the master";
+    return reply;
+  }
+  reply.field("tenure", tenure_text).field("logEnd", static_cast<std::int64_t>(end));
+  reply.field("logMin", static_cast<std::int64_t>(d_.log.log_bounds().min_phys));
+  reply.field("bytes", static_cast<std::int64_t>(sum.bytes)).field("crc", std::int64_t{sum.crc});
+  if (const auto forked_at = own_.known().forked_at) {
+    reply.field("forkedAt", static_cast<std::int64_t>(*forked_at));
+  }
+  if (!c.body.empty()) {
+    reply.field("otherQueue",
+                other_queue_start(d_.log, as_text(c.body), number("logMin"), number("dispatched")));
+  }
+
+  const bool differs = c.field_bool("differs").value_or(false);
+  const bool counts = !differs && c.field("tenure") == tenure_text;
+  const auto link = static_cast<std::uint32_t>(number("link"));
+  own_.note_equal_to(counts ? std::min(number("equalTo"), end) : 0);
+  const std::string address(c.field("compare").value_or("").substr(0, kComparedAddressMaxBytes));
+  const std::scoped_lock lock(mutex_);
+  review();
+  if (tenure == tenure_ && (told_.size() < kComparedReplicasMax || told_.contains(address))) {
+    told_[address] = {.at = Steady::now(),
+                      .id = c.field_long("brokerId").value_or(0),
+                      .log_end = number("logEnd"),
+                      .compared_to = counts ? std::min(number("comparedTo"), end) : 0,
+                      .streams = !differs && PeerState{.state = link}.streams(),
+                      .suspect = differs && link != TENON_PEER_DIVERGED};
+  }
+  if (review() && !differs) {
+    reply.field("hurry", "true");
+  }
+  return reply;
+}
+
+void ComparedReplicas::doubt_at_first() {
+  const std::scoped_lock lock(mutex_);
+  doubt_until_ = Steady::now() + kFirstDoubt;
+  review();
+}
+
+void ComparedReplicas::step() {
+  const auto streaming = std::ranges::count_if(replication_.reported_peers(), &PeerState::streams);
+  const std::scoped_lock lock(mutex_);
+  const bool all_known = std::cmp_less_equal(streaming, sound_streams());
+  std::erase_if(told_, [&](const auto& one) {
+    return Steady::now() - one.second.at >
+           (one.second.suspect && !all_known ? kToldRemembered : kToldFresh);
+  });
+  review();
+}
+
+std::size_t ComparedReplicas::sound_streams() const {
+  return static_cast<std::size_t>(
+      std::ranges::count_if(told_, [](const auto& one) { return one.second.streams; }));
+}
+
+bool ComparedReplicas::review() {
+  if (const Tenure now = d_.log.tenure(); std::exchange(tenure_, now) != now) {
+    told_.clear();
+  }
+  using Doubt = Replication::Doubt;
+  Doubt doubt = Steady::now() < doubt_until_ ? Doubt::kForNow : Doubt::kNone;
+  std::uint64_t compared_to = 0;
+  for (const auto& [address, told] : told_) {
+    doubt = told.suspect ? Doubt::kForGood : doubt;
+    compared_to = std::max(compared_to, told.compared_to);
+  }
+  if (d_.log.commits() || !replication_.has(TENON_REPLICATION_WAITS)) {
+    return false;
+  }
+  replication_.doubt_acknowledgements(doubt, compared_to);
+  return doubt != Doubt::kNone;
+}
+
+void ComparedReplicas::correct(std::vector<PeerState>& peers) const {
+  const std::scoped_lock lock(mutex_);
+  for (const auto& one : told_) {
+    const Told& told = one.second;
+    if (!told.suspect ||
+        std::cmp_less_equal(std::ranges::count_if(peers, &PeerState::streams), sound_streams())) {
+      continue;
+    }
+    // Plug-ins name their peers as they like, so this takes the most similar one.
+    const std::string host = one.first.substr(0, one.first.rfind(':') + 1);
+    const auto unlikeness = [&](const PeerState& peer) {
+      return std::tuple(!peer.streams(),
+                        peer.id != std::to_string(told.id),
+                        !peer.address.starts_with(host),
+                        std::max(peer.acked, told.log_end) - std::min(peer.acked, told.log_end));
+    };
+    std::ranges::min_element(peers, {}, unlikeness)->state = TENON_PEER_DIVERGED;
+  }
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,484 @@
+#include "roles/log_comparison.h"
+
+#include "roles/log_sum.h"
+#include "roles/queue_starts.h"
+
+#include "tenon/base/json_file.h"
+#include "tenon/base/log.h"
+#include "tenon/base/worker_pool.h"
+#include "tenon/host/thread_tag.h"
+#include "tenon/proto/json.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <future>
+#include <memory>
+#include <tuple>
+#include <utility>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::chrono::milliseconds kComparisonPeriod{250};
+constexpr std::chrono::milliseconds kComparisonHurried{10};
+constexpr std::chrono::milliseconds kComparisonDenied{5'000};
+constexpr std::chrono::milliseconds kComparisonUnsupported{60'000};
+constexpr std::chrono::milliseconds kComparisonTimeout{5'000};
+constexpr std::chrono::seconds kQueuesPeriod{2};
+constexpr std::chrono::seconds kComparedSavePeriod{10};
+/// Once there is a verdict, comparing takes an eighth of the time at most.
+constexpr int kComparisonRest = 7;
+/// Compared before the verdict. What is older follows in the background.
+constexpr std::uint64_t kRecentBytes = 64u << 20;
+/// Compared again with each master. Records hold their position and their time, so logs that agree
+/// on whole records, and on all before them once, still do.
+constexpr std::uint64_t kOverlapBytes = 16u << 20;
+/// Passed over where one side is damaged: that is for LogRepair.
+constexpr std::uint64_t kDamageStepBytes = 64u << 10;
+
+std::filesystem::path compared_path(const RoleDeps& d) {
+  return d.config.store_root / "config" / "comparedLog.json";
+}
+
+std::uint64_t bytes_before(std::uint64_t phys, std::uint64_t bytes) {
+  return phys - std::min(phys, bytes);
+}
+
+std::optional<std::uint64_t> position_of(std::optional<std::int64_t> value) {
+  return value && *value >= 0 ? std::optional(static_cast<std::uint64_t>(*value)) : std::nullopt;
+}
+
+std::uint64_t number_in(const proto::Command& response, std::string_view field) {
+  return position_of(response.field_long(field)).value_or(0);
+}
+
+}  // namespace
+
+Result<ComparedLog> decode_compared_log(std::string_view json) {
+  TENON_TRY(const auto document, proto::JsonDocument::parse(json));
+  const proto::JsonNode root = document.root();
+  return ComparedLog{position_of(root["equalTo"].integer()).value_or(0),
+                     position_of(root["differsAt"].integer()),
+                     position_of(root["forkedAt"].integer()),
+                     root["deposed"].integer() == 1};
+}
+
+void LogComparison::load() {
+  const auto loaded = load_json_file(compared_path(d_), [this](std::string_view text) -> Result<> {
+    TENON_TRY(saved_, decode_compared_log(text));
+    return ok();
+  });
+  if (loaded.has_error()) {
+    log_warn("broker", "the whole log is compared again reason=\"{}\"", loaded.error().detail);
+  }
+  const std::scoped_lock lock(mutex_);
+  known_ = saved_;
+  starting_ = !d_.log.commits();  // else nothing is visible that another member could lack
+  update();
+}
+
+void LogComparison::save() {
+  const std::scoped_lock saving(save_mutex_);
+  const ComparedLog now = known();
+  ComparedLog as_saved = now;
+  if (now.equal_to >= saved_.equal_to && now.equal_to - saved_.equal_to < kOverlapBytes) {
+    as_saved.equal_to = saved_.equal_to;
+  }
+  if (as_saved == saved_) {
+    return;
+  }
+  std::string text;
+  proto::JsonWriter w(text);
+  w.begin_object().member("equalTo", now.equal_to).member("deposed", now.deposed ? 1 : 0);
+  if (now.differs_at) {
+    w.member("differsAt", *now.differs_at);
+  }
+  if (now.forked_at) {
+    w.member("forkedAt", *now.forked_at);
+  }
+  w.end_object();
+  if (const auto done = save_json_file(compared_path(d_), text); done.has_error()) {
+    log_warn("broker", "what was compared is not saved reason=\"{}\"", done.error().detail);
+  } else {
+    saved_ = now;
+  }
+}
+
+void LogComparison::start(PeerClient& rpc, std::string self) {
+  rpc_ = &rpc;
+  self_ = std::move(self);
+  thread_ = start_thread("compare-log", [this] { run(); });
+}
+
+void LogComparison::await_start() {
+  std::unique_lock lock(mutex_);
+  changed_.wait_for(lock, 2 * kComparisonTimeout, [this] { return !starting_; });
+}
+
+void LogComparison::stop() {
+  if (thread_.joinable()) {
+    std::unique_lock lock(mutex_);
+    stopping_ = true;
+    ++serial_;
+    lock.unlock();
+    changed_.notify_all();
+    thread_.join();
+  }
+}
+
+void LogComparison::update() {
+  const bool now =
+      !leads_ && (starting_ || known_.deposed || known_.differs_at || link_ == TENON_PEER_DIVERGED);
+  if (withholds_.exchange(now) != now && now && on_withheld_) {
+    on_withheld_();
+  }
+  changed_.notify_all();
+}
+
+void LogComparison::follow(const RoleChange& role) {
+  const std::scoped_lock lock(mutex_);
+  leads_ = false;
+  id_ = role.slave_id;
+  if (std::exchange(master_, role.master_address) != master_) {
+    answered_ = false;
+    other_queue_.clear();
+    ++serial_;
+  }
+  update();
+}
+
+void LogComparison::lead() {
+  const tenon_log_bounds log = d_.log.log_bounds();
+  const std::scoped_lock lock(mutex_);
+  if (known_.differs_at &&
+      (known_.forked_at < log.min_phys || known_.forked_at > known_.differs_at)) {
+    known_.forked_at = known_.differs_at;
+  }
+  known_ = {.equal_to = std::min(known_.equal_to, log.frame_end), .forked_at = known_.forked_at};
+  master_.clear();
+  ++serial_;
+  leads_ = true;
+  starting_ = false;
+  link_ = 0;
+  update();
+}
+
+void LogComparison::distrust() {
+  {
+    const std::scoped_lock lock(mutex_);
+    known_.deposed = !d_.log.commits();
+    leads_ = false;
+    update();
+  }
+  save();
+}
+
+void LogComparison::step(std::uint32_t link) {
+  const std::scoped_lock lock(mutex_);
+  const tenon_log_bounds log = d_.log.log_bounds();
+  const auto before = std::tuple(known_, link_, starting_);
+  link_ = link;
+  starting_ = starting_ && !master_.empty();
+  if (known_.differs_at >= log.frame_end || log.min_phys == log.frame_end) {
+    known_.differs_at.reset();  // the plug-in has cut it off
+  }
+  // Without name servers, only the plug-in may know the master.
+  if (master_.empty() && d_.config.namesrv.empty() && PeerState{.state = link}.streams()) {
+    known_.deposed = false;
+    known_.differs_at.reset();
+  }
+  if (before != std::tuple(known_, link_, starting_)) {
+    update();
+  }
+}
+
+void LogComparison::note_equal_to(std::uint64_t phys) {
+  const std::scoped_lock lock(mutex_);
+  known_.equal_to = std::max(known_.equal_to, leads_ ? phys : 0);
+}
+
+bool LogComparison::answered() const {
+  const std::scoped_lock lock(mutex_);
+  return answered_;
+}
+
+void LogComparison::waive_answer() {
+  const std::scoped_lock lock(mutex_);
+  answered_ = true;
+}
+
+ComparedLog LogComparison::known() const {
+  const std::scoped_lock lock(mutex_);
+  return known_;
+}
+
+std::string LogComparison::difference() const {
+  const std::scoped_lock lock(mutex_);
+  if (!leads_ && known_.differs_at) {
+    return fmt::format("this log has diverged from the master's at position {}",
+                       *known_.differs_at);
+  }
+  return !leads_ && link_ == TENON_PEER_DIVERGED ? "this log has diverged from the master's" : "";
+}
+
+std::string LogComparison::other_queue() const {
+  const std::scoped_lock lock(mutex_);
+  return other_queue_;
+}
+
+std::string LogComparison::doubt() const {
+  const std::string why = difference();
+  return why.empty() && withholds() ? "this log has not been compared with the master's yet" : why;
+}
+
+void LogComparison::correct(PeerState& master) const {
+  const std::scoped_lock lock(mutex_);
+  if (known_.differs_at) {
+    master.state = TENON_PEER_DIVERGED;
+  } else if (withholds() && master.streams()) {
+    master.state = TENON_PEER_CONNECTING;
+  }
+}
+
+bool LogComparison::change(const Session& session, const std::function<void()>& apply) {
+  const std::scoped_lock lock(mutex_);
+  if (session.serial == serial_) {
+    apply();
+    update();
+  }
+  return session.serial == serial_;
+}
+
+/// @return false if the session is over
+bool LogComparison::pause(const Session& session, std::chrono::steady_clock::duration time) {
+  std::unique_lock lock(mutex_);
+  return !changed_.wait_for(lock, time, [&] { return session.serial != serial_; });
+}
+
+void LogComparison::run() {
+  const host::ThreadTag worker(TENON_AT_WORKER);
+  Session session;
+  auto next_save = std::chrono::steady_clock::now();
+  for (;;) {
+    {
+      const std::scoped_lock lock(mutex_);
+      if (stopping_) {
+        break;
+      }
+      if (session.serial != serial_) {
+        session = {.master = master_, .serial = serial_};
+      }
+    }
+    const auto rest = session.master.empty() ? kComparedSavePeriod : attempt(session);
+    if (const auto now = std::chrono::steady_clock::now(); now >= next_save) {
+      next_save = now + kComparedSavePeriod;
+      save();
+    }
+    pause(session, rest);
+  }
+  save();
+}
+
+/// @return how long to rest
+std::chrono::milliseconds LogComparison::attempt(Session& session) {
+  const auto began = std::chrono::steady_clock::now();
+  const ComparedLog before = known();
+  const Result<> done = round(session);
+  const auto failed_by = [&](Errc code) { return done.has_error() && done.error().code == code; };
+  const bool unsupported = failed_by(Errc::kUnsupported);
+  bool news = false;
+  change(session, [&] {
+    if (unsupported) {  // the plug-in alone judges
+      known_.deposed = false;
+      known_.differs_at.reset();
+    }
+    // Not for a master that is about to open, nor for one that would believe a deposed master's plug-in.
+    const bool final = done.has_value() || failed_by(Errc::kDenied) ||
+                       !(failed_by(Errc::kNotReady) || known_.deposed);
+    news = final && !std::exchange(answered_, true);
+    starting_ = false;
+  });
+  if (news) {
+    wake_();
+  }
+  if (const ComparedLog now = known();
+      now.differs_at != before.differs_at || now.deposed != before.deposed) {
+    save();
+    if (now.differs_at && !before.differs_at) {
+      log_error("broker",
+                "this log has diverged from the master's, and is not served position={} master={}",
+                *now.differs_at,
+                session.master);
+    }
+  }
+  if (done.has_error()) {
+    return unsupported                ? kComparisonUnsupported
+           : failed_by(Errc::kDenied) ? kComparisonDenied
+                                      : kComparisonPeriod;
+  }
+  if (session.hurry || session.equal_to < session.floor) {
+    const auto took =
+        std::chrono::ceil<std::chrono::milliseconds>(std::chrono::steady_clock::now() - began);
+    return session.hurry ? kComparisonHurried : std::min(took, kComparisonPeriod);
+  }
+  return kComparisonPeriod;
+}
+
+Result<> LogComparison::round(Session& s) {
+  // Ours first: the master had all of that before we had.
+  const std::uint64_t own_min = d_.log.log_bounds().min_phys;
+  const std::uint64_t own_end = comparable_end(d_.log);
+  TENON_TRY(const auto theirs, ask(s, 0, 0));
+  const std::uint64_t their_min = number_in(theirs, "logMin");
+  const std::uint64_t their_end = number_in(theirs, "logEnd");
+  const std::uint64_t low = std::max(own_min, their_min);
+  const std::uint64_t high = std::max(low, std::min(own_end, their_end));
+  const ComparedLog before = known();
+  if (const std::string_view tenure = theirs.field("tenure").value_or(""); tenure != s.tenure) {
+    const std::uint64_t forked_at = position_of(theirs.field_long("forkedAt")).value_or(high);
+    const std::uint64_t differed_at = before.differs_at.value_or(high);
+    s = {.master = s.master, .serial = s.serial, .tenure = std::string(tenure)};
+    s.equal_to = bytes_before(
+        std::min({before.equal_to, high, differed_at, forked_at < low ? high : forked_at}),
+        kOverlapBytes);
+    s.floor = std::max(s.equal_to, bytes_before(std::min(high, differed_at), kRecentBytes));
+    s.cursor = s.floor;
+    s.span = kLogSumMaxBytes;
+  }
+  for (std::uint64_t* phys : {&s.equal_to, &s.floor, &s.cursor}) {
+    *phys = std::clamp(*phys, low, high);
+  }
+
+  Found found;
+  while (!found && s.cursor < high) {
+    TENON_TRY(found, advance(s, s.cursor, high));
+    if (found && s.floor > low && *found < s.floor + kOverlapBytes / 2) {  // it may begin earlier
+      change(s, [&] { known_.differs_at = found; });
+      s.cursor = s.floor = std::max(low, bytes_before(s.floor, kOverlapBytes));
+      s.equal_to = std::min(s.equal_to, s.floor);
+      found.reset();
+    }
+  }
+  if (!found && s.settled && s.equal_to < s.floor) {
+    TENON_TRY(found, advance(s, s.equal_to, s.floor));
+    if (found) {
+      s.cursor = *found;
+      s.floor = low;
+    }
+  }
+  s.equal_to = s.equal_to < s.floor ? s.equal_to : s.cursor;
+  const bool is_empty = own_min >= own_end;
+  if (!found && !is_empty && !d_.log.commits() &&
+      std::min(own_end, comparable_end(d_.log)) > their_end) {
+    found = std::max(own_min, their_end);
+  }
+  if (before.differs_at >= own_min && before.differs_at < std::min(their_min, own_end)) {
+    found = before.differs_at;  // the master has deleted that part, and we still have ours
+  }
+  change(s, [&] {
+    known_.equal_to = s.equal_to;
+    known_.differs_at = found;
+    known_.deposed = known_.deposed && !is_empty && own_end <= their_min;
+  });
+  if (!std::exchange(s.settled, true) || found.has_value() != before.differs_at.has_value()) {
+    TENON_TRY(ask(s, 0, 0));
+    return ok();
+  }
+  return found || std::chrono::steady_clock::now() < s.queues_due ? ok() : compare_queues(s);
+}
+
+/// Stays with the same queues while one of them differs.
+Result<> LogComparison::compare_queues(Session& s) {
+  s.queues_due = std::chrono::steady_clock::now() + kQueuesPeriod;
+  std::size_t next = s.next_queue;
+  TENON_TRY(const auto response, ask(s, 0, 0, queue_starts(d_, next)));
+  const std::string_view other = response.field("otherQueue").value_or("");
+  s.next_queue = other.empty() ? next : s.next_queue;
+  change(s, [&] { other_queue_ = other; });
+  return ok();
+}
+
+/// Compares one range, and moves `phys` behind it if that is equal.
+Result<LogComparison::Found> LogComparison::advance(Session& s,
+                                                    std::uint64_t& phys,
+                                                    std::uint64_t end) {
+  const auto began = std::chrono::steady_clock::now();
+  LogSum own = sum_of_log(d_.log, phys, std::min(s.span, end - phys));
+  TENON_TRY(const auto theirs, ask(s, phys, own.bytes));
+  if (theirs.field("tenure") != s.tenure) {
+    return Error{Errc::kNotReady, "the master has started again"};
+  }
+  const std::uint64_t bytes = number_in(theirs, "bytes");
+  own = bytes < own.bytes ? sum_of_log(d_.log, phys, bytes) : own;
+  if (bytes == 0 || own.bytes != bytes) {
+    phys = std::min(end, phys + kDamageStepBytes);
+  } else if (own.crc == number_in(theirs, "crc")) {
+    phys += bytes;
+    s.span = std::min(2 * s.span, kLogSumMaxBytes);
+  } else if (bytes > 1) {
+    s.span = bytes / 2;
+    return Found();
+  } else if (is_filler(d_.log, phys)) {
+    const std::uint64_t segment = d_.log.info().segment_bytes;
+    phys = std::min(end, phys - phys % segment + segment);
+    s.span = kLogSumMaxBytes;
+  } else {
+    return Found(phys);
+  }
+  if (s.settled && !s.hurry && s.span == kLogSumMaxBytes && !withholds()) {
+    pause(s,
+          kComparisonRest * std::min<std::chrono::steady_clock::duration>(
+                                std::chrono::steady_clock::now() - began, kComparisonPeriod));
+  }
+  return Found();
+}
+
+/// Each request also tells the master what is known so far. The response has the bounds of its log.
+Result<proto::Command> LogComparison::ask(Session& s,
+                                          std::uint64_t phys,
+                                          std::uint64_t bytes,
+                                          std::string queues) {
+  using Code = proto::ResponseCode;
+  const auto number = [](std::uint64_t value) { return static_cast<std::int64_t>(value); };
+  proto::Command request;
+  request.code = proto::RequestCode::kReadLogRange;
+  request.set("brokerName", d_.config.name).set("compare", self_).set("tenure", s.tenure);
+  request.set("sumFrom", number(phys)).set("sumBytes", number(bytes));
+  request.set("equalTo", number(s.equal_to)).set("comparedTo", number(s.cursor));
+  const tenon_log_bounds log = d_.log.log_bounds();
+  request.set("logMin", number(log.min_phys)).set("logEnd", number(log.end));
+  request.set("dispatched", number(log.dispatched));
+  request.body = std::move(queues);
+  {
+    const std::scoped_lock lock(mutex_);
+    request.set("brokerId", id_).set("link", number(link_));
+    request.set("differs", known_.differs_at ? "true" : "false");
+  }
+  auto promise = std::make_shared<std::promise<Result<proto::Command>>>();
+  auto future = promise->get_future();
+  rpc_->call(s.master, std::move(request), kComparisonTimeout, [promise](Result<net::RpcAnswer> a) {
+    promise->set_value(a ? Result<proto::Command>(proto::Command::from(*a.value().command))
+                         : Error{Errc::kTimeout, a.error().detail});
+  });
+  do {
+    if (!pause(s, {})) {
+      return Error{Errc::kCancelled, "the master changed"};
+    }
+  } while (future.wait_for(5 * kComparisonHurried) != std::future_status::ready);
+  TENON_TRY(auto response, future.get());
+  if (is_denial(response)) {
+    return Error{Errc::kDenied, response.remark};
+  }
+  // Releases up to 1.2.0 miss the fields of a request for bytes.
+  if (response.code == Code::kRequestCodeNotSupported || response.code == Code::kSystemError) {
+    return Error{Errc::kUnsupported, response.remark};
+  }
+  if (response.code != Code::kSuccess || !response.field("tenure")) {
+    return Error{Errc::kNotReady, response.remark};
+  }
+  s.hurry = response.field("hurry").has_value();
+  return response;
+}
+
+}  // namespace tenon::broker

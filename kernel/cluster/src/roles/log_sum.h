@@ -1,0 +1,25 @@
+// What a master and a replica exchange to compare their logs: request 9020 with the field "compare".
+#pragma once
+
+#include "log/log.h"
+
+#include <cstdint>
+
+namespace tenon::broker {
+
+inline constexpr std::uint64_t kLogSumMaxBytes = 4u << 20;
+
+struct LogSum {
+  std::uint64_t bytes = 0;  ///< fewer than asked for before damage, and at the end of a segment
+  std::uint32_t crc = 0;
+};
+/// Thread: any that may block.
+LogSum sum_of_log(const Log& log, std::uint64_t phys, std::uint64_t bytes);
+
+/// Behind this, a sound replica may differ from its master: what is not committed can be replaced.
+std::uint64_t comparable_end(const Log& log);
+
+/// Whether a byte is in the unused end of a segment. Plug-ins need not copy that.
+bool is_filler(const Log& log, std::uint64_t phys);
+
+}  // namespace tenon::broker

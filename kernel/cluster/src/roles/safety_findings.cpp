@@ -1,0 +1,83 @@
+#include "roles/safety_findings.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+
+namespace tenon::broker {
+namespace {
+
+/// Longer than a replica needs to find a new master, and a deposed master to notice.
+constexpr std::chrono::seconds kChangeOfMasterGrace{5};
+/// Longer than the deletion of a topic needs to reach a replica.
+constexpr std::chrono::seconds kDeletionGrace{10};
+
+void look_at_own_log(const Mastership& node, std::vector<Finding>& out) {
+  if (const std::string difference = node.comparison().difference(); !difference.empty()) {
+    out.push_back({Severity::kCritical,
+                   "replica_diverged",
+                   difference + ", so this replica serves none of it",
+                   node.elects() ? "replace this member by one with an empty store"
+                                 : "run tenon broker truncate on it, or start it with an empty "
+                                   "store; to keep this log instead, promote it with --force",
+                   "replication.md#diverged-logs"});
+  } else if (const std::string queue = node.comparison().other_queue(); !queue.empty()) {
+    out.push_back(
+        {Severity::kCritical,
+         "queues_differ",
+         queue + " has other messages here than on the master, although the logs are equal",
+         "upgrade all members; if it lasts, give this replica an empty store",
+         "replication.md#diverged-logs",
+         kDeletionGrace});
+  }
+}
+
+void look_at_sends(const Mastership& node, const RivalMasters& rivals, std::vector<Finding>& out) {
+  const Replication& replication = node.replication();
+  if (replication.has(TENON_REPLICATION_WAITS) && !replication.has(TENON_REPLICATION_COMMITS) &&
+      (!replication.can_replicate() ||
+       std::ranges::none_of(replication.peers(), &PeerState::streams))) {
+    out.push_back({Severity::kCritical,
+                   "sends_unconfirmed",
+                   "sends wait for a replica, but too few are connected and near enough, so none "
+                   "gets SEND_OK",
+                   "start the replica; tenon broker status on it says what holds it up",
+                   "replication.md#send-statuses",
+                   kChangeOfMasterGrace});
+  }
+  if (const std::set<std::string> others = rivals.addresses(); !others.empty()) {
+    out.push_back({Severity::kCritical,
+                   "two_masters",
+                   fmt::format("{} is a master of this broker group too, and both store sends",
+                               fmt::join(others, ", ")),
+                   "save the messages that only one of them has, and demote or stop that one",
+                   "replication/pairs.md#two-masters",
+                   2 * kChangeOfMasterGrace});
+  }
+}
+
+}  // namespace
+
+Findings::Source safety_findings(const Mastership& node, const RivalMasters& rivals) {
+  return [&node, &rivals](std::vector<Finding>& out) {
+    if (node.current().master) {
+      look_at_sends(node, rivals, out);
+    } else {
+      look_at_own_log(node, out);
+    }
+    if (const Replication& plugin = node.replication();
+        plugin.has_access_control() && !plugin.guards_ports()) {
+      out.push_back(
+          {Severity::kWarning,
+           "replication_port_unknown",
+           fmt::format("access control is on, but {} does not declare how its port is "
+                       "guarded, so anybody who reaches it may get all messages",
+                       plugin.id()),
+           "keep strangers off that port, and get a version of the plug-in that guards it",
+           "plugins/replication.md#guarding-your-port"});
+    }
+  };
+}
+
+}  // namespace tenon::broker
