@@ -29,7 +29,7 @@ tenon_fuzz(fuzz_http_answer SOURCES fuzz_http_answer.cpp LINK tenon::sdk_static 
 tenon_fuzz(fuzz_proxy_header SOURCES fuzz_proxy_header.cpp LINK tenon::net CORPUS corpus/proxy_header)
 tenon_fuzz(fuzz_raft SOURCES fuzz_raft.cpp ../unit/plugins/raft/model_disk.cpp LINK tenon::raft_formats CORPUS corpus/raft INCLUDE ../unit/plugins/raft)
 tenon_fuzz(fuzz_progress SOURCES fuzz_progress.cpp LINK tenon::broker tenon::feature_timer CORPUS corpus/progress INCLUDE ../../kernel/broker/src)
-tenon_fuzz(fuzz_role SOURCES fuzz_role.cpp LINK tenon::cluster tenon::proto CORPUS corpus/role INCLUDE ../../kernel/broker/src ../../kernel/cluster/src)
+tenon_fuzz(fuzz_role SOURCES fuzz_role.cpp LINK tenon::cluster tenon::proto tenon::net tenon::api CORPUS corpus/role INCLUDE ../../kernel/broker/src ../../kernel/cluster/src)
 tenon_fuzz(fuzz_envelope SOURCES fuzz_envelope.cpp LINK tenon::cluster tenon::net tenon::proto CORPUS corpus/envelope INCLUDE ../../kernel/broker/src ../../kernel/cluster/src)
 tenon_fuzz(fuzz_acl SOURCES fuzz_acl.cpp LINK tenon::auth_acl CORPUS corpus/acl)
 tenon_fuzz(fuzz_java_properties SOURCES fuzz_java_properties.cpp LINK tenon::app_broker CORPUS corpus/java_properties)
