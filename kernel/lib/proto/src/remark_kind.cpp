@@ -3,59 +3,75 @@
 #include "tenon/base/name_servers.h"
 #include "tenon/base/text.h"
 
+#include <algorithm>
 #include <string>
 
 namespace tenon::proto {
 namespace {
 
 struct RemarkPattern {
-  enum Position : std::uint8_t { kStart, kEnd, kAnywhere };
-  Position position;
-  std::string_view text;
+  std::string_view start;
   RemarkKind kind;
 };
 
-/// The first match counts. A topic's name may contain any single word, but no space.
+/// Only the start of a remark is the server's own: names, keys and filters of users come later.
 constexpr RemarkPattern kRemarkPatterns[] = {
-    {RemarkPattern::kStart, kNameServerNotReady, RemarkKind::kNameServerNotReady},
-    {RemarkPattern::kStart, "No topic route", RemarkKind::kNoTopicRoute},
-    {RemarkPattern::kStart, "THe consumer group", RemarkKind::kNoOffsetsToReset},  // sic
-    {RemarkPattern::kStart, "subString split error", RemarkKind::kNoTagInFilter},
-    {RemarkPattern::kAnywhere, "AclException", RemarkKind::kAccessDenied},
-    {RemarkPattern::kEnd, "operation is forbidden", RemarkKind::kRecallDisabled},
-    {RemarkPattern::kEnd, "timestamp invalid", RemarkKind::kRecallTooLate},
-    {RemarkPattern::kAnywhere, "no key index", RemarkKind::kNoKeyIndex},
-    {RemarkPattern::kAnywhere, "flow control", RemarkKind::kOverloaded},
-    {RemarkPattern::kAnywhere, "is busy", RemarkKind::kOverloaded}};
+    {kNameServerNotReady, RemarkKind::kNameServerNotReady},
+    {"No topic route", RemarkKind::kNoTopicRoute},
+    {"THe consumer group", RemarkKind::kNoOffsetsToReset},  // sic
+    {"subString split error", RemarkKind::kNoTagInFilter},
+    {"recall failed, operation is forbidden", RemarkKind::kRecallDisabled},
+    {"recall failed, timestamp invalid", RemarkKind::kRecallTooLate},
+    {"[OVERLOAD]", RemarkKind::kOverloaded},
+    {"[REJECTREQUEST]", RemarkKind::kOverloaded},
+    {"[TIMEOUT_CLEAN_QUEUE]", RemarkKind::kOverloaded},
+    {"[PCBUSY_CLEAN_QUEUE]", RemarkKind::kOverloaded},
+    {"[PC_SYNCHRONIZED]", RemarkKind::kOverloaded},
+    {"create mapped file failed", RemarkKind::kOverloaded}};
+
+constexpr std::string_view kNoMessageForKey = "can not find message";
+constexpr std::string_view kNoKeyIndex = ": this broker keeps no key index";
+
+/// In lower case.
+constexpr std::string_view kCredentialsDemands[] = {
+    "no accesskey", "no access key", "unknown access key", "no acl config"};
 
 }  // namespace
 
 RemarkKind remark_kind(std::string_view remark) noexcept {
-  remark = without_faq_link(remark);
-  for (const auto& [position, text, kind] : kRemarkPatterns) {
-    if (position == RemarkPattern::kStart ? remark.starts_with(text)
-        : position == RemarkPattern::kEnd ? remark.ends_with(text)
-                                          : remark.find(text) != std::string_view::npos) {
+  for (const auto& [start, kind] : kRemarkPatterns) {
+    if (remark.starts_with(start)) {
       return kind;
     }
   }
-  return RemarkKind::kOther;
+  if (remark.starts_with(kNoMessageForKey) && remark.find(kNoKeyIndex) != std::string_view::npos) {
+    return RemarkKind::kNoKeyIndex;  // this remark does not repeat the key
+  }
+  return denial_reason(remark) ? RemarkKind::kAccessDenied : RemarkKind::kOther;
 }
 
+/// Java puts the class of an exception in front of its text, and the classes that wrap it before that.
 std::optional<std::string_view> denial_reason(std::string_view remark) noexcept {
-  constexpr std::string_view kException = "AclException: ";
-  const std::size_t at = remark.find(kException);
-  if (at == std::string_view::npos) {
-    return std::nullopt;
+  for (;;) {
+    const std::string_view name = remark.substr(0, remark.find(": "));
+    remark.remove_prefix(std::min(name.size() + 2, remark.size()));
+    if (name.find(' ') != std::string_view::npos) {
+      return std::nullopt;
+    }
+    if (name.substr(name.rfind('.') + 1) == "AclException") {
+      return without_faq_link(remark);
+    }
+    if (name.find('.') == std::string_view::npos) {
+      return std::nullopt;
+    }
   }
-  return without_faq_link(remark.substr(at + kException.size()));
 }
 
 bool asks_for_credentials(std::string_view remark) {
   const std::string lower = ascii_lower(remark);
-  return lower.find("accesskey") != std::string::npos ||
-         lower.find("access key") != std::string::npos ||
-         lower.find("aclexception") != std::string::npos;
+  return denial_reason(remark) ||
+         std::ranges::any_of(kCredentialsDemands,
+                             [&lower](std::string_view start) { return lower.starts_with(start); });
 }
 
 std::string_view without_faq_link(std::string_view remark) noexcept {

@@ -1,5 +1,6 @@
 #include "authenticate.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/text.h"
 #include "tenon/proto/acl.h"
 #include "tenon/proto/codes.h"
@@ -83,13 +84,9 @@ bool is_signed_by(const Account& account,
 
 std::string shown(std::string_view name) {
   constexpr std::size_t kShownBytes = 160;
-  std::string text(name.substr(0, kShownBytes));
-  std::replace_if(
-      text.begin(),
-      text.end(),
-      [](unsigned char c) { return c < ' ' || c > '~' || c == '"'; },
-      '?');
-  return text;
+  std::string text(name.substr(0, kShownBytes + 1));
+  std::ranges::replace_if(text, [](unsigned char c) { return c < ' ' || c == '"'; }, '?');
+  return escape_controls(excerpt(text, kShownBytes));
 }
 
 Error denied(std::string reason) {

@@ -69,7 +69,8 @@ sdk::Result<std::vector<sdk::MessageView>> stored_with_key(Cluster& cluster,
   const auto deadline = std::chrono::steady_clock::now() + duration_of(o.search_for);
   for (bool first = true;; first = false) {
     auto stored = cluster.admin().messages_by_key(o.topic, o.key, o.max, since, until);
-    if (stored || stored.error().remark.find("still being loaded") == std::string::npos) {
+    if (stored || stored.error().is(sdk::Errc::kNotFound) ||  // whose text has the key
+        stored.error().remark.find("still being loaded") == std::string::npos) {
       return stored;
     }
     if (std::chrono::steady_clock::now() >= deadline) {
@@ -100,6 +101,9 @@ int query_key(const Context& context, const QueryCommand& o) {
     return one.second != "delayed" && one.second != "scheduled" && one.second != "uncommitted";
   });
   if (!stored && found.empty()) {
+    if (o.key.find(' ') != std::string::npos) {
+      print_note("a blank separates keys, so no key has one; search for one of the words");
+    }
     return traceable
                ? failed(context, "no message with this key is stored or waits; see tenon trace")
                : failed(context, stored.error());

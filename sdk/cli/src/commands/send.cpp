@@ -110,7 +110,17 @@ void send_lines(Input& input, std::size_t max_bytes, const SendOne& send_one) {
   }
 }
 
+void warn_of_split_keys(const SendCommand& o) {
+  for (const std::string& key : o.keys) {
+    if (key.find(' ') != std::string::npos) {
+      print_note(fmt::format("a blank separates keys, so {} is found only by each of its words",
+                             quote_text(key)));
+    }
+  }
+}
+
 int send_messages(Context& context, const SendCommand& o) {
+  warn_of_split_keys(o);
   sdk::ProducerOptions options;
   options.group = o.group;
   options.send_timeout = duration_of(o.timeout);

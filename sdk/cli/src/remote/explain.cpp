@@ -20,7 +20,13 @@ std::string_view first_line(std::string_view remark) {
 }
 
 /// OpenSSL's words for an untrusted server, for which sdk::Error has no code; else empty.
-std::string_view certificate_problem(std::string_view remark) {
+std::string_view certificate_problem(const sdk::Error& error) {
+  // These quote what the user has typed.
+  if (error.response >= 0 || error.is(sdk::Errc::kNotFound) ||
+      error.is(sdk::Errc::kInvalidArgument)) {
+    return {};
+  }
+  const std::string_view remark = error.remark;
   return remark.substr(std::min(remark.find("certificate verify failed"), remark.size()));
 }
 
@@ -30,7 +36,7 @@ std::string plain_words(const sdk::Error& error, const Access& access) {
   const std::string server = error.broker.empty() ? "the server" : error.broker;
   const std::string_view last_word = remark.substr(remark.rfind(' ') + 1);
   const std::string_view tls_hint = access.tls.enabled ? "" : "; if it demands TLS, add --tls";
-  if (const std::string_view problem = certificate_problem(remark); !problem.empty()) {
+  if (const std::string_view problem = certificate_problem(error); !problem.empty()) {
     return fmt::format(
         "{} is not trusted: {}; see --tls-ca and --tls-server-name", server, problem);
   }

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include <string>
+
 namespace tenon::proto {
 
 TEST_SUITE("proto/remark_kind") {
@@ -28,10 +30,27 @@ TEST_SUITE("proto/remark_kind") {
     CHECK(remark_kind("AclException: no right on topic busy") == RemarkKind::kAccessDenied);
   }
 
+  TEST_CASE("a user's text in another remark gives it no kind") {
+    for (const std::string_view remark : {"topic[AclException] not exist",
+                                          "the topic AccessKey is read-only",
+                                          "Orders: AclException: x",
+                                          "there is no consumer group a.AclException: x",
+                                          "group attribute cannot be 'flow control'",
+                                          "no such group: printer is busy",
+                                          "no such group: no key index",
+                                          "no such group: timestamp invalid",
+                                          "no such group: no access key"}) {
+      CAPTURE(std::string(remark));
+      CHECK(remark_kind(remark) == RemarkKind::kOther);
+      CHECK_FALSE(asks_for_credentials(remark));
+    }
+  }
+
   TEST_CASE("a denial gives its reason without the Java class and the link") {
     constexpr std::string_view kDenial =
         "org.apache.rocketmq.acl.common.AclException: no account\nSee http://faq.invalid/";
     CHECK((denial_reason(kDenial) == "no account"));
+    CHECK((denial_reason("java.lang.RuntimeException: a.AclException: no") == "no"));
     CHECK_FALSE(denial_reason("no account").has_value());
     CHECK(asks_for_credentials(kDenial));
     CHECK(asks_for_credentials("No accessKey is configured"));
