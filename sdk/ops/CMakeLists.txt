@@ -8,8 +8,10 @@ tenon_library(ops LAYER 3 COLD
     src/status.cpp
     src/send.cpp
     src/changes.cpp
+    src/checks.cpp
     src/backlog.cpp
     src/drain.cpp
+    src/move.cpp
     src/definitions.cpp
     src/definitions_plan.cpp
     src/offsets.cpp
@@ -20,10 +22,12 @@ tenon_library(ops LAYER 3 COLD
     src/waiting.cpp
     src/accounts.cpp
     src/retention.cpp
+    src/retry_policy.cpp
   HEADERS
     include/tenon/ops/accounts.h
     include/tenon/ops/backlog.h
     include/tenon/ops/changes.h
+    include/tenon/ops/checks.h
     include/tenon/ops/cluster.h
     include/tenon/ops/dead_letters.h
     include/tenon/ops/definitions.h
@@ -32,8 +36,10 @@ tenon_library(ops LAYER 3 COLD
     include/tenon/ops/listing.h
     include/tenon/ops/lite_topics.h
     include/tenon/ops/message.h
+    include/tenon/ops/move.h
     include/tenon/ops/reader.h
     include/tenon/ops/retention.h
+    include/tenon/ops/retry_policy.h
     include/tenon/ops/send.h
     include/tenon/ops/status.h
     include/tenon/ops/timeline.h

@@ -13,6 +13,7 @@ from tests.tool import (
     local,  # noqa: F401
     manuals,  # noqa: F401
     messages,  # noqa: F401
+    moving,  # noqa: F401
     strategies,  # noqa: F401
     walkthrough,  # noqa: F401
 )

@@ -1,6 +1,7 @@
 """export, apply, and the status of a cluster with access control and two broker groups."""
 
 import json
+import re
 import time
 import tomllib
 from pathlib import Path
@@ -152,7 +153,9 @@ def inherited(ctx):
     site.broker.start()
     wait_for("its registration", site.namesrv.brokers)
     site("topic", "create", "Own", "--attribute", "reserve.time=30m")
-    topics = tomllib.loads(site("export").out)["topics"]
+    exported = site("export")
+    assert "left out: reserve.time=1 of topic T, which is not in force" in exported.err
+    topics = tomllib.loads(exported.out)["topics"]
     assert (topics["T"]["attributes"], topics["Own"]["attributes"]) == (
         {"message.type": "FIFO"},
         {"reserve.time": "30m"},
@@ -276,3 +279,160 @@ def raft_group_comes_and_goes(ctx):
     assert "broker-b has no master" in site.apply("[topics.Late]", code=1).err and "Late" not in site.json(
         "topic", "list"
     )
+
+
+def settings_of(broker):
+    """All topics, consumer groups and accounts as the broker has them, without empty members."""
+
+    def table(code, member):
+        entries = remoting.java_json(done(broker.call(code)).body.decode())[member]
+        return {name: {k: v for k, v in entry.items() if v != {}} for name, entry in entries.items()}
+
+    return {
+        "topics": table(21, "topicConfigTable"),
+        "groups": table(201, "subscriptionGroupTable"),
+        "accounts": [json.loads(done(broker.call(code)).body or "[]") for code in (3005, 3010)],
+    }
+
+
+@case("definitions-dry-run-and-run-agree")
+def dry_run_and_run_agree(ctx):
+    """Each file begins with something sound, which must not be applied either."""
+    site = GuardedSite(ctx)
+    broker = Member(site, "broker-a")
+    broker.config["limits"] = {"topics_max": 100}
+    broker.start()
+    wait_for("its registration", site.namesrv.brokers)
+    site.apply(
+        'topics.Plain = {}\nusers.maker = { password_env = "SHOP_PASSWORD", rights = ['
+        '{ resource = "*", allow = "List, Get" }, { resource = "Group:*", allow = "Create" },'
+        '{ resource = "Topic:A*", allow = "Create" }] }'
+    )
+    before, maker = settings_of(broker), {"account": ("maker", "shop-secret")}
+    user = 'users.u = { password_env = "SHOP_PASSWORD", %s }'
+    policy = "consumer_groups.z.retry_policy = '%s'"
+    for text, words, code, *more in (
+        ('topics.Z.attributes."mesage.typ" = "FIFO"', "topic Z: topic attribute '+mesage.typ' is unknown", 1),
+        ("consumer_groups.z.attributes.priority.factor = 500", "consumer group z: ", 1),
+        ("topics.Plain.compact = true", "topic Plain: cleanup.policy=COMPACTION can be set only on a new", 1),
+        ("\n".join(f"[topics.Many{i}]" for i in range(100)), "topics_max", 1),
+        (user % 'rights = [{ resource = "*", allow = "Pub", from = "nowhere" }]', "user u: ", 1),
+        (user % 'type = "super", rights = [{ resource = "*", deny = "Pub" }]', "no denial applies", 1),
+        (f"users.{ADMIN[0]}.enabled = false", "last enabled Super", 1),
+        ("[topics.Z]", "lacks Create on Topic:Z", 1, (), maker),
+        ("", "lacks Delete on Topic:Plain", 1, ("--delete", "topics"), maker),
+        (policy % '{"customizedRetryPolicy": {"nex": [5]}}', 'unknown member "nex", did you mean "next"', 2),
+        (policy % '{"type": "exponential"}', "type must be", 2),
+        (policy % '{"exponentialRetryPolicy": {"max": 9}}', "needs the type EXPONENTIAL", 2),
+        (policy % '{"type": "EXPONENTIAL", "exponentialRetryPolicy": {"multiplier": 1.5}}', "whole number", 2),
+        (policy % '{"customizedRetryPolicy": {"next": ["1s"]}}', "milliseconds", 2),
+        ('topics.Z.type = "ordered"', "normal, fifo", 2),
+        ('topics.Z.retention = "30"', "with a unit", 2),
+        ('topics.Z = { retention = "1h", attributes.reserve.time = 2 }', "reserve.time is set twice", 2),
+    ):
+        args, options = more or ((), {})
+        text = f"consumer_groups.a = {{}}\ntopics.A = {{}}\n{text}"
+        dry, real = (site.apply(text, *args, *flag, code=code, **options).err for flag in (["--dry-run"], []))
+        assert words in dry and dry == real and settings_of(broker) == before, (text, dry, real)
+    for command in ("topic create Z --attribute no.such=1", "group set z --attribute no.such=1"):
+        assert "is unknown" in site(*command.split(), "--dry-run", code=1).err
+    logged = broker.output().count("a change is permitted")
+    site.apply("[topics.A]\n[consumer_groups.a]", "--dry-run", "--delete", "topics")
+    assert settings_of(broker) == before and broker.output().count("a change is permitted") == logged
+
+
+@case("definitions-take-the-words-of-the-tool")
+def words_of_the_tool(ctx):
+    site = Site(ctx)
+    pairs = {
+        "Short": ('type = "Fifo", retention = "45m"', "--type fifo --retention 45m"),
+        "Keyed": ("compact = true", "--compact"),
+        "Whole": ("keep_batches = true", "--keep-batches"),
+    }
+    text = "\n".join(f"topics.{name} = {{ {keys} }}" for name, (keys, _) in pairs.items()).encode()
+    site("apply", "-", stdin=text)
+    for name, (_, flags) in pairs.items():
+        site("topic", "create", name + "2", *flags.split())
+        topics = site.broker.topics()
+        assert topics[name]["attributes"] and topics[name] == {**topics[name + "2"], "topicName": name}
+    again = site("apply", "-", "--delete", "attributes", stdin=text).out
+    assert again.startswith("nothing to do") and "attributes that" not in site("apply", "-", stdin=text).out
+
+
+@case("definitions-export-to-an-empty-cluster")
+def export_to_an_empty_cluster(ctx):
+    source, copy = GuardedSite(ctx), GuardedSite(ctx)
+    a, b = source.add("broker-a"), copy.add("broker-a")
+    source.apply(SHOP)
+    for command in (
+        "Short --retention 45m",
+        "Keyed --compact --queues 2",
+        "Keyed --queues 3",
+        "Whole --keep-batches",
+        "%DLQ%billing --queues 1 --retention 2h",
+        "%DLQ%sealed --queues 1 --permission 4",
+        "%RETRY%billing --retention 90m",
+    ):
+        source("topic", "create", *command.split(), "--yes")
+    as_of_release_1_2 = {"attributes": "+cleanup.policy=COMPACTION,-queue.choice"}
+    done(a.call(remoting.UPDATE_TOPIC, {**harness.topic_fields("Placed"), **as_of_release_1_2}))
+    rare = {"writeQueueNums": 2, "order": "true", "topicFilterType": "MULTI_TAG", "topicSysFlag": 1}
+    done(a.call(remoting.UPDATE_TOPIC, {**harness.topic_fields("Rare", 5), **rare}))
+    group = {
+        "groupName": "rare",
+        "consumeFromMinEnable": False,
+        "brokerId": 2,
+        "whichBrokerWhenConsumeSlowly": 3,
+        "consumeTimeoutMinute": 40,
+        "groupSysFlag": 1,
+        "consumeMessageOrderly": False,
+        "retryQueueNums": 2,
+        "groupRetryPolicy": {"type": "CUSTOMIZED", "customizedRetryPolicy": {"next": [100, 2000]}},
+    }
+    done(a.call(200, body=json.dumps(group).encode()))
+    exported = source("export")
+    assert exported.err == "" and "%RETRY%rare" not in exported.out, exported.err
+    secrets = {user["password_env"]: "secret" for user in tomllib.loads(exported.out)["users"].values()}
+    del secrets["TENON_PASSWORD_ADMIN_KEY"]
+    copy.apply(exported.out, env=secrets)
+    wanted, got = settings_of(a), settings_of(b)
+    wanted["topics"]["Placed"]["attributes"]["queue.choice"] = "PRODUCER"  # which it means to have none
+    for kind in ("topics", "groups"):
+        for name in wanted[kind].keys() | got[kind].keys():
+            assert wanted[kind].get(name) == got[kind].get(name), (wanted[kind].get(name), got[kind].get(name))
+    assert wanted["accounts"] == got["accounts"]
+    for site in (source, copy):
+        assert site.apply(exported.out, env={}).out.startswith("nothing to do")
+    source.apply("[topics.Short]", "--delete", "topics")
+    assert "%DLQ%billing" in a.topics()
+
+
+@case("names-stay-names")
+def names_stay_names(ctx):
+    """In the log of changes, and in the tool's advice."""
+    site = GuardedSite(ctx)
+    broker = site.add("broker-a")
+    for name in ("订单", "支付"):
+        site("user", "create", name, "--password-file", "-", stdin=b"secret")
+    wait_for(
+        "both are logged", lambda: all(re.search(f'object="?{name}', broker.output()) for name in ("订单", "支付"))
+    )
+    said = site("export", account=("a\u202eb", "x"), code=1).err
+    assert "No acl config for a\\u202eb" in said, said
+
+    site = Site(ctx)
+    advice = set()
+    for topic in ("Ordinary", "AclException", "AccessKey"):
+        site("topic", "create", topic, "--permission", 4)
+        for command in (("topic", "create", topic, "--attribute", f"{topic}=1"), ("lite", "list", topic)):
+            advice.add(site(*command, code=1).err.replace(topic, "NAME"))
+    assert len(advice) == 2 and not any("credentials" in text for text in advice), advice
+    for value in ("certificate verify failed", "AclException: x", "no access key"):
+        said = site("topic", "create", "T", "--attribute", f"message.type={value}", code=1).err
+        assert "rejected the request" in said and "cannot be" in said and "credentials" not in said, said
+        said = site("group", "set", "g", "--attribute", f"priority.factor={value}", code=1).err
+        assert "rejected the request" in said and "cannot be" in said and "credentials" not in said, said
+
+    assert "a blank separates keys" in site("send", "-t", "T", "-b", "x", "-k", "Zoe Mueller").err
+    assert site("send", "-t", "T", "-b", "x", "-k", "Zoe", "-k", "Mueller").err == ""
+    assert "a blank separates keys" in site("query", "key", "T", "Zoe Mueller", code=1).err

@@ -1,5 +1,6 @@
 """Fewer queues, and fewer broker groups."""
 
+import json
 import subprocess
 
 from tests import harness
@@ -269,3 +270,73 @@ def compacted(ctx):
     assert "is compacted" in site("topic", "create", "T", "--queues", 1).err and counts(site.broker) == (1, 2)
     site("broker", "drain", "broker-a", "--force")
     wait_left(site, {("compacted", "T", ""): 1})
+
+
+def set_counts(broker, write, read, topic="T"):
+    """As mqadmin does."""
+    fields = {**harness.topic_fields(topic, read), "writeQueueNums": write}
+    ok(broker.call(remoting.UPDATE_TOPIC, fields))
+
+
+@case("drain-counts-groups-that-read-elsewhere")
+def groups_that_read_elsewhere(ctx):
+    """Another consumer group has read everything, also the retries."""
+    site = Site(ctx)
+    a = site.broker
+    for topic in ("T", "Other"):
+        site("topic", "create", topic, "--queues", 2)
+    failed = position(send(a, range(3), queue=1)[0])
+    ok(a.call(36, {"offset": failed, "group": "failing", "delayLevel": 1}))
+    wait_for("the retry", lambda: site.json("topic", "show", "%RETRY%failing", code=None).get("messages") == 1)
+    commit(a, "done", "T", 1, 3)
+    commit(a, "done", "%RETRY%failing", 0, 1)
+    commit(a, "pulls", "T", 1, 1)
+    Consumer(a, "pops").take(3)
+    with a.client() as c:
+        subscription = {"topic": "Other", "subString": "*", "subVersion": 1}
+        members = [
+            {"groupName": group, "messageModel": "CLUSTERING", "subscriptionDataSet": [subscription]}
+            for group in ("pulls", "pops")
+        ]
+        ok(c.call(34, body=json.dumps({"clientID": "c", "consumerDataSet": members}).encode()))
+        site("broker", "drain", "broker-a", "--force")
+        wait_left(site, {("lag", "T", "pulls"): 2, ("in-flight", "T", "pops"): 3, ("retries", "%RETRY%failing", ""): 1})
+        said = site("topic", "create", "T", "--queues", 1, *AT_ONCE).err
+        assert "pulls has 2 messages to read" in said and counts(a) == (1, 2), said
+
+
+@case("drain-counts-closed-queues")
+def closed_queues(ctx):
+    site = Site(ctx)
+    a = site.broker
+    for topic in ("T", "Unread"):
+        site("topic", "create", topic, "--queues", 8)
+        send(a, range(2), topic, 7)
+    send(a, ["m"], queue=2)
+    commit(a, "g", "T", 7, 1)
+    set_counts(a, 4, 2)
+    set_counts(a, 1, 1, "Unread")
+    left = {("closed", "T", "g"): 2, ("closed", "Unread", ""): 2}
+    drain = ("broker", "drain", "broker-a", "--force")
+    assert {(x["kind"], x["topic"], x["group"]): x["messages"] for x in site.json(*drain, "--dry-run")["left"]} == left
+    assert ["closed", "2", "T", "g"] in rows(site(*drain, "--dry-run").out) and not a.status()["draining_since_ms"]
+    site(*drain)
+    wait_left(site, left)
+    said = site("topic", "create", "T", "--queues", 2, *AT_ONCE).err
+    assert "the queues from 2 on stay closed, and g has 2 messages to read; 8 queues would open them" in said, said
+    site("topic", "create", "T", "--queues", 8)
+    wait_left(site, {("lag", "T", "g"): 2, ("closed", "Unread", ""): 2})
+
+
+@case("drain-counts-removed-delay-levels")
+def removed_delay_levels(ctx):
+    site = Site(ctx, config={"send": {"message_delay_level": "1s 1h"}})
+    site("topic", "create", "T", "--queues", 2)
+    site("send", "-t", "T", "-b", "x", "--queue", 1, "--delay-level", 2)
+    site.broker.stop()
+    site.broker.config["send"]["message_delay_level"] = "1s"
+    site.broker.start()
+    wait_for("its registration", site.namesrv.brokers)
+    site("broker", "drain", "broker-a", "--force")
+    wait_left(site, {("delayed", "", ""): 1})
+    assert "1 delayed message" in site("topic", "create", "T", "--queues", 1, *AT_ONCE).err

@@ -41,6 +41,7 @@ tenon_library(proto LAYER 2
     include/tenon/proto/base64.h
     include/tenon/proto/bodies.h
     include/tenon/proto/bodies_admin.h
+    include/tenon/proto/check_codes.h
     include/tenon/proto/codes.h
     include/tenon/proto/command.h
     include/tenon/proto/fields.h
@@ -50,6 +51,7 @@ tenon_library(proto LAYER 2
     include/tenon/proto/json_check.h
     include/tenon/proto/limits.h
     include/tenon/proto/message.h
+    include/tenon/proto/moving.h
     include/tenon/proto/peek.h
     include/tenon/proto/properties.h
     include/tenon/proto/registration.h

@@ -1,10 +1,11 @@
 tenon_library(feature_common LAYER 4
   PUBLIC tenon::record tenon::plugin
   EXTERNAL_PRIVATE ${CMAKE_DL_LIBS}
-  SOURCES src/broker.cpp src/exchange.cpp src/holds.cpp src/log.cpp src/log_route.cpp src/log_scan.cpp
-    src/origin.cpp src/own_retention.cpp src/put.cpp src/waiting_page.cpp
+  SOURCES src/broker.cpp src/dispatch.cpp src/exchange.cpp src/holds.cpp src/log.cpp src/log_route.cpp src/log_scan.cpp
+    src/origin.cpp src/own_retention.cpp src/put.cpp src/waiting_page.cpp src/withdrawal.cpp
   HEADERS
     include/tenon/feature/broker.h
+    include/tenon/feature/dispatch.h
     include/tenon/feature/exchange.h
     include/tenon/feature/holds.h
     include/tenon/feature/keep_running.h
@@ -14,4 +15,5 @@ tenon_library(feature_common LAYER 4
     include/tenon/feature/origin.h
     include/tenon/feature/own_retention.h
     include/tenon/feature/put.h
-    include/tenon/feature/waiting_page.h)
+    include/tenon/feature/waiting_page.h
+    include/tenon/feature/withdrawal.h)

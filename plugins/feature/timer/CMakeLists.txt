@@ -1,6 +1,8 @@
 tenon_library(feature_timer LAYER 5
   PUBLIC tenon::feature_common
   SOURCES
+    src/move_index.cpp
+    src/moves.cpp
     src/recall.cpp
     src/timer_files.cpp
     src/timer_handover.cpp

@@ -54,7 +54,33 @@ Result<bool> is_broadcasting(const Cluster& cluster,
          members.value().message_model == proto::MessageModel::kBroadcasting;
 }
 
-/// Adds no entry if the consumer group's running members have left the topic.
+/// By its committed offsets alone.
+Result<std::int64_t> uncommitted_in(const Cluster& cluster,
+                                    const std::string& topic,
+                                    const std::string& group,
+                                    const std::vector<QueueRange>& queues) {
+  std::int64_t sum = 0;
+  for (const QueueRange& range : queues) {
+    TENON_TRY(
+        const auto told,
+        cluster.call(
+            range.broker,
+            {proto::RequestCode::kQueryConsumerOffset,
+             {{"consumerGroup", group}, {"topic", topic}, {"queueId", std::to_string(range.queue)}},
+             {proto::ResponseCode::kQueryNotFound}}));
+    sum += range.end - std::clamp(told.field_long("offset").value_or(0),
+                                  range.begin,
+                                  std::max(range.begin, range.end));
+  }
+  return sum;
+}
+
+/// The retry topics of a consumer group are %RETRY%group, %RETRY%group+topic and %RETRY%group_topic.
+bool owns_retry_topic(const std::string& group, std::string_view topic) {
+  topic.remove_prefix(proto::kRetryPrefix.size());
+  return topic == group || topic.starts_with(group + '+') || topic.starts_with(group + '_');
+}
+
 Result<> add_reader_backlog(const Cluster& cluster,
                             const std::string& topic,
                             const std::string& group,
@@ -62,16 +88,17 @@ Result<> add_reader_backlog(const Cluster& cluster,
                             std::vector<Backlog>& out) {
   const std::string& broker = queues.front().broker;
   const bool retries = topic.starts_with(proto::kRetryPrefix);
-  // Trap: POP consumers do not subscribe their retry topics. A list is not checked for that.
+  // Trap: a broker leaves out a single topic that the running members do not subscribe, but none of
+  // a list. RocketMQ 4 knows no list.
   TENON_TRY(const auto response,
             cluster.call(broker,
                          {proto::RequestCode::kGetConsumeStats,
-                          {{"consumerGroup", group}, {retries ? "topicList" : "topic", topic}}}));
+                          {{"consumerGroup", group}, {"topicList", topic}, {"topic", topic}}}));
   TENON_TRY(const auto stats, proto::decode_consume_stats(response.body));
-  if (stats.offsets.empty()) {
-    return ok();
-  }
   Backlog lag{retries ? Backlog::Kind::kRetries : Backlog::Kind::kLag, 0, topic, group};
+  if (stats.offsets.empty()) {
+    TENON_TRY(lag.messages, uncommitted_in(cluster, topic, group, queues));
+  }
   Backlog popped{Backlog::Kind::kInFlight, 0, topic, group};
   std::int64_t pulled = 0;
   for (const auto& [queue, o] : stats.offsets) {
@@ -112,6 +139,38 @@ std::string backlog_phrase(const Backlog& one) {
                            one.group,
                            messages,
                            one.kind == Backlog::Kind::kInFlight ? "in flight" : "to read");
+}
+
+std::vector<std::string> backlog_phrases(const Cluster& cluster, const std::vector<Backlog>& left) {
+  std::vector<std::string> phrases(left.size());
+  std::ranges::transform(left, phrases.begin(), [&cluster](const Backlog& part) {
+    return part.kind == Backlog::Kind::kUnknown ? why_readers_are_unknown(cluster)
+                                                : backlog_phrase(part);
+  });
+  return phrases;
+}
+
+/// The closed queues that any broker has statistics of.
+Result<ClosedQueues> write_only_queues(const Cluster& cluster,
+                                       const std::string& broker,
+                                       const std::string& topic) {
+  TENON_TRY(const auto all, cluster.call(broker, {proto::RequestCode::kGetAllTopicConfig}));
+  TENON_TRY(const auto table, proto::decode_topic_table(all.body));
+  ClosedQueues closed;
+  for (const auto& [name, config] : table.topics) {
+    if (config.write_queue_count <= config.read_queue_count || (!topic.empty() && name != topic)) {
+      continue;
+    }
+    TENON_TRY(const auto told,
+              cluster.call(broker, {proto::RequestCode::kGetTopicStatsInfo, {{"topic", name}}}));
+    TENON_TRY(const auto stats, proto::decode_topic_stats(told.body));
+    for (const auto& [queue, range] : stats.offsets) {
+      if (queue.queue_id >= config.read_queue_count && range.max_offset > range.min_offset) {
+        closed[name].push_back({broker, queue.queue_id, range.min_offset, range.max_offset});
+      }
+    }
+  }
+  return closed;
 }
 
 /// Scheduled messages that the timer has yet to read, as on a new master. No count or list has them.
@@ -181,15 +240,8 @@ Result<std::string> check_closing(const Cluster& cluster,
   Cluster whole = cluster.widened();
   TENON_TRY(const auto stored, queue_backlog(whole, config.name, queues));
   left.insert(left.begin(), stored.begin(), stored.end());
-  std::vector<std::string> reasons(left.size());
-  std::ranges::transform(left, reasons.begin(), [&whole](const Backlog& part) {
-    return part.kind == Backlog::Kind::kUnknown ? why_readers_are_unknown(whole)
-                                                : backlog_phrase(part);
-  });
-  std::int64_t kept = 0;
-  for (const QueueRange& range : queues) {
-    kept += range.end - range.begin;
-  }
+  std::vector<std::string> reasons = backlog_phrases(whole, left);
+  const std::int64_t kept = messages_in(queues);
   if (kept > 0 && !config.name.starts_with(proto::kRetryPrefix)) {
     TENON_TRY(const bool archived, has_archived_history(cluster, broker, config));
     if (archived) {
@@ -208,6 +260,14 @@ Result<std::string> check_closing(const Cluster& cluster,
 }
 
 }  // namespace
+
+std::int64_t messages_in(const std::vector<QueueRange>& queues) {
+  std::int64_t sum = 0;
+  for (const QueueRange& range : queues) {
+    sum += range.end - range.begin;
+  }
+  return sum;
+}
 
 bool is_compacted(const proto::TopicConfig& config) {
   return attributes_in(config.extra)["cleanup.policy"] == "COMPACTION";
@@ -247,10 +307,7 @@ Result<std::vector<Backlog>> waiting_backlog(const Cluster& cluster, const std::
 Result<std::vector<Backlog>> queue_backlog(Cluster& cluster,
                                            const std::string& topic,
                                            const std::vector<QueueRange>& queues) {
-  std::int64_t stored = 0;
-  for (const QueueRange& range : queues) {
-    stored += range.end - range.begin;
-  }
+  const std::int64_t stored = messages_in(queues);
   std::vector<Backlog> left;
   if (stored == 0) {
     return left;
@@ -260,7 +317,10 @@ Result<std::vector<Backlog>> queue_backlog(Cluster& cluster,
     TENON_TRY(add_reader_backlog(cluster, topic, group, queues, left));
   }
   const bool retries = topic.starts_with(proto::kRetryPrefix);
-  if (left.empty()) {
+  const auto is_owner = [&topic](const std::string& group) {
+    return owns_retry_topic(group, topic);
+  };
+  if (retries ? std::ranges::none_of(readers, is_owner) : readers.empty()) {
     left.push_back({retries ? Backlog::Kind::kRetries : Backlog::Kind::kUnread, stored, topic});
   }
   if (!retries && !cluster.missing().empty()) {  // a retry topic has only one reader
@@ -268,6 +328,73 @@ Result<std::vector<Backlog>> queue_backlog(Cluster& cluster,
   }
   drop_empty_backlog(left);
   return left;
+}
+
+Result<ClosedQueues> closed_queues(const Cluster& cluster,
+                                   const std::string& broker,
+                                   const std::string& topic) {
+  const auto told = cluster.call_json(
+      broker, {proto::RequestCode::kGetSummary, {{"part", "closed"}, {"topic", topic}}});
+  if (told.has_error()) {
+    const bool older = told.error().code == Errc::kUnsupported ||
+                       told.error().detail.find("part must be") != std::string::npos;
+    return older ? write_only_queues(cluster, broker, topic) : told.error();
+  }
+  ClosedQueues closed;
+  for (std::size_t i = 0; i < told.value().root().size(); ++i) {
+    const proto::JsonNode row = told.value().root().at(i);
+    closed[std::string(row["topic"].string())].push_back(
+        {broker,
+         static_cast<std::int32_t>(row["queue"].integer().value_or(0)),
+         row["begin"].integer().value_or(0),
+         row["end"].integer().value_or(0)});
+  }
+  return closed;
+}
+
+Result<std::vector<Backlog>> closed_backlog(Cluster& cluster,
+                                            const std::string& topic,
+                                            const std::vector<QueueRange>& queues) {
+  std::vector<Backlog> left;
+  if (queues.empty()) {
+    return left;
+  }
+  TENON_TRY(const auto readers, readers_of_topic(cluster, queues.front().broker, topic));
+  for (const std::string& group : readers) {
+    TENON_TRY(const std::int64_t messages, uncommitted_in(cluster, topic, group, queues));
+    left.push_back({Backlog::Kind::kClosed, messages, topic, group});
+  }
+  if (readers.empty()) {
+    left.push_back({Backlog::Kind::kClosed, messages_in(queues), topic});
+  }
+  if (!cluster.missing().empty()) {
+    left.push_back({Backlog::Kind::kUnknown, messages_in(queues), topic});
+  }
+  drop_empty_backlog(left);
+  return left;
+}
+
+std::string what_closed_queues_hold(const Cluster& cluster,
+                                    const std::string& broker,
+                                    const std::string& topic,
+                                    std::int32_t first) {
+  const auto look = [&]() -> Result<std::string> {
+    TENON_TRY(ClosedQueues closed, closed_queues(cluster, broker, topic));
+    std::vector<QueueRange>& queues = closed[topic];
+    std::erase_if(queues, [first](const QueueRange& q) { return q.queue < first; });
+    Cluster whole = cluster.widened();
+    TENON_TRY(const auto left, closed_backlog(whole, topic, queues));
+    return left.empty() ? std::string()
+                        : fmt::format("{}; {} would open them",
+                                      fmt::join(backlog_phrases(whole, left), ", "),
+                                      counted(queues.back().queue + 1, "queue"));
+  };
+  const auto held = look();
+  if (held.has_error()) {  // an account may change topics without being told more
+    return held.error().code == Errc::kDenied ? ""
+                                              : "what they hold is unknown: " + held.error().detail;
+  }
+  return held.value();
 }
 
 std::string why_readers_are_unknown(const Cluster& cluster) {

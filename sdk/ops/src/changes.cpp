@@ -2,10 +2,13 @@
 #include "tenon/ops/changes.h"
 
 #include "tenon/base/text.h"
+#include "tenon/ops/checks.h"
 #include "tenon/ops/drain.h"
 #include "tenon/ops/lite_topics.h"
 #include "tenon/ops/retention.h"
+#include "tenon/ops/retry_policy.h"
 #include "tenon/ops/status.h"
+#include "tenon/proto/check_codes.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/message.h"
 
@@ -118,14 +121,19 @@ std::string edits_json(const AttributeEdits& edits) {
   return text;
 }
 
-Request topic_request(proto::TopicConfig c, const AttributeEdits& edits) {
+/// As an entry of a topicConfigList.
+std::string topic_entry(proto::TopicConfig c, const AttributeEdits& edits) {
+  c.extra = {{"attributes", edits_json(edits)}};
+  return proto::encode(c);
+}
+
+Request topic_request(const proto::TopicConfig& c, const AttributeEdits& edits) {
   std::vector<std::string> words;
   for (const auto& [key, value] : edits) {
     words.push_back(value ? fmt::format("+{}={}", key, *value) : '-' + key);
     if (words.back().find(',') != std::string::npos) {  // the request for one topic splits there
-      c.extra = {{"attributes", edits_json(edits)}};
       return {.code = proto::RequestCode::kUpdateAndCreateTopicList,
-              .body = fmt::format(R"({{"topicConfigList":[{}]}})", proto::encode(c))};
+              .body = fmt::format(R"({{"topicConfigList":[{}]}})", topic_entry(c, edits))};
     }
   }
   Request request{proto::RequestCode::kUpdateAndCreateTopic,
@@ -143,22 +151,40 @@ Request topic_request(proto::TopicConfig c, const AttributeEdits& edits) {
   return request;
 }
 
-AttributeEdits topic_edits(const TopicChange& change) {
-  AttributeEdits edits = retention_edits(change);
-  edits.insert(change.attributes.begin(), change.attributes.end());
-  if (!change.type.empty()) {
-    edits[kMessageTypeKey] = change.type;
+void add_topic_step(Plan& plan,
+                    const std::string& broker,
+                    std::string effect,
+                    const proto::TopicConfig& c,
+                    const AttributeEdits& edits) {
+  plan.add(broker, std::move(effect), topic_request(c, edits));
+  plan.steps.back().check = {proto::CheckCode::kTopics, topic_entry(c, edits)};
+}
+
+void set_topic_flags(proto::TopicConfig& c, const TopicChange& change, Differences& differences) {
+  differences.set("ordered", c.order, change.ordered);
+  differences.set("system flag", c.sys_flag, change.sys_flag);
+  if (change.multi_tag) {
+    differences.set("filter type",
+                    c.filter_type,
+                    std::optional<std::string>(*change.multi_tag ? "MULTI_TAG" : "SINGLE_TAG"));
   }
-  if (const auto type = edits.find(kMessageTypeKey); type != edits.end()) {
-    if (std::optional<std::string>& word = type->second) {
-      std::ranges::transform(
-          *word, word->begin(), [](unsigned char c) { return static_cast<char>(std::toupper(c)); });
+}
+
+void set_group_numbers(proto::SubscriptionGroupConfig& c,
+                       const GroupChange& change,
+                       Differences& differences) {
+  using Wide = std::optional<std::int64_t>;
+  differences.set("broker id", c.broker_id, Wide(change.broker_id));
+  differences.set(
+      "slow broker id", c.which_broker_when_consume_slowly, Wide(change.slow_broker_id));
+  const auto set = [&](const char* name, GroupNumber number, std::optional<std::int32_t> wanted) {
+    if (std::int32_t value = number.in(c); wanted && *wanted != value) {
+      differences.set(name, value, wanted);
+      c.extra[number.member] = std::to_string(value);
     }
-  }
-  if (change.keep_batches == true) {
-    edits[kQueueTypeKey] = "BatchCQ";
-  }
-  return edits;
+  };
+  set("consume timeout", kConsumeTimeout, change.consume_timeout_minutes);
+  set("system flag", kGroupSysFlag, change.sys_flag);
 }
 
 void warn_once(Plan& plan, std::string_view warning) {
@@ -173,7 +199,16 @@ std::int32_t plan_read_queues(const Cluster& cluster,
                               const proto::TopicConfig& has,
                               const TopicChange& change,
                               Plan& plan) {
-  const std::int32_t wanted = change.queues.value_or(has.read_queue_count);
+  const std::int32_t wanted =
+      change.read_queues.value_or(change.queues.value_or(has.read_queue_count));
+  const std::int32_t first_closed = std::max(wanted, has.read_queue_count);
+  if (change.queues && (wanted != has.read_queue_count || change.queues != has.write_queue_count)) {
+    if (const std::string held = what_closed_queues_hold(cluster, broker, has.name, first_closed);
+        !held.empty()) {
+      plan.warnings.push_back(fmt::format(
+          "on {}, the queues from {} on stay closed, and {}", broker, first_closed, held));
+    }
+  }
   const std::string why = wanted < has.read_queue_count
                               ? why_queues_stay(cluster, broker, has, wanted, change.quiet_ms)
                               : "";
@@ -223,14 +258,17 @@ void plan_topic_creation(const Cluster& cluster,
                          proto::TopicConfig& c,
                          const TopicChange& change,
                          Plan& plan) {
-  c.read_queue_count = c.write_queue_count = change.queues.value_or(c.write_queue_count);
+  c.write_queue_count = change.queues.value_or(c.write_queue_count);
+  c.read_queue_count = change.read_queues.value_or(c.write_queue_count);
   c.perm = change.permission.value_or(c.perm);
+  Differences unshown;
+  set_topic_flags(c, change, unshown);
   Attributes attributes = attributes_in(c.extra);
   for (const auto& [key, value] : inherited_attributes(c)) {
     attributes.erase(key);  // the copy would be in force
   }
   const bool was_compacted = is_compacted(c) && attributes.contains("cleanup.policy");
-  Differences().edit(attributes, topic_edits(change));
+  unshown.edit(attributes, topic_edits(change));
   AttributeEdits edits(attributes.begin(), attributes.end());
   if (was_compacted) {
     edits.try_emplace(kQueueChoiceKey);  // it keeps the placement that it has elsewhere
@@ -239,12 +277,14 @@ void plan_topic_creation(const Cluster& cluster,
     }
   }
   warn_of_followers(cluster, broker, c.name, edits, plan);
-  plan.add(broker,
-           fmt::format("create it with {}, permission {}{}",
-                       counted(c.write_queue_count, "queue"),
-                       c.perm,
-                       Differences::listed(attributes)),
-           topic_request(c, edits));
+  add_topic_step(plan,
+                 broker,
+                 fmt::format("create it with {}, permission {}{}",
+                             counted(c.write_queue_count, "queue"),
+                             c.perm,
+                             Differences::listed(attributes)),
+                 c,
+                 edits);
   if (edits["cleanup.policy"] == "COMPACTION" && !edits.contains(kQueueChoiceKey)) {
     auto& run = plan.steps.back().run;
     run = [broker, topic = c.name, create = run](Cluster& now, Outcome& outcome) -> Result<> {
@@ -272,6 +312,7 @@ Result<> plan_topic_update(const Cluster& cluster,
     differences.set("read queues", c.read_queue_count, std::optional(readable));
   }
   differences.set("permission", c.perm, change.permission);
+  set_topic_flags(c, change, differences);
   Attributes attributes = attributes_in(c.extra);
   for (const auto& [key, value] : inherited_attributes(has)) {
     if (retention_edits(change).contains(key)) {
@@ -305,7 +346,7 @@ Result<> plan_topic_update(const Cluster& cluster,
         "queues that have had messages keep an entry for each message; before RocketMQ takes the "
         "store back, they must be rebuilt");
   }
-  plan.add(broker, differences.text(), topic_request(c, edits));
+  add_topic_step(plan, broker, differences.text(), c, edits);
   if (readable < has.read_queue_count && !change.force) {
     // The plan may have waited for a person.
     auto& run = plan.steps.back().run;
@@ -414,13 +455,39 @@ Result<GroupConfigs> group_configs(Cluster& cluster, const std::string& group) {
 
 }  // namespace
 
+AttributeEdits topic_edits(const TopicChange& change) {
+  AttributeEdits edits = retention_edits(change);
+  edits.insert(change.attributes.begin(), change.attributes.end());
+  if (!change.type.empty()) {
+    edits[kMessageTypeKey] = change.type;
+  }
+  if (const auto type = edits.find(kMessageTypeKey); type != edits.end()) {
+    if (std::optional<std::string>& word = type->second) {
+      std::ranges::transform(
+          *word, word->begin(), [](unsigned char c) { return static_cast<char>(std::toupper(c)); });
+    }
+  }
+  if (change.keep_batches == true) {
+    edits[kQueueTypeKey] = "BatchCQ";
+  }
+  return edits;
+}
+
+std::int32_t GroupNumber::in(const proto::SubscriptionGroupConfig& config) const {
+  const auto text = config.extra.find(member);
+  return text == config.extra.end() ? otherwise
+                                    : proto::parse_int(text->second).value_or(otherwise);
+}
+
 void Plan::add(const std::string& broker, std::string effect, Request request) {
+  StepCheck check = check_of(request);
   steps.push_back({broker,
                    std::move(effect),
                    [broker, request = std::move(request)](Cluster& cluster, Outcome&) -> Result<> {
                      TENON_TRY(cluster.call(broker, request));
                      return ok();
-                   }});
+                   },
+                   std::move(check)});
 }
 
 Result<> apply(Cluster& cluster, const Plan& plan, Outcome& outcome) {
@@ -475,6 +542,7 @@ Result<> check_change(const TopicChange& change) {
     TENON_TRY(reserve_size_of(*change.retention_size));
   }
   TENON_TRY(check_range("queues", change.queues, 1, kQueuesMax));
+  TENON_TRY(check_range("read_queues", change.read_queues, 0, kQueuesMax));
   TENON_TRY(check_range("permission", change.permission, 0, 7));
   if (!std::ranges::all_of(change.type, [](unsigned char c) { return std::isalpha(c) != 0; })) {
     return Error{Errc::kInvalid, "the type must be a word such as normal or fifo"};
@@ -486,7 +554,9 @@ Result<TopicPlan> plan_topic(Cluster& cluster,
                              const std::string& topic,
                              const TopicChange& change) {
   TENON_TRY(TopicConfigs configs, topic_configs(cluster, topic));
-  return plan_topic(cluster, topic, change, std::move(configs));
+  TENON_TRY(TopicPlan plan, plan_topic(std::as_const(cluster), topic, change, std::move(configs)));
+  TENON_TRY(check_plan(cluster, plan));
+  return plan;
 }
 
 Result<TopicPlan> plan_topic(const Cluster& cluster,
@@ -565,10 +635,7 @@ Result<Plan> plan_topic_deletion(Cluster& cluster,
 
 Result<> check_change(const GroupChange& change) {
   TENON_TRY(check_range("retry_queues", change.retry_queues, 0, kQueuesMax));
-  const auto policy = proto::JsonDocument::parse(change.retry_policy.value_or("{}"));
-  if (policy.has_error() || !policy.value().root().is_object()) {
-    return Error{Errc::kInvalid, "retry_policy must be a JSON object"};
-  }
+  TENON_TRY(check_retry_policy(change.retry_policy.value_or("{}")));
   return check_attribute_keys(change.attributes);
 }
 
@@ -579,6 +646,7 @@ Result<Plan> plan_group(Cluster& cluster, const std::string& group, const GroupC
       it != change.attributes.end() && it->second) {
     TENON_TRY(check_following(cluster, group, *it->second, plan));
   }
+  TENON_TRY(check_plan(cluster, plan));
   return plan;
 }
 
@@ -599,6 +667,8 @@ Result<Plan> plan_group(const Cluster& cluster,
     differences.set("consume", c.consume_enable, change.consume);
     differences.set("broadcast", c.consume_broadcast_enable, change.broadcast);
     differences.set("notify", c.notify_consumer_ids_changed_enable, change.notify_members);
+    differences.set("consume from min", c.consume_from_min_enable, change.consume_from_min);
+    set_group_numbers(c, change, differences);
     bool fifo = is_fifo(c);
     differences.set("fifo", fifo, change.fifo);
     if (change.fifo) {

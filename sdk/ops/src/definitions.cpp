@@ -5,6 +5,7 @@
 #include "tenon/ops/listing.h"
 #include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
+#include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -16,15 +17,79 @@ AttributeEdits edits_that_set(const Attributes& attributes) {
   return {attributes.begin(), attributes.end()};
 }
 
+/// Rare settings are exported only where they are used.
+template <class T>
+std::optional<T> unless_default(T value, T otherwise) {
+  return value == otherwise ? std::nullopt : std::optional(value);
+}
+
+TopicChange topic_definition(const proto::TopicConfig& c, std::vector<std::string>& left_out) {
+  TopicChange topic{.queues = c.write_queue_count,
+                    .permission = c.perm,
+                    .attributes = edits_that_set(attributes_in(c.extra)),
+                    .read_queues = unless_default(c.read_queue_count, c.write_queue_count),
+                    .ordered = unless_default(c.order, false),
+                    .multi_tag = unless_default(c.filter_type == "MULTI_TAG", false),
+                    .sys_flag = unless_default(c.sys_flag, 0)};
+  for (const auto& [key, value] : inherited_attributes(c)) {
+    topic.attributes.erase(key);  // a copy would be in force
+    left_out.push_back(fmt::format("{}={} of topic {}, which is not in force", key, value, c.name));
+  }
+  if (const auto policy = topic.attributes.find("cleanup.policy");
+      policy != topic.attributes.end() && policy->second == "COMPACTION") {
+    topic.attributes.try_emplace(kQueueChoiceKey, "PRODUCER");  // a new topic would get KEY
+  }
+  return topic;
+}
+
+/// Of a retry or dead-letter topic.
+bool is_as_created(const std::string& name,
+                   const TopicChange& topic,
+                   const proto::SubscriptionGroupTable& table) {
+  const auto group = name.starts_with(proto::kRetryPrefix)
+                         ? table.groups.find(name.substr(proto::kRetryPrefix.size()))
+                         : table.groups.end();
+  return topic.attributes.empty() && topic.permission == (proto::kPermRead | proto::kPermWrite) &&
+         topic.queues == (group == table.groups.end() ? 1 : group->second.retry_queue_count) &&
+         !topic.read_queues;
+}
+
+/// Without what differs between broker groups in the course of things.
+BrokerDefinitions lasting_definitions(BrokerDefinitions brokers) {
+  for (auto& [broker, own] : brokers) {
+    std::erase_if(own.topics, [](const auto& entry) {
+      return proto::holds_failed_messages(entry.first) && entry.second.attributes.empty();
+    });
+    for (auto& [name, topic] : own.topics) {
+      topic.read_queues.reset();  // surplus queues close when each broker group has drained them
+    }
+  }
+  return brokers;
+}
+
+/// RocketMQ 5 without a store for rights. To a list of users it then responds without a reason.
+bool keeps_no_rights(const Result<proto::Command>& listed) {
+  return listed.has_error() && listed.error().detail.starts_with(
+                                   "java.lang.IllegalStateException: The "
+                                   "authorizationMetadataProvider is not configured");
+}
+
 GroupChange group_definition(const proto::SubscriptionGroupConfig& c) {
-  return {.retry_max = c.retry_max_times,
-          .retry_queues = c.retry_queue_count,
-          .consume = c.consume_enable,
-          .broadcast = c.consume_broadcast_enable,
-          .notify_members = c.notify_consumer_ids_changed_enable,
-          .fifo = is_fifo(c),
-          .retry_policy = retry_policy_of(c),
-          .attributes = edits_that_set(attributes_in(c.extra))};
+  const auto id = [](std::int64_t value) { return static_cast<std::int32_t>(value); };
+  return {
+      .retry_max = c.retry_max_times,
+      .retry_queues = c.retry_queue_count,
+      .consume = c.consume_enable,
+      .broadcast = c.consume_broadcast_enable,
+      .notify_members = c.notify_consumer_ids_changed_enable,
+      .fifo = is_fifo(c),
+      .retry_policy = retry_policy_of(c),
+      .attributes = edits_that_set(attributes_in(c.extra)),
+      .consume_from_min = unless_default(c.consume_from_min_enable, true),
+      .broker_id = unless_default(id(c.broker_id), 0),
+      .slow_broker_id = unless_default(id(c.which_broker_when_consume_slowly), 1),
+      .consume_timeout_minutes = unless_default(kConsumeTimeout.in(c), kConsumeTimeout.otherwise),
+      .sys_flag = unless_default(kGroupSysFlag.in(c), kGroupSysFlag.otherwise)};
 }
 
 /// Each setting, attribute and resource as text.
@@ -101,14 +166,16 @@ void compare_definitions(const BrokerDefinitions& brokers,
 Result<std::optional<std::map<std::string, UserDefinition>>> read_users(const Cluster& cluster,
                                                                         const std::string& broker) {
   std::optional<std::map<std::string, UserDefinition>> found;
-  TENON_TRY(const auto listed,
-            cluster.call(broker,
-                         {proto::RequestCode::kAuthListUser,
-                          {},
-                          {proto::ResponseCode::kRequestCodeNotSupported}}));
-  if (listed.code != 0) {
-    return found;
+  const auto response = cluster.call(broker, {proto::RequestCode::kAuthListUser});
+  if (response.has_error()) {
+    const Failure& why = response.error();
+    const bool none =
+        why.code == Errc::kUnsupported ||
+        (why.response == proto::ResponseCode::kSystemError && why.code != Errc::kDenied &&
+         keeps_no_rights(cluster.call(broker, {proto::RequestCode::kAuthListAcl})));
+    return none ? Result<decltype(found)>(found) : why;
   }
+  const proto::Command& listed = response.value();
   auto& users = found.emplace();
   TENON_TRY(const auto accounts,
             proto::JsonDocument::parse(listed.body.empty() ? "[]" : listed.body));
@@ -116,9 +183,14 @@ Result<std::optional<std::map<std::string, UserDefinition>>> read_users(const Cl
     const proto::JsonNode user = accounts.root().at(i);
     users[std::string(user["username"].string())] = {
         .type = user["limited"].present() ? "limited" : ascii_lower(user["userType"].string()),
-        .enabled = user["userStatus"].string() != "disable"};
+        .enabled = user["userStatus"].string() != "disable",
+        .white_listed = user["whiteRemoteAddress"].present()};
   }
-  TENON_TRY(const auto told, cluster.call(broker, {proto::RequestCode::kAuthListAcl}));
+  auto rights = cluster.call(broker, {proto::RequestCode::kAuthListAcl});
+  if (keeps_no_rights(rights)) {
+    return found;
+  }
+  TENON_TRY(const auto told, std::move(rights));
   TENON_TRY(const auto acls, proto::JsonDocument::parse(told.body.empty() ? "[]" : told.body));
   for (std::size_t i = 0; i < acls.root().size(); ++i) {
     const std::string_view subject = acls.root().at(i)["subject"].string();
@@ -131,16 +203,14 @@ Result<std::optional<std::map<std::string, UserDefinition>>> read_users(const Cl
 }
 
 Result<BrokerDefinitions> read_definitions(Cluster& cluster) {
-  TENON_TRY(const auto topics, user_topic_tables(cluster));
+  TENON_TRY(const auto topics, user_topic_tables(cluster, true));
   TENON_TRY(const auto groups, group_tables(cluster));
   return cluster.ask_all<Definitions>([&](const std::string& broker) -> Result<Definitions> {
     Definitions has;
     for (const auto& [name, c] : topics.at(broker).topics) {
-      has.topics[name] = {.queues = c.write_queue_count,
-                          .permission = c.perm,
-                          .attributes = edits_that_set(attributes_in(c.extra))};
-      for (const auto& inherited : inherited_attributes(c)) {
-        has.topics[name].attributes.erase(inherited.first);  // a copy would be in force
+      if (TopicChange topic = topic_definition(c, has.left_out);
+          !proto::holds_failed_messages(name) || !is_as_created(name, topic, groups.at(broker))) {
+        has.topics[name] = std::move(topic);
       }
     }
     for (const auto& [name, c] : groups.at(broker).groups) {
@@ -151,6 +221,9 @@ Result<BrokerDefinitions> read_definitions(Cluster& cluster) {
     TENON_TRY(const auto users, read_users(cluster, broker));
     has.users = users.value_or(has.users);
     for (auto& [name, user] : has.users) {
+      if (user.white_listed) {
+        has.left_out.push_back("the white list of user " + name);
+      }
       if (user.type == "super") {  // no denial applies to it, and none can be set
         std::erase_if(user.rights, [](const Right& right) { return !right.allow; });
       }
@@ -160,10 +233,11 @@ Result<BrokerDefinitions> read_definitions(Cluster& cluster) {
 }
 
 std::vector<std::string> differences_between(const BrokerDefinitions& brokers) {
+  const BrokerDefinitions lasting = lasting_definitions(brokers);
   std::vector<std::string> out;
-  compare_definitions(brokers, "user", &Definitions::users, out);
-  compare_definitions(brokers, "topic", &Definitions::topics, out);
-  compare_definitions(brokers, "consumer group", &Definitions::groups, out);
+  compare_definitions(lasting, "user", &Definitions::users, out);
+  compare_definitions(lasting, "topic", &Definitions::topics, out);
+  compare_definitions(lasting, "consumer group", &Definitions::groups, out);
   return out;
 }
 

@@ -1,8 +1,10 @@
 // The steps that make each broker group match the definitions.
+#include "tenon/ops/checks.h"
 #include "tenon/ops/definitions.h"
 #include "tenon/ops/listing.h"
 #include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
+#include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -40,7 +42,7 @@ class DefinitionsPlanner {
         options_(options) {}
 
   Result<Plan> plan() {
-    TENON_TRY(const auto topics, user_topic_tables(cluster_));
+    TENON_TRY(const auto topics, user_topic_tables(cluster_, true));
     TENON_TRY(const auto groups, group_tables(cluster_));
     TENON_TRY(cluster_.demand_all());
     // A topic's route brings clients, which need their users and consumer groups.
@@ -57,6 +59,13 @@ class DefinitionsPlanner {
     for (const auto& [what, names] : kept_) {
       whole.warnings.push_back(
           fmt::format("{} that the file lacks are kept: {}", what, some_names(names)));
+    }
+    TENON_TRY(const auto unchecked, check_plan(cluster_, whole));
+    if (!unchecked.empty()) {
+      whole.warnings.push_back(
+          fmt::format("{} cannot check the plan in advance, and may reject a step; that needs a "
+                      "release after Tenon 1.2",
+                      some_names(unchecked)));
     }
     return whole;
   }
@@ -75,7 +84,10 @@ class DefinitionsPlanner {
         return done.has_error() ? failure_about(object, done.error()) : done;
       };
       (awaits_route ? routes_ : into)
-          .push_back({step.broker, step.effect.empty() ? "" : object + ": " + step.effect, run});
+          .push_back({step.broker,
+                      step.effect.empty() ? "" : object + ": " + step.effect,
+                      run,
+                      {step.check.code, step.check.entry, object}});
     }
     for (const std::string& warning : part.warnings) {
       warnings_.push_back(fmt::format("{}: {}", object, warning));
@@ -84,17 +96,45 @@ class DefinitionsPlanner {
 
   template <class Change, class Configs>
   Change with_removals(const std::string& name, Change change, const Configs& configs) {
+    AttributeEdits named = change.attributes;
+    if constexpr (std::is_same_v<Change, TopicChange>) {
+      named = topic_edits(change);
+    }
     for (const auto& [broker, config] : configs) {
       for (const auto& [key, value] : attributes_in(config.extra)) {
         if ((key == kQueueChoiceKey && value == "KEY") || key == "key.queues") {
           continue;  // it came with the compaction, and cannot be removed
         }
+        if (named.contains(key)) {
+          continue;
+        }
         if (options_.delete_attributes) {
           change.attributes.try_emplace(key);
-        } else if (!change.attributes.contains(key)) {
+        } else {
           kept_["attributes"].insert(fmt::format("{} of {}", key, name));
         }
       }
+    }
+    return change;
+  }
+
+  /// With the defaults that depend on the topic, and without what it has by default.
+  static TopicChange fitted(const std::string& name,
+                            TopicChange change,
+                            const TopicConfigs& configs) {
+    if (configs.empty()) {
+      if (!change.queues && proto::holds_failed_messages(name)) {
+        change.queues = 1;
+      }
+      return change;
+    }
+    const auto choice = change.attributes.find(kQueueChoiceKey);
+    if (choice != change.attributes.end() && choice->second == "PRODUCER" &&
+        std::ranges::all_of(configs, [](const auto& one) {
+          return is_compacted(one.second) &&
+                 !attributes_in(one.second.extra).contains(kQueueChoiceKey);
+        })) {
+      change.attributes.erase(choice);
     }
     return change;
   }
@@ -107,14 +147,17 @@ class DefinitionsPlanner {
       }
     }
     for (const auto& [name, change] : wanted_.topics) {
-      const auto part =
-          plan_topic(cluster_, name, with_removals(name, change, has[name]), has[name]);
+      const auto part = plan_topic(cluster_,
+                                   name,
+                                   fitted(name, with_removals(name, change, has[name]), has[name]),
+                                   has[name]);
       if (part.has_error()) {
         return failure_about("topic " + name, part.error());
       }
       take("topic " + name, part.value(), changes_);
       has.erase(name);
     }
+    std::erase_if(has, [](const auto& entry) { return proto::holds_failed_messages(entry.first); });
     for (const auto& [name, configs] : has) {
       if (options_.delete_topics) {
         TENON_TRY(const Plan part, plan_topic_deletion(cluster_, options_.cluster_name, name));

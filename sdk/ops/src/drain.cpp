@@ -3,6 +3,7 @@
 #include "tenon/ops/dead_letters.h"
 #include "tenon/ops/listing.h"
 #include "tenon/ops/lite_topics.h"
+#include "tenon/ops/move.h"
 #include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
 #include "tenon/proto/topics.h"
@@ -101,7 +102,10 @@ Result<> count_lite_topics(Cluster& one, const std::string& parent, std::vector<
     std::erase_if(left, [&lag](const Backlog& part) { return part.group == lag.group; });
     left.push_back(lag);
   }
-  std::erase_if(left, [](const Backlog& part) { return part.kind == Backlog::Kind::kUnread; });
+  std::erase_if(left, [](const Backlog& part) {
+    return part.kind == Backlog::Kind::kUnread ||
+           (part.kind == Backlog::Kind::kClosed && part.group.empty());
+  });
   left.push_back({Backlog::Kind::kLite, 0, parent});
   return visit_lite_topics(one, parent, {}, [&](const LiteTopic& lite) {
     left.back().messages += read.contains(lite.name) ? 0 : lite.end - lite.begin;
@@ -127,16 +131,28 @@ Result<> count_history(Cluster& one, const Row& topic, std::vector<Backlog>& lef
   return ok();
 }
 
-Result<std::vector<Backlog>> topic_backlog(Cluster& cluster, Cluster& one, const Row& topic) {
+Result<std::vector<Backlog>> topic_backlog(Cluster& cluster,
+                                           Cluster& one,
+                                           Row topic,
+                                           const std::vector<QueueRange>& closed) {
   std::vector<Backlog> left;
+  if (topic.name == kUndeliverableTopic || topic.name == "TRANS_CHECK_MAX_TIME_TOPIC") {
+    left.push_back({Backlog::Kind::kUndeliverable, topic.total.messages, topic.name});
+    return left;
+  }
+  if (!is_for_consumers(topic) && !topic.name.starts_with(proto::kDlqPrefix)) {
+    return left;
+  }
+  TENON_TRY(const auto queues, find_queues(one, topic.name));
+  topic.total.messages = messages_in(queues) + messages_in(closed);
   if (topic.name.starts_with(proto::kDlqPrefix)) {
     TENON_TRY(left.emplace_back(), dead_letter_backlog(one, topic.name));
+    left.push_back({Backlog::Kind::kClosed, messages_in(closed), topic.name});
     TENON_TRY(count_history(one, topic, left));
-  } else if (topic.name == kUndeliverableTopic || topic.name == "TRANS_CHECK_MAX_TIME_TOPIC") {
-    left.push_back({Backlog::Kind::kUndeliverable, topic.total.messages, topic.name});
-  } else if (is_for_consumers(topic)) {
-    TENON_TRY(const auto queues, find_queues(one, topic.name));
+  } else {
     TENON_TRY(left, queue_backlog(cluster, topic.name, queues));
+    TENON_TRY(const auto shut_in, closed_backlog(cluster, topic.name, closed));
+    left.insert(left.end(), shut_in.begin(), shut_in.end());
     TENON_TRY(count_history(one, topic, left));
     if (topic.type == "lite") {
       TENON_TRY(count_lite_topics(one, topic.name, left));
@@ -194,6 +210,7 @@ Result<Plan> plan_drain_undo(const Cluster& cluster, const std::string& broker) 
   plan.add(broker,
            "put it into producers' routes",
            {proto::RequestCode::kSetDraining, {{"draining", "false"}}});
+  TENON_TRY(add_unfinished_move(cluster, broker, plan));
   return plan;
 }
 
@@ -202,9 +219,13 @@ Result<DrainProgress> drain_progress(Cluster cluster, const std::string& broker)
   DrainProgress progress{.draining = mark.since_ms != 0};
   Cluster one = cluster;
   TENON_TRY(one.narrow(broker));
-  TENON_TRY(const auto topics, list_topics(one, {.having = "messages"}));
+  TENON_TRY(ClosedQueues closed, closed_queues(cluster, broker));
+  TENON_TRY(const auto topics, list_topics(one, {.having = closed.empty() ? "messages" : ""}));
   for (const Row& topic : topics.rows) {
-    TENON_TRY(const auto left, topic_backlog(cluster, one, topic));
+    if (topic.total.messages == 0 && !closed.contains(topic.name)) {
+      continue;
+    }
+    TENON_TRY(const auto left, topic_backlog(cluster, one, topic, closed[topic.name]));
     progress.left.insert(progress.left.end(), left.begin(), left.end());
   }
   progress.why_unknown = why_readers_are_unknown(cluster);
@@ -212,6 +233,10 @@ Result<DrainProgress> drain_progress(Cluster cluster, const std::string& broker)
   // an arrival.
   TENON_TRY(const auto waiting, waiting_backlog(cluster, broker));
   progress.left.insert(progress.left.end(), waiting.begin(), waiting.end());
+  TENON_TRY(const std::int64_t moving, messages_moving(cluster, broker));
+  if (moving > 0) {
+    progress.left.push_back({Backlog::Kind::kMoving, moving});
+  }
   TENON_TRY(const std::int64_t arrival_ms, last_arrival_ms(one));
   if (progress.draining) {
     progress.quiet_ms =

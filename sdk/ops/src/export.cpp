@@ -107,6 +107,9 @@ Result<Export> export_definitions(Cluster& cluster) {
     all.topics.merge(own.topics);
     all.groups.merge(own.groups);
     all.users.merge(own.users);
+    for (const std::string& what : own.left_out) {
+      out.left_out.insert("left out: " + what);
+    }
   }
   name_password_variables(all);
   out.toml = print_definitions(all);

@@ -180,7 +180,8 @@ Result<TopicConfigs> topic_configs(Cluster& cluster, const std::string& topic) {
   return configs;
 }
 
-Result<std::map<std::string, proto::TopicTable>> user_topic_tables(Cluster& cluster) {
+Result<std::map<std::string, proto::TopicTable>> user_topic_tables(Cluster& cluster,
+                                                                   bool with_failed) {
   return cluster.ask_all<proto::TopicTable>(
       [&](const std::string& broker) -> Result<proto::TopicTable> {
         TENON_TRY(const auto all, cluster.call(broker, {proto::RequestCode::kGetAllTopicConfig}));
@@ -190,7 +191,10 @@ Result<std::map<std::string, proto::TopicTable>> user_topic_tables(Cluster& clus
         for (std::size_t i = 0; i < own.root()["topicList"].size(); ++i) {
           table.topics.erase(std::string(own.root()["topicList"].at(i).string()));
         }
-        std::erase_if(table.topics, [](const auto& entry) { return is_system_topic(entry.first); });
+        std::erase_if(table.topics, [with_failed](const auto& entry) {
+          return is_system_topic(entry.first) &&
+                 !(with_failed && proto::holds_failed_messages(entry.first));
+        });
         return table;
       });
 }

@@ -34,6 +34,7 @@ struct Copy {
   std::int32_t reconsumed = 0;
   std::int64_t checks = 0;
   bool recall = false;
+  std::string moved_from{};  ///< proto::kMovedFrom
 
   bool waits() const { return topic != target; }
   bool is_dead() const { return topic.starts_with(proto::kDlqPrefix); }
@@ -66,7 +67,8 @@ Copy copy_of(const std::string& broker, proto::JsonNode node) {
             .due_ms = number("due_ms"),
             .reconsumed = static_cast<std::int32_t>(number("reconsumed")),
             .checks = number("checks"),
-            .recall = node["recall"].boolean().value_or(false)};
+            .recall = node["recall"].boolean().value_or(false),
+            .moved_from = std::string(node["moved_from"].string())};
   for (const std::string_view prefix : {proto::kRetryPrefix, proto::kDlqPrefix}) {
     if (copy.target.starts_with(prefix)) {
       const std::string group = copy.target.substr(prefix.size());
@@ -118,10 +120,14 @@ const Copy* stored_copy(const Copies& copies) {
   return last_copy(copies, [](const Copy& c) { return c.group.empty() && !c.waits(); });
 }
 
-/// Whether it is in a timer, and is neither recalled, nor copied forward, nor delivered.
+/// Whether it is in a timer, and is neither recalled, nor copied forward, nor moved, nor delivered.
 bool is_scheduled(const Copies& copies, const Copy& copy) {
   constexpr std::int64_t kEarlyMs = 1000;  // RocketMQ rounds the time down
-  const auto ends_it = [&copy](const Copy& c) {
+  const std::string name = fmt::format("{} {} {}", copy.broker, copy.phys, copy.store_ms);
+  const auto ends_it = [&](const Copy& c) {
+    if (c.moved_from == name) {
+      return true;
+    }
     const bool later = c.broker == copy.broker && c.phys > copy.phys;
     return c.is_in_timer() ? c.is_due_with(copy) && (c.recall || later)
                            : later && c.store_ms >= copy.due_ms - kEarlyMs;
@@ -160,6 +166,12 @@ Status event_status_of(const Copy& c) {
   }
   if (c.is_dead()) {
     return {"dead", "became a dead letter after " + counted(std::max(c.reconsumed, 1), "attempt")};
+  }
+  if (c.topic == proto::kTimerTopic && !c.moved_from.empty()) {
+    return {c.group.empty() ? "scheduled" : "retry_waiting",
+            fmt::format("moved here from {}; waits for its time",
+                        c.moved_from.substr(0, c.moved_from.find(' '))),
+            c.due_ms};
   }
   if (!c.group.empty()) {
     return c.waits() ? Status{"retry_waiting",

@@ -94,7 +94,11 @@ ADMINISTRATION = [
 READS |= {9034, 200075, 200076, 200077}
 COMMITS |= {9036}
 ADMINISTRATION += [(READER, (200074, 200078)), (MANAGER, (9035, 200079))]
+# Checks of changes, and moves of waiting messages.
+ADMINISTRATION += [(MANAGER, (9090, 9091, 9093, 9094)), (ADMINISTRATOR, (9092, 9095, 9096, 9097, 9098))]
 BODIES = {
+    9090: {"topicConfigList": [{"topicName": "not valid"}]},
+    9091: {"groupConfigList": [{"groupName": ""}]},
     18: {"topicConfigList": [{"topicName": "not valid"}]},
     200: {"groupName": ""},
     225: {"groupConfigList": [{"groupName": ""}]},

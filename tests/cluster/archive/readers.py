@@ -317,6 +317,8 @@ def stranded(ctx):
     def readable(name):
         return broker.topics()[name]["readQueueNums"]
 
+    planned = site("broker", "drain", "broker-a", "--force", "--dry-run")
+    assert ["archived", "3", TOPIC, "-"] in [line.split() for line in planned.splitlines()], planned
     site("broker", "drain", "broker-a", "--force")
     status = "broker", "drain", "broker-a", "--status", "--quiet", "0s"
     ran = site.run("--json", *status)

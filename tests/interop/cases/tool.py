@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import tomllib
 
 from tests.harness import remoting
 from tests.harness.cluster import BIN, Java, wait_for
@@ -58,3 +59,24 @@ def on_java_broker(ctx):
         ),
         60,
     )
+
+
+@case("tool-exports-java-5.5.0", java_too=True, needs=("java",), full=True)
+def export_of_java_5(ctx):
+    """Without authentication, that broker responds to a list of users with an error."""
+    cluster = ctx.keep(Java(ctx.temp("java"), "5.5.0"))
+    cluster.start()
+
+    def tool(*args, text=""):
+        argv = [os.path.join(BIN, "tenon"), "--namesrv", cluster.namesrv, *args]
+        done = subprocess.run(argv, input=text, capture_output=True, text=True, timeout=120, check=False)
+        assert done.returncode == 0, (args, done.stderr)
+        return done.stdout
+
+    said = tool("apply", "-", text='topics.T = { queues = 2, type = "fifo" }\nconsumer_groups.g.retries = 3')
+    assert "cannot check the plan in advance" in said, said
+    text = tool("export")
+    exported = tomllib.loads(text)
+    assert exported["topics"] == {"T": {"queues": 2, "permission": 6, "attributes": {"message.type": "FIFO"}}}, text
+    assert {name: g["retries"] for name, g in exported["consumer_groups"].items()} == {"g": 3}, text
+    assert "users" not in exported and tool("apply", "-", text=text) == "nothing to do\n"

@@ -10,6 +10,7 @@
 
 #include "tenon/base/endian.h"
 #include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/check_codes.h"
 #include "tenon/proto/json.h"
 
 #include <fmt/format.h>
@@ -60,7 +61,8 @@ Result<Reply> update_group_list(const GroupDeps& s, const Request& request) {
     TENON_TRY(auto group, proto::decode_subscription_group(list.at(i).dump()));
     groups.push_back(std::move(group));
   }
-  TENON_TRY(s.groups.update(std::move(groups)));
+  TENON_TRY(request.command.code == proto::CheckCode::kGroups ? s.groups.check(std::move(groups))
+                                                              : s.groups.update(std::move(groups)));
   return Reply();
 }
 
@@ -103,6 +105,9 @@ void add_group_handlers(Handlers& table, const GroupDeps& s) {
       OnReplica::kServe};
   table[C::kDeleteSubscriptiongroup] = {Run::kAdmin, handler(s, delete_group)};
   table[C::kUpdateAndCreateSubscriptiongroupList] = {Run::kAdmin, handler(s, update_group_list)};
+  table[proto::CheckCode::kGroups] = {Run::kAdmin, handler(s, update_group_list)};
+  // Only access control has a say.
+  table[proto::CheckCode::kGroupDeletion] = {Run::kAdmin, [](const Request&) { return Reply(); }};
   table[C::kGetConsumerConnectionList] = {
       Run::kAdmin, handler(s, consumer_connections), OnReplica::kServe};
   table[C::kGetSubscriptiongroupConfig] = {Run::kAdmin, handler(s, get_group), OnReplica::kServe};

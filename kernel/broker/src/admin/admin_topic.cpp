@@ -10,6 +10,7 @@
 
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/check_codes.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/message.h"
 
@@ -129,6 +130,11 @@ Result<Reply> update_topic_list(const TopicDeps& s, const Request& request) {
     }
     topics.push_back(std::move(topic));
   }
+  if (request.command.code == proto::CheckCode::kTopics) {
+    TENON_TRY(imply_queue_choice(s.topics, topics));
+    TENON_TRY(s.topics.check(std::move(topics)));
+    return Reply();
+  }
   TENON_TRY(update_topics(s, std::move(topics)));
   return Reply();
 }
@@ -137,6 +143,9 @@ Result<Reply> delete_topic(const TopicDeps& s, const Request& request) {
   const std::string_view name = request.command.field("topic").value_or("");
   if (auto refused = refuse_name(s, name)) {
     return std::move(*refused);
+  }
+  if (request.command.code == proto::CheckCode::kTopicDeletion) {
+    return Reply();
   }
   // What waits in these is delivered as of the topic, and would be of a later one with its name.
   for (const std::string& group : s.offsets.groups_of(name)) {
@@ -175,6 +184,8 @@ void add_topic_handlers(Handlers& table, const TopicDeps& s) {
   using C = proto::RequestCode;
   table[C::kUpdateAndCreateTopic] = {Run::kAdmin, handler(s, update_topic)};
   table[C::kUpdateAndCreateTopicList] = {Run::kAdmin, handler(s, update_topic_list)};
+  table[proto::CheckCode::kTopics] = {Run::kAdmin, handler(s, update_topic_list)};
+  table[proto::CheckCode::kTopicDeletion] = {Run::kAdmin, handler(s, delete_topic)};
   table[C::kGetAllTopicConfig] = {Run::kAdmin, handler(s, all_topics), OnReplica::kServe};
   // Trap: 5.x tools ask every member of the group, in any order, and stop at the first error.
   table[C::kDeleteTopicInBroker] = {

@@ -8,6 +8,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/broker/config.h"
 #include "tenon/host/interceptors.h"
+#include "tenon/proto/check_codes.h"
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/topics.h"
 
@@ -168,6 +169,7 @@ void add_account_handlers(Handlers& table, const AccountDeps& s) {
                                   C::kExplainAccess}) {
     table[code] = {Run::kAdmin, handler(s, administer_accounts), OnReplica::kServe};
   }
+  table[proto::CheckCode::kAccounts] = {Run::kAdmin, handler(s, administer_accounts)};
 }
 
 }  // namespace tenon::broker

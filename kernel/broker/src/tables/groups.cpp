@@ -151,23 +151,34 @@ GroupPtr Groups::find_or_create(std::string_view name) {
   return created;
 }
 
-Result<> Groups::update(std::vector<proto::SubscriptionGroupConfig> configs) {
+Result<std::unique_lock<std::mutex>> Groups::prepare(
+    std::vector<proto::SubscriptionGroupConfig>& configs) {
   std::set<std::string> asked;
   for (const proto::SubscriptionGroupConfig& config : configs) {
     TENON_TRY(check_group_settings(config));
     TENON_TRY(
         attribute_rules_.ask_guards(find(config.name).get(), attribute_changes_in(config), asked));
   }
-  {
-    const std::scoped_lock lock(mutex_);
-    std::size_t added = 0;
-    for (proto::SubscriptionGroupConfig& config : configs) {
-      TENON_TRY(attribute_rules_.apply(
-          groups_.get(config.name).get(), attribute_changes_in(config), config));
-      if (groups_.find(config.name) == nullptr) {
-        TENON_TRY(check_new_locked(config.name, ++added));
-      }
+  std::unique_lock lock(mutex_);
+  std::size_t added = 0;
+  for (proto::SubscriptionGroupConfig& config : configs) {
+    TENON_TRY(attribute_rules_.apply(
+        groups_.get(config.name).get(), attribute_changes_in(config), config));
+    if (groups_.find(config.name) == nullptr) {
+      TENON_TRY(check_new_locked(config.name, ++added));
     }
+  }
+  return lock;
+}
+
+Result<> Groups::check(std::vector<proto::SubscriptionGroupConfig> configs) {
+  TENON_TRY(prepare(configs));
+  return ok();
+}
+
+Result<> Groups::update(std::vector<proto::SubscriptionGroupConfig> configs) {
+  {
+    TENON_TRY(const auto lock, prepare(configs));
     for (proto::SubscriptionGroupConfig& config : configs) {
       log_info("broker",
                "consumer group set group={}",

@@ -50,6 +50,8 @@ class Groups {
   Result<> update(proto::SubscriptionGroupConfig config) {
     return update(std::vector{std::move(config)});
   }
+  /// Fails as update() would, and changes nothing.
+  Result<> check(std::vector<proto::SubscriptionGroupConfig> configs);
   /// @param changes  "+a=1,-b". Persists. @return as update(); kNotFound
   Result<> change_attributes(std::string_view name, std::string_view changes);
   Result<bool> remove(std::string_view name);  ///< persists; false = was unknown
@@ -76,6 +78,9 @@ class Groups {
 
  private:
   void add_builtin();
+  /// Completes the configs. @return the table's lock, under which they are right
+  Result<std::unique_lock<std::mutex>> prepare(
+      std::vector<proto::SubscriptionGroupConfig>& configs);
   /// Changes the table only.
   GroupPtr put_locked(proto::SubscriptionGroupConfig config);
   /// A whole change that begins on this broker.

@@ -328,29 +328,39 @@ TopicPtr Topics::add_if_absent(proto::TopicConfig config, Publish publish) {
   return result;
 }
 
-Result<> Topics::update(std::vector<Update> updates) {
+Result<std::unique_lock<std::mutex>> Topics::prepare(std::vector<Update>& updates) {
   std::set<std::string> asked;
   for (const auto& [config, attributes] : updates) {
     const TopicPtr old = find(config.name);
     TENON_TRY(attribute_rules_.ask_guards(settings_of_topic(old), attributes, asked));
   }
-  {
-    const std::scoped_lock lock(mutex_);
-    std::size_t topics = 0;
-    std::int64_t queues = 0;
-    for (auto& [config, attributes] : updates) {
-      const TopicPtr old = topics_.get(config.name);
-      TENON_TRY(check_queue_counts(config, old.get()));
-      if (old != nullptr) {
-        // Trap: a 5.x broker that gets the folder back needs its attributes, queue.type above all.
-        config.extra.insert(old->config().extra.begin(), old->config().extra.end());
-      }
-      TENON_TRY(attribute_rules_.apply(settings_of_topic(old), attributes, config));
-      topics += old == nullptr ? 1U : 0U;
-      queues += std::max(
-          0, addressable_queues(config) - (old == nullptr ? 0 : addressable_queues(old->config())));
+  std::unique_lock lock(mutex_);
+  std::size_t topics = 0;
+  std::int64_t queues = 0;
+  for (auto& [config, attributes] : updates) {
+    const TopicPtr old = topics_.get(config.name);
+    TENON_TRY(check_queue_counts(config, old.get()));
+    if (old != nullptr) {
+      // Trap: a 5.x broker that gets the folder back needs its attributes, queue.type above all.
+      config.extra.insert(old->config().extra.begin(), old->config().extra.end());
     }
-    TENON_TRY(check_room_locked(topics, queues));
+    TENON_TRY(attribute_rules_.apply(settings_of_topic(old), attributes, config));
+    topics += old == nullptr ? 1U : 0U;
+    queues += std::max(
+        0, addressable_queues(config) - (old == nullptr ? 0 : addressable_queues(old->config())));
+  }
+  TENON_TRY(check_room_locked(topics, queues));
+  return lock;
+}
+
+Result<> Topics::check(std::vector<Update> updates) {
+  TENON_TRY(prepare(updates));
+  return ok();
+}
+
+Result<> Topics::update(std::vector<Update> updates) {
+  {
+    TENON_TRY(const auto lock, prepare(updates));
     for (Update& one : updates) {
       log_info("broker",
                "topic set topic={} read_queues={} write_queues={} perm={}",

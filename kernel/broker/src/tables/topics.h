@@ -107,6 +107,8 @@ class Topics {
   Result<> update(proto::TopicConfig config) {
     return update(std::vector<Update>{{std::move(config), {}}});
   }
+  /// Fails as update() would, and changes nothing.
+  Result<> check(std::vector<Update> updates);
   /// Removes; persists. @return false if it was unknown
   Result<bool> remove(std::string_view name);
   /// The broker's permission, which limits that of all topics, is another one: name servers must
@@ -157,6 +159,8 @@ class Topics {
 
  private:
   void add_builtin();
+  /// Completes the configs. @return the table's lock, under which they are right
+  Result<std::unique_lock<std::mutex>> prepare(std::vector<Update>& updates);
   void warn_of_excess() const;
   /// Changes the table only.
   TopicPtr put_locked(proto::TopicConfig config);

@@ -10,6 +10,7 @@
 
 #include "tenon/plugin.hpp"
 #include "tenon/proto/acl.h"
+#include "tenon/proto/check_codes.h"
 #include "tenon/proto/json.h"
 
 #include <algorithm>
@@ -17,6 +18,7 @@
 #include <cstdint>
 #include <exception>
 #include <filesystem>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <span>
@@ -80,7 +82,7 @@ std::filesystem::path directory_option(const plugin::Config& config) {
 /// RocketMQ 5 rejects these with another code than the rest.
 bool is_user_command(std::int32_t code) noexcept {
   return (code >= Request::kAuthCreateUser && code <= Request::kAuthListAcl) ||
-         code == Request::kExplainAccess;
+         code == Request::kExplainAccess || code == proto::CheckCode::kAccounts;
 }
 
 /// RocketMQ has one response code for a lack of rights and for all of these.
@@ -279,7 +281,7 @@ class Acl {
   }
 
  private:
-  using Edit = Result<> (*)(Accounts&, const proto::CommandView&);
+  using Edit = std::function<Result<>(Accounts&, const proto::CommandView&)>;
 
   std::string_view cluster() const noexcept { return plugin::text(host_.api.cluster); }
 
@@ -303,19 +305,21 @@ class Acl {
     };
     switch (request.code) {
       case Request::kAuthCreateUser:
-        return change(request, create_user, err);
       case Request::kAuthUpdateUser:
-        return change(request, update_user, err);
       case Request::kAuthDeleteUser:
-        return change(request, delete_user, err);
       case Request::kAuthCreateAcl:
       case Request::kAuthUpdateAcl:
-        if (const auto here = check_denied_clusters(request, cluster()); !here) {
-          return status_of(here.error(), err);
-        }
-        return change(request, put_acl, err);
       case Request::kAuthDeleteAcl:
-        return change(request, delete_acl, err);
+        return change(
+            request,
+            [this](Accounts& accounts, const proto::CommandView& command) {
+              return change_user(accounts, command, cluster());
+            },
+            err);
+      case proto::CheckCode::kAccounts: {
+        const auto checked = check_user_changes(now->accounts, request, cluster());
+        return checked ? TENON_OK : status_of(checked.error(), err);
+      }
       case Request::kAuthGetUser:
         return respond(get_user(now->accounts, request));
       case Request::kAuthListUser:
@@ -329,7 +333,7 @@ class Acl {
     }
   }
 
-  tenon_status change(const proto::CommandView& request, Edit edit, tenon_error* err) {
+  tenon_status change(const proto::CommandView& request, const Edit& edit, tenon_error* err) {
     if (const std::string_view other = request.field("aclFileFullPath").value_or("");
         !other.empty() && file_.path() != other) {
       return plugin::fail(err, TENON_INVALID, "the only ACL file is " + file_.path().string());

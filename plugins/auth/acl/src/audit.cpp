@@ -3,6 +3,7 @@
 #include "authenticate.h"
 #include "authorize.h"
 
+#include "tenon/proto/check_codes.h"
 #include "tenon/proto/codes.h"
 
 #include <fmt/format.h>
@@ -22,7 +23,7 @@ bool is_audited(const Rule& rule, const proto::CommandView& request) {
   }
   // Consumers commit all the time.
   return (rule.actions & (kCreate | kUpdate | kDelete)) != 0 &&
-         rule.code != proto::RequestCode::kUpdateConsumerOffset;
+         rule.code != proto::RequestCode::kUpdateConsumerOffset && !proto::is_check(rule.code);
 }
 
 std::string audited_object(const Rule& rule, const proto::CommandView& request) {

@@ -1,6 +1,8 @@
 #include "rules.h"
 
+#include "tenon/proto/check_codes.h"
 #include "tenon/proto/codes.h"
+#include "tenon/proto/moving.h"
 
 #include <algorithm>
 #include <span>
@@ -133,6 +135,13 @@ constexpr Rule kBrokerRules[] = {
     {R::kCleanUnusedTopic, kCluster, kUpdate},
     {R::kDeleteExpiredCommitlog, kCluster, kUpdate},
 
+    // A check needs the rights of its change.
+    {proto::CheckCode::kTopics, Need::kTopicList, kCreate},
+    {proto::CheckCode::kGroups, Need::kGroupList, kCreate},
+    {proto::CheckCode::kTopicDeletion, Need::kTopic, kDelete, "topic"},
+    {proto::CheckCode::kGroupDeletion, Need::kGroup, kDelete, "", "groupName"},
+    {proto::CheckCode::kAccounts, kAdmin},
+
     // Accounts. Whoever may change them has every right.
     {R::kAuthGetUser, Need::kOwnAccount, kGet},
     {R::kAuthGetAcl, Need::kOwnAccount, kGet},
@@ -159,6 +168,10 @@ constexpr Rule kBrokerRules[] = {
     {R::kFenceMaster, kAdmin},
     {R::kForward, kAdmin},  // names a client's address; its requests are then judged one by one
     {R::kReadLogRange, kAdmin},
+    {proto::MoveCode::kWithdrawScheduled, kAdmin, kUpdate},
+    {proto::MoveCode::kWithdrawDelayed, kAdmin, kUpdate},
+    {proto::MoveCode::kReadOutbox, kAdmin},
+    {proto::MoveCode::kAccept, kAdmin},
     {R::kCancel, kAdmin},  // only a service may send it, and is then not judged
 };
 

@@ -280,6 +280,47 @@ Result<> delete_acl(Accounts& accounts, const proto::CommandView& request) {
   return ok();
 }
 
+Result<> change_user(Accounts& accounts,
+                     const proto::CommandView& request,
+                     std::string_view cluster) {
+  using Code = proto::RequestCode;
+  switch (request.code) {
+    case Code::kAuthCreateUser:
+      return create_user(accounts, request);
+    case Code::kAuthUpdateUser:
+      return update_user(accounts, request);
+    case Code::kAuthDeleteUser:
+      return delete_user(accounts, request);
+    case Code::kAuthCreateAcl:
+    case Code::kAuthUpdateAcl: {
+      TENON_TRY(check_denied_clusters(request, cluster));
+      return put_acl(accounts, request);
+    }
+    case Code::kAuthDeleteAcl:
+      return delete_acl(accounts, request);
+    default:
+      return Error{Errc::kInvalid, fmt::format("the code {} changes no user", request.code)};
+  }
+}
+
+Result<> check_user_changes(Accounts accounts,
+                            const proto::CommandView& request,
+                            std::string_view cluster) {
+  TENON_TRY(const auto body, object_in(request));
+  const proto::JsonNode commands = body.root()["commands"];
+  for (std::size_t i = 0; i < commands.size(); ++i) {
+    const proto::JsonNode command = commands.at(i);
+    proto::CommandView view;
+    view.code = proto::parse_int(command["code"].text().value_or("")).value_or(0);
+    view.body = as_bytes(command["body"].string());
+    for (const std::string_view key : {"username", "subject", "resource", "policyType"}) {
+      view.fields.push_back({key, command["fields"][key].string()});
+    }
+    TENON_TRY(change_user(accounts, view, cluster));
+  }
+  return ok();
+}
+
 Result<> add_super_user(Accounts& accounts, std::string_view name, std::string_view password) {
   Account account{.admin = true};
   TENON_TRY(account.set("username", name));

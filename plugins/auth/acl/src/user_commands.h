@@ -24,6 +24,14 @@ Result<> put_acl(Accounts& accounts, const proto::CommandView& request);
 Result<> check_denied_clusters(const proto::CommandView& request, std::string_view cluster);
 /// Removes the entries of one resource, or without one all of them.
 Result<> delete_acl(Accounts& accounts, const proto::CommandView& request);
+/// Whichever of these the request's code names.
+Result<> change_user(Accounts& accounts,
+                     const proto::CommandView& request,
+                     std::string_view cluster);
+/// Fails as the commands of a CheckCode::kAccounts would.
+Result<> check_user_changes(Accounts accounts,
+                            const proto::CommandView& request,
+                            std::string_view cluster);
 
 /// Creates a Super unless the name is taken.
 Result<> add_super_user(Accounts& accounts, std::string_view name, std::string_view password);

@@ -7,6 +7,7 @@
 
 #include "tenon/base/log.h"
 #include "tenon/plugin.hpp"
+#include "tenon/proto/moving.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
 #include "tenon/record/convert.h"
@@ -54,6 +55,10 @@ class DelayFeature {
     tenon_claim list{};
     list.code = proto::RequestCode::kListDelayed;
     broker.declare_claim(list);
+    tenon_claim withdrawal{};
+    withdrawal.code = proto::MoveCode::kWithdrawDelayed;
+    withdrawal.replica_code = proto::ResponseCode::kServiceNotAvailable;
+    broker.declare_claim(withdrawal);
     return TENON_OK;
   }
 
@@ -74,6 +79,12 @@ class DelayFeature {
     if (exchange->request->code == proto::RequestCode::kListDelayed) {
       return respond(*exchange,
                      list_delayed(*broker_, levels_, service_->offsets(), Request(*exchange)));
+    }
+    if (exchange->request->code == proto::MoveCode::kWithdrawDelayed) {
+      const Request request(*exchange);
+      Withdrawal withdrawal(*broker_, request);
+      const auto rejected = withdrawal.begin();
+      return respond(*exchange, rejected ? *rejected : service_->withdraw(withdrawal));
     }
     if (exchange->request->code == proto::RequestCode::kGetAllDelayOffset) {
       return respond(*exchange, {.body = service_->offsets_json()});

@@ -15,6 +15,9 @@ namespace tenon::feature {
 using record::DelayLevels;
 using record::kDelayLevelMax;
 
+/// Queues up to this level are served although the configuration has fewer levels now.
+inline constexpr std::int32_t kLevelsLookedFor = 1000;
+
 /// Level → the first offset of its queue that is not delivered; the table of delayOffset.json.
 using DelayOffsets = std::map<std::int32_t, std::int64_t>;
 

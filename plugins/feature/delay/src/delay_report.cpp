@@ -69,8 +69,10 @@ Reply list_delayed(Broker& broker,
     return (*next)[static_cast<std::size_t>(level - 1)];
   };
   LevelMerge merge(log);
-  for (std::int32_t level = 1; level <= levels.max_level(); ++level) {
-    merge.add(level, std::max(next_of(level), first_waiting(log, delivered, level)));
+  for (std::int32_t level = 1; level <= std::max(levels.max_level(), kLevelsLookedFor); ++level) {
+    if (level <= levels.max_level() || find_delay_queue(log, level) != 0) {
+      merge.add(level, std::max(next_of(level), first_waiting(log, delivered, level)));
+    }
   }
   Records reader(log);
   for (bool full = false; !full && !merge.heads.empty(); full = page.is_full()) {

@@ -23,8 +23,7 @@ constexpr std::int64_t kScanPeriodMs = 100;
 constexpr auto kDelayIdlePeriod = 1000ms;  ///< nothing waits: an arrival wakes earlier
 /// Slices of one level in a round; then the others have their turn, and the watermarks are waited for.
 constexpr int kSlicesPerRound = 64;
-/// Queues up to this level are served although the configuration has fewer levels now.
-constexpr std::int32_t kLevelsLookedFor = 1000;
+constexpr auto kRoundWait = 3000ms;
 /// Brokers of a group differ so much at most. A message that was stored further in the future means
 /// that the clock was set back: it is delivered now.
 constexpr std::int64_t kClockSkewMs = 60'000;
@@ -85,6 +84,8 @@ void DelayService::stop() {
   if (thread_.joinable()) {
     thread_.join();
   }
+  const std::scoped_lock round(round_mutex_);
+  recovered_ = false;
 }
 
 /// A position that is ahead of its queue has to go before the queue grows beyond it, and with it the
@@ -141,6 +142,10 @@ void DelayService::lower_saved(const DelayOffsets& limits) {
 
 /// @return false if it was stopped meanwhile
 bool DelayService::recover(DelayHints hints) {
+  {
+    const std::scoped_lock round(round_mutex_);
+    recovered_ = false;
+  }
   std::optional<DelayOffsets> found;
   for (bool told = false;; told = true) {
     hints.now_ms = clock_.wall_ms();
@@ -163,6 +168,7 @@ bool DelayService::recover(DelayHints hints) {
   for (std::int32_t level = 1; level <= levels_.max_level(); ++level) {
     found->try_emplace(level, 0);
   }
+  const std::scoped_lock round(round_mutex_);
   state_.clear();
   for (const auto& [number, next] : *found) {
     const tenon_queue queue = find_delay_queue(log_, number);
@@ -178,6 +184,7 @@ bool DelayService::recover(DelayHints hints) {
   }
   point_.reset();
   appended_ = false;
+  recovered_ = true;
   return true;
 }
 
@@ -185,6 +192,7 @@ void DelayService::run() {
   for (;;) {
     // Not a store: the look at the queue must see the arrivals whose mark this takes away.
     arrived_.exchange(false, std::memory_order_acq_rel);
+    std::unique_lock round(round_mutex_);
     next_due_ms_ = clock_.wall_ms() + kScanPeriodMs;
     Left left = Left::kNothing;
     for (Level& level : state_) {
@@ -201,6 +209,7 @@ void DelayService::run() {
       period = std::chrono::milliseconds(
           std::clamp<std::int64_t>(next_due_ms_ - clock_.wall_ms(), 0, kScanPeriodMs));
     }
+    round.unlock();
     std::unique_lock lock(mutex_);
     wake_.wait_for(lock, period, [&] {
       return stopping_.load() ||
@@ -339,6 +348,43 @@ tenon_status DelayService::deliver(const Level& level, const proto::MessageView&
   return put.status;
 }
 
+Reply DelayService::withdraw(Withdrawal& withdrawal) {
+  const std::unique_lock round(round_mutex_, std::chrono::system_clock::now() + kRoundWait);
+  if (!round.owns_lock() || !recovered_) {
+    return {proto::ResponseCode::kSystemBusy, "the delay levels are busy; try again"};
+  }
+  for (Level& level : state_) {
+    withdraw_level(level, withdrawal);
+  }
+  const bool more = withdrawal.is_over();
+  settle();
+  return withdrawal.finish(more ? "more" : "");
+}
+
+void DelayService::withdraw_level(Level& level, Withdrawal& withdrawal) {
+  const tenon_queue queue = find_delay_queue(log_, level.number);
+  QueueSlice slice;
+  Records reader(log_);
+  // What has expired or cannot be read is left to the deliveries, which tell of it.
+  while (level.next < log_.bounds(queue).max_offset &&
+         read_entries(log_, queue, level.next, slice) && slice.first == level.next) {
+    for (const tenon_index_entry& entry : std::span(slice.entries).first(slice.n)) {
+      const tenon_extent extent{entry.phys, entry.bytes, 0};
+      const auto m =
+          !withdrawal.is_over() && reader.fetch({&extent, 1}) ? reader.record(0) : std::nullopt;
+      if (!m || !withdrawal.take(*m,
+                                 delay_due_ms(levels_, level.number, entry, m->store_ms),
+                                 delay_mark({level.number, level.next}))) {
+        return;
+      }
+      ++level.next;
+      level.head_due_ms = 0;
+      appended_ = true;
+      point_.reset();
+    }
+  }
+}
+
 /// Says so once for each entry. @return whether it has lasted too long for a passing trouble
 bool DelayService::held_up(Level& level, std::string_view reason, tenon_status status) {
   if (!level.failing_since_ns) {
@@ -427,7 +473,7 @@ DelayOffsets DelayService::offsets() const {
 std::int64_t DelayService::pending() const {
   std::int64_t pending = 0;
   const std::scoped_lock lock(mutex_);
-  for (std::int32_t level = 1; level <= levels_.max_level(); ++level) {
+  for (std::int32_t level = 1; level <= std::max(levels_.max_level(), kLevelsLookedFor); ++level) {
     const tenon_queue_bounds bounds = log_.bounds(find_delay_queue(log_, level));
     const auto shown = shown_.find(level);
     const std::int64_t next =

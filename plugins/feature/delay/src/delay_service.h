@@ -12,6 +12,7 @@
 #include "tenon/base/result.h"
 #include "tenon/feature/broker.h"
 #include "tenon/feature/log.h"
+#include "tenon/feature/withdrawal.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/topics.h"
@@ -57,6 +58,10 @@ class DelayService {
   std::int64_t pending() const;  ///< messages of all levels that are not delivered yet
   void holds(const tenon_queue_sink& out) const;  ///< as tenon_feature.holds
 
+  /// Ends the first messages of each level, between two rounds of deliveries. A level moves only from
+  /// its head, so a message that stays holds back those behind it.
+  Reply withdraw(Withdrawal& withdrawal);
+
   void arrived() noexcept;  ///< an entry of a level
 
  private:
@@ -79,6 +84,7 @@ class DelayService {
   bool deliver_next(Level& level, const tenon_index_entry& entry);
   tenon_status deliver(const Level& level, const proto::MessageView& message);
   bool held_up(Level& level, std::string_view reason, tenon_status status);
+  void withdraw_level(Level& level, Withdrawal& withdrawal);
   bool settle();
   void count(std::int32_t level);
 
@@ -89,7 +95,8 @@ class DelayService {
   JsonFile file_;
   Checkpoints checkpoints_;
 
-  // The service's thread only.
+  std::timed_mutex round_mutex_;  ///< for the following members
+  bool recovered_ = false;
   std::uint64_t delivered_ = 0;  ///< and not counted yet, like the next
   std::uint64_t delivered_bytes_ = 0;
   std::vector<Level> state_{};

@@ -3,7 +3,9 @@
 // index of each topic finds them.
 #include "reports.h"
 
+#include "tenon/feature/dispatch.h"
 #include "tenon/proto/inner_batch.h"
+#include "tenon/proto/moving.h"
 #include "tenon/proto/properties.h"
 #include "tenon/record/delay_levels.h"
 
@@ -11,9 +13,7 @@
 
 #include <algorithm>
 #include <array>
-#include <chrono>
 #include <limits>
-#include <thread>
 
 namespace tenon::reports {
 namespace {
@@ -223,6 +223,7 @@ class Locator {
     out.member("store_ms", m.store_ms).member("due_ms", due_ms(m));
     out.member("reconsumed", m.reconsume_times);
     out.member("recall", !property_in(m, proto::prop::kTimerDelUniqKey).empty());
+    out.member("moved_from", property_in(m, proto::kMovedFrom));
     out.member("checks", proto::parse_int(property_in(m, "TRANSACTION_CHECK_TIMES")).value_or(0));
     out.end_object();
   }
@@ -235,30 +236,12 @@ class Locator {
   std::string problem_{};                  ///< why there may be more records
 };
 
-/// Whether the queues have reached the present end of the log. Gives up when they stand still for a
-/// second, or the role changes.
-bool wait_dispatched(const feature::Log& log) {
-  const std::uint64_t tenure = log.state().tenure;
-  const std::uint64_t end = log.log_bounds().frame_end;
-  std::uint64_t reached = 0;
-  auto moved_at = std::chrono::steady_clock::now();
-  for (auto b = log.log_bounds(); b.dispatched < std::min(end, b.frame_end); b = log.log_bounds()) {
-    const auto now = std::chrono::steady_clock::now();
-    moved_at = std::exchange(reached, b.dispatched) == b.dispatched ? moved_at : now;
-    if (now - moved_at > std::chrono::seconds(1) || log.state().tenure != tenure) {
-      return false;
-    }
-    std::this_thread::sleep_for(std::chrono::milliseconds(1));
-  }
-  return true;
-}
-
 }  // namespace
 
 Result<Reply> locate_message(const Inspector& s, const Request& request) {
   TENON_TRY(const auto key, need_text(request, "key"));
   // A commit that has been decided must be found, or it would pass for a rollback.
-  const bool current = wait_dispatched(s.log);
+  const bool current = feature::wait_dispatched(s.log);
   const auto max = std::clamp(request.field_int("max").value_or(10), 1, 64);
   Reply reply{.body = Locator(s, request).locate(key, static_cast<std::size_t>(max))};
   reply.fields.emplace_back("current", current ? "true" : "false");

@@ -196,6 +196,36 @@ void summarize_broker(const Inspector& s, proto::JsonWriter& out) {
   out.end_array().end_object();
 }
 
+/// The queues beyond the readable ones that hold messages. No table knows how many a topic once had.
+void write_closed_queues(const Inspector& s, const Topic& topic, proto::JsonWriter& out) {
+  constexpr std::int32_t kUnusedInARow = 1024;
+  for (std::int32_t id = topic.read_queue_count, used = topic.queue_count;
+       id < used + kUnusedInARow;
+       ++id) {
+    const tenon_queue queue = s.queue(topic.name, id);
+    if (queue == 0) {
+      continue;
+    }
+    used = std::max(used, id);
+    if (const tenon_queue_bounds bounds = s.log.bounds(queue);
+        bounds.max_offset > bounds.min_offset) {
+      out.begin_object().member("topic", topic.name).member("queue", id);
+      out.member("begin", bounds.min_offset).member("end", bounds.max_offset).end_object();
+    }
+  }
+}
+
+/// @param name  of a topic; empty: all
+void summarize_closed(const Inspector& s, std::string_view name, proto::JsonWriter& out) {
+  if (name.empty()) {
+    for (const Topic& topic : s.topics()) {
+      write_closed_queues(s, topic, out);
+    }
+  } else if (const auto topic = s.topic(name)) {
+    write_closed_queues(s, *topic, out);
+  }
+}
+
 }  // namespace
 
 Result<Reply> summary(const Inspector& s, const Request& request) {
@@ -212,8 +242,10 @@ Result<Reply> summary(const Inspector& s, const Request& request) {
     summarize_groups(s, rows, out);
   } else if (part == "clients") {
     summarize_clients(s, rows, out);
+  } else if (part == "closed") {
+    summarize_closed(s, request.field("topic").value_or(""), out);
   } else {
-    return Error{Errc::kInvalid, "part must be broker, topics, groups or clients"};
+    return Error{Errc::kInvalid, "part must be broker, topics, groups, clients or closed"};
   }
   out.end_array();
   return Reply{.body = std::move(body)};

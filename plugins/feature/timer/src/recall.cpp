@@ -54,12 +54,11 @@ std::optional<Reply> check(const Broker& broker, std::string_view topic, std::st
   if (handle.value().topic != topic) {
     return refuse(Code::kIllegalOperation, "recall failed, topic not match");
   }
-  if (handle.value().broker_name != broker.text("broker.name")) {
-    return refuse(Code::kIllegalOperation, kRecallNotAvailable);
-  }
   const std::int64_t left_ms = handle.value().timestamp_ms - now_ms;
   if (left_ms <= 0 || left_ms >= broker.number("timer.timer_max_delay_sec") * 1000) {
-    return refuse(Code::kIllegalOperation, "recall failed, timestamp invalid");
+    const bool ours = handle.value().broker_name == broker.text("broker.name");
+    return refuse(Code::kIllegalOperation,
+                  ours ? "recall failed, timestamp invalid" : kRecallNotAvailable);
   }
   return std::nullopt;
 }
@@ -103,15 +102,18 @@ Reply store_recall(Broker& broker, const Request& request, const RecallHandle& h
 
 }  // namespace
 
-Reply recall(Broker& broker, const Request& request) {
+Reply recall(Broker& broker, Moves& moves, const Request& request) {
   auto topic = need_text(request.command, "topic");
   auto text = need_text(request.command, "recallHandle");
   if (topic.has_error() || text.has_error()) {
     return system_error(topic.has_error() ? topic.error() : text.error());
   }
-  auto refused = check(broker, topic.value(), text.value());
-  Reply reply = refused ? std::move(*refused)
-                        : store_recall(broker, request, decode_recall_handle(text.value()).value());
+  auto outcome = check(broker, topic.value(), text.value());
+  if (!outcome) {
+    const RecallHandle handle = decode_recall_handle(text.value()).value();
+    outcome = moves.recall_here(handle, [&] { return store_recall(broker, request, handle); });
+  }
+  Reply reply = *std::move(outcome);
   reply.fields.emplace_back("MSG_REGION", broker.text("broker.region_id"));
   return reply;
 }

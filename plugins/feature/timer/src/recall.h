@@ -2,12 +2,14 @@
 // recall is a record of the timer queue itself.
 #pragma once
 
+#include "moves.h"
+
 #include "tenon/feature/broker.h"
 #include "tenon/feature/exchange.h"
 
 namespace tenon::feature {
 
 /// Thread: a worker.
-Reply recall(Broker& broker, const Request& request);
+Reply recall(Broker& broker, Moves& moves, const Request& request);
 
 }  // namespace tenon::feature

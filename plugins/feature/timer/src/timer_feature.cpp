@@ -1,15 +1,20 @@
 // tenon.feature.timer: messages that are scheduled for any time, and their recall.
+#include "moves.h"
 #include "recall.h"
 #include "timer_report.h"
 #include "timer_service.h"
 
 #include "tenon/feature/put.h"
+#include "tenon/feature/withdrawal.h"
 #include "tenon/plugin.hpp"
+#include "tenon/plugin/findings.hpp"
+#include "tenon/proto/moving.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
 
+#include <atomic>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -28,7 +33,7 @@ class TimerFeature {
                                         .vendor = "Tenon",
                                         .doc = "messages for any time, and their recall",
                                         .flags = TENON_PLUGIN_STARTS_THREADS};
-  using Interfaces = plugin::Offers<plugin::Feature>;
+  using Interfaces = plugin::Offers<plugin::Feature, plugin::Findings>;
 
   explicit TimerFeature(plugin::Host& host)
       : host_(host) {}
@@ -38,11 +43,16 @@ class TimerFeature {
     enabled_ = broker.flag("timer.timer_wheel");
     max_delay_ms_ = broker.number("timer.timer_max_delay_sec") * 1000;
     report_.emplace(broker, service_.emplace(broker));
+    moves_.emplace(broker, *service_);
     of_master_.emplace(broker.api(), "rocketmq-timer", 2, TENON_CHECKPOINT_HINT);
     for (const auto name : {prop::kTimerDelaySec, prop::kTimerDelayMs, prop::kTimerDeliverMs}) {
       broker.declare_trigger(name);
     }
     broker.declare_topic(proto::kTimerTopic, enabled_ ? 1 : 0);
+    broker.declare_topic(proto::kOutboxTopic, 0);
+    if (broker.api().declare_capability != nullptr) {
+      broker.api().declare_capability(broker.api().ctx, plugin::str(kOutboxCapability));
+    }
     broker.declare_watch(proto::kTimerTopic);
     tenon_claim recalls{};
     recalls.code = proto::RequestCode::kRecallMessage;
@@ -53,10 +63,16 @@ class TimerFeature {
     position.lane = TENON_LANE_ADMIN;
     position.flags = TENON_CLAIM_MIRROR;
     broker.declare_claim(position);
-    tenon_claim list{};
-    list.code = proto::RequestCode::kListScheduled;
-    list.replica_code = Code::kServiceNotAvailable;
-    broker.declare_claim(list);
+    for (const std::int32_t code :
+         std::initializer_list<std::int32_t>{proto::RequestCode::kListScheduled,
+                                             proto::MoveCode::kWithdrawScheduled,
+                                             proto::MoveCode::kReadOutbox,
+                                             proto::MoveCode::kAccept}) {
+      tenon_claim of_master{};
+      of_master.code = code;
+      of_master.replica_code = Code::kServiceNotAvailable;
+      broker.declare_claim(of_master);
+    }
     return TENON_OK;
   }
 
@@ -118,11 +134,19 @@ class TimerFeature {
   void arrived(const tenon_arrival* /*arrival*/) { service_->arrived(); }
 
   tenon_status serve(tenon_exchange* exchange, tenon_error* /*err*/) {
-    if (exchange->request->code == proto::RequestCode::kRecallMessage) {
-      return respond(*exchange, recall(*broker_, Request(*exchange)));
-    }
-    if (exchange->request->code == proto::RequestCode::kListScheduled) {
-      return respond(*exchange, report_->list(Request(*exchange)));
+    switch (exchange->request->code) {
+      case proto::RequestCode::kRecallMessage:
+        return respond(*exchange, recall(*broker_, *moves_, Request(*exchange)));
+      case proto::RequestCode::kListScheduled:
+        return respond(*exchange, report_->list(Request(*exchange)));
+      case proto::MoveCode::kWithdrawScheduled:
+        return respond(*exchange, moves_->withdraw(Request(*exchange)));
+      case proto::MoveCode::kReadOutbox:
+        return respond(*exchange, moves_->read_outbox(Request(*exchange)));
+      case proto::MoveCode::kAccept:
+        return respond(*exchange, moves_->accept(Request(*exchange)));
+      default:
+        break;
     }
     // A 5.x slave keeps its own wheel and takes from this how far it is done.
     const auto check = service_->check_for_slaves();
@@ -150,12 +174,32 @@ class TimerFeature {
       told = TimerCheck{hint->values.at(0), hint->values.at(1)};
     }
     broker_->log().lead(tenure);
+    moves_->lead();
     service_->start(log_end, told);
+    leads_ = true;
     return TENON_OK;
   }
-  void resign() { service_->stop(); }
+  void resign() {
+    leads_ = false;
+    service_->stop();
+  }
 
-  void holds(const tenon_queue_sink* out) { service_->holds(*out); }
+  void holds(const tenon_queue_sink* out) {
+    service_->holds(*out);
+    moves_->holds(*out);
+  }
+
+  void list_findings(const plugin::FindingSink& out) const {
+    if (const std::int64_t count = moving().value_or(0); count > 0 && !moves_->is_attended()) {
+      out.critical(
+          "move_unfinished",
+          fmt::format("a move to another broker group has stopped; waiting messages that are on "
+                      "their way, and not delivered: {}",
+                      count),
+          fmt::format("run tenon broker drain {} again", broker_->text("broker.name")),
+          "operations.md#moving-waiting-messages");
+    }
+  }
 
   void metrics(const tenon_metric_sink* out) {
     put_metric(*out,
@@ -175,6 +219,13 @@ class TimerFeature {
                  "Pending scheduled messages, without recalls and recalled ones.",
                  static_cast<double>(*count));
     }
+    if (const auto count = moving()) {
+      put_metric(*out,
+                 TENON_METRIC_GAUGE,
+                 "tenon_moving_messages",
+                 "Waiting messages that are on their way to another broker group.",
+                 static_cast<double>(*count));
+    }
   }
   void status(const tenon_sink& out) {
     for (const auto& [key, value] : service_ ? service_->status() : proto::KvTable{}) {
@@ -183,6 +234,11 @@ class TimerFeature {
   }
 
  private:
+  /// Nothing on a replica.
+  std::optional<std::int64_t> moving() const {
+    return leads_.load() ? std::optional(moves_->pending()) : std::nullopt;
+  }
+
   plugin::Host& host_;
   std::optional<Broker> broker_{};
   bool enabled_ = false;
@@ -190,6 +246,8 @@ class TimerFeature {
   std::optional<Checkpoints> of_master_{};  ///< READ_MS and QUEUE_OFFSET of a 5.x master
   std::optional<TimerService> service_{};
   std::optional<TimerReport> report_{};
+  std::optional<Moves> moves_{};
+  std::atomic<bool> leads_{false};
 };
 
 }  // namespace

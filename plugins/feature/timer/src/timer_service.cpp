@@ -132,18 +132,71 @@ std::optional<std::vector<TimerWheel::Place>> TimerService::soonest(TimerWheel::
   if (phase_.load() == Phase::kOff) {
     return std::vector<TimerWheel::Place>();
   }
-  const auto look = std::make_shared<Look>([this, from, max] { return wheel_.soonest(from, max); });
-  auto found = look->get_future();
+  std::optional<std::vector<TimerWheel::Place>> found;
+  between_steps([&] { found = wheel_.soonest(from, max); });
+  return found;
+}
+
+bool TimerService::await_step() {
+  // The first may come at the end of a step that was under way.
+  return phase_.load() == Phase::kOff || (between_steps([] {}) && between_steps([] {}));
+}
+
+std::optional<bool> TimerService::end_early(
+    TimerWheel::Place& from,
+    std::size_t max,
+    const std::function<Verdict(const TimerQueue::Item&)>& judge) {
+  if (phase_.load() == Phase::kOff) {
+    return false;
+  }
+  std::optional<bool> more;
+  between_steps([&] {
+    const std::vector<TimerWheel::Place> places = wheel_.soonest(from, max);
+    std::vector<TimerWheel::Place> ended;
+    std::size_t judged = 0;
+    for (const TimerWheel::Place& place : places) {
+      Verdict verdict = Verdict::kStop;
+      const auto visit = [&](std::span<const TimerQueue::Item> items) {
+        verdict = judge(items[0]);
+      };
+      if (!queue_.look_up({&place.second, 1}, visit) || verdict == Verdict::kStop) {
+        break;
+      }
+      if (verdict == Verdict::kEnded) {
+        ended.push_back(place);
+      }
+      from = {place.first, place.second + 1};
+      ++judged;
+    }
+    if (!ended.empty()) {
+      wheel_.remove(ended);
+      changed_ = appended_ = true;
+      point_.reset();
+      ended_since_oldest_ += ended.size();
+    }
+    more = judged < places.size() || judged == max;
+  });
+  return more;
+}
+
+bool TimerService::between_steps(std::function<void()> work) {
+  const auto look = std::make_shared<Look>();
+  look->task = std::packaged_task<void()>(std::move(work));
+  auto done = look->task.get_future();
   {
     const std::scoped_lock lock(mutex_);
     std::erase_if(looks_, [](const auto& other) { return other.expired(); });
     looks_.push_back(look);
   }
   arrived();
-  if (found.wait_for(kLookWait) != std::future_status::ready) {
-    return std::nullopt;
+  done.wait_for(kLookWait);
+  const std::scoped_lock lock(look->mutex);  // waits for work that has begun
+  if (done.wait_for(0s) != std::future_status::ready) {
+    look->task = {};
+    return false;
   }
-  return found.get();
+  done.get();
+  return true;
 }
 
 void TimerService::serve_looks() {
@@ -152,7 +205,9 @@ void TimerService::serve_looks() {
   lock.unlock();
   for (const auto& wanted : looks) {
     if (const auto look = wanted.lock()) {
-      (*look)();
+      if (const std::scoped_lock running(look->mutex); look->task.valid()) {
+        look->task();
+      }
     }
   }
 }

@@ -36,6 +36,7 @@
 #include <condition_variable>
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <future>
 #include <memory>
 #include <mutex>
@@ -76,6 +77,19 @@ class TimerService {
   bool is_rebuilding() const noexcept { return phase_.load() == Phase::kRebuilding; }
   /// TimerWheel::soonest(), between two steps of the thread. @return nothing if that takes long
   std::optional<std::vector<TimerWheel::Place>> soonest(TimerWheel::Place from, std::size_t max);
+  /// Returns when a step has begun and ended since the call. @return false if that takes long
+  bool await_step();
+
+  enum class Verdict : std::uint8_t {
+    kEnded,  ///< by an append with ends_entry()
+    kStays,
+    kStop,  ///< it stays, and no further entry is offered
+  };
+  /// Offers up to `max` entries from `from` on, between two steps of the thread. Moves `from` behind
+  /// the last that was judged. @return whether there may be more; nothing if none was offered in time
+  std::optional<bool> end_early(TimerWheel::Place& from,
+                                std::size_t max,
+                                const std::function<Verdict(const TimerQueue::Item&)>& judge);
 
   void arrived() noexcept;  ///< an entry of the timer queue
 
@@ -85,8 +99,14 @@ class TimerService {
     std::int64_t out_ms = 0;
   };
   enum class Phase : std::uint8_t { kOff, kRebuilding, kRunning };
-  using Look = std::packaged_task<std::vector<TimerWheel::Place>()>;
+  /// Work of another thread on the wheel.
+  struct Look {
+    std::mutex mutex{};
+    std::packaged_task<void()> task{};  ///< empty once its caller has given up
+  };
 
+  /// @return false if the thread has not begun it in time; then it never will
+  bool between_steps(std::function<void()> work);
   void serve_looks();
   void run(const std::optional<TimerCheck>& of_master);
   std::int64_t roll_window_ms() const noexcept;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <set>
 
 namespace tenon::feature {
 
@@ -219,6 +220,37 @@ std::vector<TimerWheel::Place> TimerWheel::soonest(Place from, std::size_t max) 
   keep_soonest();
   std::sort(found.begin(), found.end());
   return found;
+}
+
+void TimerWheel::remove(const std::vector<Place>& places) {
+  std::set<std::int64_t> stretches;
+  std::set<std::int64_t> offsets;
+  for (const auto& [due_ms, offset] : places) {
+    stretches.insert(due_ms >> 16);
+    offsets.insert(offset);
+  }
+  const auto sift = [&](Table& table, std::size_t slot) {
+    for (std::uint32_t index = take_list(table, slot); index != kNone;) {
+      Entry& e = at(index);
+      const std::uint32_t next = e.next;
+      if (offsets.contains((std::int64_t{e.offset_high} << 32) | e.offset_low)) {
+        e.next = std::exchange(free_, index);
+        --size_;
+      } else {
+        push(table, slot, index);
+      }
+      index = next;
+    }
+  };
+  for (const std::int64_t stretch : stretches) {
+    sift(coarse_, static_cast<std::size_t>(stretch & 0xffff));
+  }
+  if (stretches.contains(cursor_ >> 16)) {
+    for (std::size_t slot = fine_.first_used(0, kSlots); slot != kSlots;
+         slot = fine_.first_used(slot + 1, kSlots)) {
+      sift(fine_, slot);
+    }
+  }
 }
 
 }  // namespace tenon::feature

@@ -52,6 +52,8 @@ class TimerWheel {
   using Place = std::pair<std::int64_t, std::int64_t>;  ///< of an entry: its time and its offset
   /// The first `max` entries from `from` on, in order. Walks only the lists that hold them.
   std::vector<Place> soonest(Place from, std::size_t max) const;
+  /// Takes out entries that soonest() has told. Walks only the lists that hold them.
+  void remove(const std::vector<Place>& places);
 
  private:
   static constexpr std::uint32_t kNone = 0xffff'ffff;

@@ -151,6 +151,9 @@ ops::Result<> show_export(const ApiCall& call) {
   for (const std::string& difference : exported.differences) {
     call.out.value(difference);
   }
+  for (const std::string& note : exported.left_out) {
+    call.out.value(note);
+  }
   call.out.end_array();
   return ok();
 }

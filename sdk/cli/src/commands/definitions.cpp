@@ -34,11 +34,12 @@ int export_definitions(const Context& context, const DefinitionsCommand& o) {
   Cluster cluster(connect(context).value(), context.access);
   ops::Cluster brokers = cluster.brokers(cluster.choose(o.cluster));
   must(brokers.narrow(o.broker));
-  const auto [text, differences] = must(ops::export_definitions(brokers));
+  const auto [text, differences, left_out] = must(ops::export_definitions(brokers));
   if (!differences.empty()) {
     print_some_notes(differences);
     print_note("each is exported from the first broker group that has it; see --broker-name");
   }
+  print_some_notes({left_out.begin(), left_out.end()});
   write_output(context.json ? Json().begin_object().field("toml", text).end_object().text() + '\n'
                             : text);
   if (const auto again = parse_definitions(text, "output"); !again) {

@@ -8,6 +8,7 @@
 #include "tenon/base/escape.h"
 #include "tenon/base/name_servers.h"
 #include "tenon/ops/drain.h"
+#include "tenon/ops/move.h"
 #include "tenon/proto/codes.h"
 #include "tenon/proto/registration.h"
 
@@ -25,6 +26,7 @@ namespace {
 struct DrainCommand {
   std::string broker{};
   std::string wait{};
+  std::string target{};
   std::string quiet = fmt::format("{}s", ops::kRouteQuietMs / 1000);
   std::vector<std::string> ignored{};
   bool status = false;
@@ -134,11 +136,9 @@ std::string drain_verdict(const DrainCommand& o, const ops::DrainProgress& progr
                         o.quiet);
 }
 
-void show_drain(const Context& context, const DrainCommand& o, const ops::DrainProgress& progress) {
+/// Writes the member "left" of an open object. @return the same as a table, after a blank line
+std::string write_left(Json& json, const DrainCommand& o, const ops::DrainProgress& progress) {
   Table table({"LEFT", ">MESSAGES", "TOPIC", "CONSUMER GROUP"});
-  Json json;
-  json.begin_object().field("broker", o.broker).field("draining", progress.draining);
-  json.field("removable", is_removable(o, progress)).field("quiet_ms", progress.quiet_ms);
   json.key("left").begin_array();
   for (const ops::Backlog& left : progress.left) {
     table.add(fmt::format("{}{}", left.name(), o.ignores(left) ? " (ignored)" : ""),
@@ -151,25 +151,95 @@ void show_drain(const Context& context, const DrainCommand& o, const ops::DrainP
         .field("ignored", o.ignores(left))
         .end_object();
   }
-  print_line(context.json ? json.end_array().end_object().text()
-                          : drain_verdict(o, progress) +
-                                (progress.left.empty() ? "" : "\n\n" + table.text()));
+  json.end_array();
+  return progress.left.empty() ? "" : "\n" + table.text();
+}
+
+void show_drain(const Context& context,
+                const DrainCommand& o,
+                const ops::DrainProgress& progress,
+                std::int64_t moved) {
+  Json json;
+  json.begin_object().field("broker", o.broker).field("draining", progress.draining);
+  json.field("removable", is_removable(o, progress)).field("quiet_ms", progress.quiet_ms);
+  if (!o.target.empty()) {
+    json.field("moved", moved);
+  }
+  const std::string table = write_left(json, o, progress);
+  if (context.json) {
+    print_line(json.end_object().text());
+    return;
+  }
+  if (moved > 0) {
+    print_line(ops::counted(moved, "waiting message") + " moved");
+  }
+  print_line(drain_verdict(o, progress) + (table.empty() ? "" : "\n" + table));
+}
+
+/// The plan, and what the drain would have to wait for.
+void show_dry_run(const Context& context,
+                  const DrainCommand& o,
+                  const ops::Cluster& brokers,
+                  const ops::Plan& plan) {
+  const ops::DrainProgress progress = must(ops::drain_progress(brokers.widened(), o.broker));
+  Json json;
+  ops::write_plan(json.begin_object().writer(), plan);
+  ops::write_missing(json.writer(), brokers);
+  const std::string table = write_left(json, o, progress);
+  if (context.json) {
+    print_line(escape_controls(json.end_object().text()));
+    return;
+  }
+  show_plan(context, brokers, plan);
+  if (!table.empty()) {
+    print_line(table);
+  }
+}
+
+/// Producers with old routes and consumers that fail bring more waiting messages.
+void move_newcomers(const Context& context,
+                    const DrainCommand& o,
+                    ops::Cluster brokers,
+                    const ops::DrainProgress& progress,
+                    ops::Outcome& outcome) {
+  using Kind = ops::Backlog::Kind;
+  const auto waits = [](const ops::Backlog& part) {
+    return part.topic.empty() && part.kind != Kind::kHalf;
+  };
+  if (o.target.empty() || !progress.draining || std::ranges::none_of(progress.left, waits)) {
+    return;
+  }
+  ops::Plan plan;
+  must(ops::add_move(brokers, o.broker, o.target, plan));
+  brokers.keep_going = [&context] { return !context.stop.wait(std::chrono::milliseconds(0)); };
+  outcome.warnings.clear();  // the first move has told what stays
+  must(ops::apply(brokers, plan, outcome));
 }
 
 /// Outlasts an election. Ends early if somebody undoes the drain.
-ops::DrainProgress watch_drain(const Context& context, const DrainCommand& o, Cluster& cluster) {
+ops::DrainProgress watch_drain(const Context& context,
+                               const DrainCommand& o,
+                               Cluster& cluster,
+                               ops::Outcome& outcome) {
   const auto deadline =
       std::chrono::steady_clock::now() + duration_of(o.wait.empty() ? "0s" : o.wait);
+  constexpr std::chrono::seconds kStayersPause{30};  // while some messages cannot move
+  std::chrono::steady_clock::time_point next_move;
   std::string told;
   for (bool last = o.wait.empty();; last = context.stop.wait(std::chrono::seconds(1)) ||
                                            std::chrono::steady_clock::now() >= deadline) {
     std::string news;
     try {
-      auto progress = must(ops::drain_progress(cluster_around(cluster, o.broker), o.broker));
+      const ops::Cluster brokers = cluster_around(cluster, o.broker);
+      auto progress = must(ops::drain_progress(brokers, o.broker));
       if (last || !progress.draining || is_removable(o, progress)) {
         return progress;
       }
       news = drain_verdict(o, progress);
+      if (const auto now = std::chrono::steady_clock::now(); now >= next_move) {
+        move_newcomers(context, o, brokers, progress, outcome);
+        next_move = now + (outcome.warnings.empty() ? std::chrono::seconds(0) : kStayersPause);
+      }
     } catch (const sdk::ResultError& problem) {
       if (last) {
         throw;
@@ -184,6 +254,7 @@ ops::DrainProgress watch_drain(const Context& context, const DrainCommand& o, Cl
 
 int drain_broker(const Context& context, const DrainCommand& o) {
   Cluster cluster(connect(context).value(), context.access);
+  ops::Outcome outcome;
   if (!o.status) {
     ops::Cluster brokers = cluster_around(cluster, o.broker);
     ops::Plan plan = must(o.undo ? ops::plan_drain_undo(brokers, o.broker)
@@ -191,15 +262,25 @@ int drain_broker(const Context& context, const DrainCommand& o) {
     if (!o.undo && !plan.steps.empty()) {
       must(check_members_drain(context, o, plan));
     }
+    if (!o.undo) {
+      must(o.target.empty() ? ops::add_unfinished_move(brokers, o.broker, plan)
+                            : ops::add_move(brokers, o.broker, o.target, plan));
+    }
     must(brokers.narrow(o.broker));
-    if (!carry_out(context, o.consent, brokers, plan)) {
+    if (o.consent.dry_run && !o.undo) {
+      show_dry_run(context, o, brokers, plan);
       return kExitOk;
     }
+    auto done = carry_out(context, o.consent, brokers, plan);
+    if (!done) {
+      return kExitOk;
+    }
+    outcome = *std::move(done);
     print_some_notes(plan.warnings);
   }
   const ops::DrainProgress progress =
-      o.undo && !context.json ? ops::DrainProgress() : watch_drain(context, o, cluster);
-  show_drain(context, o, progress);
+      o.undo && !context.json ? ops::DrainProgress() : watch_drain(context, o, cluster, outcome);
+  show_drain(context, o, progress, outcome.messages);
   return (o.status || !o.wait.empty()) && !is_removable(o, progress) ? kExitFailed : kExitOk;
 }
 
@@ -221,9 +302,13 @@ void add_drain(CLI::App& broker, Context& context) {
       ->allow_extra_args(false)
       ->check(CLI::IsMember(
           std::vector<std::string>(ops::Backlog::kNames.begin(), ops::Backlog::kNames.end())));
+  drain.add_option("--move-to", o->target, "Move waiting messages to this broker group")
+      ->check(
+          [](const std::string& name) { return std::string(name.empty() ? "it is empty" : ""); })
+      ->excludes("--status");
   drain.add_flag("--force", o->force, "Also if a topic is only there, or a member is too old");
   drain.add_flag("--undo", o->undo, "Put it back into producers' routes")
-      ->excludes("--status", "--wait");
+      ->excludes("--status", "--wait", "--move-to");
   add_consent(drain, o->consent);
   set_run(drain, context, o, drain_broker);
 }

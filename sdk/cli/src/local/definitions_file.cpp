@@ -6,6 +6,7 @@
 #include "tenon/config/toml.h"
 #include "tenon/ops/listing.h"
 #include "tenon/proto/message.h"
+#include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -24,6 +25,8 @@ constexpr std::array<std::string_view, 8> kActionWords{
     "Pub", "Sub", "Create", "Update", "Delete", "Get", "List", "All"};
 constexpr std::array<std::string_view, 3> kResourceWords{"Topic", "Group", "Cluster"};
 constexpr std::array<std::string_view, 3> kUserTypeWords{"normal", "super", "limited"};
+constexpr std::array<std::string_view, 7> kTopicTypeWords{
+    "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "LITE", "MIXED"};
 
 /// The word as brokers spell it; empty if it is none of them.
 std::string spelt_among(std::span<const std::string_view> words, std::string_view text) {
@@ -148,7 +151,7 @@ class DefinitionsReader {
   template <class Definition>
   Definition read_settings(const std::string& name,
                            const ConfigNode& node,
-                           std::string_view further_key) {
+                           std::initializer_list<std::string_view> further_keys) {
     demand(!name.empty() && trim_blanks(name) == name,
            node,
            "the name is empty or has blanks around it");
@@ -158,7 +161,7 @@ class DefinitionsReader {
       known.emplace_back(key);
       get(node, key, out.*setting);
     });
-    known.push_back(further_key);
+    known.insert(known.end(), further_keys);
     check_keys(node, known);
     return out;
   }
@@ -187,16 +190,34 @@ class DefinitionsReader {
   }
 
   ops::TopicChange read_topic(const std::string& name, const ConfigNode& node) {
-    auto topic = read_settings<ops::TopicChange>(name, node, "attributes");
-    read_attributes(members(node, "attributes"), "", topic.attributes);
+    auto topic = read_settings<ops::TopicChange>(name, node, {"type", "attributes"});
+    std::optional<std::string> type;
+    get(node, "type", type);
+    if (type) {
+      type = spelt_among(kTopicTypeWords, *type);
+      demand(type != "",
+             node,
+             ascii_lower(fmt::format("type must be one of {}", fmt::join(kTopicTypeWords, ", "))));
+      topic.attributes["message.type"] = type;
+    }
+    ops::AttributeEdits attributes;
+    read_attributes(members(node, "attributes"), "", attributes);
+    for (const auto& [key, value] : ops::topic_edits(topic)) {
+      demand(!attributes.contains(key),
+             node,
+             fmt::format("the attribute {} is set twice: another key stands for it", key));
+    }
+    topic.attributes.merge(attributes);
     demand(proto::check_topic_name(name), node);
-    demand(!ops::is_system_topic(name), node, "brokers keep this topic themselves");
+    demand(!ops::is_system_topic(name) || proto::holds_failed_messages(name),
+           node,
+           "brokers keep this topic themselves");
     demand(ops::check_change(topic), node);
     return topic;
   }
 
   ops::GroupChange read_group(const std::string& name, const ConfigNode& node) {
-    auto group = read_settings<ops::GroupChange>(name, node, "attributes");
+    auto group = read_settings<ops::GroupChange>(name, node, {"attributes"});
     read_attributes(members(node, "attributes"), "", group.attributes);
     demand(ops::check_change(group), node);
     return group;
@@ -238,7 +259,7 @@ class DefinitionsReader {
   }
 
   ops::UserDefinition read_user(const std::string& name, const ConfigNode& node) {
-    auto user = read_settings<ops::UserDefinition>(name, node, "rights");
+    auto user = read_settings<ops::UserDefinition>(name, node, {"rights"});
     if (user.type) {
       user.type = spelt_among(kUserTypeWords, *user.type);
       demand(user.type != "", node, "type must be normal, super or limited");

@@ -246,6 +246,36 @@ TEST_SUITE("broker/timer_files") {
     }
   }
 
+  TEST_CASE("entries that are removed never come, and the others keep their times") {
+    constexpr std::int64_t kLatestMs = 400'000;
+    std::mt19937_64 random(5);
+    TimerWheel wheel(kWheelStart);
+    std::map<std::int64_t, std::int64_t> expected;
+    std::vector<std::int64_t> offsets;
+    std::int64_t next_offset = 0;
+    for (std::int64_t now = kWheelStart; now < kWheelStart + 3 * kLatestMs; now += 9'000) {
+      for (int i = 0; i < 40 && now < kWheelStart + kLatestMs; ++i) {
+        expected[next_offset] = now + static_cast<std::int64_t>(random() % kLatestMs);
+        wheel.add(expected[next_offset], next_offset);
+        ++next_offset;
+      }
+      auto places = wheel.soonest({}, 1000);
+      std::erase_if(places, [&random](const auto&) { return random() % 50 != 0; });
+      wheel.remove(places);
+      for (const auto& place : places) {
+        REQUIRE(expected.erase(place.second) == 1);
+      }
+      for (std::int64_t due = wheel.pop(now, offsets); due >= 0; due = wheel.pop(now, offsets)) {
+        for (const std::int64_t offset : offsets) {
+          REQUIRE(expected.contains(offset));
+          CHECK(expected.extract(offset).mapped() == due);
+        }
+      }
+      REQUIRE(wheel.size() == expected.size());
+    }
+    CHECK(expected.empty());
+  }
+
   TEST_CASE("timercheck has the layout of a 5.x broker") {
     TempFolder folder;
     const auto file = folder.path() / "timercheck";

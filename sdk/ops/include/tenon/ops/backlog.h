@@ -6,6 +6,7 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -30,8 +31,10 @@ struct Backlog {
     kCompacted,  ///< consumed or not, the last message of each key is meant to stay
     kArchived,   ///< consumed or not, they are meant to outlive the log
     kUnknown,    ///< a broker group that is missing may know of a consumer group that needs them
+    kClosed,     ///< not consumed, in a queue beyond the readable ones
+    kMoving,     ///< withdrawn, and not confirmed by their target
   };
-  static constexpr std::array<std::string_view, 13> kNames{"lag",
+  static constexpr std::array<std::string_view, 15> kNames{"lag",
                                                            "in-flight",
                                                            "retries",
                                                            "lite",
@@ -43,7 +46,9 @@ struct Backlog {
                                                            "undeliverable",
                                                            "compacted",
                                                            "archived",
-                                                           "unknown"};
+                                                           "unknown",
+                                                           "closed",
+                                                           "moving"};
 
   Kind kind = Kind::kLag;
   std::int64_t messages = 0;
@@ -53,16 +58,33 @@ struct Backlog {
   std::string_view name() const { return kNames.at(static_cast<std::size_t>(kind)); }
 };
 
+std::int64_t messages_in(const std::vector<QueueRange>& queues);
 bool is_compacted(const proto::TopicConfig& config);
 
 /// Messages that have not entered their topic yet. A broker does not count them by topic.
 Result<std::vector<Backlog>> waiting_backlog(const Cluster& cluster, const std::string& broker);
 
 /// Of each consumer group that reads the topic on any broker of the cluster.
-/// @param queues  some of the topic's, all on one broker
+/// @param queues  some of the topic's readable ones, all on one broker
 Result<std::vector<Backlog>> queue_backlog(Cluster& cluster,
                                            const std::string& topic,
                                            const std::vector<QueueRange>& queues);
+
+using ClosedQueues = std::map<std::string, std::vector<QueueRange>>;  ///< by topic
+/// The queues beyond the readable ones that hold messages. A broker of release 1.2 or earlier tells
+/// only those that can be sent to. @param topic  empty: all
+Result<ClosedQueues> closed_queues(const Cluster& cluster,
+                                   const std::string& broker,
+                                   const std::string& topic = {});
+/// As queue_backlog(), for those.
+Result<std::vector<Backlog>> closed_backlog(Cluster& cluster,
+                                            const std::string& topic,
+                                            const std::vector<QueueRange>& queues);
+/// For a warning about the closed queues from `first` on; empty if all in them is consumed.
+std::string what_closed_queues_hold(const Cluster& cluster,
+                                    const std::string& broker,
+                                    const std::string& topic,
+                                    std::int32_t first);
 
 /// Why there is a backlog of kUnknown; empty if no broker group is missing.
 std::string why_readers_are_unknown(const Cluster& cluster);

@@ -28,10 +28,18 @@ struct Outcome {
   std::vector<std::string> warnings{};
 };
 
+/// Asks a broker whether it would take a step.
+struct StepCheck {
+  std::int32_t code = 0;  ///< a proto::CheckCode; 0 if the step cannot be checked
+  std::string entry{};    ///< of the list in that request; of a deletion, the name
+  std::string object{};   ///< "topic Orders", in a plan that has several
+};
+
 struct Step {
   std::string broker{};  ///< empty: the name servers
   std::string effect{};  ///< "delete 4 queues with 120 messages"; empty if there is none to tell
   std::function<Result<>(Cluster&, Outcome&)> run{};
+  StepCheck check{};
 };
 
 inline constexpr std::string_view kNoChange = "change nothing";  ///< an effect
@@ -80,7 +88,14 @@ struct TopicChange {
   std::optional<std::string> retention{};  ///< "30m", "400d", "broker"
   std::optional<bool> compact{};
   std::optional<std::string> retention_size{};  ///< "50GiB", "none"
+  std::optional<std::int32_t> read_queues{};    ///< in place of `queues`, for consumers
+  // RocketMQ's order, topicFilterType and topicSysFlag.
+  std::optional<bool> ordered{};
+  std::optional<bool> multi_tag{};
+  std::optional<std::int32_t> sys_flag{};
 };
+/// Its attributes, with those that its other members stand for.
+AttributeEdits topic_edits(const TopicChange& change);
 /// @return kInvalid for what no broker would take
 Result<> check_change(const TopicChange& change);
 struct TopicPlan : Plan {
@@ -89,7 +104,7 @@ struct TopicPlan : Plan {
 };
 /// Creates the topic where it is missing, and waits for its route.
 Result<TopicPlan> plan_topic(Cluster& cluster, const std::string& topic, const TopicChange& change);
-/// The same for a caller that knows what each broker has.
+/// The same for a caller that knows what each broker has, and calls check_plan() itself.
 Result<TopicPlan> plan_topic(const Cluster& cluster,
                              const std::string& topic,
                              const TopicChange& change,
@@ -109,7 +124,23 @@ struct GroupChange {
   std::optional<bool> fifo{};                 ///< POP delivers each queue in order
   std::optional<std::string> retry_policy{};  ///< RocketMQ's groupRetryPolicy, as JSON
   AttributeEdits attributes{};
+  // RocketMQ's consumeFromMinEnable, brokerId, whichBrokerWhenConsumeSlowly, consumeTimeoutMinute
+  // and groupSysFlag.
+  std::optional<bool> consume_from_min{};
+  std::optional<std::int32_t> broker_id{};
+  std::optional<std::int32_t> slow_broker_id{};
+  std::optional<std::int32_t> consume_timeout_minutes{};
+  std::optional<std::int32_t> sys_flag{};
 };
+/// A setting that only RocketMQ 5 has a member for, and its default.
+struct GroupNumber {
+  const char* member = nullptr;
+  std::int32_t otherwise = 0;
+
+  std::int32_t in(const proto::SubscriptionGroupConfig& config) const;
+};
+inline constexpr GroupNumber kConsumeTimeout{"consumeTimeoutMinute", 15};
+inline constexpr GroupNumber kGroupSysFlag{"groupSysFlag", 0};
 Result<> check_change(const GroupChange& change);
 /// Creates the group where it is missing.
 Result<Plan> plan_group(Cluster& cluster, const std::string& group, const GroupChange& change);

@@ -22,20 +22,31 @@ struct UserDefinition {
   std::optional<std::string> password_file{};
   std::string password{};  ///< what one of these holds; empty if unknown
   std::set<Right> rights{};
+  bool white_listed = false;  ///< only the account file can say from where
 };
 
-/// Without the system's own topics and consumer groups.
+/// Without the system's own topics and consumer groups. A retry or dead-letter topic is among them if
+/// it is not as a broker creates it.
 struct Definitions {
   std::map<std::string, TopicChange> topics{};
   std::map<std::string, GroupChange> groups{};
   std::map<std::string, UserDefinition> users{};  ///< none without access control
+  std::vector<std::string> left_out{};            ///< what a broker has, and a file cannot say
 };
 
 /// Calls visit(key, member) for each plain setting, with its key in a file.
 template <class Visit>
 void for_each_setting(const TopicChange& /*of*/, const Visit& visit) {
   visit("queues", &TopicChange::queues);
+  visit("read_queues", &TopicChange::read_queues);
   visit("permission", &TopicChange::permission);
+  visit("retention", &TopicChange::retention);
+  visit("retention_size", &TopicChange::retention_size);
+  visit("compact", &TopicChange::compact);
+  visit("keep_batches", &TopicChange::keep_batches);
+  visit("ordered", &TopicChange::ordered);
+  visit("multi_tag", &TopicChange::multi_tag);
+  visit("sys_flag", &TopicChange::sys_flag);
 }
 template <class Visit>
 void for_each_setting(const GroupChange& /*of*/, const Visit& visit) {
@@ -46,6 +57,11 @@ void for_each_setting(const GroupChange& /*of*/, const Visit& visit) {
   visit("broadcast", &GroupChange::broadcast);
   visit("notify", &GroupChange::notify_members);
   visit("fifo", &GroupChange::fifo);
+  visit("consume_from_min", &GroupChange::consume_from_min);
+  visit("consume_timeout_minutes", &GroupChange::consume_timeout_minutes);
+  visit("broker_id", &GroupChange::broker_id);
+  visit("slow_broker_id", &GroupChange::slow_broker_id);
+  visit("sys_flag", &GroupChange::sys_flag);
 }
 template <class Visit>
 void for_each_setting(const UserDefinition& /*of*/, const Visit& visit) {
@@ -73,7 +89,7 @@ struct ApplyOptions {
   bool delete_rights = false;
   bool delete_attributes = false;
 };
-/// No step if all match. Fails if a broker is missing.
+/// No step if all match. Fails if a broker is missing, or would reject a step.
 Result<Plan> plan_definitions(Cluster& cluster,
                               const Definitions& wanted,
                               const ApplyOptions& options);

@@ -19,7 +19,9 @@ using TopicConfigs = std::map<std::string, proto::TopicConfig>;
 /// By the brokers that have it.
 Result<TopicConfigs> topic_configs(Cluster& cluster, const std::string& topic);
 /// The topics of each broker, without the system's own.
-Result<std::map<std::string, proto::TopicTable>> user_topic_tables(Cluster& cluster);
+/// @param with_failed  but with retry and dead-letter topics
+Result<std::map<std::string, proto::TopicTable>> user_topic_tables(Cluster& cluster,
+                                                                   bool with_failed = false);
 using Attributes = std::map<std::string, std::string>;
 /// @param extra  of a topic or a consumer group
 Attributes attributes_in(const std::map<std::string, std::string>& extra);
