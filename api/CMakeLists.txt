@@ -3,6 +3,7 @@ tenon_library(api LAYER 0
   HEADERS
     include/tenon/abi/allocators.h
     include/tenon/abi/channel.h
+    include/tenon/abi/described.h
     include/tenon/abi/entry.h
     include/tenon/abi/feature.h
     include/tenon/abi/feature_types.h

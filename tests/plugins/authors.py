@@ -17,6 +17,7 @@ TENON = BUILD / "bin" / "tenon"
 JSON_FILTER = BUILD / "tests/plugins/org.example.json-filter.tenon.so"
 ARCHIVE = BUILD / "tests/plugins/org.example.store-archive.tenon.so"
 KINDS = ("filter", "selector", "allocator", "txn-check", "interceptor", "wrapper", "service", "feature")
+KINDS += ("storage", "replication")
 RUST_KINDS = KINDS[:5]
 CARGO = shutil.which("cargo") or shutil.which("cargo", path=Path.home() / ".cargo/bin")
 
@@ -60,7 +61,8 @@ class Case(unittest.TestCase):
         ]
         options = {
             "tenon.store.file": ["commitlog_file=1MiB", "index_slots=1000", "index_items=4000"],
-            "tenon.replication.raft": ["node=1", f'peers=["1@127.0.0.1:{cluster.free_port()}"]'],
+            "tenon.replication.raft": ["node={node}", 'peers=["1@{peer1}", "2@{peer2}", "3@{peer3}"]'],
+            "tenon.store.memory": ["segment=1MiB"],
             "tenon.allocator.config": ['queues = [{topic = "Orders", broker = "broker-a", queue_id = 0}]'],
             "tenon.allocator.machine-room": ['rooms = ["r1"]'],
             "tenon.allocator.machine-room-nearby": nearby,
@@ -262,7 +264,7 @@ class Scaffold(Case):
         for name in ("two words", ".hidden", "x" * 65, 'a"b'):
             self.refused("cannot be the id", "plugin", "new", name, "--kind", "filter")
         self.refused("bundled", "plugin", "new", "tenon.filter.tag", "--kind", "filter")
-        self.refused("txn-check", "plugin", "new", "mine", "--kind", "storage")
+        self.refused("txn-check", "plugin", "new", "mine", "--kind", "codec")
         self.refused("cpp", "plugin", "new", "mine", "--kind", "filter", "--lang", "go")
         self.refused(
             "no feature template in Rust, only filter,", "plugin", "new", "mine", "--kind=feature", "--lang=rust"
@@ -291,14 +293,14 @@ class Templates(Case):
             self.succeed(
                 prefix / "bin/tenon", "plugin", "new", name, "--kind", kind, "--lang", language, cwd=self.scratch
             )
-        projects = [(self.scratch / name, 2) for name in names]
+        projects = [(self.scratch / name, 1 if "replication" in name else 2) for name in names]
         if not os.environ.get("TENON_FULL"):  # one stands alone, and the others share the search for a compiler
             parts = "".join(f"add_subdirectory({name})\n" for name in names[1:])
             (self.scratch / "CMakeLists.txt").write_text(
                 "cmake_minimum_required(VERSION 3.20)\nproject(all C CXX)\nset(CMAKE_BUILD_TYPE Debug)\n"
                 f"enable_testing()\n{parts}"
             )
-            projects[1:] = [(self.scratch, 2 * len(names[1:]))]
+            projects[1:] = [(self.scratch, sum(tests for _, tests in projects[1:]))]
         # With the compiler cache, the test of a kind is compiled once for all languages.
         launcher = {"CMAKE_CXX_COMPILER_LAUNCHER": "ccache"} if shutil.which("ccache") else {}
         warnings = "-Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror"

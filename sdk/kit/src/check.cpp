@@ -1,6 +1,7 @@
 // The parent's side: one child process for each part, and what its notes and its end mean.
 #include "tenon/kit/check.h"
 
+#include "ports.h"
 #include "session.h"
 
 #include "tenon/abi/findings.h"
@@ -15,6 +16,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <string>
+#include <thread>
 #include <utility>
 
 #include <fcntl.h>
@@ -30,17 +32,22 @@ namespace {
 struct Part {
   std::string_view name;
   void (*run)(const Session&);
+  bool runs_brokers = false;
 };
 
 constexpr Part kLifeCycle{"life cycle", check_life_cycle};
+/// Those of one interface run in this order, until one ends with a rule that has not passed.
 constexpr Part kInterfaces[] = {{TENON_FEATURE_IID, check_feature},
                                 {TENON_FILTER_IID, check_filter},
                                 {TENON_INTERCEPTOR_IID, check_interceptor},
                                 {TENON_QUEUE_ALLOCATOR_IID, check_allocator},
                                 {TENON_QUEUE_SELECTOR_IID, check_selector},
                                 {TENON_REPLICATION_IID, check_replication},
+                                {TENON_REPLICATION_IID, check_replication_port},
+                                {TENON_REPLICATION_IID, check_replication_in_group, true},
                                 {TENON_SERVICE_IID, check_service},
                                 {TENON_STORAGE_IID, check_storage},
+                                {TENON_STORAGE_IID, check_storage_in_broker, true},
                                 {TENON_STORAGE_WRAPPER_IID, check_storage_wrapper},
                                 {TENON_TXN_CHECK_IID, check_txn_check}};
 
@@ -155,7 +162,9 @@ Result<> supervise(const Part& part,
     return os_error("fork", fork_error);
   }
   Listener listener(part.name, report.findings);
-  const bool in_time = listener.listen(ends[0], options.timeout);
+  // There the child itself notices a broker that hangs, and can say more about it.
+  const auto patience = options.timeout + std::chrono::seconds(part.runs_brokers ? 30 : 0);
+  const bool in_time = listener.listen(ends[0], patience);
   ::close(ends[0]);
   ::kill(child, SIGKILL);  // does not change the status of one that is exiting
   int status = 0;
@@ -185,7 +194,11 @@ Result<> check_part(const Part& part, const CheckOptions& options, Report& repor
     return os_error("make the temporary directory " + scratch, error ? error.value() : errno);
   }
   Result<> supervised = supervise(part, options, scratch, report);
-  std::filesystem::remove_all(scratch, error);
+  // The brokers of a child that was interrupted may write for a moment longer.
+  for (int attempt = 0; attempt < 20 && (std::filesystem::remove_all(scratch, error), error);
+       ++attempt) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(50));
+  }
   return supervised;
 }
 
@@ -205,7 +218,12 @@ Result<> check_plugin(const CheckOptions& options, Report& report) {
          fmt::format("nothing was run: give {} with --option", fmt::join(missing, " and "))});
     return ok();
   }
-  TENON_TRY(check_part(kLifeCycle, options, report));
+  const Ports ports;
+  CheckOptions first_node = options;
+  if (std::ranges::count(report.plugin.interfaces, TENON_REPLICATION_IID) > 0) {
+    first_node.options = ports.options_of(1, options.options);
+  }
+  TENON_TRY(check_part(kLifeCycle, first_node, report));
   if (report.findings.back().outcome == Outcome::kFailed) {
     return ok();
   }
@@ -213,16 +231,19 @@ Result<> check_plugin(const CheckOptions& options, Report& report) {
     if (iid == TENON_FINDINGS_IID) {
       continue;  // it needs an active instance, so the part of each kind asks
     }
-    const Part* part = std::find_if(std::begin(kInterfaces),
-                                    std::end(kInterfaces),
-                                    [&](const Part& p) { return p.name == iid; });
-    if (part == std::end(kInterfaces)) {
+    if (std::ranges::count(kInterfaces, iid, &Part::name) == 0) {
       report.findings.push_back({iid,
                                  "keeps its contract",
                                  Outcome::kSkipped,
                                  "this version does not know the interface"});
-    } else {
-      TENON_TRY(check_part(*part, options, report));
+    }
+    for (const Part& part : kInterfaces) {
+      if (part.name == iid && !(part.runs_brokers && options.quick)) {
+        TENON_TRY(check_part(part, part.runs_brokers ? options : first_node, report));
+        if (report.findings.back().outcome != Outcome::kPassed) {
+          break;
+        }
+      }
     }
   }
   return ok();

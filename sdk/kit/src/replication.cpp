@@ -1,7 +1,9 @@
 // tenon.replication/1: one node without peers, on the bundled file store.
+#include "ports.h"
 #include "store_client.h"
 #include "subject.h"
 
+#include "tenon/abi/findings.h"
 #include "tenon/host/thread_tag.h"
 
 #include <algorithm>
@@ -9,30 +11,13 @@
 #include <string>
 #include <vector>
 
-#include <netinet/in.h>
-#include <sys/socket.h>
-#include <unistd.h>
-
 namespace tenon::kit {
 namespace {
 
 using ReplicationTable = host::Interface<tenon_replication>;
 
-std::uint32_t unused_port() {
-  ::sockaddr_in address{};
-  address.sin_family = AF_INET;
-  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  ::socklen_t bytes = sizeof address;
-  auto* any = reinterpret_cast<::sockaddr*>(&address);
-  const int fd = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  const bool bound = ::bind(fd, any, bytes) == 0 && ::getsockname(fd, any, &bytes) == 0;
-  ::close(fd);
-  require(bound, "the kit found no free port on the loopback interface");
-  return ntohs(address.sin_port);
-}
-
 /// A broker whose port is followed by a free one, where replicas connect by convention.
-class LoneBroker final : public host::ReplicationEvents {
+class LoneBroker final : public UnheardReplication {
  public:
   void progress(const tenon_progress& p) noexcept override {
     const std::scoped_lock lock(mutex_);
@@ -40,15 +25,11 @@ class LoneBroker final : public host::ReplicationEvents {
                          (p.changed & TENON_CHANGED_REPLICATED) != 0 ? p.replicated : 0,
                          (p.changed & TENON_CHANGED_COMMITTED) != 0 ? p.committed : 0});
   }
-  tenon_status close_gate(std::uint64_t, tenon_status) noexcept override { return TENON_OK; }
-  tenon_status role_changed(const tenon_role&) noexcept override { return TENON_OK; }
-  tenon_status metadata_in(std::uint32_t, std::span<const std::byte>) noexcept override {
-    return TENON_OK;
-  }
   void fault(tenon_status why, std::string_view what) noexcept override { store.fault(why, what); }
   tenon_node_info broker() noexcept override {
     auto info = sized<tenon_node_info>();
     info.port = port_;
+    info.flags = flags;
     info.cluster = host::abi_str("DefaultCluster");
     info.name = host::abi_str("broker-a");
     info.listen_host = host::abi_str("127.0.0.1");
@@ -61,9 +42,11 @@ class LoneBroker final : public host::ReplicationEvents {
   }
 
   StoreEvents store{};
+  std::uint32_t flags = 0;  ///< TENON_NODE_...
 
  private:
-  const std::uint32_t port_ = unused_port() - 1;
+  const Ports ports_{};
+  const std::uint32_t port_ = ports_.clients(1);
   const std::string address_ = fmt::format("127.0.0.1:{}", port_);
   mutable std::mutex mutex_{};
   std::uint64_t highest_ = 0;
@@ -153,6 +136,20 @@ void check_operator_calls(const Session& session, const ReplicationTable& r) {
   }
 }
 
+void bind_and_recover(const Session& session,
+                      const ReplicationTable& r,
+                      host::Instance& storage,
+                      const StoreClient& store) {
+  const host::ControlScope control;
+  session.succeed("bind", [&](tenon_error* err) {
+    return r->bind(r.self, &store.table.table, store.table.self, err);
+  });
+  const tenon_recover_result recovered = store.recover();
+  must(storage.activate());
+  session.succeed("recovered",
+                  [&](tenon_error* err) { return r->recovered(r.self, &recovered, err); });
+}
+
 }  // namespace
 
 void check_replication(const Session& session) {
@@ -172,16 +169,7 @@ void check_replication(const Session& session) {
   Subject subject(session, how);
   const ReplicationTable r = subject.interface<tenon_replication>(TENON_REPLICATION_IID);
   require_promised_functions(r);
-  {
-    const host::ControlScope control;
-    session.succeed("bind", [&](tenon_error* err) {
-      return r->bind(r.self, &store.table.table, store.table.self, err);
-    });
-    const tenon_recover_result recovered = store.recover();
-    must(storage.activate());
-    session.succeed("recovered",
-                    [&](tenon_error* err) { return r->recovered(r.self, &recovered, err); });
-  }
+  bind_and_recover(session, r, storage, store);
   subject.activate();
   check_operator_calls(session, r);
 
@@ -203,6 +191,29 @@ void check_replication(const Session& session) {
   session.rule("stops and leaves nothing running");
   subject.finish();
   broker.store.require_no_fault();
+}
+
+void check_replication_port(const Session& session) {
+  session.rule("under access control, guards its port or does not start");
+  static LoneBroker broker;
+  static const auto kStorage = must(open_store(session, broker.store));
+  static const StoreClient store(session,
+                                 must(kStorage->interface<tenon_storage>(TENON_STORAGE_IID)));
+  host::InstanceOptions how;
+  how.replication_events = &broker;
+  Subject subject(session, how);
+  bind_and_recover(
+      session, subject.interface<tenon_replication>(TENON_REPLICATION_IID), *kStorage, store);
+  broker.flags = TENON_NODE_ACCESS_CONTROL;
+  session.calling("activate");
+  if (subject.instance().activate().has_error()) {
+    return;
+  }
+  const auto findings = subject.instance().interface<tenon_findings>(TENON_FINDINGS_IID);
+  require(findings.has_value() && (findings.value()->caps & TENON_FINDINGS_GUARDS_PORTS) != 0,
+          "it started, and anybody may be able to read the log from its port; fail in activate, or "
+          "admit only known peers and declare TENON_FINDINGS_GUARDS_PORTS");
+  subject.finish();
 }
 
 }  // namespace tenon::kit

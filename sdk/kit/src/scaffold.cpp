@@ -115,9 +115,15 @@ Result<Scaffold> write_scaffold(const std::filesystem::path& directory,
              {"test.cpp", fmt::format("{}-test.cpp", kind)},
              {"CMakeLists.txt", "CMakeLists-rust.txt.in"}};
   }
+  // tenon::testing runs no broker group, so there the kit is the only test.
+  const bool has_test = kind != "replication";
+  std::erase_if(files, [&](const auto& file) { return !has_test && file.first == "test.cpp"; });
   for (auto& file : files) {
     std::string& text = file.second;
     TENON_TRY(text, template_text(text));
+    if (!has_test && file.first == "CMakeLists.txt") {
+      text.erase(text.find("\nadd_executable"));
+    }
     boost::replace_all(text, "org.example.template", made.id);
     boost::replace_all(text, "@ID@", made.id);
     boost::replace_all(text, "@NAME@", name);

@@ -133,18 +133,26 @@ void Session::await(std::string_view what, const std::function<bool()>& done) co
   }
 }
 
+bool Session::offers(std::string_view iid) const {
+  return std::ranges::count(plugin.interfaces, iid) > 0;
+}
+
 std::unique_ptr<host::Instance> Session::create(host::InstanceOptions how) const {
   if (how.options == nullptr) {
     how.options = &options.options;
   }
-  if (std::ranges::count(plugin.interfaces, TENON_SERVICE_IID) > 0) {
+  if (offers(TENON_SERVICE_IID)) {
     static host::StartingBroker broker;
     how.broker_access = &broker;
   }
   if (how.storage_events == nullptr &&
-      std::ranges::count(plugin.interfaces, TENON_STORAGE_WRAPPER_IID) > 0) {
+      (offers(TENON_STORAGE_IID) || offers(TENON_STORAGE_WRAPPER_IID))) {
     static StoreEvents events;
     how.storage_events = &events;
+  }
+  if (how.replication_events == nullptr && offers(TENON_REPLICATION_IID)) {
+    static UnheardReplication events;
+    how.replication_events = &events;
   }
   how.store_root = scratch;
   how.private_dir = scratch / "private";

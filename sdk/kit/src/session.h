@@ -75,6 +75,7 @@ class Session {
   /// Polls until `done`; `what` completes "... did not happen".
   void await(std::string_view what, const std::function<bool()>& done) const;
 
+  bool offers(std::string_view iid) const;
   /// An instance of the plug-in, created only. Adds the directories and, if none are given, the
   /// plug-in's options.
   std::unique_ptr<host::Instance> create(host::InstanceOptions how = {}) const;
@@ -88,16 +89,19 @@ class Session {
   int parent_;
 };
 
-/// The parts: one for the instance as such, and one for each interface.
+/// The parts: one for the instance as such, and one or more for each interface.
 void check_life_cycle(const Session& session);
 void check_allocator(const Session& session);
 void check_feature(const Session& session);
 void check_filter(const Session& session);
 void check_interceptor(const Session& session);
 void check_replication(const Session& session);
+void check_replication_in_group(const Session& session);
+void check_replication_port(const Session& session);
 void check_selector(const Session& session);
 void check_service(const Session& session);
 void check_storage(const Session& session);
+void check_storage_in_broker(const Session& session);
 void check_storage_wrapper(const Session& session);
 void check_txn_check(const Session& session);
 

@@ -197,6 +197,10 @@ class StorageRun {
                 t_->set_visible_limit != nullptr && t_->rebuild_counters != nullptr,
             "TENON_STORAGE_RAW promises append_raw, truncate, reset, set_visible_limit and "
             "rebuild_counters");
+    require(t_->seed_queue == nullptr || (t_->flush_now != nullptr && t_->list_queues != nullptr &&
+                                          t_->list_dropped != nullptr),
+            "with seed_queue a broker lets it be replicated, which also needs flush_now, "
+            "list_queues and list_dropped");
     const GuardedBytes piece("overwritten");
     const tenon_bytes bytes = piece.bytes();
     const host::ThreadTag tag(TENON_AT_APPEND);

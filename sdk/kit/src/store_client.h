@@ -64,6 +64,18 @@ class StoreEvents final : public host::StorageEvents {
   std::string fault_{};
 };
 
+/// Accepts whatever a replication plug-in announces.
+class UnheardReplication : public host::ReplicationEvents {
+ public:
+  void progress(const tenon_progress&) noexcept override {}
+  tenon_status close_gate(std::uint64_t, tenon_status) noexcept override { return TENON_OK; }
+  tenon_status role_changed(const tenon_role&) noexcept override { return TENON_OK; }
+  tenon_status metadata_in(std::uint32_t, std::span<const std::byte>) noexcept override {
+    return TENON_OK;
+  }
+  void fault(tenon_status, std::string_view) noexcept override {}
+};
+
 /// The bundled file store on the session's directory, with small files, after init.
 Result<std::unique_ptr<host::Instance>> open_store(const Session& session, StoreEvents& events);
 

@@ -31,6 +31,7 @@ struct PluginCommand {
   std::vector<std::string> expressions{};
   std::string timeout = "20s";
   bool strict = false;
+  bool quick = false;
   // new
   std::string kind{};
   std::string language = "cpp";
@@ -224,7 +225,8 @@ int check_conformance(const Context& context, const PluginCommand& o) {
                                         .options = std::move(options).value(),
                                         .expressions = o.expressions,
                                         .timeout = duration_of(o.timeout),
-                                        .insecure = o.insecure});
+                                        .insecure = o.insecure,
+                                        .quick = o.quick});
   if (!reports) {
     return failed(context, reports.error().detail);
   }
@@ -302,6 +304,7 @@ void add_plugin(CLI::App& app, Context& context) {
       ->capture_default_str()
       ->check(check_duration);
   one->add_flag("--strict", o->strict, "Fail if a rule was skipped");
+  one->add_flag("--quick", o->quick, "Leave out the rules that start brokers");
   set_run(*one, context, o, check_conformance);
 
   one = plugin->add_subcommand("new", "Write a directory with a working plug-in and its tests");

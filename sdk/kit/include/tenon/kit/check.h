@@ -20,6 +20,7 @@ struct CheckOptions {
   std::vector<std::string> expressions{};     ///< that a filter must accept
   std::chrono::milliseconds timeout{20'000};  ///< of one call, and of one awaited event
   bool insecure = false;                      ///< accept a file that others may write
+  bool quick = false;                         ///< leave out the rules that need broker processes
 };
 
 enum class Outcome : std::uint8_t { kPassed, kSkipped, kFailed };

@@ -11,8 +11,16 @@
 
 namespace tenon::kit {
 
-inline constexpr std::array<std::string_view, 8> kKinds{
-    "filter", "selector", "allocator", "txn-check", "interceptor", "wrapper", "service", "feature"};
+inline constexpr std::array<std::string_view, 10> kKinds{"filter",
+                                                         "selector",
+                                                         "allocator",
+                                                         "txn-check",
+                                                         "interceptor",
+                                                         "wrapper",
+                                                         "service",
+                                                         "feature",
+                                                         "storage",
+                                                         "replication"};
 
 struct Scaffold {
   std::string id{};  ///< of the plug-in
