@@ -147,12 +147,10 @@ def unknown(ctx):
 
 @case("members/pair")
 def lost_members(ctx):
-    """One pair loses its replica, and another its master. A synchronous master never had one."""
+    """One pair loses its replica, and another its master."""
     one, other = Pair(ctx, "async").join(), Pair(ctx, "async").join()
-    waiting = Pair(ctx, "sync")
     one.slave.kill()
     other.master.kill()
-    wait_found(waiting.master, "no_replica")
     wait_found(one.master, "no_replica")
     assert wait_found(other.slave, "no_master")["severity"] == "critical"
     one.slave.start()

@@ -42,7 +42,8 @@ void look_at_replicas(const Mastership& node, std::vector<Finding>& out) {
           peer.streams() ? fmt::format("is {} bytes behind", peer.lag_bytes) : "takes no log")));
     }
   }
-  if (peers.empty()) {
+  // A plug-in whose sends wait for a replica reports that none succeeds.
+  if (peers.empty() && (node.elects() || !node.replication().has(TENON_REPLICATION_WAITS))) {
     out.push_back({Severity::kWarning,
                    "no_replica",
                    "no replica is connected, so only this master has the new messages",
