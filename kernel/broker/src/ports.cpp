@@ -84,7 +84,7 @@ Result<> Ports::listen_fast(net::Server::Options options) {
   if (!config_.fast_port || options.port <= kFastPortDistance) {
     return ok();
   }
-  // Trap: a pull on this port is an unknown request (broker §1.2).
+  // Trap: a pull on this port is an unknown request.
   options.port = static_cast<std::uint16_t>(options.port - kFastPortDistance);
   return listen(other_servers_.emplace_back(), options, fast_handler_);
 }

@@ -201,7 +201,7 @@ void PullProcessor::log_if_overtaken(const Request& request,
   }
 }
 
-/// The event message of answer 21 (spec: broker §8.4). Written by a worker.
+/// The event message of answer 21. Written by a worker.
 void PullProcessor::report_moved(const PullHeader& header, std::int64_t next_offset) {
   std::string body;
   proto::JsonWriter json(body);

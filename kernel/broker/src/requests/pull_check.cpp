@@ -16,7 +16,7 @@ using Code = proto::ResponseCode;
 
 }  // namespace
 
-/// Checks 1 to 13 of broker §8.1 in Java's order.
+/// The checks of a pull, in Java's order.
 PullProcessor::Checked PullProcessor::check(const IoState& io,
                                             const PullHeader& header,
                                             const net::ConnectionPtr& peer) const {
@@ -86,7 +86,7 @@ void PullProcessor::check_subscription(const PullHeader& header, Checked& out) c
     if (refused_type(header.expression_type)) {
       return;
     }
-    // Trap: Java filters nothing if an SQL text does not compile here; 23 is right (broker §8.1).
+    // Trap: Java filters nothing if an SQL text does not compile here; 23 is right.
     auto filter = s_.filters.compiled(header.expression_type, header.subscription);
     if (filter.has_error()) {
       fail(Code::kSubscriptionParseFailed, std::string(remark::kParseSubscriptionFailed));
@@ -117,7 +117,7 @@ void PullProcessor::check_subscription(const PullHeader& header, Checked& out) c
   if (refused_type(type)) {
     return;
   }
-  // A class filter is evaluated by the client (remoting §5.2).
+  // A class filter is evaluated by the client.
   out.filter = subscription.data.class_filter_mode ? nullptr : subscription.filter;
 }
 

@@ -1,4 +1,4 @@
-// Who produces and who consumes what (spec: broker §15.3, remoting §7.4).
+// Who produces and who consumes what.
 #include "reports.h"
 
 #include "tenon/proto/bodies_admin.h"

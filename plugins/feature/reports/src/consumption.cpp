@@ -1,4 +1,4 @@
-// How far consumer groups are, for RocketMQ's tools (spec: broker §11, §15.3; remoting §7.4).
+// How far consumer groups are, for RocketMQ's tools.
 #include "reports.h"
 
 #include "tenon/base/text.h"
@@ -154,7 +154,7 @@ Result<Reply> time_span(const Inspector& s, const Request& request) {
 }
 
 /// Smallest offset of each queue over the other groups. Trap: 4.9.8 removes the offsets of
-/// filterGroups from the live table while it looks; nothing is changed here (broker §11).
+/// filterGroups from the live table while it looks; nothing is changed here.
 Result<Reply> correction_offset(const Inspector& s, const Request& request) {
   TENON_TRY(const auto topic, need_text(request, "topic"));
   std::set<std::string> groups = s.names(TENON_NAMES_COMMITTED_GROUPS, topic);

@@ -119,7 +119,7 @@ class Inspector {
                           tenon_key_result& result) const;
 
   std::optional<tenon_statistic> statistic(std::string_view item, std::string_view key) const;
-  /// Of the last minute; 0 in the first seconds (spec: broker §16.1).
+  /// Of the last minute; 0 in the first seconds.
   double per_second(std::string_view item, std::string_view key) const;
   std::vector<std::pair<std::string, std::uint64_t>> totals(std::string_view item) const;
   void series(const tenon_metric_sink* out) const { api_.series(api_.ctx, out); }

@@ -1,4 +1,4 @@
-// QUERY_MESSAGE: the messages of a topic that have a key (spec: broker §15.2, store §17).
+// QUERY_MESSAGE: the messages of a topic that have a key.
 #include "reports.h"
 
 #include "tenon/base/endian.h"

@@ -1,4 +1,4 @@
-// What topics and their queues hold, and the named statistics (spec: broker §15.3, §16.1).
+// What topics and their queues hold, and the named statistics.
 #include "reports.h"
 
 #include "tenon/proto/bodies_admin.h"
@@ -92,7 +92,7 @@ Result<Reply> topic_stats(const Inspector& s, const Request& request) {
   return Reply{.body = std::move(body)};
 }
 
-/// Trap: an item that nothing was counted under is an error; tools show 0 (broker §16.1).
+/// Trap: an item that nothing was counted under is an error; tools show 0.
 Result<Reply> stats_data(const Inspector& s, const Request& request) {
   TENON_TRY(const auto name, need_text(request, "statsName"));
   TENON_TRY(const auto key, need_text(request, "statsKey"));

@@ -71,7 +71,7 @@ Reply end_transaction(TxnService& service, const Request& request) {
     return {Code::kSystemError, "commitOrRollback field wrong"};
   }
   if (state.value() == 0) {
-    // Trap: "unknown" gets no answer at all; the check asks again (broker §13.2).
+    // Trap: "unknown" gets no answer at all; the check asks again.
     return {.silent = true};
   }
   if (!request.may_use(end.log_offset)) {
@@ -89,7 +89,7 @@ Reply end_transaction(TxnService& service, const Request& request) {
   }
   Reply reply = answer(done);
   if (done.result == EndResult::kDone && !end.commit) {
-    reply.remark = kRemarkNotSet;  // remoting §1.8
+    reply.remark = kRemarkNotSet;
   }
   return reply;
 }

@@ -178,7 +178,7 @@ tenon_status Appender::append(const tenon_record* recs,
   tenon_status whole = status_.is_active() ? status_.failure() : TENON_CLOSED;
   const bool deletes = n == 1 && (recs->flags & TENON_RECORD_DELETIONS) != 0;
   if (disk_full_.load(std::memory_order_relaxed) && !deletes) [[unlikely]] {
-    whole = whole == TENON_OK ? TENON_FULL : whole;  // spec: store §10.3
+    whole = whole == TENON_OK ? TENON_FULL : whole;
   }
   if (whole != TENON_OK) [[unlikely]] {
     plugin::fail(err,
