@@ -191,6 +191,15 @@ typedef struct tenon_host_feature {
            size_t out_stride,
            const tenon_origin* origins,
            size_t origin_count);
+  /* [worker] Since 1.5, not in lead or resign. As tenon_host_broker.invoke, but a request to this
+   * broker is the broker's own, and needs no account. */
+  TENON_FN(tenon_status,
+           invoke,
+           void* ctx,
+           const tenon_invoke* request,
+           int32_t* code,
+           const tenon_sink* out,
+           tenon_error* err);
 } tenon_host_feature;
 
 /* Required: attach. Features are asked in the order of the configuration, the default ones last. The
@@ -303,7 +312,7 @@ typedef struct tenon_feature {
   TENON_FN(void, holds, void* self, const tenon_queue_sink* out);
 } tenon_feature;
 
-TENON_ASSERT_SIZE(tenon_host_feature, 320);
+TENON_ASSERT_SIZE(tenon_host_feature, 328);
 TENON_ASSERT_SIZE(tenon_feature, 168);
 
 TENON_EXTERN_C_END

@@ -18,6 +18,8 @@ enum {
 };
 /* Since 1.3: it takes TENON_RECORD_INNER_BATCH. */
 enum { TENON_STORAGE_INNER_BATCH = 32 };
+/* Since 1.5: it takes TENON_RECORD_AT_OFFSET and TENON_RECORD_AFTER_GAP. */
+enum { TENON_STORAGE_AT_OFFSET = 64 };
 
 /* tenon_record.flags */
 enum {
@@ -40,6 +42,11 @@ enum { TENON_RECORD_SURVEYED = 32 };
 /* Since 1.5, for a storage with TENON_INFO_READS_DELETIONS: a deletion record, or another that makes
  * room, such as the archive's marker. It is taken as long as there is any. */
 enum { TENON_RECORD_DELETIONS = 64 };
+
+/* Since 1.5, for a single message. AT_OFFSET: *inner_phys is the queue offset that the record must
+ * get, and is only read. The append fails with CONFLICT unless that is the queue's next offset.
+ * With AFTER_GAP it may be a later one; LIMIT if the storage cannot leave so wide a gap. */
+enum { TENON_RECORD_AT_OFFSET = 128, TENON_RECORD_AFTER_GAP = 256 };
 
 /* A message to append. properties is the serialised text (tenon_prop_next). */
 typedef struct tenon_record {
