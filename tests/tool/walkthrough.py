@@ -9,7 +9,8 @@ from pathlib import Path
 from tests import harness
 from tests.tool.support import HANG, cluster, environment, program, remoting, wait_for
 
-PAGES = ("walkthrough", "sending", "consuming", "delays-and-transactions")
+PAGES = ("walkthrough", "sending", "consuming", "delays-and-transactions", "consuming/canary", "migrating/kafka")
+SETTINGS = {"consuming/canary": {"TENON_TOPICS__PROPERTY_FILTER": "true"}}  # what a page asks for in its text
 ANY_PORTS = [word for name in ("namesrv", "broker", "console", "grpc") for word in (f"--{name}-port", "0")]
 READ_ONLY = re.compile(r"tenon (trace|\w+ show|\w+ list)\b")
 EMPTY_RETRY_QUEUE = re.compile(
@@ -46,10 +47,10 @@ def masked(output):
 class Terminal:
     """A new user's home directory, with `tenon dev` running."""
 
-    def __init__(self, ctx):
+    def __init__(self, ctx, **settings):
         home = ctx.temp("home")
         self.env = environment(
-            HOME=home, TENON_THREADS__FAST_FAILURE="false", TENON_SEND__PAGE_CACHE_BUSY_MS="60000"
+            HOME=home, TENON_THREADS__FAST_FAILURE="false", TENON_SEND__PAGE_CACHE_BUSY_MS="60000", **settings
         )  # the machine may be busy
         self.env.pop("XDG_DATA_HOME", None)
         self.dev = ctx.keep(
@@ -97,7 +98,7 @@ class Terminal:
 def follow(page, ctx, attempts=3):
     commands = steps(page)
     assert commands, f"{page}.md shows no command"
-    terminal = Terminal(ctx)
+    terminal = Terminal(ctx, **SETTINGS.get(page, {}))
     try:
         for command, shown in commands:
             terminal.expect(command, shown)
@@ -108,4 +109,4 @@ def follow(page, ctx, attempts=3):
 
 
 for each in PAGES:
-    harness.case(f"manual-{each}")(lambda ctx, page=each: follow(page, ctx))
+    harness.case(f"manual-{Path(each).name}")(lambda ctx, page=each: follow(page, ctx))
