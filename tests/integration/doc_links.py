@@ -77,13 +77,36 @@ class DocLinks(unittest.TestCase):
     def test_everything_that_the_manual_points_to_exists(self) -> None:
         self.assertEqual(problems(ROOT), [])
 
+    def installed(self) -> Path:
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        subprocess.run([sys.executable, ROOT / "configs/release/install_manual.py", directory], check=True)
+        return Path(directory).resolve()
+
     def test_no_link_breaks_in_the_installed_copy(self) -> None:
-        with tempfile.TemporaryDirectory() as directory:
-            subprocess.run([sys.executable, ROOT / "configs/release/install_manual.py", directory], check=True)
-            copy = Path(directory).resolve()
-            targets = [(page, link, target) for page in pages(copy) for link, target, _ in links(page)]
-            self.assertIn(copy / "source/configs/broker.toml", [target for _, _, target in targets])
-            self.assertEqual([t for t in targets if not (t[2].exists() and t[2].is_relative_to(copy))], [])
+        copy = self.installed()
+        targets = [(page, link, target) for page in pages(copy) for link, target, _ in links(page)]
+        self.assertIn(copy / "source/configs/broker.toml", [target for _, _, target in targets])
+        self.assertEqual([t for t in targets if not (t[2].exists() and t[2].is_relative_to(copy))], [])
+
+    def test_the_installed_contents_lead_to_every_page(self) -> None:
+        copy = self.installed()
+        reached = [copy / "README.md"]
+        for page in reached:
+            reached += {target for _, target, _ in links(page) if target.suffix == ".md"} - set(reached)
+        manual = [page.relative_to(ROOT / "docs") for page in pages(ROOT / "docs")]
+        self.assertEqual([page for page in manual if copy / page not in reached], [])
+
+    def test_the_installed_examples_are_complete(self) -> None:
+        source = self.installed() / "source"
+        needed = (
+            "configs/compose.yaml",  # named in a command
+            "sdk/kit/templates/filter-test.cpp",  # quoted
+            "sdk/examples/tenon_client.py",  # imported by a quoted one
+            "tests/examples/json_filter/CMakeLists.txt",  # builds a linked one
+            "tests/examples/rust_filter/Cargo.toml",
+            "api/rust/src/lib.rs",  # which that depends on
+        )
+        self.assertEqual([name for name in needed if not (source / name).is_file()], [])
 
     def test_each_kind_of_mistake_is_found(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
