@@ -16,7 +16,6 @@ using namespace std::chrono_literals;
 
 namespace {
 
-// [prometheus]
 std::string prometheus_text(const tenon::Statistics& now) {
   std::ostringstream out;
   out << "# TYPE app_send_seconds histogram\n";
@@ -50,7 +49,6 @@ std::string prometheus_text(const tenon::Statistics& now) {
   }
   return out.str();
 }
-// [/prometheus]
 
 /// Stands for the application's HTTP server: responds to one request.
 void serve_one(int listener, tenon::Client& client) {
