@@ -1,5 +1,6 @@
 """Restoring from an archive that was copied, is damaged or is still in use; and who can use its files."""
 
+import contextlib
 import fcntl
 import json
 import os
@@ -30,6 +31,7 @@ from tests.harness.archive_site import (
 from tests.harness.audit import segment_path
 from tests.harness.pair import TOPIC, fails, log_min, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
+from tests.harness.slow_bucket import SlowBucket
 from tests.harness.web import done
 
 COMMIT, NOT_FOUND, OFFSET_MOVED = 15, 19, 21
@@ -115,6 +117,51 @@ def rivals(ctx):
     own += archived(chosen, "chosen", 1)
     chosen.stop()
     assert bodies(restored(ctx, bucket).start()) == common + own, "the choice holds for the next restore"
+
+
+@contextlib.contextmanager
+def killed_before_marker(broker, number):
+    """While it reads back the catalog of that sequence number, which the block makes due."""
+    with broker.prepared.holding("GET", f"/catalog/{number:012}"):
+        yield
+        wait_for("the catalog", lambda: broker.prepared.requests("HANGS"))
+        broker.kill()
+
+
+@case("killed-before-the-marker/of-the-first-catalog")
+def false_start(ctx):
+    bucket = Bucket(ctx)
+    broker = Broker(ctx, None, config=bucket.config())
+    broker.prepared = SlowBucket(broker)
+    with killed_before_marker(broker.start(), 1):
+        done(set_topic(broker, LONG, queues=1))
+    names = archived(broker.start(), "m", 2)
+    broker.stop()
+    assert len({path.parent for path in bucket.catalogs()}) == 2
+    assert bodies(restored(ctx, bucket).start()) == names
+
+
+@case("killed-before-the-marker/of-a-later-catalog")
+def number_used_again(ctx):
+    """The next writer takes the same sequence number, and is no second master, whatever its name."""
+    broker, bucket = lone(ctx, queues=1, prepare=SlowBucket)
+    names = archived(broker, "m", 2)
+    with broker.prepared.holding("PUT", "/catalog/"):
+        names += fill(broker, "n", 1)
+        wait_for("a catalog is due", lambda: broker.prepared.requests("HANGS"))
+        broker.kill()
+    broker.prepared.forget()
+    broker.config["storage_wrapper"][0]["options"]["upload_every"] = "1h"
+    (unfinished := max(bucket.catalogs())).unlink()
+    number = int(unfinished.name[:12])
+    with killed_before_marker(broker, number):
+        broker.start()
+    unnamed = max(bucket.catalogs())
+    unnamed.rename(unnamed.with_name(f"{number:012}-{'f' * 16}"))
+    broker.start()
+    wait_for("the next catalog", lambda: report(broker).get("archivedObjects") == 2)
+    broker.stop()
+    assert bodies(restored(ctx, bucket).start()) == names
 
 
 @case("the-old-broker-returns")

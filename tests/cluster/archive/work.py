@@ -164,8 +164,8 @@ def interleaved_topics(ctx, count):
     broker.prepared = SlowBucket(broker)
     put_group(broker.start())
     broker.create_topic(FILLER)
-    names = many_topics(broker, count)
     with bucket.outage(), broker.client() as c:
+        names = many_topics(broker, count)
         turns = [{name: done(c.send(name, name.encode(), 0)) for name in names} for _ in range(3)]
         broker.stop()
     expire(broker.start(), segment=1 << 20)

@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <iterator>
 
 namespace tenon::archive {
 namespace {
@@ -36,19 +37,45 @@ std::map<std::string, DatedCatalog> last_catalogs(Bucket& bucket,
   return last;
 }
 
-/// Those that fit, by falling sequence, if they are of one archive.
-Result<std::vector<ListedObject>> find_catalogs(std::vector<ListedObject> listed,
+std::string broker_group_of(const std::string& root) {
+  return root.substr(0, root.rfind('/', root.size() - 2));
+}
+
+/// A master that stops between its first catalog and the marker begins another archive. The first
+/// is then no choice: it has nothing but catalogs, and its broker group has written a later one.
+/// @param catalogs  newest first
+std::set<std::string> roots_of(const std::vector<ListedObject>& catalogs,
+                               const std::vector<ListedObject>& listed) {
+  std::set<std::string> seen;
+  std::set<std::string> broker_groups;
+  std::set<std::string> roots;
+  for (const ListedObject& catalog : catalogs) {
+    const std::string root = CatalogName{catalog.name}.root();
+    const auto is_data = [&](const ListedObject& object) {
+      return object.name.starts_with(root) && !is_catalog_name(object.name);
+    };
+    if (seen.insert(root).second && (broker_groups.insert(broker_group_of(root)).second ||
+                                     std::ranges::any_of(listed, is_data))) {
+      roots.insert(root);
+    }
+  }
+  return roots;
+}
+
+/// Those that fit, by falling sequence and then time, if they are of one archive. A sequence number
+/// is used again if a master has stopped between that catalog and its marker.
+Result<std::vector<ListedObject>> find_catalogs(Bucket& bucket,
+                                                const std::vector<ListedObject>& listed,
                                                 const std::string& archive,
                                                 const std::string& catalog) {
-  std::erase_if(listed, [&](const ListedObject& object) {
-    return !is_catalog_name(object.name) ||
-           CatalogName{object.name}.root().find(archive) == std::string::npos ||
-           (!catalog.empty() && last_part(object.name) != catalog);
+  std::vector<ListedObject> catalogs;
+  std::ranges::copy_if(listed, std::back_inserter(catalogs), [&](const ListedObject& object) {
+    return is_catalog_name(object.name) &&
+           CatalogName{object.name}.root().find(archive) != std::string::npos &&
+           (catalog.empty() || last_part(object.name) == catalog);
   });
-  std::set<std::string> roots;
-  for (const ListedObject& object : listed) {
-    roots.insert(CatalogName{object.name}.root());
-  }
+  sort_newest_first(bucket, catalogs);
+  const std::set<std::string> roots = roots_of(catalogs, listed);
   if (roots.empty()) {
     return Error{Errc::kNotFound,
                  archive.empty() && catalog.empty()
@@ -60,8 +87,12 @@ Result<std::vector<ListedObject>> find_catalogs(std::vector<ListedObject> listed
                  fmt::format("there are several archives; choose one with --archive: {}",
                              fmt::join(roots, ", "))};
   }
-  std::ranges::sort(listed, has_higher_sequence);
-  return listed;
+  std::erase_if(catalogs,
+                [&](const ListedObject& one) { return !one.name.starts_with(*roots.begin()); });
+  std::ranges::stable_sort(catalogs, std::greater(), [](const ListedObject& one) {
+    return CatalogName{one.name}.sequence();
+  });
+  return catalogs;
 }
 
 /// Puts the first that is sound into `found`. @return its file
@@ -108,7 +139,7 @@ Result<Inventory> take_inventory(Bucket& bucket,
                                  const std::string& archive,
                                  const std::string& catalog) {
   TENON_TRY(const auto listed, bucket.list("v1/"));
-  TENON_TRY(const auto candidates, find_catalogs(listed, archive, catalog));
+  TENON_TRY(const auto candidates, find_catalogs(bucket, listed, archive, catalog));
   Inventory found;
   TENON_TRY(const ListedObject chosen, read_first(bucket, candidates, found));
   const CatalogName& self = found.catalog.self;
