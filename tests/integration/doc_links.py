@@ -23,6 +23,7 @@ FENCE = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
 SPAN = re.compile(r"`[^`\n]+`")
 LINK = re.compile(r"\]\((?![a-z]+:)([^)\s]+)\)")
 HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
+NAMED_PAGE = re.compile(r'"([a-z0-9/-]+\.md)(?:#([\w-]+))?"')
 PATH = re.compile(rf"(?<![\w./-])(?:{TOP_LEVEL}|{'|'.join(BESIDE_PAGE)})/[\w./*<>-]*")
 
 
@@ -76,6 +77,12 @@ class DocLinks(unittest.TestCase):
 
     def test_everything_that_the_manual_points_to_exists(self) -> None:
         self.assertEqual(problems(ROOT), [])
+
+    def test_the_pages_that_findings_name_exist(self) -> None:
+        sources = [file for part in ("kernel", "namesrv", "plugins", "sdk") for file in (ROOT / part).rglob("*.cpp")]
+        named = {found for file in sources for found in NAMED_PAGE.findall(file.read_text("utf-8"))}
+        self.assertIn(("storage.md", "damage"), named)
+        self.assertEqual([(name, at) for name, at in named if at not in {"", *anchors(ROOT / "docs" / name)}], [])
 
     def installed(self) -> Path:
         directory = self.enterContext(tempfile.TemporaryDirectory())
