@@ -91,13 +91,11 @@ std::string scrape(tenon::Client& client) {
 }  // namespace
 
 int main() {
-  // [log]
   tenon::set_log_callback([](tenon::LogLevel level, std::string_view text) {
     if (level >= tenon::LogLevel::kWarn) {
       std::fprintf(stderr, "%s\n", std::string(text).c_str());
     }
   });
-  // [/log]
   auto client = tenon::Client::connect().value();
   // [events]
   client.on_event([](const tenon::Event& event) {

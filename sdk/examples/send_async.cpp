@@ -35,7 +35,6 @@ int main(int argc, char** argv) {
   auto producer = tenon::Producer::open(client, {.group = "example_send_async"}).value();
 
   const bool greeted = greet(producer, topic).get();
-  // [callback]
   std::atomic<int> stored{0};
   for (int i = 0; i < 1000; ++i) {
     producer.async_send({.topic = topic, .body = "number " + std::to_string(i)},
@@ -48,7 +47,6 @@ int main(int argc, char** argv) {
                         });
   }
   auto drained = producer.close(10s);  // every callback has been called when this returns
-  // [/callback]
   std::printf("%d of 1000 stored, coroutine %s\n", stored.load(), greeted ? "ok" : "failed");
   return drained && greeted && stored == 1000 ? 0 : 1;
 }
