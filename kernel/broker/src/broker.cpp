@@ -317,6 +317,9 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
   const auto delete_lmqs = [this](std::span<tenon_lmq_state> lmqs, Tenure tenure) {
     return role_->deletions().delete_lmqs(lmqs, tenure);
   };
+  const auto invoke = [this](const tenon_invoke& request, const tenon_sink& out) {
+    return service_host_.invoke_as(Channel::Kind::kOwn, request, out, {});
+  };
   features_ = std::make_unique<Features>(FeatureDeps{config_,
                                                      clock_,
                                                      has_address_,
@@ -336,7 +339,8 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
                                                      slots.replication.plugin,
                                                      delete_lmqs,
                                                      [this] { return trusted_time_->now_ms(); },
-                                                     &allocators_.table()});
+                                                     &allocators_.table(),
+                                                     invoke});
   return features_->attach(registry_, slots);
 }
 

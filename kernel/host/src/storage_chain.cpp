@@ -232,6 +232,9 @@ void StorageChain::complete(Link& link) noexcept {
   if (link.own->append != nullptr && link.own->survey_batch == nullptr) {
     link.outer.table.survey_batch = nullptr;  // it may edit a batch without knowing of the notes
   }
+  if (link.own->append != nullptr && (link.own->caps & TENON_STORAGE_AT_OFFSET) == 0) {
+    link.outer.table.caps &= ~std::uint32_t{TENON_STORAGE_AT_OFFSET};  // it may drop the offset
+  }
 }
 
 }  // namespace tenon::host

@@ -2,6 +2,7 @@
 
 #include "admin/metrics.h"
 #include "admin/store_times.h"
+#include "client/channel.h"
 #include "client/client_ids.h"
 #include "requests/interception.h"
 
@@ -271,7 +272,8 @@ std::uint32_t may_see(Context& c, tenon_str topic, tenon_bytes properties) {
   m.topic = text(topic);
   m.properties = record::text_of(properties);
   const auto chain = c.s.interceptors.chain();
-  return !chain || !chain->before_message(c.request->command, c.request->connection->peer(), m);
+  return !chain || is_own(*c.request->connection) ||
+         !chain->before_message(c.request->command, c.request->connection->peer(), m);
 }
 
 std::uint32_t may_see_at(Context& c, std::uint64_t position) {

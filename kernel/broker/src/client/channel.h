@@ -43,7 +43,7 @@ std::string encode_frame(const proto::CommandView& command);
 class Channel final : public net::Connection {
  public:
   /// The two highest bits of the id, which keep it apart from those of sockets.
-  enum class Kind : std::uint8_t { kService = 2, kRelayed = 3 };
+  enum class Kind : std::uint8_t { kOwn = 1, kService = 2, kRelayed = 3 };
   static constexpr int kKindShift = 62;
 
   /// The side of the client.
@@ -88,6 +88,11 @@ class Channel final : public net::Connection {
 inline bool is_relayed(const net::Connection& connection) noexcept {
   return connection.id() >> Channel::kKindShift ==
          static_cast<std::uint64_t>(Channel::Kind::kRelayed);
+}
+
+/// Whether the requests are the broker's own: they are neither intercepted nor forwarded.
+inline bool is_own(const net::Connection& connection) noexcept {
+  return connection.id() >> Channel::kKindShift == static_cast<std::uint64_t>(Channel::Kind::kOwn);
 }
 
 /// Whether the client may well be connected to this node a second time, at its own address.

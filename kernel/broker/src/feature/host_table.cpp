@@ -329,6 +329,19 @@ tenon_status all_capable(Feature& f, tenon_str name, tenon_error* err) {
   return all ? TENON_OK : fail_with(all.error(), err);
 }
 
+tenon_status invoke(Feature& f,
+                    const tenon_invoke* request,
+                    std::int32_t* code,
+                    const tenon_sink* out,
+                    tenon_error* err) {
+  const auto responded = f.host.deps().invoke(adopted(request), *out);
+  if (responded.has_error()) {
+    return fail_with(responded.error(), err);
+  }
+  *code = responded.value();
+  return TENON_OK;
+}
+
 }  // namespace feature_abi
 }  // namespace
 
@@ -375,6 +388,7 @@ tenon_host_feature FeatureHost::table_for(Feature& feature) const {
   t.declare_capability = abi::Guarded<abi::declare_capability>::call;
   t.all_capable = abi::Guarded<abi::all_capable>::call;
   t.append_from = abi::Guarded<abi::append_from>::call;
+  t.invoke = abi::Guarded<abi::invoke>::call;
   return t;
 }
 

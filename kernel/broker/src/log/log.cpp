@@ -225,6 +225,13 @@ void Log::append(std::span<tenon_record> records,
     set_all(results, TENON_NOT_LEADER);
     return;
   }
+  if ((storage_->caps & TENON_STORAGE_AT_OFFSET) == 0 &&
+      std::ranges::any_of(records, [](const tenon_record& record) {
+        return (record.flags & TENON_RECORD_AT_OFFSET) != 0;
+      })) {
+    set_all(results, TENON_UNSUPPORTED);  // the storage would choose offsets of its own
+    return;
+  }
   const auto bars = [this](const tenon_origin& origin) {
     return is_held(host::text(origin.topic)) || origin.phys < deleted_at(host::text(origin.topic));
   };

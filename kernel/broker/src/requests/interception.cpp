@@ -1,5 +1,6 @@
 #include "requests/interception.h"
 
+#include "client/channel.h"
 #include "client/clearance.h"
 #include "requests/handlers.h"
 #include "requests/remarks.h"
@@ -77,7 +78,7 @@ std::optional<Reply> refuse_message(const host::Interceptors& interceptors,
                                     std::int64_t phys,
                                     const proto::MessageView& message) {
   const auto chain = interceptors.chain();
-  if (chain == nullptr) {
+  if (chain == nullptr || is_own(*request.connection)) {
     return std::nullopt;
   }
   auto refusal =
@@ -95,7 +96,7 @@ ClearancePtr clearance_to_read(const host::Interceptors& interceptors,
                                std::string_view topic) {
   const bool mixed =
       topic.starts_with('%') || topic.starts_with("TENON_") || proto::is_system_topic(topic);
-  if (!mixed || interceptors.chain() == nullptr) {
+  if (!mixed || interceptors.chain() == nullptr || is_own(*request.connection)) {
     return nullptr;
   }
   return std::make_shared<const Clearance>(

@@ -33,9 +33,11 @@ bool is_pull(std::int32_t code) noexcept {
   return code == C::kPullMessage || code == C::kLitePullMessage;
 }
 
-/// It has no credentials, and reaches only requests of its own channel, which have passed.
-bool is_cancellation_by_service(const Request& request) noexcept {
-  return request.command.code == C::kCancel && request.connection->peer().port == 0;
+/// A service's cancellation has no credentials, and reaches only requests of its own channel, which have
+/// passed.
+bool passes_interceptors(const Request& request) noexcept {
+  return request.connection->peer().port == 0 &&
+         (request.command.code == C::kCancel || is_own(*request.connection));
 }
 
 Reply not_supported(std::int32_t code) {
@@ -190,7 +192,8 @@ void Router::on_commands(const net::ConnectionPtr& connection,
   count_input(io, commands.size());
   const auto chain = s_.interceptors.chain();
   RequestForwarder* const forwarder =
-      io.forwarder != nullptr && !is_relayed(*connection) ? io.forwarder : nullptr;
+      io.forwarder != nullptr && !is_relayed(*connection) && !is_own(*connection) ? io.forwarder
+                                                                                  : nullptr;
   const GatePass pass = forwarder != nullptr ? s_.log.pass_gate() : GatePass();
   std::size_t batch_bytes = 0;
   for (const proto::CommandView& command : commands) {
@@ -199,7 +202,7 @@ void Router::on_commands(const net::ConnectionPtr& connection,
       continue;
     }
     const Request request{connection, command, keep};
-    if (chain != nullptr && !is_cancellation_by_service(request) && intercepted(*chain, request)) {
+    if (chain != nullptr && !passes_interceptors(request) && intercepted(*chain, request)) {
       continue;
     }
     if (forwarder != nullptr && forwarder->offer(request, static_cast<bool>(pass), *this)) {

@@ -80,7 +80,8 @@ ServiceChannel::ServiceChannel(const std::shared_ptr<net::ConnectionHandler>& ha
                                const tenon_channel_options& options,
                                const tenon_channel_events& events,
                                const Ends& ends,
-                               std::shared_ptr<void> token)
+                               std::shared_ptr<void> token,
+                               Channel::Kind kind)
     : token_(std::move(token)),
       language_(options.language.len == 0
                     ? proto::Language::kJava
@@ -91,6 +92,7 @@ ServiceChannel::ServiceChannel(const std::shared_ptr<net::ConnectionHandler>& ha
           *handler,
           thread,
           Channel::Remote{
+              .kind = kind,
               .address = peer_of(options.client),
               .entrance =
                   options.to == TENON_CHANNEL_MASTER ? net::entrance::kGroup : std::uint8_t{0},

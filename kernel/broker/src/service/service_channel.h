@@ -29,7 +29,8 @@ class ServiceChannel final : public host::BrokerChannel {
                  const tenon_channel_options& options,
                  const tenon_channel_events& events,
                  const Ends& ends,
-                 std::shared_ptr<void> token);
+                 std::shared_ptr<void> token,
+                 Channel::Kind kind);
   ~ServiceChannel() override;
 
   Result<> submit(std::span<const tenon_command> requests) override;

@@ -265,7 +265,8 @@ Result<std::shared_ptr<net::ConnectionHandler>> ServiceHost::far_end(
              : parts_->others.channel_to(std::string(group));
 }
 
-Result<std::unique_ptr<host::BrokerChannel>> ServiceHost::open_channel(
+Result<std::unique_ptr<host::BrokerChannel>> ServiceHost::open_as(
+    Channel::Kind kind,
     const tenon_channel_options& options,
     const tenon_channel_events& events,
     std::stop_token deactivation) {
@@ -282,12 +283,14 @@ Result<std::unique_ptr<host::BrokerChannel>> ServiceHost::open_channel(
                                        options,
                                        events,
                                        ends,
-                                       options.client.family == 0 ? nullptr : client_token_));
+                                       options.client.family == 0 ? nullptr : client_token_,
+                                       kind));
 }
 
-Result<std::int32_t> ServiceHost::invoke(const tenon_invoke& request,
-                                         const tenon_sink& out,
-                                         std::stop_token deactivation) {
+Result<std::int32_t> ServiceHost::invoke_as(Channel::Kind kind,
+                                            const tenon_invoke& request,
+                                            const tenon_sink& out,
+                                            const std::stop_token& deactivation) {
   TENON_TRY(const Visit visit, enter());
   const tenon_command command{
       sizeof command, request.code, 0, request.field_count, request.fields, {}, request.body, 0, 0};
@@ -297,7 +300,7 @@ Result<std::int32_t> ServiceHost::invoke(const tenon_invoke& request,
     Invocation call;
     tenon_channel_options options{};
     options.client = request.client;
-    TENON_TRY(const auto channel, open_channel(options, call.events(), deactivation));
+    TENON_TRY(const auto channel, open_as(kind, options, call.events(), deactivation));
     TENON_TRY(channel->submit({&command, 1}));
     return call.await(timeout);
   };

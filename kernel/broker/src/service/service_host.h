@@ -1,6 +1,7 @@
 // The broker's service plug-ins, and the broker as they see it (tenon/abi/service.h).
 #pragma once
 
+#include "client/channel.h"
 #include "peers/name_servers.h"
 #include "peers/peer_client.h"
 #include "requests/other_brokers.h"
@@ -64,15 +65,28 @@ class ServiceHost final : public host::BrokerAccess {
   void settings(const tenon_sink& out) override;
   Result<std::int32_t> invoke(const tenon_invoke& request,
                               const tenon_sink& out,
-                              std::stop_token deactivation) override;
+                              std::stop_token deactivation) override {
+    return invoke_as(Channel::Kind::kService, request, out, deactivation);
+  }
   Result<std::unique_ptr<host::BrokerChannel>> open_channel(const tenon_channel_options& options,
                                                             const tenon_channel_events& events,
-                                                            std::stop_token deactivation) override;
+                                                            std::stop_token deactivation) override {
+    return open_as(Channel::Kind::kService, options, events, std::move(deactivation));
+  }
+  /// Features call it too, with Kind::kOwn.
+  Result<std::int32_t> invoke_as(Channel::Kind kind,
+                                 const tenon_invoke& request,
+                                 const tenon_sink& out,
+                                 const std::stop_token& deactivation);
 
  private:
   /// Keeps detach() waiting as long as it lives.
   using Visit = std::unique_ptr<tenon::Gate, void (*)(tenon::Gate*)>;
   Result<Visit> enter();
+  Result<std::unique_ptr<host::BrokerChannel>> open_as(Channel::Kind kind,
+                                                       const tenon_channel_options& options,
+                                                       const tenon_channel_events& events,
+                                                       std::stop_token deactivation);
   Result<std::shared_ptr<net::ConnectionHandler>> far_end(const tenon_channel_options& options);
 
   const BrokerConfig& config_;

@@ -10,10 +10,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 namespace tenon::store_file {
 
 namespace {
+constexpr std::uint32_t kBatchFlags = std::uint32_t{TENON_RECORD_BATCH} | TENON_RECORD_INNER_BATCH;
+
 /// Whether a piece of the master's log has only what lets segments go: deletions, and the archive's
 /// markers. The log does not say which records had TENON_RECORD_DELETIONS.
 bool only_makes_room(const tenon_bytes& piece) {
@@ -84,8 +87,9 @@ tenon_status Appender::append_one(const tenon_record& r, Batch& batch, tenon_app
       [[unlikely]] {
     return plugin::fail(batch.err, TENON_INVALID, "a queue takes no ready-made inner batch");
   }
-  if ((r.flags & (std::uint32_t{TENON_RECORD_BATCH} | TENON_RECORD_INNER_BATCH)) != 0) {
-    return append_batch(r, queue, handle, batch, out);
+  if ((r.flags & (kBatchFlags | TENON_RECORD_AT_OFFSET)) != 0) {
+    return (r.flags & TENON_RECORD_AT_OFFSET) != 0 ? append_at_offset(r, queue, batch, out)
+                                                   : append_batch(r, queue, handle, batch, out);
   }
   // Every node believes the offsets in LMQs that a record names, so a producer's own must go.
   if (options_.multi_dispatch ||
@@ -96,6 +100,40 @@ tenon_status Appender::append_one(const tenon_record& r, Batch& batch, tenon_app
                    : plugin::fail(batch.err, TENON_LIMIT, store::kLiteRefused);
   }
   return append_encoded(r, queue, handle, batch, out);
+}
+
+/// Only the counter decides on a gap, not what has expired here: every node must be able to follow it.
+tenon_status Appender::append_at_offset(tenon_record r,
+                                        ConsumeQueue* queue,
+                                        Batch& batch,
+                                        tenon_append_result& out) {
+  if (queue == nullptr || r.inner_phys == nullptr || (r.flags & kBatchFlags) != 0 ||
+      std::cmp_greater(*r.inner_phys, store_format::kQueueOffsetMax)) {
+    return plugin::fail(batch.err, TENON_INVALID, "no record can have this queue offset");
+  }
+  const std::int64_t next = queue->next();
+  const std::int64_t gap = static_cast<std::int64_t>(*r.inner_phys) - next;
+  if (gap < 0 || (gap > 0 && (r.flags & TENON_RECORD_AFTER_GAP) == 0)) {
+    return plugin::fail(batch.err, TENON_CONFLICT, "the queue goes on at another offset");
+  }
+  if (next > 0 && gap > queue->widest_gap()) {
+    return plugin::fail(batch.err, TENON_LIMIT, "the gap is wider than ten queue files");
+  }
+  struct Undo {  // also when there is no memory
+    ConsumeQueue* queue;
+    std::int64_t next;
+    ~Undo() {
+      if (queue != nullptr) {
+        queue->set_next(next);
+      }
+    }
+  } undo{queue, next};
+  queue->advance(gap);
+  batch.in_line = batch.in_line && gap == 0;  // it is dispatched as on a replica
+  r.flags &= ~std::uint32_t{TENON_RECORD_AT_OFFSET};
+  const tenon_status status = append_one(r, batch, out);
+  undo.queue = status < 0 ? queue : nullptr;
+  return status;
 }
 
 tenon_status Appender::append_failed(const Error& error, tenon_error* err) {

@@ -97,6 +97,10 @@ class Appender {
   };
 
   tenon_status append_one(const tenon_record& r, Batch& batch, tenon_append_result& out);
+  tenon_status append_at_offset(tenon_record r,
+                                ConsumeQueue* queue,
+                                Batch& batch,
+                                tenon_append_result& out);
   Result<std::uint8_t*> write_record(const tenon_record& r,
                                      std::int64_t queue_offset,
                                      Batch& batch,

@@ -127,7 +127,11 @@ bool ConsumeQueue::extends(const Unit& unit, std::int64_t tags_code) {
 }
 
 bool ConsumeQueue::can_reach(std::int64_t offset) const noexcept {
-  return offset - max_offset() <= kGapFilesMax * units_per_file();
+  return offset - max_offset() <= widest_gap();
+}
+
+std::int64_t ConsumeQueue::widest_gap() const noexcept {
+  return kGapFilesMax * units_per_file();
 }
 
 Result<> ConsumeQueue::put_filler(std::int64_t number) {
@@ -236,7 +240,8 @@ Result<> ConsumeQueue::truncate(std::uint64_t phys) {
   if (max_phys_ != 0 && max_phys_ <= phys) {
     return ok();  // 0: only filler was read
   }
-  // The cut is at the first message that goes: filler before it says where the queue began.
+  // The cut is behind the last message that stays, since a gap goes with the record that made it. If
+  // none stays it is at the first that goes: filler before that says where the queue began.
   const auto file_min = first_stored_unit();
   std::int64_t cut = max_.load(std::memory_order_relaxed);
   for (std::int64_t at = cut - 1; at >= file_min; --at) {
@@ -250,6 +255,7 @@ Result<> ConsumeQueue::truncate(std::uint64_t phys) {
       continue;
     }
     if (unit.phys < phys) {
+      cut = at + 1;
       break;
     }
     cut = at;

@@ -135,6 +135,7 @@ class ConsumeQueue {
   Result<> pad_to(std::int64_t offset);
   /// Whether put() would pad up to that offset; a longer gap is damage, unless the queue is new.
   bool can_reach(std::int64_t offset) const noexcept;
+  std::int64_t widest_gap() const noexcept;
   /// Removes all units and files, whoever reads them; the next unit is to have that offset. next() stays.
   /// Dispatch role.
   void begin_anew(std::int64_t offset);

@@ -39,9 +39,9 @@ class Store {
       .doc = "Commit log, consume queues and key index in the file format of RocketMQ 4.9",
       .flags = TENON_PLUGIN_OWNS_STATE | TENON_PLUGIN_STARTS_THREADS};
   static constexpr const auto& kKeys = kOptionKeys;
-  static constexpr std::uint32_t kStorageCaps = TENON_STORAGE_SENDFILE | TENON_STORAGE_COLD |
-                                                TENON_STORAGE_BITMAP | TENON_STORAGE_RAW |
-                                                TENON_STORAGE_INNER_BATCH;
+  static constexpr std::uint32_t kStorageCaps =
+      TENON_STORAGE_SENDFILE | TENON_STORAGE_COLD | TENON_STORAGE_BITMAP | TENON_STORAGE_RAW |
+      TENON_STORAGE_INNER_BATCH | std::uint32_t{TENON_STORAGE_AT_OFFSET};
   using Interfaces = plugin::Offers<plugin::Storage>;
 
   explicit Store(plugin::Host& host);

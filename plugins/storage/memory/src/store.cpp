@@ -216,6 +216,9 @@ tenon_status Store::append_one(const tenon_record& r, tenon_append_result& out, 
       return plugin::fail(err, TENON_INVALID, "the queue handle does not fit the record");
     }
   }
+  if ((r.flags & TENON_RECORD_AT_OFFSET) != 0) {
+    return append_at_offset(r, queue, out, err);
+  }
   light_targets_.clear();
   if (!multi_dispatch_) {
     return append_checked(r, queue, out, err);
@@ -228,6 +231,28 @@ tenon_status Store::append_one(const tenon_record& r, tenon_append_result& out, 
   const auto entered = with_light_offsets(r);
   return entered ? append_checked(*entered, queue, out, err)
                  : plugin::fail(err, TENON_LIMIT, store::kLiteRefused);
+}
+
+tenon_status Store::append_at_offset(tenon_record r,
+                                     Queue* queue,
+                                     tenon_append_result& out,
+                                     tenon_error* err) {
+  if (queue == nullptr || r.inner_phys == nullptr || (r.flags & TENON_RECORD_BATCH) != 0 ||
+      *r.inner_phys > INT64_MAX / 2) {
+    return plugin::fail(err, TENON_INVALID, "no record can have this queue offset");
+  }
+  const std::int64_t gap = static_cast<std::int64_t>(*r.inner_phys) - queue->max();
+  if (gap < 0 || (gap > 0 && (r.flags & TENON_RECORD_AFTER_GAP) == 0)) {
+    return plugin::fail(err, TENON_CONFLICT, "the queue goes on at another offset");
+  }
+  if (gap > 0 && !queue->entries.empty()) {
+    return plugin::fail(err, TENON_LIMIT, "this store leaves no gap behind a message");
+  }
+  queue->min += gap;
+  r.flags &= ~std::uint32_t{TENON_RECORD_AT_OFFSET};
+  const tenon_status status = append_one(r, out, err);
+  queue->min -= status < 0 ? gap : 0;
+  return status;
 }
 
 std::optional<tenon_record> Store::with_light_offsets(const tenon_record& r) {

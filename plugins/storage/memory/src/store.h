@@ -51,6 +51,7 @@ class Store {
                                         .doc = "Messages in RAM, gone after a stop; for tests",
                                         .flags = 0};
   static constexpr const auto& kKeys = kOptionKeys;
+  static constexpr std::uint32_t kStorageCaps = TENON_STORAGE_AT_OFFSET;
   using Interfaces = plugin::Offers<plugin::Storage>;
 
   explicit Store(plugin::Host& host);
@@ -140,6 +141,10 @@ class Store {
   };
 
   tenon_status append_one(const tenon_record& r, tenon_append_result& out, tenon_error* err);
+  tenon_status append_at_offset(tenon_record r,
+                                Queue* queue,
+                                tenon_append_result& out,
+                                tenon_error* err);
   tenon_status append_checked(const tenon_record& r,
                               Queue* queue,
                               tenon_append_result& out,

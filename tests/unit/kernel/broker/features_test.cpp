@@ -19,6 +19,37 @@ namespace {
 using plugin::str;
 using Code = proto::ResponseCode;
 
+/// It knows nothing of appends at an offset.
+struct OldWrapper {
+  static constexpr plugin::About kAbout{.id = "test.old", .version = "1.0.0"};
+  using Interfaces = plugin::Offers<plugin::StorageWrapper>;
+  explicit OldWrapper(plugin::Host& /*host*/) {}
+  tenon_status bind(const tenon_storage* to, void* to_self, tenon_error* /*err*/) {
+    inner = to;
+    self = to_self;
+    return TENON_OK;
+  }
+  tenon_status append(const tenon_record* records,
+                      std::size_t stride,
+                      std::size_t n,
+                      tenon_append_result* out,
+                      std::size_t out_stride,
+                      tenon_error* err) const {
+    return inner->append(self, records, stride, n, out, out_stride, err);
+  }
+  const tenon_storage* inner = nullptr;
+  void* self = nullptr;
+};
+
+struct Doorman {
+  static constexpr plugin::About kAbout{.id = "test.doorman", .version = "1.0.0"};
+  using Interfaces = plugin::Offers<plugin::Interceptor>;
+  explicit Doorman(plugin::Host& /*host*/) {}
+  tenon_status before(const tenon_request* /*request*/, std::int32_t* /*code*/, tenon_error* err) {
+    return tenon_fail(err, TENON_DENIED, "nobody comes in");
+  }
+};
+
 struct Probed {
   Result<> start(bool with_probe = true) {
     broker.reset();
@@ -26,6 +57,12 @@ struct Probed {
     slots.storage.options = &options;
     if (with_probe) {
       slots.features.push_back({id});
+    }
+    if (with_strangers) {
+      static constexpr tenon_entry kEntry = plugin::detail::Module<OldWrapper, Doorman>::entry();
+      TENON_TRY(registry->add_static(&kEntry));
+      slots.storage_wrappers.push_back({"test.old"});
+      slots.interceptors.push_back({"test.doorman"});
     }
     TENON_TRY(broker, Broker::start(test_config(folder.path()), *registry, slots, {&clock}));
     return ok();
@@ -35,6 +72,7 @@ struct Probed {
     return started.has_error() ? started.error().detail : "";
   }
 
+  bool with_strangers = false;
   Probe probe{};
   TempFolder folder{};
   ManualClock clock{};
@@ -213,6 +251,50 @@ TEST_SUITE("broker/features") {
     CHECK(c.call(request).code == Code::kServiceNotAvailable);
     request.body.clear();
     CHECK(long_field(c.call(request), "offset") == 1);
+  }
+
+  TEST_CASE_FIXTURE(Probed, "an append at an offset is never stored at another") {
+    SUBCASE("the store knows it") {}
+    SUBCASE("a wrapper does not") {
+      with_strangers = true;
+    }
+    REQUIRE(start().has_value());
+    std::uint64_t offset = 70;
+    tenon_record record{};
+    record.topic = str("Own");
+    record.count = 1;
+    record.born_host.family = record.store_host.family = 4;
+    record.flags = TENON_RECORD_AT_OFFSET | TENON_RECORD_AFTER_GAP;
+    record.inner_phys = &offset;
+    tenon_append_result result{};
+    probe.broker->append(
+        probe.broker->ctx, probe.tenure, 0, &record, sizeof record, 1, &result, sizeof result);
+    CHECK(result.status == (with_strangers ? TENON_UNSUPPORTED : TENON_OK));
+    CHECK(result.queue_offset == (with_strangers ? 0 : 70));
+  }
+
+  TEST_CASE_FIXTURE(Probed, "a feature's request to its broker passes no interceptor") {
+    with_strangers = true;
+    REQUIRE(start().has_value());
+    proto::Command asked;
+    asked.code = proto::RequestCode::kGetAllTopicConfig;
+    CHECK(Client(broker->port()).call(asked).remark == "nobody comes in");
+    tenon_invoke request{};
+    request.size = sizeof request;
+    request.code = asked.code;
+    request.timeout_ms = 60'000;
+    std::string body;
+    const tenon_sink out{
+        sizeof out, 0, &body, [](void* to, const tenon_kv* pairs, std::size_t n) noexcept {
+          *static_cast<std::string*>(to) = plugin::text(pairs[n - 1].value);
+        }};
+    std::int32_t code = -1;
+    CHECK(probe.broker->invoke(probe.broker->ctx, &request, &code, &out, nullptr) == TENON_OK);
+    CHECK(code == 0);
+    CHECK(body.find("topicConfigTable") != std::string::npos);
+    broker->stop();
+    CHECK(probe.broker->invoke(probe.broker->ctx, &request, &code, &out, nullptr) ==
+          TENON_NOT_READY);
   }
 
   TEST_CASE_FIXTURE(Probed, "a checkpoint outlasts restarts, also one without its feature") {

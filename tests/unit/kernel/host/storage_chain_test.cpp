@@ -32,8 +32,14 @@ struct AppendingWrapper {
   }
 };
 
+struct OffsetWrapper : AppendingWrapper {
+  static constexpr tenon::plugin::About kAbout{.id = "test.offsets", .version = "1.0.0"};
+  static constexpr std::uint32_t kWrapperCaps = TENON_STORAGE_AT_OFFSET;
+  using AppendingWrapper::AppendingWrapper;
+};
+
 constinit const tenon_entry kWrappersEntry =
-    tenon::plugin::detail::Module<PlainWrapper, AppendingWrapper>::entry();
+    tenon::plugin::detail::Module<PlainWrapper, AppendingWrapper, OffsetWrapper>::entry();
 
 }  // namespace
 
@@ -51,4 +57,22 @@ TEST_CASE("no batch is surveyed below a wrapper that appends and knows nothing o
   CHECK((chain.outermost()->survey_batch != nullptr));
   REQUIRE(chain.wrap(*appending));
   CHECK((chain.outermost()->survey_batch == nullptr));
+}
+
+TEST_CASE("a wrapper that appends hides appends at an offset, unless it knows them") {
+  const auto registry = test::make_registry();
+  REQUIRE(registry->add_static(&kWrappersEntry));
+  std::vector<std::shared_ptr<tenon::host::Instance>> wrappers;
+  tenon::host::Interface<tenon_storage> storage;
+  storage.table.caps = TENON_STORAGE_AT_OFFSET;
+  tenon::host::StorageChain chain(storage);
+  const auto caps_behind = [&](const char* id) {
+    REQUIRE(wrappers.emplace_back(registry->create(id, {}).value())->init());
+    REQUIRE(chain.wrap(*wrappers.back()));
+    return chain.outermost()->caps;
+  };
+  CHECK(caps_behind("test.plain") == TENON_STORAGE_AT_OFFSET);
+  CHECK(caps_behind("test.offsets") == TENON_STORAGE_AT_OFFSET);
+  CHECK(caps_behind("test.appending") == 0);
+  CHECK(caps_behind("test.offsets") == 0);
 }
