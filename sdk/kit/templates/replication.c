@@ -244,7 +244,7 @@ static void follow(pair* me, int fd) {
     r.state = TENON_PEER_REFUSED;
   }
   uint8_t piece[PIECE_BYTES];
-  for (;;) {
+  while (me->cut_at == TENON_NO_LIMIT) {
     uint64_t end = bounds(me).end;
     heard(me, r.state, r.node_flags, end, r.end);
     if (r.state != TENON_PEER_IN_SYNC || !transfer(me, fd, POLLOUT, &end, sizeof end) ||
@@ -371,8 +371,7 @@ static tenon_status command(void* self,
   if (!tenon_str_eq(verb, tenon_str_of("truncate"))) {
     return tenon_fail(err, TENON_UNSUPPORTED, "the only command is truncate");
   }
-  for (size_t i = 0; i < n && me->role == TENON_ROLE_REPLICA && me->state == TENON_PEER_DIVERGED;
-       ++i) {
+  for (size_t i = 0; i < n && me->role == TENON_ROLE_REPLICA; ++i) {
     if (tenon_str_eq(args[i].key, tenon_str_of("offset"))) {
       char digits[24];
       snprintf(digits, sizeof digits, "%.*s", (int)args[i].value.len, args[i].value.ptr);
@@ -380,7 +379,8 @@ static tenon_status command(void* self,
       return TENON_OK;
     }
   }
-  return tenon_fail(err, TENON_CONFLICT, "this log is not known to differ from the master's");
+  return tenon_fail(
+      err, TENON_CONFLICT, "the broker knows of no byte that differs from the master's");
 }
 
 /* The broker itself reports a replica that is absent, refused or diverged. */

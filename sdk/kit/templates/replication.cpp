@@ -194,14 +194,14 @@ class Pair {
     if (plugin::text(verb) != "truncate") {
       return plugin::fail(err, TENON_UNSUPPORTED, "the only command is truncate");
     }
-    for (std::size_t i = 0; i < n && role_ == TENON_ROLE_REPLICA && state_ == TENON_PEER_DIVERGED;
-         ++i) {
+    for (std::size_t i = 0; i < n && role_ == TENON_ROLE_REPLICA; ++i) {
       if (plugin::text(args[i].key) == "offset") {
         cut_at_ = std::stoull(std::string(plugin::text(args[i].value)));
         return TENON_OK;
       }
     }
-    return plugin::fail(err, TENON_CONFLICT, "this log is not known to differ from the master's");
+    return plugin::fail(
+        err, TENON_CONFLICT, "the broker knows of no byte that differs from the master's");
   }
 
   // The broker itself reports a replica that is absent, refused or diverged.
@@ -333,7 +333,7 @@ class Pair {
         log_.reset(log_self_, r.min, nullptr) < 0) {
       r.state = TENON_PEER_REFUSED;
     }
-    for (Piece piece{};;) {
+    for (Piece piece{}; cut_at_ == TENON_NO_LIMIT;) {
       std::uint64_t end = bounds().end;
       heard(r.state, r.node_flags, end, r.end);
       if (r.state != TENON_PEER_IN_SYNC || !transfer_bytes(fd, POLLOUT, &end, sizeof end) ||

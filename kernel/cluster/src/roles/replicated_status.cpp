@@ -80,6 +80,11 @@ void ReplicatedStatus::write_members(proto::JsonWriter& w, const Summary& role) 
   const std::optional<Follower::State> following = node_.following();
   if (following) {
     w.member("ha_address", node_.ha_address());
+    const std::vector<PeerState> reported = node_.replication().reported_peers();
+    if (const auto master = std::ranges::find_if(reported, &PeerState::is_master);
+        master != reported.end()) {
+      w.member("reported_state", peer_state_name(master->state));  // before the comparison
+    }
     if (!role.master && !metadata_.ordered()) {
       w.member("metadata_age_ms",
                following->synced_ms == 0 ? -1 : steady_ms(d_.clock) - following->synced_ms);
