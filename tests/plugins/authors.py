@@ -19,6 +19,7 @@ ARCHIVE = BUILD / "tests/plugins/org.example.store-archive.tenon.so"
 KINDS = ("filter", "selector", "allocator", "txn-check", "interceptor", "wrapper", "service", "feature")
 KINDS += ("storage", "replication")
 RUST_KINDS = KINDS[:5]
+FULL = bool(os.environ.get("TENON_FULL"))
 CARGO = shutil.which("cargo") or shutil.which("cargo", path=Path.home() / ".cargo/bin")
 
 
@@ -122,11 +123,12 @@ class Conformance(Case):
                     "--id",
                     plugin,
                     *self.options_for(plugin),
+                    *(["--quick"] if "replication" in plugin and not FULL else []),
                 )
                 [report] = json.loads(output)
                 self.assertEqual(
                     {check["part"] for check in report["checks"]},
-                    {"life cycle", *report["interfaces"]} - {"tenon.findings/1"},
+                    {"life cycle", *report["interfaces"]} - {"tenon.findings/1"},  # the other parts ask for them
                 )
                 self.assertEqual({check["outcome"] for check in report["checks"]}, {"passed"})
 
@@ -294,13 +296,14 @@ class Templates(Case):
                 prefix / "bin/tenon", "plugin", "new", name, "--kind", kind, "--lang", language, cwd=self.scratch
             )
         projects = [(self.scratch / name, 1 if "replication" in name else 2) for name in names]
-        if not os.environ.get("TENON_FULL"):  # one stands alone, and the others share the search for a compiler
+        if not FULL:  # one stands alone, and the others share the search for a compiler
             parts = "".join(f"add_subdirectory({name})\n" for name in names[1:])
             (self.scratch / "CMakeLists.txt").write_text(
                 "cmake_minimum_required(VERSION 3.20)\nproject(all C CXX)\nset(CMAKE_BUILD_TYPE Debug)\n"
                 f"enable_testing()\n{parts}"
             )
-            projects[1:] = [(self.scratch, sum(tests for _, tests in projects[1:]))]
+            projects[1:] = [(self.scratch, sum(tests for _, tests in projects[1:]) - 1)]
+        slow = [] if FULL else ["-E", "replication_cpp"]  # one broker group is enough
         # With the compiler cache, the test of a kind is compiled once for all languages.
         launcher = {"CMAKE_CXX_COMPILER_LAUNCHER": "ccache"} if shutil.which("ccache") else {}
         warnings = "-Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror"
@@ -316,7 +319,7 @@ class Templates(Case):
             self.succeed("cmake", "--build", build, "-j2", env=environment)
             self.assertIn(
                 f"0 tests failed out of {tests}\n",
-                self.succeed("ctest", "--test-dir", build, "--output-on-failure", "-j2"),
+                self.succeed("ctest", "--test-dir", build, "--output-on-failure", "-j2", *slow),
             )
 
 

@@ -12,7 +12,7 @@ from collections import namedtuple
 from pathlib import Path
 
 from tests.harness import cluster
-from tests.plugins.authors import TENON, TESTS, Case, run
+from tests.plugins.authors import FULL, TENON, TESTS, Case, run
 
 Mistake = namedtuple("Mistake", "name rule reason patches quick", defaults=[False])
 
@@ -68,13 +68,19 @@ REPLICATION = [
     Mistake(
         "admits-a-longer-log",
         "with a longer log",
-        "the plug-in of broker",
+        "the broker has found that the logs differ, but the plug-in",
         {"(g->end > b.frame_end) { return TENON_PEER_DIVERGED;": "(g->end > b.frame_end) { return TENON_PEER_IN_SYNC;"},
+    ),
+    Mistake(
+        "truncate-cuts-nothing",
+        "with a longer log",
+        "reports diverged",
+        {"me->cut_at = strtoull(digits, NULL, 10);": ""},
     ),
     Mistake(
         "compares-only-lengths",
         "ends with another message",
-        "the plug-in of broker",
+        "the broker has found that the logs differ, but the plug-in",
         {"memcmp(head, g->head, HEAD_BYTES) != 0": "0"},
     ),
     Mistake(
@@ -95,7 +101,7 @@ STORAGE = [
     Mistake(
         "one-offset-for-a-batch",
         "each message of a batch",
-        "gives consumers no message",
+        "fails a pull at offset",
         {"out->queue_offset + i": "out->queue_offset"},
     ),
     Mistake(
@@ -117,7 +123,7 @@ STORAGE = [
     Mistake(
         "offsets-not-saved",
         "expired segments go",
-        "broker 1",
+        "of topic",
         {"q->id, q->first, q->deleted_at": "q->id, (int64_t)0, q->deleted_at"},
     ),
 ]
@@ -156,7 +162,7 @@ class Faulty(Patched):
             (kind, mistake)
             for kind, mistakes in (("replication", REPLICATION), ("storage", STORAGE))
             for mistake in mistakes
-            if mistake.quick or os.environ.get("TENON_FULL")
+            if mistake.quick or FULL
         ]
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
             results = [pool.submit(self.first_failure, *one) for one in chosen]

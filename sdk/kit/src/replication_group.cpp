@@ -191,7 +191,7 @@ class BrokerGroup {
   std::string state_text(int replica) {
     const NodeStatus now = site_.status(replica);
     return fmt::format("{}the plug-in of broker {} {}",
-                       now.diverged && now.state != "diverged"
+                       now.verdict == "diverged" && now.state != "diverged"
                            ? "the broker has found that the logs differ, but "
                            : "",
                        replica,
@@ -209,8 +209,9 @@ class BrokerGroup {
         copy.end != end
             ? fmt::format("the replica's log ends at {} and the master's at {}", copy.end, end)
             : ledger_.compare(replica, leader);
-    if (problem.empty() && copy.state != "in-sync") {
-      problem = "the replica has all messages";
+    // A replica in doubt forwards pulls, so what it has served may have been the master's.
+    if (problem.empty() && copy.verdict != "in-sync") {
+      problem = "the logs are equally long, but the replica is not in sync";
     }
     return problem.empty() ? "" : problem + "; " + state_text(replica);
   }

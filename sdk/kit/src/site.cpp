@@ -226,8 +226,8 @@ NodeStatus Site::status(int node) {
                  .replication_port = address ? address->port : std::uint16_t{0}};
   for (std::size_t i = 0; i < root["peers"].size(); ++i) {
     if (const proto::JsonNode peer = root["peers"].at(i); peer["master"].boolean() == true) {
-      out.diverged = peer["state"].string() == "diverged";
-      out.state = root["reported_state"].text().value_or(std::string(peer["state"].string()));
+      out.state = root["reported_state"].string();
+      out.verdict = peer["state"].string();
     }
   }
   return out;

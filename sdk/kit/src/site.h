@@ -30,8 +30,8 @@ struct NodeStatus {
   std::int64_t epoch = 0;
   std::uint64_t min = 0, end = 0;  ///< of its log
   std::uint16_t replication_port = 0;
-  bool diverged = false;  ///< as the plug-in or the broker has found
   std::string state{};    ///< of a replica, as its plug-in reports it: "in-sync", "diverged" ...
+  std::string verdict{};  ///< the same, corrected by the broker's comparison of the logs
 };
 
 /// Nodes are numbered from 1. No process outlives the site, or the thread that made it.
