@@ -162,6 +162,15 @@ def inherited(ctx):
     )
 
 
+@case("definitions-name-all-that-is-left-out")
+def all_left_out(ctx):
+    site, users = GuardedSite(ctx), [f"user-{n:02}" for n in range(25)]
+    entry = "- {accessKey: %s, secretKey: a-secret, whiteRemoteAddress: 10.0.0.1}\n"
+    site.add("broker-a", ONLY_ADMIN + "".join(entry % user for user in users))
+    for flags in ((), ("--json",)):
+        assert re.findall(r"left out: the white list of user (\S+)", site(*flags, "export").err) == users
+
+
 @case("definitions-mistakes")
 def mistakes(ctx):
     site = Site(ctx)
@@ -417,6 +426,7 @@ def names_stay_names(ctx):
     wait_for(
         "both are logged", lambda: all(re.search(f'object="?{name}', broker.output()) for name in ("订单", "支付"))
     )
+    assert site.exported()["users"]["订单"]["password_env"] == "TENON_PASSWORD_" + "订单".encode().hex().upper()
     said = site("export", account=("a\u202eb", "x"), code=1).err
     assert "No acl config for a\\u202eb" in said, said
 
@@ -436,3 +446,4 @@ def names_stay_names(ctx):
     assert "a blank separates keys" in site("send", "-t", "T", "-b", "x", "-k", "Zoe Mueller").err
     assert site("send", "-t", "T", "-b", "x", "-k", "Zoe", "-k", "Mueller").err == ""
     assert "a blank separates keys" in site("query", "key", "T", "Zoe Mueller", code=1).err
+    assert "a blank separates keys" in site("trace", "Zoe Mueller", code=1).err

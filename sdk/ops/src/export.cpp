@@ -77,10 +77,14 @@ void print_tables(std::string& out,
 void name_password_variables(Definitions& definitions) {
   std::set<std::string> taken;
   for (auto& [name, user] : definitions.users) {
-    std::string variable = "TENON_PASSWORD_" + name;
-    std::ranges::transform(variable, variable.begin(), [](unsigned char c) {
-      return std::isalnum(c) != 0 ? static_cast<char>(std::toupper(c)) : '_';
-    });
+    std::string variable = "TENON_PASSWORD_";
+    for (const char c : name) {
+      if (const auto byte = static_cast<unsigned char>(c); byte >= 0x80) {
+        variable += fmt::format("{:02X}", byte);  // or two such names would look alike
+      } else {
+        variable += std::isalnum(byte) != 0 ? static_cast<char>(std::toupper(byte)) : '_';
+      }
+    }
     while (!taken.insert(variable).second) {
       variable += '_';
     }

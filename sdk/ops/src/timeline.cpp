@@ -478,6 +478,10 @@ Result<Trace> trace_messages(Cluster& cluster, const TraceQuery& query) {
     TENON_TRY(Timeline timeline, timeline_of(cluster, query, message->first, message->second));
     trace.timelines.push_back(std::move(timeline));
   }
+  if (trace.timelines.empty() && query.key.find(' ') != std::string::npos) {
+    trace.warnings.emplace_back(
+        "a blank separates keys, so no key has one; search for one of the words");
+  }
   return trace;
 }
 

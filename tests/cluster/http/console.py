@@ -392,9 +392,13 @@ def settings_and_files(ctx):
         b.screenshot(f"body-{tag}")
         b.click("dialog button", "Close")
 
+    for n in range(10):
+        web.broker.create_topic(f"Spare{n}")
     b.click("nav a", "Cluster")
     b.click("button", "Export definitions")
     b.wait_text("dialog", "[topics.Orders]", "is missing on broker-b")
+    b.click("dialog summary", "more")
+    b.wait_text("dialog .notice", "Spare9")
     b.screenshot("export")
     exported = succeeds(harness.tool("--namesrv", namesrv.address, "export"))
     assert b.download("dialog button", "Download") == ("definitions.toml", exported.encode())

@@ -20,7 +20,12 @@ function showDefinitions({ toml, warnings }) {
         notice(
           "warn",
           warnings.slice(0, WARNINGS_SHOWN).map((warning) => h("div", f.sentence(warning))),
-          warnings.length > WARNINGS_SHOWN && h("div", `And ${f.count(warnings.length - WARNINGS_SHOWN)} more`),
+          warnings.length > WARNINGS_SHOWN &&
+            h(
+              "details",
+              h("summary", `And ${f.count(warnings.length - WARNINGS_SHOWN)} more`),
+              warnings.slice(WARNINGS_SHOWN).map((warning) => h("div", f.sentence(warning))),
+            ),
         ),
       h("pre", toml),
       h(

@@ -39,7 +39,9 @@ int export_definitions(const Context& context, const DefinitionsCommand& o) {
     print_some_notes(differences);
     print_note("each is exported from the first broker group that has it; see --broker-name");
   }
-  print_some_notes({left_out.begin(), left_out.end()});
+  for (const std::string& note : left_out) {  // all: nothing else lists them
+    print_note(escape_controls(note));
+  }
   write_output(context.json ? Json().begin_object().field("toml", text).end_object().text() + '\n'
                             : text);
   if (const auto again = parse_definitions(text, "output"); !again) {
