@@ -12,7 +12,7 @@ from tests import harness
 from tests.cluster.access import secured_groups as secured
 from tests.harness import Broker, case, merged, remoting, runner, wait_for
 from tests.harness.audit import Ledger, audit, log_bytes, segment_path
-from tests.harness.findings import wait_ended, wait_found
+from tests.harness.findings import wait_ended, wait_found, wait_sound
 from tests.harness.guarded import refused
 from tests.harness.pair import MODES, SEGMENT, TOPIC, Pair, problem, states, succeeds, wait_state
 from tests.harness.raft_group import STEADY, Group, details, raft
@@ -20,7 +20,7 @@ from tests.harness.setups import wait_position_stored
 from tests.harness.web import Web
 
 runner.CASES.clear()  # those of secured_groups
-READ_LOG_RANGE, SYSTEM_ERROR, SERVICE_NOT_AVAILABLE = 9020, 1, 14
+READ_LOG_RANGE, DELETE_TOPIC, SYSTEM_ERROR, SERVICE_NOT_AVAILABLE = 9020, 215, 1, 14
 WRITTEN = int(time.time()) - 3600
 BODY, QUEUE_OFFSET = 200, 27  # in a record
 NO_SCRUB = {
@@ -257,6 +257,40 @@ def wrong_entry(ctx):
     assert pull(broker, own).code == SYSTEM_ERROR
     broker.wait_logged("consume queue entry is rebuilt")
     assert audit(ledger, broker) == 60
+
+
+@case("alone/queue-entry-waits-for-its-record")
+def entry_waits(ctx):
+    """The entry cannot be rebuilt while its record is damaged too."""
+    broker, ledger = Broker(ctx, None, config=NO_SCRUB).start(), Ledger(TOPIC)
+    broker.create_topic(TOPIC)
+    ledger.fill(broker, 60, 3000)
+    wait_checksums(broker)
+    own, other = ledger.receipts[40], ledger.receipts[45]
+    flip(broker, own.physical + 1500)
+    with open(os.path.join(broker.store, "consumequeue", TOPIC, str(own.queue), "0" * 20), "r+b") as f:
+        os.pwrite(f.fileno(), other.physical.to_bytes(8, "big"), 20 * own.offset)
+    assert pull(broker, own).code == SYSTEM_ERROR
+    assert wait_found(broker, "queue_damaged")["severity"] == "critical"
+    wait_found(broker, "log_damaged")
+    flip(broker, own.physical + 1500)
+    wait_for("the entry is rebuilt", lambda: pull(broker, own).code == 0)
+    wait_sound(broker)
+    assert audit(ledger, broker) == 60
+
+
+@case("alone/two-records-for-one-offset")
+def one_offset_twice(ctx):
+    broker, ledger = Broker(ctx, None, config=NO_SCRUB).start(), Ledger(TOPIC, 1)
+    broker.create_topic(TOPIC)
+    ledger.fill(broker, 4)
+    broker.stop()
+    flip(broker, ledger.receipts[3].physical + QUEUE_OFFSET)  # 3 becomes 2
+    for derived in ("checksums", "consumequeue"):
+        shutil.rmtree(Path(broker.store, derived))
+    assert wait_found(broker.start(), "records_misplaced", "1 stored")["severity"] == "critical"
+    assert broker.call(DELETE_TOPIC, {"topic": TOPIC}).code == 0
+    wait_sound(broker)
 
 
 @case("alone/sound-stores-are-left-alone")

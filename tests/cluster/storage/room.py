@@ -306,11 +306,13 @@ def full_start_slave(ctx):
     fill_up(disk)
     late.fill(pair.master, 1, 100)
     pair.slave.wait_logged("consume queue cannot be written")
+    wait_found(pair.slave, "storage_failed", "copies no messages")
     pair.slave.kill()
     fill_up(disk)
     assert audit(pair.ledger, pair.slave.start()) == 4
     os.unlink(os.path.join(disk.folder, "filler"))
     assert audit(late, pair.slave) == 1
+    wait_ended(pair.slave, "storage_failed")
 
 
 @case("failed-write-raft")
