@@ -415,7 +415,7 @@ Result<> BrokerImpl::build_services() {
   if (hooks_.cluster != nullptr) {
     const auto router = [this]() -> Router& { return *router_; };
     others_ = hooks_.cluster->other_brokers(
-        {*services_, *pool_, ports_.main_handler(), peer_options_, router});
+        {*services_, findings_, *pool_, ports_.main_handler(), peer_options_, router});
   }
   Handlers handlers = handler_table(*services_);
   others_->add_handlers(handlers);

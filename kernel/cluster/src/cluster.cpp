@@ -8,6 +8,7 @@
 #include "requests/router.h"
 #include "roles/group_survey.h"
 #include "roles/log_repair.h"
+#include "roles/rival_masters.h"
 #include "roles/role_handlers.h"
 #include "state/absent_consumers.h"
 
@@ -18,6 +19,7 @@
 #include <memory>
 #include <optional>
 #include <utility>
+#include <vector>
 
 namespace tenon::broker {
 namespace {
@@ -41,19 +43,26 @@ class ClusterMember : public OtherBrokers {
       return to_reply(relayed_[r.connection->io_thread().index()].open_envelope(r));
     };
     table[proto::RequestCode::kForward] = {Run::kInline, open_envelope, OnReplica::kServe};
-    add_log_range_handlers(table, {s_.config, s_.log});
+    add_log_range_handlers(table, {s_.config, s_.log, rivals_});
   }
   void connect(NameServers& name_servers, PeerClient& rpc) override {
     rpc_ = &rpc;
     absent_consumers_.emplace(
         AbsentConsumers::Deps{s_.config, s_.log, s_.topics, s_.offsets, name_servers, rpc});
   }
+  void role_started() override {
+    rivals_.start(*rpc_);
+    d_.findings.add([this](std::vector<Finding>& out) { rivals_.list_findings(out); });
+  }
   void attach_services(NameServers& name_servers) override {
     const auto polls = [this](std::int32_t code) { return d_.router().polls(code); };
     other_groups_.emplace(forward_deps(), polls, d_.pool, name_servers);
   }
   void detach_services() override { other_groups_->stop(); }
-  void disconnect() override { absent_consumers_.reset(); }
+  void disconnect() override {
+    rivals_.stop();
+    absent_consumers_.reset();
+  }
 
   void on_close(net::Connection& connection) override {
     relayed_[connection.io_thread().index()].on_close(connection);
@@ -90,6 +99,7 @@ class ClusterMember : public OtherBrokers {
   std::deque<RelayedClients> relayed_{};  ///< for each I/O thread
   std::optional<AbsentConsumers> absent_consumers_{};
   std::optional<OtherGroups> other_groups_{};
+  RivalMasters rivals_{s_.config, s_.advertised, s_.log};
 };
 
 /// Adds what a replicated broker does with those of its own broker group.
@@ -121,7 +131,7 @@ class ReplicatedMember final : public ClusterMember {
     const std::string& self = s_.advertised.address;
     s_.retention.consult(group_surveyor(s_.config, *rpc_, role_, self));
     repair_.emplace(s_.config, s_.log, *rpc_, self, [this] { return role_.master_address(); });
-    role_.rivals().start();
+    ClusterMember::role_started();
   }
   /// It may have been elected since the last tick.
   void before_resign() override { forwarding_.note_role(); }
@@ -137,7 +147,6 @@ class ReplicatedMember final : public ClusterMember {
   void stop_forwarding() override { forwarding_.stop(); }
   void disconnect() override {
     repair_.reset();
-    role_.rivals().stop();
     ClusterMember::disconnect();
     s_.retention.consult({});
   }

@@ -1,13 +1,14 @@
 """Whichever plug-in replicates, the kernel finds a log that differs, and a second master."""
 
 import contextlib
+import json
 import os
 import shutil
 import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import case, merged, remoting, wait_for
+from tests.harness import Broker, NameServer, case, merged, remoting, wait_for
 from tests.harness.audit import Ledger, Producer, audit, log_bytes, read_all, segment_path
 from tests.harness.findings import ever_found, wait_ended, wait_found, wait_sound
 from tests.harness.pair import (
@@ -92,6 +93,10 @@ def assert_withheld(replica, at):
     return pulled
 
 
+def compared_file(broker):
+    return Path(broker.store, "config", "comparedLog.json")
+
+
 def start_empty(pair):
     disconnect(pair)
     for name in set(os.listdir(pair.slave.store)) - {"config"}:
@@ -174,6 +179,24 @@ def master_loses_tail(ctx):
         assert c.view(at)[0] == OK
 
 
+@case("pair/later-version-of-the-file")
+def later_version(ctx):
+    """Neither that file nor its backup is believed, and the next comparison finds the difference again."""
+    pair = Pair(ctx, "sync").join()
+    fork(pair, 4, 4)
+    wait_found(pair.slave.start(), DIVERGED)
+    pair.slave.stop()
+    pair.master.stop()
+    file = compared_file(pair.slave)
+    known = json.loads(file.read_text())
+    assert known["version"] == 1 and "differsAt" in known, known
+    shutil.copy(file, f"{file}.bak")
+    file.write_text(json.dumps(dict(known, version=2)))
+    assert "diverged" not in json.dumps(pair.slave.start().status())
+    pair.master.start()
+    wait_found(pair.slave, DIVERGED)
+
+
 def equal_tails(ctx, count, size, config):
     """Only the middle differs, and nothing is remembered of it. The bundled plug-in cuts where the kernel says."""
     pair = naive_pair(ctx, **config)
@@ -187,6 +210,7 @@ def equal_tails(ctx, count, size, config):
     assert log_bytes(replica.store, end - size, end) == log_bytes(master.store, end - size, end)
     for path in Path(replica.store, "config").glob("comparedLog.json*"):
         path.unlink()
+    compared_file(replica).write_text(json.dumps({"version": 2, "equalTo": end}))
     pair.wait_routed(master.start())
     found = int(wait_found(replica.start(), DIVERGED, "position")["cause"].split("position ")[1].split(",")[0])
     assert at <= found < at + BODY, (at, found)
@@ -284,6 +308,25 @@ def two_masters(ctx):
     succeeds(second.tool("demote", "--force"))
     for broker in (first, second):
         wait_ended(broker, "two_masters")
+
+
+def one_name_twice(ctx, plugin):
+    """The second does not replicate, and has the route."""
+    namesrv = NameServer(ctx).start()
+    first = Broker(ctx, namesrv, plugin=plugin).start()
+    wait_for("its registration", namesrv.brokers)
+    second = Broker(ctx, namesrv).start()
+    wait_found(first, "two_masters", second.address)
+    wait_found(second, "two_masters", first.address)
+    fails(harness.tool("--namesrv", namesrv.address, "cluster", "status", "--strict"), "two_masters")
+    second.stop()
+    second.config["broker"]["name"] = "broker-b"
+    wait_sound(second.start())
+    wait_ended(first, "two_masters")
+
+
+case("alone/two-masters")(lambda ctx: one_name_twice(ctx, None))
+case("alone/beside-a-master", full=True)(lambda ctx: one_name_twice(ctx, "tenon.replication.async"))
 
 
 @case("raft/role-from-before")

@@ -4,12 +4,14 @@ import json
 import signal
 import sys
 import time
+from pathlib import Path
 
 from tests.harness import Broker, NameServer, case, main, merged, tool, wait_for
-from tests.harness.audit import Ledger, Producer
+from tests.harness.audit import Ledger, Producer, audit
 from tests.harness.findings import ever_found, findings, wait_ended, wait_found, wait_sound, watcher
 from tests.harness.pair import TOPIC, Pair, fails, inject_faults, succeeds, wait_state
 from tests.harness.raft_group import STEADY, Group
+from tests.harness.servers import free_port
 from tests.harness.web import Web, promtool
 
 LONGEST_GRACE = 10  # seconds, of what a start or a change of master could bring
@@ -65,7 +67,8 @@ def sound_pair(ctx):
     watch = Stopwatch()
     pair = Pair(ctx, "async").join()
     watch.lap()
-    lone = Broker(ctx, other := NameServer(ctx).start()).start()
+    balanced = {"addresses": {"group_address": f"127.0.0.1:{free_port()}"}}  # in the routes, but no second master
+    lone = Broker(ctx, other := NameServer(ctx).start(), config=balanced).start()
     lone.create_topic(TOPIC)
     Producer(ctx, alone := Ledger(TOPIC), lambda: lone.address, threads=1, pause=0.02)
     Producer(ctx, pair.ledger, lambda: pair.master.address, threads=1, pause=0.02)
@@ -76,7 +79,7 @@ def sound_pair(ctx):
     pair.wait_routed(pair.master)
     wait_state(pair.slave, "in-sync")
     watch.lap()
-    time.sleep(LONGEST_GRACE + 2)
+    time.sleep(LONGEST_GRACE + 4)
     assert_never_found(pair.namesrv, [pair.master, pair.slave], watch.excused)
     assert_never_found(other, [lone])
     assert "\nfindings       none" in succeeds(lone.tool("status"))
@@ -119,6 +122,27 @@ def disk(ctx):
     switch("disk-full", False)
     wait_strictly_sound(namesrv)
     assert web.scrape().all("tenon_findings") == [0]
+
+
+@case("unwritable")
+def unwritable(ctx):
+    """A file is in the way of the index, and then of a consume queue."""
+    broker, ledger = Broker(ctx, None).start(), Ledger(TOPIC)
+    broker.create_topic(TOPIC)
+    for finding, severity, path in (
+        ("index_failed", "warning", Path(broker.store, "index")),
+        ("storage_failed", "critical", Path(broker.store, "consumequeue", TOPIC, "1")),
+    ):
+        if path.exists():
+            path.rmdir()
+        path.touch()
+        with broker.client() as c:
+            assert ledger.send(c).code == 0
+        assert wait_found(broker, finding)["severity"] == severity
+        path.unlink()
+        path.mkdir()
+        wait_sound(broker)
+    assert audit(ledger, broker) == 2
 
 
 @case("name-servers")

@@ -17,6 +17,7 @@
 
 namespace tenon::broker {
 
+class Findings;
 class MetricWriter;
 class NameServers;
 class Router;
@@ -35,6 +36,7 @@ class OtherBrokers {
  public:
   struct Deps {
     const Services& services;
+    Findings& findings;
     net::IoPool& pool;
     net::ConnectionHandler& main_port;
     const net::RpcClientOptions& peer_options;

@@ -20,6 +20,7 @@
 namespace tenon::broker {
 namespace {
 
+constexpr std::int64_t kComparedLogVersion = 1;
 constexpr std::chrono::milliseconds kComparisonPeriod{250};
 constexpr std::chrono::milliseconds kComparisonHurried{10};
 constexpr std::chrono::milliseconds kComparisonDenied{5'000};
@@ -58,6 +59,9 @@ std::uint64_t number_in(const proto::Command& response, std::string_view field) 
 Result<ComparedLog> decode_compared_log(std::string_view json) {
   TENON_TRY(const auto document, proto::JsonDocument::parse(json));
   const proto::JsonNode root = document.root();
+  if (root["version"].integer() != kComparedLogVersion) {
+    return ComparedLog{};  // no error, which would bring an outdated backup into force
+  }
   return ComparedLog{position_of(root["equalTo"].integer()).value_or(0),
                      position_of(root["differsAt"].integer()),
                      position_of(root["forkedAt"].integer()),
@@ -90,7 +94,8 @@ void LogComparison::save() {
   }
   std::string text;
   proto::JsonWriter w(text);
-  w.begin_object().member("equalTo", now.equal_to).member("deposed", now.deposed ? 1 : 0);
+  w.begin_object().member("version", kComparedLogVersion);
+  w.member("equalTo", now.equal_to).member("deposed", now.deposed ? 1 : 0);
   if (now.differs_at) {
     w.member("differsAt", *now.differs_at);
   }

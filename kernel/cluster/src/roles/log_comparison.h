@@ -17,7 +17,7 @@
 
 namespace tenon::broker {
 
-/// config/comparedLog.json. Without the file, everything is compared again.
+/// config/comparedLog.json. Without the file, or with another version of it, everything is compared again.
 struct ComparedLog {
   std::uint64_t equal_to = 0;  ///< all before it has been compared
   std::optional<std::uint64_t> differs_at{};

@@ -1,7 +1,8 @@
 // Bytes of the commit log for a broker of the same group that repairs its own: 9020. They span topics,
-// so access control admits administrators only.
+// so access control admits administrators only. A second master makes itself known by the same code.
 #include "log/scoped_hold.h"
 #include "roles/log_repair.h"
+#include "roles/rival_masters.h"
 #include "roles/role_handlers.h"
 
 #include <fmt/format.h>
@@ -12,6 +13,13 @@ namespace {
 Result<Reply> read_log_range(const LogRangeDeps& s, const Request& request) {
   const proto::CommandView& c = request.command;
   TENON_TRY(const auto name, need_text(c, "brokerName"));
+  if (const auto rival = c.field("rival"); rival && name == s.config.name) {
+    Reply reply;
+    if (!s.rivals.note(*rival)) {
+      reply.field("self", std::string("true"));
+    }
+    return reply;
+  }
   TENON_TRY(const std::int64_t offset, need_long(c, "offset"));
   TENON_TRY(const std::int64_t bytes, need_long(c, "bytes"));
   if (!s.log.is_replicated() || name != s.config.name) {

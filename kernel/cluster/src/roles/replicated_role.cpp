@@ -47,7 +47,7 @@ Result<> ReplicatedRole::start(Registrar& registrar, PeerClient& rpc, std::strin
     TENON_TRY(failover_.start());
   }
   thread_ = start_thread("role", [this] { run(); });
-  node_.deps().findings.add(safety_findings(node_, rivals_));
+  node_.deps().findings.add(safety_findings(node_));
   sequence.unlock();
   node_.comparison().await_start();
   return ok();

@@ -8,7 +8,6 @@
 #include "roles/group_guard.h"
 #include "roles/mastership.h"
 #include "roles/replicated_status.h"
-#include "roles/rival_masters.h"
 
 #include <string>
 #include <string_view>
@@ -60,7 +59,6 @@ class ReplicatedRole final : public Role {
   AccountSharing& accounts() noexcept { return accounts_; }
   GroupGuard& guard() noexcept { return guard_; }
   const Mastership& node() const noexcept { return node_; }
-  RivalMasters& rivals() noexcept { return rivals_; }
 
   Result<proto::KvTable> command(std::string_view verb, const proto::KvTable& args);
   /// Of a replica: whether an offset that it lacks is one that the group lacks, as far as it can
@@ -78,7 +76,6 @@ class ReplicatedRole final : public Role {
   Election election_{node_};
   Failover failover_{node_};
   GroupGuard guard_{node_};
-  RivalMasters rivals_{node_};
   AccountSharing accounts_{node_, election_, guard_};
   ReplicatedStatus status_{node_, guard_, failover_};
   bool resigned_ = false;  ///< of the thread that stops the broker

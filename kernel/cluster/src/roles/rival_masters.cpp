@@ -5,6 +5,9 @@
 #include "tenon/base/worker_pool.h"
 #include "tenon/proto/json.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <utility>
 
 namespace tenon::broker {
@@ -13,12 +16,15 @@ namespace {
 constexpr std::chrono::seconds kRivalPeriod{3};
 constexpr std::chrono::seconds kRivalTimeout{2};
 constexpr std::chrono::seconds kRivalRemembered{20};
+/// Longer than a deposed master needs to notice.
+constexpr std::chrono::seconds kRivalGrace{10};
 constexpr std::size_t kRivalsMax = 16;
 constexpr std::size_t kRivalAddressMaxBytes = 300;
 
 }  // namespace
 
-void RivalMasters::start() {
+void RivalMasters::start(PeerClient& rpc) {
+  rpc_ = &rpc;
   thread_ = start_thread("rival-masters", [this] { run(); });
 }
 
@@ -32,11 +38,28 @@ void RivalMasters::stop() {
   }
 }
 
-void RivalMasters::note(std::string_view address) {
+bool RivalMasters::note(std::string_view address) {
+  if (address == advertised_.address) {
+    return false;
+  }
   const std::scoped_lock lock(mutex_);
   if (const std::string key(address.substr(0, kRivalAddressMaxBytes));
       seen_.size() < kRivalsMax || seen_.contains(key)) {
     seen_[key] = Steady::now();
+  }
+  return true;
+}
+
+void RivalMasters::list_findings(std::vector<Finding>& out) const {
+  if (const std::set<std::string> others = addresses(); !others.empty() && !log_.is_replica()) {
+    out.push_back({Severity::kCritical,
+                   "two_masters",
+                   fmt::format("{} is a master of this broker group too, and both store sends",
+                               fmt::join(others, ", ")),
+                   "save the messages that only one of them has, and demote or stop that one; for "
+                   "two broker groups, give it another name",
+                   "replication/pairs.md#two-masters",
+                   kRivalGrace});
   }
 }
 
@@ -56,11 +79,10 @@ void RivalMasters::run() {
   while (!stop_.wait_for(lock, kRivalPeriod, [this] { return stopping_; })) {
     lock.unlock();
     std::set<std::string> asked;
-    if (!node_.deps().log.is_replica()) {
+    if (!log_.is_replica()) {
       asked = addresses();
-      for (const auto& [address, id] :
-           routed_member_ids(node_.deps().config, node_.rpc(), kRivalTimeout)) {
-        if (id == 0 && address != node_.address()) {
+      for (const auto& [address, id] : routed_member_ids(config_, *rpc_, kRivalTimeout)) {
+        if (id == 0 && address != advertised_.address) {
           asked.insert(address);
         }
       }
@@ -75,24 +97,22 @@ void RivalMasters::run() {
 }
 
 bool RivalMasters::is_rival(const std::string& address) const {
-  const std::string& name = node_.deps().config.name;
   proto::Command request;
   request.code = proto::RequestCode::kGetRoleStatus;
-  const auto response = node_.rpc().call_blocking(address, request, kRivalTimeout);
+  const auto response = rpc_->call_blocking(address, request, kRivalTimeout);
   if (!response || response.value().code == proto::ResponseCode::kRequestCodeNotSupported) {
     return response.has_value();  // a Java broker that the routes list as the master
   }
   const auto document = proto::JsonDocument::parse(response.value().body);
   const proto::JsonNode status = document ? document.value().root() : proto::JsonNode{};
-  // The address of a broker group leads back to this broker.
-  if (status["role"].string() != "master" || status["name"].string() != name ||
-      status["ha_address"].string() == node_.ha_address()) {
+  if (status["role"].string() != "master" || status["name"].string() != config_.name) {
     return false;
   }
   request.code = proto::RequestCode::kReadLogRange;
-  request.set("brokerName", name).set("rival", node_.address());
-  (void)node_.rpc().call_blocking(address, std::move(request), kRivalTimeout).has_value();
-  return true;
+  request.set("brokerName", config_.name).set("rival", advertised_.address);
+  const auto told = rpc_->call_blocking(address, std::move(request), kRivalTimeout);
+  // The address of a broker group leads back to this broker.
+  return told.has_value() && !told.value().field("self");
 }
 
 }  // namespace tenon::broker

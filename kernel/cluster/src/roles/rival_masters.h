@@ -1,8 +1,14 @@
-// Finds another broker that stores sends under this broker group's name. The name servers list one
-// master at a time; the one that has lost the route finds the other there, and tells it.
+// Finds another broker that stores sends under this broker group's name, whether or not either of
+// them replicates. The name servers list one master at a time; the one that has lost the route
+// finds the other there, and tells it.
 #pragma once
 
-#include "roles/mastership.h"
+#include "health/findings.h"
+#include "log/log.h"
+#include "peers/peer_client.h"
+#include "util/local_address.h"
+
+#include "tenon/broker/config.h"
 
 #include <chrono>
 #include <condition_variable>
@@ -10,31 +16,40 @@
 #include <mutex>
 #include <set>
 #include <string>
+#include <string_view>
 #include <thread>
+#include <vector>
 
 namespace tenon::broker {
 
 /// Life cycle: start() → stop(). Stop the client first: stop() waits for its call. Thread: any.
 class RivalMasters {
  public:
-  explicit RivalMasters(const Mastership& node)
-      : node_(node) {}
+  RivalMasters(const BrokerConfig& config, const Advertised& advertised, const Log& log)
+      : config_(config),
+        advertised_(advertised),
+        log_(log) {}
   ~RivalMasters() { stop(); }
   RivalMasters(const RivalMasters&) = delete;
   RivalMasters& operator=(const RivalMasters&) = delete;
 
-  void start();
+  void start(PeerClient& rpc);
   void stop();
-  void note(std::string_view address);  ///< it has told this broker that it is a master too
-  std::set<std::string> addresses() const;
+  /// That broker says that it is a master too. @return false if it is this one
+  bool note(std::string_view address);
+  void list_findings(std::vector<Finding>& out) const;
 
  private:
   using Steady = std::chrono::steady_clock;
 
+  std::set<std::string> addresses() const;
   void run();
   bool is_rival(const std::string& address) const;
 
-  const Mastership& node_;
+  const BrokerConfig& config_;
+  const Advertised& advertised_;
+  const Log& log_;
+  PeerClient* rpc_ = nullptr;
   mutable std::mutex mutex_;
   std::condition_variable stop_;
   std::map<std::string, Steady::time_point> seen_{};

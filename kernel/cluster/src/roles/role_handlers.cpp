@@ -263,14 +263,10 @@ Result<Reply> compare_or_read_log(const MemberDeps& s,
                                   const Request& request,
                                   const Handler& read) {
   const proto::CommandView& c = request.command;
-  if (!c.field("compare") && !c.field("rival")) {
+  if (!c.field("compare")) {
     return read(request);
   }
   TENON_TRY(need_same_group(s, c));
-  if (const auto rival = c.field("rival")) {
-    s.role.rivals().note(*rival);
-    return Reply();
-  }
   return s.role.node().replicas().respond(c);
 }
 

@@ -20,9 +20,12 @@ struct MemberDeps {
 /// Also wraps handlers of the broker, which must be in the table.
 void add_member_handlers(Handlers& table, const MemberDeps& s);  ///< 9002 to 9005
 
+class RivalMasters;
+
 struct LogRangeDeps {
   const BrokerConfig& config;
   Log& log;
+  RivalMasters& rivals;
 };
 void add_log_range_handlers(Handlers& table, const LogRangeDeps& s);  ///< 9020
 

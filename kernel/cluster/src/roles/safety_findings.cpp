@@ -1,14 +1,13 @@
 #include "roles/safety_findings.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include <algorithm>
 
 namespace tenon::broker {
 namespace {
 
-/// Longer than a replica needs to find a new master, and a deposed master to notice.
+/// Longer than a replica needs to find a new master.
 constexpr std::chrono::seconds kChangeOfMasterGrace{5};
 /// Longer than the deletion of a topic needs to reach a replica.
 constexpr std::chrono::seconds kDeletionGrace{10};
@@ -33,7 +32,7 @@ void look_at_own_log(const Mastership& node, std::vector<Finding>& out) {
   }
 }
 
-void look_at_sends(const Mastership& node, const RivalMasters& rivals, std::vector<Finding>& out) {
+void look_at_sends(const Mastership& node, std::vector<Finding>& out) {
   const Replication& replication = node.replication();
   if (replication.has(TENON_REPLICATION_WAITS) && !replication.has(TENON_REPLICATION_COMMITS) &&
       (!replication.can_replicate() ||
@@ -46,23 +45,14 @@ void look_at_sends(const Mastership& node, const RivalMasters& rivals, std::vect
                    "replication.md#send-statuses",
                    kChangeOfMasterGrace});
   }
-  if (const std::set<std::string> others = rivals.addresses(); !others.empty()) {
-    out.push_back({Severity::kCritical,
-                   "two_masters",
-                   fmt::format("{} is a master of this broker group too, and both store sends",
-                               fmt::join(others, ", ")),
-                   "save the messages that only one of them has, and demote or stop that one",
-                   "replication/pairs.md#two-masters",
-                   2 * kChangeOfMasterGrace});
-  }
 }
 
 }  // namespace
 
-Findings::Source safety_findings(const Mastership& node, const RivalMasters& rivals) {
-  return [&node, &rivals](std::vector<Finding>& out) {
+Findings::Source safety_findings(const Mastership& node) {
+  return [&node](std::vector<Finding>& out) {
     if (node.current().master) {
-      look_at_sends(node, rivals, out);
+      look_at_sends(node, out);
     } else {
       look_at_own_log(node, out);
     }
