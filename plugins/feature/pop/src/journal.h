@@ -1,4 +1,4 @@
-// The bytes of the journal; docs/pop.md describes them.
+// The bytes of the journal; ../README.md describes them.
 #pragma once
 
 #include "window.h"

@@ -87,7 +87,8 @@ constexpr Trouble kNoResponse{&ClusterStatus::problems,
                               "troubleshooting.md#a-client-cannot-connect"};
 constexpr Trouble kNotRouted{&ClusterStatus::problems,
                              "not_routed",
-                             "start the broker, and give it the addresses of all name servers",
+                             "start the broker with the addresses of all name servers; a new Raft "
+                             "group also needs tenon raft init",
                              "addresses.md"};
 constexpr Trouble kNoMaster{&ClusterStatus::problems,
                             "no_master",

@@ -193,7 +193,8 @@ void add_send(CLI::App& app, Context& context) {
   c->add_option("--broker-name", o->broker, "Broker of that queue, if the topic is on several")
       ->needs(queue);
   c->add_option("--selector", o->selector, "Plug-in that chooses the queue")->excludes(queue);
-  c->add_option("--sharding-key", o->sharding_key, "What such a plug-in may choose by")
+  c->add_option(
+       "--sharding-key", o->sharding_key, "Messages with the same key go to the same queue")
       ->excludes(queue);
   c->add_option("--group", o->group, "Producer group")->capture_default_str();
   c->add_option("--timeout", o->timeout, "Longest time for one message")
