@@ -12,6 +12,7 @@ tenon_library(cluster LAYER 5
     src/forwarding/relayed_clients.cpp
     src/roles/account_sharing.cpp
     src/roles/compared_replicas.cpp
+    src/roles/diverged_tail.cpp
     src/roles/election.cpp
     src/roles/failover.cpp
     src/roles/group_guard.cpp

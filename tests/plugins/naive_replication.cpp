@@ -7,9 +7,11 @@
 #include <chrono>
 #include <cstdint>
 #include <cstring>
+#include <span>
 #include <string>
 #include <thread>
 
+#include <arpa/inet.h>
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -91,6 +93,19 @@ class Naive {
     out->flags = leads_ ? 0U : std::uint32_t{TENON_PEER_MASTER};
     return TENON_OK;
   }
+  tenon_status command(tenon_str /*verb*/,
+                       const tenon_kv* args,
+                       std::size_t n,
+                       const tenon_sink* /*out*/,
+                       tenon_error* /*err*/) {
+    for (const tenon_kv& arg : std::span(args, n)) {
+      if (plugin::text(arg.key) == "offset") {
+        differs_at_ = std::stoull(std::string(plugin::text(arg.value)));
+        return TENON_OK;
+      }
+    }
+    return TENON_CONFLICT;
+  }
 
  private:
   std::uint64_t end() const {
@@ -123,7 +138,19 @@ class Naive {
       host_.replication.progress(host_.ctx(), &progress);
     }
   }
+  /// Keeps no copy. Up to the difference, the frames are those of the master's log.
+  void cut(std::uint64_t differs_at) {
+    std::uint64_t at = 0;
+    for (std::uint32_t bytes = 0; at < differs_at && at + ntohl(bytes) <= differs_at;) {
+      at += ntohl(bytes);
+      std::memcpy(&bytes, link_->log + at, sizeof bytes);
+    }
+    log_.truncate(log_self_, at, TENON_TRUNCATE_ERASE, nullptr);
+  }
   void follow() {
+    if (const std::uint64_t at = differs_at_.exchange(TENON_NO_LIMIT); at != TENON_NO_LIMIT) {
+      cut(at);
+    }
     const std::uint64_t from = end();
     if (const std::uint64_t to = std::atomic_ref(link_->master_end); from < to) {
       const tenon_bytes piece{link_->log + from, to - from};
@@ -142,6 +169,7 @@ class Naive {
   std::atomic<bool> leads_{false};
   std::atomic<bool> connected_{false};
   std::atomic<std::uint64_t> acked_{0};
+  std::atomic<std::uint64_t> differs_at_{TENON_NO_LIMIT};
   std::jthread thread_;
 };
 

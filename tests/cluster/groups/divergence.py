@@ -142,6 +142,24 @@ case("naive/longer-log")(lambda ctx: old_master_returns(ctx, old=200, new=2))
 case("naive/shorter-log")(lambda ctx: old_master_returns(ctx, old=2, new=10))
 
 
+@case("naive/truncate")
+def kept_tail(ctx):
+    """The plug-in erases what it cuts, so the kernel keeps it; and nothing is cut if it cannot."""
+    pair = naive_pair(ctx)
+    at = fork(pair, 3, 2)
+    wait_found(replica := pair.slave.start(), DIVERGED)
+    tail = log_bytes(replica.store, at, replica.end())
+    (directory := Path(replica.store, "diverged")).touch()
+    fails(replica.tool("truncate"), "nothing is cut")
+    directory.unlink()
+    told = succeeds(replica.tool("truncate"))
+    [kept] = directory.iterdir()
+    assert str(kept) in told and kept.read_bytes() == tail and tail.count(b"old") >= 3, told
+    wait_ended(replica, DIVERGED)
+    pair.settle().fill(4)
+    assert log_bytes(replica.store, at, at + len(tail)) == log_bytes(pair.master.store, at, at + len(tail))
+
+
 @case("naive/before-the-comparison")
 def before_the_comparison(ctx):
     """An old master that has heard of its successor serves nothing until it has compared, also after a restart."""

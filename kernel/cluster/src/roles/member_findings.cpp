@@ -22,24 +22,25 @@ std::string replication_detail(const Mastership& node, std::string_view name) {
 }
 
 Finding out_of_sync(std::string cause) {
-  return {
-      Severity::kWarning,
-      "replica_out_of_sync",
-      std::move(cause),
-      "start the replica, or check its disk and its network; tenon broker status on it says more",
-      "replication.md",
-      kMemberGrace};
+  return {Severity::kWarning,
+          "replica_out_of_sync",
+          std::move(cause),
+          "start the replica if it is down; else tenon broker status on it says what holds it up",
+          "replication.md",
+          kMemberGrace};
 }
 
 void look_at_replicas(const Mastership& node, std::vector<Finding>& out) {
   const std::vector<PeerState> peers = node.replication().peers();
   for (const PeerState& peer : peers) {
     if (peer.state != TENON_PEER_IN_SYNC) {
-      out.push_back(out_of_sync(fmt::format(
-          "replica {} ({}) {}",
-          peer.id,
-          peer.address,
-          peer.streams() ? fmt::format("is {} bytes behind", peer.lag_bytes) : "takes no log")));
+      out.push_back(
+          out_of_sync(fmt::format("replica {} ({}) {}",
+                                  peer.id,
+                                  peer.address,
+                                  peer.streams() ? fmt::format("is {} bytes behind", peer.lag_bytes)
+                                  : peer.state == TENON_PEER_DIVERGED ? "has diverged"
+                                                                      : "takes no log")));
     }
   }
   // A plug-in whose sends wait for a replica reports that none succeeds.

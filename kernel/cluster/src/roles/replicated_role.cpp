@@ -1,6 +1,7 @@
 #include "roles/replicated_role.h"
 
 #include "feature/features.h"
+#include "roles/diverged_tail.h"
 #include "roles/group_survey.h"
 #include "roles/member_differences.h"
 #include "roles/member_findings.h"
@@ -200,11 +201,9 @@ Result<proto::KvTable> ReplicatedRole::command(std::string_view verb, const prot
   if (verb == "truncate" && !node_.elects()) {
     node_.comparison().waive_answer();
     failover_.step();  // the plug-in needs the master's address
-    proto::KvTable with_offset = args;
-    if (const auto differs_at = node_.comparison().known().differs_at) {
-      with_offset["offset"] = std::to_string(*differs_at);
-    }
-    return node_.replication().command(verb, with_offset);
+    const auto differs_at = node_.comparison().known().differs_at;
+    return differs_at ? cut_diverged_tail(node_.deps(), node_.replication(), *differs_at, args)
+                      : node_.replication().command(verb, args);
   }
   if (verb != "sync-metadata") {
     guard_.review_needs();

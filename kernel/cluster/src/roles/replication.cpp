@@ -187,7 +187,9 @@ std::vector<PeerState> Replication::reported_peers() const {
 
 Result<proto::KvTable> Replication::command(std::string_view verb, const proto::KvTable& args) {
   if (table_->command == nullptr) {
-    return Error{Errc::kUnsupported, "plug-in " + id() + " takes no commands"};
+    return Error{Errc::kUnsupported,
+                 "plug-in " + id() + " takes no commands" +
+                     (verb == "truncate" ? "; start this replica with an empty store" : "")};
   }
   std::vector<tenon_kv> pairs;
   for (const auto& [key, value] : args) {

@@ -37,13 +37,14 @@ void look_at_sends(const Mastership& node, std::vector<Finding>& out) {
   if (replication.has(TENON_REPLICATION_WAITS) && !replication.has(TENON_REPLICATION_COMMITS) &&
       (!replication.can_replicate() ||
        std::ranges::none_of(replication.peers(), &PeerState::streams))) {
-    out.push_back({Severity::kCritical,
-                   "sends_unconfirmed",
-                   "sends wait for a replica, but too few are connected and near enough, so none "
-                   "gets SEND_OK",
-                   "start the replica; tenon broker status on it says what holds it up",
-                   "replication.md#send-statuses",
-                   kChangeOfMasterGrace});
+    out.push_back(
+        {Severity::kCritical,
+         "sends_unconfirmed",
+         "sends wait for a replica, but too few are connected and near enough, so none "
+         "gets SEND_OK",
+         "start the replica if it is down; else tenon broker status on it says what holds it up",
+         "replication.md#send-statuses",
+         kChangeOfMasterGrace});
   }
 }
 

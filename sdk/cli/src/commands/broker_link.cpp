@@ -16,7 +16,7 @@ std::string peer_line(const proto::JsonNode& peer) {
                                 : peer["learner"].boolean().value_or(false) ? "learner"
                                                                             : "replica";
   const bool known = peer["lag_known"].boolean().value_or(true);
-  return fmt::format("\n  {:<8} {:<6} {:<22} {:<12} {:>14} {:>13}",
+  return fmt::format("\n  {:<8} {:<15} {:<22} {:<12} {:>14} {:>13}",
                      kind,
                      peer["id"].string(),
                      escape_controls(peer["address"].string()),
@@ -63,7 +63,7 @@ std::string peers_text(const proto::JsonNode& status) {
   std::string out;
   const proto::JsonNode peers = status["peers"];
   if (peers.size() > 0) {
-    out += fmt::format("\n  {:<8} {:<6} {:<22} {:<12} {:>14} {:>13}",
+    out += fmt::format("\n  {:<8} {:<15} {:<22} {:<12} {:>14} {:>13}",
                        "PEER",
                        "ID",
                        "ADDRESS",

@@ -94,10 +94,11 @@ constexpr Trouble kNoMaster{&ClusterStatus::problems,
                             "no_master",
                             "start the master or a majority of the members, or promote a replica",
                             "replication.md#when-the-master-changes"};
-constexpr Trouble kMemberLacking{&ClusterStatus::warnings,
-                                 "replica_out_of_sync",
-                                 "start the replica, or check its disk and its network",
-                                 "replication.md"};
+constexpr Trouble kMemberLacking{
+    &ClusterStatus::warnings,
+    "replica_out_of_sync",
+    "start the replica if it is down; else tenon broker status on it says what holds it up",
+    "replication.md"};
 constexpr Trouble kMemberUnfit{&ClusterStatus::warnings,
                                "member_unfit",
                                "upgrade it, and give it the same plug-ins",

@@ -248,11 +248,13 @@ int check_conformance(const Context& context, const PluginCommand& o) {
   };
   const auto failures = count(kit::Outcome::kFailed);
   const auto skips = count(kit::Outcome::kSkipped);
-  print_line(
-      context.json
-          ? json.end_array().text()
-          : fmt::format(
-                "{} passed, {} failed, {} skipped", count(kit::Outcome::kPassed), failures, skips));
+  print_line(context.json
+                 ? json.end_array().text()
+                 : fmt::format("{} passed, {} failed, {} skipped{}",
+                               count(kit::Outcome::kPassed),
+                               failures,
+                               skips,
+                               failures > 0 ? "; the rules behind a failed one were not run" : ""));
   return failures > 0 || (o.strict && skips > 0) ? kExitFailed : kExitOk;
 }
 

@@ -1,0 +1,75 @@
+#include "roles/diverged_tail.h"
+
+#include "log/scoped_hold.h"
+
+#include "tenon/base/endian.h"
+#include "tenon/base/file.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <tuple>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::uint64_t kTailPieceBytes = 4U << 20;
+
+/// Of the frame with that byte, or of a damaged one before it.
+std::uint64_t frame_begin(const Log& log, std::uint64_t phys) {
+  for (std::uint64_t at = phys - phys % log.info().segment_bytes;;) {
+    tenon_view view{};
+    ScopedHold hold;
+    const bool is_read = log.read_log(at, 4, 0, &view, &hold.raw) >= 0 && view.len == 4;
+    const std::uint64_t bytes = is_read ? load_be<std::uint32_t>(view.ptr) : 0;
+    if (bytes == 0 || at + bytes > phys) {
+      return at;
+    }
+    at += bytes;
+  }
+}
+
+Result<> copy_tail(const Log& log,
+                   std::uint64_t at,
+                   std::uint64_t end,
+                   const std::filesystem::path& path) {
+  TENON_TRY(auto file, FileDraft::open(path, {.make_directory = true}));
+  while (at < end) {
+    tenon_view view{};
+    ScopedHold hold;
+    const auto most = static_cast<std::uint32_t>(std::min(end - at, kTailPieceBytes));
+    if (log.read_log(at, most, 0, &view, &hold.raw) < 0 || view.len == 0) {
+      return Error{Errc::kIo, fmt::format("read the log at {}", at)};
+    }
+    TENON_TRY(file.write(as_text(std::as_bytes(std::span(view.ptr, view.len)))));
+    at += view.len;
+  }
+  return file.commit();
+}
+
+}  // namespace
+
+Result<proto::KvTable> cut_diverged_tail(const RoleDeps& d,
+                                         Replication& replication,
+                                         std::uint64_t differs_at,
+                                         proto::KvTable args) {
+  const tenon_log_bounds log = d.log.log_bounds();
+  const std::uint64_t begin = frame_begin(d.log, std::max(differs_at, log.min_phys));
+  const std::filesystem::path path =
+      std::filesystem::absolute(d.config.store_root / "diverged" /
+                                fmt::format("{}-{}.{}", begin, log.frame_end, d.clock.wall_ms()));
+  if (const auto copied = copy_tail(d.log, begin, log.frame_end, path); !copied) {
+    return Error{copied.error().code,
+                 "nothing is cut, since no copy can be kept: " + copied.error().detail};
+  }
+  args["offset"] = std::to_string(differs_at);
+  auto results = replication.command("truncate", args);
+  const bool is_spare = results ? !results.value().try_emplace("file", path.string()).second
+                                : d.log.log_bounds().frame_end >= log.frame_end;
+  if (is_spare) {
+    std::ignore = remove_file(path);
+  }
+  return results;
+}
+
+}  // namespace tenon::broker
