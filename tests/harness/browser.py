@@ -24,10 +24,14 @@ FLAGS = [
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 ]
 FIND = """
-const found = [...document.querySelectorAll(arguments[0])]
+const find = () => [...document.querySelectorAll(arguments[0])]
   .find((e) => (e.closest('select') ?? e).checkVisibility() && e.textContent.includes(arguments[1]));
+const found = find();
 window.awaitsClick = found?.tagName !== 'OPTION';  // which is chosen without the mouse
-found?.addEventListener('click', () => (window.awaitsClick = false), {capture: true, once: true});
+// A refresh may put the element's like in its place, and a click on that counts.
+removeEventListener('click', window.noteClick, true);
+window.noteClick = (e) => (window.awaitsClick &&= ![found, find()].some((one) => one?.contains(e.target)));
+addEventListener('click', window.noteClick, true);
 return found;
 """
 

@@ -16,6 +16,7 @@ from tests.harness.pair import (
     commit,
     committed,
     expire_all_but_the_last_segment,
+    forget_strategy,
     succeeds,
 )
 from tests.harness.raft_group import STEADY, Group
@@ -277,6 +278,7 @@ def no_master_at_first(ctx):
     broker.config = harness.merged(alone, {"broker": {"id": 1}, "replication": {"plugin": "tenon.replication.async"}})
     start().stop()
     broker.config = alone
+    forget_strategy(broker)
     assert not Path(broker.store, "abort").exists()
     assert fill(start(), "new", 20) == consumer.read(broker)
 
