@@ -82,6 +82,7 @@ void ConsumerCore::consume(const QueueStatePtr& state, std::span<const MessageVi
     if (const std::int64_t offset = state->cache.remove(batch); offset >= 0) {
       state->advance(offset);
     }
+    on_room(*state);
     return;
   }
   counters_.failed.fetch_add(batch.size() - done, std::memory_order_relaxed);
@@ -101,6 +102,7 @@ void ConsumerCore::consume(const QueueStatePtr& state, std::span<const MessageVi
   if (offset >= 0 && !state->dropped.load()) {
     state->advance(offset);
   }
+  on_room(*state);
   if (!again.empty()) {
     // They stay in the cache and hold the offset.
     client_.timers().add(kLocalRetryDelay, [weak = weak_from_this(), state, again] {

@@ -31,7 +31,7 @@
 namespace tenon::sdk::detail {
 
 /// One queue that this member owns: cache, offsets, and its endless chain of pulls.
-struct QueueState {
+struct QueueState : std::enable_shared_from_this<QueueState> {
   explicit QueueState(Queue q)
       : queue(std::move(q)) {}
   const Queue queue;
@@ -44,7 +44,10 @@ struct QueueState {
   std::string pull_address{};  ///< of the last pull; of the chain of pulls alone
   /// While the next pull waits after a failure, its ticket; who takes that away pulls.
   std::atomic<std::uint64_t> parked{0};
-  std::uint64_t failures = 0;                     ///< of the chain of pulls alone
+  std::uint64_t failures = 0;  ///< of the chain of pulls alone
+  /// The same for a pull that waits for room in the cache.
+  std::atomic<std::uint64_t> awaits_room{0};
+  std::uint64_t pauses = 0;
   std::atomic<std::int64_t> last_pull_ms{0};      ///< for people
   std::atomic<std::int64_t> pulled_steady_ms{0};  ///< the same by the clock that does not jump
   std::atomic<std::int64_t> last_consume_ms{0};
@@ -206,6 +209,9 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
   // pull_loop.cpp
   void pull(const QueueStatePtr& state);
   void pull_later(const QueueStatePtr& state, std::chrono::milliseconds delay);
+  bool has_room(const QueueState& state) const;
+  void await_room(const QueueStatePtr& state);
+  void on_room(QueueState& state);  ///< Thread: any, after messages have left the cache
   void pull_after_failure(const QueueStatePtr& state);
   void send_pull(const QueueStatePtr& state, const SubscriptionState& subscription);
   void on_pull(const QueueStatePtr& state, tenon::Result<net::RpcAnswer> answer);

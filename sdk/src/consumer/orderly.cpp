@@ -159,6 +159,7 @@ Orderly::Next Orderly::settle(QueueState& state,
     if (const std::int64_t offset = state.cache.commit_taken(); offset >= 0) {
       state.memory_offset.store(offset);
     }
+    core_.on_room(state);
   };
   switch (ack.kind()) {
     case OrderAck::Kind::kSuccess:

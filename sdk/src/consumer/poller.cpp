@@ -80,6 +80,7 @@ std::vector<MessageView> Poller::take() {
     if (const std::int64_t next = state.cache.commit_taken(); next >= 0) {
       state.polled_offset.store(next);
     }
+    core_.on_room(state);
     state.last_consume_ms.store(core_.client_.now_ms());
     core_.counters_.ok.fetch_add(batch.size(), std::memory_order_relaxed);
     last_ = state.queue;

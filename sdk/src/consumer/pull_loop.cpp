@@ -49,6 +49,33 @@ void ConsumerCore::pull_later(const QueueStatePtr& state, std::chrono::milliseco
   });
 }
 
+bool ConsumerCore::has_room(const QueueState& state) const {
+  const FlowLimits limits{
+      options_.cached_max_messages, options_.cached_max_mib, options_.cached_max_span};
+  return check_flow(state.cache, limits) == FlowControl::kGo;
+}
+
+/// Until on_room(). The timer shows that the queue is alive, and covers whatever else makes room.
+void ConsumerCore::await_room(const QueueStatePtr& state) {
+  const std::uint64_t ticket = ++state->pauses;
+  state->awaits_room.store(ticket);
+  client_.timers().add(kFlowDelay, [weak = weak_from_this(), state, ticket] {
+    std::uint64_t expected = ticket;
+    const auto self = weak.lock();
+    if (self && state->awaits_room.compare_exchange_strong(expected, 0)) {
+      self->pull(state);
+    }
+  });
+  on_room(*state);  // it may have come before the ticket was there
+}
+
+void ConsumerCore::on_room(QueueState& state) {
+  if (state.awaits_room.load() != 0 && has_room(state) && state.awaits_room.exchange(0) != 0) {
+    pull_later(state.shared_from_this(),
+               std::chrono::milliseconds(0));  // the caller may hold locks
+  }
+}
+
 /// After pull_error_delay, or as soon as the queue has another server.
 void ConsumerCore::pull_after_failure(const QueueStatePtr& state) {
   state->suggested_broker.store(0);  // a slave that fails must not keep us from the master
@@ -91,10 +118,8 @@ void ConsumerCore::pull(const QueueStatePtr& state) {
     pull_later(state, kPausedDelay);
     return;
   }
-  const FlowLimits limits{
-      options_.cached_max_messages, options_.cached_max_mib, options_.cached_max_span};
-  if (check_flow(state->cache, limits) != FlowControl::kGo) {
-    pull_later(state, kFlowDelay);
+  if (!has_room(*state)) {
+    await_room(state);
     return;
   }
   const SubscriptionPtr wanted = subscription(state->queue.topic);

@@ -233,7 +233,7 @@ TEST_SUITE("sdk/checklist") {
     CHECK(f.cluster.offset("g", kQueue) == 1);
   }
 
-  TEST_CASE("flow control looks again after 50 ms") {  // client §14.36
+  TEST_CASE("flow control pulls again as soon as there is room") {  // client §14.36
     tenon::ManualClock clock;
     Fixture f(&clock);
     f.options.cached_max_messages = 1;
@@ -249,15 +249,14 @@ TEST_SUITE("sdk/checklist") {
     REQUIRE(eventually([&] { return gate.waiting.load() == 2; }));
     f.round_trip();  // the end of the pull answer, which has set the timer
     f.round_trip();
-    gate.release();
-    REQUIRE(eventually([&] { return done.load() == 2; }));
     const auto before = f.pulls().size();
-    clock.advance_ms(49);
+    clock.advance_ms(60);
     f.client->timers().run_due();
     f.round_trip();
     CHECK(f.pulls().size() == before);
-    CHECK(eventually([&] {  // the cache is empty a moment after the listeners
-      clock.advance_ms(1);
+    gate.release();
+    REQUIRE(eventually([&] { return done.load() == 2; }));
+    CHECK(eventually([&] {  // the clock stands still
       f.client->timers().run_due();
       f.round_trip();
       return f.pulls().size() > before;
