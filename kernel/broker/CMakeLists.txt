@@ -24,6 +24,7 @@ tenon_library(broker LAYER 4
     src/feature/allocators.cpp
     src/feature/check_policy.cpp
     src/feature/checkpoints.cpp
+    src/feature/batch_compression.cpp
     src/feature/declared_attributes.cpp
     src/feature/feature_host.cpp
     src/feature/features.cpp

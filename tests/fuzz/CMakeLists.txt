@@ -3,6 +3,7 @@ include(TenonFuzz)
 
 tenon_fuzz(fuzz_frame_command SOURCES fuzz_frame_command.cpp LINK tenon::proto CORPUS corpus/frame_command)
 tenon_fuzz(fuzz_record SOURCES fuzz_record.cpp LINK tenon::proto CORPUS corpus/record)
+tenon_fuzz(fuzz_batch_codec SOURCES fuzz_batch_codec.cpp LINK tenon::proto CORPUS corpus/batch_codec)
 tenon_fuzz(fuzz_properties SOURCES fuzz_properties.cpp LINK tenon::proto CORPUS corpus/properties)
 tenon_fuzz(fuzz_bodies SOURCES fuzz_bodies.cpp LINK tenon::proto CORPUS corpus/bodies)
 tenon_fuzz(fuzz_toml SOURCES fuzz_toml.cpp LINK tenon::config CORPUS corpus/toml)

@@ -5,20 +5,23 @@ import dataclasses
 import itertools
 import struct
 
-from tests.harness import remoting
+from tests.harness import packed, remoting
 from tests.harness.pop_client import ACK, NOTHING, Consumer, ok, put_group
 from tests.harness.servers import topic_fields, wait_for
 
 SEND_BACK, END_TRANSACTION, DELETE_TOPIC = 36, 37, 215
 HALF, COMMIT, ROLLBACK = 4, 8, 12
 BUSY, QUIET, BATCHES, AGAIN, LIGHT, RETRIES = "Busy", "Quiet", "Batches", "Again", "%LMQ%light", "%RETRY%Rejecting"
-QUEUES = {BUSY: 2, QUIET: 1, BATCHES: 1, AGAIN: 1, RETRIES: 1}
+COMPRESSED = "Compressed"
+ATTRIBUTES = {BATCHES: "+queue.type=BatchCQ", COMPRESSED: packed.ATTRIBUTES}
+QUEUES = {BUSY: 2, QUIET: 1, BATCHES: 1, COMPRESSED: 1, AGAIN: 1, RETRIES: 1}
 TRANSACTIONS = {"committed": COMMIT, "rolled-back": ROLLBACK, "committed-late": COMMIT, "rolled-back-late": ROLLBACK}
 KINDS = {  # with their properties
     "plain": {},
     "large": {},
     "batch": {},
     "inner-batch": {},
+    "compressed-batch": {},
     "rejected": {},
     "annotated": {"note": "n" * 5000},
     "light": {"INNER_MULTI_DISPATCH": LIGHT},
@@ -124,18 +127,16 @@ class Workload:
                 wait_for("a message is acknowledged", lambda: c.send(AGAIN, b"deleted", 0).code == 0)
         ok(master.call(DELETE_TOPIC, {"topic": AGAIN}))
         for topic, queues in QUEUES.items():
-            ok(
-                master.call(
-                    remoting.UPDATE_TOPIC,
-                    dict(topic_fields(topic, queues), attributes="+queue.type=BatchCQ" * (topic == BATCHES)),
-                )
+            fields = dict(topic_fields(topic, queues), attributes=ATTRIBUTES.get(topic, ""))
+            wait_for(
+                f"the creation of {topic}", lambda fields=fields: master.call(remoting.UPDATE_TOPIC, fields).code == 0
             )
         for group in ("Rejecting", "Popping"):
             put_group(master, group, retryMaxTimes=1000)
 
     def send(self, client, rng, kind, topic=BUSY):
         """Whether it was acknowledged."""
-        topic = BATCHES if kind == "inner-batch" else topic
+        topic = {"inner-batch": BATCHES, "compressed-batch": COMPRESSED}.get(kind, topic)
         queue, size = (
             rng.randrange(QUEUES[topic]),
             rng.randrange(17_000, 60_000) if kind == "large" else rng.randrange(40, 1500),
@@ -147,18 +148,18 @@ class Workload:
         self.messages.update({m.name: m for m in batch})
         first = batch[0]
         if len(batch) > 1:
-            a = client.call(
-                remoting.SEND_BATCH,
-                client.send_header(topic, queue, batch=True),
-                b"".join(m.batch_entry() for m in batch),
-            )
+            entries = b"".join(m.batch_entry() for m in batch)
+            codec = rng.choice(packed.CODECS) if topic == COMPRESSED else None
+            a = packed.send(client, client.send_header(topic, queue, batch=True), entries, codec)
         else:
             header = client.send_header(topic, queue, first.properties, sys_flag=HALF * (kind in TRANSACTIONS))
             a = client.call(remoting.SEND, header, first.body)
         if a.code != 0:
             return False
-        for m, offset, message_id in zip(batch, itertools.count(int(a.ext["queueOffset"])), a.ext["msgId"].split(",")):
-            m.position, m.offset, m.promised = int(message_id[-16:], 16), offset, True
+        for m, offset, position in zip(
+            batch, itertools.count(int(a.ext["queueOffset"])), packed.positions(a, len(batch))
+        ):
+            m.position, m.offset, m.promised = position, offset, True
         if kind in ("committed", "rolled-back"):
             self._end(client, first)
         elif kind == "rejected":
@@ -291,7 +292,7 @@ class Workload:
     def audit_pop(self, master, places):
         """A new group gets each of these messages once, and the group Popping those that it has not had."""
         self.audits += 1
-        for topic in (BUSY, QUIET, BATCHES, AGAIN):
+        for topic in (BUSY, QUIET, BATCHES, COMPRESSED, AGAIN):
             with contextlib.closing(Consumer(master, f"Audit{self.audits}", topic)) as consumer:
                 got = []
 

@@ -191,8 +191,16 @@ struct FakeServices {
                                           config_at,
                                           config_where,
                                           config_dir};
-    static const tenon_host_storage storage{
-        sizeof storage, 0, progress, arrivals, index_bits, deliver_time, fault, nullptr, nullptr};
+    static const tenon_host_storage storage{sizeof storage,
+                                            0,
+                                            progress,
+                                            arrivals,
+                                            index_bits,
+                                            deliver_time,
+                                            fault,
+                                            nullptr,
+                                            nullptr,
+                                            nullptr};
     const std::string_view id = iid;
     if (id == TENON_HOST_LOG_IID) {
       return &log;

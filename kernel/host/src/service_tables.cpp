@@ -385,6 +385,9 @@ void storage_arrivals(void* ctx,
                       std::size_t n) noexcept {
   of(ctx).storage_events->arrivals(a, stride, n);
 }
+std::int32_t storage_takes_whole_batches(void* ctx, tenon_str topic) noexcept {
+  return of(ctx).storage_events->takes_whole_batches(text(topic)) ? 1 : 0;
+}
 void storage_index_bits(void* ctx,
                         const tenon_arrival* a,
                         std::size_t stride,
@@ -604,7 +607,8 @@ const tenon_host_storage kStorage{sizeof(tenon_host_storage),
                                   storage_deliver_time,
                                   storage_fault,
                                   storage_loading,
-                                  storage_loaded};
+                                  storage_loaded,
+                                  storage_takes_whole_batches};
 const tenon_host_replication kReplication{sizeof(tenon_host_replication),
                                           0,
                                           replication_progress,

@@ -181,6 +181,9 @@ Result<> StorageChain::wrap(Instance& wrapper) {
   link.own.self = offered.self;
   link.outer.meter = offered.meter;
   complete(link);
+  if ((link.own->caps & TENON_WRAPPER_PACKED_BATCHES) == 0) {
+    link.outer.table.caps &= ~std::uint32_t{TENON_STORAGE_PACKED_BATCH};
+  }
   return ok();
 }
 

@@ -100,7 +100,7 @@ bool unwrap_batch(proto::MessageView m,
   if (entries.empty() || !reader.ok() || std::ssize(entries) != proto::inner_batch_count(m)) {
     return false;
   }
-  m.sys_flag &= ~(kWrapped | kCompressed);
+  m.sys_flag &= ~(kWrapped | kCompressed | kCompressionMask);
   for (const proto::BatchEntry& entry : entries) {
     m.flag = entry.flag;
     m.body = entry.body;

@@ -3,6 +3,7 @@
 #include "client/decoded_request.h"
 
 #include "tenon/proto/acl.h"
+#include "tenon/proto/batch_codec.h"
 
 #include <string>
 #include <utility>
@@ -20,7 +21,13 @@ class Signed {
     if (!account_.security_token.empty()) {
       request_.add(proto::kAclSecurityToken, account_.security_token);
     }
-    signature_ = proto::acl_signature(account_.secret_key, request_.fields(), request_.view().body);
+    // Access control is shown a compressed batch inflated.
+    proto::BatchInflater inflater;
+    const auto body =
+        inflater.inflate(request_.view().body,
+                         proto::batch_codec_of(request_.view()).value_or(proto::BatchCodec::kNone));
+    signature_ = proto::acl_signature(
+        account_.secret_key, request_.fields(), body ? body.value() : request_.view().body);
     request_.add(proto::kAclSignature, signature_);
   }
   void encode(std::string& out, std::int32_t opaque) const { request_.encode(out, opaque); }

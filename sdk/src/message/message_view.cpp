@@ -101,7 +101,7 @@ std::vector<MessageView> decode_messages(std::span<const std::byte> bytes,
 std::vector<MessageView> MessageBlock::messages_in(const MessageView& record,
                                                    const Unwrapping& how) {
   proto::MessageView whole = record.slot_->m;
-  if (is_wrapped(record)) {
+  if (is_wrapped(record) && !proto::is_packed_batch(whole)) {
     whole.body = record.body_bytes();
     whole.sys_flag &= ~proto::sys_flag::kCompressed;
   }
@@ -110,7 +110,8 @@ std::vector<MessageView> MessageBlock::messages_in(const MessageView& record,
     return {record};
   }
   auto block = std::make_unique<MessageBlock>();
-  block->keep = std::make_shared<MessageView>(record);
+  block->keep = std::make_shared<std::pair<MessageView, std::shared_ptr<const void>>>(
+      record, batch.inflated());
   block->broker = record.block_->broker;
   block->names = record.block_->names;
   block->slots = std::make_unique<MessageSlot[]>(static_cast<std::size_t>(batch.count()));

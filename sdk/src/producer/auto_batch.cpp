@@ -62,6 +62,7 @@ void AutoBatch::add(const BatchPart& message, SendDone&& done) {
 void AutoBatch::clear() noexcept {
   attempts = 0;
   outcome_unknown = false;
+  offered = false;
   entries_.clear();
   members_.clear();
   counted_bytes_ = 0;

@@ -55,6 +55,7 @@ class AutoBatch {
   std::uint64_t begin_ns = 0;    ///< of its oldest message
   int attempts = 0;              ///< that hooks have seen, as a part of larger batches too
   bool outcome_unknown = false;  ///< of those attempts
+  bool offered = false;          ///< its response has offered compression
 
   void reserve(std::size_t count, std::size_t bytes);
   void add(const BatchPart& message, SendDone&& done);

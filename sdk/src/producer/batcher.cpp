@@ -18,6 +18,8 @@ namespace {
 constexpr std::size_t kBatchMaxBytes = std::size_t{1} << 20;
 constexpr std::size_t kBatchMaxMessages = 1024;
 constexpr std::size_t kBatchPropertiesMaxBytes = std::size_t{16} << 10;
+/// For a broker that stores a batch as one record.
+constexpr std::size_t kGrownMaxMessages = 8192;
 
 /// A batch times out with its oldest message, so it takes no more after this part of the time-out.
 constexpr std::uint64_t kOpenPartOfTimeout = 16;
@@ -31,6 +33,9 @@ std::uint64_t nanoseconds_of(std::chrono::milliseconds time) noexcept {
 Batcher::Batcher(ProducerCore& core, const AutoBatchOptions& options)
     : core_(core),
       max_bytes_(std::min(options.max_bytes, core.options_.max_body_bytes)),
+      grown_bytes_(options.max_bytes < AutoBatchOptions().max_bytes
+                       ? 0
+                       : std::min(kBatchMaxBytes, core.options_.max_body_bytes)),
       linger_ns_(nanoseconds_of(options.linger)) {}
 
 Result<void> Batcher::check(const AutoBatchOptions& options, const ProducerOptions& producer) {
@@ -48,6 +53,16 @@ Result<void> Batcher::check(const AutoBatchOptions& options, const ProducerOptio
 std::uint64_t Batcher::turn_wait_ns(std::uint64_t timeout_ns) noexcept {
   constexpr std::chrono::milliseconds kLeast{50};  // a pause of a thread is no backlog
   return std::max(timeout_ns / kOpenPartOfTimeout, nanoseconds_of(kLeast));
+}
+
+/// While nothing can leave anyway, one larger batch saves the wait for a second commit.
+bool Batcher::may_grow(const SendLine& line, const BatchKind& kind) const noexcept {
+  return line.packs && line.slow && !line.refused_growth && !line.pipelined && grown_bytes_ > 0 &&
+         kind.sys_flag == 0 && line.in_flight >= (kind.fixed_queue ? 1 : requests_per_queue_);
+}
+
+bool Batcher::has_grown(const AutoBatch& batch) const noexcept {
+  return batch.size() > kBatchMaxMessages || batch.entries().size() > max_bytes_;
 }
 
 bool Batcher::fits(const BatchPart& part) const noexcept {
@@ -254,9 +269,12 @@ bool Batcher::append(SendLine& line,
                      std::uint64_t begin_ns) {
   const std::uint64_t linger_ns = std::min(linger_ns_, kind.timeout_ns / 2);
   SendLine::Waiting* last = line.waiting.empty() ? nullptr : &line.waiting.back();
-  const bool full = last != nullptr && last->batch &&
-                    (last->batch->size() == kBatchMaxMessages ||
-                     last->batch->entries().size() + part.entry_bytes() > max_bytes_);
+  const bool grows = may_grow(line, kind);
+  const std::size_t max_messages = grows ? kGrownMaxMessages : kBatchMaxMessages;
+  const bool full =
+      last != nullptr && last->batch &&
+      (last->batch->size() >= max_messages ||
+       last->batch->entries().size() + part.entry_bytes() > (grows ? grown_bytes_ : max_bytes_));
   const bool begins = last == nullptr || !last->open || full || last->batch->kind != kind ||
                       (begin_ns == 0 ? seen_ns_ : begin_ns) >
                           last->batch->begin_ns + linger_ns + kind.timeout_ns / kOpenPartOfTimeout;
@@ -281,7 +299,7 @@ bool Batcher::append(SendLine& line,
     wake_at(linger_ns == 0 ? std::min(last->late_ns, last->deadline_ns) : last->due_ns);
   }
   last->batch->add(part, std::move(done));
-  last->open = last->batch->size() < kBatchMaxMessages;
+  last->open = last->batch->size() < max_messages;
   core_.in_flight_.fetch_add(1, std::memory_order_acq_rel);
   core_.bytes_in_flight_.fetch_add(part.counted_bytes, std::memory_order_relaxed);
   return begins || !last->open;  // else only time can make it so, and the timer is set

@@ -7,6 +7,7 @@
 #include "producer/auto_batch.h"
 #include "producer/send_op.h"
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -40,9 +41,12 @@ struct SendLine {
   /// At its last response it was not keeping up, or it has had none. Otherwise a long silence is a
   /// stall or a failover, which more requests would not shorten but could reorder.
   bool behind = true;
-  bool pipelined = false;      ///< it has had several requests in flight since it was last idle
-  bool advancing = false;      ///< a thread is in Batcher::advance()
-  std::size_t last_count = 0;  ///< of the batch before: the next one reserves as much
+  bool pipelined = false;       ///< it has had several requests in flight since it was last idle
+  bool advancing = false;       ///< a thread is in Batcher::advance()
+  bool packs = false;           ///< the response to its last batch has offered compression
+  bool slow = false;            ///< its last request has waited, as for a disk or for replicas
+  bool refused_growth = false;  ///< a grown batch may have been too large for the broker
+  std::size_t last_count = 0;   ///< of the batch before: the next one reserves as much
   std::size_t last_bytes = 0;
 };
 
@@ -66,6 +70,7 @@ class Batcher {
   void vacate(SendLine& line);
   void on_slot(const TopicSlotPtr& slot);
   void set_requests_per_queue(std::size_t requests);
+  void set_codec(proto::BatchCodec codec) noexcept { codec_.store(codec); }
   /// Nothing lingers between these two.
   void begin_flush();
   void end_flush();
@@ -95,6 +100,8 @@ class Batcher {
   static SendLine& line_at(Topic& topic, std::size_t index);
   static bool must_wait_for_route(const Topic& topic, bool fixed_queue) noexcept;
   SendLine& any_line(Topic& topic, std::size_t bytes, std::int64_t now_ms);
+  bool may_grow(const SendLine& line, const BatchKind& kind) const noexcept;
+  bool has_grown(const AutoBatch& batch) const noexcept;
   bool fits(const BatchPart& part) const noexcept;
   /// @param begin_ns  0: now
   /// @return whether the line may have become ready
@@ -112,7 +119,7 @@ class Batcher {
   void advance_if_ready(SendLine& line, std::unique_lock<std::mutex>& lock);  ///< unlocks
 
   void advance(SendLine& line);
-  void launch(SendLine& line, const std::shared_ptr<AutoBatch>& batch);
+  void launch(SendLine& line, const std::shared_ptr<AutoBatch>& batch, bool packs);
   void on_result(SendLine& line, const std::shared_ptr<AutoBatch>& batch, Result<Receipt>&& result);
   bool split(SendLine& line, AutoBatch& batch, const Error& error);
   void on_timer(std::uint64_t at_ns);
@@ -121,7 +128,9 @@ class Batcher {
 
   ProducerCore& core_;
   const std::size_t max_bytes_;
+  const std::size_t grown_bytes_;  ///< 0: batches do not grow
   const std::uint64_t linger_ns_;
+  std::atomic<proto::BatchCodec> codec_{proto::BatchCodec::kNone};
   const std::shared_ptr<BatchPool> pool_ = std::make_shared<BatchPool>();
   std::mutex mutex_;
   // The monotonic clock is read once in each millisecond of the wall clock, and for each batch.

@@ -15,6 +15,8 @@
 namespace tenon::sdk::detail {
 namespace {
 
+constexpr std::uint64_t kSlowRequestNs = 1'000'000;
+
 /// Code 1 is also how brokers say that they are busy, and how access control rejects.
 bool is_about_all_sends(std::string_view remark) noexcept {
   const proto::RemarkKind kind = proto::remark_kind(remark);
@@ -83,7 +85,7 @@ bool Batcher::is_ready(const SendLine& line) const noexcept {
            (line.behind && first.late_ns <= core_.client_.clock().mono_ns());
   }
   return first.due_ns == 0 || !first.open || line.waiting.size() > 1 || flushing_ > 0 ||
-         first.due_ns <= core_.client_.clock().mono_ns();
+         has_grown(*first.batch) || first.due_ns <= core_.client_.clock().mono_ns();
 }
 
 void Batcher::advance_if_ready(SendLine& line, std::unique_lock<std::mutex>& lock) {
@@ -113,9 +115,10 @@ void Batcher::advance(SendLine& line) {
       line.last_count = next.batch->size();
       line.last_bytes = next.batch->entries().size();
     }
+    const bool packs = line.packs;
     lock.unlock();
     if (next.batch) {
-      launch(line, next.batch);
+      launch(line, next.batch, packs);
     } else {
       next.op->line = &line;
       next.op->slot = core_.find_slot(next.op->topic);
@@ -131,6 +134,7 @@ void Batcher::vacate(SendLine& line) {
   const std::uint64_t now = core_.client_.clock().mono_ns();
   const std::chrono::nanoseconds timeout = core_.options_.send_timeout;
   --line.in_flight;
+  line.slow = now - line.busy_since_ns >= kSlowRequestNs;
   line.behind =
       now - line.busy_since_ns > turn_wait_ns(static_cast<std::uint64_t>(timeout.count())) ||
       (!line.waiting.empty() && line.waiting.front().late_ns <= now);
@@ -138,7 +142,7 @@ void Batcher::vacate(SendLine& line) {
 }
 
 /// One operation carries the batch through attempts, retries and changes of the master.
-void Batcher::launch(SendLine& line, const std::shared_ptr<AutoBatch>& batch) {
+void Batcher::launch(SendLine& line, const std::shared_ptr<AutoBatch>& batch, bool packs) {
   if (core_.stopped_.load()) {
     on_result(line, batch, make_error(Errc::kCancelled, "the producer was closed"));
     return;
@@ -165,6 +169,12 @@ void Batcher::launch(SendLine& line, const std::shared_ptr<AutoBatch>& batch) {
   op->header.batch = batch->size() > 1;
   if (op->header.batch) {
     put_property(op->properties, proto::prop::kWait, batch->kind.wait_store_ok ? "true" : "false");
+    if (packs && batch->kind.sys_flag == 0) {
+      const proto::BatchCodec codec = codec_.load();
+      op->header.codec = proto::compress_batch(batch->entries(), codec, op->body)
+                             ? codec
+                             : proto::BatchCodec::kNone;
+    }
   } else {  // an ordinary send, so that a refusal is the message's own
     const BatchPart only = batch->part(0);
     op->id = only.id;
@@ -178,6 +188,10 @@ void Batcher::launch(SendLine& line, const std::shared_ptr<AutoBatch>& batch) {
 void Batcher::on_result(SendLine& line,
                         const std::shared_ptr<AutoBatch>& batch,
                         Result<Receipt>&& result) {
+  if (batch->size() > 1) {
+    const std::scoped_lock lock(mutex_);
+    line.packs = result && batch->offered;
+  }
   if (result || !split(line, *batch, result.error())) {
     if (!result && !result.error().is(Errc::kCancelled)) {
       core_.count_failed(batch->size());
@@ -197,6 +211,7 @@ bool Batcher::split(SendLine& line, AutoBatch& batch, const Error& error) {
     return false;
   }
   batch.outcome_unknown = error.outcome_unknown;
+  line.refused_growth = line.refused_growth || has_grown(batch);
   const std::uint64_t deadline_ns = batch.begin_ns + batch.kind.timeout_ns;
   const std::uint64_t late_ns = batch.begin_ns + linger_ns_ + turn_wait_ns(batch.kind.timeout_ns);
   const auto put_back = [&](std::size_t first, std::size_t last) {

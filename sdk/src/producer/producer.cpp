@@ -153,6 +153,17 @@ Result<void> Producer::set_requests_per_queue(std::size_t requests) {
   return {};
 }
 
+Result<void> Producer::compress_batches(BatchCodec codec) {
+  if (core_->batcher() == nullptr || codec > BatchCodec::kZstd) {
+    return make_error(Errc::kInvalidArgument,
+                      "compressed batches need automatic batching, and a known codec");
+  }
+  static_assert(static_cast<int>(BatchCodec::kLz4) == static_cast<int>(proto::BatchCodec::kLz4) &&
+                static_cast<int>(BatchCodec::kZstd) == static_cast<int>(proto::BatchCodec::kZstd));
+  core_->batcher()->set_codec(static_cast<proto::BatchCodec>(codec));
+  return {};
+}
+
 Result<void> Producer::close(std::chrono::milliseconds deadline) {
   if (auto r = may_block(); !r) {
     return r;

@@ -5,7 +5,9 @@
 #include "producer/producer_core.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/base/hex.h"
 #include "tenon/base/log.h"
+#include "tenon/proto/inner_batch.h"
 #include "tenon/proto/properties.h"
 
 #include <algorithm>
@@ -23,6 +25,22 @@ std::uint32_t outcome_of(const Error& e) noexcept {
     return 3;
   }
   return e.is(Errc::kTimeout) ? 1 : 2;
+}
+
+/// The ids of so many messages whose positions follow each other, joined by commas.
+std::string counted_ids(std::string_view first, std::size_t count) {
+  const auto parsed = proto::parse_offset_message_id(first);
+  if (parsed.has_error()) {
+    return {};
+  }
+  std::string all(count * (first.size() + 1) - 1, ',');
+  auto position = static_cast<std::uint64_t>(parsed.value().phys_offset);
+  for (char* at = all.data(); count-- > 0; at += count > 0 ? 1 : 0, ++position) {
+    at += first.copy(at, first.size());
+    put_hex32(at - 16, static_cast<std::uint32_t>(position >> 32));
+    put_hex32(at - 8, static_cast<std::uint32_t>(position));
+  }
+  return all;
 }
 
 }  // namespace
@@ -350,6 +368,9 @@ void ProducerCore::on_response(SendOp* op, const proto::CommandView& response) {
     return;
   }
   report(*op, 0);
+  if (op->batch) {
+    op->batch->offered = response.field(proto::kBatchCodecsField).has_value();
+  }
   Result<Receipt> result(make_receipt(*op, response));
   see_end(*op, result, !op->seen || response.field(proto::prop::kTraceSwitch) != "false");
   // Trap: 10, 11 and 12 mean stored; sending again duplicates, so only if asked for (client §4.6).
@@ -358,6 +379,7 @@ void ProducerCore::on_response(SendOp* op, const proto::CommandView& response) {
       op->attempts < attempts_max(*op) && remaining_ms(*op) > 0) {
     op->outcome_unknown = true;
     op->last_broker = broker_name(*op);
+    op->unpack();
     attempt(op);
     return;
   }
@@ -387,6 +409,8 @@ Receipt ProducerCore::make_receipt(const SendOp& op, const proto::CommandView& r
       r.region = f.value;
     } else if (f.key == "recallHandle") {
       r.recall_handle = f.value;
+    } else if (f.key == proto::kInnerBatchField && op.batch) {
+      r.offset_id = counted_ids(response.field("msgId").value_or(""), op.batch->size());
     }
   }
   return r;
@@ -410,6 +434,7 @@ void ProducerCore::report(const SendOp& op, std::uint32_t outcome) {
 }
 
 void ProducerCore::on_failure(SendOp* op, Error error) {
+  op->unpack();
   const bool replicated = op->slot && at_replicated(*op);
   // Trap: this is also the response of a leader that was deposed with the message in its log.
   if (replicated && error.response == proto::ResponseCode::kSystemError) {

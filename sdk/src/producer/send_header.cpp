@@ -39,7 +39,7 @@ void encode_binary(std::string& out,
                    const SendHeader& h,
                    std::span<const std::byte> body) {
   constexpr std::size_t kPlain = 21;  // code … remark length, ext length
-  constexpr std::size_t kEntriesMaxBytes = 8 * (kEntryHeadBytes + kDigitsMax);
+  constexpr std::size_t kEntriesMaxBytes = 9 * (kEntryHeadBytes + kDigitsMax);
   const std::size_t start = out.size();
   out.resize(start + 8 + kPlain + fixed.fields.size() + kEntriesMaxBytes + h.properties.size());
   char* const header = out.data() + start + 8;
@@ -54,6 +54,9 @@ void encode_binary(std::string& out,
     at = put_entry(at, 'l', h.max_reconsume_times);
   }
   at = put_entry(at, 'm', h.batch ? "true" : "false");
+  if (h.codec) {
+    at = put_entry(at, proto::kBatchCodecField.front(), proto::to_string(*h.codec));
+  }
   const auto header_bytes = static_cast<std::size_t>(at - header);
   out.resize(start + 8 + header_bytes);
   out.append(as_text(body));
@@ -136,6 +139,9 @@ void encode_json(std::string& out,
   put_json_number(out, "j", h.reconsume_times);
   if (h.max_reconsume_times >= 0) {
     put_json_number(out, "l", h.max_reconsume_times);
+  }
+  if (h.codec) {
+    put_json_field(out, proto::kBatchCodecField, proto::to_string(*h.codec));
   }
   out += h.batch ? "\"m\":\"true\"},\"flag\":" : "\"m\":\"false\"},\"flag\":";
   out += h.oneway ? '2' : '0';

@@ -2,9 +2,11 @@
 // (spec: client §4.5, remoting §1.3, §1.4).
 #pragma once
 
+#include "tenon/proto/batch_codec.h"
 #include "tenon/sdk/client.h"
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -32,6 +34,7 @@ struct SendHeader {
   std::int32_t reconsume_times = 0;
   std::int32_t max_reconsume_times = -1;  ///< -1: not written
   bool batch = false;
+  std::optional<proto::BatchCodec> codec{};  ///< of a batch for a broker that has offered them
   bool oneway = false;
   bool reply = false;  ///< SEND_REPLY_MESSAGE_V2(325)
 

@@ -3,6 +3,8 @@
 #include "producer/auto_batch.h"
 #include "producer/producer_core.h"
 
+#include <utility>
+
 namespace tenon::sdk::detail {
 
 std::size_t pick_round_robin(const TopicInfo& info,
@@ -25,10 +27,16 @@ void SendOp::Cancel::operator()() const {
 }
 
 std::string_view SendOp::wire_body() const noexcept {
-  if (!batch) {
+  if (!batch || !body.empty()) {
     return body;
   }
   return header.batch ? batch->entries() : batch->part(0).body;
+}
+
+void SendOp::unpack() noexcept {
+  if (std::exchange(header.codec, std::nullopt)) {
+    body.clear();
+  }
 }
 
 void SendOp::reset() {

@@ -108,7 +108,7 @@ struct SendOp {
   Turn turn = Turn::kNone;
   bool batchable = false;
   SendLine* line = nullptr;            ///< that waits for the end of this operation
-  std::shared_ptr<AutoBatch> batch{};  ///< the messages that it carries in place of `body`
+  std::shared_ptr<AutoBatch> batch{};  ///< its messages; `body` is empty or has them compressed
 
   struct Cancel {
     SendOp* op;
@@ -117,6 +117,8 @@ struct SendOp {
   std::optional<std::stop_callback<Cancel>> on_stop{};  ///< SendOptions::stop
 
   std::string_view wire_body() const noexcept;
+  /// The next attempt may meet a broker that knows of no compressed batches.
+  void unpack() noexcept;
   void reset();
 };
 

@@ -11,7 +11,7 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, remoting, wait_for
+from tests.harness import Broker, NameServer, case, packed, remoting, wait_for
 from tests.harness.archive_site import (
     CLEAN_LOG,
     COMPACT,
@@ -56,7 +56,7 @@ def filled(broker, count=200, queues=4):
     return ledger
 
 
-def send_batch(c, messages):
+def send_batch(c, messages, codec=None):
     """messages: (body, properties)"""
 
     def entry(body, properties):
@@ -68,7 +68,7 @@ def send_batch(c, messages):
             + text
         )
 
-    return c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True), b"".join(entry(*m) for m in messages))
+    return packed.send(c, c.send_header(TOPIC, 0, batch=True), b"".join(entry(*m) for m in messages), codec)
 
 
 def flip(path, at):
@@ -196,13 +196,15 @@ def answers(broker, records):
             ],
             "earliest": c.offset(remoting.EARLIEST_TIME, TOPIC, 0),
             "keys": [
-                [r.raw for r in c.query(TOPIC, key, count=n)[1]] for key in ("k3", "id17", "none") for n in (2, 64)
+                [r.raw for r in c.query(TOPIC, key, count=n)[1]]
+                for key in ("k3", f"id{17:030}", "none")
+                for n in (2, 64)
             ],
             "ids": [done(c.call(remoting.VIEW, {"offset": r.physical})).body for r in records],
         }
 
 
-def same_reads(ctx, more):
+def same_reads(ctx, more, codecs=(None,)):
     """The archive answers as the log has, also across the border between them."""
     broker, bucket = lone(ctx, LONG + more, 1, prepare=Web, object_size="64KiB")
     put_group(broker)
@@ -213,15 +215,17 @@ def same_reads(ctx, more):
                 send_batch(
                     c,
                     [
-                        (os.urandom(3000), {"UNIQ_KEY": f"id{n}", "TAGS": "ABC"[n % 3], "KEYS": f"k{n % 10} x"})
+                        (os.urandom(3000), {"UNIQ_KEY": f"id{n:030}", "TAGS": "ABC"[n % 3], "KEYS": f"k{n % 10} x"})
                         for n in range(first, first + 6)
                     ],
+                    codecs[first // 6 % len(codecs)],
                 )
             )
             time.sleep(0.004)
     records = wait_for("the dispatch", lambda: len(found := read(broker)) == 121 and found)
     wait_indexed(broker)
     expected = answers(broker, records)
+    assert expected["keys"][2] == [records[17].raw]
     consumer = Consumer(broker, topic=TOPIC)
     unsettled = consumer.take(1)[0]
     wait_for("the first segment expires", lambda: broker.call(CLEAN_LOG).code == 0 and log_min(broker) > 0)
@@ -248,6 +252,7 @@ def same_reads(ctx, more):
 
 case("reads/plain")(lambda ctx: same_reads(ctx, ""))
 case("reads/inner-batches")(lambda ctx: same_reads(ctx, ",+queue.type=BatchCQ"))
+case("reads/compressed-batches")(lambda ctx: same_reads(ctx, "," + packed.ATTRIBUTES, packed.CODECS))
 
 
 @case("reads/grpc")

@@ -1,5 +1,7 @@
 """Topics with queue.type=BatchCQ: a batch is one record, and each of its messages is served as if it had its own."""
 
+import functools
+import itertools
 import json
 import os
 import shutil
@@ -8,7 +10,7 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, free_port, guarded, remoting, topic_fields, wait_for
+from tests.harness import Broker, NameServer, case, free_port, guarded, packed, remoting, topic_fields, wait_for
 from tests.harness.grpc_wire import Client
 from tests.harness.guarded import ADMIN, APP, OTHER, done, refused
 from tests.harness.pair import TOPIC, Pair, lose_tail, succeeds
@@ -18,6 +20,7 @@ from tests.harness.raft_group import Group
 SEND_BACK, DELETE_TOPIC, LOCATE, INNER_BATCH = 36, 215, 9041, 0x80
 TAG, KEYS, ID = 1, 2, 3  # among the system properties of gRPC
 BATCH_CQ = dict(topic_fields(TOPIC, 1), attributes="+queue.type=BatchCQ")
+PACKED = dict(BATCH_CQ, attributes=packed.ATTRIBUTES)
 DEDUP = {"feature": [{"plugin": "tenon.feature.dedup", "options": {"window": "1h"}}]}
 INDEX = ("--index-slots", "1000", "--index-items", "20000")
 
@@ -36,26 +39,23 @@ def entry(n, body=None):
     )
 
 
-def send(c, numbers, body=None, **header):
+def send(c, numbers, body=None, codec=None, **header):
     """The positions in the ids, once the messages can be read."""
-    a = done(
-        c.call(
-            remoting.SEND_BATCH,
-            c.send_header(TOPIC, 0, batch=True, **header),
-            b"".join(entry(n, body) for n in numbers),
-        )
-    )
+    entries = b"".join(entry(n, body) for n in numbers)
+    a = done(packed.send(c, c.send_header(TOPIC, 0, batch=True, **header), entries, codec))
     wait_for("the dispatch", lambda: c.offset(remoting.MAX_OFFSET, TOPIC, 0) > numbers[-1])
-    return [int(i[-16:], 16) for i in a.ext["msgId"].split(",")]
+    return packed.positions(a, len(numbers))
 
 
 def send_single(c, n):
     return [guarded.position(c.send(TOPIC, b"message %d" % n, 0, properties_of(n), flag=n))]
 
 
-def fill(c):
+def fill(c, codecs=(None,) * 3):
     """Message n has offset n. Returns their positions."""
-    return send(c, range(1, 400)) + send_single(c, 400) + send(c, range(401, 404)) + send(c, range(404, 420))
+    first, last, middle = codecs
+    positions = send(c, range(1, 400), codec=first) + send_single(c, 400)
+    return positions + send(c, range(401, 404), codec=middle) + send(c, range(404, 420), codec=last)
 
 
 def pull(c, offset, count=32, **fields):
@@ -97,9 +97,11 @@ def check(records, numbers, positions):
             n,
             r.raw,
         )
-        assert properties_of(n).items() <= r.props.items() and "CLUSTER" in r.props and "INNER_NUM" not in r.props, (
-            r.props
-        )
+        assert (
+            properties_of(n).items() <= r.props.items()
+            and "CLUSTER" in r.props
+            and not any(name.startswith("INNER_") for name in r.props)
+        ), r.props
 
 
 def wait_indexed(c, n):
@@ -124,9 +126,9 @@ def in_both_queues(name):
     """A topic that gets the attribute after its first message keeps its ordinary queues."""
 
     def register(function):
-        for folder in ("batchconsumequeue", "consumequeue"):
+        for folder, packs in itertools.product(("batchconsumequeue", "consumequeue"), (False, True)):
 
-            def prepare(broker, folder=folder):
+            def prepare(broker, folder=folder, packs=packs):
                 with broker.client() as c:
                     done(
                         c.call(
@@ -134,16 +136,17 @@ def in_both_queues(name):
                         )
                     )
                     positions = send_single(c, 0)
-                    done(c.call(remoting.UPDATE_TOPIC, BATCH_CQ))
-                    positions += fill(c)
+                    done(c.call(remoting.UPDATE_TOPIC, PACKED if packs else BATCH_CQ))
+                    positions += fill(c, packed.CODECS) if packs else fill(c)
                 assert os.path.isdir(os.path.join(broker.store, folder, TOPIC))
                 return positions
 
             def run(ctx, prepare=prepare, folder=folder):
                 function(ctx, prepare, folder)
 
+            prepare.packs = packs
             run.__doc__ = function.__doc__
-            case(f"{name}-{folder}")(run)
+            case(f"{name}-{folder}" + "-compressed" * packs)(run)
 
     return register
 
@@ -177,7 +180,9 @@ def pulls(ctx, prepare, _):
             (401, "3", "401"),
             (404, "16", "404"),
         ]
-        assert whole[1].sys_flag == 0xC0 and whole[1].body == b"".join(map(entry, range(1, 400)))
+        codecs = ("lz4", "none", "zstd") if prepare.packs else ("none",) * 3
+        assert [whole[i].sys_flag for i in (1, 3, 4)] == [packed.SYS_FLAGS[codec] for codec in codecs]
+        assert whole[1].stored_body == packed.compress(codecs[0], b"".join(map(entry, range(1, 400))))
         assert pull(c, 200, 1, innerBatch="true")[1] == 400
 
 
@@ -203,7 +208,7 @@ def long_polls(ctx, prepare, _):
                 "expressionType": "TAG",
             },
         )
-        positions += send(c, range(420, 423))
+        positions += send(c, range(420, 423), codec="zstd" if prepare.packs else None)
         check(remoting.records(c.wait(waiting).body), [421], positions)
 
 
@@ -370,8 +375,7 @@ def not_kept(ctx):
         check(read(c, innerBatch="true"), range(5), positions)
 
 
-@case("sdk")
-def sdk(ctx):
+def sdk(ctx, packs):
     """The tool creates such a topic; the SDK takes whole records apart, from the middle too, and gives each message its
     id."""
     namesrv = NameServer(ctx).start()
@@ -379,7 +383,8 @@ def sdk(ctx):
     wait_for("the registration", namesrv.brokers)
     succeeds(harness.tool("--namesrv", namesrv.address, "topic", "create", TOPIC, "--queues", "1", "--keep-batches"))
     with broker.client() as c:
-        positions = send_single(c, 0) + fill(c)
+        done(c.call(remoting.UPDATE_TOPIC, PACKED if packs else BATCH_CQ))
+        positions = send_single(c, 0) + (fill(c, packed.CODECS) if packs else fill(c))
         assert len(read(c, innerBatch="true")) == 5
         done(c.call(remoting.UPDATE_OFFSET, {"consumerGroup": "G", "topic": TOPIC, "queueId": 0, "commitOffset": 390}))
     consumed = succeeds(
@@ -389,6 +394,10 @@ def sdk(ctx):
     assert [(m["queue_offset"], m["body"], m["id"], int(m["offset_id"][-16:], 16)) for m in lines] == [
         (n, f"message {n}", f"id{n}", positions[n]) for n in range(390, 420)
     ], lines[0]
+
+
+case("sdk")(functools.partial(sdk, packs=False))
+case("sdk-compressed")(functools.partial(sdk, packs=True))
 
 
 @case("topic-show")
@@ -441,37 +450,42 @@ def access_control(ctx):
     refused(broker.ask(OTHER, remoting.VIEW, {"offset": positions[1]}))
 
 
-@case("duplicates")
-def duplicates(ctx):
+def duplicates(ctx, codec):
     """Only the new messages of a repeated batch are stored, also after a restart."""
-    broker = Broker(ctx, None, config=DEDUP).start()
+    broker, put = Broker(ctx, None, config=DEDUP).start(), functools.partial(send, codec=codec)
     with broker.client() as c:
-        done(c.call(remoting.UPDATE_TOPIC, BATCH_CQ))
-        positions = send(c, range(5), props={"UNIQ_KEY": "whole"})
-        assert send(c, range(5), props={"UNIQ_KEY": "whole"}) == positions
-        positions += send(c, range(3, 9))[2:]
-        assert send(c, range(9)) == positions
+        done(c.call(remoting.UPDATE_TOPIC, PACKED if codec else BATCH_CQ))
+        positions = put(c, range(5), props={"UNIQ_KEY": "whole"})
+        assert read(c, innerBatch="true")[0].sys_flag == packed.SYS_FLAGS[codec or "none"]
+        assert put(c, range(5), props={"UNIQ_KEY": "whole"}) == positions
+        positions += put(c, range(3, 9))[2:]
+        assert put(c, range(9)) == positions
     broker.kill()
     with broker.start().client() as c:
-        assert send(c, range(9)) == positions
-        positions += send(c, range(8, 10))[1:]
+        assert put(c, range(9)) == positions
+        positions += put(c, range(8, 10))[1:]
         check(read(c), range(10), positions)
 
 
-@case("raft")
-def raft(ctx):
+case("duplicates")(functools.partial(duplicates, codec=None))
+case("duplicates-compressed")(functools.partial(duplicates, codec="lz4"))
+
+
+def raft(ctx, codec):
     """Followers serve them, a new leader goes on and knows the duplicates, and a node that was away catches up."""
     group = Group(ctx, config=DEDUP).form()
     away = group.followers()[0]
+    if codec:  # the leader remembers what each node has said
+        group.call(remoting.UPDATE_TOPIC, dict(PACKED, topic="Earlier"))
     group[away].kill()
     group.call(DELETE_TOPIC, {"topic": TOPIC})
-    group.call(remoting.UPDATE_TOPIC, BATCH_CQ)
+    group.call(remoting.UPDATE_TOPIC, PACKED if codec else BATCH_CQ)
 
     def send_to_leader(numbers):
         def attempt():
             with group[group.leader()].client() as c:
-                a = c.call(remoting.SEND_BATCH, c.send_header(TOPIC, 0, batch=True), b"".join(map(entry, numbers)))
-                return a.code == 0 and [int(i[-16:], 16) for i in a.ext["msgId"].split(",")]
+                a = packed.send(c, c.send_header(TOPIC, 0, batch=True), b"".join(map(entry, numbers)), codec)
+                return a.code == 0 and packed.positions(a, len(numbers))
 
         return wait_for("a leader takes the batch", attempt)
 
@@ -490,6 +504,10 @@ def raft(ctx):
     for i in group.running():
         wait_for("the topic", lambda i=i: TOPIC in group[i].topics())
         check_serves(group[i], positions + again[10:])
+
+
+case("raft")(functools.partial(raft, codec=None))
+case("raft-compressed")(functools.partial(raft, codec="zstd"))
 
 
 @case("own-properties")

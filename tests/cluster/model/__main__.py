@@ -19,7 +19,8 @@ from tests.cluster.model.world import World
 from tests.compat.releases import COMMITS, built_bin
 from tests.harness import cluster, runner
 
-QUICK_SEEDS = (1, 2, 8, 10, 25, 42, 44, 48, 103, 118, 981)  # most of them find a fault of release 1.2.0
+# Most of them find a fault of release 1.2.0; 150 and 156 send compressed batches.
+QUICK_SEEDS = (1, 2, 8, 10, 25, 42, 44, 48, 103, 118, 150, 156, 981)
 FULL_SEEDS = 100
 
 

@@ -4,7 +4,7 @@ import struct
 
 from tests.cluster.model.findings import accepted, require
 from tests.cluster.model.model import ARCHIVED, ATTRIBUTES, COMPACTED, PROBE, QUEUES, Topic
-from tests.harness import remoting, topic_fields
+from tests.harness import packed, remoting, topic_fields
 from tests.harness.lite_client import NAME
 from tests.harness.pair import SEGMENT
 from tests.harness.workload import END_TRANSACTION, HALF
@@ -46,6 +46,8 @@ class Producer:
             attributes = "" if topic in master.topics() else ATTRIBUTES[topic]
             fields = dict(topic_fields(topic, width), attributes=attributes)
             accepted(master.call(remoting.UPDATE_TOPIC, fields), f"the creation of {topic}")
+            if topic == "Batches":  # refused while a node is away or of the last release
+                master.call(remoting.UPDATE_TOPIC, dict(fields, attributes=packed.ATTRIBUTES))
 
         self.site.persist(put)
         new = Topic(retention="long" if topic in (ARCHIVED, COMPACTED) else "broker")
@@ -60,7 +62,9 @@ class Producer:
     def _attempt(self, topic, queue_id, kind, size, lite):
         life = self.model.topics[topic]
         queue = life.queues[queue_id]
-        with self.site.master().client() as c:
+        master = self.site.master()
+        packs = topic == "Batches" and "attributesInForce" in master.topics().get(topic, {})
+        with master.client() as c:
             messages = [self.model.new_message(kind, topic, queue_id) for _ in range(size)]
             first, names = messages[0], [m.name for m in messages]
             for number, message in enumerate(messages if topic == COMPACTED else (), len(self.model.messages) - size):
@@ -71,7 +75,8 @@ class Producer:
                 life.lite.setdefault(lite, []).append(first.name)
             if kind == "batch":
                 header = c.send_header(topic, named, batch=True)
-                response = c.call(remoting.SEND_BATCH, header, b"".join(map(batch_entry, messages)))
+                codec = packed.CODECS[len(self.model.messages) % 2] if packs else None
+                response = packed.send(c, header, b"".join(map(batch_entry, messages)), codec)
             else:
                 properties = properties_of(first, {NAME: lite} if lite else WAITING.get(kind, {}))
                 response = c.send(topic, body_of(first), named, properties, sys_flag=HALF * (kind == "half"))

@@ -6,7 +6,7 @@ import time
 
 from tests.harness import cluster as clusters
 from tests.interop.lib import messages as msg
-from tests.harness import remoting
+from tests.harness import packed, remoting
 from tests.harness.clients import write_messages
 from tests.harness.runner import case
 
@@ -20,9 +20,9 @@ SEND_BACK, SEARCH_OFFSET = 36, 29
 QUEUES = [("Batches", 0), ("Batches", 1), ("Batches", 2), ("Mixed", 0), ("Unused", 0)]
 
 
-def create_batch_topic(c, topic, queues):
+def create_batch_topic(c, topic, queues, attributes="+queue.type=BatchCQ"):
     a = c.call(remoting.UPDATE_TOPIC, {"topic": topic, "defaultTopic": "TBW102", "readQueueNums": queues, "writeQueueNums": queues, "perm": 6, "topicFilterType": "SINGLE_TAG",
-                                       "topicSysFlag": 0, "order": "false", "attributes": "+queue.type=BatchCQ"})
+                                       "topicSysFlag": 0, "order": "false", "attributes": attributes})
     assert a.code == 0, (a.code, a.remark)
 
 
@@ -148,3 +148,55 @@ def clients(ctx):
         first = [line for line in run.received() if line["reconsumeTimes"] == 0]
         again = [dict(line, reconsumeTimes=0, topic=messages[0].topic) for line in run.received() if line["reconsumeTimes"] == 1]
         ctx.sub(name, msg.compare(messages, first) + msg.compare(messages[1:2], again))
+
+
+def send_compressed(c, topic, queue, messages, codec):
+    """Two at least. @return the answer"""
+    entries = b"".join(batch_part(msg.body(m.spec), m.raw_properties()) for m in messages)
+    return packed.send(c, c.send_header(topic, queue, batch=True), entries, codec)
+
+
+def compressed_topic(cluster, topic):
+    """A batch for each codec. @return the messages"""
+    messages = [msg.Message(topic, f"m{i}", f"text:body{i}", tags="AB"[i % 2], keys=f"k{i}") for i in range(12)]
+    with TakingWhole(cluster.broker) as c:
+        create_batch_topic(c, topic, 1, packed.ATTRIBUTES)
+        for i, codec in enumerate(packed.CODECS):
+            assert send_compressed(c, topic, 0, messages[4 * i:4 * i + 4], codec).code == 0
+        clusters.wait_for("the dispatch", lambda: [r.sys_flag for r in c.read_queue(topic, 0)] == [packed.SYS_FLAGS[codec] for codec in packed.CODECS])
+    wait_routed(cluster, topic)
+    return messages
+
+
+@case("compressed-batches-clients")
+def compressed_clients(ctx):
+    """Every client gets the messages one by one, filtered by tag."""
+    cluster, topic = ctx.shared(), unique("Compressed_")
+    messages = compressed_topic(cluster, topic)
+    runs = {name: ctx.client(name, "consume", cluster.namesrv, group=unique("CompressedGroup_"), topic=topic, tag="B", expect=6, quiet=1) for name in available(ctx)}
+    for name, run in runs.items():
+        run.wait()
+        ctx.sub(name, msg.compare(messages[1::2], run.received()))
+
+
+@case("compressed-batches-way-back", needs=("java",))
+def compressed_way_back(ctx):
+    """RocketMQ 5.5.0 takes the store, and its client takes the records apart. It stores nothing of a compressed request, and the SDK sends it none."""
+    tenon = ctx.keep(clusters.Tenon(ctx.temp("tenon")).start())
+    messages = compressed_topic(tenon, "Compressed")
+    with TakingWhole(tenon.broker) as c:
+        records = [r.raw for r in c.read_queue("Compressed", 0)]
+    tenon.kill()
+    back = clusters.Java(ctx.temp("back"), version="5.5.0", settings=JAVA[-4:])
+    os.rename(tenon.store, back.store)
+    ctx.keep(back.start())
+    wait_routed(back, "Compressed")
+    run = ctx.client("java-5.5.0", "consume", back.namesrv, group="CompressedGroup", topic="Compressed", expect=len(messages), quiet=1)
+    run.wait()
+    ctx.sub("java-client-unwraps", msg.compare(messages, run.received()))
+    with remoting.Client(back.broker) as c:
+        assert [r.raw for r in c.read_queue("Compressed", 0)] == records
+        assert all(send_compressed(c, "Compressed", 0, messages, codec).code != 0 for codec in ("lz4", "zstd"))
+        assert send_batch(c, "Compressed", 0, 4) == len(messages)
+    flags = "-t Compressed -c 1 -w 200 -s 100 -n 1000 --warmup 0 --auto-batch --batch-codec zstd".split()
+    subprocess.run([os.path.join(clusters.BIN, "tenon"), "--namesrv", back.namesrv, "bench", "send", *flags], stdout=subprocess.DEVNULL, check=True)

@@ -1,6 +1,6 @@
 # The broker for application tests, used as an application would.
 tenon_test(unit_testing
-  SOURCES auto_batch_test.cpp broker_test.cpp faults_test.cpp lifecycle_test.cpp name_space_test.cpp
+  SOURCES auto_batch_test.cpp broker_test.cpp compressed_batch_test.cpp faults_test.cpp full_cache_test.cpp lifecycle_test.cpp name_space_test.cpp
   LINK tenon::testing_static
   TIMEOUT 300)
 # What an application sees of the SDK when things go wrong.

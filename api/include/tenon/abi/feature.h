@@ -202,11 +202,14 @@ typedef struct tenon_host_feature {
            tenon_error* err);
 } tenon_host_feature;
 
+/* tenon_feature.caps, since 1.5: arrived may get a packed batch as one entry with TENON_WHOLE_BATCH. */
+enum { TENON_FEATURE_WHOLE_BATCHES = 1 };
+
 /* Required: attach. Features are asked in the order of the configuration, the default ones last. The
  * pairs of tenon_plugin.status join the broker's runtime table. */
 typedef struct tenon_feature {
   uint32_t size;
-  uint32_t caps; /* none defined */
+  uint32_t caps; /* TENON_FEATURE_... */
   /* [control, inited] Keep broker, copy the prefix you know, and declare what the feature wants. */
   TENON_FN(tenon_status, attach, void* self, const tenon_host_feature* broker, tenon_error* err);
 

@@ -13,7 +13,7 @@ typedef struct tenon_arrival {
   tenon_queue queue;
   tenon_str topic;
   uint32_t queue_id;
-  uint32_t flags;       /* TENON_INNER */
+  uint32_t flags;       /* TENON_INNER, TENON_WHOLE_BATCH */
   int64_t queue_offset; /* of the message itself */
   int64_t tags_code;
   int64_t store_ms;
@@ -77,11 +77,14 @@ typedef struct tenon_host_storage {
    * so far, if any. With a negative status they fail, and their clients get the reason. It may come
    * before the read has returned: that is how index_read gives a reason. */
   TENON_FN(void, loaded, void* ctx, uint64_t load, tenon_status status, tenon_str reason);
+  /* [any-thread, pure] Since 1.5. Non-zero: a packed batch of the topic may arrive as one entry with
+   * TENON_WHOLE_BATCH. */
+  TENON_FN(int32_t, takes_whole_batches, void* ctx, tenon_str topic);
 } tenon_host_storage;
 
 TENON_ASSERT_SIZE(tenon_arrival, 96);
 TENON_ASSERT_SIZE(tenon_progress, 56);
-TENON_ASSERT_SIZE(tenon_host_storage, 64);
+TENON_ASSERT_SIZE(tenon_host_storage, 72);
 
 TENON_EXTERN_C_END
 

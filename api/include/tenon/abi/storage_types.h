@@ -20,6 +20,8 @@ enum {
 enum { TENON_STORAGE_INNER_BATCH = 32 };
 /* Since 1.5: it takes TENON_RECORD_AT_OFFSET and TENON_RECORD_AFTER_GAP. */
 enum { TENON_STORAGE_AT_OFFSET = 64 };
+/* Since 1.5: it takes TENON_RECORD_PACKED, and reads such records in a copied log. */
+enum { TENON_STORAGE_PACKED_BATCH = 128 };
 
 /* tenon_record.flags */
 enum {
@@ -47,6 +49,12 @@ enum { TENON_RECORD_DELETIONS = 64 };
  * get, and is only read. The append fails with CONFLICT unless that is the queue's next offset.
  * With AFTER_GAP it may be a later one; LIMIT if the storage cannot leave so wide a gap. */
 enum { TENON_RECORD_AT_OFFSET = 128, TENON_RECORD_AFTER_GAP = 256 };
+
+/* Since 1.5, with TENON_RECORD_INNER_BATCH, whose properties have no KEYS. PACKED: the record gets the
+ * property INNER_FORMAT=1, and need not be indexed or announced message by message. With LZ4 or ZSTD,
+ * uniq_key holds the body as one frame of that codec. The frame is stored in place of the body, under
+ * the sysFlag bits of a compressed one. Who changes the body clears these two flags. */
+enum { TENON_RECORD_PACKED = 512, TENON_RECORD_LZ4 = 1024, TENON_RECORD_ZSTD = 2048 };
 
 /* A message to append. properties is the serialised text (tenon_prop_next). */
 typedef struct tenon_record {
@@ -97,6 +105,10 @@ enum { TENON_DAMAGED = 4 };
 /* Since 1.3, for a message that may be one of an inner batch. In tenon_index_entry.flags: tags_code
  * is the record's. In tenon_arrival.flags: properties lack those that the batch shares. */
 enum { TENON_INNER = 8 };
+
+/* Since 1.5, in tenon_arrival.flags with TENON_INNER: it stands for all messages of a packed batch. It
+ * has the offset and position of the last, and neither a tags_code nor properties. */
+enum { TENON_WHOLE_BATCH = 16 };
 
 /* Bytes in memory of the storage, valid while the hold of the same call is open. */
 typedef struct tenon_view {

@@ -20,7 +20,10 @@ enum {
   /* The same instance is a tenon.feature/1, in front of all other features, and is not listed as one.
    * attach follows bind. It is activated and deactivated once, as a wrapper, so arrived may come before
    * activate. It calls no function of tenon_host_feature after deactivate. */
-  TENON_WRAPPER_IS_FEATURE = 0x20000
+  TENON_WRAPPER_IS_FEATURE = 0x20000,
+  /* Since 1.5: it can handle TENON_RECORD_PACKED, and the compressed inner batches that it may then read.
+   * Without this bit, the chain lacks TENON_STORAGE_PACKED_BATCH. */
+  TENON_WRAPPER_PACKED_BATCHES = 0x40000
 };
 
 /* Required: bind, functions. */

@@ -1,5 +1,6 @@
 #include "feature/features.h"
 
+#include "feature/batch_compression.h"
 #include "feature/declared_attributes.h"
 #include "stats/metric_writer.h"
 #include "tables/topics.h"
@@ -100,6 +101,7 @@ Result<> Features::attach(host::PluginRegistry& registry, const PluginSlots& slo
   }
   sends_.seal();
   tolerate_rocketmq_attributes(d_);
+  declare_batch_compression(host_, obstacle_to_packing(d_, features_));
   return ok();
 }
 
@@ -159,6 +161,7 @@ Result<> Features::take_declarations(const Feature& feature) {
 }
 
 Result<> Features::activate() {
+  TENON_TRY(check_packed_topics(d_, obstacle_to_packing(d_, features_)));
   for (const Feature& feature : features_) {
     if (feature.index >= d_.log.feature_wrappers().size()) {  // the log activates those
       TENON_TRY(feature.instance->activate());
@@ -415,6 +418,13 @@ void Features::write_metrics(MetricWriter& out,
       feature.api->detailed_metrics(feature.api.self, inspector, detail, &sink);
     }
   }
+}
+
+bool Features::takes_whole_batches(std::string_view topic) const noexcept {
+  return std::ranges::none_of(watches_, [topic](const Watch& watch) {
+    return (watch.feature->api->caps & TENON_FEATURE_WHOLE_BATCHES) == 0 &&
+           (watch.topic.empty() || watch.topic == topic);
+  });
 }
 
 void Features::arrived(std::span<const tenon_arrival> arrivals) noexcept {

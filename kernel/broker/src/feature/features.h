@@ -98,6 +98,7 @@ class Features final : public ArrivalListener {
                      std::uint32_t detail = 0) const;
 
   void arrived(std::span<const tenon_arrival> arrivals) noexcept override;
+  bool takes_whole_batches(std::string_view topic) const noexcept override;
 
  private:
   struct Watch {

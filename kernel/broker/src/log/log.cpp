@@ -448,6 +448,12 @@ void Log::arrivals(const tenon_arrival* first, std::size_t stride, std::size_t n
   }
 }
 
+bool Log::takes_whole_batches(std::string_view topic) const noexcept {
+  return std::ranges::all_of(arrival_listeners_, [topic](const ArrivalListener* listener) {
+    return listener->takes_whole_batches(topic);
+  });
+}
+
 void Log::index_bits(const tenon_arrival* first,
                      std::size_t stride,
                      std::size_t n,

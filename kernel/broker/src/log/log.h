@@ -39,6 +39,8 @@ class ArrivalListener {
  public:
   virtual ~ArrivalListener() = default;
   virtual void arrived(std::span<const tenon_arrival> arrivals) noexcept = 0;
+  /// Whether an arrival with TENON_WHOLE_BATCH will do. Thread: any.
+  virtual bool takes_whole_batches(std::string_view /*topic*/) const noexcept { return true; }
 };
 
 /// Says beforehand which groups want a message. Thread: the storage's dispatch, also while it
@@ -227,6 +229,7 @@ class Log final : public LogView, public host::StorageEvents {
   // host::StorageEvents
   void progress(const tenon_progress& p) noexcept override;
   void arrivals(const tenon_arrival* first, std::size_t stride, std::size_t n) noexcept override;
+  bool takes_whole_batches(std::string_view topic) const noexcept override;
   void index_bits(const tenon_arrival* first,
                   std::size_t stride,
                   std::size_t n,

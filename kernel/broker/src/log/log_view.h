@@ -43,6 +43,9 @@ class LogView : public record::LogReader {
   bool takes_inner_batches() const noexcept {
     return (storage_->caps & TENON_STORAGE_INNER_BATCH) != 0;
   }
+  bool takes_packed_batches() const noexcept {
+    return (storage_->caps & TENON_STORAGE_PACKED_BATCH) != 0;
+  }
   /// Tells the storage that the topic will get inner batches.
   void expect_batches(std::string_view topic) const noexcept {
     tenon_queue queue = 0;

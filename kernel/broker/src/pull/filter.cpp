@@ -40,6 +40,9 @@ class TagFilter final : public Filter {
 }  // namespace
 
 bool Filter::may_match(const tenon_arrival& arrival) const {
+  if ((arrival.flags & TENON_WHOLE_BATCH) != 0) {
+    return true;
+  }
   tenon_index_entry entry{};
   entry.phys = arrival.phys;
   entry.tags_code = arrival.tags_code;

@@ -129,6 +129,7 @@ struct PullEngine::Scan {
   std::array<proto::MessageView, kDecideChunk> shown{};  ///< total_bytes is 0 if it was not decoded
   std::array<tenon_bytes, kDecideChunk> properties{};
   std::array<std::string, kDecideChunk> texts{};  ///< the properties of messages of inner batches
+  std::vector<std::shared_ptr<const void>> inflated{};  ///< what their bodies may point into
   std::size_t bytes_max = 0;
   std::size_t n = 0;
   std::size_t looked_at = 0;  ///< entries consumed
@@ -345,6 +346,7 @@ bool PullEngine::decide(const PullRead& request,
     return false;
   }
   show(request, scan);
+  const auto inflated = std::exchange(scan.inflated, {});
   const std::size_t n = scan.asked_at.size();
   std::array<std::uint8_t, kDecideChunk> verdicts{};
   if (n > 0) {
@@ -386,7 +388,8 @@ void PullEngine::show(const PullRead& request, Scan& scan) {
       }
       batch.reset();
       if ((record.sys_flag & proto::sys_flag::kInnerBatch) != 0 && request.queue_id >= 0) {
-        batch = std::make_unique<proto::InnerBatch>(record);
+        batch = std::make_unique<proto::InnerBatch>(record, proto::InnerBatch::Opening::kKeep);
+        scan.inflated.push_back(batch->inflated());
       }
     }
     proto::MessageView& message = scan.shown[k] = record;

@@ -74,7 +74,7 @@ void unwrap_batches(const WantedMessages& wanted, PullResult& result) {
   bool full = false;
   for (std::size_t i = 0; i < result.views.size() && !full; ++i) {
     const proto::MessageView record = decoded_record(result.views[i]);
-    proto::InnerBatch batch(record);
+    proto::InnerBatch batch(record, proto::InnerBatch::Opening::kKeep);
     std::int64_t offset = wanted.first[i];
     further = std::upper_bound(further, wanted.further.end(), offset);
     for (bool more = true; more; offset = more ? *further++ : offset) {

@@ -42,7 +42,7 @@ bool is_queued(const Log& log, std::int64_t phys, const proto::MessageView& mess
   const auto whole = reader.fetch_at(static_cast<std::int64_t>(slice.entries[0].phys))
                          ? reader.record(0)
                          : std::nullopt;
-  proto::InnerBatch batch(whole.value_or(proto::MessageView{}));
+  proto::InnerBatch batch(whole.value_or(proto::MessageView{}), proto::InnerBatch::Opening::kKeep);
   if (!batch.seek(message.queue_offset) || batch.message().phys_offset != phys) {
     return false;
   }

@@ -11,6 +11,7 @@
 
 #include "tenon/abi/plugin.h"
 #include "tenon/net/connection.h"
+#include "tenon/proto/batch_codec.h"
 #include "tenon/proto/peek.h"
 
 #include <array>
@@ -20,6 +21,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <unordered_set>
 #include <vector>
 
 namespace tenon::broker {
@@ -47,6 +49,7 @@ struct PendingSend {
   bool oneway = false;
   std::int32_t answer_queue_id = 0;
   bool waits = false;            ///< for the disk or for replicas
+  bool one_id = false;           ///< its sender can count the ids of an inner batch on
   const Topic* topic = nullptr;  ///< of the record, which may be the retry, DLQ or delay topic
   HookedSend* hooked = nullptr;
 };
@@ -92,6 +95,29 @@ struct SendLine {
   GatePass pass{};
 };
 
+/// The body of a batch is inflated once, for the interceptors or else for the send.
+class BatchBodies {
+ public:
+  /// @return valid until the next call; the errors of BatchInflater
+  Result<std::span<const std::byte>> plain(const proto::CommandView& request,
+                                           proto::BatchCodec codec,
+                                           std::size_t max_bytes) {
+    if (request.body.data() != of_ || of_ == nullptr) {
+      of_ = nullptr;
+      TENON_TRY(plain_, inflater_.inflate(request.body, codec, max_bytes));
+      of_ = request.body.data();
+    }
+    return plain_;
+  }
+  /// Before the request's buffer can be used again.
+  void forget() noexcept { of_ = nullptr; }
+
+ private:
+  proto::BatchInflater inflater_{};
+  const std::byte* of_ = nullptr;
+  std::span<const std::byte> plain_{};
+};
+
 /// Thread: its I/O thread.
 struct IoState {
   /// @param threads  how many I/O threads share what there is room for
@@ -126,6 +152,9 @@ struct IoState {
   ThreadStats& stats;
   StatsView items;
   SendBatch batch{};
+  BatchBodies bodies{};
+  /// Connections on which access control has let a batch pass, so that theirs are worth inflating.
+  std::unordered_set<std::uint64_t> batch_senders{};
   std::deque<WaitingSends> waiting{};
   TextMap<SendLine> lines{};  ///< by the topic that the sends name
   std::size_t lined_up = 0;   ///< sends in all lines

@@ -222,6 +222,7 @@ void Router::on_commands(const net::ConnectionPtr& connection,
       }
     }
   }
+  io.bodies.forget();
   sends_.flush(io, connection, keep);
   if (forwarder != nullptr) {
     forwarder->flush(*connection);
@@ -264,7 +265,8 @@ bool Router::awaits_introductions(const Request& request) {
 /// True: an interceptor refused the request, and it is answered.
 bool Router::intercepted(const host::InterceptorChain& chain, const Request& request) {
   const proto::HostAddr& peer = request.connection->peer();
-  auto refusal = chain.before(request.command, peer);
+  auto refusal = request.command.code == C::kSendBatchMessage ? intercept_batch(chain, request)
+                                                              : chain.before(request.command, peer);
   if (!refusal) {
     return false;
   }
@@ -281,6 +283,34 @@ bool Router::intercepted(const host::InterceptorChain& chain, const Request& req
               request.command,
               Reply::error(refusal->code, std::move(refusal->remark)));
   return true;
+}
+
+/// Interceptors see a compressed batch inflated. A few bytes can inflate to megabytes, so under access
+/// control a connection must have shown with a plain batch that it is no stranger's.
+std::optional<host::Refusal> Router::intercept_batch(const host::InterceptorChain& chain,
+                                                     const Request& request) {
+  IoState& io = state_of(request.connection->io_thread());
+  const std::uint64_t sender = request.connection->id();
+  const auto codec = proto::batch_codec_of(request.command).value_or(proto::BatchCodec::kNone);
+  if (codec == proto::BatchCodec::kNone) {
+    auto refusal = chain.before(request.command, request.connection->peer());
+    if (!refusal && request.connection->is_open()) {
+      io.batch_senders.insert(sender);
+    }
+    return refusal;
+  }
+  if (!io.batch_senders.contains(sender) && s_.interceptors.controls_access()) {
+    return host::Refusal{Code::kMessageIllegal,
+                         "under access control, a connection's first batch must be uncompressed"};
+  }
+  io.bodies.forget();
+  const auto plain = io.bodies.plain(request.command, codec, s_.config.message_max_bytes);
+  if (plain.has_error()) {
+    return host::Refusal{Code::kMessageIllegal, plain.error().detail};
+  }
+  proto::CommandView inflated = request.command;
+  inflated.body = plain.value();
+  return chain.before(inflated, request.connection->peer());
 }
 
 void Router::count_input(IoState& io, std::size_t requests) {
@@ -409,6 +439,7 @@ void Router::to_worker(const HandlerEntry& entry, const Request& request) {
 }
 
 void Router::on_close(const net::ConnectionPtr& connection) {
+  state_of(connection->io_thread()).batch_senders.erase(connection->id());
   others_.on_close(*connection);
   s_.calls.on_close(connection);
   pulls_.connection_closed(connection);

@@ -63,6 +63,8 @@ class Router {
   void count_input(IoState& io, std::size_t requests);
   void arm_mark(IoState& io);
   bool intercepted(const host::InterceptorChain& chain, const Request& request);
+  std::optional<host::Refusal> intercept_batch(const host::InterceptorChain& chain,
+                                               const Request& request);
   bool awaits_introductions(const Request& request);
   void one(IoState& io, const Request& request, bool pulls_served);
   void other(const Request& request, bool pulls_served);

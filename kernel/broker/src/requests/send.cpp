@@ -288,6 +288,7 @@ void SendProcessor::push(IoState& io,
                               request.command.is_oneway(),
                               target.answer_queue_id,
                               waits,
+                              false,
                               target.topic,
                               target.hooked});
   if (target.hooked != nullptr) {

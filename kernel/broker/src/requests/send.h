@@ -23,6 +23,7 @@
 namespace tenon::broker {
 
 struct BatchSurvey;
+struct SentBatch;
 
 /// Answer of a put in the shape that needs no request any more.
 struct SendAnswer {
@@ -75,6 +76,11 @@ class SendProcessor {
       IoState& io, const Request& request, const SendHeader& header, Target& target, int attempt);
   bool add_single(IoState& io, const Request& request, const SendHeader& header, Target& target);
   bool add_batch(IoState& io, const Request& request, const SendHeader& header, Target& target);
+  bool add_plain_batch(IoState& io,
+                       const Request& request,
+                       const SendHeader& header,
+                       Target& target,
+                       const SentBatch& sent);
   bool keep_batch(IoState& io,
                   const Request& request,
                   std::string_view outer,

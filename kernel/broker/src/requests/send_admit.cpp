@@ -8,9 +8,12 @@
 #include <algorithm>
 #include <cstring>
 #include <span>
+#include <utility>
 
 namespace tenon::broker {
 namespace {
+
+constexpr std::uint32_t kCodecFlags = TENON_RECORD_LZ4 | TENON_RECORD_ZSTD;
 
 /// Takes the messages that have a position in `named` out of the records or entries of a batch, which
 /// lie in the arena and begin with their length.
@@ -67,7 +70,9 @@ class BatchAdmission final : public Admission {
       if (send.hooked->records.ptr != nullptr) {
         drop_stored_messages(send.hooked->records, named);
       }
-      records_[index].count = static_cast<std::uint32_t>(left);
+      if (std::exchange(records_[index].count, static_cast<std::uint32_t>(left)) != left) {
+        records_[index].flags &= ~kCodecFlags;
+      }
       return true;
     }
     result = receipt.result;
@@ -85,7 +90,10 @@ class BatchAdmission final : public Admission {
  private:
   tenon_record shown(std::size_t index) const noexcept {
     tenon_record record = records_[index];
-    record.flags &= ~kSplitBatch;
+    if ((record.flags & TENON_RECORD_PACKED) != 0) {
+      record.uniq_key = {};
+    }
+    record.flags &= ~(kSplitBatch | kCodecFlags | TENON_RECORD_PACKED);
     const HookedSend& hooked = *sends_[index].hooked;
     record.properties = record::bytes_of(hooked.properties);
     if (hooked.records.ptr != nullptr) {

@@ -5,6 +5,7 @@
 #include "util/message_id.h"
 
 #include "tenon/base/log.h"
+#include "tenon/proto/inner_batch.h"
 
 #include <fmt/format.h>
 
@@ -161,9 +162,17 @@ void SendProcessor::answer_put(const net::ConnectionPtr& connection,
   const bool named = send.hooked != nullptr && send.hooked->named_offset.has_value();
   std::string joined;
   std::string_view message_id = id.view();
+  SendAnswer answer;
   if (record.inner_phys != nullptr) {
     const std::size_t step = id.view().size() + 1;
-    const std::size_t count = named ? send.hooked->named.size() : record.count;
+    std::size_t count = named ? send.hooked->named.size() : record.count;
+    if (send.one_id && !named) {
+      count = 1;
+      answer.fields.emplace_back(proto::kInnerBatchField, "true");
+    }
+    if (send.topic->packs_batches()) {
+      answer.fields.emplace_back(proto::kBatchCodecsField, proto::kBatchCodecs);
+    }
     joined.assign(count * step - 1, ',');
     for (std::size_t i = 0, stored = 0; i < count; ++i) {
       const std::uint64_t earlier = named ? send.hooked->named[i] : TENON_NO_LIMIT;
@@ -172,7 +181,6 @@ void SendProcessor::answer_put(const net::ConnectionPtr& connection,
     }
     message_id = joined;
   }
-  SendAnswer answer;
   answer.opaque = send.opaque;
   answer.kind = send.kind;
   answer.queue_id = send.answer_queue_id;

@@ -13,6 +13,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -24,6 +25,14 @@ struct BatchSurvey {
   std::size_t count = 0;
   std::size_t longest_properties = 0;
   bool whole = false;  ///< the body ends with an entry
+};
+
+/// A batch as it has come.
+struct SentBatch {
+  std::optional<proto::BatchCodec> codec{};  ///< nothing: its sender knows of no packed batches
+  std::span<const std::byte> body{};
+
+  bool is_compressed() const noexcept { return codec && codec != proto::BatchCodec::kNone; }
 };
 
 namespace {
@@ -160,12 +169,42 @@ bool settle_queues(std::span<std::uint64_t> queues,
   return several;
 }
 
+/// Makes an inner batch a packed one.
+void pack(const SentBatch& sent, tenon_record& record) noexcept {
+  record.flags |= TENON_RECORD_PACKED;
+  if (sent.is_compressed()) {
+    record.flags |= sent.codec == proto::BatchCodec::kLz4 ? TENON_RECORD_LZ4 : TENON_RECORD_ZSTD;
+    record.uniq_key = host::abi_str(as_text(sent.body));
+  }
+}
+
 }  // namespace
 
+/// All that follows sees the batch inflated, and only a packed batch is stored as it has come.
 bool SendProcessor::add_batch(IoState& io,
                               const Request& request,
                               const SendHeader& header,
                               Target& target) {
+  const SentBatch sent{proto::batch_codec_of(request.command), request.command.body};
+  if (!sent.codec || !sent.is_compressed()) {
+    return add_plain_batch(io, request, header, target, sent);
+  }
+  const auto plain = io.bodies.plain(request.command, *sent.codec, s_.config.message_max_bytes);
+  io.bodies.forget();
+  if (plain.has_error()) {
+    refuse(request, Code::kMessageIllegal, plain.error().detail);
+    return false;
+  }
+  proto::CommandView inflated = request.command;
+  inflated.body = plain.value();
+  return add_plain_batch(io, {request.connection, inflated, request.keep}, header, target, sent);
+}
+
+bool SendProcessor::add_plain_batch(IoState& io,
+                                    const Request& request,
+                                    const SendHeader& header,
+                                    Target& target,
+                                    const SentBatch& sent) {
   const BatchSurvey survey = survey_batch(request.command.body);
   if (!survey.whole) {
     fail(request, remark::kBatchCut);
@@ -215,16 +254,31 @@ bool SendProcessor::add_batch(IoState& io,
   if (target.hooked != nullptr) {
     target.hooked->properties = shared;
   }
+  // The next batch is inflated into the same memory, and features may take messages out of this one.
+  if (as_one && (sent.is_compressed() ||
+                 (target.hooked != nullptr && target.hooked->records.ptr != nullptr))) {
+    auto* const copy = reinterpret_cast<std::uint8_t*>(io.batch.arena.take(record.body.len));
+    std::memcpy(copy, record.body.ptr, record.body.len);
+    record.body.ptr = copy;
+  }
+  if (as_one && target.topic->packs_batches() && s_.log.takes_packed_batches()) {
+    pack(sent, record);
+  }
   if (split) {
     split_batch(record, target.queues);
     io.batch.admission = true;
   } else if (target.hooked == nullptr ||
              !s_.features.sends().watches_append(target.hooked->features)) {
     // Not otherwise: a feature that admits sends may take messages out of the batch.
-    const std::size_t notes_bytes = 64 + 32 * survey.count;
+    const std::size_t notes_bytes =
+        ((record.flags & TENON_RECORD_PACKED) != 0 ? 320 : 64) + 32 * survey.count;
     s_.log.survey_batch(record, {io.batch.arena.take(notes_bytes), notes_bytes});
   }
+  const std::size_t index = io.batch.pending.size();
   push(io, request, target, record, outer.wait_stored());
+  if (io.batch.pending.size() > index) {
+    io.batch.pending[index].one_id = as_one && sent.codec;
+  }
   return true;
 }
 
@@ -243,10 +297,6 @@ bool SendProcessor::keep_batch(IoState& io,
       return false;
     }
     target.hooked->records = shown.body;
-    // The features may take messages out of it.
-    auto* const copy = reinterpret_cast<std::uint8_t*>(arena.take(record.body.len));
-    std::memcpy(copy, record.body.ptr, record.body.len);
-    record.body.ptr = copy;
   }
   record.flags |= TENON_RECORD_INNER_BATCH;
   record.count = static_cast<std::uint32_t>(survey.count);

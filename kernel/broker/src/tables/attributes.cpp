@@ -255,6 +255,11 @@ Result<> AttributeRules<Config>::apply(const Config* old,
   }
   bool resized = false;
   if constexpr (std::is_same_v<Config, proto::TopicConfig>) {
+    if (after.in_force.contains(kBatchCompression) && !has_batch_queues(next)) {
+      return Error{
+          Errc::kInvalid,
+          fmt::format("topic attribute '+{}' needs queue.type=BatchCQ", kBatchCompression)};
+    }
     resized = old != nullptr && (old->read_queue_count != next.read_queue_count ||
                                  old->write_queue_count != next.write_queue_count);
   }
@@ -312,6 +317,10 @@ template class AttributeRules<proto::SubscriptionGroupConfig>;
 
 bool has_batch_queues(const proto::TopicConfig& topic) {
   return attributes_of(topic.extra)["queue.type"] == "BatchCQ";
+}
+
+bool has_batch_compression(const proto::TopicConfig& topic) {
+  return stored_attributes(&topic).in_force.contains(kBatchCompression);
 }
 
 std::string message_type_of(const proto::TopicConfig& topic) {

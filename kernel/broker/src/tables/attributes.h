@@ -83,5 +83,8 @@ class AttributeRules {
 std::string message_type_of(const proto::TopicConfig& topic);
 /// Whether its queue.type is BatchCQ.
 bool has_batch_queues(const proto::TopicConfig& topic);
+inline constexpr const char* kBatchCompression = "batch.compression";
+/// Whether that attribute is in force.
+bool has_batch_compression(const proto::TopicConfig& topic);
 
 }  // namespace tenon::broker

@@ -78,6 +78,7 @@ Topic::Topic(proto::TopicConfig config, std::uint32_t triggers)
       triggers_(triggers),
       multi_tag_(config_.filter_type == "MULTI_TAG"),
       keeps_batches_(has_batch_queues(config_)),
+      packs_batches_(keeps_batches_ && has_batch_compression(config_)),
       handles_(std::make_unique<std::atomic<tenon_queue>[]>(std::max(queue_count_, 1u))) {}
 
 Topics::Topics(const BrokerConfig& config, const Clock& clock)

@@ -49,6 +49,8 @@ class Topic {
   bool multi_tag() const noexcept { return multi_tag_; }
   /// Whether a batch is stored as one record.
   bool keeps_batches() const noexcept { return keeps_batches_; }
+  /// Whether that record is a packed batch.
+  bool packs_batches() const noexcept { return packs_batches_; }
   /// The features that its attributes bring every send to, as a FeatureSet.
   std::uint32_t triggers() const noexcept { return triggers_; }
 
@@ -66,6 +68,7 @@ class Topic {
   std::uint32_t triggers_;
   bool multi_tag_;
   bool keeps_batches_;
+  bool packs_batches_;
   std::unique_ptr<std::atomic<tenon_queue>[]> handles_;
 };
 using TopicPtr = std::shared_ptr<const Topic>;

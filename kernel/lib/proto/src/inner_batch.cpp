@@ -2,34 +2,159 @@
 
 #include "tenon/proto/properties.h"
 
+#include <algorithm>
+#include <array>
+#include <deque>
+#include <mutex>
+#include <vector>
+
 namespace tenon::proto {
 namespace {
 
 /// A message has its own id, tag and keys, or none.
 bool is_shared_by_messages(std::string_view name) noexcept {
   return name != prop::kUniqKey && name != prop::kTags && name != prop::kKeys &&
-         name != prop::kInnerNum && name != prop::kInnerBase;
+         name != prop::kInnerNum && name != prop::kInnerBase && name != kInnerFormatProperty;
+}
+
+bool is_compressed_record(const MessageView& record) noexcept {
+  return (record.sys_flag & sys_flag::kCompressed) != 0;
+}
+
+/// Whether these are so many entries. Calls at(position) for each of those.
+template <class At>
+bool has_entries(std::span<const std::byte> entries, std::int32_t count, const At& at) {
+  BatchReader reader(entries);
+  BatchEntry entry;
+  std::size_t position = 0;
+  for (; count > 0 && reader.next(entry); --count) {
+    at(position);
+    position += kBatchEntryFixedBytes + entry.body.size() + entry.properties.size();
+  }
+  return count == 0 && position == entries.size();
+}
+
+/// Not the position alone, which another record gets after a cut of the log.
+using RecordIdentity = std::array<std::int64_t, 6>;
+RecordIdentity identity_of(const MessageView& record) noexcept {
+  return {record.phys_offset,
+          record.store_ms,
+          record.body_crc,
+          std::ssize(record.body),
+          record.sys_flag,
+          inner_batch_count(record)};
 }
 
 }  // namespace
 
-InnerBatch::InnerBatch(const MessageView& record) noexcept
-    : record_(record),
+bool is_packed_batch(const MessageView& record) noexcept {
+  return (record.sys_flag & kInnerBatchFlags) == kInnerBatchFlags &&
+         find_property(record.properties, kInnerFormatProperty) == kPackedFormat;
+}
+
+std::int32_t inner_message_count(const MessageView& record) {
+  return is_packed_batch(record) ? inner_batch_count(record) : InnerBatch(record).count();
+}
+
+PlainEntries::PlainEntries(const MessageView& record) {
+  const std::int32_t codec = record.sys_flag & sys_flag::kCompressionMask;
+  if (!is_compressed_record(record)) {
+    bytes_ = record.body;
+  } else if (codec == sys_flag::kCompressionLz4 || codec == sys_flag::kCompressionZstd) {
+    const auto plain = inflater_.inflate(
+        record.body, codec == sys_flag::kCompressionLz4 ? BatchCodec::kLz4 : BatchCodec::kZstd);
+    bytes_ = plain ? plain.value() : bytes_;
+  }
+}
+
+struct InnerBatch::Opened {
+  Opened(const MessageView& record, std::int32_t offsets)
+      : identity(identity_of(record)),
+        entries(record) {
+    starts.reserve(static_cast<std::size_t>(offsets));
+    whole = has_entries(entries.bytes(), offsets, [this](std::size_t at) {
+      starts.push_back(static_cast<std::uint32_t>(at));
+    });
+    bytes = starts.size() * sizeof starts[0] +
+            (is_compressed_record(record) ? entries.bytes().size() : 0);
+  }
+  RecordIdentity identity;
+  PlainEntries entries;  ///< Trap: of a plain batch, it points into the record of its first reader
+  std::vector<std::uint32_t> starts{};
+  std::size_t bytes = 0;
+  bool whole = false;
+};
+
+/// The oldest leaves first, as a batch is mostly read once from its start to its end. Thread: any.
+class InnerBatch::Cache {
+ public:
+  std::shared_ptr<const Opened> open(const MessageView& record, std::int32_t offsets) {
+    if (auto found = find(identity_of(record))) {
+      return found;
+    }
+    auto opened = std::make_shared<const Opened>(record, offsets);
+    if (opened->whole && opened->bytes <= kBytesMax) {
+      keep(opened);
+    }
+    return opened;
+  }
+
+ private:
+  static constexpr std::size_t kBytesMax = std::size_t{16} << 20;
+  static constexpr std::size_t kBatchesMax = 256;
+
+  std::shared_ptr<const Opened> find(const RecordIdentity& identity) {
+    const std::scoped_lock lock(mutex_);
+    const auto found = std::find_if(kept_.rbegin(), kept_.rend(), [&](const auto& one) {
+      return one->identity[0] == identity[0] && one->identity == identity;
+    });
+    return found == kept_.rend() ? nullptr : *found;
+  }
+  void keep(const std::shared_ptr<const Opened>& opened) {
+    const std::scoped_lock lock(mutex_);
+    kept_.push_back(opened);
+    for (bytes_ += opened->bytes; bytes_ > kBytesMax || kept_.size() > kBatchesMax;
+         kept_.pop_front()) {
+      bytes_ -= kept_.front()->bytes;
+    }
+  }
+
+  std::mutex mutex_{};
+  std::deque<std::shared_ptr<const Opened>> kept_{};
+  std::size_t bytes_ = 0;
+};
+
+InnerBatch::InnerBatch(const MessageView& record, Opening opening)
+    : entries_(record.body),
+      record_(record),
       message_(record),
       reader_(record.body) {
-  if ((record.sys_flag & (kInnerBatchFlags | sys_flag::kCompressed)) != kInnerBatchFlags) {
+  const bool compressed = is_compressed_record(record);
+  // Trap: releases up to 1.2 give another compressed batch one entry, and all nodes must agree.
+  if ((record.sys_flag & kInnerBatchFlags) != kInnerBatchFlags ||
+      (compressed && !is_packed_batch(record))) {
     return;
   }
   const std::int32_t offsets = inner_batch_count(record);
-  BatchReader reader(record.body);
-  std::int32_t entries = 0;
-  for (BatchEntry entry; entries <= offsets && reader.next(entry);) {
-    ++entries;
+  if (offsets == 0 || record.phys_offset > INT64_MAX - offsets) {
+    return;
+  }
+  if (opening == Opening::kKeep) {
+    static Cache cache;
+    opened_ = cache.open(record, offsets);
+  } else if (compressed) {
+    opened_ = std::make_shared<const Opened>(record, offsets);
   }
   // Trap: parts without queue offsets of their own would hide the messages that have those offsets.
-  if (reader.ok() && entries == offsets && record.phys_offset <= INT64_MAX - offsets) {
-    count_ = offsets;
-    message_.sys_flag &= ~kInnerBatchFlags;
+  if (opened_ ? !opened_->whole : !has_entries(entries_, offsets, [](std::size_t) {})) {
+    return;
+  }
+  count_ = offsets;
+  message_.sys_flag &= ~kInnerBatchFlags;
+  if (compressed) {
+    entries_ = opened_->entries.bytes();
+    reader_ = BatchReader(entries_);
+    message_.sys_flag &= ~(sys_flag::kCompressed | sys_flag::kCompressionMask);
   }
 }
 
@@ -48,6 +173,13 @@ bool InnerBatch::next() noexcept {
 }
 
 bool InnerBatch::seek(std::int64_t queue_offset) noexcept {
+  if (opened_ && queue_offset > record_.queue_offset + index_ + 1 &&
+      queue_offset < record_.queue_offset + count_) {
+    const auto wanted = static_cast<std::int32_t>(queue_offset - record_.queue_offset);
+    reader_ = BatchReader(entries_.subspan(opened_->starts[static_cast<std::size_t>(wanted)]));
+    index_ = wanted - 1;
+    return next();
+  }
   while (index_ < 0 || message_.queue_offset < queue_offset) {
     if (!next()) {
       return false;

@@ -68,7 +68,8 @@ void Messages::read_batch_of(std::uint64_t phys) {
       continue;
     }
     whole_ = record_at(batch_, at).value_or(proto::MessageView{});
-    for (proto::InnerBatch batch(whole_); batch.next();) {
+    proto::InnerBatch batch(whole_);
+    for (inflated_ = batch.inflated(); batch.next();) {
       entries_.push_back(batch.message().properties);
     }
   }

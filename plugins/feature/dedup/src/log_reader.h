@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string_view>
 #include <vector>
@@ -52,6 +53,7 @@ class Messages {
   record::Records batch_;
   proto::MessageView whole_{};               ///< in batch_
   std::vector<std::string_view> entries_{};  ///< the properties of its messages
+  std::shared_ptr<const void> inflated_{};   ///< has those of a compressed batch
 };
 
 }  // namespace tenon::dedup

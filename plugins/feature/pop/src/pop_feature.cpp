@@ -96,6 +96,7 @@ class PopFeature {
           TENON_TYPE_DURATION,
           "10m",
           "after so long without a pop, only a queue's committed offset is kept, 1s to 1d")};
+  static constexpr std::uint32_t kFeatureCaps = TENON_FEATURE_WHOLE_BATCHES;
   using Interfaces = plugin::Offers<plugin::Feature, plugin::Findings>;
 
   explicit PopFeature(plugin::Host& host)

@@ -24,8 +24,9 @@ class ArchivePlugin : public OptionKeys {
       .name = "retention by topic",
       .vendor = "Tenon",
       .doc = "expires a topic's messages early, keeps them beyond the local log, or compacts them"};
-  static constexpr std::uint32_t kWrapperCaps =
-      TENON_WRAPPER_PARKS | TENON_WRAPPER_IS_FEATURE | std::uint32_t{TENON_STORAGE_AT_OFFSET};
+  static constexpr std::uint32_t kWrapperCaps = TENON_WRAPPER_PARKS | TENON_WRAPPER_IS_FEATURE |
+                                                TENON_WRAPPER_PACKED_BATCHES |
+                                                std::uint32_t{TENON_STORAGE_AT_OFFSET};
   using Interfaces = plugin::Offers<plugin::StorageWrapper, plugin::Feature, plugin::Findings>;
 
   explicit ArchivePlugin(plugin::Host& host)

@@ -203,7 +203,7 @@ std::int64_t stored_tags_code(const proto::MessageView& m, const HostServices& h
   return level > 0 ? host.deliver_time(level, m.store_ms) : proto::tags_code_of(m.properties);
 }
 
-bool matches(const proto::MessageView& m, const tenon_key_query& q) noexcept {
+bool matches(const proto::MessageView& m, const tenon_key_query& q) {
   bool found = false;
   if (m.topic == plugin::text(q.topic) && m.store_ms >= q.begin_ms && m.store_ms <= q.end_ms) {
     for_each_key(m, [&](std::string_view key) { found = found || key == plugin::text(q.key); });

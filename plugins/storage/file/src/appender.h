@@ -133,7 +133,9 @@ class Appender {
                             Batch& batch,
                             tenon_append_result& out);
   tenon_status with_inner_offsets(tenon_record& r, std::int64_t first, tenon_error* err);
+  void pack(tenon_record& r, const BatchNotes& notes);
   tenon_status write_inner_batch(tenon_record r,
+                                 const BatchNotes& notes,
                                  const ConsumeQueue& queue,
                                  Batch& batch,
                                  tenon_append_result& out);

@@ -51,7 +51,7 @@ tenon_status Appender::append_batch(const tenon_record& r,
     renamed.body.ptr = reinterpret_cast<const std::uint8_t*>(inner_text_.data());
     return write_records(renamed, *notes, *queue, batch, out);
   };
-  const tenon_status status = inner ? write_inner_batch(r, *queue, batch, out) : write();
+  const tenon_status status = inner ? write_inner_batch(r, *notes, *queue, batch, out) : write();
   if (status < 0) {
     return status;
   }
@@ -62,10 +62,12 @@ tenon_status Appender::append_batch(const tenon_record& r,
                             out.queue_offset,
                             static_cast<std::int32_t>(r.count),
                             out.store_ms};
+    const bool whole =
+        (r.flags & TENON_RECORD_PACKED) != 0 && host_.takes_whole_batches(plugin::text(r.topic));
     assume_dispatch_role();
     // Trap: not the body in the log, whose pages may not be mapped.
     batch.in_line = dispatcher_.dispatch_inner(
-        *queue, handle, placed, std::as_bytes(plugin::bytes(r.body)), notes);
+        *queue, handle, placed, std::as_bytes(plugin::bytes(r.body)), whole, notes);
     batch.dispatched = batch.in_line ? out.phys + out.bytes : batch.dispatched;
   }
   for (std::uint32_t i = 0, at = 0; batch.in_line && !inner && i < r.count; ++i) {
@@ -91,6 +93,9 @@ tenon_status Appender::with_inner_offsets(tenon_record& r, std::int64_t first, t
   inner_text_ = as_text(std::as_bytes(plugin::bytes(r.properties)));
   proto::append_property(inner_text_, proto::prop::kInnerNum, std::to_string(count));
   proto::append_property(inner_text_, proto::prop::kInnerBase, std::to_string(first));
+  if ((r.flags & TENON_RECORD_PACKED) != 0) {
+    proto::append_property(inner_text_, proto::kInnerFormatProperty, proto::kPackedFormat);
+  }
   if (inner_text_.size() > proto::kPropertiesMaxBytes) {
     return plugin::fail(err, TENON_LIMIT, "the properties are longer than 32767 bytes");
   }
@@ -99,12 +104,33 @@ tenon_status Appender::with_inner_offsets(tenon_record& r, std::int64_t first, t
   return TENON_OK;
 }
 
+/// After with_inner_offsets().
+void Appender::pack(tenon_record& r, const BatchNotes& notes) {
+  constexpr std::size_t kNameBytes = proto::prop::kKeys.size() + 3;  // with the separators
+  if (!notes.stems.empty() &&
+      inner_text_.size() + kNameBytes + notes.stems.size() <= proto::kPropertiesMaxBytes) {
+    proto::append_property(inner_text_, proto::prop::kKeys, notes.stems);
+    r.properties = {reinterpret_cast<const std::uint8_t*>(inner_text_.data()), inner_text_.size()};
+  }
+  if ((r.flags & (TENON_RECORD_LZ4 | TENON_RECORD_ZSTD)) != 0) {
+    namespace flag = proto::sys_flag;
+    r.body = {reinterpret_cast<const std::uint8_t*>(r.uniq_key.ptr), r.uniq_key.len};
+    r.sys_flag =
+        (r.sys_flag & ~flag::kCompressionMask) | flag::kCompressed |
+        ((r.flags & TENON_RECORD_LZ4) != 0 ? flag::kCompressionLz4 : flag::kCompressionZstd);
+  }
+}
+
 tenon_status Appender::write_inner_batch(tenon_record r,
+                                         const BatchNotes& notes,
                                          const ConsumeQueue& queue,
                                          Batch& batch,
                                          tenon_append_result& out) {
   if (const tenon_status status = with_inner_offsets(r, queue.next(), batch.err); status < 0) {
     return status;
+  }
+  if ((r.flags & TENON_RECORD_PACKED) != 0) {
+    pack(r, notes);
   }
   if (const auto stored = write_record(r, queue.next(), batch, out); !stored) {
     return append_failed(stored.error(), batch.err);

@@ -3,6 +3,7 @@
 #include "tenon/store/record.h"
 #include "tenon/store_format/torn.h"
 
+#include <algorithm>
 #include <memory>
 
 namespace tenon::store_file {
@@ -12,12 +13,15 @@ constexpr const char* kNoWholeRecords = "the batch body is no sequence of `count
 
 class BatchNotesWriter {
  public:
-  BatchNotesWriter(const tenon_record& batch, std::span<std::byte> room) noexcept
+  BatchNotesWriter(const tenon_record& batch,
+                   std::span<std::byte> room,
+                   std::span<std::byte> stems) noexcept
       : notes_(*std::construct_at(reinterpret_cast<BatchNotes*>(room.data()))),
         messages_(reinterpret_cast<BatchNotes::Message*>(&notes_ + 1), batch.count),
         hashes_(reinterpret_cast<std::int32_t*>(messages_.data() + batch.count),
                 (room.size() - sizeof notes_ - messages_.size_bytes()) / sizeof(std::int32_t)),
-        hasher_(plugin::text(batch.topic)) {}
+        hasher_(plugin::text(batch.topic)),
+        stems_room_(reinterpret_cast<char*>(stems.data()), stems.size()) {}
 
   const char* read_records(std::span<const std::byte> body) noexcept {
     proto::MessageView m;
@@ -29,7 +33,9 @@ class BatchNotesWriter {
         return "the properties of a message in the batch end in a zero byte or have 512 in a row; "
                "send it by itself";
       }
-      message = note(static_cast<std::size_t>(m.total_bytes), m.properties);
+      message = note(static_cast<std::size_t>(m.total_bytes),
+                     m.properties,
+                     store::IndexedProperties(m.properties));
       message.store_ms_at =
           static_cast<std::uint16_t>(proto::kRecordBornHostAt + m.born_host.encoded_bytes());
       body = body.subspan(message.bytes);
@@ -37,18 +43,35 @@ class BatchNotesWriter {
     return body.empty() && !messages_.empty() ? nullptr : kNoWholeRecords;
   }
 
-  const char* read_entries(std::span<const std::byte> body, std::string_view shared) noexcept {
+  const char* read_entries(std::span<const std::byte> body,
+                           std::string_view shared,
+                           bool packed) noexcept {
     constexpr const char* kNoWholeEntries = "the body is no plain batch of `count` messages";
-    note(0, shared);  // the record's own keys come first
+    const store::IndexedProperties own(shared);
+    if (packed && !own.keys.empty()) {
+      return "a packed batch cannot have KEYS";
+    }
+    note(0, shared, own);  // the record's own keys come first
+    store::IdStems stems;
     proto::BatchReader reader(body);
     proto::BatchEntry entry;
     for (BatchNotes::Message& message : messages_) {
       if (!reader.next(entry)) {
         return kNoWholeEntries;
       }
+      store::IndexedProperties indexed(entry.properties);
+      if (packed) {
+        const std::string_view id = indexed.uniq_key;
+        indexed.uniq_key = stems.next(id);
+        if (!indexed.uniq_key.empty() || !indexed.keys.empty()) {
+          lists_stems_ = lists_stems_ && indexed.keys.empty() && list(id);
+        }
+      }
       message = note(proto::kBatchEntryFixedBytes + entry.body.size() + entry.properties.size(),
-                     entry.properties);
+                     entry.properties,
+                     indexed);
     }
+    notes_.stems = {stems_room_.data(), lists_stems_ && listed_ > 0 ? listed_ - 1 : 0};
     return !reader.next(entry) && reader.ok() ? nullptr : kNoWholeEntries;
   }
 
@@ -60,8 +83,21 @@ class BatchNotesWriter {
   }
 
  private:
-  BatchNotes::Message note(std::size_t bytes, std::string_view properties) noexcept {
-    const store::IndexedProperties indexed(properties);
+  /// @return false if there is no room for the id's stem, or it cannot be a word of KEYS
+  bool list(std::string_view id) noexcept {
+    const std::string_view stem = store::id_stem(id);
+    if (stem.size() == id.size() || listed_ + stem.size() >= stems_room_.size() ||
+        std::ranges::any_of(stem, [](unsigned char c) { return c <= ' '; })) {
+      return false;
+    }
+    listed_ += stem.copy(&stems_room_[listed_], stem.size());
+    stems_room_[listed_++] = ' ';
+    return true;
+  }
+
+  BatchNotes::Message note(std::size_t bytes,
+                           std::string_view properties,
+                           const store::IndexedProperties& indexed) noexcept {
     const std::size_t before = hash_count_;
     indexed.for_each_key([this](std::string_view key) {
       if (hash_count_ < hashes_.size()) {
@@ -83,20 +119,25 @@ class BatchNotesWriter {
   std::span<std::int32_t> hashes_;
   std::size_t hash_count_ = 0;
   store::KeyHasher hasher_;
+  std::span<char> stems_room_;
+  std::size_t listed_ = 0;  ///< bytes of stems_room_
+  bool lists_stems_ = true;
 };
 
 }  // namespace
 
 const BatchNotes* BatchNotes::take(const tenon_record& batch, std::span<std::byte> room) noexcept {
-  if (room.size() < sizeof(BatchNotes) + batch.count * sizeof(Message)) {
+  const bool packed = (batch.flags & TENON_RECORD_PACKED) != 0;
+  const std::size_t stems_bytes = packed ? kStemsBytes : 0;
+  if (room.size() < sizeof(BatchNotes) + batch.count * sizeof(Message) + stems_bytes) {
     return nullptr;
   }
-  BatchNotesWriter writer(batch, room);
+  BatchNotesWriter writer(batch, room.first(room.size() - stems_bytes), room.last(stems_bytes));
   const auto body = std::as_bytes(plugin::bytes(batch.body));
-  return writer.finish(
-      (batch.flags & TENON_RECORD_INNER_BATCH) != 0
-          ? writer.read_entries(body, as_text(std::as_bytes(plugin::bytes(batch.properties))))
-          : writer.read_records(body));
+  const std::string_view shared = as_text(std::as_bytes(plugin::bytes(batch.properties)));
+  return writer.finish((batch.flags & TENON_RECORD_INNER_BATCH) != 0
+                           ? writer.read_entries(body, shared, packed)
+                           : writer.read_records(body));
 }
 
 }  // namespace tenon::store_file

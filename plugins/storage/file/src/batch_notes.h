@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string_view>
 
 namespace tenon::store_file {
 
@@ -23,10 +24,14 @@ struct BatchNotes {
   std::span<const std::int32_t> key_hashes{};
   bool has_all_keys = true;  ///< else there was no room, and the index reads them from the log
   bool names_lmqs = false;
+  /// Of a packed batch: its KEYS, if its ids have few stems and its messages have no keys.
+  std::string_view stems{};
 
-  /// With room for a few keys of each message.
+  static constexpr std::size_t kStemsBytes = 240;
+
+  /// With room for the stems, and a few keys of each message.
   static std::size_t bytes_for(std::size_t count) noexcept {
-    return sizeof(BatchNotes) + count * 2 * sizeof(Message);
+    return sizeof(BatchNotes) + kStemsBytes + count * 2 * sizeof(Message);
   }
   /// Takes the notes of a batch of either kind. Thread: any.
   /// @param room  aligned to 8. @return null if it is too small

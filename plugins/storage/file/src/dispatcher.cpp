@@ -46,7 +46,19 @@ bool Dispatcher::dispatch_one(ConsumeQueue& queue,
 bool Dispatcher::dispatch_inner(ConsumeQueue& queue,
                                 tenon_queue handle,
                                 const PlacedUnit& placed,
+                                const proto::MessageView& m) {
+  const bool whole = proto::is_packed_batch(m) && host_.takes_whole_batches(m.topic);
+  if (whole && queue.type() == QueueType::kBatch) {
+    return dispatch_inner(queue, handle, placed, {}, whole);
+  }
+  return dispatch_inner(queue, handle, placed, proto::PlainEntries(m).bytes(), whole);
+}
+
+bool Dispatcher::dispatch_inner(ConsumeQueue& queue,
+                                tenon_queue handle,
+                                const PlacedUnit& placed,
                                 std::span<const std::byte> body,
+                                bool whole,
                                 const BatchNotes* notes) {
   if (const auto put = put_inner(queue, placed, body); !put) [[unlikely]] {
     index_failed(put.error());
@@ -56,7 +68,8 @@ bool Dispatcher::dispatch_inner(ConsumeQueue& queue,
   if (!host_.wants_arrivals()) {
     return true;
   }
-  std::uint32_t index = 0;
+  std::uint32_t index = whole ? static_cast<std::uint32_t>(placed.count - 1) : 0;
+  const std::uint32_t flags = TENON_INNER | (whole ? std::uint32_t{TENON_WHOLE_BATCH} : 0);
   const auto first_phys = static_cast<std::uint64_t>(
       proto::inner_position(static_cast<std::int64_t>(placed.unit.phys), 0));
   const auto announce = [&](std::int64_t tags_code, std::span<const std::byte> properties) {
@@ -67,7 +80,7 @@ bool Dispatcher::dispatch_inner(ConsumeQueue& queue,
                      placed,
                      {reinterpret_cast<const std::uint8_t*>(properties.data()), properties.size()},
                      next);
-    next.flags = TENON_INNER;
+    next.flags = flags;
     next.queue_offset = placed.offset + index;
     next.phys = first_phys + index++;
     next.tags_code = tags_code;
@@ -75,6 +88,10 @@ bool Dispatcher::dispatch_inner(ConsumeQueue& queue,
       flush_arrivals(placed.unit.phys + placed.unit.bytes);
     }
   };
+  if (whole) {
+    announce(0, {});
+    return true;
+  }
   if (notes != nullptr) {
     for (const BatchNotes::Message& m : notes->messages) {
       announce(m.tags_code, body.first(m.bytes).last(m.properties_bytes));
@@ -183,7 +200,7 @@ Result<> Dispatcher::dispatch_entry(ConsumeQueue& queue,
   const bool own = m.topic == queue.topic();
   const PlacedUnit placed{unit, offset, own ? offsets_taken_by(m, queue.type()) : 1, m.store_ms};
   const bool inner =
-      own && (m.sys_flag & proto::sys_flag::kInnerBatch) != 0 && proto::InnerBatch(m).count() > 0;
+      own && (m.sys_flag & proto::sys_flag::kInnerBatch) != 0 && proto::inner_message_count(m) > 0;
   if (replay_ != nullptr) {
     return replay_->put_entry(queue, handle, placed, m, inner);
   }
@@ -200,7 +217,7 @@ Result<> Dispatcher::dispatch_entry(ConsumeQueue& queue,
               queue.max_offset());
     return ok();
   }
-  if (inner ? !dispatch_inner(queue, handle, placed, m.body)
+  if (inner ? !dispatch_inner(queue, handle, placed, m)
             : !dispatch_one(queue, handle, placed, properties)) {
     return Error{Errc::kIo, "write a consume queue"};
   }

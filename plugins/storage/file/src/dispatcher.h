@@ -109,12 +109,18 @@ class Dispatcher {
                     tenon_queue handle,
                     const PlacedUnit& placed,
                     tenon_bytes properties) TENON_REQUIRES(dispatch_role);
-  /// As dispatch_one(), with an arrival for each message of the body.
+  /// As dispatch_one(), with an arrival for each message of the plain body.
+  /// @param whole  one for all of them instead
   bool dispatch_inner(ConsumeQueue& queue,
                       tenon_queue handle,
                       const PlacedUnit& placed,
                       std::span<const std::byte> body,
+                      bool whole,
                       const BatchNotes* notes = nullptr) TENON_REQUIRES(dispatch_role);
+  bool dispatch_inner(ConsumeQueue& queue,
+                      tenon_queue handle,
+                      const PlacedUnit& placed,
+                      const proto::MessageView& m) TENON_REQUIRES(dispatch_role);
   Result<> dispatch_record(const proto::MessageView& m, std::uint64_t phys)
       TENON_REQUIRES(dispatch_role);
   void flush_arrivals(std::uint64_t dispatched) TENON_REQUIRES(dispatch_role);
@@ -137,6 +143,7 @@ class Dispatcher {
   Result<> rebuild_topics(const Lives& lives, std::uint64_t to) TENON_REQUIRES(dispatch_role);
   Result<> find_foreign_deletions(bool is_foreign, std::uint64_t to) TENON_REQUIRES(dispatch_role);
   Result<> complete_light_queues(std::uint64_t to) TENON_REQUIRES(dispatch_role);
+  Result<> complete_packed_batches(bool crashed, std::uint64_t to) TENON_REQUIRES(dispatch_role);
   void rebuild_counters() TENON_REQUIRES(dispatch_role);
   void count_undispatched(std::uint64_t from, std::string_view only_topic)
       TENON_REQUIRES(dispatch_role);

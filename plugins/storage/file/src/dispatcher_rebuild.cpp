@@ -6,6 +6,7 @@
 #include "tenon/store/light_queues.h"
 
 #include <algorithm>
+#include <array>
 #include <set>
 
 namespace tenon::store_file {
@@ -15,6 +16,34 @@ namespace {
 constexpr std::string_view kLmqsAreWhole = "/lmqs";
 /// The log up to this one's position is of a broker that noted no deletions; its offset is 1 once they are found.
 constexpr std::string_view kForeignLog = "/foreign";
+/// One of this name says that the queues have been searched for what lacks_parts() finds.
+constexpr std::string_view kPackedAreWhole = "/packed";
+
+/// Whether an ordinary queue, from that offset on, has fewer units of a packed batch than it has messages.
+Result<bool> lacks_parts(CommitLog& log, ConsumeQueue& queue, std::int64_t offset) {
+  const auto goes_on = [&log](const Unit& unit, std::int64_t next) {
+    const FilePin file = unit.is_filler() || unit.is_end() ? FilePin{} : log.files().pin(unit.phys);
+    if (!file) {
+      return false;
+    }
+    const auto m = sound_record({file->at(unit.phys), file->end() - unit.phys}, unit.phys, false);
+    return m && proto::is_packed_batch(m.value()) &&
+           next < m.value().queue_offset + proto::inner_batch_count(m.value());
+  };
+  std::array<Unit, 256> units{};
+  Unit before{};
+  for (std::size_t got = 1; got > 0 && offset < queue.max_offset();) {
+    TENON_TRY(got, queue.read(offset, units.data(), units.size()));
+    for (const Unit& unit : std::span(units).first(got)) {
+      if (unit.is_filler() && goes_on(before, offset)) {
+        return true;
+      }
+      before = unit;
+      ++offset;
+    }
+  }
+  return goes_on(before, offset);
+}
 }  // namespace
 
 /// A crash during the rebuild must not leave a manifest that vouches for half a queue.
@@ -58,8 +87,8 @@ Result<> Dispatcher::put_again(std::string_view topic,
   }
   keeper_.limit_mappings();
   const bool inner =
-      own && (m.sys_flag & proto::sys_flag::kInnerBatch) != 0 && proto::InnerBatch(m).count() > 0;
-  return inner ? put_inner(*queue, placed, m.body) : queue->put(placed);
+      own && (m.sys_flag & proto::sys_flag::kInnerBatch) != 0 && proto::inner_message_count(m) > 0;
+  return inner ? put_inner(*queue, placed, m) : queue->put(placed);
 }
 
 /// Those in [from, to) that can have an entry, until `use` fails.
@@ -209,6 +238,33 @@ Result<> Dispatcher::complete_light_queues(std::uint64_t to) {
     TENON_TRY(read_again(0, to, store::is_light));
   }
   origins_.add(kLmqsAreWhole, 0, {0, 1});
+  return ok();
+}
+
+/// A replica of release 1.2.0 or earlier may have joined a group that had compressed batches already. In an
+/// ordinary queue it gave each one unit, up to its upgrade. So the first start after that looks at the
+/// ends of the queues, or after a crash, whose recovery has mended those, at all of them. Recovery.
+Result<> Dispatcher::complete_packed_batches(bool crashed, std::uint64_t to) {
+  constexpr std::int64_t kEndUnits = 8 * proto::kInnerBatchMaxMessages;
+  if (!status_.is_replica() || to <= log_.files().first_base() ||
+      origins_.find(kPackedAreWhole, 0)) {
+    return ok();
+  }
+  Lives lacking;
+  for (ConsumeQueue* queue : queues_.all()) {
+    if (queue->type() != QueueType::kSimple || store::is_light(queue->topic())) {
+      continue;
+    }
+    const std::int64_t from = crashed ? 0 : queue->max_offset() - kEndUnits;
+    TENON_TRY(const bool lacks, lacks_parts(log_, *queue, std::max(from, queue->min_offset())));
+    if (lacks) {
+      lacking[queue->topic()] =
+          origins_.find(queue->topic(), kWholeTopic).value_or(QueueOrigin{}).phys;
+    }
+    keeper_.relieve(*queue);
+  }
+  TENON_TRY(rebuild_topics(lacking, to));
+  origins_.add(kPackedAreWhole, 0, {0, 1});
   return ok();
 }
 

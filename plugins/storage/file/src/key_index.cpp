@@ -129,7 +129,8 @@ Result<> KeyIndex::add_file(Files& completed) {
 void KeyIndex::collect(const proto::MessageView& record, KeyGroup& group) {
   const std::size_t first = group.hashes.size();
   const store::KeyHasher hasher(record.topic);
-  store::for_each_key(record, [&](std::string_view key) { group.hashes.push_back(hasher(key)); });
+  store::for_each_index_key(record,
+                            [&](std::string_view key) { group.hashes.push_back(hasher(key)); });
   group.add_record(
       static_cast<std::uint64_t>(record.phys_offset), record.store_ms, group.hashes.size() - first);
 }

@@ -53,4 +53,10 @@ Result<> put_inner(ConsumeQueue& queue, const PlacedUnit& placed, std::span<cons
   return done;
 }
 
+Result<> put_inner(ConsumeQueue& queue, const PlacedUnit& placed, const proto::MessageView& m) {
+  return queue.type() == QueueType::kBatch
+             ? queue.put(placed)
+             : put_inner(queue, placed, proto::PlainEntries(m).bytes());
+}
+
 }  // namespace tenon::store_file

@@ -5,6 +5,8 @@
 #include "consume_queue.h"
 #include "integrity.h"
 
+#include "tenon/proto/inner_batch.h"
+
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -24,5 +26,6 @@ bool is_damaged(CommitLog& log, Integrity& integrity, const Unit& unit, std::uin
 
 /// ConsumeQueue::put() for an inner batch.
 Result<> put_inner(ConsumeQueue& queue, const PlacedUnit& placed, std::span<const std::byte> body);
+Result<> put_inner(ConsumeQueue& queue, const PlacedUnit& placed, const proto::MessageView& m);
 
 }  // namespace tenon::store_file

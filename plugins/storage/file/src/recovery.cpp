@@ -500,8 +500,10 @@ Result<> Recovery::settle(const Layout& layout, Scan& scan) {
   const std::uint64_t dispatched = std::min({scan.dispatched, scan.waits_at, end});
   dispatcher_.begin_at(dispatched, scan.last_ms);
   TENON_TRY(dispatcher_.find_foreign_deletions(is_foreign_, dispatched));
-  TENON_TRY(dispatcher_.complete_light_queues(
-      std::min({std::max(scan.dispatched, once_visible_), scan.waits_at, end})));
+  const std::uint64_t queued =
+      std::min({std::max(scan.dispatched, once_visible_), scan.waits_at, end});
+  TENON_TRY(dispatcher_.complete_light_queues(queued));
+  TENON_TRY(dispatcher_.complete_packed_batches(opening_.crashed, queued));
   dispatcher_.rebuild_counters();
   TENON_TRY(const std::uint64_t index_from, index_start());
   indexer_.opened(std::min(index_from, dispatched), dispatched);

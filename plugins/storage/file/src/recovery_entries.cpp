@@ -127,7 +127,8 @@ Result<> Recovery::put_entry(ConsumeQueue& queue,
     if (taken) {
       return ok();
     }
-    return inner ? recover_parts(queue, placed, m.body) : queue.repair(*there, unit);
+    return inner ? recover_parts(queue, placed, proto::PlainEntries(m).bytes())
+                 : queue.repair(*there, unit);
   }
   if (options_.queue_ext && !inner) {
     tenon_arrival arrival{};
@@ -139,7 +140,7 @@ Result<> Recovery::put_entry(ConsumeQueue& queue,
         arrival);
     placed.unit.tags_code = dispatcher_.extend_unit(queue, arrival, unit.bytes);
   }
-  auto put = inner ? put_inner(queue, placed, m.body) : queue.put(placed);
+  auto put = inner ? put_inner(queue, placed, m) : queue.put(placed);
   if (!put && put.error().code == Errc::kCorrupt) {
     host_.log(LogLevel::kError, "record is not dispatched: {}", put.error().detail);
     return ok();

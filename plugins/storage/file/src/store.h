@@ -5,6 +5,7 @@
 #pragma once
 
 #include "appender.h"
+#include "checked_batches.h"
 #include "dispatcher.h"
 #include "flusher.h"
 #include "helper.h"
@@ -41,7 +42,8 @@ class Store {
   static constexpr const auto& kKeys = kOptionKeys;
   static constexpr std::uint32_t kStorageCaps =
       TENON_STORAGE_SENDFILE | TENON_STORAGE_COLD | TENON_STORAGE_BITMAP | TENON_STORAGE_RAW |
-      TENON_STORAGE_INNER_BATCH | std::uint32_t{TENON_STORAGE_AT_OFFSET};
+      TENON_STORAGE_INNER_BATCH | TENON_STORAGE_PACKED_BATCH |
+      std::uint32_t{TENON_STORAGE_AT_OFFSET};
   using Interfaces = plugin::Offers<plugin::Storage>;
 
   explicit Store(plugin::Host& host);
@@ -235,8 +237,9 @@ class Store {
   Scrubber scrubber_{log_, integrity_, options_, host_};
 
   std::uint64_t memory_bytes_ = 0;  ///< distance from the end within which data counts as hot
-  std::atomic<std::uint64_t> segment_bytes_{0};     ///< of the log's files, also before recovery
-  std::atomic<bool> read_error_{false};             ///< told that a queue cannot be read
+  std::atomic<std::uint64_t> segment_bytes_{0};  ///< of the log's files, also before recovery
+  std::atomic<bool> read_error_{false};          ///< told that a queue cannot be read
+  CheckedBatches checked_batches_{};
   std::atomic<std::uint64_t> log_error_due_ns_{0};  ///< when to tell of an unreadable page again
 
   std::mutex retention_mutex_{};  ///< one round of retention, or a reset

@@ -32,9 +32,11 @@ std::string Store::inner_message_at(MappedFile& file, std::uint64_t phys, std::u
       continue;  // Trap: a body may hold what looks like a record
     }
     const auto bytes = static_cast<std::uint32_t>(record.value().total_bytes);
-    proto::InnerBatch batch(record.value());
-    if (verify(verifier, file.at(at), {at, bytes, 0}) != 0 ||
-        !batch.seek(record.value().queue_offset + static_cast<std::int64_t>(phys - at - 1))) {
+    if (verify(verifier, file.at(at), {at, bytes, 0}) != 0) {
+      break;
+    }
+    proto::InnerBatch batch(record.value(), proto::InnerBatch::Opening::kKeep);
+    if (!batch.seek(record.value().queue_offset + static_cast<std::int64_t>(phys - at - 1))) {
       break;
     }
     batch.append_record(out);

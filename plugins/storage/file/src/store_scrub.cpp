@@ -24,7 +24,8 @@ void Store::start_scrubber() {
 /// Of an extent that a queue or the key index names. @return flags of its view: 0 if it is sound
 std::uint32_t Store::verify(Verifier& verifier, const std::uint8_t* at, const tenon_extent& e) {
   const std::uint64_t end = e.phys + e.bytes;
-  const bool fresh = integrity_.is_fresh(e.phys);
+  const bool fresh = integrity_.is_fresh(e.phys) || (e.bytes >= CheckedBatches::kMinBytes &&
+                                                     checked_batches_.has(e.phys, host_.mono_ns()));
   const std::uint64_t sealed = integrity_.sealed();
   const auto sound_until =
       fresh ? integrity_.first_damaged(e.phys, end) : verifier.sound_until(at, e.phys, end);
@@ -44,6 +45,10 @@ std::uint32_t Store::verify(Verifier& verifier, const std::uint8_t* at, const te
   if (!proven && !sound_record({at, e.bytes}, e.phys, options_.check_crc)) [[unlikely]] {
     integrity_.note({.from = e.phys, .to = end, .proof = Damage::Proof::kRecords});
     return TENON_DAMAGED;
+  }
+  if (!fresh && e.bytes >= CheckedBatches::kMinBytes &&
+      (load_be<std::int32_t>(at + proto::kRecordSysFlagAt) & proto::sys_flag::kInnerBatch) != 0) {
+    checked_batches_.add(e.phys, host_.mono_ns());
   }
   return 0;
 }

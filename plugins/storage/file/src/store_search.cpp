@@ -174,7 +174,14 @@ tenon_status Store::query_keys(const tenon_key_query* q,
   std::uint32_t count = 0;
   std::uint64_t below = TENON_NO_LIMIT;  // what was looked at; a record may have a key twice
   for (std::size_t ask = q->max; count < q->max; ask *= 4) {
-    const auto hits = index_.query(topic, plugin::text(q->key), begin_ms, q->end_ms, ask);
+    const std::string_view key = plugin::text(q->key);
+    auto hits = index_.query(topic, key, begin_ms, q->end_ms, ask);
+    if (const std::string_view stem = store::id_stem(key); stem.size() != key.size()) {
+      const auto batches = index_.query(topic, stem, begin_ms, q->end_ms, ask);
+      hits.insert(hits.end(), batches.begin(), batches.end());
+      std::ranges::sort(hits, std::greater());
+      hits.resize(std::min(hits.size(), ask));
+    }
     for (auto hit = hits.begin(); hit != hits.end() && count < q->max; ++hit) {
       const auto extent = *hit < below && *hit >= oldest ? match_at(*hit, *q) : std::nullopt;
       below = std::min(below, *hit);

@@ -66,12 +66,12 @@ void store_batch_unit(std::uint8_t* p, const PlacedUnit& placed) noexcept {
   store_unit(p, placed.unit);
 }
 
-std::int32_t offsets_taken_by(const proto::MessageView& m, QueueType type) noexcept {
+std::int32_t offsets_taken_by(const proto::MessageView& m, QueueType type) {
   if ((m.sys_flag & proto::sys_flag::kInnerBatch) == 0) [[likely]] {
     return 1;
   }
   return std::max(
-      type == QueueType::kSimple ? proto::InnerBatch(m).count() : proto::inner_batch_count(m), 1);
+      type == QueueType::kSimple ? proto::inner_message_count(m) : proto::inner_batch_count(m), 1);
 }
 
 Result<TopicNames> batch_topics_of(const std::string& root,

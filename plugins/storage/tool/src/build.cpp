@@ -287,7 +287,7 @@ Result<> IndexBuilder::next_file() {
 
 Result<> IndexBuilder::add(const proto::MessageView& m) {
   Result<> result = ok();
-  store::for_each_key(m, [&](std::string_view key) {
+  store::for_each_index_key(m, [&](std::string_view key) {
     if (result && (data_ == nullptr || header_.next_item >= shape_.items)) {
       result = next_file();
     }

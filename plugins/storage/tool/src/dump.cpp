@@ -174,11 +174,15 @@ void by_log(const Folder& folder,
   }
 }
 
+bool is_hash_of(std::int32_t hash, std::string_view topic, std::string_view key) {
+  return hash == store::key_hash(topic, key) || hash == store::key_hash(topic, store::id_stem(key));
+}
+
 /// Whether the entry is one of a wanted key (or any) of a wanted record.
 bool is_wanted(const Folder& folder, const Filter& filter, const store_format::IndexItem& item) {
   proto::MessageView m;
   return read_record(folder.log().at(item.phys), item.phys, m) && matches(filter, m) &&
-         (filter.key.empty() || item.hash == store::key_hash(m.topic, filter.key));
+         (filter.key.empty() || is_hash_of(item.hash, m.topic, filter.key));
 }
 
 }  // namespace
@@ -241,6 +245,8 @@ std::uint64_t dump_index(const Folder& folder,
                          const ProgressSink& progress) {
   const bool by_hash = !filter.topic.empty() && !filter.key.empty();
   const std::int32_t hash = by_hash ? store::key_hash(filter.topic, filter.key) : 0;
+  const std::int32_t stem_hash =
+      by_hash ? store::key_hash(filter.topic, store::id_stem(filter.key)) : 0;
   const bool all = filter.topic.empty() && !asks_queue(filter) && !asks_content(filter);
   const store_format::IndexShape shape = folder.index_shape();
   std::uint64_t total = 0;
@@ -258,7 +264,8 @@ std::uint64_t dump_index(const Folder& folder,
       }
       done += store_format::kIndexItemBytes;
       const auto item = store_format::load_index_item(content + shape.item_at(i));
-      if ((by_hash && item.hash != hash) || (!all && !is_wanted(folder, filter, item))) {
+      if ((by_hash && item.hash != hash && item.hash != stem_hash) ||
+          (!all && !is_wanted(folder, filter, item))) {
         continue;
       }
       ++count;

@@ -152,8 +152,8 @@ Result<> Work::add(const proto::MessageView& m) {
   const QueueType type = folder_.type_of(m.topic);
   const PlacedUnit placed{unit, m.queue_offset, offsets_taken_by(m, type), m.store_ms};
   Result<> done = ok();
-  if (type == QueueType::kSimple && proto::InnerBatch(m).count() > 0) {
-    for_each_part(placed, m.body, [&](const PlacedUnit& part) {
+  if (type == QueueType::kSimple && proto::inner_message_count(m) > 0) {
+    for_each_part(placed, proto::PlainEntries(m).bytes(), [&](const PlacedUnit& part) {
       if (done) {
         done = put(key, part);
       }

@@ -40,6 +40,7 @@ struct BenchSend {
   bool auto_batch = false;
   std::size_t batch_bytes = sdk::AutoBatchOptions().max_bytes;
   std::string linger = "0ms";
+  std::string batch_codec = "none";
   bool open_loop = false;  ///< times count from when a message was due
   bool end_to_end = false;
   pid_t broker_pid = 0;
@@ -305,6 +306,12 @@ sdk::Result<void> open_lanes(sdk::Client& client, const BenchSend& o, std::deque
     if (!producer) {
       return std::move(producer).error();
     }
+    if (o.batch_codec != "none") {
+      const auto codec = o.batch_codec == "lz4" ? sdk::BatchCodec::kLz4 : sdk::BatchCodec::kZstd;
+      if (auto set = producer->compress_batches(codec); !set) {
+        return set;
+      }
+    }
     lanes.emplace_back(*std::move(producer), o, i);
   }
   return {};
@@ -445,6 +452,11 @@ void add_bench_send(CLI::App& bench, Context& context) {
   c->add_option("--linger", o->linger, "How long an automatic batch waits for more messages")
       ->capture_default_str()
       ->check(check_duration)
+      ->needs(batching);
+  c->add_option(
+       "--batch-codec", o->batch_codec, "Compresses batches for a topic with batch.compression")
+      ->capture_default_str()
+      ->check(CLI::IsMember({"none", "lz4", "zstd"}))
       ->needs(batching);
   c->add_flag("--open-loop", o->open_loop, "Time each message from when --rate has it due");
   c->add_flag("--end-to-end", o->end_to_end, "Also time each message until a listener gets it");

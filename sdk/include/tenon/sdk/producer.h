@@ -28,6 +28,9 @@ class ProducerCore;
 
 enum class Compression : std::uint8_t { kNone, kZlib, kLz4, kZstd };
 
+/// How automatic batches are compressed as a whole.
+enum class BatchCodec : std::uint8_t { kNone, kLz4, kZstd };
+
 /// Whether sending avoids brokers that were slow or failed, and for how long.
 enum class FaultTolerance : std::uint8_t {
   kOff,      ///< only a retry avoids the broker that has just failed
@@ -60,7 +63,8 @@ struct ProducerOptions {
 };
 
 /// Automatic batching: sends that wait for the same queue leave as one request. Each queue has one
-/// request under way, and what is sent meanwhile makes the next.
+/// request under way, and what is sent meanwhile makes the next. For a topic with batch.compression, a
+/// batch that waits behind a slow request grows up to 1 MiB, unless max_bytes is below its default.
 struct AutoBatchOptions {
   std::size_t max_bytes =
       64u * 1024;  ///< of a request's messages with their properties; up to 1 MiB
@@ -220,6 +224,11 @@ class TENON_SDK_API Producer {
   /// can be overtaken. Messages with a sharding key or a queue keep their order.
   /// @param requests  1, the default, to 64. @return kInvalidArgument; also without batching
   Result<void> set_requests_per_queue(std::size_t requests);
+
+  /// With automatic batching: compresses each batch for a topic with batch.compression=true, which
+  /// stores it so. A queue's first batch, and those for other topics and brokers, stay uncompressed.
+  /// @return kInvalidArgument without batching
+  Result<void> compress_batches(BatchCodec codec);
 
   /// Waits until nothing is in flight and the callbacks have run, at most so long, then closes. On the
   /// only thread of an executor it waits to the end for callbacks that are due there, then runs them.

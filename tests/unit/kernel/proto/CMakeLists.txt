@@ -5,6 +5,7 @@ tenon_test(unit_proto
     bodies_test.cpp
     command_test.cpp
     golden_test.cpp
+    inner_batch_test.cpp
     json_test.cpp
     message_test.cpp
     peek_test.cpp

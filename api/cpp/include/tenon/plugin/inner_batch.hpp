@@ -65,7 +65,7 @@ inline std::string with_shared(std::string_view own, tenon_bytes of_batch) {
   for (std::size_t at = 0; tenon_prop_next(of_batch, &at, &key, &value) != 0;) {
     const std::string_view name = text(key);
     if (name != "UNIQ_KEY" && name != "TAGS" && name != "KEYS" && name != "INNER_NUM" &&
-        name != "INNER_BASE") {
+        name != "INNER_BASE" && name != "INNER_FORMAT") {
       all.append(all.empty() || all.back() == '\2' ? "" : "\2")
           .append(name)
           .append("\1")
@@ -78,12 +78,16 @@ inline std::string with_shared(std::string_view own, tenon_bytes of_batch) {
 }  // namespace detail
 
 /// What message_at gives for the position of `stored` + 1 + `index`. Empty if `stored` is no inner
-/// batch or has no such message. Throws Failure with TENON_CORRUPT if it is cut off.
+/// batch or has no such message. Throws Failure with TENON_CORRUPT if it is cut off, and with
+/// TENON_UNSUPPORTED if it is compressed: these headers link to no codec.
 inline std::string inner_message(std::span<const std::uint8_t> stored, std::uint32_t index) {
   using detail::big_endian, detail::take_bytes, detail::take_length;
   const StoredMessage batch(stored);
   if (index >= batch.inner_count()) {
     return {};
+  }
+  if (batch.is_compressed()) {
+    throw Failure(TENON_UNSUPPORTED, "the inner batch is compressed");
   }
   const tenon_record& r = batch.record;
   std::string_view entries(reinterpret_cast<const char*>(r.body.ptr), r.body.len);

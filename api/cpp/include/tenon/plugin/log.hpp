@@ -81,12 +81,14 @@ class StoredMessage {
     set_properties(record, chars(number<std::uint16_t>()));
   }
 
-  /// The messages in it, if it is an inner batch that can be taken apart; else 0.
+  bool is_compressed() const noexcept { return (record.sys_flag & 1) != 0; }
+
+  /// The messages in it, if it is an inner batch whose messages message_at finds; else 0.
   std::uint32_t inner_count() const {
     constexpr std::int32_t kInnerBatch = 0xc0;
-    constexpr std::int32_t kCompressed = 1;
     std::uint32_t count = 0;
-    if ((record.sys_flag & (kInnerBatch | kCompressed)) == kInnerBatch &&
+    if ((record.sys_flag & kInnerBatch) == kInnerBatch &&
+        (!is_compressed() || property(record.properties, "INNER_FORMAT") == "1") &&
         property(record.properties, "INNER_BASE") == std::to_string(queue_offset)) {
       const std::string_view number = property(record.properties, "INNER_NUM");
       std::from_chars(number.data(), number.data() + number.size(), count);

@@ -161,6 +161,7 @@ struct Feature {
   static constexpr tenon_feature table() noexcept {
     tenon_feature t{};
     t.size = sizeof t;
+    TENON_BIND_CAPS(kFeatureCaps);
     TENON_BIND_REQUIRED(attach);
     TENON_BIND_OPTIONAL(on_send);
     TENON_BIND_OPTIONAL(admit);

@@ -40,6 +40,7 @@ class StorageEvents {
                                     std::int64_t store_ms,
                                     std::int64_t& out) noexcept = 0;
   virtual void fault(tenon_status why, std::string_view what) noexcept = 0;
+  virtual bool takes_whole_batches(std::string_view /*topic*/) const noexcept { return false; }
   virtual void loading(const void* /*plugin*/, std::uint64_t /*load*/) {}
   virtual void loaded(const void* /*plugin*/,
                       std::uint64_t /*load*/,

@@ -2,9 +2,12 @@
 // each of its messages. Topics with queue.type=BatchCQ have them.
 #pragma once
 
+#include "tenon/proto/batch_codec.h"
 #include "tenon/proto/message.h"
 
 #include <cstdint>
+#include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -22,10 +25,35 @@ constexpr std::int64_t inner_position(std::int64_t record_phys, std::int64_t ind
   return record_phys + 1 + index;
 }
 
+/// The property that makes an inner batch a packed one, and the version of that format. Its master has
+/// checked its body, which may be compressed, and the key index has the stems of its messages' ids. If
+/// the record has KEYS, they are those stems, and no message has keys.
+inline constexpr std::string_view kInnerFormatProperty = "INNER_FORMAT";
+inline constexpr std::string_view kPackedFormat = "1";
+bool is_packed_batch(const MessageView& record) noexcept;
+
+/// As InnerBatch::count(), but a packed batch is not opened: its offsets are the same on every node,
+/// whatever has become of its body.
+std::int32_t inner_message_count(const MessageView& record);
+
+/// The body of an inner batch as its producer has made it; empty if it cannot be inflated.
+class PlainEntries {
+ public:
+  explicit PlainEntries(const MessageView& record);
+  std::span<const std::byte> bytes() const noexcept { return bytes_; }
+
+ private:
+  BatchInflater inflater_{};
+  std::span<const std::byte> bytes_{};
+};
+
 /// Walks the messages of a record, whose bytes must outlive it.
 class InnerBatch {
  public:
-  explicit InnerBatch(const MessageView& record) noexcept;
+  /// kKeep is for a reader that comes back for a few messages at a time: the batch is inflated and
+  /// walked once, and then kept in a bounded cache of the process. The record must be a sound one.
+  enum class Opening : std::uint8_t { kOnce, kKeep };
+  explicit InnerBatch(const MessageView& record, Opening opening = Opening::kOnce);
 
   /// 0 unless the record is an inner batch with a well-formed entry for each of its offsets.
   std::int32_t count() const noexcept { return count_; }
@@ -39,8 +67,15 @@ class InnerBatch {
   void append_properties(std::string& out);
   /// Appends the message as a record of its own, with all of its properties.
   void append_record(std::string& out);
+  /// The messages of a compressed batch point into this, and not into the record.
+  std::shared_ptr<const void> inflated() const noexcept { return opened_; }
 
  private:
+  struct Opened;
+  class Cache;
+
+  std::shared_ptr<const Opened> opened_{};  ///< null for a plain batch that is not kept
+  std::span<const std::byte> entries_{};
   MessageView record_;
   MessageView message_;
   BatchReader reader_;

@@ -38,6 +38,10 @@ class HostServices {
   bool wants_arrivals() const noexcept {
     return TENON_HAS(&host_.storage, tenon_host_storage, arrivals);
   }
+  bool takes_whole_batches(std::string_view topic) const noexcept {
+    return TENON_HAS(&host_.storage, tenon_host_storage, takes_whole_batches) &&
+           host_.storage.takes_whole_batches(host_.ctx(), plugin::str(topic)) != 0;
+  }
   /// May wake: the caller holds no lock that an interface function waits for.
   void arrivals(const tenon_arrival* first, std::size_t n) const noexcept {
     if (n > 0 && wants_arrivals()) {

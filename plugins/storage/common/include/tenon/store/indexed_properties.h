@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <limits>
 #include <string_view>
+#include <utility>
 
 namespace tenon::store {
 
@@ -35,6 +36,27 @@ struct IndexedProperties {
       rest.remove_prefix(std::min(word.size() + 1, rest.size()));
     }
   }
+};
+
+/// An id of RocketMQ's clients without its counter, which is the same for all that a producer makes in
+/// a millisecond. A shorter id is its own stem.
+inline std::string_view id_stem(std::string_view id) noexcept {
+  constexpr std::size_t kIdMinChars = 32;
+  constexpr std::size_t kCounterChars = 4;
+  return id.size() < kIdMinChars ? id : id.substr(0, id.size() - kCounterChars);
+}
+
+/// What the key index has for the ids of a packed batch: a stem for each run of them that shares it.
+class IdStems {
+ public:
+  /// Empty if the message before has the same.
+  std::string_view next(std::string_view id) noexcept {
+    const std::string_view stem = id_stem(id);
+    return std::exchange(last_, stem) == stem ? std::string_view() : stem;
+  }
+
+ private:
+  std::string_view last_{};
 };
 
 /// The hashes of "topic#key" under which the key index has the keys of one topic.

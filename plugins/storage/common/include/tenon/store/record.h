@@ -113,25 +113,50 @@ void for_each_own_key(const proto::MessageView& m, Use&& use) {
   }
 }
 
-/// The same for each message of an inner batch; nothing for other records.
+/// What the key index has for the messages of an inner batch; nothing for other records.
 template <class Use>
 void for_each_inner_key(const proto::MessageView& m, Use&& use) {
-  if ((m.sys_flag & proto::sys_flag::kInnerBatch) != 0) [[unlikely]] {
+  if ((m.sys_flag & proto::sys_flag::kInnerBatch) == 0) [[likely]] {
+    return;
+  }
+  if (!proto::is_packed_batch(m)) {
     for (proto::InnerBatch batch(m); batch.next();) {
       for_each_own_key(batch.message(), use);
+    }
+  } else if (IndexedProperties(m.properties).keys.empty()) {
+    IdStems stems;
+    for (proto::InnerBatch batch(m); batch.next();) {
+      IndexedProperties indexed(batch.message().properties);
+      indexed.uniq_key = stems.next(indexed.uniq_key);
+      indexed.for_each_key(use);
     }
   }
 }
 
-/// Every index key of a record.
+/// Every key that the key index has for a record.
 template <class Use>
-void for_each_key(const proto::MessageView& m, Use&& use) {
+void for_each_index_key(const proto::MessageView& m, Use&& use) {
   for_each_own_key(m, use);
   for_each_inner_key(m, use);
 }
 
+/// Every key by which a query finds a record: the same, but with ids in place of their stems.
+template <class Use>
+void for_each_key(const proto::MessageView& m, Use&& use) {
+  if (!proto::is_packed_batch(m)) {
+    for_each_index_key(m, use);
+    return;
+  }
+  IndexedProperties own(m.properties);
+  own.keys = {};
+  own.for_each_key(use);
+  for (proto::InnerBatch batch(m); batch.next();) {
+    for_each_own_key(batch.message(), use);
+  }
+}
+
 /// Whether a record has the topic, the key and a store time that a query asks for.
-bool matches(const proto::MessageView& m, const tenon_key_query& q) noexcept;
+bool matches(const proto::MessageView& m, const tenon_key_query& q);
 
 inline std::int32_t key_hash(std::string_view topic, std::string_view key) noexcept {
   return KeyHasher(topic)(key);

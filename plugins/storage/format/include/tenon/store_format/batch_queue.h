@@ -63,16 +63,16 @@ inline PlacedUnit load_placed_unit(QueueType type,
 }
 
 /// The queue offsets that a record takes in a queue of that type: 1, or up to 32767 for an inner batch.
-std::int32_t offsets_taken_by(const proto::MessageView& m, QueueType type) noexcept;
+std::int32_t offsets_taken_by(const proto::MessageView& m, QueueType type);
 
 /// Calls use(const PlacedUnit&) with the units that an inner batch has in an ordinary queue: each names
-/// the whole record, and has the tags code of its message.
+/// the whole record, and has the tags code of its message. @param body  as proto::PlainEntries has it
 template <class Use>
 void for_each_part(const PlacedUnit& whole, std::span<const std::byte> body, const Use& use) {
   proto::BatchReader reader(body);
   PlacedUnit part{whole.unit, whole.offset, 1, whole.store_ms};
-  for (proto::BatchEntry entry; part.offset < whole.end() && reader.next(entry); ++part.offset) {
-    part.unit.tags_code = proto::tags_code_of(entry.properties);
+  for (proto::BatchEntry entry; part.offset < whole.end(); ++part.offset) {
+    part.unit.tags_code = reader.next(entry) ? proto::tags_code_of(entry.properties) : 0;
     use(part);
   }
 }
