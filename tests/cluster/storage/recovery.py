@@ -5,6 +5,7 @@ import contextlib
 import functools
 import json
 import os
+import re
 import sys
 import time
 from pathlib import Path
@@ -33,6 +34,11 @@ def for_each(name, variants):
 
 def queue_file(broker, topic=QUIET):
     return os.path.join(broker.store, "consumequeue", topic, "0", "0" * 20)
+
+
+def queue_length(broker):
+    with broker.client() as c:
+        return c.offset(remoting.MAX_OFFSET, QUIET, 0)
 
 
 def zero(path, begin, length):
@@ -258,6 +264,43 @@ def failed_write_back(ctx, kind):
     broker.start().wait_logged("a write before the crash has failed")
     broker.kill()
     disk.remount()
+    assert_whole(ledger, broker.start())
+
+
+@for_each("failed-write-back-unreported", KINDS)
+def failed_write_back_unreported(ctx, kind):
+    """Another program's sync has taken the error, so only the disk itself shows what it lacks."""
+    broker, disk, ledger = lone(ctx, kind)
+    ledger.fill(start_with_flush(broker, "async"), 5, SEGMENT // 4)
+    wait_for("the queue has them all", lambda: queue_length(broker) == 15)
+    segment = segment_path(broker.store, SEGMENT)
+    with disk.failing_writes(segment):
+        ledger.fill(broker, 1, 3 * PAGE)
+        wait_for("the queue has it", lambda: queue_length(broker) == 16)
+        broker.kill()
+        with contextlib.suppress(OSError), open(segment, "rb") as f:
+            os.fsync(f.fileno())
+            raise AssertionError("the write was to fail")
+    broker.start()
+    broker.kill()
+    disk.remount()
+    assert_whole(ledger, broker.start())
+
+
+@for_each("killed-on-a-sound-disk", KINDS)
+def killed_on_a_sound_disk(ctx, kind):
+    """The start does not write again what the disk has, and a power cut after it loses nothing."""
+    if tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 1):
+        return "not checked: before Linux 6.1 the start cannot tell"
+    broker, disk, ledger = lone(ctx, kind)
+    ledger.fill(start_with_flush(broker, "async"), 40, SEGMENT // 4)
+    wait_for("the queue has them all", lambda: queue_length(broker) == 50)
+    broker.kill()
+    ages = {path: path.stat().st_mtime_ns for path in sorted(Path(broker.store, "commitlog").iterdir())[:10]}
+    broker.start()
+    assert [path.name for path, age in ages.items() if path.stat().st_mtime_ns != age] == []
+    broker.kill()
+    disk.cut()
     assert_whole(ledger, broker.start())
 
 

@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <fstream>
+#include <thread>
 
 #include <unistd.h>
 
@@ -340,13 +341,23 @@ Result<> Recovery::scan_log(const tenon_recover_opts* o,
     evidence.committed = limit;
   }
   const LogJudge judge(segments_of(log_.files()), evidence, options_.check_crc);
-  synced_ = judge.synced();
+  synced_ = on_disk_ = std::max(judge.synced(), opening_.log_min);
+  // Reading the end back from the disk meanwhile costs far less than writing it again.
+  std::jthread read_back;
+  if (opening_.crashed && evidence.queued > synced_) {
+    read_back = std::jthread([this, to = evidence.queued](const std::stop_token& stop) {
+      on_disk_ = on_disk_until(log_.files(), synced_, to, stop);
+    });
+  }
   std::size_t start = choose_start(bases, evidence.queued);
   while (true) {
     gaps_are_real_ = gaps_are_real_ || start == 0;
     scan = Scan{};
     scan.pos = scan.from = scan.dispatched = bases[start];
     const auto done = scan_files(o, judge, scan);
+    if (done && read_back.joinable()) {
+      read_back.join();
+    }
     if (done || done.error().code != Errc::kGap) {
       return done;
     }
@@ -434,6 +445,7 @@ Result<> Recovery::settle_log(const Layout& layout, Scan& scan) {
     // A failed write that the last process did not live to hear of is reported to the next sync.
     if (opening_.crashed && base <= end && file->end() > synced_) {
       if (const auto synced = file->sync(base, file->end()); !synced) {
+        on_disk_ = synced_;
         host_.log(LogLevel::kWarn,
                   "a write before the crash has failed, and is repeated; check the disk: {}",
                   synced.error().detail);
@@ -453,7 +465,10 @@ Result<> Recovery::settle_log(const Layout& layout, Scan& scan) {
       TENON_TRY(file->sync(end, file->end()));
     }
   }
-  for (std::uint64_t from = std::max(synced_, opening_.log_min); opening_.crashed && from < end;) {
+  // The last page in any case: appends go on in it, so it must not keep the state of a failed write.
+  const std::uint64_t last = std::max<std::uint64_t>(end, 1) - 1;
+  for (std::uint64_t from = std::max(synced_, std::min(on_disk_, last));
+       opening_.crashed && from < end;) {
     const MappedFile* file = log_.files().find(from);
     TENON_TRY(write_again(*file, from, std::min(end, file->end())));
     from = file->end();
