@@ -1,4 +1,4 @@
-"""Counts the instructions that a message costs the broker and the SDK, under callgrind.
+"""Counts the instructions that a message costs the broker and the SDK, and a record a recovery, under callgrind.
 
 Fails if a count is more than 15 % above instructions.json. Only Tenon's own instructions are held
 to that: the system's libraries choose their code by the processor. Another compiler or
@@ -23,8 +23,10 @@ from tests.harness import remoting
 RECORDED = HERE / "instructions.json"
 TOLERANCE = 1.15
 ROUNDS = 5  # their median leaves out work that the clock starts now and then
+RECOVERY = "recovery after SIGKILL: broker"
 UNSTEADY = {"single send, 1 KiB: SDK"}  # timing decides which thread reads the response
-# Under callgrind everything is late, and none of that is overload. The scrubber works by the clock.
+# Under callgrind everything is late, and none of that is overload. The scrubber works by the clock, and so do
+# the manifests, which shorten a recovery.
 SETTINGS = """
 [threads]
 fast_failure = false
@@ -32,6 +34,7 @@ fast_failure = false
 page_cache_busy_ms = 60000
 [storage.options]
 scrub_rate = "0B"
+queue_flush_thorough = "1h"
 """
 
 
@@ -117,6 +120,16 @@ def measure(case: Case, directory: Path, namesrv: str, broker_pid: int, keep: Pa
     }
 
 
+def recovery(broker: clusters.Process, directory: Path, keep: Path | None) -> dict[str, int]:
+    """For each record that a broker has read at its start."""
+    profile = dump(directory, broker.pid)
+    if keep:
+        shutil.copy(profile, keep / "recovery")
+    if not (scanned := re.search(r"after=crash .* scanned_records=([1-9]\d*)", broker.text())):
+        raise Failure(f"the broker has recovered nothing: {broker.text()}")
+    return {part: n // int(scanned[1]) for part, n in instructions(profile).items()}
+
+
 def has_checksums(broker: str) -> bool:
     """Until then readers verify nothing, and cost less."""
     with remoting.Client(broker) as client:
@@ -128,12 +141,12 @@ def measure_all(keep: Path | None) -> dict[str, dict[str, int]]:
     with contextlib.ExitStack() as cleanup:
         directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="tenon-instructions-")))
 
-        def start(name: str, argv: list[str], port: int) -> int:
+        def start(name: str, argv: list[str], port: int) -> clusters.Process:
             process = clusters.Process(
                 argv, str(directory / f"{name}.log"), lambda: clusters.listening(f"127.0.0.1:{port}"), seconds=300
             )
             cleanup.callback(process.kill)
-            return int(process.pid)
+            return process
 
         namesrv_port, port = clusters.free_port(), clusters.free_port((0, -2, 1))
         namesrv = f"127.0.0.1:{namesrv_port}"
@@ -152,7 +165,12 @@ def measure_all(keep: Path | None) -> dict[str, dict[str, int]]:
         counts: dict[str, dict[str, int]] = {}
         for case in CASES:
             clusters.wait_for("the log's checksums", lambda: has_checksums(f"127.0.0.1:{port}"), every=0.5)
-            counts |= measure(case, directory, namesrv, broker, keep)
+            counts |= measure(case, directory, namesrv, broker.pid, keep)
+
+        clusters.wait_for("the log's checksums", lambda: has_checksums(f"127.0.0.1:{port}"), every=0.5)
+        broker.kill()
+        only_recovery = under_callgrind(directory, "--toggle-collect=tenon::store_file::Recovery::run(*", *argv)
+        counts[RECOVERY] = recovery(start("recovered", only_recovery, port), directory, keep)
         return counts
 
 
