@@ -132,6 +132,10 @@ toolchain() { # COMMAND...: exit code 77 says that this machine cannot run it
   [ $? = 77 ] && counts='0 0 1'
 }
 
+counts_of_work() { # instructions and stored bytes, which hardly depend on the machine's load
+  python3 -m tests.bench.instructions && python3 -m tests.bench.stored_bytes
+}
+
 long_loops() {
   TENON_LIFE_CYCLES=10000 build/release/tests/unit_testing -tc='many lives*' &&
     TENON_ROUNDS=1000 build/release/tests/unit_store_file -ts=store_file/crash,store_file/power
@@ -184,7 +188,7 @@ if [ $interop = yes ]; then
 else
   for name in clients interop; do ! chosen $name || skip $name --no-interop; done
 fi
-step instructions benchmarks python3 -m tests.bench.instructions
+step instructions benchmarks counts_of_work
 while chosen asan-build && [ ! -s "$results/asan-build" ] && kill -0 $idle 2>/dev/null; do sleep 1; done
 step asan-tests asan-build run_tests asan -j "$jobs" -L '^(unit|main_jobs)$'
 wait $idle

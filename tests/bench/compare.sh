@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tenon beside Java RocketMQ, Kafka and NATS: installs what is missing, builds, measures, and writes the comparison in
+# Tenon beside Kafka, Java RocketMQ and NATS: installs what is missing, builds, measures, and prints the comparison of
 # docs/benchmarks.md. Nothing else should run meanwhile. --help lists the options.
 # TMPDIR selects the disk. TENON_BIN names built programs, `tenon_load` among them, to measure instead of building.
 set -euo pipefail
@@ -7,13 +7,17 @@ here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
 bash "$root/tests/install_packages.sh" build interop bench
 
-matplotlib=3.10.7
-venv=${XDG_CACHE_HOME:-$HOME/.cache}/tenon/bench/matplotlib-$matplotlib
-if [ ! -e "$venv/.complete" ]; then
-  echo "installing matplotlib into $venv" >&2
-  python3 -m venv --clear "$venv"
-  "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile "matplotlib==$matplotlib"
-  touch "$venv/.complete"
+python=python3
+if [[ " $* " = *" --publish "* ]]; then # the chart
+  matplotlib=3.10.7
+  venv=${XDG_CACHE_HOME:-$HOME/.cache}/tenon/bench/matplotlib-$matplotlib
+  python=$venv/bin/python
+  if [ ! -e "$venv/.complete" ]; then
+    echo "installing matplotlib into $venv" >&2
+    python3 -m venv --clear "$venv"
+    "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile "matplotlib==$matplotlib"
+    touch "$venv/.complete"
+  fi
 fi
 
 build() {
@@ -25,4 +29,4 @@ if [ -z "${TENON_BIN:-}" ] && [[ ! " $* " =~ \ (-h|--help|--report)[\ =] ]]; the
   echo "building" >&2
   log=$(build 2>&1) || { tail -n 30 <<<"$log" >&2; exit 1; }
 fi
-PATH=$PATH:/usr/sbin PYTHONPATH=$root exec "$venv/bin/python" -P -m tests.bench.compare "$@"
+PATH=$PATH:/usr/sbin PYTHONPATH=$root exec "$python" -P -m tests.bench.compare "$@"

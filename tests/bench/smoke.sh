@@ -17,7 +17,7 @@ prints() { # PATTERN COMMAND...
   fi
 }
 
-prints '^wrote ' bash tests/bench/compare.sh --quick --systems tenon raft --lines small consume --json build/bench/smoke.json
+prints 'Thousand a second' bash tests/bench/compare.sh --quick --details --systems tenon raft-batch --lines small lz4 consume --json build/bench/smoke.json
 prints 'three nodes against one' python3 -m tests.bench.raft --quick --no-java
 prints 'memory of the' python3 -m tests.bench.catch_up --quick
 prints '32 per call, MB/s' python3 -m tests.bench.sdk_compare --quick --brokers tenon

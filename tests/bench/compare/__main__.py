@@ -1,11 +1,10 @@
-"""Measures Tenon, Kafka, Java RocketMQ and NATS in turns; docs/benchmarks.md describes the method.
+"""Measures Tenon and a warm Kafka in turns, and on request Java RocketMQ and NATS; docs/benchmarks.md has the method.
 
-Prints the tables, and saves the figures after each line, with a chart beside them. If a system fails on a line, the
-others go on, and the exit code is 1.
+Prints Tenon's ratios with their intervals, and saves the figures after each line. If a system fails on a line, the
+others go on. The exit code is then 1, as it is if Tenon stores too many bytes or uses too much memory.
 """
 
 import argparse
-import math
 import os
 import platform
 import re
@@ -16,25 +15,31 @@ from pathlib import Path
 
 from tests.bench.common import Failure, clusters, say
 
-from . import report
+from . import limits, report
 from .entrants import ENTRANTS
 from .isolate import keep_to_loopback
 from .lines import LINES
-from .measure import Plan, disk_bytes_per_s, measure
+from .machine import disk_bytes_per_s
+from .measure import measure
 from .results import Results, load
 from .stage import Stage
 
 TABLES, NAMES = ["alone", "threefold"], list(dict.fromkeys(entrant.name for entrant in ENTRANTS))
+USUAL_SYSTEMS, USUAL_LINES = ["tenon-batch", "raft-batch", "kafka"], ["small", "lz4", "zstd", "keys"]
 DOCS = Path(clusters.ROOT, "docs")
 
 
 def arguments() -> argparse.Namespace:
-    p = argparse.ArgumentParser("compare.sh", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    p.add_argument("--systems", nargs="+", choices=NAMES, default=NAMES, help="default: all")
+    p = argparse.ArgumentParser(
+        "compare.sh", allow_abbrev=False, description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    p.add_argument("--systems", nargs="+", choices=[*NAMES, "all"], default=USUAL_SYSTEMS, help="default: %(default)s")
     p.add_argument("--setups", nargs="+", choices=TABLES, default=TABLES, help="default: both")
-    p.add_argument("--lines", nargs="+", choices=LINES, default=list(LINES), help="default: all")
-    p.add_argument("--runs", type=int, default=3, help="a figure is the median of so many (3)")
-    p.add_argument("--seconds", type=float, default=1.5, help="length of a run (1.5)")
+    p.add_argument("--lines", nargs="+", choices=[*LINES, "all"], default=USUAL_LINES, help="default: %(default)s")
+    p.add_argument(
+        "--runs", type=int, help="of each system on a line (mostly 24); four times as many halve an interval"
+    )
+    p.add_argument("--details", action="store_true", help="also print each system's rate, CPU time, memory and latency")
     p.add_argument("--quick", action="store_true", help="one short run without warm-up, to see that it works")
     p.add_argument("--publish", action="store_true", help="replace the tables and the chart in docs/")
     p.add_argument(
@@ -52,8 +57,10 @@ def arguments() -> argparse.Namespace:
         help="measure nothing and use saved figures; a later file adds to the earlier ones",
     )
     args = p.parse_args()
-    if args.runs < 1 or not 0 < args.seconds < math.inf:
-        p.error("--runs and --seconds must be positive")
+    if args.runs is not None and args.runs < 1:
+        p.error("--runs must be positive")
+    args.systems = NAMES if "all" in args.systems else args.systems
+    args.lines = list(LINES) if "all" in args.lines else args.lines
     args.entrants = [
         entrant
         for entrant in ENTRANTS
@@ -66,28 +73,26 @@ def arguments() -> argparse.Namespace:
     return args
 
 
-def conditions(plan: Plan) -> str:
+def conditions() -> str:
     model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     return (
         f"Measured on {len(os.sched_getaffinity(0))} cores ({model[1] if model else platform.machine()}) with "
-        f"{memory:.0f} GiB; "
-        f"runs for each figure: {plan.runs}, of up to {plan.seconds:g} s."
+        f"{memory:.0f} GiB."
     )
 
 
 def compare(args: argparse.Namespace, failures: list[str]) -> Results:
-    plan = Plan(runs=1, seconds=0.3, quick=True) if args.quick else Plan(args.runs, args.seconds, quick=False)
-    results = Results(conditions(plan))
+    results = Results(conditions() + (" Nothing was warmed up, so the rates mean little." if args.quick else ""))
     try:
         args.json.parent.mkdir(parents=True, exist_ok=True)
         args.json.touch()
-        if "minute" in args.lines:
-            results.disk_bytes_per_s = disk_bytes_per_s(3 * plan.seconds)
+        if "long" in args.lines:
+            results.disk_bytes_per_s = disk_bytes_per_s(0.5 if args.quick else 4)
     except OSError as error:
         raise Failure(f"cannot write: {error}")
     for system in dict.fromkeys(entrant.system for entrant in args.entrants):
-        system.install()
+        system.install([LINES[name] for name in args.lines])
     if "rocketmq" in args.systems:
         keep_to_loopback()
     for table in args.setups:
@@ -95,22 +100,12 @@ def compare(args: argparse.Namespace, failures: list[str]) -> Results:
             for name in args.lines:
                 line = LINES[name]
                 entrants = [entrant for entrant in args.entrants if entrant.table == table and entrant.has(line)]
-                # A long run needs the disk to itself.
-                for group in [[entrant] for entrant in entrants] if line.seconds else [entrants] if entrants else []:
+                if entrants:
                     say(f"{table}: {line.title}")
                     began = time.monotonic()
-                    measured = measure(stage, group, line, plan, failures)
-                    for who, runs in measured.items():
-                        say(
-                            f"  {who}: "
-                            + ", ".join(
-                                f"p99 {run['p99_us']:,} µs" if line.rate else f"{run['msg_per_s']:,.0f}/s"
-                                for run in runs
-                            )
-                        )
-                    say(f"  took {time.monotonic() - began:.0f} s")
-                    results.add(table, name, measured)
+                    results.add(table, name, measure(stage, entrants, line, args.runs, args.quick, failures))
                     results.save(args.json)
+                    say(f"  took {time.monotonic() - began:.0f} s")
     return results
 
 
@@ -122,16 +117,16 @@ def main() -> None:
     results = load(args.report) if args.report else compare(args, failures)
     if not results.tables:
         raise Failure("nothing was measured")
-    text = report.markdown(results)
-    print(text)
-    from . import chart  # only now, since NumPy starts threads, which keep_to_loopback() cannot have
-
-    picture = DOCS / "comparison.svg" if args.publish else (args.report or [args.json])[-1].with_suffix(".svg")
-    chart.draw(results, picture)
-    say(f"wrote {picture}")
+    summary, details = report.summary(results), report.details(results)
+    print(f"{summary}\n{details}" if args.details or not summary else summary)
+    failures += limits.exceeded(results)
     if args.publish:
-        report.replace_block(DOCS / "benchmarks.md", f"![Messages a second of each system]({picture.name})\n\n{text}")
-        say(f"wrote {DOCS / 'benchmarks.md'}")
+        from . import chart  # only now, since NumPy starts threads, which keep_to_loopback() cannot have
+
+        chart.draw(results, DOCS / "comparison.svg")
+        picture = "![Messages a second of each system](comparison.svg)"
+        report.replace_block(DOCS / "benchmarks.md", f"{summary}\n{picture}\n\n{details}")
+        say(f"wrote {DOCS / 'benchmarks.md'} and its chart")
     if failures:
         raise Failure("failed: " + "; ".join(dict.fromkeys(failures)))
 

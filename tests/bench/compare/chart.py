@@ -25,7 +25,7 @@ def draw(results: Results, path: Path) -> None:
     figure = Figure(figsize=(10, 0.5 + 1.8 * rows), layout="constrained")
     figure.suptitle("Thousand messages a second; each panel has its own scale", fontsize=10)
     for index, (table, name) in enumerate(shown):
-        rates = {entrant: rate / 1000 for entrant in results.entrants(table) if (rate := results.median(entrant, name))}
+        rates = {entrant: results.rate(entrant, name) / 1000 for entrant in results.entrants(table, name)}
         panel = figure.add_subplot(rows, 2, index + 1)
         bars = panel.barh(
             [entrant.title for entrant in rates],

@@ -1,4 +1,4 @@
-"""The columns of the comparison: a system in a set-up, with a kind of topic or a client."""
+"""Who is measured: a system in a set-up, with a kind of topic."""
 
 from dataclasses import dataclass
 
@@ -23,6 +23,8 @@ class Entrant:
     def has(self, line: Line) -> bool:
         if line.kind == "blocking" and self.variant:  # single sends are stored alike in both kinds of topic
             return False
+        if line.codec != "none" and self.variant != "BatchCQ" and self.system is not kafka.Kafka:
+            return False
         if self.variant == "unordered" and not line.rate:
             return False
         return line.kind in self.system.kinds and (line.threefold or self.setup == "alone")
@@ -36,8 +38,7 @@ ENTRANTS = [
         ("raft", "Tenon, Raft", Tenon, ("raft",), ""),
         ("raft-batch", "Tenon, Raft, BatchCQ", Tenon, ("raft",), "BatchCQ"),
         ("raft-unordered", "Tenon, Raft, 4 requests a queue", Tenon, ("raft",), "unordered"),
-        ("kafka-java", f"Kafka {kafka.VERSION}, Java client", kafka.Kafka, ("alone", "threefold"), "java"),
-        ("librdkafka", f"Kafka {kafka.VERSION}, librdkafka", kafka.Kafka, ("alone", "threefold"), "librdkafka"),
+        ("kafka", f"Kafka {kafka.VERSION}", kafka.Kafka, ("alone", "threefold"), ""),
         ("rocketmq", f"RocketMQ {rocketmq.VERSION}", rocketmq.RocketMq, ("alone", "threefold"), ""),
         ("nats", f"NATS {nats.SERVER_VERSION}", nats.Nats, ("alone", "threefold"), ""),
     )

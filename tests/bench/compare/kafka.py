@@ -38,10 +38,10 @@ def tuning(line: Line) -> tuple[int, int, int]:
 
 
 class Kafka(System):
-    on_jvm = True
+    clients = ("librdkafka", "Java client")
 
     @classmethod
-    def install(cls) -> None:
+    def install(cls, lines: list[Line]) -> None:
         java()
         if not RDKAFKA_LOAD.exists() or any(
             source.stat().st_mtime > RDKAFKA_LOAD.stat().st_mtime for source in SOURCES.iterdir()
@@ -80,6 +80,7 @@ class Kafka(System):
                 config,
             )
             self.pids.append(self.spawn(config.stem, [*java(), *JVM_OPTIONS, "kafka.Kafka", config]))
+        self.jvms += self.pids
         self.wait_for("the brokers listen", lambda: all(map(clusters.listening, brokers)))
         self.servers = ",".join(brokers)
         self.client = Resident(self, "client", [*java(), *JVM, "KafkaLoad", self.servers])
@@ -90,7 +91,10 @@ class Kafka(System):
 
     def run(self, job: Job, variant: str) -> Figures:
         words = job.words(*tuning(job.line))
-        return self.client.ask(*words) if variant == "java" else run_json(RDKAFKA_LOAD, self.servers, *words)
+        return run_json(RDKAFKA_LOAD, self.servers, *words) if variant == "librdkafka" else self.client.ask(*words)
+
+    def log_bytes(self, topic: str) -> int:
+        return sum(segment.stat().st_size for segment in self.folder.glob(f"kafka0/{topic}-*/*.log"))
 
     def delete(self, topic: str) -> bool:
         self.client.ask("delete", topic)

@@ -14,6 +14,7 @@ from typing import Any
 from tests.bench.common import CACHE, cached, clusters, run, run_json
 from tests.interop.lib import go_toolchain
 
+from .lines import Line
 from .system import FETCH_BYTES, Figures, Job, System
 
 QUEUES, BATCH_BYTES = 8, 256 * 1024
@@ -40,9 +41,10 @@ def on_streams(topic: str, work: Callable[[str], Any]) -> list[Any]:
 
 class Nats(System):
     kinds = ("send", "consume")
+    shortest_run = 1.5  # or the clients of the streams would run one after another
 
     @classmethod
-    def install(cls) -> None:
+    def install(cls, lines: list[Line]) -> None:
         cached(
             SERVER.parent.name,
             lambda folder: go("install", f"github.com/nats-io/nats-server/v2@v{SERVER_VERSION}", folder=folder),

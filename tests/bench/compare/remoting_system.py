@@ -10,15 +10,16 @@ from .resident import Resident
 from .system import Figures, Job, System
 
 JAVA_THREADS = 64
+BATCH_TOPIC = "+queue.type=BatchCQ,+batch.compression=true"
 
 
-def tuning(line: Line) -> tuple[int, int, int]:
+def tuning(line: Line, copies: int) -> tuple[int, int, int]:
     """Messages in flight, bytes of a batch, and milliseconds of lingering."""
     if line.rate:
         return 10_000, 256 * 1024, 0
     if line.queues > 1000:
         return 100_000, 4 * 1024, 100
-    return 4 * 2**20 // (line.size + 128), 256 * 1024, 0
+    return (4 if copies == 1 else 16) * 2**20 // (line.size + 128), 256 * 1024, 0
 
 
 class RemotingSystem(System):
@@ -27,8 +28,9 @@ class RemotingSystem(System):
     brokers: list[str]  # addresses
 
     @classmethod
-    def install(cls) -> None:
-        java_client_class_path()
+    def install(cls, lines: list[Line]) -> None:
+        if any(line.kind == "blocking" for line in lines):
+            java_client_class_path()
 
     def registered(self) -> list[str]:
         """The ids of the brokers that the name server knows."""
@@ -57,7 +59,7 @@ class RemotingSystem(System):
             with remoting.Client(namesrv.route("TBW102")["brokerDatas"][0]["brokerAddrs"]["0"]) as master:
                 response = master.call(
                     remoting.UPDATE_TOPIC,
-                    fields | ({"attributes": f"+queue.type={variant}"} if variant == "BatchCQ" else {}),
+                    fields | ({"attributes": BATCH_TOPIC} if variant == "BatchCQ" else {}),
                 )
             if response.code != 0:
                 raise Failure(f"cannot create {topic}: {response.remark}")
@@ -71,7 +73,7 @@ class RemotingSystem(System):
             f"REQUESTS_PER_QUEUE={4 if variant == 'unordered' else 1}",
             f"{BIN}/tenon_load",
             self.namesrv,
-            *job.words(*tuning(job.line)),
+            *job.words(*tuning(job.line, self.copies)),
         )
 
     @functools.cache  # noqa: B019 (there are few systems)
@@ -79,6 +81,9 @@ class RemotingSystem(System):
         return Resident(
             self, "java-client", [*java_client(self.folder), self.namesrv, "threads", topic, size, JAVA_THREADS]
         )
+
+    def log_bytes(self, topic: str) -> int:
+        return log_end(self.brokers[0])
 
     def check_copies(self, topic: str) -> None:
         self.wait_for("all logs have the same length", lambda: len({log_end(broker) for broker in self.brokers}) == 1)

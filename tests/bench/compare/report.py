@@ -1,12 +1,12 @@
 """The tables of a comparison in Markdown, and their place in docs/benchmarks.md."""
 
-from collections.abc import Callable, Iterator
+import statistics
 from pathlib import Path
 
 from tests.bench.common import Failure
 
+from . import ratio
 from .entrants import Entrant
-from .kafka import Kafka
 from .lines import LINES
 from .results import Results
 from .tenon import Tenon
@@ -15,89 +15,85 @@ BEGIN, END = "<!-- compare.sh writes from here -->\n", "<!-- to here -->\n"
 KEPT_UP = 0.95  # of a fixed rate; below it, the latency is that of a growing backlog
 
 
-def table(head: list[str], rows: list[list[str]]) -> str:
-    lines = ["| " + " | ".join(cells) + " |" for cells in [head, *rows]]
+def table(rows: list[dict[str, str]]) -> str:
+    """Without the columns that are empty."""
+    head = [column for column in rows[0] if any(row[column] for row in rows)]
+    lines = ["| " + " | ".join(cells) + " |" for cells in [head, *([row[column] for column in head] for row in rows)]]
     return "\n".join([lines[0], "|---" * len(head) + "|", *lines[1:]])
 
 
-def digits(value: float) -> str:
+def digits(value: float | None) -> str:
     """Rounded to three significant digits."""
+    if value is None:
+        return ""
     rounded = float(f"{value:.3g}")
     return f"{rounded:,.0f}" if rounded >= 100 else f"{rounded:g}"
 
 
-def row(
-    title: str, values: list[float | None], best: Callable[[list[float]], float], notes: list[str] | None = None
-) -> list[str]:
-    measured = [value for value in values if value is not None]
-    cells = [
-        ""
-        if value is None
-        else f"**{digits(value)}**"
-        if len(measured) > 1 and value == best(measured)
-        else digits(value)
-        for value in values
-    ]
-    return [title, *(cell + note for cell, note in zip(cells, notes or [""] * len(cells), strict=True))]
+def names(results: Results, entrant: Entrant, name: str) -> dict[str, str]:
+    client = results.runs(entrant, name)[0]["client"]
+    return {
+        "Line": ("" if entrant.table == "alone" else "threefold: ") + LINES[name].title,
+        "System": entrant.title + (f", {client}" if client else ""),
+    }
 
 
-def rate_notes(results: Results, entrants: list[Entrant], name: str) -> list[str]:
-    """Tenon's ratio to Kafka under its better client, and whether a long run was cut short for lack of disk space."""
-    kafka = max((results.median(entrant, name) or 0 for entrant in entrants if entrant.system is Kafka), default=0)
-    notes = []
-    for entrant in entrants:
-        rate, seconds = results.median(entrant, name), results.median(entrant, name, "seconds")
-        notes.append(
-            (f" ({rate / kafka:.2f}×)" if rate and kafka and entrant.system is Tenon else "")
-            + (f", only {seconds:.0f} s" if seconds and seconds < LINES[name].seconds else "")
-        )
-    return notes
+def times(results: Results, entrant: Entrant, name: str, peer_name: str) -> str:
+    """No ratio is shown without its interval."""
+    peer = results.peer(peer_name, entrant.table, name)
+    if peer is None or entrant.system is not Tenon:
+        return ""
+    return str(ratio.of_pairs(results.values(entrant, name), results.values(peer, name)) or "too few runs")
 
 
-def rows(results: Results, entrants: list[Entrant], names: list[str]) -> Iterator[list[str]]:
-    def medians(name: str, figure: str, unit: float = 1) -> list[float | None]:
-        return [value and value / unit for value in (results.median(entrant, name, figure) for entrant in entrants)]
-
-    unpaced = [name for name in names if not LINES[name].rate]
-    yield ["*Thousand messages a second*", *[""] * len(entrants)]
-    for name in unpaced:
-        yield row(LINES[name].title, medians(name, "msg_per_s", 1000), max, rate_notes(results, entrants, name))
-    yield ["*Server CPU, µs a message*", *[""] * len(entrants)]
-    for name in unpaced:
-        yield row(LINES[name].title, medians(name, "cpu_us"), min)
-    for name in (name for name in names if LINES[name].rate):
-        yield [f"*Latency of {LINES[name].title}, ms*", *[""] * len(entrants)]
-        notes = [
-            ", not kept up" if rate and rate < KEPT_UP * LINES[name].rate else "" for rate in medians(name, "msg_per_s")
-        ]
-        for percentile in ("p50", "p99"):
-            yield row(percentile, medians(name, f"{percentile}_us", 1000), min, notes)
-    yield row(
-        "*Memory of a server, MB*",
-        [max(run["memory_mb"] for name in names for run in results.runs(entrant, name)) for entrant in entrants],
-        min,
-    )
+def summary_row(results: Results, entrant: Entrant, name: str) -> dict[str, str]:
+    kafka = results.peer("kafka", entrant.table, name)
+    return names(results, entrant, name) | {
+        "Times Kafka's rate": times(results, entrant, name, "kafka"),
+        "Times RocketMQ's": times(results, entrant, name, "rocketmq"),
+        "Bytes a message": digits(results.per_message(entrant, name, "log_bytes")),
+        "Kafka's bytes": digits(results.per_message(kafka, name, "log_bytes")) if kafka else "",
+    }
 
 
-def markdown(results: Results) -> str:
-    disk = (
-        f" The disk takes {digits(results.disk_bytes_per_s / 1e6)} MB/s of direct sequential writes."
-        if results.disk_bytes_per_s
+def detail_row(results: Results, entrant: Entrant, name: str) -> dict[str, str]:
+    line, rate = LINES[name], results.rate(entrant, name)
+    seconds = results.values(entrant, name, "seconds")[0]
+    note = ", not kept up" if rate < KEPT_UP * line.rate else ""
+    if line.runs == 1 and seconds < line.seconds:  # the disk was too small, or the run a quick one
+        note = f", only {seconds:.0f} s"
+    latency = {
+        f"{part}, ms": digits(statistics.median(results.values(entrant, name, f"{part}_us")) / 1000)
+        if line.rate
         else ""
-    )
-    parts = [
-        f"{results.conditions}{disk} The best figure of a row is bold; in brackets is the ratio to Kafka under its "
-        "better client."
-    ]
-    for title, lines in sorted(results.tables.items()):
-        entrants = results.entrants(title)
-        parts.append(
-            table(
-                [title.capitalize(), *(entrant.title for entrant in entrants)],
-                list(rows(results, entrants, [name for name in LINES if name in lines])),
-            )
+        for part in ("p50", "p99")
+    }
+    return names(results, entrant, name) | {
+        "Thousand a second": digits(rate / 1000) + note,
+        "Server CPU, µs": digits(results.per_message(entrant, name, "cpu_us")),
+        "Bytes": digits(results.per_message(entrant, name, "log_bytes")),
+        "Memory, MB": digits(max(results.values(entrant, name, "memory_mb"))),
+        **latency,
+    }
+
+
+def summary(results: Results) -> str:
+    """Tenon against the others: a row for each of its set-ups and lines."""
+    rows = [
+        summary_row(results, entrant, name)
+        for entrant, name in sorted(
+            results.cells(), key=lambda cell: ["alone", "threefold", "raft"].index(cell[0].setup)
         )
-    return "\n\n".join(parts) + "\n"
+        if entrant.system is Tenon and not LINES[name].rate and LINES[name].runs > 1
+    ]
+    return f"{results.conditions} In brackets is the 95 % interval.\n\n{table(rows)}\n" if rows else ""
+
+
+def details(results: Results) -> str:
+    """The figures of every system."""
+    disk = f"\nThe disk takes {digits(results.disk_bytes_per_s / 1e6)} MB/s of direct sequential writes.\n"
+    rows = [detail_row(results, entrant, name) for entrant, name in results.cells()]
+    return f"{table(rows)}\n{disk if results.disk_bytes_per_s else ''}"
 
 
 def replace_block(page: Path, text: str) -> None:

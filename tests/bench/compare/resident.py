@@ -23,10 +23,11 @@ class Resident:
                 )
             )
         system.cleanup.callback(self.process.kill)
+        system.jvms.append(self.process.pid)
 
     def ask(self, *words: object) -> Figures:
         assert self.process.stdin and self.process.stdout
-        command = " ".join(map(str, words))
+        command = "\t".join(map(str, words))
         try:
             self.process.stdin.write(command.encode() + b"\n")
             if select.select([self.process.stdout], [], [], PATIENCE_SECONDS)[0]:

@@ -8,6 +8,7 @@ from pathlib import Path
 from tests.bench.common import Failure
 
 from .entrants import ENTRANTS, Entrant
+from .lines import LINES
 from .system import Figures
 
 
@@ -21,20 +22,31 @@ class Results:
 
     def add(self, table: str, line: str, runs: dict[str, list[Figures]]) -> None:
         if runs:
-            self.tables.setdefault(table, {}).setdefault(line, {}).update(runs)
+            self.tables.setdefault(table, {})[line] = runs  # whole, since only runs that took turns make pairs
 
     def runs(self, entrant: Entrant, line: str) -> list[Figures]:
         return self.tables.get(entrant.table, {}).get(line, {}).get(entrant.name, [])
 
-    def median(self, entrant: Entrant, line: str, figure: str = "msg_per_s") -> float | None:
-        runs = self.runs(entrant, line)
-        return float(statistics.median(run[figure] for run in runs)) if runs else None
+    def values(self, entrant: Entrant, line: str, figure: str = "msg_per_s") -> list[float]:
+        return [run[figure] for run in self.runs(entrant, line) if figure in run]
 
-    def entrants(self, table: str) -> list[Entrant]:
+    def rate(self, entrant: Entrant, line: str) -> float:
+        return statistics.geometric_mean(self.values(entrant, line))
+
+    def per_message(self, entrant: Entrant, line: str, figure: str) -> float | None:
+        total = sum(self.values(entrant, line, figure))
+        return total / sum(self.values(entrant, line, "all")) if total else None
+
+    def entrants(self, table: str, line: str) -> list[Entrant]:
+        return [entrant for entrant in ENTRANTS if entrant.table == table and self.runs(entrant, line)]
+
+    def peer(self, name: str, table: str, line: str) -> Entrant | None:
+        return next((entrant for entrant in self.entrants(table, line) if entrant.name == name), None)
+
+    def cells(self) -> list[tuple[Entrant, str]]:
+        """Each entrant with each line that it has run."""
         return [
-            entrant
-            for entrant in ENTRANTS
-            if entrant.table == table and any(entrant.name in line for line in self.tables[table].values())
+            (entrant, line) for table in sorted(self.tables) for line in LINES for entrant in self.entrants(table, line)
         ]
 
     def save(self, path: Path) -> None:
@@ -42,7 +54,7 @@ class Results:
 
 
 def load(paths: list[Path]) -> Results:
-    """A later file adds to the earlier ones, and replaces what both have."""
+    """A later file adds to the earlier ones, and replaces the lines that both have."""
     merged = Results("")
     for path in paths:
         try:

@@ -4,6 +4,7 @@ from pathlib import Path
 
 from tests.bench.common import Failure, clusters
 
+from .lines import Line
 from .remoting_system import RemotingSystem
 from .system import FETCH_BYTES, JVM
 
@@ -19,11 +20,10 @@ SETTINGS = [
 
 class RocketMq(RemotingSystem):
     kinds = ("send", "relay", "consume", "blocking")  # 10,000 queues would be files of 60 GB
-    on_jvm = True
 
     @classmethod
-    def install(cls) -> None:
-        super().install()
+    def install(cls, lines: list[Line]) -> None:
+        super().install(lines)
         clusters.peer_jars(VERSION)
 
     def start(self) -> None:
@@ -31,6 +31,7 @@ class RocketMq(RemotingSystem):
         self.start_broker("master", None, ["brokerRole=SYNC_MASTER"] if self.copies > 1 else [])
         for i in range(1, self.copies):
             self.start_broker(f"slave{i}", self.namesrv, ["brokerRole=SLAVE", f"brokerId={i}"])
+        self.jvms += self.pids
         self.wait_until_serving()
 
     def start_broker(self, name: str, namesrv: str | None, role: list[str]) -> None:

@@ -3,7 +3,6 @@ anew."""
 
 import contextlib
 import tempfile
-from collections.abc import Hashable
 from pathlib import Path
 
 from .entrants import Entrant
@@ -12,20 +11,15 @@ from .system import System
 
 class Stage(contextlib.AbstractContextManager["Stage"]):
     def __init__(self) -> None:
-        self.systems: dict[Hashable, System] = {}
-
-    @staticmethod
-    def key(entrant: Entrant) -> Hashable:
-        """Kafka's clients share its servers."""
-        return entrant.system if entrant.system.on_jvm else entrant
+        self.systems: dict[Entrant, System] = {}
 
     def system(self, entrant: Entrant) -> System:
-        if self.key(entrant) not in self.systems:
+        if entrant not in self.systems:
             cleanup = contextlib.ExitStack()
             folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="tenon-compare-")))
-            self.systems[self.key(entrant)] = system = entrant.system(entrant.setup, folder, cleanup)
+            self.systems[entrant] = system = entrant.system(entrant.setup, folder, cleanup)
             system.start()
-        return self.systems[self.key(entrant)]
+        return self.systems[entrant]
 
     def clear(self) -> None:
         """Gives back the disk space of the last line."""

@@ -9,12 +9,13 @@ from typing import Any, ClassVar
 
 from tests.bench.common import Failure, clusters
 
+from . import bodies
 from .lines import Line
 
 FETCH_BYTES = 1024 * 1024  # of what a consumer asks one queue for
 JVM = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC"]
 
-Figures = dict[str, Any]  # of one run: count and seconds, and with a fixed rate p50_us and p99_us
+Figures = dict[str, Any]  # of one run: what load/load.h prints, and what measure.py adds
 
 
 @dataclass(frozen=True)
@@ -31,7 +32,9 @@ class Job:
         return [
             self.line.kind,
             self.topic,
+            bodies.file_of(self.line.bodies, self.line.size),
             self.line.size,
+            self.line.codec,
             self.count,
             self.seconds,
             self.line.rate,
@@ -45,20 +48,22 @@ class System(abc.ABC):
     """The servers of one set-up and their clients. Whatever start() starts, `cleanup` ends."""
 
     kinds: ClassVar[tuple[str, ...]] = ("send", "keyed", "relay", "consume")  # of the lines that it has
-    on_jvm: ClassVar[bool] = False
+    clients: ClassVar[tuple[str, ...]] = ()  # if it has several: variants, of which the fastest is measured
+    shortest_run: ClassVar[float] = 0  # seconds
 
     def __init__(self, setup: str, folder: Path, cleanup: contextlib.ExitStack) -> None:
         self.setup, self.folder, self.cleanup = setup, folder, cleanup
         self.copies = 1 if setup == "alone" else 3
         self.pids: list[int] = []  # of the servers that hold messages
+        self.jvms: list[int] = []  # servers and clients
         self.processes: list[Any] = []
         self.topic: str | None = None  # of the current line
-        self.warmed: set[str] = set()  # the variants that have run
+        self.warm = False  # whether its JVMs have been warmed up on a line
         self.failed = False
 
     @classmethod
     @abc.abstractmethod
-    def install(cls) -> None:
+    def install(cls, lines: list[Line]) -> None:
         """Fetches and compiles what is missing. Nothing else may use the network."""
 
     @abc.abstractmethod
@@ -71,6 +76,10 @@ class System(abc.ABC):
 
     @abc.abstractmethod
     def run(self, job: Job, variant: str) -> Figures: ...
+
+    def log_bytes(self, topic: str) -> int | None:
+        """The length of one server's log, which holds the topic, without indexes. None if it is not known."""
+        return None
 
     def delete(self, topic: str) -> bool:
         """Frees the topic's disk space, if the servers can."""
@@ -91,7 +100,7 @@ class System(abc.ABC):
             self.check_running()
             return condition()
 
-        clusters.wait_for(what, holds, 90, 0.2)
+        clusters.wait_for(what, holds, 90, 0.02)
 
     def check_running(self) -> None:
         for server in self.processes:

@@ -2,23 +2,25 @@
 //
 //   KafkaLoad SERVERS
 //
-// Each line of the input is a command, and gets one line of JSON:
+// Each line of the input is a command with tabs between its words, and gets one line of JSON:
 //
 //   brokers
 //   create TOPIC PARTITIONS REPLICAS
 //   delete TOPIC
 //   in-sync TOPIC
-//   KIND TOPIC BYTES COUNT SECONDS RATE WINDOW BATCH_BYTES LINGER_MS     as in load.h
+//   KIND TOPIC BODIES BYTES CODEC COUNT SECONDS RATE WINDOW BATCH_BYTES LINGER_MS     as in load.h
 import java.io.BufferedReader;
+import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Random;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.clients.admin.Admin;
@@ -35,12 +37,16 @@ import org.apache.kafka.common.serialization.ByteBufferDeserializer;
 
 public class KafkaLoad {
     private static final long TIMEOUT_NS = 60_000_000_000L;
-    private static final int BODIES = 4096, PARTITIONS_A_REQUEST = 5000;
+    private static final int FIRST_MESSAGES = 64, PARTITIONS_A_REQUEST = 5000;
+    private static final double LEAD_SECONDS = 0.05;
 
-    private record Job(String kind, String topic, int bytes, long count, double seconds, long rate, long window, int batchBytes, int lingerMs) {}
+    private record Job(String kind, String topic, String bodies, int bytes, String codec, long count, double seconds, long rate, long window, int batchBytes, int lingerMs) {
+        Job with(String kind, long count, double seconds, long rate) { return new Job(kind, topic, bodies, bytes, codec, count, seconds, rate, window, batchBytes, lingerMs); }
+    }
 
     private static String servers;
     private static Admin admin;
+    private static final Map<String, byte[][]> bodiesByFile = new HashMap<>();
 
     private static Map<String, Object> settings(Map<String, Object> more) {
         Map<String, Object> all = new HashMap<>(Map.of("bootstrap.servers", servers, "send.buffer.bytes", -1, "receive.buffer.bytes", -1));
@@ -57,20 +63,20 @@ public class KafkaLoad {
         long sum = 0;
         body.order(ByteOrder.LITTLE_ENDIAN);
         for (int at = body.position(), end = body.limit(); at < end; at += Long.BYTES) sum += body.getLong(at);
-        if (sum != 0 || !body.hasRemaining()) throw new IllegalStateException("a body is damaged");
+        if ((sum >>> 1) % 7 != 0 || !body.hasRemaining()) throw new IllegalStateException("a body is damaged");
     }
 
-    private static byte[][] bodies(int bytes) {
-        Random random = new Random(1);
-        byte[][] bodies = new byte[BODIES][bytes];
-        for (byte[] body : bodies) {
-            long[] words = random.longs(bytes / Long.BYTES - 1).toArray();
-            ByteBuffer.wrap(body).order(ByteOrder.LITTLE_ENDIAN).asLongBuffer().put(-Arrays.stream(words).sum()).put(words);
+    private static byte[][] bodies(Job job) throws IOException {
+        if (!bodiesByFile.containsKey(job.bodies)) {
+            byte[] all = Files.readAllBytes(Path.of(job.bodies));
+            byte[][] bodies = new byte[all.length / job.bytes][];
+            Arrays.setAll(bodies, i -> Arrays.copyOfRange(all, i * job.bytes, (i + 1) * job.bytes));
+            bodiesByFile.put(job.bodies, bodies);
         }
-        return bodies;
+        return bodiesByFile.get(job.bodies);
     }
 
-    private static String result(long count, long begin) { return "\"count\":" + count + ",\"seconds\":" + (System.nanoTime() - begin) / 1e9; }
+    private static String result(long all, long count, long begin) { return "\"all\":" + all + ",\"count\":" + count + ",\"seconds\":" + (System.nanoTime() - begin) / 1e9; }
 
     /** Returns when every message is acknowledged. With a rate, tookNs gets the time of each from when it was due. */
     private static long produce(KafkaProducer<byte[], byte[]> producer, Job job, byte[][] bodies, long begin, long[] tookNs) {
@@ -85,12 +91,13 @@ public class KafkaLoad {
                 break;
             }
             while (sent == allowed && sent == (allowed = acks.get() + job.window)) LockSupport.parkNanos(200_000);
-            producer.send(new ProducerRecord<>(job.topic, keyed ? ("k" + sent).getBytes() : null, bodies[(int) (sent % BODIES)]), (receipt, error) -> {
+            producer.send(new ProducerRecord<>(job.topic, keyed ? ("k" + sent).getBytes() : null, bodies[(int) (sent % bodies.length)]), (receipt, error) -> {
                 if (error != null) fail(error);
                 if (job.rate != 0) tookNs[(int) number] = System.nanoTime() - due;
                 acks.incrementAndGet();
             });
         }
+        producer.flush();
         while (acks.get() < sent) LockSupport.parkNanos(200_000);
         return sent;
     }
@@ -106,7 +113,7 @@ public class KafkaLoad {
     private static long drain(KafkaConsumer<ByteBuffer, ByteBuffer> consumer, AtomicLong wanted) {
         long got = 0;
         for (long last = System.nanoTime(); got < wanted.get();) {
-            var records = consumer.poll(Duration.ofMillis(5));
+            var records = consumer.poll(Duration.ofMillis(1));
             for (var record : records) check(record.value());
             got += records.count();
             if (!records.isEmpty()) last = System.nanoTime();
@@ -118,25 +125,32 @@ public class KafkaLoad {
     private static String consume(Job job) {
         try (var consumer = consumer(job)) {
             long first = drain(consumer, new AtomicLong(1)), begin = System.nanoTime();
-            return result(drain(consumer, new AtomicLong(job.count - first)), begin);
+            long rest = drain(consumer, new AtomicLong(job.count - first));
+            return result(first + rest, rest, begin);
         }
     }
 
-    private static String send(Job job) throws InterruptedException {
-        byte[][] bodies = bodies(job.bytes);
+    /** Returns when every message is acknowledged, and the consumer, if there is one, has read it. */
+    private static long pass(KafkaProducer<byte[], byte[]> producer, KafkaConsumer<ByteBuffer, ByteBuffer> consumer, Job job, long begin, long[] tookNs) throws Exception {
+        AtomicLong sent = new AtomicLong(Long.MAX_VALUE);
+        Thread reader = new Thread(() -> drain(consumer, sent));
+        if (consumer != null) reader.start();
+        sent.set(produce(producer, job, bodies(job), begin, tookNs));
+        reader.join();
+        return sent.get();
+    }
+
+    private static String send(Job job) throws Exception {
         long[] tookNs = new long[job.rate == 0 ? 0 : (int) job.count];
-        // The other systems do not suppress duplicates here either.
-        try (var producer = new KafkaProducer<>(settings(Map.of("acks", "all", "enable.idempotence", false, "batch.size", job.batchBytes,
-                "linger.ms", job.lingerMs, "buffer.memory", 128 << 20)), new ByteArraySerializer(), new ByteArraySerializer())) {
-            produce(producer, new Job("keyed", job.topic, job.bytes, 64, 1, 0, 64, 0, 0), bodies, System.nanoTime(), null);
+        // The other systems do not suppress duplicates here either. The level is that of Tenon's SDK.
+        try (var producer = new KafkaProducer<>(settings(Map.of("acks", "all", "enable.idempotence", false, "batch.size", job.batchBytes, "linger.ms", job.lingerMs,
+                "compression.type", job.codec, "compression.zstd.level", 1, "buffer.memory", 128 << 20)), new ByteArraySerializer(), new ByteArraySerializer())) {
+            long first = pass(producer, null, job.with("keyed", FIRST_MESSAGES, 60, 0), System.nanoTime(), null);
             try (var consumer = job.kind.equals("relay") ? consumer(job) : null) {
-                AtomicLong sent = new AtomicLong(Long.MAX_VALUE);
-                Thread reader = new Thread(() -> drain(consumer, sent));
-                if (consumer != null) reader.start();
-                long begin = System.nanoTime();
-                sent.set(produce(producer, job, bodies, begin, tookNs));
-                reader.join();
-                String result = result(sent.get(), begin);
+                Job lead = job.with(job.kind, job.rate == 0 ? job.count : (long) (LEAD_SECONDS * job.rate), LEAD_SECONDS, job.rate);
+                long led = pass(producer, consumer, lead, System.nanoTime(), tookNs), begin = System.nanoTime();
+                long sent = pass(producer, consumer, job, begin, tookNs);
+                String result = result(first + led + sent, sent, begin);
                 Arrays.sort(tookNs);
                 return job.rate == 0 ? result : result + ",\"p50_us\":" + tookNs[tookNs.length / 2] / 1000 + ",\"p99_us\":" + tookNs[(int) (tookNs.length * 0.99)] / 1000;
             }
@@ -168,8 +182,8 @@ public class KafkaLoad {
             case "delete" -> admin.deleteTopics(List.of(words[1])).all().thenApply(nothing -> "").get();
             case "in-sync" -> "\"fewest\":" + partitions(words[1]).stream().mapToInt(p -> p.isr().size()).min().orElseThrow();
             default -> {
-                Job job = new Job(words[0], words[1], Integer.parseInt(words[2]), Long.parseLong(words[3]), Double.parseDouble(words[4]),
-                        Long.parseLong(words[5]), Long.parseLong(words[6]), Integer.parseInt(words[7]), Integer.parseInt(words[8]));
+                Job job = new Job(words[0], words[1], words[2], Integer.parseInt(words[3]), words[4], Long.parseLong(words[5]), Double.parseDouble(words[6]),
+                        Long.parseLong(words[7]), Long.parseLong(words[8]), Integer.parseInt(words[9]), Integer.parseInt(words[10]));
                 yield job.kind.equals("consume") ? consume(job) : send(job);
             }
         };
@@ -180,6 +194,6 @@ public class KafkaLoad {
         servers = args[0];
         admin = Admin.create(settings(Map.of()));
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
-        for (String line; (line = input.readLine()) != null;) System.out.println("{" + carryOut(line.split(" ")) + "}");
+        for (String line; (line = input.readLine()) != null;) System.out.println("{" + carryOut(line.split("\t")) + "}");
     }
 }

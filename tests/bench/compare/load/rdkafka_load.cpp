@@ -49,6 +49,8 @@ class Producer {
              {{"bootstrap.servers", job.servers},
               {"socket.nagle.disable", "true"},
               {"acks", "all"},
+              {"compression.type", job.codec},
+              {"compression.level", job.codec == "zstd" ? "1" : "-1"},  // as in Tenon's SDK
               // Without lingering or this bound, each message would be a request.
               {"max.in.flight", job.linger_ms == 0 ? "5" : "1000000"},
               {"batch.size", std::to_string(job.batch_bytes)},
@@ -78,6 +80,7 @@ class Producer {
     }
   }
 
+  void flush() { must(rd_kafka_flush(handle_, kTimeoutMs)); }
   void wait() { rd_kafka_poll(handle_, 1); }
 
  private:
@@ -124,7 +127,7 @@ class Consumer {
       load::check({static_cast<const char*>(message->payload), message->len});
     };
     return static_cast<std::size_t>(
-        std::max(0, rd_kafka_consume_callback_queue(queue_, 5, each, nullptr)));
+        std::max(0, rd_kafka_consume_callback_queue(queue_, 1, each, nullptr)));
   }
 
  private:

@@ -26,6 +26,10 @@ class Producer {
             client_,
             {.send_timeout = load::kTimeout, .in_flight_max = SIZE_MAX},
             {.max_bytes = job.batch_bytes, .linger = std::chrono::milliseconds(job.linger_ms)}))) {
+    if (job.codec != "none") {
+      must(producer_.compress_batches(job.codec == "lz4" ? sdk::BatchCodec::kLz4
+                                                         : sdk::BatchCodec::kZstd));
+    }
     if (const char* requests = std::getenv("REQUESTS_PER_QUEUE")) {
       must(producer_.set_requests_per_queue(std::stoul(requests)));
     }
@@ -43,6 +47,7 @@ class Producer {
                              {.sharding_key = key});
   }
 
+  void flush() { must(producer_.flush(load::kTimeout)); }
   static void wait() { std::this_thread::sleep_for(200us); }
 
  private:
@@ -72,7 +77,7 @@ class Consumer {
   }
 
   std::size_t poll() {
-    const std::vector<sdk::MessageView> messages = consumer_.poll(5ms);
+    const std::vector<sdk::MessageView> messages = consumer_.poll(1ms);
     for (const sdk::MessageView& message : messages) {
       load::check(message.body());
     }
