@@ -74,6 +74,26 @@ groups:
         annotations:
           summary: "Reads of archived messages fail on {{ $labels.instance }}; consumers wait there."
 
+      - alert: TenonMirrorBehind
+        expr: tenon_mirror_behind_seconds > 300 unless tenon_mirror_stopped == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The copy of {{ $labels.topic }} on {{ $labels.node_id }} was last complete {{ $value | humanizeDuration }} ago."
+
+      - alert: TenonMirrorStopped
+        expr: tenon_mirror_stopped == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.node_id }} does not copy {{ $labels.topic }} any more; tenon mirror status says why."
+
+      - alert: TenonMirrorMissed
+        expr: increase(tenon_mirror_missed_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The source has deleted messages of {{ $labels.topic }} before {{ $labels.node_id }} copied them."
+
       - alert: TenonStorageRepaired
         expr: increase(tenon_storage_repairs_total[1h]) > 0
         labels: {severity: warning}

@@ -53,6 +53,7 @@ tenon_program(tenon LAYER 7
     src/commands/lite.cpp
     src/commands/messages.cpp
     src/commands/migrate.cpp
+    src/commands/mirror.cpp
     src/commands/peek.cpp
     src/commands/plugin.cpp
     src/commands/plugin_live.cpp

@@ -20,6 +20,7 @@ prints() { # PATTERN COMMAND...
 prints 'Thousand a second' bash tests/bench/compare.sh --quick --details --systems tenon raft-batch --lines small lz4 consume --json build/bench/smoke.json
 prints 'three nodes against one' python3 -m tests.bench.raft --quick --no-java
 prints 'memory of the' python3 -m tests.bench.catch_up --quick
+prints 'p99 of the lag' python3 -m tests.bench.mirror --quick
 prints '32 per call, MB/s' python3 -m tests.bench.sdk_compare --quick --brokers tenon
 prints 'memory at the end' python3 -m tests.bench.grpc --messages 500 --warm-up 0 --runs 1
 prints '^\| both ' python3 -m tests.bench.security --runs 1 --seconds 1

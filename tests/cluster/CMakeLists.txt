@@ -111,6 +111,8 @@ tenon_cluster_test(messaging.lite JOBS 3 NEEDS ${all})
 tenon_cluster_test(messaging.pop JOBS 3 NEEDS ${raft})
 tenon_cluster_test(messaging.waiting JOBS 3 NEEDS ${raft})
 
+tenon_cluster_test(mirror JOBS 3 NEEDS ${raft} ${http})
+
 if(TENON_SANITIZE)
   set(few_seeds --seeds 1-12 --without last-release)
 endif()

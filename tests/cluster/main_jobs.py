@@ -36,6 +36,7 @@ JOBS = [
         "feature.pop filter.tag filter.sql92",
         "acknowledge invisible-time long-polling filters fifo dead-letters fault-sigkill",
     ),
+    ("cluster.mirror.__main__", "feature.mirror", "every-field consumer-groups collecting waiting-at-a-disaster"),
     ("cluster.raft.faults", "replication.raft", "fault-leader-killed fault-metadata"),
     ("tool.draining", "", "drain-counts-everything"),
     ("tool.definitions", "", "definitions-apply"),

@@ -18,6 +18,7 @@ tenon_fuzz(fuzz_queue_ext SOURCES fuzz_queue_ext.cpp LINK tenon::store_format CO
 tenon_fuzz(fuzz_store_files SOURCES fuzz_store_files.cpp LINK tenon::store_format tenon::store_tool CORPUS corpus/store_files)
 tenon_fuzz(fuzz_log_damage SOURCES fuzz_log_damage.cpp LINK tenon::store_file CORPUS corpus/log_damage INCLUDE ../../plugins/storage/file/src)
 tenon_fuzz(fuzz_archive SOURCES fuzz_archive.cpp LINK tenon::archive_format CORPUS corpus/archive)
+tenon_fuzz(fuzz_mirror SOURCES fuzz_mirror.cpp LINK tenon::feature_mirror_formats CORPUS corpus/mirror)
 tenon_fuzz(fuzz_timer SOURCES fuzz_timer.cpp LINK tenon::feature_timer CORPUS corpus/timer)
 tenon_fuzz(fuzz_revive_log SOURCES fuzz_revive_log.cpp LINK tenon::feature_pop CORPUS corpus/revive_log)
 tenon_fuzz(fuzz_pop_response SOURCES fuzz_pop_response.cpp LINK tenon::sdk_static tenon::proto tenon::base CORPUS corpus/pop_response INCLUDE ../../sdk/src)

@@ -105,6 +105,15 @@ archive:
   # or a ServiceAccount for the brokers to which the cloud has bound a role.
   serviceAccountName: ""
 
+# Another cluster from which this one can copy (docs/second-cluster.md). Name the groups as its broker groups are named.
+mirror:
+  # Its name servers, such as [10.1.0.9:9876]
+  namesrv: []
+  # A Secret with accessKey and secretKey of an account there.
+  secretName: ""
+  # A Secret with ca.crt, the authority of its certificates. With it, the source is reached by TLS.
+  caSecretName: ""
+
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. With it, the ports of clients and of Raft take only TLS.
   secretName: ""

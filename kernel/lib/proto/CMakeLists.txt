@@ -53,6 +53,7 @@ tenon_library(proto LAYER 2
     include/tenon/proto/json_check.h
     include/tenon/proto/limits.h
     include/tenon/proto/message.h
+    include/tenon/proto/mirror.h
     include/tenon/proto/moving.h
     include/tenon/proto/peek.h
     include/tenon/proto/properties.h

@@ -6,6 +6,7 @@
 #include "commands/definitions.h"
 #include "commands/drain.h"
 #include "commands/lite.h"
+#include "commands/mirror.h"
 #include "commands/waiting.h"
 #include "support/descriptors.h"
 #include "support/generate_option.h"
@@ -208,6 +209,7 @@ int parse_and_run(Context& context, int argc, char** argv) {
   add_drain(*app.get_subcommand("broker"), context);
   add_raft(app, context);
   add_migrate(app, context);
+  add_mirror(app, context);
   reject_empty_scopes(app);
   try {
     app.parse(argc, argv);

@@ -5,6 +5,7 @@
 #include "tenon/ops/listing.h"
 #include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
+#include "tenon/proto/mirror.h"
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
@@ -31,6 +32,7 @@ TopicChange topic_definition(const proto::TopicConfig& c, std::vector<std::strin
                     .ordered = unless_default(c.order, false),
                     .multi_tag = unless_default(c.filter_type == "MULTI_TAG", false),
                     .sys_flag = unless_default(c.sys_flag, 0)};
+  topic.attributes.erase(std::string(proto::kMirrorAttribute));  // no setting, but a state
   for (const auto& [key, value] : inherited_attributes(c)) {
     topic.attributes.erase(key);  // a copy would be in force
     left_out.push_back(fmt::format("{}={} of topic {}, which is not in force", key, value, c.name));

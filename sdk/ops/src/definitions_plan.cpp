@@ -4,6 +4,7 @@
 #include "tenon/ops/listing.h"
 #include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
+#include "tenon/proto/mirror.h"
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
@@ -105,7 +106,7 @@ class DefinitionsPlanner {
         if ((key == kQueueChoiceKey && value == "KEY") || key == "key.queues") {
           continue;  // it came with the compaction, and cannot be removed
         }
-        if (named.contains(key)) {
+        if (named.contains(key) || key == proto::kMirrorAttribute) {
           continue;
         }
         if (options_.delete_attributes) {

@@ -88,6 +88,7 @@ def routes(message_id):
                 "v1/cluster/overview",
                 "v1/cluster/nodes",
                 "v1/cluster/plugins",
+                "v1/cluster/mirror",
                 "v1/cluster/settings",
                 "v1/cluster/export",
                 "v1/topics/list",

@@ -131,3 +131,19 @@ tests:
         eval_time: 55m
         exp_samples:
           - {labels: '{node_id="down"}', value: 2}
+  - interval: 1m
+    input_series:
+      - {series: 'tenon_mirror_behind_seconds{topic="Sound"}', values: 15x20}
+      - {series: 'tenon_mirror_stopped{topic="Sound"}', values: 0x20}
+      - {series: 'tenon_mirror_missed_total{topic="Sound"}', values: 7x20}
+      - {series: 'tenon_mirror_behind_seconds{topic="Slow"}', values: 0+60x20}
+      - {series: 'tenon_mirror_missed_total{topic="Slow"}', values: 0x10 5x10}
+      - {series: 'tenon_mirror_behind_seconds{topic="Diverged"}', values: 0+60x20}
+      - {series: 'tenon_mirror_stopped{topic="Diverged"}', values: 1x20}
+    promql_expr_test:
+      - expr: count by (alertname, topic) (ALERTS{alertstate="firing",alertname=~"TenonMirror.*"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="TenonMirrorBehind",topic="Slow"}', value: 1}
+          - {labels: '{alertname="TenonMirrorMissed",topic="Slow"}', value: 1}
+          - {labels: '{alertname="TenonMirrorStopped",topic="Diverged"}', value: 1}

@@ -59,6 +59,9 @@ class Audit:
             yield f"with {node} as the master"
             self.site.lead(node)
             self._check_master(node)
+        if self.w.standby:
+            yield "in the second cluster"
+            self.w.standby.check(read)
         yield "while the consumers finish"
         self._drain()
         for node in self.site.members:

@@ -72,6 +72,10 @@ def draw(seed, without=()):
         steps.append((name, *(rng.choice(values[kind]) for kind in OPERATIONS[name].arguments)))
     if shape != "lone":
         steps.insert(rng.choice((0, rng.randrange(len(steps)))), ("become", shape))
+    if seed % 7 == 4:
+        names = ["mirror", "kill-mirror", rng.choice(("kill-mirror", "promote-mirror")), "kill-mirror"]
+        for name, place in zip(names, sorted(rng.sample(range(len(steps)), len(names)))):
+            steps.insert(place, (name,))
     if "upgrade" in on_nodes:
         steps.insert(0, ("last-release",))
     return [step for step in steps if not set(step) & set(without)]

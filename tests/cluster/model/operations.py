@@ -13,6 +13,7 @@ from tests.cluster.model.findings import expect
 from tests.cluster.model.model import ARCHIVED, COMPACTED, PARENT, RETENTIONS
 from tests.cluster.model.producer import WAITING
 from tests.cluster.model.shapes import DERIVED, KEPT_HOURS, SIZES, table
+from tests.cluster.model.standby import Standby
 from tests.harness import lite_client, remoting, topic_fields
 from tests.harness.archive_site import CLEAN_LOG, DELETE_TOPIC
 from tests.harness.pair import SEGMENT, lose_tail
@@ -119,6 +120,7 @@ def delete(w, topic):
         w.upgrade()  # the last release lets these outlive the topic
     w.site.call(DELETE_TOPIC, {"topic": topic})
     w.model.delete_topic(topic)
+    w.has_lost_messages = True
 
 
 @operation("lite")
@@ -288,6 +290,7 @@ def fail_over(w, how):
     was_cut = w.site.is_cut
     if w.replica_has:
         w.model.lose_tail(w.replica_has)
+        w.has_lost_messages = True
     elif was_cut:
         w.producer.probe()  # a replica that has this one has had its chance to hear of all before it
         w.site.level(tables=False)
@@ -313,6 +316,7 @@ def power_cut(w):
         node.kill()
         lose_tail(node, durable)
         w.model.lose_log_from(durable)
+        w.has_lost_messages = True
 
 
 @node_operation()
@@ -383,3 +387,24 @@ def last_release(w):
 @node_operation("node")
 def upgrade(w, node):
     w.upgrade(node)
+
+
+# --- A second cluster
+
+
+@node_operation(weight=0)
+def mirror(w):
+    w.standby = w.standby or Standby(w)
+
+
+@node_operation(weight=0)
+def kill_mirror(w):
+    if w.standby:
+        w.standby.restart()
+
+
+@node_operation(weight=0)
+def promote_mirror(w):
+    """By force. The source goes on, and is collected."""
+    if w.standby:
+        w.standby.promote()

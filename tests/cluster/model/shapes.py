@@ -88,7 +88,7 @@ class Site:
     """Nodes start when they are needed. The keywords provide for wrong clocks, the archive, and cutting a pair."""
 
     def __init__(self, ctx, patience, clocks=False, archive=False, cuts=False):
-        self.patience, self.expires = patience, archive
+        self.ctx, self.patience, self.expires = ctx, patience, archive
         try:
             self.ports = spare_ports.pop()
         except IndexError:

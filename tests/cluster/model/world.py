@@ -24,8 +24,12 @@ class World:
         self.transactions = []  # that their producer has not ended
         self.replica_has = None  # the model when the replica of a pair stopped
         self.clocks_were_wrong = False
+        self.has_lost_messages = False  # by a deletion or with a master, so that offsets may be used again
+        self.standby = None
 
     def close(self):
+        if self.standby:
+            self.standby.close()
         for consumer in self.consumers.values():
             consumer.close()
         self.site.close()

@@ -130,6 +130,9 @@ spec:
         {{- if $all.tls.secretName }}
         - {name: tls, mountPath: /etc/tenon-tls, readOnly: true}
         {{- end }}
+        {{- if and $broker ($all.mirror).caSecretName }}
+        - {name: mirror, mountPath: /etc/tenon-mirror, readOnly: true}
+        {{- end }}
         {{- if and $all.accounts.secretName (not $broker) }}
         - {name: accounts, mountPath: /etc/tenon-accounts, readOnly: true}
         {{- end }}
@@ -141,6 +144,9 @@ spec:
     {{- end }}
     {{- with $all.tls.secretName }}
     - {name: tls, secret: {secretName: {{ . | quote }}, defaultMode: 288}} # 0440
+    {{- end }}
+    {{- with and $broker ($all.mirror).caSecretName }}
+    - {name: mirror, secret: {secretName: {{ . | quote }}, defaultMode: 288}}
     {{- end }}
     {{- with $all.accounts.secretName }}
     - {name: accounts, secret: {secretName: {{ . | quote }}, defaultMode: 288}}

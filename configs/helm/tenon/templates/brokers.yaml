@@ -55,6 +55,15 @@ options.{{ snakecase $key }} = {{ toJson $value }}
 options.credentials = "role"
 {{- end }}
 {{- end }}
+{{- with ($all.mirror).namesrv }}
+[[feature]]
+plugin = "tenon.feature.mirror"
+options.namesrv = {{ toJson . }}
+{{- if $all.mirror.caSecretName }}
+options.tls = true
+options.ca = "/etc/tenon-mirror/ca.crt"
+{{- end }}
+{{- end }}
 [[service]]
 plugin = "tenon.service.http"
 options.listen = "{{ include "tenon.any.host" .root }}:5557"
@@ -116,6 +125,14 @@ options.proxy_protocol_from = {{ toJson . }}
 {{- with ($.Values.archive).secretName }}
 {{- $env = append $env (dict "name" "AWS_ACCESS_KEY_ID" "valueFrom" (dict "secretKeyRef" (dict "name" . "key" "accessKey"))) }}
 {{- $env = append $env (dict "name" "AWS_SECRET_ACCESS_KEY" "valueFrom" (dict "secretKeyRef" (dict "name" . "key" "secretKey"))) }}
+{{- end }}
+{{- if and ($.Values.mirror).namesrv ($.Values.mirror).secretName }}
+{{- range $key := list "accessKey" "secretKey" }}
+{{- $name := snakecase $key | upper }}
+{{- /* An option is read as TOML, so a secret of digits needs quotes. */}}
+{{- $env = append $env (dict "name" (print "MIRROR_" $name) "valueFrom" (dict "secretKeyRef" (dict "name" $.Values.mirror.secretName "key" $key))) }}
+{{- $env = append $env (dict "name" (print "TENON_FEATURE__0__OPTIONS__" $name) "value" (printf "'''$(MIRROR_%s)'''" $name)) }}
+{{- end }}
 {{- end }}
 {{- with $.Values.accounts.secretName }}
 {{- $env = append $env (dict "name" "TENON_PEER__ACCESS_KEY" "valueFrom" (dict "secretKeyRef" (dict "name" . "key" "accessKey"))) }}

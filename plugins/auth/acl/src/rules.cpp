@@ -2,6 +2,7 @@
 
 #include "tenon/proto/check_codes.h"
 #include "tenon/proto/codes.h"
+#include "tenon/proto/mirror.h"
 #include "tenon/proto/moving.h"
 
 #include <algorithm>
@@ -115,6 +116,7 @@ constexpr Rule kBrokerRules[] = {
     {R::kGetBrokerConsumeStats, kCluster, kGet},
     {R::kGetAllMessageRequestMode, kCluster, kGet},
     {R::kGetSummary, kCluster, kGet},
+    {proto::MirrorCode::kStatus, kCluster, kGet},
     {R::kGetPluginStatus, kCluster, kGet},
     {R::kGetRoleStatus, kCluster, kGet},
 
@@ -141,6 +143,9 @@ constexpr Rule kBrokerRules[] = {
     {proto::CheckCode::kTopicDeletion, Need::kTopic, kDelete, "topic"},
     {proto::CheckCode::kGroupDeletion, Need::kGroup, kDelete, "", "groupName"},
     {proto::CheckCode::kAccounts, kAdmin},
+
+    // It creates, changes and deletes any topic and consumer group.
+    {proto::MirrorCode::kChange, kAdmin},
 
     // Accounts. Whoever may change them has every right.
     {R::kAuthGetUser, Need::kOwnAccount, kGet},

@@ -11,6 +11,7 @@ import { hideFindings, watchFindings } from "./findings.js";
 import { sentence } from "./format.js";
 import { groupsPage } from "./groups.js";
 import { messagesPage } from "./messages.js";
+import { mirrorPage } from "./mirror.js";
 import { overviewPage } from "./overview.js";
 import { pluginsPage } from "./plugins.js";
 import { settingsPage } from "./settings.js";
@@ -31,6 +32,7 @@ const PAGES = new Map([
   ["trace", tracePage],
   ["waiting", waitingPage],
   ["dead-letters", deadLettersPage],
+  ["mirror", mirrorPage],
   ["users", usersPage],
   ["settings", settingsPage],
   ["plugins", pluginsPage],

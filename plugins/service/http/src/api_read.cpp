@@ -6,6 +6,7 @@
 #include "tenon/ops/listing.h"
 #include "tenon/ops/retention.h"
 #include "tenon/ops/status.h"
+#include "tenon/proto/mirror.h"
 
 #include <fmt/format.h>
 
@@ -145,6 +146,19 @@ ops::Result<> show_group_settings(const ApiCall& call) {
              : call.cluster.not_found("there is no consumer group " + group);
 }
 
+ops::Result<> show_mirror(const ApiCall& call) {
+  TENON_TRY(const auto responses,
+            call.cluster.call_all(
+                {proto::MirrorCode::kStatus, {}, {proto::ResponseCode::kRequestCodeNotSupported}}));
+  call.out.key("brokers").begin_array();
+  for (const auto& [broker, response] : responses) {
+    copy_json(call.out.begin_object().member("broker", broker), "status", response.body);
+    call.out.end_object();
+  }
+  call.out.end_array();
+  return ok();
+}
+
 ops::Result<> show_export(const ApiCall& call) {
   TENON_TRY(const ops::Export exported, ops::export_definitions(call.cluster));
   call.out.member("toml", exported.toml).key("warnings").begin_array();
@@ -198,6 +212,7 @@ std::span<const Endpoint> reading_endpoints() {
       Endpoint{"cluster/overview", show_overview, "broker"},
       Endpoint{"cluster/nodes", show_nodes},
       Endpoint{"cluster/plugins", list_plugins},
+      Endpoint{"cluster/mirror", show_mirror, "broker"},
       Endpoint{"cluster/export", show_export, "broker"},
       Endpoint{"cluster/settings", show_settings, "node"},
       Endpoint{"topics/list",

@@ -1,0 +1,263 @@
+#include "catalog.h"
+
+#include "tenon/ops/listing.h"
+#include "tenon/ops/status.h"
+#include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/json.h"
+#include "tenon/proto/mirror.h"
+#include "tenon/proto/topics.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace tenon::mirror {
+namespace {
+
+using C = proto::RequestCode;
+
+std::string refusal_of(const proto::TopicConfig& config) {
+  if (ops::attributes_in(config.extra).contains(std::string(proto::kMirrorAttribute))) {
+    return "the source mirrors it itself; run tenon mirror end there first";
+  }
+  return ops::message_type_of(config) == "lite" ? "lite topics are not copied" : "";
+}
+
+void add_topic(Catalog& catalog, const proto::TopicConfig& config, const std::string& group) {
+  catalog.topics[config.name] = {
+      config, group, refusal_of(config), ops::message_type_of(config) == "lite"};
+}
+
+/// The names under which either broker keeps a consumer group's failed messages.
+std::set<std::string> failure_topics(const std::string& group, const Offsets& offsets) {
+  std::set<std::string> names{fmt::format("{}{}", proto::kRetryPrefix, group),
+                              fmt::format("{}{}", proto::kDlqPrefix, group)};
+  for (const auto& entry : offsets) {
+    if (!proto::holds_failed_messages(entry.first)) {
+      names.insert(fmt::format("{}{}_{}", proto::kRetryPrefix, group, entry.first));
+      names.insert(fmt::format("{}{}+{}", proto::kRetryPrefix, group, entry.first));
+    }
+  }
+  return names;
+}
+
+/// RocketMQ keeps beside its groups which of them pop, and Tenon in their attributes.
+void add_request_modes(Catalog& catalog, std::string_view json) {
+  const auto document = proto::JsonDocument::parse(json);
+  const auto topics =
+      document ? document.value().root()["messageRequestModeMap"] : proto::JsonNode();
+  for (auto& [name, group] : catalog.groups) {
+    if (!group.config) {
+      continue;
+    }
+    ops::Attributes attributes = ops::attributes_in(group.config->extra);
+    for (std::size_t i = 0; topics.is_object() && i < topics.size(); ++i) {
+      const auto [topic, groups] = topics.member(i);
+      if (const std::string_view mode = groups[name]["mode"].string(); !mode.empty()) {
+        attributes[fmt::format("request.mode.{}", topic)] = mode;
+      }
+      if (const std::int64_t share = groups[name]["popShareQueueNum"].integer().value_or(0);
+          share > 0) {
+        attributes[fmt::format("pop.share.{}", topic)] = std::to_string(share);
+      }
+    }
+    std::string text;
+    proto::JsonWriter out(text);
+    out.begin_object();
+    for (const auto& [key, value] : attributes) {
+      out.member(key, value);
+    }
+    out.end_object();
+    group.config->extra["attributes"] = text;
+  }
+}
+
+Result<std::string> body_of(Source& source, std::int32_t code) {
+  TENON_TRY(auto response, source.ask({.code = code}));
+  return response.code == 0 ? Result<std::string>(std::move(response.body)) : refusal_in(response);
+}
+
+bool is_copyable_topic(const std::string& name, const Source& source) {
+  return !ops::is_system_topic(name) && !name.starts_with('%') && !name.starts_with("TENON_") &&
+         !name.ends_with("_REPLY_TOPIC") && name != source.broker() && name != source.cluster();
+}
+
+Result<> read_groups(Source& source,
+                     const Patterns& wanted,
+                     Catalog& catalog,
+                     proto::SubscriptionGroupTable& table) {
+  const auto selects = [&wanted](const std::string& name) {
+    return wanted.match(name) && name != kSourceGroup && !ops::is_system_group(name) &&
+           name != "CID_SYS_RMQ_TRANS";
+  };
+  TENON_TRY(const auto offsets_text, body_of(source, C::kGetAllConsumerOffset));
+  TENON_TRY(const auto offsets, proto::decode_consumer_offset_table(offsets_text));
+  TENON_TRY(const auto groups_text, body_of(source, C::kGetAllSubscriptiongroupConfig));
+  TENON_TRY(table, proto::decode_subscription_group_table(groups_text));
+  for (const auto& [name, config] : table.groups) {
+    if (selects(name)) {
+      catalog.groups[name].config = config;
+    }
+  }
+  for (const auto& [key, queues] : offsets.offsets) {
+    if (const std::size_t at = key.find('@');
+        at != std::string::npos && selects(key.substr(at + 1))) {
+      catalog.groups[key.substr(at + 1)].offsets[key.substr(0, at)] = queues;
+    }
+  }
+  TENON_TRY(const auto modes, source.ask({.code = C::kGetAllMessageRequestMode}));
+  if (modes.code != 0 && refusal_in(modes).code == Errc::kBusy) {
+    return refusal_in(modes);
+  }
+  add_request_modes(catalog, modes.body);  // 4.9 has none
+  return ok();
+}
+
+Result<Catalog> read_tables(Source& source, const Patterns& topics, const Patterns& groups) {
+  Catalog catalog{.from_tables = true};
+  proto::SubscriptionGroupTable group_table;
+  if (!groups.all.empty()) {
+    TENON_TRY(read_groups(source, groups, catalog, group_table));
+  }
+  TENON_TRY(const auto text, body_of(source, C::kGetAllTopicConfig));
+  TENON_TRY(const auto table, proto::decode_topic_table(text));
+  const auto mappings = table.extra.find("topicQueueMappingDetailMap");
+  for (const auto& [name, config] : table.topics) {
+    if (name == proto::kScheduleTopic || name == proto::kTimerTopic) {
+      catalog.waiting[name] = config.read_queue_count;
+    } else if (topics.match(name) && is_copyable_topic(name, source)) {
+      add_topic(catalog, config, "");
+      if (mappings != table.extra.end() &&
+          mappings->second.find(fmt::format("\"{}\":{{", name)) != std::string::npos) {
+        catalog.topics[name] = {config, "", "static topics are not copied", true};
+      }
+    }
+  }
+  for (const auto& [group, has] : catalog.groups) {
+    for (const std::string& name : failure_topics(group, has.offsets)) {
+      // %RETRY%a_b is first of all that of a group a_b.
+      const std::string_view rest = std::string_view(name).substr(name.rfind('%') + 1);
+      if (const auto found = table.topics.find(name);
+          found != table.topics.end() && (rest == group || !group_table.groups.contains(rest))) {
+        add_topic(catalog, found->second, group);
+      }
+    }
+  }
+  return catalog;
+}
+
+/// With the rights of a consumer: from the broker if it tells, else only the queues from the route.
+Result<std::optional<proto::TopicConfig>> read_topic(Source& source, const std::string& name) {
+  std::optional<proto::TopicConfig> found;
+  proto::Command request{.code = C::kGetTopicConfig};
+  TENON_TRY(const auto response, source.ask(request.set("topic", name)));
+  if (response.code == 0) {
+    TENON_TRY(found, proto::decode_topic_config(response.body));
+    return found;
+  }
+  if (const Error refusal = refusal_in(response); refusal.code != Errc::kDenied) {
+    return refusal.code == Errc::kNotFound ? Result<decltype(found)>(found) : refusal;
+  }
+  auto route = source.route(name);
+  if (!route) {
+    return route.error().code == Errc::kDenied ? Result<decltype(found)>(found) : route.error();
+  }
+  for (const proto::QueueData& queues : route.value().value_or(proto::TopicRoute{}).queues) {
+    if (queues.broker_name == source.broker()) {
+      found = {name, queues.read_queue_count, queues.write_queue_count, queues.perm};
+    }
+  }
+  return found;
+}
+
+Result<> read_offsets(Source& source,
+                      const std::string& group,
+                      const proto::TopicConfig& topic,
+                      Offsets& offsets) {
+  constexpr std::int32_t kQueuesMax = 65'536;
+  std::vector<proto::Command> requests;
+  for (std::int32_t id = 0; id < std::min(topic.read_queue_count, kQueuesMax); ++id) {
+    proto::Command& request = requests.emplace_back();
+    request.code = C::kQueryConsumerOffset;
+    request.set("consumerGroup", group).set("topic", topic.name).set("queueId", id);
+    request.set("setZeroIfNotFound", "false");
+  }
+  TENON_TRY(const auto responses, source.ask_all(std::move(requests)));
+  for (std::int32_t id = 0; const proto::Command& response : responses) {
+    if (const auto offset = response.field_long("offset"); response.code == 0 && offset) {
+      offsets[topic.name][id] = *offset;
+    } else if (response.code != proto::ResponseCode::kQueryNotFound) {
+      return refusal_in(response);
+    }
+    ++id;
+  }
+  return ok();
+}
+
+Result<> read_named_group(Source& source, const std::string& group, Catalog& catalog) {
+  Offsets& offsets = catalog.groups[group].offsets;
+  for (const auto& [name, topic] : catalog.topics) {
+    if (topic.group.empty()) {
+      TENON_TRY(read_offsets(source, group, topic.config, offsets));
+    }
+  }
+  for (const std::string& name : failure_topics(group, offsets)) {
+    TENON_TRY(const auto config, read_topic(source, name));
+    if (config) {
+      add_topic(catalog, *config, group);
+      TENON_TRY(read_offsets(source, group, *config, offsets));
+    }
+  }
+  return ok();
+}
+
+Result<Catalog> read_names(Source& source, const Patterns& topics, const Patterns& groups) {
+  Catalog catalog;
+  for (const std::string& name : topics.all) {
+    TENON_TRY(const auto config, read_topic(source, name));
+    if (config && is_copyable_topic(name, source)) {
+      add_topic(catalog, *config, "");
+    }
+  }
+  for (const std::string& group : groups.all) {
+    TENON_TRY(read_named_group(source, group, catalog));
+  }
+  for (const std::string_view name : {proto::kScheduleTopic, proto::kTimerTopic}) {
+    TENON_TRY(const auto config, read_topic(source, std::string(name)));
+    if (config) {
+      catalog.waiting.emplace(name, config->read_queue_count);
+    }
+  }
+  return catalog;
+}
+
+}  // namespace
+
+Result<Catalog> read_catalog(Source& source,
+                             const Patterns& topics,
+                             const Patterns& groups,
+                             bool try_tables) {
+  const bool plain = topics.are_plain() && groups.are_plain();
+  if (try_tables || !plain) {
+    auto catalog = read_tables(source, topics, groups);
+    if (catalog || catalog.error().code != Errc::kDenied) {
+      return catalog;
+    }
+    if (!plain) {
+      return Error{Errc::kDenied,
+                   "a pattern needs the source's lists of topics, consumer groups and offsets; " +
+                       catalog.error().detail};
+    }
+  }
+  return read_names(source, topics, groups);
+}
+
+bool is_selected(const State& state, std::string_view topic) {
+  if (!topic.starts_with(proto::kRetryPrefix)) {
+    return !proto::is_system_topic(topic) && state.topic_patterns.match(topic);
+  }
+  return state.group_patterns.match(topic.substr(proto::kRetryPrefix.size())) ||
+         state.topics.contains(topic);
+}
+
+}  // namespace tenon::mirror

@@ -1,0 +1,481 @@
+#include "copier.h"
+
+#include "tenon/base/escape.h"
+#include "tenon/base/log.h"
+#include "tenon/feature/put.h"
+#include "tenon/proto/properties.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+namespace tenon::mirror {
+namespace {
+
+constexpr std::int32_t kReadMessages = 1024;
+constexpr std::size_t kReadBytes = std::size_t{256} << 10;  // what brokers put into one response
+constexpr std::size_t kInFlightBytes = std::size_t{8} << 20;
+constexpr std::uint64_t kMillisecondNs = 1'000'000;
+constexpr std::uint64_t kQuickPollNs = 100 * kMillisecondNs;
+constexpr std::int64_t kRewindMarginMs = 10'000;  // for the clocks of the source's nodes
+/// A source that has just failed over may show a short queue for a moment.
+constexpr int kShorterIntervals = 3;
+
+std::size_t expected_bytes(const Queue& queue) {
+  const auto behind = std::clamp<std::int64_t>(queue.source_end - queue.next, 1, kReadMessages);
+  const std::size_t bytes = (static_cast<std::size_t>(behind) + 1) * queue.bytes_each;
+  return std::min(bytes, std::max(kReadBytes, queue.bytes_each));
+}
+
+Error unstorable(tenon_status status, std::int64_t offset) {
+  const bool never = feature::is_permanent_failure(status) || status == TENON_UNSUPPORTED;
+  const std::string_view why =
+      status == TENON_UNSUPPORTED ? "the storage or a wrapper cannot append at a given offset"
+      : never                ? "it is too large for a log file, or of a kind that the store lacks"
+      : status == TENON_FULL ? "the disk is full"
+                             : to_string(static_cast<Errc>(status));
+  return {never ? Errc::kLimit : Errc::kFull,
+          fmt::format("the message at offset {} cannot be stored here: {}", offset, why)};
+}
+
+/// Not a message that has only come due, or that the source's timer has stored again.
+bool was_sent(const proto::MessageView& m, bool waits) {
+  const auto has = [&m](std::string_view name) { return proto::find_property(m.properties, name); };
+  if (waits) {
+    return has(proto::prop::kTimerRollTimes).value_or("0") == "0";
+  }
+  return has(proto::prop::kRealTopic) != m.topic ||
+         (m.sys_flag & proto::sys_flag::kTransactionMask) != 0;
+}
+
+}  // namespace
+
+void stop_topic(State& state,
+                const std::string& name,
+                Topic& topic,
+                std::string_view kind,
+                std::string reason) {
+  log_error("mirror",
+            "a topic is not copied topic={} state={} reason={}",
+            quote_if_needed(name),
+            kind,
+            quote_text(reason));
+  topic.stop = kind;
+  topic.reason = std::move(reason);
+  state.changed = true;
+}
+
+bool Copier::is_copied(const Topic& topic) const noexcept {
+  return topic.stop.empty() && !state_.ending;
+}
+
+std::optional<Copier::Place> Copier::find(const Ticket& ticket) {
+  Topic* const topic = state_.find(ticket.name);
+  if (topic == nullptr || topic->serial != ticket.serial) {
+    return std::nullopt;
+  }
+  return Place{ticket.name,
+               ticket.id,
+               *topic,
+               topic->queues[ticket.id],
+               state_.waiting.contains(ticket.name)};
+}
+
+void Copier::tick() {
+  for (Topics* topics : {&state_.topics, &state_.waiting}) {
+    for (auto& [name, topic] : *topics) {
+      for (std::uint32_t id = 0; id < topic.readable; ++id) {
+        kick({name, id, topic, topic.queues[id], topics == &state_.waiting});
+      }
+    }
+  }
+  issue_reads();
+}
+
+void Copier::recheck(Topic& topic) {
+  for (auto& [id, queue] : topic.queues) {
+    queue.wants_read = true;
+  }
+}
+
+Result<> Copier::open(const std::string& name, std::uint32_t id, Queue& queue) {
+  if (queue.opened) {
+    return ok();
+  }
+  queue.local_end = local_.end_of(name, id);
+  queue.next = std::max(queue.next, queue.local_end);
+  TENON_TRY(const Mark last, local_.last_of(name, id));
+  if (last.offset > queue.last.offset) {
+    queue.last = last;
+  }
+  queue.opened = true;
+  return ok();
+}
+
+void Copier::kick(const Place& at) {
+  Queue& queue = at.queue;
+  if (queue.reading || (queue.polling && !queue.wants_read) || !is_copied(at.topic) ||
+      at.id >= at.topic.readable) {
+    return;
+  }
+  const std::uint64_t now_ns = local_.broker().mono_ns();
+  if (queue.due_ns > now_ns) {
+    return;
+  }
+  if (const auto opened = at.topic.collecting ? ok() : open(at.name, at.id, queue); !opened) {
+    fail(at, opened.error());
+    return;
+  }
+  const Ticket ticket{at.name, at.id, at.topic.serial, now_ns};
+  if (queue.wants_read) {
+    queue.reading = true;
+    reads_.push_back(ticket);
+    return;
+  }
+  queue.polling = true;
+  const std::int64_t commit = at.waits ? -1 : queue.next;
+  source_.send(pull_request(at.name, at.id, queue.next, 1, commit, source_.options().timeout / 2),
+               [this, ticket](Source::Response response) {
+                 if (const auto place = find(ticket)) {
+                   polled(*place, ticket, std::move(response));
+                   kick(*place);
+                   issue_reads();
+                 }
+               });
+}
+
+void Copier::polled(const Place& at, const Ticket& ticket, Source::Response response) {
+  Queue& queue = at.queue;
+  queue.polling = false;
+  if (!response) {
+    fail(at, response.error());
+    return;
+  }
+  const std::int32_t code = response.value().code;
+  const std::int64_t end = response.value().field_long("maxOffset").value_or(-1);
+  const std::uint64_t now_ns = local_.broker().mono_ns();
+  if (end > queue.next && end <= kOffsetMax) {
+    queue.source_end = end;
+  } else if (code != proto::ResponseCode::kSuccess && now_ns - ticket.sent_ns < kQuickPollNs) {
+    queue.due_ns = now_ns + kQuickPollNs;  // the source does not hold it
+  }
+  if (end != queue.next ||
+      (code != proto::ResponseCode::kPullNotFound && code != proto::ResponseCode::kSuccess)) {
+    queue.wants_read = true;
+  } else if (!queue.wants_read && !queue.reading) {
+    queue.complete_ms = local_.broker().wall_ms();
+  }
+}
+
+void Copier::issue_reads() {
+  while (!reads_.empty() && bytes_in_flight_ < kInFlightBytes) {
+    Ticket ticket = std::move(reads_.front());
+    reads_.pop_front();
+    const auto at = find(ticket);
+    if (!at) {
+      continue;
+    }
+    Queue& queue = at->queue;
+    queue.wants_read = false;
+    ticket.sent_ns = local_.broker().mono_ns();
+    const bool overlaps = queue.last.offset >= 0 && !queue.fetches;
+    const bool rewinds = queue.rewinds;
+    proto::Command request =
+        pull_request(at->name,
+                     at->id,
+                     overlaps ? queue.last.offset : queue.next,
+                     kReadMessages,
+                     at->waits || queue.source_end <= queue.next ? -1 : queue.next);
+    if (rewinds) {
+      request = {.code = proto::RequestCode::kSearchOffsetByTimestamp};
+      request.set("topic", at->name).set("queueId", at->id);
+      request.set("timestamp", std::max<std::int64_t>(queue.last.source_ms - kRewindMarginMs, 0));
+    }
+    const std::size_t bytes = expected_bytes(queue);
+    bytes_in_flight_ += bytes;
+    source_.send(std::move(request), [=, this](Source::Response response) {
+      bytes_in_flight_ -= bytes;
+      if (const auto place = find(ticket)) {
+        place->queue.reading = false;
+        const Result<> done = !is_copied(place->topic) ? Error{Errc::kCancelled, {}}
+                              : rewinds                ? rewound(*place, response)
+                                        : read(*place, ticket, overlaps, std::move(response));
+        if (!done) {
+          fail(*place, done.error());
+        }
+        kick(*place);
+      }
+      issue_reads();
+    });
+  }
+}
+
+Result<> Copier::read(const Place& at,
+                      const Ticket& ticket,
+                      bool overlaps,
+                      Source::Response response) {
+  Queue& queue = at.queue;
+  const auto held = std::exchange(queue.held, nullptr);
+  queue.fetches = false;
+  TENON_TRY(auto command, std::move(response));
+  TENON_TRY(Pulled pulled, Pulled::from(std::move(command)));
+  if (pulled.max_offset < queue.next) {
+    return shorter(at, pulled.max_offset);
+  }
+  queue.shorter_since_ns = 0;
+  queue.source_end = pulled.max_offset;
+  if (!pulled.messages.empty()) {
+    queue.bytes_each = pulled.bytes / pulled.messages.size();
+  }
+  if (!overlaps && queue.last.offset >= 0) {
+    queue.held = std::make_shared<const Pulled>(std::move(pulled));
+    queue.wants_read = true;
+    return ok();
+  }
+  if (overlaps) {
+    TENON_TRY(compare(at, pulled));
+  }
+  const std::int64_t before = queue.next;
+  const bool has_more = !pulled.messages.empty() && pulled.messages.back().queue_offset >= before;
+  if (held != nullptr) {
+    TENON_TRY(take(at, *held));
+  }
+  if (!overlaps || has_more) {
+    TENON_TRY(take(at, pulled));
+  }
+  const bool behind = queue.next < queue.source_end;
+  if (behind && queue.next == before && (!overlaps || held != nullptr)) {
+    return Error{Errc::kBusy, fmt::format("the source delivers nothing at offset {}", before)};
+  }
+  queue.problem.reset();
+  queue.begun = queue.begun || !overlaps || !behind;
+  queue.fetches = behind && !has_more;
+  queue.wants_read = queue.wants_read || behind;
+  note_progress(queue, pulled.max_offset, ticket.sent_ns);
+  return ok();
+}
+
+Result<> Copier::compare(const Place& at, const Pulled& pulled) {
+  Mark& last = at.queue.last;
+  const auto theirs =
+      std::ranges::find(pulled.messages, last.offset, &proto::MessageView::queue_offset);
+  if (theirs != pulled.messages.end()) {
+    if (sum_of(*theirs) != last.sum) {
+      return differ(
+          at,
+          fmt::format(
+              "the source has another message at offset {} of queue {}", last.offset, at.id));
+    }
+    last.source_ms = std::clamp<std::int64_t>(theirs->store_ms, 0, kOffsetMax);
+  } else if (std::max(pulled.min_offset, pulled.next_offset) > last.offset) {
+    last.offset = -1;  // it has expired there, or was compacted
+  } else {
+    return Error{Errc::kBusy, fmt::format("the source delivers nothing at offset {}", last.offset)};
+  }
+  return ok();
+}
+
+Result<> Copier::shorter(const Place& at, std::int64_t source_end) {
+  Queue& queue = at.queue;
+  const std::uint64_t now_ns = local_.broker().mono_ns();
+  queue.shorter_since_ns = queue.shorter_since_ns == 0 ? now_ns : queue.shorter_since_ns;
+  std::string reason = fmt::format("queue {} ends at offset {} at the source, and {} was reached",
+                                   at.id,
+                                   source_end,
+                                   queue.next);
+  if (std::chrono::nanoseconds(now_ns - queue.shorter_since_ns) <
+      kShorterIntervals * source_.options().interval) {
+    return Error{Errc::kStale, std::move(reason)};
+  }
+  return differ(at, std::move(reason));
+}
+
+Result<> Copier::differ(const Place& at, std::string reason) {
+  if (at.topic.collecting) {
+    log_warn("mirror",
+             "collecting goes back by time, so messages may come twice topic={} reason={}",
+             quote_if_needed(at.name),
+             quote_text(reason));
+    at.queue.rewinds = true;
+  } else {
+    stop_topic(state_, at.name, at.topic, kDiverged, reason);
+  }
+  return Error{Errc::kConflict, std::move(reason)};
+}
+
+Result<> Copier::rewound(const Place& at, const Source::Response& response) {
+  TENON_TRY(response);
+  const std::int64_t offset = response.value().field_long("offset").value_or(-1);
+  if (response.value().code != 0 || offset < 0) {
+    return refusal_in(response.value());
+  }
+  Queue& queue = at.queue;
+  queue.next = std::min(queue.next, offset);
+  queue.same_until = std::min(queue.same_until, queue.next);
+  queue.last.offset = queue.target = -1;
+  queue.rewinds = false;
+  queue.wants_read = true;
+  state_.changed = true;
+  return ok();
+}
+
+void Copier::fail(const Place& at, const Error& error) {
+  constexpr std::chrono::nanoseconds kPause = std::chrono::seconds(1);
+  Queue& queue = at.queue;
+  queue.wants_read = true;
+  queue.target = -1;
+  queue.shorter_since_ns = error.code == Errc::kStale ? queue.shorter_since_ns : 0;
+  const std::chrono::nanoseconds pause =
+      std::min<std::chrono::nanoseconds>(kPause, source_.options().interval);
+  queue.due_ns = local_.broker().mono_ns() + static_cast<std::uint64_t>(pause.count());
+  if (error.code == Errc::kCancelled) {
+    return;
+  }
+  if (error.code == Errc::kLimit && (!queue.problem || queue.problem->code != error.code)) {
+    log_error("mirror",
+              "a queue is stopped queue={}/{} reason={}",
+              quote_if_needed(at.name),
+              at.id,
+              quote_text(error.detail));
+  }
+  queue.problem = error;
+  failed_ = failed_ || (error.code != Errc::kLimit && error.code != Errc::kDenied);
+}
+
+void Copier::note_progress(Queue& queue, std::int64_t source_end, std::uint64_t sent_ns) const {
+  if (queue.target >= 0 && queue.next >= queue.target) {
+    queue.caught_ns = queue.target_ns;
+    queue.target = -1;
+  }
+  if (queue.next >= source_end) {
+    queue.caught_ns = sent_ns;
+  } else if (queue.target < 0) {
+    queue.target = source_end;
+    queue.target_ns = sent_ns;
+  }
+  const feature::Broker& clock = local_.broker();
+  const std::int64_t now_ms = clock.wall_ms();
+  const auto age_ms =
+      static_cast<std::int64_t>((clock.mono_ns() - queue.caught_ns) / kMillisecondNs);
+  queue.complete_ms = std::max({std::min(queue.complete_ms, now_ms),
+                                queue.caught_ns == 0 ? 0 : now_ms - age_ms,
+                                std::min(queue.last.source_ms, now_ms)});
+}
+
+Result<> Copier::take(const Place& at, const Pulled& pulled) {
+  Queue& queue = at.queue;
+  if (pulled.messages.empty()) {
+    skip_to(at, std::min(std::max(pulled.min_offset, pulled.next_offset), pulled.max_offset));
+  }
+  for (Messages rest = pulled.messages; !rest.empty();) {
+    const std::int64_t first = rest.front().queue_offset;
+    std::size_t count = 1;
+    skip_to(at, first);
+    if (first < queue.next) {
+      // It is here already.
+    } else if (at.topic.collecting) {
+      TENON_TRY(collect(at, rest.front()));
+    } else {
+      while (count < rest.size() && std::cmp_equal(rest[count].queue_offset - first, count)) {
+        ++count;
+      }
+      TENON_TRY(follow(at, rest.first(count)));
+    }
+    rest = rest.subspan(count);
+  }
+  return ok();
+}
+
+void Copier::skip_to(const Place& at, std::int64_t offset) {
+  Queue& queue = at.queue;
+  if (offset <= queue.next) {
+    return;
+  }
+  const bool begins = queue.next == 0 && !queue.begun && !at.topic.begun;
+  if (!begins && !at.topic.compacted && !at.waits) {
+    log_warn(
+        "mirror",
+        "the source has deleted messages before they were copied queue={}/{} from={} missed={}",
+        quote_if_needed(at.name),
+        at.id,
+        queue.next,
+        offset - queue.next);
+    at.topic.missed = std::min(at.topic.missed + (offset - queue.next), kOffsetMax);
+    at.topic.missed_ns = local_.broker().mono_ns();
+    state_.changed = true;
+  }
+  state_.moved = true;
+  queue.next = offset;
+}
+
+/// Only the first of the run may follow a gap, so that none passes one that has failed.
+Result<> Copier::follow(const Place& at, Messages run) {
+  Queue& queue = at.queue;
+  const proto::HostAddr here = local_.broker().store_host();
+  std::vector<tenon_record> records;
+  std::vector<std::uint64_t> offsets;
+  records.reserve(run.size());
+  offsets.reserve(run.size());
+  for (const proto::MessageView& message : run) {
+    proto::MessageRecord m = local_copy(message, here);
+    m.queue_id = static_cast<std::int32_t>(at.id);
+    tenon_record& record = records.emplace_back(record::to_record(at.name, 0, m));
+    record.flags |= TENON_RECORD_AT_OFFSET;
+    record.inner_phys = &offsets.emplace_back(static_cast<std::uint64_t>(message.queue_offset));
+  }
+  const std::int64_t gap = queue.next - queue.local_end;
+  records.front().flags |= gap > 0 ? std::uint32_t{TENON_RECORD_AFTER_GAP} : 0;
+  std::vector<tenon_append_result> results(run.size());
+  const feature::Origin origin{static_cast<std::uint64_t>(at.topic.since), {at.name}};
+  local_.log().append(records, results, TENON_APPEND_COUNT, {&origin, 1});
+
+  const auto failed = std::ranges::find_if(results, [](const auto& r) { return r.status < 0; });
+  if (const auto stored = static_cast<std::size_t>(failed - results.begin()); stored > 0) {
+    queue.last = mark_of(run[stored - 1]);
+    queue.next = queue.local_end = queue.last.offset + 1;
+  }
+  if (failed == results.end()) {
+    return ok();
+  }
+  if (failed->status == TENON_CONFLICT) {
+    return differ(
+        at, fmt::format("a local message has taken offset {} of queue {}", queue.next, at.id));
+  }
+  if (failed->status == TENON_LIMIT && queue.next > queue.local_end) {
+    stop_topic(state_,
+               at.name,
+               at.topic,
+               kStopped,
+               fmt::format("queue {} cannot have a gap of {} offsets", at.id, gap));
+  }
+  return unstorable(failed->status, queue.next);
+}
+
+/// One at a time, since without a given offset nothing else keeps a later one from passing it.
+Result<> Copier::collect(const Place& at, const proto::MessageView& message) {
+  tenon_status status = TENON_UNCHANGED;
+  if (at.waits) {
+    status = waiting_.keep(message);
+  } else {
+    proto::MessageRecord m = local_copy(message, local_.broker().store_host());
+    m.topic = at.name;
+    m.queue_id = static_cast<std::int32_t>(at.id);
+    m.prepared_offset = kProgressBit | message.queue_offset;
+    const feature::Origin origin{static_cast<std::uint64_t>(at.topic.since), {at.name}};
+    status = feature::put_message(local_.log(), m, TENON_APPEND_COUNT, origin).status;
+  }
+  if (status < 0) {
+    return unstorable(status, message.queue_offset);
+  }
+  if (status != TENON_UNCHANGED && was_sent(message, at.waits)) {
+    arrival_ns_ = local_.broker().mono_ns();
+  }
+  at.queue.last = mark_of(message);
+  at.queue.next = message.queue_offset + 1;
+  state_.moved = true;
+  return ok();
+}
+
+}  // namespace tenon::mirror

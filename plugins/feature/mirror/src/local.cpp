@@ -1,0 +1,255 @@
+#include "local.h"
+
+#include "tenon/feature/own_retention.h"
+#include "tenon/feature/put.h"
+#include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/inner_batch.h"
+#include "tenon/proto/json.h"
+#include "tenon/proto/mirror.h"
+
+#include <fmt/format.h>
+
+#include <span>
+#include <utility>
+#include <vector>
+
+namespace tenon::mirror {
+namespace {
+
+using C = proto::RequestCode;
+using plugin::str;
+
+/// Hands each pair to `put`, which must outlive it.
+template <class Put>
+tenon_sink sink_of(Put& put) {
+  return {sizeof(tenon_sink), 0, &put, [](void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
+            for (const auto& [key, value] : std::span(kv, n)) {
+              (*static_cast<Put*>(ctx))(plugin::text(key), plugin::text(value));
+            }
+          }};
+}
+
+/// Calls a function of the broker with a place for its reason.
+template <class Call>
+Result<> checked(const Call& call) {
+  std::array<char, 512> text{};
+  tenon_error error{sizeof error, 0, 0, 0, text.data(), text.size() - 1, 0};
+  const tenon_status status = call(&error);
+  return status >= 0 ? Result<>(ok()) : Error{static_cast<Errc>(status), text.data()};
+}
+
+}  // namespace
+
+Result<proto::Command> Local::call(const proto::Command& request) const {
+  constexpr std::uint32_t kTimeoutMs = 30'000;
+  std::vector<tenon_kv> fields;
+  fields.reserve(request.fields.size());
+  for (const auto& [key, value] : request.fields) {
+    fields.push_back({str(key), str(value)});
+  }
+  tenon_invoke asked{};
+  asked.size = sizeof asked;
+  asked.code = request.code;
+  asked.fields = fields.data();
+  asked.field_count = static_cast<std::uint32_t>(fields.size());
+  asked.timeout_ms = kTimeoutMs;
+  asked.body = record::bytes_of(request.body);
+  proto::Command response;
+  auto put = [&response](std::string_view key, std::string_view value) {
+    if (key == ":body" || key == ":remark") {
+      (key == ":body" ? response.body : response.remark) = value;
+    }
+  };
+  const tenon_sink out = sink_of(put);
+  const tenon_host_feature& api = broker_.api();
+  TENON_TRY(checked(
+      [&](tenon_error* err) { return api.invoke(api.ctx, &asked, &response.code, &out, err); }));
+  if (response.code != 0) {
+    return Error{response.code == proto::ResponseCode::kRequestCodeNotSupported
+                     ? Errc::kUnsupported
+                     : refusal_in(response).code,
+                 response.remark};
+  }
+  return response;
+}
+
+std::optional<proto::TopicConfig> Local::topic(std::string_view name) const {
+  auto config =
+      proto::decode_topic_config(feature::settings_named(broker_, TENON_CONFIG_TOPIC, name));
+  return config && config.value().name == name ? std::optional(std::move(config).value())
+                                               : std::nullopt;
+}
+
+std::optional<proto::SubscriptionGroupConfig> Local::group(std::string_view name) const {
+  auto config =
+      proto::decode_subscription_group(feature::settings_named(broker_, TENON_CONFIG_GROUP, name));
+  return config && config.value().name == name ? std::optional(std::move(config).value())
+                                               : std::nullopt;
+}
+
+std::set<std::string> Local::marked_topics() const {
+  std::set<std::string> names;
+  feature::visit_settings(
+      broker_, TENON_CONFIG_TOPIC, "", [&names](std::string_view name, std::string_view settings) {
+        if (!feature::attribute_in_force(settings, proto::kMirrorAttribute).empty()) {
+          names.emplace(name);
+        }
+      });
+  return names;
+}
+
+std::int64_t Local::end_of(std::string_view topic, std::uint32_t queue_id) const noexcept {
+  return log().bounds(log().find_queue(topic, queue_id)).max_offset;
+}
+
+Result<Mark> Local::last_of(std::string_view topic, std::uint32_t queue_id) const {
+  const std::int64_t offset = end_of(topic, queue_id) - 1;
+  Mark mark;
+  const auto note = [&](const proto::MessageView& m) {
+    mark = {offset, sum_of(m), std::clamp<std::int64_t>(m.born_ms, 0, m.store_ms)};
+  };
+  if (offset >= 0) {
+    if (const auto read = read_record(log(), log().find_queue(topic, queue_id), offset, note);
+        !read && read.error().code != Errc::kNotFound) {
+      return read.error();
+    }
+  }
+  return mark;
+}
+
+std::int64_t Local::offset(std::string_view group, std::string_view topic, std::int32_t id) const {
+  const tenon_host_feature& api = broker_.api();
+  return api.offset(api.ctx, str(group), str(topic), static_cast<std::uint32_t>(id));
+}
+
+void Local::commit(std::string_view group,
+                   std::string_view topic,
+                   std::int32_t id,
+                   std::int64_t offset) {
+  const tenon_host_feature& api = broker_.api();
+  api.commit(api.ctx, str(group), str(topic), static_cast<std::uint32_t>(id), offset);
+}
+
+bool Local::has_members(std::string_view group) const {
+  bool any = false;
+  auto put = [&any](std::string_view /*id*/, std::string_view /*value*/) { any = true; };
+  const tenon_sink out = sink_of(put);
+  broker_.api().group_members(broker_.api().ctx, str(group), &out);
+  return any;
+}
+
+Result<bool> Local::has_waiting(const std::string& topic) const {
+  for (const std::int32_t code : {C::kListDelayed, C::kListScheduled}) {
+    for (std::optional<std::string> cursor = ""; cursor;) {
+      proto::Command request{.code = code};
+      const auto page = call(request.set("topic", topic).set("cursor", *cursor).set("max", "1"));
+      if (!page && page.error().code == Errc::kUnsupported) {
+        break;  // the broker runs without that feature
+      }
+      TENON_TRY(page);
+      TENON_TRY(const auto document, proto::JsonDocument::parse(page.value().body));
+      if (document.root()["entries"].size() > 0) {
+        return true;
+      }
+      cursor = document.root()["order_ms"] ? document.root()["cursor"].text() : std::nullopt;
+    }
+  }
+  return false;
+}
+
+Result<> Local::check_all_nodes() const {
+  const tenon_host_feature& api = broker_.api();
+  const auto all = checked([&](tenon_error* err) {
+    return api.all_capable(api.ctx, str(proto::kMirrorAttribute), err);
+  });
+  return all ? all
+             : Error{all.error().code,
+                     "every node of the broker group needs tenon.feature.mirror: " +
+                         all.error().detail};
+}
+
+Result<> Local::set_topic(const proto::TopicConfig& config, const std::string& attributes) {
+  // Only a broker can make the name of a POP consumer's retry topic.
+  if (config.name.find('+') != std::string::npos && !broker_.durable_topic(config.name)) {
+    return Error{Errc::kDenied, "the topic cannot be created"};
+  }
+  proto::Command request{.code = C::kUpdateAndCreateTopic};
+  request.set("topic", config.name).set("perm", config.perm).set("attributes", attributes);
+  request.set("readQueueNums", config.read_queue_count);
+  request.set("writeQueueNums", config.write_queue_count);
+  request.set("topicFilterType", config.filter_type).set("topicSysFlag", config.sys_flag);
+  request.set("order", config.order ? "true" : "false");
+  const auto change = [this](std::string_view topic) {
+    const std::scoped_lock lock(mutex_);
+    changing_ = topic;
+  };
+  change(config.name);
+  const auto response = call(request);
+  change("");
+  TENON_TRY(response);
+  return ok();
+}
+
+bool Local::is_changing(std::string_view topic) const {
+  const std::scoped_lock lock(mutex_);
+  return changing_ == topic;
+}
+
+Result<> Local::set_group(const proto::SubscriptionGroupConfig& config) {
+  TENON_TRY(call({.code = C::kUpdateAndCreateSubscriptiongroup, .body = proto::encode(config)}));
+  return ok();
+}
+
+Result<> Local::delete_topic(const std::string& name) {
+  proto::Command request{.code = C::kDeleteTopicInBroker};
+  TENON_TRY(call(request.set("topic", name)));
+  return ok();
+}
+
+Result<> read_record(const feature::Log& log,
+                     tenon_queue queue,
+                     std::int64_t offset,
+                     const std::function<void(const proto::MessageView&)>& use) {
+  tenon_index_entry entry{};
+  std::size_t count = 0;
+  std::int64_t next = 0;
+  tenon_hold hold{};
+  const tenon_status status = log.index_read(queue, offset, &entry, 1, &count, &next, &hold);
+  if (hold.release != nullptr) {
+    hold.release(hold.owner, hold.id);
+  }
+  if (status == TENON_RANGE_LOW || status == TENON_GAP) {
+    return Error{Errc::kNotFound, "it has expired"};
+  }
+  feature::Records reader(log);
+  const tenon_extent extent{entry.phys, entry.bytes, 0};
+  if (status < 0 || count == 0 || !reader.fetch({&extent, 1})) {
+    return Error{Errc::kIo, fmt::format("the local message at offset {} cannot be read", offset)};
+  }
+  const auto record = reader.record(0);
+  if (!record) {
+    return Error{Errc::kNotFound, "it has expired"};
+  }
+  proto::InnerBatch batch(*record);
+  if (batch.count() == 0 || !batch.seek(offset)) {
+    use(*record);
+    return ok();
+  }
+  std::string properties;
+  batch.append_properties(properties);
+  proto::MessageView inner = batch.message();
+  inner.properties = properties;
+  use(inner);
+  return ok();
+}
+
+proto::MessageRecord local_copy(const proto::MessageView& original, const proto::HostAddr& here) {
+  proto::MessageRecord m = feature::copy_of(original);
+  m.store_host = here;
+  // POP knows RocketMQ's retries by their two equal hosts.
+  m.born_host = original.born_host == original.store_host ? here : original.born_host;
+  m.properties = original.properties;
+  return m;
+}
+
+}  // namespace tenon::mirror

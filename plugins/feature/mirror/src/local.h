@@ -1,0 +1,62 @@
+// This broker as the mirror uses it: its topics, consumer groups and queues.
+#pragma once
+
+#include "state.h"
+
+#include "tenon/feature/broker.h"
+#include "tenon/proto/command.h"
+
+#include <functional>
+#include <mutex>
+#include <optional>
+#include <string>
+
+namespace tenon::mirror {
+
+/// Thread: the mirror's; is_changing() any.
+class Local {
+ public:
+  explicit Local(feature::Broker& broker)
+      : broker_(broker) {}
+
+  feature::Broker& broker() const noexcept { return broker_; }
+  feature::Log& log() const noexcept { return broker_.log(); }
+
+  std::optional<proto::TopicConfig> topic(std::string_view name) const;
+  std::optional<proto::SubscriptionGroupConfig> group(std::string_view name) const;
+  std::set<std::string> marked_topics() const;  ///< those with the attribute
+  std::int64_t end_of(std::string_view topic, std::uint32_t queue_id) const noexcept;
+  /// Of the message at the queue's end; without an offset if that is gone.
+  Result<Mark> last_of(std::string_view topic, std::uint32_t queue_id) const;
+  std::int64_t offset(std::string_view group, std::string_view topic, std::int32_t id) const;
+  void commit(std::string_view group, std::string_view topic, std::int32_t id, std::int64_t offset);
+  bool has_members(std::string_view group) const;
+  /// Whether delayed or scheduled messages are bound for the topic.
+  Result<bool> has_waiting(const std::string& topic) const;
+  Result<> check_all_nodes() const;
+
+  /// @param attributes  as "+a=1,-b". @return kDenied if the broker rejects the settings
+  Result<> set_topic(const proto::TopicConfig& config, const std::string& attributes);
+  Result<> set_group(const proto::SubscriptionGroupConfig& config);
+  Result<> delete_topic(const std::string& name);
+  /// Whether a change of this topic's attributes is the mirror's own.
+  bool is_changing(std::string_view topic) const;
+
+ private:
+  Result<proto::Command> call(const proto::Command& request) const;
+
+  feature::Broker& broker_;
+  mutable std::mutex mutex_{};
+  std::string changing_{};
+};
+
+/// Calls `use` with the record at a queue offset. @return kNotFound if it has expired, else kIo
+Result<> read_record(const feature::Log& log,
+                     tenon_queue queue,
+                     std::int64_t offset,
+                     const std::function<void(const proto::MessageView&)>& use);
+
+/// The fields of a copy, but for topic and queue.
+proto::MessageRecord local_copy(const proto::MessageView& original, const proto::HostAddr& here);
+
+}  // namespace tenon::mirror

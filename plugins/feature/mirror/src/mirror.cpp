@@ -1,0 +1,298 @@
+#include "mirror.h"
+
+#include "tenon/base/endian.h"
+#include "tenon/base/escape.h"
+#include "tenon/base/log.h"
+#include "tenon/feature/dispatch.h"
+#include "tenon/feature/log_scan.h"
+#include "tenon/feature/put.h"
+#include "tenon/ops/changes.h"
+#include "tenon/proto/mirror.h"
+#include "tenon/proto/topics.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <thread>
+
+namespace tenon::mirror {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr auto kTickPeriod = 50ms;
+constexpr auto kPublishPeriod = 250ms;
+constexpr auto kCursorPeriod = 10s;
+constexpr auto kSavePeriod = 60s;
+constexpr std::uint64_t kTableRounds = 60;  // after which refused tables are asked for again
+
+}  // namespace
+
+std::uint64_t caught_ns_of(const Topic& topic, bool waits) noexcept {
+  if (topic.gone && topic.stop.empty()) {
+    return UINT64_MAX;
+  }
+  std::uint64_t oldest =
+      topic.stop.empty() && topic.serial != 0 && (waits || topic.applied) ? UINT64_MAX : 0;
+  for (const auto& [id, queue] : topic.queues) {
+    // The report says that these are not protected.
+    const bool refused = waits && queue.problem && queue.problem->code == Errc::kDenied;
+    oldest = id < topic.readable && !refused ? std::min(oldest, queue.caught_ns) : oldest;
+  }
+  return oldest;
+}
+
+Result<State> read_state(const feature::Log& log, std::uint64_t& end) {
+  const tenon_queue queue = log.find_queue(kStateTopic, 0);
+  const tenon_queue_bounds bounds = log.bounds(queue);
+  Result<State> state = State();
+  end = log.log_bounds().frame_end;
+  if (bounds.max_offset > bounds.min_offset) {
+    TENON_TRY(read_record(log, queue, bounds.max_offset - 1, [&](const proto::MessageView& m) {
+      state = decode_state(as_text(m.body));
+      end = static_cast<std::uint64_t>(m.phys_offset + m.total_bytes);
+    }));
+  }
+  return state;
+}
+
+Mirror::Mirror(Shared& shared)
+    : shared_(shared),
+      local_(shared.local),
+      source_(
+          shared.options, std::string(local_.broker().text("broker.name")), shared.inbox, [this] {
+            between();
+          }) {}
+
+void Mirror::load() {
+  auto state = read_state(local_.log(), saved_end_);
+  if (!state) {
+    unreadable_ = state.error().detail;
+    return;
+  }
+  state_ = std::move(state).value();
+  if (const Names marked = local_.marked_topics(); !state_.is_active() && !marked.empty()) {
+    unreadable_ = "the log has lost the state of " + ops::some_names(marked);
+    return;
+  }
+  unreadable_.clear();
+  for (Topics* topics : {&state_.topics, &state_.waiting}) {
+    for (auto& [name, topic] : *topics) {
+      topic.serial = topics == &state_.topics ? ++serial_ : 0;
+    }
+  }
+  if (state_.is_active()) {
+    replay(saved_end_);
+    state_.changed = true;
+  }
+  for (auto& [name, group] : state_.groups) {
+    group.promoted_ns = now_ns();
+    for (const auto& [topic, queues] : group.handed_over) {
+      for (const auto& [id, offset] : queues) {
+        if (local_.offset(name, topic, id) < offset) {
+          local_.commit(name, topic, id, offset);
+        }
+      }
+    }
+  }
+}
+
+void Mirror::replay(std::uint64_t from) {
+  feature::scan_log(
+      local_.log(), from, shared_.inbox.closed(), [this](const proto::MessageView& m) {
+        if (m.prepared_offset < kProgressBit) {
+          return;
+        }
+        if (m.topic == kWaitingTopic || m.topic == proto::kTimerTopic) {
+          waiting_.replay(m);
+        } else if (Topic* const topic = state_.find(m.topic)) {
+          Queue& queue = topic->queues[static_cast<std::uint32_t>(m.queue_id)];
+          queue.last = {m.prepared_offset & ~kProgressBit, sum_of(m), queue.last.source_ms};
+          queue.next = queue.last.offset + 1;
+        }
+      });
+  abandoned_ = shared_.inbox.closed();  // the cursors are not whole
+}
+
+Result<> Mirror::save(bool kept) {
+  if (abandoned_) {
+    return Error{Errc::kBusy, "the mirror starts over from the log"};
+  }
+  for (auto& [name, topic] : state_.topics) {
+    topic.complete_ms = complete_ms_of(topic);
+  }
+  const std::string body = encode(state_);
+  feature::Broker& broker = local_.broker();
+  const tenon_append_result put = feature::put_message(broker.log(),
+                                                       {.topic = kStateTopic,
+                                                        .born_ms = broker.wall_ms(),
+                                                        .born_host = broker.store_host(),
+                                                        .store_host = broker.store_host(),
+                                                        .body = as_bytes(body)});
+  saved_ns_ = now_ns();
+  if (put.status < 0) {
+    return Error{feature::is_permanent_failure(put.status) ? Errc::kLimit : Errc::kBusy,
+                 fmt::format("the mirror's state of {} bytes cannot be stored: {}",
+                             body.size(),
+                             to_string(static_cast<Errc>(put.status)))};
+  }
+  saved_end_ = put.phys + put.bytes;
+  state_.changed = state_.moved = false;
+  if (kept && !broker.log().await_kept(saved_end_)) {
+    return Error{Errc::kTimeout, "the replicas have not confirmed the mirror's state"};
+  }
+  return ok();
+}
+
+/// What an order has changed counts only if the log has it. Sends that it lets in come behind that record,
+/// so they cannot outlive it.
+Result<> Mirror::save_order() {
+  const Result<> saved = save(true);
+  abandoned_ = abandoned_ || (!saved && saved.error().code != Errc::kTimeout);
+  publish();
+  return saved;
+}
+
+void Mirror::publish() {
+  if (abandoned_) {
+    return;
+  }
+  published_ns_ = now_ns();
+  Report report = report_of(state_, published_ns_);
+  report.master = source_.master();
+  report.broker_groups = source_.broker_groups();
+  // Also while a round waits for a source that is frozen.
+  if (std::chrono::nanoseconds(published_ns_ - sound_ns_) > 3 * shared_.options.interval &&
+      state_.is_active() && !state_.ending) {
+    report.problem = problem_.empty() ? "the source has not responded yet" : problem_;
+  }
+  report.unreleased = unreleased_;
+  report.unreadable = unreadable_;
+  shared_.board.publish(std::move(report));
+}
+
+void Mirror::between() {
+  const auto since = [now = now_ns()](std::uint64_t then) {
+    return std::chrono::nanoseconds(now - then);
+  };
+  if (since(ticked_ns_) < kTickPeriod || !state_.is_active() || abandoned_) {
+    return;
+  }
+  // The record stays in the last two segments, which also bounds the replay.
+  const feature::Log& log = local_.log();
+  const bool outrun = log.log_bounds().frame_end - saved_end_ > log.info().segment_bytes / 2;
+  const bool saves =
+      outrun || state_.changed || since(saved_ns_) > (state_.moved ? kCursorPeriod : kSavePeriod);
+  const bool publishes = since(published_ns_) >= kPublishPeriod;
+  ticked_ns_ = now_ns();
+  copier_.tick();
+  commit_pending();
+  if (const Result<> saved = saves ? save() : ok(); !saved) {
+    problem_ = saved.error().detail;
+  }
+  if (publishes) {
+    publish();
+  }
+}
+
+Result<> Mirror::locate(const Patterns& topics) {
+  TENON_TRY(source_.locate(topics.all));
+  if (source_.master() == checked_master_) {
+    return ok();
+  }
+  proto::Command request{.code = proto::MirrorCode::kStatus};
+  const bool own_address = source_.master() == proto::to_string(local_.broker().store_host());
+  TENON_TRY(const auto response, source_.ask(request.set("brief", "true")));
+  if (own_address || response.field("instance") == shared_.instance) {
+    return Error{
+        Errc::kInvalid,
+        "the source is this broker; namesrv must list the name servers of another cluster"};
+  }
+  checked_master_ = source_.master();
+  return ok();
+}
+
+Result<> Mirror::round() {
+  TENON_TRY(locate(state_.topic_patterns));
+  const std::uint64_t read_ns = now_ns();
+  TENON_TRY(const Catalog catalog,
+            read_catalog(source_,
+                         state_.topic_patterns,
+                         state_.group_patterns,
+                         from_tables_ || ++rounds_ % kTableRounds == 0));
+  from_tables_ = catalog.from_tables;
+  TENON_TRY(waiting_.learn_levels());
+  discover_groups(catalog, false);
+  discover_topics(catalog, false);
+  settle_waiting(catalog);
+  if (state_.changed) {
+    TENON_TRY(save());  // the log must know a name before it has any of its messages
+    publish();          // and on_send must, before a topic has the attribute
+  }
+  TENON_TRY(settle_topics(catalog));
+  return settle_groups(catalog, read_ns);
+}
+
+/// What a promotion or the end has left to do. It asks the source nothing.
+Result<> Mirror::finish() {
+  TENON_TRY(open_groups());
+  if (waiting_.has_release()) {
+    const Result<> released = waiting_.release();
+    unreleased_ =
+        released || released.error().code == Errc::kCancelled ? "" : released.error().detail;
+    TENON_TRY(released);
+  }
+  if (!state_.ending) {
+    return ok();
+  }
+  for (const std::string& name : local_.marked_topics()) {
+    if (const auto config = local_.topic(name)) {
+      TENON_TRY(local_.set_topic(*config, fmt::format("-{}", proto::kMirrorAttribute)));
+    }
+  }
+  state_ = {};
+  unreadable_.clear();
+  log_info("mirror", "the mirror has ended");
+  return save_order();
+}
+
+void Mirror::run() {
+  Inbox& inbox = shared_.inbox;
+  // After an earlier Mirror of this tenure, the queues must show what that has stored.
+  while (!feature::wait_dispatched(local_.log()) && !inbox.closed()) {
+    std::this_thread::sleep_for(kTickPeriod);
+  }
+  load();
+  publish();
+  bool hurries = true;
+  while (!inbox.closed() && !abandoned_) {
+    source_.hold_on(true);
+    if (const auto order = inbox.take_order()) {
+      serve(*order);
+      hurries = true;
+      continue;
+    }
+    const std::chrono::nanoseconds waited(now_ns() - round_ns_);
+    if (hurries || waited >= shared_.options.interval || (waited >= 1s && copier_.take_failure())) {
+      if (!unreadable_.empty() && !state_.ending) {
+        load();
+      }
+      Result<> done = finish();
+      source_.hold_on(false);
+      if (state_.is_active() && !state_.ending && !abandoned_) {
+        const Result<> followed = round();
+        done = done ? followed : done;
+      }
+      hurries = !done && done.error().code == Errc::kCancelled;
+      if (!hurries) {
+        problem_ = done ? "" : done.error().detail;
+        round_ns_ = now_ns();
+        sound_ns_ = done ? round_ns_ : sound_ns_;
+      }
+      publish();
+    }
+    static_cast<void>(source_.breathe(kTickPeriod).has_value());  // the loop looks for itself
+  }
+}
+
+}  // namespace tenon::mirror

@@ -1,0 +1,122 @@
+// The mirror of a master, from the state in the log until the tenure ends or that state cannot be written.
+// One thread does everything: rounds that follow the source's tables, operators' orders, and the copying.
+#pragma once
+
+#include "catalog.h"
+#include "copier.h"
+#include "inbox.h"
+#include "local.h"
+#include "report.h"
+#include "source.h"
+#include "state.h"
+#include "waiting.h"
+
+#include <cstdint>
+#include <set>
+#include <string>
+
+namespace tenon::mirror {
+
+/// What outlasts a Mirror.
+struct Shared {
+  const Options& options;
+  Local& local;
+  Inbox& inbox;
+  Board& board;
+  std::string instance;  ///< by which a broker knows itself as the source
+};
+
+/// The newest record of TENON_MIRROR, or an empty state. @param end  receives the position behind it
+Result<State> read_state(const feature::Log& log, std::uint64_t& end);
+
+class Mirror {
+ public:
+  explicit Mirror(Shared& shared);
+  void run();
+
+ private:
+  using Names = std::set<std::string>;
+  /// What an order would do, or has done.
+  struct Effect {
+    Names topics{};
+    Names groups{};
+    std::vector<std::string> notes{};
+  };
+
+  // mirror.cpp
+  void load();
+  void replay(std::uint64_t from);
+  Result<> save(bool kept = false);
+  Result<> save_order();
+  void between();
+  void publish();
+  Result<> locate(const Patterns& topics);
+  Result<> round();
+  Result<> finish();
+  std::uint64_t now_ns() const noexcept { return local_.broker().mono_ns(); }
+  std::int64_t wall_ms_at(std::uint64_t ns) const noexcept {
+    return local_.broker().wall_ms() - static_cast<std::int64_t>((now_ns() - ns) / 1'000'000);
+  }
+
+  // mirror_topics.cpp
+  Topic new_topic(const std::string& group);
+  void discover_topics(const Catalog& catalog, bool adopts);
+  Result<> settle_topics(const Catalog& catalog);
+  Result<> settle_topic(const std::string& name, Topic& topic, const Catalog::SourceTopic& theirs);
+  Result<std::string> why_not_adopted(const std::string& name);
+  Result<> apply_settings(Topic& topic, const proto::TopicConfig& theirs);
+  void settle_waiting(const Catalog& catalog);
+  void open_for_sends(const std::string& name, Topic& topic);
+
+  // mirror_groups.cpp
+  void discover_groups(const Catalog& catalog, bool adopts);
+  Result<> settle_groups(const Catalog& catalog, std::uint64_t read_ns);
+  Result<> apply_settings(const std::string& name,
+                          Group& group,
+                          const Catalog::SourceGroup& theirs);
+  Offsets translated(const Offsets& offsets) const;
+  void commit(const std::string& name, const Offsets& offsets);
+  void commit_pending();
+  Result<> open_groups();
+  bool reads(const std::string& name, const Group& group, const std::string& topic) const;
+
+  // mirror_commands.cpp
+  void serve(const Order& order);
+  Result<Effect> carry_out(std::string_view verb, const Order& order);
+  Result<Effect> start(const Order& order);
+  Result<Effect> promote(const Order& order);
+  Effect chosen(const Order& order) const;
+  Result<> check_promotion(const Effect& effect);
+  Result<> catch_up(const Names& topics, std::uint64_t since_ns);
+  void carry_out_promotion(const Effect& effect, bool forced);
+  Result<Effect> end(const Order& order);
+  Result<Effect> restart(const Order& order);
+  std::string outcome_json(const Effect& effect) const;
+
+  Shared& shared_;
+  Local& local_;
+  State state_{};
+  Source source_;
+  Waiting waiting_{state_, source_, local_};
+  Copier copier_{state_, source_, local_, waiting_};
+  const std::uint64_t began_ns_ = now_ns();
+  std::uint64_t serial_ = 0;
+  std::uint64_t rounds_ = 0;
+  bool from_tables_ = true;
+  bool abandoned_ = false;  ///< state_ is ahead of the log for good
+  std::string checked_master_{};
+  std::uint64_t saved_end_ = 0;
+  std::uint64_t saved_ns_ = 0;
+  std::uint64_t ticked_ns_ = 0;
+  std::uint64_t published_ns_ = 0;
+  std::uint64_t round_ns_ = 0;         ///< when the last one ended
+  std::uint64_t sound_ns_ = now_ns();  ///< and the last one that has succeeded
+  std::string problem_{};
+  std::string unreleased_{};
+  std::string unreadable_{};
+};
+
+/// Since when all that the source had is here; never if nothing can be said, always if nothing will come.
+std::uint64_t caught_ns_of(const Topic& topic, bool waits) noexcept;
+
+}  // namespace tenon::mirror

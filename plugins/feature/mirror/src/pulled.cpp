@@ -1,0 +1,101 @@
+#include "pulled.h"
+
+#include "tenon/base/crc32.h"
+#include "tenon/base/endian.h"
+#include "tenon/base/escape.h"
+#include "tenon/proto/inner_batch.h"
+#include "tenon/proto/properties.h"
+#include "tenon/proto/remark_kind.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace tenon::mirror {
+
+std::int64_t sum_of(const proto::MessageView& message) noexcept {
+  constexpr std::uint64_t kOdd = 0x9e37'79b9'7f4a'7c15;
+  const std::string_view id =
+      proto::find_property(message.properties, proto::prop::kUniqKey).value_or("");
+  std::uint64_t hash = 0;
+  for (const std::int64_t part : {message.born_ms,
+                                  std::int64_t{message.reconsume_times},
+                                  std::int64_t{crc32(as_bytes(id))},
+                                  std::int64_t{crc32(message.body)}}) {
+    hash = (hash ^ (hash >> 29) ^ static_cast<std::uint64_t>(part)) * kOdd;
+  }
+  return static_cast<std::int64_t>(hash >> 4);
+}
+
+Error refusal_in(const proto::Command& response) {
+  using Code = proto::ResponseCode;
+  const bool passing = response.code == Code::kSystemBusy ||
+                       response.code == Code::kServiceNotAvailable ||
+                       response.code == Code::kFlowControl || response.code == Code::kGoAway;
+  return {passing                                 ? Errc::kBusy
+          : response.code == Code::kTopicNotExist ? Errc::kNotFound
+                                                  : Errc::kDenied,
+          fmt::format("the source responds with code {}: {}",
+                      response.code,
+                      excerpt(proto::without_faq_link(response.remark), 300))};
+}
+
+Result<Pulled> Pulled::from(proto::Command response) {
+  using Code = proto::ResponseCode;
+  if (response.code != Code::kSuccess && response.code != Code::kPullNotFound &&
+      response.code != Code::kPullRetryImmediately && response.code != Code::kPullOffsetMoved) {
+    return refusal_in(response);
+  }
+  Pulled out;
+  out.code = response.code;
+  for (const auto& [name, offset] : {std::pair{"minOffset", &out.min_offset},
+                                     {"maxOffset", &out.max_offset},
+                                     {"nextBeginOffset", &out.next_offset}}) {
+    *offset = response.field_long(name).value_or(-1);
+    if (*offset < 0 || *offset > kOffsetMax) {
+      return Error{Errc::kCorrupt, fmt::format("the source's response has no valid {}", name)};
+    }
+  }
+  out.bytes = response.body.size();
+  proto::MessageView record;
+  for (auto rest = as_bytes(std::string_view(out.texts_.emplace_back(std::move(response.body))));
+       !rest.empty();
+       rest = rest.subspan(static_cast<std::size_t>(record.total_bytes))) {
+    Result<> added = proto::decode_message(rest, record);
+    if (added) {
+      added = out.add(record);
+    }
+    if (!added && out.messages.empty()) {
+      return Error{Errc::kCorrupt, "the source's message is damaged: " + added.error().detail};
+    }
+    if (!added) {
+      break;  // the next pull comes back to it
+    }
+  }
+  return out;
+}
+
+Result<> Pulled::add(const proto::MessageView& record) {
+  if (record.queue_offset <= (messages.empty() ? -1 : messages.back().queue_offset) ||
+      record.queue_offset >= kOffsetMax - proto::kInnerBatchMaxMessages) {
+    return Error{Errc::kCorrupt, fmt::format("its offset is {}", record.queue_offset)};
+  }
+  // The copy gets a checksum of its own, which would hide the damage.
+  if (crc32_java(record.body) != record.body_crc) {
+    return Error{Errc::kCorrupt,
+                 fmt::format("the body at offset {} fails its checksum", record.queue_offset)};
+  }
+  if ((record.sys_flag & proto::sys_flag::kInnerBatch) != 0) {
+    if (proto::InnerBatch batch(record); batch.count() > 0) {
+      while (batch.next()) {
+        batch.append_properties(texts_.emplace_back());
+        messages.emplace_back(batch.message()).properties = texts_.back();
+      }
+      return ok();
+    }
+  }
+  messages.push_back(record);
+  return ok();
+}
+
+}  // namespace tenon::mirror

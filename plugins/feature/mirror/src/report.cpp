@@ -1,0 +1,261 @@
+#include "report.h"
+
+#include "tenon/ops/changes.h"
+#include "tenon/proto/json.h"
+#include "tenon/proto/topics.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace tenon::mirror {
+namespace {
+
+constexpr std::string_view kGone = "gone";
+constexpr std::int64_t kBehindMaxMs = 300'000;
+constexpr std::uint64_t kMissedShownNs = 3'600'000'000'000;
+
+Row row_of(const Topic& topic, std::uint64_t now_ns) {
+  Row row{.state = topic.collecting ? "collecting" : "following",
+          .reason = topic.note,
+          .complete_ms = complete_ms_of(topic),
+          .started_ms = topic.started_ms,
+          .missed = topic.missed,
+          .missed_lately = topic.missed_ns != 0 && now_ns - topic.missed_ns < kMissedShownNs,
+          .open = topic.collecting};
+  if (!topic.stop.empty()) {
+    row.state = topic.stop == kConflict   ? kConflict
+                : topic.stop == kDiverged ? kDiverged
+                                          : kStopped;
+    row.reason = topic.reason;
+    return row;
+  }
+  if (topic.gone) {
+    row.state = kGone;
+    row.reason = "the source has no such topic any more";
+    return row;
+  }
+  std::int64_t lag = 0;
+  std::uint32_t known = 0;
+  for (const auto& [id, queue] : topic.queues) {
+    if (id >= topic.readable) {
+      break;
+    }
+    const bool blocked = queue.problem && queue.problem->code == Errc::kLimit;
+    if (queue.problem && row.state != kStopped) {
+      row.state = blocked ? kStopped : row.state;
+      row.reason = fmt::format("queue {}: {}", id, queue.problem->detail);
+    }
+    known += queue.source_end >= 0 && (!queue.problem || blocked) ? 1 : 0;
+    lag = std::min(lag + std::max<std::int64_t>(queue.source_end - queue.next, 0), kOffsetMax);
+  }
+  row.lag = known > 0 && known == topic.readable ? std::optional(lag) : std::nullopt;
+  return row;
+}
+
+Row row_of(const Group& group) {
+  return {.state = !group.conflict.empty() ? kConflict
+                   : group.promoted        ? "promoted"
+                   : group.gone            ? kGone
+                                           : "following",
+          .reason = group.conflict.empty() ? group.note : group.conflict,
+          .complete_ms = group.complete_ms,
+          .started_ms = group.started_ms};
+}
+
+void write_number(proto::JsonWriter& out, std::string_view key, std::optional<std::int64_t> value) {
+  value ? out.member(key, *value) : out.key(key).null();
+}
+
+void write_names(proto::JsonWriter& out, std::string_view key, const std::set<std::string>& names) {
+  out.key(key).begin_array();
+  for (const std::string& name : names) {
+    out.value(name);
+  }
+  out.end_array();
+}
+
+/// "Orders, Pay and 3 more", with what is said of the first; empty if there is none.
+template <class Test>
+std::string names_where(const Report& report, const Test& test) {
+  std::set<std::string> names;
+  std::string first;
+  for (const Rows* rows : {&report.topics, &report.groups}) {
+    for (const auto& [name, row] : *rows) {
+      if (test(row)) {
+        names.insert(rows == &report.groups ? "consumer group " + name : name);
+        first = first.empty() && !row.reason.empty() ? fmt::format(" ({}: {})", name, row.reason)
+                                                     : first;
+      }
+    }
+  }
+  return ops::some_names(names) + first;
+}
+
+}  // namespace
+
+bool Row::is_stopped() const noexcept {
+  return state == kConflict || state == kDiverged || state == kStopped;
+}
+
+std::optional<std::int64_t> Row::behind_ms(std::int64_t now_ms) const noexcept {
+  if (state == kConflict || state == kGone || state == "promoted") {
+    return std::nullopt;
+  }
+  return std::max<std::int64_t>(now_ms - (complete_ms > 0 ? complete_ms : started_ms), 0);
+}
+
+std::int64_t complete_ms_of(const Topic& topic) noexcept {
+  std::int64_t oldest = INT64_MAX;
+  std::uint32_t count = 0;
+  for (const auto& [id, queue] : topic.queues) {
+    oldest = id < topic.readable ? std::min(oldest, queue.complete_ms) : oldest;
+    count += id < topic.readable ? 1 : 0;
+  }
+  return count > 0 && count == topic.readable ? std::max(oldest, topic.complete_ms)
+                                              : topic.complete_ms;
+}
+
+std::string why_unprotected(const State& state) {
+  for (const auto& [name, topic] : state.waiting) {
+    if (topic.gone && name == proto::kScheduleTopic) {
+      return "the source does not show " + name;
+    }
+    for (const auto& [id, queue] : topic.queues) {
+      if (queue.problem && !topic.gone &&
+          (queue.problem->code == Errc::kDenied || queue.problem->code == Errc::kLimit)) {
+        return fmt::format("{}: {}", name, queue.problem->detail);
+      }
+    }
+  }
+  return {};
+}
+
+Report report_of(const State& state, std::uint64_t now_ns) {
+  Report report{.active = state.is_active(),
+                .ending = state.ending,
+                .topic_patterns = state.topic_patterns,
+                .group_patterns = state.group_patterns,
+                .unprotected = why_unprotected(state)};
+  for (const auto& [name, topic] : state.topics) {
+    report.topics.emplace_hint(report.topics.end(), name, row_of(topic, now_ns));
+  }
+  for (const auto& [name, group] : state.groups) {
+    report.groups.emplace_hint(report.groups.end(), name, row_of(group));
+  }
+  return report;
+}
+
+std::string status_json(const Report& report, std::string_view namesrv, std::int64_t now_ms) {
+  std::string text;
+  proto::JsonWriter out(text, {.clean_utf8 = true});
+  out.begin_object().member("active", report.active).member("ending", report.ending);
+  out.member("source", namesrv).member("master", report.master);
+  const bool first = !report.unreadable.empty();
+  out.member("problem",
+             first                       ? report.unreadable
+             : report.unreleased.empty() ? report.problem
+                                         : report.unreleased);
+  out.member("unprotected", report.unprotected);
+  write_names(out, "topic_patterns", report.topic_patterns.all);
+  write_names(out, "group_patterns", report.group_patterns.all);
+  write_names(out, "source_broker_groups", report.broker_groups);
+  for (const Rows* rows : {&report.topics, &report.groups}) {
+    out.key(rows == &report.topics ? "topics" : "groups").begin_array();
+    for (const auto& [name, row] : *rows) {
+      out.begin_object().member("name", name).member("state", row.state);
+      out.member("reason", row.reason).member("stopped", row.is_stopped());
+      write_number(
+          out, "complete_ms", row.complete_ms > 0 ? std::optional(row.complete_ms) : std::nullopt);
+      write_number(out, "behind_ms", row.behind_ms(now_ms));
+      if (rows == &report.topics) {
+        write_number(out.member("missed", row.missed), "lag", row.lag);
+      }
+      out.end_object();
+    }
+    out.end_array();
+  }
+  out.end_object();
+  return text;
+}
+
+void list_findings(const Report& report, std::int64_t now_ms, const plugin::FindingSink& out) {
+  constexpr std::string_view kPage = "second-cluster.md#when-a-topic-stops";
+  const auto warn = [&](std::string_view id,
+                        std::string_view what,
+                        const std::string& cause,
+                        std::string_view remedy,
+                        std::uint32_t severity = TENON_FINDING_WARNING) {
+    if (!cause.empty()) {
+      out.put(severity, id, fmt::format("{}: {}", what, cause), remedy, kPage);
+    }
+  };
+  warn("mirror_state_lost",
+       "mirrored topics reject sends",
+       report.unreadable,
+       "let another node lead, or run tenon mirror end --force",
+       TENON_FINDING_CRITICAL);
+  warn("mirror_stopped",
+       "not copied from the source",
+       names_where(report, [](const Row& row) { return row.is_stopped(); }),
+       "see tenon mirror status; tenon mirror restart copies a topic again",
+       TENON_FINDING_CRITICAL);
+  warn("mirror_unreleased",
+       "the source's waiting messages are not scheduled here",
+       report.unreleased,
+       "remove the cause; the mirror tries again",
+       TENON_FINDING_CRITICAL);
+  warn("mirror_source",
+       "the mirror cannot follow its source",
+       report.problem,
+       "check the source, and the options of tenon.feature.mirror; if it is gone for good, run "
+       "tenon mirror end --force");
+  warn("mirror_behind",
+       "over five minutes behind the source",
+       names_where(report,
+                   [now_ms](const Row& row) {
+                     return !row.is_stopped() && row.behind_ms(now_ms).value_or(0) > kBehindMaxMs;
+                   }),
+       "see tenon mirror status, and check the link and the source's transfer limits");
+  warn("mirror_missed",
+       "the source has deleted messages before they were copied",
+       names_where(report, [](const Row& row) { return row.missed_lately; }),
+       "keep messages longer at the source; tenon mirror status has their number");
+  warn("mirror_unprotected",
+       "delayed messages and waiting retries would be lost with the source",
+       report.unprotected,
+       "let the mirror's account read SCHEDULE_TOPIC_XXXX and rmq_sys_wheel_timer at the source");
+}
+
+void write_metrics(const Report& report, std::int64_t now_ms, const tenon_metric_sink& out) {
+  for (const auto& [topic, row] : report.topics) {
+    const tenon_kv label{plugin::str("topic"), plugin::str(topic)};
+    const auto put = [&](std::string_view name, std::string_view help, double value) {
+      tenon_metric metric{};
+      metric.size = sizeof metric;
+      metric.kind = name.ends_with("_total") ? TENON_METRIC_COUNTER : TENON_METRIC_GAUGE;
+      metric.name = plugin::str(name);
+      metric.help = plugin::str(help);
+      metric.labels = &label;
+      metric.label_count = 1;
+      metric.value = value;
+      out.put(out.ctx, &metric);
+    };
+    put("tenon_mirror_stopped", "1 if the topic is not copied any more.", row.is_stopped() ? 1 : 0);
+    put("tenon_mirror_missed_total",
+        "Messages that the source has deleted before they were copied.",
+        static_cast<double>(row.missed));
+    if (row.lag) {
+      put("tenon_mirror_lag_messages",
+          "Messages at the source that are not copied yet.",
+          static_cast<double>(*row.lag));
+    }
+    if (const auto behind_ms = row.behind_ms(now_ms)) {
+      put("tenon_mirror_behind_seconds",
+          "Time since the copy of the topic was last known to be complete.",
+          static_cast<double>(*behind_ms) / 1000);
+    }
+  }
+}
+
+}  // namespace tenon::mirror

@@ -1,0 +1,218 @@
+#include "source.h"
+
+#include "pulled.h"
+
+#include "tenon/base/escape.h"
+#include "tenon/base/log.h"
+#include "tenon/base/name_servers.h"
+#include "tenon/ops/changes.h"
+#include "tenon/proto/seek.h"
+#include "tenon/proto/sign.h"
+
+#include <fmt/format.h>
+
+#include <stdexcept>
+#include <utility>
+
+namespace tenon::mirror {
+namespace {
+
+constexpr std::chrono::milliseconds kLookPeriod{100};
+constexpr std::chrono::milliseconds kNameServerTimeout{3'000};
+
+}  // namespace
+
+Source::Source(const Options& options,
+               std::string broker,
+               Inbox& inbox,
+               std::function<void()> between)
+    : options_(options),
+      broker_(std::move(broker)),
+      inbox_(inbox),
+      between_(std::move(between)) {
+  auto pool = net::IoPool::start({.threads = 1, .name = "mirror-io"});
+  if (!pool) {
+    throw std::runtime_error(pool.error().detail);
+  }
+  pool_ = std::move(pool).value();
+  constexpr std::uint32_t kFrameMaxBytes = 256U << 20;  // a table, or a message of any size
+  rpc_ = net::RpcClient::create(*pool_,
+                                {.tls = options.tls,
+                                 .limits = {.frame_max_bytes = kFrameMaxBytes},
+                                 .in_flight_max = std::size_t{1} << 20});
+}
+
+Source::~Source() {
+  rpc_->stop();
+  pool_->stop();
+  inbox_.take_events({});  // they name what ends here
+}
+
+void Source::send_to(const std::string& address,
+                     proto::Command request,
+                     std::chrono::milliseconds timeout,
+                     std::function<void(Response)> done) {
+  if (!options_.access_key.empty()) {
+    proto::sign(request, options_.access_key, options_.secret_key);
+  }
+  const auto responded = [&inbox = inbox_, done = std::move(done)](Result<net::RpcAnswer> answer) {
+    auto response = answer ? Response(proto::Command::from(*answer.value().command))
+                           : Response(std::move(answer).error());
+    inbox.post([done, kept = std::move(response)]() mutable { done(std::move(kept)); });
+  };
+  rpc_->call(address, std::move(request), timeout, responded);
+}
+
+void Source::send(proto::Command request, std::function<void(Response)> done) {
+  request.set("bname", broker_);  // RocketMQ's proxy finds the broker by it
+  send_to(master_, std::move(request), options_.timeout, std::move(done));
+}
+
+Result<> Source::breathe(std::chrono::milliseconds patience) {
+  for (const auto& event : inbox_.take_events(patience)) {
+    event();
+  }
+  between_();
+  if (inbox_.closed() || inbox_.has_order(holds_on_)) {
+    return Error{Errc::kCancelled, "another command, or a change of the master, came between"};
+  }
+  return ok();
+}
+
+Result<std::vector<proto::Command>> Source::ask_all(std::vector<proto::Command> requests) {
+  constexpr std::size_t kInFlightMax = 64;
+  struct Gathered {
+    std::vector<proto::Command> responses{};
+    std::size_t count = 0;
+    std::optional<Error> failure{};
+  };
+  const auto all = std::make_shared<Gathered>();
+  all->responses.resize(requests.size());
+  for (std::size_t sent = 0; all->count < requests.size() && !all->failure;) {
+    for (; sent < std::min(requests.size(), all->count + kInFlightMax); ++sent) {
+      send(std::move(requests[sent]), [all, sent](Response response) {
+        ++all->count;
+        if (response) {
+          all->responses[sent] = std::move(response).value();
+        } else {
+          all->failure = std::move(response).error();
+        }
+      });
+    }
+    TENON_TRY(breathe(kLookPeriod));
+  }
+  if (all->failure) {
+    return Error{Errc::kNotReady, "the source does not respond: " + all->failure->detail};
+  }
+  return std::move(all->responses);
+}
+
+Source::Response Source::ask(proto::Command request) {
+  TENON_TRY(auto responses, ask_all({std::move(request)}));
+  return std::move(responses.front());
+}
+
+Source::Response Source::ask_name_servers(const proto::Command& request) {
+  const std::vector<std::string> all = known_name_servers(options_.namesrv);
+  std::string reason;
+  for (std::size_t tried = 0; tried < all.size(); ++tried, ++name_server_) {
+    const auto response = std::make_shared<std::optional<Response>>();
+    send_to(all[name_server_ % all.size()],
+            request,
+            std::min(options_.timeout, kNameServerTimeout),
+            [response](Response got) { response->emplace(std::move(got)); });
+    while (!response->has_value()) {
+      TENON_TRY(breathe(kLookPeriod));
+    }
+    Response& got = **response;
+    if (got && !got.value().remark.starts_with(kNameServerNotReady)) {
+      return std::move(got);
+    }
+    reason = got ? got.value().remark : got.error().detail;
+  }
+  return Error{Errc::kNotReady, "no name server of the source responds: " + reason};
+}
+
+Result<std::optional<proto::TopicRoute>> Source::route(const std::string& topic) {
+  proto::Command request{.code = proto::RequestCode::kGetRouteinfoByTopic};
+  TENON_TRY(const auto response, ask_name_servers(request.set("topic", topic)));
+  if (response.code == proto::ResponseCode::kTopicNotExist) {
+    return std::optional<proto::TopicRoute>();
+  }
+  if (response.code != 0) {
+    return refusal_in(response);
+  }
+  TENON_TRY(auto found, proto::decode_topic_route(response.body));
+  return std::optional(std::move(found));
+}
+
+Result<> Source::locate(const std::set<std::string>& topics) {
+  TENON_TRY(const auto response,
+            ask_name_servers({.code = proto::RequestCode::kGetBrokerClusterInfo}));
+  proto::ClusterInfo info;
+  if (response.code == 0) {
+    TENON_TRY(info, proto::decode_cluster_info(response.body));
+  }
+  for (auto topic = topics.begin(); response.code != 0 && topic != topics.end(); ++topic) {
+    if (topic->find('*') != std::string::npos) {
+      return refusal_in(response);
+    }
+    TENON_TRY(const auto found, route(*topic));
+    for (const proto::BrokerData& group : found.value_or(proto::TopicRoute{}).brokers) {
+      info.brokers[group.broker_name] = group;
+    }
+  }
+  broker_groups_.clear();
+  for (const auto& entry : info.brokers) {
+    broker_groups_.insert(entry.first);
+  }
+  if (const auto ours = info.brokers.find(broker_); ours != info.brokers.end()) {
+    return use(ours->second);
+  }
+  ++name_server_;  // another may know it
+  return Error{Errc::kNotFound,
+               fmt::format("the source has no broker group {}{}{}",
+                           broker_,
+                           broker_groups_.empty() ? "" : ", only ",
+                           ops::some_names(broker_groups_))};
+}
+
+Result<> Source::use(const proto::BrokerData& group) {
+  const auto found = group.addrs.find(0);
+  if (found == group.addrs.end()) {
+    ++name_server_;
+    return Error{Errc::kNotReady, fmt::format("the source's {} has no master", broker_)};
+  }
+  cluster_ = group.cluster;
+  if (found->second != master_) {
+    log_info("mirror", "the source's master is found address={}", quote_if_needed(found->second));
+    if (const std::string old = std::exchange(master_, found->second); !old.empty()) {
+      rpc_->disconnect(old);  // it may be frozen, with our polls
+    }
+  }
+  return ok();
+}
+
+proto::Command pull_request(std::string_view topic,
+                            std::uint32_t queue_id,
+                            std::int64_t offset,
+                            std::int32_t count,
+                            std::int64_t commit,
+                            std::chrono::milliseconds suspend) {
+  constexpr std::int64_t kCommits = 1;
+  constexpr std::int64_t kSuspends = 2;
+  constexpr std::int64_t kHasSubscription = 4;
+  proto::Command request{.code = proto::RequestCode::kPullMessage};
+  request.set("consumerGroup", kSourceGroup).set("topic", topic).set("queueId", queue_id);
+  request.set("queueOffset", offset).set("maxMsgNums", count);
+  request.set(
+      "sysFlag",
+      kHasSubscription | (commit >= 0 ? kCommits : 0) | (suspend.count() > 0 ? kSuspends : 0));
+  request.set("commitOffset", std::max<std::int64_t>(commit, 0));
+  request.set("suspendTimeoutMillis", suspend.count()).set("subscription", "*");
+  request.set("subVersion", std::int64_t{0}).set("expressionType", "TAG");
+  request.set(proto::kSeekField, "true");  // the comparison judges the offset, not the source
+  return request;
+}
+
+}  // namespace tenon::mirror

@@ -1,0 +1,9 @@
+"""tenon.feature.mirror between two clusters."""
+
+import sys
+
+from tests import harness
+from tests.cluster.mirror import disaster, following, moving, watching  # noqa: F401
+
+if __name__ == "__main__":
+    sys.exit(harness.main(__doc__))

@@ -1,0 +1,278 @@
+"""Consumer groups, promotion, collecting and waiting messages."""
+
+import json
+import time
+
+from tests.harness import case, wait_for
+from tests.harness.findings import wait_found
+from tests.harness.mirrored import DELETE_TOPIC, Site, mirror_of, two_sites
+from tests.harness.pair import fails, inject_faults
+from tests.harness.pop_client import Consumer, put_group, texts
+from tests.harness.web import fail, give_up, join
+
+# Level 2 comes due when the clock is set an hour ahead.
+LEVELS = {"send": {"message_delay_level": "0s 30m"}}
+RETRIES, DEAD = "%RETRY%G", "%DLQ%G"
+
+
+def pull_code(site, group="G"):
+    with site.master.client() as c:
+        return c.pull("T", 0, 0, group=group).code
+
+
+def wait_committed(site, offset, topic="T", queue=0, group="G"):
+    wait_for(f"{group} has the offset {offset} in {topic}", lambda: site.committed(group, topic, queue) == offset)
+
+
+@case("consumer-groups")
+def consumer_groups(ctx):
+    """One is promoted while the other still follows."""
+    source, copy = two_sites(ctx, LEVELS, LEVELS)
+    source.create("T")
+    put_group(source.master, retryMaxTimes=3)
+    put_group(source.master, "Pops")
+    sent = [source.send("T", n) for n in range(6)]
+    popping = Consumer(source.master, "Pops")
+    popped = popping.take(3)
+    popping.ack(popped[0], popped[2])
+    member = source.master.client()
+    join(member, "old-member", "G", "T")
+    fail(member, "G", sent[0], 1)
+    give_up(member, "G", sent[1])
+    source.commit("G", "T", 4)
+    copy.mirror("start", "--topics", "T", "--groups", "*")
+    wait_committed(copy, 4)
+    wait_committed(copy, 1, group="Pops")
+    copy.wait_texts(RETRIES, [0])
+    copy.wait_texts(DEAD, [1])
+    assert pull_code(copy) == Consumer(copy.master, "Pops").ask().code == 16 and pull_code(copy, "Free") == 0
+    source.commit("G", "T", 2)
+    wait_committed(copy, 2)
+    put_group(copy.master, "Taken")
+    put_group(source.master, "Taken")
+    copy.wait_row("Taken", "conflict", kind="groups")
+    assert pull_code(copy, "Taken") == 0
+
+    fails(copy.tool("mirror", "promote", "--group", "G"), "members at the source", "old-member")
+    fails(copy.tool("mirror", "promote", "--group", "Nobody"), "not mirrored: Nobody")
+    member.close()
+    wait_for("it has left", lambda: source.master.call(38, {"consumerGroup": "G"}).code != 0)
+    with copy.master.client() as early:
+        join(early, "new-member", "G", "T")
+        fails(copy.tool("mirror", "promote", "--group", "G"), "members here")
+    wait_for("it has left", lambda: copy.master.call(38, {"consumerGroup": "G"}).code != 0)
+    source.send("T", 6)
+    source.commit("G", "T", 7)
+    copy.mirror("promote", "--group", "G")
+    assert (copy.committed("G", "T"), pull_code(copy), pull_code(copy, "Pops")) == (7, 0, 16)
+    assert json.loads(copy.call(352, {"group": "G"}).body)["retryMaxTimes"] == 3
+    with copy.master.client() as c:
+        assert c.send("T", b"x", 0).code == 16
+        assert c.call(36, {"group": "G", "offset": copy.read("T")[5].physical, "delayLevel": 1}).code == 0
+    copy.wait_texts(RETRIES, [0, 5])
+    with source.master.client() as c:
+        fail(c, "G", sent[3], 1)
+    copy.wait_texts(RETRIES, [0, 5, 3])
+    source.commit("G", "T", 0)
+
+    assert "Pops" in copy.mirror("promote", "--topic", "T")
+    assert texts(Consumer(copy.master, "Pops").take(6)) == list("123456")
+    assert copy.committed("G", "T") == 7
+
+
+@case("collecting")
+def collecting(ctx):
+    """Late sends, new topics and queues, a kill, a source that loses its tail, and the end."""
+    source, copy = two_sites(ctx)
+    source.create("T")
+    source.send("T", "a")
+    copy.mirror("start", "--topics", "T*")
+    fails(copy.tool("mirror", "end"), "promote first")
+    source.send("T", "b")
+    copy.mirror("promote")
+    assert copy.texts("T") == ["a", "b"]
+    copy.send("T", "here")
+    source.send("T", "c")
+    copy.wait_texts("T", ["a", "b", "here", "c"])
+    copy.kill()
+    source.create("T", 2)
+    source.create("Then")
+    for topic, queue in (("T", 0), ("T", 1), ("Then", 0)):
+        source.send(topic, "d", queue=queue)
+    copy.start().send("T", "at once")
+    copy.wait_texts("Then", ["d"])
+    wait_for("the queues follow", lambda: copy.master.topics()["T"]["readQueueNums"] == 2)
+    copy.wait_texts("T", ["d"], queue=1)
+    copy.wait_row("T", "collecting", lag=0)
+    assert sorted(copy.texts("T")) == ["a", "at once", "b", "c", "d", "here"]
+    source.call(DELETE_TOPIC, {"topic": "Then"})
+    source.create("Then")
+    source.send("Then", "e", "f")
+    copy.wait_texts("Then", ["d", "e", "f"])
+    fails(copy.tool("mirror", "restart", "T"), "is promoted")
+    fails(copy.tool("mirror", "end", "--wait", "0s"), "sends may still reach the source")
+    copy.mirror("end", "--quiet", "500ms")
+    assert "mirror" not in copy.master.topics()["T"].get("attributes", {})
+    copy.kill()
+    assert not copy.start().status()["active"]
+    copy.send("T", "ordinary")
+
+
+@case("offsets-within-the-copy")
+def offsets_within(ctx):
+    """A forced promotion with a lagging and an empty queue, from a source that is frozen."""
+    large = {"send": {"message_max_bytes": "1MiB"}, "storage": {"options": {"commitlog_file": "2MiB"}}}
+    source, copy = two_sites(ctx, large)
+    source.create("T", 2)
+    source.send("T", "a", "b" * 300_000, "c")
+    source.send("T", "d" * 300_000, "e", queue=1)
+    put_group(source.master)
+    source.commit("G", "T", 3)
+    source.commit("G", "T", 2, queue=1)
+    copy.mirror("start", "--topics", "T", "--groups", "G")
+    wait_committed(copy, 1)
+    wait_committed(copy, 0, queue=1)
+    source.master.freeze()
+    wait_found(copy.master, "mirror_source")
+    printed = copy.mirror("promote", "--force")
+    assert "COMPLETE UP TO" in printed and time.strftime("%Y-") in printed, printed
+    for queue in (0, 1):
+        assert int(copy.send("T", "new", queue=queue).ext["queueOffset"]) == copy.committed("G", "T", queue)
+    assert pull_code(copy) == 0
+    copy.master.stop()
+
+
+@case("offsets-behind-retries")
+def offsets_behind_retries(ctx):
+    """An offset that has passed a failed message does not count while its retry cannot be copied."""
+    large = {"send": {"message_max_bytes": "1MiB"}, "storage": {"options": {"commitlog_file": "2MiB"}}}
+    source, copy = two_sites(ctx, large)
+    source.create("T")
+    put_group(source.master)
+    source.send("T", "a", "b")
+    source.commit("G", "T", 1)
+    copy.mirror("start", "--topics", "T", "--groups", "G")
+    wait_committed(copy, 1)
+    source.send(RETRIES, "b" * 300_000)
+    source.commit("G", "T", 2)
+    copy.wait_row(RETRIES, "stopped")
+    for queues in (2, 3, 4):  # so that whole rounds have passed
+        source.create(RETRIES, queues)
+        wait_for("a round", lambda n=queues: copy.master.topics()[RETRIES]["readQueueNums"] == n)
+    assert copy.committed("G", "T") == 1
+
+
+def with_waiting_messages(ctx):
+    """Returns the clusters, and what sets the clock of each an hour ahead."""
+    source = Site(ctx, LEVELS)
+    copy = Site(ctx, mirror_of(source.namesrv))  # with other delay levels
+    switches = [inject_faults(site.master) for site in (source, copy)]
+    source.start().create("T")
+    source.create("Other")
+    copy.start().mirror("start", "--topics", "T", "--groups", "G")
+    put_group(source.master)
+    failed = source.send("T", "fails")
+    source.send("T", "came", DELAY=1)
+    source.send("T", "came too", TIMER_DELAY_MS=100)
+    source.send("T", "delayed", DELAY=2)
+    source.send("T", "scheduled", TIMER_DELAY_SEC=1800)
+    source.send("Other", "other", DELAY=2)
+    recalled = source.send("T", "recalled", TIMER_DELAY_SEC=1800)
+    source.call(370, {"topic": "T", "recallHandle": recalled.ext["recallHandle"], "producerGroup": "raw-producer"})
+    with source.master.client() as c:
+        fail(c, "G", failed, 2)
+    source.commit("G", "T", 1)
+    wait_committed(copy, 1)
+    wait_for("those have come", lambda: len(copy.read("T")) == 3)
+    return source, copy, *(lambda switch=switch: switch("hour-ahead") for switch in switches)
+
+
+def scheduled(site):
+    with site.master.client() as c:
+        return sorted(r.body.decode() for r in c.read_queue("rmq_sys_wheel_timer", 0))
+
+
+@case("waiting-at-a-disaster")
+def waiting_at_a_disaster(ctx):
+    """All arrive on time, once, also after a kill and a second promotion."""
+    source, copy, _, pass_an_hour = with_waiting_messages(ctx)
+    source.kill()
+    copy.mirror("promote", "--force")
+    wait_for("they are scheduled", lambda: len(scheduled(copy)) >= 3)
+    copy.kill()
+    copy.start().mirror("end", "--force")
+    assert scheduled(copy) == ["delayed", "fails", "scheduled"] and len(copy.read("T")) == 3
+    pass_an_hour()
+    copy.wait_texts(RETRIES, ["fails"])
+    wait_for("they arrive", lambda: sorted(copy.texts("T")[3:]) == ["delayed", "scheduled"])
+    [retry] = copy.read(RETRIES)
+    assert (retry.reconsume, retry.props["RETRY_TOPIC"]) == (1, "T")
+
+
+@case("waiting-at-the-end")
+def waiting_at_the_end(ctx):
+    """A planned promotion leaves them to the source, and the end takes over those that it has not delivered."""
+    source, copy, pass_an_hour, _ = with_waiting_messages(ctx)
+    copy.mirror("promote")
+    source.send("T", "later", TIMER_DELAY_SEC=7200)
+    pass_an_hour()
+    wait_for("they are collected", lambda: len(copy.read("T")) == 5 and copy.texts(RETRIES) == ["fails"])
+    assert not scheduled(copy)
+    copy.mirror("end", "--quiet", "0s")
+    assert scheduled(copy) == ["later"]
+
+
+@case("adoption")
+def adoption(ctx):
+    """On the way back, a topic is adopted only if it ends as the source's does, and nothing waits for it."""
+    old = Site(ctx, LEVELS)
+    new = Site(ctx, mirror_of(old.namesrv)).start()
+    old.configure(mirror_of(new.namesrv)).start()
+    for topic in ("Clean", "Mixed", "Awaited"):
+        old.create(topic)
+        old.send(topic, "a")
+    old.send("Awaited", "b", DELAY=2)
+    new.mirror("start", "--topics", "*")
+    new.mirror("promote")
+    new.send("Mixed", "here")
+    old.send("Mixed", "late")
+    new.mirror("end", "--quiet", "0s")
+    new.send("Clean", "b")
+    position = old.read("Clean")[0].physical
+    old.mirror("start", "--topics", "*")
+    old.wait_texts("Clean", ["a", "b"])
+    assert old.read("Clean")[0].physical == position
+    old.wait_row("Mixed", "conflict", "lacks the last message")
+    old.wait_row("Awaited", "conflict", "delayed messages wait")
+    old.mirror("restart", "Mixed")
+    old.wait_texts("Mixed", ["a", "here", "late"])
+
+
+@case("two-broker-groups")
+def two_broker_groups(ctx):
+    """Each copies its namesake, and a consumer group is promoted on both."""
+
+    def beside(site, name, config=None):
+        other = Site(ctx, dict(config or {}, broker={"name": name}), namesrv=site.namesrv)
+        other.master.start()
+        wait_for("it has a route", lambda: site.namesrv.brokers(name))
+        return other
+
+    source, copy = two_sites(ctx)
+    source_b, copy_b = beside(source, "broker-b"), beside(copy, "broker-b", mirror_of(source.namesrv))
+    beside(source, "broker-c")
+    for site, topic in ((source, "T"), (source_b, "U")):
+        site.create(topic)
+        site.send(topic, topic)
+        put_group(site.master)
+        site.commit("G", topic, 1)
+    copy.mirror("start", "--topics", "T,U", "--groups", "G")
+    copy_b.wait_texts("U", ["U"])
+    assert "nobody copies the source's broker group broker-c" in copy.mirror("status")
+    copy.mirror("promote", "--topic", "T")
+    assert [site.row("G", "groups")["state"] for site in (copy, copy_b)] == ["promoted"] * 2
+    assert (copy.row("T")["state"], copy_b.row("U")["state"], copy_b.committed("G", "U")) == (
+        "collecting",
+        "following",
+        1,
+    )

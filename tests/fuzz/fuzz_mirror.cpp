@@ -1,0 +1,35 @@
+// The mirror's state, which is written back as it was read, and the body of a source's response to a pull.
+#include "pulled.h"
+#include "state.h"
+
+#include "tenon/base/check.h"
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  namespace mirror = tenon::mirror;
+  const std::string_view bytes{reinterpret_cast<const char*>(data), size};
+  if (const auto state = mirror::decode_state(bytes)) {
+    const std::string written = encode(state.value());
+    const auto again = mirror::decode_state(written);
+    TENON_CHECK(again && encode(again.value()) == written, "written back");
+    for (const auto& [name, topic] : state.value().topics) {
+      TENON_CHECK(mirror::Patterns{{name}}.match(name), "a name matches itself");
+      static_cast<void>(state.value().topic_patterns.match(name));
+    }
+  }
+  tenon::proto::Command response{.body = std::string(bytes)};
+  response.set("minOffset", "0").set("maxOffset", "9").set("nextBeginOffset", "1");
+  if (const auto pulled = mirror::Pulled::from(std::move(response))) {
+    std::int64_t last = -1;
+    for (const tenon::proto::MessageView& message : pulled.value().messages) {
+      const mirror::Mark mark = mirror::mark_of(message);
+      TENON_CHECK(mark.offset > last && mark.offset < mirror::kOffsetMax, "offsets ascend");
+      TENON_CHECK(mark.sum >= 0 && mark.sum <= mirror::kOffsetMax, "the state can hold it");
+      last = mark.offset;
+    }
+  }
+  return 0;
+}

@@ -1,0 +1,201 @@
+"""Two clusters, of which one copies the other, and a source that the test plays itself."""
+
+import contextlib
+import json
+import socket
+import struct
+import threading
+import zlib
+
+from tests.harness import remoting
+from tests.harness.pair import succeeds
+from tests.harness.raft_group import Group
+from tests.harness.servers import GONE, Broker, NameServer, free_port, merged, tool, topic_fields, wait_for
+
+STATUS, CHANGE, DELETE_TOPIC = 9110, 9111, 215
+
+
+def mirror_of(namesrv, **options):
+    """The configuration of a broker that copies from there."""
+    options = {"namesrv": [getattr(namesrv, "address", namesrv)], "interval": "300ms", **options}
+    return {"feature": [{"plugin": "tenon.feature.mirror", "options": options}]}
+
+
+def identity(record):
+    """All that a copy shares with its original."""
+    hosts = 0x30  # the flags for IPv6
+    return (
+        *(record.topic, record.queue, record.offset, record.flag, record.sys_flag & ~hosts, record.born),
+        *(record.reconsume, record.stored_body, record.props),
+    )
+
+
+class Site:
+    """A name server with a lone broker, or with a Raft group."""
+
+    def __init__(self, ctx, config=None, raft=False, namesrv=None, **raft_options):
+        self.namesrv = namesrv or NameServer(ctx).start()
+        self.group = Group(ctx, config=config, namesrv=self.namesrv, **raft_options) if raft else None
+        self.nodes = list(self.group.nodes.values()) if raft else [Broker(ctx, self.namesrv, config=config)]
+
+    def configure(self, config):
+        for node in self.nodes:
+            node.config = merged(node.config, config)
+        return self
+
+    def start(self):
+        if self.group and not self.group.created:
+            self.group.form()
+        for node in self.nodes:
+            if not node.process:
+                node.start()
+        wait_for("the master has a route", lambda: self.namesrv.brokers().get(0) == self.master.address)
+        return self
+
+    def kill(self):
+        for node in self.nodes:
+            node.kill()
+
+    @property
+    def master(self):
+        return self.group[self.group.leader()] if self.group else self.nodes[0]
+
+    def call(self, code, fields=None, body=b""):
+        def accepted():
+            response = self.master.call(code, fields, body)
+            assert response.code in (0, 1, 2, 14), response
+            return response.code == 0 and response
+
+        return wait_for(f"request {code} is accepted", accepted)
+
+    def create(self, topic, queues=1, **fields):
+        self.call(remoting.UPDATE_TOPIC, {**topic_fields(topic, queues), **fields})
+
+    def send(self, topic, *bodies, queue=0, **properties):
+        """The body is the message id too. Returns the last response."""
+        with self.master.client() as c:
+            for body in map(str, bodies):
+                response = c.send(topic, body.encode(), queue, {"UNIQ_KEY": body[:40], **properties})
+                assert response.code == 0, response
+        self.master.wait_dispatched()
+        return response
+
+    def read(self, topic, queue=0):
+        with self.master.client() as c:
+            return c.read_queue(topic, queue) if topic in self.master.topics() else []
+
+    def texts(self, topic, queue=0):
+        return [record.body.decode() for record in self.read(topic, queue)]
+
+    def wait_texts(self, topic, expected, queue=0):
+        with contextlib.suppress(AssertionError):
+            wait_for("", lambda: len(self.texts(topic, queue)) >= len(expected))
+        assert self.texts(topic, queue) == list(map(str, expected)), (self.texts(topic, queue)[:50], self.status())
+
+    def commit(self, group, topic, offset, queue=0):
+        self.call(
+            remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": queue, "commitOffset": offset}
+        )
+
+    def committed(self, group, topic, queue=0):
+        fields = {"consumerGroup": group, "topic": topic, "queueId": queue, "setZeroIfNotFound": "false"}
+        return int(self.master.call(remoting.QUERY_OFFSET, fields).ext.get("offset", -1))
+
+    def tool(self, *args):
+        return tool("--namesrv", self.namesrv.address, *args, seconds=180)
+
+    def mirror(self, *args):
+        return succeeds(self.tool("mirror", *args))
+
+    def status(self):
+        return json.loads(self.call(STATUS).body)
+
+    def row(self, name, kind="topics"):
+        return next((row for row in self.status()[kind] if row["name"] == name), {})
+
+    def wait_row(self, name, state, *words, kind="topics", **figures):
+        def reached():
+            row = self.row(name, kind)
+            return (
+                row.get("state") == state
+                and all(word in row["reason"] for word in words)
+                and all(row[key] == value for key, value in figures.items())
+                and row
+            )
+
+        try:
+            return wait_for(f"{name} is {state} {words} {figures}", reached)
+        except AssertionError as e:
+            raise AssertionError(f"{e}: {self.status()}") from None
+
+    def wait_equal(self, source, topic, queues=1):
+        for queue in range(queues):
+            theirs = list(map(identity, source.read(topic, queue)))
+            with contextlib.suppress(AssertionError):
+                wait_for("", lambda q=queue, wanted=theirs: len(self.read(topic, q)) >= len(wanted), every=0.2)
+            ours = list(map(identity, self.read(topic, queue)))
+            wrong = next((pair for pair in zip(ours, theirs) if pair[0] != pair[1]), None)
+            assert ours == theirs, (topic, queue, len(ours), len(theirs), wrong, self.status())
+
+
+def two_sites(ctx, source_config=None, config=None, raft=False, **options):
+    """Both run, and the second can copy the first."""
+    source = Site(ctx, source_config, raft).start()
+    return source, Site(ctx, merged(mirror_of(source.namesrv, **options), config or {}), raft).start()
+
+
+def record_at(offset, body, crc=None):
+    """Of queue 0 of the topic T."""
+    crc = zlib.crc32(body) & 0x7FFFFFFF if crc is None else crc
+    host = socket.inet_aton("127.0.0.1") + struct.pack(">i", 1)
+    rest = struct.pack(">IiiiqqiQ", 0xDAA320A7, crc, 0, 0, offset, 0, 0, remoting.BORN) + host
+    rest += struct.pack(">q", remoting.BORN) + host + struct.pack(">iqi", 0, 0, len(body)) + body + b"\x01T\0\0"
+    return struct.pack(">i", len(rest) + 4) + rest
+
+
+class PlayedSource:
+    """Name server and broker at one port, with one queue whose offsets the test chooses."""
+
+    def __init__(self, ctx):
+        self.address, self.records, self.pulls_to_drop = f"127.0.0.1:{free_port()}", {}, 0
+        self.listener = socket.create_server(("127.0.0.1", int(self.address.split(":")[1])))
+        threading.Thread(target=self._accept, daemon=True).start()
+        ctx.keep(self)
+
+    def stop(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+    def has(self, *offsets):
+        self.records = {offset: record_at(offset, b"%d" % offset) for offset in offsets}
+
+    def _accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self._serve, args=self.listener.accept()[:1], daemon=True).start()
+
+    def _serve(self, connection):
+        peer = object.__new__(remoting.Client)
+        peer.socket, peer.buffer = connection, b""
+        with connection, contextlib.suppress(*GONE):
+            while request := peer.read():
+                code, fields, body = self._respond(request)
+                if body and request.code == remoting.PULL and self.pulls_to_drop:
+                    self.pulls_to_drop -= 1
+                else:
+                    connection.sendall(remoting.frame(code, fields, body, request.opaque, flag=1))
+
+    def _respond(self, request):
+        group = {"cluster": "C", "brokerName": "broker-a", "brokerAddrs": {"0": self.address}}
+        tables = {
+            remoting.CLUSTER_INFO: {"brokerAddrTable": {"broker-a": group}},
+            21: {"topicConfigTable": {"T": {"topicName": "T", "readQueueNums": 1, "writeQueueNums": 1}}},
+        }
+        if request.code != remoting.PULL:
+            return (0, {}, json.dumps(tables[request.code]).encode()) if request.code in tables else (3, {}, b"")
+        records, at = self.records, int(request.ext["queueOffset"])
+        first, end = min(records), max(records) + 1
+        found = [offset for offset in sorted(records) if offset >= at >= first][: int(request.ext["maxMsgNums"])]
+        following = found[-1] + 1 if found else min(max(at, first), end)
+        fields = {"minOffset": first, "maxOffset": end, "nextBeginOffset": following}
+        return 0 if found else 19 if at == end else 21, fields, b"".join(records[offset] for offset in found)
