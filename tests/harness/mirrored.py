@@ -49,7 +49,8 @@ class Site:
         for node in self.nodes:
             if not node.process:
                 node.start()
-        wait_for("the master has a route", lambda: self.namesrv.brokers().get(0) == self.master.address)
+        name = self.nodes[0].config["broker"]["name"]
+        wait_for("the master has a route", lambda: self.namesrv.brokers(name).get(0) == self.master.address)
         return self
 
     def kill(self):

@@ -123,7 +123,7 @@ def tables_follow(ctx):
 @case("created-again")
 def created_again(ctx):
     """Under a parked pull: with more messages than before, and with fewer."""
-    source, copy = following(ctx, "a", "b")
+    source, copy = following(ctx, "a", "b", timeout="3s")
     for bodies, reason in ((["c", "d", "e"], "queue 0"), (["f"], "ends at offset")):
         had = copy.texts("T")
         source.call(DELETE_TOPIC, {"topic": "T"})
@@ -232,8 +232,8 @@ def bad_responses(ctx):
     copy.wait_texts("T", [0])
     source.pulls_to_drop = 1
     source.records = {**source.records, 1: record_at(1, b"1"), 2: record_at(2, b"?", crc=5), 3: record_at(3, b"3")}
-    wait_for("the damage shows", lambda: copy.row("T")["reason"])
-    assert copy.row("T")["lag"] is None and copy.texts("T") == ["0", "1"]
+    copy.wait_row("T", "following", "offset 2 fails its checksum", lag=None)
+    assert copy.texts("T") == ["0", "1"]
     source.has(0, 1, 2, 3)
     copy.wait_texts("T", range(4))
     wait_found(copy.master, "mirror_unprotected", "SCHEDULE_TOPIC_XXXX")
@@ -264,9 +264,7 @@ def wrong_setups(ctx):
     source = Site(ctx).start()
     source.create("T")
     fails(source.tool("mirror", "status"), "without tenon.feature.mirror")
-    misnamed = Site(ctx, merged(mirror_of(source.namesrv), {"broker": {"name": "broker-x"}}))
-    misnamed.nodes[0].start()
-    wait_for("it has a route", lambda: misnamed.namesrv.brokers("broker-x"))
+    misnamed = Site(ctx, merged(mirror_of(source.namesrv), {"broker": {"name": "broker-x"}})).start()
     fails(misnamed.tool("mirror", "start", "--topics", "T"), "no broker group broker-x, only broker-a")
     mixed = Site(ctx, mirror_of(source.namesrv), raft=True, election_timeout="3s")
     mixed.start()
@@ -295,7 +293,8 @@ def secured_source(ctx):
     def copy_as(account):
         identity = issue(ctx.temp("client"), "client", source.ca)
         tls = {"tls": True, "ca": source.ca.certificate, "certificate": identity.certificate, "key": identity.key}
-        return Site(ctx, mirror_of(source.namesrv, access_key=account[0], secret_key=account[1], **tls)).start()
+        config = mirror_of(source.namesrv, access_key=account[0], secret_key=account[1], **tls)
+        return Site(ctx, {**config, "broker": {"name": "broker-t"}}).start()
 
     whole = copy_as(ADMIN)
     whole.mirror("start", "--topics", "*", "--groups", "*")

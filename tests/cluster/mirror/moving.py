@@ -11,7 +11,7 @@ from tests.harness.pop_client import Consumer, put_group, texts
 from tests.harness.web import fail, give_up, join
 
 # Level 2 comes due when the clock is set an hour ahead.
-LEVELS = {"send": {"message_delay_level": "0s 30m"}}
+LEVELS = {"send": {"message_delay_level": "0s 30m"}, "timer": {"recall_message": True}}
 RETRIES, DEAD = "%RETRY%G", "%DLQ%G"
 
 
@@ -83,7 +83,7 @@ def consumer_groups(ctx):
 @case("collecting")
 def collecting(ctx):
     """Late sends, new topics and queues, a kill, a source that loses its tail, and the end."""
-    source, copy = two_sites(ctx)
+    source, copy = two_sites(ctx, timeout="4s")
     source.create("T")
     source.send("T", "a")
     copy.mirror("start", "--topics", "T*")
@@ -253,12 +253,9 @@ def two_broker_groups(ctx):
     """Each copies its namesake, and a consumer group is promoted on both."""
 
     def beside(site, name, config=None):
-        other = Site(ctx, dict(config or {}, broker={"name": name}), namesrv=site.namesrv)
-        other.master.start()
-        wait_for("it has a route", lambda: site.namesrv.brokers(name))
-        return other
+        return Site(ctx, dict(config or {}, broker={"name": name}), namesrv=site.namesrv).start()
 
-    source, copy = two_sites(ctx)
+    source, copy = two_sites(ctx, timeout="4s")
     source_b, copy_b = beside(source, "broker-b"), beside(copy, "broker-b", mirror_of(source.namesrv))
     beside(source, "broker-c")
     for site, topic in ((source, "T"), (source_b, "U")):
