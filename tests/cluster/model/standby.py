@@ -16,7 +16,12 @@ class Standby:
             mirror_of(world.site.namesrv, timeout="4s"), {"storage": {"options": {"queue_file_bytes": 2000}}}
         )
         self.site = Site(world.site.ctx, config).start()
+        self._admit()
         self.order("start", "--topics", TOPICS)
+
+    def _admit(self):
+        """The source creates no consumer group on demand, and may lose one with its master."""
+        self.w.site.call(200, body=b'{"groupName":"tenon_mirror"}')
 
     def close(self):
         for server in (*self.site.nodes, self.site.namesrv):
@@ -40,6 +45,7 @@ class Standby:
 
     def check(self, read):
         """read(client, topic, queue) gives {offset: record}."""
+        self._admit()
         for topic in sorted(self.w.model.topics.keys() & set(TOPICS.split(","))):
             self.w.site.persist(lambda topic=topic: self._check(read, topic))
 

@@ -41,15 +41,20 @@ def master_of(namesrv):
     return table.get("broker-a", {}).get("brokerAddrs", {}).get("0")
 
 
+def topics_of(broker):
+    with remoting.Client(broker.broker) as c:
+        return c.call(21).body.decode()
+
+
 def create(address, topic, queues=4, **fields):
     with remoting.Client(address) as c:
         done(c.call(remoting.UPDATE_TOPIC, {**topic_fields(topic, queues), **fields}))
 
 
 def move(ctx, version, namesrv, brokers, meanwhile=None, **options):
-    for broker in brokers:
-        for topic in (TOPIC, TOPIC + "Ordered"):
-            create(broker.broker, topic)
+    master = wait_for("a master", lambda: master_of(namesrv))
+    for topic in (TOPIC, TOPIC + "Ordered"):
+        create(master, topic)
     with remoting.Client(namesrv) as c:
         wait_for("the topics have a route", lambda: c.route(TOPIC + "Ordered") and master_of(namesrv))
     new = Site(ctx, {**mirror_of(namesrv, interval="1s"), "send": {"message_delay_level": LEVELS}}).start()
@@ -121,6 +126,8 @@ def from_dledger(ctx):
     def kill_the_leader():
         leader = wait_for("a leader", lambda: master_of(namesrv))
         [victim] = [broker for broker in brokers if broker.broker == leader]
+        for broker in brokers:  # a follower copies the tables only every ten seconds
+            wait_for("the topics are there", lambda broker=broker: TOPIC + "Ordered" in topics_of(broker))
         victim.kill()
         brokers.remove(victim)
         wait_for("another leader", lambda: master_of(namesrv) not in (None, leader))

@@ -41,7 +41,7 @@ Result<> checked(const Call& call) {
 }  // namespace
 
 Result<proto::Command> Local::call(const proto::Command& request) const {
-  constexpr std::uint32_t kTimeoutMs = 30'000;
+  constexpr std::uint32_t kTimeoutMs = 10'000;  // resign waits for it
   std::vector<tenon_kv> fields;
   fields.reserve(request.fields.size());
   for (const auto& [key, value] : request.fields) {

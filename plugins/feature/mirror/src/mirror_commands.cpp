@@ -234,6 +234,11 @@ Result<> Mirror::check_promotion(const Effect& effect) {
       return refused(fmt::format("topic {} is not copied: {}", name, row.reason));
     }
   }
+  for (const auto& [name, topic] : state_.topics) {
+    if (needed.contains(name) && topic.adopting && topic.stop.empty() && !topic.gone) {
+      return Error{Errc::kBusy, fmt::format("{} is not compared yet: {}", name, topic.note)};
+    }
+  }
   TENON_TRY(const auto responses, source_.ask_all(std::move(requests)));
   for (std::size_t i = 0; i < responses.size(); ++i) {
     const proto::Command& response = responses[i];

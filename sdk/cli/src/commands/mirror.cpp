@@ -206,8 +206,13 @@ int change_mirror(const Context& context, MirrorCommand o) {
   MirrorReplies done;
   for (const auto& [broker, reply] : replies) {
     const auto run = [&, name = broker](ops::Cluster&, ops::Outcome&) -> ops::Result<> {
-      TENON_TRY(auto outcome, give_mirror_order(context, o, cluster, name, fields));
-      done.emplace(name, std::move(outcome));
+      auto outcome = give_mirror_order(context, o, cluster, name, fields);
+      if (!outcome && o.verb == "end" &&
+          outcome.error().response == proto::ResponseCode::kQueryNotFound) {
+        outcome = std::move(replies.at(name));  // an attempt whose response was lost has done it
+      }
+      TENON_TRY(auto document, std::move(outcome));
+      done.emplace(name, std::move(document));
       return ok();
     };
     plan.steps.push_back({broker, mirror_effect(o, reply.root()), run});
