@@ -96,8 +96,6 @@ COMMITS |= {9036}
 ADMINISTRATION += [(READER, (200074, 200078)), (MANAGER, (9035, 200079))]
 # Checks of changes, and moves of waiting messages.
 ADMINISTRATION += [(MANAGER, (9090, 9091, 9093, 9094)), (ADMINISTRATOR, (9092, 9095, 9096, 9097, 9098))]
-# The mirror.
-ADMINISTRATION += [(READER, (9110,)), (ADMINISTRATOR, (9111,))]
 BODIES = {
     9090: {"topicConfigList": [{"topicName": "not valid"}]},
     9091: {"groupConfigList": [{"groupName": ""}]},

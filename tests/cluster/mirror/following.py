@@ -118,6 +118,8 @@ def tables_follow(ctx):
     copy.mirror("restart", "T", "Taken")
     copy.wait_texts("T", ["a", "d"])
     copy.wait_texts("Taken", ["b"])
+    assert "TLite was never copied" in copy.tool("mirror", "promote").stderr
+    copy.wait_row("T", "collecting")
 
 
 @case("created-again")

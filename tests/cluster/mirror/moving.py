@@ -78,6 +78,7 @@ def consumer_groups(ctx):
     assert "Pops" in copy.mirror("promote", "--topic", "T")
     assert texts(Consumer(copy.master, "Pops").take(6)) == list("123456")
     assert copy.committed("G", "T") == 7
+    fails(copy.tool("mirror", "promote"), "consumer group Taken is not copied")
 
 
 @case("collecting")

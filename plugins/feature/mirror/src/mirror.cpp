@@ -184,7 +184,6 @@ void Mirror::between() {
   const bool saves =
       outrun || state_.changed || since(saved_ns_) > (state_.moved ? kCursorPeriod : kSavePeriod);
   const bool publishes = since(published_ns_) >= kPublishPeriod;
-  ticked_ns_ = now_ns();
   copier_.tick();
   commit_pending();
   if (const Result<> saved = saves ? save() : ok(); !saved) {
@@ -193,6 +192,7 @@ void Mirror::between() {
   if (publishes) {
     publish();
   }
+  ticked_ns_ = now_ns();  // last, so that this leaves time for the rest however long it takes
 }
 
 Result<> Mirror::locate(const Patterns& topics) {

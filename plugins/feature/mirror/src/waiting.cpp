@@ -159,7 +159,7 @@ Result<> Waiting::for_each_kept(const Visit& visit) {
       visited = kept ? visit(offset, kept.value(), time_in(envelope, kDue)) : kept.error();
     });
     if (!read && read.error().code != Errc::kNotFound) {
-      return read;
+      return read.error();
     }
     TENON_TRY(visited);
     TENON_TRY(offset % kBreathRecords == 0 ? source_.breathe() : ok());
