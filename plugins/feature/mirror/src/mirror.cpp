@@ -161,10 +161,12 @@ void Mirror::publish() {
   Report report = report_of(state_, published_ns_);
   report.master = source_.master();
   report.broker_groups = source_.broker_groups();
-  // Also while a round waits for a source that is frozen.
-  if (std::chrono::nanoseconds(published_ns_ - sound_ns_) > 3 * shared_.options.interval &&
-      state_.is_active() && !state_.ending) {
-    report.problem = problem_.empty() ? "the source has not responded yet" : problem_;
+  const auto patience = std::max<std::chrono::nanoseconds>(3 * shared_.options.interval, 5s);
+  if (state_.is_active() && !state_.ending &&
+      std::chrono::nanoseconds(published_ns_ - sound_ns_) > patience) {
+    // A round that has not ended waits for a frozen source, or has much to do here.
+    report.problem =
+        problem_.empty() && source_.silence() > patience ? "the source does not respond" : problem_;
   }
   report.unreleased = unreleased_;
   report.unreadable = unreadable_;

@@ -171,6 +171,7 @@ Result<Mirror::Effect> Mirror::start(const Order& order) {
   }
   state_.waiting_from = state_.is_active() ? state_.waiting_from : waiting_.end();
   sound_ns_ = now_ns();
+  problem_.clear();
   from_tables_ = catalog.from_tables;
   state_.topic_patterns = std::move(topics);
   state_.group_patterns = std::move(groups);

@@ -65,7 +65,13 @@ void Source::send_to(const std::string& address,
 
 void Source::send(proto::Command request, std::function<void(Response)> done) {
   request.set("bname", broker_);  // RocketMQ's proxy finds the broker by it
-  send_to(master_, std::move(request), options_.timeout, std::move(done));
+  send_to(master_,
+          std::move(request),
+          options_.timeout,
+          [this, done = std::move(done)](Response response) {
+            heard_ = response ? std::chrono::steady_clock::now() : heard_;
+            done(std::move(response));
+          });
 }
 
 Result<> Source::breathe(std::chrono::milliseconds patience) {

@@ -44,6 +44,10 @@ class Source {
   const Options& options() const noexcept { return options_; }
   const std::string& broker() const noexcept { return broker_; }
   const std::string& master() const noexcept { return master_; }  ///< empty until it is found
+  /// For how long no response has come.
+  std::chrono::nanoseconds silence() const noexcept {
+    return std::chrono::steady_clock::now() - heard_;
+  }
   const std::string& cluster() const noexcept { return cluster_; }
   const std::set<std::string>& broker_groups() const noexcept { return broker_groups_; }
 
@@ -78,6 +82,7 @@ class Source {
   std::string master_{};
   std::string cluster_{};
   std::set<std::string> broker_groups_{};
+  std::chrono::steady_clock::time_point heard_ = std::chrono::steady_clock::now();
   std::size_t name_server_ = 0;
   bool holds_on_ = false;
 };
