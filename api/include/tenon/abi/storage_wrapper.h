@@ -39,8 +39,8 @@ typedef struct tenon_storage_wrapper {
            void* inner_self,
            tenon_error* err);
   /* Called with the wrapper's self, under the contracts of tenon_storage. A call of a function that
-   * is NULL, or beyond the table's size, goes to the inner storage. caps: TENON_WRAPPER_...; other bits
-   * are ignored. If a read fails with IO, the text of err reaches the client. */
+   * is NULL, or beyond the table's size, goes to the inner storage. caps: TENON_WRAPPER_..., and
+   * TENON_STORAGE_AT_OFFSET if append keeps offsets. The text of a read's IO error reaches the client. */
   const tenon_storage* functions;
 } tenon_storage_wrapper;
 
