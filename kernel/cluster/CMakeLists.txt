@@ -35,7 +35,7 @@ tenon_library(cluster LAYER 5
     src/roles/safety_findings.cpp
     src/state/absent_consumers.cpp
     src/state/accounts.cpp
-    src/state/follower.cpp
+    src/state/master_poller.cpp
     src/state/group_state.cpp
     src/state/local_commits.cpp
     src/state/metadata.cpp

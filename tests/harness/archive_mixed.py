@@ -126,7 +126,7 @@ def pair_joins(ctx, take_archive):
     assert set_topic(pair.master, LONG).code == 0
     take_archive(pair.slave)
     pair.slave.start()
-    wait_named(pair.master, f"the slave {pair.slave.address}")
+    wait_named(pair.master, f"the replica {pair.slave.address}")
     pair.slave.wait_logged(LACK)
     wait_for(
         "the tool warns",

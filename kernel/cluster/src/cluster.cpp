@@ -24,7 +24,7 @@
 namespace tenon::broker {
 namespace {
 
-constexpr std::chrono::milliseconds kSlavePollMax{1'000};
+constexpr std::chrono::milliseconds kReplicaPollMax{1'000};
 constexpr std::chrono::milliseconds kAccountsScan{200};
 
 /// What every broker does with those of other broker groups.
@@ -119,7 +119,7 @@ class ReplicatedMember final : public ClusterMember {
         {s_.config, s_.clock, s_.log, s_.topics, s_.offsets, s_.workers, role_.metadata(), role_});
   }
   void start_timers() override {
-    d_.pool.at(0).every(kSlavePollMax, [this] { role_.metadata().wake_watchers(); });
+    d_.pool.at(0).every(kReplicaPollMax, [this] { role_.metadata().wake_watchers(); });
     if (role_.metadata().accounts().used()) {
       d_.pool.at(0).every(kAccountsScan, [this] {
         // A full lane skips a round.

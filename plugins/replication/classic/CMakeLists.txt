@@ -10,7 +10,7 @@ tenon_library(replication_classic LAYER 4
     src/divergence.cpp
     src/thread.cpp
     src/master.cpp
-    src/slave.cpp
+    src/replica.cpp
     src/replicator.cpp
     src/channel.cpp
     src/waiter.cpp)

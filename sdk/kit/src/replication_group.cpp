@@ -199,16 +199,16 @@ class BrokerGroup {
   }
 
   Problem difference(int replica) {
-    const int leader = find_master();
-    if (leader == 0 || leader == replica) {
-      return leader == 0 ? "no broker is the master" : "";
+    const int master = find_master();
+    if (master == 0 || master == replica) {
+      return master == 0 ? "no broker is the master" : "";
     }
     const NodeStatus copy = site_.status(replica);
-    const std::uint64_t end = site_.status(leader).end;
+    const std::uint64_t end = site_.status(master).end;
     Problem problem =
         copy.end != end
             ? fmt::format("the replica's log ends at {} and the master's at {}", copy.end, end)
-            : ledger_.compare(replica, leader);
+            : ledger_.compare(replica, master);
     // A replica in doubt forwards pulls, so what it has served may have been the master's.
     if (problem.empty() && copy.verdict != "in-sync") {
       problem = "the logs are equally long, but the replica is not in sync";

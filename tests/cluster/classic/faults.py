@@ -161,7 +161,7 @@ def divergence(ctx, mode):
     with slave.client() as c:
         assert slave.end() == end and c.view(offset)[0] == SERVICE_NOT_AVAILABLE
     slave.wait_logged("diverged")
-    fails(pair.master.tool("truncate"), "slave")
+    fails(pair.master.tool("truncate"), "replica")
 
     pair.master.stop()
     fails(slave.tool("promote"), "diverged")
@@ -414,7 +414,7 @@ def clocks_and_name_server(ctx):
             pair.fill(20)
             switch(jump, False)
             pair.fill(20)
-    assert len(pair.master.wait_logged("a slave connected")) == 1
+    assert len(pair.master.wait_logged("a replica connected")) == 1
     pair.master.kill()
     pair.master.start()
     pair.settle().fill(20)

@@ -31,7 +31,7 @@ def damaged_master(ctx, mode):
     try:
         pair.master.start()
     except AssertionError:
-        assert "start a slave first" in pair.master.output()
+        assert "start a replica first" in pair.master.output()
     else:
         raise AssertionError("the master starts with its backup")
     pair.slave.start()

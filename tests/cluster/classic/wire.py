@@ -208,7 +208,7 @@ def bad_reports(ctx):
         liar.rest()
         assert c.wait(opaque).code == FLUSH_SLAVE_TIMEOUT
     assert "diverged" in states(master)
-    master.wait_logged("a slave is rejected")
+    master.wait_logged("a replica is rejected")
 
 
 @case("wire-allowed-slaves")

@@ -44,7 +44,7 @@ def reset(ctx):
         group[old].wait_dispatched()
         done(c.pull(TOPIC, 0, 0, group="G"))
         commit(c, "G", TOPIC, 0, 3)
-        assert "slave" in group[new].call(RESET, fields).remark
+        assert "replica" in group[new].call(RESET, fields).remark
         done(c.call(RESET, fields))
         moved = c.pull(TOPIC, 0, 2, group="G")
         assert (moved.code, moved.ext["nextBeginOffset"]) == (OFFSET_MOVED, "0")

@@ -11,8 +11,8 @@ namespace tenon::broker {
 std::string not_master_remark(const Role& role) {
   const std::string master = role.master_address();
   return master.empty()
-             ? "this broker is a slave and knows no master at the moment; writes go to the master"
-             : "this broker is a slave; writes go to the master at " + master;
+             ? "this broker is a replica and knows no master at the moment; writes go to the master"
+             : "this broker is a replica; writes go to the master at " + master;
 }
 
 GroupQueue named_group_queue(const proto::CommandView& c) {

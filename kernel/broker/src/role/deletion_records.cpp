@@ -183,7 +183,7 @@ Result<std::size_t> Deletions::record(std::span<const Deletion> deletions,
   }
   lock.unlock();
   if (end > 0 && !d_.log.commits()) {
-    (void)d_.log.await(end, tenure);  // a slave that is too late gets it like any message
+    (void)d_.log.await(end, tenure);  // a replica that is too late gets it like any message
   }
   return count;
 }

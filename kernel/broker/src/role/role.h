@@ -60,7 +60,7 @@ class Role {
   virtual Lack lacks() const noexcept { return Lack::kNothing; }
 
   /// On a master: returns when tables and resets of offsets, as they are now, are committed, or else
-  /// on this disk and with synchronous replication on the slaves that follow. Thread: one that may block
+  /// on this disk and with synchronous replication on the replicas that follow. Thread: one that may block
   virtual Result<> await_tables(Tenure tenure) = 0;
   /// Whether changes of tables, offsets and locks count only once the replication has committed them.
   virtual bool commits_changes() const noexcept { return false; }

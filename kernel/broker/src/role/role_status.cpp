@@ -20,8 +20,9 @@ std::string RoleStatus::json() const {
   std::string out;
   proto::JsonWriter w(out);
   w.begin_object().member("name", d_.config.name).member("cluster", d_.config.cluster);
-  w.member("role", role.master ? "master" : "slave").member("id", role.master ? 0 : role.slave_id);
-  w.member("slave_id", role.slave_id).member("epoch", role.epoch);
+  w.member("role", role.master ? "master" : "slave")
+      .member("id", role.master ? 0 : role.replica_id);
+  w.member("slave_id", role.replica_id).member("epoch", role.epoch);
   w.member("plugin", role.plugin);
   w.member("master", role.master_address).member("now_ms", d_.clock.wall_ms());
   w.member("draining_since_ms", draining_since_ms(d_.config, d_.topics));
@@ -65,7 +66,7 @@ std::map<std::string, std::function<std::string()>> RoleStatus::settings() const
   };
   const auto id = [this] {
     const Summary role = summary();
-    return std::to_string(role.master ? 0 : role.slave_id);
+    return std::to_string(role.master ? 0 : role.replica_id);
   };
   const auto segment_bytes = [this] { return std::to_string(d_.log.info().segment_bytes); };
   const auto ha_port = [this] { return std::to_string(summary().ha_port); };

@@ -41,7 +41,7 @@ class RoleStatus {
   struct Summary {
     bool master = true;
     bool synchronous = false;
-    std::int64_t slave_id = 0;
+    std::int64_t replica_id = 0;
     std::uint64_t epoch = 0;
     int ha_port = 0;
     std::string plugin{};

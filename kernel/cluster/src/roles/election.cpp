@@ -59,7 +59,7 @@ void Election::step() {
     }
   }
   if (next && next->master) {
-    node_.follower().follow({});
+    node_.master_poller().follow({});
     if (const auto opened =
             node_.serving() ? ok() : node_.open_as_master(next->tenure, next->epoch);
         opened.has_error()) {
@@ -75,7 +75,7 @@ void Election::step() {
   }
   if (next) {
     if (!next->master) {
-      node_.follower().follow({.master = next->master_address});
+      node_.master_poller().follow({.master = next->master_address});
     }
     node_.set_current(*next);
     (void)node_.replication()

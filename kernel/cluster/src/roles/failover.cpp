@@ -16,8 +16,8 @@ namespace {
 constexpr std::chrono::milliseconds kRoleStatusTimeout{2'000};
 constexpr std::chrono::milliseconds kTablesTimeout{10'000};
 constexpr std::chrono::milliseconds kWatchPeriod{1'000};
-/// A slave polls every second. One that is silent for longer may have been promoted.
-constexpr std::chrono::milliseconds kSilentSlave{1'500};
+/// A replica polls every second. One that is silent for longer may have been promoted.
+constexpr std::chrono::milliseconds kSilentReplica{1'500};
 constexpr std::chrono::milliseconds kDrainTimeout{5'000};
 constexpr std::chrono::milliseconds kDrainPoll{10};
 constexpr std::size_t kKnownReplicasMax = 16;
@@ -28,7 +28,7 @@ struct PeerRole {
   std::string name{};
   std::uint64_t epoch = 0;
   std::uint64_t log_end = 0;
-  std::int64_t slave_id = 0;
+  std::int64_t replica_id = 0;
   std::string follows{};  ///< the master that it is connected to
   std::string ha_address{};
 };
@@ -51,7 +51,7 @@ std::optional<PeerRole> ask_role(PeerClient& rpc, const std::string& address) {
   role.name = root["name"].string();
   role.epoch = static_cast<std::uint64_t>(root["epoch"].integer().value_or(0));
   role.log_end = static_cast<std::uint64_t>(root["log"]["end"].integer().value_or(0));
-  role.slave_id = root["slave_id"].integer().value_or(0);
+  role.replica_id = root["slave_id"].integer().value_or(0);
   role.ha_address = root["ha_address"].string();
   const std::string_view state = root["peers"].at(0)["state"].string();
   if (!role.master && (state == "in-sync" || state == "catching-up")) {
@@ -97,14 +97,14 @@ Result<> Failover::start() {
   });
   if (stored_.id != 0) {
     metadata_.offsets_are_as_of(0);  // until its master tells, it may have missed any deletion
-    return become_slave(stored_.id, {});
+    return become_replica(stored_.id, {});
   }
   // Whether somebody has taken over is asked before the first write is taken.
   if (const auto successor = find_successor({})) {
     return step_down_for(*successor);
   }
   TENON_TRY(restore_tables());
-  node_.set_current({.master = true, .epoch = stored_.epoch, .slave_id = stored_.slave_id});
+  node_.set_current({.master = true, .epoch = stored_.epoch, .replica_id = stored_.replica_id});
   announce();
   std::optional<MasterInfo> told;
   {
@@ -132,7 +132,7 @@ Result<> Failover::tell_plugin(RoleChange role) {
   return std::exchange(given_, role) == role ? ok() : node_.replication().set_role(role);
 }
 
-/// Slaves copy the master's tables, so a master must not start with less than they have.
+/// Replicas copy the master's tables, so a master must not start with less than they have.
 Result<> Failover::restore_tables() {
   if (stored_.replicas.empty()) {
     return ok();
@@ -160,21 +160,21 @@ Result<> Failover::restore_tables() {
   return Error{
       Errc::kCorrupt,
       "config/topics.json or config/subscriptionGroup.json is damaged, its backup may lack "
-      "the last changes, and no slave responds that has them; start a slave first, or copy "
+      "the last changes, and no replica responds that has them; start a replica first, or copy "
       "the .bak file over the damaged one to go on without them"};
 }
 
 Result<> Failover::become_master() {
   TENON_CHECK(!node_.elects(), "only the election makes a master where there is one");
-  node_.follower().follow({});
-  const RoleChange role{.master = true, .epoch = stored_.epoch, .slave_id = stored_.slave_id};
+  node_.master_poller().follow({});
+  const RoleChange role{.master = true, .epoch = stored_.epoch, .replica_id = stored_.replica_id};
   given_.reset();
   TENON_TRY(node_.replication().set_role(role));
   if (stored_.id != 0) {
     TENON_TRY(d_.log.catch_up(d_.log.tenure()));
     TENON_TRY(metadata_.apply_late_deletions(true));
     TENON_TRY(metadata_.recover_topics(
-        std::max(node_.follower().state().synced_phys, d_.log.log_bounds().min_phys)));
+        std::max(node_.master_poller().state().synced_phys, d_.log.log_bounds().min_phys)));
     TENON_TRY(d_.log.flush());
     stored_.id = 0;
     TENON_TRY(save());
@@ -189,18 +189,18 @@ Result<> Failover::become_master() {
   return ok();
 }
 
-Result<> Failover::become_slave(std::int64_t id, const MasterInfo& master) {
+Result<> Failover::become_replica(std::int64_t id, const MasterInfo& master) {
   TENON_CHECK(!node_.elects(), "only the election deposes a master where there is one");
   node_.replication().close_gate(stored_.epoch, TENON_NOT_LEADER);
   const RoleChange role{.epoch = stored_.epoch,
-                        .slave_id = id,
+                        .replica_id = id,
                         .master_address = master.address,
                         .ha_address = master.ha_address};
   node_.set_current(role);
   node_.close_as_master();
   d_.offsets.positions().unlinked_at(d_.log.log_bounds().frame_end);
   stored_.id = id;
-  stored_.slave_id = id;
+  stored_.replica_id = id;
   auto saved = save();
   TENON_TRY(tell_plugin(role));
   log_info("broker", "role changed role=slave id={} epoch={}", id, role.epoch);
@@ -208,13 +208,13 @@ Result<> Failover::become_slave(std::int64_t id, const MasterInfo& master) {
   return saved;
 }
 
-std::int64_t Failover::free_slave_id() const {
-  if (stored_.slave_id != 0 && std::ranges::none_of(stored_.replicas, [this](const auto& r) {
-        return r.second == stored_.slave_id;
+std::int64_t Failover::free_replica_id() const {
+  if (stored_.replica_id != 0 && std::ranges::none_of(stored_.replicas, [this](const auto& r) {
+        return r.second == stored_.replica_id;
       })) {
-    return stored_.slave_id;
+    return stored_.replica_id;
   }
-  // A Java slave does not tell its id.
+  // A Java replica does not tell its id.
   auto highest = static_cast<std::int64_t>(node_.replication().peers().size());
   for (const auto& replica : stored_.replicas) {
     highest = std::max(highest, replica.second);
@@ -223,21 +223,21 @@ std::int64_t Failover::free_slave_id() const {
 }
 
 Result<> Failover::step_down_for(const MasterInfo& successor) {
-  log_warn(
-      "broker",
-      "another broker was promoted, this one goes on as its slave epoch={} own_epoch={} master={}",
-      successor.epoch,
-      stored_.epoch,
-      successor.address.empty() ? "unknown" : successor.address);
+  log_warn("broker",
+           "another broker was promoted, this one goes on as its replica epoch={} own_epoch={} "
+           "master={}",
+           successor.epoch,
+           stored_.epoch,
+           successor.address.empty() ? "unknown" : successor.address);
   metadata_.accounts().distrust();
   node_.replication().close_gate(stored_.epoch, TENON_NOT_LEADER);
   node_.comparison().distrust();
   stored_.epoch = std::max(stored_.epoch, successor.epoch);
   told_epoch_ = stored_.epoch;
-  return become_slave(successor.free_id > 0 ? successor.free_id : free_slave_id(), successor);
+  return become_replica(successor.free_id > 0 ? successor.free_id : free_replica_id(), successor);
 }
 
-/// Asks the slaves that we once had and that have not polled for so long.
+/// Asks the replicas that we once had and that have not polled for so long.
 std::optional<MasterInfo> Failover::find_successor(std::chrono::milliseconds silent_for) {
   for (const auto& replica : stored_.replicas) {
     const std::string& address = replica.first;
@@ -251,8 +251,9 @@ std::optional<MasterInfo> Failover::find_successor(std::chrono::milliseconds sil
     }
     const auto role = ask_role(node_.rpc(), address);
     if (role && role->name == d_.config.name && role->epoch > stored_.epoch) {
-      return role->master ? MasterInfo{address, role->ha_address, role->epoch, true, role->slave_id}
-                          : MasterInfo{.epoch = role->epoch, .rejected = true};
+      return role->master
+                 ? MasterInfo{address, role->ha_address, role->epoch, true, role->replica_id}
+                 : MasterInfo{.epoch = role->epoch, .rejected = true};
     }
   }
   return std::nullopt;
@@ -266,7 +267,7 @@ Result<> Failover::save() {
 
 void Failover::add_polled(StoredRole& role) const {
   for (const auto& [address, poll] : polls_) {
-    // A slave that has moved keeps its id.
+    // A replica that has moved keeps its id.
     std::erase_if(role.replicas, [&, id = poll.id](const auto& r) {
       return r.second == id && !polls_.contains(r.first);
     });
@@ -274,7 +275,7 @@ void Failover::add_polled(StoredRole& role) const {
   }
 }
 
-void Failover::write_slaves(proto::JsonWriter& out) const {
+void Failover::write_replicas(proto::JsonWriter& out) const {
   const std::scoped_lock lock(mutex_);
   for (const auto& [address, poll] : polls_) {
     const std::int64_t silent_ms = (Steady::now() - poll.at) / std::chrono::milliseconds(1);
@@ -303,7 +304,7 @@ void Failover::step() {
   Result<> done = ok();
   if (stored_.id == 0) {
     if (!(told && told->rejected && told->epoch > stored_.epoch)) {
-      told = watch ? find_successor(kSilentSlave) : std::nullopt;
+      told = watch ? find_successor(kSilentReplica) : std::nullopt;
     }
     if (told) {
       done = step_down_for(*told);
@@ -316,8 +317,8 @@ void Failover::step() {
     if (!streams) {
       d_.offsets.positions().unlinked_at(d_.log.log_bounds().frame_end);
     }
-    if (streams && node_.follower().state().synced_ms != 0) {
-      told_epoch_ = node_.follower().state().master_epoch;
+    if (streams && node_.master_poller().state().synced_ms != 0) {
+      told_epoch_ = node_.master_poller().state().master_epoch;
       next.epoch = std::max(next.epoch, told_epoch_);
     }
     role.epoch = next.epoch;
@@ -327,15 +328,17 @@ void Failover::step() {
     }
     if (role != node_.current()) {
       if (role.master_address != node_.current().master_address) {
-        node_.follower().follow({});  // before a byte of the other master arrives
+        node_.master_poller().follow({});  // before a byte of the other master arrives
       }
       node_.set_current(role);
     }
     done = tell_plugin(role);
     // Positions in the master's metadata mean nothing for a log that has diverged from its log.
-    node_.follower().follow(
-        streams ? Follower::Target{role.master_address, node_.address(), role.slave_id, role.epoch}
-                : Follower::Target{});
+    node_.master_poller().follow(streams ? MasterPoller::Target{role.master_address,
+                                                                node_.address(),
+                                                                role.replica_id,
+                                                                role.epoch}
+                                         : MasterPoller::Target{});
     announce();
     if (watch && (!streams || role.master_address.empty())) {
       node_.registrar().trigger();  // the response names the master
@@ -358,7 +361,7 @@ Result<std::uint64_t> Failover::replica_polled(const std::string& address,
   std::unique_lock lock(mutex_);
   if (node_.elects() || !role.master || epoch > role.epoch) {
     later_epoch_ = std::max(later_epoch_, epoch);
-    return Error{Errc::kNotLeader, "this broker is not the master of slaves that poll"};
+    return Error{Errc::kNotLeader, "this broker is not the master of replicas that poll"};
   }
   if (polls_.size() >= kKnownReplicasMax && !polls_.contains(address)) {
     polls_.erase(
@@ -372,7 +375,7 @@ Result<std::uint64_t> Failover::replica_polled(const std::string& address,
   lock.unlock();
   const auto sequence = node_.begin_sequence();
   if (stored_.id != 0) {
-    return Error{Errc::kNotLeader, "this broker has become a slave"};
+    return Error{Errc::kNotLeader, "this broker has become a replica"};
   }
   lock.lock();
   add_polled(stored_);
@@ -410,7 +413,7 @@ Result<> Failover::fence(const MasterInfo& successor) {
 Result<> Failover::check_promotion(std::uint64_t& epoch, bool& whole, bool force) {
   const std::string address = node_.master_address();
   const auto old = address.empty() ? std::nullopt : ask_role(node_.rpc(), address);
-  epoch = std::max({epoch, node_.follower().state().master_epoch, old ? old->epoch : 0});
+  epoch = std::max({epoch, node_.master_poller().state().master_epoch, old ? old->epoch : 0});
   whole = old && !old->master && old->follows.empty() && old->log_end <= d_.log.log_bounds().end;
   if (force) {
     return ok();
@@ -438,8 +441,8 @@ Result<> Failover::check_promotion(std::uint64_t& epoch, bool& whole, bool force
     return promotion_refused(
         fmt::format("this log lacks {} bytes of the master's, whose messages would be lost", lag));
   }
-  node_.follower().settle();
-  if (node_.follower().state().synced_ms == 0) {
+  node_.master_poller().settle();
+  if (node_.master_poller().state().synced_ms == 0) {
     return promotion_refused(
         "the master's topics and offsets have not arrived since this broker started");
   }
@@ -447,7 +450,7 @@ Result<> Failover::check_promotion(std::uint64_t& epoch, bool& whole, bool force
     return promotion_refused(
         "the master's accounts have not arrived, so revoked ones might return");
   }
-  if (node_.follower().state().seeds_missing) {
+  if (node_.master_poller().state().seeds_missing) {
     return promotion_refused("the offsets of the master's empty queues have not arrived yet");
   }
   return ok();
@@ -477,7 +480,7 @@ Result<> Failover::promote(bool force) {
     request.code = proto::RequestCode::kFenceMaster;
     request.set("brokerName", d_.config.name)
         .set("epoch", static_cast<std::int64_t>(stored_.epoch));
-    request.set("freeId", before.slave_id);
+    request.set("freeId", before.replica_id);
     (void)node_.rpc()
         .call_blocking(before.master_address, std::move(request), kRoleStatusTimeout)
         .has_value();
@@ -490,12 +493,12 @@ Result<> Failover::promote(bool force) {
   auto promoted = become_master();
   if (promoted.has_error()) {
     stored_.epoch = epoch;
-    TENON_TRY(become_slave(before.slave_id, {before.master_address, before.ha_address}));
+    TENON_TRY(become_replica(before.replica_id, {before.master_address, before.ha_address}));
   }
   return promoted;
 }
 
-/// With no more appends. @return whether a slave has the whole log
+/// With no more appends. @return whether a replica has the whole log
 bool Failover::drain() {
   const auto has_all = [end = d_.log.log_bounds().end](const PeerState& p) {
     return p.streams() && p.acked >= end;
@@ -511,17 +514,17 @@ bool Failover::drain() {
   return true;
 }
 
-/// The second poll from now shows that a Tenon slave has got the last tables, offsets and positions.
+/// The second poll from now shows that a Tenon replica has got the last tables, offsets and positions.
 void Failover::await_polls() {
   for (int round = 0; round < 2; ++round) {
     const Steady::time_point since = Steady::now();
     const auto waits = [&] {
       const std::scoped_lock lock(mutex_);
       return std::ranges::any_of(polls_, [&](const auto& p) {
-        return p.second.at < since && since - p.second.at < kSilentSlave;
+        return p.second.at < since && since - p.second.at < kSilentReplica;
       });
     };
-    for (; waits() && Steady::now() < since + kSilentSlave;
+    for (; waits() && Steady::now() < since + kSilentReplica;
          std::this_thread::sleep_for(kDrainPoll)) {
       metadata_.wake_watchers();
     }
@@ -554,7 +557,7 @@ Result<> Failover::demote(std::int64_t id, bool force) {
             kDrainTimeout.count())};
   }
   told_epoch_ = 0;  // whoever comes next may be a Java broker, which has no epoch
-  return become_slave(id > 0 ? id : free_slave_id(), {});
+  return become_replica(id > 0 ? id : free_replica_id(), {});
 }
 
 }  // namespace tenon::broker

@@ -19,7 +19,7 @@ namespace {
 
 constexpr std::size_t kGuardPollsMax = 64;
 constexpr std::chrono::seconds kPollRemembered{30};
-/// A slave of release 1.0.1 speaks only in its polls, which may begin later than its stream.
+/// A replica of release 1.0.1 speaks only in its polls, which may begin later than its stream.
 constexpr std::chrono::seconds kNotPollingAfter{10};
 
 }  // namespace
@@ -34,10 +34,10 @@ Result<> GroupGuard::note_poll(const std::string& address,
     polls_[address] = {ip, access_control, Steady::now(), std::string(capabilities)};
   }
   if (node_.deps().config.peer.require_access_control && access_control != true) {
-    return Error{Errc::kDenied, "the slave has no access control, and the master requires it"};
+    return Error{Errc::kDenied, "the replica has no access control, and the master requires it"};
   }
-  // Every release refuses to promote a slave that has not got the tables.
-  const std::string lack = lack_of("the slave " + address, capabilities);
+  // Every release refuses to promote a replica that has not got the tables.
+  const std::string lack = lack_of("the replica " + address, capabilities);
   return lack.empty() ? Result<>(ok()) : Error{Errc::kDenied, lack + "; upgrade it"};
 }
 
@@ -74,7 +74,7 @@ std::string GroupGuard::lack_of(const std::string& who, std::string_view capabil
 }
 
 std::string GroupGuard::lacking_nodes() const {
-  const auto of_master = node_.following().value_or(Follower::State{}).master_capabilities;
+  const auto of_master = node_.following().value_or(MasterPoller::State{}).master_capabilities;
   const RoleChange role = node_.current();
   const std::scoped_lock lock(mutex_);
   if (!role.master) {
@@ -82,16 +82,16 @@ std::string GroupGuard::lacking_nodes() const {
   }
   std::set<std::string> all;
   for (const auto& [address, poll] : polls_) {
-    all.insert(lack_of("the slave " + address, poll.capabilities));
+    all.insert(lack_of("the replica " + address, poll.capabilities));
   }
   for (const auto& [ip, since] : not_polling_) {
-    all.insert(Steady::now() - since > kNotPollingAfter ? lack_of("the slave at " + ip, "") : "");
+    all.insert(Steady::now() - since > kNotPollingAfter ? lack_of("the replica at " + ip, "") : "");
   }
   all.erase("");
   return fmt::format("{}", fmt::join(all, "; "));
 }
 
-void GroupGuard::note_slaves_not_polling(const std::vector<PeerState>& peers) {
+void GroupGuard::note_replicas_not_polling(const std::vector<PeerState>& peers) {
   const auto now = Steady::now();
   const std::scoped_lock lock(mutex_);
   std::erase_if(polls_, [now](const auto& poll) { return now - poll.second.at > kPollRemembered; });
@@ -145,7 +145,7 @@ std::vector<std::string> GroupGuard::open_nodes() const {
 
 void GroupGuard::step() {
   if (!node_.elects()) {
-    note_slaves_not_polling(node_.replication().peers());
+    note_replicas_not_polling(node_.replication().peers());
   }
   review_needs();
   if (const auto now = lacking_nodes(); std::exchange(logged_lacks_, now) != now && !now.empty()) {

@@ -25,7 +25,7 @@ class GroupGuard {
   explicit GroupGuard(Mastership& node)
       : node_(node) {}
 
-  /// A slave has polled this master from `ip`. @param access_control  its own, if that is known
+  /// A replica has polled this master from `ip`. @param access_control  its own, if that is known
   /// @return kDenied if it may have no data
   Result<> note_poll(const std::string& address,
                      const std::string& ip,
@@ -54,12 +54,12 @@ class GroupGuard {
 
   /// With mutex_. @return empty if it has all that are needed
   std::string lack_of(const std::string& who, std::string_view capabilities) const;
-  void note_slaves_not_polling(const std::vector<PeerState>& peers);
+  void note_replicas_not_polling(const std::vector<PeerState>& peers);
 
   Mastership& node_;
   mutable std::mutex mutex_;
-  std::map<std::string, Poll> polls_{};  ///< by the slave's address
-  /// By IP address, since when: slaves that take the log and say nothing, as those of RocketMQ do.
+  std::map<std::string, Poll> polls_{};  ///< by the replica's address
+  /// By IP address, since when: replicas that take the log and say nothing, as those of RocketMQ do.
   std::map<std::string, Steady::time_point> not_polling_{};
   std::vector<std::string> logged_{};  ///< of step()
   std::string logged_lacks_{};

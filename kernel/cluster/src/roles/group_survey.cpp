@@ -86,12 +86,12 @@ Result<NamedReplicas> assigned_replicas(const Mastership& node) {
   role.replicas.erase(node.address());
   NamedReplicas all;
   for (const auto& [address, id] : role.replicas) {
-    all["the slave " + address] = address;
+    all["the replica " + address] = address;
   }
   if (const auto peers = node.replication().peers();
       std::ranges::count_if(peers, &PeerState::streams) > std::ssize(all)) {
-    all.emplace("a slave that takes the log (see tenon broker status)", "");
-  } else if (all.empty() && role.slave_id != 0) {
+    all.emplace("a replica that takes the log (see tenon broker status)", "");
+  } else if (all.empty() && role.replica_id != 0) {
     all.emplace("the former master", "");
   }
   return all;

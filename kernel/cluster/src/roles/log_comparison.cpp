@@ -144,7 +144,7 @@ void LogComparison::update() {
 void LogComparison::follow(const RoleChange& role) {
   const std::scoped_lock lock(mutex_);
   leads_ = false;
-  id_ = role.slave_id;
+  id_ = role.replica_id;
   if (std::exchange(master_, role.master_address) != master_) {
     answered_ = false;
     other_queue_.clear();

@@ -60,10 +60,10 @@ void Mastership::announce(std::uint64_t followed_epoch) {
   TENON_CHECK(registrar_ != nullptr, "a role is announced only after start()");
   const RoleChange role = current();
   const std::uint64_t epoch = role.master || elects() ? role.epoch : followed_epoch;
-  registrar_->announce({role.master ? 0 : role.slave_id,
+  registrar_->announce({role.master ? 0 : role.replica_id,
                         epoch,
                         replication_->port(),
-                        role.slave_id,
+                        role.replica_id,
                         !role.outsider});
   if (!std::exchange(registering_, true)) {
     registrar_->start();
@@ -134,12 +134,12 @@ bool Mastership::stopping() const {
 
 bool Mastership::started() const {
   const std::scoped_lock lock(mutex_);
-  return follower_ != nullptr;
+  return master_poller_ != nullptr;
 }
 
-std::optional<Follower::State> Mastership::following() const {
+std::optional<MasterPoller::State> Mastership::following() const {
   const std::scoped_lock lock(mutex_);
-  return follower_ == nullptr ? std::nullopt : std::optional(follower_->state());
+  return master_poller_ == nullptr ? std::nullopt : std::optional(master_poller_->state());
 }
 
 Result<> Mastership::start(Registrar& registrar, PeerClient& rpc, std::string address) {
@@ -147,11 +147,11 @@ Result<> Mastership::start(Registrar& registrar, PeerClient& rpc, std::string ad
   registrar_ = &registrar;
   rpc_ = &rpc;
   address_ = std::move(address);
-  auto follower =
-      std::make_unique<Follower>(d_, metadata_, rpc, replication_->has_access_control());
+  auto poller =
+      std::make_unique<MasterPoller>(d_, metadata_, rpc, replication_->has_access_control());
   {
     const std::scoped_lock lock(mutex_);
-    follower_ = std::move(follower);
+    master_poller_ = std::move(poller);
   }
   comparison_->start(rpc, address_);
   return replication_->activate(rpc, address_);
@@ -169,9 +169,9 @@ void Mastership::stop() {
   if (replication_ != nullptr) {  // else bind() has failed
     replication_->close_gate(0, TENON_CLOSED);
     replication_->deactivate();
-    std::unique_ptr<Follower> follower;  // joined without the lock
+    std::unique_ptr<MasterPoller> poller;  // joined without the lock
     const std::scoped_lock lock(mutex_);
-    follower.swap(follower_);
+    poller.swap(master_poller_);
   }
 }
 

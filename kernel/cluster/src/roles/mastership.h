@@ -6,7 +6,7 @@
 #include "roles/compared_replicas.h"
 #include "roles/log_comparison.h"
 #include "roles/replication.h"
-#include "state/follower.h"
+#include "state/master_poller.h"
 
 #include <chrono>
 #include <condition_variable>
@@ -37,14 +37,14 @@ class Mastership {
 
   // Thread: any.
   RoleChange current() const;
-  std::string master_address() const;                ///< of a replica; empty if unknown
-  bool started() const;                              ///< between start() and stop()
-  std::optional<Follower::State> following() const;  ///< nothing unless started()
+  std::string master_address() const;                    ///< of a replica; empty if unknown
+  bool started() const;                                  ///< between start() and stop()
+  std::optional<MasterPoller::State> following() const;  ///< nothing unless started()
 
   // After start().
   Registrar& registrar() const noexcept { return *registrar_; }
   PeerClient& rpc() const noexcept { return *rpc_; }
-  Follower& follower() const noexcept { return *follower_; }
+  MasterPoller& master_poller() const noexcept { return *master_poller_; }
   const std::string& address() const noexcept { return address_; }
   std::string ha_address() const;
 
@@ -53,7 +53,7 @@ class Mastership {
   Result<> start(Registrar& registrar, PeerClient& rpc, std::string address);
   void compare_logs();  ///< at each step of the role
   void set_current(const RoleChange& role);
-  /// Tells the name servers. @param followed_epoch  what a slave that nobody elected tells
+  /// Tells the name servers. @param followed_epoch  what a replica that nobody elected tells
   void announce(std::uint64_t followed_epoch = 0);
   Result<> open_as_master(Tenure tenure, std::uint64_t epoch);
   bool serving() const noexcept { return serving_; }  ///< the features lead
@@ -87,7 +87,7 @@ class Mastership {
   std::unique_ptr<LogComparison> comparison_;
   std::unique_ptr<Replication> replication_{};
   std::unique_ptr<ComparedReplicas> replicas_{};
-  std::unique_ptr<Follower> follower_{};
+  std::unique_ptr<MasterPoller> master_poller_{};
 };
 
 }  // namespace tenon::broker

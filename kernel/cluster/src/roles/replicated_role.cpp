@@ -66,7 +66,7 @@ void ReplicatedRole::run() {
     guard_.step();
   } while (node_.sleep(kRoleTick));
   if (!node_.elects()) {
-    failover_.step();  // stores the slaves and the epoch that the last tick has not seen
+    failover_.step();  // stores the replicas and the epoch that the last tick has not seen
   }
 }
 
@@ -156,7 +156,7 @@ Result<> ReplicatedRole::refuse_beside_another_group() const {
 }
 
 bool ReplicatedRole::follows_java() const {
-  return node_.following().value_or(Follower::State{}).java_master;
+  return node_.following().value_or(MasterPoller::State{}).java_master;
 }
 
 Result<> ReplicatedRole::await_tables(Tenure tenure) {
@@ -209,10 +209,10 @@ Result<proto::KvTable> ReplicatedRole::command(std::string_view verb, const prot
     guard_.review_needs();
     return node_.replication().command(verb, args);
   }
-  if (master_address().empty() || !node_.follower().sync_now(kSyncNowTimeout)) {
-    return Error{Errc::kNotReady, "this broker is not a slave that is connected to its master"};
+  if (master_address().empty() || !node_.master_poller().sync_now(kSyncNowTimeout)) {
+    return Error{Errc::kNotReady, "this broker is not a replica that is connected to its master"};
   }
-  node_.follower().settle();
+  node_.master_poller().settle();
   return proto::KvTable{};
 }
 

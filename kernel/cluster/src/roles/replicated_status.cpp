@@ -68,7 +68,7 @@ RoleStatus::Summary ReplicatedStatus::summary() const {
   const Replication& replication = node_.replication();
   return {.master = role.master,
           .synchronous = replication.has(TENON_REPLICATION_WAITS | TENON_REPLICATION_COMMITS),
-          .slave_id = role.slave_id,
+          .replica_id = role.replica_id,
           .epoch = role.epoch,
           .ha_port = replication.port(),
           .plugin = replication.id(),
@@ -77,7 +77,7 @@ RoleStatus::Summary ReplicatedStatus::summary() const {
 
 void ReplicatedStatus::write_members(proto::JsonWriter& w, const Summary& role) const {
   write_shared_settings(node_, w);
-  const std::optional<Follower::State> following = node_.following();
+  const std::optional<MasterPoller::State> following = node_.following();
   if (following) {
     w.member("ha_address", node_.ha_address());
     const std::vector<PeerState> reported = node_.replication().reported_peers();
@@ -104,7 +104,7 @@ void ReplicatedStatus::write_members(proto::JsonWriter& w, const Summary& role) 
     w.member("last_seen_ms", peer.last_seen_ms).member("master", peer.is_master());
     w.member("learner", (peer.flags & TENON_PEER_LEARNER) != 0).end_object();
   }
-  failover_.write_slaves(w.end_array().key("known_slaves").begin_array());
+  failover_.write_replicas(w.end_array().key("known_slaves").begin_array());
   w.end_array();
 }
 

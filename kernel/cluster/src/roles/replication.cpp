@@ -113,7 +113,7 @@ void Replication::complete(const tenon_completion*, std::size_t, std::size_t) no
 }
 
 Result<> Replication::set_role(const RoleChange& role) {
-  const std::string self_id = std::to_string(role.slave_id);
+  const std::string self_id = std::to_string(role.replica_id);
   tenon_role r{};
   r.size = sizeof r;
   r.role = role.master ? TENON_ROLE_MASTER : TENON_ROLE_REPLICA;

@@ -24,7 +24,7 @@ namespace tenon::broker {
 struct RoleChange {
   bool master = false;
   std::uint64_t epoch = 0;
-  std::int64_t slave_id = 0;
+  std::int64_t replica_id = 0;
   std::string leader_id{};
   std::string master_address{};
   std::string ha_address{};

@@ -27,7 +27,7 @@ std::string encode(const StoredRole& role) {
   std::string out;
   proto::JsonWriter w(out, {.layout = proto::JsonLayout::kPretty});
   w.begin_object().member("version", kRoleFileVersion).member("configuredId", role.configured_id);
-  w.member("id", role.id).member("slaveId", role.slave_id).member("epoch", role.epoch);
+  w.member("id", role.id).member("slaveId", role.replica_id).member("epoch", role.epoch);
   w.key("replicas").begin_object();
   for (const auto& [address, id] : role.replicas) {
     w.member(address, id);
@@ -45,7 +45,7 @@ Result<StoredRole> decode_stored_role(std::string_view json) {
   StoredRole role;
   TENON_TRY(role.configured_id, role_number(root["configuredId"], "configuredId"));
   TENON_TRY(role.id, role_number(root["id"], "id"));
-  TENON_TRY(role.slave_id, role_number(root["slaveId"], "slaveId"));
+  TENON_TRY(role.replica_id, role_number(root["slaveId"], "slaveId"));
   TENON_TRY(const auto epoch, role_number(root["epoch"], "epoch"));
   role.epoch = static_cast<std::uint64_t>(epoch);
   const proto::JsonNode replicas = root["replicas"];
@@ -60,7 +60,7 @@ Result<StoredRole> decode_stored_role(std::string_view json) {
 Result<StoredRole> load_role(const std::filesystem::path& store_root,
                              std::int64_t configured_id,
                              bool* promoted) {
-  StoredRole role{.configured_id = configured_id, .id = configured_id, .slave_id = configured_id};
+  StoredRole role{.configured_id = configured_id, .id = configured_id, .replica_id = configured_id};
   TENON_TRY(load_json_file(role_path(store_root), [&](std::string_view text) -> Result<> {
     TENON_TRY(role, decode_stored_role(text));
     return ok();
@@ -74,7 +74,7 @@ Result<StoredRole> load_role(const std::filesystem::path& store_root,
     }
     role.configured_id = configured_id;
     role.id = configured_id;
-    role.slave_id = configured_id != 0 ? configured_id : role.slave_id;
+    role.replica_id = configured_id != 0 ? configured_id : role.replica_id;
   }
   return role;
 }

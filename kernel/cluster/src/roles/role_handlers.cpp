@@ -25,7 +25,7 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::size_t kPeerAddressMaxBytes = 300;
-/// Progress is sent again although it is the same, or the slave's copies of locks would lapse.
+/// Progress is sent again although it is the same, or the replica's copies of locks would lapse.
 constexpr std::int64_t kProgressRepeatMs = 10'000;
 
 Result<> need_same_group(const MemberDeps& s, const proto::CommandView& c) {
@@ -116,7 +116,7 @@ Result<Reply> replication_command(const MemberDeps& s, const Request& request) {
   return reply;
 }
 
-/// A slave without interceptors names no version, and gets no secrets.
+/// A replica without interceptors names no version, and gets no secrets.
 bool lacks_accounts(const MemberDeps& s, const proto::CommandView& c) {
   const auto version = c.field("accounts");
   const std::string own = s.metadata.accounts().version_text();
@@ -127,7 +127,7 @@ bool lacks_tables(const MemberDeps& s, const proto::CommandView& c) {
   return c.field("tables") != s.metadata.tables_version() || lacks_accounts(s, c);
 }
 
-/// What has changed since the versions that a slave names.
+/// What has changed since the versions that a replica names.
 Reply replica_state(const MemberDeps& s, const proto::CommandView& c, std::uint64_t epoch) {
   Reply reply;
   SectionWriter now;
@@ -164,8 +164,8 @@ Reply replica_state(const MemberDeps& s, const proto::CommandView& c, std::uint6
   return reply;
 }
 
-/// A slave of release 1.0.1 shows it only by asking for the accounts.
-std::optional<bool> access_control_of_slave(const MemberDeps& s, const proto::CommandView& c) {
+/// A replica of release 1.0.1 shows it only by asking for the accounts.
+std::optional<bool> access_control_of_replica(const MemberDeps& s, const proto::CommandView& c) {
   if (const auto said = c.field("accessControl")) {
     return *said == "true";
   }
@@ -180,20 +180,20 @@ Result<std::uint64_t> note_replica(const MemberDeps& s, const Request& request) 
   TENON_TRY(const auto id, need_int(c, "brokerId"));
   TENON_TRY(const auto epoch, need_epoch(c));
   if (id <= 0 || address.size() > kPeerAddressMaxBytes) {
-    return Error{Errc::kInvalid, "a slave needs an id above 0 and an address"};
+    return Error{Errc::kInvalid, "a replica needs an id above 0 and an address"};
   }
   const std::string from = proto::to_string(request.connection->peer());
   TENON_TRY(s.role.guard().note_poll(std::string(address),
                                      unbracketed(from.substr(0, from.rfind(':'))),
-                                     access_control_of_slave(s, c),
+                                     access_control_of_replica(s, c),
                                      c.field("capabilities").value_or("")));
   TENON_TRY(const auto own_epoch,
             s.role.failover().replica_polled(std::string(address), id, epoch));
-  if (s.metadata.accounts().outdated()) {  // the slave would go on trusting its own
+  if (s.metadata.accounts().outdated()) {  // the replica would go on trusting its own
     return Error{Errc::kNotReady, "this broker is still starting as the master"};
   }
   if (const auto version = c.field("accounts")) {
-    s.metadata.accounts().note_slave(std::string(address), id, *version);
+    s.metadata.accounts().note_replica(std::string(address), id, *version);
   }
   return own_epoch;
 }
@@ -254,7 +254,7 @@ Result<Reply> leave_deletion_to_java(const MemberDeps& s,
                                      const Request& request,
                                      const Handler& serve) {
   if (s.log.is_replica() && s.role.follows_java()) {
-    return Reply{.remark = "this broker is a slave; it deletes the topic when its master does"};
+    return Reply{.remark = "this broker is a replica; it deletes the topic when its master does"};
   }
   return serve(request);
 }

@@ -13,7 +13,7 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::size_t kAccountsVersionBytes = 16;
-constexpr std::size_t kAccountSlavesMax = 64;
+constexpr std::size_t kAccountReplicasMax = 64;
 
 }  // namespace
 
@@ -96,7 +96,7 @@ Result<> Accounts::lead(std::uint64_t epoch) {
 void Accounts::stop_leading() {
   const std::scoped_lock lock(mutex_);
   leading_ = false;
-  slaves_.clear();
+  replicas_.clear();
 }
 
 std::optional<Accounts::Version> Accounts::publish() {
@@ -139,32 +139,32 @@ Result<> Accounts::accept(std::string_view offer) {
   return ok();
 }
 
-void Accounts::note_slave(const std::string& address, std::int64_t id, std::string_view version) {
+void Accounts::note_replica(const std::string& address, std::int64_t id, std::string_view version) {
   const std::scoped_lock lock(mutex_);
-  if (!leading_ || (slaves_.size() == kAccountSlavesMax && !slaves_.contains(id))) {
+  if (!leading_ || (replicas_.size() == kAccountReplicasMax && !replicas_.contains(id))) {
     return;
   }
-  std::erase_if(slaves_,
+  std::erase_if(replicas_,
                 [&](const auto& s) { return s.first != id && s.second.address == address; });
-  Slave& slave = slaves_[id];
-  slave.address = address;
+  Replica& replica = replicas_[id];
+  replica.address = address;
   if (version == text_of(value_.version)) {
-    slave.has = value_.version;
+    replica.has = value_.version;
     confirmed_.notify_all();
   }
 }
 
-std::vector<std::string> Accounts::await_slaves(Version version,
-                                                std::chrono::milliseconds timeout) {
+std::vector<std::string> Accounts::await_replicas(Version version,
+                                                  std::chrono::milliseconds timeout) {
   std::vector<std::string> lacking;
   std::unique_lock lock(mutex_);
   confirmed_.wait_for(lock, timeout, [&] {
     if (leading_) {  // else the list is gone, and those that lacked it still do
       lacking.clear();
     }
-    for (const auto& slave : slaves_) {
-      if (slave.second.has < version) {
-        lacking.push_back(slave.second.address);
+    for (const auto& replica : replicas_) {
+      if (replica.second.has < version) {
+        lacking.push_back(replica.second.address);
       }
     }
     return lacking.empty();

@@ -58,7 +58,7 @@ class Accounts {
   bool take_change();
   /// Thread: any
   bool outdated() const noexcept { return outdated_.load(std::memory_order_relaxed); }
-  /// What a slave tells its master that it has; empty if it needs the value whatever its version.
+  /// What a replica tells its master that it has; empty if it needs the value whatever its version.
   std::string version_text() const;
 
   // On a master.
@@ -73,10 +73,10 @@ class Accounts {
   /// Takes the offer() of a replica; publish() follows. @return kConflict if it began from another
   /// version, kNotLeader
   Result<> accept(std::string_view offer);
-  /// A slave has told its version_text().
-  void note_slave(const std::string& address, std::int64_t id, std::string_view version);
-  /// @return the addresses of the slaves that lack this version after the timeout
-  std::vector<std::string> await_slaves(Version version, std::chrono::milliseconds timeout);
+  /// A replica has told its version_text().
+  void note_replica(const std::string& address, std::int64_t id, std::string_view version);
+  /// @return the addresses of the replicas that lack this version after the timeout
+  std::vector<std::string> await_replicas(Version version, std::chrono::milliseconds timeout);
 
   // On a replica.
 
@@ -93,7 +93,7 @@ class Accounts {
   std::uint64_t lost_changes() const noexcept { return lost_changes_.load(); }
 
  private:
-  struct Slave {
+  struct Replica {
     std::string address{};
     Version has{};
   };
@@ -112,9 +112,9 @@ class Accounts {
   Value value_{};
   std::uint64_t seen_change_ = 0;  ///< state_version() of the interceptors
   bool leading_ = false;
-  bool refused_ = false;                    ///< the interceptors have not taken value_
-  bool differs_ = false;                    ///< they have a change that the master has not
-  std::map<std::int64_t, Slave> slaves_{};  ///< by id: all that have polled in this term
+  bool refused_ = false;                        ///< the interceptors have not taken value_
+  bool differs_ = false;                        ///< they have a change that the master has not
+  std::map<std::int64_t, Replica> replicas_{};  ///< by id: all that have polled in this term
 };
 
 }  // namespace tenon::broker

@@ -18,7 +18,7 @@ namespace tenon::broker {
 namespace {
 
 /// Less than the five seconds for which mqadmin waits.
-constexpr std::chrono::seconds kSlaveAccountsTimeout{3};
+constexpr std::chrono::seconds kReplicaAccountsTimeout{3};
 
 }  // namespace
 
@@ -63,10 +63,11 @@ Result<> Metadata::await_accounts(Accounts::Version version) {
     accounts_.export_to(change);
     return proposals_.propose_and_wait(change.take(), d_.log.tenure());
   }
-  const std::vector<std::string> lacking = accounts_.await_slaves(version, kSlaveAccountsTimeout);
+  const std::vector<std::string> lacking =
+      accounts_.await_replicas(version, kReplicaAccountsTimeout);
   if (!lacking.empty()) {
     return Error{Errc::kTimeout,
-                 fmt::format("the change is in force on the master, but not yet on the slave {}, "
+                 fmt::format("the change is in force on the master, but not yet on the replica {}, "
                              "which gets it when it follows again; do not promote it before",
                              fmt::join(lacking, ", "))};
   }

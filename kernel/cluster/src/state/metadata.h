@@ -70,14 +70,14 @@ class Metadata final : public Deletions {
   /// Before it takes sends: from here on its offsets are the group's.
   void own_offsets();
   bool used_backup() const;  ///< for topics or groups
-  /// Takes the tables from a slave, if it has later ones. @param ask  the body for a request code
+  /// Takes the tables from a replica, if it has later ones. @param ask  the body for a request code
   Result<> restore_files(const std::function<Result<std::string>(std::int32_t)>& ask);
-  /// Waits until a fail-over cannot lose these accounts: a majority, or every slave, has them.
+  /// Waits until a fail-over cannot lose these accounts: a majority, or every replica, has them.
   Result<> await_accounts(Accounts::Version version);
 
   void export_tables(SectionWriter& out) const;
   void export_deletions(SectionWriter& out) const;  ///< but for lite topics
-  /// @param known  what the last call for this slave has returned, if there was one
+  /// @param known  what the last call for this replica has returned, if there was one
   std::string export_lmq_deletions(SectionWriter& out, std::string_view known);
   void export_seeds(SectionWriter& out, std::uint64_t phys) const;
   /// @param with_logged  false: without offsets and locks, if the followers have them from the log

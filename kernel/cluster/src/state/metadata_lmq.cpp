@@ -9,7 +9,7 @@
 namespace tenon::broker {
 namespace {
 
-/// A slave that has missed more gets all that the storage has recorded.
+/// A replica that has missed more gets all that the storage has recorded.
 constexpr std::size_t kRecentLmqDeletions = 16'384;
 
 }  // namespace
@@ -79,7 +79,7 @@ std::string Metadata::export_lmq_deletions(SectionWriter& out, std::string_view 
   return version;
 }
 
-/// A slave may have the first message of a name that has returned, and still the offsets from before.
+/// A replica may have the first message of a name that has returned, and still the offsets from before.
 void Metadata::drop_stale_lmq_offsets() {
   const std::uint64_t as_of = offsets_as_of_.exchange(TENON_NO_LIMIT);
   if (as_of == TENON_NO_LIMIT || ordered()) {

@@ -13,7 +13,7 @@
 namespace tenon::broker {
 namespace {
 
-/// A sound file may be an older copy. But a slave also counts the entries that it creates itself, so
+/// A sound file may be an older copy. But a replica also counts the entries that it creates itself, so
 /// it only adds to such a file.
 template <class Own, class Table, class Entries>
 Result<> take_if_later(Own& own, Table table, Entries Table::* entries, std::string_view what) {
@@ -21,11 +21,11 @@ Result<> take_if_later(Own& own, Table table, Entries Table::* entries, std::str
     return ok();
   }
   if (own.origin() == TableOrigin::kFile) {
-    Entries of_slave = std::exchange(table.*entries, own.table().*entries);
-    (table.*entries).merge(of_slave);
+    Entries of_replica = std::exchange(table.*entries, own.table().*entries);
+    (table.*entries).merge(of_replica);
     table.version.counter = next_counter(table.version.counter);
   }
-  log_warn("broker", "the {} are taken from a slave, which has later ones", what);
+  log_warn("broker", "the {} are taken from a replica, which has later ones", what);
   return own.replace(std::move(table));
 }
 
@@ -54,7 +54,7 @@ Result<> Metadata::restore_files(const std::function<Result<std::string>(std::in
     TENON_TRY(const std::string json, ask(code));
     if (code == proto::RequestCode::kGetAllTopicConfig) {
       TENON_TRY(auto table, proto::decode_topic_table(json));
-      if (origin == TableOrigin::kFile) {  // the slave may have missed a deletion
+      if (origin == TableOrigin::kFile) {  // the replica may have missed a deletion
         d_.log.list_dropped([&](std::string_view topic, std::uint32_t, std::int64_t) {
           table.topics.erase(std::string(topic));
         });

@@ -331,7 +331,7 @@ Result<> check_reading(const Caller& caller,
   for (auto list = proto::find_property(properties, proto::prop::kInnerMultiDispatch).value_or("");
        !list.empty();) {
     const std::string_view queue = take_lmq(list);
-    if (lineage_of(queue).form == Lineage::Form::kLight && through(queue)) {
+    if (lineage_of(queue).form == Lineage::Form::kLmq && through(queue)) {
       return ok();
     }
   }

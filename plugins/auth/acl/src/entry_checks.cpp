@@ -32,7 +32,7 @@ std::string_view resource_name_error(const Resource& resource) {
     return "is no regular expression; write a name, or the start of one and *, as in shop-*";
   }
   const Lineage lineage = lineage_of(name);
-  const bool derived = lineage.form == Lineage::Form::kLight || !lineage.group.empty();
+  const bool derived = lineage.form == Lineage::Form::kLmq || !lineage.group.empty();
   const std::string_view topic = derived ? lineage.topic : name;
   if (resource.kind == Kind::kTopic && !topic.empty() &&
       !proto::check_topic_name(topic.substr(0, proto::kTopicMaxBytes))) {

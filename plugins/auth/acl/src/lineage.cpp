@@ -34,7 +34,7 @@ Lineage lineage_of(std::string_view topic, std::string_view cluster) noexcept {
   if (topic.starts_with("%LMQ%")) {
     const std::size_t end = topic.find('$', kLitePrefix.size());
     const bool lite = topic.starts_with(kLitePrefix) && end != std::string_view::npos;
-    return {kLight, {}, lite ? topic.substr(0, end).substr(kLitePrefix.size()) : ""};
+    return {kLmq, {}, lite ? topic.substr(0, end).substr(kLitePrefix.size()) : ""};
   }
   if (topic == proto::kScheduleTopic || topic == proto::kHalfTopic || topic == proto::kTimerTopic) {
     return {kWaiting};

@@ -17,7 +17,7 @@ inline constexpr std::string_view kLetterKeeper = "tenon_cli_dlq";
 struct Lineage {
   enum class Form : std::uint8_t {
     kOrdinary,
-    kLight,        ///< %LMQ%name, or %LMQ%$topic$name
+    kLmq,          ///< %LMQ%name, or %LMQ%$topic$name
     kRetries,      ///< %RETRY%group, or %RETRY%group+topic
     kDeadLetters,  ///< %DLQ%group
     kWaiting,      ///< the broker's; its messages wait to enter their REAL_TOPIC

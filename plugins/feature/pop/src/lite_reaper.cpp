@@ -117,7 +117,8 @@ std::vector<LiteReaper::Candidate> LiteReaper::find_expired() {
   return dead;
 }
 
-/// Raft orders a deletion in its log, in a form that every release applies. A slave has to ask for it.
+/// Raft orders a deletion in its log, in a form that every release applies.
+/// A classic replica has to ask for it.
 Result<> LiteReaper::check_replicas() {
   if (replicas_follow_ || broker_.log().commits()) {
     return ok();

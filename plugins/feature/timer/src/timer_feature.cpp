@@ -148,7 +148,7 @@ class TimerFeature {
       default:
         break;
     }
-    // A 5.x slave keeps its own wheel and takes from this how far it is done.
+    // A 5.x replica keeps its own wheel and takes from this how far it is done.
     const auto check = service_->check_for_slaves();
     return respond(*exchange,
                    check ? Reply{.body = encode_timer_check(*check)}

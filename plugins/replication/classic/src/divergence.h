@@ -1,4 +1,4 @@
-// Whether a slave's log is a prefix of its master's, and what to cut if it is not. The HA protocol
+// Whether a replica's log is a prefix of its master's, and what to cut if it is not. The HA protocol
 // itself compares offsets only. A record holds its offset and the times of its birth and storage,
 // so two logs that have the same record have the same history up to there.
 #pragma once

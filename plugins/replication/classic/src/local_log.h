@@ -51,7 +51,7 @@ class LocalLog {
     return offset - offset % segment_bytes_;
   }
   Range range() const noexcept;
-  /// With synchronous flush, a slave and its readers get nothing that a power cut could take from the master.
+  /// With synchronous flush, a replica and its readers get nothing that a power cut could take from the master.
   std::uint64_t sendable_end() const noexcept;
   /// The last record that starts in `within`, which must begin with a record or a filler. It takes
   /// a walk through one segment, or from within.begin if that is nearer.

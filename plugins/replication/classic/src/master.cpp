@@ -44,7 +44,7 @@ asio::awaitable<void> until_ready(Socket& socket, Socket::wait_type what) {
 }  // namespace
 
 Master::Link::Link(Socket socket, const asio::ip::tcp::endpoint& remote, Millis time)
-    : channel(std::move(socket), "the slave"),
+    : channel(std::move(socket), "the replica"),
       timer(channel.socket().get_executor()),
       ip(unmapped(remote.address())),
       from{ip.to_string(), remote.port()},
@@ -70,7 +70,7 @@ Master::Master(const plugin::Host& host,
 }
 
 void Master::open(const HostPort& at) {
-  const std::string complaint = "cannot listen for slaves on " + at.text() + ": ";
+  const std::string complaint = "cannot listen for replicas on " + at.text() + ": ";
   const auto address = resolve_host(at.host);
   if (!address) {
     throw plugin::Failure(TENON_NOT_FOUND, complaint + address.error().detail);
@@ -161,10 +161,10 @@ void Master::admit(Socket socket, const asio::ip::tcp::endpoint& remote) {
     return;
   }
   if (links_.size() == kLinksMax) {
-    // Connections that say nothing must not keep a slave out.
+    // Connections that say nothing must not keep a replica out.
     const auto mute = std::ranges::find_if(links_, [](const LinkPtr& l) { return !l->frames; });
     if (mute == links_.end()) {
-      reject(link->from, TENON_PEER_REFUSED, "too many slaves are connected");
+      reject(link->from, TENON_PEER_REFUSED, "too many replicas are connected");
       return;
     }
     drop(LinkPtr(*mute));
@@ -254,7 +254,7 @@ void Master::await_log() {
       });
 }
 
-/// One write at a time, so that a slave that is far behind keeps nobody else waiting.
+/// One write at a time, so that a replica that is far behind keeps nobody else waiting.
 void Master::write(const LinkPtr& link) {
   if (!link->frames || link->writing || !link->is_open()) {
     return;
@@ -304,10 +304,10 @@ bool Master::take_report(Link& link, std::uint64_t offset) {
     return false;
   }
   if (!link.frames) {
-    // An empty slave says 0, which asks for the last segment only.
+    // An empty replica says 0, which asks for the last segment only.
     const std::uint64_t start = offset != 0 ? offset : log_.segment_start(range.end);
     link.frames.emplace(start, options_.batch_bytes);
-    host_.info("a slave connected",
+    host_.info("a replica connected",
                {{"slave", link.from.text()}, {"from_offset", std::to_string(start)}});
     const std::scoped_lock lock(mutex_);
     std::erase_if(rejections_, [&](const Rejection& r) { return r.peer.id == link.from.host; });
@@ -346,7 +346,7 @@ bool Master::write_frames(Link& link) {
 void Master::drop(const LinkPtr& link, const std::string& why) {
   if (link->is_open() && link->frames && !why.empty()) {
     host_.warn(
-        "a slave is gone",
+        "a replica is gone",
         {{"slave", link->from.text()}, {"acked", std::to_string(link->acked)}, {"reason", why}});
   }
   error_code ignored;
@@ -389,10 +389,10 @@ void Master::reject(const HostPort& from,
       rejections_.push_back({std::move(peer), time, time});
     }
   }
-  host_.error("a slave is rejected", {{"slave", from.text()}, {"reason", why}});
+  host_.error("a replica is rejected", {{"slave", from.text()}, {"reason", why}});
 }
 
-/// The protocol names nobody: connections from one address count as one slave, by their best.
+/// The protocol names nobody: connections from one address count as one replica, by their best.
 void Master::publish() {
   ranking_.clear();
   for (const LinkPtr& link : links_) {
@@ -425,7 +425,7 @@ void Master::publish() {
   }
 }
 
-/// After publish(), so that a slave which is listed also counts.
+/// After publish(), so that a replica which is listed also counts.
 void Master::publish_status() {
   const std::uint64_t end = log_.range().end;
   const Millis time = now(host_);

@@ -1,4 +1,4 @@
-// The HA port: streams the log to the slaves that connect, and tells the host what they have.
+// The HA port: streams the log to the replicas that connect, and tells the host what they have.
 #pragma once
 
 #include "channel.h"
@@ -35,15 +35,15 @@ class Master {
 
   /// Takes the port, and closes every connection to it until serve(true).
   void open(const HostPort& at);
-  /// Before it stops serving, the slaves get a few seconds to fetch what they lack.
+  /// Before it stops serving, the replicas get a few seconds to fetch what they lack.
   void serve(bool on);
   void close() noexcept;
 
   /// The log has grown. Wait-free.
   void notify() noexcept;
-  /// Whether enough slaves are near enough to wait for them.
+  /// Whether enough replicas are near enough to wait for them.
   bool can_replicate(std::uint64_t end) const noexcept;
-  /// The slaves, and those that were turned away in the last minute.
+  /// The replicas, and those that were turned away in the last minute.
   std::vector<Peer> peers() const;
 
  private:
@@ -60,7 +60,7 @@ class Master {
     Millis last_read;
     Millis last_write;
     bool writing = false;             ///< write() goes on when the socket takes more
-    bool has_access_control = false;  ///< the slave has said so
+    bool has_access_control = false;  ///< the replica has said so
     InSyncTracker in_sync;
   };
   using LinkPtr = std::shared_ptr<Link>;
@@ -88,7 +88,7 @@ class Master {
   asio::awaitable<void> run_timer(LinkPtr link);
   void await_log();
   void write(const LinkPtr& link);
-  /// These two return false if they have rejected the slave.
+  /// These two return false if they have rejected the replica.
   bool take_report(Link& link, std::uint64_t offset);
   bool write_frames(Link& link);
   /// @param why  for the log; empty if it has been told
@@ -112,7 +112,7 @@ class Master {
   Thread thread_;
   std::atomic<bool> stopping_{false};
   std::atomic<bool> waits_for_log_{false};
-  std::atomic<std::uint64_t> quorum_{kNoQuorum};  ///< what enough connected slaves have
+  std::atomic<std::uint64_t> quorum_{kNoQuorum};  ///< what enough connected replicas have
 
   // The thread's own.
   bool serving_ = false;

@@ -9,7 +9,7 @@
 namespace tenon::classic {
 namespace {
 
-/// A frame must fit into the buffer of a Java slave.
+/// A frame must fit into the buffer of a Java replica.
 constexpr std::uint64_t kBatchMaxBytes = (std::uint64_t{4} << 20) - kHeaderBytes;
 
 Millis read_duration(const plugin::Config& config, const char* key, Millis absent) {

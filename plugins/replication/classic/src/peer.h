@@ -22,18 +22,18 @@ struct Peer {
   std::string reason;
 };
 
-/// A slave is in sync while it reaches, within a timeout, where the master's log ended. Under load
+/// A replica is in sync while it reaches, within a timeout, where the master's log ended. Under load
 /// it never has everything.
 class InSyncTracker {
  public:
   /// @return TENON_PEER_IN_SYNC or TENON_PEER_CATCHING_UP
-  std::uint32_t update(std::uint64_t slave_end,
+  std::uint32_t update(std::uint64_t replica_end,
                        std::uint64_t master_end,
                        Millis time,
                        Millis timeout) noexcept {
     const bool on_time = time - since_ <= timeout;
-    if (slave_end >= target_ || slave_end >= master_end) {
-      in_sync_ = slave_end >= master_end || (target_ > 0 && on_time);
+    if (replica_end >= target_ || replica_end >= master_end) {
+      in_sync_ = replica_end >= master_end || (target_ > 0 && on_time);
       target_ = master_end;
       since_ = time;
     } else if (!on_time) {

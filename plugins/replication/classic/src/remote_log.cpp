@@ -33,7 +33,7 @@ RemoteLog::Response RemoteLog::call(std::int32_t code,
                                     const tenon_kv* field,
                                     std::chrono::milliseconds extra) const {
   if (cancelled_.load()) {
-    throw plugin::Failure(TENON_CANCELLED, "the slave is stopping");
+    throw plugin::Failure(TENON_CANCELLED, "the replica is stopping");
   }
   if (address_.empty()) {
     throw plugin::Failure(TENON_NOT_READY,

@@ -19,8 +19,8 @@ enum class MasterAccess : std::uint8_t {
   kUnknown,
   kNone,
   kPresent,
-  kRequired,  ///< of its slaves too
-  kDenies     ///< this slave's requests
+  kRequired,  ///< of its replicas too
+  kDenies     ///< this replica's requests
 };
 
 /// Every call blocks for a request, and throws plugin::Failure if the master does not say.

@@ -30,7 +30,7 @@ Replicator::Replicator(plugin::Host& host)
     : host_(host),
       options_(read_options(host.config())),
       master_(host, options_, tls_, access_control_, log_),
-      slave_(host, options_, tls_, access_control_, log_) {
+      replica_(host, options_, tls_, access_control_, log_) {
   options_.security.check(host, "HA", kHaPortRemedy);
 }
 
@@ -74,7 +74,7 @@ void Replicator::list_findings(const plugin::FindingSink& out) const {
 void Replicator::deactivate() {
   const std::scoped_lock lock(change_mutex_);
   role_.store(0);
-  slave_.stop();
+  replica_.stop();
   master_.close();
 }
 
@@ -85,17 +85,17 @@ tenon_status Replicator::set_role(const tenon_role* role, tenon_error* err) {
   const std::scoped_lock lock(change_mutex_);
   const bool is_master = role->role == TENON_ROLE_MASTER;
   const bool new_master =
-      !is_master && slave_.set_master(std::string(plugin::text(role->leader_addr)),
-                                      std::string(plugin::text(role->ha_addr)));
+      !is_master && replica_.set_master(std::string(plugin::text(role->leader_addr)),
+                                        std::string(plugin::text(role->ha_addr)));
   if (role->role == role_.load()) {
     return new_master ? TENON_OK : TENON_UNCHANGED;
   }
   if (is_master) {
-    slave_.stop();
+    replica_.stop();
     master_.serve(true);
   } else {
     master_.serve(false);
-    slave_.start();
+    replica_.start();
   }
   role_.store(role->role);
   return TENON_OK;
@@ -115,7 +115,7 @@ tenon_status Replicator::ready(std::uint64_t end) const noexcept {
 }
 
 std::vector<Peer> Replicator::list_peers() const {
-  return role_.load() == TENON_ROLE_REPLICA ? std::vector<Peer>{slave_.peer()} : master_.peers();
+  return role_.load() == TENON_ROLE_REPLICA ? std::vector<Peer>{replica_.peer()} : master_.peers();
 }
 
 tenon_status Replicator::peers(tenon_peer* out,
@@ -160,11 +160,11 @@ void Replicator::status(const tenon_sink& out) const {
 tenon_status Replicator::command(
     tenon_str verb, const tenon_kv* args, std::size_t n, const tenon_sink* out, tenon_error* err) {
   if (plugin::text(verb) != "truncate") {
-    return plugin::fail(err, TENON_UNSUPPORTED, "master/slave replication knows only truncate");
+    return plugin::fail(err, TENON_UNSUPPORTED, "classic replication knows only truncate");
   }
   const std::scoped_lock lock(change_mutex_);
   if (role_.load() != TENON_ROLE_REPLICA) {
-    return plugin::fail(err, TENON_CONFLICT, "only a slave's log can be truncated");
+    return plugin::fail(err, TENON_CONFLICT, "only a replica's log can be truncated");
   }
   std::uint64_t differs_at = TENON_NO_LIMIT;
   for (const tenon_kv& arg : std::span(args, n)) {
@@ -172,7 +172,7 @@ tenon_status Replicator::command(
       std::from_chars(arg.value.ptr, arg.value.ptr + arg.value.len, differs_at);
     }
   }
-  const TruncatedTail cut = slave_.truncate(differs_at);
+  const TruncatedTail cut = replica_.truncate(differs_at);
   put_pair(*out, "offset", std::to_string(cut.range.begin));
   put_pair(*out, "bytes", std::to_string(cut.range.size()));
   put_pair(*out, "file", cut.file.string());

@@ -1,12 +1,12 @@
-// Master/slave replication as RocketMQ does it: tenon.replication/1 for both plug-ins, which differ
-// only in whether the host lets a send wait for the slaves.
+// Replication as RocketMQ does it: tenon.replication/1 for both plug-ins, which differ
+// only in whether the host lets a send wait for the replicas.
 #pragma once
 
 #include "local_log.h"
 #include "master.h"
 #include "options.h"
 #include "peer.h"
-#include "slave.h"
+#include "replica.h"
 
 #include "tenon/plugin.hpp"
 #include "tenon/plugin/findings.hpp"
@@ -52,7 +52,7 @@ class Replicator {
   replication::AccessControl access_control_;  ///< the same
   LocalLog log_;
   Master master_;
-  Slave slave_;
+  Replica replica_;
   std::uint16_t port_ = 0;
   bool port_is_open_ = false;
   std::mutex change_mutex_;             ///< one change of role, or one command, at a time

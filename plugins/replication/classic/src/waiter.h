@@ -1,4 +1,4 @@
-// Waits for the network on a thread that also blocks on the disk and on requests, as the slave's do.
+// Waits for the network on a thread that also blocks on the disk and on requests, as the replica's do.
 #pragma once
 
 #include "channel.h"

@@ -1,10 +1,10 @@
 // The bytes on the HA port, without sockets. All numbers are big-endian.
 //
-//   slave to master, a report:  u64 end of the slave's log
-//   master to slave, a frame:   u64 log offset, u32 size (0: a heartbeat), so many bytes of the log
+//   replica to master, a report:  u64 end of the replica's log
+//   master to replica, a frame:   u64 log offset, u32 size (0: a heartbeat), so many bytes of the log
 //
-// A slave with access control says so in its first write: a report, the mark, and the report again.
-// A master that does not know the mark reads only the last report of a write. A slave that cannot
+// A replica with access control says so in its first write: a report, the mark, and the report again.
+// A master that does not know the mark reads only the last report of a write. A replica that cannot
 // follow for lack of access control sends only the other mark, and leaves.
 //
 // Frames are cut by size, not between records, and carry the filler at the end of a segment too.
@@ -94,7 +94,7 @@ enum class StreamFault : std::uint8_t {
   kSegmentSize,  ///< they come from a log with segments of another size
 };
 
-/// The slave's reader. It hands out whole records only, so the slave's log never ends inside one,
+/// The replica's reader. It hands out whole records only, so the replica's log never ends inside one,
 /// and it checks each of them before it is appended.
 class FrameReader {
  public:

@@ -33,19 +33,19 @@ function state(broker) {
 }
 
 /** A classic master lists only the connected ones as its peers. One that has moved keeps its id. */
-function goneSlaves(master, brokers) {
+function goneReplicas(master, brokers) {
   const gone = (master.status?.known_slaves ?? []).filter(
     ({ id }) => !brokers.some((b) => (b.status?.id ?? b.id) === id),
   );
-  const latest = new Map(gone.sort((a, b) => a.last_seen_ms - b.last_seen_ms).map((slave) => [slave.id, slave]));
-  return [...latest.values()].map((slave) => ({ ...slave, state: "connecting" }));
+  const latest = new Map(gone.sort((a, b) => a.last_seen_ms - b.last_seen_ms).map((replica) => [replica.id, replica]));
+  return [...latest.values()].map((replica) => ({ ...replica, state: "connecting" }));
 }
 
 function groupCard(title, brokers) {
   const plugin = brokers.find((broker) => broker.status?.plugin)?.status.plugin;
   const peers = brokers
     .filter(isMaster)
-    .flatMap((broker) => [...(broker.status?.peers ?? []), ...goneSlaves(broker, brokers)]);
+    .flatMap((broker) => [...(broker.status?.peers ?? []), ...goneReplicas(broker, brokers)]);
   const { now_ms: now, draining_since_ms: drainingSince } = brokers.find(isMaster)?.status ?? {};
   const members = new Table(
     [

@@ -101,7 +101,7 @@ Result<> Dispatcher::dispatch_deletions(std::uint64_t phys) {
       remove(deletion.name, plugin::position_of(deletion, phys));
     }
   }
-  keeper_.drop_light_queues(lmqs);
+  keeper_.drop_lmqs(lmqs);
   TENON_TRY(rebuild_topics(misjudged, phys));
   if (!status_.is_open()) {  // else the host calls drop_topic()
     queues_.reclaim();

@@ -8,7 +8,7 @@
 
 namespace tenon::store_file {
 
-/// @param own  the queue is that of the record, and no light one that it names
+/// @param own  the queue is that of the record, and no LMQ that it names
 Dispatcher::LowerOffset Dispatcher::judge_lower_offset(ConsumeQueue& queue,
                                                        const PlacedUnit& placed,
                                                        bool own) {

@@ -225,7 +225,7 @@ Result<> Dispatcher::find_foreign_deletions(bool is_foreign, std::uint64_t to) {
 
 /// Release 1.2.0 and earlier made no LMQs on a replica without multi_dispatch. So a replicated store reads
 /// its log once for them, when it first starts with that option. Recovery.
-Result<> Dispatcher::complete_light_queues(std::uint64_t to) {
+Result<> Dispatcher::complete_lmqs(std::uint64_t to) {
   if (!status_.is_replica() || !options_.multi_dispatch || origins_.find(kLmqsAreWhole, 0)) {
     return ok();
   }

@@ -95,11 +95,11 @@ bool Helper::sweep_pages(std::uint64_t now_ns) {
   return false;
 }
 
-/// A few queues at a time: the appender leaves its units to the follower meanwhile.
+/// A few queues at a time: the appender leaves its units to the thread store-follow meanwhile.
 void Helper::unmap_queues() {
   while (queues_.has_many_mappings() && !stopping_.load(std::memory_order_acquire)) {
     if (!role_.take()) {
-      // No Holder: a follower that catches up keeps the role for long.
+      // No Holder: store-follow keeps the role for long while it catches up.
       std::this_thread::sleep_for(std::chrono::microseconds(50));
       continue;
     }

@@ -109,7 +109,7 @@ Result<> QueueKeeper::apply_origins() {
   origins.for_each([&](const std::string& topic, std::uint32_t id, QueueOrigin origin) {
     assume_dispatch_role();
     if (topic == store_format::kOtherLmqs) {
-      drop_light_queues(queues_.lights_from({}, kQueuesMax));
+      drop_lmqs(queues_.lights_from({}, kQueuesMax));
     }
     if (!done || !store::is_readable_topic(topic)) {
       return;
@@ -127,7 +127,7 @@ Result<> QueueKeeper::apply_origins() {
 }
 
 /// Makes these queues agree with their origins.
-void QueueKeeper::drop_light_queues(const std::vector<ConsumeQueue*>& queues) {
+void QueueKeeper::drop_lmqs(const std::vector<ConsumeQueue*>& queues) {
   std::set<std::filesystem::path> parents;
   for (ConsumeQueue* queue : queues) {
     const auto origin = origins_.find(queue->topic(), queue->id());

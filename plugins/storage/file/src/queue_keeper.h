@@ -38,7 +38,7 @@ class QueueKeeper {
       TENON_EXCLUDES(trim_mutex_);
   std::uint32_t drop_queues_of(std::string_view topic, std::uint64_t phys)
       TENON_REQUIRES(dispatch_role) TENON_EXCLUDES(trim_mutex_);
-  void drop_light_queues(const std::vector<ConsumeQueue*>& queues) TENON_REQUIRES(dispatch_role)
+  void drop_lmqs(const std::vector<ConsumeQueue*>& queues) TENON_REQUIRES(dispatch_role)
       TENON_EXCLUDES(trim_mutex_);
   /// Waits while too many files of those are not removed yet.
   void throttle() TENON_EXCLUDES(dispatch_role) { trash_.throttle(); }

@@ -517,7 +517,7 @@ Result<> Recovery::settle(const Layout& layout, Scan& scan) {
   TENON_TRY(dispatcher_.find_foreign_deletions(is_foreign_, dispatched));
   const std::uint64_t queued =
       std::min({std::max(scan.dispatched, once_visible_), scan.waits_at, end});
-  TENON_TRY(dispatcher_.complete_light_queues(queued));
+  TENON_TRY(dispatcher_.complete_lmqs(queued));
   TENON_TRY(dispatcher_.complete_packed_batches(opening_.crashed, queued));
   dispatcher_.rebuild_counters();
   TENON_TRY(const std::uint64_t index_from, index_start());

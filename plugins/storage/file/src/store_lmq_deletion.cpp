@@ -1,4 +1,4 @@
-// Deleting light queues by the thousand. What is kept of their deletions follows the number of those
+// Deleting LMQs by the thousand. What is kept of their deletions follows the number of those
 // that are alive.
 #include "store.h"
 
@@ -84,7 +84,7 @@ tenon_status Store::drop_lmqs(tenon_lmq_deletion* lmqs, std::size_t n, tenon_err
     for (const std::string_view name : fresh) {
       std::ranges::copy(queues_.of_topic(name), std::back_inserter(queues));
     }
-    keeper_.drop_light_queues(others_at ? queues_.lights_from({}, kQueuesMax) : queues);
+    keeper_.drop_lmqs(others_at ? queues_.lights_from({}, kQueuesMax) : queues);
     dispatcher_.wake();
     queues_.reclaim();
   }

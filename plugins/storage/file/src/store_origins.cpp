@@ -61,7 +61,7 @@ tenon_status Store::drop_topics(const tenon_str* keep,
   const std::uint64_t phys = log_.end();
   store_format::TopicNames gone;
   queues_.for_each([&](const ConsumeQueue& queue) {
-    // Trap: light queues have no topic that somebody could name.
+    // Trap: LMQs have no topic that somebody could name.
     if (!kept.contains(queue.topic()) && !store::is_light(queue.topic()) &&
         gone.insert(queue.topic()).second) {
       origins_.add(queue.topic(), kWholeTopic, {phys, 0});

@@ -166,7 +166,7 @@ Result<> Store::begin_at(std::uint64_t start) {
   });
   index_.clear(true);
   origins_.clear();
-  TENON_TRY(dispatcher_.complete_light_queues(0));
+  TENON_TRY(dispatcher_.complete_lmqs(0));
   TENON_TRY(origins_.commit());
   checkpoint_.update([](Checkpoint& c) { c = {}; });
   checkpoint_.save();

@@ -35,7 +35,7 @@ struct NodeStatus {
   std::int64_t id = 0;
   std::string address{};
   proto::KvTable runtime{};                    ///< empty: no response
-  std::optional<std::int64_t> behind_bytes{};  ///< of a slave whose master has responded
+  std::optional<std::int64_t> behind_bytes{};  ///< of a replica whose master has responded
   bool draining = false;
 
   /// Rates are "last 10 s, last minute, last 10 minutes": the first.
@@ -56,7 +56,7 @@ struct AbsentMember {
   std::int64_t id = 0;
   std::string raft_address{};     ///< empty without a leader
   std::int64_t last_seen_ms = 0;  ///< 0: unknown
-  std::string address{};          ///< of a classic slave
+  std::string address{};          ///< of a classic replica
 };
 
 struct Trouble;
@@ -230,26 +230,26 @@ void check_raft_members(const NodeStatus& node,
 
 /// A master knows the connections that take its log only by their hosts, so they are counted.
 /// @param nodes  those in routes, the master first
-void check_slaves(const std::vector<NodeStatus*>& nodes, proto::JsonNode view, ClusterStatus& s) {
+void check_replicas(const std::vector<NodeStatus*>& nodes, proto::JsonNode view, ClusterStatus& s) {
   const NodeStatus& master = *nodes.front();
   std::map<std::int64_t, AbsentMember> absent;
   for (std::size_t i = 0; i < view["known_slaves"].size(); ++i) {
-    const proto::JsonNode slave = view["known_slaves"].at(i);
-    const std::int64_t id = slave["id"].integer().value_or(0);
-    const std::int64_t seen_ms = slave["last_seen_ms"].integer().value_or(0);
+    const proto::JsonNode replica = view["known_slaves"].at(i);
+    const std::int64_t id = replica["id"].integer().value_or(0);
+    const std::int64_t seen_ms = replica["last_seen_ms"].integer().value_or(0);
     // One that has moved keeps its id.
     if (std::ranges::count(nodes, id, &NodeStatus::id) == 0 && seen_ms >= absent[id].last_seen_ms) {
       absent[id] = {
-          master.cluster, master.name, id, "", seen_ms, std::string(slave["address"].string())};
+          master.cluster, master.name, id, "", seen_ms, std::string(replica["address"].string())};
     }
   }
-  for (const auto& [id, slave] : absent) {
-    s.absent.push_back(slave);
+  for (const auto& [id, replica] : absent) {
+    s.absent.push_back(replica);
     s.add(kMemberLacking,
           fmt::format("member {} of {} is down or not registered, last seen {}",
                       id,
                       master.name,
-                      time_text(slave.last_seen_ms)));
+                      time_text(replica.last_seen_ms)));
   }
   const proto::JsonNode peers = view["peers"];
   for (std::size_t i = 0; i < peers.size(); ++i) {
@@ -326,7 +326,7 @@ void ask_members(BrokerLink& link, ClusterStatus& s) {
     if (view["details"]["voters"].present()) {
       check_raft_members(**asked, view, routed, s);
     } else if ((*asked)->id == 0) {
-      check_slaves(nodes, view, s);
+      check_replicas(nodes, view, s);
     }
   }
 }

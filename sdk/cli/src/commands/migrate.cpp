@@ -1,4 +1,4 @@
-// tenon migrate: moves the mastership from a running Java broker to its Tenon slave.
+// tenon migrate: moves the mastership from a running Java broker to its Tenon replica.
 #include "commands/broker_link.h"
 
 #include "tenon/base/name_servers.h"
@@ -67,7 +67,7 @@ class Migration {
                : ok();
   }
 
-  Result<> look_at_slave() {
+  Result<> look_at_replica() {
     TENON_TRY(const auto document, link_.status(o_.broker));
     const proto::JsonNode status = document.root();
     if (status["role"].string() != "slave" || !status["seeds_missing"].present()) {
@@ -105,13 +105,13 @@ class Migration {
 
   Result<> copy() {
     for (Steady::time_point report{};;) {
-      TENON_TRY(look_at_slave());
+      TENON_TRY(look_at_replica());
       const bool following = streams_ && !master_.empty();
       if (following) {
         TENON_TRY(look_at_master());
         if (master_end_ - own_end_ <= kNearBytes &&
             link_.command(o_.broker, "sync-metadata").has_value()) {
-          TENON_TRY(look_at_slave());
+          TENON_TRY(look_at_replica());
           if (seeded_) {
             say(fmt::format(
                 "copied the log of {} up to {}, with topics, consumer groups and offsets",
@@ -134,7 +134,7 @@ class Migration {
     }
   }
 
-  /// What RocketMQ 5 keeps in RocksDB is not in the log, and so does not reach the slave.
+  /// What RocketMQ 5 keeps in RocksDB is not in the log, and so does not reach the replica.
   Result<> check_pop_state() {
     TENON_TRY(const auto settings, link_.body(master_, proto::RequestCode::kGetBrokerConfig));
     if (settings.find("popConsumerKVServiceEnable=true") == std::string::npos) {
@@ -179,7 +179,7 @@ class Migration {
     TENON_TRY(pause(after));
     TENON_TRY(tell_name_servers(proto::RequestCode::kWipeWritePermOfBroker));
     const bool lives = look_at_master().has_value();
-    TENON_TRY(look_at_slave());
+    TENON_TRY(look_at_replica());
     if (lives && streams_) {
       (void)link_.command(o_.broker, "sync-metadata").has_value();  // it may be stopping just now
     }
@@ -247,7 +247,7 @@ class Migration {
         running = true;
       }
     }
-    TENON_TRY(look_at_slave());
+    TENON_TRY(look_at_replica());
     if (own_end_ < master_end_) {
       return Error{Errc::kConflict,
                    fmt::format("the Java broker's log reached {}, but ours ends at {}; start it "

@@ -115,7 +115,7 @@ TEST_SUITE("broker/role") {
     CHECK((role.id == 3 && role.epoch == 4));
     REQUIRE(save_role(folder.path(), role).has_value());
     role = load_role(folder.path(), 0).value();
-    CHECK((role.id == 0 && role.slave_id == 3 && role.epoch == 5));
+    CHECK((role.id == 0 && role.replica_id == 3 && role.epoch == 5));
     CHECK(decode_stored_role(R"({"version":2})").error().code == Errc::kIncompatible);
   }
 

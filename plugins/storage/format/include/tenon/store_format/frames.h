@@ -35,7 +35,7 @@ inline Result<proto::MessageView> sound_record(std::span<const std::uint8_t> in,
 /// Whether `in` begins with what names `phys` as its position, but is no whole record.
 bool is_broken_record(std::span<const std::uint8_t> in, std::uint64_t phys);
 
-/// Whether a record says that it has this offset in a queue, its own or a light one.
+/// Whether a record says that it has this offset in a queue, its own or an LMQ.
 bool names_place(const proto::MessageView& m,
                  std::string_view topic,
                  std::uint32_t queue_id,

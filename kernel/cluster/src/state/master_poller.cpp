@@ -1,4 +1,4 @@
-#include "state/follower.h"
+#include "state/master_poller.h"
 
 #include "feature/features.h"
 #include "role/role.h"
@@ -18,9 +18,9 @@
 namespace tenon::broker {
 namespace {
 
-constexpr std::chrono::milliseconds kFollowerCallTimeout{10'000};
-constexpr std::chrono::milliseconds kFollowerTick{100};
-constexpr std::chrono::milliseconds kFollowerRetry{1'000};
+constexpr std::chrono::milliseconds kMasterPollerCallTimeout{10'000};
+constexpr std::chrono::milliseconds kMasterPollerTick{100};
+constexpr std::chrono::milliseconds kMasterPollerRetry{1'000};
 constexpr std::chrono::milliseconds kJavaMasterPeriod{10'000};
 
 proto::Command request_of(std::int32_t code) {
@@ -44,7 +44,7 @@ Error rejection(std::int32_t request, const proto::Command& response) {
 
 }  // namespace
 
-Follower::Follower(RoleDeps deps, Metadata& metadata, PeerClient& rpc, bool access_control)
+MasterPoller::MasterPoller(RoleDeps deps, Metadata& metadata, PeerClient& rpc, bool access_control)
     : d_(deps),
       metadata_(metadata),
       rpc_(rpc),
@@ -52,7 +52,7 @@ Follower::Follower(RoleDeps deps, Metadata& metadata, PeerClient& rpc, bool acce
   thread_ = start_thread("follow-master", [this] { run(); });
 }
 
-Follower::~Follower() {
+MasterPoller::~MasterPoller() {
   {
     const std::scoped_lock lock(mutex_);
     stopping_ = true;
@@ -62,7 +62,7 @@ Follower::~Follower() {
   thread_.join();
 }
 
-void Follower::follow(const Target& target) {
+void MasterPoller::follow(const Target& target) {
   {
     const std::scoped_lock lock(mutex_);
     if (target == target_) {
@@ -87,19 +87,19 @@ void Follower::follow(const Target& target) {
   changed_.notify_all();
 }
 
-bool Follower::sync_now(std::chrono::milliseconds timeout) {
+bool MasterPoller::sync_now(std::chrono::milliseconds timeout) {
   std::unique_lock lock(mutex_);
   const std::uint64_t mine = ++wanted_;
   changed_.notify_all();
   return changed_.wait_for(lock, timeout, [&] { return served_ >= mine; });
 }
 
-Follower::State Follower::state() const {
+MasterPoller::State MasterPoller::state() const {
   const std::scoped_lock lock(mutex_);
   return state_;
 }
 
-void Follower::run() {
+void MasterPoller::run() {
   Session session;
   std::string last_failure;
   std::uint64_t tried = 0;
@@ -119,7 +119,7 @@ void Follower::run() {
       done = round(session, wanted > std::exchange(tried, wanted));
       const bool long_poll = !session.java && !metadata_.ordered();
       next = std::chrono::steady_clock::now() + (done.has_error() || metadata_.ordered()
-                                                     ? kFollowerRetry
+                                                     ? kMasterPollerRetry
                                                  : long_poll ? std::chrono::milliseconds(0)
                                                              : kJavaMasterPeriod);
       const std::string failure =
@@ -138,12 +138,12 @@ void Follower::run() {
       changed_.notify_all();
     }
     if (!due && !stopping_) {
-      changed_.wait_for(lock, kFollowerTick);
+      changed_.wait_for(lock, kMasterPollerTick);
     }
   }
 }
 
-Result<> Follower::round(Session& session, bool hurry) {
+Result<> MasterPoller::round(Session& session, bool hurry) {
   if (metadata_.ordered()) {
     TENON_TRY(return_commits(session));
     if (metadata_.lacks_state() && !session.asked_for_state) {
@@ -170,7 +170,7 @@ Result<> Follower::round(Session& session, bool hurry) {
   return return_commits(session);  // but for those of topics that have turned out to be deleted
 }
 
-Result<> Follower::tell_deletions(Session& session) {
+Result<> MasterPoller::tell_deletions(Session& session) {
   constexpr std::size_t kPerRequest = 500;
   const auto known = metadata_.unlogged_deletions();
   for (std::size_t next = 0; known && next < known->size();) {
@@ -186,12 +186,12 @@ Result<> Follower::tell_deletions(Session& session) {
   return ok();
 }
 
-Result<proto::Command> Follower::call(const Session& session, proto::Command request) {
+Result<proto::Command> MasterPoller::call(const Session& session, proto::Command request) {
   auto promise = std::make_shared<std::promise<Result<proto::Command>>>();
   auto response = promise->get_future();
   rpc_.call(session.target.master,
             std::move(request),
-            kFollowerCallTimeout * patience_,
+            kMasterPollerCallTimeout * patience_,
             [promise](Result<net::RpcAnswer> answer) {
               if (answer.has_error()) {
                 promise->set_value(std::move(answer).error());
@@ -199,7 +199,7 @@ Result<proto::Command> Follower::call(const Session& session, proto::Command req
                 promise->set_value(proto::Command::from(*answer.value().command));
               }
             });
-  while (response.wait_for(kFollowerTick) != std::future_status::ready) {
+  while (response.wait_for(kMasterPollerTick) != std::future_status::ready) {
     if (session.serial != serial_) {
       return Error{Errc::kCancelled, "the master changed"};
     }
@@ -212,7 +212,7 @@ Result<proto::Command> Follower::call(const Session& session, proto::Command req
   return result;
 }
 
-Result<std::string> Follower::body_of(const Session& session, proto::Command request) {
+Result<std::string> MasterPoller::body_of(const Session& session, proto::Command request) {
   const std::int32_t code = request.code;
   TENON_TRY(auto response, call(session, std::move(request)));
   if (response.code != proto::ResponseCode::kSuccess) {
@@ -221,7 +221,8 @@ Result<std::string> Follower::body_of(const Session& session, proto::Command req
   return std::move(response.body);
 }
 
-Result<> Follower::while_current(const Session& session, const std::function<Result<>()>& apply) {
+Result<> MasterPoller::while_current(const Session& session,
+                                     const std::function<Result<>()>& apply) {
   const std::scoped_lock applying(apply_mutex_);
   if (session.serial != serial_) {
     return Error{Errc::kCancelled, "the master changed"};
@@ -229,11 +230,11 @@ Result<> Follower::while_current(const Session& session, const std::function<Res
   return apply();
 }
 
-void Follower::defer(Deferred deferred) {
+void MasterPoller::defer(Deferred deferred) {
   (oldest_ ? newest_ : oldest_) = std::move(deferred);
 }
 
-Result<> Follower::apply_deferred() {
+Result<> MasterPoller::apply_deferred() {
   // Records come before the offsets that reflect them, and again after older ones.
   for (;;) {
     const std::uint64_t dispatched = d_.log.log_bounds().dispatched;
@@ -246,12 +247,12 @@ Result<> Follower::apply_deferred() {
   }
 }
 
-void Follower::settle() {
+void MasterPoller::settle() {
   const std::scoped_lock applying(apply_mutex_);
   settle_locked();
 }
 
-void Follower::settle_locked() {
+void MasterPoller::settle_locked() {
   if (!following_) {
     return;
   }
@@ -262,7 +263,7 @@ void Follower::settle_locked() {
   }
 }
 
-Result<> Follower::return_commits(const Session& session) {
+Result<> MasterPoller::return_commits(const Session& session) {
   PullPositions& positions = d_.offsets.positions();
   Result<> told = ok();
   for (PullPositions::Passage& passage : positions.take_passages()) {
@@ -282,7 +283,7 @@ Result<> Follower::return_commits(const Session& session) {
   return ok();
 }
 
-Result<> Follower::return_commit(const Session& session, const LocalCommits::Commit& commit) {
+Result<> MasterPoller::return_commit(const Session& session, const LocalCommits::Commit& commit) {
   using Response = proto::ResponseCode;
   proto::Command request = offset_query(commit.queue());
   TENON_TRY(const auto theirs, call(session, request));
@@ -315,7 +316,7 @@ Result<> Follower::return_commit(const Session& session, const LocalCommits::Com
   });
 }
 
-Result<> Follower::fetch_from_tenon(Session& session, bool hurry) {
+Result<> MasterPoller::fetch_from_tenon(Session& session, bool hurry) {
   const std::uint64_t min_phys = d_.log.log_bounds().min_phys;
   const std::uint64_t copied = d_.log.log_bounds().frame_end;
   proto::Command request = request_of(proto::RequestCode::kGetReplicaState);
@@ -377,7 +378,7 @@ Result<> Follower::fetch_from_tenon(Session& session, bool hurry) {
 
 /// The next offset of every queue. Once our log is as long as the master's was after this, a queue
 /// that is still empty has lost its messages to retention, or had them before our log begins.
-Result<std::string> Follower::fetch_java_seeds(const Session& session) {
+Result<std::string> MasterPoller::fetch_java_seeds(const Session& session) {
   SectionWriter seeds;
   const proto::TopicTable table = d_.topics.table();
   for (const auto& entry : table.topics) {
@@ -401,7 +402,7 @@ Result<std::string> Follower::fetch_java_seeds(const Session& session) {
   return seeds.take();
 }
 
-Result<> Follower::fetch_from_java(Session& session) {
+Result<> MasterPoller::fetch_from_java(Session& session) {
   using C = proto::RequestCode;
   const tenon_log_bounds before = d_.log.log_bounds();
   TENON_TRY(const auto topics, body_of(session, request_of(C::kGetAllTopicConfig)));

@@ -1,4 +1,4 @@
-#include "slave.h"
+#include "replica.h"
 
 #include <algorithm>
 #include <array>
@@ -43,11 +43,11 @@ std::string expired_text(Range ours, Range theirs) {
 
 }  // namespace
 
-Slave::Slave(const plugin::Host& host,
-             const Options& options,
-             const replication::MutualTls& tls,
-             const replication::AccessControl& access_control,
-             LocalLog& log)
+Replica::Replica(const plugin::Host& host,
+                 const Options& options,
+                 const replication::MutualTls& tls,
+                 const replication::AccessControl& access_control,
+                 LocalLog& log)
     : host_(host),
       options_(options),
       tls_(tls),
@@ -58,7 +58,7 @@ Slave::Slave(const plugin::Host& host,
       receiver_(host),
       watcher_(host) {}
 
-bool Slave::set_master(const std::string& address, const std::string& ha_address) {
+bool Replica::set_master(const std::string& address, const std::string& ha_address) {
   const auto choose = [](std::string& into, const std::string& fixed, const std::string& named) {
     if (!fixed.empty() || !named.empty()) {
       into = fixed.empty() ? named : fixed;
@@ -80,14 +80,14 @@ bool Slave::set_master(const std::string& address, const std::string& ha_address
   return true;
 }
 
-void Slave::start() {
+void Replica::start() {
   stopping_.store(false);
   receiver_waiter_.take_interrupt();
   receiver_.start("ha-slave", [this] { run(); });
   watcher_.start("ha-watch", [this] { watch(); });
 }
 
-void Slave::pause() noexcept {
+void Replica::pause() noexcept {
   stopping_.store(true);
   receiver_waiter_.interrupt();
   watcher_waiter_.interrupt();
@@ -96,7 +96,7 @@ void Slave::pause() noexcept {
   last_record_.reset();
 }
 
-void Slave::stop() noexcept {
+void Replica::stop() noexcept {
   pause();
   const std::scoped_lock lock(mutex_);
   target_ = {};
@@ -107,17 +107,17 @@ void Slave::stop() noexcept {
   last_seen_ms_ = 0;
 }
 
-Slave::Target Slave::target() const {
+Replica::Target Replica::target() const {
   const std::scoped_lock lock(mutex_);
   return target_;
 }
 
-RemoteLog Slave::remote_at(const std::string& address, const std::atomic<bool>& cancelled) const {
+RemoteLog Replica::remote_at(const std::string& address, const std::atomic<bool>& cancelled) const {
   const bool quick = master_kind_.load() == Kind::kTenon;
   return {host_, address, quick ? kRequestTimeout : kJavaRequestTimeout, cancelled};
 }
 
-Peer Slave::peer() const {
+Peer Replica::peer() const {
   Peer peer;
   peer.id = "0";
   peer.flags = TENON_PEER_MASTER;
@@ -135,7 +135,7 @@ Peer Slave::peer() const {
   return peer;
 }
 
-void Slave::run() {
+void Replica::run() {
   Millis backoff = kFirstBackoff;
   while (!stopping_.load()) {
     const Target master = target();
@@ -168,7 +168,7 @@ void Slave::run() {
   }
 }
 
-void Slave::watch() {
+void Replica::watch() {
   while (!stopping_.load()) {
     try {
       RemoteLog remote = remote_at(target().address, stopping_);
@@ -180,7 +180,7 @@ void Slave::watch() {
   }
 }
 
-Range Slave::ask_range(RemoteLog& remote) {
+Range Replica::ask_range(RemoteLog& remote) {
   Range theirs;
   try {
     theirs = remote.range();
@@ -198,7 +198,7 @@ Range Slave::ask_range(RemoteLog& remote) {
   return theirs;
 }
 
-void Slave::check_segment_size(const RemoteLog& remote) const {
+void Replica::check_segment_size(const RemoteLog& remote) const {
   if (const auto bytes = remote.segment_bytes(); bytes && *bytes != log_.segment_bytes()) {
     throw PersistentFailure(
         TENON_PEER_REFUSED,
@@ -208,8 +208,8 @@ void Slave::check_segment_size(const RemoteLog& remote) const {
   }
 }
 
-/// A slave that does not follow does not poll either, so its master would never hear that it is open.
-std::uint64_t Slave::prepare_or_leave(Channel& channel, const Target& master) {
+/// A replica that does not follow does not poll either, so its master would never hear that it is open.
+std::uint64_t Replica::prepare_or_leave(Channel& channel, const Target& master) {
   try {
     return prepare(master);
   } catch (const plugin::Failure&) {
@@ -220,7 +220,7 @@ std::uint64_t Slave::prepare_or_leave(Channel& channel, const Target& master) {
   }
 }
 
-std::uint64_t Slave::prepare(const Target& master) {
+std::uint64_t Replica::prepare(const Target& master) {
   const Range ours = log_.range();
   if (!options_.divergence_guard && !ours.empty()) {
     return ours.end;
@@ -264,14 +264,16 @@ std::uint64_t Slave::prepare(const Target& master) {
       "the logs have diverged: " + *difference + "; `tenon broker truncate` cuts the tail");
 }
 
-std::uint64_t Slave::prepare_wiped(const RemoteLog& remote, Range theirs, const std::string& why) {
+std::uint64_t Replica::prepare_wiped(const RemoteLog& remote,
+                                     Range theirs,
+                                     const std::string& why) {
   host_.warn("the log is wiped, as on_divergence says", {{"reason", why}});
   last_record_.reset();
   log_.reset(log_.segment_start(theirs.begin));
   return prepare_empty(remote, theirs);
 }
 
-std::uint64_t Slave::prepare_empty(const RemoteLog& remote, Range theirs) {
+std::uint64_t Replica::prepare_empty(const RemoteLog& remote, Range theirs) {
   if (!options_.full_initial_sync) {
     return 0;
   }
@@ -290,7 +292,7 @@ std::uint64_t Slave::prepare_empty(const RemoteLog& remote, Range theirs) {
   return first.size();
 }
 
-TruncatedTail Slave::cut(const RemoteLog& remote, Range theirs) {
+TruncatedTail Replica::cut(const RemoteLog& remote, Range theirs) {
   last_record_.reset();
   TruncatedTail done = cut_diverged_tail(log_, remote, theirs, tails_);
   host_.warn("a diverged tail was cut",
@@ -303,7 +305,7 @@ TruncatedTail Slave::cut(const RemoteLog& remote, Range theirs) {
   return done;
 }
 
-TruncatedTail Slave::truncate(std::uint64_t differs_at) {
+TruncatedTail Replica::truncate(std::uint64_t differs_at) {
   pause();
   TruncatedTail done;
   try {
@@ -328,7 +330,7 @@ TruncatedTail Slave::truncate(std::uint64_t differs_at) {
   return done;
 }
 
-Channel Slave::open_channel(Socket socket, const std::string& host) {
+Channel Replica::open_channel(Socket socket, const std::string& host) {
   const bool plain = !tls_ || is_listed(options_.plain_peers, socket.remote_endpoint().address());
   Channel channel(std::move(socket), "the master");
   if (plain) {
@@ -344,8 +346,8 @@ Channel Slave::open_channel(Socket socket, const std::string& host) {
   return channel;
 }
 
-/// Returns when the slave stops or has another master.
-void Slave::stream(Channel& channel, const Target& master, std::uint64_t first_report) {
+/// Returns when the replica stops or has another master.
+void Replica::stream(Channel& channel, const Target& master, std::uint64_t first_report) {
   const bool anywhere = first_report == 0 && !options_.full_initial_sync;
   FrameReader reader(anywhere ? std::nullopt : std::optional(first_report), log_.segment_bytes());
   std::uint64_t reported = first_report;
@@ -386,7 +388,7 @@ void Slave::stream(Channel& channel, const Target& master, std::uint64_t first_r
   }
 }
 
-void Slave::store(FrameReader& reader, StreamFault fault) {
+void Replica::store(FrameReader& reader, StreamFault fault) {
   try {
     if (const Range ours = log_.range();
         reader.placed() && ours.empty() && ours.end != reader.begin()) {
@@ -419,7 +421,7 @@ void Slave::store(FrameReader& reader, StreamFault fault) {
   }
 }
 
-void Slave::note_streaming(bool heard) {
+void Replica::note_streaming(bool heard) {
   const std::uint64_t end = log_.range().end;
   std::unique_lock lock(mutex_);
   if (heard) {
@@ -439,7 +441,7 @@ void Slave::note_streaming(bool heard) {
   }
 }
 
-void Slave::note_failure(std::uint32_t state, const std::string& why) {
+void Replica::note_failure(std::uint32_t state, const std::string& why) {
   std::unique_lock lock(mutex_);
   // A master that goes away does not mend what was wrong with it.
   if (stopping_.load() || (is_halted(state_) && !is_halted(state))) {

@@ -22,13 +22,13 @@ namespace tenon::classic {
 
 /// One thread receives. Another asks the master where its log ends, which the stream does not say.
 /// peer() is for any thread, the other functions for one caller at a time.
-class Slave {
+class Replica {
  public:
-  Slave(const plugin::Host& host,
-        const Options& options,
-        const replication::MutualTls& tls,
-        const replication::AccessControl& access_control,
-        LocalLog& log);
+  Replica(const plugin::Host& host,
+          const Options& options,
+          const replication::MutualTls& tls,
+          const replication::AccessControl& access_control,
+          LocalLog& log);
 
   /// What the name servers say. An empty address leaves the last one in force: a master that they
   /// have lost may still be there. False if nothing changes.

@@ -19,7 +19,7 @@
 namespace tenon::broker {
 
 /// Life cycle: constructor (starts the thread) → destructor. Thread: any that may block.
-class Follower {
+class MasterPoller {
  public:
   struct Target {
     std::string master{};  ///< empty: there is nobody to follow
@@ -38,10 +38,10 @@ class Follower {
   };
 
   /// @param access_control  of this broker, which the master is told
-  Follower(RoleDeps deps, Metadata& metadata, PeerClient& rpc, bool access_control);
-  ~Follower();
-  Follower(const Follower&) = delete;
-  Follower& operator=(const Follower&) = delete;
+  MasterPoller(RoleDeps deps, Metadata& metadata, PeerClient& rpc, bool access_control);
+  ~MasterPoller();
+  MasterPoller(const MasterPoller&) = delete;
+  MasterPoller& operator=(const MasterPoller&) = delete;
 
   /// On return nothing of an earlier target is applied any more.
   void follow(const Target& target);
