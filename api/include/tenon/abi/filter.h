@@ -26,7 +26,7 @@ typedef struct tenon_filter {
   uint32_t size;
   uint32_t caps;            /* TENON_FILTER_... */
   const char* const* types; /* NULL-terminated: "TAG", "SQL92", own names */
-  /* [worker] Text is untrusted: bounded time and depth. The error text goes to the client.
+  /* [worker, io] Text is untrusted: bounded time and depth. The error text goes to the client.
    * flags is reserved: the host passes 0, and a plug-in ignores bits that it does not know. */
   TENON_FN(tenon_status,
            compile,

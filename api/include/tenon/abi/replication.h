@@ -172,7 +172,7 @@ typedef struct tenon_replication {
   /* [any-thread] May a put that ends at end be replicated? OK, NOT_READY, NOT_LEADER, FULL. */
   TENON_FN(tenon_status, ready, void* self, uint64_t end);
   /* [append] Only with OWNS_APPEND, else NULL: the plug-in appends itself and completes the token.
-   */
+   * The broker refuses OWNS_APPEND, and so never calls it. */
   TENON_FN(tenon_status,
            submit,
            void* self,
@@ -183,14 +183,14 @@ typedef struct tenon_replication {
            tenon_error* err);
   /* [any-thread] State of the peers. */
   TENON_FN(tenon_status, peers, void* self, tenon_peer* out, size_t stride, size_t cap, size_t* n);
-  /* [control] Completes when the change is committed. */
+  /* [control] The broker never calls it; see command. */
   TENON_FN(tenon_status,
            change_member,
            void* self,
            const tenon_member_change* c,
            tenon_token token,
            tenon_error* err);
-  /* [control] Planned move of the leader. */
+  /* [control] The broker never calls it; see command. */
   TENON_FN(tenon_status,
            transfer,
            void* self,
@@ -226,23 +226,23 @@ typedef struct tenon_host_replication {
   uint32_t reserved0;
   /* [any-thread, may wake] replicated and committed; coalesced. */
   TENON_FN(void, progress, void* ctx, const tenon_progress* p);
-  /* [any-thread, may wake] Synchronous: when it returns no append is running and none starts until
+  /* [own thread] Synchronous: when it returns no append is running and none starts until
    * the host opens the gate again. It waits for a running append: never call it from notify or from
    * inside a storage call. */
   TENON_FN(tenon_status, close_gate, void* ctx, uint64_t epoch, tenon_status why);
   /* [any-thread] Asynchronous: the host runs the role sequence and calls set_role back with the
    * same epoch. */
   TENON_FN(tenon_status, role_changed, void* ctx, const tenon_role* r);
-  /* [any-thread] A follower received metadata from its present leader. PROGRESS is copied and taken
+  /* [own thread] A follower received metadata from its present leader. PROGRESS is copied and taken
    * up later. SNAPSHOT follows a reset of the storage; it blocks, and is durable on return. */
   TENON_FN(tenon_status, metadata_in, void* ctx, uint32_t kind, tenon_bytes body);
-  /* [any-thread] The node cannot go on: the host closes the gate and ends the broker with this text. */
+  /* [own thread] The node cannot go on: the host closes the gate and ends the broker with this text. */
   TENON_FN(void, fault, void* ctx, tenon_status why, tenon_str what);
   /* The rest is since 1.2. */
   /* [any-thread] The caller sets out->size. Before activate, the address is empty, the port may be
    * 0 and ACCESS_CONTROL may be missing. */
   TENON_FN(void, broker, void* ctx, tenon_node_info* out);
-  /* [any-thread] Like close_gate it waits for a running append, but new ones wait in place of
+  /* [own thread] Like close_gate it waits for a running append, but new ones wait in place of
    * failing and puts that wait for a watermark go on waiting. Ends with on = 0 or close_gate. */
   TENON_FN(void, pause_gate, void* ctx, uint32_t on);
   /* [a thread of the plug-in, serial, may block] A committed change, in the log's order, before
