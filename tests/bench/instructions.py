@@ -155,7 +155,7 @@ def measure_all(keep: Path | None) -> dict[str, dict[str, int]]:
         with open(argv[-1], "a") as config:
             config.write(SETTINGS)
         broker = start("broker", under_callgrind(directory, *argv), port)
-        for topic in (["Batched"], ["Single"], ["Inner", "--keep-batches"]):
+        for topic in (["Batched"], ["Single"], ["Inner", "--keep-batches", "--attribute", "batch.compression=true"]):
             create = [f"{BIN}/tenon", "topic", "create", *topic, "--queues", "1", "--namesrv", namesrv]
             clusters.wait_for(
                 "the topic is created",
