@@ -81,6 +81,11 @@ class Site:
         self.master.wait_dispatched()
         return response
 
+    def fill(self, segments):
+        """The log, with a topic that is not mirrored."""
+        self.create("Filler")
+        self.send("Filler", *["f" * 100_000] * 2 * segments)
+
     def read(self, topic, queue=0):
         with self.master.client() as c:
             return c.read_queue(topic, queue) if topic in self.master.topics() else []
@@ -145,12 +150,14 @@ def two_sites(ctx, source_config=None, config=None, raft=False, **options):
     return source, Site(ctx, merged(mirror_of(source.namesrv, **options), config or {}), raft).start()
 
 
-def record_at(offset, body, crc=None):
+def record_at(offset, body, crc=None, sys_flag=0, **properties):
     """Of queue 0 of the topic T."""
     crc = zlib.crc32(body) & 0x7FFFFFFF if crc is None else crc
     host = socket.inet_aton("127.0.0.1") + struct.pack(">i", 1)
-    rest = struct.pack(">IiiiqqiQ", 0xDAA320A7, crc, 0, 0, offset, 0, 0, remoting.BORN) + host
-    rest += struct.pack(">q", remoting.BORN) + host + struct.pack(">iqi", 0, 0, len(body)) + body + b"\x01T\0\0"
+    rest = struct.pack(">IiiiqqiQ", 0xDAA320A7, crc, 0, 0, offset, 0, sys_flag, remoting.BORN) + host
+    rest += struct.pack(">q", remoting.BORN) + host + struct.pack(">iqi", 0, 0, len(body)) + body + b"\x01T"
+    text = remoting.properties(properties).encode()
+    rest += struct.pack(">h", len(text)) + text
     return struct.pack(">i", len(rest) + 4) + rest
 
 
@@ -159,6 +166,7 @@ class PlayedSource:
 
     def __init__(self, ctx):
         self.address, self.records, self.pulls_to_drop = f"127.0.0.1:{free_port()}", {}, 0
+        self.end, self.batches = None, {}  # {offset within a batch: that of its record}
         self.listener = socket.create_server(("127.0.0.1", int(self.address.split(":")[1])))
         threading.Thread(target=self._accept, daemon=True).start()
         ctx.keep(self)
@@ -195,7 +203,8 @@ class PlayedSource:
         if request.code != remoting.PULL:
             return (0, {}, json.dumps(tables[request.code]).encode()) if request.code in tables else (3, {}, b"")
         records, at = self.records, int(request.ext["queueOffset"])
-        first, end = min(records), max(records) + 1
+        first, end = min(records), self.end or max(records) + 1
+        at = self.batches.get(at, at)
         found = [offset for offset in sorted(records) if offset >= at >= first][: int(request.ext["maxMsgNums"])]
         following = found[-1] + 1 if found else min(max(at, first), end)
         fields = {"minOffset": first, "maxOffset": end, "nextBeginOffset": following}

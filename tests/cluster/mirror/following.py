@@ -142,6 +142,23 @@ def created_again(ctx):
         wait_ended(copy.master, "mirror_stopped")
 
 
+@case("created-again-after-expiry")
+def created_again_after_expiry(ctx):
+    """The last message of an idle queue has expired at the source."""
+    source, copy = following(ctx, "a", "b", source_config=EXPIRING, timeout="3s")
+    source.fill(2)
+    expire_all_but_the_last_segment(source.master)
+    copy.kill()
+    copy.start().wait_row("T", "following", lag=0)
+    copy.master.freeze()
+    source.call(DELETE_TOPIC, {"topic": "T"})
+    source.create("T")
+    source.send("T", "c", "d", "e")
+    copy.master.thaw()
+    wait_for("it has looked", lambda: copy.row("T")["stopped"] or len(copy.texts("T")) > 2)
+    assert (copy.row("T")["state"], copy.texts("T")) == ("diverged", ["a", "b"])
+
+
 @case("lagging-replica-promoted")
 def lagging_replica(ctx):
     pair = Pair(ctx, "async").join()
@@ -302,6 +319,7 @@ def secured_source(ctx):
     whole.mirror("start", "--topics", "*", "--groups", "*")
     whole.wait_texts("Forbidden", ["a"])
     assert {row["name"] for row in whole.status()["topics"]} == {"T", "Forbidden", "%RETRY%G"}
+    fails(copy_as((ADMIN[0], "mistyped")).tool("mirror", "start", "--topics", "T"), "signature")
     limited = copy_as(APPLICATION)
     fails(limited.tool("mirror", "start", "--topics", "T*"), "a pattern needs")
     assert "default settings" in limited.tool("mirror", "start", "--topics", "T", "--groups", "G").stderr

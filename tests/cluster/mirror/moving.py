@@ -2,11 +2,12 @@
 
 import json
 import time
+from pathlib import Path
 
 from tests.harness import case, wait_for
 from tests.harness.findings import wait_found
 from tests.harness.mirrored import DELETE_TOPIC, Site, mirror_of, two_sites
-from tests.harness.pair import fails, inject_faults
+from tests.harness.pair import EXPIRING, SEGMENT, expire_all_but_the_last_segment, expire_to, fails, inject_faults
 from tests.harness.pop_client import Consumer, put_group, texts
 from tests.harness.web import fail, give_up, join
 
@@ -89,6 +90,7 @@ def collecting(ctx):
     source.send("T", "a")
     copy.mirror("start", "--topics", "T*")
     fails(copy.tool("mirror", "end"), "promote first")
+    fails(copy.tool("mirror", "promote", "--topic", "T*"), "not mirrored: T*")
     source.send("T", "b")
     copy.mirror("promote")
     assert copy.texts("T") == ["a", "b"]
@@ -119,11 +121,26 @@ def collecting(ctx):
     copy.send("T", "ordinary")
 
 
+@case("quiet-before-the-end")
+def quiet_before_the_end(ctx):
+    """A send counts also if it was copied before the promotion."""
+    source, copy = two_sites(ctx)
+    source.create("T")
+    copy.mirror("start", "--topics", "T")
+    time.sleep(2)  # the master's own start counts as a send
+    sent = time.monotonic()
+    source.send("T", "a")
+    copy.mirror("promote")
+    copy.mirror("end", "--quiet", "2s")
+    assert time.monotonic() - sent >= 2
+    assert "nobody copies" not in copy.mirror("status")
+
+
 @case("offsets-within-the-copy")
 def offsets_within(ctx):
     """A forced promotion with a lagging and an empty queue, from a source that is frozen."""
     large = {"send": {"message_max_bytes": "1MiB"}, "storage": {"options": {"commitlog_file": "2MiB"}}}
-    source, copy = two_sites(ctx, large)
+    source, copy = two_sites(ctx, large, timeout="100s")
     source.create("T", 2)
     source.send("T", "a", "b" * 300_000, "c")
     source.send("T", "d" * 300_000, "e", queue=1)
@@ -135,6 +152,7 @@ def offsets_within(ctx):
     wait_committed(copy, 0, queue=1)
     source.master.freeze()
     wait_found(copy.master, "mirror_source")
+    wait_for("the lag is unknown", lambda: copy.row("T")["lag"] is None)
     printed = copy.mirror("promote", "--force")
     assert "COMPLETE UP TO" in printed and time.strftime("%Y-") in printed, printed
     for queue in (0, 1):
@@ -223,6 +241,59 @@ def waiting_at_the_end(ctx):
     assert scheduled(copy) == ["later"]
 
 
+@case("waiting-through-an-outage")
+def waiting_through_an_outage(ctx):
+    """One has come due while the source was down, over an hour before the promotion, and the log is short."""
+    source = Site(ctx)
+    copy = Site(ctx, mirror_of(source.namesrv))
+    inject_faults(source.master)("hour-behind")
+    switch = inject_faults(copy.master)
+    source.start().create("T")
+    put_group(source.master)
+    copy.start().fill(2)
+    copy.mirror("start", "--topics", "T", "--groups", "G")
+    source.send("T", "scheduled", TIMER_DELAY_SEC=1800)
+    source.commit("G", "T", 0)
+    wait_committed(copy, 0)
+    source.kill()
+    copy.fill(3)
+    copy.master.stop()
+    Path(copy.master.store, "config", "trustedTime").unlink()
+    switch("hour-ahead")
+    expire_to(SEGMENT, copy.configure(EXPIRING).start().master)
+    copy.mirror("promote", "--force")
+    copy.wait_texts("T", ["scheduled"])
+
+
+@case("forced-during-an-election")
+def forced_during_an_election(ctx):
+    source = Site(ctx).start()
+    copy = Site(ctx, mirror_of(source.namesrv), raft=True, election_timeout="2s").start()
+    source.create("T")
+    copy.mirror("start", "--topics", "T")
+    copy.wait_row("T", "following", lag=0)
+    source.kill()
+    copy.master.kill()
+    copy.mirror("promote", "--force")
+    copy.send("T", "here")
+
+
+@case("adoption-after-expiry")
+def adoption_after_expiry(ctx):
+    """A topic that looks empty would go on behind the source's first messages."""
+    source, copy = two_sites(ctx, config=EXPIRING)
+    for site, bodies in ((source, "abc"), (copy, "xy")):
+        site.create("T")
+        site.send("T", *bodies)
+    copy.fill(2)
+    expire_all_but_the_last_segment(copy.master)
+    copy.mirror("start", "--topics", "T")
+    wait_for("it is compared", lambda: copy.row("T")["stopped"] or copy.texts("T"))
+    assert "retention has deleted" in copy.row("T")["reason"], copy.texts("T")
+    copy.mirror("restart", "T")
+    copy.wait_texts("T", "abc")
+
+
 @case("adoption")
 def adoption(ctx):
     """On the way back, a topic is adopted only if it ends as the source's does, and nothing waits for it."""
@@ -258,15 +329,16 @@ def two_broker_groups(ctx):
 
     source, copy = two_sites(ctx, timeout="4s")
     source_b, copy_b = beside(source, "broker-b"), beside(copy, "broker-b", mirror_of(source.namesrv))
-    beside(source, "broker-c")
+    source_c = beside(source, "broker-c")
     for site, topic in ((source, "T"), (source_b, "U")):
         site.create(topic)
         site.send(topic, topic)
         put_group(site.master)
         site.commit("G", topic, 1)
-    copy.mirror("start", "--topics", "T,U", "--groups", "G")
+    uncopied = "nobody copies the source's broker group broker-c"
+    said = copy.tool("mirror", "start", "--topics", "T,U", "--groups", "G").stderr
     copy_b.wait_texts("U", ["U"])
-    assert "nobody copies the source's broker group broker-c" in copy.mirror("status")
+    assert uncopied in copy.mirror("status")
     copy.mirror("promote", "--topic", "T")
     assert [site.row("G", "groups")["state"] for site in (copy, copy_b)] == ["promoted"] * 2
     assert (copy.row("T")["state"], copy_b.row("U")["state"], copy_b.committed("G", "U")) == (
@@ -274,3 +346,9 @@ def two_broker_groups(ctx):
         "following",
         1,
     )
+    source_c.create("U")
+    wait_for("its route", lambda: b"broker-c" in source.namesrv.call(105, {"topic": "U"}).body)
+    fails(copy.tool("mirror", "promote"), "nobody copies topic U", "broker-c")
+    copy.mirror("promote", "--force")
+    fails(copy.tool("mirror", "end", "--quiet", "0s"), "nobody copies topic U", "broker-c")
+    assert uncopied in said

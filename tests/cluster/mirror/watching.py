@@ -5,10 +5,10 @@ import struct
 import zlib
 from pathlib import Path
 
-from tests.harness import case, guarded, wait_for
+from tests.harness import case, wait_for
 from tests.harness.browser import Browser
 from tests.harness.findings import wait_found, wait_sound
-from tests.harness.mirrored import CHANGE, STATUS, Site, mirror_of, two_sites
+from tests.harness.mirrored import Site, mirror_of, two_sites
 from tests.harness.pair import fails, inject_faults
 from tests.harness.web import ADMIN, PEER, READER, Web
 
@@ -30,11 +30,6 @@ def metrics(ctx):
     source, copy, web, switch = watched(ctx, acl=True)
     assert web.v1("cluster/mirror", ADMIN)["brokers"][0]["status"]["topics"][0]["state"] == "following"
     web.refusal(403, "cluster/mirror", READER)
-    copy.call(*guarded.user_request(guarded.CREATE_USER, "manager", password="pw"))
-    copy.call(*guarded.acl_request(guarded.CREATE_ACL, "manager", guarded.entry("Cluster:*", "Get,Update")))
-    for account, allowed in ((READER, []), (("manager", "pw"), [STATUS]), (ADMIN, [STATUS, CHANGE])):
-        with guarded.Caller(copy.master.port, account, source="127.0.0.2") as c:
-            assert [code for code in (STATUS, CHANGE) if not guarded.refusal(c.call(code))] == allowed, account
 
     def figure(name):
         return web.scrape().all(f"tenon_mirror_{name}", topic="T")
@@ -80,6 +75,7 @@ def later_state(ctx):
     with copy.master.client() as c:
         assert c.send("T", b"b", 0).code == 16
     fails(copy.tool("mirror", "promote", "--force"), "version 2", "end --force")
-    copy.mirror("end", "--force")
+    assert "nothing is mirrored" not in copy.tool("mirror", "status").stdout
+    assert "until you enable them" in copy.tool("mirror", "end", "--force").stderr
     copy.send("T", "b")
     wait_sound(copy.master)

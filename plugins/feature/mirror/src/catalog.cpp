@@ -1,7 +1,6 @@
 #include "catalog.h"
 
 #include "tenon/ops/listing.h"
-#include "tenon/ops/status.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/mirror.h"
@@ -61,14 +60,7 @@ void add_request_modes(Catalog& catalog, std::string_view json) {
         attributes[fmt::format("pop.share.{}", topic)] = std::to_string(share);
       }
     }
-    std::string text;
-    proto::JsonWriter out(text);
-    out.begin_object();
-    for (const auto& [key, value] : attributes) {
-      out.member(key, value);
-    }
-    out.end_object();
-    group.config->extra["attributes"] = text;
+    group.config->extra["attributes"] = json_of(attributes);
   }
 }
 
@@ -250,6 +242,17 @@ Result<Catalog> read_catalog(Source& source,
     }
   }
   return read_names(source, topics, groups);
+}
+
+std::string json_of(const ops::Attributes& attributes) {
+  std::string text;
+  proto::JsonWriter out(text);
+  out.begin_object();
+  for (const auto& [key, value] : attributes) {
+    out.member(key, value);
+  }
+  out.end_object();
+  return text;
 }
 
 bool is_selected(const State& state, std::string_view topic) {

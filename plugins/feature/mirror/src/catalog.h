@@ -4,6 +4,8 @@
 #include "source.h"
 #include "state.h"
 
+#include "tenon/ops/status.h"
+
 #include <map>
 #include <optional>
 #include <string>
@@ -35,6 +37,8 @@ Result<Catalog> read_catalog(Source& source,
                              const Patterns& topics,
                              const Patterns& groups,
                              bool try_tables);
+
+std::string json_of(const ops::Attributes& attributes);
 
 /// Whether messages for this topic are, or will be, copied. It does not wait for a catalog.
 bool is_selected(const State& state, std::string_view topic);

@@ -67,10 +67,6 @@ void stop_topic(State& state,
   state.changed = true;
 }
 
-bool Copier::is_copied(const Topic& topic) const noexcept {
-  return topic.stop.empty() && !state_.ending;
-}
-
 std::optional<Copier::Place> Copier::find(const Ticket& ticket) {
   Topic* const topic = state_.find(ticket.name);
   if (topic == nullptr || topic->serial != ticket.serial) {
@@ -263,14 +259,14 @@ Result<> Copier::compare(const Place& at, const Pulled& pulled) {
       std::ranges::find(pulled.messages, last.offset, &proto::MessageView::queue_offset);
   if (theirs != pulled.messages.end()) {
     if (sum_of(*theirs) != last.sum) {
-      return differ(
-          at,
-          fmt::format(
-              "the source has another message at offset {} of queue {}", last.offset, at.id));
+      return differ(at,
+                    fmt::format("the source's queue {} differs at offset {}", at.id, last.offset));
     }
     last.source_ms = std::clamp<std::int64_t>(theirs->store_ms, 0, kOffsetMax);
   } else if (std::max(pulled.min_offset, pulled.next_offset) > last.offset) {
-    last.offset = -1;  // it has expired there, or was compacted
+    // It has expired there, and still tells a topic that is created again. But RocketMQ logs each pull
+    // before a queue's beginning, and retries and waiting messages are read in every round.
+    last.offset = at.waits || !at.topic.group.empty() ? -1 : last.offset;
   } else {
     return Error{Errc::kBusy, fmt::format("the source delivers nothing at offset {}", last.offset)};
   }
@@ -322,14 +318,13 @@ Result<> Copier::rewound(const Place& at, const Source::Response& response) {
 }
 
 void Copier::fail(const Place& at, const Error& error) {
-  constexpr std::chrono::nanoseconds kPause = std::chrono::seconds(1);
+  const auto pause = std::min(std::chrono::milliseconds(1000), source_.options().interval);
   Queue& queue = at.queue;
   queue.wants_read = true;
   queue.target = -1;
   queue.shorter_since_ns = error.code == Errc::kStale ? queue.shorter_since_ns : 0;
-  const std::chrono::nanoseconds pause =
-      std::min<std::chrono::nanoseconds>(kPause, source_.options().interval);
-  queue.due_ns = local_.broker().mono_ns() + static_cast<std::uint64_t>(pause.count());
+  queue.due_ns =
+      local_.broker().mono_ns() + static_cast<std::uint64_t>(pause.count()) * kMillisecondNs;
   if (error.code == Errc::kCancelled) {
     return;
   }
@@ -435,6 +430,7 @@ Result<> Copier::follow(const Place& at, Messages run) {
   if (const auto stored = static_cast<std::size_t>(failed - results.begin()); stored > 0) {
     queue.last = mark_of(run[stored - 1]);
     queue.next = queue.local_end = queue.last.offset + 1;
+    arrival_ns_ = local_.broker().mono_ns();
   }
   if (failed == results.end()) {
     return ok();
@@ -444,11 +440,8 @@ Result<> Copier::follow(const Place& at, Messages run) {
         at, fmt::format("a local message has taken offset {} of queue {}", queue.next, at.id));
   }
   if (failed->status == TENON_LIMIT && queue.next > queue.local_end) {
-    stop_topic(state_,
-               at.name,
-               at.topic,
-               kStopped,
-               fmt::format("queue {} cannot have a gap of {} offsets", at.id, gap));
+    const std::string why = fmt::format("queue {} cannot have a gap of {} offsets", at.id, gap);
+    stop_topic(state_, at.name, at.topic, kStopped, why);
   }
   return unstorable(failed->status, queue.next);
 }

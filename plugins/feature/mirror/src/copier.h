@@ -33,7 +33,7 @@ class Copier {
   static void recheck(Topic& topic);
   /// Whether a request has failed since the last call.
   bool take_failure() noexcept { return std::exchange(failed_, false); }
-  /// When something last reached the source that a producer must have sent; 0: nothing in this tenure.
+  /// When something last reached the source that a producer may have sent; 0: nothing in this tenure.
   std::uint64_t arrival_ns() const noexcept { return arrival_ns_; }
 
  private:
@@ -53,7 +53,7 @@ class Copier {
   };
   using Messages = std::span<const proto::MessageView>;
 
-  bool is_copied(const Topic& topic) const noexcept;
+  bool is_copied(const Topic& topic) const noexcept { return topic.stop.empty() && !state_.ending; }
   std::optional<Place> find(const Ticket& ticket);
   void kick(const Place& at);
   void issue_reads();

@@ -87,15 +87,12 @@ class MirrorFeature {
       plugin::key("tls", TENON_TYPE_BOOL, "false", "reach the source by TLS"),
       plugin::key("ca", TENON_TYPE_STRING, "", "authorities to trust instead of the system's"),
       plugin::key("verify", TENON_TYPE_BOOL, "true", "false accepts any certificate"),
-      plugin::key(
-          "check_name", TENON_TYPE_BOOL, "true", "false accepts a trusted one for any name"),
+      plugin::key("check_name", TENON_TYPE_BOOL, "true", "false accepts any host's"),
       plugin::key("certificate", TENON_TYPE_STRING, "", "client certificate with its chain"),
       plugin::key("key", TENON_TYPE_STRING, "", "its key"),
       plugin::key("key_password", TENON_TYPE_STRING, "", "of that key", TENON_KEY_SECRET),
-      plugin::key(
-          "interval", TENON_TYPE_DURATION, "5s", "how often settings and offsets are copied"),
-      plugin::key(
-          "timeout", TENON_TYPE_DURATION, "30s", "of a request; a long poll takes half of it")};
+      plugin::key("interval", TENON_TYPE_DURATION, "5s", "of copying settings and offsets"),
+      plugin::key("timeout", TENON_TYPE_DURATION, "30s", "of a request to the source")};
   using Interfaces = plugin::Offers<plugin::Feature, plugin::Findings>;
 
   explicit MirrorFeature(plugin::Host& host)
@@ -198,12 +195,8 @@ class MirrorFeature {
     if (thread_.joinable()) {
       thread_.join();
     }
-    tenon_response response{};
-    response.size = sizeof response;
-    response.code = Code::kServiceNotAvailable;
-    response.remark = plugin::str("this broker is not the master any more");
     while (const auto order = inbox_.take_order()) {
-      broker_->api().respond(broker_->api().ctx, order->ticket, &response);
+      local_->respond(order->ticket, Code::kServiceNotAvailable, "this broker is not the master");
     }
   }
 

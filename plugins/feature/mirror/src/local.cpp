@@ -1,5 +1,6 @@
 #include "local.h"
 
+#include "tenon/base/endian.h"
 #include "tenon/feature/own_retention.h"
 #include "tenon/feature/put.h"
 #include "tenon/proto/bodies_admin.h"
@@ -168,6 +169,15 @@ Result<> Local::check_all_nodes() const {
                          all.error().detail};
 }
 
+void Local::respond(tenon_token ticket, std::int32_t code, std::string_view text) const {
+  tenon_response response{};
+  response.size = sizeof response;
+  response.code = code;
+  response.body = record::bytes_of(code == 0 ? text : "");
+  response.remark = code == 0 ? tenon_str{} : str(text);
+  broker_.api().respond(broker_.api().ctx, ticket, &response);
+}
+
 Result<> Local::set_topic(const proto::TopicConfig& config, const std::string& attributes) {
   // Only a broker can make the name of a POP consumer's retry topic.
   if (config.name.find('+') != std::string::npos && !broker_.durable_topic(config.name)) {
@@ -206,6 +216,25 @@ Result<> Local::delete_topic(const std::string& name) {
   return ok();
 }
 
+Result<> set_accepted(ops::Attributes attributes,
+                      std::string& note,
+                      const std::function<Result<>(const ops::Attributes&)>& set) {
+  note.clear();
+  for (Result<> done = set(attributes); !done; done = set(attributes)) {
+    const std::string& why = done.error().detail;
+    if (attributes.empty() || why.find("attribute") == std::string::npos) {
+      return Error{Errc::kDenied, "its settings cannot be stored here: " + why};
+    }
+    note = "an attribute is not copied: " + why;
+    const auto is_named = [&](const auto& one) { return why.find(one.first + "'") < why.size(); };
+    if (std::erase_if(attributes, is_named) == 0) {
+      attributes.clear();
+      note = "its attributes are not copied: " + why;
+    }
+  }
+  return ok();
+}
+
 Result<> read_record(const feature::Log& log,
                      tenon_queue queue,
                      std::int64_t offset,
@@ -241,6 +270,20 @@ Result<> read_record(const feature::Log& log,
   inner.properties = properties;
   use(inner);
   return ok();
+}
+
+Result<State> read_state(const feature::Log& log, std::uint64_t& end) {
+  const tenon_queue queue = log.find_queue(kStateTopic, 0);
+  const tenon_queue_bounds bounds = log.bounds(queue);
+  Result<State> state = State();
+  end = log.log_bounds().frame_end;
+  if (bounds.max_offset > bounds.min_offset) {
+    TENON_TRY(read_record(log, queue, bounds.max_offset - 1, [&](const proto::MessageView& m) {
+      state = decode_state(as_text(m.body));
+      end = static_cast<std::uint64_t>(m.phys_offset + m.total_bytes);
+    }));
+  }
+  return state;
 }
 
 proto::MessageRecord local_copy(const proto::MessageView& original, const proto::HostAddr& here) {

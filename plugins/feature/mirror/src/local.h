@@ -4,6 +4,7 @@
 #include "state.h"
 
 #include "tenon/feature/broker.h"
+#include "tenon/ops/status.h"
 #include "tenon/proto/command.h"
 
 #include <functional>
@@ -34,6 +35,8 @@ class Local {
   /// Whether delayed or scheduled messages are bound for the topic.
   Result<bool> has_waiting(const std::string& topic) const;
   Result<> check_all_nodes() const;
+  /// @param text  the body if the code is 0, else the remark
+  void respond(tenon_token ticket, std::int32_t code, std::string_view text) const;
 
   /// @param attributes  as "+a=1,-b". @return kDenied if the broker rejects the settings
   Result<> set_topic(const proto::TopicConfig& config, const std::string& attributes);
@@ -50,11 +53,20 @@ class Local {
   std::string changing_{};
 };
 
+/// Calls `set` until the broker takes the settings, without the attributes that it rejects.
+/// @param note  says why one is left out
+Result<> set_accepted(ops::Attributes attributes,
+                      std::string& note,
+                      const std::function<Result<>(const ops::Attributes&)>& set);
+
 /// Calls `use` with the record at a queue offset. @return kNotFound if it has expired, else kIo
 Result<> read_record(const feature::Log& log,
                      tenon_queue queue,
                      std::int64_t offset,
                      const std::function<void(const proto::MessageView&)>& use);
+
+/// The newest record of TENON_MIRROR, or an empty state. @param end  receives the position behind it
+Result<State> read_state(const feature::Log& log, std::uint64_t& end);
 
 /// The fields of a copy, but for topic and queue.
 proto::MessageRecord local_copy(const proto::MessageView& original, const proto::HostAddr& here);

@@ -1,7 +1,6 @@
 #include "mirror.h"
 
 #include "tenon/base/endian.h"
-#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/dispatch.h"
 #include "tenon/feature/log_scan.h"
@@ -40,20 +39,6 @@ std::uint64_t caught_ns_of(const Topic& topic, bool waits) noexcept {
     oldest = id < topic.readable && !refused ? std::min(oldest, queue.caught_ns) : oldest;
   }
   return oldest;
-}
-
-Result<State> read_state(const feature::Log& log, std::uint64_t& end) {
-  const tenon_queue queue = log.find_queue(kStateTopic, 0);
-  const tenon_queue_bounds bounds = log.bounds(queue);
-  Result<State> state = State();
-  end = log.log_bounds().frame_end;
-  if (bounds.max_offset > bounds.min_offset) {
-    TENON_TRY(read_record(log, queue, bounds.max_offset - 1, [&](const proto::MessageView& m) {
-      state = decode_state(as_text(m.body));
-      end = static_cast<std::uint64_t>(m.phys_offset + m.total_bytes);
-    }));
-  }
-  return state;
 }
 
 Mirror::Mirror(Shared& shared)
@@ -165,8 +150,11 @@ void Mirror::publish() {
   if (state_.is_active() && !state_.ending &&
       std::chrono::nanoseconds(published_ns_ - sound_ns_) > patience) {
     // A round that has not ended waits for a frozen source, or has much to do here.
-    report.problem =
-        problem_.empty() && source_.silence() > patience ? "the source does not respond" : problem_;
+    const bool silent = source_.silence() > patience;
+    report.problem = problem_.empty() && silent ? "the source does not respond" : problem_;
+    for (auto& [name, row] : report.topics) {
+      row.lag = silent ? std::nullopt : row.lag;
+    }
   }
   report.unreleased = unreleased_;
   report.unreadable = unreadable_;
@@ -206,9 +194,7 @@ Result<> Mirror::locate(const Patterns& topics) {
   const bool own_address = source_.master() == proto::to_string(local_.broker().store_host());
   TENON_TRY(const auto response, source_.ask(request.set("brief", "true")));
   if (own_address || response.field("instance") == shared_.instance) {
-    return Error{
-        Errc::kInvalid,
-        "the source is this broker; namesrv must list the name servers of another cluster"};
+    return Error{Errc::kInvalid, "the source is this broker; namesrv must name another cluster"};
   }
   checked_master_ = source_.master();
   return ok();

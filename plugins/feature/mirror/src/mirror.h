@@ -26,9 +26,6 @@ struct Shared {
   std::string instance;  ///< by which a broker knows itself as the source
 };
 
-/// The newest record of TENON_MIRROR, or an empty state. @param end  receives the position behind it
-Result<State> read_state(const feature::Log& log, std::uint64_t& end);
-
 class Mirror {
  public:
   explicit Mirror(Shared& shared);
@@ -86,9 +83,11 @@ class Mirror {
   Result<Effect> start(const Order& order);
   Result<Effect> promote(const Order& order);
   Effect chosen(const Order& order) const;
+  Result<> check_namesakes(const Order& order);
   Result<> check_promotion(const Effect& effect);
   Result<> catch_up(const Names& topics, std::uint64_t since_ns);
   void carry_out_promotion(const Effect& effect, bool forced);
+  void leave_out_conflicts(Effect& effect) const;
   Result<Effect> end(const Order& order);
   Result<Effect> restart(const Order& order);
   std::string outcome_json(const Effect& effect) const;

@@ -1,7 +1,6 @@
 // start, promote, end and restart. Each can be repeated.
 #include "mirror.h"
 
-#include "tenon/base/endian.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/base/text.h"
@@ -31,16 +30,10 @@ Error refused(std::string text) {
 
 std::int32_t response_code_of(Errc code) {
   using Code = proto::ResponseCode;
-  switch (code) {
-    case Errc::kBusy:
-    case Errc::kCancelled:
-    case Errc::kTimeout:
-      return Code::kSystemBusy;
-    case Errc::kNotFound:
-      return Code::kQueryNotFound;
-    default:
-      return Code::kSystemError;
-  }
+  const bool passes = code == Errc::kBusy || code == Errc::kCancelled || code == Errc::kTimeout;
+  return passes                    ? Code::kSystemBusy
+         : code == Errc::kNotFound ? Code::kQueryNotFound
+                                   : Code::kSystemError;
 }
 
 }  // namespace
@@ -55,14 +48,10 @@ Result<Mirror::Effect> Mirror::carry_out(std::string_view verb, const Order& ord
   if (state_.ending) {
     return refused("the mirror is ending; run tenon mirror end first");
   }
-  if (verb == "start") {
-    return start(order);
-  }
-  if (verb == "promote") {
-    return promote(order);
-  }
-  return verb == "restart" ? restart(order)
-                           : refused("verb must be start, promote, end or restart");
+  return verb == "start"     ? start(order)
+         : verb == "promote" ? promote(order)
+         : verb == "restart" ? restart(order)
+                             : refused("verb must be start, promote, end or restart");
 } catch (const std::exception& e) {
   abandoned_ = true;
   return Error{Errc::kInternal, e.what()};
@@ -75,7 +64,14 @@ void Mirror::serve(const Order& order) {
   if (!done && state_.is_active() &&
       (done.error().code == Errc::kNotFound || done.error().code == Errc::kNotReady)) {
     const bool forcible = verb == "promote" || verb == "end";
-    done = refused(done.error().detail + (forcible ? "; if the source is lost, use --force" : ""));
+    done = refused(done.error().detail +
+                   (forcible ? "; try again, or use --force if it is lost" : ""));
+  }
+  const Names ours = names_in(order, "brokers");
+  for (const std::string& name : source_.broker_groups()) {
+    if (done && !ours.empty() && !ours.contains(name)) {
+      done.value().notes.push_back("nobody copies the source's broker group " + name);
+    }
   }
   if (done && !order.has("dryRun")) {
     log_info("mirror",
@@ -86,36 +82,25 @@ void Mirror::serve(const Order& order) {
              quote_text(ops::some_names(done.value().groups)));
   }
   publish();
-  const std::string text = done ? outcome_json(done.value()) : done.error().detail;
-  tenon_response response{};
-  response.size = sizeof response;
-  if (done) {
-    response.body = record::bytes_of(text);
-  } else {
-    response.code = response_code_of(done.error().code);
-    response.remark = plugin::str(text);
-  }
-  const tenon_host_feature& api = local_.broker().api();
-  api.respond(api.ctx, order.ticket, &response);
+  local_.respond(order.ticket,
+                 done ? 0 : response_code_of(done.error().code),
+                 done ? outcome_json(done.value()) : done.error().detail);
 }
 
 std::string Mirror::outcome_json(const Effect& effect) const {
   std::string text;
   proto::JsonWriter out(text, {.clean_utf8 = true});
-  const auto write = [&out](const std::string& name, std::int64_t complete_ms) {
-    out.begin_object().member("name", name).key("complete_ms");
-    (complete_ms > 0 ? out.value(complete_ms) : out.null()).end_object();
+  const auto write = [&out](const Names& names, const auto& among, const auto& complete_ms) {
+    for (const std::string& name : names) {
+      const std::int64_t ms = among.contains(name) ? complete_ms(among.at(name)) : 0;
+      out.begin_object().member("name", name).key("complete_ms");
+      (ms > 0 ? out.value(ms) : out.null()).end_object();
+    }
   };
   out.begin_object().key("topics").begin_array();
-  for (const std::string& name : effect.topics) {
-    const auto found = state_.topics.find(name);
-    write(name, found == state_.topics.end() ? 0 : complete_ms_of(found->second));
-  }
+  write(effect.topics, state_.topics, complete_ms_of);
   out.end_array().key("groups").begin_array();
-  for (const std::string& name : effect.groups) {
-    const auto found = state_.groups.find(name);
-    write(name, found == state_.groups.end() ? 0 : found->second.complete_ms);
-  }
+  write(effect.groups, state_.groups, [](const Group& group) { return group.complete_ms; });
   out.end_array().key("notes").begin_array();
   for (const std::string& note : effect.notes) {
     out.value(note);
@@ -143,6 +128,12 @@ Result<Mirror::Effect> Mirror::start(const Order& order) {
   for (const auto& [name, theirs] : catalog.topics) {
     const auto known = state_.topics.find(name);
     effect.topics.insert(name);
+    if (!catalog.from_tables && known == state_.topics.end()) {  // a route needs no right
+      TENON_TRY(auto response, source_.ask(pull_request(name, 0, 0, 1)));
+      if (const auto pulled = Pulled::from(std::move(response)); !pulled) {
+        return refused(fmt::format("{} cannot be read: {}", name, pulled.error().detail));
+      }
+    }
     if (!theirs.refusal.empty()) {
       effect.notes.push_back(fmt::format("{} is not copied: {}", name, theirs.refusal));
     } else if ((known == state_.topics.end() || !known->second.is_ours()) &&
@@ -154,14 +145,12 @@ Result<Mirror::Effect> Mirror::start(const Order& order) {
     effect.groups.insert(entry.first);
   }
   if (!in_use.empty()) {
-    effect.notes.push_back(
-        "local topics become copies, and reject sends, if they are empty or end with a message of "
-        "the source: " +
-        ops::some_names(in_use));
+    effect.notes.push_back("local topics that are empty or copies will follow, and reject sends: " +
+                           ops::some_names(in_use));
   }
   if (!catalog.from_tables) {
     effect.notes.emplace_back(
-        "the source does not show its tables, so consumer groups get default settings");
+        "the source hides its lists, so consumer groups get default settings");
   }
   if (order.has("dryRun")) {
     return effect;
@@ -204,6 +193,31 @@ Mirror::Effect Mirror::chosen(const Order& order) const {
     }
   }
   return effect;
+}
+
+/// Nobody copies what a broker group of the source has, unless the tool has found its namesake here.
+Result<> Mirror::check_namesakes(const Order& order) {
+  const Names ours = names_in(order, "brokers");
+  if (ours.empty() || std::ranges::includes(ours, source_.broker_groups())) {
+    return ok();
+  }
+  Names topics = chosen({}).topics;
+  topics.insert(state_.topic_patterns.all.begin(), state_.topic_patterns.all.end());
+  for (const std::string& name : topics) {
+    if (name.find_first_of("*%") != std::string::npos) {
+      continue;
+    }
+    TENON_TRY(const auto route, source_.route(name));
+    for (const proto::QueueData& queues : route.value_or(proto::TopicRoute{}).queues) {
+      if (!ours.contains(queues.broker_name)) {
+        return refused(fmt::format(
+            "nobody copies topic {} from the source's broker group {}; add one of that name here",
+            name,
+            queues.broker_name));
+      }
+    }
+  }
+  return ok();
 }
 
 Result<> Mirror::check_promotion(const Effect& effect) {
@@ -319,6 +333,20 @@ void Mirror::carry_out_promotion(const Effect& effect, bool forced) {
   }
 }
 
+void Mirror::leave_out_conflicts(Effect& effect) const {
+  for (const auto& [name, topic] : state_.topics) {
+    if (!topic.is_ours() && effect.topics.erase(name) > 0) {
+      effect.notes.push_back(fmt::format("{} was never copied: {}", name, topic.reason));
+    }
+  }
+  for (const auto& [name, group] : state_.groups) {
+    if (!group.conflict.empty() && effect.groups.erase(name) > 0) {
+      effect.notes.push_back(
+          fmt::format("consumer group {} was never copied: {}", name, group.conflict));
+    }
+  }
+}
+
 Result<Mirror::Effect> Mirror::promote(const Order& order) {
   if (!state_.is_active()) {
     return Error{Errc::kNotFound, "nothing is mirrored"};
@@ -326,6 +354,7 @@ Result<Mirror::Effect> Mirror::promote(const Order& order) {
   const bool forced = order.has("force");
   if (!forced) {
     TENON_TRY(round());
+    TENON_TRY(check_namesakes(order));
     TENON_TRY(check_promotion(chosen(order)));
   }
   if (!forced && !order.has("dryRun")) {
@@ -352,20 +381,7 @@ Result<Mirror::Effect> Mirror::promote(const Order& order) {
     TENON_TRY(save_order());
     TENON_TRY(open_groups());
   }
-  std::erase_if(effect.topics, [&](const std::string& name) {
-    const Topic& topic = state_.topics.at(name);
-    if (!topic.is_ours()) {
-      effect.notes.push_back(fmt::format("{} was never copied: {}", name, topic.reason));
-    }
-    return !topic.is_ours();
-  });
-  std::erase_if(effect.groups, [&](const std::string& name) {
-    const std::string& conflict = state_.groups.at(name).conflict;
-    if (!conflict.empty()) {
-      effect.notes.push_back(fmt::format("consumer group {} was never copied: {}", name, conflict));
-    }
-    return !conflict.empty();
-  });
+  leave_out_conflicts(effect);
   if (const std::string why = why_unprotected(state_); !why.empty()) {
     effect.notes.push_back("waiting messages come only while the source runs: " + why);
   }
@@ -376,7 +392,6 @@ Result<Mirror::Effect> Mirror::end(const Order& order) {
   if (!state_.is_active() && unreadable_.empty()) {
     return Error{Errc::kNotFound, "nothing is mirrored"};
   }
-  Effect effect = chosen({});
   if (!order.has("force") && !state_.ending) {
     if (!state_.promoted) {
       return refused("the mirror is not promoted; run tenon mirror promote first");
@@ -385,6 +400,7 @@ Result<Mirror::Effect> Mirror::end(const Order& order) {
       return refused("messages may still wait at the source, so this needs --force: " + why);
     }
     TENON_TRY(round());
+    TENON_TRY(check_namesakes(order));
     TENON_TRY(catch_up(chosen({}).topics, now_ns()));
     const std::chrono::milliseconds quiet(order.request.field_long("quietMs").value_or(60'000));
     const auto silence = std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -395,17 +411,18 @@ Result<Mirror::Effect> Mirror::end(const Order& order) {
                                silence / 1s,
                                quiet / 1s)};
     }
-    effect = chosen({});
   }
-  if (order.has("dryRun")) {
-    return effect;
-  }
-  if (!state_.ending) {
+  Effect effect = chosen({});
+  if (!order.has("dryRun") && !state_.ending) {
     carry_out_promotion(effect, true);
     state_.promoted = state_.ending = true;
     TENON_TRY(save_order());
   }
-  TENON_TRY(finish());
+  leave_out_conflicts(effect);
+  if (!unreadable_.empty()) {
+    effect.notes.emplace_back("consumer groups that followed cannot consume until you enable them");
+  }
+  TENON_TRY(order.has("dryRun") ? ok() : finish());
   return effect;
 }
 
@@ -428,11 +445,10 @@ Result<Mirror::Effect> Mirror::restart(const Order& order) {
             read_catalog(source_, state_.topic_patterns, state_.group_patterns, from_tables_));
   for (const std::string& name : effect.topics) {
     const auto theirs = catalog.topics.find(name);
-    if (theirs == catalog.topics.end() || !theirs->second.refusal.empty()) {
-      return refused(fmt::format("{} cannot be copied again: {}",
-                                 name,
-                                 theirs == catalog.topics.end() ? "the source has no such topic"
-                                                                : theirs->second.refusal));
+    const std::string why =
+        theirs == catalog.topics.end() ? "the source has no such topic" : theirs->second.refusal;
+    if (!why.empty()) {
+      return refused(fmt::format("{} cannot be copied again: {}", name, why));
     }
   }
   if (order.has("dryRun")) {

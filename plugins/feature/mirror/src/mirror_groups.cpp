@@ -1,8 +1,6 @@
 // The settings and offsets of consumer groups.
 #include "mirror.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 
 namespace tenon::mirror {
@@ -48,14 +46,13 @@ Result<> Mirror::apply_settings(const std::string& name,
   }
   wanted.consume_enable = false;
   wanted.extra.erase("attributesInForce");
-  group.note.clear();
-  Result<> set = own == wanted ? ok() : local_.set_group(wanted);
-  if (!set && set.error().detail.find("attribute") != std::string::npos) {
-    group.note = "its attributes are not copied: " + set.error().detail;
-    wanted.extra.erase("attributes");
-    set = local_.set_group(wanted);
-  }
-  TENON_TRY(set);
+  const auto set = [&](const ops::Attributes& attributes) {
+    if (wanted.extra.contains("attributes")) {
+      wanted.extra["attributes"] = json_of(attributes);
+    }
+    return own == wanted ? Result<>(ok()) : local_.set_group(wanted);
+  };
+  TENON_TRY(set_accepted(ops::attributes_in(wanted.extra), group.note, set));
   group.applied = theirs.config;
   return ok();
 }
@@ -102,7 +99,7 @@ Result<> Mirror::settle_groups(const Catalog& catalog, std::uint64_t read_ns) {
       continue;
     }
     if (const Result<> applied = apply_settings(name, group, theirs->second); !applied) {
-      group.note = "its settings cannot be stored here: " + applied.error().detail;
+      group.note = applied.error().detail;
       continue;
     }
     group.latest = theirs->second.offsets;
@@ -178,18 +175,12 @@ Result<> Mirror::open_groups() {
 }
 
 bool Mirror::reads(const std::string& name, const Group& group, const std::string& topic) const {
-  if (group.latest.contains(topic)) {
-    return true;
+  bool found = group.latest.contains(topic);
+  const auto own = found ? std::nullopt : local_.topic(topic);
+  for (std::int32_t id = 0; own && !found && id < own->read_queue_count; ++id) {
+    found = local_.offset(name, topic, id) >= 0;
   }
-  tenon_topic_info info{sizeof info, 0, 0, 0};
-  const tenon_host_feature& api = local_.broker().api();
-  api.topic(api.ctx, plugin::str(topic), TENON_TOPIC_FIND, &info);
-  for (std::int32_t id = 0; id < info.queue_count; ++id) {
-    if (local_.offset(name, topic, id) >= 0) {
-      return true;
-    }
-  }
-  return false;
+  return found;
 }
 
 }  // namespace tenon::mirror

@@ -4,7 +4,6 @@
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/dispatch.h"
-#include "tenon/ops/changes.h"
 #include "tenon/ops/retention.h"
 #include "tenon/proto/mirror.h"
 #include "tenon/proto/topics.h"
@@ -35,22 +34,22 @@ ops::Attributes copied_attributes(const proto::TopicConfig& theirs) {
   return attributes;
 }
 
-/// As "+a=1,-b". @param before  what was copied earlier
-std::string edits_between(const ops::Attributes& has,
-                          const ops::Attributes& before,
-                          const ops::Attributes& wanted) {
-  std::string text;
+/// By "+key" and "-key". @param before  what was copied earlier
+ops::Attributes edits_between(const ops::Attributes& has,
+                              const ops::Attributes& before,
+                              const ops::Attributes& wanted) {
+  ops::Attributes edits;
   for (const auto& [key, value] : wanted) {
     if (const auto found = has.find(key); found == has.end() || found->second != value) {
-      text += fmt::format("+{}={},", key, value);
+      edits.emplace("+" + key, value);
     }
   }
   for (const auto& entry : before) {
     if (has.contains(entry.first) && !wanted.contains(entry.first)) {
-      text += fmt::format("-{},", entry.first);
+      edits.emplace("-" + entry.first, "");
     }
   }
-  return text;
+  return edits;
 }
 
 }  // namespace
@@ -81,12 +80,9 @@ void Mirror::discover_topics(const Catalog& catalog, bool adopts) {
     if (!theirs.refusal.empty()) {
       stop_topic(state_, name, topic, kConflict, theirs.refusal);
     } else if (in_use && !adopts && theirs.group.empty()) {
-      stop_topic(
-          state_,
-          name,
-          topic,
-          kConflict,
-          "a local topic has this name; tenon mirror start adopts it if it is empty or a copy");
+      const char* why =
+          "a local topic has this name; tenon mirror start adopts an empty one or a copy";
+      stop_topic(state_, name, topic, kConflict, why);
     } else {
       topic.adopting = in_use;
     }
@@ -134,7 +130,7 @@ Result<> Mirror::settle_topic(const std::string& name,
     topic.adopting = false;
     state_.changed = true;
   }
-  if (topic.applied != theirs.config) {
+  if (topic.applied != theirs.config || !topic.note.empty()) {
     TENON_TRY(apply_settings(topic, theirs.config));
   }
   topic.readable = static_cast<std::uint32_t>(theirs.config.read_queue_count);
@@ -161,11 +157,12 @@ Result<std::string> Mirror::why_not_adopted(const std::string& name) {
   const auto count =
       static_cast<std::uint32_t>(std::max(own.read_queue_count, own.write_queue_count));
   for (std::uint32_t id = 0; id < count; ++id) {
-    TENON_TRY(const Mark last, local_.last_of(name, id));
-    if (last.offset < 0) {
+    const std::int64_t end = local_.end_of(name, id);
+    if (end <= 0) {
       continue;
     }
-    TENON_TRY(auto response, source_.ask(pull_request(name, id, last.offset, 1)));
+    TENON_TRY(const Mark last, local_.last_of(name, id));
+    TENON_TRY(auto response, source_.ask(pull_request(name, id, end - 1, 1)));
     const auto pulled = Pulled::from(std::move(response));
     if (!pulled && pulled.error().code == Errc::kBusy) {
       return pulled.error();
@@ -173,8 +170,10 @@ Result<std::string> Mirror::why_not_adopted(const std::string& name) {
     const auto is_same = [&last](const proto::MessageView& m) {
       return m.queue_offset == last.offset && sum_of(m) == last.sum;
     };
-    if (!pulled || std::ranges::none_of(pulled.value().messages, is_same)) {
-      return fmt::format("the source lacks the last message of its queue {}{}",
+    if (!pulled || (last.offset < 0 ? pulled.value().min_offset < end
+                                    : std::ranges::none_of(pulled.value().messages, is_same))) {
+      return fmt::format("{} the last message of its queue {}{}",
+                         last.offset < 0 ? "retention has deleted" : "the source lacks",
                          id,
                          pulled ? "" : "; " + pulled.error().detail);
     }
@@ -192,23 +191,17 @@ Result<> Mirror::apply_settings(Topic& topic, const proto::TopicConfig& theirs) 
   // A source is often closed to writers for the move.
   wanted.perm |= keeps ? 0 : proto::kPermRead | proto::kPermWrite;
   const ops::Attributes has = ops::attributes_in(wanted.extra);
-  const std::string edits =
-      keeps ? ""
-            : edits_between(has,
-                            topic.applied ? copied_attributes(*topic.applied) : ops::Attributes(),
-                            copied_attributes(theirs));
-  const std::string mark = fmt::format("+{}=true", proto::kMirrorAttribute);
-  topic.note.clear();
-  if (own != wanted || !edits.empty() || !has.contains(std::string(proto::kMirrorAttribute))) {
-    Result<> set = local_.set_topic(wanted, edits + mark);
-    if (!set && !edits.empty() && set.error().detail.find("attribute") != std::string::npos) {
-      topic.note = "its attributes are not copied: " + set.error().detail;
-      set = local_.set_topic(wanted, mark);
+  const auto set = [&](const ops::Attributes& edits) -> Result<> {
+    std::string text = fmt::format("+{}=true", proto::kMirrorAttribute);
+    for (const auto& [key, value] : edits) {
+      text += fmt::format(",{}{}{}", key, key.starts_with('+') ? "=" : "", value);
     }
-    if (!set) {
-      return Error{Errc::kDenied, "its settings cannot be stored here: " + set.error().detail};
-    }
-  }
+    const bool marked = has.contains(std::string(proto::kMirrorAttribute));
+    return own == wanted && edits.empty() && marked ? ok() : local_.set_topic(wanted, text);
+  };
+  const auto before = topic.applied ? copied_attributes(*topic.applied) : ops::Attributes();
+  const auto edits = edits_between(has, before, copied_attributes(theirs));
+  TENON_TRY(set_accepted(keeps ? ops::Attributes() : edits, topic.note, set));
   topic.compacted = is_compacted(ops::attributes_in(theirs.extra));
   topic.applied = theirs;
   return ok();
@@ -221,9 +214,8 @@ void Mirror::settle_waiting(const Catalog& catalog) {
     topic.collecting = true;
     topic.gone = theirs == catalog.waiting.end();
     topic.serial = topic.serial == 0 ? ++serial_ : topic.serial;
-    topic.readable =
-        topic.gone ? 0
-                   : static_cast<std::uint32_t>(std::clamp(theirs->second, 0, kWaitingQueuesMax));
+    const std::int32_t count = topic.gone ? 0 : std::clamp(theirs->second, 0, kWaitingQueuesMax);
+    topic.readable = static_cast<std::uint32_t>(count);
     for (std::uint32_t id = 0; id < topic.readable; ++id) {
       topic.queues.try_emplace(id);
     }

@@ -47,7 +47,6 @@ Result<Pulled> Pulled::from(proto::Command response) {
     return refusal_in(response);
   }
   Pulled out;
-  out.code = response.code;
   for (const auto& [name, offset] : {std::pair{"minOffset", &out.min_offset},
                                      {"maxOffset", &out.max_offset},
                                      {"nextBeginOffset", &out.next_offset}}) {
@@ -85,16 +84,20 @@ Result<> Pulled::add(const proto::MessageView& record) {
     return Error{Errc::kCorrupt,
                  fmt::format("the body at offset {} fails its checksum", record.queue_offset)};
   }
-  if ((record.sys_flag & proto::sys_flag::kInnerBatch) != 0) {
-    if (proto::InnerBatch batch(record); batch.count() > 0) {
-      while (batch.next()) {
-        batch.append_properties(texts_.emplace_back());
-        messages.emplace_back(batch.message()).properties = texts_.back();
-      }
-      return ok();
-    }
+  proto::InnerBatch batch(record);
+  if (batch.count() == 0 && proto::is_packed_batch(record)) {
+    return Error{Errc::kCorrupt,
+                 fmt::format("the batch at offset {} cannot be inflated", record.queue_offset)};
   }
-  messages.push_back(record);
+  if (batch.count() == 0) {
+    messages.push_back(record);
+  }
+  while (batch.next()) {
+    proto::MessageView& message = messages.emplace_back(batch.message());
+    batch.append_properties(texts_.emplace_back());
+    message.properties = texts_.back();
+    message.body = as_bytes(std::string_view(texts_.emplace_back(as_text(message.body))));
+  }
   return ok();
 }
 

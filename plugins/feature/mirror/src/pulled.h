@@ -24,7 +24,6 @@ class Pulled {
   /// Takes inner batches apart. @return kCorrupt for a damaged message; else the source's refusal
   static Result<Pulled> from(proto::Command response);
 
-  std::int32_t code = 0;
   std::int64_t min_offset = 0;
   std::int64_t max_offset = 0;
   std::int64_t next_offset = 0;

@@ -24,9 +24,7 @@ Row row_of(const Topic& topic, std::uint64_t now_ns) {
           .missed_lately = topic.missed_ns != 0 && now_ns - topic.missed_ns < kMissedShownNs,
           .open = topic.collecting};
   if (!topic.stop.empty()) {
-    row.state = topic.stop == kConflict   ? kConflict
-                : topic.stop == kDiverged ? kDiverged
-                                          : kStopped;
+    row.state = topic.stop;
     row.reason = topic.reason;
     return row;
   }
@@ -43,7 +41,7 @@ Row row_of(const Topic& topic, std::uint64_t now_ns) {
     }
     const bool blocked = queue.problem && queue.problem->code == Errc::kLimit;
     if (queue.problem && row.state != kStopped) {
-      row.state = blocked ? kStopped : row.state;
+      row.state = blocked ? std::string(kStopped) : row.state;
       row.reason = fmt::format("queue {}: {}", id, queue.problem->detail);
     }
     known += queue.source_end >= 0 && (!queue.problem || blocked) ? 1 : 0;
@@ -54,10 +52,8 @@ Row row_of(const Topic& topic, std::uint64_t now_ns) {
 }
 
 Row row_of(const Group& group) {
-  return {.state = !group.conflict.empty() ? kConflict
-                   : group.promoted        ? "promoted"
-                   : group.gone            ? kGone
-                                           : "following",
+  const std::string_view state = group.promoted ? "promoted" : group.gone ? kGone : "following";
+  return {.state = std::string(group.conflict.empty() ? state : kConflict),
           .reason = group.conflict.empty() ? group.note : group.conflict,
           .complete_ms = group.complete_ms,
           .started_ms = group.started_ms};
@@ -93,10 +89,6 @@ std::string names_where(const Report& report, const Test& test) {
 }
 
 }  // namespace
-
-bool Row::is_stopped() const noexcept {
-  return state == kConflict || state == kDiverged || state == kStopped;
-}
 
 std::optional<std::int64_t> Row::behind_ms(std::int64_t now_ms) const noexcept {
   if (state == kConflict || state == kGone || state == "promoted") {
@@ -151,11 +143,8 @@ std::string status_json(const Report& report, std::string_view namesrv, std::int
   proto::JsonWriter out(text, {.clean_utf8 = true});
   out.begin_object().member("active", report.active).member("ending", report.ending);
   out.member("source", namesrv).member("master", report.master);
-  const bool first = !report.unreadable.empty();
-  out.member("problem",
-             first                       ? report.unreadable
-             : report.unreleased.empty() ? report.problem
-                                         : report.unreleased);
+  const std::string& problem = report.unreleased.empty() ? report.problem : report.unreleased;
+  out.member("problem", report.unreadable.empty() ? problem : report.unreadable);
   out.member("unprotected", report.unprotected);
   write_names(out, "topic_patterns", report.topic_patterns.all);
   write_names(out, "group_patterns", report.group_patterns.all);

@@ -17,7 +17,7 @@
 namespace tenon::mirror {
 
 struct Row {
-  std::string_view state{};
+  std::string state{};
   std::string reason{};
   std::optional<std::int64_t> lag{};
   std::int64_t complete_ms = 0;  ///< 0: never
@@ -26,7 +26,9 @@ struct Row {
   bool missed_lately = false;
   bool open = false;  ///< for sends
 
-  bool is_stopped() const noexcept;
+  bool is_stopped() const noexcept {
+    return state == kConflict || state == kDiverged || state == kStopped;
+  }
   /// Nothing if no more is expected of the source.
   std::optional<std::int64_t> behind_ms(std::int64_t now_ms) const noexcept;
 };

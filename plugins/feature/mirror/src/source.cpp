@@ -172,27 +172,21 @@ Result<> Source::locate(const std::set<std::string>& topics) {
   for (const auto& entry : info.brokers) {
     broker_groups_.insert(entry.first);
   }
-  if (const auto ours = info.brokers.find(broker_); ours != info.brokers.end()) {
-    return use(ours->second);
+  const auto ours = info.brokers.find(broker_);
+  if (ours == info.brokers.end() || !ours->second.addrs.contains(0)) {
+    ++name_server_;  // another may know it
+    return ours != info.brokers.end()
+               ? Error{Errc::kNotReady, fmt::format("the source's {} has no master", broker_)}
+               : Error{Errc::kNotFound,
+                       fmt::format("the source runs no broker group {}{}{}",
+                                   broker_,
+                                   broker_groups_.empty() ? "" : ", only ",
+                                   ops::some_names(broker_groups_))};
   }
-  ++name_server_;  // another may know it
-  return Error{Errc::kNotFound,
-               fmt::format("the source has no broker group {}{}{}",
-                           broker_,
-                           broker_groups_.empty() ? "" : ", only ",
-                           ops::some_names(broker_groups_))};
-}
-
-Result<> Source::use(const proto::BrokerData& group) {
-  const auto found = group.addrs.find(0);
-  if (found == group.addrs.end()) {
-    ++name_server_;
-    return Error{Errc::kNotReady, fmt::format("the source's {} has no master", broker_)};
-  }
-  cluster_ = group.cluster;
-  if (found->second != master_) {
-    log_info("mirror", "the source's master is found address={}", quote_if_needed(found->second));
-    if (const std::string old = std::exchange(master_, found->second); !old.empty()) {
+  cluster_ = ours->second.cluster;
+  if (const std::string& found = ours->second.addrs.at(0); found != master_) {
+    log_info("mirror", "the source's master is found address={}", quote_if_needed(found));
+    if (const std::string old = std::exchange(master_, found); !old.empty()) {
       rpc_->disconnect(old);  // it may be frozen, with our polls
     }
   }
@@ -211,9 +205,8 @@ proto::Command pull_request(std::string_view topic,
   proto::Command request{.code = proto::RequestCode::kPullMessage};
   request.set("consumerGroup", kSourceGroup).set("topic", topic).set("queueId", queue_id);
   request.set("queueOffset", offset).set("maxMsgNums", count);
-  request.set(
-      "sysFlag",
-      kHasSubscription | (commit >= 0 ? kCommits : 0) | (suspend.count() > 0 ? kSuspends : 0));
+  const std::int64_t flags = (commit >= 0 ? kCommits : 0) | (suspend.count() > 0 ? kSuspends : 0);
+  request.set("sysFlag", kHasSubscription | flags);
   request.set("commitOffset", std::max<std::int64_t>(commit, 0));
   request.set("suspendTimeoutMillis", suspend.count()).set("subscription", "*");
   request.set("subVersion", std::int64_t{0}).set("expressionType", "TAG");

@@ -71,7 +71,6 @@ class Source {
                std::chrono::milliseconds timeout,
                std::function<void(Response)> done);
   Response ask_name_servers(const proto::Command& request);
-  Result<> use(const proto::BrokerData& group);
 
   const Options& options_;
   const std::string broker_;

@@ -7,6 +7,8 @@
 #include <algorithm>
 #include <type_traits>
 
+#include <fnmatch.h>
+
 namespace tenon::mirror {
 namespace {
 
@@ -131,27 +133,6 @@ class Reader {
   bool sound_ = true;
 };
 
-bool matches(std::string_view pattern, std::string_view name) noexcept {
-  const std::size_t first = pattern.find('*');
-  if (first == std::string_view::npos) {
-    return pattern == name;
-  }
-  if (!name.starts_with(pattern.substr(0, first))) {
-    return false;
-  }
-  name.remove_prefix(first);
-  pattern.remove_prefix(first + 1);
-  for (std::size_t star = 0; (star = pattern.find('*')) != std::string_view::npos;) {
-    const std::size_t at = name.find(pattern.substr(0, star));
-    if (at == std::string_view::npos) {
-      return false;
-    }
-    name.remove_prefix(at + star);
-    pattern.remove_prefix(star + 1);
-  }
-  return name.ends_with(pattern);
-}
-
 }  // namespace
 
 Mark mark_of(const proto::MessageView& original) noexcept {
@@ -160,12 +141,10 @@ Mark mark_of(const proto::MessageView& original) noexcept {
           std::clamp<std::int64_t>(original.store_ms, 0, kOffsetMax)};
 }
 
-bool Topic::is_ours() const noexcept {
-  return !adopting && stop != kConflict;
-}
-
-bool Patterns::match(std::string_view name) const noexcept {
-  return std::ranges::any_of(all, [name](const std::string& one) { return matches(one, name); });
+bool Patterns::match(std::string_view name) const {
+  return std::ranges::any_of(all, [text = std::string(name)](const std::string& one) {
+    return one == text || ::fnmatch(one.c_str(), text.c_str(), 0) == 0;
+  });
 }
 
 bool Patterns::are_plain() const noexcept {

@@ -58,12 +58,16 @@ struct Queue {
   std::optional<Error> problem{};
 };
 
+inline constexpr std::string_view kConflict = "conflict";
+inline constexpr std::string_view kDiverged = "diverged";
+inline constexpr std::string_view kStopped = "stopped";
+
 struct Topic {
   std::string group{};  ///< whose retries or dead letters it has
   bool collecting = false;
   bool adopting = false;  ///< it is a local topic that has not been compared yet
   bool begun = false;     ///< so a gap in front of its first copy was missed
-  std::string stop{};     ///< empty, or one of the three below
+  std::string stop{};     ///< empty, or one of the three above
   std::string reason{};
   std::int64_t since = 0;  ///< position in the log; a deletion behind it ends the copy
   std::int64_t started_ms = 0;
@@ -83,11 +87,8 @@ struct Topic {
   std::string note{};
   std::uint64_t missed_ns = 0;
 
-  bool is_ours() const noexcept;
+  bool is_ours() const noexcept { return !adopting && stop != kConflict; }
 };
-inline constexpr std::string_view kConflict = "conflict";
-inline constexpr std::string_view kDiverged = "diverged";
-inline constexpr std::string_view kStopped = "stopped";
 
 /// By topic and queue.
 using Offsets = std::map<std::string, std::map<std::int32_t, std::int64_t>, std::less<>>;
@@ -117,7 +118,7 @@ struct Group {
 /// Names, in which '*' stands for any characters.
 struct Patterns {
   std::set<std::string> all{};
-  bool match(std::string_view name) const noexcept;
+  bool match(std::string_view name) const;
   bool are_plain() const noexcept;
 };
 

@@ -135,10 +135,6 @@ void Waiting::replay(const proto::MessageView& record) {
   }
 }
 
-std::int64_t Waiting::end() const noexcept {
-  return std::max(kept_end_, local_.end_of(kWaitingTopic, 0));
-}
-
 bool Waiting::has_release() const noexcept {
   return std::ranges::any_of(state_.topics, [](const auto& entry) {
     return entry.second.release_from < entry.second.release_to;
@@ -273,7 +269,14 @@ void hold_waiting(feature::Broker& broker, std::int64_t& from, const tenon_queue
   const feature::Log& log = broker.log();
   const tenon_queue queue = log.find_queue(kWaitingTopic, 0);
   const tenon_queue_bounds bounds = log.bounds(queue);
-  const std::int64_t spent_ms = broker.trusted_ms() - kLateMaxMs;
+  // While the source is away, what comes due there is not delivered.
+  std::uint64_t end = 0;
+  const Result<State> state = read_state(log, end);
+  std::int64_t contact_ms = state && !state.value().is_active() ? kOffsetMax : 0;
+  for (const auto& entry : state ? state.value().topics : Topics()) {
+    contact_ms = std::max(contact_ms, entry.second.complete_ms);
+  }
+  const std::int64_t spent_ms = std::min(broker.trusted_ms(), contact_ms) - kLateMaxMs;
   for (from = std::clamp(from, bounds.min_offset, bounds.max_offset); from < bounds.max_offset;
        ++from) {
     bool needed = true;

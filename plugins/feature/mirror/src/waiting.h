@@ -7,8 +7,8 @@
 
 #include "tenon/record/delay_levels.h"
 
+#include <algorithm>
 #include <cstdint>
-#include <optional>
 
 namespace tenon::mirror {
 
@@ -27,7 +27,7 @@ class Waiting {
   Result<> learn_levels();
   /// @return the status of the append; TENON_UNCHANGED if the message is of no interest
   tenon_status keep(const proto::MessageView& message);
-  std::int64_t end() const noexcept;  ///< of kWaitingTopic
+  std::int64_t end() const noexcept { return std::max(kept_end_, local_.end_of(kWaitingTopic, 0)); }
   bool has_release() const noexcept;
   /// Schedules those that were neither recalled nor delivered. After a failure it goes on where it was.
   Result<> release();

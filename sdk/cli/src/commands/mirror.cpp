@@ -93,11 +93,12 @@ MirrorReplies rehearse_mirror_order(const Context& context,
                                     ops::Plan& plan,
                                     bool& incomplete) {
   fields["dryRun"] = "true";
-  MirrorCommand asked = o;
-  asked.wait = o.force ? "0s" : o.wait;  // the others need not wait for one without a master
   MirrorReplies replies;
   std::optional<ops::Failure> left_out;
   const ops::Cluster brokers = cluster.brokers(o.cluster);
+  MirrorCommand asked = o;
+  // The others need not wait for one without a master.
+  asked.wait = o.force && brokers.brokers().size() > 1 ? "0s" : o.wait;
   for (const ops::Broker& broker : brokers.brokers()) {
     auto reply = give_mirror_order(context, asked, cluster, broker.name, fields);
     if (reply) {
@@ -139,8 +140,9 @@ std::string mirror_effect(const MirrorCommand& o, proto::JsonNode reply) {
 void check_mirror_names(const MirrorCommand& o, const MirrorReplies& replies, ops::Plan& plan) {
   for (const auto& [key, names] : {std::pair{"topics", &o.topics}, {"groups", &o.groups}}) {
     std::set<std::string> unknown(names->begin(), names->end());
-    std::erase_if(unknown,
-                  [](const std::string& one) { return one.find('*') != std::string::npos; });
+    std::erase_if(unknown, [&o](const std::string& one) {
+      return o.verb == "start" && one.find('*') != std::string::npos;
+    });
     for (const auto& [broker, reply] : replies) {
       for (const std::string& name : mirror_names(reply.root()[key])) {
         unknown.erase(name);
@@ -189,6 +191,9 @@ int change_mirror(const Context& context, MirrorCommand o) {
                         {"groups", fmt::to_string(fmt::join(o.groups, ","))},
                         {"force", o.force ? "true" : "false"},
                         {"quietMs", std::to_string(duration_of(o.quiet).count())}};
+  for (const ops::Cluster all = cluster.brokers(o.cluster); const auto& broker : all.brokers()) {
+    fields["brokers"] += broker.name + ',';
+  }
   ops::Plan plan;
   bool incomplete = false;
   MirrorReplies replies = rehearse_mirror_order(context, o, cluster, fields, plan, incomplete);
@@ -252,7 +257,8 @@ bool add_mirror_status(const std::string& broker,
       notes += '\n' + escape_controls(fmt::format("{}: {}{}", broker, what, text));
     }
   };
-  note("", status["active"].boolean().value_or(false) ? "" : "nothing is mirrored");
+  const bool idle = status["active"].boolean() == false && status["problem"].string().empty();
+  note("", idle ? "nothing is mirrored" : "");
   note("", status["ending"].boolean().value_or(false) ? "the mirror is ending" : "");
   note("", status["problem"].string());
   note("waiting messages are unprotected: ", status["unprotected"].string());
@@ -276,8 +282,10 @@ int show_mirror_status(const Context& context, const MirrorCommand& o) {
     json.begin_object().field("broker", broker).key("status").writer().value(status.root());
     json.end_object();
     sound = add_mirror_status(broker, status.root(), table, notes) && sound;
-    for_each_element(status.root()["source_broker_groups"],
-                     [&](proto::JsonNode name) { uncopied.emplace(name.string()); });
+    if (status.root()["active"].boolean() == true) {
+      for_each_element(status.root()["source_broker_groups"],
+                       [&](proto::JsonNode name) { uncopied.emplace(name.string()); });
+    }
   }
   std::erase_if(uncopied, [&all, &brokers](const std::string& name) {
     return brokers.missing().contains(name) ||
