@@ -19,7 +19,7 @@ from tests.cluster.access.acl_callers import (
     start_pair,
     start_raft,
 )
-from tests.harness import case, cluster, guarded, remoting, wait_for
+from tests.harness import case, cluster, guarded, mirrored, remoting, wait_for
 from tests.harness.guarded import ADMIN, APP, OTHER, Caller, done, heartbeat, position, refusal, refused
 from tests.harness.pair import SLAVE_NOT_AVAILABLE
 
@@ -115,7 +115,7 @@ LONG_NAMES = dict(
 def served_codes(server):
     """Found by asking, so that a new handler cannot be missed."""
     named = re.findall(r"= (\d+),", Path(cluster.ROOT, "kernel/lib/proto/include/tenon/proto/codes.h").read_text())
-    codes = sorted({*range(1100), *range(3000, 3020), *range(9000, 9100), *range(200000, 200200), *map(int, named)})
+    codes = sorted({*range(1100), *range(3000, 3020), *range(9000, 9200), *range(200000, 200200), *map(int, named)})
     with server.caller(ADMIN) as c:
         return {code for code in codes if c.call(code, {}).code != NOT_SUPPORTED}
 
@@ -200,7 +200,7 @@ def check_matrix(port, expected, binary):
 
 def seeded(ctx):
     """A broker, and the positions of a message and of a half message of Orders."""
-    broker = guarded.Broker(ctx, MATRIX_ACCOUNTS).with_topics()
+    broker = guarded.Broker(ctx, MATRIX_ACCOUNTS, mirrored.mirror_of(harness.NameServer(ctx))).with_topics()
     return broker, *seed(broker)
 
 
@@ -223,6 +223,8 @@ def broker_matrix(broker, message, half):
         for who, codes in ADMINISTRATION
         for code in codes
     }
+    if "feature" in broker.config:
+        expected |= {mirrored.STATUS: (READER, {}, b""), mirrored.CHANGE: (ADMINISTRATOR, {}, b"")}
     served = served_codes(broker)
     assert served == set(expected), (
         f"served and not in this matrix: {served - set(expected)}; not served: {set(expected) - served}"
@@ -340,7 +342,8 @@ def matrix_namesrv(ctx):
 @case("acl-every-code-has-a-rule")
 def every_code_has_a_rule(ctx):
     """Fails when a server learns a request and plugins/auth/acl/src/rules.cpp does not."""
-    for server in (guarded.Broker(ctx).start(), guarded.NameServer(ctx).start()):
+    namesrv = guarded.NameServer(ctx).start()
+    for server in (guarded.Broker(ctx, config=mirrored.mirror_of(namesrv)).start(), namesrv):
         with server.caller(OTHER) as c:
             unknown = [
                 code
