@@ -4,6 +4,7 @@
 import json
 import os
 import shutil
+import socket
 import subprocess
 import tempfile
 import unittest
@@ -60,7 +61,10 @@ class Case(unittest.TestCase):
             'rooms = [{name = "a", brokers = ["broker-a"], clients = ["192.0.2.100"]}, {name = "b", brokers = '
             '["broker-b"], clients = ["192."]}]'
         ]
+        absent = self.enterContext(socket.socket())  # ours, and it refuses connections
+        absent.bind(("127.0.0.1", 0))
         options = {
+            "tenon.feature.mirror": [f'namesrv=["127.0.0.1:{absent.getsockname()[1]}"]'],
             "tenon.store.file": ["commitlog_file=1MiB", "index_slots=1000", "index_items=4000"],
             "tenon.replication.raft": ["node={node}", 'peers=["1@{peer1}", "2@{peer2}", "3@{peer3}"]'],
             "tenon.store.memory": ["segment=1MiB"],
