@@ -21,6 +21,14 @@ TENON_CLIENT_API int32_t tenon_producer_open_batching(tenon_client* client,
                                                       const tenon_auto_batch_options* batching,
                                                       tenon_producer** out) TENON_CLIENT_NOTHROW;
 
+enum { TENON_BATCH_CODEC_NONE = 0, TENON_BATCH_CODEC_LZ4 = 1, TENON_BATCH_CODEC_ZSTD = 2 };
+
+/* With automatic batching: compresses each batch for a topic with batch.compression=true, which stores it so. A queue's first
+ * batch, and those for other topics and brokers, stay uncompressed. `codec` is a TENON_BATCH_CODEC_...
+ * @return TENON_CLIENT_INVALID_ARGUMENT without batching, or for another codec */
+TENON_CLIENT_API int32_t tenon_producer_compress_batches(tenon_producer* producer,
+                                                         int32_t codec) TENON_CLIENT_NOTHROW;
+
 /* Sends what lingers and waits until nothing is in flight and the callbacks have run. Not in a callback.
  * @return TENON_CLIENT_TIMEOUT if something is still in flight after so long; it is not cancelled */
 TENON_CLIENT_API int32_t tenon_producer_flush(tenon_producer* producer,

@@ -119,6 +119,19 @@ int32_t tenon_producer_send_oneway(tenon_producer* producer,
   });
 }
 
+int32_t tenon_producer_compress_batches(tenon_producer* producer, int32_t codec) noexcept {
+  static_assert(TENON_BATCH_CODEC_LZ4 == static_cast<int>(BatchCodec::kLz4) &&
+                TENON_BATCH_CODEC_ZSTD == static_cast<int>(BatchCodec::kZstd));
+  return c::guarded([&] {
+    if (producer == nullptr || codec < TENON_BATCH_CODEC_NONE || codec > TENON_BATCH_CODEC_ZSTD) {
+      return c::failed(Errc::kInvalidArgument,
+                       "tenon_producer_compress_batches: producer or codec is wrong");
+    }
+    const auto r = producer->producer.compress_batches(static_cast<BatchCodec>(codec));
+    return r ? 0 : c::failed(r.error());
+  });
+}
+
 int32_t tenon_producer_flush(tenon_producer* producer, int64_t deadline_ms) noexcept {
   return c::guarded([&] {
     const auto r = producer->producer.flush(std::chrono::milliseconds(deadline_ms));

@@ -1,6 +1,8 @@
 // Automatic batches for a topic with batch.compression, as an application sees them.
 #include "fixture.h"
 
+#include "tenon/client.h"
+
 #include <algorithm>
 #include <atomic>
 #include <cstddef>
@@ -136,6 +138,61 @@ TEST_CASE("batches stay plain without the broker's offer, and need automatic bat
   CHECK(site.flush().at(0).codec.empty());
   site.check_stored("Plain");
   CHECK_FALSE(Producer::open(site.client, {.group = "other"})->compress_batches(BatchCodec::kLz4));
+}
+
+TEST_CASE("the C interface chooses the codec") {
+  PackedSite site({});
+  const std::string address = site.broker.name_servers();
+  tenon_client_options client_options{};
+  client_options.size = sizeof client_options;
+  client_options.name_servers = address.c_str();
+  tenon_client* client = nullptr;
+  REQUIRE(tenon_client_connect(&client_options, &client) == TENON_CLIENT_OK);
+  tenon_producer_options options{};
+  options.size = sizeof options;
+  options.send_timeout_ms = 600'000;
+  tenon_producer* producer = nullptr;
+  REQUIRE(tenon_producer_open(client, &options, &producer) == TENON_CLIENT_OK);
+  CHECK(tenon_producer_compress_batches(producer, TENON_BATCH_CODEC_LZ4) ==
+        TENON_CLIENT_INVALID_ARGUMENT);
+  tenon_producer_destroy(producer);
+  const tenon_auto_batch_options batching{sizeof batching, 0, 200'000};
+  REQUIRE(tenon_producer_open_batching(client, &options, &batching, &producer) == TENON_CLIENT_OK);
+  for (const int unknown : {-1, 3, 257}) {
+    CHECK(tenon_producer_compress_batches(producer, unknown) == TENON_CLIENT_INVALID_ARGUMENT);
+  }
+
+  const std::string body(200, 'x');
+  tenon_message m{};
+  m.size = sizeof m;
+  m.topic = "Packed";
+  m.body = body.data();
+  m.body_length = body.size();
+  /// @return the position of the first of them
+  const auto send = [&](int count) {
+    std::vector<std::string> ids;
+    const tenon_send_fn done = [](void* arg, std::int32_t code, const tenon_receipt* receipt) {
+      if (code == TENON_CLIENT_OK) {
+        static_cast<std::vector<std::string>*>(arg)->emplace_back(receipt->offset_id);
+      }
+    };
+    for (int i = 0; i < count; ++i) {
+      CHECK(tenon_producer_send_async(producer, &m, done, &ids) == TENON_CLIENT_OK);
+    }
+    REQUIRE(tenon_producer_flush(producer, 600'000) == TENON_CLIENT_OK);
+    REQUIRE(std::ssize(ids) == count);
+    return std::stoll(ids[0].substr(ids[0].size() - 16), nullptr, 16);
+  };
+  send(1);
+  send(2);
+  for (const auto codec : {TENON_BATCH_CODEC_LZ4, TENON_BATCH_CODEC_ZSTD, TENON_BATCH_CODEC_NONE}) {
+    CAPTURE(codec);
+    REQUIRE(tenon_producer_compress_batches(producer, codec) == TENON_CLIENT_OK);
+    const auto begin = send(100);
+    CHECK((send(2) - begin < 100 * 100) == (codec != TENON_BATCH_CODEC_NONE));
+  }
+  tenon_producer_destroy(producer);
+  tenon_client_destroy(client);
 }
 
 TEST_CASE("a compressed batch that is refused comes again plain, and in its order") {
