@@ -169,10 +169,11 @@ bool settle_queues(std::span<std::uint64_t> queues,
   return several;
 }
 
-/// Makes an inner batch a packed one.
+/// Makes an inner batch a packed one. A frame may be padded to any size, while limits and quotas count
+/// the entries, so only a smaller one is stored.
 void pack(const SentBatch& sent, tenon_record& record) noexcept {
   record.flags |= TENON_RECORD_PACKED;
-  if (sent.is_compressed()) {
+  if (sent.is_compressed() && sent.body.size() < record.body.len) {
     record.flags |= sent.codec == proto::BatchCodec::kLz4 ? TENON_RECORD_LZ4 : TENON_RECORD_ZSTD;
     record.uniq_key = host::abi_str(as_text(sent.body));
   }
@@ -186,6 +187,15 @@ bool SendProcessor::add_batch(IoState& io,
                               const SendHeader& header,
                               Target& target) {
   const SentBatch sent{proto::batch_codec_of(request.command), request.command.body};
+  if (const auto named =
+          sent.codec ? std::nullopt : request.command.field(proto::kBatchCodecField)) {
+    refuse(request,
+           Code::kMessageIllegal,
+           fmt::format("the batch has the codec '{}', and this broker knows {}",
+                       excerpt(*named),
+                       proto::kBatchCodecs));
+    return false;
+  }
   if (!sent.codec || !sent.is_compressed()) {
     return add_plain_batch(io, request, header, target, sent);
   }
