@@ -45,6 +45,7 @@ void check_entries(Bytes log) {
 void check_reports(Bytes stream, std::size_t read_bytes) {
   classic::ReportReader reader;
   bool marked = false;
+  bool reads_batches = false;
   for (std::size_t at = 0; at < stream.size();) {
     const std::size_t before = at / classic::kReportBytes;
     const Bytes read = stream.subspan(at, std::min(read_bytes, stream.size() - at));
@@ -55,10 +56,14 @@ void check_reports(Bytes stream, std::size_t read_bytes) {
     for (std::size_t i = before; i < whole; ++i) {
       const auto word = load_be<std::uint64_t>(&stream[i * classic::kReportBytes]);
       marked = marked || word == classic::kAccessControlMark;
-      last = word == classic::kAccessControlMark ? last : word;
+      reads_batches = reads_batches || word == classic::kCompressedBatchesMark;
+      if (word != classic::kAccessControlMark && word != classic::kCompressedBatchesMark) {
+        last = word;
+      }
     }
     TENON_CHECK(report == last, "not the last report");
-    TENON_CHECK(reader.saw_mark() == marked, "the mark is missed or made up");
+    TENON_CHECK(reader.saw_mark() == marked && reader.saw_batches_mark() == reads_batches,
+                "a mark is missed or made up");
   }
 }
 

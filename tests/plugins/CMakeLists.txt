@@ -9,6 +9,8 @@ tenon_add_plugin(test.saboteur saboteur.c LINK Threads::Threads ${CMAKE_DL_LIBS}
 tenon_compile_options(tenon_plugin_test_saboteur)
 tenon_add_plugin(test.watcher watcher.c)
 tenon_compile_options(tenon_plugin_test_watcher)
+tenon_add_plugin(test.arrivals arrivals.c)
+tenon_compile_options(tenon_plugin_test_arrivals)
 tenon_add_plugin(test.options options.cpp)
 tenon_compile_options(tenon_plugin_test_options)
 tenon_add_plugin(test.naive naive_replication.cpp LINK Threads::Threads)

@@ -1,7 +1,10 @@
 """Topics with batch.compression: who may have them, what is refused, and what the index holds. That their messages are
 served as any others is in inner_batches.py."""
 
+import contextlib
 import json
+import re
+import shutil
 import struct
 import subprocess
 import sys
@@ -12,13 +15,16 @@ from tests import harness
 from tests.compat.releases import built_bin
 from tests.harness import Broker, NameServer, case, cluster, guarded, packed, remoting, topic_fields, wait_for
 from tests.harness.attribute_site import in_force
+from tests.harness.findings import wait_found
 from tests.harness.guarded import ADMIN, APP, OTHER, done, refused
-from tests.harness.pair import TOPIC, Pair, refuses_to_start, succeeds
-from tests.harness.raft_group import Group
+from tests.harness.pair import TOPIC, FakeSlave, Pair, refuses_to_start, succeeds
+from tests.harness.raft_group import STEADY, Group
+from tests.harness.servers import FULL
 
 PACKED = dict(topic_fields(TOPIC, 1), attributes=packed.ATTRIBUTES)
 INDEX = ("--index-slots", "1000", "--index-items", "20000")
-BUSY, ILLEGAL = 2, 13
+BUSY, ILLEGAL, DELETE_TOPIC = 2, 13, 215
+LACK = "does not support batch.compression"
 
 
 def id_of(n):
@@ -68,6 +74,26 @@ def last_release():
     return built_bin("1.2.0", Path(cluster.BIN).parent, ["tenon", "tenon-broker", "plugins/all"])
 
 
+def run_last_release(node):
+    node.argv = lambda: [str(last_release() / "tenon-broker"), *Broker.argv(node)[1:]]
+
+
+def plugin_of_tests(name):
+    return {"path": str(Path(cluster.BIN).parent / f"tests/plugins/test.{name}.tenon.so")}
+
+
+def set_packed(master, topic=TOPIC):
+    """The master may not have found its replicas yet."""
+    wait_for(
+        "the attribute", lambda: master.call(remoting.UPDATE_TOPIC, PACKED | {"topic": topic}).code == 0, every=0.3
+    )
+
+
+def ids_in(node):
+    with node.client() as c:
+        return [r.props["UNIQ_KEY"] for r in c.read_queue(TOPIC, 0)]
+
+
 @case("attribute")
 def attribute(ctx):
     """It needs batch queues and a storage that can, and stays. Other topics inflate a compressed batch."""
@@ -113,6 +139,7 @@ def bad_batches(ctx):
         ("lz4", packed.lz4(good, linked=True), "independent blocks"),
         ("lz4", packed.lz4(good, sized=False), "with its size"),
         ("lz4", packed.zstd(good), "lz4 batch is invalid"),
+        ("snappy", good, "has the codec 'snappy', and this broker knows lz4 zstd"),
     ]
     for codec in ("lz4", "zstd"):
         frame = packed.compress(codec, good)
@@ -128,6 +155,49 @@ def bad_batches(ctx):
         for codec in ("lz4", "zstd"):
             done(send(c, good, codec))
         wait_for("all messages", lambda: len(c.read_queue(TOPIC, 0)) == 4000)
+
+
+@case("padded-frame")
+def padded_frame(ctx):
+    """Limits and quotas count the entries, so a frame that is larger is not stored."""
+    broker, plain = Broker(ctx, None).start(), entries(range(2))
+    done(broker.call(remoting.UPDATE_TOPIC, PACKED))
+    empty_block, last_block = bytes(3), (len(plain) << 3 | 1).to_bytes(3, "little") + plain
+    frame = b"\x28\xb5\x2f\xfd\x20" + bytes([len(plain)]) + empty_block * 30_000 + last_block
+    with broker.client() as c:
+        done(send(c, plain, "zstd", frame))
+        assert stored(c, 0).stored_body == plain and broker.end() < 1000
+
+
+@case("arrivals")
+def arrivals(ctx):
+    """A packed batch makes one, on a replica too, and that wakes a pull with a filter. Duplicate suppression needs one
+    for each message, and so does a batch of another topic."""
+    both = Pair(ctx, "async", {"feature": [plugin_of_tests("arrivals") | {"options": {"topic": TOPIC}}]})
+    done(both.master.call(remoting.UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
+    both.join()
+
+    def check(numbers, *expected):
+        begins = {node: len(node.output()) for node in (both.master, both.slave)}
+        with both.master.client() as c:
+            fields = {"consumerGroup": "G", "topic": TOPIC, "queueId": 0, "queueOffset": numbers[0], "maxMsgNums": 9}
+            fields |= {"sysFlag": 6, "commitOffset": 0, "suspendTimeoutMillis": 3_000_000, "subVersion": 0}
+            waiting = c.start(remoting.PULL, fields | {"subscription": "B"})
+            done(send(c, entries(numbers[:1]) + entries(numbers[1:2], TAGS="B") + entries(numbers[2:])))
+            assert [r.offset for r in remoting.records(c.wait(waiting).body)] == [numbers[1]]
+        for node, begin in begins.items():
+            node.wait_logged(expected[-1], begin=begin)
+            assert re.findall(r"arrival of a (.*)", node.output(begin)) == list(expected)
+
+    check(range(3), "message at 0", "message at 1", "message at 2")
+    set_packed(both.master)
+    check(range(3, 6), "batch at 5")
+    for node in (both.slave, both.master):
+        node.stop()
+        node.config["feature"] = [*node.config["feature"][:1], {"plugin": "tenon.feature.dedup"}]
+    both.master.start()
+    both.join()
+    check(range(6, 9), "message at 6", "message at 7", "message at 8")
 
 
 @case("several-in-one-read")
@@ -155,7 +225,7 @@ def index(ctx):
     """It has an entry for each millisecond of ids, and finds each message: on the master, on its slave, and rebuilt."""
     both = Pair(ctx, "async")
     both.join()
-    wait_for("the attribute", lambda: both.master.call(remoting.UPDATE_TOPIC, PACKED).code == 0, every=0.3)
+    set_packed(both.master)
     with both.master.client() as c:
         done(send(c, entries(range(120)), "lz4"))  # 3 stems, which the record lists
         done(send(c, entries(range(120, 1000))))  # 18, which are too many for that
@@ -247,7 +317,7 @@ def through_a_follower(ctx):
 @case("older-wrapper")
 def older_wrapper(ctx):
     """One that does not declare its support never meets such a batch."""
-    wrapper = {"path": str(Path(cluster.BIN).parent / "tests/plugins/test.blocking.tenon.so")}
+    wrapper = plugin_of_tests("blocking")
     broker = Broker(ctx, None, config={"storage_wrapper": [wrapper]}).start()
     assert "or a wrapper of it" in broker.call(remoting.UPDATE_TOPIC, PACKED).remark
     assert "batch.compression" not in broker.runtime()["capabilities"]
@@ -267,57 +337,159 @@ def older_feature(ctx):
 
 @case("beside-1.2.0", full=True)
 def beside_release(ctx):
-    """Such a slave keeps the attribute off, and stays out once it is on. That release's SDK reads the records."""
-    programs, pair = last_release(), Pair(ctx, "async")
-
-    def as_released():
-        return [str(programs / "tenon-broker"), *Broker.argv(pair.slave)[1:]]
-
-    pair.slave.argv = as_released
+    """Such a replica keeps the attribute off. That release's SDK reads the records, and its broker opens no store with
+    them."""
+    pair = Pair(ctx, "async")
+    run_last_release(pair.slave)
     pair.join()
-    wait_for(
-        "the survey",
-        lambda: "does not support batch.compression" in pair.master.call(remoting.UPDATE_TOPIC, PACKED).remark,
-    )
+    wait_for("the survey", lambda: LACK in pair.master.call(remoting.UPDATE_TOPIC, PACKED).remark)
     assert not in_force(pair.master)
     pair.slave.stop()
     del pair.slave.argv
     pair.join()
-    wait_for("the attribute", lambda: pair.master.call(remoting.UPDATE_TOPIC, PACKED).code == 0, every=0.3)
+    set_packed(pair.master)
     with pair.master.client() as c:
         for n, codec in enumerate(packed.CODECS):
             done(send(c, entries(range(10 * n, 10 * n + 10)), codec))
     consume = f"--json --namesrv {pair.namesrv.address} consume -t {TOPIC} --from first -n 30".split()
     lines = subprocess.run(
-        [programs / "tenon", *consume], capture_output=True, text=True, timeout=harness.HANG, check=True
+        [last_release() / "tenon", *consume], capture_output=True, text=True, timeout=harness.HANG, check=True
     ).stdout
     assert sorted(json.loads(line)["id"] for line in lines.splitlines()) == [*map(id_of, range(30))]
-    pair.slave.stop()
-    pair.slave.argv = as_released
-    pair.slave.start().wait_logged("does not support batch.compression")
+    wait_for("the replica has the attribute", lambda: in_force(pair.slave))
+    for node, end in ((pair.slave, Broker.stop), (pair.master, Broker.kill)):
+        end(node)
+        run_last_release(node)
+        refuses_to_start(node, "batch.compression needs Tenon 1.3")
 
 
-def joined_as_release(ctx, end):
-    """A new slave of that release gets the log, but not the topic, and gives each compressed batch one entry."""
-    programs, pair = last_release(), Pair(ctx, "async")
+@case("no-way-back")
+def no_way_back(ctx):
+    """While a topic has the attribute, the table has a journal that no older release reads, also if it is large."""
+    broker = Broker(ctx, None).start()
+    journal = Path(broker.store, "config", "topics.json.journal")
+
+    def bars():
+        return journal.exists() and "tenon-journal/2" in journal.read_text()
+
+    with broker.client() as c:
+        for n in range(260):
+            done(c.call(remoting.UPDATE_TOPIC, topic_fields(f"T{n}", 1)))
+        assert not bars()
+        done(c.call(remoting.UPDATE_TOPIC, PACKED))
+        assert bars()
+        done(c.call(remoting.UPDATE_TOPIC, topic_fields("Later", 1)))
+    for end in (Broker.kill, Broker.stop):
+        end(broker)
+        assert bars() and "Later" in broker.start().topics() and in_force(broker)
+    assert "journal" not in broker.output()
+    done(broker.call(DELETE_TOPIC, {"topic": TOPIC}))
+    broker.stop()
+    assert not journal.exists()
+
+
+def returns_unfit(master, late, make_unfit, *finding):
+    """A replica has the topic, is away while it gets the attribute, and returns unable to read it. It gets none of the
+    batches, so its consumers skip none, and the master names it."""
+    done(master.call(remoting.UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
+    set_packed(master, "Earlier")  # the master remembers what each node has said
+    wait_for("the topic", lambda: "Earlier" in late.topics())
+    done(master.call(DELETE_TOPIC, {"topic": "Earlier"}))
+    with master.client() as c:
+        done(send(c, entries(range(10), TAGS="A"), None))
+    wait_for("the replica follows", lambda: "Earlier" not in late.topics() and len(ids_in(late)) == 10)
+    late.stop()
+    set_packed(master)
+    before = master.end()
+    with master.client() as c:
+        for first in (10, 20):
+            done(send(c, entries(range(first, first + 10), TAGS="A")))
+    make_unfit(late)
+    late.start()
+    wait_for("the master knows", lambda: LACK in str(master.status()["details"]))
+    time.sleep(2)  # in which the log would arrive
+    with late.client() as c:
+        for offset, expression in ((10, "A"), (13, "*")):
+            answer = c.pull(TOPIC, 0, offset, expression=expression)
+            assert int(answer.ext.get("nextBeginOffset", 0)) <= offset, (offset, expression, answer)
+    assert late.end() <= before
+    if FULL:  # a finding waits for ten seconds
+        wait_found(master, *finding, LACK)
+    late.stop()
+    vars(late).pop("argv", None)
+    late.config.pop("storage_wrapper", None)
+    late.start()
+    wait_for("it catches up", lambda: ids_in(late) == [*map(id_of, range(30))])
+
+
+def returns_to_pair(ctx, make_unfit):
+    pair = Pair(ctx, "async").join()
+    returns_unfit(pair.master, pair.slave, make_unfit, "replica_out_of_sync", "takes no log")
+
+
+def returns_to_raft(ctx, make_unfit):
+    group = Group(ctx, **STEADY).form()
+    returns_unfit(group[group.leader()], group[group.followers()[0]], make_unfit, "member_unfit", "gets no messages")
+
+
+def add_older_wrapper(node):
+    node.config["storage_wrapper"] = [plugin_of_tests("blocking")]
+
+
+case("returns/pair-with-older-wrapper")(lambda ctx: returns_to_pair(ctx, add_older_wrapper))
+case("returns/raft-with-older-wrapper")(lambda ctx: returns_to_raft(ctx, add_older_wrapper))
+case("returns/pair-as-1.2.0", full=True)(lambda ctx: returns_to_pair(ctx, run_last_release))
+case("returns/raft-as-1.2.0", full=True)(lambda ctx: returns_to_raft(ctx, run_last_release))
+
+
+@case("who-gets-the-log")
+def who_gets_the_log(ctx):
+    """A replica that does not say that it reads such batches, as RocketMQ's, gets the log only while no topic has them.
+    One that says so only after its first report stays."""
+    pair = Pair(ctx, "async", divergence_guard=False)
+    pair.fill(3)
+    pair.join()
+    set_packed(pair.master)
+    with pair.master.client() as c:
+        done(send(c, entries(range(10))))
+    pair.settle().slave.stop()
+
+    def gets_log():
+        with contextlib.closing(FakeSlave(ctx, pair.master, 0).socket) as link:
+            return link.recv(1) != b""
+
+    wait_for("it is rejected", lambda: not gets_log())
+    assert LACK in pair.master.status()["details"]["problem 127.0.0.1"]
+    pair.join()
+    done(pair.master.call(DELETE_TOPIC, {"topic": TOPIC}))
+    wait_for("it is served again", gets_log)
+
+
+def copied_for_release(ctx, end):
+    """That release gives each compressed batch of a copied log one entry, however far from the queue's end."""
+    pair = Pair(ctx, "async")
     done(pair.master.call(remoting.UPDATE_TOPIC, PACKED))
     with pair.master.client() as c:
         for n, codec in enumerate(("lz4", "none", "zstd")):
             done(send(c, entries(range(10 * n, 10 * n + 10)), codec))
-    pair.slave.argv = lambda: [str(programs / "tenon-broker"), *Broker.argv(pair.slave)[1:]]
-    pair.slave.start()
-    wait_for("the log", lambda: pair.slave.end() == pair.master.end())
-    pair.slave.wait_dispatched()
+        for _ in range(60):
+            done(send(c, guarded.batch({}) * 5000, None))
+    pair.master.stop()
+    shutil.copytree(Path(pair.master.store, "commitlog"), Path(pair.slave.store, "commitlog"))
+    run_last_release(pair.slave)
+    pair.slave.start().wait_dispatched()
     end(pair.slave)
     del pair.slave.argv
-    pair.slave.start()
-    wait_for("the topic", lambda: in_force(pair.slave))
+    pair.master.start()
+    pair.join()
     with pair.slave.client() as c:
-        assert [r.props["UNIQ_KEY"] for r in c.read_queue(TOPIC, 0)] == [*map(id_of, range(30))]
+        assert [r.props["UNIQ_KEY"] for r in remoting.records(c.pull(TOPIC, 0, 3, 27).body)] == [
+            *map(id_of, range(3, 30))
+        ]
 
 
-case("joined-as-1.2.0/stopped", full=True)(lambda ctx: joined_as_release(ctx, Broker.stop))
-case("joined-as-1.2.0/killed", full=True)(lambda ctx: joined_as_release(ctx, Broker.kill))
+case("copied-for-1.2.0/stopped", full=True)(lambda ctx: copied_for_release(ctx, Broker.stop))
+case("copied-for-1.2.0/killed", full=True)(lambda ctx: copied_for_release(ctx, Broker.kill))
 
 
 @case("to-1.2.0", full=True)
@@ -325,7 +497,7 @@ def to_release(ctx):
     """The SDK sends plain batches, and that broker stores nothing of a compressed one."""
     namesrv = NameServer(ctx).start()
     broker = Broker(ctx, namesrv)
-    broker.argv = lambda: [str(last_release() / "tenon-broker"), *Broker.argv(broker)[1:]]
+    run_last_release(broker)
     done(broker.start().call(remoting.UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
     wait_routed(namesrv)
     with broker.client() as c:

@@ -57,7 +57,7 @@ void GroupGuard::review_needs() {
       [&](const TopicPtr& one) { d.topics.attribute_rules().add_needs(one->config(), needs_); });
   d.groups.published().get()->for_each(
       [&](const GroupPtr& one) { d.groups.attribute_rules().add_needs(*one, needs_); });
-  if (node_.elects()) {
+  if (node_.replication().takes_capabilities()) {
     proto::KvTable all;
     std::istringstream names(own_capabilities());
     for (std::string name; names >> name;) {

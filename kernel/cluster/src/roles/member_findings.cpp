@@ -1,5 +1,7 @@
 #include "roles/member_findings.h"
 
+#include "tables/attributes.h"
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -30,6 +32,11 @@ Finding out_of_sync(std::string cause) {
           kMemberGrace};
 }
 
+std::string why_no_log(const Mastership& node, const PeerState& peer) {
+  const std::string problem = replication_detail(node, "problem " + peer.id);
+  return problem.empty() ? "takes no log" : "takes no log: " + problem;
+}
+
 void look_at_replicas(const Mastership& node, std::vector<Finding>& out) {
   const std::vector<PeerState> peers = node.replication().peers();
   for (const PeerState& peer : peers) {
@@ -40,7 +47,7 @@ void look_at_replicas(const Mastership& node, std::vector<Finding>& out) {
                                   peer.address,
                                   peer.streams() ? fmt::format("is {} bytes behind", peer.lag_bytes)
                                   : peer.state == TENON_PEER_DIVERGED ? "has diverged"
-                                                                      : "takes no log")));
+                                                                      : why_no_log(node, peer))));
     }
   }
   // A plug-in whose sends wait for a replica reports that none succeeds.
@@ -91,7 +98,10 @@ void look_at_guard(const Mastership& node, const GroupGuard& guard, std::vector<
       !lack.empty()) {
     out.push_back({Severity::kWarning,
                    "member_unfit",
-                   "a member must not become master: " + lack,
+                   (lack.find(kBatchCompression) == std::string::npos
+                        ? "a member must not become master: "
+                        : "a member must not become master, and gets no messages: ") +
+                       lack,
                    "upgrade it, and give it the same plug-ins",
                    "upgrading.md",
                    kMemberGrace});

@@ -187,6 +187,7 @@ asio::awaitable<void> Master::read_reports(LinkPtr link) {
       }
       const auto offset = reports.feed({buffer.data(), link->channel.receive(buffer)});
       link->has_access_control = reports.saw_mark();
+      link->reads_compressed_batches = reports.saw_batches_mark();
       if (offset && !take_report(*link, *offset)) {
         drop(link);
       } else if (offset) {
@@ -293,6 +294,9 @@ bool Master::take_report(Link& link, std::uint64_t offset) {
            "it has not said that it has access control, and require_access_control is set");
     return false;
   }
+  if (!can_read_log(link)) {
+    return false;
+  }
   const Range range = log_.range();
   const bool too_old = !link.frames && offset != 0 && offset < range.begin;
   if (too_old || offset > range.end) {
@@ -317,7 +321,20 @@ bool Master::take_report(Link& link, std::uint64_t offset) {
   return true;
 }
 
+bool Master::can_read_log(const Link& link) {
+  if (link.reads_compressed_batches || !has_compressed_batches_.load()) {
+    return true;
+  }
+  reject(link.from,
+         TENON_PEER_REFUSED,
+         "it does not support batch.compression, which a topic has; upgrade it and its plug-ins");
+  return false;
+}
+
 bool Master::write_frames(Link& link) {
+  if (!can_read_log(link)) {
+    return false;
+  }
   FrameWriter& frames = *link.frames;
   std::optional<LocalLog::Slice> slice;
   if (const std::uint64_t end = log_.sendable_end(); frames.next() < end) {

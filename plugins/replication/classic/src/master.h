@@ -39,6 +39,8 @@ class Master {
   void serve(bool on);
   void close() noexcept;
 
+  /// Then a replica that does not say that it reads them gets no log: its consumers would skip messages.
+  void set_has_compressed_batches(bool has) noexcept { has_compressed_batches_.store(has); }
   /// The log has grown. Wait-free.
   void notify() noexcept;
   /// Whether enough replicas are near enough to wait for them.
@@ -59,8 +61,9 @@ class Master {
     std::uint64_t acked = 0;
     Millis last_read;
     Millis last_write;
-    bool writing = false;             ///< write() goes on when the socket takes more
-    bool has_access_control = false;  ///< the replica has said so
+    bool writing = false;                   ///< write() goes on when the socket takes more
+    bool has_access_control = false;        ///< the replica has said so
+    bool reads_compressed_batches = false;  ///< the same
     InSyncTracker in_sync;
   };
   using LinkPtr = std::shared_ptr<Link>;
@@ -88,9 +91,10 @@ class Master {
   asio::awaitable<void> run_timer(LinkPtr link);
   void await_log();
   void write(const LinkPtr& link);
-  /// These two return false if they have rejected the replica.
+  /// These three return false if they have rejected the replica.
   bool take_report(Link& link, std::uint64_t offset);
   bool write_frames(Link& link);
+  bool can_read_log(const Link& link);
   /// @param why  for the log; empty if it has been told
   void drop(const LinkPtr& link, const std::string& why = {});
   void reject(const HostPort& from,
@@ -112,6 +116,7 @@ class Master {
   Thread thread_;
   std::atomic<bool> stopping_{false};
   std::atomic<bool> waits_for_log_{false};
+  std::atomic<bool> has_compressed_batches_{false};
   std::atomic<std::uint64_t> quorum_{kNoQuorum};  ///< what enough connected replicas have
 
   // The thread's own.

@@ -23,10 +23,25 @@ constexpr Millis kAcceptedAfter{200};
 /// What a record of unknown size may have: the default limit of a message.
 constexpr std::uint64_t kLargeRecordBytes = std::uint64_t{4} << 20;
 
-void send_report(Channel& channel, std::uint64_t end, bool with_mark = false) {
-  std::array reports{encode_report(end), encode_report(kAccessControlMark), encode_report(end)};
-  static_assert(sizeof reports == 3 * kReportBytes);
-  const iovec piece{reports.data(), with_mark ? sizeof reports : kReportBytes};
+struct Marks {
+  bool access_control = false;
+  bool compressed_batches = false;
+};
+
+void send_report(Channel& channel, std::uint64_t end, Marks marks = {}) {
+  std::array<Report, 4> reports{encode_report(end)};
+  static_assert(sizeof reports == 4 * kReportBytes);
+  std::size_t count = 1;
+  if (marks.access_control) {
+    reports[count++] = encode_report(kAccessControlMark);
+  }
+  if (marks.compressed_batches) {
+    reports[count++] = encode_report(kCompressedBatchesMark);
+  }
+  if (count > 1) {
+    reports[count++] = encode_report(end);
+  }
+  const iovec piece{reports.data(), count * kReportBytes};
   if (channel.send({&piece, 1}) < piece.iov_len || channel.has_output()) {
     throw plugin::Failure(TENON_BUSY, "the master does not read");
   }
@@ -351,7 +366,16 @@ void Replica::stream(Channel& channel, const Target& master, std::uint64_t first
   const bool anywhere = first_report == 0 && !options_.full_initial_sync;
   FrameReader reader(anywhere ? std::nullopt : std::optional(first_report), log_.segment_bytes());
   std::uint64_t reported = first_report;
-  send_report(channel, reported, access_control_.present && master_kind_.load() != Kind::kJava);
+  // Without the divergence guard, the master's kind may become known only later.
+  bool marked = false;
+  const auto batches_mark_is_due = [&] {
+    return !marked && reads_compressed_batches_.load() && master_kind_.load() == Kind::kTenon;
+  };
+  marked = batches_mark_is_due();
+  send_report(channel,
+              reported,
+              {.access_control = access_control_.present && master_kind_.load() != Kind::kJava,
+               .compressed_batches = marked});
   const Millis began = now(host_);
   Millis last_write = began;
   Millis last_read = began;
@@ -376,9 +400,11 @@ void Replica::stream(Channel& channel, const Target& master, std::uint64_t first
     } else if (time - last_read > options_.housekeeping) {
       throw plugin::Failure(TENON_TIMEOUT, "the master was silent for longer than housekeeping_ms");
     }
-    if (reader.end() != reported || time - last_write >= options_.heartbeat) {
+    const bool marks = batches_mark_is_due();
+    if (marks || reader.end() != reported || time - last_write >= options_.heartbeat) {
       reported = reader.end();
-      send_report(channel, reported);
+      send_report(channel, reported, {.compressed_batches = marks});
+      marked = marked || marks;
       last_write = time;
     }
     accepted = accepted || bytes > 0 || time - began >= kAcceptedAfter;

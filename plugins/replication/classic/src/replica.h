@@ -33,6 +33,8 @@ class Replica {
   /// What the name servers say. An empty address leaves the last one in force: a master that they
   /// have lost may still be there. False if nothing changes.
   bool set_master(const std::string& address, const std::string& ha_address);
+  /// Before start().
+  void set_reads_compressed_batches(bool reads) noexcept { reads_compressed_batches_.store(reads); }
   void start();
   /// On return nothing is appended any more, and the master is forgotten.
   void stop() noexcept;
@@ -85,6 +87,7 @@ class Replica {
   LocalLog& log_;
   std::filesystem::path tails_;  ///< where cut tails are kept
   std::atomic<bool> stopping_{false};
+  std::atomic<bool> reads_compressed_batches_{false};
   std::atomic<Kind> master_kind_{Kind::kUnknown};
   std::atomic<MasterAccess> master_access_{MasterAccess::kUnknown};
   Waiter receiver_waiter_;

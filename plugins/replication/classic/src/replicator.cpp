@@ -159,6 +159,15 @@ void Replicator::status(const tenon_sink& out) const {
 
 tenon_status Replicator::command(
     tenon_str verb, const tenon_kv* args, std::size_t n, const tenon_sink* out, tenon_error* err) {
+  if (plugin::text(verb) == "capabilities") {
+    const std::span all(args, n);
+    const auto found = std::ranges::find_if(
+        all, [](const tenon_kv& one) { return plugin::text(one.key) == "batch.compression"; });
+    replica_.set_reads_compressed_batches(found != all.end());
+    master_.set_has_compressed_batches(found != all.end() &&
+                                       plugin::text(found->value) == "needed");
+    return TENON_OK;
+  }
   if (plugin::text(verb) != "truncate") {
     return plugin::fail(err, TENON_UNSUPPORTED, "classic replication knows only truncate");
   }

@@ -39,7 +39,7 @@ class Replicator {
   tenon_status ready(std::uint64_t end) const noexcept;
   tenon_status peers(tenon_peer* out, std::size_t stride, std::size_t cap, std::size_t* n) const;
   tenon_status describe(tenon_replication_info* out) const noexcept;
-  /// One verb, "truncate", perhaps with the offset of a difference; its results are offset, bytes and file.
+  /// The broker's own "capabilities", and "truncate", perhaps with the offset of a difference; its results are offset, bytes and file.
   tenon_status command(
       tenon_str verb, const tenon_kv* args, std::size_t n, const tenon_sink* out, tenon_error* err);
 

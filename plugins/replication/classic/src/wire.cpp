@@ -54,6 +54,8 @@ std::optional<std::uint64_t> ReportReader::feed(Bytes in) noexcept {
     if (filled_ == kReportBytes) {
       if (const auto word = load_be<std::uint64_t>(partial_.data()); word == kAccessControlMark) {
         saw_mark_ = true;
+      } else if (word == kCompressedBatchesMark) {
+        saw_batches_mark_ = true;
       } else {
         last = word;
       }

@@ -5,7 +5,8 @@
 //
 // A replica with access control says so in its first write: a report, the mark, and the report again.
 // A master that does not know the mark reads only the last report of a write. A replica that cannot
-// follow for lack of access control sends only the other mark, and leaves.
+// follow for lack of access control sends only the other mark, and leaves. A third mark, sent the same
+// way to a Tenon master, says that the replica reads compressed batches.
 //
 // Frames are cut by size, not between records, and carry the filler at the end of a segment too.
 #pragma once
@@ -31,6 +32,7 @@ using Header = std::array<std::uint8_t, kHeaderBytes>;
 /// No log is that long, and to RocketMQ they are negative.
 inline constexpr std::uint64_t kAccessControlMark = 0xff54'454e'4143'4c31;
 inline constexpr std::uint64_t kNoAccessControlMark = kAccessControlMark - 1;
+inline constexpr std::uint64_t kCompressedBatchesMark = 0xff54'454e'4241'5431;
 
 Report encode_report(std::uint64_t end) noexcept;
 
@@ -49,9 +51,11 @@ class ReportReader {
   /// The last report that these bytes complete; earlier ones are outdated.
   std::optional<std::uint64_t> feed(Bytes in) noexcept;
   bool saw_mark() const noexcept { return saw_mark_; }
+  bool saw_batches_mark() const noexcept { return saw_batches_mark_; }
 
  private:
   bool saw_mark_ = false;
+  bool saw_batches_mark_ = false;
   Report partial_{};
   std::size_t filled_ = 0;
 };

@@ -238,6 +238,8 @@ class Driver {
   bool can_lead(NodeId id) const {
     return peer(id).report.fit && missing_capabilities_of(id).empty();
   }
+  /// Whether it may be unable to read the log's records, so that its consumers would skip messages.
+  bool may_misread_log(NodeId id) const;
   void log_missing_capabilities();
 
   Settings settings_;

@@ -1,6 +1,6 @@
 // A node that lacks a capability on which the broker's tables rely would do harm as the leader. It
 // is not added or promoted, and gets neither a vote nor the leadership. A member still takes entries
-// and votes, so the group keeps its majority.
+// and votes, so the group keeps its majority, unless it could not read the messages.
 #include "driver.h"
 
 #include "tenon/abi/host.h"
@@ -20,6 +20,15 @@ std::string Driver::missing_capabilities_of(NodeId id) const {
     }
   }
   return names.empty() ? names : fmt::format("node {} does not support {}", id, names);
+}
+
+bool Driver::may_misread_log(NodeId id) const {
+  const auto names_it = [](const std::vector<std::string>& names) {
+    return std::find(names.begin(), names.end(), "batch.compression") != names.end();
+  };
+  const Peer& other = peer(id);
+  return names_it(capabilities_.needed) &&
+         !(other.capabilities_hold && other.capabilities && names_it(*other.capabilities));
 }
 
 Driver::CommandResult Driver::not_capable(NodeId id) const {

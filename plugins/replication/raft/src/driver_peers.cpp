@@ -104,6 +104,7 @@ std::string Driver::receive(const Message& m) {
   sender.knows_us = m.to_disk == state_.disk;
   if (m.tells_capabilities()) {
     sender.capabilities = m.capabilities;
+    sender.capabilities_hold = true;
   }
   if (m.type == Type::kReport) {
     sender.report = m.report;
@@ -195,6 +196,7 @@ void Driver::step_response(const Message& m) {
 void Driver::unreachable(NodeId id) {
   peers_[id].sent = {};
   peers_[id].lost = true;
+  peers_[id].capabilities_hold = false;
   library_->unreachable(id);
 }
 
@@ -226,7 +228,7 @@ void Driver::send_bulk(Message m) {
   const bool congested =
       target.loading >= 2 * settings_.inflight ||
       env_.network.backlog(m.to) > 2 * settings_.entry_bytes * settings_.inflight;
-  if (congested || (would_drop_entries(m.to) && has_data(m)) ||
+  if (congested || ((would_drop_entries(m.to) || may_misread_log(m.to)) && has_data(m)) ||
       (!m.entries.empty() && m.index + 1 < index_.first())) {
     target.needs_progress |= m.type == Type::kProgress;
     library_->unreachable(m.to);  // it goes back to what is acknowledged, and trim() skips ahead

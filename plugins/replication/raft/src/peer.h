@@ -22,7 +22,8 @@ struct Peer {
   bool knows_us = false;    ///< its last message named our disk
   Report report;
   std::optional<std::vector<std::string>> capabilities;  ///< as it last told them
-  std::string problem;  ///< why one of the two does not hear the other
+  bool capabilities_hold = false;  ///< no connection has failed since, as one does at a restart
+  std::string problem;             ///< why one of the two does not hear the other
   bool rejects_us = false;
   Tick problem_seen = 0;
   std::uint32_t loading = 0;  ///< messages with the reader

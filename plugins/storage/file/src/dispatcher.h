@@ -143,7 +143,7 @@ class Dispatcher {
   Result<> rebuild_topics(const Lives& lives, std::uint64_t to) TENON_REQUIRES(dispatch_role);
   Result<> find_foreign_deletions(bool is_foreign, std::uint64_t to) TENON_REQUIRES(dispatch_role);
   Result<> complete_lmqs(std::uint64_t to) TENON_REQUIRES(dispatch_role);
-  Result<> complete_packed_batches(bool crashed, std::uint64_t to) TENON_REQUIRES(dispatch_role);
+  Result<> complete_packed_batches(std::uint64_t to) TENON_REQUIRES(dispatch_role);
   void rebuild_counters() TENON_REQUIRES(dispatch_role);
   void count_undispatched(std::uint64_t from, std::string_view only_topic)
       TENON_REQUIRES(dispatch_role);

@@ -19,8 +19,8 @@ constexpr std::string_view kForeignLog = "/foreign";
 /// One of this name says that the queues have been searched for what lacks_parts() finds.
 constexpr std::string_view kPackedAreWhole = "/packed";
 
-/// Whether an ordinary queue, from that offset on, has fewer units of a packed batch than it has messages.
-Result<bool> lacks_parts(CommitLog& log, ConsumeQueue& queue, std::int64_t offset) {
+/// Whether an ordinary queue has fewer units of a packed batch than it has messages.
+Result<bool> lacks_parts(CommitLog& log, ConsumeQueue& queue) {
   const auto goes_on = [&log](const Unit& unit, std::int64_t next) {
     const FilePin file = unit.is_filler() || unit.is_end() ? FilePin{} : log.files().pin(unit.phys);
     if (!file) {
@@ -32,6 +32,7 @@ Result<bool> lacks_parts(CommitLog& log, ConsumeQueue& queue, std::int64_t offse
   };
   std::array<Unit, 256> units{};
   Unit before{};
+  std::int64_t offset = queue.min_offset();
   for (std::size_t got = 1; got > 0 && offset < queue.max_offset();) {
     TENON_TRY(got, queue.read(offset, units.data(), units.size()));
     for (const Unit& unit : std::span(units).first(got)) {
@@ -241,13 +242,11 @@ Result<> Dispatcher::complete_lmqs(std::uint64_t to) {
   return ok();
 }
 
-/// A replica of release 1.2.0 or earlier may have joined a group that had compressed batches already. In an
-/// ordinary queue it gave each one unit, up to its upgrade. So the first start after that looks at the
-/// ends of the queues, or after a crash, whose recovery has mended those, at all of them. Recovery.
-Result<> Dispatcher::complete_packed_batches(bool crashed, std::uint64_t to) {
-  constexpr std::int64_t kEndUnits = 8 * proto::kInnerBatchMaxMessages;
-  if (!status_.is_replica() || to <= log_.files().first_base() ||
-      origins_.find(kPackedAreWhole, 0)) {
+/// Release 1.2.0 and earlier give a compressed batch one unit in an ordinary queue. They can have got one
+/// in a copied log, or from a replication that does not keep it from them. So a replicated store reads
+/// those queues once, at its first start after them. Recovery.
+Result<> Dispatcher::complete_packed_batches(std::uint64_t to) {
+  if (!status_.is_replica() || origins_.find(kPackedAreWhole, 0)) {
     return ok();
   }
   Lives lacking;
@@ -255,8 +254,7 @@ Result<> Dispatcher::complete_packed_batches(bool crashed, std::uint64_t to) {
     if (queue->type() != QueueType::kSimple || store::is_light(queue->topic())) {
       continue;
     }
-    const std::int64_t from = crashed ? 0 : queue->max_offset() - kEndUnits;
-    TENON_TRY(const bool lacks, lacks_parts(log_, *queue, std::max(from, queue->min_offset())));
+    TENON_TRY(const bool lacks, lacks_parts(log_, *queue));
     if (lacks) {
       lacking[queue->topic()] =
           origins_.find(queue->topic(), kWholeTopic).value_or(QueueOrigin{}).phys;

@@ -518,7 +518,7 @@ Result<> Recovery::settle(const Layout& layout, Scan& scan) {
   const std::uint64_t queued =
       std::min({std::max(scan.dispatched, once_visible_), scan.waits_at, end});
   TENON_TRY(dispatcher_.complete_lmqs(queued));
-  TENON_TRY(dispatcher_.complete_packed_batches(opening_.crashed, queued));
+  TENON_TRY(dispatcher_.complete_packed_batches(queued));
   dispatcher_.rebuild_counters();
   TENON_TRY(const std::uint64_t index_from, index_start());
   indexer_.opened(std::min(index_from, dispatched), dispatched);
