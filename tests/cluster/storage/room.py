@@ -291,6 +291,21 @@ def full_start(ctx, kind, mode):
         wait_for("a send succeeds", lambda: ledger.send(c, 100000).code == 0)
 
 
+@case("full-upgrade")
+def full_upgrade(ctx):
+    """A Raft node starts on a full disk although it cannot note what its first start after an upgrade has searched."""
+    disk, ledger, group = Disk(ctx, KINDS[0]), Ledger(TOPIC), Group(ctx, 1)
+    disk.holds(broker := group[1])
+    group.form()
+    ledger.fill(broker, 8, 100000)
+    wait_checkpoint(broker)
+    broker.stop()
+    for name in ("queue_origins", "manifest"):
+        os.unlink(os.path.join(broker.store, name))
+    fill_up(disk)
+    assert audit(ledger, broker.start()) == 8
+
+
 for variant in itertools.product(KINDS, ("lone", "master", "raft")):
     case("full-start-" + "-".join(variant))(lambda ctx, variant=variant: full_start(ctx, *variant))
 

@@ -238,7 +238,7 @@ Result<> Dispatcher::complete_lmqs(std::uint64_t to) {
     }
     TENON_TRY(read_again(0, to, store::is_light));
   }
-  origins_.add(kLmqsAreWhole, 0, {0, 1});
+  origins_.note_searched(kLmqsAreWhole);
   return ok();
 }
 
@@ -262,7 +262,7 @@ Result<> Dispatcher::complete_packed_batches(std::uint64_t to) {
     keeper_.relieve(*queue);
   }
   TENON_TRY(rebuild_topics(lacking, to));
-  origins_.add(kPackedAreWhole, 0, {0, 1});
+  origins_.note_searched(kPackedAreWhole);
   return ok();
 }
 

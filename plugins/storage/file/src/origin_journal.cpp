@@ -37,6 +37,12 @@ void OriginJournal::add(std::string_view topic, std::uint32_t queue_id, QueueOri
   highest_.store(origins_.highest(), std::memory_order_release);
 }
 
+void OriginJournal::note_searched(std::string_view name) {
+  const std::scoped_lock lock(mutex_);
+  origins_.add(name, 0, {0, 1});
+  noted_ = true;
+}
+
 void OriginJournal::replace(std::string_view topic, std::uint64_t deleted_at) {
   const std::scoped_lock lock(mutex_);
   origins_.replace(topic, deleted_at);
@@ -95,12 +101,14 @@ void OriginJournal::clear() {
 Result<> OriginJournal::commit() {
   const std::scoped_lock writing(file_mutex_);
   std::unique_lock lock(mutex_);
-  if (pending_.empty() && !outdated_) {
+  const bool needed = !pending_.empty() || outdated_;
+  if (!needed && !noted_) {
     return ok();
   }
   std::string bytes = std::exchange(pending_, {});
-  const bool anew = std::exchange(outdated_, false) || file_bytes_ == 0 ||
+  const bool anew = outdated_ || noted_ || file_bytes_ == 0 ||
                     entries_ > 2 * origins_.size() + kOutdatedOriginsMin;
+  outdated_ = noted_ = false;
   if (anew) {
     bytes = origins_.encode();
     entries_ = origins_.size();
@@ -112,9 +120,9 @@ Result<> OriginJournal::commit() {
   file_bytes_ += bytes.size();
   if (!written) {
     lock.lock();
-    outdated_ = true;  // nobody knows what the file has
+    (needed ? outdated_ : noted_) = true;  // nobody knows what the file has
   }
-  return written;
+  return needed ? written : ok();
 }
 
 std::optional<QueueOrigin> OriginJournal::find(std::string_view topic,

@@ -26,6 +26,9 @@ class OriginJournal {
   void open(const std::string& root, store_format::OriginsFile file);
 
   void add(std::string_view topic, std::uint32_t queue_id, QueueOrigin origin);
+  /// Notes under that name that a search at the start need not be repeated. No commit() fails for this
+  /// alone, so that a store starts on a full disk.
+  void note_searched(std::string_view name);
   /// See QueueOrigins::replace().
   void replace(std::string_view topic, std::uint64_t deleted_at);
   /// See QueueOrigins::reuses_zero().
@@ -68,6 +71,7 @@ class OriginJournal {
   std::size_t entries_ = 0;  ///< of the file and of pending_
   std::size_t unfolded_ = 0;
   bool outdated_ = false;  ///< the file has to be written anew
+  bool noted_ = false;     ///< it should be, for note_searched()
 };
 
 }  // namespace tenon::store_file
