@@ -58,6 +58,15 @@ def promtool(*args, stdin=""):
     return result.stdout + result.stderr
 
 
+def watched_metrics(of_mirror):
+    """The names in the alert rules and the dashboard's queries. The mirror's cases check those of the mirror."""
+    with open(os.path.join(cluster.ROOT, "configs", "grafana-dashboard.json")) as f:
+        queries = [target["expr"] for panel in json.load(f)["panels"] for target in panel.get("targets", [])]
+    with open(os.path.join(cluster.ROOT, "configs", "prometheus-alerts.yml")) as f:
+        names = re.findall(r"\b(?:tenon|rocketmq|process)_\w+", f.read() + " ".join(queries))
+    return {name for name in names if name.startswith("tenon_mirror_") == of_mirror}
+
+
 class Scrape:
     def __init__(self, text):
         self.text, self.series = text, collections.defaultdict(list)

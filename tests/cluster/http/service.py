@@ -27,6 +27,7 @@ from tests.harness.web import (
     join,
     promtool,
     serve,
+    watched_metrics,
 )
 
 CONFIGS = os.path.join(cluster.ROOT, "configs")
@@ -221,10 +222,8 @@ def check_dashboard_and_alerts(ctx, names):
             },
             f,
         )
-    alerts = os.path.join(CONFIGS, "prometheus-alerts.yml")
-    promtool("check", "rules", as_rules, alerts)
-    with open(alerts) as f:
-        used = set(re.findall(r"\b(?:tenon|rocketmq|process)_\w+", f.read() + " ".join(queries)))
+    promtool("check", "rules", as_rules, os.path.join(CONFIGS, "prometheus-alerts.yml"))
+    used = watched_metrics(of_mirror=False)
     assert len(used) > 20 and used <= names, used - names
 
 

@@ -10,7 +10,7 @@ from tests.harness.browser import Browser
 from tests.harness.findings import wait_found, wait_sound
 from tests.harness.mirrored import Site, mirror_of, two_sites
 from tests.harness.pair import fails, inject_faults
-from tests.harness.web import ADMIN, PEER, READER, Web
+from tests.harness.web import ADMIN, PEER, READER, Web, watched_metrics
 
 
 def watched(ctx, acl=False):
@@ -37,6 +37,8 @@ def metrics(ctx):
     scrape = web.scrape()
     assert [scrape.one(f"tenon_mirror_{n}", topic="T") for n in ("lag_messages", "missed_total", "stopped")] == [0] * 3
     assert scrape.one("tenon_mirror_behind_seconds", topic="T") < 300
+    used = watched_metrics(of_mirror=True)
+    assert used and used <= set(scrape.series), used - set(scrape.series)
     source.kill()
     wait_for("the lag is unknown", lambda: not figure("lag_messages"))
     switch("hour-ahead")
