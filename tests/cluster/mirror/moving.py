@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.harness import case, wait_for
 from tests.harness.findings import wait_found
-from tests.harness.mirrored import DELETE_TOPIC, Site, mirror_of, two_sites
+from tests.harness.mirrored import CHANGE, DELETE_TOPIC, STATUS, Site, mirror_of, two_sites
 from tests.harness.pair import EXPIRING, SEGMENT, expire_all_but_the_last_segment, expire_to, fails, inject_faults
 from tests.harness.pop_client import Consumer, put_group, texts
 from tests.harness.web import fail, give_up, join
@@ -320,16 +320,20 @@ def adoption(ctx):
     old.wait_texts("Mixed", ["a", "here", "late"])
 
 
+def beside(ctx, site, name, config=None):
+    return Site(ctx, dict(config or {}, broker={"name": name}), namesrv=site.namesrv).start()
+
+
+def wait_routed(site, topic, broker):
+    wait_for("its route", lambda: broker.encode() in site.namesrv.call(105, {"topic": topic}).body)
+
+
 @case("two-broker-groups")
 def two_broker_groups(ctx):
     """Each copies its namesake, and a consumer group is promoted on both."""
-
-    def beside(site, name, config=None):
-        return Site(ctx, dict(config or {}, broker={"name": name}), namesrv=site.namesrv).start()
-
     source, copy = two_sites(ctx, timeout="4s")
-    source_b, copy_b = beside(source, "broker-b"), beside(copy, "broker-b", mirror_of(source.namesrv))
-    source_c = beside(source, "broker-c")
+    source_b, copy_b = beside(ctx, source, "broker-b"), beside(ctx, copy, "broker-b", mirror_of(source.namesrv))
+    source_c = beside(ctx, source, "broker-c")
     for site, topic in ((source, "T"), (source_b, "U")):
         site.create(topic)
         site.send(topic, topic)
@@ -347,8 +351,76 @@ def two_broker_groups(ctx):
         1,
     )
     source_c.create("U")
-    wait_for("its route", lambda: b"broker-c" in source.namesrv.call(105, {"topic": "U"}).body)
+    wait_routed(source, "U", "broker-c")
     fails(copy.tool("mirror", "promote"), "nobody copies topic U", "broker-c")
     copy.mirror("promote", "--force")
     fails(copy.tool("mirror", "end", "--quiet", "0s"), "nobody copies topic U", "broker-c")
     assert uncopied in said
+
+
+@case("uncopied-pattern")
+def uncopied_pattern(ctx):
+    """A broker group without a namesake is in the way only while it holds a selected topic."""
+    source, copy = two_sites(ctx)
+    other = beside(ctx, source, "broker-b")
+    source.create("Pay")
+    other.create("Unselected")
+    copy.mirror("start", "--topics", "Pay*,*-b")  # broker-b has a topic of its own name
+    assert "nobody copies the source's broker group broker-b" in copy.mirror("status")
+    copy.mirror("promote", "--dry-run")
+    other.create("PayOut")
+    wait_routed(source, "PayOut", "broker-b")
+    words = "nobody copies topic PayOut from the source's broker group broker-b"
+    fails(copy.tool("mirror", "promote"), words)
+    status = copy.tool("--json", "mirror", "status")
+    assert status.returncode == 1 and words in json.loads(status.stdout)["uncopied_problem"], status
+    copy.mirror("promote", "--force")
+    fails(copy.tool("mirror", "end", "--quiet", "0s"), words)
+    copy.call(STATUS, {"brokers": "broker-a,broker-b", "verb": "end", "force": "true"})
+    assert copy.status()["active"]
+
+
+@case("idle-namesake")
+def idle_namesake(ctx):
+    """One that came after the start copies nothing. One that has ended holds up nobody."""
+    source, copy = two_sites(ctx)
+    source_b = beside(ctx, source, "broker-b")
+    source_b.create("T")
+    source_b.send("T", "a")
+    wait_routed(source, "T", "broker-b")
+    copy.mirror("start", "--topics", "T")
+    copy_b = beside(ctx, copy, "broker-b", mirror_of(source.namesrv))
+    for verb in ("promote", "status"):
+        fails(copy.tool("mirror", verb), "nobody copies topic T", "tenon mirror start")
+    copy.mirror("start", "--topics", "T")
+    copy.mirror("promote")
+    assert copy_b.texts("T") == ["a"]
+    copy_b.call(CHANGE, {"verb": "end", "quietMs": 0})
+    copy.mirror("end", "--quiet", "0s")
+    assert not copy.status()["active"]
+
+
+@case("restart-where-stopped")
+def restart_where_stopped(ctx):
+    """The healthy copy has messages that its source has no more."""
+    source, copy = two_sites(ctx, EXPIRING, timeout="3s")
+    source_b, copy_b = beside(ctx, source, "broker-b"), beside(ctx, copy, "broker-b", mirror_of(source.namesrv))
+    for site in (source, source_b):
+        site.create("T")
+        site.send("T", "a", "b")
+    copy.mirror("start", "--topics", "T")
+    for site in (copy, copy_b):
+        site.wait_texts("T", "ab")
+    source.fill(2)
+    expire_all_but_the_last_segment(source.master)
+    copy_b.kill()
+    source_b.call(DELETE_TOPIC, {"topic": "T"})
+    source_b.create("T")
+    source_b.send("T", *"cde")
+    copy_b.start().wait_row("T", "diverged")
+    plan = copy.tool("mirror", "restart", "T", "--dry-run")
+    copy.mirror("restart", "T")
+    copy_b.wait_texts("T", "cde")
+    assert copy.texts("T") == ["a", "b"]
+    assert "broker-b" in plan.stdout and "broker-a: T is not stopped here" in plan.stdout + plan.stderr, plan
+    assert plan.stdout.count("delete the local messages") == 1, plan

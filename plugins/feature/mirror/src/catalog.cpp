@@ -1,5 +1,6 @@
 #include "catalog.h"
 
+#include "tenon/ops/changes.h"
 #include "tenon/ops/listing.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
@@ -8,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 namespace tenon::mirror {
@@ -69,9 +71,9 @@ Result<std::string> body_of(Source& source, std::int32_t code) {
   return response.code == 0 ? Result<std::string>(std::move(response.body)) : refusal_in(response);
 }
 
-bool is_copyable_topic(const std::string& name, const Source& source) {
+bool is_copyable_topic(const std::string& name, std::string_view broker, std::string_view cluster) {
   return !ops::is_system_topic(name) && !name.starts_with('%') && !name.starts_with("TENON_") &&
-         !name.ends_with("_REPLY_TOPIC") && name != source.broker() && name != source.cluster();
+         !name.ends_with("_REPLY_TOPIC") && name != broker && name != cluster;
 }
 
 Result<> read_groups(Source& source,
@@ -117,7 +119,7 @@ Result<Catalog> read_tables(Source& source, const Patterns& topics, const Patter
   for (const auto& [name, config] : table.topics) {
     if (name == proto::kScheduleTopic || name == proto::kTimerTopic) {
       catalog.waiting[name] = config.read_queue_count;
-    } else if (topics.match(name) && is_copyable_topic(name, source)) {
+    } else if (topics.match(name) && is_copyable_topic(name, source.broker(), source.cluster())) {
       add_topic(catalog, config, "");
       if (mappings != table.extra.end() &&
           mappings->second.find(fmt::format("\"{}\":{{", name)) != std::string::npos) {
@@ -207,7 +209,7 @@ Result<Catalog> read_names(Source& source, const Patterns& topics, const Pattern
   Catalog catalog;
   for (const std::string& name : topics.all) {
     TENON_TRY(const auto config, read_topic(source, name));
-    if (config && is_copyable_topic(name, source)) {
+    if (config && is_copyable_topic(name, source.broker(), source.cluster())) {
       add_topic(catalog, *config, "");
     }
   }
@@ -242,6 +244,35 @@ Result<Catalog> read_catalog(Source& source,
     }
   }
   return read_names(source, topics, groups);
+}
+
+Result<std::string> uncopied_topics(Source& source,
+                                    const Patterns& topics,
+                                    const std::set<std::string>& copied) {
+  std::set<std::string> names = topics.all;
+  if (!topics.are_plain()) {
+    TENON_TRY(const auto all, source.topic_names());
+    names = {all.begin(), all.end()};
+    std::erase_if(names, [&topics](const std::string& name) { return !topics.match(name); });
+  }
+  TENON_TRY(const auto routes, source.routes(names));
+  std::map<std::string, std::set<std::string>> by_broker;
+  for (const auto& [name, route] : routes) {
+    for (const proto::BrokerData& group : route.brokers) {
+      if (!copied.contains(group.broker_name) &&
+          is_copyable_topic(name, group.broker_name, group.cluster)) {
+        by_broker[group.broker_name].insert(name);
+      }
+    }
+  }
+  std::string text;
+  for (const auto& [broker, held] : by_broker) {
+    text += fmt::format("{}topic {} from the source's broker group {}",
+                        text.empty() ? "" : ", nor ",
+                        ops::some_names(held),
+                        broker);
+  }
+  return text;
 }
 
 std::string json_of(const ops::Attributes& attributes) {

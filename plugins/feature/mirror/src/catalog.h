@@ -38,6 +38,11 @@ Result<Catalog> read_catalog(Source& source,
                              const Patterns& groups,
                              bool try_tables);
 
+/// Which selected topics the source has on other broker groups than these; empty if none.
+Result<std::string> uncopied_topics(Source& source,
+                                    const Patterns& topics,
+                                    const std::set<std::string>& copied);
+
 std::string json_of(const ops::Attributes& attributes);
 
 /// Whether messages for this topic are, or will be, copied. It does not wait for a catalog.

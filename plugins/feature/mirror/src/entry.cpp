@@ -122,10 +122,10 @@ class MirrorFeature {
     broker.api().declare_attribute(broker.api().ctx, &attribute);
     tenon_claim claim{};
     claim.replica_code = Code::kServiceNotAvailable;
+    claim.lane = TENON_LANE_IO;
     claim.code = proto::MirrorCode::kStatus;
     broker.declare_claim(claim);
     claim.code = proto::MirrorCode::kChange;
-    claim.lane = TENON_LANE_IO;
     broker.declare_claim(claim);
     return TENON_OK;
   }
@@ -163,14 +163,21 @@ class MirrorFeature {
 
   tenon_status serve(tenon_exchange* exchange, tenon_error* /*err*/) {
     const feature::Request request(*exchange);
-    if (request.command.code == proto::MirrorCode::kStatus) {
+    const bool reads = request.command.code == proto::MirrorCode::kStatus;
+    const std::string_view brokers = request.command.field("brokers").value_or("");
+    if (reads && brokers.empty()) {
       const bool brief = request.command.field("brief") == "true";
       return feature::respond(
           *exchange,
           {.fields = {{"instance", shared_->instance}},
            .body = brief ? "" : status_json(*board_.report(), namesrv_, host_.wall_ms())});
     }
-    if (inbox_.offer({exchange->ticket, proto::Command::from(request.command)})) {
+    // Who may only read chooses no verb.
+    proto::Command order = reads ? proto::Command{} : proto::Command::from(request.command);
+    if (reads) {
+      order.set("verb", "check").set("brokers", brokers);
+    }
+    if (inbox_.offer({exchange->ticket, std::move(order)})) {
       return TENON_PENDING;
     }
     return feature::respond(*exchange, {Code::kSystemBusy, "the mirror takes no order now"});

@@ -45,6 +45,11 @@ Result<Mirror::Effect> Mirror::carry_out(std::string_view verb, const Order& ord
   if (verb == "end") {
     return end(order);
   }
+  if (verb == "check") {
+    TENON_TRY(locate(state_.topic_patterns));
+    TENON_TRY(check_namesakes(order));
+    return Effect{};
+  }
   if (state_.ending) {
     return refused("the mirror is ending; run tenon mirror end first");
   }
@@ -73,7 +78,7 @@ void Mirror::serve(const Order& order) {
       done.value().notes.push_back("nobody copies the source's broker group " + name);
     }
   }
-  if (done && !order.has("dryRun")) {
+  if (done && !order.has("dryRun") && verb != "check") {
     log_info("mirror",
              "an order is carried out verb={} forced={} topics={} groups={}",
              verb,
@@ -195,27 +200,22 @@ Mirror::Effect Mirror::chosen(const Order& order) const {
   return effect;
 }
 
-/// Nobody copies what a broker group of the source has, unless the tool has found its namesake here.
+/// Nobody copies what a broker group of the source has, unless the tool has found its namesake at work.
 Result<> Mirror::check_namesakes(const Order& order) {
   const Names ours = names_in(order, "brokers");
   if (ours.empty() || std::ranges::includes(ours, source_.broker_groups())) {
     return ok();
   }
-  Names topics = chosen({}).topics;
-  topics.insert(state_.topic_patterns.all.begin(), state_.topic_patterns.all.end());
-  for (const std::string& name : topics) {
-    if (name.find_first_of("*%") != std::string::npos) {
-      continue;
-    }
-    TENON_TRY(const auto route, source_.route(name));
-    for (const proto::QueueData& queues : route.value_or(proto::TopicRoute{}).queues) {
-      if (!ours.contains(queues.broker_name)) {
-        return refused(fmt::format(
-            "nobody copies topic {} from the source's broker group {}; add one of that name here",
-            name,
-            queues.broker_name));
-      }
-    }
+  const auto uncopied = uncopied_topics(source_, state_.topic_patterns, ours);
+  if (!uncopied) {
+    return Error{
+        uncopied.error().code,
+        "it is not known what the source's other broker groups hold: " + uncopied.error().detail};
+  }
+  if (!uncopied.value().empty()) {
+    return refused(fmt::format(
+        "nobody copies {}; add a broker group of that name here, and run tenon mirror start",
+        uncopied.value()));
   }
   return ok();
 }
@@ -390,6 +390,10 @@ Result<Mirror::Effect> Mirror::promote(const Order& order) {
 
 Result<Mirror::Effect> Mirror::end(const Order& order) {
   if (!state_.is_active() && unreadable_.empty()) {
+    // The other broker groups may have yet to end, and must not take this one for uncopied.
+    if (local_.end_of(kStateTopic, 0) > 0) {
+      return Effect{.notes = {"the mirror has ended already"}};
+    }
     return Error{Errc::kNotFound, "nothing is mirrored"};
   }
   if (!order.has("force") && !state_.ending) {
@@ -428,8 +432,14 @@ Result<Mirror::Effect> Mirror::end(const Order& order) {
 
 Result<Mirror::Effect> Mirror::restart(const Order& order) {
   Effect effect;
+  const Names only_stopped = names_in(order, "onlyStopped");
+  const Rows rows = report_of(state_, now_ns()).topics;
   for (const std::string& name : names_in(order, "topics")) {
     if (const auto found = state_.topics.find(name); found != state_.topics.end()) {
+      if (only_stopped.contains(name) && !rows.at(name).is_stopped()) {
+        effect.notes.push_back(name + " is not stopped here, and keeps its messages");
+        continue;
+      }
       if (found->second.collecting || state_.promoted) {
         return refused(fmt::format("{} is promoted, so its messages may be only here", name));
       }

@@ -86,6 +86,11 @@ Result<> Source::breathe(std::chrono::milliseconds patience) {
 }
 
 Result<std::vector<proto::Command>> Source::ask_all(std::vector<proto::Command> requests) {
+  return gather(std::move(requests), "");
+}
+
+Result<std::vector<proto::Command>> Source::gather(std::vector<proto::Command> requests,
+                                                   const std::string& name_server) {
   constexpr std::size_t kInFlightMax = 64;
   struct Gathered {
     std::vector<proto::Command> responses{};
@@ -96,14 +101,19 @@ Result<std::vector<proto::Command>> Source::ask_all(std::vector<proto::Command> 
   all->responses.resize(requests.size());
   for (std::size_t sent = 0; all->count < requests.size() && !all->failure;) {
     for (; sent < std::min(requests.size(), all->count + kInFlightMax); ++sent) {
-      send(std::move(requests[sent]), [all, sent](Response response) {
+      const auto done = [all, sent](Response response) {
         ++all->count;
         if (response) {
           all->responses[sent] = std::move(response).value();
         } else {
           all->failure = std::move(response).error();
         }
-      });
+      };
+      if (name_server.empty()) {
+        send(std::move(requests[sent]), done);
+      } else {
+        send_to(name_server, std::move(requests[sent]), kNameServerTimeout, done);
+      }
     }
     TENON_TRY(breathe(kLookPeriod));
   }
@@ -132,6 +142,7 @@ Source::Response Source::ask_name_servers(const proto::Command& request) {
     }
     Response& got = **response;
     if (got && !got.value().remark.starts_with(kNameServerNotReady)) {
+      responsive_ = all[name_server_ % all.size()];
       return std::move(got);
     }
     reason = got ? got.value().remark : got.error().detail;
@@ -150,6 +161,37 @@ Result<std::optional<proto::TopicRoute>> Source::route(const std::string& topic)
   }
   TENON_TRY(auto found, proto::decode_topic_route(response.body));
   return std::optional(std::move(found));
+}
+
+Result<std::map<std::string, proto::TopicRoute>> Source::routes(
+    const std::set<std::string>& topics) {
+  std::vector<proto::Command> requests;
+  for (const std::string& topic : topics) {
+    requests.push_back({.code = proto::RequestCode::kGetRouteinfoByTopic});
+    requests.back().set("topic", topic);
+  }
+  TENON_TRY(const auto responses, gather(std::move(requests), responsive_));
+  std::map<std::string, proto::TopicRoute> found;
+  auto topic = topics.begin();
+  for (const proto::Command& response : responses) {
+    if (response.code == 0) {
+      TENON_TRY(found[*topic], proto::decode_topic_route(response.body));
+    } else if (response.code != proto::ResponseCode::kTopicNotExist) {
+      return refusal_in(response);
+    }
+    ++topic;
+  }
+  return found;
+}
+
+Result<std::vector<std::string>> Source::topic_names() {
+  TENON_TRY(const auto response,
+            ask_name_servers({.code = proto::RequestCode::kGetAllTopicListFromNameserver}));
+  if (response.code != 0) {
+    return refusal_in(response);
+  }
+  TENON_TRY(auto list, proto::decode_topic_list(response.body));
+  return std::move(list.topics);
 }
 
 Result<> Source::locate(const std::set<std::string>& topics) {

@@ -10,6 +10,7 @@
 
 #include <chrono>
 #include <functional>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -55,6 +56,10 @@ class Source {
   /// @return kNotFound if the source has no broker group of this name
   Result<> locate(const std::set<std::string>& topics);
   Result<std::optional<proto::TopicRoute>> route(const std::string& topic);
+  /// Leaves out the topics that have none.
+  Result<std::map<std::string, proto::TopicRoute>> routes(const std::set<std::string>& topics);
+  /// Of all its broker groups.
+  Result<std::vector<std::string>> topic_names();
 
   /// To the master. `done` runs on this thread.
   void send(proto::Command request, std::function<void(Response)> done);
@@ -71,6 +76,9 @@ class Source {
                std::chrono::milliseconds timeout,
                std::function<void(Response)> done);
   Response ask_name_servers(const proto::Command& request);
+  /// @param name_server  empty: the master is asked
+  Result<std::vector<proto::Command>> gather(std::vector<proto::Command> requests,
+                                             const std::string& name_server);
 
   const Options& options_;
   const std::string broker_;
@@ -83,6 +91,7 @@ class Source {
   std::set<std::string> broker_groups_{};
   std::chrono::steady_clock::time_point heard_ = std::chrono::steady_clock::now();
   std::size_t name_server_ = 0;
+  std::string responsive_{};  ///< the name server that has responded last
   bool holds_on_ = false;
 };
 

@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <chrono>
 #include <map>
 #include <set>
@@ -58,15 +59,15 @@ std::string complete_text(proto::JsonNode row) {
   return ms ? time_text(*ms) : "never";
 }
 
-/// Repeats an order at the broker group's present master, while that is busy or changes.
-ops::Result<proto::JsonDocument> give_mirror_order(const Context& context,
-                                                   const MirrorCommand& o,
-                                                   Cluster& cluster,
-                                                   const std::string& broker,
-                                                   const proto::KvTable& fields) {
+/// Repeats a request at the broker group's present master, while that is busy or changes.
+ops::Result<proto::JsonDocument> ask_mirror(const Context& context,
+                                            const MirrorCommand& o,
+                                            Cluster& cluster,
+                                            const std::string& broker,
+                                            const ops::Request& request) {
   const auto deadline = std::chrono::steady_clock::now() + duration_of(o.wait);
   for (std::string told;;) {
-    auto reply = cluster.brokers(o.cluster).call_json(broker, {proto::MirrorCode::kChange, fields});
+    auto reply = cluster.brokers(o.cluster).call_json(broker, request);
     if (reply) {
       return reply;
     }
@@ -100,7 +101,8 @@ MirrorReplies rehearse_mirror_order(const Context& context,
   // The others need not wait for one without a master.
   asked.wait = o.force && brokers.brokers().size() > 1 ? "0s" : o.wait;
   for (const ops::Broker& broker : brokers.brokers()) {
-    auto reply = give_mirror_order(context, asked, cluster, broker.name, fields);
+    auto reply =
+        ask_mirror(context, asked, cluster, broker.name, {proto::MirrorCode::kChange, fields});
     if (reply) {
       replies.emplace(broker.name, std::move(reply).value());
       continue;
@@ -183,6 +185,24 @@ void show_mirror_outcome(const Context& context,
   }
 }
 
+/// Of the named topics, those that are stopped on some broker group. Only there they restart.
+std::string stopped_mirror_topics(const Context& context,
+                                  const MirrorCommand& o,
+                                  Cluster& cluster) {
+  std::string names;
+  for (const ops::Cluster all = cluster.brokers(o.cluster); const auto& broker : all.brokers()) {
+    const auto status =
+        must(ask_mirror(context, o, cluster, broker.name, {proto::MirrorCode::kStatus}));
+    for_each_element(status.root()["topics"], [&](proto::JsonNode row) {
+      if (row["stopped"].boolean() == true &&
+          std::ranges::count(o.topics, row["name"].string()) > 0) {
+        names += fmt::format("{},", row["name"].string());
+      }
+    });
+  }
+  return names;
+}
+
 int change_mirror(const Context& context, MirrorCommand o) {
   Cluster cluster(connect(context).value(), context.access);
   o.cluster = cluster.choose(o.cluster);
@@ -194,9 +214,21 @@ int change_mirror(const Context& context, MirrorCommand o) {
   for (const ops::Cluster all = cluster.brokers(o.cluster); const auto& broker : all.brokers()) {
     fields["brokers"] += broker.name + ',';
   }
+  if (o.verb == "restart") {
+    fields["onlyStopped"] = stopped_mirror_topics(context, o, cluster);
+  }
   ops::Plan plan;
   bool incomplete = false;
   MirrorReplies replies = rehearse_mirror_order(context, o, cluster, fields, plan, incomplete);
+  if (!o.force && !plan.warnings.empty()) {
+    // One that is left out copies nothing, whatever its name.
+    fields["brokers"].clear();
+    for (const auto& entry : replies) {
+      fields["brokers"] += entry.first + ',';
+    }
+    plan = {};
+    replies = rehearse_mirror_order(context, o, cluster, fields, plan, incomplete);
+  }
   if (o.verb == "promote" && !o.topics.empty() && replies.size() > 1) {
     // A consumer group moves as a whole, also where the topic is not.
     std::set<std::string> groups(o.groups.begin(), o.groups.end());
@@ -211,16 +243,16 @@ int change_mirror(const Context& context, MirrorCommand o) {
   MirrorReplies done;
   for (const auto& [broker, reply] : replies) {
     const auto run = [&, name = broker](ops::Cluster&, ops::Outcome&) -> ops::Result<> {
-      auto outcome = give_mirror_order(context, o, cluster, name, fields);
-      if (!outcome && o.verb == "end" &&
-          outcome.error().response == proto::ResponseCode::kQueryNotFound) {
-        outcome = std::move(replies.at(name));  // an attempt whose response was lost has done it
-      }
-      TENON_TRY(auto document, std::move(outcome));
-      done.emplace(name, std::move(document));
+      TENON_TRY(auto outcome,
+                ask_mirror(context, o, cluster, name, {proto::MirrorCode::kChange, fields}));
+      // An attempt whose response was lost has done it.
+      const bool repeated = o.verb == "end" && outcome.root()["topics"].size() == 0;
+      done.emplace(name, repeated ? std::move(replies.at(name)) : std::move(outcome));
       return ok();
     };
-    plan.steps.push_back({broker, mirror_effect(o, reply.root()), run});
+    if (o.verb != "restart" || reply.root()["topics"].size() > 0) {
+      plan.steps.push_back({broker, mirror_effect(o, reply.root()), run});
+    }
     for_each_element(reply.root()["notes"], [&, &at = broker](proto::JsonNode note) {
       plan.warnings.push_back(fmt::format("{}: {}", at, note.string()));
     });
@@ -277,6 +309,7 @@ int show_mirror_status(const Context& context, const MirrorCommand& o) {
   Table table({"BROKER", "KIND", "NAME", "STATE", ">LAG", ">MISSED", "COMPLETE UP TO", "REASON"});
   std::string notes;
   std::set<std::string> uncopied;
+  std::string witness;  // a broker group that knows the source
   bool sound = true;
   for (const auto& [broker, status] : all) {
     json.begin_object().field("broker", broker).key("status").writer().value(status.root());
@@ -284,20 +317,35 @@ int show_mirror_status(const Context& context, const MirrorCommand& o) {
     sound = add_mirror_status(broker, status.root(), table, notes) && sound;
     if (status.root()["active"].boolean() == true) {
       for_each_element(status.root()["source_broker_groups"],
-                       [&](proto::JsonNode name) { uncopied.emplace(name.string()); });
+                       [&, &at = broker](proto::JsonNode name) {
+                         uncopied.emplace(name.string());
+                         witness = at;
+                       });
     }
   }
-  std::erase_if(uncopied, [&all, &brokers](const std::string& name) {
-    return brokers.missing().contains(name) ||
-           (all.contains(name) && all.at(name).root()["active"].boolean().value_or(false));
-  });
+  std::string copied;
+  for (const ops::Cluster ours = cluster.brokers(cluster.choose(o.cluster));
+       const auto& broker : ours.brokers()) {
+    if (!all.contains(broker.name) || all.at(broker.name).root()["active"].boolean() == true) {
+      uncopied.erase(broker.name);
+      copied += broker.name + ',';
+    }
+  }
+  std::string problem;
+  if (!uncopied.empty()) {
+    const auto checked =
+        brokers.call_json(witness, {proto::MirrorCode::kStatus, {{"brokers", copied}}});
+    problem = checked ? "" : checked.error().detail;
+    sound = sound && checked.has_value();
+  }
   json.end_array().key("uncopied_broker_groups").begin_array();
   for (const std::string& name : uncopied) {
     json.value(name);
     notes +=
         '\n' + escape_controls(fmt::format("nobody copies the source's broker group {}", name));
   }
-  ops::write_missing(json.end_array().writer(), brokers);
+  notes += problem.empty() ? "" : '\n' + escape_controls(problem);
+  ops::write_missing(json.end_array().field("uncopied_problem", problem).writer(), brokers);
   print_line(context.json ? escape_controls(json.end_object().text())
                           : table.text() + (notes.empty() ? "" : "\n" + notes));
   return report_missing(context, brokers) == kExitOk && sound ? kExitOk : kExitFailed;
@@ -338,7 +386,7 @@ void add_mirror(CLI::App& app, Context& context) {
   names(start, "--topics", o->topics, "With commas between them; * stands for any characters")
       ->required();
   names(start, "--groups", o->groups, "Consumer groups, in the same way");
-  command("status", "State, lag and reason of each; exit code 1 if one is stopped");
+  command("status", "State, lag and reason of each; exit code 1 if one is stopped or left out");
   CLI::App& promote =
       command("promote", "Open all, or the named ones, for sends and consumers here");
   names(promote, "--topic", o->topics, "Only these, with the consumer groups that read them");
