@@ -26,8 +26,8 @@ using Code = proto::ResponseCode;
 constexpr std::uint64_t kLateLogNs = 60'000'000'000u;
 /// Up to here a request takes less than a millisecond, and its memory does not count.
 constexpr std::size_t kSmallRequestBytes = std::size_t{32} << 10;
-/// Stored bytes of batches that are collected before they are appended.
-constexpr std::size_t kCollectedBatchBytes = std::size_t{4} << 20;
+/// Stored bytes of batches that are collected before they are appended. Well below what the arena keeps.
+constexpr std::size_t kCollectedBatchBytes = std::size_t{512} << 10;
 
 bool is_pull(std::int32_t code) noexcept {
   return code == C::kPullMessage || code == C::kLitePullMessage;

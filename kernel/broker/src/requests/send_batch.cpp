@@ -12,6 +12,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 #include <optional>
 #include <string>
@@ -267,7 +268,9 @@ bool SendProcessor::add_plain_batch(IoState& io,
   // The next batch is inflated into the same memory, and features may take messages out of this one.
   if (as_one && (sent.is_compressed() ||
                  (target.hooked != nullptr && target.hooked->records.ptr != nullptr))) {
-    auto* const copy = reinterpret_cast<std::uint8_t*>(io.batch.arena.take(record.body.len));
+    // Rounded up, so that the arena's blocks fit the next batches too.
+    auto* const copy = reinterpret_cast<std::uint8_t*>(
+        io.batch.arena.take(std::bit_ceil(std::size_t{record.body.len})));
     std::memcpy(copy, record.body.ptr, record.body.len);
     record.body.ptr = copy;
   }
