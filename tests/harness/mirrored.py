@@ -167,6 +167,8 @@ class PlayedSource:
     def __init__(self, ctx):
         self.address, self.records, self.pulls_to_drop = f"127.0.0.1:{free_port()}", {}, 0
         self.end, self.batches = None, {}  # {offset within a batch: that of its record}
+        self.topic = {"topicName": "T", "readQueueNums": 1, "writeQueueNums": 1}
+        self.tables, self.gate = {}, threading.Lock()  # more bodies by request code; held, it stops all responses
         self.listener = socket.create_server(("127.0.0.1", int(self.address.split(":")[1])))
         threading.Thread(target=self._accept, daemon=True).start()
         ctx.keep(self)
@@ -188,7 +190,8 @@ class PlayedSource:
         peer.socket, peer.buffer = connection, b""
         with connection, contextlib.suppress(*GONE):
             while request := peer.read():
-                code, fields, body = self._respond(request)
+                with self.gate:
+                    code, fields, body = self._respond(request)
                 if body and request.code == remoting.PULL and self.pulls_to_drop:
                     self.pulls_to_drop -= 1
                 else:
@@ -198,7 +201,8 @@ class PlayedSource:
         group = {"cluster": "C", "brokerName": "broker-a", "brokerAddrs": {"0": self.address}}
         tables = {
             remoting.CLUSTER_INFO: {"brokerAddrTable": {"broker-a": group}},
-            21: {"topicConfigTable": {"T": {"topicName": "T", "readQueueNums": 1, "writeQueueNums": 1}}},
+            21: {"topicConfigTable": {"T": self.topic}},
+            **self.tables,
         }
         if request.code != remoting.PULL:
             return (0, {}, json.dumps(tables[request.code]).encode()) if request.code in tables else (3, {}, b"")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.harness import case, wait_for
 from tests.harness.findings import wait_found
-from tests.harness.mirrored import CHANGE, DELETE_TOPIC, STATUS, Site, mirror_of, two_sites
+from tests.harness.mirrored import CHANGE, DELETE_TOPIC, STATUS, PlayedSource, Site, mirror_of, two_sites
 from tests.harness.pair import EXPIRING, SEGMENT, expire_all_but_the_last_segment, expire_to, fails, inject_faults
 from tests.harness.pop_client import Consumer, put_group, texts
 from tests.harness.web import fail, give_up, join
@@ -239,6 +239,81 @@ def waiting_at_the_end(ctx):
     assert not scheduled(copy)
     copy.mirror("end", "--quiet", "0s")
     assert scheduled(copy) == ["later"]
+
+
+@case("waiting-read-again")
+def waiting_read_again(ctx):
+    """A start with more names reads them again, also equal ones without an id."""
+    source, copy = two_sites(ctx, LEVELS)
+    source.create("T")
+    put_group(source.master)
+    with source.master.client() as c:
+        assert [c.send("T", b"x", 0, {"DELAY": 2}).code for _ in range(2)] == [0, 0]
+    for topics in ("T", "U"):
+        copy.mirror("start", "--topics", topics, "--groups", "G")
+        copy.wait_row("T", "following", lag=0)
+        source.send("T", topics)
+        source.commit("G", "T", offset := len(source.read("T")))
+        wait_committed(copy, offset)
+    copy.mirror("end", "--force")
+    assert scheduled(copy) == ["x", "x"], scheduled(copy)
+
+
+@case("unprotected-at-a-new-master")
+def unprotected_at_a_new_master(ctx):
+    """The end comes before it has learned that the source hides its waiting messages."""
+    source = PlayedSource(ctx)
+    source.has(0)
+    copy = Site(ctx, mirror_of(source)).start()
+    copy.mirror("start", "--topics", "T")
+    copy.mirror("promote")
+    copy.kill()
+    with source.gate:
+        c = copy.start().master.client()
+        ending = c.start(CHANGE, {"verb": "end", "quietMs": 0})
+        time.sleep(0.5)  # a slow broker only makes the case easier
+    response = c.wait(ending)
+    c.close()
+    assert "may still wait at the source" in (response.remark or ""), response
+
+
+@case("queues-not-read")
+def queues_not_read(ctx):
+    """The source takes sends in a queue that it lets nobody read."""
+    source, copy = two_sites(ctx)
+    source.create("T", writeQueueNums=2)
+    source.send("T", "a")
+    source.send("T", "b", queue=1)
+    copy.mirror("start", "--topics", "T")
+    fails(copy.tool("mirror", "promote"), "topic T is not copied", "raise its read queues")
+    copy.wait_row("T", "stopped", lag=None, complete_ms=None)
+    copy.wait_texts("T", "a")
+    copy.mirror("promote", "--force")
+    fails(copy.tool("mirror", "end", "--quiet", "0s"), "raise its read queues")
+    source.create("T", 2)
+    copy.mirror("end", "--quiet", "0s")
+    assert copy.texts("T", 1) == ["b"]
+
+
+@case("rejected-settings")
+def rejected_settings(ctx):
+    """A consumer group still gets its offsets, and a topic that cannot get its new queues is not promoted."""
+    source = PlayedSource(ctx)
+    source.has(0, 1)
+    copy = Site(ctx, mirror_of(source)).start()
+    put_group(copy.master)
+    source.tables = {
+        38: {"consumerIdList": []},
+        43: {"offsetTable": {"T@G": {"0": 1}}},
+        201: {"subscriptionGroupTable": {"G": {"groupName": "G", "retryQueueNums": 70_000}}},
+    }
+    copy.mirror("start", "--topics", "T", "--groups", "G")
+    copy.wait_row("G", "following", "cannot be stored", kind="groups")
+    copy.mirror("promote", "--group", "G")
+    assert copy.committed("G", "T") == 1
+    source.topic = {**source.topic, "readQueueNums": 70_000}
+    fails(copy.tool("mirror", "promote"), "topic T is not copied", "readQueueNums")
+    copy.wait_row("T", "stopped", lag=None)
 
 
 @case("waiting-through-an-outage")

@@ -32,7 +32,9 @@ std::uint64_t caught_ns_of(const Topic& topic, bool waits) noexcept {
     return UINT64_MAX;
   }
   std::uint64_t oldest =
-      topic.stop.empty() && topic.serial != 0 && (waits || topic.applied) ? UINT64_MAX : 0;
+      topic.stop.empty() && topic.unread.empty() && topic.serial != 0 && (waits || topic.applied)
+          ? UINT64_MAX
+          : 0;
   for (const auto& [id, queue] : topic.queues) {
     // The report says that these are not protected.
     const bool refused = waits && queue.problem && queue.problem->code == Errc::kDenied;

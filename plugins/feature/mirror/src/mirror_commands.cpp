@@ -283,8 +283,9 @@ Result<> Mirror::catch_up(const Names& topics, std::uint64_t since_ns) {
   copier_.tick();
   for (const auto& [name, topic] : awaited) {
     while (caught_ns_of(*topic, state_.waiting.contains(*name)) < since_ns) {
-      if (!topic->stop.empty()) {
-        return refused(fmt::format("topic {} is not copied: {}", *name, topic->reason));
+      if (const std::string& why = topic->stop.empty() ? topic->unread : topic->reason;
+          !why.empty()) {
+        return refused(fmt::format("topic {} is not copied: {}", *name, why));
       }
       if (std::chrono::nanoseconds(now_ns() - since_ns) > kCatchUpTime) {
         const Rows rows = report_of(state_, now_ns()).topics;
@@ -400,12 +401,14 @@ Result<Mirror::Effect> Mirror::end(const Order& order) {
     if (!state_.promoted) {
       return refused("the mirror is not promoted; run tenon mirror promote first");
     }
+    TENON_TRY(round());
+    TENON_TRY(check_namesakes(order));
+    const Result<> caught_up = catch_up(chosen({}).topics, now_ns());
+    // Only now: a new master learns it by reading.
     if (const std::string why = why_unprotected(state_); !why.empty()) {
       return refused("messages may still wait at the source, so this needs --force: " + why);
     }
-    TENON_TRY(round());
-    TENON_TRY(check_namesakes(order));
-    TENON_TRY(catch_up(chosen({}).topics, now_ns()));
+    TENON_TRY(caught_up);
     const std::chrono::milliseconds quiet(order.request.field_long("quietMs").value_or(60'000));
     const auto silence = std::chrono::duration_cast<std::chrono::milliseconds>(
         std::chrono::nanoseconds(now_ns() - std::max(copier_.arrival_ns(), began_ns_)));

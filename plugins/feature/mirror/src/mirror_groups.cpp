@@ -98,11 +98,11 @@ Result<> Mirror::settle_groups(const Catalog& catalog, std::uint64_t read_ns) {
     if (!group.follows() || group.gone) {
       continue;
     }
+    group.latest = theirs->second.offsets;
     if (const Result<> applied = apply_settings(name, group, theirs->second); !applied) {
       group.note = applied.error().detail;
       continue;
     }
-    group.latest = theirs->second.offsets;
     const auto is_committed = [&, &group_name = name](const auto& entry) {
       return !state_.topics.contains(entry.first) ||
              std::ranges::all_of(entry.second, [&](const auto& one) {

@@ -94,6 +94,7 @@ Result<> Mirror::settle_topics(const Catalog& catalog) {
     const auto theirs = catalog.topics.find(name);
     topic.gone = theirs == catalog.topics.end();
     topic.hopeless = topic.stop == kConflict && (topic.gone || theirs->second.hopeless);
+    topic.unread.clear();
     if (topic.gone || !topic.stop.empty()) {
       topic.readable = 0;
       continue;
@@ -121,6 +122,9 @@ Result<> Mirror::settle_topic(const std::string& name,
     stop_topic(state_, name, topic, kConflict, "the copy was deleted here");
     return ok();
   }
+  if (theirs.config.write_queue_count > theirs.config.read_queue_count) {
+    topic.unread = "the source writes to queues that cannot be read; raise its read queues there";
+  }
   if (topic.adopting) {
     TENON_TRY(std::string reason, why_not_adopted(name));
     if (!reason.empty()) {
@@ -131,7 +135,11 @@ Result<> Mirror::settle_topic(const std::string& name,
     state_.changed = true;
   }
   if (topic.applied != theirs.config || !topic.note.empty()) {
-    TENON_TRY(apply_settings(topic, theirs.config));
+    const Result<> applied = apply_settings(topic, theirs.config);
+    if (!applied && std::cmp_less(topic.readable, theirs.config.read_queue_count)) {
+      topic.unread = applied.error().detail;
+    }
+    TENON_TRY(applied);
   }
   topic.readable = static_cast<std::uint32_t>(theirs.config.read_queue_count);
   bool begun = true;

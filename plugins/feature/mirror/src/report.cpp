@@ -33,6 +33,11 @@ Row row_of(const Topic& topic, std::uint64_t now_ns) {
     row.reason = "the source has no such topic any more";
     return row;
   }
+  if (!topic.unread.empty()) {
+    row.state = kStopped;
+    row.reason = topic.unread;
+    return row;
+  }
   std::int64_t lag = 0;
   std::uint32_t known = 0;
   for (const auto& [id, queue] : topic.queues) {
@@ -104,8 +109,9 @@ std::int64_t complete_ms_of(const Topic& topic) noexcept {
     oldest = id < topic.readable ? std::min(oldest, queue.complete_ms) : oldest;
     count += id < topic.readable ? 1 : 0;
   }
-  return count > 0 && count == topic.readable ? std::max(oldest, topic.complete_ms)
-                                              : topic.complete_ms;
+  return count > 0 && count == topic.readable && topic.unread.empty()
+             ? std::max(oldest, topic.complete_ms)
+             : topic.complete_ms;
 }
 
 std::string why_unprotected(const State& state) {

@@ -85,6 +85,7 @@ struct Topic {
   bool compacted = false;
   std::optional<proto::TopicConfig> applied{};
   std::string note{};
+  std::string unread{};  ///< why some of the source's queues are not copied
   std::uint64_t missed_ns = 0;
 
   bool is_ours() const noexcept { return !adopting && stop != kConflict; }

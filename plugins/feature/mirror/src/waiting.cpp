@@ -15,6 +15,8 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
+#include <tuple>
 #include <unordered_set>
 
 namespace tenon::mirror {
@@ -175,6 +177,7 @@ Result<> Waiting::release() {
     return ok();
   }));
   std::unordered_set<std::uint64_t> seen;
+  std::set<std::tuple<std::uint64_t, std::int32_t, std::int64_t>> places;  // of those without an id
   std::int64_t scheduled = 0;
   const auto visit =
       [&](std::int64_t offset, const proto::MessageView& m, std::int64_t due_ms) -> Result<> {
@@ -187,9 +190,10 @@ Result<> Waiting::release() {
     const std::string id(property_of(m, prop::kUniqKey));
     const bool waits = due_ms >= topic.complete_ms - kLateMaxMs && !recalled.contains(id) &&
                        !recalled.contains(fmt::format("{}+{}", name, id));
-    // Equal messages without an id are several, unless the timer has stored one of them again.
-    const bool is_new = seen.insert(identity_of(m)).second ||
-                        (id.empty() && time_in(m, prop::kTimerRollTimes) == 0);
+    // Equal messages without an id are several, unless one of them was stored or read again.
+    const bool is_another = id.empty() && time_in(m, prop::kTimerRollTimes) == 0 &&
+                            places.emplace(identity_of(m), m.queue_id, m.queue_offset).second;
+    const bool is_new = seen.insert(identity_of(m)).second || is_another;
     if (offset >= topic.release_from && waits && is_new) {
       TENON_TRY(const bool delivered, was_delivered(name, m));
       TENON_TRY(delivered ? ok() : schedule(m, due_ms, offset));
