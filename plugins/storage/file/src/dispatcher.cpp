@@ -51,7 +51,13 @@ bool Dispatcher::dispatch_inner(ConsumeQueue& queue,
   if (whole && queue.type() == QueueType::kBatch) {
     return dispatch_inner(queue, handle, placed, {}, whole);
   }
-  return dispatch_inner(queue, handle, placed, proto::PlainEntries(m).bytes(), whole);
+  const proto::PlainEntries entries(m);
+  const bool done = dispatch_inner(queue, handle, placed, entries.bytes(), whole);
+  // The arrivals of a compressed batch point into `entries`.
+  if (!whole && arrival_count_ > 0 && entries.bytes().data() != m.body.data()) {
+    flush_arrivals(done ? placed.unit.phys + placed.unit.bytes : placed.unit.phys);
+  }
+  return done;
 }
 
 bool Dispatcher::dispatch_inner(ConsumeQueue& queue,
