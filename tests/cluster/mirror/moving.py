@@ -277,6 +277,22 @@ def unprotected_at_a_new_master(ctx):
     assert "may still wait at the source" in (response.remark or ""), response
 
 
+@case("unprotected-without-a-source")
+def unprotected_without_a_source(ctx):
+    """A new master cannot ask any more, and still says what is missing."""
+    source = PlayedSource(ctx)
+    source.has(0)
+    copy = Site(ctx, mirror_of(source)).start()
+    copy.mirror("start", "--topics", "T")
+    wait_found(copy.master, "mirror_unprotected")
+    copy.mirror("start", "--topics", "T")  # an order stores the state at once
+    copy.kill()
+    with source.gate:
+        assert "waiting messages are unprotected" in copy.start().tool("mirror", "status").stdout
+        assert "come only while the source runs" in copy.tool("mirror", "promote", "--force").stderr
+        assert "are left there" in copy.tool("mirror", "end", "--force").stderr
+
+
 @case("queues-not-read")
 def queues_not_read(ctx):
     """The source takes sends in a queue that it lets nobody read."""
@@ -453,6 +469,25 @@ def uncopied_pattern(ctx):
     fails(copy.tool("mirror", "end", "--quiet", "0s"), words)
     copy.call(STATUS, {"brokers": "broker-a,broker-b", "verb": "end", "force": "true"})
     assert copy.status()["active"]
+
+
+@case("uncopied-and-down")
+def uncopied_and_down(ctx):
+    """A broker group that has left the source's name server may hold selected topics."""
+    source, copy = two_sites(ctx)
+    other = beside(ctx, source, "broker-b")
+    for site in (source, other):
+        site.create("T")
+    wait_routed(source, "T", "broker-b")
+    copy.mirror("start", "--topics", "T")
+    copy.kill()
+    other.master.stop()
+    wait_for("it has left", lambda: not source.namesrv.brokers("broker-b"))
+    copy.start()
+    for verb in ("promote", "status"):
+        fails(copy.tool("mirror", verb), "broker-b, and it is down")
+    assert "forgets the source's broker group broker-b" in copy.tool("mirror", "start", "--topics", "T").stderr
+    copy.mirror("promote")
 
 
 @case("idle-namesake")

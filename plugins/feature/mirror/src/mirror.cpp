@@ -147,7 +147,6 @@ void Mirror::publish() {
   published_ns_ = now_ns();
   Report report = report_of(state_, published_ns_);
   report.master = source_.master();
-  report.broker_groups = source_.broker_groups();
   const auto patience = std::max<std::chrono::nanoseconds>(3 * shared_.options.interval, 5s);
   if (state_.is_active() && !state_.ending &&
       std::chrono::nanoseconds(published_ns_ - sound_ns_) > patience) {
@@ -170,6 +169,10 @@ void Mirror::between() {
   if (since(ticked_ns_) < kTickPeriod || !state_.is_active() || abandoned_) {
     return;
   }
+  if (std::string why = why_unprotected(state_); why != state_.unprotected) {
+    state_.changed = state_.changed || why.empty() != state_.unprotected.empty();
+    state_.unprotected = std::move(why);
+  }
   // The record stays in the last two segments, which also bounds the replay.
   const feature::Log& log = local_.log();
   const bool outrun = log.log_bounds().frame_end - saved_end_ > log.info().segment_bytes / 2;
@@ -188,7 +191,13 @@ void Mirror::between() {
 }
 
 Result<> Mirror::locate(const Patterns& topics) {
-  TENON_TRY(source_.locate(topics.all));
+  const Result<> located = source_.locate(topics.all);
+  for (const std::string& name : source_.broker_groups()) {
+    if (state_.is_active() && state_.source_groups.insert(name).second) {
+      state_.changed = true;
+    }
+  }
+  TENON_TRY(located);
   if (source_.master() == checked_master_) {
     return ok();
   }

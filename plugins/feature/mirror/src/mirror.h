@@ -83,6 +83,7 @@ class Mirror {
   Result<Effect> start(const Order& order);
   Result<Effect> promote(const Order& order);
   Effect chosen(const Order& order) const;
+  Names lost_groups(const Order& order) const;
   Result<> check_namesakes(const Order& order);
   Result<> check_promotion(const Effect& effect);
   Result<> catch_up(const Names& topics, std::uint64_t since_ns);

@@ -73,7 +73,9 @@ void Mirror::serve(const Order& order) {
                    (forcible ? "; try again, or use --force if it is lost" : ""));
   }
   const Names ours = names_in(order, "brokers");
-  for (const std::string& name : source_.broker_groups()) {
+  Names theirs = state_.source_groups;
+  theirs.insert(source_.broker_groups().begin(), source_.broker_groups().end());
+  for (const std::string& name : theirs) {
     if (done && !ours.empty() && !ours.contains(name)) {
       done.value().notes.push_back("nobody copies the source's broker group " + name);
     }
@@ -157,9 +159,14 @@ Result<Mirror::Effect> Mirror::start(const Order& order) {
     effect.notes.emplace_back(
         "the source hides its lists, so consumer groups get default settings");
   }
+  if (const Names lost = lost_groups(order); !lost.empty()) {
+    effect.notes.push_back("the mirror forgets the source's broker group " + ops::some_names(lost) +
+                           ", which has left its name server");
+  }
   if (order.has("dryRun")) {
     return effect;
   }
+  state_.source_groups = source_.broker_groups();
   if (topics.all != state_.topic_patterns.all || groups.all != state_.group_patterns.all) {
     state_.waiting.clear();  // they were read for fewer names
   }
@@ -200,8 +207,25 @@ Mirror::Effect Mirror::chosen(const Order& order) const {
   return effect;
 }
 
+/// The source's broker groups that have no namesake at work, and that its name server no longer lists.
+Mirror::Names Mirror::lost_groups(const Order& order) const {
+  const Names ours = names_in(order, "brokers");
+  Names lost = state_.source_groups;
+  std::erase_if(lost, [&](const std::string& name) {
+    return ours.empty() || ours.contains(name) || source_.broker_groups().contains(name);
+  });
+  return lost;
+}
+
 /// Nobody copies what a broker group of the source has, unless the tool has found its namesake at work.
 Result<> Mirror::check_namesakes(const Order& order) {
+  if (const Names lost = lost_groups(order); !lost.empty()) {
+    return refused(fmt::format(
+        "nobody copies the source's broker group {}, and it is down, so its topics are not known; "
+        "start it, or if it is retired {}",
+        ops::some_names(lost),
+        state_.promoted ? "use --force" : "repeat tenon mirror start"));
+  }
   const Names ours = names_in(order, "brokers");
   if (ours.empty() || std::ranges::includes(ours, source_.broker_groups())) {
     return ok();
@@ -426,6 +450,9 @@ Result<Mirror::Effect> Mirror::end(const Order& order) {
     TENON_TRY(save_order());
   }
   leave_out_conflicts(effect);
+  if (const std::string why = why_unprotected(state_); !why.empty()) {
+    effect.notes.push_back("messages that wait at the source are left there: " + why);
+  }
   if (!unreadable_.empty()) {
     effect.notes.emplace_back("consumer groups that followed cannot consume until you enable them");
   }

@@ -115,7 +115,9 @@ std::int64_t complete_ms_of(const Topic& topic) noexcept {
 }
 
 std::string why_unprotected(const State& state) {
+  bool all_read = !state.waiting.empty();
   for (const auto& [name, topic] : state.waiting) {
+    all_read = all_read && topic.serial != 0;
     if (topic.gone && name == proto::kScheduleTopic) {
       return "the source does not show " + name;
     }
@@ -124,9 +126,10 @@ std::string why_unprotected(const State& state) {
           (queue.problem->code == Errc::kDenied || queue.problem->code == Errc::kLimit)) {
         return fmt::format("{}: {}", name, queue.problem->detail);
       }
+      all_read = all_read && (id >= topic.readable || (queue.source_end >= 0 && !queue.problem));
     }
   }
-  return {};
+  return all_read ? "" : state.unprotected;
 }
 
 Report report_of(const State& state, std::uint64_t now_ns) {
@@ -134,6 +137,7 @@ Report report_of(const State& state, std::uint64_t now_ns) {
                 .ending = state.ending,
                 .topic_patterns = state.topic_patterns,
                 .group_patterns = state.group_patterns,
+                .broker_groups = state.source_groups,
                 .unprotected = why_unprotected(state)};
   for (const auto& [name, topic] : state.topics) {
     report.topics.emplace_hint(report.topics.end(), name, row_of(topic, now_ns));

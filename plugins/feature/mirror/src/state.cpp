@@ -45,6 +45,7 @@ void for_each_stored(T& of, const Visit& visit) {
     visit("promoted", of.promoted);
     visit("ending", of.ending);
     visit("waiting_from", of.waiting_from);
+    visit("unprotected", of.unprotected);
   }
 }
 
@@ -97,10 +98,10 @@ class Reader {
       });
     });
   }
-  void patterns(proto::JsonNode list, Patterns& into) {
+  void names(proto::JsonNode list, std::set<std::string>& into) {
     sound_ = sound_ && list.is_array();
     for (std::size_t i = 0; list.is_array() && i < list.size(); ++i) {
-      into.all.emplace(list.at(i).string());
+      into.emplace(list.at(i).string());
     }
   }
   void offsets(proto::JsonNode object, Offsets& into) {
@@ -165,11 +166,12 @@ std::string encode(const State& state) {
   std::string text;
   proto::JsonWriter out(text);
   write_members(out.begin_object().member("version", kStateVersion), state);
-  for (const auto& [key, patterns] : {std::pair{"topic_patterns", &state.topic_patterns},
-                                      {"group_patterns", &state.group_patterns}}) {
+  for (const auto& [key, names] : {std::pair{"topic_patterns", &state.topic_patterns.all},
+                                   {"group_patterns", &state.group_patterns.all},
+                                   {"source_groups", &state.source_groups}}) {
     out.key(key).begin_array();
-    for (const std::string& pattern : patterns->all) {
-      out.value(pattern);
+    for (const std::string& name : *names) {
+      out.value(name);
     }
     out.end_array();
   }
@@ -209,8 +211,9 @@ Result<State> decode_state(std::string_view json) {
   State state;
   Reader in;
   in.members(root, state);
-  in.patterns(root["topic_patterns"], state.topic_patterns);
-  in.patterns(root["group_patterns"], state.group_patterns);
+  in.names(root["topic_patterns"], state.topic_patterns.all);
+  in.names(root["group_patterns"], state.group_patterns.all);
+  in.names(root["source_groups"], state.source_groups);
   in.topics(root["topics"], state.topics);
   in.topics(root["waiting"], state.waiting);
   in.each(root["groups"], [&](const std::string& name, proto::JsonNode node) {

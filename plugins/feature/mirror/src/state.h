@@ -131,6 +131,8 @@ struct State {
   bool promoted = false;  ///< all, and whatever still appears
   bool ending = false;
   std::int64_t waiting_from = 0;  ///< what TENON_MIRROR_WAITING has before it is of earlier mirrors
+  std::set<std::string> source_groups{};  ///< its broker groups, with those that have left since
+  std::string unprotected{};  ///< what why_unprotected() said last, for when the source is down
   Topics topics{};
   Topics waiting{};  ///< the source's topics of delayed and scheduled messages
   std::map<std::string, Group, std::less<>> groups{};
