@@ -15,6 +15,7 @@ from tests.tool import (
     messages,  # noqa: F401
     moving,  # noqa: F401
     strategies,  # noqa: F401
+    three_nodes,  # noqa: F401
     walkthrough,  # noqa: F401
 )
 

@@ -1,0 +1,40 @@
+"""The commands of the manual's page "Three nodes", in a network of their own, since the page names its ports."""
+
+import re
+import subprocess
+from pathlib import Path
+
+from tests import harness
+from tests.tool.support import HANG, cluster, environment
+
+ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+# What the page leaves to a reader's patience, and the end that it promises.
+WAIT = "for n in {}; do until grep -qs '^serving' node$n/broker.log; do sleep 0.1; done; done\n"
+AFTER = {"start broker 3": WAIT.format("1 2 3"), "start broker 4": WAIT.format("4")}
+END = """tenon raft status --broker 127.0.0.4:10911 >status.txt
+until tenon peek -t Orders | grep 'first order'; do sleep 0.1; done
+"""
+
+
+@harness.case("manual-three-nodes", full=True)
+def three_nodes(ctx):
+    page = Path(cluster.ROOT, "docs", "three-nodes.md").read_text("utf-8")
+    script = "".join(re.findall(r"^```sh\n(.*?)^```$", page, re.M | re.S))
+    for line, wait in AFTER.items():
+        assert line + "\n" in script, line
+        script = script.replace(line + "\n", f"{line}\n{wait}")
+    folder, env = ctx.temp("trial"), environment()
+    done = subprocess.run(
+        [*ISOLATED, "bash", "-euxc", f"ip link set lo up\n{script}{END}"],
+        cwd=folder,
+        env={**env, "PATH": f"{cluster.BIN}:{env['PATH']}"},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=3 * HANG,
+        check=False,
+    )
+    assert done.returncode == 0, done.stderr[-2000:]
+    status = Path(folder, "status.txt").read_text("utf-8")
+    assert re.search(r"^voters +1,2,4$", status, re.M) and re.search(r"^findings +none$", status, re.M), status
+    assert not any("door=" in log.read_text("utf-8") for log in Path(folder).glob("node*/*.log"))
