@@ -120,7 +120,8 @@ void RoleStatus::write_metrics(MetricWriter& out) const {
   const Registration registration = last_registration();
   out.gauge({"tenon_name_servers", "Name servers with which this broker registers."},
             registration.known);
-  out.gauge({"tenon_name_servers_registered", "Those that have taken its last registration."},
+  out.gauge({"tenon_name_servers_registered",
+             "Name servers that have taken this broker's last registration."},
             registration.admitting);
   out.gauge({"tenon_broker_draining", "1 while producers are not routed to this broker group."},
             draining_since_ms(d_.config, d_.topics) != 0);

@@ -167,7 +167,8 @@ void write_lag(const Inspector& s,
   if (!age_known) {
     return;
   }
-  out.gauge({"rocketmq_consumer_lag_latency", "Age of the oldest of them in milliseconds."},
+  out.gauge({"rocketmq_consumer_lag_latency",
+             "Age in milliseconds of the oldest message that is not committed."},
             now_ms - oldest_ms,
             labels);
   out.gauge({"tenon_consumer_lag_seconds", "Age of the oldest message that is not committed."},
