@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, case, remoting, wait_for
+from tests.harness import Broker, case, remoting, sanitizers, wait_for
 from tests.harness.pair import GROUP, SERVICE_NOT_AVAILABLE, TOPIC, Pair, commit, committed, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 
@@ -385,6 +385,7 @@ def offsets_travel_once(ctx):
 
 
 @case("raft-founded-on-large-tables")
+@sanitizers.without  # one pass over the tables takes ThreadSanitizer half a minute
 def large_tables(ctx):
     """More than 64 MiB of them. A lock and a commit survive the kill of all nodes."""
     group = Group(ctx, count=3 if harness.FULL else 1, config=NO_FLUSH, **STEADY)
