@@ -15,6 +15,7 @@
 #include <cstring>
 #include <mutex>
 #include <set>
+#include <shared_mutex>
 #include <utility>
 
 namespace tenon::host {
@@ -184,6 +185,7 @@ class InstanceImpl final : public Instance {
   Exclusive exclusive_;
   tenon_plugin plugin_{};
   std::atomic<State> state_{State::kCreated};  ///< status() reads it on any thread
+  std::shared_mutex transition_{};  ///< keeps status() apart from activate() and deactivate()
   mutable std::mutex options_mutex_{};
   ConfigNode options_{};  ///< a copy, since the original belongs to the control thread
 };
@@ -244,6 +246,7 @@ Result<> InstanceImpl::activate() {
   if (state_ != State::kInited) {
     return wrong_state("activate");
   }
+  std::unique_lock transition(transition_);
   services_->exec->open(core_);
   services_->set_active(true);
   ErrorBuffer err;
@@ -252,6 +255,7 @@ Result<> InstanceImpl::activate() {
     return failure("activate", err.make_error(s));
   }
   state_ = State::kActive;
+  transition.unlock();
   active_->add(info_, *this);
   return ok();
 }
@@ -262,6 +266,7 @@ void InstanceImpl::deactivate() {
     return;
   }
   active_->remove(*this);
+  const std::scoped_lock transition(transition_);
   const Call call = calling("deactivate");
   services_->set_active(false);
   plugin_.deactivate(plugin_.self);
@@ -315,7 +320,8 @@ Result<> InstanceImpl::reconfigure(const ConfigNode* options) {
 
 std::vector<std::pair<std::string, std::string>> InstanceImpl::status() {
   std::vector<std::pair<std::string, std::string>> out;
-  if (plugin_.status != nullptr && state_ != State::kCreated) {
+  const std::shared_lock settled(transition_, std::try_to_lock);
+  if (settled && plugin_.status != nullptr && state_ != State::kCreated) {
     const tenon_sink sink{sizeof sink, 0, &out, put_pairs};
     const Call call = calling("status");
     plugin_.status(plugin_.self, &sink);

@@ -80,6 +80,20 @@ TEST_SUITE("host/instance") {
     CHECK(hooks.destroyed == 1);
   }
 
+  TEST_CASE("no status is asked of a plug-in while it starts or stops") {
+    test::Hooks hooks;
+    auto registry = test::make_registry();
+    auto i = test::make_services(*registry);
+    REQUIRE(i->init().has_value());
+    std::vector<std::size_t> pairs;
+    const auto ask = [&] { std::thread([&] { pairs.push_back(i->status().size()); }).join(); };
+    hooks.on_activate = hooks.on_deactivate = ask;
+    REQUIRE(i->activate().has_value());
+    ask();
+    i->deactivate();
+    CHECK(pairs == std::vector<std::size_t>{0, 1, 0});
+  }
+
   TEST_CASE("a plug-in in C11 and one in C++20, from files") {
     auto registry = test::make_registry();
     tenon_queue_set set{};
