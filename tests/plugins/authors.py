@@ -319,7 +319,8 @@ class Templates(Case):
                 "cmake", "-S", project, "-B", build, "-G", "Ninja", f"-DCMAKE_PREFIX_PATH={prefix}", env=environment
             )
             self.assertIn(f"TENON_TOOL:FILEPATH={prefix}/bin/tenon", (build / "CMakeCache.txt").read_text())
-            self.assertEqual("-O2" in (build / "build.ninja").read_text().split(), project != self.scratch)
+            optimised = "--release" if project.name.endswith("-rust") else "-O2"
+            self.assertEqual(optimised in (build / "build.ninja").read_text().split(), project != self.scratch)
             self.succeed("cmake", "--build", build, "-j2", env=environment)
             self.assertIn(
                 f"0 tests failed out of {tests}\n",
