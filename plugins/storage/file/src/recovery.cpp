@@ -341,6 +341,7 @@ Result<> Recovery::scan_log(const tenon_recover_opts* o,
     evidence.committed = limit;
   }
   const LogJudge judge(segments_of(log_.files()), evidence, options_.check_crc);
+  TENON_TRY(restore_damaged(judge));
   synced_ = on_disk_ = std::max(judge.synced(), opening_.log_min);
   // Reading the end back from the disk meanwhile costs far less than writing it again.
   std::jthread read_back;

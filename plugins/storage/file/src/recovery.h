@@ -12,7 +12,9 @@
 
 #include <cstdint>
 #include <map>
+#include <mutex>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <unordered_set>
 #include <utility>
@@ -84,6 +86,9 @@ class Recovery final : private Replay {
                         std::uint64_t pos,
                         const Verdict& verdict) TENON_REQUIRES(dispatch_role);
   Result<> drop_ghosts(ConsumeQueue& queue);
+  Result<> restore_damaged(const LogJudge& judge) TENON_REQUIRES(dispatch_role);
+  void find_holes(const LogJudge& judge, const MappedFile& file);
+  bool is_in_hole(std::uint64_t phys) const;
   Result<> check_ends(ConsumeQueue& queue, const PlacedUnit& placed) TENON_REQUIRES(dispatch_role);
   Result<> cut_if_unsound(ConsumeQueue& queue, const PlacedUnit& wanted);
   Result<bool> is_place_of_another(ConsumeQueue& queue,
@@ -136,6 +141,11 @@ class Recovery final : private Replay {
   std::atomic<std::uint64_t> rescan_from_{TENON_NO_LIMIT};
   /// The end of what the queues know. It stays in them also behind a lower visible limit.
   std::uint64_t once_visible_ = 0;
+  /// What drop_ghosts() has taken from the end of each queue, last first. The log may be damaged there.
+  std::map<std::pair<std::string, std::uint32_t>, std::vector<PlacedUnit>> dropped_{};
+  std::mutex dropped_mutex_{};
+  std::map<std::uint64_t, std::uint64_t>
+      holes_{};  ///< damage that such units point into: end, begin
   std::unordered_set<std::string_view> found_topics_{};  ///< have a queue in the folder
 };
 

@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 namespace tenon::store_file {
 
@@ -194,11 +195,67 @@ Result<> Recovery::drop_ghosts(ConsumeQueue& queue) {
       queue.set_last_store_ms(store_ms);
       break;
     }
-    if (end <= proven || is_damaged(log_, integrity_, unit, durable)) {
+    if (end <= proven || is_damaged(log_, integrity_, unit, durable) || is_in_hole(unit.phys)) {
       break;  // its offset must not be used again
+    }
+    if (!unit.is_filler() && !unit.is_end() && unit.phys < durable) {
+      PlacedUnit kept = *last;
+      if (FilePin pin; store_format::is_ext_address(unit.tags_code)) {  // the extension is cut too
+        const auto more =
+            queue.ext() == nullptr ? std::nullopt : queue.ext()->read(unit.tags_code, pin);
+        kept.unit.tags_code = more ? more->tags_code : 0;
+      }
+      const std::scoped_lock lock(dropped_mutex_);
+      dropped_[{queue.topic(), queue.id()}].push_back(kept);
     }
   }
   return queue.cut_units(end);
+}
+
+bool Recovery::is_in_hole(std::uint64_t phys) const {
+  const auto hole = holes_.upper_bound(phys);
+  return hole != holes_.end() && hole->second <= phys;
+}
+
+void Recovery::find_holes(const LogJudge& judge, const MappedFile& file) {
+  for (std::uint64_t pos = file.base(); pos < std::min(file.end(), judge.trusted());) {
+    const Verdict verdict =
+        judge.at({file.at(pos), static_cast<std::size_t>(file.end() - pos)}, pos);
+    if (verdict.ends_log()) {
+      return;
+    }
+    if (verdict.kind == Verdict::Kind::kDamage) {
+      holes_.emplace(verdict.next, pos);
+    }
+    pos = verdict.next;
+  }
+}
+
+/// Without checksums, only the judge tells a record that was wiped out from one that never was, and it needs
+/// the ends of the queues first. So those units come back now.
+Result<> Recovery::restore_damaged(const LogJudge& judge) {
+  std::set<const MappedFile*> walked;
+  for (auto& [key, units] : std::exchange(dropped_, {})) {
+    tenon_queue handle = 0;
+    ConsumeQueue* const queue = queues_.find(key.first, key.second, handle);
+    for (; queue != nullptr && !units.empty(); units.pop_back()) {
+      const PlacedUnit& placed = units.back();
+      const std::uint64_t phys = placed.unit.phys;
+      const MappedFile* const file = phys < judge.trusted() ? log_.files().find(phys) : nullptr;
+      if (file != nullptr && walked.insert(file).second) {
+        find_holes(judge, *file);
+      }
+      if (!is_in_hole(phys) || placed.offset != queue->max_offset() ||
+          origins_.hides(key.first, key.second, phys)) {
+        break;
+      }
+      TENON_TRY(queue->put_slow(placed));
+    }
+    if (queue != nullptr) {
+      keeper_.relieve(*queue);
+    }
+  }
+  return ok();
 }
 
 }  // namespace tenon::store_file

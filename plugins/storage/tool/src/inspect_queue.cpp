@@ -266,7 +266,12 @@ void Inspector::check_unit(const QueueFiles& files,
     return;
   }
   if (is_damaged(unit.phys)) {
-    state.damaged.push_back(placed);
+    Unit& kept = state.damaged.emplace_back(placed).unit;
+    if (store_format::is_ext_address(kept.tags_code)) {  // a repaired queue has no extension
+      const auto ext =
+          store_format::parse_ext_unit(files.ext.at(store_format::ext_position_of(kept.tags_code)));
+      kept.tags_code = ext ? ext->tags_code : 0;
+    }
     return;  // told where it is
   }
   proto::MessageView m;

@@ -128,11 +128,7 @@ Result<> Work::keep_damaged(const QueueKey& key, std::uint64_t phys, std::int64_
   }
   for (auto& units = found->second; !units.empty() && units[0].unit.phys < phys;
        units = units.subspan(1)) {
-    PlacedUnit kept = units[0];
-    if (store_format::is_ext_address(kept.unit.tags_code)) {
-      kept.unit.tags_code = 0;  // the extension goes; the scrub mends this once the record is sound
-    }
-    TENON_TRY(kept.offset <= offset ? queues_.at(key)->put(kept) : ok());
+    TENON_TRY(units[0].offset <= offset ? queues_.at(key)->put(units[0]) : ok());
   }
   return ok();
 }
@@ -336,6 +332,7 @@ Result<> Work::swap() {
       TENON_TRY(move_path(root_ + below, side_ + below));
     }
     TENON_TRY(move_path(side_ + "/new" + units, root_ + units));
+    TENON_TRY(make_folders(queues_folder(root_, type)));  // the queue may be empty
     TENON_TRY(sync_folder(queues_folder(root_, type)));
   }
   if (plan_.index) {

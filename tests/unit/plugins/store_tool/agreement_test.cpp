@@ -34,6 +34,7 @@ struct Started {
   std::vector<std::size_t> served{};   ///< numbers of messages that are read as they were sent
   std::vector<std::size_t> altered{};  ///< are read with other bytes
   std::vector<std::size_t> queued{};   ///< have their entry, and so are not skipped
+  std::size_t tagged = 0;              ///< entries that a consumer of the tag A does not pass over
 };
 
 /// A folder that is not in use.
@@ -43,9 +44,12 @@ class Image {
   static constexpr std::uint32_t kQueueCount = 3;
 
   /// The first `sealed` messages have checksums and manifest. If there are more, the broker is killed.
-  Image(std::size_t sealed, std::size_t count) {
+  /// @param extended  each message has a tag, whose code is in the queue's extension
+  Image(std::size_t sealed, std::size_t count, bool extended = false) {
     SmallStore running;
     configure(running);
+    running.host.set("queue_ext", extended ? 1 : 0);
+    running.host.set("queue_ext_file", 4096);
     running.open();
     for (std::size_t i = 0; i < count; ++i) {
       if (i == sealed) {
@@ -56,6 +60,9 @@ class Image {
       m.body = fmt::format("message {:<{}}", i, i * 37 % 200);
       m.properties = properties_of(
           {{"KEYS", fmt::format("k{}", i)}, {"note", std::string(i % 5 == 0 ? 1100 : 9, 'p')}});
+      if (extended) {
+        m.properties += "\2TAGS\1A";
+      }
       const tenon_append_result put = running.store->append(m);
       REQUIRE(put.status == TENON_OK);
       sent.push_back(
@@ -111,6 +118,7 @@ class Image {
       const std::int64_t first = running.store->bounds("TopicTest", queue).min;
       for (const Entry& entry : running.store->entries("TopicTest", queue, first)) {
         entries.emplace(queue, entry.offset, entry.phys);
+        started.tagged += entry.tags_code == 'A' ? 1 : 0;
       }
     }
     for (std::size_t i = 0; i < sent.size() && sent[i].phys < started.end; ++i) {
@@ -225,6 +233,45 @@ TEST_SUITE("store_tool/agreement") {
     image.remove("checkpoint");
     image.repair(true);
     CHECK(image.start().queued.size() == 30);
+  }
+
+  TEST_CASE("no queue is left and the first to be made has only a record behind the cut") {
+    const Image image(60, 110);
+    image.fill(image.sent[70].phys, 40, 'x');
+    const Sent& one = image.sent[78];
+    image.flip(one.phys + one.bytes.find("TopicTest") + 6);
+    image.remove("consumequeue");
+    image.repair(false);
+    CHECK(image.start().served.size() == 70);
+  }
+
+  TEST_CASE("zeros within a log without checksums free no offset of a queue") {
+    const Image image(110, 110);
+    image.remove("checksums");
+    image.remove("manifest");
+    std::size_t kept = 0;
+    SUBCASE("up to the end of a segment") {
+      image.fill(image.sent[86].phys, Image::kSegment, '\0');
+      image.fill(image.sent[106].phys, Image::kSegment, '\0');
+      kept = 106;
+    }
+    SUBCASE("in the last segment") {
+      image.fill(image.sent[107].phys, image.sent[109].phys - image.sent[107].phys, '\0');
+      kept = 110;
+    }
+    CHECK(image.start().queued.size() == kept);
+    image.repair(true);
+    CHECK(image.start().queued.size() == kept);
+  }
+
+  TEST_CASE("the entry of a damaged record keeps the tag that its extension had") {
+    const Image image(110, 110, true);
+    image.remove("checksums");
+    image.remove("manifest");
+    image.fill(image.sent[107].phys, image.sent[107].bytes.size(), '\0');
+    CHECK(image.start().tagged == 110);
+    image.repair(true);
+    CHECK(image.start().tagged == 110);
   }
 
   TEST_CASE("random damage") {
