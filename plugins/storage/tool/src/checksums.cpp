@@ -4,6 +4,7 @@
 #include "tenon/store_tool/build.h"
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <filesystem>
 #include <functional>
@@ -88,10 +89,19 @@ Result<> Checksums::cut(std::uint64_t end) {
   const std::uint64_t in_segment = end % folder_.log().file_bytes();
   const std::uint64_t block = end - in_segment % kBlockBytes;
   const std::uint64_t last_bytes = sum_of(block).bytes;
-  const std::uint64_t kept =
-      in_segment / kBlockBytes + (last_bytes > 0 && block + last_bytes <= end ? 1 : 0);
+  const bool keeps_last = last_bytes > 0 && block < end;
+  const std::uint64_t kept = in_segment / kBlockBytes + (keeps_last ? 1 : 0);
   file_.reset();
   segment_ = UINT64_MAX;
+  if (keeps_last && block + last_bytes > end) {  // it goes on proving that the rest was on the disk
+    std::array<std::uint8_t, kSumBytes> entry{};
+    store_format::store_block_sum(
+        entry.data(),
+        block,
+        store_format::BlockSum::of(folder_.log().at(block).data(), end - block));
+    TENON_TRY(const OpenFile file, OpenFile::open(path_of(end - in_segment), 0));
+    TENON_TRY(file.write((kept - 1) * kSumBytes, entry));
+  }
   for (const std::uint64_t segment : segments()) {
     if (segment >= end - in_segment) {
       TENON_TRY(const OpenFile file, OpenFile::open(path_of(segment), 0));

@@ -20,7 +20,7 @@ class Checksums {
   std::uint64_t end();
   /// The first byte of [from, to), within one segment, whose block differs; `to` if none does.
   std::uint64_t sound_until(std::uint64_t from, std::uint64_t to);
-  /// Durably removes those that cover a byte from `end` on.
+  /// Durably removes those behind `end`, and shortens the one that covers it.
   Result<> cut(std::uint64_t end);
 
  private:

@@ -4,6 +4,7 @@
 #include "light_entries.h"
 
 #include "tenon/proto/inner_batch.h"
+#include "tenon/store/light_queues.h"
 #include "tenon/store/record.h"
 #include "tenon/store_format/names.h"
 #include "tenon/store_tool/build.h"
@@ -95,6 +96,8 @@ class Work {
   std::string side_;
   std::map<QueueKey, std::unique_ptr<QueueBuilder>> queues_{};
   std::map<QueueKey, std::span<const PlacedUnit>> damaged_{};  ///< units that are still to be kept
+  /// Whose entry points at a damaged record. That counts for more than what the record says.
+  std::map<std::uint64_t, const QueueKey*> owners_{};
   IndexBuilder index_;
   std::uint64_t end_ = plan_.found.cut ? plan_.found.cut->at : plan_.found.log_end;
   std::int64_t last_store_ms_ = 0;
@@ -145,6 +148,9 @@ Result<> Work::add(const proto::MessageView& m) {
                                 static_cast<std::uint32_t>(m.total_bytes),
                                 options_.inspect.delays.tags_code(m)};
   const QueueKey key(std::string(m.topic), static_cast<std::uint32_t>(m.queue_id));
+  if (const auto owner = owners_.find(unit.phys); owner != owners_.end() && *owner->second != key) {
+    return ok();
+  }
   const QueueType type = folder_.type_of(m.topic);
   const PlacedUnit placed{unit, m.queue_offset, offsets_taken_by(m, type), m.store_ms};
   Result<> done = ok();
@@ -208,6 +214,13 @@ Result<> Work::write_new() {
     if (const auto state = plan_.found.queues.find(key);
         state != plan_.found.queues.end() && !state->second.damaged.empty()) {
       damaged_[key] = state->second.damaged;
+    }
+  }
+  for (const auto& [key, state] : plan_.found.queues) {
+    for (const PlacedUnit& damaged : state.damaged) {
+      if (!store::is_light(key.first)) {
+        owners_.emplace(damaged.unit.phys, &key);
+      }
     }
   }
   const std::uint64_t first = folder_.log().first_base();

@@ -274,6 +274,26 @@ TEST_SUITE("store_tool/agreement") {
     CHECK(image.start().tagged == 110);
   }
 
+  TEST_CASE("a repair leaves the proof that a damaged last record was on the disk") {
+    const Image image(110, 110);
+    image.remove("consumequeue");
+    image.flip(image.sent[107].phys + proto::kRecordPhysOffsetAt);
+    image.fill(image.sent[108].phys + 195, Image::kSegment, '\0');
+    CHECK(image.start().end == image.sent[108].phys);
+    image.repair(false);
+    CHECK(image.start().end == image.sent[108].phys);
+  }
+
+  TEST_CASE("a damaged queue id takes no message's place in another queue") {
+    const Image sound(30, 30);
+    for (std::size_t i = 0; i < 15; ++i) {
+      const Image image(sound);
+      image.flip(image.sent[i].phys + 15);
+      image.repair(true);
+      CHECK_MESSAGE(image.start().queued.size() == 30, i);
+    }
+  }
+
   TEST_CASE("random damage") {
     std::mt19937 random(seed_of_run());
     const Image stopped(110, 110);
