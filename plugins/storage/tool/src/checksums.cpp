@@ -89,19 +89,10 @@ Result<> Checksums::cut(std::uint64_t end) {
   const std::uint64_t in_segment = end % folder_.log().file_bytes();
   const std::uint64_t block = end - in_segment % kBlockBytes;
   const std::uint64_t last_bytes = sum_of(block).bytes;
-  const bool keeps_last = last_bytes > 0 && block < end;
-  const std::uint64_t kept = in_segment / kBlockBytes + (keeps_last ? 1 : 0);
+  const std::uint64_t kept =
+      in_segment / kBlockBytes + (last_bytes > 0 && block + last_bytes <= end ? 1 : 0);
   file_.reset();
   segment_ = UINT64_MAX;
-  if (keeps_last && block + last_bytes > end) {  // it goes on proving that the rest was on the disk
-    std::array<std::uint8_t, kSumBytes> entry{};
-    store_format::store_block_sum(
-        entry.data(),
-        block,
-        store_format::BlockSum::of(folder_.log().at(block).data(), end - block));
-    TENON_TRY(const OpenFile file, OpenFile::open(path_of(end - in_segment), 0));
-    TENON_TRY(file.write((kept - 1) * kSumBytes, entry));
-  }
   for (const std::uint64_t segment : segments()) {
     if (segment >= end - in_segment) {
       TENON_TRY(const OpenFile file, OpenFile::open(path_of(segment), 0));
@@ -112,6 +103,25 @@ Result<> Checksums::cut(std::uint64_t end) {
     }
   }
   return ok();
+}
+
+Result<> Checksums::prove(std::uint64_t end) {
+  const std::string sums = store_format::sums_folder(folder_.root());
+  if (std::error_code error; !folder_.checkpoint().checksums &&
+                             std::filesystem::remove_all(sums, error) == std::uintmax_t(-1)) {
+    return os_error("remove " + sums, error.value());
+  }
+  const std::uint64_t in_segment = (end - 1) % folder_.log().file_bytes();
+  const std::uint64_t block = end - 1 - in_segment % kBlockBytes;
+  const auto bytes = folder_.log().at(block, end - block);
+  std::array<std::uint8_t, kSumBytes> entry{};
+  store_format::store_block_sum(
+      entry.data(), block, store_format::BlockSum::of(bytes.data(), bytes.size()));
+  TENON_TRY(make_folders(sums));
+  TENON_TRY(const OpenFile file, OpenFile::open(path_of(end - 1 - in_segment), 0));
+  TENON_TRY(file.write(in_segment / kBlockBytes * kSumBytes, entry));
+  TENON_TRY(file.sync());
+  return sync_folder(sums);
 }
 
 }  // namespace tenon::store_tool

@@ -20,8 +20,11 @@ class Checksums {
   std::uint64_t end();
   /// The first byte of [from, to), within one segment, whose block differs; `to` if none does.
   std::uint64_t sound_until(std::uint64_t from, std::uint64_t to);
-  /// Durably removes those behind `end`, and shortens the one that covers it.
+  /// Durably removes those that cover a byte from `end` on.
   Result<> cut(std::uint64_t end);
+  /// Gives the block before `end` one, which tells a start that the log was on the disk up to there.
+  /// Those of another broker's log go first.
+  Result<> prove(std::uint64_t end);
 
  private:
   std::vector<std::uint64_t> segments() const;

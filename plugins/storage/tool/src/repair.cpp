@@ -335,7 +335,12 @@ Result<> Work::swap() {
   TENON_TRY(save_checkpoint(side_ + "/new", {.checksums = folder_.checkpoint().checksums}));
   TENON_TRY(move_path(side_ + "/new/checkpoint", root_ + "/checkpoint"));
   TENON_TRY(sync_folder(root_));
+  const bool was_on_disk = !folder_.abort() || Checksums(folder_).end() >= end_;
   TENON_TRY(Checksums(folder_).cut(end_));
+  // Otherwise the new queues say how far the log is trusted, and damage behind their last entry is cut.
+  const bool proves = was_on_disk && found.damages + found.bad_records > 0 &&
+                      std::max(Checksums(folder_).end(), folder_.log().first_base()) < end_;
+  TENON_TRY(proves ? Checksums(folder_).prove(end_) : ok());
   TENON_TRY(cut_log());
   TENON_TRY(follow_end());
   for (const QueueKey& key : plan_.queues) {
@@ -352,7 +357,9 @@ Result<> Work::swap() {
     TENON_TRY(move_path(root_ + "/index", side_ + "/index"));
     TENON_TRY(move_path(side_ + "/new/index", root_ + "/index"));
   }
-  TENON_TRY(save_checkpoint(root_, new_checkpoint()));
+  store_format::Checkpoint checkpoint = new_checkpoint();
+  checkpoint.checksums = checkpoint.checksums || proves;
+  TENON_TRY(save_checkpoint(root_, checkpoint));
   TENON_TRY(sync_folder(root_));
   std::error_code ec;
   fs::remove(root_ + "/abort", ec);

@@ -277,6 +277,12 @@ TEST_SUITE("store_tool/agreement") {
   TEST_CASE("a repair leaves the proof that a damaged last record was on the disk") {
     const Image image(110, 110);
     image.remove("consumequeue");
+    SUBCASE("with checksums") {}
+    SUBCASE("with nothing but the log") {
+      for (const char* name : {"checksums", "checkpoint", "manifest"}) {
+        image.remove(name);
+      }
+    }
     image.flip(image.sent[107].phys + proto::kRecordPhysOffsetAt);
     image.fill(image.sent[108].phys + 195, Image::kSegment, '\0');
     CHECK(image.start().end == image.sent[108].phys);
