@@ -202,6 +202,10 @@ def delete_group(w, group):
 @node_operation("shape", weight=2)
 def become(w, shape):
     if shape != w.site.shape:
+        if shape == "raft" and w.began_with_last_release and w.model.has_deleted:
+            w.upgrade()  # in the last release, the new members keep the deleted messages
+            w.gather()
+            w.wait_deletions_logged()
         w.site.become(shape)
         w.replica_has = None
 
@@ -380,6 +384,7 @@ def archive_up(w):
 def last_release(w):
     """All nodes begin with the last release. A step that it is known to get wrong upgrades them first."""
     if w.site.is_fresh:
+        w.began_with_last_release = True
         for node in w.site.nodes.values():
             node.programs = w.release()
 
@@ -394,6 +399,8 @@ def upgrade(w, node):
 
 @node_operation(weight=0)
 def mirror(w):
+    if w.site.is_cut:
+        w.gather()  # the cut keeps the mirror from the master too
     w.standby = w.standby or Standby(w)
 
 

@@ -24,6 +24,7 @@ class World:
         self.transactions = []  # that their producer has not ended
         self.replica_has = None  # the model when the replica of a pair stopped
         self.clocks_were_wrong = False
+        self.began_with_last_release = False
         self.has_lost_messages = False  # by a deletion or with a master, so that offsets may be used again
         self.standby = None
 
