@@ -10,8 +10,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   using namespace tenon::app;
   const auto first = parse_definitions({reinterpret_cast<const char*>(data), size}, "f.toml");
   if (!first) {
-    TENON_CHECK(
-        first.error().detail.starts_with("f.toml:"), "no position: {}", first.error().detail);
+    const std::string& said = first.error().detail;  // one mistake, or a list below a heading
+    TENON_CHECK(said.starts_with("f.toml:") || said.find("\n  f.toml:") != std::string::npos,
+                "no position: {}",
+                said);
     return 0;
   }
   const std::string printed = print_definitions(first.value());

@@ -94,6 +94,15 @@ void append_escaped(std::string_view string, std::string& out) {
   }
 }
 
+/// Whether the parser, looking for the end of a number in `before`, might come to a letter of the string.
+bool is_scanned_as_number(std::string_view before, std::string_view string) {
+  constexpr std::size_t kScanMax = 256;
+  before.remove_prefix(before.size() - std::min(before.size(), kScanMax));
+  return std::ranges::any_of(string, [](char c) { return (c & 0x80) != 0; }) &&
+         before.find_first_of("+-0123456789", before.find_last_of(" \t\n,") + 1) !=
+             std::string_view::npos;
+}
+
 /// What the parser may be given of a file.
 struct SafeText {
   std::string text;
@@ -103,7 +112,8 @@ struct SafeText {
 
 /// Traps: the parser bounds the nesting of values but not the parts of a key, and its tables recurse.
 /// Its test for a blank is undefined for letters like U+00EC. It makes that test outside of strings
-/// and comments, where TOML has only ASCII, and after a backslash in a multi-line string.
+/// and comments, where TOML has only ASCII, after a backslash in a multi-line string, and in whatever
+/// follows a number without a blank.
 SafeText safe_text(std::string_view text) {
   std::size_t at = text.starts_with("\xEF\xBB\xBF") ? 3 : 0;
   std::string safe(text.substr(0, at));
@@ -115,6 +125,9 @@ SafeText safe_text(std::string_view text) {
     }
     parts = c == '\n' || c == '=' || c == ',' ? 1 : parts;
     const std::string_view token = text.substr(at, *next - at);
+    if (c != '#' && is_scanned_as_number(safe, token)) {
+      safe += ' ';
+    }
     if (token.starts_with(R"(""")")) {
       append_escaped(token, safe);
     } else {

@@ -75,6 +75,12 @@ TEST_SUITE("config/toml") {
     CHECK(failure("a = \"\"\"\\\u00EC\"\"\"").find("escape") != std::string::npos);
     CHECK(failure("a = \"\"\"\\ \u00EC\"\"\"").find("backslash") != std::string::npos);
   }
+  TEST_CASE("a string with letters may follow a number in a key, but not in a value") {
+    CHECK(parse_toml("1.'zo\u00EB'.2=\"\u00EC\"", "x.toml").has_value());
+    for (const char* text : {"a = 30\"zo\u00EB\"", "a = 1.'\u00EC'", "a = [-'x'='\u00EC']"}) {
+      CHECK_MESSAGE(parse_toml(text, "x.toml").has_error(), text);
+    }
+  }
   TEST_CASE("nesting without end is an error, not a crash") {
     CHECK(failure("a = " + std::string(100'000, '[')).starts_with("x.toml:1:"));
   }
