@@ -144,8 +144,8 @@ class Recovery final : private Replay {
   /// What drop_ghosts() has taken from the end of each queue, last first. The log may be damaged there.
   std::map<std::pair<std::string, std::uint32_t>, std::vector<PlacedUnit>> dropped_{};
   std::mutex dropped_mutex_{};
-  std::map<std::uint64_t, std::uint64_t>
-      holes_{};  ///< damage that such units point into: end, begin
+  /// The damage in the files that such units point into: where each stretch begins, by its end.
+  std::map<std::uint64_t, std::uint64_t> holes_{};
   std::unordered_set<std::string_view> found_topics_{};  ///< have a queue in the folder
 };
 

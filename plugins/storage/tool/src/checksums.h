@@ -22,8 +22,8 @@ class Checksums {
   std::uint64_t sound_until(std::uint64_t from, std::uint64_t to);
   /// Durably removes those that cover a byte from `end` on.
   Result<> cut(std::uint64_t end);
-  /// Gives the block before `end` one, which tells a start that the log was on the disk up to there.
-  /// Those of another broker's log go first.
+  /// Writes the checksum of the block before `end`, which tells a start that the log was on the disk up to
+  /// there. If another broker has written since, the stale checksums are removed first.
   Result<> prove(std::uint64_t end);
 
  private:
