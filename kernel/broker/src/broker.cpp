@@ -358,7 +358,8 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
                       locks_,
                       *features_,
                       *offset_check_,
-                      findings_};
+                      findings_,
+                      [this] { label_->note(true); }};
   role_ = slots.replication.plugin.empty() ? std::make_unique<LoneMaster>(deps)
                                            : hooks_.cluster->replicated_role(deps);
   watch_tables();

@@ -129,8 +129,7 @@ def from_a_member(ctx):
     group = Group(ctx, **STEADY).form()
     group.fill(8)
     group.settle()
-    labels = [Path(node.store, "config", "strategy") for node in group.nodes.values()]
-    wait_for("each has noted its group", lambda: all('"elected"' in label.read_text() for label in labels))
+    assert all('"elected"' in Path(node.store, "config", "strategy").read_text() for node in group.nodes.values())
     first = group[group.leader()]
     first.stop()
     group.fill(8)

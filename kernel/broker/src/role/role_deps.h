@@ -11,6 +11,8 @@
 
 #include "tenon/base/clock.h"
 
+#include <functional>
+
 namespace tenon::broker {
 
 class Features;
@@ -26,6 +28,8 @@ struct RoleDeps {
   Features& features;
   OffsetCheck& offset_check;
   Findings& findings;
+  /// Notes in the store that another node may go on without this one. Blocks.
+  std::function<void()> note_trailing = [] {};
 };
 
 }  // namespace tenon::broker

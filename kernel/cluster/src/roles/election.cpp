@@ -48,6 +48,9 @@ void Election::step() {
   }
   if (next && (next->master || !next->master_address.empty())) {
     forget_role(d_.config.store_root);
+    if (!next->master || !node_.replication().peers().empty()) {
+      d_.note_trailing();
+    }
   }
   // What the last leader told comes before our own term.
   if (const auto progress = node_.replication().take_progress(); progress && !node_.serving()) {

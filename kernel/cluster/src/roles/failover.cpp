@@ -198,6 +198,7 @@ Result<> Failover::become_replica(std::int64_t id, const MasterInfo& master) {
                         .ha_address = master.ha_address};
   node_.set_current(role);
   node_.close_as_master();
+  d_.note_trailing();
   d_.offsets.positions().unlinked_at(d_.log.log_bounds().frame_end);
   stored_.id = id;
   stored_.replica_id = id;
