@@ -111,7 +111,8 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
       }
       base = first->base();
       path = first->path();
-      expired = has_expired(*first.get(), p);
+      // Below the minimum lies a file that nobody reads, and that an earlier round failed to delete.
+      expired = first->end() <= log_.min() || has_expired(*first.get(), p);
     }
     if (!expired && !force) {
       return;

@@ -79,6 +79,9 @@ struct Full {
     }
     host.fixed_wall_ms = kNow;
     CHECK(host.wait([&] { return store.log().dispatched == store.log().end; }));
+    // The thread that reserves pages may lag, and would give a file a new time after age().
+    store.stop();
+    REQUIRE_MESSAGE(store.start() == TENON_OK, store.error());
   }
   /// All log files as if written `hours` ago.
   void age(std::int64_t hours) {
@@ -340,7 +343,10 @@ TEST_SUITE("store_file/retention") {
     CHECK(f.clean(TENON_RETENTION_MANUAL).files == 0);
     CHECK(f.host.log_text().find("cannot be deleted") != std::string::npos);
     g_unlink_fails = false;
-    CHECK(f.clean(TENON_RETENTION_MANUAL).files == 5);
+    f.age(1);  // nobody can read the first any more
+    CHECK(f.clean(TENON_RETENTION_MANUAL).files == 1);
+    f.age(73);
+    CHECK(f.clean(TENON_RETENTION_MANUAL).files == 4);
     CHECK(f.store.log().min_phys == 5 * kFile);
     f.store.stop();
     CHECK_MESSAGE(f.store.start() == TENON_OK, f.store.error());
