@@ -263,9 +263,9 @@ Result<> ConsumeQueue::truncate(std::uint64_t phys) {
   return cut_units(cut);
 }
 
-Result<> ConsumeQueue::cut_units(std::int64_t end) {
+Result<std::uint64_t> ConsumeQueue::max_phys_before(std::int64_t end) {
   if (end >= max_.load(std::memory_order_relaxed)) {
-    return ok();
+    return max_phys();
   }
   std::uint64_t max_phys = 0;
   const auto begin = first_stored_unit();
@@ -273,6 +273,14 @@ Result<> ConsumeQueue::cut_units(std::int64_t end) {
     TENON_TRY(const auto last, unit_at(at));
     max_phys = !last || last->unit.is_filler() ? 0 : last->unit.phys + last->unit.bytes;
   }
+  return max_phys;
+}
+
+Result<> ConsumeQueue::cut_units(std::int64_t end) {
+  if (end >= max_.load(std::memory_order_relaxed)) {
+    return ok();
+  }
+  TENON_TRY(const std::uint64_t max_phys, max_phys_before(end));
   TENON_TRY(const std::int64_t offset, offset_of(end));
   cancel_ahead();
   forget_survey();

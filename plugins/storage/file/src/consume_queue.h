@@ -154,6 +154,8 @@ class ConsumeQueue {
   Result<> truncate(std::uint64_t phys);
   /// Removes the units from number `end` on, likewise.
   Result<> cut_units(std::int64_t end);
+  /// What max_phys() would be after that.
+  Result<std::uint64_t> max_phys_before(std::int64_t end);
   /// Whether units were zeroed that a power cut could bring back.
   bool has_erasure() const noexcept { return erased_; }
   /// Makes that and the removal of files durable. Dispatch role.

@@ -174,6 +174,7 @@ Result<> Recovery::open_files(const Layout& layout) {
     keeper_.relieve(*queues[i]);
     return ok();
   }));
+  TENON_TRY(judge_ghosts());
   TENON_TRY(keeper_.apply_origins());
   std::vector<store_format::ManifestIndexFile> listed;
   if (proof_.manifest) {
@@ -207,16 +208,17 @@ Result<> Recovery::recover_queue(const Layout& layout,
   TENON_TRY(prove_queue(queue));
   const bool damaged = queue.ends_at_damage();
   TENON_TRY(const auto last, queue.unit_at(queue.end_unit() - 1));
-  TENON_TRY(drop_ghosts(queue));
+  TENON_TRY(const std::int64_t end, first_ghost(queue));
+  TENON_TRY(const std::uint64_t sound_phys, queue.max_phys_before(end));
   // A power cut leaves units only for the end of the log, which is scanned anyway.
-  if (damaged || (last && last->offset >= queue.max_offset() && !last->unit.is_filler() &&
+  if (damaged || (last && end < queue.end_unit() && !last->unit.is_filler() &&
                   (last->unit.phys < integrity_.sealed() ||
                    last->unit.phys > log_.files().last_end() + 4 * log_.file_bytes()))) {
     std::uint64_t seen = rescan_from_.load();
-    while (queue.max_phys() < seen && !rescan_from_.compare_exchange_weak(seen, queue.max_phys())) {
+    while (sound_phys < seen && !rescan_from_.compare_exchange_weak(seen, sound_phys)) {
     }
   }
-  return ok();
+  return drop_ghosts(queue, {end, sound_phys});
 }
 
 /// Index of the first file to scan: that of the manifest's position, or an earlier one for a rebuild.
@@ -324,24 +326,34 @@ Error Recovery::lost_files(const ConsumeQueue& queue) {
                   queue.max_phys())};
 }
 
+store_format::LogEvidence Recovery::find_evidence() {
+  store_format::LogEvidence evidence{.crashed = opening_.crashed,
+                                     .sealed = integrity_.sealed(),
+                                     .manifest = manifest_.opened_position()};
+  for (ConsumeQueue* queue : queues_.all()) {
+    std::uint64_t end = queue->max_phys();
+    if (const auto ghosts = doubtful_.find(queue); ghosts != doubtful_.end()) {
+      end = std::min(end, ghosts->second.sound_phys);
+    }
+    evidence.queued = std::max(evidence.queued, end);
+  }
+  if (const std::uint64_t limit = dispatcher_.visible_limit(); limit != TENON_NO_LIMIT) {
+    evidence.committed = limit;
+  }
+  return evidence;
+}
+
 /// Reads the log from a file on. A queue that ends before what the log has next for it has lost units
 /// whose messages lie before that file: then from a file twice as far from the end, and so on. What is
 /// missing still when all is read was deleted with the front of the log.
 Result<> Recovery::scan_log(const tenon_recover_opts* o,
                             const std::vector<std::uint64_t>& bases,
                             Scan& scan) {
-  store_format::LogEvidence evidence{.crashed = opening_.crashed,
-                                     .sealed = integrity_.sealed(),
-                                     .manifest = manifest_.opened_position()};
   for (const ConsumeQueue* queue : queues_.all()) {
-    evidence.queued = std::max(evidence.queued, queue->max_phys());
     found_topics_.insert(queue->topic());
   }
-  if (const std::uint64_t limit = dispatcher_.visible_limit(); limit != TENON_NO_LIMIT) {
-    evidence.committed = limit;
-  }
+  const store_format::LogEvidence evidence = find_evidence();
   const LogJudge judge(segments_of(log_.files()), evidence, options_.check_crc);
-  TENON_TRY(restore_damaged(judge));
   synced_ = on_disk_ = std::max(judge.synced(), opening_.log_min);
   // Reading the end back from the disk meanwhile costs far less than writing it again.
   std::jthread read_back;
@@ -427,7 +439,9 @@ Result<> Recovery::settle_queue(ConsumeQueue& queue, std::uint64_t end) {
   const std::int64_t before = queue.max_offset();
   TENON_TRY(queue.truncate(end));
   if (opening_.crashed && queue.max_offset() != before) {
-    TENON_TRY(drop_ghosts(queue));  // what is gone may have vouched for an older one before it
+    // What is gone may have vouched for an older one before it.
+    TENON_TRY(const std::int64_t ghost, first_ghost(queue));
+    TENON_TRY(queue.cut_units(ghost));
   }
   TENON_TRY(queue.settle(opening_));
   TENON_TRY(keeper_.apply_origin(queue, true));

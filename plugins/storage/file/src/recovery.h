@@ -53,11 +53,18 @@ class Recovery final : private Replay {
     std::map<std::pair<std::string_view, std::uint32_t>, Queue> queues;
   };
 
+  /// The units at the end of a queue that the log does not confirm.
+  struct Ghosts {
+    std::int64_t first;
+    std::uint64_t sound_phys;  ///< max_phys() of the queue without them
+  };
+
   Result<> open_folder(Layout& layout);
   Result<> open_log_folders() const;
   Result<> open_files(const Layout& layout) TENON_REQUIRES(dispatch_role);
   Result<> recover_queue(const Layout& layout, const QueueFolder& folder, ConsumeQueue& queue);
   Error lost_files(const ConsumeQueue& queue);
+  store_format::LogEvidence find_evidence() TENON_REQUIRES(dispatch_role);
   std::size_t choose_start(const std::vector<std::uint64_t>& bases, std::uint64_t known)
       TENON_REQUIRES(dispatch_role);
   Result<> scan_log(const tenon_recover_opts* o,
@@ -85,8 +92,10 @@ class Recovery final : private Replay {
                         const std::uint8_t* at,
                         std::uint64_t pos,
                         const Verdict& verdict) TENON_REQUIRES(dispatch_role);
-  Result<> drop_ghosts(ConsumeQueue& queue);
-  Result<> restore_damaged(const LogJudge& judge) TENON_REQUIRES(dispatch_role);
+  Result<std::int64_t> first_ghost(ConsumeQueue& queue);
+  std::uint64_t durable_limit() const;
+  Result<> drop_ghosts(ConsumeQueue& queue, Ghosts ghosts);
+  Result<> judge_ghosts() TENON_REQUIRES(dispatch_role);
   void find_holes(const LogJudge& judge, const MappedFile& file);
   bool is_in_hole(std::uint64_t phys) const;
   Result<> check_ends(ConsumeQueue& queue, const PlacedUnit& placed) TENON_REQUIRES(dispatch_role);
@@ -141,9 +150,9 @@ class Recovery final : private Replay {
   std::atomic<std::uint64_t> rescan_from_{TENON_NO_LIMIT};
   /// The end of what the queues know. It stays in them also behind a lower visible limit.
   std::uint64_t once_visible_ = 0;
-  /// What drop_ghosts() has taken from the end of each queue, last first. The log may be damaged there.
-  std::map<std::pair<std::string, std::uint32_t>, std::vector<PlacedUnit>> dropped_{};
-  std::mutex dropped_mutex_{};
+  /// Those that are left to judge_ghosts(), as the log may be damaged where they point.
+  std::map<ConsumeQueue*, Ghosts> doubtful_{};
+  std::mutex doubtful_mutex_{};
   /// The damage in the files that such units point into: where each stretch begins, by its end.
   std::map<std::uint64_t, std::uint64_t> holes_{};
   std::unordered_set<std::string_view> found_topics_{};  ///< have a queue in the folder

@@ -171,11 +171,16 @@ Result<> Recovery::keep_damaged(Verifier& verifier,
   return ok();
 }
 
-/// Units whose record says something else come from an earlier life of the log.
-Result<> Recovery::drop_ghosts(ConsumeQueue& queue) {
-  const std::uint64_t log_min = log_.files().first_base();
+std::uint64_t Recovery::durable_limit() const {
   const std::uint64_t limit = dispatcher_.visible_limit();
-  const std::uint64_t durable = limit == TENON_NO_LIMIT && opening_.crashed ? 0 : limit;
+  return limit == TENON_NO_LIMIT && opening_.crashed ? 0 : limit;
+}
+
+/// Units whose record says something else come from an earlier life of the log.
+/// @return the number of the first of those at the end; end_unit() if there is none
+Result<std::int64_t> Recovery::first_ghost(ConsumeQueue& queue) {
+  const std::uint64_t log_min = log_.files().first_base();
+  const std::uint64_t durable = durable_limit();
   const ManifestQueue* listed = proven_part_of(queue);
   const std::int64_t proven = listed != nullptr ? queue.number_at(listed->entries.end) : 0;
   std::int64_t end = queue.end_unit();
@@ -198,18 +203,19 @@ Result<> Recovery::drop_ghosts(ConsumeQueue& queue) {
     if (end <= proven || is_damaged(log_, integrity_, unit, durable) || is_in_hole(unit.phys)) {
       break;  // its offset must not be used again
     }
-    if (!unit.is_filler() && !unit.is_end() && unit.phys < durable) {
-      PlacedUnit kept = *last;
-      if (FilePin pin; store_format::is_ext_address(unit.tags_code)) {  // the extension is cut too
-        const auto more =
-            queue.ext() == nullptr ? std::nullopt : queue.ext()->read(unit.tags_code, pin);
-        kept.unit.tags_code = more ? more->tags_code : 0;
-      }
-      const std::scoped_lock lock(dropped_mutex_);
-      dropped_[{queue.topic(), queue.id()}].push_back(kept);
-    }
   }
-  return queue.cut_units(end);
+  return end;
+}
+
+Result<> Recovery::drop_ghosts(ConsumeQueue& queue, Ghosts ghosts) {
+  TENON_TRY(const auto first, queue.unit_at(ghosts.first));
+  if (!first || first->unit.phys >= durable_limit() ||
+      log_.files().find(first->unit.phys) == nullptr) {
+    return queue.cut_units(ghosts.first);
+  }
+  const std::scoped_lock lock(doubtful_mutex_);
+  doubtful_.emplace(&queue, ghosts);
+  return ok();
 }
 
 bool Recovery::is_in_hole(std::uint64_t phys) const {
@@ -232,28 +238,31 @@ void Recovery::find_holes(const LogJudge& judge, const MappedFile& file) {
 }
 
 /// Without checksums, only the judge tells a record that was wiped out from one that never was, and it needs
-/// the ends of the queues first. So those units come back now.
-Result<> Recovery::restore_damaged(const LogJudge& judge) {
+/// the ends of all queues first.
+Result<> Recovery::judge_ghosts() {
+  if (doubtful_.empty()) {
+    return ok();
+  }
+  const LogJudge judge(segments_of(log_.files()), find_evidence(), options_.check_crc);
   std::set<const MappedFile*> walked;
-  for (auto& [key, units] : std::exchange(dropped_, {})) {
-    tenon_queue handle = 0;
-    ConsumeQueue* const queue = queues_.find(key.first, key.second, handle);
-    for (; queue != nullptr && !units.empty(); units.pop_back()) {
-      const PlacedUnit& placed = units.back();
-      const std::uint64_t phys = placed.unit.phys;
+  for (const auto& [queue, ghosts] : doubtful_) {
+    std::int64_t end = ghosts.first;
+    for (; end < queue->end_unit(); ++end) {
+      TENON_TRY(const auto placed, queue->unit_at(end));
+      if (!placed || placed->unit.is_filler() || placed->unit.is_end()) {
+        break;
+      }
+      const std::uint64_t phys = placed->unit.phys;
       const MappedFile* const file = phys < judge.trusted() ? log_.files().find(phys) : nullptr;
       if (file != nullptr && walked.insert(file).second) {
         find_holes(judge, *file);
       }
-      if (!is_in_hole(phys) || placed.offset != queue->max_offset() ||
-          origins_.hides(key.first, key.second, phys)) {
+      if (!is_in_hole(phys) || origins_.hides(queue->topic(), queue->id(), phys)) {
         break;
       }
-      TENON_TRY(queue->put_slow(placed));
     }
-    if (queue != nullptr) {
-      keeper_.relieve(*queue);
-    }
+    TENON_TRY(queue->cut_units(end));
+    keeper_.relieve(*queue);
   }
   return ok();
 }

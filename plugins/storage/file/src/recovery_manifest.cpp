@@ -103,8 +103,9 @@ Result<> Recovery::prove_queue(ConsumeQueue& queue) {
     proven = queue.number_at(end);
     if (end < proof.listed->entries.end) {
       TENON_TRY(queue.cut_units(proven));
-      TENON_TRY(drop_ghosts(queue));
-      proof.rebuild_from = std::max<std::uint64_t>(queue.max_phys(), 1) - 1;
+      TENON_TRY(const std::int64_t ghost, first_ghost(queue));
+      TENON_TRY(const std::uint64_t sound_phys, queue.max_phys_before(ghost));
+      proof.rebuild_from = std::max<std::uint64_t>(sound_phys, 1) - 1;
       return ok();
     }
     proof.rebuild_from = TENON_NO_LIMIT;

@@ -1,5 +1,6 @@
 // A start, `tenon store check` and `tenon store repair` agree on where a damaged log ends, and on what of it
 // is served.
+#include "../../../../plugins/storage/file/src/io.h"
 #include "../../../support/seed.h"
 #include "../store/small_store.h"
 #include "stores.h"
@@ -12,6 +13,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
+#include <cerrno>
 #include <random>
 #include <string>
 #include <vector>
@@ -36,6 +39,19 @@ struct Started {
   std::vector<std::size_t> queued{};   ///< have their entry, and so are not skipped
   std::size_t tagged = 0;              ///< entries that a consumer of the tag A does not pass over
 };
+
+std::atomic<bool> g_queue_opened{false};
+
+int open_no_index_after_a_queue(const char* path, int flags, mode_t mode) {
+  const std::string_view name = path;
+  if (name.find("/consumequeue/") != std::string_view::npos) {
+    g_queue_opened = true;
+  } else if (g_queue_opened && name.find("/index/") != std::string_view::npos) {
+    errno = EIO;
+    return -1;
+  }
+  return store_file::system_io().open(path, flags, mode);
+}
 
 /// A folder that is not in use.
 class Image {
@@ -107,10 +123,17 @@ class Image {
   }
 
   /// Of a copy.
-  Started start() const {
+  /// @param interrupted  a start before this one fails after it has opened the queues
+  Started start(bool interrupted = false) const {
     SmallStore running;
     configure(running);
     fs::copy(root_.path(), running.root.path(), kWhole);
+    if (interrupted) {
+      g_queue_opened = false;
+      store_file::io().open = open_no_index_after_a_queue;
+      CHECK(running.try_open() != TENON_OK);
+      store_file::io() = store_file::system_io();
+    }
     running.open();
     Started started{.end = running.store->recovered().end};
     std::set<std::tuple<std::uint32_t, std::int64_t, std::uint64_t>> entries;
@@ -260,6 +283,7 @@ TEST_SUITE("store_tool/agreement") {
       kept = 110;
     }
     CHECK(image.start().queued.size() == kept);
+    CHECK(image.start(true).queued.size() == kept);
     image.repair(true);
     CHECK(image.start().queued.size() == kept);
   }
