@@ -2,8 +2,11 @@
 #include "local/definitions_file.h"
 
 #include "tenon/base/check.h"
+#include "tenon/config/problems.h"
 #include "tenon/ops/export.h"
 
+#include <algorithm>
+#include <charconv>
 #include <cstdint>
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
@@ -11,9 +14,15 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const auto first = parse_definitions({reinterpret_cast<const char*>(data), size}, "f.toml");
   if (!first) {
     const std::string& said = first.error().detail;  // one mistake, or a list below a heading
-    TENON_CHECK(said.starts_with("f.toml:") || said.find("\n  f.toml:") != std::string::npos,
-                "no position: {}",
-                said);
+    if (!said.starts_with("f.toml:")) {
+      std::size_t at = 0;
+      std::size_t listed = 1;
+      std::from_chars(said.data(), said.data() + said.size(), listed);
+      for (listed = std::min(listed, tenon::config::Problems::kShownMax); listed > 0; --listed) {
+        at = said.find("\n  f.toml:", at + 1);
+        TENON_CHECK(at != std::string::npos, "a mistake has no position: {}", said);
+      }
+    }
     return 0;
   }
   const std::string printed = print_definitions(first.value());
