@@ -74,7 +74,7 @@ def main(description):
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, interrupted)
     if sanitizers.runtime():
-        runner.CASES[:] = [c for c in runner.CASES if c.function not in sanitizers.left_out]
+        runner.CASES[:] = [c for c in runner.CASES if sanitizers.can_run(c.function)]
     reports = sanitizers.watch()
     runner.CASES[:] = [c._replace(function=explaining(c.function)) for c in runner.CASES]
     code = runner.Runner(

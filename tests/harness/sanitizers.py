@@ -20,6 +20,7 @@ OPTIONS = {
     "TSAN_OPTIONS": f"second_deadlock_stack=1:suppressions={os.path.dirname(os.path.abspath(__file__))}/tsan.supp",
 }
 left_out = set()
+too_slow_for_tsan = set()
 
 
 @functools.cache
@@ -34,6 +35,17 @@ def without(function):
     """Below @case: the case cannot work with a sanitizer."""
     left_out.add(function)
     return function
+
+
+def without_tsan(function):
+    """Below @case: the case is too slow with ThreadSanitizer."""
+    too_slow_for_tsan.add(function)
+    return function
+
+
+def can_run(function):
+    """With the sanitizer that the programs link."""
+    return function not in left_out and not (function in too_slow_for_tsan and "libtsan" in runtime())
 
 
 def watch():

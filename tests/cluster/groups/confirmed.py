@@ -385,7 +385,7 @@ def offsets_travel_once(ctx):
 
 
 @case("raft-founded-on-large-tables")
-@sanitizers.without  # one pass over the tables takes ThreadSanitizer half a minute
+@sanitizers.without_tsan  # one pass over the tables takes it half a minute
 def large_tables(ctx):
     """More than 64 MiB of them. A lock and a commit survive the kill of all nodes."""
     group = Group(ctx, count=3 if harness.FULL else 1, config=NO_FLUSH, **STEADY)
