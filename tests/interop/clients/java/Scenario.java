@@ -126,6 +126,12 @@ public class Scenario {
         producer.setMqClientApiTimeout(15000); // a cold JVM among many others needs more than 3 s now and then
         if (opt.containsKey("namespace")) producer.setNamespace(one(opt, "namespace", ""));
         producer.start();
+        // The client asks for a route as it starts. A send that waits 3 s for that takes the default topic's queues instead of its own.
+        try {
+            producer.fetchPublishMessageQueues("TBW102");
+        } catch (org.apache.rocketmq.client.exception.MQClientException e) {
+            // the sends say what is wrong
+        }
         int failed = 0, n = 0;
         if (opt.containsKey("batch")) {
             SendResult r = producer.send(messages(opt));
