@@ -2,6 +2,7 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -59,11 +60,24 @@ int statvfs(const char* path, struct statvfs* out) {
   return 0;
 }
 
+static time_t seconds_ahead(void) {
+  const time_t hours = is_on("hour-ahead") - is_on("hour-behind") + 100 * is_on("100-hours-ahead");
+  return 3600 * hours;
+}
+
 int clock_gettime(clockid_t clock, struct timespec* out) {
   const int result = (int)syscall(SYS_clock_gettime, clock, out);
   if (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE) {
-    out->tv_sec +=
-        3600 * (is_on("hour-ahead") - is_on("hour-behind") + 100 * is_on("100-hours-ahead"));
+    out->tv_sec += seconds_ahead();
   }
   return result;
+}
+
+/* A libstdc++ that was built for an old C library waits until a time of day, and the kernel has the true one. */
+int pthread_cond_timedwait(pthread_cond_t* cond,
+                           pthread_mutex_t* mutex,
+                           const struct timespec* until) {
+  const int of_day = until->tv_sec > 1000000000; /* no machine has been up for that long */
+  const struct timespec real = {until->tv_sec - (of_day ? seconds_ahead() : 0), until->tv_nsec};
+  return pthread_cond_clockwait(cond, mutex, of_day ? CLOCK_REALTIME : CLOCK_MONOTONIC, &real);
 }
