@@ -102,7 +102,7 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
   while (result.files < p.max_files && log_.files().count() > 1) {
     std::uint64_t base = 0;
     std::string path;
-    bool expired = false;
+    bool early = false;
     {
       const FilePin first = log_.files().pin_first();
       if (!first || first->end() > floor || first->end() > log_.frame_end() ||
@@ -112,13 +112,22 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
       base = first->base();
       path = first->path();
       // Below the minimum lies a file that nobody reads, and that an earlier round failed to delete.
-      expired = first->end() <= log_.min() || has_expired(*first.get(), p);
+      early = first->end() > log_.min() && !has_expired(*first.get(), p);
     }
-    if (!expired && !force) {
+    if (early && !force) {
       return;
     }
     // Trap: the minimum moves first, so that no new reader starts in a file that goes.
     log_.set_min(base + log_.file_bytes());
+    if (early) {  // its messages are gone with that, whether or not the name goes in this round
+      host_.log(
+          LogLevel::kWarn,
+          "log file deleted before its time, read or not, as the disk is too full; make room, "
+          "or set retention.clean_forcibly = false to refuse messages instead file={} "
+          "forced=true disk_force_pct={}",
+          path,
+          p.disk_force_pct);
+    }
     // Checksums that outlive their segment would say that it was lost. Room matters more than that.
     integrity_.sums().remove_below(log_.min());
     if (const auto synced = sync_directory(options_.root + "/checksums");
@@ -133,16 +142,8 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
     }
     ++result.files;
     result.bytes += log_.file_bytes();
-    if (expired) {
+    if (!early) {
       host_.log(LogLevel::kInfo, "log file deleted file={} forced={}", path, force);
-    } else {
-      host_.log(
-          LogLevel::kWarn,
-          "log file deleted before its time, read or not, as the disk is too full; make room, "
-          "or set retention.clean_forcibly = false to refuse messages instead file={} "
-          "forced=true disk_force_pct={}",
-          path,
-          p.disk_force_pct);
     }
   }
 }

@@ -348,8 +348,25 @@ TEST_SUITE("store_file/retention") {
     f.age(73);
     CHECK(f.clean(TENON_RETENTION_MANUAL).files == 4);
     CHECK(f.store.log().min_phys == 5 * kFile);
+    CHECK(f.host.log_text().find("before its time") == std::string::npos);
     f.store.stop();
     CHECK_MESSAGE(f.store.start() == TENON_OK, f.store.error());
+  }
+
+  TEST_CASE("a file that goes before its time is warned of once, even if its name stays at first") {
+    const ProbedDisk disk;
+    Full f;
+    f.age(1);
+    g_used_x100 = 8600;
+    g_unlink_fails = true;
+    CHECK(f.clean(0).min_phys == kFile);
+    CHECK(f.clean(0).min_phys == kFile);
+    g_used_x100 = 1000;
+    g_unlink_fails = false;
+    CHECK(f.clean(TENON_RETENTION_MANUAL).files == 1);
+    const std::string log = f.host.log_text();
+    CHECK(log.find("before its time") != std::string::npos);
+    CHECK(log.find("before its time") == log.rfind("before its time"));
   }
 }
 
