@@ -19,8 +19,7 @@ OPTIONS = {
     "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1:halt_on_error=1",
     "TSAN_OPTIONS": f"second_deadlock_stack=1:suppressions={os.path.dirname(os.path.abspath(__file__))}/tsan.supp",
 }
-left_out = set()
-too_slow_for_tsan = set()
+left_out = {}  # cases, each with a part of the names of the libraries that it cannot run with
 
 
 @functools.cache
@@ -33,19 +32,19 @@ def runtime():
 
 def without(function):
     """Below @case: the case cannot work with a sanitizer."""
-    left_out.add(function)
+    left_out[function] = "san.so"
     return function
 
 
 def without_tsan(function):
     """Below @case: the case is too slow with ThreadSanitizer."""
-    too_slow_for_tsan.add(function)
+    left_out[function] = "libtsan.so"
     return function
 
 
 def can_run(function):
     """With the sanitizer that the programs link."""
-    return function not in left_out and not (function in too_slow_for_tsan and "libtsan" in runtime())
+    return function not in left_out or left_out[function] not in runtime()
 
 
 def watch():
