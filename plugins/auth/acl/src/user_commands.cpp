@@ -283,20 +283,19 @@ Result<> delete_acl(Accounts& accounts, const proto::CommandView& request) {
 Result<> change_user(Accounts& accounts,
                      const proto::CommandView& request,
                      std::string_view cluster) {
-  using Code = proto::RequestCode;
   switch (request.code) {
-    case Code::kAuthCreateUser:
+    case proto::RequestCode::kAuthCreateUser:
       return create_user(accounts, request);
-    case Code::kAuthUpdateUser:
+    case proto::RequestCode::kAuthUpdateUser:
       return update_user(accounts, request);
-    case Code::kAuthDeleteUser:
+    case proto::RequestCode::kAuthDeleteUser:
       return delete_user(accounts, request);
-    case Code::kAuthCreateAcl:
-    case Code::kAuthUpdateAcl: {
+    case proto::RequestCode::kAuthCreateAcl:
+    case proto::RequestCode::kAuthUpdateAcl: {
       TENON_TRY(check_denied_clusters(request, cluster));
       return put_acl(accounts, request);
     }
-    case Code::kAuthDeleteAcl:
+    case proto::RequestCode::kAuthDeleteAcl:
       return delete_acl(accounts, request);
     default:
       return Error{Errc::kInvalid, fmt::format("the code {} changes no user", request.code)};

@@ -256,8 +256,11 @@ Result<HttpResponse> Site::run(const Endpoint& endpoint,
                                bool versioned) const {
   TENON_TRY(check_arguments(endpoint, in, versioned));
   UserTransport transport(broker, known_, versioned);
-  ops::Cluster cluster(
-      transport, versioned ? known_.list() : std::vector<ops::Broker>{{broker.setting("broker")}});
+  std::vector<ops::Broker> brokers{{broker.setting("broker")}};
+  if (versioned) {
+    brokers = known_.list();
+  }
+  ops::Cluster cluster(transport, std::move(brokers));
   const auto deadline = std::chrono::steady_clock::now() + kCallTime;
   cluster.keep_going = [deadline] { return std::chrono::steady_clock::now() < deadline; };
   HttpResponse response{.content_type = "application/json"};

@@ -113,7 +113,7 @@ Result<> Dispatcher::for_each_record(
       continue;
     }
     const proto::MessageView& m = read.value();
-    pos += m.total_bytes;
+    pos += static_cast<std::uint32_t>(m.total_bytes);
     if (store::has_queue_entry(m.sys_flag) && m.queue_id >= 0) {
       TENON_TRY(use(m));
     }
@@ -206,14 +206,15 @@ Result<> Dispatcher::find_foreign_deletions(bool is_foreign, std::uint64_t to) {
   std::set<std::string, std::less<>> begun;
   TENON_TRY(for_each_record(0, to, [&](const proto::MessageView& m) {
     assume_dispatch_role();
-    const auto phys = static_cast<std::uint64_t>(m.phys_offset);
+    const auto end =
+        static_cast<std::uint64_t>(m.phys_offset) + static_cast<std::uint32_t>(m.total_bytes);
     if (begun.contains(m.topic) || !store::is_readable_topic(m.topic)) {
       return ok();
     }
-    if (has_entries_before(m.topic, phys + m.total_bytes)) {
+    if (has_entries_before(m.topic, end)) {
       begun.emplace(m.topic);
     } else {
-      deleted[std::string(m.topic)] = phys + m.total_bytes;
+      deleted[std::string(m.topic)] = end;
     }
     return ok();
   }));

@@ -207,6 +207,7 @@ Result<std::int64_t> Recovery::first_ghost(ConsumeQueue& queue) {
   return end;
 }
 
+/// At once if the log cannot be damaged where they point. Otherwise judge_ghosts() decides.
 Result<> Recovery::drop_ghosts(ConsumeQueue& queue, Ghosts ghosts) {
   TENON_TRY(const auto first, queue.unit_at(ghosts.first));
   if (!first || first->unit.phys >= durable_limit() ||
