@@ -120,11 +120,14 @@ void ConsumerCore::commit_ends(const std::string& topic) {
   if (!starts_at_end(options_.start) || is_retry_topic(topic)) {
     return;
   }
+  const std::int64_t began_ms = client_.now_ms();
   const TopicInfoPtr info = client_.routes().cached(topic);
   if (info && !info->from_template) {
     for (const Queue& queue : info->subscribe) {
       bool is_new = false;
       if (!stored_offset(queue, is_new) && !(is_new && commit_end(queue))) {
+        const std::scoped_lock lock(mutex_);
+        ends_missed_ms_[topic] = began_ms;
         return;  // left to whoever takes the queue over
       }
     }
@@ -133,9 +136,26 @@ void ConsumerCore::commit_ends(const std::string& topic) {
   ends_committed_.insert(topic);
 }
 
+/// Trap: a slow answer may name an end behind messages that were sent after an open() returned. So
+/// what that open() left, a time or a committed offset, is looked for after the answer, and wins.
 std::optional<std::int64_t> ConsumerCore::commit_end(const Queue& queue) {
-  const auto end = ask_offset(proto::RequestCode::kGetMaxOffset, queue, 0);
-  return end && persist_now(queue, *end) ? end : std::nullopt;
+  auto end = ask_offset(proto::RequestCode::kGetMaxOffset, queue, 0);
+  const auto missed_ms = [&]() -> std::optional<std::int64_t> {
+    const std::scoped_lock lock(mutex_);
+    const auto it = ends_missed_ms_.find(queue.topic);
+    return it == ends_missed_ms_.end() ? std::nullopt : std::optional(it->second);
+  }();
+  if (end && missed_ms) {
+    end = ask_offset(proto::RequestCode::kSearchOffsetByTimestamp, queue, *missed_ms);
+  }
+  if (!end) {
+    return std::nullopt;
+  }
+  bool is_new = false;
+  if (const auto stored = stored_offset(queue, is_new)) {
+    return stored;
+  }
+  return is_new && persist_now(queue, *end) ? end : std::nullopt;
 }
 
 std::optional<std::int64_t> ConsumerCore::start_offset(const Queue& queue, QueueState& state) {

@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <functional>
+#include <future>
 
 using namespace tenon::sdk;
 using namespace std::chrono_literals;
@@ -197,6 +198,45 @@ TEST_SUITE("sdk/defaults") {
     rig.producer.send(message("T", "while it was away")).value();
     auto consumer = pull_from(rig, FromEnd{});
     CHECK(polled(consumer, 1) == Texts{"while it was away"});
+  }
+
+  TEST_CASE("a slow member with FromEnd does not move the end that another one has committed") {
+    Rig rig;
+    rig.producer.send(message("T", "old")).value();
+    REQUIRE(eventually(
+        [&] { return Admin::open(rig.client)->max_offset({"T", "broker-a", 0}).value() == 1; }));
+    rig.broker.inject({.kind = tenon::testing::FaultKind::kDelay,
+                       .on = Call::kAdmin,  // the question for the end
+                       .topic = "T",
+                       .times = -1,
+                       .by = 1500ms});
+    auto slow = std::async(std::launch::async, [&] {
+      auto elsewhere = Client::connect({.name_servers = rig.broker.name_servers()}).value();
+      auto options = member<PullConsumerOptions>();
+      options.start = FromEnd{};
+      return PullConsumer::open(elsewhere, options).has_value();
+    });
+    REQUIRE(eventually([&] { return rig.broker.requests(Call::kOffset) > 0; }));
+    std::this_thread::sleep_for(300ms);
+    rig.broker.clear_faults();
+    pull_from(rig, FromEnd{}).close().value();
+    rig.producer.send(message("T", "new")).value();
+    REQUIRE(slow.get());
+    auto consumer = pull_from(rig, FromEnd{});
+    CHECK(polled(consumer, 1) == Texts{"new"});
+  }
+
+  TEST_CASE("FromEnd gets what is sent after open() although the broker failed during it") {
+    Rig rig;
+    rig.producer.send(message("T", "old")).value();
+    std::this_thread::sleep_for(5ms);
+    rig.broker.inject({.on = Call::kOffset, .times = -1});
+    auto consumer = pull_from(rig, FromEnd{});
+    rig.producer.send(message("T", "new")).value();
+    REQUIRE(eventually(
+        [&] { return Admin::open(rig.client)->max_offset({"T", "broker-a", 0}).value() == 2; }));
+    rig.broker.clear_faults();
+    CHECK(polled(consumer, 1) == Texts{"new"});
   }
 
   TEST_CASE("FromEnd reads a topic that is created later from its beginning") {
