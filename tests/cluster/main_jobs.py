@@ -9,7 +9,8 @@ from tests.harness import runner
 from tests.tool import strategies
 
 # A module below tests, the plug-ins that work in its cases, and those cases. Each precedes those that import it.
-# None steps the clock: conda-forge's libstdc++ waits by the wall clock, which the shim moves only for the process.
+# None steps the clock: conda-forge's libstdc++ waits by the wall clock, which the shim moves only for the process,
+# and a program under qemu does not load the shim.
 JOBS = [
     ("cluster.access.acl_users", "auth.acl", "acl-users acl-entries acl-tool"),
     ("cluster.access.quota", "quota", "topics rate"),
@@ -36,7 +37,7 @@ JOBS = [
         "feature.pop filter.tag filter.sql92",
         "acknowledge invisible-time long-polling filters fifo dead-letters fault-sigkill",
     ),
-    ("cluster.mirror.__main__", "feature.mirror", "every-field consumer-groups collecting waiting-at-a-disaster"),
+    ("cluster.mirror.__main__", "feature.mirror", "every-field consumer-groups collecting waiting-read-again"),
     ("cluster.raft.faults", "replication.raft", "fault-leader-killed fault-metadata"),
     ("tool.draining", "", "drain-counts-everything"),
     ("tool.definitions", "", "definitions-apply"),
