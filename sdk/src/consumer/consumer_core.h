@@ -249,11 +249,9 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
   mutable std::mutex mutex_;
   std::map<std::string, SubscriptionPtr, std::less<>> subscriptions_;
   std::map<Queue, QueueStatePtr> owned_;
-  /// Topics of a FromEnd whose ends could not be committed, with the time when that was tried.
-  std::map<std::string, std::int64_t> ends_missed_ms_;
-  std::set<std::string> ends_committed_;  ///< topics of a FromEnd
-  Error denial_;                          ///< the last one
-  std::int64_t denied_until_ms_ = 0;      ///< steady; by then a denial that lasts has come again
+  std::set<std::string> ends_asked_;  ///< topics for which commit_ends() has run
+  Error denial_;                      ///< the last one
+  std::int64_t denied_until_ms_ = 0;  ///< steady; by then a denial that lasts has come again
   std::vector<Scheduler::Id> timers_;
   struct ToldQueues {
     std::vector<Queue> all{};

@@ -120,33 +120,38 @@ void ConsumerCore::commit_ends(const std::string& topic) {
   if (!starts_at_end(options_.start) || is_retry_topic(topic)) {
     return;
   }
-  const std::int64_t began_ms = client_.now_ms();
+  {
+    const std::scoped_lock lock(mutex_);
+    ends_asked_.erase(topic);  // it may be subscribed again
+  }
   const TopicInfoPtr info = client_.routes().cached(topic);
   if (info && !info->from_template) {
+    std::set<std::string_view> failed;  // each question to one of these may cost a timeout
     for (const Queue& queue : info->subscribe) {
       bool is_new = false;
-      if (!stored_offset(queue, is_new) && !(is_new && commit_end(queue))) {
-        const std::scoped_lock lock(mutex_);
-        ends_missed_ms_[topic] = began_ms;
-        return;  // left to whoever takes the queue over
+      if (failed.contains(queue.broker) || stored_offset(queue, is_new) ||
+          (is_new && commit_end(queue))) {
+        continue;
       }
+      failed.insert(queue.broker);
+      log_warn("sdk",
+               "no end was committed, so queues without an offset start at their beginning "
+               "group={} topic={} broker={}",
+               options_.group,
+               topic,
+               queue.broker);
     }
   }
   const std::scoped_lock lock(mutex_);
-  ends_committed_.insert(topic);
+  ends_asked_.insert(topic);
 }
 
-/// Trap: a slow answer may name an end behind messages that were sent after an open() returned. So
-/// what that open() left, a time or a committed offset, is looked for after the answer, and wins.
+/// Trap: an answer that comes after an open() has returned may name an end behind messages that
+/// were sent since. Then an offset that was committed meanwhile wins, or else the queue's beginning.
 std::optional<std::int64_t> ConsumerCore::commit_end(const Queue& queue) {
   auto end = ask_offset(proto::RequestCode::kGetMaxOffset, queue, 0);
-  const auto missed_ms = [&]() -> std::optional<std::int64_t> {
-    const std::scoped_lock lock(mutex_);
-    const auto it = ends_missed_ms_.find(queue.topic);
-    return it == ends_missed_ms_.end() ? std::nullopt : std::optional(it->second);
-  }();
-  if (end && missed_ms) {
-    end = ask_offset(proto::RequestCode::kSearchOffsetByTimestamp, queue, *missed_ms);
+  if (const std::scoped_lock lock(mutex_); ends_asked_.contains(queue.topic)) {
+    end = 0;
   }
   if (!end) {
     return std::nullopt;
@@ -159,11 +164,6 @@ std::optional<std::int64_t> ConsumerCore::commit_end(const Queue& queue) {
 }
 
 std::optional<std::int64_t> ConsumerCore::start_offset(const Queue& queue, QueueState& state) {
-  // Before the offset is read: if the ends were committed by then, a queue without one is younger.
-  const bool younger = [&] {
-    const std::scoped_lock lock(mutex_);
-    return ends_committed_.contains(queue.topic);
-  }();
   bool is_new = false;
   const auto restart = restarts_.find(queue);
   const auto stored = restart != restarts_.end() ? restart->second : stored_offset(queue, is_new);
@@ -176,7 +176,7 @@ std::optional<std::int64_t> ConsumerCore::start_offset(const Queue& queue, Queue
   if (!is_new) {
     return std::nullopt;
   }
-  if (younger || std::holds_alternative<FromFirst>(options_.start)) {
+  if (std::holds_alternative<FromFirst>(options_.start)) {
     return 0;
   }
   const bool from_last = std::holds_alternative<FromLast>(options_.start);

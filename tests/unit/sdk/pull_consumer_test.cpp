@@ -74,6 +74,27 @@ TEST_SUITE("sdk/pull_consumer") {
     CHECK(beat.consumers.at(0).subscriptions.size() == 1);  // no retry topic
   }
 
+  TEST_CASE("FromEnd starts at the beginning only on the broker that failed during open()") {
+    Fixture f;
+    f.cluster.add_topic("T", {"a", "b"}, 1);
+    f.options.start = FromEnd{};
+    const Queue healthy{"T", "b", 0};
+    f.cluster.put(kQueue, "old");
+    f.cluster.put(healthy, "backlog");
+    f.cluster.set_hook([](const Request& r) -> std::optional<Outcome> {
+      if (r.address == "a:10911" && r.command.code == RequestCode::kQueryConsumerOffset) {
+        return Outcome::fail(tenon::Errc::kTimeout);
+      }
+      return std::nullopt;
+    });
+    f.start();
+    CHECK(f.cluster.offset("g", healthy) == 1);
+    f.cluster.put(kQueue, "new");
+    f.cluster.set_hook({});
+    CHECK(f.poll() == Bodies{"old", "new"});
+    CHECK(f.cluster.offset("g", kQueue) == 0);  // for a member that opens later
+  }
+
   TEST_CASE("what was polled is committed by commit(), and nothing else is") {
     Fixture f;
     f.options.poll_max = 2;

@@ -44,6 +44,12 @@ PullConsumer pull_from(Rig& rig, StartPosition start, const std::string& topic =
       .value();
 }
 
+void store_backlog(Rig& rig) {
+  rig.producer.send(message("T", "old")).value();
+  REQUIRE(eventually(
+      [&] { return Admin::open(rig.client)->max_offset({"T", "broker-a", 0}).value() == 1; }));
+}
+
 }  // namespace
 
 TEST_SUITE("sdk/defaults") {
@@ -187,9 +193,7 @@ TEST_SUITE("sdk/defaults") {
 
   TEST_CASE("FromEnd skips the backlog and nothing else, also over a restart; FromLast does not") {
     Rig rig;
-    rig.producer.send(message("T", "old")).value();
-    REQUIRE(eventually(
-        [&] { return Admin::open(rig.client)->max_offset({"T", "broker-a", 0}).value() == 1; }));
+    store_backlog(rig);
     {
       auto released_default = pull_from(rig, FromLast{});
       CHECK(polled(released_default, 1) == Texts{"old"});
@@ -202,9 +206,7 @@ TEST_SUITE("sdk/defaults") {
 
   TEST_CASE("a slow member with FromEnd does not move the end that another one has committed") {
     Rig rig;
-    rig.producer.send(message("T", "old")).value();
-    REQUIRE(eventually(
-        [&] { return Admin::open(rig.client)->max_offset({"T", "broker-a", 0}).value() == 1; }));
+    store_backlog(rig);
     rig.broker.inject({.kind = tenon::testing::FaultKind::kDelay,
                        .on = Call::kAdmin,  // the question for the end
                        .topic = "T",
@@ -226,17 +228,16 @@ TEST_SUITE("sdk/defaults") {
     CHECK(polled(consumer, 1) == Texts{"new"});
   }
 
-  TEST_CASE("FromEnd gets what is sent after open() although the broker failed during it") {
+  TEST_CASE("FromEnd warns and reads from the beginning if the broker failed during open()") {
     Rig rig;
-    rig.producer.send(message("T", "old")).value();
-    std::this_thread::sleep_for(5ms);
+    Warnings warnings;
+    store_backlog(rig);
     rig.broker.inject({.on = Call::kOffset, .times = -1});
     auto consumer = pull_from(rig, FromEnd{});
+    CHECK(warnings.count("start at their beginning group=c topic=T broker=broker-a") == 1);
     rig.producer.send(message("T", "new")).value();
-    REQUIRE(eventually(
-        [&] { return Admin::open(rig.client)->max_offset({"T", "broker-a", 0}).value() == 2; }));
     rig.broker.clear_faults();
-    CHECK(polled(consumer, 1) == Texts{"new"});
+    CHECK(polled(consumer, 2) == Texts{"old", "new"});
   }
 
   TEST_CASE("FromEnd reads a topic that is created later from its beginning") {
