@@ -5,16 +5,15 @@ A release is built from the git history, below the directory BUILD, unless a var
 names the `bin` of a build of it.
 """
 
+import fcntl
 import os
 import subprocess
 import sys
-import threading
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
 COMMITS = {"1.0.1": "83c9898", "1.1.0": "5be6fb6", "1.2.0": "df69dbd9"}
 PACKAGED = ("tenon", "tenon-broker", "tenon-namesrv", "plugins/all", "tenon_sdk", "tenon_sdk_bundle", "tenon_testing")
-building = threading.Lock()
 
 
 def source_tree(release, build):
@@ -34,7 +33,8 @@ def source_tree(release, build):
 def built_bin(release, build, targets):
     if named := os.environ.get("TENON_RELEASE_BIN_" + release.replace(".", "_")):
         return Path(named)
-    with building:
+    with open(build / "releases.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # test programs run side by side, and so do their cases
         tree = source_tree(release, build)
         configure = [] if (tree / "build/release/build.ninja").exists() else [["cmake", "--preset", "release"]]
         for argv in (
