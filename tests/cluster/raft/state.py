@@ -221,6 +221,7 @@ def damaged_raft_files(ctx):
         ("*.index", 0, None),
         ("*.bodies", -1, 3),
     ):
+        assert lock(group[1], "owner")  # a copy of the tables leaves out a lock that has lapsed
         group.create_topic("Latest")
         group.settle()
         group[2].kill()
