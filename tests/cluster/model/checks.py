@@ -69,7 +69,7 @@ class Audit:
             self._check_node(node)
         if "rebuild" in self.checks:
             yield f"after {first} is rebuilt"
-            operations.rebuild(self.w, first)
+            operations.rebuild(self.w, first, all_in_log="probes" in self.checks)
             self.site.lead(first)
             self._check_master(first)
         yield "after the deleted topics are created again"

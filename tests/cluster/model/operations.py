@@ -252,13 +252,16 @@ def repair(w, node):
 
 
 @node_operation("node")
-def rebuild(w, node):
-    """It starts with nothing that is derived from its commit log."""
+def rebuild(w, node, all_in_log=False):
+    """It starts with nothing that is derived from its commit log. Where an expired queue ends is not: the manifest
+    says that."""
     if node in w.site.members and not w.site.is_fresh:
         w.upgrade()
         w.gather()
         w.wait_deletions_logged()
-        w.restart(node, lambda: node.remove(*DERIVED))
+        w.note_expiry()
+        kept = ["manifest"] if w.model.log_start > 0 and not all_in_log else []
+        w.restart(node, lambda: node.remove(*(name for name in DERIVED if name not in kept)))
 
 
 @node_operation("node option", weight=2)

@@ -497,6 +497,7 @@ Result<> Recovery::settle(const Layout& layout, Scan& scan) {
   TENON_CHECK(opening_.log_min <= end && end <= log_.files().last_end(),
               "the scan has ended at {}, outside the log's files",
               end);
+  TENON_TRY(restore_expired_queues());
   if (!proof_.manifest || end < manifest_.opened_position()) {
     TENON_TRY(manifest_.withdraw());
   }

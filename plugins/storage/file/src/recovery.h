@@ -50,6 +50,7 @@ class Recovery final : private Replay {
       std::uint64_t rebuild_from;  ///< log position; TENON_NO_LIMIT: it agrees
     };
     std::optional<Manifest> manifest;
+    std::optional<Manifest> outdated;  ///< in its place, if the checkpoint is gone or RocketMQ's
     std::map<std::pair<std::string_view, std::uint32_t>, Queue> queues;
   };
 
@@ -110,6 +111,8 @@ class Recovery final : private Replay {
   // recovery_manifest.cpp
   void read_manifest(const Checkpoint& checkpoint);
   void distrust_manifest(std::string_view why);
+  bool fits_log(const Manifest& manifest);
+  void restore_origins(const Manifest& manifest);
   void open_manifest();
   Result<std::uint64_t> sound_end_of(ConsumeQueue& queue, const ManifestQueue& listed);
   Result<> prove_queue(ConsumeQueue& queue);
@@ -120,7 +123,9 @@ class Recovery final : private Replay {
   const ManifestQueue* proven_part_of(const ConsumeQueue& queue) const;
   bool is_rebuilt(const ConsumeQueue& queue) const;
   void plan_rebuilds();
+  Result<> restore_next_offset(const ManifestQueue& listed);
   Result<> restore_next_offsets(std::uint64_t log_end);
+  Result<> restore_expired_queues();
 
   const store::HostServices host_;
   const Options& options_;

@@ -11,18 +11,18 @@ namespace tenon::store_file {
 /// Changes no file.
 void Recovery::read_manifest(const Checkpoint& checkpoint) {
   const std::ifstream in(store_format::manifest_path(options_.root), std::ios::binary);
-  // RocketMQ and Tenon 1.0 delete topics without a record: after them a missing queue proves nothing.
-  if (!in || !checkpoint.checksums) {
-    if (checkpoint.physic_ms == 0) {
-      opening_.proven = 0;  // nor does anybody else vouch for the queues
-    }
+  if ((!in || !checkpoint.checksums) && checkpoint.physic_ms == 0) {
+    opening_.proven = 0;  // nobody vouches for the queues
+  }
+  if (!in) {
     return;
   }
   std::ostringstream bytes;
   bytes << in.rdbuf();
   if (auto parsed = store_format::parse_manifest(bytes.view())) {
-    proof_.manifest = std::move(parsed).value();
-  } else {
+    // RocketMQ and Tenon 1.0 delete topics without a record: after them a missing queue proves nothing.
+    (checkpoint.checksums ? proof_.manifest : proof_.outdated) = std::move(parsed).value();
+  } else if (checkpoint.checksums) {
     distrust_manifest(parsed.error().detail);
   }
 }
@@ -36,19 +36,12 @@ void Recovery::distrust_manifest(std::string_view why) {
   opening_.proven = 0;
 }
 
-/// Once the log's files and the origins are open, and before the queues are.
-void Recovery::open_manifest() {
-  if (proof_.manifest && proof_.manifest->position > opening_.log_min &&
-      log_crc_before(log_, proof_.manifest->position) != proof_.manifest->log_crc) {
-    distrust_manifest(
-        fmt::format("the log lacks what it had before position {}", proof_.manifest->position));
-  }
-  if (!proof_.manifest) {
-    opening_.proven = opening_.crashed ? 0 : opening_.proven;
-    return;
-  }
-  const Manifest& manifest = *proof_.manifest;
-  opening_.proven = manifest.position;
+bool Recovery::fits_log(const Manifest& manifest) {
+  return manifest.position <= opening_.log_min ||
+         log_crc_before(log_, manifest.position) == manifest.log_crc;
+}
+
+void Recovery::restore_origins(const Manifest& manifest) {
   if (const auto copy = store_format::parse_origins(manifest.origins)) {
     copy.value().origins.for_each([&](std::string_view topic, std::uint32_t id, QueueOrigin kept) {
       const auto known = origins_.find(topic, id);
@@ -60,6 +53,26 @@ void Recovery::open_manifest() {
       }
     });
   }
+}
+
+/// Once the log's files and the origins are open, and before the queues are.
+void Recovery::open_manifest() {
+  if (proof_.outdated && fits_log(*proof_.outdated)) {
+    restore_origins(*proof_.outdated);
+  } else {
+    proof_.outdated.reset();
+  }
+  if (proof_.manifest && !fits_log(*proof_.manifest)) {
+    distrust_manifest(
+        fmt::format("the log lacks what it had before position {}", proof_.manifest->position));
+  }
+  if (!proof_.manifest) {
+    opening_.proven = opening_.crashed ? 0 : opening_.proven;
+    return;
+  }
+  const Manifest& manifest = *proof_.manifest;
+  opening_.proven = manifest.position;
+  restore_origins(manifest);
   for (const ManifestQueue& listed : manifest.queues) {
     if (!origins_.hides(listed.topic, listed.id, listed.max_phys - 1)) {
       // Until prove_queue() finds its files.
@@ -181,29 +194,47 @@ void Recovery::plan_rebuilds() {
 }
 
 /// After the scan. An offset is not given again because its record has expired or cannot be read.
+Result<> Recovery::restore_next_offset(const ManifestQueue& listed) {
+  if (origins_.hides(listed.topic, listed.id, listed.max_phys - 1)) {
+    return ok();
+  }
+  tenon_queue handle = 0;
+  ConsumeQueue* queue = queues_.find_or_create(listed.topic, listed.id, handle);
+  if (queue == nullptr) {
+    return too_many_queues();
+  }
+  if (queue->max_offset() >= listed.next_offset || queue->max_phys() > listed.max_phys) {
+    return ok();
+  }
+  if (queue->max_phys() > opening_.log_min) {
+    return queue->type() == QueueType::kSimple ? queue->pad_to(listed.next_offset) : ok();
+  }
+  const QueueOrigin before = origins_.find(listed.topic, listed.id).value_or(QueueOrigin{});
+  origins_.add(
+      listed.topic, listed.id, {std::max(before.phys, opening_.log_min), listed.next_offset});
+  return ok();
+}
+
 Result<> Recovery::restore_next_offsets(std::uint64_t log_end) {
   for (const auto& [name, proof] : proof_.queues) {
-    const ManifestQueue& listed = *proof.listed;
-    if (proof.rebuild_from == TENON_NO_LIMIT || listed.max_phys > log_end ||
-        origins_.hides(listed.topic, listed.id, listed.max_phys - 1)) {
-      continue;
-    }
-    tenon_queue handle = 0;
-    ConsumeQueue* queue = queues_.find_or_create(listed.topic, listed.id, handle);
-    if (queue == nullptr) {
-      return too_many_queues();
-    }
-    if (queue->max_offset() >= listed.next_offset || queue->max_phys() > listed.max_phys) {
-      continue;
-    }
-    if (queue->max_phys() <= opening_.log_min) {
-      const QueueOrigin before = origins_.find(listed.topic, listed.id).value_or(QueueOrigin{});
-      origins_.add(
-          listed.topic, listed.id, {std::max(before.phys, opening_.log_min), listed.next_offset});
-    } else if (queue->type() == QueueType::kSimple) {
-      TENON_TRY(queue->pad_to(listed.next_offset));
+    if (proof.rebuild_from != TENON_NO_LIMIT && proof.listed->max_phys <= log_end) {
+      TENON_TRY(restore_next_offset(*proof.listed));
     }
   }
+  return ok();
+}
+
+/// The log does not say where these end, so an outdated manifest is asked before it is withdrawn.
+Result<> Recovery::restore_expired_queues() {
+  if (!proof_.outdated) {
+    return ok();
+  }
+  for (const ManifestQueue& listed : proof_.outdated->queues) {
+    if (listed.max_phys <= opening_.log_min) {
+      TENON_TRY(restore_next_offset(listed));
+    }
+  }
+  keeper_.commit_origins();
   return ok();
 }
 

@@ -277,6 +277,10 @@ TEST_SUITE("store/contract/replica") {
     REQUIRE(n.drop("T", n.end()) == TENON_OK);
     n.close(Reopen::kRebuild);
     fs::remove(n.root->path() / "queue_origins");
+    SUBCASE("with the checkpoint") {}
+    SUBCASE("without it, as RocketMQ's operators force a rebuild") {
+      REQUIRE(fs::remove(n.root->path() / "checkpoint"));
+    }
     n.open();
     n.always([&] {
       CHECK(n.range("Idle") == Range{13, 13});
