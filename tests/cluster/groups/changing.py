@@ -123,6 +123,19 @@ def from_the_replica(ctx):
     assert audit(pair.ledger, alone(pair.master).start()) == 16
 
 
+@case("wrong/from-a-demoted-master")
+def from_a_demoted_master(ctx):
+    """It is killed as soon as it has stepped down, and its successor goes on without it."""
+    pair = Pair(ctx, "async").join()
+    pair.fill(8)
+    pair.settle()
+    succeeds(pair.master.tool("demote"))
+    pair.master.kill()
+    succeeds(pair.slave.tool("promote", "--force"))
+    pair.ledger.fill(pair.slave, 8)
+    refuses_to_start(alone(pair.master), "was last a replica's", "config/strategy")
+
+
 @case("wrong/from-one-of-several-members")
 def from_a_member(ctx):
     """The leader is stopped first, so the others go on without it."""
