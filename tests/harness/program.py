@@ -12,7 +12,7 @@ from tests.harness import clients, cluster, runner, sanitizers
 from tests.harness.servers import Server, arguments
 
 TAIL_LINES = 40  # of each log of a failed case
-REPORT_LINES = 200  # of each process that a sanitizer has reported
+REPORT_LINES = 600  # of each process that a sanitizer has reported
 
 
 def log_tails(ctx):

@@ -182,7 +182,8 @@ def client_memory(ctx):
     """Heartbeats that are each legal end at the default of limits.client_bytes_max, not at the data limit."""
     broker = LimitedBroker(ctx, None).start()
     many = [{"topic": f"T{i}", "subString": "*"} for i in range(20000)]
-    for subscriptions in [[{"topic": "T", "subString": "e" * MIB}]] + [many] * harness.FULL:
+    in_time = harness.FULL and "tsan" not in (sanitizers.runtime() or "")  # with it, the first groups expire meanwhile
+    for subscriptions in [[{"topic": "T", "subString": "e" * MIB}]] + [many] * in_time:
         with broker.client() as c:
             for i in range(1000):
                 beat = {

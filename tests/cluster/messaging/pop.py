@@ -394,6 +394,7 @@ def limits(ctx):
 
 
 @case("limits-under-a-memory-cap")
+@sanitizers.without_tsan  # it needs minutes to park so many receives
 def memory_cap(ctx):
     """Unsettled messages and waiting receives reach their limits within 128 MiB, and a restart has them all."""
     unsettled, parked = 192_000, 20_000
