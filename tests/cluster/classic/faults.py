@@ -4,8 +4,9 @@ import glob
 import json
 import os
 import shutil
+from concurrent import futures
 
-from tests.harness import FULL, case, merged, wait_for
+from tests.harness import FULL, case, merged, remoting, wait_for
 from tests.harness.audit import (
     NO_RESPONSE,
     Ledger,
@@ -178,6 +179,35 @@ def divergence(ctx, mode):
     pair.verify()
     wait_ended(slave, "replica_diverged")
     fails(slave.tool("truncate"), "not diverged")
+
+
+@case("fault-cut-beside-a-stalled-consumer")
+def cut_beside_a_stalled_consumer(ctx):
+    """Responses that wait for the consumer point into the tail. The cut waits until they are sent."""
+    pair = Pair(ctx, "async", {"pull": {"slave_read": True}}).join()
+    pair.fill(4)
+    last = pair.fill(1, 100_000)
+    slave = pair.settle().slave
+    copy = os.path.join(slave.store, "diverged", f"{last.physical}-{slave.end()}")
+    pull = {"consumerGroup": "TOOLS_CONSUMER", "topic": TOPIC, "queueId": last.queue, "queueOffset": last.offset}
+    pull |= {"maxMsgNums": 1, "sysFlag": 4, "subscription": "*"}
+    pull |= {"commitOffset": 0, "suspendTimeoutMillis": 0, "subVersion": 0}
+    with futures.ThreadPoolExecutor() as pool, slave.client() as c:
+        record = c.call(remoting.PULL, pull).body
+        assert len(record) > 100_000
+        unread = [c.start(remoting.PULL, pull) for _ in range(200)]  # more than the sockets' buffers take
+        pair.master.kill()
+        lose_tail(pair.master, last.physical)
+        forget_from(pair.ledger, last.physical)
+        pair.wait_routed(pair.master.start())
+        wait_state(slave, "diverged")
+        cut = pool.submit(slave.tool, "truncate")
+        wait_for("the tail is saved", lambda: os.path.exists(copy))
+        futures.wait([cut], timeout=1)  # time enough for a cut that does not wait
+        assert {response.body == record for response in map(c.wait, unread) if response.code == OK} == {True}
+    succeeds(cut.result())
+    pair.settle().fill(10)
+    pair.verify()
 
 
 @case("fault-master-loses-power")

@@ -416,6 +416,9 @@ Result<LogComparison::Found> LogComparison::advance(Session& s,
   }
   const std::uint64_t bytes = number_in(theirs, "bytes");
   own = bytes < own.bytes ? sum_of_log(d_.log, phys, bytes) : own;
+  if (own.busy) {  // the cut may be given up, so the tail must not pass for equal
+    return Error{Errc::kNotReady, "the log is being cut"};
+  }
   if (bytes == 0 || own.bytes != bytes) {
     phys = std::min(end, phys + kDamageStepBytes);
   } else if (own.crc == number_in(theirs, "crc")) {

@@ -21,8 +21,11 @@ LogSum sum_of_log(const Log& log, std::uint64_t phys, std::uint64_t bytes) {
   tenon_view view{};
   ScopedHold hold;
   const auto most = static_cast<std::uint32_t>(std::min(bytes, kLogSumMaxBytes));
-  if (most == 0 || log.read_log(phys, most, TENON_READ_VERIFIED, &view, &hold.raw) < 0) {
+  if (most == 0) {
     return {};
+  }
+  if (const auto read = log.read_log(phys, most, TENON_READ_VERIFIED, &view, &hold.raw); read < 0) {
+    return {.busy = read == TENON_BUSY};
   }
   return {view.len, crc32(std::as_bytes(std::span(view.ptr, view.len)))};
 }

@@ -12,6 +12,7 @@ inline constexpr std::uint64_t kLogSumMaxBytes = 4u << 20;
 struct LogSum {
   std::uint64_t bytes = 0;  ///< fewer than asked for before damage, and at the end of a segment
   std::uint32_t crc = 0;
+  bool busy = false;  ///< no bytes now, but no damage either: the log is being cut there
 };
 /// Thread: any that may block.
 LogSum sum_of_log(const Log& log, std::uint64_t phys, std::uint64_t bytes);

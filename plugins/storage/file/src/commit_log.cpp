@@ -257,12 +257,18 @@ Result<std::uint64_t> CommitLog::sync_to(std::uint64_t target) {
   return target;
 }
 
-FilePin CommitLog::pin_range(std::uint64_t phys, std::uint64_t bytes, const std::uint8_t*& at) {
-  if (phys < min() || phys + bytes > end() || phys + bytes < phys) {
+Result<FilePin> CommitLog::pin_range(std::uint64_t phys,
+                                     std::uint64_t bytes,
+                                     const std::uint8_t*& at) {
+  if (phys < min() || phys + bytes < phys) {
     return FilePin{};
   }
   FilePin pin = files_.pin(phys);
-  if (!pin || phys + bytes > pin->end()) {
+  // Trap: in this order. A cut sets the fence, waits for the pins, moves the end, and lifts it.
+  if (pin && pin->end() > fence_.load()) {
+    return Error{Errc::kIo, "the log is being cut there"};
+  }
+  if (!pin || phys + bytes > std::min(pin->end(), end())) {
     return FilePin{};
   }
   at = pin->at(phys);

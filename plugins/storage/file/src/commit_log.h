@@ -37,6 +37,10 @@ class CommitLog {
   std::uint64_t durable() const noexcept { return durable_.load(std::memory_order_acquire); }
   std::uint64_t reserved() const noexcept { return reserved_.load(std::memory_order_acquire); }
 
+  /// Until it is lifted, pin_range() refuses the file of that position and later ones. [append]
+  void set_fence(std::uint64_t pos) noexcept { fence_.store(pos); }
+  void lift_fence() noexcept { fence_.store(UINT64_MAX); }
+
   /// Up to here append_raw() may have written.
   std::uint64_t raw_end() const noexcept { return raw_end_.load(); }
   void set_raw_end(std::uint64_t pos) noexcept { raw_end_.store(pos); }
@@ -109,7 +113,8 @@ class CommitLog {
   void set_durable(std::uint64_t pos) noexcept { durable_.store(pos, std::memory_order_release); }
 
   /// The bytes [phys, phys + bytes) if they are inside the log and inside one file.
-  FilePin pin_range(std::uint64_t phys, std::uint64_t bytes, const std::uint8_t*& at);
+  /// kIo behind the fence of a cut: they may stay, so they must not be taken for expired.
+  Result<FilePin> pin_range(std::uint64_t phys, std::uint64_t bytes, const std::uint8_t*& at);
 
  private:
   using LengthWord = std::array<std::uint8_t, 4>;
@@ -196,6 +201,7 @@ class CommitLog {
   std::atomic<std::int64_t> newest_ms_{0};
   alignas(64) std::atomic<std::uint64_t> durable_{0};
   std::atomic<std::uint64_t> min_{0};
+  std::atomic<std::uint64_t> fence_{UINT64_MAX};
   std::atomic<std::uint64_t> raw_end_{0};
   alignas(64) std::atomic<std::uint64_t> reserved_{0};
   std::atomic<bool> writes_prevail_{false};

@@ -509,6 +509,12 @@ bool FileSet::has_pins() const {
   return has_pins_locked();
 }
 
+bool FileSet::has_pins_from(std::uint64_t pos) const {
+  const std::scoped_lock lock(mutex_);
+  return std::ranges::any_of(files_,
+                             [&](const auto& f) { return f->end() > pos && f->is_pinned(); });
+}
+
 bool FileSet::has_pins_locked() const {
   const auto pinned = [](const auto& f) { return f->is_pinned(); };
   return std::any_of(files_.begin(), files_.end(), pinned) ||

@@ -208,6 +208,8 @@ class FileSet {
   /// Unmaps everything and forgets it; files stay on the disk. False while readers hold files.
   bool clear();
   bool has_pins() const;
+  /// In the file that contains pos, or a later one.
+  bool has_pins_from(std::uint64_t pos) const;
 
  private:
   const std::string& folder_of(std::uint64_t base) const noexcept {

@@ -22,6 +22,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -175,7 +176,7 @@ class Store {
 
   // store_search.cpp
   Result<std::int64_t> store_time_of(const Unit& unit);
-  std::optional<tenon_extent> match_at(std::uint64_t phys, const tenon_key_query& q);
+  Result<std::optional<tenon_extent>> match_at(std::uint64_t phys, const tenon_key_query& q);
   Result<std::int64_t> time_at(ConsumeQueue& queue, std::int64_t number);
 
   // store_scrub.cpp
@@ -197,6 +198,7 @@ class Store {
                                                                    flusher_.sync_mutex(),
                                                                    helper_.ahead_mutex());
   bool is_frame_boundary(std::uint64_t phys);
+  Result<> wait_for_readers(std::uint64_t phys, const std::function<bool()>& are_gone);
   Result<> remove_log_from(std::uint64_t phys) TENON_REQUIRES(helper_.ahead_mutex());
   void set_positions(std::uint64_t start)
       TENON_REQUIRES(dispatch_role, indexer_.step_mutex(), flusher_.sync_mutex());

@@ -451,7 +451,11 @@ tenon_status Store::fetch(const tenon_extent* ext,
         e.phys + e.bytes <= std::min(pin->end(), log_.end())) {
       at = pin->at(e.phys);
     } else {
-      unkept = log_.pin_range(e.phys, e.bytes, at);
+      auto pinned = log_.pin_range(e.phys, e.bytes, at);
+      if (!pinned) {
+        return store::report(err, pinned.error());
+      }
+      unkept = std::move(pinned).value();
       pin = unkept.get();
     }
     if (pin == nullptr) {
@@ -509,10 +513,14 @@ tenon_status Store::message_at(std::uint64_t phys,
   *out = {};
   *hold = {};
   out->fd = -1;
-  const std::uint64_t limit = dispatcher_.dispatch_limit();
   const std::uint8_t* at = nullptr;
-  FilePin pin = phys < limit ? log_.pin_range(phys, store::kBlankBytes, at) : FilePin{};
-  if (!pin) {
+  auto pinned = log_.pin_range(phys, store::kBlankBytes, at);
+  if (!pinned) {
+    return store::report(err, pinned.error());
+  }
+  FilePin pin = std::move(pinned).value();
+  const std::uint64_t limit = dispatcher_.dispatch_limit();
+  if (!pin || phys >= limit) {
     return plugin::fail(err, TENON_NOT_FOUND, "the offset is outside the log");
   }
   const std::uint64_t stop = std::min(limit, pin->end());
@@ -572,7 +580,13 @@ tenon_status Store::read_log(std::uint64_t phys,
     return plugin::fail(
         err, phys == limit ? TENON_RANGE_END : TENON_RANGE_HIGH, "the position is not written yet");
   }
-  FilePin pin = log_.files().pin(phys);
+  const std::uint8_t* at = nullptr;
+  auto pinned = log_.pin_range(phys, 0, at);
+  limit = std::min(limit, log_.frame_end());  // a cut may have ended meanwhile
+  if (!pinned || phys >= limit) {
+    return plugin::fail(err, TENON_BUSY, "the log is being cut there");
+  }
+  FilePin pin = std::move(pinned).value();
   if (!pin) {
     return plugin::fail(err, TENON_GAP, "the file of the position is gone");
   }
@@ -580,7 +594,7 @@ tenon_status Store::read_log(std::uint64_t phys,
   if ((flags & TENON_READ_VERIFIED) != 0 && stop > phys) {
     stop = integrity_.is_fresh(phys)
                ? integrity_.first_damaged(phys, stop)
-               : Verifier(integrity_, true).sound_until(pin->at(phys), phys, stop).value_or(phys);
+               : Verifier(integrity_, true).sound_until(at, phys, stop).value_or(phys);
     if (stop == phys) {
       return plugin::fail(err, TENON_CORRUPT, "the log is damaged there");
     }

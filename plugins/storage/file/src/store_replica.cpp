@@ -40,16 +40,20 @@ bool Store::is_frame_boundary(std::uint64_t phys) {
   return pos == phys;
 }
 
-/// Waits for those who read the files. kBusy: nothing was removed.
-Result<> Store::remove_log_from(std::uint64_t phys) {
+Result<> Store::wait_for_readers(std::uint64_t phys, const std::function<bool()>& are_gone) {
   const auto give_up = std::chrono::steady_clock::now() + kHoldsDeadline;
-  while (!log_.files().remove_from(phys)) {
+  while (!are_gone()) {
     if (!is_active() || std::chrono::steady_clock::now() > give_up) {
       return Error{Errc::kBusy, fmt::format("readers hold files of the log from {} on", phys)};
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
   return ok();
+}
+
+/// Waits for those who read the files. kBusy: nothing was removed.
+Result<> Store::remove_log_from(std::uint64_t phys) {
+  return wait_for_readers(phys, [&] { return log_.files().remove_from(phys); });
 }
 
 Result<> Store::cut_to(std::uint64_t phys, bool durably) {
@@ -119,7 +123,16 @@ tenon_status Store::truncate(std::uint64_t phys, std::uint32_t flags, tenon_erro
                         TENON_CONFLICT,
                         fmt::format("the log cannot be cut at {}: no record begins there", phys));
   }
-  return cut_log(phys, (flags & TENON_TRUNCATE_ERASE) != 0, err);
+  const bool durably = (flags & TENON_TRUNCATE_ERASE) != 0;
+  if (visible != TENON_NO_LIMIT) {  // nobody was shown the tail
+    return cut_log(phys, durably, err);
+  }
+  // Views of the tail must not turn into zeros or other records.
+  log_.set_fence(phys);
+  const auto alone = wait_for_readers(phys, [&] { return !log_.files().has_pins_from(phys); });
+  const tenon_status cut = alone ? cut_log(phys, durably, err) : store::report(err, alone.error());
+  log_.lift_fence();
+  return cut;
 }
 
 tenon_status Store::cut_log(std::uint64_t phys, bool durably, tenon_error* err) {

@@ -278,8 +278,11 @@ tenon_status Store::repair(std::uint64_t phys, tenon_bytes copy, tenon_error* er
 
 tenon_status Store::report_damage(const tenon_extent* range, const std::uint32_t* crc) {
   const std::uint8_t* at = nullptr;
-  const FilePin pin = log_.pin_range(range->phys, range->bytes, at);
-  if (!pin || range->bytes == 0) {
+  const auto pin = log_.pin_range(range->phys, range->bytes, at);
+  if (!pin) {
+    return TENON_BUSY;
+  }
+  if (!pin.value() || range->bytes == 0) {
     return TENON_NOT_FOUND;
   }
   const std::uint64_t end = range->phys + range->bytes;

@@ -34,7 +34,7 @@ std::pair<std::int64_t, std::int64_t> file_of_time(ConsumeQueue& queue,
 
 Result<std::int64_t> Store::store_time_of(const Unit& unit) {
   const std::uint8_t* at = nullptr;
-  const FilePin pin = log_.pin_range(unit.phys, unit.bytes, at);
+  TENON_TRY(const FilePin pin, log_.pin_range(unit.phys, unit.bytes, at));
   if (!pin || unit.is_filler()) {
     return Error{Errc::kNotFound, "the message is not in the log any more"};
   }
@@ -128,11 +128,12 @@ tenon_status Store::offset_by_time(
 }
 
 /// The record there, if it is one that the query asks for.
-std::optional<tenon_extent> Store::match_at(std::uint64_t phys, const tenon_key_query& q) {
+Result<std::optional<tenon_extent>> Store::match_at(std::uint64_t phys, const tenon_key_query& q) {
+  using Match = std::optional<tenon_extent>;
   const std::uint8_t* at = nullptr;
-  const FilePin pin = log_.pin_range(phys, store::kBlankBytes, at);
+  TENON_TRY(const FilePin pin, log_.pin_range(phys, store::kBlankBytes, at));
   if (!pin) {
-    return std::nullopt;
+    return Match();
   }
   const std::span<const std::uint8_t> rest{at, static_cast<std::size_t>(pin->end() - phys)};
   const auto m = store::parse_record(rest, false);
@@ -140,13 +141,13 @@ std::optional<tenon_extent> Store::match_at(std::uint64_t phys, const tenon_key_
   const std::uint32_t bytes = std::max(store::peek_frame(rest).bytes, 1u);
   if (!integrity_.is_fresh(phys) &&
       Verifier(integrity_, true).sound_until(at, phys, phys + bytes) != phys + bytes) {
-    return tenon_extent{phys, bytes, 0};
+    return Match({phys, bytes, 0});
   }
   if (!m || !store::matches(m.value(), q) ||
       origins_.hides(m.value().topic, static_cast<std::uint32_t>(m.value().queue_id), phys)) {
-    return std::nullopt;
+    return Match();
   }
-  return tenon_extent{phys, static_cast<std::uint32_t>(m.value().total_bytes), 0};
+  return Match({phys, static_cast<std::uint32_t>(m.value().total_bytes), 0});
 }
 
 tenon_status Store::query_keys(const tenon_key_query* q,
@@ -183,9 +184,13 @@ tenon_status Store::query_keys(const tenon_key_query* q,
       hits.resize(std::min(hits.size(), ask));
     }
     for (auto hit = hits.begin(); hit != hits.end() && count < q->max; ++hit) {
-      const auto extent = *hit < below && *hit >= oldest ? match_at(*hit, *q) : std::nullopt;
+      const auto match =
+          *hit < below && *hit >= oldest ? match_at(*hit, *q) : std::optional<tenon_extent>();
+      if (!match) {
+        return store::report(err, match.error());
+      }
       below = std::min(below, *hit);
-      if (extent) {
+      if (const auto& extent = match.value()) {
         *TENON_AT_MUT(tenon_extent, out, stride, count++) = *extent;
       }
     }

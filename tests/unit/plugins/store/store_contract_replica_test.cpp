@@ -401,6 +401,48 @@ TEST_SUITE("store/contract/replica") {
     }
   }
 
+  TEST_CASE("a cut within a segment waits for its readers, and admits no new ones") {
+    Node n(kFileStore);
+    const Positions earlier = n.put(kPerFile, "Earlier");
+    const Positions put = n.put(12);
+    REQUIRE(n.found() == put);
+    const auto view = [&](std::uint64_t phys) {
+      Held one;
+      const auto read = n.call(&tenon_storage::message_at, phys, &one.view, &one.hold, nullptr);
+      one.release();
+      return read;
+    };
+    Held held;
+    REQUIRE(n.call(&tenon_storage::message_at, put[11], &held.view, &held.hold, nullptr) ==
+            TENON_OK);
+    const std::string last = held.text();
+    std::atomic<tenon_status> status{TENON_PENDING};
+    const std::jthread cuts([&] {
+      status =
+          n.call(&tenon_storage::truncate, put[10], std::uint32_t{TENON_TRUNCATE_ERASE}, nullptr);
+    });
+    CHECK(wait_until([&] { return view(put[10]) == TENON_IO; }));
+    // No reader may conclude that a message has expired, or was never there.
+    CHECK(view(put[9]) == TENON_IO);
+    CHECK(view(earlier[0]) == TENON_OK);
+    CHECK_FALSE(n.store->offset_by_time("T", 0, INT64_MAX, TENON_BOUNDARY_LOWER));
+    CHECK(n.store->call_status == TENON_IO);
+    CHECK(n.store->query("T", "k").empty());
+    CHECK(n.store->call_status == TENON_IO);
+    CHECK(n.store->fetch(put[9], kMessage).empty());
+    CHECK(n.store->call_status == TENON_IO);
+    Held raw;
+    CHECK(n.call(&tenon_storage::read_log, put[10], 100u, 0u, &raw.view, &raw.hold, nullptr) ==
+          TENON_BUSY);
+    raw.release();
+    CHECK(status == TENON_PENDING);
+    CHECK(held.text() == last);
+    held.release();
+    REQUIRE(wait_until([&] { return status == TENON_OK; }));
+    CHECK(n.put(2) == Positions{put[10], put[11]});
+    CHECK(n.served() == put);
+  }
+
   TEST_CASE("a reset of an active store waits for its readers") {
     Node n(kFileStore);
     n.put(2 * kPerFile);
