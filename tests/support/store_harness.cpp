@@ -80,7 +80,8 @@ struct FakeServices {
     }
     const auto it = host.numbers_.find(view(key));
     if (it == host.numbers_.end()) {
-      return TENON_NOT_FOUND;
+      // A text such as "60s" is not parsed here, and must not leave the default in force.
+      return host.texts_.contains(view(key)) ? TENON_INVALID : TENON_NOT_FOUND;
     }
     if (type == TENON_TYPE_BOOL) {
       const auto flag = static_cast<std::uint32_t>(it->second);

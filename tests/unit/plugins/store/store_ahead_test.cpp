@@ -63,7 +63,8 @@ struct FastLog {
   explicit FastLog(std::uint64_t free_bytes = 1ull << 40)
       : disk(free_bytes) {
     host.set("commitlog_file", static_cast<std::int64_t>(kLogFileBytes));
-    host.set("flush_interval", std::string("60s"));
+    host.set("flush_interval", 60'000);
+    host.set("queue_flush_interval", 60'000);  // the first manifest syncs the log too
     REQUIRE_MESSAGE(store.start() == TENON_OK, store.error());
   }
   template <class Seen>

@@ -280,7 +280,7 @@ TEST_SUITE("store_file/golden") {
     host.set("queue_file_bytes", std::stoll(text_of(sizes, "mappedFileSizeConsumeQueue")));
     host.set("index_slots", std::stoll(text_of(sizes, "maxHashSlotNum")));
     host.set("index_items", std::stoll(text_of(sizes, "maxIndexNum")));
-    host.set("queue_ext", chosen.ext ? "true" : "false");
+    host.set("queue_ext", chosen.ext ? 1 : 0);
     StoreInstance store(tenon_entry_store_file, kId, host);
     REQUIRE_MESSAGE(store.start() == TENON_OK, store.error());
     check_all(store, golden, chosen.v5 ? TENON_BOUNDARY_LOWER : TENON_BOUNDARY_NEAREST);

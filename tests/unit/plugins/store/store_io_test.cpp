@@ -22,9 +22,9 @@ using Call = FaultDisk::Call;
 struct Broken {
   Broken() {
     host.set("commitlog_file", 8192);
-    host.set("queue_flush_interval", std::string("10ms"));
+    host.set("queue_flush_interval", 10);
     host.set("queue_flush_least_pages", 0);
-    host.set("queue_flush_thorough", std::string("10ms"));
+    host.set("queue_flush_thorough", 10);
     host.set("index_slots", 10);
     host.set("index_items", 20);
   }
@@ -76,7 +76,7 @@ TEST_SUITE("store_file/io") {
 
   TEST_CASE("the disk fails in the background flush: the host is told without anybody waiting") {
     Broken b;
-    b.host.set("flush_interval", std::string("5ms"));
+    b.host.set("flush_interval", 5);
     b.host.set("flush_least_pages", 0);
     REQUIRE_MESSAGE(b.store.start() == TENON_OK, b.store.error());
     b.disk.fail(Call::kMsync, EIO, "commitlog");
@@ -87,7 +87,7 @@ TEST_SUITE("store_file/io") {
 
   TEST_CASE("a log that grows fast gets a checkpoint before the time for one has come") {
     Broken b;
-    b.host.set("queue_flush_thorough", std::string("1h"));
+    b.host.set("queue_flush_thorough", 3'600'000);
     b.host.set("checkpoint_every", 4000);
     REQUIRE_MESSAGE(b.store.start() == TENON_OK, b.store.error());
     for (std::int64_t store_ms = 1; store_ms <= 12; ++store_ms) {
