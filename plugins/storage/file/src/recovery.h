@@ -50,7 +50,7 @@ class Recovery final : private Replay {
       std::uint64_t rebuild_from;  ///< log position; TENON_NO_LIMIT: it agrees
     };
     std::optional<Manifest> manifest;
-    std::optional<Manifest> outdated;  ///< in its place, if the checkpoint is gone or RocketMQ's
+    std::optional<Manifest> outdated;  ///< in its place, if the checkpoint is gone
     std::map<std::pair<std::string_view, std::uint32_t>, Queue> queues;
   };
 

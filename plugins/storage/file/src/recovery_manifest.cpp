@@ -11,6 +11,9 @@ namespace tenon::store_file {
 /// Changes no file.
 void Recovery::read_manifest(const Checkpoint& checkpoint) {
   const std::ifstream in(store_format::manifest_path(options_.root), std::ios::binary);
+  if (!checkpoint.checksums && checkpoint.physic_ms != 0) {
+    return;  // RocketMQ or Tenon 1.0 has run since, and they delete topics without a record
+  }
   if ((!in || !checkpoint.checksums) && checkpoint.physic_ms == 0) {
     opening_.proven = 0;  // nobody vouches for the queues
   }
@@ -20,7 +23,6 @@ void Recovery::read_manifest(const Checkpoint& checkpoint) {
   std::ostringstream bytes;
   bytes << in.rdbuf();
   if (auto parsed = store_format::parse_manifest(bytes.view())) {
-    // RocketMQ and Tenon 1.0 delete topics without a record: after them a missing queue proves nothing.
     (checkpoint.checksums ? proof_.manifest : proof_.outdated) = std::move(parsed).value();
   } else if (checkpoint.checksums) {
     distrust_manifest(parsed.error().detail);

@@ -289,6 +289,22 @@ TEST_SUITE("store/contract/replica") {
     });
   }
 
+  TEST_CASE("an expired queue that RocketMQ has deleted does not come back from the manifest") {
+    Node n(kFileStore);
+    n.put(7, "Kept");
+    n.put(13, "Idle");
+    n.put(kPerFile);
+    n.expire();
+    n.close(Reopen::kStop);
+    REQUIRE(fs::remove_all(n.root->path() / "consumequeue/Idle") > 0);
+    fs::resize_file(n.root->path() / "checkpoint", 24);  // RocketMQ's three times
+    n.open();
+    n.always([&] {
+      CHECK(n.range("Idle") == Range{0, 0});
+      CHECK(n.range("Kept") == Range{7, 7});
+    });
+  }
+
   TEST_CASE("a record far from where an empty queue stands starts it there") {
     Node master(kFileStore);
     Node replica(kFileStore);
@@ -407,10 +423,8 @@ TEST_SUITE("store/contract/replica") {
     const Positions put = n.put(12);
     REQUIRE(n.found() == put);
     const auto view = [&](std::uint64_t phys) {
-      Held one;
-      const auto read = n.call(&tenon_storage::message_at, phys, &one.view, &one.hold, nullptr);
-      one.release();
-      return read;
+      n.store->message_at(phys);
+      return n.store->call_status;
     };
     Held held;
     REQUIRE(n.call(&tenon_storage::message_at, put[11], &held.view, &held.hold, nullptr) ==
