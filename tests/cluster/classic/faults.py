@@ -42,6 +42,8 @@ from tests.harness.pair import (
     wait_state,
 )
 
+READ_LOG_RANGE = 9020
+
 
 def wait_alone(master):
     wait_for("the master drops the slave", lambda: not {"in-sync", "catching-up"} & set(states(master)))
@@ -203,7 +205,8 @@ def cut_beside_a_stalled_consumer(ctx):
         wait_state(slave, "diverged")
         cut = pool.submit(slave.tool, "truncate")
         wait_for("the tail is saved", lambda: os.path.exists(copy))
-        futures.wait([cut], timeout=1)  # time enough for a cut that does not wait
+        repair = {"brokerName": "broker-a", "offset": last.physical, "bytes": 100}
+        wait_for("a peer is told of the cut", lambda: "being cut" in (slave.call(READ_LOG_RANGE, repair).remark or ""))
         assert {response.body == record for response in map(c.wait, unread) if response.code == OK} == {True}
     succeeds(cut.result())
     pair.settle().fill(10)

@@ -427,12 +427,14 @@ Result<LogComparison::Found> LogComparison::advance(Session& s,
   } else if (bytes > 1) {
     s.span = bytes / 2;
     return Found();
-  } else if (is_filler(d_.log, phys)) {
+  } else {
+    TENON_TRY(const bool is_unused, is_filler(d_.log, phys));
+    if (!is_unused) {
+      return Found(phys);
+    }
     const std::uint64_t segment = d_.log.info().segment_bytes;
     phys = std::min(end, phys - phys % segment + segment);
     s.span = kLogSumMaxBytes;
-  } else {
-    return Found(phys);
   }
   if (s.settled && !s.hurry && s.span == kLogSumMaxBytes && !withholds()) {
     pause(s,

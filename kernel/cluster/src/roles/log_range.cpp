@@ -38,6 +38,9 @@ Result<Reply> read_log_range(const LogRangeDeps& s, const Request& request) {
   tenon_view view{};
   ScopedHold hold;
   const tenon_status status = s.log.read_log(phys, length, TENON_READ_VERIFIED, &view, &hold.raw);
+  if (status == TENON_BUSY) {
+    return Error{Errc::kNotReady, "its log is being cut there"};
+  }
   std::string copy;
   if (status >= 0) {
     copy.assign(reinterpret_cast<const char*>(view.ptr), view.len);

@@ -35,14 +35,21 @@ std::uint64_t comparable_end(const Log& log) {
   return log.commits() ? bounds.dispatched : bounds.frame_end;
 }
 
-bool is_filler(const Log& log, std::uint64_t phys) {
+Result<bool> is_filler(const Log& log, std::uint64_t phys) {
   const std::uint64_t segment = log.info().segment_bytes;
   const std::uint64_t end = phys - phys % segment + segment;
   const std::uint64_t from = end - std::min(segment, kFillerMaxBytes);
+  if (phys < from || log.log_bounds().frame_end < end) {
+    return false;
+  }
   tenon_view view{};
   ScopedHold hold;
-  if (phys < from || log.log_bounds().frame_end < end ||
-      log.read_log(from, static_cast<std::uint32_t>(phys - from), 0, &view, &hold.raw) < 0) {
+  const auto bytes = static_cast<std::uint32_t>(phys - from);
+  const tenon_status read = log.read_log(from, bytes, 0, &view, &hold.raw);
+  if (read == TENON_BUSY) {
+    return Error{Errc::kNotReady, "the log is being cut"};
+  }
+  if (read < 0) {
     return false;
   }
   for (std::uint64_t behind = view.len; behind >= kFillerHeadBytes; --behind) {

@@ -21,6 +21,7 @@ LogSum sum_of_log(const Log& log, std::uint64_t phys, std::uint64_t bytes);
 std::uint64_t comparable_end(const Log& log);
 
 /// Whether a byte is in the unused end of a segment. Plug-ins need not copy that.
-bool is_filler(const Log& log, std::uint64_t phys);
+/// kNotReady while the log is being cut there.
+Result<bool> is_filler(const Log& log, std::uint64_t phys);
 
 }  // namespace tenon::broker

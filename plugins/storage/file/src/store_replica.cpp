@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
+#include <memory>
 #include <thread>
 #include <utility>
 
@@ -129,10 +130,10 @@ tenon_status Store::truncate(std::uint64_t phys, std::uint32_t flags, tenon_erro
   }
   // Views of the tail must not turn into zeros or other records.
   log_.set_fence(phys);
+  const auto lift = [](CommitLog* log) { log->lift_fence(); };
+  const std::unique_ptr<CommitLog, decltype(lift)> at_the_end(&log_, lift);
   const auto alone = wait_for_readers(phys, [&] { return !log_.files().has_pins_from(phys); });
-  const tenon_status cut = alone ? cut_log(phys, durably, err) : store::report(err, alone.error());
-  log_.lift_fence();
-  return cut;
+  return alone ? cut_log(phys, durably, err) : store::report(err, alone.error());
 }
 
 tenon_status Store::cut_log(std::uint64_t phys, bool durably, tenon_error* err) {
