@@ -49,8 +49,8 @@ class Bucket:
     def catalogs(self):
         return sorted(self.files.glob("v1/*/*/*/catalog/*"))
 
-    def tool(self, verb, *args):
-        return tool("archive", verb, "--from", self.location, *args)
+    def tool(self, verb, *args, **limits):
+        return tool("archive", verb, "--from", self.location, *args, **limits)
 
     def check(self, *args):
         succeeds(checked := self.tool("check", "--json", *args))

@@ -517,12 +517,12 @@ def many_keys(ctx):
     with bucket.outage(), broker.client() as c:
         for first in range(0, 700_000, 1000):
             done(send_batch(c, [(b"v", {"KEYS": str(n % 600_000)}) for n in range(first, first + 1000)]))
-    wait_for(
-        "each key once",
-        lambda: (checked := bucket.tool("check")).returncode == 0 and " 600000 messages" in checked.stdout,
-        600,
-        every=10,
-    )
+
+    def has_each_key_once():
+        checked = bucket.tool("check", seconds=600)  # it reads every message, which is slow under a sanitizer
+        return checked.returncode == 0 and " 600000 messages" in checked.stdout
+
+    wait_for("each key once", has_each_key_once, 600, every=10)
 
 
 @case("faults/outage")
