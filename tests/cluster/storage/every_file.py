@@ -124,6 +124,9 @@ class Bench:
         master = self.setup.master()
         for i in range(rounds):
             self.workload.send_each_kind(master, rng, quiet_too and i < 2)
+        # The seed picks the queues, and a start takes an offset beyond the end for a sign of lost messages.
+        while int(master.call(remoting.MAX_OFFSET, QUEUE).ext["offset"]) < offset:
+            self.workload.send_each_kind(master, rng, quiet_too=False)
         consumer = Consumer(master, "Popping", BUSY)
         self.workload.pop_on(consumer)
         consumer.close()
@@ -220,7 +223,11 @@ class Bench:
 
 def every_file(ctx, target):
     end, pattern = time.monotonic() + 60 * arguments.minutes, os.environ.get("TENON_TRIALS", "")
-    bench = Bench(ctx, target, runner.seed_of_run())
+    seed = runner.seed_of_run()
+    try:
+        bench = Bench(ctx, target, seed)
+    except Exception as e:
+        raise AssertionError(f"TENON_SEED={seed}: {e!r}") from e
     trials = [t for t in bench.trials() if re.search(pattern, t[0])]
     assert trials, f"no trial matches {pattern}"
     always, made = [t for t in trials if re.fullmatch(target.always, t[0])], 0
@@ -233,7 +240,7 @@ def every_file(ctx, target):
         try:
             harness.explaining(lambda _: bench.attempt(*trial))(ctx)
         except Exception as e:
-            complaints = [f"TENON_SEED={bench.seed}: {e!r}"]
+            complaints = [f"TENON_SEED={seed}: {e!r}"]
             bench.setup.kill()
         ctx.sub(trial[0], complaints, time.monotonic() - began)
     return f"made {made} of {len(trials)} trials"
