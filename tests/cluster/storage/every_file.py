@@ -125,8 +125,9 @@ class Bench:
         for i in range(rounds):
             self.workload.send_each_kind(master, rng, quiet_too and i < 2)
         # The seed picks the queues, and a start takes an offset beyond the end for a sign of lost messages.
-        while int(master.call(remoting.MAX_OFFSET, QUEUE).ext["offset"]) < offset:
-            self.workload.send_each_kind(master, rng, quiet_too=False)
+        with master.client() as c:
+            while c.offset(remoting.MAX_OFFSET, BUSY, QUEUE["queueId"]) < offset:
+                self.workload.send_each_kind(master, rng, quiet_too=False)
         consumer = Consumer(master, "Popping", BUSY)
         self.workload.pop_on(consumer)
         consumer.close()
