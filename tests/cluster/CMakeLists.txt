@@ -126,7 +126,7 @@ if(TEST cluster_raft)
   set_tests_properties(cluster_raft PROPERTIES COST 1000) # the longest starts first
 endif()
 
-foreach(program damage every_file other_plugin power_cuts recovery room store_chain)
+foreach(program damage every_file failed_writes other_plugin power_cuts recovery room store_chain)
   tenon_cluster_test(storage.${program} JOBS 3 NEEDS ${raft})
 endforeach()
 tenon_cluster_test(storage.slow_reads JOBS 2 NEEDS ${http})

@@ -51,6 +51,7 @@ tenon_library(store_file LAYER 5
     src/recovery.cpp
     src/recovery_entries.cpp
     src/recovery_manifest.cpp
+    src/rewrite.cpp
     src/scrubber.cpp
     src/segment_age.cpp
     src/segment_reader.cpp

@@ -2,7 +2,9 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -32,7 +34,27 @@ static int disk_fails(void) {
   return 0;
 }
 
+/* Drops the clean pages of the files that the broker has mapped for writing, as Linux may at any time. */
+static void reclaim_pages(void) {
+  FILE* maps = fopen("/proc/self/maps", "re");
+  char line[4352], path[4096];
+  void *from, *to;
+  while (fgets(line, sizeof line, maps) != NULL) {
+    if (sscanf(line, "%p-%p rw-s %*s %*s %*s %4095[^\n]", &from, &to, path) == 3) {
+      madvise(from, (size_t)((char*)to - (char*)from), MADV_DONTNEED);
+      const int fd = open(path, O_RDONLY | O_CLOEXEC);
+      posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+      close(fd);
+    }
+  }
+  fclose(maps);
+}
+
 int msync(void* at, size_t bytes, int flags) {
+  static atomic_flag synced_before = ATOMIC_FLAG_INIT;
+  if (!atomic_flag_test_and_set(&synced_before) && is_on("reclaim-at-first-sync")) {
+    reclaim_pages();
+  }
   return disk_fails() ? -1 : (int)syscall(SYS_msync, at, bytes, flags);
 }
 

@@ -1,6 +1,7 @@
 #include "io.h"
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
@@ -53,6 +54,24 @@ void system_start_writeback(int fd, off_t from, off_t bytes) {
 int system_sync_names(const char* folder) {
   const Fd fd(::open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   return fd.get() < 0 ? -1 : ::fsync(fd.get());
+}
+
+/// 0 if [from, to) has only zeros.
+std::uint64_t end_of_nonzero(int fd, std::uint64_t from, std::uint64_t to) {
+  std::array<std::uint8_t, kPageBytes> page;
+  while (to > from) {
+    std::size_t left = std::min<std::uint64_t>(page.size(), to - from);
+    if (::pread(fd, page.data(), left, static_cast<off_t>(to - left)) !=
+        static_cast<ssize_t>(left)) {
+      return to;
+    }
+    for (; left > 0; --left, --to) {
+      if (page[left - 1] != 0) {
+        return to;
+      }
+    }
+  }
+  return 0;
 }
 
 }  // namespace
@@ -212,10 +231,7 @@ Result<> erase_range(int fd, std::uint8_t* data, std::uint64_t from, std::uint64
   return ok();
 }
 
-std::uint64_t last_data_end(int fd,
-                            const std::uint8_t* data,
-                            std::uint64_t from,
-                            std::uint64_t to) {
+std::uint64_t last_data_end(int fd, std::uint64_t from, std::uint64_t to) {
   std::uint64_t last = from;
   std::uint64_t at = from;
   while (at < to) {
@@ -229,12 +245,7 @@ std::uint64_t last_data_end(int fd,
     const std::uint64_t data_begin = begin < 0 ? from : static_cast<std::uint64_t>(begin);
     off_t hole = begin < 0 ? -1 : ::lseek(fd, begin, SEEK_HOLE);
     const std::uint64_t data_end = std::min(hole < 0 ? to : static_cast<std::uint64_t>(hole), to);
-    for (std::uint64_t i = data_end; i > data_begin; --i) {
-      if (data[i - 1] != 0) {
-        last = std::max(last, i);
-        break;
-      }
-    }
+    last = std::max(last, end_of_nonzero(fd, data_begin, data_end));
     at = begin < 0 ? to : std::max(data_end, data_begin + 1);
   }
   return last;

@@ -109,7 +109,7 @@ bool is_hole_from(int fd, std::uint64_t from) noexcept;
 /// Zeroes [from, to) of a mapped file and gives its blocks back where the file system can.
 /// `data` is the mapping from byte 0 of the file.
 Result<> erase_range(int fd, std::uint8_t* data, std::uint64_t from, std::uint64_t to);
-/// End of the last non-zero byte in [from, to), or `from` if all are zero. Skips holes.
-std::uint64_t last_data_end(int fd, const std::uint8_t* data, std::uint64_t from, std::uint64_t to);
+/// End of the last non-zero or unreadable byte in [from, to), or `from` if all are zero. Skips holes.
+std::uint64_t last_data_end(int fd, std::uint64_t from, std::uint64_t to);
 
 }  // namespace tenon::store_file

@@ -1,11 +1,12 @@
 #include "log_tail.h"
 
+#include "rewrite.h"
+
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <cstring>
+#include <functional>
 #include <memory>
-#include <vector>
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -14,32 +15,6 @@
 namespace tenon::store_file {
 
 namespace {
-/// The largest folio: the page cache drops only whole ones.
-constexpr std::uint64_t kRewriteStep = 2u << 20;
-
-/// Leaves out pages of zeros, which may be holes: a full disk has no blocks for them.
-Result<> write_used_pages(const MappedFile& file,
-                          std::uint64_t at,
-                          std::span<const std::uint8_t> bytes) {
-  const auto page_at = [&](std::size_t i) {
-    return bytes.subspan(i).first(std::min(kPageBytes, bytes.size() - i));
-  };
-  for (std::size_t begin = 0, end = 0; begin < bytes.size(); begin = end + kPageBytes) {
-    for (end = begin; end < bytes.size() && !is_zero(page_at(end));) {
-      end += page_at(end).size();
-    }
-    const ssize_t written =
-        end == begin
-            ? 0
-            : io().pwrite(file.fd(), &bytes[begin], end - begin, static_cast<off_t>(at + begin));
-    if (const int error = written < 0 ? errno : ENOSPC;
-        written != static_cast<ssize_t>(end - begin)) {
-      return os_error("write " + file.path(), error);
-    }
-  }
-  return ok();
-}
-
 /// Trap: some file systems accept O_DIRECT and use the page cache all the same. Linux tells since 6.1.
 bool passes_cache([[maybe_unused]] const Fd& direct) {
 #ifdef STATX_DIOALIGN
@@ -51,11 +26,12 @@ bool passes_cache([[maybe_unused]] const Fd& direct) {
 #endif
 }
 
-/// The same within one file. A step that cannot be read counts as different.
-std::uint64_t file_on_disk_until(const MappedFile& file,
-                                 std::uint64_t from,
-                                 std::uint64_t to,
-                                 const std::stop_token& stop) {
+/// How far the disk has what the page cache has of [from, to). It is `from` where the disk cannot be
+/// read past the cache. @param goes_on  is told how far it has come
+std::uint64_t on_disk_until(const MappedFile& file,
+                            std::uint64_t from,
+                            std::uint64_t to,
+                            const std::function<bool(std::uint64_t)>& goes_on) {
   struct alignas(kPageBytes) Step {
     std::array<std::uint8_t, kRewriteStep> on_disk, cached;
   };
@@ -65,7 +41,7 @@ std::uint64_t file_on_disk_until(const MappedFile& file,
   }
   const auto step = std::make_unique_for_overwrite<Step>();
   const std::uint64_t end = page_up(to - file.base());
-  while (from < to && !stop.stop_requested()) {
+  while (goes_on(from) && from < to) {
     const std::uint64_t at = page_down(from - file.base());
     const std::size_t asked = std::min(kRewriteStep, end - at);
     const std::size_t bytes = std::min(asked, file.bytes() - at);
@@ -80,35 +56,86 @@ std::uint64_t file_on_disk_until(const MappedFile& file,
   }
   return from;
 }
+
+/// One step. @return the position that it came to
+Result<std::uint64_t> write_again(const MappedFile& file, std::uint64_t from) {
+  const std::uint64_t step = from - (from - file.base()) % kRewriteStep;
+  file.forget(step, step + kRewriteStep);
+  TENON_TRY(const std::uint64_t end,
+            rewrite_step(file.fd(), file.path(), from - file.base(), file.bytes()));
+  return file.base() + end;
+}
 }  // namespace
 
-std::uint64_t on_disk_until(FileSet& files,
-                            std::uint64_t from,
-                            std::uint64_t to,
-                            const std::stop_token& stop) {
-  while (from < to) {
-    const FilePin file = files.pin(from);
-    if (!file) {
+LogTail::LogTail(const store::HostServices& host,
+                 FileSet& files,
+                 std::uint64_t synced,
+                 std::uint64_t expected_end)
+    : host_(host),
+      files_(files),
+      synced_(synced),
+      stable_end_(synced),
+      on_disk_(synced),
+      comparison_(
+          [this, expected_end](const std::stop_token& stop) { compare(expected_end, stop); }) {}
+
+void LogTail::compare(std::uint64_t to, const std::stop_token& stop) {
+  const auto goes_on = [&](std::uint64_t reached) {
+    const std::scoped_lock lock(mutex_);
+    on_disk_ = reached;
+    progress_.notify_one();
+    return !stop.stop_requested();
+  };
+  for (std::uint64_t from = synced_; from < to;) {
+    const FilePin file = files_.pin(from);
+    if (!file ||
+        on_disk_until(*file.get(), from, std::min(to, file->end()), goes_on) < file->end()) {
       break;
     }
-    from = file_on_disk_until(*file.get(), from, std::min(to, file->end()), stop);
-    if (from < file->end()) {
-      break;
-    }
+    from = file->end();
   }
-  return from;
+  const std::scoped_lock lock(mutex_);
+  compared_ = true;
+  progress_.notify_one();
 }
 
-Result<> write_again(const MappedFile& file, std::uint64_t from, std::uint64_t to) {
-  const std::uint64_t end = std::min(page_up(to - file.base()), file.bytes());
-  std::vector<std::uint8_t> copy;
-  for (std::uint64_t at = page_down(from - file.base()); at < end; at += copy.size()) {
-    const std::uint64_t step = at - at % kRewriteStep;
-    copy.assign(file.data() + at, file.data() + std::min(end, step + kRewriteStep));
-    // ext4 remembers with such a page that its block counts as written, and would never record that.
-    file.forget(file.base() + step, file.base() + step + kRewriteStep);
-    io().evict(file.fd(), static_cast<off_t>(step), kRewriteStep);
-    TENON_TRY(write_used_pages(file, at, copy));
+/// A failed write that the last process did not live to hear of is reported to the next sync.
+void LogTail::end_comparison() {
+  comparison_.join();
+  stable_end_ = on_disk_;
+  for (const MappedFile* file = files_.find(synced_); file != nullptr;
+       file = files_.find(file->end())) {
+    if (const auto synced = file->sync(file->base(), file->end()); !synced) {
+      stable_end_ = synced_;
+      host_.log(LogLevel::kWarn,
+                "a write before the crash has failed, and is repeated; check the disk: {}",
+                synced.error().detail);
+    }
+  }
+}
+
+Result<> LogTail::stabilize(std::uint64_t end) {
+  if (comparison_.joinable()) {
+    std::unique_lock lock(mutex_);
+    progress_.wait(lock, [&] { return on_disk_ >= end || compared_; });
+    stable_end_ = on_disk_;
+  }
+  return stable_end_ < end ? settle(end) : ok();
+}
+
+Result<> LogTail::settle(std::uint64_t end) {
+  if (comparison_.joinable()) {
+    end_comparison();
+  }
+  while (stable_end_ < end) {
+    TENON_TRY(stable_end_, write_again(*files_.find(stable_end_), stable_end_));
+  }
+  return ok();
+}
+
+Result<> LogTail::renew_last_page(std::uint64_t end) {
+  if (end > synced_) {
+    TENON_TRY(write_again(*files_.find(end - 1), end - 1));
   }
   return ok();
 }

@@ -1,6 +1,5 @@
 #include "recovery.h"
 
-#include "log_tail.h"
 #include "lost_segments.h"
 
 #include "tenon/base/endian.h"
@@ -11,7 +10,6 @@
 #include <algorithm>
 #include <cerrno>
 #include <fstream>
-#include <thread>
 
 #include <unistd.h>
 
@@ -271,6 +269,10 @@ Result<> Recovery::scan_file(const tenon_recover_opts* o,
                 "the frame at {} ends at {}",
                 scan.pos,
                 next);
+    if (tail_ && next > tail_->stable_end() && !verdict.ends_log()) {
+      TENON_TRY(tail_->stabilize(next));
+      continue;  // the frame is judged again
+    }
     if (verdict.kind == Verdict::Kind::kFiller) {
       if (scan.dispatched == scan.pos && scan.pos < limit) {
         scan.dispatched = next;
@@ -354,13 +356,8 @@ Result<> Recovery::scan_log(const tenon_recover_opts* o,
   }
   const store_format::LogEvidence evidence = find_evidence();
   const LogJudge judge(segments_of(log_.files()), evidence, options_.check_crc);
-  synced_ = on_disk_ = std::max(judge.synced(), opening_.log_min);
-  // Reading the end back from the disk meanwhile costs far less than writing it again.
-  std::jthread read_back;
-  if (opening_.crashed && evidence.queued > synced_) {
-    read_back = std::jthread([this, to = evidence.queued](const std::stop_token& stop) {
-      on_disk_ = on_disk_until(log_.files(), synced_, to, stop);
-    });
+  if (opening_.crashed) {
+    tail_.emplace(host_, log_.files(), std::max(judge.synced(), opening_.log_min), evidence.queued);
   }
   std::size_t start = choose_start(bases, evidence.queued);
   while (true) {
@@ -368,9 +365,6 @@ Result<> Recovery::scan_log(const tenon_recover_opts* o,
     scan = Scan{};
     scan.pos = scan.from = scan.dispatched = bases[start];
     const auto done = scan_files(o, judge, scan);
-    if (done && read_back.joinable()) {
-      read_back.join();
-    }
     if (done || done.error().code != Errc::kGap) {
       return done;
     }
@@ -452,19 +446,11 @@ Result<> Recovery::settle_queue(ConsumeQueue& queue, std::uint64_t end) {
 /// Durably erases what lies behind the end that the scan found.
 Result<> Recovery::settle_log(const Layout& layout, Scan& scan) {
   const std::uint64_t end = scan.pos;
+  TENON_TRY(tail_ ? tail_->settle(end) : ok());
   for (const std::uint64_t base : layout.log_bases) {
     const MappedFile* file = log_.files().find(base);
     if (base >= end && load_be<std::uint32_t>(file->data()) != 0) {
       scan.cut_bytes += file->bytes();
-    }
-    // A failed write that the last process did not live to hear of is reported to the next sync.
-    if (opening_.crashed && base <= end && file->end() > synced_) {
-      if (const auto synced = file->sync(base, file->end()); !synced) {
-        on_disk_ = synced_;
-        host_.log(LogLevel::kWarn,
-                  "a write before the crash has failed, and is repeated; check the disk: {}",
-                  synced.error().detail);
-      }
     }
   }
   if (!log_.files().remove_from(std::max(end, opening_.log_min + 1))) {
@@ -475,19 +461,12 @@ Result<> Recovery::settle_log(const Layout& layout, Scan& scan) {
     // With the magic: a replica may have stopped in a frame, which has no length word then.
     if (opening_.crashed ||
         !is_zero({file->at(end), std::min<std::size_t>(store::kBlankBytes, file->end() - end)})) {
-      scan.cut_bytes += last_data_end(file->fd(), file->data(), from, file->bytes()) - from;
+      scan.cut_bytes += last_data_end(file->fd(), from, file->bytes()) - from;
       TENON_TRY(erase_range(file->fd(), file->data(), from, file->bytes()));
       TENON_TRY(file->sync(end, file->end()));
     }
   }
-  // The last page in any case: appends go on in it, so it must not keep the state of a failed write.
-  const std::uint64_t last = std::max<std::uint64_t>(end, 1) - 1;
-  for (std::uint64_t from = std::max(synced_, std::min(on_disk_, last));
-       opening_.crashed && from < end;) {
-    const MappedFile* file = log_.files().find(from);
-    TENON_TRY(write_again(*file, from, std::min(end, file->end())));
-    from = file->end();
-  }
+  TENON_TRY(tail_ ? tail_->renew_last_page(end) : ok());
   return log_.files().sync_removals();
 }
 

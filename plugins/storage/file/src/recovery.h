@@ -4,6 +4,7 @@
 #include "dispatcher.h"
 #include "indexer.h"
 #include "layout.h"
+#include "log_tail.h"
 #include "markers.h"
 #include "parts.h"
 #include "queue_keeper.h"
@@ -149,8 +150,7 @@ class Recovery final : private Replay {
   /// Sound queues have all up to here. What they do not have was removed with its topic, which may have
   /// been made again since.
   std::uint64_t settled_ = 0;
-  std::uint64_t synced_ = 0;   ///< see LogJudge::synced()
-  std::uint64_t on_disk_ = 0;  ///< from synced_ up to here, the disk has what the page cache has
+  std::optional<LogTail> tail_{};  ///< after a crash
   /// A queue has lost its units from here on to damage.
   std::atomic<std::uint64_t> rescan_from_{TENON_NO_LIMIT};
   /// The end of what the queues know. It stays in them also behind a lower visible limit.

@@ -1,6 +1,7 @@
 // Recovery holds each queue against the manifest. One that agrees needs the log only from the manifest's
 // position on; any other is cut back to what is sound, and rebuilt.
 #include "recovery.h"
+#include "rewrite.h"
 
 #include <algorithm>
 #include <fstream>
@@ -126,10 +127,17 @@ Result<> Recovery::prove_queue(ConsumeQueue& queue) {
     proof.rebuild_from = TENON_NO_LIMIT;
     queue.sums().adopt(proof.listed->entries);
   }
+  if (!opening_.crashed || queue.end_unit() <= proven) {
+    return ok();
+  }
   // The log cannot confirm a bit map, and the address of one that a power cut took would be given again.
-  const bool unconfirmed = proof_.manifest && opening_.crashed && queue.ext() != nullptr &&
-                           opening_.proven >= opening_.log_min;
-  return unconfirmed ? queue.cut_units(proven) : ok();
+  if (proof_.manifest && queue.ext() != nullptr && opening_.proven >= opening_.log_min) {
+    return queue.cut_units(proven);
+  }
+  queue.unmap_unheld();
+  TENON_TRY(
+      rewrite_files(queue.files(), queue.position_of(proven), queue.position_of(queue.end_unit())));
+  return queue.recover(opening_);  // a page may have been dropped since the first look
 }
 
 bool Recovery::is_wanted(std::string_view topic, std::uint32_t queue_id, const Unit& unit) const {
