@@ -91,6 +91,12 @@ class Directory::File {
     }
   }
 
+  void evict(std::uint64_t offset, std::size_t bytes) {
+    sync();
+    ::posix_fadvise(
+        fd_, static_cast<off_t>(offset), static_cast<off_t>(bytes), POSIX_FADV_DONTNEED);
+  }
+
   static void sync_directory(const std::filesystem::path& path) {
     File(path, O_RDONLY | O_DIRECTORY).sync(::fsync);
   }
@@ -171,6 +177,10 @@ void Directory::sync(const std::string& name) {
   } else {
     open(name, true)->sync();
   }
+}
+
+void Directory::evict(const std::string& name, std::uint64_t offset, std::size_t bytes) {
+  open(name, true)->evict(offset, bytes);
 }
 
 std::shared_ptr<Directory::File> Directory::open(const std::string& name, bool must_exist) {

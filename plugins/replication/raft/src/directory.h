@@ -23,6 +23,7 @@ class Directory final : public Files {
   void write(const std::string& name, std::uint64_t offset, std::string_view bytes) override;
   void truncate(const std::string& name, std::uint64_t size) override;
   void sync(const std::string& name) override;
+  void evict(const std::string& name, std::uint64_t offset, std::size_t bytes) override;
 
  private:
   class File;

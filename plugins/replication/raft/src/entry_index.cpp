@@ -27,11 +27,14 @@ std::uint64_t bodies_end(const StoredEntry& entry) {
   return entry.body_offset + (entry.in_log() ? 0 : entry.length);
 }
 
-/// Linux marks a page clean when its write fails, so a sync alone would leave it in memory only.
+/// Linux marks a page clean when its write fails, so a sync alone would leave it in memory only. ext4
+/// also takes its block for written until the page is dropped.
 void rewrite_from(Files& files, const std::string& name, std::uint64_t offset) {
-  constexpr std::size_t kStepBytes = 1U << 20;
-  for (std::string bytes; !(bytes = files.read(name, offset, kStepBytes)).empty();
+  constexpr std::size_t kStepBytes = 2U << 20;  // the page cache drops only whole folios
+  for (std::string bytes;
+       !(bytes = files.read(name, offset, kStepBytes - offset % kStepBytes)).empty();
        offset += bytes.size()) {
+    files.evict(name, offset - offset % kStepBytes, kStepBytes);
     files.write(name, offset, bytes);
   }
 }
@@ -96,6 +99,7 @@ std::vector<std::string> EntryIndex::read_heads() {
   };
   std::vector<std::string> strays;
   bool gap = false;
+  files_.clear();
   for (const std::string& name : names) {
     if (name.ends_with(".bodies") && !exists(name.substr(0, 20) + ".index")) {
       strays.push_back(name);
@@ -118,12 +122,7 @@ std::vector<std::string> EntryIndex::read_heads() {
   return strays;
 }
 
-void EntryIndex::recover(std::uint64_t applied,
-                         const std::function<bool(const StoredEntry&)>& intact) {
-  const std::vector<std::string> strays = read_heads();
-  if (files_.empty() && applied == 0) {
-    return;
-  }
+StoredEntry EntryIndex::find_applied(std::uint64_t applied) const {
   if (files_.empty() || applied + 1 < first()) {
     damaged_ = true;
     throw Failure(TENON_CORRUPT, "Raft index files are missing or damaged");
@@ -133,7 +132,32 @@ void EntryIndex::recover(std::uint64_t applied,
   if (!known) {
     throw_damaged(from.before.start);
   }
-  last_ = *known;
+  return *known;
+}
+
+void EntryIndex::rewrite_after(const StoredEntry& applied) {
+  const File& from = file_after(applied.index);
+  for (std::uint64_t segment = applied.segment; segment <= last_segment();
+       segment += options_.segment_bytes) {
+    const bool partly = segment == applied.segment;
+    rewrite_from(disk_,
+                 index_name(segment),
+                 partly ? (applied.index - from.before.index) * kRecordBytes : 0);
+    rewrite_from(disk_, bodies_name(segment), partly ? bodies_end(applied) : 0);
+  }
+}
+
+void EntryIndex::recover(std::uint64_t applied,
+                         const std::function<bool(const StoredEntry&)>& intact) {
+  read_heads();
+  if (files_.empty() && applied == 0) {
+    return;
+  }
+  // Only what is read after this counts: until then Linux may drop a page that the disk does not have.
+  rewrite_after(find_applied(applied));
+  const std::vector<std::string> strays = read_heads();
+  last_ = find_applied(applied);
+  const std::uint64_t applied_segment = last_.segment;
   for (;;) {
     const File& file = file_after(last());
     if (file.before.start != last_.segment) {
@@ -157,12 +181,8 @@ void EntryIndex::recover(std::uint64_t applied,
     files_.pop_back();
   }
   cut(last());
-  for (std::uint64_t segment = known->segment; segment <= last_segment();
+  for (std::uint64_t segment = applied_segment; segment <= last_segment();
        segment += options_.segment_bytes) {
-    const bool partly = segment == known->segment;
-    rewrite_from(
-        disk_, index_name(segment), partly ? (applied - from.before.index) * kRecordBytes : 0);
-    rewrite_from(disk_, bodies_name(segment), partly ? bodies_end(*known) : 0);
     dirty_.insert({index_name(segment), bodies_name(segment)});
   }
 }

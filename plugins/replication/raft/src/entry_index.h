@@ -92,6 +92,9 @@ class EntryIndex {
   std::optional<File> read_head(const std::string& name) const;
   /// Returns the files behind the first gap, which a crash may leave of a new segment.
   std::vector<std::string> read_heads();
+  /// Throws if the files lack it.
+  StoredEntry find_applied(std::uint64_t applied) const;
+  void rewrite_after(const StoredEntry& applied);
   void add_file(std::uint64_t segment);
   void remove_files(std::uint64_t segment);
   const File& file_after(std::uint64_t index) const;

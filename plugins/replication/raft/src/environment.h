@@ -31,6 +31,8 @@ class Files {
   virtual void write(const std::string& name, std::uint64_t offset, std::string_view bytes) = 0;
   virtual void truncate(const std::string& name, std::uint64_t size) = 0;
   virtual void sync(const std::string& name) = 0;
+  /// Syncs the file, and drops a range of it from the page cache.
+  virtual void evict(const std::string& name, std::uint64_t offset, std::size_t bytes) = 0;
 };
 
 /// The commit log. `read` and `flush` are also called by workers.

@@ -125,6 +125,11 @@ TEST_SUITE("raft/formats") {
   }
 
   TEST_CASE("what a start reads after a failed write is on the disk afterwards") {
+    bool reclaims = false;
+    SUBCASE("the page cache keeps it") {}
+    SUBCASE("the page cache drops it once it was read") {
+      reclaims = true;
+    }
     Hazards hazards;
     ModelFiles files(hazards);
     SlotFile state(files, "state", 64);
@@ -144,8 +149,15 @@ TEST_SUITE("raft/formats") {
     for (int start = 0; start < 2; ++start) {
       CHECK(SlotFile(files, "state", 64).load().value_or("") == "vote");
       EntryIndex index(files, options);
-      index.recover(
-          1, [&](const StoredEntry& e) { return e.in_log() || e.read_body(files).has_value(); });
+      index.recover(1, [&](const StoredEntry& e) {
+        const bool intact = e.in_log() || e.read_body(files).has_value();
+        if (reclaims && e.index == 4) {
+          for (const std::string& name : files.list()) {
+            files.evict(name, 0, std::string::npos);
+          }
+        }
+        return intact;
+      });
       CHECK(index.last() == 4);
       for (const std::string& name : index.take_dirty()) {
         files.sync(name);

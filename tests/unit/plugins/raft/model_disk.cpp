@@ -155,6 +155,12 @@ void ModelFiles::sync(const std::string& name) {
   file.durable = written_back(file);
 }
 
+void ModelFiles::evict(const std::string& name, std::uint64_t offset, std::size_t bytes) {
+  sync(name);
+  File& file = files.at(name);
+  file.cached.replace(offset, bytes, file.durable, offset, bytes);
+}
+
 std::size_t walk_records(std::string_view bytes, const std::function<void(std::uint64_t)>& visit) {
   std::size_t at = 0;
   while (bytes.size() - at >= 8) {

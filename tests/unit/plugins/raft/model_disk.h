@@ -69,6 +69,7 @@ class ModelFiles final : public Files {
   void write(const std::string& name, std::uint64_t offset, std::string_view bytes) override;
   void truncate(const std::string& name, std::uint64_t size) override;
   void sync(const std::string& name) override;
+  void evict(const std::string& name, std::uint64_t offset, std::size_t bytes) override;
 
   std::map<std::string, File> files;
 
