@@ -36,7 +36,7 @@ class FeatureBroker {
     config.auto_create_topic = config.recall_message = true;
     broker::PluginSlots slots;
     slots.storage.options = &small_store_options();
-    (spy.wraps() ? slots.storage_wrappers : slots.features) = {{FeatureSpy::kId}};
+    (spy.wraps() ? slots.storage_wrappers : slots.features).push_back({FeatureSpy::kId});
     slots.without = {"tenon.feature.transaction",
                      "tenon.feature.delay",
                      "tenon.feature.timer",
