@@ -117,7 +117,7 @@ class Steady:
 
     def summary(self, result):
         return (
-            f"{self.client}: {len(result.failed)} of {result.sends} sends failed, {len(result.lost)} lost, "
-            f"{len(result.checked)} checked back, "
+            f"{self.client}: {len(result.failed)} of {result.sends} sends failed, "
+            f"{len(result.lost)} one-way sends lost, {len(result.checked)} checked back, "
             f"longest gap {result.send_gap:.2f} s in sends and {result.delivery_gap:.2f} s in deliveries"
         )
