@@ -74,23 +74,18 @@ void scan_log(const Log& log,
   }
 }
 
-std::uint64_t position_before(const Log& log, std::int64_t store_ms) {
-  const tenon_log_bounds bounds = log.log_bounds();
+std::uint64_t position_before(const Log& log, std::uint64_t from, std::int64_t store_ms) {
   const std::uint64_t segment = log.info().segment_bytes;
-  if (segment == 0 || bounds.frame_end <= bounds.min_phys) {
-    return bounds.min_phys;
-  }
-  std::uint64_t low = bounds.min_phys / segment;
-  std::uint64_t high = (bounds.frame_end - 1) / segment;
-  while (low < high) {
-    const std::uint64_t middle = high - (high - low) / 2;
-    if (store_ms_at(log, middle * segment).value_or(store_ms) < store_ms) {
-      low = middle;
-    } else {
-      high = middle - 1;
+  for (auto from_ms = store_ms_at(log, from); segment != 0 && from_ms;) {
+    const std::uint64_t next = from - from % segment + segment;
+    const auto next_ms = next < log.log_bounds().frame_end ? store_ms_at(log, next) : std::nullopt;
+    if (!next_ms || *next_ms >= store_ms || *next_ms < *from_ms) {
+      break;
     }
+    from = next;
+    from_ms = next_ms;
   }
-  return std::max(low * segment, bounds.min_phys);
+  return from;
 }
 
 std::int64_t last_store_ms(const Log& log, std::uint64_t end, const std::atomic<bool>& cancel) {

@@ -166,6 +166,9 @@ std::optional<DelayOffsets> recover_delay_offsets(const Log& log,
                                                   const DelayHints& hints,
                                                   const std::atomic<bool>& cancel) {
   std::map<std::int32_t, LevelCursor> cursors;
+  const bool only_claims =
+      hints.position == 0 &&
+      std::ranges::any_of(hints.claimed, [](const auto& claim) { return claim.second > 0; });
   std::optional<std::int64_t> log_end_ms;
   std::uint64_t from = std::numeric_limits<std::uint64_t>::max();
   for (std::int32_t level = 1; level <= hints.level_count; ++level) {
@@ -192,8 +195,8 @@ std::optional<DelayOffsets> recover_delay_offsets(const Log& log,
     std::uint64_t first = hints.position;
     if (const auto head = cursor.head()) {
       first = std::max(first, head->phys);
-      if (by_claim || hints.position == 0) {
-        first = std::max(first, position_before(log, head->due_ms - kClaimMarginMs));
+      if (by_claim || only_claims) {
+        first = std::max(first, position_before(log, head->phys, head->due_ms - kClaimMarginMs));
       }
     }
     from = std::min(from, first);

@@ -206,12 +206,11 @@ std::uint64_t scan_start(const Log& log,
   for (const TimerEntry& e : entries) {
     first = {std::min(first.look_ms, e.look_ms), std::min(first.offset, e.offset)};
   }
-  std::uint64_t from =
-      origin.by_time ? position_before(log, first.look_ms - kClaimMarginMs) : origin.position;
+  std::uint64_t from = origin.position;
   static_cast<void>(queue.look_up({&first.offset, 1}, [&](std::span<const TimerQueue::Item> items) {
     from = std::max(from, items[0].phys);
   }));
-  return from;
+  return origin.by_time ? position_before(log, from, first.look_ms - kClaimMarginMs) : from;
 }
 
 }  // namespace

@@ -406,6 +406,43 @@ TEST_SUITE("broker/progress") {
     CHECK(node.until("W", "b") == Bodies{"a", "b"});
   }
 
+  TEST_CASE("a segment that begins under a clock that was set back hides no delivery before it") {
+    ManualClock clock;
+    const Folder store = new_folder();
+    {
+      Node node(store, clock);
+      node.promote();
+      node.delayed("a", 18);
+      node.timed("a", 7'199'000);
+      clock.advance_ms(7'200'000);
+      node.until("D", "a");
+      node.until("W", "a");
+      node.progress_at_end();
+    }
+    std::int64_t back_ms = 3'600'000;
+    SUBCASE("no position was saved") {
+      remove_files(store, {"serviceProgress", "delayOffset.json", "timercheck"});
+    }
+    SUBCASE("only positions in RocketMQ's form are left") {
+      back_ms *= 3;
+    }
+    {
+      const ManualClock behind(clock.wall_ms() - back_ms);
+      Node node(store, behind);
+      while (node.end() <= node.log->info().segment_bytes) {
+        node.put("Other", 0, std::string(20'000, 'x'), "");
+      }
+    }
+    remove_files(store, {"serviceProgress", "timerPending"});
+    Node node(store, clock);
+    node.promote();
+    node.delayed("b", 18);
+    node.timed("b", 900);
+    clock.advance_ms(7'200'000);
+    CHECK(node.until("D", "b") == Bodies{"a", "b"});
+    CHECK(node.until("W", "b") == Bodies{"a", "b"});
+  }
+
   TEST_CASE("what can never be delivered is set aside once, and the services go on") {
     ManualClock clock;
     const std::string too_long = "%RETRY%" + std::string(121, 'g');

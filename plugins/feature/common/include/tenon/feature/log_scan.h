@@ -27,8 +27,10 @@ void scan_log(const Log& log,
               const std::atomic<bool>& cancel,
               const std::function<void(const proto::MessageView&)>& visit);
 
-/// The start of a segment in front of all records that were stored at `store_ms` or later.
-std::uint64_t position_before(const Log& log, std::int64_t store_ms);
+/// Goes on from the record at `from`, past the segments that ended before `store_ms`. It stops where it
+/// sees the clock go back, but looks only at the first record of each segment. So it is only for
+/// RocketMQ's positions, which name no point of the log.
+std::uint64_t position_before(const Log& log, std::uint64_t from, std::int64_t store_ms);
 /// Of the last record in front of `end`, 0 if there is none. Reads its segment.
 std::int64_t last_store_ms(const Log& log, std::uint64_t end, const std::atomic<bool>& cancel);
 
