@@ -2,6 +2,7 @@
 #include "../../../../plugins/storage/file/src/io.h"
 #include "../../../support/seed.h"
 #include "../../../support/store_harness.h"
+#include "../../../support/wait_until.h"
 
 #include "tenon/base/endian.h"
 
@@ -13,6 +14,7 @@
 #include <chrono>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <map>
 #include <mutex>
 #include <random>
@@ -37,13 +39,15 @@ constexpr const char* kId = "tenon.store.file";
 
 std::atomic<int> g_msync_errno{0};
 std::atomic<int> g_msync_calls{0};
-std::atomic<int> g_msync_ms{0};  ///< that each takes
+std::atomic<const std::function<void()>*> g_during_msync{nullptr};
 std::atomic<int> g_populate_errno{0};
 std::atomic<int> g_ftruncate_errno{0};
 
 int failing_msync(void* at, std::size_t bytes, int flags) {
   ++g_msync_calls;
-  std::this_thread::sleep_for(std::chrono::milliseconds(g_msync_ms));
+  if (const auto* during = g_during_msync.load()) {
+    (*during)();
+  }
   if (g_msync_errno != 0) {
     errno = g_msync_errno;
     return -1;
@@ -86,7 +90,8 @@ ssize_t slow_pwrite(int fd, const void* from, std::size_t bytes, off_t offset) {
 /// Routes the calls through the functions above for the length of a test.
 struct FaultyDisk {
   FaultyDisk() {
-    g_msync_errno = g_populate_errno = g_ftruncate_errno = g_msync_calls = g_msync_ms = 0;
+    g_msync_errno = g_populate_errno = g_ftruncate_errno = g_msync_calls = 0;
+    g_during_msync = nullptr;
     store_file::io().msync = failing_msync;
     store_file::io().populate = failing_populate;
     store_file::io().ftruncate = failing_ftruncate;
@@ -204,11 +209,16 @@ TEST_SUITE("store_file/faults") {
     std::atomic<int> failures{0};
     std::vector<std::thread> senders;
     const int before = g_msync_calls;
-    g_msync_ms = 2;  // long enough for all others to come
-    for (int t = 0; t < kThreads; ++t) {
+    std::vector<std::atomic<std::uint64_t>> awaited(kThreads);
+    const std::function<void()> wait_for_all_senders = [&] {
+      for (const auto& end : awaited) {
+        failures += wait_until([&] { return end > store.log().durable; }) ? 0 : 1;
+      }
+    };
+    g_during_msync = &wait_for_all_senders;
+    for (auto& end : awaited) {
       senders.emplace_back([&] {
         for (int i = 0; i < kEach; ++i) {
-          std::uint64_t end = 0;
           {
             const std::scoped_lock lock(sequence);
             Message m = sized(300);
@@ -221,6 +231,7 @@ TEST_SUITE("store_file/faults") {
             ++failures;
           }
         }
+        end = TENON_NO_LIMIT;
       });
     }
     for (auto& t : senders) {
@@ -228,6 +239,7 @@ TEST_SUITE("store_file/faults") {
     }
     CHECK(failures == 0);
     CHECK(g_msync_calls - before <= kThreads * kEach / 4);
+    store.stop();  // while its syncs still have something to call
   }
 
   TEST_CASE("the checkpoint has one writer at a time, so that the newest one comes last") {
