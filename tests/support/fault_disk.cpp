@@ -347,7 +347,7 @@ void FaultDisk::bring_back(const fs::path& from,
     if (it->made_before < kept_names || fs::exists(it->path) || random() % 2 == 0) {
       return;
     }
-    write_content(to / fs::relative(it->path, from), it->content);
+    write_content(to / fs::path(it->path).lexically_relative(from), it->content);
   }
 }
 
@@ -389,7 +389,8 @@ void FaultDisk::power_cut(const fs::path& from, const fs::path& to, std::mt19937
   }
   fs::create_directories(to);
   for (const auto& entry : fs::recursive_directory_iterator(from)) {
-    const fs::path target = to / fs::relative(entry.path(), from);
+    // The file may be gone by now, for the lock holds up no rename.
+    const fs::path target = to / entry.path().lexically_relative(from);
     if (entry.is_directory()) {
       fs::create_directories(target);
       continue;

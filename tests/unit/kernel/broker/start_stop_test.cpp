@@ -1,4 +1,5 @@
 // Start-up errors, restart, the fast port.
+#include "../../../support/copy_in_use.h"
 #include "broker_harness.h"
 
 #include "tenon/base/endian.h"
@@ -111,16 +112,7 @@ TEST_SUITE("broker/start_stop") {
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }
     auto left = std::make_shared<TempFolder>();
-    // A file that is replaced just now may vanish under the copy.
-    std::error_code failed = std::make_error_code(std::errc::io_error);
-    while (failed) {
-      REQUIRE(std::chrono::steady_clock::now() < give_up);
-      std::filesystem::copy(folder->path(),
-                            left->path(),
-                            std::filesystem::copy_options::recursive |
-                                std::filesystem::copy_options::overwrite_existing,
-                            failed);
-    }
+    tenon::test::copy_in_use(folder->path(), left->path());
     TestBroker again(left);
     Client d(again.port());
     proto::Command query;

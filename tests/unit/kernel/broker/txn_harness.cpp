@@ -1,5 +1,7 @@
 #include "txn_harness.h"
 
+#include "../../../support/copy_in_use.h"
+
 #include "tenon/base/endian.h"
 #include "tenon/proto/properties.h"
 
@@ -68,10 +70,7 @@ void TxnBroker::restart() {
 
 std::unique_ptr<TxnBroker> TxnBroker::after_sigkill() const {
   auto copy = std::make_shared<TempFolder>();
-  std::filesystem::copy(
-      folder_->path(),
-      copy->path(),
-      std::filesystem::copy_options::recursive | std::filesystem::copy_options::overwrite_existing);
+  tenon::test::copy_in_use(folder_->path(), copy->path());
   return std::make_unique<TxnBroker>(spec, copy);
 }
 

@@ -1,6 +1,7 @@
 // A crash is the copy of a directory whose store runs; plug-ins that keep nothing leave those cases out.
 #pragma once
 
+#include "../../../support/copy_in_use.h"
 #include "../../../support/wait_until.h"
 #include "served_store.h"
 
@@ -66,13 +67,7 @@ struct Node {
     if (how == Reopen::kCrash) {
       store->query("T", "k");  // waits for the index
       auto image = std::make_unique<TempFolder>();
-      // The store goes on meanwhile, and a file may go.
-      REQUIRE(wait_until([&] {
-        std::error_code ec;
-        image = std::make_unique<TempFolder>();
-        fs::copy(root->path(), image->path(), fs::copy_options::recursive, ec);
-        return !ec;
-      }));
+      copy_in_use(root->path(), image->path());
       store.reset();
       root = std::move(image);
     }

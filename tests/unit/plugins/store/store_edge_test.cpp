@@ -1,4 +1,5 @@
 // The checklist of the format (spec: store §26), line by line where the other tests do not cover it.
+#include "../../../support/copy_in_use.h"
 #include "../../../support/seed.h"
 #include "small_store.h"
 
@@ -29,7 +30,7 @@ struct Small : SmallStore {
   /// Forgets the running store as a killed process would: on a copy of its files.
   void crash() {
     auto copy = std::make_unique<TempFolder>();
-    fs::copy(folder(), copy->path(), fs::copy_options::recursive);
+    copy_in_use(folder(), copy->path());
     store.reset();
     crashed = std::move(copy);
     host.set_root(crashed->path());

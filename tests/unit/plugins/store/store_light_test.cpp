@@ -1,5 +1,6 @@
 // Light queues: one record in several queues, by a property, through crashes and rebuilds (spec:
 // store §21, broker §19.10). Offsets as the official 4.9.7 broker writes them: decimal, by commas.
+#include "../../../support/copy_in_use.h"
 #include "../../../support/store_harness.h"
 
 #include <doctest/doctest.h>
@@ -55,7 +56,7 @@ class Life {
   /// What a killed process leaves; the store goes.
   void crash() {
     auto image = std::make_unique<TempFolder>();
-    fs::copy(folder_->path(), image->path(), fs::copy_options::recursive);
+    copy_in_use(folder_->path(), image->path());
     store_.reset();
     folder_ = std::move(image);
   }

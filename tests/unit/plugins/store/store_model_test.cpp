@@ -1,6 +1,7 @@
 // Both stores against a plain list of messages: random operations under a seed.
 //
 // TENON_SEED=<n> repeats a run, TENON_ROUNDS=<n> makes it longer.
+#include "../../../support/copy_in_use.h"
 #include "../../../support/seed.h"
 #include "../../../support/store_harness.h"
 
@@ -375,7 +376,7 @@ class Model {
   /// What a killed process leaves: the files as they are, abort marker included.
   void crash() {
     auto copy = std::make_unique<TempFolder>();
-    fs::copy(folder_->path(), copy->path(), fs::copy_options::recursive);
+    copy_in_use(folder_->path(), copy->path());
     store_.reset();
     folder_ = std::move(copy);
     host_.set_root(folder_->path());

@@ -4,6 +4,7 @@
 //
 // TENON_SEED=<n> repeats a run, TENON_ROUNDS=<n> makes it longer.
 #include "../../../../plugins/storage/file/src/io.h"
+#include "../../../support/copy_in_use.h"
 #include "../../../support/fault_disk.h"
 #include "../../../support/seed.h"
 #include "../../../support/store_harness.h"
@@ -17,6 +18,7 @@
 #include <chrono>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <iterator>
 #include <map>
 #include <memory>
@@ -295,6 +297,30 @@ TEST_SUITE("store_file/power") {
       TempFolder after;
       disk.power_cut(root.path(), after.path(), random);
       REQUIRE(std::distance(fs::directory_iterator(after.path() / "index"), {}) == 1);
+    }
+  }
+
+  TEST_CASE("a crash and a power cut can be staged while a file is renamed") {
+    FaultDisk disk;
+    const TempFolder root;
+    std::ofstream(root / "stays") << "12345";
+    std::ofstream(root / "manifest") << "1";
+    disk.assume_synced(root.path());
+    const std::jthread renamer([&](const std::stop_token& stop) {
+      while (!stop.stop_requested()) {
+        fs::create_hard_link(root / "stays", root / "manifest.tmp");
+        fs::remove(root / "manifest");
+        fs::rename(root / "manifest.tmp", root / "manifest");
+        std::this_thread::sleep_for(std::chrono::microseconds(50));
+      }
+    });
+    std::mt19937 random(seed_of_run());
+    for (int round = 0; round < 500; ++round) {
+      const TempFolder after;
+      disk.power_cut(root.path(), after / "cut", random);
+      copy_in_use(root.path(), after / "crash");
+      REQUIRE(fs::file_size(after / "cut/stays") == 5);
+      REQUIRE(fs::file_size(after / "crash/stays") == 5);
     }
   }
 

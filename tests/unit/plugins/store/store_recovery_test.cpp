@@ -1,5 +1,6 @@
 // What a crash, a power cut and missing files leave, and what comes of it: every good record, nothing
 // twice, and nothing that was cut comes back later (spec: store §13, §25, §26).
+#include "../../../support/copy_in_use.h"
 #include "../../../support/seed.h"
 #include "../../../support/store_harness.h"
 #include "store_audit.h"
@@ -97,7 +98,7 @@ class Life {
   void crash() {
     REQUIRE(store_->query("TopicTest", "k0").size() <= 1);  // waits for the index
     auto image = std::make_unique<TempFolder>();
-    fs::copy(folder_->path(), image->path(), fs::copy_options::recursive);
+    copy_in_use(folder_->path(), image->path());
     store_.reset();
     folder_ = std::move(image);
   }

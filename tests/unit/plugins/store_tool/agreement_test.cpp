@@ -1,6 +1,7 @@
 // A start, `tenon store check` and `tenon store repair` agree on where a damaged log ends, and on what of it
 // is served.
 #include "../../../../plugins/storage/file/src/io.h"
+#include "../../../support/copy_in_use.h"
 #include "../../../support/seed.h"
 #include "../store/small_store.h"
 #include "stores.h"
@@ -88,10 +89,7 @@ class Image {
     if (sealed == count) {
       running.store.reset();
     }
-    // The running store may be renaming a file.
-    for (std::error_code error = std::make_error_code(std::errc::interrupted); error;) {
-      fs::copy(running.root.path(), root_.path(), kWhole, error);
-    }
+    copy_in_use(running.root.path(), root_.path());
   }
   Image(const Image& other)
       : sent(other.sent) {
