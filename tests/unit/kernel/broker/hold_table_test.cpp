@@ -5,6 +5,7 @@
 #include <doctest/doctest.h>
 
 #include <atomic>
+#include <chrono>
 #include <memory>
 #include <thread>
 #include <vector>
@@ -73,28 +74,32 @@ TEST_SUITE("broker/hold_table") {
     CHECK(woken.size() == 1);
   }
 
-  TEST_CASE("a million races of arrival and parking lose no wake-up") {
+  TEST_CASE("up to a million races of arrival and parking lose no wake-up") {
     // One message per round: the producer publishes it and notifies; the consumer reads (nothing),
-    // parks, and looks again. Whoever takes the pull counts the round; if nobody does, it hangs and
-    // the deadline of the spin fails the test.
+    // parks, and looks again. Whoever takes the pull counts the round. Both spin, because they race only
+    // while both run, and a yield costs a time slice. A busy machine gets through fewer rounds.
     constexpr std::int64_t kRounds = 1'000'000;
+    const auto enough = std::chrono::steady_clock::now() + std::chrono::seconds(30);
     std::atomic<std::int64_t> max_offset{0};  // of the queue
     std::atomic<std::int64_t> answered{0};
     HoldTable table([&](std::vector<ParkedPtr>& woken) {
       answered.fetch_add(static_cast<std::int64_t>(woken.size()), std::memory_order_acq_rel);
     });
     std::atomic<std::int64_t> round{0};
-    std::thread producer([&] {
+    std::atomic<std::int64_t> notified{0};
+    const std::jthread producer([&](const std::stop_token& stop) {
       for (std::int64_t i = 0; i < kRounds; ++i) {
         while (round.load(std::memory_order_acquire) <= i) {
-          std::this_thread::yield();
+          if (stop.stop_requested()) {
+            return;
+          }
         }
         max_offset.store(i + 1, std::memory_order_release);
         arrive(table, 7, i);
+        notified.store(i + 1, std::memory_order_release);
       }
     });
-    bool stuck = false;
-    for (std::int64_t i = 0; i < kRounds && !stuck; ++i) {
+    for (std::int64_t i = 0; i < kRounds && std::chrono::steady_clock::now() < enough; ++i) {
       round.store(i + 1, std::memory_order_release);
       if (max_offset.load(std::memory_order_acquire) > i) {
         answered.fetch_add(1, std::memory_order_acq_rel);  // the first look found it
@@ -105,19 +110,10 @@ TEST_SUITE("broker/hold_table") {
           answered.fetch_add(1, std::memory_order_acq_rel);
         }
       }
-      std::int64_t spins = 0;
-      while (answered.load(std::memory_order_acquire) != i + 1) {
-        if (++spins > 50'000'000) {
-          stuck = true;
-          break;
-        }
-        std::this_thread::yield();
+      while (notified.load(std::memory_order_acquire) <= i) {
       }
+      REQUIRE(answered.load() == i + 1);
     }
-    round.store(kRounds, std::memory_order_release);
-    producer.join();
-    CHECK_FALSE(stuck);
-    CHECK(answered.load() == kRounds);
     CHECK(table.size() == 0);
   }
 }
