@@ -91,7 +91,7 @@ build() { # PRESET TARGET...
 build_without_warnings() {
   local clean=build/release/no-warnings.stamp unseen=() warnings
   [ ! -e $clean ] || unseen=(-newer "$clean")
-  [ ! -d build/release ] || find build/release -path '*/CMakeFiles/*.dir/*' -name '*.o' "${unseen[@]}" -delete
+  [ ! -d build/release ] || find build/release ! -path 'build/release/release-*' -path '*/CMakeFiles/*.dir/*' -name '*.o' "${unseen[@]}" -delete
   build release "$@" || return
   touch "$results/.usable-$name" # it serves later steps even if there are warnings
   warnings=$(grep -aE ':[0-9]+: warning: |warning: .*\[-W' "$log" | sort -u)
