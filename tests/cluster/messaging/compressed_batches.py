@@ -463,6 +463,15 @@ def who_gets_the_log(ctx):
     pair.join()
     done(pair.master.call(DELETE_TOPIC, {"topic": TOPIC}))
     wait_for("it is served again", gets_log)
+    pair.slave.stop()  # its polls would make the master look at its tables
+    for _ in range(10):
+        set_packed(pair.master)
+        assert not gets_log(), "a batch that is sent now would reach it"
+        done(pair.master.call(DELETE_TOPIC, {"topic": TOPIC}))
+        wait_for("it is served again", gets_log)
+    invalid = PACKED | {"attributes": "+batch.compression=true"}
+    wait_for("the refusal", lambda: "needs queue.type" in pair.master.call(remoting.UPDATE_TOPIC, invalid).remark)
+    wait_for("a refused attribute keeps nobody out", gets_log)
 
 
 def copied_for_release(ctx, end):

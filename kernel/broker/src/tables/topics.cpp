@@ -329,12 +329,16 @@ TopicPtr Topics::add_if_absent(proto::TopicConfig config, Publish publish) {
   return result;
 }
 
-Result<std::unique_lock<std::mutex>> Topics::prepare(std::vector<Update>& updates) {
+Result<std::set<std::string>> Topics::ask_guards(const std::vector<Update>& updates) const {
   std::set<std::string> asked;
   for (const auto& [config, attributes] : updates) {
     const TopicPtr old = find(config.name);
     TENON_TRY(attribute_rules_.ask_guards(settings_of_topic(old), attributes, asked));
   }
+  return asked;
+}
+
+Result<std::unique_lock<std::mutex>> Topics::prepare(std::vector<Update>& updates) {
   std::unique_lock lock(mutex_);
   std::size_t topics = 0;
   std::int64_t queues = 0;
@@ -355,11 +359,14 @@ Result<std::unique_lock<std::mutex>> Topics::prepare(std::vector<Update>& update
 }
 
 Result<> Topics::check(std::vector<Update> updates) {
+  TENON_TRY(ask_guards(updates));
   TENON_TRY(prepare(updates));
   return ok();
 }
 
 Result<> Topics::update(std::vector<Update> updates) {
+  TENON_TRY(const auto needs, ask_guards(updates));
+  const auto announced = on_needs_ && !needs.empty() ? on_needs_(needs) : nullptr;
   {
     TENON_TRY(const auto lock, prepare(updates));
     for (Update& one : updates) {

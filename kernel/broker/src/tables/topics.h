@@ -156,12 +156,18 @@ class Topics {
   void on_put(std::function<void(const proto::TopicConfig&)> listener) {
     on_put_ = std::move(listener);
   }
+  using NeedsListener = std::function<std::shared_ptr<const void>(std::set<std::string> keys)>;
+  /// Called outside of all locks before an update puts guarded attributes in force. Its result is
+  /// kept until the update has ended. Set before serving.
+  void on_needs(NeedsListener listener) { on_needs_ = std::move(listener); }
   Result<> adopt(proto::TopicConfig config);  ///< a master's entry; persists, without on_put
   /// A master's whole table and version, over the built-in entries; persists, without on_put.
   Result<> replace(proto::TopicTable table);
 
  private:
   void add_builtin();
+  /// @return the keys of the guarded attributes that the updates would put in force
+  Result<std::set<std::string>> ask_guards(const std::vector<Update>& updates) const;
   /// Completes the configs. @return the table's lock, under which they are right
   Result<std::unique_lock<std::mutex>> prepare(std::vector<Update>& updates);
   void warn_of_excess() const;
@@ -199,6 +205,7 @@ class Topics {
   std::function<void(std::string_view)> on_create_{};
   std::function<void(std::string_view)> on_batch_topic_{};
   std::function<void(const proto::TopicConfig&)> on_put_{};
+  NeedsListener on_needs_{};
 };
 
 }  // namespace tenon::broker

@@ -167,6 +167,7 @@ Result<> Failover::restore_tables() {
 Result<> Failover::become_master() {
   TENON_CHECK(!node_.elects(), "only the election makes a master where there is one");
   node_.master_poller().follow({});
+  guard_.review_needs();  // the last poll may have brought new ones
   const RoleChange role{.master = true, .epoch = stored_.epoch, .replica_id = stored_.replica_id};
   given_.reset();
   TENON_TRY(node_.replication().set_role(role));

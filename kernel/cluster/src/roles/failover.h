@@ -2,6 +2,7 @@
 // down when it hears of a later epoch, from a name server, from its successor or from a replica.
 #pragma once
 
+#include "roles/group_guard.h"
 #include "roles/mastership.h"
 #include "roles/role_file.h"
 
@@ -19,8 +20,9 @@ namespace tenon::broker {
 /// Thread: any that may block.
 class Failover {
  public:
-  explicit Failover(Mastership& node)
+  Failover(Mastership& node, GroupGuard& guard)
       : node_(node),
+        guard_(guard),
         d_(node.deps()),
         metadata_(node.metadata()) {}
 
@@ -64,6 +66,7 @@ class Failover {
   void announce() { node_.announce(told_epoch_); }
 
   Mastership& node_;
+  GroupGuard& guard_;
   const RoleDeps& d_;
   Metadata& metadata_;
   // Within a sequence.

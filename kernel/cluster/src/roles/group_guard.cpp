@@ -49,14 +49,34 @@ void GroupGuard::review_needs() {
   const RoleDeps& d = node_.deps();
   const std::scoped_lock lock(mutex_);
   const auto generation = d.topics.published().generation() + d.groups.published().generation();
-  if (std::exchange(reviewed_, generation) == generation) {
+  if (std::exchange(reviewed_, generation) == generation && expected_.empty()) {
     return;
   }
   needs_.clear();
+  // Before the tables: what is no longer expected is in them by now, or has been refused.
+  std::erase_if(expected_, [](const auto& one) { return one.expired(); });
+  for (const auto& one : expected_) {
+    if (const auto names = one.lock()) {
+      needs_.insert(names->begin(), names->end());
+    }
+  }
   d.topics.published().get()->for_each(
       [&](const TopicPtr& one) { d.topics.attribute_rules().add_needs(one->config(), needs_); });
   d.groups.published().get()->for_each(
       [&](const GroupPtr& one) { d.groups.attribute_rules().add_needs(*one, needs_); });
+  tell_needs();
+}
+
+std::shared_ptr<const void> GroupGuard::expect_needs(std::set<std::string> names) {
+  auto expected = std::make_shared<const std::set<std::string>>(std::move(names));
+  const std::scoped_lock lock(mutex_);
+  expected_.emplace_back(expected);
+  needs_.insert(expected->begin(), expected->end());
+  tell_needs();
+  return expected;
+}
+
+void GroupGuard::tell_needs() {
   if (node_.replication().takes_capabilities()) {
     proto::KvTable all;
     std::istringstream names(own_capabilities());

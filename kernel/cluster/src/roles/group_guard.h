@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <map>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <set>
@@ -34,6 +35,9 @@ class GroupGuard {
   const std::string& own_capabilities() const;  ///< of this node
   /// Looks at the tables, if they have changed. First before the replication is activated.
   void review_needs();
+  /// The tables are about to need these, and a send may rely on them before the next review. They
+  /// count as needed from now on, and for as long as the result lives.
+  std::shared_ptr<const void> expect_needs(std::set<std::string> names);
   /// Names the other nodes that lack a needed capability; an electing plug-in does that itself.
   std::string lacking_nodes() const;
   /// Logs changes of open_nodes() and lacking_nodes(). At each step of the role.
@@ -54,6 +58,7 @@ class GroupGuard {
 
   /// With mutex_. @return empty if it has all that are needed
   std::string lack_of(const std::string& who, std::string_view capabilities) const;
+  void tell_needs();  ///< to the plug-in; with mutex_
   void note_replicas_not_polling(const std::vector<PeerState>& peers);
 
   Mastership& node_;
@@ -64,6 +69,7 @@ class GroupGuard {
   std::vector<std::string> logged_{};  ///< of step()
   std::string logged_lacks_{};
   std::set<std::string> needs_{};
+  std::vector<std::weak_ptr<const std::set<std::string>>> expected_{};
   std::optional<std::uint64_t> reviewed_{};  ///< the generation of the tables
 };
 

@@ -33,6 +33,8 @@ Result<> ReplicatedRole::bind(host::PluginRegistry& registry,
   metadata_.files_loaded(tables);
   TENON_TRY(node_.bind(registry, replication));
   accounts_.connect(interceptors);
+  node_.deps().topics.on_needs(
+      [this](std::set<std::string> keys) { return guard_.expect_needs(std::move(keys)); });
   return ok();
 }
 

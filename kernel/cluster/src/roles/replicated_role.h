@@ -74,8 +74,8 @@ class ReplicatedRole final : public Role {
   Metadata metadata_;
   Mastership node_;
   Election election_{node_};
-  Failover failover_{node_};
   GroupGuard guard_{node_};
+  Failover failover_{node_, guard_};
   AccountSharing accounts_{node_, election_, guard_};
   ReplicatedStatus status_{node_, guard_, failover_};
   bool resigned_ = false;  ///< of the thread that stops the broker

@@ -332,12 +332,13 @@ bool Master::can_read_log(const Link& link) {
 }
 
 bool Master::write_frames(Link& link) {
+  const std::uint64_t end = log_.sendable_end();  // first, so that the check holds for all up to it
   if (!can_read_log(link)) {
     return false;
   }
   FrameWriter& frames = *link.frames;
   std::optional<LocalLog::Slice> slice;
-  if (const std::uint64_t end = log_.sendable_end(); frames.next() < end) {
+  if (frames.next() < end) {
     try {
       slice.emplace(log_,
                     frames.next(),

@@ -49,6 +49,8 @@ class Driver {
   void recover(bool storage_was_clean);
   void set_broker_address(std::string address) { broker_address_ = std::move(address); }
   void set_capabilities(Capabilities capabilities) { capabilities_ = std::move(capabilities); }
+  /// From any thread, before set_capabilities(): a run that is under way may see the first batch.
+  void guard_log(const Capabilities& capabilities);
   void stop();
   /// Whether the node goes on after this failure, to get its log from the others.
   bool try_recover_from(const std::exception& failure);
@@ -246,6 +248,7 @@ class Driver {
   Environment env_;
   std::string broker_address_;
   Capabilities capabilities_;
+  std::atomic<bool> has_compressed_batches_{false};
   std::string logged_missing_capabilities_;
   SlotFile state_file_, applied_file_;
   NodeState state_;

@@ -10,6 +10,13 @@
 #include <algorithm>
 
 namespace tenon::raft {
+namespace {
+
+bool names_compression(const std::vector<std::string>& names) {
+  return std::find(names.begin(), names.end(), "batch.compression") != names.end();
+}
+
+}  // namespace
 
 std::string Driver::missing_capabilities_of(NodeId id) const {
   const auto& has = peer(id).capabilities;
@@ -22,13 +29,14 @@ std::string Driver::missing_capabilities_of(NodeId id) const {
   return names.empty() ? names : fmt::format("node {} does not support {}", id, names);
 }
 
+void Driver::guard_log(const Capabilities& capabilities) {
+  has_compressed_batches_.store(names_compression(capabilities.needed));
+}
+
 bool Driver::may_misread_log(NodeId id) const {
-  const auto names_it = [](const std::vector<std::string>& names) {
-    return std::find(names.begin(), names.end(), "batch.compression") != names.end();
-  };
   const Peer& other = peer(id);
-  return names_it(capabilities_.needed) &&
-         !(other.capabilities_hold && other.capabilities && names_it(*other.capabilities));
+  return has_compressed_batches_.load() &&
+         !(other.capabilities_hold && other.capabilities && names_compression(*other.capabilities));
 }
 
 Driver::CommandResult Driver::not_capable(NodeId id) const {

@@ -383,7 +383,9 @@ tenon_status RaftPlugin::command(
     tenon_str verb, const tenon_kv* args, std::size_t n, const tenon_sink* out, tenon_error* err) {
   using namespace std::chrono_literals;
   if (plugin::text(verb) == "capabilities" && driver_) {
-    post([this, told = parse_capabilities({args, n})] { driver_->set_capabilities(told); });
+    const Capabilities told = parse_capabilities({args, n});
+    driver_->guard_log(told);
+    post([this, told] { driver_->set_capabilities(told); });
     return TENON_OK;
   }
   Command command = parse_command(plugin::text(verb), {args, n});
