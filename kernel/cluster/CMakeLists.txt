@@ -42,6 +42,7 @@ tenon_library(cluster LAYER 5
     src/state/metadata_apply.cpp
     src/state/metadata_lmq.cpp
     src/state/metadata_state.cpp
+    src/state/packed_topics.cpp
     src/state/proposals.cpp
     src/state/sections.cpp
   HEADERS include/tenon/cluster/cluster.h)

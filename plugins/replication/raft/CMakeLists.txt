@@ -48,6 +48,7 @@ add_dependencies(tenon_raft_shim tenon_raft_shim_build)
 
 tenon_library(raft_driver LAYER 4
   PUBLIC tenon::raft_formats
+  PRIVATE tenon::proto
   EXTERNAL tenon_raft_shim
   SOURCES src/consensus.cpp src/driver.cpp src/driver_changes.cpp src/driver_saving.cpp src/driver_damage.cpp
     src/driver_recovery.cpp src/driver_peers.cpp src/driver_commands.cpp src/driver_liveness.cpp src/driver_relay.cpp

@@ -388,6 +388,13 @@ def no_way_back(ctx):
     assert not journal.exists()
 
 
+def make_fit(node):
+    node.stop()
+    vars(node).pop("argv", None)
+    node.config.pop("storage_wrapper", None)
+    node.start()
+
+
 def returns_unfit(master, late, make_unfit, *finding):
     """A replica has the topic, is away while it gets the attribute, and returns unable to read it. It gets none of the
     batches, so its consumers skip none, and the master names it."""
@@ -415,10 +422,7 @@ def returns_unfit(master, late, make_unfit, *finding):
     assert late.end() <= before
     if FULL:  # a finding waits for ten seconds
         wait_found(master, *finding, LACK)
-    late.stop()
-    vars(late).pop("argv", None)
-    late.config.pop("storage_wrapper", None)
-    late.start()
+    make_fit(late)
     wait_for("it catches up", lambda: ids_in(late) == [*map(id_of, range(30))])
 
 
@@ -442,6 +446,11 @@ case("returns/pair-as-1.2.0", full=True)(lambda ctx: returns_to_pair(ctx, run_la
 case("returns/raft-as-1.2.0", full=True)(lambda ctx: returns_to_raft(ctx, run_last_release))
 
 
+def gets_log(ctx, master):
+    with contextlib.closing(FakeSlave(ctx, master, 0).socket) as link:
+        return link.recv(1) != b""
+
+
 @case("who-gets-the-log")
 def who_gets_the_log(ctx):
     """A replica that does not say that it reads such batches, as RocketMQ's, gets the log only while no topic has them.
@@ -453,25 +462,88 @@ def who_gets_the_log(ctx):
     with pair.master.client() as c:
         done(send(c, entries(range(10))))
     pair.settle().slave.stop()
-
-    def gets_log():
-        with contextlib.closing(FakeSlave(ctx, pair.master, 0).socket) as link:
-            return link.recv(1) != b""
-
-    wait_for("it is rejected", lambda: not gets_log())
+    wait_for("it is rejected", lambda: not gets_log(ctx, pair.master))
     assert LACK in pair.master.status()["details"]["problem 127.0.0.1"]
     pair.join()
     done(pair.master.call(DELETE_TOPIC, {"topic": TOPIC}))
-    wait_for("it is served again", gets_log)
+    wait_for("it is served again", lambda: gets_log(ctx, pair.master))
     pair.slave.stop()  # its polls would make the master look at its tables
     for _ in range(10):
         set_packed(pair.master)
-        assert not gets_log(), "a batch that is sent now would reach it"
+        assert not gets_log(ctx, pair.master), "a batch that is sent now would reach it"
         done(pair.master.call(DELETE_TOPIC, {"topic": TOPIC}))
-        wait_for("it is served again", gets_log)
+        wait_for("it is served again", lambda: gets_log(ctx, pair.master))
     invalid = PACKED | {"attributes": "+batch.compression=true"}
     wait_for("the refusal", lambda: "needs queue.type" in pair.master.call(remoting.UPDATE_TOPIC, invalid).remark)
-    wait_for("a refused attribute keeps nobody out", gets_log)
+    wait_for("a refused attribute keeps nobody out", lambda: gets_log(ctx, pair.master))
+
+
+def promoted_without_attribute(ctx, knows_topic):
+    """The log reaches a replica apart from the tables, so the batches may be all that tells it of the attribute."""
+    pair = Pair(ctx, "async").join()
+    if not knows_topic:
+        done(pair.master.call(DELETE_TOPIC, {"topic": TOPIC}))
+    pair.master.create_topic("Again")
+    wait_for("the tables", lambda: "Again" in pair.slave.topics())
+    pair.slave.stop()
+    tables = Path(pair.slave.store, "config")
+    earlier = (tables / "topics.json").read_bytes()
+    pair.slave.start()
+    with pair.master.client() as c:
+        for topic in ("Again", TOPIC):
+            set_packed(pair.master, topic)
+            done(send(c, entries(range(10)), topic=topic))
+        done(c.call(DELETE_TOPIC, {"topic": "Again"}))
+        pair.master.create_topic("Again")
+        for topic in ("Again", TOPIC):
+            done(c.send(topic, b"not a batch", 0, {"UNIQ_KEY": id_of(10)}))
+    pair.settle().master.kill()
+    pair.slave.stop()
+    for path in tables.glob("topics.json*"):
+        path.unlink()
+    (tables / "topics.json").write_bytes(earlier)
+    successor = pair.slave.start()
+    succeeds(harness.tool("broker", "promote", "--force", "--broker", successor.address))
+    assert not gets_log(ctx, successor)
+    successor.kill()
+    assert in_force(successor.start()) and ids_in(successor) == [*map(id_of, range(11))]
+    done(successor.call(DELETE_TOPIC, {"topic": TOPIC}))
+    wait_for("the batches of a deleted topic keep nobody out", lambda: gets_log(ctx, successor))
+
+
+case("fail-over/pair-without-attribute")(lambda ctx: promoted_without_attribute(ctx, True))
+case("fail-over/pair-without-topic")(lambda ctx: promoted_without_attribute(ctx, False))
+
+
+def elected_without_attribute(ctx, make_unfit):
+    """The successor has the attribute and a batch in its log, but has not heard of their commit."""
+    group = Group(ctx, proxied=True, election_timeout="6s", put_timeout="500ms").form()
+    leader, followers = group.leader(), group.followers()
+    master, successor, late = (group[i] for i in (leader, *followers))
+    set_packed(master, "Earlier")  # the master remembers what each node has said
+    done(master.call(DELETE_TOPIC, {"topic": "Earlier"}))
+    before = group.settle()
+    late.stop()
+    group.isolate(leader, outgoing=False)
+    with master.client() as admin, master.client() as c:
+        admin.socket.sendall(remoting.frame(remoting.UPDATE_TOPIC, PACKED, b"", 100))
+        wait_for("the attribute", lambda: in_force(master))
+        send(c, entries(range(10)))
+    wait_for("the successor has the batch", lambda: successor.end() > before)
+    master.kill()
+    assert not in_force(successor)
+    make_unfit(late)
+    late.start()
+    wait_for("it leads", lambda: LACK in str(successor.status()["details"]))
+    time.sleep(2)  # in which the log would arrive
+    assert late.end() == before
+    assert LACK in successor.status()["details"]["waiting_for"]
+    make_fit(late)
+    wait_for("it catches up", lambda: ids_in(late) == [*map(id_of, range(10))])
+
+
+case("fail-over/raft-with-older-wrapper")(lambda ctx: elected_without_attribute(ctx, add_older_wrapper))
+case("fail-over/raft-with-1.2.0", full=True)(lambda ctx: elected_without_attribute(ctx, run_last_release))
 
 
 def copied_for_release(ctx, end):

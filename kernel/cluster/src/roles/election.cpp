@@ -32,7 +32,7 @@ bool skips_logged_offsets(const PeerState& peer) {
 
 }  // namespace
 
-void Election::step() {
+void Election::step(GroupGuard& guard) {
   TENON_CHECK(node_.elects(), "an election follows a plug-in that elects");
   const auto sequence = node_.begin_sequence();
   std::optional<RoleChange> next = node_.replication().take_role();
@@ -75,6 +75,7 @@ void Election::step() {
       return;
     }
     pushed_progress_.clear();
+    guard.review_needs();  // from the echo on, the plug-in relies on what it was told
   }
   if (next) {
     if (!next->master) {

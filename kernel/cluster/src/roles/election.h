@@ -1,6 +1,7 @@
 // The role where the replication plug-in elects the master.
 #pragma once
 
+#include "roles/group_guard.h"
 #include "roles/mastership.h"
 
 #include <chrono>
@@ -17,7 +18,7 @@ class Election {
         metadata_(node.metadata()) {}
 
   /// Takes up what the plug-in has told, and does a leader's periodic work. Thread: the role's
-  void step();
+  void step(GroupGuard& guard);
   void push_progress_soon();  ///< Thread: any
 
  private:

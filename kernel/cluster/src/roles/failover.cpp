@@ -1,5 +1,7 @@
 #include "roles/failover.h"
 
+#include "state/packed_topics.h"
+
 #include "tenon/base/check.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/json.h"
@@ -13,6 +15,9 @@
 namespace tenon::broker {
 namespace {
 
+/// A replica that has not yet got tables from a master does not know how old its own are. Searching all of
+/// its log for compressed batches could leave the group without a master for hours.
+constexpr std::uint64_t kRecentLogBytes = 1U << 30;
 constexpr std::chrono::milliseconds kRoleStatusTimeout{2'000};
 constexpr std::chrono::milliseconds kTablesTimeout{10'000};
 constexpr std::chrono::milliseconds kWatchPeriod{1'000};
@@ -167,15 +172,23 @@ Result<> Failover::restore_tables() {
 Result<> Failover::become_master() {
   TENON_CHECK(!node_.elects(), "only the election makes a master where there is one");
   node_.master_poller().follow({});
-  guard_.review_needs();  // the last poll may have brought new ones
+  // The plug-in serves the log at once, and a replica's tables may not yet say what is in it.
+  auto unsure = stored_.id != 0 ? guard_.expect_needs({kBatchCompression}) : nullptr;
   const RoleChange role{.master = true, .epoch = stored_.epoch, .replica_id = stored_.replica_id};
   given_.reset();
   TENON_TRY(node_.replication().set_role(role));
   if (stored_.id != 0) {
     TENON_TRY(d_.log.catch_up(d_.log.tenure()));
     TENON_TRY(metadata_.apply_late_deletions(true));
-    TENON_TRY(metadata_.recover_topics(
-        std::max(node_.master_poller().state().synced_phys, d_.log.log_bounds().min_phys)));
+    const MasterPoller::State told = node_.master_poller().state();
+    const tenon_log_bounds log = d_.log.log_bounds();
+    TENON_TRY(metadata_.recover_topics(std::max(told.synced_phys, log.min_phys)));
+    const bool has_polled = told.synced_ms != earlier_synced_ms_;
+    const std::uint64_t recent = log.end - std::min(log.end, kRecentLogBytes);
+    TENON_TRY(recover_packed_topics(d_.log, d_.topics, has_polled ? told.synced_phys : recent));
+    earlier_synced_ms_ = told.synced_ms;
+    unsure.reset();
+    guard_.review_needs();
     TENON_TRY(d_.log.flush());
     stored_.id = 0;
     TENON_TRY(save());

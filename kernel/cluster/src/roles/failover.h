@@ -70,6 +70,7 @@ class Failover {
   const RoleDeps& d_;
   Metadata& metadata_;
   // Within a sequence.
+  std::int64_t earlier_synced_ms_ = 0;  ///< the poller's, at the last promotion
   StoredRole stored_{};
   StoredRole saved_{};                 ///< what the file has
   std::optional<RoleChange> given_{};  ///< what the plug-in has

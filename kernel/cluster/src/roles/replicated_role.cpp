@@ -59,7 +59,7 @@ Result<> ReplicatedRole::start(Registrar& registrar, PeerClient& rpc, std::strin
 void ReplicatedRole::run() {
   do {
     if (node_.elects()) {
-      election_.step();
+      election_.step(guard_);
     } else {
       failover_.step();
     }

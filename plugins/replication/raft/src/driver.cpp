@@ -105,7 +105,7 @@ void Driver::end_leadership(std::uint64_t term) {
     env_.broker.close_gate(term);
   }
   led_term_ = 0;
-  told_to_lead_ = serving_ = announced_valid_ = false;
+  told_to_lead_ = serving_ = found_batches_ = announced_valid_ = false;
   changes_.clear();
   tokens_.clear();
   confirmations_.clear();
@@ -354,6 +354,7 @@ void Driver::announce() {
 void Driver::serving(std::uint64_t term) {
   if (told_to_lead_ && term == led_term_) {
     serving_ = true;
+    found_batches_ = false;
     for (const Member& member : members().list) {
       connected(member.id);
     }

@@ -242,6 +242,9 @@ class Driver {
   }
   /// Whether it may be unable to read the log's records, so that its consumers would skip messages.
   bool may_misread_log(NodeId id) const;
+  /// Whether a loaded append must not be sent for that reason. Until it serves, a new leader may have
+  /// compressed batches without having applied their topic's attribute, so it looks at the records.
+  bool holds_back(const Message& append);
   void log_missing_capabilities();
 
   Settings settings_;
@@ -293,6 +296,7 @@ class Driver {
   // While leading.
   std::uint64_t led_term_ = 0;
   bool told_to_lead_ = false, serving_ = false;
+  bool found_batches_ = false;                 ///< by holds_back(); only until it serves
   std::uint64_t proposed_ = 0, appended_ = 0;  ///< offsets
   std::deque<Change> changes_;
   std::map<std::uint64_t, std::uint64_t> tokens_;  ///< by index

@@ -4,16 +4,35 @@
 #include "driver.h"
 
 #include "tenon/abi/host.h"
+#include "tenon/proto/inner_batch.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <span>
 
 namespace tenon::raft {
 namespace {
 
+constexpr const char* kCompression = "batch.compression";
+
 bool names_compression(const std::vector<std::string>& names) {
-  return std::find(names.begin(), names.end(), "batch.compression") != names.end();
+  return std::find(names.begin(), names.end(), kCompression) != names.end();
+}
+
+bool reads_batches(const Peer& node) {
+  return node.capabilities_hold && node.capabilities && names_compression(*node.capabilities);
+}
+
+bool has_packed_batch(std::span<const std::byte> records) {
+  proto::MessageView record;
+  while (!records.empty() && proto::decode_message(records, record).has_value()) {
+    if (proto::is_packed_batch(record)) {
+      return true;
+    }
+    records = records.subspan(static_cast<std::size_t>(record.total_bytes));
+  }
+  return false;
 }
 
 }  // namespace
@@ -26,6 +45,9 @@ std::string Driver::missing_capabilities_of(NodeId id) const {
       names.append(names.empty() ? "" : ", ").append(name);
     }
   }
+  if (names.empty() && found_batches_ && has && !names_compression(*has)) {
+    names = kCompression;
+  }
   return names.empty() ? names : fmt::format("node {} does not support {}", id, names);
 }
 
@@ -34,9 +56,27 @@ void Driver::guard_log(const Capabilities& capabilities) {
 }
 
 bool Driver::may_misread_log(NodeId id) const {
-  const Peer& other = peer(id);
-  return has_compressed_batches_.load() &&
-         !(other.capabilities_hold && other.capabilities && names_compression(*other.capabilities));
+  return (found_batches_ || has_compressed_batches_.load()) && !reads_batches(peer(id));
+}
+
+bool Driver::holds_back(const Message& append) {
+  if (reads_batches(peer(append.to))) {
+    return false;
+  }
+  const bool is_current = append.term == led_term_;
+  auto rest = std::as_bytes(std::span(append.payload.view));
+  for (const Entry& entry : append.entries) {
+    if (entry.kind == Kind::kData && has_compressed_batches_.load()) {
+      return true;
+    }
+    if (entry.kind == Kind::kData && !(serving_ && is_current) &&
+        has_packed_batch(rest.first(entry.length))) {
+      found_batches_ |= is_current;
+      return true;
+    }
+    rest = rest.subspan(entry.payload_bytes());
+  }
+  return false;
 }
 
 Driver::CommandResult Driver::not_capable(NodeId id) const {

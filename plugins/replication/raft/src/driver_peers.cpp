@@ -248,6 +248,11 @@ void Driver::send_bulk(Message m) {
       if (m.type == Type::kAppend) {
         m.payload = payload->bytes;
       }
+      if (holds_back(m)) {
+        peers_[m.to].sent = {};
+        library_->unreachable(m.to);
+        return;
+      }
       transmit(m);
       return;
     }

@@ -124,6 +124,9 @@ std::string Driver::waiting_for() const {
   if (has_lost_entries()) {
     return "a leader to send the entries that this node has lost";
   }
+  if (const std::string lacking = found_batches_ ? missing_capabilities() : ""; !lacking.empty()) {
+    return "a majority that can read its log; " + lacking;
+  }
   if (live_leader() != 0) {
     return !takes_writes()          ? "space on its disk"
            : members().list.empty() ? "a copy of the leader's log"
