@@ -66,15 +66,15 @@ bool Driver::holds_back(const Message& append) {
   const bool is_current = append.term == led_term_;
   auto rest = std::as_bytes(std::span(append.payload.view));
   for (const Entry& entry : append.entries) {
+    const auto bytes = rest.first(std::min<std::size_t>(entry.payload_bytes(), rest.size()));
     if (entry.kind == Kind::kData && has_compressed_batches_.load()) {
       return true;
     }
-    if (entry.kind == Kind::kData && !(serving_ && is_current) &&
-        has_packed_batch(rest.first(entry.length))) {
+    if (entry.kind == Kind::kData && !(serving_ && is_current) && has_packed_batch(bytes)) {
       found_batches_ |= is_current;
       return true;
     }
-    rest = rest.subspan(entry.payload_bytes());
+    rest = rest.subspan(bytes.size());
   }
   return false;
 }
