@@ -9,6 +9,7 @@ import struct
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests import harness
@@ -17,7 +18,7 @@ from tests.harness import Broker, NameServer, case, cluster, guarded, packed, re
 from tests.harness.attribute_site import in_force
 from tests.harness.findings import wait_found
 from tests.harness.guarded import ADMIN, APP, OTHER, done, refused
-from tests.harness.pair import TOPIC, FakeSlave, Pair, refuses_to_start, succeeds
+from tests.harness.pair import TOPIC, FakeMaster, FakeSlave, Pair, refuses_to_start, succeeds
 from tests.harness.raft_group import STEADY, Group
 from tests.harness.servers import FULL
 
@@ -478,6 +479,54 @@ def who_gets_the_log(ctx):
     wait_for("a refused attribute keeps nobody out", lambda: gets_log(ctx, pair.master))
 
 
+def save_topics(node):
+    """Of a stopped node. Returns a function that puts them back."""
+    tables = Path(node.store, "config")
+    earlier = (tables / "topics.json").read_bytes()
+
+    def restore():
+        for path in tables.glob("topics.json*"):
+            path.unlink()
+        (tables / "topics.json").write_bytes(earlier)
+
+    return restore
+
+
+def make_sluggish(node, piece_bytes=4096):
+    node.config["storage_wrapper"] = [plugin_of_tests("sluggish") | {"options": {"piece_bytes": piece_bytes}}]
+    return node
+
+
+def promote(node):
+    succeeds(harness.tool("broker", "promote", "--force", "--broker", node.address))
+    return node
+
+
+@case("topics-from-a-replica")
+def topics_from_a_replica(ctx):
+    """A master that learns of the attribute while it starts guards its log from the first moment."""
+    pair = Pair(ctx, "async")
+    pair.master.stop()
+    restore_topics = save_topics(pair.master)
+    pair.master.start()
+    set_packed(pair.join().master)
+    with pair.master.client() as c:
+        done(send(c, entries(range(10))))
+    wait_for("the tables", lambda: in_force(pair.slave))
+    pair.settle().master.stop()
+    restore_topics()
+    pair.slave.stop()
+    pair.configure_slave(master_ha_address=FakeMaster(ctx).address)  # a poll would make the master look at its tables
+    pair.slave.start()
+    with ThreadPoolExecutor() as pool:
+        started = pool.submit(make_sluggish(pair.master).start)
+        while not started.done():
+            with contextlib.suppress(ConnectionError):
+                assert not gets_log(ctx, pair.master)
+            time.sleep(0.05)
+    assert in_force(started.result())
+
+
 def promoted_without_attribute(ctx, knows_topic):
     """The log reaches a replica apart from the tables, so the batches may be all that tells it of the attribute."""
     pair = Pair(ctx, "async").join()
@@ -486,8 +535,7 @@ def promoted_without_attribute(ctx, knows_topic):
     pair.master.create_topic("Again")
     wait_for("the tables", lambda: "Again" in pair.slave.topics())
     pair.slave.stop()
-    tables = Path(pair.slave.store, "config")
-    earlier = (tables / "topics.json").read_bytes()
+    restore_topics = save_topics(pair.slave)
     pair.slave.start()
     with pair.master.client() as c:
         for topic in ("Again", TOPIC):
@@ -499,11 +547,8 @@ def promoted_without_attribute(ctx, knows_topic):
             done(c.send(topic, b"not a batch", 0, {"UNIQ_KEY": id_of(10)}))
     pair.settle().master.kill()
     pair.slave.stop()
-    for path in tables.glob("topics.json*"):
-        path.unlink()
-    (tables / "topics.json").write_bytes(earlier)
-    successor = pair.slave.start()
-    succeeds(harness.tool("broker", "promote", "--force", "--broker", successor.address))
+    restore_topics()
+    successor = promote(pair.slave.start())
     assert not gets_log(ctx, successor)
     successor.kill()
     assert in_force(successor.start()) and ids_in(successor) == [*map(id_of, range(11))]
@@ -513,6 +558,39 @@ def promoted_without_attribute(ctx, knows_topic):
 
 case("fail-over/pair-without-attribute")(lambda ctx: promoted_without_attribute(ctx, True))
 case("fail-over/pair-without-topic")(lambda ctx: promoted_without_attribute(ctx, False))
+
+
+def replica_with_earlier_topic(ctx):
+    """It is stopped. Its topic was deleted and created again, and its log has a batch of the new one."""
+    pair = Pair(ctx, "async")
+    done(pair.master.call(remoting.UPDATE_TOPIC, topic_fields(TOPIC) | {"attributes": "+queue.type=SimpleCQ"}))
+    pair.fill(20)
+    pair.join().slave.stop()
+    restore_topics = save_topics(pair.slave)
+    done(pair.join().master.call(DELETE_TOPIC, {"topic": TOPIC}))
+    set_packed(pair.master)
+    with pair.master.client() as c:
+        done(send(c, entries(range(10))))
+    pair.settle().master.kill()
+    pair.slave.stop()
+    restore_topics()
+    return pair.slave
+
+
+@case("fail-over/pair-with-earlier-topic")
+def earlier_topic(ctx):
+    """The log comes in small pieces, and the settings that the successor replaces are named."""
+    successor = promote(make_sluggish(replica_with_earlier_topic(ctx)).start())
+    assert in_force(successor) and ids_in(successor) == [*map(id_of, range(10))]
+    wait_for("the warning", lambda: re.search("earlier_settings=.*SimpleCQ", successor.process.text()))
+    assert "cannot be searched" not in successor.process.text()
+
+
+@case("fail-over/pair-with-unreadable-log")
+def unreadable_log(ctx):
+    """The group gets its master, and the operator hears what is unknown."""
+    successor = promote(make_sluggish(replica_with_earlier_topic(ctx), 500).start())
+    wait_for("the error", lambda: re.search("cannot be searched.* from=0 ", successor.process.text()))
 
 
 def elected_without_attribute(ctx, make_unfit):

@@ -172,6 +172,7 @@ Result<> Failover::restore_tables() {
 Result<> Failover::become_master() {
   TENON_CHECK(!node_.elects(), "only the election makes a master where there is one");
   node_.master_poller().follow({});
+  guard_.review_needs();  // the tables may just have come from another node
   // The plug-in serves the log at once, and a replica's tables may not yet say what is in it.
   auto unsure = stored_.id != 0 ? guard_.expect_needs({kBatchCompression}) : nullptr;
   const RoleChange role{.master = true, .epoch = stored_.epoch, .replica_id = stored_.replica_id};

@@ -8,6 +8,7 @@
 #include "tenon/proto/codes.h"
 
 #include <algorithm>
+#include <type_traits>
 #include <utility>
 
 namespace tenon::broker {
@@ -22,6 +23,14 @@ Result<> take_if_later(Own& own, Table table, Entries Table::* entries, std::str
   }
   if (own.origin() == TableOrigin::kFile) {
     Entries of_replica = std::exchange(table.*entries, own.table().*entries);
+    if constexpr (std::is_same_v<Table, proto::TopicTable>) {
+      // batch.compression cannot be taken back, as the log may have such batches.
+      std::erase_if(table.topics, [&of_replica](const auto& topic) {
+        return of_replica.contains(topic.first) &&
+               has_batch_compression(of_replica.at(topic.first)) &&
+               !has_batch_compression(topic.second);
+      });
+    }
     (table.*entries).merge(of_replica);
     table.version.counter = next_counter(table.version.counter);
   }
