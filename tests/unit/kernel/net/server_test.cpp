@@ -20,6 +20,24 @@ std::size_t heap_bytes() {
   return ::mallinfo2().uordblks;
 }
 
+/// Repeats `request` until nothing moves any more. Silence counts as a pause only once `pause_bytes` are
+/// unsent, as a server that gets no processor is silent too. @return the bytes written
+std::size_t write_until_paused(RawClient& client,
+                               std::string_view request,
+                               const ConnectionPtr& served,
+                               std::size_t pause_bytes) {
+  std::size_t written = 0;
+  auto last = std::chrono::steady_clock::now();
+  while (written < 200'000'000 && std::chrono::steady_clock::now() - last <
+                                      (served->queued_bytes() >= pause_bytes ? 300ms : 60'000ms)) {
+    if (const ssize_t n = client.write_some(request.substr(written % request.size())); n > 0) {
+      written += static_cast<std::size_t>(n);
+      last = std::chrono::steady_clock::now();
+    }
+  }
+  return written;
+}
+
 }  // namespace
 
 TEST_SUITE("net/connection limits") {
@@ -70,19 +88,10 @@ TEST_SUITE("net/connection limits") {
     TestServer server(1, limits);
     RawClient client(server.port(), 16 * 1024);
     const std::string request = frame(1, 1, std::string(60'000, 'x'));
-    // Until nothing moves any more: the server has paused and the sockets' buffers are full.
-    std::size_t written = 0;
-    std::size_t offset = 0;
     ConnectionPtr connection = server.handler.first_connection();
-    auto last = std::chrono::steady_clock::now();
-    while (std::chrono::steady_clock::now() - last < 300ms && written < 200'000'000) {
-      const ssize_t n = client.write_some(std::string_view(request).substr(offset));
-      if (n > 0) {
-        written += static_cast<std::size_t>(n);
-        offset = (offset + static_cast<std::size_t>(n)) % request.size();
-        last = std::chrono::steady_clock::now();
-      }
-    }
+    const std::size_t written =
+        write_until_paused(client, request, connection, limits.out_pause_bytes);
+    const std::size_t offset = written % request.size();
     CHECK(written < 100'000'000);
     CHECK(connection->queued_bytes() >= limits.out_pause_bytes);
     CHECK(connection->queued_bytes() < 4 * limits.out_pause_bytes);
@@ -149,19 +158,12 @@ TEST_SUITE("net/connection limits") {
     // Another one, far below its own limit, is not read any more with 64 KiB unsent.
     RawClient client(server.port(), 16 * 1024);
     const std::string request = frame(1, 1, std::string(60'000, 'x'));
-    std::size_t written = 0;
-    std::size_t offset = 0;
-    auto last = std::chrono::steady_clock::now();
-    while (std::chrono::steady_clock::now() - last < 300ms && written < 100'000'000) {
-      const ssize_t n = client.write_some(std::string_view(request).substr(offset));
-      if (n > 0) {
-        written += static_cast<std::size_t>(n);
-        offset = (offset + static_cast<std::size_t>(n)) % request.size();
-        last = std::chrono::steady_clock::now();
-      }
-    }
+    REQUIRE(server.handler.wait([&] { return server.handler.opened.size() == 2; }));
     ConnectionPtr second;
     server.handler.change([&] { second = server.handler.opened.at(1); });
+    const std::size_t offset =
+        write_until_paused(client, request, second, SharedMemory::kUnsentShareBytes) %
+        request.size();
     CHECK(second->queued_bytes() >= SharedMemory::kUnsentShareBytes);
     CHECK(second->queued_bytes() < limits.out_pause_bytes / 2);
     // What is closed counts no more, and the other one goes on.
