@@ -111,7 +111,10 @@ Result<> ConsumeQueue::repair(const PlacedUnit& there, const Unit& unit) {
   const std::uint64_t pos = position_of(there.offset);
   TENON_TRY(const FilePin file, files_.pin_readable(pos));
   TENON_TRY(file->reserve(pos, pos + kUnitBytes));
-  store_unit(file->at(pos), unit);
+  {
+    const std::scoped_lock lock(repair_mutex_);
+    store_unit(file->at(pos), unit);
+  }
   forget_flushed(pos);
   min_phys_.store(0, std::memory_order_relaxed);  // perhaps of what stood there
   return ok();
@@ -355,6 +358,7 @@ Result<std::uint64_t> ConsumeQueue::phys_from(std::int64_t& number, std::int64_t
     if (!pin) {
       return std::uint64_t{0};
     }
+    const std::shared_lock lock(repair_mutex_);
     if (const Unit unit = load_unit(at); !unit.is_filler()) {
       return unit.phys;
     }
@@ -456,6 +460,7 @@ Result<std::optional<PlacedUnit>> ConsumeQueue::unit_at(std::int64_t number) {
     const std::uint8_t* at = nullptr;
     TENON_TRY(const FilePin pin, pin_unit(number, at));
     if (pin) {
+      const std::shared_lock lock(repair_mutex_);
       placed = load_placed_unit(type_, at, number);
     }
   }
@@ -478,6 +483,7 @@ Result<std::size_t> ConsumeQueue::read(std::int64_t offset, Unit* out, std::size
   const auto in_file = static_cast<std::int64_t>((pin->end() - position_of(offset)) / kUnitBytes);
   const auto count =
       static_cast<std::size_t>(std::min({static_cast<std::int64_t>(n), in_file, max - offset}));
+  const std::shared_lock lock(repair_mutex_);
   for (std::size_t i = 0; i < count; ++i) {
     out[i] = load_unit(at + i * kUnitBytes);
   }

@@ -16,6 +16,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <shared_mutex>
 #include <string>
 #include <string_view>
 
@@ -140,8 +141,7 @@ class ConsumeQueue {
   /// Dispatch role.
   void begin_anew(std::int64_t offset);
   /// Makes a unit that unit_at() has given say what its record says: after a power cut a
-  /// page may be an older one, or zero. Dispatch role; a reader may see it half written. Not for
-  /// batch queues.
+  /// page may be an older one, or zero. Dispatch role. Not for batch queues.
   Result<> repair(const PlacedUnit& there, const Unit& unit);
   /// The same for the unit with that number in a batch queue.
   Result<> repair_batch(std::int64_t number, const PlacedUnit& placed);
@@ -281,6 +281,8 @@ class ConsumeQueue {
   std::uint8_t* tail_at_ = nullptr;  ///< where the next unit goes
   std::uint32_t room_ = 0;           ///< units that fit into the reserved page
 
+  /// Readers share it while they copy units, so that none sees half of a repair. Taken last.
+  std::shared_mutex repair_mutex_{};
   std::mutex flush_mutex_{};
   std::uint64_t flushed_ = 0;  ///< byte position up to which the disk has it; by flush_mutex_
   std::uint32_t cuts_ = 0;     ///< how often units were cut off; by flush_mutex_

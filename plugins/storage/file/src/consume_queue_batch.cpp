@@ -101,7 +101,10 @@ Result<> ConsumeQueue::repair_batch(std::int64_t number, const PlacedUnit& place
   const std::uint64_t pos = position_of(number);
   TENON_TRY(const FilePin file, files_.pin_readable(pos));
   TENON_TRY(file->reserve(pos, pos + unit_bytes()));
-  store_format::store_batch_unit(file->at(pos), placed);
+  {
+    const std::scoped_lock lock(repair_mutex_);
+    store_format::store_batch_unit(file->at(pos), placed);
+  }
   forget_flushed(pos);
   return ok();
 }

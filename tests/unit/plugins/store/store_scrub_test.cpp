@@ -8,10 +8,12 @@
 #include "tenon/base/crc32.h"
 
 #include <algorithm>
+#include <chrono>
 #include <filesystem>
 #include <fstream>
 #include <random>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -312,6 +314,23 @@ TEST_SUITE("store_file/scrub") {
       s.check_whole();
       REQUIRE(wait_until([&] { return s.stat("storeRebuilds") == 1; }));
       REQUIRE(wait_until([&] { return s.stat("storeDamagedQueue") == 0; }));
+    }
+  }
+
+  TEST_CASE("a reader never sees half of a rebuilt entry") {
+    Aged s;
+    s.open_scrubbing();
+    const Entry sound = s.store->entries("TopicTest", 1, 3).at(0);
+    for (int round = 1; round <= 40; ++round) {
+      Aged::flip(s.file("consumequeue/TopicTest/1", 0), 3 * 20 + 8, 7);
+      const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
+      std::vector<Entry> seen;
+      while (seen.empty() && std::chrono::steady_clock::now() < deadline) {
+        seen = s.store->entries("TopicTest", 1, 3);  // without a pause, so as to meet the writer
+      }
+      REQUIRE(!seen.empty());
+      CHECK(std::tie(seen[0].phys, seen[0].bytes) == std::tie(sound.phys, sound.bytes));
+      REQUIRE(wait_until([&] { return s.stat("storeRebuilds") == round; }));
     }
   }
 
