@@ -13,6 +13,7 @@ from tests.harness.servers import Server, arguments
 
 TAIL_LINES = 40  # of each log of a failed case
 REPORT_LINES = 600  # of each process that a sanitizer has reported
+SANITIZED_JOBS = 3  # such brokers keep the cores busy, so more cases at a time only starve each other
 
 
 def log_tails(ctx):
@@ -75,6 +76,7 @@ def main(description):
         signal.signal(number, interrupted)
     if sanitizers.runtime():
         runner.CASES[:] = [c for c in runner.CASES if sanitizers.can_run(c.function)]
+        arguments.jobs = min(arguments.jobs, SANITIZED_JOBS)
     reports = sanitizers.watch()
     runner.CASES[:] = [c._replace(function=explaining(c.function)) for c in runner.CASES]
     code = runner.Runner(
