@@ -235,7 +235,7 @@ class Traffic:
     def __init__(self, group, client, mode="mixed"):
         self.group, self.client, self.topic = group, client, "Traffic" + "".join(filter(str.isalnum, client))
         folder = group.ctx.temp(client)
-        self.stop_file, self.errors = os.path.join(folder, "stop"), os.path.join(folder, "errors")
+        self.stop_file, self.errors = os.path.join(folder, "stop"), os.path.join(folder, "errors.log")
         for topic in (self.topic, self.topic + "Ordered"):
             group.create_topic(topic)
         namesrv = getattr(group.namesrv, "address", group.namesrv)
@@ -286,7 +286,11 @@ class Traffic:
 
     def wait_for_more(self, count):
         wanted = len(self.acknowledged()) + count
-        wait_for(f"{count} more acknowledgements for {self.client}", lambda: len(self.acknowledged()) >= wanted)
+        try:
+            wait_for(f"{count} more acknowledgements for {self.client}", lambda: len(self.acknowledged()) >= wanted)
+        except AssertionError as error:  # tells a slow client from one that hangs
+            error.add_note(f"{wanted - len(self.acknowledged())} are missing; the last sends: {self.sends()[-3:]}")
+            raise
 
     def stop_sending(self):
         open(self.stop_file, "w").close()
