@@ -561,7 +561,8 @@ def outage(ctx):
         )
     with broker.client() as c:
         wait_for("sends are accepted on the same disk", lambda: ledger.send(c).code == 0)
-    expire(broker)
+    end = roll(broker)  # expire() awaits a log line that forced cleaning does not write
+    wait_for("the segments are deleted", lambda: log_min(broker) >= end)
     audit(ledger, broker)
 
 
