@@ -23,7 +23,7 @@ typedef struct tenon_transaction_listener {
   int32_t (*execute)(void* arg, const tenon_message* message, const tenon_receipt* half);
   /* Says later what became of one, when the broker did not hear of the end: maybe of a message of another member of the group,
    * or of this one before it was started again, so the state has to be looked up where all of them find it. A commit can be lost,
-   * so a check may follow it. The send fails with response 604 if a check has rolled back first. */
+   * so a check may follow it. The send may fail with response 604 if a check has rolled back first. */
   int32_t (*check)(void* arg, const tenon_delivery* stored);
 } tenon_transaction_listener;
 

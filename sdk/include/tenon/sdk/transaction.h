@@ -40,7 +40,7 @@ struct TransactionReceipt {
 /// became of one, when the broker did not hear of the end: maybe of a message of another member of
 /// the group, or of this one before it was started again, so the state has to be looked up where all
 /// of them find it. Both may be called at the same time; an exception means kUnknown. A commit can be
-/// lost, so a check may follow it. send() fails with response 604 if a check has rolled back first.
+/// lost, so a check may follow it. send() may fail with response 604 if a check rolled back first.
 ///
 /// A producer does not call `check` for a transaction that it is still running, but another member
 /// may be asked meanwhile. So `check` may answer kRollback only once the transaction can no longer
