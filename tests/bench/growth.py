@@ -43,7 +43,7 @@ KINDS: dict[str, Callable[[Any, int], Any]] = {
 def measure(kind: str, count: int) -> tuple[float, int]:
     """CPU seconds and bytes handed to write calls, the log's included."""
     with tempfile.TemporaryDirectory(prefix="tenon-growth-") as folder:
-        namesrv_port, port = cluster.free_port(), cluster.free_port((0, -2, 1))
+        namesrv_port, port = cluster.free_port(), cluster.free_port()
         namesrv_address, address = f"127.0.0.1:{namesrv_port}", f"127.0.0.1:{port}"
         namesrv = cluster.Program(cluster.namesrv_argv(folder, namesrv_port), folder, namesrv_address)
         try:

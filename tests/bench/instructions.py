@@ -148,7 +148,7 @@ def measure_all(keep: Path | None) -> dict[str, dict[str, int]]:
             cleanup.callback(process.kill)
             return process
 
-        namesrv_port, port = clusters.free_port(), clusters.free_port((0, -2, 1))
+        namesrv_port, port = clusters.free_port(), clusters.free_port()
         namesrv = f"127.0.0.1:{namesrv_port}"
         start("namesrv", clusters.namesrv_argv(directory, namesrv_port), namesrv_port)
         argv = clusters.broker_argv(directory, port, namesrv)

@@ -21,7 +21,7 @@ class Broker:
     def __init__(self, folder, binaries):
         os.makedirs(folder)
         self.folder, self.binaries = folder, binaries
-        self.namesrv_port, self.broker_port = clusters.free_port(), clusters.free_port((0, -2, 1))
+        self.namesrv_port, self.broker_port = clusters.free_port(), clusters.free_port()
         self.namesrv = f"127.0.0.1:{self.namesrv_port}"
 
     def start(self):

@@ -18,6 +18,7 @@ from tests.harness import remoting
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 HERE = os.path.join(ROOT, "tests", "interop")
 BIN = os.environ.get("TENON_BIN", os.path.join(ROOT, "build", "release", "bin"))
+PORTS = range(11000, 29900, 4)  # above the default ports, and below those that `tenon dev` and the system choose
 _used, _ports = set(), threading.Lock()
 # For brokers with a file; neither the disk of the machine nor the age of a recorded folder decides what a test sees.
 KEEP_ALL = "[retention]\nfile_reserved_hours = 87600\nclean_forcibly = false\ndisk_full_pct = 100\n"
@@ -47,26 +48,27 @@ def find_program(name):
     return shutil.which(name, path=os.pathsep.join([os.environ["PATH"], "/usr/sbin", unpacked]))
 
 
-def free_port(neighbours=(0,)):
-    """A port below the ephemeral range whose neighbours (fast port, HA port) are free too. They stay this program's until it
-    ends, also while their server is down: other test programs see a lock on that byte of a shared file."""
+def free_port(count=1):
+    """The first of count ports in a row. Each comes with the ports that a server derives from it: the fast port two below, and the
+    port for replication one above. They stay this program's until it ends, also while their server is down: other test programs
+    see a lock on those bytes of a shared file."""
     for _ in range(2000):
-        port = random.SystemRandom().randrange(22100, 29900)  # a test may have set the seed
-        wanted = [port + n for n in neighbours]
+        first = random.SystemRandom().choice(PORTS)  # a test may have set the seed
+        wanted = range(first, first + count + 3)
         with _ports:
             if _used.intersection(wanted):
                 continue
-            _used.update(wanted)
-        try:
-            for p in wanted:
-                fcntl.lockf(_reserved, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, p)
-                with socket.socket() as s:
-                    s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                    s.bind(("127.0.0.1", p))
-        except OSError:
-            continue
-        return port
-    raise RuntimeError("no free port between 22100 and 29900")
+            try:
+                fcntl.lockf(_reserved, fcntl.LOCK_EX | fcntl.LOCK_NB, len(wanted), first)
+                _used.update(wanted)
+                for p in wanted:
+                    with socket.socket() as s:
+                        s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                        s.bind(("127.0.0.1", p))
+            except OSError:
+                continue
+        return first + 2
+    raise RuntimeError(f"no free port between {PORTS.start} and {PORTS.stop}")
 
 
 def wait_for(what, condition, seconds=PATIENCE, every=0.02):
@@ -188,7 +190,7 @@ class Tenon:
         self.folder, self.memory, self.config = folder, memory, config if not config or "[retention]" in config else f"{config}\n{KEEP_ALL}"
         os.makedirs(folder, exist_ok=True)
         self.store = store or os.path.join(folder, "store")
-        self.namesrv_port, self.broker_port = free_port(), free_port((0, -2, 1))
+        self.namesrv_port, self.broker_port = free_port(), free_port()
         self.namesrv, self.broker = f"127.0.0.1:{self.namesrv_port}", f"127.0.0.1:{self.broker_port}"
         self.process = None
 
@@ -253,7 +255,7 @@ class Java:
         os.makedirs(folder, exist_ok=True)
         self.store = os.path.join(folder, "store")
         self.namesrv_port = 0 if namesrv else free_port()
-        self.broker_port = free_port((0, -2, 1))
+        self.broker_port = free_port()
         self.namesrv, self.broker = namesrv or f"127.0.0.1:{self.namesrv_port}", f"127.0.0.1:{self.broker_port}"
         if namesrv:
             self.settings.append("namesrvAddr=" + namesrv)

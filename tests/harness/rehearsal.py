@@ -58,7 +58,7 @@ class Rehearsal:
         assert list(self.blocks) == [START, *STEPS], list(self.blocks)
         self.ports = {9876: free_port()}
         for shown in (10911, 10921, 10931):
-            self.ports[shown] = free_port((0, -2, 1))
+            self.ports[shown] = free_port()
             self.ports[shown + 1] = self.ports[shown] + 1
         self.namesrv = running(NameServer, self.ports[9876])
         self.a, self.b = (running(Broker, self.ports[shown]) for shown in (10911, 10921))

@@ -27,7 +27,7 @@ class Secured:
         it."""
         self.folder, self.tls, self.acl = folder, tls, acl
         self.ca = authority(folder) if tls and not self_signed else None
-        self.namesrv, self.broker = f"127.0.0.1:{cluster.free_port()}", f"127.0.0.1:{cluster.free_port((0, -2))}"
+        self.namesrv, self.broker = f"127.0.0.1:{cluster.free_port()}", f"127.0.0.1:{cluster.free_port()}"
         self.processes: list[cluster.Process] = []
 
     def _tables(self, server: str) -> str:

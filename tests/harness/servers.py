@@ -179,12 +179,12 @@ class NameServer(Server):
 
 class Broker(Server):
     """tenon-broker with small files. config is its TOML as nested dictionaries and may be changed before any start.
-    Its port + 1 is kept free for the replication plug-in."""
+    Its replication plug-in listens on port + 1."""
 
     lingers = False  # whether a stop waits for connected producers, as it does by default
 
     def __init__(self, ctx, namesrv, broker_id=0, plugin=None, options=None, config=None, port=None):
-        super().__init__(ctx, f"broker-{broker_id}", port or free_port((0, -2, 1)))
+        super().__init__(ctx, f"broker-{broker_id}", port or free_port())
         self.peer_address = f"127.0.0.1:{self.port + 1}"
         base = {
             "broker": {

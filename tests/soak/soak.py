@@ -38,7 +38,7 @@ class Run:
     def __init__(self, options, folder):
         self.options, self.folder, self.seed = options, folder, options.seed
         self.store = os.path.join(folder, "store")
-        self.port = cluster.free_port((0, -2, 1))
+        self.port = cluster.free_port()
         self.broker = f"127.0.0.1:{self.port}"
         self.stop_sending, self.stop = multiprocessing.Event(), multiprocessing.Event()
         self.moved = multiprocessing.Value("d", 0.0)

@@ -34,7 +34,7 @@ class Tenon(RemotingSystem):
         self.wait_until_serving()
 
     def start_broker(self, index: int, peers: list[str]) -> None:
-        port = clusters.free_port((0, -2, 1))
+        port = clusters.free_port()
         replication = {
             "alone": "",
             "threefold": f'id = {index}\n[replication]\nplugin = "tenon.replication.sync"\n',

@@ -590,7 +590,7 @@ class Dev(harness.Server):
 @case("reload-dev")
 def reload_dev(ctx):
     """`tenon dev` reloads too, and what it chooses itself is no change."""
-    dev = Dev(ctx, "dev", free_port((0, -2)))
+    dev = Dev(ctx, "dev", free_port())
     write(dev.folder, "dev.toml", "")
     dev.start()
     write(dev.folder, "dev.toml", "[topics]\nproperty_filter = true\n")

@@ -12,7 +12,7 @@ from tests.harness import HANG, case, cluster, free_port, main, tool, wait_for
 
 class Dev:
     def __init__(self, ctx, mode):
-        port = 0 if mode == "sync" else free_port((0, 1, 2, 10, 11, 12, 20, 21, 22))
+        port = 0 if mode == "sync" else free_port(count=22)  # three brokers, ten ports apart
         argv = [
             os.path.join(cluster.BIN, "tenon"),
             "dev",

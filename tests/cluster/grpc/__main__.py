@@ -729,7 +729,7 @@ def dev(ctx):
     assert harness.tool("--namesrv", second["namesrv"], "topic", "create", "Steps", "--type", "fifo").returncode == 0
     with Client(second["grpc"].removeprefix("grpc://")) as c:
         wait_for("the topic takes FIFO messages", lambda: c.send("Steps", system={GROUP: "g"}).code == OK)
-    port = free_port((0, 1))
+    port = free_port()
     pair = start("--replication", "sync", "--store", ctx.temp("pair"), "--grpc-port", str(port))
     assert pair["grpc"] == f"grpc://127.0.0.1:{port};127.0.0.1:{port + 1}"
     wait_for(

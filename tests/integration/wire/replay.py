@@ -165,7 +165,7 @@ class Session:
         self.servers.append(cluster.Program(cluster.namesrv_argv(self.folder, ns), self.folder, f"127.0.0.1:{ns}"))
         ports = {NAMESRV: ns, BROKER: BROKER, FAST: FAST}
         if not self.namesrv_only:
-            ports[BROKER] = cluster.free_port((0, -2, 1))
+            ports[BROKER] = cluster.free_port()
             ports[FAST] = ports[BROKER] - 2
             self.servers.append(self._broker(ns, ports[BROKER]))
         self.names = Names(ports)

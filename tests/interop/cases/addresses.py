@@ -43,7 +43,7 @@ def start_broker(ctx, namesrv, config="", port=None, env=None):
     host = "" if "listen_host" in config else 'listen_host = "127.0.0.1"\n'
     with open(path, "w") as f:
         f.write(
-            f'{cluster.KEEP_ALL}{RELAXED}[broker]\nname = "b"\n{host}port = {port or free_port((0, -2))}\nnamesrv = '
+            f'{cluster.KEEP_ALL}{RELAXED}[broker]\nname = "b"\n{host}port = {port or free_port()}\nnamesrv = '
             f'["{namesrv}"]\nstore_root = "{folder}/store"\n{config}'
         )
     return ctx.keep(
@@ -86,7 +86,7 @@ class TwoSides:
     header."""
 
     def __init__(self, ctx, config=""):
-        ns_port, ns_outside_port, port, outside_port = free_port(), free_port(), free_port((0, -2)), free_port((0, -2))
+        ns_port, ns_outside_port, port, outside_port = free_port(), free_port(), free_port(), free_port()
         self.namesrv = {"inside": f"127.0.0.1:{ns_port}", "outside": loopback()}
         self.broker = {"inside": loopback(), "outside": loopback()}
         self.own = f"127.0.0.1:{port}"
@@ -205,7 +205,7 @@ def ask_console(address, verb, **arguments):
 @case("addresses-outside-is-ipv6")
 def outside_is_ipv6(ctx):
     """An IPv6 outside address makes ids and records longer than the stored ones."""
-    ns_port, port = free_port(), free_port((0, -2))
+    ns_port, port = free_port(), free_port()
     start_namesrv(ctx, ns_port)
     start_broker(
         ctx, f"127.0.0.1:{ns_port}", f'[addresses]\noutside_address = "[2001:db8::1]:10911"\noutside_port = {port}\n'
@@ -229,7 +229,7 @@ def proxy_protocol(ctx):
             f"globalWhiteRemoteAddresses:\n- 127.0.0.7\n- {balancer.SOURCE}\naccounts:\n- accessKey: operator\n  "
             "secretKey: operator-secret\n  admin: true\n"
         )
-    ns_port, port = free_port(), free_port((0, -2))
+    ns_port, port = free_port(), free_port()
     start_namesrv(ctx, ns_port)
     broker = start_broker(
         ctx,
@@ -313,7 +313,7 @@ def two_behind_a_name(ctx):
 @case("addresses-mistakes-are-named")
 def mistakes(ctx):
     """An address without a listener, brackets, wildcards, and keys that contradict each other."""
-    ns_port, port = free_port(), free_port((0, -2))
+    ns_port, port = free_port(), free_port()
     namesrv = f"127.0.0.1:{ns_port}"
     start_namesrv(ctx, ns_port)
     broker = start_broker(ctx, namesrv, 'broker_ip1 = "127.0.0.5"\n', port)

@@ -33,7 +33,7 @@ class Balanced:
         """on_leader: whether the clients are connected to the leader, or to the followers; None leaves that to the
         balancer."""
         self.group, self.address = Group(ctx, config=QUICK_CHECK_BACK, **options), f"127.0.0.1:{free_port()}"
-        self.ports = {i: (free_port((0, -2)), free_port((0, -2)), free_port()) for i in self.group.nodes}
+        self.ports = {i: (free_port(), free_port(), free_port()) for i in self.group.nodes}
         with open(os.path.join(cluster.ROOT, "configs", "haproxy.cfg")) as f:
             config = f.read().replace("127.0.0.1:10901", self.address).replace("maxconn 4000", "maxconn 200")
         config = config.replace(
@@ -185,7 +185,7 @@ def health_check(ctx):
 @case("group-address/pair")
 def pair_behind_one_address(ctx):
     """A master without a slave's id of its own gets a free one, and the slave's group port is the master too."""
-    address, ports = "192.0.2.1:10911", [free_port((0, -2)) for _ in range(2)]
+    address, ports = "192.0.2.1:10911", [free_port() for _ in range(2)]
 
     def configure(pair):
         for node, port in zip((pair.master, pair.slave), ports):

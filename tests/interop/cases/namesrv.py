@@ -33,7 +33,7 @@ def there_and_back(ctx, cluster):
 def our_broker(ctx):
     """Our broker registers with the Java name server, and a Java client works through it; it leaves when it stops."""
     ns = ctx.keep(clusters.JavaNameServer(ctx.temp("ns")))
-    folder, port = ctx.temp("broker"), clusters.free_port((0, -2, 1))
+    folder, port = ctx.temp("broker"), clusters.free_port()
     broker = clusters.Program(clusters.broker_argv(folder, port, ns.namesrv), folder, f"127.0.0.1:{port}")
     ctx.keep(broker)
     cluster = Pair(ns.namesrv, f"127.0.0.1:{port}")
@@ -75,7 +75,7 @@ def java_broker(ctx):
 @case("name-servers-alone", needs=("java-4.9.8",))
 def separate(ctx):
     """Our broker and our name server as separate programs; a broker registers again with a name server that was restarted."""
-    folder, ns_port, port = ctx.temp("alone"), clusters.free_port(), clusters.free_port((0, -2, 1))
+    folder, ns_port, port = ctx.temp("alone"), clusters.free_port(), clusters.free_port()
     cluster = Pair(f"127.0.0.1:{ns_port}", f"127.0.0.1:{port}")
     ns = clusters.Program(clusters.namesrv_argv(folder, ns_port), folder, cluster.namesrv)
     broker = ctx.keep(clusters.Program(clusters.broker_argv(folder, port, cluster.namesrv), folder, cluster.broker))

@@ -75,7 +75,7 @@ def limits(ctx):
 
 
 def many_topics(ctx, namesrv):
-    count, folder, port = 200_000, ctx.temp("broker"), clusters.free_port((0, -2, 1))
+    count, folder, port = 200_000, ctx.temp("broker"), clusters.free_port()
     os.makedirs(os.path.join(folder, "store", "config"))
     table = {
         f"Many{i}": {"topicName": f"Many{i}", "readQueueNums": 1, "writeQueueNums": 1, "perm": 6} for i in range(count)

@@ -176,7 +176,7 @@ int msync(void* at, size_t bytes, int flags) {
 @case("sync-flush-error")
 def sync_flush_error(ctx):
     """A disk that fails under flush = "sync": no acknowledgement any more, the process ends with an error, nothing acknowledged is lost."""
-    folder, port = ctx.temp("broken"), clusters.free_port((0, -2))
+    folder, port = ctx.temp("broken"), clusters.free_port()
     shim, trigger = os.path.join(folder, "shim.so"), os.path.join(folder, "broken")
     if not shutil.which("cc"):
         raise clients.Missing("no C compiler")

@@ -25,7 +25,7 @@ class Alone:
 
     def __init__(self, ctx, more):
         self.folder = ctx.temp("alone")
-        self.namesrv_port, self.broker_port = clusters.free_port(), clusters.free_port((0, -2, 1))
+        self.namesrv_port, self.broker_port = clusters.free_port(), clusters.free_port()
         self.namesrv, self.broker = f"127.0.0.1:{self.namesrv_port}", f"127.0.0.1:{self.broker_port}"
         self.argv = clusters.broker_argv(self.folder, self.broker_port, self.namesrv)
         with open(os.path.join(self.folder, "broker.toml"), "a") as f:

@@ -244,7 +244,7 @@ def java_local(ctx, *lines, jvm=Proxy.JVM, **settings):
     namesrv, folder, port = (
         ctx.keep(cluster.JavaNameServer(ctx.temp("namesrv"), VERSION)).namesrv,
         ctx.temp("java"),
-        free_port((0, -2, 1)),
+        free_port(),
     )
     broker = [
         "brokerClusterName=DefaultCluster",

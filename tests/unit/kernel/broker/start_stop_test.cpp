@@ -56,11 +56,15 @@ std::uint16_t free_port_pair() {
         port = 0;
       }
     }
-    ::close(fds[0]);
-    ::close(fds[1]);
     if (port != 0) {
+      // The sockets stay bound, so the system gives their ports to no other program.
+      const int on = 1;
+      ::setsockopt(fds[0], SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+      ::setsockopt(fds[1], SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
       return port;
     }
+    ::close(fds[0]);
+    ::close(fds[1]);
   }
   FAIL("no free pair of ports");
   return 0;
