@@ -5,6 +5,7 @@ Programs written against the release keep working, and what it stored opens whol
 """
 
 import concurrent.futures
+import contextlib
 import json
 import os
 import shutil
@@ -31,7 +32,9 @@ def store(build, recording, scratch):
     def check(directory):
         check_files = [build / "bin" / "tenon", "store", "check", directory / "store", *released_store.INDEX_FLAGS]
         output_of(*check_files)
-        released_store.check(directory, json.loads((recording / "store.json").read_text()))
+        has_mirror = (directory / "source").exists()
+        with released_store.mirror_source(directory) if has_mirror else contextlib.nullcontext() as source:
+            released_store.check(directory, json.loads((recording / "store.json").read_text()), source)
         output_of(*check_files)
 
     stopped_and_crashed(recording, scratch, check)
@@ -43,6 +46,15 @@ def checksums(build, recording, scratch):
 
 def manifest(build, recording, scratch):
     stopped_and_crashed(recording, scratch, released_store.check_manifest)
+
+
+def rebuilt(build, recording, scratch):
+    written = json.loads((recording / "store.json").read_text())
+    stopped_and_crashed(recording, scratch, lambda directory: released_store.check_rebuilt(directory, written))
+
+
+def take_over(build, recording, scratch):
+    stopped_and_crashed(recording, scratch, released_store.check_take_over)
 
 
 def archive(build, recording, scratch):
@@ -114,6 +126,11 @@ def plugins(build, recording, scratch):
     if has_templates:
         feature, wrapper = template("feature"), template("wrapper")
         checked += [[feature], [wrapper]]
+    if has_1_5 := (old / "tests/examples/feature_1_5.c").exists():
+        for name in ("storage", "replication"):
+            checked.append(
+                [compiled(old, f"{templates}/{name}.c", f"{name}.tenon.so", "-shared", "-pthread"), "--quick"]
+            )
     for file, *flags in checked:
         output_of(build / "bin" / "tenon", "plugin", "check", "--strict", "--timeout", "120s", file, *flags)
     config = (
@@ -164,6 +181,12 @@ def plugins(build, recording, scratch):
         parking = compiled(old, "parking.cpp", "test.parking.tenon.so", "-shared", "-pthread")
         keys_required = example("keys_required/keys_required.c", "keys-required")
         released_plugins.check(scratch, keys_required, example("feature_1_4.c", "fixed"), parking)
+    if has_1_5:
+        files = [
+            compiled(old, f"tests/plugins/{source}", f"{Path(source).stem}.tenon.so", "-shared")
+            for source in ("arrivals.c", "watcher.c", "sluggish_store.cpp")
+        ]
+        released_plugins.check_1_5(scratch / "1.5", example("feature_1_5.c", "derived"), *files)
 
 
 def programs(build, recording, scratch):
@@ -197,7 +220,7 @@ def programs(build, recording, scratch):
 
 
 def main():
-    stored = (store, checksums, manifest, archive, checkpoints)
+    stored = (store, checksums, manifest, rebuilt, take_over, archive, checkpoints)
     checks = {check.__name__: check for check in (*stored, definitions, config_files, abi, plugins, programs)}
     if len(sys.argv) < 4 or sys.argv[-1] not in {*checks, *interfaces.ALL}:
         sys.exit(f"{__doc__}\nCHECK: {', '.join([*checks, *interfaces.ALL])}")

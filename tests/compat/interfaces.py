@@ -1,6 +1,7 @@
 """What programs and scripts see of a build, as sets of lines. A later build may add lines and must keep all the
 others."""
 
+import contextlib
 import functools
 import json
 import re
@@ -10,7 +11,7 @@ from pathlib import Path
 from tests import harness
 from tests.compat import released_retention, released_store
 from tests.compat.released_store import clusters, ok
-from tests.harness import archive_site, grpc_wire, lite_client, pop_client, raft_group, web
+from tests.harness import archive_site, grpc_wire, lite_client, mirrored, pop_client, raft_group, web
 
 
 def output_of(*argv, **options):
@@ -148,7 +149,21 @@ def json_members(source, build, scratch):
     tenon("config check", "broker", source / "configs" / "broker.toml")
     (scratch / "wrong.toml").write_text("[broker]\nport = 'many'\n")
     tenon("config check", "broker", scratch / "wrong.toml", succeeds=False)
+    mirror_commands(build, scratch, found)
     return found
+
+
+def mirror_commands(build, scratch, found):
+    with contextlib.closing(harness.runner.Context(None, "mirror", str(scratch))) as ctx:
+        source, copy = mirrored.two_sites(ctx)
+        tenon = functools.partial(note_json, build, copy.namesrv.address, found)
+        source.create("Orders")
+        pop_client.put_group(source.master, "readers")
+        tenon("mirror start", "--topics", "Orders", "--groups", "readers")
+        tenon("mirror promote")
+        copy.wait_row("Orders", "collecting", lag=0)
+        tenon("mirror status")
+        tenon("mirror end", "--quiet", "500ms")
 
 
 def metrics(site, server):
@@ -185,6 +200,8 @@ def http_calls(source, site, offset_id):
                 "v1/cluster/overview",
                 "v1/cluster/nodes",
                 "v1/cluster/plugins",
+                "v1/cluster/mirror",
+                "v1/cluster/export",
                 "v1/topics/list",
                 "v1/groups/list",
                 "v1/clients/list",
@@ -195,6 +212,7 @@ def http_calls(source, site, offset_id):
         **dict.fromkeys(("topic", "browse", "v1/topics/get", "v1/messages/browse"), topic),
         **dict.fromkeys(("group", "v1/groups/get", "v1/groups/settings", "v1/dead-letters/list"), group),
         "find-id": {"id": offset_id},
+        "v1/messages/get": {"broker": "broker-a", "offset_id": offset_id},
         "find-key": topic | {"key": "key-0"},
         "v1/messages/trace": topic | {"key": "key-0"},
         "send": topic | {"body": "x"},
@@ -367,6 +385,7 @@ def served(source, build, scratch):
                 harness.wait_for("the last route", lambda: routes.route("Limited"))
             site.until("all nodes", "cluster/nodes", lambda nodes: len(nodes["brokers"]) == 3, web.ADMIN)
             harness.wait_for("the POP gauge", lambda: site.scrape().all("tenon_pop_unsettled_messages"))
+            harness.wait_for("the findings", lambda: all("findings" in node.status() for node in group.nodes.values()))
             found = {*metrics(site, "broker"), *metrics(names, "namesrv"), *histories(site)}
             tenon = functools.partial(note_json, build, names.server.address, found)
             operator_commands(tenon, broker, scratch)

@@ -22,13 +22,16 @@ SOURCES = (
     "sdk/examples/pop.cpp",
     *(f"sdk/kit/templates/{name}.cpp" for name in ("allocator", "feature", "filter", "wrapper")),
     "tests/examples/keys_required/keys_required.c",
-    "tests/plugins/slow_store.cpp",
+    *(f"tests/plugins/{name}" for name in ("slow_store.cpp", "sluggish_store.cpp", "arrivals.c", "watcher.c")),
+    "sdk/kit/templates/storage.c",
+    "sdk/kit/templates/replication.c",
 )
 # For what no example of the release uses; by their names in the recording.
 HERE = Path(__file__).resolve().parent
 OWN_SOURCES = {
     "sdk/examples/requests_per_queue.cpp": HERE / "requests_per_queue.cpp",
     "tests/examples/feature_1_4.c": HERE / "feature_1_4.c",
+    "tests/examples/feature_1_5.c": HERE / "feature_1_5.c",
 }
 FILES = ("configs/broker.toml", "configs/namesrv.toml", "sdk/examples/client.toml")
 
@@ -51,9 +54,9 @@ def main():
     with tempfile.TemporaryDirectory() as scratch:
         definitions = shutil.copy(HERE / "definitions.toml", output)
         (output / "exported.toml").write_text(released_definitions.exported_after(definitions, Path(scratch)))
-    with tempfile.TemporaryDirectory() as scratch:
-        store, contents = released_store.write(Path(scratch))
-        released_store.pack(output / "store.tar.gz", {"store": store})
+    with tempfile.TemporaryDirectory() as scratch, released_store.mirror_source(Path(scratch)) as mirrored:
+        store, contents = released_store.write(Path(scratch), mirrored)
+        released_store.pack(output / "store.tar.gz", {"store": store, "source": mirrored.master.store})
         (output / "store.json").write_text(json.dumps(contents, indent=1) + "\n")
 
 

@@ -10,10 +10,11 @@ import time
 from pathlib import Path
 
 from tests import harness
-from tests.compat import released_features, released_retention
+from tests.compat import released_batches, released_features, released_mirror, released_retention
 from tests.compat import released_group as released
 from tests.compat.released_group import DELETED, EVENTS, GROUP, RECREATED, cluster, commit, wait_for
 from tests.compat.released_store import COMMIT, PRODUCERS, ROLLBACK, UPDATE_GROUP, bodies, end_transaction, ok, pack
+from tests.harness.mirrored import mirror_of
 from tests.harness.proxy import Proxy
 
 
@@ -50,7 +51,7 @@ def write_archive(group, location):
         group[i].config = lasting[i]
 
 
-def write(group):
+def write(group, source):
     """Leaves the nodes stopped; returns what they served."""
     group.start().fill(300)  # two segments
     for topic in (EVENTS, DELETED, RECREATED):
@@ -71,9 +72,14 @@ def write(group):
     released.add_user(group[2], released.USERS[0])
     leader = released.lead(group, 1)
     released_retention.fill(leader)
+    released_batches.create(leader)
+    group.wait_routed()
+    released_mirror.start(source, copy := released_mirror.Copy(leader, group.namesrv.address))
     group.settle()
     group[3].kill()
-    retention = released_retention.delete(leader)
+    retention = released_retention.delete(leader, PRODUCERS)
+    batches = released_batches.write(leader)
+    released_mirror.schedule(source, copy)
     for topic in (DELETED, RECREATED):
         group.call(released.DELETE_TOPIC, {"topic": topic})
     group.create_topic(RECREATED)
@@ -100,7 +106,8 @@ def write(group):
     released.check_retention(group[2], retention)
     for i in (2, 1):
         group[i].stop()
-    return written | {"features": features, "retention": retention}
+    released_mirror.run_ahead(source)
+    return written | {"features": features, "retention": retention, "batches": batches}
 
 
 class Tap(Proxy):
@@ -120,7 +127,7 @@ class Tap(Proxy):
 
 def record_wire(ctx, output):
     """The connection on which node 3 of the recorded group gets the entries that it lacks."""
-    group, written, _ = released.unpack_group(ctx, output)
+    group, written, *_ = released.unpack_group(ctx, output)
     tap = Tap(ctx, group[3].peer_address)
     group[3].start()
     for i in (1, 2):
@@ -139,13 +146,14 @@ def main():
     with tempfile.TemporaryDirectory() as scratch:
         ctx = harness.runner.Context(None, "record", scratch)
         try:
-            group = released.new_group(ctx, config=released.WITH_LITE_TOPICS)
+            source = released_mirror.source_in(ctx, Path(scratch))
+            group = released.new_group(ctx, config=released.WITH_LITE_TOPICS | mirror_of(source.namesrv))
             write_archive(group, archive := Path(ctx.temp("archive")))
-            written = write(group)
+            written = write(group, source)
             pack(
                 output / "group.tar.gz",
                 {f"{i}/{path.name}": path for i, node in group.nodes.items() for path in (Path(node.store), node.file)}
-                | {"archive": archive},
+                | {"archive": archive, "source": source.master.store},
             )
             (output / "group.json").write_text(json.dumps(written) + "\n")
             record_wire(ctx, output)

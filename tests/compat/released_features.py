@@ -83,7 +83,11 @@ def write(broker, namesrv):
     stored = batches(broker)
     assert numbers([retried]) == [3] and len(stored) == 6 and stored[1][1] == stored[0][1] + 1, stored
     handles = {"in flight": jobs[1], "outdated": jobs[3], "retried": retried, "lite": chats[1]}
-    return {"batches": stored, "handles": {name: record.props["POP_CK"] for name, record in handles.items()}}
+    return {
+        "batches": stored,
+        "handles": {name: record.props["POP_CK"] for name, record in handles.items()},
+        "chats to come": [[1, 1], [2, 1], [3, 0]],  # bodies and earlier attempts
+    }
 
 
 def check(broker, namesrv, written):
@@ -118,9 +122,10 @@ def carry_on(broker, written):
         (b"5", 0),
     ], found
     reader.change(handles["lite"], **ROOM)
-    for expected in ((b"1", 1), (b"3", 0)):
+    # Releases up to 1.2.0 settled a message that was acknowledged out of order.
+    for expected in written.get("chats to come", [[1, 1], [3, 0]]):
         (chat,) = reader.take(1, code=POP_LITE)
-        assert (chat.body, chat.reconsume) == expected, (chat.body, chat.reconsume)
+        assert [int(chat.body), chat.reconsume] == expected, (chat.body, chat.reconsume)
         reader.ack(chat, **ROOM)
     with broker.client() as c:
         sent = ok(c.call(remoting.SEND_BATCH, c.send_header(BATCHES, 0, batch=True), guarded.batch({}, {}))).ext

@@ -16,7 +16,7 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.compat import released_features, released_retention
+from tests.compat import released_batches, released_features, released_mirror, released_retention
 from tests.compat.released_store import (
     ALL_GROUPS,
     CHECK_TRANSACTION,
@@ -25,6 +25,7 @@ from tests.compat.released_store import (
     UPDATE_GROUP,
     assert_manifest_holds,
     bodies,
+    check_batches,
     check_retention,
     end_transaction,
     ok,
@@ -38,6 +39,7 @@ from tests.harness.archive_mixed import SCENARIOS, run_release
 from tests.harness.attribute_site import upgrade_last_node
 from tests.harness.audit import Producer, audit
 from tests.harness.findings import wait_ended, wait_found
+from tests.harness.mirrored import mirror_of
 from tests.harness.pair import (
     GROUP,
     MODES,
@@ -77,25 +79,15 @@ WITH_LITE_TOPICS = CONFIG | {"storage": {"options": {"multi_dispatch": True}}}
 
 
 @functools.cache
-def release_bin(release):
-    plugins = (
-        [
-            f"tenon_plugin_{name}"
-            for name in (
-                "store_file",
-                "txn_default",
-                "auth_acl",
-                "filter_tag",
-                "filter_sql92",
-                "replication_async",
-                "replication_sync",
-                "replication_raft",
-            )
-        ]
-        if release == FIRST
-        else ["plugins/all"]
-    )
-    return built_bin(release, Path(cluster.BIN).parent, ["tenon-broker", *plugins])
+def release_bin(release, modes=("raft", *MODES)):
+    """Builds the broker, and the plug-ins that a Member loads with these modes of replication."""
+    plugins = ["store_file", "txn_default", "auth_acl", "filter_tag", "filter_sql92"]
+    plugins += [f"replication_{mode}" for mode in modes]
+    if release != FIRST:
+        plugins += ["archive", *(f"feature_{name}" for name in ("delay", "pop", "reports", "timer", "transaction"))]
+    # Release 1.1.0 lacks some of these.
+    targets = ["plugins/all"] if release == "1.1.0" else [f"tenon_plugin_{name}" for name in plugins]
+    return built_bin(release, Path(cluster.BIN).parent, ["tenon-broker", *targets])
 
 
 class Member(guarded.Guarded, Node):
@@ -215,31 +207,35 @@ def old_contents(node, written):
 def wait_recorded(node, written):
     node.wait_serving()
     expected = dict(written)
-    retention = expected.pop("retention", None)
+    retention, batches = expected.pop("retention", None), expected.pop("batches", None)
     wait_equal(f"{node.address} has what was recorded", lambda: old_contents(node, written), expected)
     if retention:
         check_retention(node, retention)
         assert_manifest_holds(node.output())
+    if batches:
+        check_batches(node, batches)
 
 
 def unpack_group(ctx, recording):
-    """The stopped group, what it served, and what released_features recorded, if the release has those."""
+    """The stopped group, what it served, and if the release has them, its features' state and its mirror's source."""
     recorded, written = (
         unpack(recording / "group.tar.gz", Path(ctx.temp("recording"))),
         json.loads((recording / "group.json").read_text()),
     )
     features = written.pop("features", None)
     archive = released_retention.config(recorded / "archive") if "retention" in written else {}
-    group = new_group(ctx, config=(WITH_LITE_TOPICS if features else CONFIG) | archive)
+    source = released_mirror.source_in(ctx, recorded) if (recorded / "source").exists() else None
+    mirror = mirror_of(source.namesrv) if source else {}
+    group = new_group(ctx, config=(WITH_LITE_TOPICS if features else CONFIG) | archive | mirror)
     for i, node in group.nodes.items():
         shutil.move(recorded / str(i) / "store", node.store)
         node.write((recorded / str(i) / node.file.name).read_text())
-    return group, written, features
+    return group, written, features, source
 
 
 def open_recording(ctx, release, first):
     """Node 3 was killed before the last changes, so it gets entries that the release wrote."""
-    group, written, features = unpack_group(ctx, DATA / f"release-{release}")
+    group, written, features, source = unpack_group(ctx, DATA / f"release-{release}")
     for i in first:
         group[i].start()
     group.leader()
@@ -248,12 +244,12 @@ def open_recording(ctx, release, first):
         wait_recorded(node, written)
         if features:
             check_users(node)
-    return group, written, features
+    return group, written, features, source
 
 
 def recorded_whole(ctx, release):
     """Messages, tables, offsets and accounts are there whoever leads, and what was pending comes exactly once."""
-    group, written, features = open_recording(ctx, release, (1, 2))
+    group, written, features, source = open_recording(ctx, release, (1, 2))
     leader = group[group.leader()]
     with leader.client() as c, leader.client() as producer:
 
@@ -281,6 +277,12 @@ def recorded_whole(ctx, release):
         if features:
             group.wait_routed()
             released_features.check(group[i], group.namesrv.address, features)
+        if source:
+            released_mirror.check(released_mirror.Copy(group[i], group.namesrv.address))
+    if source:
+        released_mirror.carry_on(source, released_mirror.Copy(group[1], group.namesrv.address))
+    if "batches" in written:
+        released_batches.carry_on(group[1])
     if features:
         released_features.carry_on(group[1], features)
     if "retention" in written:
@@ -294,7 +296,7 @@ def recorded_without_leader(ctx, release):
 
 def recorded_wire(ctx, release):
     """Node 3, running alone, catches up from the bytes that the release's leader sent to it."""
-    group, written, _ = unpack_group(ctx, recording := DATA / f"release-{release}")
+    group, written, *_ = unpack_group(ctx, recording := DATA / f"release-{release}")
     node, stream = group[3].start(), gzip.decompress((recording / "wire.gz").read_bytes())
 
     def replay():  # a node may drop entries, which a leader then repeats
@@ -377,7 +379,7 @@ def change_everything(release, writer, readers, step, modes):
 
 def upgrade_raft(ctx, release):
     """After each node's upgrade every node leads once, so old and new ones serve each other in both directions."""
-    group = new_group(ctx, release_bin(release)).form()
+    group = new_group(ctx, release_bin(release, ("raft",))).form()
     group.create_topic(EVENTS)
     producer, step, modes = group.produce(pause=0.05), 0, set()
     for upgraded in (None, 1, 2, 3):

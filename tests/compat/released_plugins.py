@@ -1,12 +1,17 @@
 """What plug-ins that were built with a release's headers can do since ABI 1.4."""
 
 import contextlib
+import time
 
 from tests import harness
+from tests.compat import released_batches
 from tests.harness import attribute_site, guarded, remoting, web
+from tests.harness.findings import wait_found
+from tests.harness.pair import EXPIRING, SEGMENT, expire_to, log_min
 from tests.harness.pop_client import ok, send, texts
 
-RESET, PARKING_PROBE = 222, 7001
+DELETE_TOPIC, RESET, PARKING_PROBE = 215, 222, 7001
+APPEND, INVOKE, ALLOCATORS = 7011, 7012, 7013
 
 
 def check(scratch, keys_required, fixed, parking):
@@ -44,3 +49,35 @@ def check(scratch, keys_required, fixed, parking):
             harness.wait_for("the read is parked", (scratch / "misses").exists)
             (scratch / "hold").unlink()
             assert texts(remoting.records(ok(c.wait(parked)).body)) == ["far away"]
+
+
+def check_1_5(scratch, derived, arrivals, watcher, sluggish):
+    """The files that were built from feature_1_5.c, arrivals.c, watcher.c and sluggish_store.cpp."""
+    config = {
+        "feature": [{"path": str(derived), "options": {"held": SEGMENT}}, {"path": str(arrivals)}],
+        "interceptor": [{"path": str(watcher)}],
+        "storage_wrapper": [{"path": str(sluggish)}],
+    }
+    with contextlib.closing(harness.runner.Context(None, "plugins", str(scratch))) as ctx:
+        broker = harness.Broker(ctx, None, config=config | EXPIRING).start()
+        wait_found(broker, "watcher_relay_down", "does not answer")
+        released_batches.create(broker)
+        released_batches.write(broker)
+        broker.wait_logged("arrival of a batch")
+
+        broker.create_topic("Origin", 1)
+        with broker.client() as c:
+            ok(c.send("Origin", b"x", 0, {"WHO": "unknown"}, group="Senders"))
+            ok(c.call(APPEND))
+            broker.wait_dispatched()
+            assert [r.props.get("WHO") for r in c.read_queue("Origin", 0)] == ["Senders", None]
+            ok(c.call(DELETE_TOPIC, {"topic": "Origin"}))
+            broker.create_topic("Origin", 1)
+            assert "its origin is deleted" in (c.call(APPEND).remark or "")
+            assert b'"Origin"' in ok(c.call(INVOKE)).body
+            assert "CONSISTENT_HASH" in ok(c.call(ALLOCATORS)).ext
+
+        send(broker, ["x" * 100_000] * 8, "Origin")
+        expire_to(SEGMENT, broker)
+        time.sleep(1)  # for further rounds of retention
+        assert log_min(broker) == SEGMENT, "the feature does not hold the log"

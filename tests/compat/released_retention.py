@@ -85,8 +85,12 @@ def deletion(name):
     return {"topic": lite.PARENT, "liteTopics": name}
 
 
-def delete(master):
+def delete(master, producers):
     """Returns what served() must find from now on."""
+    with master.client() as c:  # these wait, and are deleted with their topic
+        for properties in ({"DELAY": 4}, {"TIMER_DELAY_SEC": 30}, {"TRAN_MSG": "true", "PGROUP": producers}):
+            sys_flag = 4 if "TRAN_MSG" in properties else 0
+            ok(c.send("PlainRecreated", b"dropped", 0, {"UNIQ_KEY": "dropped", **properties}, sys_flag=sys_flag))
     for topic in DELETED:
         ok(master.call(archive_site.DELETE_TOPIC, {"topic": topic}))
     recreate(master, "PlainRecreated")

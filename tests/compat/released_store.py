@@ -4,15 +4,17 @@ import collections
 import contextlib
 import json
 import re
+import shutil
 import struct
 import tarfile
 import time
 import zlib
 from pathlib import Path
 
-from tests.compat import released_features, released_retention
-from tests.harness import Broker, archive_site, remoting, toml, wait_for
+from tests.compat import released_batches, released_features, released_mirror, released_retention
+from tests.harness import Broker, archive_site, remoting, runner, toml, wait_for
 from tests.harness import cluster as clusters
+from tests.harness.mirrored import mirror_of
 
 UPDATE_CONFIG, GET_CONFIG, ALL_TOPICS, SEND_BACK, END_TRANSACTION, CHECK_TRANSACTION = 25, 26, 21, 36, 37, 39
 UPDATE_GROUP, ALL_GROUPS, RECALL = 200, 201, 370
@@ -60,8 +62,14 @@ class Dev(clusters.Tenon):
         return remoting.Client(self.broker, timeout)
 
 
-def broker(scratch):
-    return Dev(str(scratch), config=CONFIG)
+def broker(scratch, source=None):
+    return Dev(str(scratch), config=CONFIG + (toml(mirror_of(source.namesrv)) if source else ""))
+
+
+@contextlib.contextmanager
+def mirror_source(scratch):
+    with contextlib.closing(runner.Context(None, "source", str(scratch))) as ctx:
+        yield released_mirror.source_in(ctx, scratch)
 
 
 def pack(archive, paths):
@@ -102,6 +110,10 @@ def wait_equal(what, get, expected):
 
 def check_retention(node, written):
     wait_equal(f"what {node.address} has kept and given up", lambda: released_retention.served(node), written)
+
+
+def check_batches(node, written):
+    wait_equal(f"the compressed batches of {node.address}", lambda: released_batches.served(node), written)
 
 
 def assert_manifest_holds(log):
@@ -201,14 +213,14 @@ def contents(cluster, c):
     }
 
 
-def write(scratch):
+def write(scratch, source):
     """Returns the directory of the stopped store and its contents."""
     cluster = Dev(str(scratch), config=CONFIG + toml(released_retention.config(hasty=True))).start()
     try:
         released_retention.archive(cluster)
     finally:
         cluster.stop()
-    cluster = broker(scratch).start()
+    cluster = broker(scratch, source).start()
     try:
         with remoting.Client(cluster.broker) as c:
 
@@ -310,7 +322,11 @@ def write(scratch):
             )
             features = released_features.write(cluster, cluster.namesrv)
             released_retention.fill(cluster)
-            retention = released_retention.delete(cluster)
+            released_batches.create(cluster)
+            batches = released_batches.write(cluster)
+            released_mirror.start(source, copy := released_mirror.Copy(cluster, cluster.namesrv))
+            retention = released_retention.delete(cluster, PRODUCERS)
+            released_mirror.schedule(source, copy)
             ok(
                 c.call(
                     UPDATE_CONFIG, body="".join(f"{key}={value}\n" for key, value in CHANGED_SETTINGS.items()).encode()
@@ -334,7 +350,8 @@ def write(scratch):
             assert not any(body in bodies(c, topic) for topic, body in PENDING) and bodies(c, DEAD) == ["plain 2"]
     finally:
         cluster.stop()
-    return Path(cluster.store), written | {"features": features, "retention": retention}
+    released_mirror.run_ahead(source)
+    return Path(cluster.store), written | {"features": features, "retention": retention, "batches": batches}
 
 
 def check_checksums(scratch):
@@ -364,6 +381,29 @@ def check_manifest(scratch):
             assert [r.offset for r in remoting.records(c.pull(TOPIC, 1, 0, 2, "even").body)] == [0, 2]
     finally:
         cluster.stop()
+
+
+def check_rebuilt(scratch, written):
+    """Without the queues and the files about them, only the release's deletion records tell what is deleted."""
+    for name in ("manifest", "queue_origins"):
+        (scratch / "store" / name).unlink()
+    for queues in (scratch / "store").glob("*consumequeue*"):
+        shutil.rmtree(queues)
+    cluster = broker(scratch).start()
+    try:
+        check_retention(cluster, written["retention"])
+        check_batches(cluster, written["batches"])
+    finally:
+        cluster.stop()
+
+
+def check_take_over(scratch):
+    with mirror_source(scratch) as source:
+        cluster = broker(scratch, source).start()
+        try:
+            released_mirror.take_over(released_mirror.Copy(cluster, cluster.namesrv))
+        finally:
+            cluster.stop()
 
 
 def check_restored(scratch, location, written):
@@ -406,9 +446,9 @@ def check_checkpoints(scratch, printer):
         cluster.stop()
 
 
-def check(scratch, written):
+def check(scratch, written, source):
     """Opens scratch/store: everything is there, and what was pending comes exactly once."""
-    cluster = broker(scratch).start()
+    cluster = broker(scratch, source).start()
     try:
         with remoting.Client(cluster.broker, 60) as c, remoting.Client(cluster.broker, 60) as producer:
 
@@ -426,7 +466,7 @@ def check(scratch, written):
             found["records"] = {
                 queue: found["records"].get(queue, [])[: len(old)] for queue, old in written["records"].items()
             }
-            for name in written.keys() - {"features", "retention"}:
+            for name in written.keys() - {"features", "retention", "batches"}:
                 assert found[name] == written[name], f"{name}: {found[name]} instead of {written[name]}"
             settings = set(ok(c.call(GET_CONFIG)).body.decode().splitlines())
             assert settings >= {f"{key}={value}" for key, value in CHANGED_SETTINGS.items()}, (
@@ -465,6 +505,12 @@ def check(scratch, written):
             assert "serviceProgress" not in cluster.process.text(), "the features do not take their checkpoints"
             released_features.check(cluster, cluster.namesrv, written["features"])
             released_features.carry_on(cluster, written["features"])
+        if "batches" in written:
+            check_batches(cluster, written["batches"])
+            released_batches.carry_on(cluster)
+        if source:
+            released_mirror.check(copy := released_mirror.Copy(cluster, cluster.namesrv))
+            released_mirror.carry_on(source, copy)
         if "retention" in written:
             released_retention.carry_on(cluster)
     finally:
