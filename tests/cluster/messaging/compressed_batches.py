@@ -71,12 +71,12 @@ def wait_routed(namesrv):
         wait_for("the route", lambda: c.route(TOPIC))
 
 
-def last_release():
+def release_1_2():
     return built_bin("1.2.0", Path(cluster.BIN).parent, ["tenon", "tenon-broker", "plugins/all"])
 
 
-def run_last_release(node):
-    node.argv = lambda: [str(last_release() / "tenon-broker"), *Broker.argv(node)[1:]]
+def run_release_1_2(node):
+    node.argv = lambda: [str(release_1_2() / "tenon-broker"), *Broker.argv(node)[1:]]
 
 
 def plugin_of_tests(name):
@@ -298,7 +298,7 @@ def quotas(ctx, plugin):
 
 case("quotas")(lambda ctx: quotas(ctx, {"plugin": "tenon.quota"}))
 case("quotas-of-1.2.0", full=True)(
-    lambda ctx: quotas(ctx, {"path": str(last_release().parent / "plugins/tenon.quota.tenon.so")})
+    lambda ctx: quotas(ctx, {"path": str(release_1_2().parent / "plugins/tenon.quota.tenon.so")})
 )
 
 
@@ -331,7 +331,7 @@ def older_wrapper(ctx):
 
 @case("feature-of-1.2.0", full=True)
 def older_feature(ctx):
-    dedup = {"path": str(last_release().parent / "plugins/tenon.feature.dedup.tenon.so")}
+    dedup = {"path": str(release_1_2().parent / "plugins/tenon.feature.dedup.tenon.so")}
     answer = Broker(ctx, None, config={"feature": [dedup]}).start().call(remoting.UPDATE_TOPIC, PACKED)
     assert "tenon.feature.dedup is built for a plug-in ABI before 1.5" in answer.remark, answer
 
@@ -341,7 +341,7 @@ def beside_release(ctx):
     """Such a replica keeps the attribute off. That release's SDK reads the records, and its broker opens no store with
     them."""
     pair = Pair(ctx, "async")
-    run_last_release(pair.slave)
+    run_release_1_2(pair.slave)
     pair.join()
     wait_for("the survey", lambda: LACK in pair.master.call(remoting.UPDATE_TOPIC, PACKED).remark)
     assert not in_force(pair.master)
@@ -354,13 +354,13 @@ def beside_release(ctx):
             done(send(c, entries(range(10 * n, 10 * n + 10)), codec))
     consume = f"--json --namesrv {pair.namesrv.address} consume -t {TOPIC} --from first -n 30".split()
     lines = subprocess.run(
-        [last_release() / "tenon", *consume], capture_output=True, text=True, timeout=harness.HANG, check=True
+        [release_1_2() / "tenon", *consume], capture_output=True, text=True, timeout=harness.HANG, check=True
     ).stdout
     assert sorted(json.loads(line)["id"] for line in lines.splitlines()) == [*map(id_of, range(30))]
     wait_for("the replica has the attribute", lambda: in_force(pair.slave))
     for node, end in ((pair.slave, Broker.stop), (pair.master, Broker.kill)):
         end(node)
-        run_last_release(node)
+        run_release_1_2(node)
         refuses_to_start(node, "batch.compression needs Tenon 1.3")
 
 
@@ -443,8 +443,8 @@ def add_older_wrapper(node):
 
 case("returns/pair-with-older-wrapper")(lambda ctx: returns_to_pair(ctx, add_older_wrapper))
 case("returns/raft-with-older-wrapper")(lambda ctx: returns_to_raft(ctx, add_older_wrapper))
-case("returns/pair-as-1.2.0", full=True)(lambda ctx: returns_to_pair(ctx, run_last_release))
-case("returns/raft-as-1.2.0", full=True)(lambda ctx: returns_to_raft(ctx, run_last_release))
+case("returns/pair-as-1.2.0", full=True)(lambda ctx: returns_to_pair(ctx, run_release_1_2))
+case("returns/raft-as-1.2.0", full=True)(lambda ctx: returns_to_raft(ctx, run_release_1_2))
 
 
 def gets_log(ctx, master):
@@ -621,7 +621,7 @@ def elected_without_attribute(ctx, make_unfit):
 
 
 case("fail-over/raft-with-older-wrapper")(lambda ctx: elected_without_attribute(ctx, add_older_wrapper))
-case("fail-over/raft-with-1.2.0", full=True)(lambda ctx: elected_without_attribute(ctx, run_last_release))
+case("fail-over/raft-with-1.2.0", full=True)(lambda ctx: elected_without_attribute(ctx, run_release_1_2))
 
 
 def copied_for_release(ctx, end):
@@ -635,7 +635,7 @@ def copied_for_release(ctx, end):
             done(send(c, guarded.batch({}) * 5000, None))
     pair.master.stop()
     shutil.copytree(Path(pair.master.store, "commitlog"), Path(pair.slave.store, "commitlog"))
-    run_last_release(pair.slave)
+    run_release_1_2(pair.slave)
     pair.slave.start().wait_dispatched()
     end(pair.slave)
     del pair.slave.argv
@@ -656,7 +656,7 @@ def to_release(ctx):
     """The SDK sends plain batches, and that broker stores nothing of a compressed one."""
     namesrv = NameServer(ctx).start()
     broker = Broker(ctx, namesrv)
-    run_last_release(broker)
+    run_release_1_2(broker)
     done(broker.start().call(remoting.UPDATE_TOPIC, PACKED | {"attributes": "+queue.type=BatchCQ"}))
     wait_routed(namesrv)
     with broker.client() as c:

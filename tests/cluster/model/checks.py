@@ -39,7 +39,7 @@ class Audit:
 
     def before(self, step):
         """A deletion would take the evidence with it. This look waits for no message, so as not to prevent a race."""
-        if step[0] == "delete" and step[1] in self.model.topics and not self.w.has_last_release():
+        if step[0] == "delete" and step[1] in self.model.topics:
             glance = self.w.try_reading if self.site.archive_is_down else self.site.eventually
             glance(lambda: self._glance(self.site.master(), step[1]))
 

@@ -114,10 +114,6 @@ def create(w, topic, width):
 def delete(w, topic):
     if topic not in w.model.topics:
         return
-    life = w.model.topics[topic]
-    is_read = any(topic in group.topics for group in w.model.groups.values())
-    if is_read or life.halves or any(queue.due for queue in life.queues):
-        w.upgrade()  # the last release lets these outlive the topic
     w.site.call(DELETE_TOPIC, {"topic": topic})
     w.model.delete_topic(topic)
     w.has_lost_messages = True
@@ -202,10 +198,6 @@ def delete_group(w, group):
 @node_operation("shape", weight=2)
 def become(w, shape):
     if shape != w.site.shape:
-        if shape == "raft" and w.began_with_last_release and w.model.has_deleted:
-            w.upgrade()  # in the last release, the new members keep the deleted messages
-            w.gather()
-            w.wait_deletions_logged()
         w.site.become(shape)
         w.replica_has = None
 
@@ -385,9 +377,8 @@ def archive_up(w):
 
 @node_operation(weight=0)
 def last_release(w):
-    """All nodes begin with the last release. A step that it is known to get wrong upgrades them first."""
+    """All nodes begin with the last release. Some steps upgrade them first."""
     if w.site.is_fresh:
-        w.began_with_last_release = True
         for node in w.site.nodes.values():
             node.programs = w.release()
 

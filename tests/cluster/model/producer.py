@@ -46,7 +46,7 @@ class Producer:
             attributes = "" if topic in master.topics() else ATTRIBUTES[topic]
             fields = dict(topic_fields(topic, width), attributes=attributes)
             accepted(master.call(remoting.UPDATE_TOPIC, fields), f"the creation of {topic}")
-            if topic == "Batches":  # refused while a node is away or of the last release
+            if topic == "Batches":  # refused while a node is away
                 master.call(remoting.UPDATE_TOPIC, dict(fields, attributes=packed.ATTRIBUTES))
 
         self.site.persist(put)

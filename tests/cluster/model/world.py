@@ -24,7 +24,6 @@ class World:
         self.transactions = []  # that their producer has not ended
         self.replica_has = None  # the model when the replica of a pair stopped
         self.clocks_were_wrong = False
-        self.began_with_last_release = False
         self.has_lost_messages = False  # by a deletion or with a master, so that offsets may be used again
         self.standby = None
 
@@ -38,8 +37,6 @@ class World:
     def topic(self, name):
         """Its present life, which begins now if it has none."""
         if name not in self.model.topics:
-            if name == COMPACTED:
-                self.upgrade()  # the last release lets the producer choose the queue
             # Every node must know of the attribute.
             if name in (ARCHIVED, COMPACTED) or (name == PARENT and self.site.is_cut):
                 self.gather()
@@ -108,9 +105,6 @@ class World:
         change()
         if was_running:
             self.resume(node)
-
-    def has_last_release(self):
-        return any(node.programs != cluster.BIN for node in self.site.members)
 
     def upgrade(self, *nodes):
         for node in nodes or self.site.nodes.values():

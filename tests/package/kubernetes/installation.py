@@ -48,15 +48,14 @@ def import_sandbox(archive):
 
 @functools.cache
 def release(directory):
-    """Two builds may have one version, so the image is tagged by its digest."""
+    """Two builds may have one version, and even one digest, so each image gets a tag of its own."""
     (archive,), (chart,) = Path(directory).glob("*.oci.tar"), Path(directory).glob("tenon-*.tgz")
     if "sandbox" not in run("ctr", "images", "list", "--quiet"):
         import_sandbox(archive)
-    name, digest = re.search(
-        r"unpacking (\S+) \(sha256:(\w{12})", run("ctr", "images", "import", str(archive))
-    ).groups()
-    run("ctr", "images", "tag", "--force", name, f"localhost/tenon:build-{digest}")
-    return Release(str(chart), f"build-{digest}")
+    name = re.search(r"unpacking (\S+) \(sha256:", run("ctr", "images", "import", str(archive)))[1]
+    tag = f"build-{uuid.uuid4().hex[:12]}"
+    run("ctr", "images", "tag", "--force", name, f"localhost/tenon:{tag}")
+    return Release(str(chart), tag)
 
 
 def new_volume():
