@@ -120,3 +120,8 @@ tenon_library(broker LAYER 4
     include/tenon/broker/check.h
     include/tenon/broker/config.h
     include/tenon/broker/keys.h)
+tenon_cold_sources(tenon_broker
+  admin/ health/ peers/ address_keys broker config handler_table ports
+  feature/allocators feature/bundled feature/declared_attributes log/offset_check log/retention
+  client/queue_locks requests/client_manage requests/query requests/queue_
+  role/deletions role/registrar role/role_status role/store_label stats/metric_writer tables/rocksdb_tables util/local_address)

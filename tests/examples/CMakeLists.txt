@@ -10,7 +10,7 @@ set_tests_properties(example_plugin_min PROPERTIES TIMEOUT 120)
 
 # Sends and receives with the SDK; tests/quickstart.sh runs it.
 add_executable(example_quickstart quickstart.cpp)
-tenon_compile_options(example_quickstart)
+tenon_compile_options(example_quickstart COLD)
 target_link_libraries(example_quickstart PRIVATE tenon::sdk_static)
 
 # Plug-ins of an outsider; unit_broker, unit_own_plugins and the test acl load them.

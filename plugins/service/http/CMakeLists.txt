@@ -53,6 +53,8 @@ tenon_library(service_http LAYER 4
     ${assets}
   ALONE ${assets})
 target_include_directories(tenon_service_http SYSTEM PRIVATE ${TENON_PROMETHEUS_INCLUDE})
+tenon_cold_target(tenon_service_http)
 
 tenon_add_plugin(tenon.service.http src/entry.cpp LINK tenon::service_http tenon::feature_common)
 tenon_compile_options(tenon_plugin_service_http)
+tenon_cold_target(tenon_plugin_service_http)

@@ -448,4 +448,15 @@ void Router::on_close(const net::ConnectionPtr& connection) {
   s_.producers.connection_closed(connection);
 }
 
+void PortHandler::on_commands(const net::ConnectionPtr& connection,
+                              std::span<const proto::CommandView> commands,
+                              const net::BufferRef& keep) {
+  Router* router = router_.load(std::memory_order_acquire);
+  if (router == nullptr) {
+    connection->close(net::CloseReason::kShutdown);
+    return;
+  }
+  router->on_commands(connection, commands, keep, pulls_served_);
+}
+
 }  // namespace tenon::broker

@@ -96,16 +96,10 @@ class PortHandler final : public net::ConnectionHandler {
   bool take(const net::ConnectionPtr& connection, std::span<const std::byte> frame) override {
     return router_.load(std::memory_order_acquire)->take(connection, frame);
   }
+  /// This one is not inline, so all virtual functions are compiled with router.cpp, and optimised.
   void on_commands(const net::ConnectionPtr& connection,
                    std::span<const proto::CommandView> commands,
-                   const net::BufferRef& keep) override {
-    Router* router = router_.load(std::memory_order_acquire);
-    if (router == nullptr) {
-      connection->close(net::CloseReason::kShutdown);
-      return;
-    }
-    router->on_commands(connection, commands, keep, pulls_served_);
-  }
+                   const net::BufferRef& keep) override;
   void on_close(const net::ConnectionPtr& connection, net::CloseReason) override {
     if (Router* router = router_.load(std::memory_order_acquire); router != nullptr) {
       router->on_close(connection);
