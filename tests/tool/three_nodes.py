@@ -11,7 +11,9 @@ ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-ch
 # What the page leaves to a reader's patience, and the end that it promises.
 WAIT = "for n in {}; do until grep -qs '^serving' node$n/broker.log; do sleep 0.1; done; done\n"
 AFTER = {"start broker 3": WAIT.format("1 2 3"), "start broker 4": WAIT.format("4")}
-END = """until tenon raft status --broker 127.0.0.4:10911 | grep '^voters  *1,2,4$'; do sleep 0.1; done
+END = """until tenon raft status --broker 127.0.0.4:10911 >status.txt && grep '^voters  *1,2,4$' status.txt; do
+  sleep 0.1
+done
 until tenon peek -t Orders | grep 'first order'; do sleep 0.1; done
 """
 
@@ -35,4 +37,6 @@ def three_nodes(ctx):
         check=False,
     )
     assert done.returncode == 0, done.stderr[-2000:]
+    status = Path(folder, "status.txt").read_text("utf-8")
+    assert re.search(r"^findings +none$", status, re.M), status
     assert not any("door=" in log.read_text("utf-8") for log in Path(folder).glob("node*/*.log"))
