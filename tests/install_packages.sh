@@ -3,7 +3,8 @@
 # missing, with the least version of each library.
 #
 #   tests/install_packages.sh build      what a build of the programs needs
-#   tests/install_packages.sh test       what the tests, sanitizers, fuzzers and the format check need besides; promtool goes to ~/.cache/tenon/bin
+#   tests/install_packages.sh basic-test what the unit tests and the plug-ins' main jobs need besides; promtool goes to ~/.cache/tenon/bin
+#   tests/install_packages.sh test       that, and what the other tests, sanitizers, fuzzers and the format check need
 #   tests/install_packages.sh lint       the linters; ruff and mypy from PyPI and Biome from npm go into ~/.cache/tenon/lint-tools
 #   tests/install_packages.sh interop    Java, Maven, Go, Node and Python for the tests with unmodified clients
 #   tests/install_packages.sh profile    callgrind, for tests/bench/instructions.py
@@ -74,7 +75,7 @@ libraries() {
 }
 for_arm64() { case $3 in libcli11-dev | doctest-dev | tao-pegtl-dev) package "$3" ;; *) package "$3:arm64" ;; esac; } # those three are the same everywhere
 
-[ $# -gt 0 ] || { sed -n '2,19p' "$0"; exit 2; }
+[ $# -gt 0 ] || { sed -n '2,20p' "$0"; exit 2; }
 for group in "$@"; do
   case $group in
   build)
@@ -88,10 +89,11 @@ for group in "$@"; do
     # Before the first build, headers that are there are updated. A later group that did so on the way would have everything compiled again.
     [ ${#missing[@]} != "$before" ] || present=() ;;
   test)
-    tool clang-19 clang-19; tool clang-format-19 clang-format-19; tool python3 python3 3.11; tool make make
-    tool zsh zsh; tool groff groff-base
-    tool chromium chromium; tool chromedriver chromium-driver; needs_promtool=true
-    package libclang-rt-19-dev e2fsprogs xfsprogs mount ;;
+    tool clang-19 clang-19; tool clang-format-19 clang-format-19; package libclang-rt-19-dev
+    tool zsh zsh; tool groff groff-base; tool make make
+    tool chromium chromium; tool chromedriver chromium-driver ;&
+  basic-test)
+    tool python3 python3 3.11; package e2fsprogs xfsprogs mount; needs_promtool=true ;;
   lint)
     tool clang++-19 clang-19
     tool clang-tidy-19 clang-tidy-19; tool shellcheck shellcheck; tool node nodejs; tool npm npm; python_with_venv; package ca-certificates

@@ -30,6 +30,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          fetch-depth: 0 # the rolling upgrade builds the last release
 
       - uses: actions/cache@v4
         with:

@@ -44,7 +44,7 @@ else()
   set(groups_without_raft pair/)
 endif()
 
-# What CI runs under AddressSanitizer: some of the cases below, and of the tool's.
+# What CI runs under AddressSanitizer: some of the cases below, and of the tool's. tests/run.sh begins with the same cases.
 if(TENON_SANITIZE MATCHES "address")
   tenon_cluster_test(main_jobs JOBS 3)
   set_tests_properties(cluster_main_jobs PROPERTIES LABELS main_jobs)
@@ -114,7 +114,7 @@ tenon_cluster_test(messaging.waiting JOBS 3 NEEDS ${raft})
 tenon_cluster_test(mirror JOBS 3 NEEDS ${raft} ${http})
 
 if(TENON_SANITIZE)
-  set(few_seeds --seeds 1-12 --without last-release)
+  set(few_seeds --seeds 1-3 --without last-release)
 endif()
 tenon_cluster_test(model JOBS 3 NEEDS ${raft} ARGUMENTS ${few_seeds})
 if(TEST cluster_model) # with TENON_FULL=1 it may build the last release

@@ -1,4 +1,5 @@
-"""Cases of the cluster and the tool in which every bundled plug-in does its main job. They need only the product."""
+"""Cases of the cluster and the tool in which every bundled plug-in does its main job, with one fail-over of each kind.
+They need only the product."""
 
 import importlib
 import json
@@ -27,6 +28,7 @@ JOBS = [
         "replication.async replication.sync",
         "fault-restarts-async fault-restarts-sync fault-divergence-sync",
     ),
+    ("cluster.classic.roles", "", "role-old-master-returns kill-loop"),  # an asynchronous and a synchronous fail-over
     ("cluster.grpc.__main__", "service.grpc", "calls/both-directions calls/kinds calls/sessions standard-services tls"),
     ("cluster.http.api", "service.http", "cluster groups dead-letters changes browse"),
     ("cluster.http.service", "service.http", "metrics-values bad-requests"),

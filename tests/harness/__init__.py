@@ -4,6 +4,7 @@ modules."""
 from tests.harness.cluster import free_port
 from tests.harness.program import explaining, main
 from tests.harness.runner import case
+from tests.harness.sanitizers import sized
 from tests.harness.servers import (
     COMMAND,
     FULL,
@@ -37,6 +38,7 @@ __all__ = [
     "free_port",
     "main",
     "merged",
+    "sized",
     "toml",
     "tool",
     "topic_fields",

@@ -80,7 +80,12 @@ def main(description):
     reports = sanitizers.watch()
     runner.CASES[:] = [c._replace(function=explaining(c.function)) for c in runner.CASES]
     code = runner.Runner(
-        against="tenon", selected=arguments.names, keep=arguments.keep, no_skip=False, jobs=arguments.jobs
+        against="tenon",
+        selected=arguments.names,
+        keep=arguments.keep,
+        no_skip=False,
+        jobs=arguments.jobs,
+        reports=reports,
     ).run()
     for name, text in reports().items():
         print(f"FAIL {name}: a sanitizer reports", *text.splitlines()[:REPORT_LINES], sep="\n  | ")

@@ -5,15 +5,17 @@ import itertools
 import os
 import random
 import shutil
+import sys
 import tempfile
 import threading
 import time
 import traceback
 
-from tests.harness import clients, cluster
+from tests.harness import clients, cluster, record
 
 Case = collections.namedtuple("Case", "name function java_too needs alone waits full")
 CASES = []
+COMMAND_LINE = " ".join(sys.orig_argv[1:])
 FULL = os.environ.get("TENON_FULL") == "1"
 
 
@@ -47,6 +49,7 @@ class Context:
 
     def shared(self):
         """The cluster that all undisturbing tests use together."""
+        self.runner.sharers.add(self.name)
         return self.runner.shared_cluster()
 
     def fresh(self, **kw):
@@ -81,11 +84,13 @@ class Context:
 
 
 class Runner:
-    def __init__(self, against, selected, keep, no_skip, jobs):
+    def __init__(self, against, selected, keep, no_skip, jobs, reports=dict):
+        """reports: returns what sanitizers have reported so far."""
         self.against, self.selected, self.keep, self.no_skip, self.jobs = against, selected, keep, no_skip, jobs
         self.root = tempfile.mkdtemp(prefix="tenon-interop-")
         self.lock, self.shared, self.counts = threading.Lock(), None, collections.Counter()
         self.failures = []
+        self.reports, self.kept, self.sharers, self.outcomes = reports, record.kept(), set(), {}
 
     def new_cluster(self, folder, **kw):
         return cluster.Java(folder, **kw) if self.against == "java" else cluster.Tenon(folder, **kw)
@@ -102,11 +107,21 @@ class Runner:
             outcome, text = "FAIL", "skipped, but nothing may be skipped: " + text
         with self.lock:
             self.counts[outcome] += 1
+            self.outcomes.setdefault(name, set()).add(outcome)
             if outcome == "FAIL":
                 self.failures.append(f"{name}: {text}")
             print(f"{outcome} {name} {seconds:.1f} s" + (f": {text}" if text else ""), flush=True)
 
+    def remember(self, name):
+        """Records a case that has passed with all its parts. A sanitizer's report may be that of any case that has not ended before it."""
+        with self.lock:
+            passed = all(seen == {"PASS"} for part, seen in self.outcomes.items() if f"{part}/".startswith(f"{name}/"))
+        if passed and not self.reports():
+            record.add(f"{COMMAND_LINE}: {name}")
+
     def run_case(self, c):
+        if f"{COMMAND_LINE}: {c.name}" in self.kept:
+            return self.result(c.name, "KEPT", 0)
         t0 = time.monotonic()
         ctx = Context(self, c.name, os.path.join(self.root, c.name.replace("/", "_")))
         try:
@@ -128,6 +143,8 @@ class Runner:
             outcome, text = "FAIL", f"{type(e).__name__}: {e} ({os.path.basename(frame.filename)}:{frame.lineno} {frame.line})"
         ctx.close()
         self.result(c.name, outcome, time.monotonic() - t0, text)
+        if c.name not in self.sharers:  # those wait until the shared cluster has stopped cleanly
+            self.remember(c.name)
         if not self.keep:
             cluster.remove(ctx.folder)
 
@@ -145,6 +162,8 @@ class Runner:
             if self.shared:
                 try:
                     self.shared.stop()
+                    for name in self.sharers.intersection(self.outcomes):
+                        self.remember(name)
                 except Exception as e:
                     self.result("shared cluster/stop", "FAIL", 0, str(e))
             if self.keep:
@@ -155,5 +174,5 @@ class Runner:
         if self.failures:
             print("failed:\n  " + "\n  ".join(self.failures))
         n = self.counts
-        print(f"{n['PASS']} passed, {n['FAIL']} failed, {n['SKIP']} skipped", flush=True)
+        print(f"{n['PASS'] + n['KEPT']} passed, {n['FAIL']} failed, {n['SKIP']} skipped", flush=True)
         return 1 if n["FAIL"] or not sum(n.values()) else 0

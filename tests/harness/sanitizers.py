@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.harness import cluster
+from tests.harness import cluster, runner
 
 # Beside AddressSanitizer, UBSan writes its report to the program's output and only the summary to the file.
 # It therefore ends the program, so that the case fails and shows that output.
@@ -31,7 +31,7 @@ def runtime():
 
 
 def without(function):
-    """Below @case: the case cannot work with a sanitizer."""
+    """Below @case: the case cannot work with a sanitizer, or differs from another only in size."""
     left_out[function] = "san.so"
     return function
 
@@ -40,6 +40,11 @@ def without_tsan(function):
     """Below @case: the case is too slow with ThreadSanitizer."""
     left_out[function] = "libtsan.so"
     return function
+
+
+def sized(usual, full):
+    """A size or a number of rounds. TENON_FULL=1 raises it, except under a sanitizer, which would see nothing new."""
+    return full if runner.FULL and not runtime() else usual
 
 
 def can_run(function):

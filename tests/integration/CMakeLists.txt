@@ -72,6 +72,7 @@ endif()
 add_test(NAME doc_abi COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/doc_abi.py)
 add_test(NAME doc_links COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/doc_links.py)
 add_test(NAME missing_packages COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/missing_packages.sh)
+add_test(NAME test_runner COMMAND ${TENON_PYTHON_MODULE} tests.integration.test_runner)
 tenon_example_test(c_client --topic Orders --rough $<TARGET_FILE:example_c_client> Orders)
 # A library with a sanitizer cannot be loaded by a program without. Two libraries with the same things in them, hidden, are an
 # error to AddressSanitizer.

@@ -10,7 +10,7 @@ import sys
 import time
 
 from tests import harness
-from tests.harness import FULL, Broker, case, disk_image, wait_for
+from tests.harness import Broker, case, disk_image, sized, wait_for
 from tests.harness.archive_mixed import SCENARIOS, leave_archive_out
 from tests.harness.archive_site import (
     CLEAN_LOG,
@@ -96,7 +96,7 @@ def kills(ctx, kind, power=False):
     create(setup.master, COMPACT, PRICES, 1)
     ledger, prices = Ledger(TOPIC), Prices()
     for rng in map(random.Random, seeds()):
-        for _ in range(10 if FULL else 3):
+        for _ in range(sized(3, full=10)):
             master = setup.master()
             producers = [
                 Producer(ctx, book, lambda: master.process and setup.master().address, 1, 4000, 0.01, 5)

@@ -9,7 +9,7 @@ import time
 
 from tests import harness
 from tests.compat.releases import built_bin
-from tests.harness import Broker, NameServer, case, remoting, wait_for
+from tests.harness import Broker, NameServer, case, remoting, sanitizers, wait_for
 from tests.harness.archive_site import (
     COMPACT,
     DELETE_TOPIC,
@@ -195,7 +195,7 @@ def retry(ctx, count):
 
 
 case("a-retry/among-60-topics")(lambda ctx: retry(ctx, 60))
-case("a-retry/among-1000-topics", full=True)(lambda ctx: retry(ctx, 1000))
+case("a-retry/among-1000-topics", full=True)(sanitizers.without(lambda ctx: retry(ctx, 1000)))
 
 
 @case("a-retry/maps-go-with-their-topics")

@@ -211,7 +211,7 @@ def batches(ctx):
     with broker.client() as c:
         header = c.send_header("T", 0, {"shared": "p" * 32000}, batch=True)
         rejected(c.call(remoting.SEND_BATCH, header, empty * 20000), "shared properties", "the limit is 33554432")
-        count = 24 if harness.FULL else 4
+        count = harness.sized(4, full=24)
         c.socket.sendall(
             b"".join(remoting.frame(remoting.SEND_BATCH, header, empty * 1000, 100 + i) for i in range(count))
         )

@@ -6,7 +6,7 @@ import os
 import shutil
 from concurrent import futures
 
-from tests.harness import FULL, case, merged, remoting, wait_for
+from tests.harness import case, merged, remoting, sized, wait_for
 from tests.harness.audit import (
     NO_RESPONSE,
     Ledger,
@@ -63,9 +63,8 @@ def restarts(ctx, mode):
     pair = Pair(ctx, mode).join()
     producer = Producer(ctx, pair.ledger, lambda: pair.master.address, size=3000)
     master, slave = pair.master, pair.slave
-    for ends in [[master.kill], [slave.kill], [master.kill, slave.kill], [master.stop], [slave.stop]] * (
-        4 if FULL else 1
-    ):
+    ways = [[master.kill], [slave.kill], [master.kill, slave.kill], [master.stop], [slave.stop]]
+    for ends in ways * sized(1, full=4):
         pair.ledger.wait_for_more(40)
         for end in ends:
             end()

@@ -388,7 +388,7 @@ def offsets_travel_once(ctx):
 @sanitizers.without_tsan  # one pass over the tables takes it half a minute
 def large_tables(ctx):
     """More than 64 MiB of them. A lock and a commit survive the kill of all nodes."""
-    group = Group(ctx, count=3 if harness.FULL else 1, config=NO_FLUSH, **STEADY)
+    group = Group(ctx, count=harness.sized(1, full=3), config=NO_FLUSH, **STEADY)
     write_offsets(group[1], {f"{'t' * 65536}@group{n}": {0: n} for n in range(1050)})
     group.form().fill(8)
     group.call(LOCK, body=locks("owner"))

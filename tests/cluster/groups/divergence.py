@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, merged, remoting, wait_for
+from tests.harness import Broker, NameServer, case, merged, remoting, sanitizers, wait_for
 from tests.harness.audit import Ledger, Producer, audit, log_bytes, read_all, segment_path
 from tests.harness.findings import ever_found, wait_ended, wait_found, wait_sound
 from tests.harness.pair import (
@@ -244,7 +244,7 @@ def equal_tails(ctx, count, size, config):
 
 case("equal-tails/near")(lambda ctx: equal_tails(ctx, 20, 1000, {}))
 LARGE = {"send": {"message_max_bytes": "2MiB"}, "storage": {"options": {"commitlog_file": "128MiB"}}}
-case("equal-tails/far-back", full=True)(lambda ctx: equal_tails(ctx, 80, 1 << 20, LARGE))
+case("equal-tails/far-back", full=True)(sanitizers.without(lambda ctx: equal_tails(ctx, 80, 1 << 20, LARGE)))
 
 
 @case("pair/only-the-plug-in-can-tell")

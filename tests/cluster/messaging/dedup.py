@@ -11,7 +11,7 @@ import threading
 import time
 
 from tests import harness
-from tests.harness import FULL, GONE, HANG, case, remoting, wait_for
+from tests.harness import GONE, HANG, case, remoting, sized, wait_for
 from tests.harness.audit import read_all
 from tests.harness.pair import FLUSH_SLAVE_TIMEOUT, TOPIC, Pair, lose_tail, succeeds, wait_tables
 from tests.harness.proxy import Proxy
@@ -159,9 +159,7 @@ class Repeaters:
 
 def rounds(count):
     deadline = time.monotonic() + 60 * harness.arguments.minutes
-    return itertools.takewhile(
-        lambda i: i < count * (5 if FULL else 1) or time.monotonic() < deadline, itertools.count()
-    )
+    return itertools.takewhile(lambda i: i < count * sized(1, full=5) or time.monotonic() < deadline, itertools.count())
 
 
 @case("kill-loop-alone")

@@ -7,7 +7,7 @@ import ssl
 import time
 import zlib
 
-from tests.harness import FULL, case, guarded, merged, remoting, topic_fields, wait_for
+from tests.harness import case, guarded, merged, remoting, sized, topic_fields, wait_for
 from tests.harness.archive_site import COMPACT, Bucket
 from tests.harness.audit import Ledger, Producer, audit
 from tests.harness.certificates import issue
@@ -348,12 +348,12 @@ def kills(ctx):
         source.group.settle()
         audit(ledger, source.master)
 
-    under_load(100 if FULL else 3)
+    under_load(sized(3, full=100))
     copy.wait_equal(source, "T", 4)
     copy.mirror("promote")
     for queue in range(4):
         copy.send("T", "local", queue=queue)
-    under_load(30 if FULL else 3)
+    under_load(sized(3, full=30))
     copy.mirror("end", "--quiet", "0s")
     for queue in range(4):
         assert [text for text in copy.texts("T", queue) if text != "local"] == source.texts("T", queue)
