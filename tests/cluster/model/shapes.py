@@ -92,7 +92,7 @@ class Site:
         try:
             self.ports = spare_ports.pop()
         except IndexError:
-            self.ports = [free_port(), *(free_port() for _ in range(3))]
+            self.ports = [free_port() for _ in range(4)]
         self.namesrv = Names(ctx, self.ports[0])
         self.bucket, self.outage = Bucket(ctx) if archive else None, contextlib.ExitStack()
         self.archive_is_down = False
