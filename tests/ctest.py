@@ -6,14 +6,15 @@ N skipped". The first two count programs.
 
 import collections
 import re
+import signal
 import subprocess
 import sys
 
 from tests.harness import record
 
-LISTED = re.compile(r"^ *Test +#(\d+): (\S+)", re.MULTILINE)
+LISTED = re.compile(r"^ *Test +#(\d+): (.+?)(?: \(Disabled\))?$", re.MULTILINE)
 OUTPUT = re.compile(r"(\d+): (.*)")
-RESULT = re.compile(r" *(?:\d+/\d+)? +Test +#(\d+): (\S+) \.*[ *]*(.*?) +([\d.]+) sec")
+RESULT = re.compile(r" *(?:\d+/\d+)? +Test +#(\d+): .+? \.+[ *]+(.*?)(?: +([\d.]+ s)ec)?$")
 # UndefinedBehaviorSanitizer lets a program go on, so one run shows all its findings.
 UNDEFINED = re.compile(r":\d+: runtime error: ")
 
@@ -34,11 +35,11 @@ def run(options: list[str], names: dict[str, str], outcomes: dict[str, str], ski
         for line in ctest.stdout:
             if found := OUTPUT.match(line):
                 outputs[found[1]].append(found[2])
-                if found[2].startswith(("PASS ", "KEPT ")):
+                if found[2].startswith(("PASS ", "FAIL ", "KEPT ")):
                     print(f"[{len(outcomes)}/{total}] {names[found[1]]}: {found[2]}", flush=True)
             elif found := RESULT.match(line):
-                number, name, verdict, seconds = found.groups()
-                output = outputs.pop(number, [])
+                number, verdict, seconds = found.groups("")
+                name, output = names[number], outputs.pop(number, [])
                 outcome = judge(verdict, output)
                 if outcomes.get(name) != "FAIL":  # --repeat gives a test several outcomes
                     outcomes[name] = outcome
@@ -47,9 +48,12 @@ def run(options: list[str], names: dict[str, str], outcomes: dict[str, str], ski
                 if outcome == "FAIL":
                     print(*(text for text in output if text not in skipped), sep="\n")
                     print(f"FAIL {name}: {'undefined behaviour' if verdict == 'Passed' else verdict}")
+                    record.note_failure()
+                    if any(map(UNDEFINED.search, output)):  # any case may be the cause, so only whole programs stay
+                        record.keep_only(set(outcomes))
                 elif outcome == "PASS" and not skipped:
                     record.add(name)
-                print(f"[{len(outcomes)}/{total}] {outcome} {name} {seconds} s", flush=True)
+                print(f"[{len(outcomes)}/{total}] {outcome} {name} {seconds}", flush=True)
     return ctest.returncode
 
 
@@ -73,4 +77,5 @@ def main(options: list[str]) -> int:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
     sys.exit(main(sys.argv[1:]))

@@ -14,7 +14,7 @@
 #
 #   --no-interop   skips the steps clients and interop
 #   --resume       leaves out the steps and cases that have passed; --full does so by itself while the sources are the same
-#   --failed       builds, and repeats only the cases that have failed
+#   --failed       the same, but only for the steps that have failed, and their builds
 #   --fresh        forgets what has passed in the chosen steps of --full
 #
 # Logs are in build/logs. JOBS (default: the number of cores) is how many compilers and tests run at once. Every PROGRESS_SECONDS
@@ -53,17 +53,24 @@ export CCACHE_BASEDIR=$PWD CCACHE_NOHASHDIR=1 PYTHONDONTWRITEBYTECODE=1 UBSAN_OP
 jobs=${JOBS:-$(nproc)}
 . tests/support/steps.sh
 
-[ -z "$repeat" ] || records=build/records/repeated
+if [ -n "$repeat" ]; then
+  [ -z "$earlier" ] || { echo "--repeat always begins again, so it cannot be given with $earlier"; exit 2; }
+  records=build/records/repeated
+elif [ "$earlier" = --failed ]; then command_line+=' --failed'
+else command_line+=' --resume'
+fi
 [[ -n $earlier || $records == */full ]] || earlier=--fresh
 [ "$earlier" != --fresh ] || forget "${steps[@]}"
 if [ "$earlier" = --failed ]; then
-  mapfile -t steps < <(failed_before "${steps[@]}")
+  wanted=("${steps[@]}")
+  mapfile -t steps < <(failed_before "${wanted[@]}")
   [ ${#steps[@]} -gt 0 ] || { echo "$records has no failure of these steps, so nothing was run"; exit 2; }
-  command_line="tests/run.sh${TENON_FULL:+ --full} ${steps[*]}"
+  [[ $records != */full ]] || for name in "${wanted[@]}"; do
+    chosen "$name" || passed_before "$name" || skip "$name" "it has not passed yet, and --resume runs it"
+  done
 fi
-for name in "${build_steps[@]}"; do ! chosen "$name" || forget "$name"; done # Ninja knows what is left to do
 if [[ -z $earlier && -n $(kept_from_other_sources) ]]; then
-  echo "The sources have changed since these steps ran: $(kept_from_other_sources)"
+  echo "These steps have run with other sources or programs: $(kept_from_other_sources)"
   echo "Add --resume to keep what has passed, --failed to repeat only what has failed, or --fresh to begin again."
   exit 2
 fi

@@ -18,3 +18,16 @@ def add(name: str) -> None:
     if DIRECTORY:
         with open(Path(DIRECTORY, "passed"), "a", encoding="utf-8") as passed:
             passed.write(name + "\n")
+
+
+def note_failure() -> None:
+    """The step counts as failed from now on, even if it is stopped before its end."""
+    if DIRECTORY:
+        Path(DIRECTORY, "result").write_text("0 1 0\n", "utf-8")
+
+
+def keep_only(names: set[str]) -> None:
+    if DIRECTORY:
+        passed = Path(DIRECTORY, "passed")
+        left = names.intersection(passed.read_text("utf-8").splitlines())
+        passed.write_text("".join(f"{name}\n" for name in left), "utf-8")

@@ -110,6 +110,7 @@ class Runner:
             self.outcomes.setdefault(name, set()).add(outcome)
             if outcome == "FAIL":
                 self.failures.append(f"{name}: {text}")
+                record.note_failure()
             print(f"{outcome} {name} {seconds:.1f} s" + (f": {text}" if text else ""), flush=True)
 
     def remember(self, name):
