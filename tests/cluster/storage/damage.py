@@ -303,10 +303,14 @@ def sound_stores(ctx):
         if path.parent.name != "dledger"
     ]
     assert len(archives) > 10
+    logs = []
     for archive in archives:
         with tarfile.open(archive) as tar:
             tar.extractall(directory := ctx.temp(archive.parent.name))
-        [log] = Path(directory).rglob("commitlog")
+        found = sorted(Path(directory).rglob("commitlog"))  # a mirror is recorded with its source
+        assert found, archive
+        logs += found
+    for log in logs:
         broker = Broker(
             ctx,
             None,
@@ -317,7 +321,7 @@ def sound_stores(ctx):
         wait_for("a scrub", lambda broker=broker: int(broker.runtime()["storeScrubs"]) > 0)
         table = broker.runtime()
         assert int(table["storeScrubbedBytes"]) > 0 and table["storeRebuilds"] == table["storeDamagedRanges"] == "0", (
-            archive,
+            log,
             broker.output(),
         )
         broker.stop()
