@@ -1,4 +1,4 @@
-# With TENON_QUICK, code that no message passes through is not optimised, which halves the time to compile it.
+# With TENON_QUICK, code that no message passes through is not optimised, so it compiles quicker.
 # Without that option, the functions in this file do nothing.
 
 # tenon_cold_target(<target>): no message passes through any of its sources.
