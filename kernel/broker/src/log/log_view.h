@@ -2,6 +2,8 @@
 // contracts and threads are those of tenon/abi/storage.h.
 #pragma once
 
+#include "log/doubts.h"
+
 #include "tenon/abi/plugin.h"
 #include "tenon/host/plugin_registry.h"
 #include "tenon/record/log_reader.h"
@@ -20,6 +22,9 @@ class Topic;
 
 class LogView : public record::LogReader {
  public:
+  Doubts& doubts() noexcept { return doubts_; }
+  const Doubts& doubts() const noexcept { return doubts_; }
+
   /// As open_queue() for a queue of a topic in the table, remembered there.
   tenon_queue queue_of(const Topic& topic, std::uint32_t queue_id) const noexcept;
   tenon_disk_use disk_use() const noexcept;  ///< -1 where the storage does not say
@@ -84,6 +89,9 @@ class LogView : public record::LogReader {
  protected:
   host::Interface<tenon_storage> storage_{};
   const host::Interface<tenon_storage>* for_plugins_ = &storage_;  ///< features and replication
+
+ private:
+  Doubts doubts_{};
 };
 
 }  // namespace tenon::broker
