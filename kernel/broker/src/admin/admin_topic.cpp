@@ -87,7 +87,8 @@ Result<> update_topics(const TopicDeps& s, std::vector<Topics::Update> updates) 
       for (std::int32_t id = old->config().read_queue_count; id < count; ++id) {
         const tenon_queue queue = s.log.find_queue(old->name(), static_cast<std::uint32_t>(id));
         if (s.offsets.query(group, old->name(), id) < 0 &&
-            s.offsets.commit_checked(group, old->name(), id, s.log.bounds(queue).min_offset)) {
+            s.offsets.commit_checked(
+                group, old->name(), id, s.log.expired_below(s.log.bounds(queue).min_offset))) {
           s.offsets.note_reset({group, old->name(), id});
         }
       }

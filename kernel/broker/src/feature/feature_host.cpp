@@ -225,9 +225,21 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
                                   std::string_view key,
                                   std::int64_t* number,
                                   tenon_str* text) noexcept {
+  const Doubts& doubts = deps.log.doubts();
   if (key == "retention.trusted_ms" && number != nullptr && deps.trusted_ms) {
-    *number = deps.trusted_ms();
+    // A doubtful table may have too short a retention, and by this time nothing has expired.
+    *number = doubts.has(Doubt::kTables) ? 1 : deps.trusted_ms();
     return TENON_OK;
+  }
+  for (const auto& [name, on] :
+       {std::pair<std::string_view, bool>{"doubt.records", doubts.lacks_records()},
+        {"doubt.content", doubts.has(Doubt::kContent)},
+        {"doubt.tables", doubts.has(Doubt::kTables)},
+        {"doubt.any", doubts.any()}}) {
+    if (key == name && number != nullptr) {
+      *number = on ? 1 : 0;
+      return TENON_OK;
+    }
   }
   struct Setting {
     std::string_view key{};

@@ -85,7 +85,8 @@ Result<> Features::attach(host::PluginRegistry& registry, const PluginSlots& slo
     TENON_TRY(add(wrapper));
   }
   for (const PluginSlot& slot : feature_slots(slots)) {
-    host::InstanceOptions options = instance_options(d_.config, d_.clock, "feature", slot);
+    host::InstanceOptions options =
+        instance_options(d_.config, d_.log.group_clock(), "feature", slot);
     options.allocators = d_.allocators;
     TENON_TRY(auto instance, registry.create(slot.plugin, options));
     if (std::ranges::count(d_.log.feature_wrappers(), instance->id(), &host::Instance::id) > 0) {

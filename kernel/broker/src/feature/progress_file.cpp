@@ -102,7 +102,10 @@ bool ProgressFile::offer(const Feature& feature, std::string_view name, Checkpoi
       std::ranges::any_of(values, [](std::int64_t value) { return value < 0; })) {
     return false;
   }
-  line->checkpoints.offer(std::move(checkpoint));
+  // It would call done what this node has never seen. The next master goes on from the one before.
+  if (is_hint(line->kind) || !log_.doubts().lacks_records()) {
+    line->checkpoints.offer(std::move(checkpoint));
+  }
   return true;
 }
 

@@ -2,8 +2,12 @@
 // frees nothing, gives nothing up, and moves no consumer past what another member may have.
 #pragma once
 
+#include "tenon/base/clock.h"
+#include "tenon/base/clock_jumps.h"
+
 #include <atomic>
 #include <cstdint>
+#include <cstdlib>
 
 namespace tenon::broker {
 
@@ -27,12 +31,25 @@ class Doubts {
   }
   bool has(Doubt doubt) const noexcept { return (bits_.load() & bit_of(doubt)) != 0; }
   bool any() const noexcept { return bits_.load() != 0; }
+  bool only(Doubt doubt) const noexcept { return bits_.load() == bit_of(doubt); }
+  /// Whether another member may have records that this node cannot read.
+  bool lacks_records() const noexcept { return has(Doubt::kHead) || has(Doubt::kContent); }
 
   /// Says how far this clock is ahead of the group's (negative: behind). Call it before kClock is set.
-  void set_clock_ahead_ms(std::int64_t ms) noexcept { clock_ahead_ms_.store(ms); }
-  /// @return 0 unless kClock is set
-  std::int64_t clock_ahead_ms() const noexcept {
-    return has(Doubt::kClock) ? clock_ahead_ms_.load() : 0;
+  /// The group's time then runs on the monotonic clock, so it stays right when this clock is corrected.
+  /// A repeated figure may be older than such a correction, and a small change is noise.
+  void set_clock_ahead_ms(std::int64_t ms) noexcept {
+    constexpr std::int64_t kNoiseMs = 1000;
+    const std::int64_t base_ms = system_clock().wall_ms() - ms - steady_ms(system_clock());
+    const bool is_news = told_ms_.exchange(ms) != ms || !has(Doubt::kClock);
+    if (is_news && std::abs(base_ms - group_base_ms_.load()) > kNoiseMs) {
+      group_base_ms_.store(base_ms);
+    }
+  }
+  /// The group's time with kClock, else `own_ms`.
+  std::int64_t group_ms(std::int64_t own_ms) const noexcept {
+    const std::int64_t base_ms = has(Doubt::kClock) ? group_base_ms_.load() : 0;
+    return base_ms == 0 ? own_ms : base_ms + steady_ms(system_clock());
   }
 
  private:
@@ -41,7 +58,22 @@ class Doubts {
   }
 
   std::atomic<std::uint32_t> bits_{0};
-  std::atomic<std::int64_t> clock_ahead_ms_{0};
+  std::atomic<std::int64_t> told_ms_{0};
+  std::atomic<std::int64_t> group_base_ms_{0};
+};
+
+/// The clock of features, by which waiting messages come due.
+class GroupClock final : public Clock {
+ public:
+  GroupClock(const Clock& own, const Doubts& doubts)
+      : own_(own),
+        doubts_(doubts) {}
+  std::int64_t wall_ms() const noexcept override { return doubts_.group_ms(own_.wall_ms()); }
+  std::uint64_t mono_ns() const noexcept override { return own_.mono_ns(); }
+
+ private:
+  const Clock& own_;
+  const Doubts& doubts_;
 };
 
 }  // namespace tenon::broker

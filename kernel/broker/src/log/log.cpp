@@ -344,8 +344,10 @@ void Log::append_locked(std::span<tenon_record> records,
 void Log::store(std::span<tenon_record> records, std::span<tenon_append_result> results) noexcept {
   set_all(results, TENON_CLOSED);
   // One clock read per batch, under the lock, so that store times do not go back along the log.
-  const std::int64_t now_ms = clock_.wall_ms();
-  append_since_ms_.store(now_ms, std::memory_order_relaxed);
+  const std::int64_t own_ms = clock_.wall_ms();
+  append_since_ms_.store(own_ms, std::memory_order_relaxed);
+  // Of two clocks the later one is safe: by it, a message neither expires nor comes due early.
+  const std::int64_t now_ms = std::max(own_ms, doubts().group_ms(own_ms));
   for (tenon_record& record : records) {
     record.store_ms = now_ms;
     if (host::text(record.topic) == kScheduleTopic) {

@@ -105,6 +105,7 @@ class Log final : public LogView, public host::StorageEvents {
   std::span<const std::shared_ptr<host::Instance>> feature_wrappers() const noexcept {
     return feature_wrappers_;
   }
+  const Clock& group_clock() const noexcept { return group_clock_; }
   host::Loads& loads() noexcept { return loads_; }
   /// Gives the storage to a replication plug-in, which must outlive close(); closes the gate.
   Result<> bind(const host::Interface<tenon_replication>& replication);
@@ -266,6 +267,7 @@ class Log final : public LogView, public host::StorageEvents {
 
   const BrokerConfig& config_;
   const Clock& clock_;
+  const GroupClock group_clock_{clock_, doubts()};
   const DelayLevels& levels_;
   std::function<void(std::string_view)> on_fault_;
   IndexBitsSource* index_bits_ = nullptr;

@@ -24,6 +24,10 @@ class LogView : public record::LogReader {
  public:
   Doubts& doubts() noexcept { return doubts_; }
   const Doubts& doubts() const noexcept { return doubts_; }
+  /// The messages below this offset are gone for the whole group, so a consumer may be moved here.
+  std::int64_t expired_below(std::int64_t min_offset) const noexcept {
+    return doubts_.lacks_records() ? 0 : min_offset;
+  }
 
   /// As open_queue() for a queue of a topic in the table, remembered there.
   tenon_queue queue_of(const Topic& topic, std::uint32_t queue_id) const noexcept;

@@ -133,6 +133,7 @@ struct Retention::Consent {
   std::uint32_t expired_files = 0;
   std::uint32_t forced_files = 0;
   std::string objection{};  ///< to forcing more
+  std::uint32_t gone_files = 0;  ///< that every other member has deleted
 };
 
 void Retention::consult(std::function<GroupSurvey()> survey) {
@@ -161,11 +162,14 @@ Retention::Consent Retention::group_consent(const Log& log, const tenon_retentio
   const auto min = static_cast<std::int64_t>(log.log_bounds().min_phys);
   const auto now_ms = static_cast<double>(policy.now_ms);
   double latest_ms = 0;
+  consent.gone_files = waits ? 0 : policy.max_files;
   for (const GroupSurvey::Member& member : group.members) {
     latest_ms = std::max(latest_ms, member.wall_ms.value_or(now_ms));
     // Trap: the first to clean has room again. The others may delete as much as it has.
     const auto gone =
         static_cast<std::uint64_t>(std::max(member.log_min, min) - min) / log.info().segment_bytes;
+    consent.gone_files =
+        static_cast<std::uint32_t>(std::min<std::uint64_t>(consent.gone_files, gone));
     if (member.disk_ratio <= short_pct_of(policy) / 100.0 && member.log_end >= min &&
         gone < consent.forced_files) {
       consent.forced_files = static_cast<std::uint32_t>(gone);
@@ -179,6 +183,22 @@ Retention::Consent Retention::group_consent(const Log& log, const tenon_retentio
         "broker",
         "this clock is ahead of all others in the group, and retention goes by theirs seconds={}",
         (policy.now_ms - consent.now_ms) / 1000);
+  }
+  return consent;
+}
+
+/// A doubtful node is never the first to delete a segment. But clocks that disagree fill no disk, since
+/// retention can go by the earlier one.
+Retention::Consent Retention::consent_to(const Log& log, const tenon_retention& policy) {
+  Consent consent = log.is_replicated()
+                        ? group_consent(log, policy)
+                        : Consent{policy.now_ms, policy.max_files, policy.max_files};
+  const Doubts& doubts = log.doubts();
+  consent.now_ms = std::min(consent.now_ms, doubts.group_ms(consent.now_ms));
+  if (doubts.any() && !(needs_room_ && doubts.only(Doubt::kClock))) {
+    consent.expired_files = std::min(consent.expired_files, consent.gone_files);
+    consent.forced_files = std::min(consent.forced_files, consent.gone_files);
+    consent.objection = "this node is doubtful, and keeps expired messages too; see its findings";
   }
   return consent;
 }
@@ -261,9 +281,7 @@ void Retention::round(const Log& log,
   if (take_manual_round()) {
     policy.flags |= TENON_RETENTION_MANUAL;
   }
-  const Consent consent = log.is_replicated()
-                              ? group_consent(log, policy)
-                              : Consent{policy.now_ms, policy.max_files, policy.max_files};
+  const Consent consent = consent_to(log, policy);
   policy.now_ms = deletion_ms(trusted_ms, consent.now_ms);
   const std::uint32_t short_pct = short_pct_of(policy);
 
@@ -278,7 +296,8 @@ void Retention::round(const Log& log,
   // A topic's own retention deletes no file, and goes on all the time.
   constexpr std::uint64_t kLookRounds = 6;
   constexpr std::uint64_t kRepeatRounds = 60 * kLookRounds;
-  if ((++rounds_ % kLookRounds == 0 || result.files > 0) && !log.is_replica()) {
+  if ((++rounds_ % kLookRounds == 0 || result.files > 0) && !log.is_replica() &&
+      !log.doubts().lacks_records()) {
     report_overtaken(log, offsets, result.files > 0 || rounds_ % kRepeatRounds == 0);
   }
 
@@ -303,7 +322,8 @@ void Retention::round(const Log& log,
              "make room reason=\"{}\"",
              objection);
   }
-  if (policy.flags == 0 && result.disk_pct_x100 <= expiry.disk_clean_pct * 100) {
+  needs_room_ = result.disk_pct_x100 > expiry.disk_clean_pct * 100;
+  if (policy.flags == 0 && !needs_room_) {
     silent_ms_ = 0;
   } else if (surveyor_ && !survey_.valid()) {
     survey_ = std::async(std::launch::async, std::ref(surveyor_));

@@ -86,6 +86,7 @@ class Retention {
   struct Consent;
 
   Consent group_consent(const Log& log, const tenon_retention& policy);
+  Consent consent_to(const Log& log, const tenon_retention& policy);
   tenon_status expire(const Log& log,
                       const Holds& holds,
                       tenon_retention policy,
@@ -108,6 +109,7 @@ class Retention {
   std::pair<std::string, bool> hold_{};              ///< the same
   std::int64_t silent_ms_ = 0;                       ///< for so long, surveys have been incomplete
   std::map<std::string, std::int64_t> overtaken_{};  ///< by topic@group: the count that was logged
+  bool needs_room_ = false;  ///< the disk was above disk_clean_pct in the last round
   std::uint64_t rounds_ = 0;
   std::function<GroupSurvey()> surveyor_{};
   std::future<GroupSurvey> survey_{};

@@ -85,6 +85,7 @@ void TrustedTime::arrived(std::span<const tenon_arrival> arrivals) noexcept {
 std::int64_t TrustedTime::now_ms() {
   const std::scoped_lock lock(mutex_);
   const std::int64_t wall_ms = clock_.wall_ms();
+  const std::int64_t agreed_ms = std::min(wall_ms, log_.doubts().group_ms(wall_ms));
   const std::int64_t before_ms = std::exchange(asked_ms_, steady_ms(clock_));
   const std::int64_t passed_ms = asked_ms_ - before_ms;
   auto& [trusted_ms, behind_ms, behind_left_ms] = times_;
@@ -92,7 +93,7 @@ std::int64_t TrustedTime::now_ms() {
     trusted_ms = std::min(wall_ms - kTransferMs, ms) + kTransferMs;
   } else {
     const std::int64_t target_ms =
-        log_.writable() ? wall_ms : std::min(wall_ms, trusted_ms + passed_ms);
+        log_.writable() ? agreed_ms : std::min(agreed_ms, trusted_ms + passed_ms);
     trusted_ms = trust_by_degrees(trusted_ms, target_ms, passed_ms);
   }
   if (log_end_ != TENON_NO_LIMIT) {
@@ -100,7 +101,7 @@ std::int64_t TrustedTime::now_ms() {
     if (std::exchange(log_end_, end) != end && log_.writable()) {
       // The log may have been idle since long before the clock went back.
       newest_ms_ = std::max(newest_ms_.load(), behind_left_ms > 0 ? 0 : trusted_ms);
-      note_store_time(wall_ms);
+      note_store_time(std::max(wall_ms, log_.doubts().group_ms(wall_ms)));
     }
   }
   behind_ms += passed_ms;
@@ -109,7 +110,7 @@ std::int64_t TrustedTime::now_ms() {
     behind_ms = behind_left_ms > 0 ? std::min(behind_ms, ms) : ms;
     behind_left_ms = kBehindCountsMs;
   }
-  return std::min({trusted_ms, wall_ms, behind_left_ms > 0 ? behind_ms : wall_ms});
+  return std::min({trusted_ms, agreed_ms, behind_left_ms > 0 ? behind_ms : wall_ms});
 }
 
 void TrustedTime::persist() {

@@ -76,6 +76,11 @@ bool wants_whole_batches(const PullRead& request) noexcept {
   return request.whole_batches && request.filter == nullptr;
 }
 
+/// Whether the record cannot be read here, but has not expired.
+bool is_withheld(const Log& log, const tenon_view& view) noexcept {
+  return view.ptr == nullptr && ((view.flags & TENON_DAMAGED) != 0 || log.doubts().lacks_records());
+}
+
 bool is_inner_batch(const tenon_view& view) noexcept {
   return (load_be<std::int32_t>(view.ptr + proto::kRecordSysFlagAt) &
           proto::sys_flag::kInnerBatch) != 0;
@@ -208,6 +213,13 @@ void PullEngine::read(const PullRead& request, PullResult& out) const {
     out.need_worker = true;
   } else if (out.failed && host::ReadScope::current() != nullptr) {
     out.reason = host::ReadScope::current()->failure;
+  } else if (out.status == PullStatus::kOffsetTooSmall && log_.doubts().lacks_records() &&
+             !log_.is_replica()) {  // a replica sends the consumer to its master
+    out.failed = true;
+    out.next_offset = request.offset;
+    out.reason =
+        "this master lacks older messages that another member of its broker group may have; they "
+        "come when that member leads";
   }
 }
 
@@ -356,7 +368,7 @@ bool PullEngine::decide(const PullRead& request,
     const tenon_view& view = scan.views[scan.asked_at[k].view];
     std::uint8_t& verdict = scan.verdicts[scan.asked_at[k].entry];
     // Trap: what cannot be read is not skipped as unwanted: the pull fails when it fetches it.
-    const bool unread = (view.flags & TENON_DAMAGED) != 0;
+    const bool unread = is_withheld(log_, view);
     if (!unread && verdicts[k] == Filter::kUndecided) {
       if (!request.may_block) {
         scan.cold = true;
@@ -461,7 +473,7 @@ bool PullEngine::is_damaged(const tenon_view& view,
                             std::int64_t offset,
                             std::int32_t queue_id) const {
   if (view.ptr == nullptr || queue_id < 0) {
-    return (view.flags & TENON_DAMAGED) != 0;
+    return is_withheld(log_, view);
   }
   const auto first = load_be<std::int64_t>(view.ptr + proto::kRecordQueueOffsetAt);
   if (load_be<std::int32_t>(view.ptr + proto::kRecordQueueIdAt) == queue_id &&

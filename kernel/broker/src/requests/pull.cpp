@@ -125,7 +125,8 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
     return;
   }
   if (result.status == PullStatus::kOffsetOverflowBadly) {
-    result.next_offset = std::max(unfinished_from(header, result.next_offset), result.min_offset);
+    result.next_offset = std::max(unfinished_from(header, result.next_offset),
+                                  s_.log.expired_below(result.min_offset));
   }
   if ((header.sys_flag & PullHeader::kCommit) != 0 && !verdict.by_reset && !s_.log.is_replica()) {
     // Trap: also when the pull is parked, and whatever the status (broker §8.6).
@@ -209,8 +210,8 @@ void PullProcessor::redirect(const Caller& caller,
   moved.status = PullStatus::kOffsetOverflowBadly;
   moved.min_offset = read.min_offset;
   moved.max_offset = read.max_offset;
-  moved.next_offset =
-      std::max(verdict.by_reset ? resume : unfinished_from(header, resume), read.min_offset);
+  moved.next_offset = std::max(verdict.by_reset ? resume : unfinished_from(header, resume),
+                               s_.log.expired_below(read.min_offset));
   proto::SubscriptionGroupConfig at_master = *checked.group;
   at_master.broker_id = 0;
   answer(caller, at_master, moved, header.offset);

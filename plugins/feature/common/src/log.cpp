@@ -25,6 +25,20 @@ bool Log::writable() const noexcept {
   return (now.flags & TENON_STATE_WRITABLE) != 0 && now.tenure == tenure();
 }
 
+bool Log::is_set(std::string_view key) const noexcept {
+  std::int64_t value = 0;
+  api_.setting(api_.ctx, plugin::str(key), &value, nullptr);
+  return value != 0;
+}
+
+tenon_queue_bounds Log::group_bounds(tenon_queue queue) const noexcept {
+  tenon_queue_bounds found = bounds(queue);
+  if (found.min_offset > 0 && lacks_records()) {
+    found.min_offset = 0;
+  }
+  return found;
+}
+
 void Log::append(std::span<const tenon_record> records,
                  std::span<tenon_append_result> results,
                  std::uint32_t flags,

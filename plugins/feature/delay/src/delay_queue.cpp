@@ -24,8 +24,8 @@ class LevelCursor {
         level_(level),
         queue_(queue),
         bounds_(log.bounds(queue)),
-        next_(bounds_.min_offset) {
-    if (QueueSlice slice; read_entries(log, queue, next_, slice)) {
+        next_(log.group_bounds(queue).min_offset) {
+    if (QueueSlice slice; read_entries(log, queue, bounds_.min_offset, slice)) {
       first_phys_ = slice.entries[0].phys;
     }
   }
@@ -70,7 +70,8 @@ class LevelCursor {
 
   /// @return whether the record delivers one of the next entries
   bool take(const proto::MessageView& m, std::uint64_t identity) {
-    for (read_ = std::max(read_, next_); ahead_.size() < kLookAhead && read_ < bounds_.max_offset;
+    for (read_ = std::max({read_, next_, bounds_.min_offset});
+         ahead_.size() < kLookAhead && read_ < bounds_.max_offset;
          ++read_) {
       if (const auto entry = read(read_)) {
         ahead_.push_back(*entry);

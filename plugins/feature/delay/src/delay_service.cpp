@@ -1,5 +1,6 @@
 #include "delay_service.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
 #include "tenon/feature/holds.h"
@@ -24,11 +25,9 @@ constexpr auto kDelayIdlePeriod = 1000ms;  ///< nothing waits: an arrival wakes 
 /// Slices of one level in a round; then the others have their turn, and the watermarks are waited for.
 constexpr int kSlicesPerRound = 64;
 constexpr auto kRoundWait = 3000ms;
-/// Brokers of a group differ so much at most. A message that was stored further in the future means
-/// that the clock was set back: it is delivered now.
-constexpr std::int64_t kClockSkewMs = 60'000;
 /// A record that cannot be read for so long is passed over.
 constexpr std::uint64_t kUnreadablePatienceNs = 60'000'000'000;
+constexpr std::string_view kLacked = "only another member may have its next message";
 
 DelayOffsets offsets_of(const Checkpoint& checkpoint) {
   DelayOffsets offsets;
@@ -38,10 +37,6 @@ DelayOffsets offsets_of(const Checkpoint& checkpoint) {
     }
   }
   return offsets;
-}
-
-bool has_to_wait(std::int64_t store_ms, std::int64_t due_ms, std::int64_t now_ms) {
-  return due_ms > now_ms && store_ms <= now_ms + kClockSkewMs;
 }
 
 }  // namespace
@@ -248,19 +243,29 @@ bool DelayService::settle() {
   return true;
 }
 
+/// A message that is stamped in the future waits for its delay and no longer, so it neither comes early
+/// nor holds up the later ones.
+bool DelayService::has_to_wait(Level& level, std::int64_t store_ms, std::int64_t due_ms) const {
+  level.sightings.forget_below(level.next);
+  return due_ms > clock_.wall_ms() &&
+         due_ms - level.sightings.waited_ms(steady_ms(clock_)) > store_ms;
+}
+
 DelayService::Left DelayService::deliver_level(Level& level) {
-  if (has_to_wait(level.head_store_ms, level.head_due_ms, clock_.wall_ms()) &&
+  if (level.queue == 0) {
+    level.queue = find_delay_queue(log_, level.number);
+  }
+  const std::int64_t end = log_.bounds(level.queue).max_offset;
+  level.sightings.note(end, steady_ms(clock_));
+  if (has_to_wait(level, level.head_store_ms, level.head_due_ms) &&
       level.next >= log_.bounds(level.queue).min_offset) {
     next_due_ms_ = std::min(next_due_ms_, level.head_due_ms);
     return Left::kWaiting;
   }
   level.head_due_ms = 0;
-  if (level.queue == 0) {
-    level.queue = find_delay_queue(log_, level.number);
-  }
   QueueSlice slice;
   for (int round = 0; round < kSlicesPerRound && !stopping_.load(); ++round) {
-    const tenon_queue_bounds bounds = log_.bounds(level.queue);
+    const tenon_queue_bounds bounds = log_.group_bounds(level.queue);
     if (level.next < bounds.min_offset) {
       log_error("broker",
                 "delayed messages have expired from the log before their time; keep it for longer "
@@ -273,7 +278,7 @@ DelayService::Left DelayService::deliver_level(Level& level) {
       return Left::kNothing;
     }
     if (!read_entries(log_, level.queue, level.next, slice)) {
-      held_up(level, "its queue cannot be read", TENON_IO);
+      held_up(level, log_.lacks_records() ? kLacked : "its queue cannot be read", TENON_IO);
       return Left::kWaiting;
     }
     level.next = slice.first;
@@ -297,6 +302,10 @@ bool DelayService::deliver_next(Level& level, const tenon_index_entry& entry) {
     return false;
   }
   const auto message = reader.record(0);
+  if (!message && log_.lacks_records()) {
+    held_up(level, kLacked, TENON_IO);
+    return false;
+  }
   if (!message) {
     log_error("broker",
               "a delayed message is passed over, its record is damaged or gone level={} offset={} "
@@ -307,7 +316,7 @@ bool DelayService::deliver_next(Level& level, const tenon_index_entry& entry) {
     return true;
   }
   const std::int64_t due_ms = delay_due_ms(levels_, level.number, entry, message->store_ms);
-  if (has_to_wait(message->store_ms, due_ms, clock_.wall_ms())) {
+  if (has_to_wait(level, message->store_ms, due_ms)) {
     level.head_store_ms = message->store_ms;
     level.head_due_ms = due_ms;
     next_due_ms_ = std::min(next_due_ms_, due_ms);
@@ -474,7 +483,7 @@ std::int64_t DelayService::pending() const {
   std::int64_t pending = 0;
   const std::scoped_lock lock(mutex_);
   for (std::int32_t level = 1; level <= std::max(levels_.max_level(), kLevelsLookedFor); ++level) {
-    const tenon_queue_bounds bounds = log_.bounds(find_delay_queue(log_, level));
+    const tenon_queue_bounds bounds = log_.group_bounds(find_delay_queue(log_, level));
     const auto shown = shown_.find(level);
     const std::int64_t next =
         std::max(shown == shown_.end() ? 0 : shown->second, bounds.min_offset);

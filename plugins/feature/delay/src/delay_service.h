@@ -6,6 +6,7 @@
 #pragma once
 
 #include "delay_queue.h"
+#include "sightings.h"
 
 #include "tenon/base/clock.h"
 #include "tenon/base/json_file.h"
@@ -72,6 +73,7 @@ class DelayService {
     std::int64_t head_store_ms = 0;  ///< of the entry at `next`, once it was found not to be due
     std::int64_t head_due_ms = 0;
     std::optional<std::uint64_t> failing_since_ns{};
+    Sightings sightings{};
   };
   /// How a round ends, the most urgent last.
   enum class Left : std::uint8_t { kNothing, kWaiting, kDue };
@@ -80,6 +82,7 @@ class DelayService {
   void lower_saved(const DelayOffsets& limits);
   bool recover(DelayHints hints);
   void run();
+  bool has_to_wait(Level& level, std::int64_t store_ms, std::int64_t due_ms) const;
   Left deliver_level(Level& level);
   bool deliver_next(Level& level, const tenon_index_entry& entry);
   tenon_status deliver(const Level& level, const proto::MessageView& message);

@@ -148,6 +148,9 @@ Result<> Waiting::for_each_kept(const Visit& visit) {
   const feature::Log& log = local_.log();
   const tenon_queue queue = log.find_queue(kWaitingTopic, 0);
   const tenon_queue_bounds bounds = log.bounds(queue);
+  if (state_.waiting_from < bounds.min_offset && log.lacks_records()) {
+    return Error{Errc::kBusy, "this master lacks waiting messages that another member may have"};
+  }
   for (std::int64_t offset = std::max(bounds.min_offset, state_.waiting_from);
        offset < bounds.max_offset;
        ++offset) {

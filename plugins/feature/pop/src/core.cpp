@@ -56,7 +56,7 @@ tenon_queue_bounds Core::bounds(Window& window) const {
   if (window.queue == 0) {
     window.queue = broker.log().find_queue(window.stored_topic(), queue_of(window.place()));
   }
-  return broker.log().bounds(window.queue);
+  return broker.log().group_bounds(window.queue);
 }
 
 std::int64_t Core::committed(const Place& place) const {
@@ -69,11 +69,11 @@ std::int64_t Core::committed(const Place& place) const {
 std::int64_t Core::start_of(const Place& place, bool from_oldest) const {
   const feature::Log& log = broker.log();
   const tenon_queue_bounds queue =
-      log.bounds(log.find_queue(place.stored_topic(), queue_of(place)));
+      log.group_bounds(log.find_queue(place.stored_topic(), queue_of(place)));
   if (const std::int64_t offset = committed(place); offset >= 0) {
     return std::clamp(offset, queue.min_offset, queue.max_offset);
   }
-  if (from_oldest || place.source.kind != Kind::kTopic ||
+  if (from_oldest || place.source.kind != Kind::kTopic || log.lacks_records() ||
       record::log_has_first_message(log, queue)) {
     return queue.min_offset;
   }

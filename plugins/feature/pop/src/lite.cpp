@@ -84,7 +84,7 @@ void move_lite(Core& core, const Place& place, std::int64_t offset) {
   if (queue == 0 || core.freeing.contains(lmq)) {
     return;
   }
-  const tenon_queue_bounds bounds = core.broker.log().bounds(queue);
+  const tenon_queue_bounds bounds = core.broker.log().group_bounds(queue);
   offset = std::clamp(offset, bounds.min_offset, bounds.max_offset);
   // A window puts the move into the journal, but a reset of very many must leave some to the pops.
   if (core.ledger->find(place) != nullptr ||
@@ -178,7 +178,7 @@ Outcome LiteSubscribers::apply(const LiteChange& change) {
     LiteProbe probe(core_, place, queue);
     starts.emplace_back(place,
                         change.action == LiteAction::kAdd
-                            ? wanted_start(change, core_.broker.log().bounds(queue), probe)
+                            ? wanted_start(change, core_.broker.log().group_bounds(queue), probe)
                             : 0);
     if (probe.result().status < 0) {
       return read_failure(place, probe.result());
@@ -267,7 +267,7 @@ std::int64_t LiteSubscribers::available(const Place& place) {
   }
   const std::string lmq = place.stored_topic();
   const tenon_queue queue = core_.freeing.contains(lmq) ? 0 : core_.broker.log().find_queue(lmq, 0);
-  const tenon_queue_bounds bounds = core_.broker.log().bounds(queue);
+  const tenon_queue_bounds bounds = core_.broker.log().group_bounds(queue);
   const std::int64_t committed = core_.committed(place);
   if (committed < 0 && bounds.max_offset > 0) {
     core_.commit(place, bounds.min_offset);  // from now on it counts in the lag

@@ -172,7 +172,7 @@ std::int64_t LiteQueues::first_unexpired(std::string_view parent,
                                          std::int64_t from,
                                          StoreTime& searched,
                                          LiteStamps& stamps) {
-  const tenon_queue_bounds bounds = broker_.log().bounds(queue);
+  const tenon_queue_bounds bounds = broker_.log().group_bounds(queue);
   from = std::max(from, bounds.min_offset);
   if (const std::uint64_t deleted_at = broker_.log().deleted_at(parent);
       bounds.min_phys < deleted_at) {
@@ -181,7 +181,8 @@ std::int64_t LiteQueues::first_unexpired(std::string_view parent,
     });
   }
   const auto topic = catalog_.topic(parent);
-  if (topic == nullptr || !topic->lite || topic->lite_expiry_ms == 0) {
+  if (topic == nullptr || !topic->lite || topic->lite_expiry_ms == 0 ||
+      broker_.log().is_doubtful()) {
     return from;
   }
   return std::max(from,

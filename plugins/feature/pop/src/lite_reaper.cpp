@@ -90,6 +90,7 @@ void LiteReaper::run() {
 std::vector<LiteReaper::Candidate> LiteReaper::find_expired() {
   const auto now_ms = static_cast<std::int64_t>(broker_.mono_ns() / 1'000'000);
   const bool unused_due = now_ms - unused_ms_ >= kUnusedForMs;
+  const bool doubted = broker_.log().is_doubtful();
   std::set<tenon_queue> unused;
   std::vector<Candidate> dead;
   std::int64_t count = 0;
@@ -114,6 +115,9 @@ std::vector<LiteReaper::Candidate> LiteReaper::find_expired() {
     unused_ms_ = now_ms;
   }
   alive_ = count;
+  if (doubted || broker_.log().is_doubtful()) {
+    dead.clear();
+  }
   return dead;
 }
 

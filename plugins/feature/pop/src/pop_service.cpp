@@ -105,7 +105,7 @@ std::size_t PopService::adopt(std::string_view group,
   const Place place = place_of(group, topic, queue_id);
   const feature::Log& log = broker_.log();
   const tenon_queue_bounds bounds =
-      log.bounds(log.find_queue(topic, static_cast<std::uint32_t>(queue_id)));
+      log.group_bounds(log.find_queue(topic, static_cast<std::uint32_t>(queue_id)));
   const auto known = replayed_.find({place.group, std::string(topic), queue_id});
   const std::int64_t from =
       std::max(known != replayed_.end() ? known->second : 0, bounds.min_offset);

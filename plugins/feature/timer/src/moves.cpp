@@ -262,7 +262,7 @@ Reply Moves::recall_here(const RecallHandle& handle, const std::function<Reply()
 
 std::int64_t Moves::first_pending() const {
   const Log& log = broker_.log();
-  const tenon_queue_bounds bounds = log.bounds(log.find_queue(proto::kOutboxTopic, 0));
+  const tenon_queue_bounds bounds = log.group_bounds(log.find_queue(proto::kOutboxTopic, 0));
   const tenon_host_feature& api = broker_.api();
   const std::int64_t done =
       api.offset(api.ctx, plugin::str(proto::kOutboxGroup), plugin::str(proto::kOutboxTopic), 0);

@@ -37,6 +37,10 @@ void TimerService::snapshot() {
   if (saver_.joinable()) {
     saver_.join();
   }
+  if (log_.lacks_records()) {  // the wheel is not whole, and the records may come back
+    saved_.store(false, std::memory_order_release);
+    return;
+  }
   const bool saved_before = saved_.exchange(false, std::memory_order_acq_rel);
   foreign_ = foreign_ && !saved_before;
   snapshot_end_ = point_->position;

@@ -100,6 +100,10 @@ void TxnService::check_slice(Round& round, const QueueSlice& slice, Records& rec
     const bool group_online = online(round, half->group);
     const std::scoped_lock lock(mutex_);
     halves[candidates.size()] = describe(*half, group_online);
+    // A plug-in ends the round at a record that is newer than the round. This one only seems to be.
+    if (half->record.store_ms > clock_.wall_ms()) {
+      halves[candidates.size()].store_ms = round.start_ms - 1;
+    }
     candidates.push_back({*half, offsets[i]});
   }
   tenon_txn_round r{};
@@ -130,6 +134,9 @@ void TxnService::check_slice(Round& round, const QueueSlice& slice, Records& rec
 }
 
 void TxnService::pass_over(std::int64_t offset, const std::optional<proto::MessageView>& record) {
+  if (log_.lacks_records()) {
+    return;
+  }
   const std::scoped_lock lock(mutex_);
   if (!record) {
     log_error("broker",
@@ -155,7 +162,7 @@ bool TxnService::online(Round& round, std::string_view group) const {
 void TxnService::judge(Round& round, Candidate& c, std::uint32_t verdict, const tenon_half& half) {
   c.action = TENON_TXN_SKIP;
   if (verdict == TENON_TXN_EXHAUSTED) {
-    const bool doubts = clock_.wall_ms() - broker_.trusted_ms() > kDoubtMaxMs;
+    const bool doubts = log_.is_doubtful() || clock_.wall_ms() - broker_.trusted_ms() > kDoubtMaxMs;
     const std::uint32_t what =
         doubts ? std::uint32_t{TENON_EXHAUSTED_KEEP} : policy_.exhausted(policy_self_, &half);
     if (what != TENON_EXHAUSTED_KEEP) {

@@ -42,7 +42,12 @@ class TopicUpload {
         position_from(local, at.handle, queue.expired_below - 1) < safe_end) {
       at.offset = queue.expired_below;
     }
-    at.offset = std::max(at.offset, local.bounds(at.handle).min_offset);
+    const std::int64_t local_min = local.bounds(at.handle).min_offset;
+    if (at.offset < local_min && context_.broker.log().lacks_records()) {
+      stall(at, "this master lacks messages that another member may have");
+      return ok();
+    }
+    at.offset = std::max(at.offset, local_min);
     const std::uint64_t first = std::min(position_from(local, at.handle, at.offset), safe_end);
     at.limit = std::min(safe_end, first + kRoundSegments * local.info().segment_bytes);
     for (bool more = true; more;) {

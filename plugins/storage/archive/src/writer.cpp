@@ -266,7 +266,7 @@ Result<> Writer::publish() {
 }
 
 Result<> Writer::delete_retired() {
-  if (deletion_) {
+  if (deletion_ || context_.broker.log().is_doubtful()) {
     return ok();
   }
   const std::set<std::string> maps = useful_position_maps(draft_);

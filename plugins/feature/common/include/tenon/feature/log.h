@@ -34,6 +34,15 @@ class Log : public record::LogReader {
   /// Whether records are visible, and safe from being cut, only once a majority has them.
   bool commits() const noexcept { return (state().flags & TENON_STATE_COMMITS) != 0; }
 
+  /// Whether this node may differ from its broker group in any way. It then gives nothing up.
+  bool is_doubtful() const noexcept { return is_set("doubt.any"); }
+  /// Whether another member may have records that this node cannot read. The broker then takes no
+  /// checkpoint, and the feature must write nothing that passes over them.
+  bool lacks_records() const noexcept { return is_set("doubt.records"); }
+  /// As bounds(), but only what is gone for the whole broker group lies below min_offset. Reading from
+  /// there may fail.
+  tenon_queue_bounds group_bounds(tenon_queue queue) const noexcept;
+
   /// @param flags  TENON_APPEND_...
   /// @param origins  of the first records; one whose origin has ended gets kOriginEnded
   void append(std::span<const tenon_record> records,
@@ -47,6 +56,8 @@ class Log : public record::LogReader {
   std::optional<LogPoint> point_at(std::uint64_t position) const noexcept;
 
  private:
+  bool is_set(std::string_view key) const noexcept;
+
   const tenon_host_feature& api_;
   tenon_storage storage_{};
   std::atomic<std::uint64_t> tenure_{0};
