@@ -92,6 +92,7 @@ tenon_library(broker LAYER 4
     src/admin/admin_role.cpp
     src/requests/other_brokers.cpp
     src/ports.cpp
+    src/log/last_run.cpp
     src/log/offset_check.cpp
     src/log/position_check.cpp
     src/tables/limits.cpp
@@ -122,6 +123,6 @@ tenon_library(broker LAYER 4
     include/tenon/broker/keys.h)
 tenon_cold_sources(tenon_broker
   admin/ health/ peers/ address_keys broker config handler_table ports
-  feature/allocators feature/bundled feature/declared_attributes log/offset_check log/retention
+  feature/allocators feature/bundled feature/declared_attributes log/last_run log/offset_check log/retention
   client/queue_locks requests/client_manage requests/query requests/queue_
   role/deletions role/registrar role/role_status role/store_label stats/metric_writer tables/rocksdb_tables util/local_address)

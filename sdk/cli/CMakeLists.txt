@@ -63,6 +63,7 @@ tenon_program(tenon LAYER 7
     src/commands/store.cpp
     src/commands/store_change.cpp
     src/commands/store_dump.cpp
+    src/commands/store_resend.cpp
     src/commands/topic.cpp
     src/commands/waiting.cpp
     src/main.cpp

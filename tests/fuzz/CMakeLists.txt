@@ -16,6 +16,7 @@ tenon_fuzz(fuzz_deletions SOURCES fuzz_deletions.cpp LINK tenon::base tenon::plu
 tenon_fuzz(fuzz_light_queues SOURCES fuzz_light_queues.cpp LINK tenon::store_common CORPUS corpus/light_queues)
 tenon_fuzz(fuzz_queue_ext SOURCES fuzz_queue_ext.cpp LINK tenon::store_format CORPUS corpus/queue_ext)
 tenon_fuzz(fuzz_store_files SOURCES fuzz_store_files.cpp LINK tenon::store_format tenon::store_tool CORPUS corpus/store_files)
+tenon_fuzz(fuzz_cut_tail SOURCES fuzz_cut_tail.cpp LINK tenon::broker tenon::store_tool CORPUS corpus/record INCLUDE ../../kernel/broker/src)
 tenon_fuzz(fuzz_log_damage SOURCES fuzz_log_damage.cpp LINK tenon::store_file CORPUS corpus/log_damage INCLUDE ../../plugins/storage/file/src)
 tenon_fuzz(fuzz_archive SOURCES fuzz_archive.cpp LINK tenon::archive_format CORPUS corpus/archive)
 tenon_fuzz(fuzz_mirror SOURCES fuzz_mirror.cpp LINK tenon::feature_mirror_formats CORPUS corpus/mirror)

@@ -348,7 +348,7 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
   if (!slots.txn_check.plugin.empty()) {
     TENON_TRY(replace_plugins(PluginKind::kTxnCheck, {&slots.txn_check, 1}));
   }
-  offset_check_.emplace(*log_, topics_, offsets_, config_.store_root);
+  offset_check_.emplace(*log_, topics_, groups_, offsets_, config_.store_root);
   const RoleDeps deps{config_,
                       clock_,
                       *log_,
@@ -359,7 +359,10 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
                       *features_,
                       *offset_check_,
                       findings_,
-                      [this] { label_->note(true); }};
+                      [this] {
+                        label_->note(true);
+                        offset_check_->follows();
+                      }};
   role_ = slots.replication.plugin.empty() ? std::make_unique<LoneMaster>(deps)
                                            : hooks_.cluster->replicated_role(deps);
   watch_tables();
@@ -592,8 +595,9 @@ void BrokerImpl::stop() {
     log_->loads().close();
     workers_->stop();  // answers what waits there; later requests are answered "busy"
   }
+  const std::optional<bool> trails = has_role_ ? role_->may_trail() : std::nullopt;
   if (has_role_) {
-    label_->note(role_->may_trail());
+    label_->note(trails);
   }
   if (role_ != nullptr) {
     role_->stop();
@@ -613,6 +617,9 @@ void BrokerImpl::stop() {
     features_->persist();
     persist_tables();
     label_->release();
+  }
+  if (offset_check_) {
+    offset_check_->stopped(trails);
   }
   if (log_ != nullptr) {
     log_->close();

@@ -24,7 +24,8 @@ Handlers handler_table(const Services& s) {
   add_query_handlers(table, {s.advertised, s.log, s.interceptors});
   add_account_handlers(table, {s.config, s.advertised, s.interceptors});
   add_topic_handlers(table, {s.log, s.topics, s.offsets, s.role.deletions()});
-  add_group_handlers(table, {s.topics, s.groups, s.consumers, s.role.deletions()});
+  add_group_handlers(table,
+                     {s.config, s.topics, s.groups, s.offsets, s.consumers, s.role.deletions()});
   add_info_handlers(
       table, {s.config, s.clock, s.log, s.consumers, s.workers, s.stats, s.features, s.role});
   add_ha_status_handler(table, {s.role});
@@ -52,7 +53,7 @@ ClaimDeps claim_deps(const Services& s) {
   const auto lend = [&s](const Request& request, const InspectorUser& use) {
     inspect(s, &request, use);
   };
-  return {s.config, s.log, s.features, s.role, s.interceptors, s.stats, lend};
+  return {s.config, s.log, s.features, s.role, s.interceptors, s.stats, s.offsets, lend};
 }
 
 }  // namespace tenon::broker

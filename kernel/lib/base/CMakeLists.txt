@@ -11,6 +11,7 @@ tenon_library(base LAYER 1
     include/tenon/base/config_node.h
     include/tenon/base/cores.h
     include/tenon/base/crc32.h
+    include/tenon/base/cut_mark.h
     include/tenon/base/endian.h
     include/tenon/base/escape.h
     include/tenon/base/file.h

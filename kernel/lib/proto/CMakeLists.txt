@@ -46,6 +46,7 @@ tenon_library(proto LAYER 2
     include/tenon/proto/check_codes.h
     include/tenon/proto/codes.h
     include/tenon/proto/command.h
+    include/tenon/proto/cut_tail.h
     include/tenon/proto/fields.h
     include/tenon/proto/frame.h
     include/tenon/proto/inner_batch.h

@@ -17,6 +17,7 @@ tenon_library(store_tool LAYER 5 COLD
     src/read_files.cpp
     src/repair.cpp
     src/stat.cpp
+    src/tail.cpp
     src/topic_file.cpp
   HEADERS
     include/tenon/store_tool/build.h
@@ -29,4 +30,5 @@ tenon_library(store_tool LAYER 5 COLD
     include/tenon/store_tool/progress.h
     include/tenon/store_tool/read_files.h
     include/tenon/store_tool/repair.h
-    include/tenon/store_tool/stat.h)
+    include/tenon/store_tool/stat.h
+    include/tenon/store_tool/tail.h)

@@ -1,13 +1,12 @@
 """A consumer with an offset from before a deletion, a lost tail or a reset skips nothing. No other is sent back."""
 
-import functools
 import json
-import shutil
 import sys
 from pathlib import Path
 
 from tests import harness
 from tests.harness import Broker, case, remoting, wait_for
+from tests.harness.one_queue import NOT_FOUND, OFFSET_MOVED, QUEUE, Consumer, done, fill, for_each, power_cut
 from tests.harness.pair import (
     EXPIRING,
     GROUP,
@@ -24,66 +23,15 @@ from tests.harness.servers import verdict
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 
 HEARTBEAT, LOCK, DELETE_GROUP, DELETE_TOPIC, RESET = 34, 41, 207, 215, 222
-NOT_FOUND, ASK_AGAIN, OFFSET_MOVED, NOT_SUBSCRIBED = 19, 20, 21, 24
-QUEUE = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": 0}
+ASK_AGAIN, NOT_SUBSCRIBED = 20, 24
 OFTEN = {"query": {"flush_consumer_offset_ms": 100}}
 SETUPS = {"lone": Alone, "pair": SyncPair, "raft": RaftGroup}
-
-
-def for_each(name, variants):
-    def register(function):
-        for variant in variants:
-            case(f"{variant}/{name}")(functools.wraps(function)(functools.partial(function, variant=variant)))
-
-    return register
-
-
-def done(response):
-    assert response.code == 0, (response.code, response.remark)
-    return response
 
 
 def reset(broker, offset):
     return broker.call(
         RESET, {"topic": TOPIC, "group": GROUP, "timestamp": 0, "isForce": "true", "queueId": 0, "offset": offset}
     )
-
-
-def fill(broker, prefix, count):
-    """Returns the bodies, once they can be read. A pair's master stores them also without its slave."""
-    names = [f"{prefix}{n}" for n in range(count)]
-    with broker.client() as c:
-        for call in [c.start(remoting.SEND, c.send_header(TOPIC, 0), name.encode()) for name in names]:
-            assert "msgId" in c.wait(call).ext
-        wait_for("they can be read", lambda: [r.body.decode() for r in c.read_queue(TOPIC, 0)][-count:] == names)
-    return names
-
-
-class Consumer:
-    """Keeps its position over any loss of its connection, as RocketMQ's clients do."""
-
-    def __init__(self, group=GROUP, offset=0):
-        self.group, self.offset = group, offset
-
-    def join(self, connection):
-        pass
-
-    def read(self, broker):
-        """The bodies up to the end of the queue."""
-        read = []
-        with broker.client() as c:
-            self.join(c)
-            for _ in range(100):
-                response = c.pull(TOPIC, 0, self.offset, group=self.group)
-                assert response.code in (0, NOT_FOUND, OFFSET_MOVED), (response.code, response.remark)
-                read += [r.body.decode() for r in remoting.records(response.body)]
-                self.offset = int(response.ext["nextBeginOffset"])
-                if response.code == NOT_FOUND:
-                    return read
-        raise AssertionError("the consumer is sent back again and again")
-
-    def commit(self, broker):
-        return broker.call(remoting.UPDATE_OFFSET, dict(QUEUE, consumerGroup=self.group, commitOffset=self.offset))
 
 
 class Member(Consumer):
@@ -198,8 +146,8 @@ def notes_expire(ctx):
     broker.create_topic(TOPIC, 1)
     table = Path(broker.store, "config", "consumerOffset.json")
     fill(broker, "kept", 3)
-    broker.kill()
-    fill(broker.start(), "new", 5)
+    power_cut(broker, lambda: None)
+    fill(broker, "new", 5)
     assert len(consumer.read(broker)) == 8
     with broker.client() as c:
         for _ in range(5):
@@ -229,18 +177,6 @@ def deleted_lock(ctx, variant):
     if variant != "lone":
         change_master(setup)
     assert gets_lock("heir")
-
-
-def power_cut(broker, meanwhile):
-    """Nothing that the broker writes during `meanwhile` reaches its disk."""
-    broker.freeze()
-    shutil.copytree(broker.store, broker.store + ".disk")
-    broker.thaw()
-    meanwhile()
-    broker.kill()
-    shutil.rmtree(broker.store)
-    shutil.move(broker.store + ".disk", broker.store)
-    broker.start()
 
 
 @for_each("power-cut", ("first-messages", "later-messages"))
@@ -305,6 +241,7 @@ def reads_on(ctx):
     pair, consumer = Pair(ctx, "async").join(), Consumer()
     assert fill(pair.master, "first", 7) == consumer.read(pair.master)
     pair.settle().master.kill()
+    Path(pair.master.store, "config", "lastRun").unlink()  # so it cannot tell that it has lost nothing
     assert consumer.read(pair.slave) == []
     second = fill(pair.master.start(), "second", 10)
     done(pair.master.call(remoting.UPDATE_OFFSET, dict(QUEUE, consumerGroup="Marker", commitOffset=3)))
@@ -325,8 +262,8 @@ def seeks(ctx):
     broker = Broker(ctx, None).start()
     broker.create_topic(TOPIC, 1)
     fill(broker, "old", 5)
-    broker.kill()
-    fill(broker.start(), "new", 10)
+    power_cut(broker, lambda: None)
+    fill(broker, "new", 10)
 
     def pulls(group, offset, *asked):
         with broker.client() as c:

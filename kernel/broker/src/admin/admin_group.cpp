@@ -7,6 +7,7 @@
 #include "role/deletions.h"
 #include "tables/groups.h"
 #include "tables/limits.h"
+#include "tables/offsets.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/proto/bodies_admin.h"
@@ -15,6 +16,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -24,9 +26,29 @@ namespace {
 
 using Code = proto::ResponseCode;
 
+/// A new group has no offset from before a cut (log/breaks.h). Where consumers cannot create their
+/// group, it may be one that was lost with the tail, and whose consumers still run.
+Result<> put_groups(const GroupDeps& s, std::vector<proto::SubscriptionGroupConfig> groups) {
+  std::int64_t last_cut = -1;
+  for (const auto& [number, cut] : s.offsets.notes(Note::kCuts, {})) {
+    last_cut = std::max(last_cut, cut);
+  }
+  std::vector<std::string> created;
+  for (const proto::SubscriptionGroupConfig& group : groups) {
+    if (s.config.auto_create_group && s.groups.find(group.name) == nullptr) {
+      created.push_back(group.name);
+    }
+  }
+  TENON_TRY(s.groups.update(std::move(groups)));
+  for (const std::string& name : created) {
+    s.offsets.set_note(Note::kYounger, {name}, last_cut, Offsets::Keep::kLikeCommit);
+  }
+  return ok();
+}
+
 Result<Reply> update_group(const GroupDeps& s, const Request& request) {
   TENON_TRY(auto group, proto::decode_subscription_group(as_text(request.command.body)));
-  TENON_TRY(s.groups.update(group));
+  TENON_TRY(put_groups(s, {group}));
   if (group.retry_queue_count > 0) {  // mqadmin finds its brokers by that route
     ensure_retry_topic(s.topics, group, false);
   }
@@ -62,7 +84,7 @@ Result<Reply> update_group_list(const GroupDeps& s, const Request& request) {
     groups.push_back(std::move(group));
   }
   TENON_TRY(request.command.code == proto::CheckCode::kGroups ? s.groups.check(std::move(groups))
-                                                              : s.groups.update(std::move(groups)));
+                                                              : put_groups(s, std::move(groups)));
   return Reply();
 }
 

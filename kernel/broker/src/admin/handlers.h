@@ -33,8 +33,10 @@ struct TopicDeps {
 void add_topic_handlers(Handlers& table, const TopicDeps& s);  ///< 17 18 21 215 305 351
 
 struct GroupDeps {
+  const BrokerConfig& config;
   Topics& topics;
   Groups& groups;
+  Offsets& offsets;
   Consumers& consumers;
   Deletions& deletions;
 };

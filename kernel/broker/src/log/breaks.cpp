@@ -12,6 +12,7 @@ Breaks::Breaks(const LogView& log,
                std::string_view topic,
                std::int32_t queue_id)
     : log_(log),
+      offsets_(offsets),
       queue_(log.find_queue(topic, static_cast<std::uint32_t>(queue_id))) {
   const std::int64_t since = offsets.note(Note::kSince, {});
   if (since < 0) {
@@ -47,7 +48,7 @@ Offsets::QueueOffsets Breaks::ends_to_note() const {
 
 std::optional<std::int64_t> Breaks::unseen_below(std::int64_t offset, const Known& known) const {
   for (const std::int64_t at : all_) {
-    if (at <= known.seen) {
+    if (at <= known.seen || (at != deletion_ && is_younger(known.group, at))) {
       continue;
     }
     const std::int64_t end = at == deletion_ ? 0 : end_at(at);
@@ -61,6 +62,15 @@ std::optional<std::int64_t> Breaks::unseen_below(std::int64_t offset, const Know
     }
   }
   return std::nullopt;
+}
+
+bool Breaks::is_younger(std::string_view group, std::int64_t cut) const {
+  if (group.empty()) {
+    return false;
+  }
+  const bool is_listed = offsets_.note(Note::kListed, {.queue_id = cuts_.at(cut).number}) == cut;
+  const std::int64_t first = offsets_.note(Note::kOlder, {group});
+  return (is_listed && (first < 0 || first > cut)) || cut <= offsets_.note(Note::kYounger, {group});
 }
 
 std::int64_t Breaks::end_at(std::int64_t cut) const {

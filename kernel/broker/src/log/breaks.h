@@ -33,6 +33,7 @@ class Breaks {
     std::int64_t committed = -1;  ///< the table has no offset from before a break
     std::int64_t run_from = -1;   ///< this node has served it everything from that offset on,
     std::int64_t run_cuts = 0;    ///< from a log that the cuts from this one on have left whole
+    std::string_view group{};     ///< its consumer group, which may be younger than a cut
   };
   /// @return the first offset that the owner may not have seen, if `offset` is above it
   std::optional<std::int64_t> unseen_below(std::int64_t offset, const Known& known) const;
@@ -46,7 +47,10 @@ class Breaks {
   /// The offset of the queue's first message behind a cut.
   std::int64_t end_at(std::int64_t cut) const;
 
+  bool is_younger(std::string_view group, std::int64_t cut) const;
+
   const LogView& log_;
+  const Offsets& offsets_;
   tenon_queue queue_;
   std::int64_t deletion_ = -1;  ///< its position plus 1, to come behind a cut at the same place
   std::vector<std::int64_t> all_{};

@@ -153,6 +153,14 @@ Result<> Log::recover() {
   return ok();
 }
 
+void Log::show_end_in(std::shared_ptr<std::uint64_t> witness) {
+  const std::scoped_lock lock(append_mutex_);
+  witness_ = std::move(witness);
+  if (witness_ != nullptr) {
+    *witness_ = log_bounds().frame_end;
+  }
+}
+
 void Log::add(ArrivalListener& listener) {
   TENON_CHECK(!active_, "the storage's thread reads the listeners without a lock");
   arrival_listeners_.push_back(&listener);
@@ -364,6 +372,9 @@ void Log::store(std::span<tenon_record> records, std::span<tenon_append_result> 
                                                sizeof(tenon_append_result),
                                                nullptr);
   append_since_ms_.store(0, std::memory_order_relaxed);
+  if (witness_ != nullptr) {
+    *witness_ = log_bounds().frame_end;
+  }
   if (appending.result(status) < 0) {
     for (tenon_append_result& r : results) {
       r.status = status;

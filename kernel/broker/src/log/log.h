@@ -112,6 +112,8 @@ class Log final : public LogView, public host::StorageEvents {
   Result<> recover();  ///< may take minutes
   std::int64_t recovered_store_ms() const noexcept { return recovered_.last_store_ms; }
   bool recovered_from_crash() const noexcept { return recovered_.was_abnormal != 0; }
+  /// From now on each append leaves the log's end there before it returns. It may be null.
+  void show_end_in(std::shared_ptr<std::uint64_t> witness);
   void add(ArrivalListener& listener);
   Result<> activate();
   void close();  ///< deactivates the storage; idempotent
@@ -283,6 +285,7 @@ class Log final : public LogView, public host::StorageEvents {
   bool active_ = false;
 
   std::timed_mutex append_mutex_;
+  std::shared_ptr<std::uint64_t> witness_{};  ///< by append_mutex_
   std::condition_variable_any resumed_;
   bool paused_ = false;                                    ///< by append_mutex_
   std::multiset<std::string, std::less<>> held_topics_{};  ///< by append_mutex_

@@ -6,7 +6,6 @@
 #include "tables/limits.h"
 
 #include "tenon/base/escape.h"
-#include "tenon/base/file.h"
 #include "tenon/base/log.h"
 
 #include <algorithm>
@@ -41,10 +40,30 @@ bool may_outlive_log(const Log& log, const proto::TopicConfig& topic, std::int32
 }  // namespace
 
 void OffsetCheck::log_recovered() {
-  std::error_code unknown;
-  crashed_ = log_.recovered_from_crash() || std::filesystem::exists(crash_file_, unknown);
-  if (log_.recovered_from_crash() && !log_.commits()) {
-    (void)replace_file(crash_file_, "", {.make_directory = true});  // a full disk stops no start
+  const Cut found = last_run_.judge();
+  const Cut cut = std::max({found,
+                            marked_cut(root_),
+                            trailed() && !log_.is_replicated() ? Cut::kLogAndTables : Cut::kNone});
+  crashed_ = cut != Cut::kNone;
+  has_all_groups_ = cut == Cut::kLog && !trailed() && groups_.origin() != TableOrigin::kBackup;
+  // A majority has all that the consumers of a Raft member have seen. A full disk stops no start.
+  unmarked_ = !(log_.commits() && trailed() && cut == Cut::kLog) && !mark_cut(root_, cut);
+  if (!unmarked_) {
+    last_run_.begin();
+  }
+}
+
+void OffsetCheck::follows() {
+  has_all_groups_ = false;
+  last_run_.set_trails(true);
+}
+
+void OffsetCheck::unmark() {
+  std::error_code ignored;
+  std::filesystem::remove(cut_mark_path(root_), ignored);
+  proposed_.reset();
+  if (unmarked_.exchange(false)) {
+    last_run_.begin();
   }
 }
 
@@ -58,6 +77,9 @@ void OffsetCheck::topic_deleted(std::string_view topic) {
 
 void OffsetCheck::run() {
   const std::scoped_lock lock(mutex_);
+  if (log_.commits() && (unmarked_ || marked_cut(root_) != Cut::kNone)) {
+    lost_tail_ = true;
+  }
   // Another kind of broker may have gone on with this store.
   offsets_.revise_notes(
       Note::kPending, Offsets::Keep::kLikeCommit, [this](const GroupQueue& of, std::int64_t to) {
@@ -69,14 +91,24 @@ void OffsetCheck::run() {
   const auto end = static_cast<std::int64_t>(log_.log_bounds().frame_end);
   if (const std::int64_t since = offsets_.note(Note::kSince, {}); since < 0 || since > end) {
     // After an orderly upgrade, the running consumers are behind every deletion so far.
-    offsets_.set_note(Note::kSince, {}, since < 0 && lost_tail_ ? 0 : end, Offsets::Keep::kAtSync);
+    const bool is_orderly = !lost_tail_ && (log_.is_replicated() || !log_.recovered_from_crash());
+    offsets_.set_note(Note::kSince, {}, since < 0 && !is_orderly ? 0 : end, Offsets::Keep::kAtSync);
+  }
+  if (crashed_.exchange(false) && !lost_tail_) {
+    unmark();  // it has got the whole log from another node
   }
   fit(kFitDispatchTimeout);
+  has_all_groups_ = false;
+  last_run_.set_trails(log_.commits());
   offsets_.positions().check_again();
 }
 
 void OffsetCheck::repeat() {
   if (const std::unique_lock lock(mutex_, std::try_to_lock); lock && log_.writable()) {
+    if (proposed_ && proposed_->first == log_.tenure() && !log_.is_replica() &&
+        log_.safe_end() > proposed_->second) {
+      unmark();
+    }
     if (!held_.empty()) {
       fit(std::chrono::seconds(1));
     }
@@ -90,10 +122,14 @@ void OffsetCheck::repeat() {
 void OffsetCheck::note_cut() {
   constexpr auto kKeep = Offsets::Keep::kAtSync;
   const auto end = static_cast<std::int64_t>(log_.log_bounds().frame_end);
-  offsets_.revise_notes(Note::kSeen, kKeep, [end](const GroupQueue&, std::int64_t seen) {
-    return std::min(seen, end - 1);
-  });
-  offsets_.revise_notes(Note::kCuts, kKeep, [end](const GroupQueue&, std::int64_t cut) {
+  for (const Note kind : {Note::kSeen, Note::kYounger}) {
+    offsets_.revise_notes(kind, kKeep, [end](const GroupQueue&, std::int64_t seen) {
+      return std::min(seen, end - 1);
+    });
+  }
+  bool has_all_groups = has_all_groups_;  // also at the cuts that this one replaces
+  offsets_.revise_notes(Note::kCuts, kKeep, [&](const GroupQueue& of, std::int64_t cut) {
+    has_all_groups = has_all_groups && (cut < end || offsets_.note(Note::kListed, of) == cut);
     return cut < end ? cut : -1;
   });
   offsets_.revise_notes(Note::kLife, kKeep, [end](const GroupQueue&, std::int64_t deleted) {
@@ -106,10 +142,43 @@ void OffsetCheck::note_cut() {
   while (offsets_.note(Note::kCuts, free) >= 0) {
     ++free.queue_id;
   }
+  note_groups(free, end, has_all_groups);
   offsets_.set_note(Note::kCuts, free, end, kKeep);
   note_ends(kKeep);
   offsets_.positions().cut(end);
   offsets_.positions().check_again();
+}
+
+/// A group that was lost with the tail comes back with its consumers' next pull, and looks new.
+void OffsetCheck::note_groups(const GroupQueue& cut, std::int64_t end, bool has_all) {
+  constexpr auto kKeep = Offsets::Keep::kAtSync;
+  if (has_all) {
+    std::set<std::string> names;
+    for (const auto& [name, group] : groups_.table().groups) {
+      names.insert(name);
+    }
+    for (const auto& [key, queues] : offsets_.table().offsets) {
+      names.emplace(split_offset_key(key).second);
+    }
+    names.erase("");
+    for (const std::string& name : names) {
+      const std::int64_t first = offsets_.note(Note::kOlder, {name});
+      offsets_.set_note(Note::kOlder, {name}, first < 0 ? end : std::min(first, end), kKeep);
+    }
+  }
+  offsets_.set_note(Note::kListed, cut, has_all ? end : -1, kKeep);
+}
+
+void OffsetCheck::store_cut() {
+  if (log_.commits()) {
+    proposed_.emplace(log_.tenure(), log_.log_bounds().frame_end);
+  } else if (const auto kept = offsets_.sync()) {
+    unmark();
+  } else {
+    log_warn("broker",
+             "where the log may have lost its tail is not written yet reason=\"{}\"",
+             kept.error().detail);
+  }
 }
 
 /// Once the log has lost the place of a cut, a queue's end there cannot be found without a download.
@@ -153,6 +222,15 @@ void OffsetCheck::sweep() {
     const std::int64_t first = Breaks(log_, offsets_, of.topic, of.queue_id).first();
     return first >= 0 && first <= seen ? seen : -1;
   });
+  const bool has_cuts = !offsets_.notes(Note::kCuts, {}).empty();
+  for (const Note kind : {Note::kListed, Note::kOlder, Note::kYounger}) {
+    offsets_.revise_notes(kind, kKeep, [&](const GroupQueue& of, std::int64_t cut) {
+      return has_cuts && (of.group.empty() || groups_.find(of.group) != nullptr ||
+                          !offsets_.topics_of(of.group).empty())
+                 ? cut
+                 : -1;
+    });
+  }
   keep_latest(Note::kLife);
   keep_latest(Note::kDeleted);
 }
@@ -215,13 +293,7 @@ void OffsetCheck::fit(std::chrono::milliseconds timeout) {
   }
   if (lost_tail_.exchange(false) || fitted > 0) {
     note_cut();
-    if (const auto kept = log_.commits() ? ok() : offsets_.sync(); kept.has_error()) {
-      log_warn("broker",
-               "where the log may have lost its tail is not written yet reason=\"{}\"",
-               kept.error().detail);
-    } else if (std::error_code ignored; crashed_.exchange(false)) {
-      std::filesystem::remove(crash_file_, ignored);
-    }
+    store_cut();
   }
   if (done.has_value() && !held_.empty() && !log_.commits()) {  // else they go into the log
     done = offsets_.persist();

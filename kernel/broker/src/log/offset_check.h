@@ -2,7 +2,9 @@
 #pragma once
 
 #include "log/held_topic.h"
+#include "log/last_run.h"
 #include "log/log.h"
+#include "tables/groups.h"
 #include "tables/offsets.h"
 #include "tables/topics.h"
 
@@ -12,8 +14,10 @@
 #include <filesystem>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace tenon::broker {
 
@@ -27,16 +31,23 @@ class OffsetCheck {
  public:
   OffsetCheck(Log& log,
               const Topics& topics,
+              const Groups& groups,
               Offsets& offsets,
               const std::filesystem::path& store_root)
       : log_(log),
         topics_(topics),
+        groups_(groups),
         offsets_(offsets),
-        crash_file_(store_root / "config" / "crashed") {}
+        root_(store_root),
+        last_run_(log, store_root / "config" / "lastRun") {}
 
-  /// A crash is remembered in a file until its cut is stored: a start may fail or be stopped before.
+  /// A loss is marked in the store until its cut is stored: a start may fail or be stopped before.
   void log_recovered();
-  /// Whether the log has not been continued as a master's since a crash.
+  /// Another node may go on without this one.
+  void follows();
+  bool trailed() const noexcept { return last_run_.trailed(); }
+  void stopped(std::optional<bool> trails) { last_run_.end(trails); }
+  /// Whether the log may have lost its tail, and has not been continued as a master's since.
   bool crashed() const noexcept { return crashed_; }
 
   /// Consumers may have read messages that this log does not have. For the next run().
@@ -48,18 +59,27 @@ class OffsetCheck {
  private:
   void fit(std::chrono::milliseconds timeout);
   void note_cut();
+  void note_groups(const GroupQueue& cut, std::int64_t end, bool has_all);
+  void store_cut();
+  void unmark();
   void note_ends(Offsets::Keep keep);
   void sweep();
   void keep_latest(Note kind);
 
   Log& log_;
   const Topics& topics_;
+  const Groups& groups_;
   Offsets& offsets_;
-  const std::filesystem::path crash_file_;
+  const std::filesystem::path root_;
+  LastRun last_run_;
+  std::atomic<bool> has_all_groups_{false};  ///< the crash has taken no consumer group
+  std::atomic<bool> unmarked_{false};        ///< the disk has not taken the mark
   std::atomic<bool> crashed_{false};
   std::atomic<bool> lost_tail_{false};
   std::mutex mutex_;
   std::map<std::string, HeldTopic> held_{};
+  /// Under Raft, a cut that was noted in this tenure is stored once the log is safe beyond it.
+  std::optional<std::pair<Tenure, std::uint64_t>> proposed_{};
   std::uint64_t next_sweep_ns_ = 0;
 };
 

@@ -40,7 +40,8 @@ std::optional<std::int64_t> PositionCheck::unseen_below(const Breaks& breaks,
   Breaks::Known known{.seen = std::max(position.seen, offsets_.note(Note::kSeen, queue_)),
                       .committed = offsets_.query(queue_.group, queue_.topic, queue_.queue_id),
                       .run_from = continues && log_.is_replica() ? position.run_from : -1,
-                      .run_cuts = static_cast<std::int64_t>(positions.unlinked_end())};
+                      .run_cuts = static_cast<std::int64_t>(positions.unlinked_end()),
+                      .group = queue_.group};
   if (const GroupQueue own{owner, queue_.topic, queue_.queue_id}; !owner.empty()) {
     known.seen = std::max(positions.find(own).seen, offsets_.note(Note::kSeen, own));
     known.committed = -1;
@@ -171,6 +172,18 @@ void PositionCheck::passed(std::int64_t seen, bool here) {
   }
 }
 
+void PositionCheck::shown_progress(Offsets& offsets, std::uint64_t connection) {
+  offsets.positions().tell(connection, {}, {.seen = 0});
+}
+
+/// mqadmin cloneGroupOffset asks for one group's progress, and commits it for another.
+bool PositionCheck::is_cloned(std::int64_t offset, std::uint64_t connection) const {
+  return offsets_.positions().told(connection, {}).seen >= 0 &&
+         std::ranges::any_of(offsets_.groups_of(queue_.topic), [&](const std::string& group) {
+           return offsets_.query(group, queue_.topic, queue_.queue_id) == offset;
+         });
+}
+
 Result<bool> PositionCheck::commit(std::int64_t offset, std::uint64_t connection, bool is_seek) {
   PullPositions& positions = offsets_.positions();
   const Position position = positions.find(queue_);
@@ -183,7 +196,8 @@ Result<bool> PositionCheck::commit(std::int64_t offset, std::uint64_t connection
       return false;
     }
     if (unseen_below(
-            Breaks(log_, offsets_, queue_.topic, queue_.queue_id), offset, connection, false)) {
+            Breaks(log_, offsets_, queue_.topic, queue_.queue_id), offset, connection, false) &&
+        !is_cloned(offset, connection)) {
       return Error{
           Errc::kStale,
           fmt::format("offset {} of queue {} of topic {} may be from before the topic was deleted "
@@ -247,7 +261,7 @@ bool PositionCheck::holds(std::int64_t offset, const Stamp& stamp) const {
   return stamp.era == offsets_.era(queue_) &&
          offset > offsets_.query(queue_.group, queue_.topic, queue_.queue_id) &&
          !Breaks(log_, offsets_, queue_.topic, queue_.queue_id)
-              .unseen_below(offset, {.seen = stamp.seen});
+              .unseen_below(offset, {.seen = stamp.seen, .group = queue_.group});
 }
 
 }  // namespace tenon::broker

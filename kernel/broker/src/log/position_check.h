@@ -51,6 +51,8 @@ class PositionCheck {
   /// A connection has asked for an offset of the group, or of the queue if there is no group.
   /// @param offset  the only one that it has learned; -1: it may choose any
   void asked(std::uint64_t connection, std::int64_t offset = -1);
+  /// A tool has asked for the progress of a group, and may give its offsets to another.
+  static void shown_progress(Offsets& offsets, std::uint64_t connection);
 
   enum class Members : std::uint8_t {
     kNone,
@@ -79,6 +81,7 @@ class PositionCheck {
                                            std::uint64_t connection,
                                            bool is_pull,
                                            std::string_view owner = {}) const;
+  bool is_cloned(std::int64_t offset, std::uint64_t connection) const;
   Verdict pass_breaks(const Pull& pull);
   Verdict meet_reset(const Pull& pull, std::int64_t target);
   /// Notes that it is sent back. @return false if it has been for so long that it means its offset

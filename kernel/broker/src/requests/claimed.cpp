@@ -1,6 +1,7 @@
 // Requests that a feature has claimed.
 #include "feature/bundled.h"
 #include "feature/features.h"
+#include "log/position_check.h"
 #include "requests/handlers.h"
 #include "requests/interception.h"
 #include "requests/send.h"
@@ -103,6 +104,9 @@ Reply serve_on_worker(const ClaimDeps& s, const Request& request) {
   if (host::ReadScope* const reads = host::ReadScope::current()) {
     const bool parks = s.features.claims().at(request.command.code).claim.parks;
     reads->parks = parks ? Parks::kFeature : Parks::kNobody;
+  }
+  if (request.command.code == proto::RequestCode::kGetConsumeStats) {
+    PositionCheck::shown_progress(s.offsets, request.connection->id());
   }
   Reply reply;
   s.inspect(request, [&](const tenon_inspector& inspector) {

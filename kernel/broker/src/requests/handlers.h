@@ -162,6 +162,7 @@ struct ClaimDeps {
   Role& role;
   const host::Interceptors& interceptors;
   Stats& stats;
+  Offsets& offsets;
   std::function<void(const Request&, const InspectorUser&)> inspect;
 };
 /// Adds the codes that features claim. @return kInvalid for one that the broker serves itself

@@ -7,6 +7,8 @@
 #include "tables/light_topics.h"
 #include "tables/topics.h"
 
+#include "tenon/proto/cut_tail.h"
+
 namespace tenon::broker {
 namespace {
 
@@ -44,7 +46,12 @@ Reply tell_offset(const QueueOffsetDeps& s,
 
 Result<Reply> max_offset(const QueueOffsetDeps& s, const Request& request) {
   TENON_TRY(const auto queue, queue_of(s, request));
-  return tell_offset(s, request, queue, s.log.bounds(queue).max_offset);
+  Reply reply = tell_offset(s, request, queue, s.log.bounds(queue).max_offset);
+  if (request.command.field(proto::kDeletedAtField)) {
+    const std::uint64_t at = s.log.deleted_at(request.command.field("topic").value_or(""));
+    reply.field(proto::kDeletedAtField, static_cast<std::int64_t>(at));
+  }
+  return reply;
 }
 
 Result<Reply> min_offset(const QueueOffsetDeps& s, const Request& request) {

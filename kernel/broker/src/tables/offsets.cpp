@@ -53,9 +53,12 @@ std::pair<std::string_view, std::string_view> split_offset_key(std::string_view 
 }
 
 std::string_view note_key(Note kind, std::string_view group, std::string_view topic) {
-  static constexpr std::array<std::string_view, 11> kNames{"#since ",
+  static constexpr std::array<std::string_view, 14> kNames{"#since ",
                                                            "#cuts ",
                                                            "#ends ",
+                                                           "#listed ",
+                                                           "#older ",
+                                                           "#younger ",
                                                            "#life ",
                                                            "#deleted ",
                                                            "#reset ",

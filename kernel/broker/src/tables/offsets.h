@@ -37,6 +37,9 @@ enum class Note : std::uint8_t {
   kSince,    ///< of the store: the log position from which notes have been kept
   kCuts,     ///< of the store, numbered: log positions behind which messages may have been lost
   kEnds,     ///< of a queue that outlives the log, numbered like the cuts: its ends at them
+  kListed,   ///< of the store, numbered like the cuts: the cut, if all its groups have got kOlder
+  kOlder,    ///< of a group: the first such cut at which it existed
+  kYounger,  ///< of a group: the last cut before an operator created it
   kLife,     ///< of a topic: the log position of its deletion, for when the log has forgotten it
   kDeleted,  ///< of a group: the era that its deletion has begun
   kReset,    ///< the era that the last reset has begun

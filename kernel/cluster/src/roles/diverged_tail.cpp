@@ -2,8 +2,10 @@
 
 #include "log/scoped_hold.h"
 
+#include "tenon/base/cut_mark.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/file.h"
+#include "tenon/proto/cut_tail.h"
 
 #include <fmt/format.h>
 
@@ -68,6 +70,28 @@ Result<proto::KvTable> cut_diverged_tail(const RoleDeps& d,
                                 : d.log.log_bounds().frame_end >= log.frame_end;
   if (is_spare) {
     std::ignore = remove_file(path);
+  }
+  return results;
+}
+
+proto::KvTable with_cut_messages(const RoleDeps& d, proto::KvTable results) {
+  results["messages"] = results.contains("file") ? proto::count_tail(results["file"]) : "unknown";
+  results["next"] = fmt::format(
+      "only this node may have these messages; on its machine, run tenon store resend {} --broker "
+      "MASTER",
+      std::filesystem::absolute(d.config.store_root).string());
+  return results;
+}
+
+Result<proto::KvTable> go_on_alone(const RoleDeps& d,
+                                   Replication& replication,
+                                   std::string_view verb,
+                                   const proto::KvTable& args) {
+  const bool was_marked = marked_cut(d.config.store_root) != Cut::kNone;
+  TENON_TRY(mark_cut(d.config.store_root, Cut::kLogAndTables));
+  auto results = replication.command(verb, args);
+  if (!results && results.error().code != Errc::kTimeout && !was_marked) {
+    std::ignore = remove_file(cut_mark_path(d.config.store_root));
   }
   return results;
 }

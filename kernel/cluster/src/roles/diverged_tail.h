@@ -1,4 +1,5 @@
-// An operator's truncate. Whichever plug-in cuts the log, what it cuts is in a file first.
+// An operator's commands that give up a tail. Whichever plug-in cuts the log, what it cuts is in a file
+// first.
 #pragma once
 
 #include "roles/replication.h"
@@ -13,5 +14,15 @@ Result<proto::KvTable> cut_diverged_tail(const RoleDeps& d,
                                          Replication& replication,
                                          std::uint64_t differs_at,
                                          proto::KvTable args);
+
+/// Adds to the results of a cut how many messages its file has, and how to send them again.
+proto::KvTable with_cut_messages(const RoleDeps& d, proto::KvTable results);
+
+/// Gives the plug-in a verb after which this node leads with the log that it has, even if consumers
+/// have read further on another. The cut is marked first. Thread: any that may block.
+Result<proto::KvTable> go_on_alone(const RoleDeps& d,
+                                   Replication& replication,
+                                   std::string_view verb,
+                                   const proto::KvTable& args);
 
 }  // namespace tenon::broker

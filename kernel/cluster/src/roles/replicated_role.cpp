@@ -204,12 +204,18 @@ Result<proto::KvTable> ReplicatedRole::command(std::string_view verb, const prot
     node_.comparison().waive_answer();
     failover_.step();  // the plug-in needs the master's address
     const auto differs_at = node_.comparison().known().differs_at;
-    return differs_at ? cut_diverged_tail(node_.deps(), node_.replication(), *differs_at, args)
-                      : node_.replication().command(verb, args);
+    TENON_TRY(auto results,
+              differs_at ? cut_diverged_tail(node_.deps(), node_.replication(), *differs_at, args)
+                         : node_.replication().command(verb, args));
+    return with_cut_messages(node_.deps(), std::move(results));
   }
   if (verb != "sync-metadata") {
     guard_.review_needs();
-    return node_.replication().command(verb, args);
+    const RoleDeps& d = node_.deps();
+    const bool may_lack = d.offset_check.trailed() && d.log.log_bounds().end > 0;
+    return verb == "force-alone" || (verb == "init" && may_lack)
+               ? go_on_alone(d, node_.replication(), verb, args)
+               : node_.replication().command(verb, args);
   }
   if (master_address().empty() || !node_.master_poller().sync_now(kSyncNowTimeout)) {
     return Error{Errc::kNotReady, "this broker is not a replica that is connected to its master"};

@@ -189,7 +189,9 @@ Result<proto::KvTable> Replication::command(std::string_view verb, const proto::
   if (table_->command == nullptr) {
     return Error{Errc::kUnsupported,
                  "plug-in " + id() + " takes no commands" +
-                     (verb == "truncate" ? "; start this replica with an empty store" : "")};
+                     (verb == "truncate" ? "; move this replica's store aside, start with an empty "
+                                           "store, and run tenon store resend on the old commitlog"
+                                         : "")};
   }
   std::vector<tenon_kv> pairs;
   for (const auto& [key, value] : args) {

@@ -52,14 +52,15 @@ bool RivalMasters::note(std::string_view address) {
 
 void RivalMasters::list_findings(std::vector<Finding>& out) const {
   if (const std::set<std::string> others = addresses(); !others.empty() && !log_.is_replica()) {
-    out.push_back({Severity::kCritical,
-                   "two_masters",
-                   fmt::format("{} is a master of this broker group too, and both store sends",
-                               fmt::join(others, ", ")),
-                   "save the messages that only one of them has, and demote or stop that one; for "
-                   "two broker groups, give it another name",
-                   "replication/pairs.md#two-masters",
-                   kRivalGrace});
+    out.push_back(
+        {Severity::kCritical,
+         "two_masters",
+         fmt::format("{} is a master of this broker group too, and both store sends",
+                     fmt::join(others, ", ")),
+         "demote one with --force, and run tenon broker truncate and tenon store resend on it; for "
+         "two broker groups, give it another name",
+         "replication/pairs.md#two-masters",
+         kRivalGrace});
   }
 }
 

@@ -17,16 +17,18 @@ void look_at_own_log(const Mastership& node, std::vector<Finding>& out) {
     out.push_back({Severity::kCritical,
                    "replica_diverged",
                    difference + ", so this replica serves none of it",
-                   node.elects() ? "replace this member by one with an empty store"
-                                 : "run tenon broker truncate on it, or start it with an empty "
-                                   "store; to keep this log instead, promote it with --force",
+                   node.elects()
+                       ? "replace this member by one with an empty store"
+                       : "run tenon broker truncate on it, and then tenon store resend on its "
+                         "store, which sends the master what only this replica has",
                    "replication.md#diverged-logs"});
   } else if (const std::string queue = node.comparison().other_queue(); !queue.empty()) {
     out.push_back(
         {Severity::kCritical,
          "queues_differ",
          queue + " has other messages here than on the master, although the logs are equal",
-         "upgrade all members; if it lasts, give this replica an empty store",
+         "upgrade all members; if it lasts, move this replica's store aside, keep it, and start "
+         "with an empty one",
          "replication.md#diverged-logs",
          kDeletionGrace});
   }

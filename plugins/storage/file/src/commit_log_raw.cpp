@@ -75,16 +75,18 @@ Result<std::uint64_t> check_raw_head(std::span<const std::uint8_t> head,
     }
   }
   if (blank ? bytes != room : bytes + store::kBlankBytes > room) {
-    return Error{Errc::kIncompatible,
-                 fmt::format("the replicated log has segments of another size than the {} bytes "
-                             "here: {} at position {} ends at {}, the segment at {}; set "
-                             "commitlog_file to the size of the master's files "
-                             "(mappedFileSizeCommitLog) and begin with an empty store",
-                             file_bytes,
-                             blank ? "the filler" : "the record",
-                             pos,
-                             pos + bytes,
-                             pos + room)};
+    return Error{
+        Errc::kIncompatible,
+        fmt::format(
+            "the replicated log has segments of another size than the {} bytes "
+            "here: {} at position {} ends at {}, the segment at {}; set "
+            "commitlog_file to the size of the master's files "
+            "(mappedFileSizeCommitLog), move this store aside, and begin with an empty store",
+            file_bytes,
+            blank ? "the filler" : "the record",
+            pos,
+            pos + bytes,
+            pos + room)};
   }
   return bytes;
 }

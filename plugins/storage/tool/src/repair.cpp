@@ -3,6 +3,8 @@
 #include "checksums.h"
 #include "light_entries.h"
 
+#include "tenon/base/cut_mark.h"
+#include "tenon/proto/cut_tail.h"
 #include "tenon/proto/inner_batch.h"
 #include "tenon/store/light_queues.h"
 #include "tenon/store/record.h"
@@ -84,6 +86,7 @@ class Work {
   Result<> keep_damaged(const QueueKey& key, std::uint64_t phys, std::int64_t offset);
   Result<> add(const proto::MessageView& m);
   Result<> put(const QueueKey& key, const PlacedUnit& placed);
+  bool may_shorten() const;
   Result<> cut_log();
   Result<> follow_end() const;
   Result<> cut_file(std::uint64_t at, const std::string& path);
@@ -318,7 +321,21 @@ store_format::Checkpoint Work::new_checkpoint() const {
   return c;
 }
 
+/// Whether a queue may end earlier than consumers have seen. An import, which keeps nothing, has set
+/// the marker of a crash itself.
+bool Work::may_shorten() const {
+  const auto outruns_log = [this](const QueueFiles& queue) {
+    const std::int64_t end = queue_end(queue);
+    const auto last = end > queue_begin(queue) ? unit_at(queue, end - 1) : std::nullopt;
+    queue.units.unmap();
+    return last && !last->unit.is_filler() && last->unit.phys >= end_;
+  };
+  return plan_.found.cut || (folder_.abort() && options_.keep) ||
+         std::ranges::any_of(folder_.queues(), outruns_log);
+}
+
 Result<> Work::swap() {
+  TENON_TRY(may_shorten() ? mark_cut(root_, Cut::kLog) : ok());
   // From here on a death leads to a start that compares the queues with the log. That start must keep
   // what this one would: the checksums stay valid, and without any a clean stop does not become a crash
   // while the log has damage, at which it would be cut.
@@ -392,10 +409,12 @@ RepairPlan plan_of(const Folder& folder, const RepairOptions& options, Inspectio
     }
   }
   if (found.cut) {  // what the cut takes leaves queues and index too
-    LogWalk walk(folder.log(), found.cut->at, false);
+    LogWalk walk(folder.log(), found.cut->at, true);
     Frame frame;
     while (walk.next(frame)) {
-      if (frame.kind == Frame::Kind::kRecord && has_queue(frame.record)) {
+      plan.cut_messages +=
+          frame.kind == Frame::Kind::kRecord ? proto::new_messages_in(frame.record) : 0;
+      if (frame.has_record() && has_queue(frame.record)) {
         wrong.emplace(std::string(frame.record.topic),
                       static_cast<std::uint32_t>(frame.record.queue_id));
       }

@@ -1,6 +1,7 @@
 #include "commands/archive.h"
 #include "local/store_owner.h"
 
+#include "tenon/base/cut_mark.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/file.h"
 #include "tenon/proto/bodies.h"
@@ -24,16 +25,6 @@ std::vector<std::uint8_t> marker_record(const archive::CatalogName& name) {
   return record;
 }
 
-/// With the broker's notes of a cut at `start`: consumers may have read messages that were not
-/// uploaded, and are sent back to where their queue went on.
-Result<std::string> restored_offsets(const archive::Catalog& catalog, std::uint64_t start) {
-  TENON_TRY(auto table, proto::decode_consumer_offset_table(catalog.tables.offsets));
-  for (const char* note : {"#since  ", "#cuts  "}) {
-    table.offsets[note][0] = static_cast<std::int64_t>(start);
-  }
-  return proto::encode(table);
-}
-
 Result<> write_restored_files(const archive::Catalog& catalog,
                               const archive::CatalogName& marker,
                               const std::string& root) {
@@ -41,8 +32,8 @@ Result<> write_restored_files(const archive::Catalog& catalog,
   TENON_TRY(replace_file(root + "/config/topics.json", "", {.make_directory = true}));
   TENON_TRY(replace_file(root + "/config/subscriptionGroup.json", catalog.tables.groups));
   const std::uint64_t start = (catalog.log_end / catalog.segment_bytes + 1) * catalog.segment_bytes;
-  TENON_TRY(const std::string offsets, restored_offsets(catalog, start));
-  TENON_TRY(replace_file(root + "/config/consumerOffset.json", offsets));
+  TENON_TRY(replace_file(root + "/config/consumerOffset.json", catalog.tables.offsets));
+  TENON_TRY(mark_cut(root, Cut::kLogAndTables));  // consumers may have read what was not uploaded
   store_format::QueueOrigins origins;
   for (const auto& [name, topic] : catalog.topics) {
     for (const auto& [id, queue] : topic.queues) {

@@ -277,6 +277,7 @@ void add_store(CLI::App& app, Context& context) {
   add_store_stat(*store, context);
   add_store_dump(*store, context);
   add_store_repair(*store, context);
+  add_store_resend(*store, context);
   add_store_exchange(*store, context);
 }
 

@@ -42,6 +42,12 @@ void plan_text(const store_tool::RepairPlan& plan, bool applied) {
                            plan.found.cut->at,
                            ops::counted(plan.found.cut->bytes, "byte"),
                            ops::counted(plan.found.cut->records, "whole record")));
+    if (plan.cut_messages > 0) {
+      print_line(fmt::format(
+          "{} that only this node may have {}cut; tenon store resend sends what the master lacks",
+          ops::counted(plan.cut_messages, "message"),
+          done));
+    }
   }
   for (const store_tool::QueueKey& key : plan.queues) {
     print_line(
@@ -66,7 +72,7 @@ void plan_json(const store_tool::RepairPlan& plan, bool applied) {
   json.end_array().field("index", plan.index);
   if (plan.found.cut) {
     json.key("cut").begin_object().field("at", plan.found.cut->at);
-    json.field("bytes", plan.found.cut->bytes);
+    json.field("bytes", plan.found.cut->bytes).field("messages", plan.cut_messages);
     json.field("records", plan.found.cut->records).end_object();
   }
   if (!plan.side.empty()) {

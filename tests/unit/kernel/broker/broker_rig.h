@@ -91,7 +91,7 @@ struct Rig {
   std::unique_ptr<net::ReverseCalls> calls = net::ReverseCalls::create();
   Retention retention{config.retention, clock};
   LiveConfig live{config, clock};
-  OffsetCheck offset_check{*log, topics, offsets, config.store_root};
+  OffsetCheck offset_check{*log, topics, groups, offsets, config.store_root};
   Findings findings{clock};
   RoleDeps deps{
       config, clock, *log, topics, groups, offsets, locks, features, offset_check, findings};

@@ -28,6 +28,7 @@ struct RepairPlan {
   std::vector<QueueKey> queues{};  ///< made anew
   bool index = false;              ///< made anew
   std::string side{};  ///< where what goes is kept; empty when nothing goes or nothing was done
+  std::uint64_t cut_messages = 0;  ///< the sound ones behind the cut
   bool nothing() const noexcept { return queues.empty() && !index && !found.cut; }
 };
 
