@@ -109,6 +109,13 @@ def forget_strategy(broker):
         os.unlink(os.path.join(broker.store, "config", "strategy"))
 
 
+def kill_in_doubt(broker):
+    """As after a reboot, the next start cannot tell that the log is whole."""
+    broker.kill()
+    with contextlib.suppress(FileNotFoundError), open(os.path.join(broker.store, "config", "lastRun")) as f:
+        os.unlink(f"/dev/shm/tenon-end-1-{int(f.read().split()[2]):016x}")
+
+
 def expire_all_but_the_last_segment(broker):
     """For a broker with the settings EXPIRING; returns where its log begins now."""
     start = broker.end() // SEGMENT * SEGMENT

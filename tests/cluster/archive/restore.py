@@ -29,7 +29,7 @@ from tests.harness.archive_site import (
     set_topic,
 )
 from tests.harness.audit import segment_path
-from tests.harness.pair import TOPIC, fails, log_min, succeeds
+from tests.harness.pair import TOPIC, fails, kill_in_doubt, log_min, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.slow_bucket import SlowBucket
 from tests.harness.web import done
@@ -268,7 +268,7 @@ def ahead_late(ctx):
 
     def meanwhile(master):
         expire(master)
-        master.kill()
+        kill_in_doubt(master)
         expire(master.start())
         restart(master)
 
@@ -284,7 +284,7 @@ def ahead_cold(ctx):
     done(broker.call(COMMIT, {"consumerGroup": "Ahead", "topic": TOPIC, "queueId": 0, "commitOffset": 20}))
     end = roll(broker)
     restart(broker)
-    broker.kill()
+    kill_in_doubt(broker)
     new = fill(broker.start(), "new", 60)
     done(set_topic(broker, LONG, queues=1))
     wait_for("the segment expires", lambda: broker.call(CLEAN_LOG).code == 0 and log_min(broker) >= end, every=0.1)

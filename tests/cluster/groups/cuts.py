@@ -9,7 +9,7 @@ from pathlib import Path
 from tests import harness
 from tests.harness import Broker, case, remoting, wait_for
 from tests.harness.one_queue import OFFSET_MOVED, QUEUE, Consumer, done, fill, for_each, power_cut
-from tests.harness.pair import GROUP, TOPIC, Pair, forget_strategy, lose_tail, succeeds
+from tests.harness.pair import GROUP, TOPIC, Pair, forget_strategy, kill_in_doubt, lose_tail, succeeds
 from tests.harness.raft_group import Group, raft
 from tests.harness.servers import tool
 
@@ -141,6 +141,15 @@ def killed(ctx, variant):
     assert pulls(broker, "New", 190) == pulls(broker, GROUP, 190) == 0
     broker.stop()
     assert "#cuts" not in Path(broker.store, "config", "consumerOffset.json").read_text()
+
+
+@case("lone/rebooted")
+def rebooted(ctx):
+    """Nothing shows that the log is whole, so only a new group is believed."""
+    broker, _ = begun(ctx)
+    kill_in_doubt(broker)
+    fill(broker.start(), "new", 80)
+    assert (pulls(broker, "New", 60), pulls(broker, GROUP, 60)) == (0, OFFSET_MOVED)
 
 
 @case("lone/group-younger-than-a-crash")

@@ -16,6 +16,7 @@ from tests.harness.pair import (
     committed,
     expire_all_but_the_last_segment,
     forget_strategy,
+    kill_in_doubt,
     succeeds,
 )
 from tests.harness.raft_group import STEADY, Group
@@ -240,8 +241,7 @@ def reads_on(ctx):
     """It has turned there when the master was killed, and is not sent back when it returns to the master."""
     pair, consumer = Pair(ctx, "async").join(), Consumer()
     assert fill(pair.master, "first", 7) == consumer.read(pair.master)
-    pair.settle().master.kill()
-    Path(pair.master.store, "config", "lastRun").unlink()  # so it cannot tell that it has lost nothing
+    kill_in_doubt(pair.settle().master)
     assert consumer.read(pair.slave) == []
     second = fill(pair.master.start(), "second", 10)
     done(pair.master.call(remoting.UPDATE_OFFSET, dict(QUEUE, consumerGroup="Marker", commitOffset=3)))
