@@ -14,6 +14,7 @@ from tests.harness.pair import (
     Pair,
     commit,
     committed,
+    create_group,
     expire_all_but_the_last_segment,
     forget_strategy,
     kill_in_doubt,
@@ -240,7 +241,8 @@ def promoted_short(ctx, variant):
 def reads_on(ctx):
     """It has turned there when the master was killed, and is not sent back when it returns to the master."""
     pair, consumer = Pair(ctx, "async").join(), Consumer()
-    assert fill(pair.master, "first", 7) == consumer.read(pair.master)
+    assert fill(pair.master, "first", 7) == consumer.read(pair.master) == Consumer("Stale").read(pair.master)
+    done(create_group(pair.master))  # which waits until both groups are on the disk
     kill_in_doubt(pair.settle().master)
     assert consumer.read(pair.slave) == []
     second = fill(pair.master.start(), "second", 10)

@@ -197,7 +197,8 @@ void list_findings(const Report& report, std::int64_t now_ms, const plugin::Find
   warn("mirror_stopped",
        "not copied from the source",
        names_where(report, [](const Row& row) { return row.is_stopped(); }),
-       "see tenon mirror status; tenon mirror restart copies a topic again",
+       "see tenon mirror status; consume or export what only the copy has, because tenon mirror "
+       "restart deletes it and copies the topic again",
        TENON_FINDING_CRITICAL);
   warn("mirror_unreleased",
        "the source's waiting messages are not scheduled here",

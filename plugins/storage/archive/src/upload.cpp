@@ -34,7 +34,9 @@ class TopicUpload {
     const ArchivedQueue& archived = queue_in(&entry_, id);
     Cursor at{id, queue.handle, archived.next};
     if (reuses_offsets(local, at.handle, archived)) {
-      stall(at, "the queue has given lower offsets to new messages; delete the topic");
+      stall(at,
+            "the queue has given lower offsets to new messages; consume or export them, and then "
+            "delete the topic");
       return ok();
     }
     // Not past the safe end, even if it has expired: such offsets may be given out again.
