@@ -15,15 +15,22 @@ tenon_library(cluster LAYER 5
     src/roles/diverged_tail.cpp
     src/roles/election.cpp
     src/roles/failover.cpp
+    src/roles/fitness.cpp
+    src/roles/fitness_check.cpp
     src/roles/group_guard.cpp
     src/roles/group_survey.cpp
     src/roles/log_comparison.cpp
     src/roles/log_range.cpp
     src/roles/log_repair.cpp
     src/roles/log_sum.cpp
+    src/roles/lost_tail.cpp
     src/roles/mastership.cpp
     src/roles/member_differences.cpp
     src/roles/member_findings.cpp
+    src/roles/member_log.cpp
+    src/roles/member_state.cpp
+    src/roles/member_watch.cpp
+    src/roles/members_file.cpp
     src/roles/queue_starts.cpp
     src/roles/replicated_role.cpp
     src/roles/replicated_status.cpp

@@ -1,6 +1,8 @@
-// What a replica reads from its master and from role.json, comparedLog.json and strategy in config/.
+// What a member reads from the others, and from role.json, comparedLog.json, members.json and
+// strategy in config/.
 #include "role/store_label.h"
 #include "roles/log_comparison.h"
+#include "roles/members_file.h"
 #include "roles/role_file.h"
 #include "state/accounts.h"
 #include "state/group_state.h"
@@ -54,6 +56,16 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   }
   if (const auto compared = decode_compared_log(in); compared.has_value()) {
     TENON_CHECK(compared.value().differs_at.value_or(0) <= INT64_MAX, "a negative position");
+  }
+  if (const auto members = decode_members(in); members.has_value()) {
+    TENON_CHECK(decode_members(encode_members(members.value())).has_value(), "members are lost");
+  }
+  if (const auto said = decode_member_state(in); said.has_value()) {
+    const Member member{
+        .said = said.value(), .asked_ms = 1, .came_ms = 2, .own_min = 4096, .responds = true};
+    OwnState own;
+    own.heads[""] = missing_head({.min_at_start = 4096}, member).value_or(MissingHead{});
+    TENON_CHECK(judge(own, {&member, 1}).rank() < 256, "a rank is one byte");
   }
   return 0;
 }

@@ -20,6 +20,7 @@ from tests.harness.pair import (
     FakeSlave,
     Wire,
     fails,
+    lose_tail,
     problem,
     states,
     succeeds,
@@ -516,6 +517,19 @@ def pair_reload(ctx):
     master.interceptors = []
     master.argv()
     assert "needs a restart to gain or lose access control" in master.tool("reload").stdout and master.denies(ALICE)
+
+
+@case("pair/master-regains-its-tail")
+def regains_tail(ctx):
+    """The replica has restarted too, so it gives its log only to the account of the brokers."""
+    master, slave = start_pair(Site(ctx))
+    end = master.end()
+    master.kill()
+    slave.kill()
+    lose_tail(master, end // 2)
+    asked = slave.start().call(9020, {"brokerName": "broker-a", "offset": 0, "bytes": 100})
+    assert (asked.code, asked.body) == (SERVICE_NOT_AVAILABLE, b"")
+    assert master.start().status()["role"] == "master" and master.end() == end
 
 
 if __name__ == "__main__":

@@ -381,6 +381,7 @@ Holds::Lowest Features::lowest_hold() const {
       feature.api->holds(feature.api.self, &sink);
     }
   }
+  last_hold_ = lowest.topic.empty() ? TENON_NO_LIMIT : lowest.phys;
   return lowest;
 }
 

@@ -51,6 +51,14 @@ class Doubts {
     const std::int64_t base_ms = has(Doubt::kClock) ? group_base_ms_.load() : 0;
     return base_ms == 0 ? own_ms : base_ms + steady_ms(system_clock());
   }
+  /// The same, but a jump of the clock is not believed until the next set_clock_ahead_ms().
+  std::int64_t judged_ms(std::int64_t own_ms) const noexcept {
+    constexpr std::int64_t kJumpMs = 5'000;
+    const std::int64_t base_ms = group_base_ms_.load();
+    const std::int64_t expected_ms = base_ms == 0 ? 0 : base_ms + steady_ms(system_clock());
+    const bool has_jumped = base_ms != 0 && system_clock().wall_ms() > expected_ms + kJumpMs;
+    return has_jumped ? expected_ms : group_ms(own_ms);
+  }
 
  private:
   static constexpr std::uint32_t bit_of(Doubt doubt) noexcept {
@@ -68,7 +76,7 @@ class GroupClock final : public Clock {
   GroupClock(const Clock& own, const Doubts& doubts)
       : own_(own),
         doubts_(doubts) {}
-  std::int64_t wall_ms() const noexcept override { return doubts_.group_ms(own_.wall_ms()); }
+  std::int64_t wall_ms() const noexcept override { return doubts_.judged_ms(own_.wall_ms()); }
   std::uint64_t mono_ns() const noexcept override { return own_.mono_ns(); }
 
  private:

@@ -39,7 +39,7 @@ Reply ComparedReplicas::respond(const proto::CommandView& c) {
   reply.field("tenure", tenure_text).field("logEnd", static_cast<std::int64_t>(end));
   reply.field("logMin", static_cast<std::int64_t>(d_.log.log_bounds().min_phys));
   reply.field("bytes", static_cast<std::int64_t>(sum.bytes)).field("crc", std::int64_t{sum.crc});
-  if (const auto forked_at = own_.known().forked_at) {
+  if (const auto forked_at = own_.doubted_from()) {
     reply.field("forkedAt", static_cast<std::int64_t>(*forked_at));
   }
   if (!c.body.empty()) {
@@ -83,6 +83,17 @@ void ComparedReplicas::step() {
            (one.second.suspect && !all_known ? kToldRemembered : kToldFresh);
   });
   review();
+}
+
+std::set<std::string> ComparedReplicas::addresses() const {
+  const std::scoped_lock lock(mutex_);
+  std::set<std::string> all;
+  for (const auto& [address, told] : told_) {
+    if (Steady::now() - told.at < kToldFresh) {
+      all.insert(address);
+    }
+  }
+  return all;
 }
 
 std::size_t ComparedReplicas::sound_streams() const {

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <map>
 #include <mutex>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -30,6 +31,7 @@ class ComparedReplicas {
   void step();  ///< at each step of the role
   /// Marks as many peers as diverged as the replicas have told.
   void correct(std::vector<PeerState>& peers) const;
+  std::set<std::string> addresses() const;  ///< These replicas compare their logs now.
 
  private:
   using Steady = std::chrono::steady_clock;

@@ -22,6 +22,8 @@ constexpr int kProgressShare = 10;
 /// and leaves it without a master, until the leader registers again. The responses also show
 /// which nodes of the group clients can find.
 constexpr std::chrono::milliseconds kElectedRegistrationPeriod{2'000};
+/// A doubtful winner gives the plug-in this long to hand over, before its features touch anything.
+constexpr std::chrono::seconds kFitterMemberWait{5};
 
 /// A follower of release 1.0.1 does, and is known by saying nothing of its access control. One that
 /// is absent gets everything when it connects.
@@ -32,10 +34,25 @@ bool skips_logged_offsets(const PeerState& peer) {
 
 }  // namespace
 
+std::optional<RoleChange> Election::next_role() {
+  if (std::optional<RoleChange> told = node_.replication().take_role()) {
+    if (told->master && !knew_master_) {  // the others may have started since the last look
+      fitness_.survey();
+    }
+    knew_master_ = knew_master_ || told->master || !told->master_address.empty();
+    deferred_ = std::move(told);
+    deferred_until_ = Steady::now() + kFitterMemberWait;
+  }
+  const bool waits = deferred_ && deferred_->master && !d_.log.writable() &&
+                     fitter_member(fitness_.review(), 0, fitness_.members()) != nullptr &&
+                     Steady::now() < deferred_until_;
+  return waits ? std::nullopt : std::exchange(deferred_, std::nullopt);
+}
+
 void Election::step(GroupGuard& guard) {
   TENON_CHECK(node_.elects(), "an election follows a plug-in that elects");
   const auto sequence = node_.begin_sequence();
-  std::optional<RoleChange> next = node_.replication().take_role();
+  std::optional<RoleChange> next = next_role();
   const RoleChange before = node_.current();
   if (before.master && before.tenure != d_.log.tenure()) {
     RoleChange deposed = before;

@@ -1,19 +1,22 @@
 // The role where the replication plug-in elects the master.
 #pragma once
 
+#include "roles/fitness_check.h"
 #include "roles/group_guard.h"
 #include "roles/mastership.h"
 
 #include <chrono>
 #include <mutex>
+#include <optional>
 #include <string>
 
 namespace tenon::broker {
 
 class Election {
  public:
-  explicit Election(Mastership& node)
+  Election(Mastership& node, FitnessCheck& fitness)
       : node_(node),
+        fitness_(fitness),
         d_(node.deps()),
         metadata_(node.metadata()) {}
 
@@ -24,11 +27,16 @@ class Election {
  private:
   using Steady = std::chrono::steady_clock;
 
+  std::optional<RoleChange> next_role();
   void push_progress();
 
   Mastership& node_;
+  FitnessCheck& fitness_;
   const RoleDeps& d_;
   Metadata& metadata_;
+  std::optional<RoleChange> deferred_{};  ///< This node has won, but a fitter one may take over.
+  Steady::time_point deferred_until_{};
+  bool knew_master_ = false;
   Steady::time_point next_registration_{};
   Steady::time_point next_offsets_{};
   Steady::time_point pushed_at_{};

@@ -1,5 +1,6 @@
 #include "roles/failover.h"
 
+#include "roles/lost_tail.h"
 #include "state/packed_topics.h"
 
 #include "tenon/base/check.h"
@@ -9,6 +10,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <future>
 #include <thread>
 #include <utility>
 
@@ -27,42 +29,22 @@ constexpr std::chrono::milliseconds kDrainTimeout{5'000};
 constexpr std::chrono::milliseconds kDrainPoll{10};
 constexpr std::size_t kKnownReplicasMax = 16;
 
-/// What another broker says of its role.
-struct PeerRole {
-  bool master = true;  ///< also for a Java broker, which does not say
-  std::string name{};
-  std::uint64_t epoch = 0;
-  std::uint64_t log_end = 0;
-  std::int64_t replica_id = 0;
-  std::string follows{};  ///< the master that it is connected to
-  std::string ha_address{};
-};
-
-/// @return nothing if it does not respond
-std::optional<PeerRole> ask_role(PeerClient& rpc, const std::string& address) {
-  proto::Command request;
-  request.code = proto::RequestCode::kGetRoleStatus;
-  const auto response = rpc.call_blocking(address, std::move(request), kRoleStatusTimeout);
+/// A Java broker does not say, and counts as a master. @return nothing if it does not respond
+std::optional<MemberState> ask_role(PeerClient& rpc, const std::string& address) {
+  const auto response =
+      rpc.call_blocking(address, {.code = proto::RequestCode::kGetRoleStatus}, kRoleStatusTimeout);
   if (response.has_error()) {
     return std::nullopt;
   }
-  PeerRole role;
-  const auto document = proto::JsonDocument::parse(response.value().body);
-  if (response.value().code != proto::ResponseCode::kSuccess || document.has_error()) {
-    return role;
-  }
-  const proto::JsonNode root = document.value().root();
-  role.master = root["role"].string() == "master";
-  role.name = root["name"].string();
-  role.epoch = static_cast<std::uint64_t>(root["epoch"].integer().value_or(0));
-  role.log_end = static_cast<std::uint64_t>(root["log"]["end"].integer().value_or(0));
-  role.replica_id = root["slave_id"].integer().value_or(0);
-  role.ha_address = root["ha_address"].string();
-  const std::string_view state = root["peers"].at(0)["state"].string();
-  if (!role.master && (state == "in-sync" || state == "catching-up")) {
-    role.follows = root["master"].string();
-  }
-  return role;
+  auto state = decode_member_state(response.value().body);
+  return response.value().code == proto::ResponseCode::kSuccess && state
+             ? std::move(state).value()
+             : MemberState{.master = true};
+}
+
+MasterInfo successor_told_by(const std::string& address, const MemberState& role) {
+  return role.master ? MasterInfo{address, role.ha_address, role.epoch, true, role.replica_id}
+                     : MasterInfo{.epoch = role.epoch, .rejected = true};
 }
 
 std::optional<PeerState> master_of(const Replication& replication) {
@@ -80,9 +62,8 @@ Error promotion_refused(std::string_view why) {
 
 }  // namespace
 
-Result<> Failover::start() {
-  bool promoted = false;
-  TENON_TRY(stored_, load_role(d_.config.store_root, d_.config.id, &promoted));
+Result<> Failover::prepare() {
+  TENON_TRY(stored_, load_role(d_.config.store_root, d_.config.id, &promoted_by_config_));
   TENON_TRY(save());
   if (stored_.id != d_.config.id) {
     log_info("broker",
@@ -91,6 +72,22 @@ Result<> Failover::start() {
              stored_.id,
              d_.config.id);
   }
+  recovered_end_ = d_.log.log_bounds().frame_end;
+  if (stored_.id != 0) {
+    fitness_.survey();
+    return ok();
+  }
+  // Whether somebody has taken over is asked before the first write is taken.
+  for (const Member& member : regain_lost_tail(node_, fitness_, stored_)) {
+    if (member.responds && member.said.epoch > stored_.epoch &&
+        (!successor_ || member.said.master)) {
+      successor_ = successor_told_by(member.address, member.said);
+    }
+  }
+  return ok();
+}
+
+Result<> Failover::start() {
   node_.registrar().on_master([this](const MasterInfo& master) {
     {
       const std::scoped_lock lock(mutex_);
@@ -104,11 +101,16 @@ Result<> Failover::start() {
     metadata_.offsets_are_as_of(0);  // until its master tells, it may have missed any deletion
     return become_replica(stored_.id, {});
   }
-  // Whether somebody has taken over is asked before the first write is taken.
-  if (const auto successor = find_successor({})) {
-    return step_down_for(*successor);
+  if (successor_) {
+    return step_down_for(*successor_);
   }
   TENON_TRY(restore_tables());
+  const bool has_fetched = d_.log.log_bounds().end > recovered_end_;
+  if (has_fetched) {
+    TENON_TRY(d_.log.catch_up(d_.log.tenure()));
+    TENON_TRY(metadata_.recover_topics(recovered_end_));
+    TENON_TRY(recover_packed_topics(d_.log, d_.topics, recovered_end_));
+  }
   node_.set_current({.master = true, .epoch = stored_.epoch, .replica_id = stored_.replica_id});
   announce();
   std::optional<MasterInfo> told;
@@ -119,7 +121,7 @@ Result<> Failover::start() {
   if (told && told->rejected) {
     return step_down_for(*told);
   }
-  if (promoted || d_.offset_check.crashed()) {
+  if (promoted_by_config_ || has_fetched || d_.offset_check.crashed()) {
     d_.offset_check.expect_lost_tail();
     if (!stored_.replicas.empty()) {
       node_.replicas().doubt_at_first();
@@ -213,6 +215,7 @@ Result<> Failover::become_replica(std::int64_t id, const MasterInfo& master) {
                         .ha_address = master.ha_address};
   node_.set_current(role);
   node_.close_as_master();
+  fitness_.stop_leading();
   d_.note_trailing();
   d_.offsets.positions().unlinked_at(d_.log.log_bounds().frame_end);
   stored_.id = id;
@@ -253,23 +256,21 @@ Result<> Failover::step_down_for(const MasterInfo& successor) {
   return become_replica(successor.free_id > 0 ? successor.free_id : free_replica_id(), successor);
 }
 
-/// Asks the replicas that we once had and that have not polled for so long.
-std::optional<MasterInfo> Failover::find_successor(std::chrono::milliseconds silent_for) {
+/// Asks the replicas that we once had and that no longer poll.
+std::optional<MasterInfo> Failover::find_successor() {
   for (const auto& replica : stored_.replicas) {
     const std::string& address = replica.first;
     {
       const std::scoped_lock lock(mutex_);
       const auto poll = polls_.find(address);
       if (node_.stopping() ||
-          (poll != polls_.end() && Steady::now() - poll->second.at < silent_for)) {
+          (poll != polls_.end() && Steady::now() - poll->second.at < kSilentReplica)) {
         continue;
       }
     }
     const auto role = ask_role(node_.rpc(), address);
     if (role && role->name == d_.config.name && role->epoch > stored_.epoch) {
-      return role->master
-                 ? MasterInfo{address, role->ha_address, role->epoch, true, role->replica_id}
-                 : MasterInfo{.epoch = role->epoch, .rejected = true};
+      return successor_told_by(address, *role);
     }
   }
   return std::nullopt;
@@ -320,7 +321,7 @@ void Failover::step() {
   Result<> done = ok();
   if (stored_.id == 0) {
     if (!(told && told->rejected && told->epoch > stored_.epoch)) {
-      told = watch ? find_successor(kSilentReplica) : std::nullopt;
+      told = watch ? find_successor() : std::nullopt;
     }
     if (told) {
       done = step_down_for(*told);
@@ -418,19 +419,71 @@ Result<> Failover::need_assigned() const {
   return ok();
 }
 
-Result<> Failover::fence(const MasterInfo& successor) {
+Result<> Failover::fence(const MasterInfo& successor, std::string_view promoted) {
   const auto sequence = node_.begin_sequence();
   TENON_TRY(need_assigned());
-  return stored_.id == 0 && successor.epoch > stored_.epoch ? step_down_for(successor) : ok();
+  if (successor.epoch <= stored_.epoch) {
+    return ok();
+  }
+  if (stored_.id == 0) {
+    return step_down_for(successor);
+  }
+  stored_.epoch = promoted_epoch_ = successor.epoch;
+  promoted_address_ = promoted;
+  return save();
+}
+
+Result<> Failover::check_other_members(const std::vector<Member>& members, bool whole) const {
+  for (const Member& member : members) {
+    if (member.responds && member.said.master) {
+      return promotion_refused(fmt::format("the broker group has a master at {}", member.address));
+    }
+  }
+  const std::uint64_t end = d_.log.log_bounds().frame_end;
+  const Fitness own = fitness_.current();
+  if (const Member* fitter = fitter_member(own, end, members)) {
+    const std::string why =
+        fitter->continues ? fmt::format("this log lacks {} bytes, whose messages would be lost",
+                                        fitter->said.committed - end)
+                          : own.causes();
+    return promotion_refused(fmt::format("{}; promote {} instead", why, fitter->address));
+  }
+  // One replica is enough for SEND_OK, so a silent one may be the only one that has a message.
+  for (const Member& member : members) {
+    if (!member.responds && !whole && node_.replication().has(TENON_REPLICATION_WAITS) &&
+        !node_.master_address().empty() && member.address != node_.master_address() &&
+        !member.said.master) {
+      return promotion_refused(
+          fmt::format("the replica {} does not respond, and may have acknowledged messages that "
+                      "this log lacks; start it first",
+                      member.address));
+    }
+  }
+  return ok();
 }
 
 /// @param epoch  raised to the latest that is known
 /// @param whole  whether the old master says that this log has all of its own
 Result<> Failover::check_promotion(std::uint64_t& epoch, bool& whole, bool force) {
   const std::string address = node_.master_address();
-  const auto old = address.empty() ? std::nullopt : ask_role(node_.rpc(), address);
-  epoch = std::max({epoch, node_.master_poller().state().master_epoch, old ? old->epoch : 0});
-  whole = old && !old->master && old->follows.empty() && old->log_end <= d_.log.log_bounds().end;
+  auto asked = std::async(std::launch::async, [&] {  // a dead master is waited for only once
+    return address.empty() ? std::nullopt : ask_role(node_.rpc(), address);
+  });
+  const std::vector<Member> members = fitness_.survey();
+  const auto old = asked.get();
+  for (const Member& member : members) {
+    if (member.said.epoch > std::max(stored_.epoch, promoted_epoch_)) {
+      promoted_epoch_ = member.said.epoch;
+      promoted_address_.clear();
+    }
+  }
+  epoch = std::max(
+      {epoch, promoted_epoch_, node_.master_poller().state().master_epoch, old ? old->epoch : 0});
+  whole = old && !old->master && old->replica_id != 0 && old->follows.empty() &&
+          old->log_end <= d_.log.log_bounds().end;
+  const bool missed_a_master =
+      promoted_epoch_ > node_.master_poller().state().master_epoch && address != promoted_address_;
+  whole = whole && !missed_a_master;
   if (force) {
     return ok();
   }
@@ -446,6 +499,12 @@ Result<> Failover::check_promotion(std::uint64_t& epoch, bool& whole, bool force
   node_.compare_logs();
   if (const std::string why = node_.comparison().doubt(); !why.empty()) {
     return promotion_refused(why);
+  }
+  TENON_TRY(check_other_members(members, whole));
+  if (missed_a_master) {
+    return promotion_refused(fmt::format(
+        "another broker was promoted to epoch {}, and this one has not followed it; start that one",
+        promoted_epoch_));
   }
   if (!old && (!master || master->last_seen_ms == 0)) {
     return promotion_refused(
@@ -472,7 +531,33 @@ Result<> Failover::check_promotion(std::uint64_t& epoch, bool& whole, bool force
   return ok();
 }
 
+/// A Tenon master that lives stops before this one begins. The replicas hear the epoch, so that none of
+/// them gives it out again if this master dies before they have followed it.
+void Failover::tell_promotion(const RoleChange& before, bool force) {
+  std::set<std::string> addresses{force ? before.master_address : ""};
+  stored_.replicas.clear();
+  for (const Member& member : fitness_.members()) {
+    addresses.insert(member.responds ? member.address : "");
+    if (member.responds && !member.said.master && member.said.replica_id > 0) {
+      stored_.replicas[member.address] = member.said.replica_id;
+    }
+  }
+  addresses.erase("");
+  for (const std::string& address : addresses) {
+    proto::Command request;
+    request.code = proto::RequestCode::kFenceMaster;
+    request.set("brokerName", d_.config.name)
+        .set("epoch", static_cast<std::int64_t>(stored_.epoch));
+    request.set("freeId", before.replica_id).set("promoted", node_.address());
+    (void)node_.rpc().call_blocking(address, std::move(request), kRoleStatusTimeout).has_value();
+  }
+}
+
 Result<> Failover::promote(bool force) {
+  if (force && node_.current().master) {
+    fitness_.give_up_silent();
+    return ok();
+  }
   const auto sequence = node_.begin_sequence();
   TENON_TRY(need_assigned());
   if (stored_.id == 0) {
@@ -490,17 +575,7 @@ Result<> Failover::promote(bool force) {
     d_.offset_check.expect_lost_tail();
   }
   stored_.epoch = epoch + 1;
-  stored_.replicas.clear();
-  if (force && !before.master_address.empty()) {  // a Tenon master that lives stops before we begin
-    proto::Command request;
-    request.code = proto::RequestCode::kFenceMaster;
-    request.set("brokerName", d_.config.name)
-        .set("epoch", static_cast<std::int64_t>(stored_.epoch));
-    request.set("freeId", before.replica_id);
-    (void)node_.rpc()
-        .call_blocking(before.master_address, std::move(request), kRoleStatusTimeout)
-        .has_value();
-  }
+  tell_promotion(before, force);
   {
     const std::scoped_lock lock(mutex_);
     polls_.clear();

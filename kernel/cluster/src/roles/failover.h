@@ -2,6 +2,7 @@
 // down when it hears of a later epoch, from a name server, from its successor or from a replica.
 #pragma once
 
+#include "roles/fitness_check.h"
 #include "roles/group_guard.h"
 #include "roles/mastership.h"
 #include "roles/role_file.h"
@@ -20,20 +21,25 @@ namespace tenon::broker {
 /// Thread: any that may block.
 class Failover {
  public:
-  Failover(Mastership& node, GroupGuard& guard)
+  Failover(Mastership& node, GroupGuard& guard, FitnessCheck& fitness)
       : node_(node),
         guard_(guard),
+        fitness_(fitness),
         d_(node.deps()),
         metadata_(node.metadata()) {}
 
+  /// Reads the role, and lets a master regain its tail. The replication is not active yet.
+  Result<> prepare();
   Result<> start();  ///< within the sequence of the start
   void step();       ///< takes the sequence
 
   /// @param id  the replica's id afterwards; 0: the one it had before, or a free one
   Result<> demote(std::int64_t id, bool force);
+  /// On a master, and under any plug-in, `force` gives up what only silent members have.
   Result<> promote(bool force);
-  /// Steps down if the group has a later epoch than ours.
-  Result<> fence(const MasterInfo& successor);
+  /// A master steps down if the group has a later epoch than its own, and a replica stores that epoch.
+  /// @param promoted  the address of the broker that is about to lead
+  Result<> fence(const MasterInfo& successor, std::string_view promoted);
   /// A Tenon replica has asked for metadata, with which it can be promoted. So it is stored first.
   /// @return our epoch; kNotLeader unless we are its master
   Result<std::uint64_t> replica_polled(const std::string& address,
@@ -59,22 +65,31 @@ class Failover {
   Result<> become_replica(std::int64_t id, const MasterInfo& master);
   Result<> step_down_for(const MasterInfo& successor);
   Result<> check_promotion(std::uint64_t& epoch, bool& whole, bool force);
+  Result<> check_other_members(const std::vector<Member>& members, bool whole) const;
+  void tell_promotion(const RoleChange& before, bool force);
   Result<> tell_plugin(RoleChange role);
   bool drain();
   std::int64_t free_replica_id() const;
-  std::optional<MasterInfo> find_successor(std::chrono::milliseconds silent_for);
+  std::optional<MasterInfo> find_successor();
   void announce() { node_.announce(told_epoch_); }
 
   Mastership& node_;
   GroupGuard& guard_;
+  FitnessCheck& fitness_;
   const RoleDeps& d_;
   Metadata& metadata_;
+  // From prepare() to start().
+  bool promoted_by_config_ = false;
+  std::uint64_t recovered_end_ = 0;
+  std::optional<MasterInfo> successor_{};
   // Within a sequence.
   std::int64_t earlier_synced_ms_ = 0;  ///< the poller's, at the last promotion
   StoredRole stored_{};
   StoredRole saved_{};                 ///< what the file has
   std::optional<RoleChange> given_{};  ///< what the plug-in has
   std::uint64_t told_epoch_ = 0;       ///< what a replica tells the name servers
+  std::uint64_t promoted_epoch_ = 0;   ///< Another broker is known to have been promoted to it.
+  std::string promoted_address_{};
   Steady::time_point next_watch_{};
 
   mutable std::mutex mutex_;

@@ -113,6 +113,17 @@ void LogComparison::save() {
 void LogComparison::start(PeerClient& rpc, std::string self) {
   rpc_ = &rpc;
   self_ = std::move(self);
+  const auto figures = d_.log.figures();
+  if (const auto it = figures.find("storeUncheckedOffset");
+      it != figures.end() && it->second >= 0) {
+    const std::scoped_lock lock(mutex_);
+    unchecked_from_ = static_cast<std::uint64_t>(it->second);
+    known_.equal_to = std::min(known_.equal_to, *unchecked_from_);
+    const std::uint64_t end = comparable_end(d_.log);
+    const bool was_too_young =
+        d_.log.recovered_from_crash() && *unchecked_from_ + d_.log.info().segment_bytes > end;
+    unproven_to_ = d_.log.commits() && !was_too_young ? end : 0;
+  }
   thread_ = start_thread("compare-log", [this] { run(); });
 }
 
@@ -145,9 +156,9 @@ void LogComparison::follow(const RoleChange& role) {
   const std::scoped_lock lock(mutex_);
   leads_ = false;
   id_ = role.replica_id;
+  unproven_to_ = role.outsider ? 0 : unproven_to_;  // it may found a group on this log
   if (std::exchange(master_, role.master_address) != master_) {
     answered_ = false;
-    other_queue_.clear();
     ++serial_;
   }
   update();
@@ -162,8 +173,10 @@ void LogComparison::lead() {
   }
   known_ = {.equal_to = std::min(known_.equal_to, log.frame_end), .forked_at = known_.forked_at};
   master_.clear();
+  other_queue_.clear();
   ++serial_;
   leads_ = true;
+  unproven_to_ = 0;
   starting_ = false;
   link_ = 0;
   update();
@@ -216,6 +229,24 @@ void LogComparison::waive_answer() {
 ComparedLog LogComparison::known() const {
   const std::scoped_lock lock(mutex_);
   return known_;
+}
+
+bool LogComparison::is_unproven() const {
+  const std::scoped_lock lock(mutex_);
+  return unproven_to_ > 0;
+}
+
+std::optional<std::uint64_t> LogComparison::unchecked_from() const {
+  const std::scoped_lock lock(mutex_);
+  return unchecked_from_;
+}
+
+std::optional<std::uint64_t> LogComparison::doubted_from() const {
+  const std::uint64_t min = d_.log.log_bounds().min_phys;
+  const std::scoped_lock lock(mutex_);
+  return unchecked_from_ >= min && (known_.forked_at < min || known_.forked_at > unchecked_from_)
+             ? unchecked_from_
+             : known_.forked_at;
 }
 
 std::string LogComparison::difference() const {
@@ -295,8 +326,12 @@ std::chrono::milliseconds LogComparison::attempt(Session& session) {
   bool news = false;
   change(session, [&] {
     if (unsupported) {  // the plug-in alone judges
+      other_queue_.clear();
       known_.deposed = false;
       known_.differs_at.reset();
+    }
+    if (known_.equal_to >= unproven_to_ || unsupported || failed_by(Errc::kDenied)) {
+      unproven_to_ = 0;
     }
     // Not for a master that is about to open, nor for one that would believe a deposed master's plug-in.
     const bool final = done.has_value() || failed_by(Errc::kDenied) ||
@@ -420,6 +455,10 @@ Result<LogComparison::Found> LogComparison::advance(Session& s,
     return Error{Errc::kNotReady, "the log is being cut"};
   }
   if (bytes == 0 || own.bytes != bytes) {
+    if (const Found before = known().differs_at;
+        before >= phys && before < phys + kDamageStepBytes) {
+      return before;  // it is being repaired, and another wrong byte may follow closely
+    }
     phys = std::min(end, phys + kDamageStepBytes);
   } else if (own.crc == number_in(theirs, "crc")) {
     phys += bytes;

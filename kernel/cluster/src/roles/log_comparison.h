@@ -58,6 +58,12 @@ class LogComparison {
   bool answered() const;
   void waive_answer();
   ComparedLog known() const;
+  /// The log had no checksums from here on at the start.
+  std::optional<std::uint64_t> unchecked_from() const;
+  /// Whether this node could be elected before that part has been compared.
+  bool is_unproven() const;
+  /// Replicas compare this log again from here, where it has differed or has lost its checksums.
+  std::optional<std::uint64_t> doubted_from() const;
   /// For an operator; empty unless the kernel or the plug-in has found one.
   std::string difference() const;
   std::string other_queue() const;  ///< one that differs although the log is equal, or empty
@@ -112,6 +118,8 @@ class LogComparison {
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   ComparedLog known_{};
+  std::optional<std::uint64_t> unchecked_from_{};
+  std::uint64_t unproven_to_ = 0;
   std::string other_queue_{};
   std::string master_{};
   std::int64_t id_ = 0;

@@ -1,7 +1,8 @@
 // Bytes of the commit log for a broker of the same group that repairs its own: 9020. They span topics,
 // so access control admits administrators only. A second master makes itself known by the same code.
 #include "log/scoped_hold.h"
-#include "roles/log_repair.h"
+#include "roles/log_sum.h"
+#include "roles/member_log.h"
 #include "roles/rival_masters.h"
 #include "roles/role_handlers.h"
 
@@ -32,7 +33,7 @@ Result<Reply> read_log_range(const LogRangeDeps& s, const Request& request) {
   }
   const auto phys = static_cast<std::uint64_t>(offset);
   const auto length = static_cast<std::uint32_t>(bytes);
-  if (const auto log = s.log.log_bounds(); phys < log.min_phys || phys + length > log.dispatched) {
+  if (phys < s.log.log_bounds().min_phys || phys + length > comparable_end(s.log)) {
     return Error{Errc::kNotFound, "the range is outside its log"};
   }
   tenon_view view{};

@@ -1,5 +1,6 @@
 #include "roles/log_repair.h"
 
+#include "roles/member_log.h"
 #include "roles/routed_members.h"
 
 #include "tenon/base/log.h"
@@ -63,7 +64,7 @@ bool LogRepair::round(const std::vector<tenon_extent>& damage) {
   for (const tenon_extent& range : damage) {
     std::string reasons;
     for (auto peer = asked.begin(); peer != asked.end();) {
-      const auto copy = copy_from(*peer, range);
+      const auto copy = MemberLog{config_, log_, rpc_}.copy(*peer, range);
       const auto done = copy ? log_.repair(range.phys, copy.value()) : copy.error();
       if (done) {
         log_warn("broker",
@@ -101,26 +102,6 @@ std::set<std::string> LogRepair::peers() {
   all.erase("");
   all.erase(self_);
   return all;
-}
-
-/// @return kDenied if the peer responds without the bytes
-Result<std::string> LogRepair::copy_from(const std::string& peer, const tenon_extent& range) {
-  std::string copy;
-  while (copy.size() < range.bytes) {
-    const auto wanted = std::min<std::size_t>(range.bytes - copy.size(), kLogRangeMaxBytes);
-    proto::Command request;
-    request.code = proto::RequestCode::kReadLogRange;
-    request.set("brokerName", config_.name)
-        .set("offset", static_cast<std::int64_t>(range.phys + copy.size()))
-        .set("bytes", static_cast<std::int64_t>(wanted));
-    TENON_TRY(const auto response,
-              rpc_.call_blocking(peer, std::move(request), kRepairCallTimeout));
-    if (response.code != proto::ResponseCode::kSuccess || response.body.size() != wanted) {
-      return Error{Errc::kDenied, fmt::format("code {}, {:.200}", response.code, response.remark)};
-    }
-    copy += response.body;
-  }
-  return copy;
 }
 
 }  // namespace tenon::broker

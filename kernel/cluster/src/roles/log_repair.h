@@ -19,9 +19,6 @@
 
 namespace tenon::broker {
 
-/// Most bytes of one request kReadLogRange.
-inline constexpr std::uint32_t kLogRangeMaxBytes = 1u << 20;
-
 /// Life cycle: the constructor starts the thread. Stop the client first: the destructor waits for its call.
 class LogRepair {
  public:
@@ -41,7 +38,6 @@ class LogRepair {
   /// @return whether anything was repaired
   bool round(const std::vector<tenon_extent>& damage);
   std::set<std::string> peers();
-  Result<std::string> copy_from(const std::string& peer, const tenon_extent& range);
 
   const BrokerConfig& config_;
   Log& log_;

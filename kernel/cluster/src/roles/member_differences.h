@@ -4,6 +4,7 @@
 
 #include "health/findings.h"
 #include "roles/mastership.h"
+#include "roles/member_watch.h"
 
 #include "tenon/proto/json.h"
 
@@ -12,6 +13,6 @@ namespace tenon::broker {
 /// The member "shared_settings" of an open role status.
 void write_shared_settings(const Mastership& node, proto::JsonWriter& out);
 /// Asks the master for its role status in the background.
-Findings::Source member_differences(const Mastership& node);
+Findings::Source member_differences(const Mastership& node, const MemberWatch& watch);
 
 }  // namespace tenon::broker

@@ -39,18 +39,26 @@ Result<> ReplicatedRole::bind(host::PluginRegistry& registry,
 }
 
 Result<> ReplicatedRole::start(Registrar& registrar, PeerClient& rpc, std::string address) {
+  fitness_.connect(rpc, address);
+  if (node_.elects()) {
+    fitness_.survey();
+  } else {
+    TENON_TRY(failover_.prepare());
+  }
   auto sequence = node_.begin_sequence();
   guard_.review_needs();
   status_.use(registrar);
   TENON_TRY(node_.start(registrar, rpc, std::move(address)));
   node_.deps().features.capabilities().consult(capability_surveyor(node_));
   node_.deps().findings.add(member_findings(node_, guard_));
-  node_.deps().findings.add(member_differences(node_));
+  node_.deps().findings.add(member_differences(node_, fitness_.watch()));
+  node_.deps().findings.add([this](std::vector<Finding>& out) { fitness_.list_findings(out); });
   if (!node_.elects()) {
     TENON_TRY(failover_.start());
   }
+  fitness_.start();
   thread_ = start_thread("role", [this] { run(); });
-  node_.deps().findings.add(safety_findings(node_));
+  node_.deps().findings.add(safety_findings(node_, fitness_));
   sequence.unlock();
   node_.comparison().await_start();
   return ok();
@@ -64,6 +72,7 @@ void ReplicatedRole::run() {
       failover_.step();
     }
     node_.compare_logs();
+    fitness_.review();
     status_.sample_end();
     guard_.step();
   } while (node_.sleep(kRoleTick));
@@ -82,6 +91,7 @@ void ReplicatedRole::hand_over() {
 
 void ReplicatedRole::stop() {
   hand_over();
+  fitness_.stop();
   {
     const auto sequence = node_.begin_sequence();
     node_.stop();
@@ -194,8 +204,8 @@ Result<proto::KvTable> ReplicatedRole::command(std::string_view verb, const prot
     TENON_TRY(metadata_.learn(std::move(earlier)));
     return proto::KvTable{};
   }
-  if (verb == GroupGuard::kCapabilitiesVerb) {
-    return Error{Errc::kDenied, "only the broker itself tells its capabilities"};
+  if (verb == GroupGuard::kCapabilitiesVerb || verb == FitnessCheck::kDoubtVerb) {
+    return Error{Errc::kDenied, "only the broker itself tells its capabilities and doubts"};
   }
   if (verb == "init" && node_.elects()) {
     TENON_TRY(refuse_beside_another_group());

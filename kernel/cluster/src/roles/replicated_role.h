@@ -73,11 +73,12 @@ class ReplicatedRole final : public Role {
 
   Metadata metadata_;
   Mastership node_;
-  Election election_{node_};
+  FitnessCheck fitness_{node_};
+  Election election_{node_, fitness_};
   GroupGuard guard_{node_};
-  Failover failover_{node_, guard_};
+  Failover failover_{node_, guard_, fitness_};
   AccountSharing accounts_{node_, election_, guard_};
-  ReplicatedStatus status_{node_, guard_, failover_};
+  ReplicatedStatus status_{node_, guard_, failover_, fitness_};
   bool resigned_ = false;  ///< of the thread that stops the broker
   std::thread thread_{};
 };

@@ -77,6 +77,7 @@ RoleStatus::Summary ReplicatedStatus::summary() const {
 
 void ReplicatedStatus::write_members(proto::JsonWriter& w, const Summary& role) const {
   write_shared_settings(node_, w);
+  fitness_.write_status(w);
   const std::optional<MasterPoller::State> following = node_.following();
   if (following) {
     w.member("ha_address", node_.ha_address());

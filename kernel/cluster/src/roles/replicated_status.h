@@ -17,11 +17,15 @@ namespace tenon::broker {
 /// Thread: any.
 class ReplicatedStatus final : public RoleStatus {
  public:
-  ReplicatedStatus(Mastership& node, const GroupGuard& guard, const Failover& failover)
+  ReplicatedStatus(Mastership& node,
+                   const GroupGuard& guard,
+                   const Failover& failover,
+                   const FitnessCheck& fitness)
       : RoleStatus(node.deps()),
         node_(node),
         guard_(guard),
         failover_(failover),
+        fitness_(fitness),
         metadata_(node.metadata()) {}
 
   void sample_end();  ///< at each step of the role
@@ -45,6 +49,7 @@ class ReplicatedStatus final : public RoleStatus {
   Mastership& node_;
   const GroupGuard& guard_;
   const Failover& failover_;
+  const FitnessCheck& fitness_;
   Metadata& metadata_;
   mutable std::mutex mutex_;
   std::deque<Sample> samples_{};

@@ -14,6 +14,7 @@
 #include "tenon/base/host_text.h"
 #include "tenon/broker/config.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/sign.h"
 
 #include <fmt/format.h>
 
@@ -75,7 +76,7 @@ Result<Reply> fence_master(const MemberDeps& s, const Request& request) {
   TENON_TRY(successor.epoch, need_epoch(c));
   successor.free_id = c.field_int("freeId").value_or(0);
   // The successor's addresses come from the name server.
-  return status_after(s, s.role.failover().fence(successor));
+  return status_after(s, s.role.failover().fence(successor, c.field("promoted").value_or("")));
 }
 
 Result<> take_accounts(const MemberDeps& s, const proto::CommandView& c) {
@@ -263,6 +264,13 @@ Result<Reply> compare_or_read_log(const MemberDeps& s,
                                   const Request& request,
                                   const Handler& read) {
   const proto::CommandView& c = request.command;
+  // A master that needs its tail cannot bring the accounts first, so the group's own one is admitted.
+  if (s.metadata.accounts().outdated() &&
+      (s.config.peer.access_key.empty() ||
+       c.field(proto::kAclAccessKey) != s.config.peer.access_key)) {
+    return Reply::error(proto::ResponseCode::kServiceNotAvailable,
+                        "this replica waits for the accounts of its master");
+  }
   if (!c.field("compare")) {
     return read(request);
   }
@@ -336,6 +344,7 @@ void add_member_handlers(Handlers& table, const MemberDeps& s) {
   table[RequestCode::kGetReplicaState] = {
       Run::kQuery, handler(s, poll_replica_state), OnReplica::kServe, Needs::kNothing};
   wrap_handlers(table, s, compare_or_read_log, {RequestCode::kReadLogRange});
+  table[RequestCode::kReadLogRange].needs = Needs::kNothing;
   wrap_broker_handlers(table, s);
 }
 

@@ -9,20 +9,26 @@ namespace {
 
 /// Longer than a replica needs to find a new master.
 constexpr std::chrono::seconds kChangeOfMasterGrace{5};
-/// Longer than the deletion of a topic needs to reach a replica.
-constexpr std::chrono::seconds kDeletionGrace{10};
+/// The other replicas may yet say that their queues differ from the master's too.
+constexpr std::chrono::seconds kOtherReplicasGrace{5};
 
-void look_at_own_log(const Mastership& node, std::vector<Finding>& out) {
+/// @param is_odd  false if the majority or a CRC shows that the master is the one that differs
+void look_at_own_log(const Mastership& node, bool is_odd, std::vector<Finding>& out) {
+  if (node.comparison().known().differs_at && !is_odd) {
+    return;
+  }
   if (const std::string difference = node.comparison().difference(); !difference.empty()) {
     out.push_back({Severity::kCritical,
                    "replica_diverged",
                    difference + ", so this replica serves none of it",
                    node.elects()
-                       ? "replace this member by one with an empty store"
+                       ? "keep its store and start all members, so that the majority repairs the "
+                         "wrong copy; if it lasts while all run, replace this member"
                        : "run tenon broker truncate on it, and then tenon store resend on its "
                          "store, which sends the master what only this replica has",
-                   "replication.md#diverged-logs"});
-  } else if (const std::string queue = node.comparison().other_queue(); !queue.empty()) {
+                   "replication.md#diverged-logs",
+                   node.elects() ? kChangeOfMasterGrace : std::chrono::seconds(0)});
+  } else if (const std::string queue = node.comparison().other_queue(); is_odd && !queue.empty()) {
     out.push_back(
         {Severity::kCritical,
          "queues_differ",
@@ -30,7 +36,7 @@ void look_at_own_log(const Mastership& node, std::vector<Finding>& out) {
          "upgrade all members; if it lasts, move this replica's store aside, keep it, and start "
          "with an empty one",
          "replication.md#diverged-logs",
-         kDeletionGrace});
+         kOtherReplicasGrace});
   }
 }
 
@@ -52,12 +58,12 @@ void look_at_sends(const Mastership& node, std::vector<Finding>& out) {
 
 }  // namespace
 
-Findings::Source safety_findings(const Mastership& node) {
-  return [&node](std::vector<Finding>& out) {
+Findings::Source safety_findings(const Mastership& node, const FitnessCheck& fitness) {
+  return [&node, &fitness](std::vector<Finding>& out) {
     if (node.current().master) {
       look_at_sends(node, out);
     } else {
-      look_at_own_log(node, out);
+      look_at_own_log(node, fitness.current().has(Doubt::kContent), out);
     }
     if (const Replication& plugin = node.replication();
         plugin.has_access_control() && !plugin.guards_ports()) {

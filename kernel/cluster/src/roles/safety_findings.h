@@ -2,10 +2,10 @@
 #pragma once
 
 #include "health/findings.h"
-#include "roles/mastership.h"
+#include "roles/fitness_check.h"
 
 namespace tenon::broker {
 
-Findings::Source safety_findings(const Mastership& node);
+Findings::Source safety_findings(const Mastership& node, const FitnessCheck& fitness);
 
 }  // namespace tenon::broker

@@ -93,6 +93,13 @@ Result<> Integrity::opened(std::uint64_t scanned_from) {
   TENON_TRY(sums_.is_stale() ? sums_.clear() : cut(log_.end()));
   sealed_ = std::clamp(sealed(), std::min(scanned_from, log_.end()), log_.end());
   fresh_from_ = log_.end();
+  unchecked_from_.reset();
+  for (std::uint64_t base = log_.min(); base < log_.end() && !unchecked_from_;
+       base += log_.file_bytes()) {
+    BlockSum first;
+    sums_.read(base, {&first, 1}, true);
+    unchecked_from_ = first.bytes == 0 ? std::optional(base) : std::nullopt;
+  }
   return ok();
 }
 

@@ -65,6 +65,8 @@ class Integrity {
 
   /// Up to here the log was on the disk, and has checksums unless it is older than they are.
   std::uint64_t sealed() const noexcept { return sealed_.load(std::memory_order_acquire); }
+  /// The first segment that had no checksums at the start. Damage there may have gone unnoticed.
+  std::optional<std::uint64_t> unchecked_from() const noexcept { return unchecked_from_; }
   /// Whether this process has written the bytes from phys on a moment ago, so that none is checked.
   bool is_fresh(std::uint64_t phys) const noexcept {
     return phys >= fresh_from_.load(std::memory_order_relaxed);
@@ -98,6 +100,7 @@ class Integrity {
   BlockSums sums_{};
   std::mutex serial_{};
   std::uint64_t expired_below_ = 0;
+  std::optional<std::uint64_t> unchecked_from_{};
   std::atomic<std::uint64_t> cuts_{0};
   std::atomic<std::uint64_t> sealed_{0};
   std::atomic<std::uint64_t> fresh_from_{0};

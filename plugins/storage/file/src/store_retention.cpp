@@ -291,6 +291,7 @@ void Store::stats(const tenon_sink* out) {
       {"storeRepairedRanges", fmt::format("{}", integrity_.repairs())},
       {"storeRebuilds", fmt::format("{}", status_.rebuilds())},
       {"storeChecksumOffset", fmt::format("{}", integrity_.sealed())},
+      {"storeUncheckedOffset", integrity_.unchecked_from() ? fmt::format("{}", *integrity_.unchecked_from()) : "-1"},
       {"storeScrubbedBytes", fmt::format("{}", scrubber_.scrubbed_bytes())},
       {"storeScrubs", fmt::format("{}", scrubber_.passes())},
       {"storeQueues", fmt::format("{}", queues_.size())},

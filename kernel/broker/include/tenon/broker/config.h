@@ -51,6 +51,7 @@ struct PeerConfig {
   std::filesystem::path key{};
   std::string key_password{};
   bool require_access_control = false;  ///< of this broker, and of those that get its data
+  std::int64_t replica_wait_ms = 10'000;
 };
 
 /// Values are immutable after start, except those that are Live: administrators change them.

@@ -1,0 +1,194 @@
+#include "roles/fitness.h"
+
+#include "tenon/base/crc32.h"
+#include "tenon/base/endian.h"
+#include "tenon/proto/command.h"
+#include "tenon/proto/message.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <functional>
+#include <tuple>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::int64_t kMsInAnHour = 3'600'000;
+constexpr std::int64_t kRetentionHoursMax = 10'000'000;
+/// Members with one retention delete a segment at nearly the same age, and that is no difference.
+constexpr std::int64_t kExpirySlackMs = 60'000;
+constexpr std::string_view kGiveUp =
+    "; if it is gone for good, tenon broker promote --force on this broker gives its messages up";
+
+std::int64_t hours_of(const Member& member, std::string_view setting) {
+  const auto it = member.said.settings.find(setting);
+  const auto hours = it == member.said.settings.end() ? 0 : proto::parse_long(it->second);
+  return std::clamp<std::int64_t>(hours.value_or(0), 0, kRetentionHoursMax);
+}
+
+/// The group's time is the median of the clocks. Where no majority agrees it is the earlier time, since a
+/// late message does less harm than an early one. But half of the members do not outvote a proven clock.
+std::int64_t clock_ahead_of_group(const OwnState& own, std::span<const Member> others) {
+  std::vector<std::int64_t> ahead{0};
+  const Member* last_heard = nullptr;
+  for (const Member& member : others) {
+    if (member.said.now_ms && member.responds) {
+      ahead.push_back(clock_ahead_of(member, own.wall_ms, own.steady_ms));
+    } else if (member.said.now_ms && own.steady_ms - member.came_ms < kRetiredMs &&
+               (last_heard == nullptr || member.came_ms > last_heard->came_ms)) {
+      last_heard = &member;
+    }
+  }
+  if (ahead.size() < 3 && last_heard != nullptr) {  // a master that has just died breaks the tie
+    ahead.push_back(clock_ahead_of(*last_heard, own.wall_ms, own.steady_ms));
+  }
+  std::ranges::sort(ahead);
+  const auto agrees = [](std::int64_t ms) { return std::abs(ms) <= kClockToleranceMs; };
+  const std::int64_t of_earlier = ahead[ahead.size() / 2];
+  const std::int64_t of_later = ahead[(ahead.size() - 1) / 2];
+  return agrees(of_earlier) || (own.clock_proven && agrees(of_later)) ? 0 : of_earlier;
+}
+
+/// Each replica compares its queues with the master's, so the master is wrong if most members differ.
+bool has_odd_queues(const OwnState& own, std::span<const Member> others) {
+  const auto differs = [](const Member& m) { return m.responds && m.said.queues_differ; };
+  const auto differing = std::ranges::count_if(others, differs) + (own.queues_differ ? 1 : 0);
+  const bool master_is_odd = 2 * differing > 1 + std::ranges::count_if(others, &Member::responds);
+  return own.master ? master_is_odd : own.queues_differ && !master_is_odd;
+}
+
+bool fails_own_crc(const RecordCopy& copy) {
+  const auto record = proto::decode_message(as_bytes(copy.bytes));
+  return !record || (!record.value().body.empty() &&
+                     crc32_java(record.value().body) != record.value().body_crc);
+}
+
+}  // namespace
+
+bool Fitness::has(Doubt doubt) const {
+  return std::ranges::count(reasons, doubt, &Reason::doubt) > 0;
+}
+
+/// Of two nodes that lack old log, the one that lacks less has fewer members before it.
+int Fitness::rank() const {
+  const auto heads = static_cast<int>(std::ranges::count(reasons, Doubt::kHead, &Reason::doubt));
+  return (has(Doubt::kTail) ? 64 : 0) + (has(Doubt::kContent) ? 32 : 0) + 4 * std::min(heads, 7) +
+         (has(Doubt::kTables) ? 2 : 0) + (has(Doubt::kClock) ? 1 : 0);
+}
+
+std::string Fitness::causes() const {
+  std::string all;
+  for (const Reason& reason : reasons) {
+    all += (all.empty() ? "" : "; ") + reason.cause;
+  }
+  return all;
+}
+
+Fitness judge(const OwnState& own, std::span<const Member> others) {
+  Fitness fitness{.clock_ahead_ms = clock_ahead_of_group(own, others)};
+  const auto add = [&fitness](Doubt doubt, std::string cause, std::string remedy) {
+    fitness.reasons.push_back({doubt, std::move(cause), std::move(remedy)});
+  };
+  for (const std::string& address : own.unheard) {
+    add(Doubt::kTail,
+        fmt::format("its log may have lost a tail that the replica {} has", address),
+        fmt::format("start that replica with its store{}", kGiveUp));
+  }
+  if (own.differs_at && own.verdict != CopyVerdict::kOwnIsRight) {
+    const bool outvoted = own.verdict == CopyVerdict::kOwnIsWrong;
+    add(Doubt::kContent,
+        fmt::format("its log differs from {} at position {}",
+                    outvoted ? "the majority's" : "another member's",
+                    *own.differs_at),
+        outvoted ? "wait for the repair, and check the disk; if it lasts, let another member lead "
+                   "and give this one an empty store"
+                 : "keep every store, and start all members, so that a majority can decide");
+  }
+  if (own.unproven && !own.differs_at) {
+    add(Doubt::kContent, "its log has lost its checksums, and is being compared", "wait");
+  }
+  if (has_odd_queues(own, others)) {
+    add(Doubt::kContent,
+        "its queues differ from those of the other members",
+        "upgrade all members; if it lasts, let another member lead, and move this store aside");
+  }
+  for (const auto& [address, head] : own.heads) {
+    if (own.wall_ms - fitness.clock_ahead_ms < head.until_ms) {
+      add(Doubt::kHead,
+          fmt::format(
+              "it lacks the unexpired log below position {}, which {} has", head.below, address),
+          own.master ? fmt::format("start that member and let it lead{}", kGiveUp)
+                     : "give all members the same retention; then wait until that log expires, or "
+                       "move this store aside so that it is copied again");
+    }
+  }
+  if (own.tables_in_doubt) {
+    add(Doubt::kTables, "one of its tables may be out of date", "");
+  }
+  if (fitness.clock_ahead_ms != 0) {
+    add(Doubt::kClock,
+        fmt::format("its clock is {} s {} that of the other members",
+                    (std::abs(fitness.clock_ahead_ms) + 500) / 1000,
+                    fitness.clock_ahead_ms > 0 ? "ahead of" : "behind"),
+        "synchronise the clocks, for example by NTP");
+  }
+  return fitness;
+}
+
+const Member* fitter_member(const Fitness& own, std::uint64_t end, std::span<const Member> others) {
+  const auto merit = [](const Member& m) {
+    return std::tuple(m.continues ? m.said.committed : 0, -m.said.rank);
+  };
+  const Member* best = nullptr;
+  for (const Member& member : others) {
+    const bool is_fitter =
+        member.continues || (member.said.committed >= end && member.said.rank < own.rank());
+    if (member.responds && is_fitter && (best == nullptr || merit(member) > merit(*best))) {
+      best = &member;
+    }
+  }
+  return best;
+}
+
+std::optional<MissingHead> missing_head(const OwnHead& own, const Member& member) {
+  const MemberState& said = member.said;
+  // A member whose log ends before this one begins can never catch up, and so never lead.
+  if (said.log_min >= member.own_min || said.committed < member.own_min || said.short_of_room) {
+    return std::nullopt;
+  }
+  std::int64_t hours = hours_of(member, "retention.file_reserved_hours");
+  const std::int64_t waiting_hours = hours_of(member, "retention.waiting_reserved_hours");
+  const std::uint64_t unheeded_below = own.waiting_hours < waiting_hours
+                                           ? member.own_min
+                                           : std::min(own.min_at_start, member.own_min);
+  if (said.held_from && std::max(*said.held_from, said.log_min) < unheeded_below) {
+    hours = std::max(hours, waiting_hours);
+  }
+  const std::int64_t now_ms = said.now_ms.value_or(0);
+  const std::int64_t until_ms = own.first_store_ms + hours * kMsInAnHour - kExpirySlackMs;
+  return hours > 0 && now_ms < until_ms ? std::optional(MissingHead{member.own_min, until_ms})
+                                        : std::nullopt;
+}
+
+std::optional<std::string> right_copy(std::vector<RecordCopy> copies) {
+  std::erase_if(copies, fails_own_crc);
+  do {
+    for (const RecordCopy& copy : copies) {
+      if (2 * std::ranges::count(copies, copy.bytes, &RecordCopy::bytes) > std::ssize(copies)) {
+        return copy.bytes;
+      }
+    }
+  } while (std::erase_if(copies, std::not_fn(&RecordCopy::checked)) > 0);
+  return std::nullopt;
+}
+
+std::int64_t clock_ahead_of(const Member& member,
+                            std::int64_t wall_ms,
+                            std::int64_t now_steady_ms) {
+  const std::int64_t base = wall_ms - now_steady_ms - member.said.now_ms.value_or(0);
+  return std::clamp<std::int64_t>(0, base + member.asked_ms, base + member.came_ms);
+}
+
+}  // namespace tenon::broker

@@ -1,0 +1,106 @@
+// Keeps this node's fitness (fitness.h) current. A thread gathers the facts all the time, so that an
+// election need not ask anybody. The verdict goes to the log's doubts, the plug-in and the findings.
+#pragma once
+
+#include "roles/mastership.h"
+#include "roles/member_log.h"
+#include "roles/member_watch.h"
+#include "roles/members_file.h"
+
+#include "tenon/proto/json.h"
+
+#include <condition_variable>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <thread>
+#include <tuple>
+#include <vector>
+
+namespace tenon::broker {
+
+/// Life cycle: connect() → start() → stop(). Thread: any that may block.
+class FitnessCheck {
+ public:
+  /// Tells an electing plug-in this node's rank.
+  static constexpr std::string_view kDoubtVerb = "doubt";
+
+  explicit FitnessCheck(Mastership& node)
+      : node_(node),
+        d_(node.deps()),
+        watch_(std::make_shared<MemberWatch>(d_)) {}
+  ~FitnessCheck() { stop(); }
+  FitnessCheck(const FitnessCheck&) = delete;
+  FitnessCheck& operator=(const FitnessCheck&) = delete;
+
+  void connect(PeerClient& rpc, std::string self);  ///< The replication need not be active.
+  void start();
+  void stop();
+
+  /// Asks the name servers and all members now, and judges again. That takes some seconds at most.
+  /// @param also  addresses of further members
+  std::vector<Member> survey(std::set<std::string> also = {});
+  /// Judges again by what is known, and waits for nobody. The role calls it at each step.
+  Fitness review();
+  /// Those that are known to belong to another broker group or kind of replication are left out.
+  std::vector<Member> members() const;
+  const MemberWatch& watch() const noexcept { return *watch_; }
+  MemberLog member_log() const { return {d_.config, d_.log, *rpc_}; }
+
+  /// This master goes on without these replicas, given by address and id, until it hears from them.
+  void miss_tail_of(std::map<std::string, std::int64_t> replicas);
+  void stop_leading();  ///< The next master's log counts, whatever tail this one lacks.
+  /// An operator gives up what only silent members have.
+  void give_up_silent();
+
+  void write_status(proto::JsonWriter& out) const;  ///< See MemberState.
+  void list_findings(std::vector<Finding>& out) const;
+  Fitness current() const;
+
+ private:
+  void run();
+  void name_members(std::set<std::string> addresses, bool with_routes);
+  void settle_difference();
+  void save();
+  // These need mutex_.
+  void note_members(const std::vector<Member>& all);
+  void tell_plugin();
+
+  bool is_member(const Member& member) const;
+  std::optional<std::uint64_t> contested_position(const std::vector<Member>& others) const;
+  std::int64_t first_store_ms(std::uint64_t min);
+
+  Mastership& node_;
+  const RoleDeps& d_;
+  const std::shared_ptr<MemberWatch> watch_;
+  PeerClient* rpc_ = nullptr;
+  std::string self_{};
+  std::uint64_t min_at_start_ = 0;
+
+  std::mutex save_mutex_;  ///< It is taken before mutex_, and guards saved_.
+  StoredMembers saved_{};
+
+  mutable std::mutex mutex_;
+  std::condition_variable wake_;
+  OwnState own_{};
+  Fitness fitness_{};
+  std::map<std::string, std::int64_t> unheard_{};
+  std::pair<std::uint64_t, std::int64_t> first_record_{};  ///< These are its position and its time.
+  std::optional<std::uint64_t> judged_at_{};               ///< own_.verdict is about this position.
+  // These are steady times.
+  std::int64_t judge_again_ms_ = 0;
+  std::int64_t queues_equal_ms_ = 0;
+  std::int64_t rank_told_ms_ = 0;
+  int told_rank_ = 0;
+  /// The members are asked at once when one of these changes.
+  std::tuple<std::string, std::optional<std::uint64_t>, std::ptrdiff_t, std::uint64_t, int>
+      signs_{};
+  bool woken_ = false;
+  bool stopping_ = false;
+  std::thread thread_{};
+};
+
+}  // namespace tenon::broker

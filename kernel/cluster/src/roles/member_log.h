@@ -1,0 +1,38 @@
+// Reads the log of another member through its client port, so it works under any replication plug-in.
+#pragma once
+
+#include "log/log.h"
+#include "peers/peer_client.h"
+#include "roles/fitness.h"
+
+#include "tenon/broker/config.h"
+
+#include <cstdint>
+#include <span>
+#include <string>
+
+namespace tenon::broker {
+
+/// Most bytes of one request kReadLogRange.
+inline constexpr std::uint32_t kLogRangeMaxBytes = 1U << 20;
+
+/// Thread: any that may block.
+struct MemberLog {
+  const BrokerConfig& config;
+  Log& log;
+  PeerClient& rpc;
+
+  /// The range is within one segment. @return kDenied if the member responds without the bytes
+  Result<std::string> copy(const std::string& address, const tenon_extent& range) const;
+  /// Whether the member's log is longer and is not shown to be another one.
+  bool is_continued_by(const Member& member) const;
+  /// Appends what the member has behind this log's end. Nobody else may append meanwhile.
+  Result<> fetch_tail(const Member& member) const;
+  /// Compares the members' copies of the record at `phys`. If ours is wrong, the storage hears of it,
+  /// so that the record is withheld until LogRepair has replaced it.
+  CopyVerdict arbitrate(std::uint64_t phys,
+                        std::optional<std::uint64_t> unchecked_from,
+                        std::span<const Member> members) const;
+};
+
+}  // namespace tenon::broker

@@ -1,0 +1,61 @@
+#include "roles/member_state.h"
+
+#include "tenon/proto/json.h"
+
+#include <algorithm>
+
+namespace tenon::broker {
+namespace {
+
+constexpr std::int64_t kStatedNumberMax = std::int64_t{1} << 60;
+constexpr std::int64_t kStatedRankMax = 255;
+
+template <class T>
+std::optional<T> stated(proto::JsonNode node, std::int64_t most = kStatedNumberMax) {
+  const auto value = node.integer();
+  return value ? std::optional(static_cast<T>(std::clamp<std::int64_t>(*value, 0, most)))
+               : std::nullopt;
+}
+
+}  // namespace
+
+Result<MemberState> decode_member_state(std::string_view json) {
+  TENON_TRY(const auto document, proto::JsonDocument::parse(json));
+  const proto::JsonNode root = document.root();
+  MemberState m;
+  m.name = root["name"].string();
+  m.plugin = root["plugin"].string();
+  m.master = root["role"].string() == "master";
+  m.epoch = stated<std::uint64_t>(root["epoch"], INT64_MAX).value_or(0);
+  m.replica_id = stated<std::int64_t>(root["slave_id"]).value_or(0);
+  m.ha_address = root["ha_address"].string();
+  const std::string_view link = root["peers"].at(0)["state"].string();
+  if (!m.master && (link == "in-sync" || link == "catching-up")) {
+    m.follows = root["master"].string();
+  }
+  m.log_min = stated<std::uint64_t>(root["log"]["min"]).value_or(0);
+  m.log_end = stated<std::uint64_t>(root["log"]["end"]).value_or(0);
+  m.committed = stated<std::uint64_t>(root["log"]["committed"]).value_or(0);
+  m.now_ms = stated<std::int64_t>(root["now_ms"]);
+  const proto::JsonNode settings = root["shared_settings"];
+  for (std::size_t i = 0; settings.is_object() && i < settings.size(); ++i) {
+    m.settings.emplace(settings.member(i).first, settings.member(i).second.string());
+  }
+  for (std::size_t i = 0; i < root["known_slaves"].size(); ++i) {
+    const proto::JsonNode replica = root["known_slaves"].at(i);
+    m.replicas.emplace(replica["address"].string(),
+                       stated<std::int64_t>(replica["last_seen_ms"]).value_or(0));
+  }
+  const proto::JsonNode fitness = root["fitness"];
+  m.elects = fitness["elects"].boolean();
+  m.outsider = fitness["outsider"].boolean().value_or(false);
+  m.rank = stated<int>(fitness["rank"], kStatedRankMax).value_or(0);
+  m.short_of_room = fitness["short_of_room"].boolean().value_or(false);
+  m.held_from = stated<std::uint64_t>(fitness["held_from"]);
+  m.differs_at = stated<std::uint64_t>(fitness["differs_at"]);
+  m.unchecked_from = stated<std::uint64_t>(fitness["unchecked_from"]);
+  m.queues_differ = fitness["queues_differ"].boolean().value_or(false);
+  return m;
+}
+
+}  // namespace tenon::broker
