@@ -135,6 +135,15 @@ def lose_tail(broker, offset):
                 f.write(bytes(start + SEGMENT - offset))
 
 
+def start_without(master, replica):
+    """Starts a master while its replica hangs, so that it goes on without what that one has."""
+    replica.freeze()
+    master.config = merged(master.config, {"peer": {"replica_wait_ms": 0}})
+    master.start()
+    replica.thaw()
+    return master
+
+
 def inject_faults(broker, source="fault_shim.c"):
     """Starts the broker with that shim from now on. Returns a function that switches one of its faults on or off."""
     broker.env = {"LD_PRELOAD": shim(source), "FAULTS": broker.folder}

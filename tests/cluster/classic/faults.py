@@ -37,6 +37,7 @@ from tests.harness.pair import (
     node,
     problem,
     queue_ends,
+    start_without,
     states,
     succeeds,
     wait_state,
@@ -200,7 +201,7 @@ def cut_beside_a_stalled_consumer(ctx):
         pair.master.kill()
         lose_tail(pair.master, last.physical)
         forget_from(pair.ledger, last.physical)
-        pair.wait_routed(pair.master.start())
+        pair.wait_routed(start_without(pair.master, slave))
         wait_state(slave, "diverged")
         cut = pool.submit(slave.tool, "truncate")
         wait_for("the tail is saved", lambda: os.path.exists(copy))
@@ -214,12 +215,12 @@ def cut_beside_a_stalled_consumer(ctx):
 
 @case("fault-master-loses-power")
 def master_loses_power(ctx):
-    """What a synchronous master lost is on its slave, and comes back when the operator makes that one the master."""
+    """The master goes on without its slave. What it lost comes back when the operator makes that one the master."""
     pair = Pair(ctx, "sync").join()
     pair.fill(400)
     pair.master.kill()
     lose_tail(pair.master, pair.ledger.receipts[100].physical)
-    pair.master.start()
+    start_without(pair.master, pair.slave)
     wait_state(pair.slave, "diverged")
     succeeds(pair.slave.tool("promote", "--force"))
     pair.swap()

@@ -1,6 +1,5 @@
 """Whichever plug-in replicates, the kernel finds a log that differs, and a second master."""
 
-import contextlib
 import json
 import os
 import shutil
@@ -25,6 +24,7 @@ from tests.harness.pair import (
     naive,
     node,
     problem,
+    start_without,
     states,
     succeeds,
     wait_state,
@@ -185,7 +185,7 @@ def master_loses_tail(ctx):
         assert c.view(at)[0] == OK
     pair.master.kill()
     lose_tail(pair.master, at)
-    pair.master.start()
+    start_without(pair.master, pair.slave)
     wait_found(pair.slave, DIVERGED, str(at))
     assert_withheld(pair.slave, at)
     with pair.master.client() as c:
@@ -378,8 +378,8 @@ def role_from_before(ctx):
 
 @case("raft/follower-differs")
 def follower_differs(ctx):
-    """A byte that changed before it had a checksum. What a founder has in the unused end of a segment is no
-    difference."""
+    """A byte that changed before it had a checksum is repaired. What a founder has in the unused end of a segment is
+    no difference."""
     group = Group(ctx, config={"storage": {"options": {"checksum_interval": "1h"}}}, **STEADY)
     founder = group[1]
     replication = founder.config.pop("replication")
@@ -387,36 +387,25 @@ def follower_differs(ctx):
     group.ledger.fill(founder, 3, 100_000)
     founder.stop()
 
-    @contextlib.contextmanager
-    def flipped(broker, at):
-        def flip():
-            with open(segment_path(broker.store, at // SEGMENT * SEGMENT), "r+b") as f:
-                os.pwrite(f.fileno(), bytes([os.pread(f.fileno(), 1, at % SEGMENT)[0] ^ 1]), at % SEGMENT)
+    def flip(broker, at):
+        with open(segment_path(broker.store, at // SEGMENT * SEGMENT), "r+b") as f:
+            os.pwrite(f.fileno(), bytes([os.pread(f.fileno(), 1, at % SEGMENT)[0] ^ 1]), at % SEGMENT)
 
-        flip()
-        yield
-        flip()
-
-    with flipped(founder, SEGMENT - 100):
-        shutil.rmtree(Path(founder.store, "checksums"))
-        founder.config["replication"] = replication
-        succeeds(raft(group.start()[1], "init"))
-        group.fill(4)
-        group.settle()
-        assert log_bytes(founder.store, 0, SEGMENT) != log_bytes(group[2].store, 0, SEGMENT)
-        with flipped(group[3], at := group.ledger.receipts[5].physical + BODY):
-            group.transfer(2)
-            wait_found(group[3], DIVERGED, f"position {at}")
-            wait_for(
-                "the leader names it",
-                lambda: {p["id"]: p["state"] for p in group[2].status()["peers"]} == {"1": "in-sync", "3": "diverged"},
-            )
-            assert group[3].call(VIEW_MESSAGE, {"offset": 0}).code == SERVICE_NOT_AVAILABLE
-            group.fill(4)
-        wait_ended(group[3], DIVERGED)
-        wait_state(group[3], "in-sync")
-        assert audit(group.ledger, group[3]) == 11
-        assert not any(DIVERGED in ever_found(group[i]) or "has diverged" in group[i].output() for i in (1, 2))
+    flip(founder, SEGMENT - 100)
+    shutil.rmtree(Path(founder.store, "checksums"))
+    founder.config["replication"] = replication
+    succeeds(raft(group.start()[1], "init"))
+    group.fill(4)
+    group.settle()
+    assert log_bytes(founder.store, 0, SEGMENT) != log_bytes(group[2].store, 0, SEGMENT)
+    flip(group[3], at := group.ledger.receipts[5].physical + BODY)
+    group.transfer(2)
+    group[3].wait_logged("has diverged", f"position={at}")
+    group.fill(4)
+    group[3].wait_logged("is repaired")
+    wait_state(group[3], "in-sync")
+    assert audit(group.ledger, group[3]) == 11
+    assert not any(DIVERGED in ever_found(group[i]) or "has diverged" in group[i].output() for i in (1, 2))
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ from tests.harness.pair import (
     EXPIRING,
     OK,
     SEGMENT,
+    SERVICE_NOT_AVAILABLE,
     TOPIC,
     Pair,
     expire_all_but_the_last_segment,
@@ -393,6 +394,10 @@ def undecided(ctx):
     group[2].start()
     group[3].start()
     assert "keep every store" in wait_found(group[group.leader()], LEADS, f"position {positions[0]}")["remedy"]
+    [follower] = group.followers()
+    assert wait_found(group[follower], DIVERGED, f"position {positions[0]}")["remedy"].startswith("keep its store")
+    assert {p["id"]: p["state"] for p in group[group.leader()].status()["peers"]}[str(follower)] == "diverged"
+    assert group[follower].call(remoting.MAX_OFFSET, {"topic": "Pay", "queueId": 0}).code == SERVICE_NOT_AVAILABLE
     assert [log_bytes(group[i].store, positions[0], positions[0] + 1) for i in (2, 3)] == [b"1", b"5"]
     assert_repaired(group.start().nodes.values(), positions)
 
