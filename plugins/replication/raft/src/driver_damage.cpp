@@ -15,39 +15,33 @@
 
 namespace tenon::raft {
 
-bool Driver::can_refetch() const {
-  return members().list.empty() ||
-         std::any_of(members().list.begin(), members().list.end(), [this](const Member& member) {
-           return member.voter && member.id != settings_.node;
-         });
-}
-
 void Driver::note_loss(EntryId lost, const std::string& reason) {
-  env_.broker.log(TENON_LOG_ERROR,
-                  fmt::format("{}; this node does not lead, and votes only for a node that has all "
-                              "that it acknowledged, until it has {} from a leader",
-                              reason,
-                              state_.needs_base ? "a new copy of the log" : "these entries again"));
-  state_.lost = std::max(state_.lost, lost);
-  save_state();
+  node_.env.broker.log(
+      TENON_LOG_ERROR,
+      fmt::format("{}; this node does not lead, and votes only for a node that has all "
+                  "that it acknowledged, until it has {} from a leader",
+                  reason,
+                  node_.state.needs_base ? "a new copy of the log" : "these entries again"));
+  node_.state.lost = std::max(node_.state.lost, lost);
+  node_.save_state();
 }
 
 /// Goes on as a member without entries. The commit log stays readable until a base replaces it.
 void Driver::request_new_log(const std::string& reason) {
-  if (!can_refetch()) {
+  if (!node_.can_refetch()) {
     throw Failure(TENON_CORRUPT,
                   reason +
                       ", and the group has no other voter; to found a new group on this store, "
                       "delete its directory plugins/tenon.replication.raft");
   }
-  if (led_term_ != 0) {
-    end_leadership(state_.term);
+  if (node_.led_term != 0) {
+    end_leadership(node_.state.term);
   }
-  drain_workers();
-  state_.needs_base = true;
-  note_loss(std::max(last_entry_id(), acknowledged_.tip), reason);
-  damage_.clear();
-  if (library_) {
+  applier_.drain_workers();
+  node_.state.needs_base = true;
+  note_loss(std::max(node_.last_entry_id(), writer_.acknowledged().tip), reason);
+  node_.damage.clear();
+  if (node_.library) {
     restart_library();
   } else {
     forget_log();
@@ -55,15 +49,14 @@ void Driver::request_new_log(const std::string& reason) {
 }
 
 void Driver::forget_log() {
-  TENON_CHECK(state_.needs_base && led_term_ == 0, "a node forgets a log that it still uses");
-  index_.forget();
-  checkpoint_.reset();
-  applied_ = {};
-  commit_ = 0;
+  TENON_CHECK(node_.state.needs_base && node_.led_term == 0,
+              "a node forgets a log that it still uses");
+  node_.index.forget();
+  applier_.forget();
 }
 
 bool Driver::try_recover_from(const std::exception& failure) {
-  if (!index_.damaged() || !can_refetch() || stopped_) {
+  if (!node_.index.damaged() || !node_.can_refetch() || stopped_) {
     return false;
   }
   request_new_log(failure.what());
@@ -71,30 +64,30 @@ bool Driver::try_recover_from(const std::exception& failure) {
 }
 
 void Driver::check_lost_entries() {
-  if (!damage_.empty()) {
-    request_new_log(std::exchange(damage_, {}));
+  if (!node_.damage.empty()) {
+    request_new_log(std::exchange(node_.damage, {}));
   }
-  if (!has_lost_entries()) {
+  if (!node_.has_lost_entries()) {
     return;
   }
   // Whatever this node acknowledged in that term, the term's leader has.
-  const Report& leader = peer(static_cast<NodeId>(library_->status().leader)).report;
-  if (state_.lost.index == EntryId::kUnknown && leader.last_term == state_.lost.term) {
-    state_.lost.index = leader.last_index;
+  const Report& leader = peers_.of(static_cast<NodeId>(node_.library->status().leader)).report;
+  if (node_.state.lost.index == EntryId::kUnknown && leader.last_term == node_.state.lost.term) {
+    node_.state.lost.index = leader.last_index;
   }
-  if (acknowledged_.tip >= state_.lost && !state_.needs_base) {
-    env_.broker.log(TENON_LOG_WARN, "this node has all its entries again and votes as usual");
-    env_.files.sync(Acknowledged::kFile);
-    state_.lost = {};
-    cut_log();  // a crash may have left a tail, which was kept meanwhile
-    save_state();
+  if (writer_.acknowledged().tip >= node_.state.lost && !node_.state.needs_base) {
+    node_.env.broker.log(TENON_LOG_WARN, "this node has all its entries again and votes as usual");
+    node_.env.files.sync(Acknowledged::kFile);
+    node_.state.lost = {};
+    writer_.cut_log();  // a crash may have left a tail, which was kept meanwhile
+    node_.save_state();
   }
 }
 
 bool Driver::must_abstain(const Message& m) const {
-  return has_lost_entries() && keeps(Rule::kAbstainAfterLoss) &&
+  return node_.has_lost_entries() && node_.keeps(Rule::kAbstainAfterLoss) &&
          (m.type == Type::kTimeoutNow ||
-          (m.asks_for_vote() && EntryId{m.log_term, m.index} < state_.lost));
+          (m.asks_for_vote() && EntryId{m.log_term, m.index} < node_.state.lost));
 }
 
 }  // namespace tenon::raft

@@ -25,81 +25,54 @@ bool is_heard(const Peer& peer, Tick now, Tick within) {
 
 }  // namespace
 
-/// The library remembers a leader until an election, and a learner never begins one.
-NodeId Driver::live_leader() const {
-  const auto id = static_cast<NodeId>(library_->status().leader);
-  if (id == 0 || id == settings_.node) {
-    return id;
-  }
-  const Peer& leader = peer(id);
-  const Tick silence = now_ - leader.heard_leading;
-  const bool gone = silence > std::max(seconds(2), Tick{2} * settings_.election_ticks) ||
-                    (leader.lost && silence > seconds(1));
-  return gone ? 0 : id;
-}
-
-/// A node that was removed while it was away learns of that only by being rejected.
-bool Driver::is_outsider() const {
-  if (members().find(settings_.node) == nullptr) {
-    return true;
-  }
-  bool rejected = false;
-  for (const Member& member : members().list) {
-    const bool rejects = peer(member.id).rejects_us && !problem_of(member.id).empty();
-    if (!rejects && is_present(member.id) && peer(member.id).group == state_.group) {
-      return false;
-    }
-    rejected = rejected || rejects;
-  }
-  return rejected && live_leader() == 0;
-}
-
 /// Once a tick.
 void Driver::watch_peers() {
-  const shim::Status status = library_->status();
+  const shim::Status status = node_.library->status();
   if (status.leader != 0) {
     abstain_until_ = 0;
   }
   const bool new_term = std::exchange(watched_term_, status.term) != status.term;
   unregistered_ticks_ = new_term ? 0 : unregistered_ticks_;
-  for (const Member& member : members().list) {
+  for (const Member& member : node_.members().list) {
     Peer& other = peers_[member.id];
     if (new_term) {
-      other.lag = Lag(now_);
-      other.stall_detector = StallDetector(now_);
+      other.lag = Lag(node_.now);
+      other.stall_detector = StallDetector(node_.now);
       other.stalled = false;
     }
-    if (led_term_ == 0) {
-      other.lag.observe(now_, index_.last(), other.report.last_index);
-    } else if (member.id != settings_.node) {
+    if (node_.led_term == 0) {
+      other.lag.observe(node_.now, node_.index.last(), other.report.last_index);
+    } else if (member.id != node_.settings.node) {
       watch_follower(member.id, other);
     }
   }
-  if (led_term_ != 0 && keeps(Rule::kYieldWhenStalled)) {
+  if (node_.led_term != 0 && node_.keeps(Rule::kYieldWhenStalled)) {
     step_down_if_stalled();
   }
 }
 
 void Driver::watch_follower(NodeId id, Peer& follower) {
-  const std::uint64_t matched = library_->matched(id);
+  const std::uint64_t matched = node_.library->matched(id);
   const Report& report = follower.report;
-  follower.lag.observe(now_, matched, index_.last());
+  follower.lag.observe(node_.now, matched, node_.index.last());
   // Another leader would wait for the same disk.
-  const bool syncing = report.last_term == led_term_ && report.last_index > matched;
-  const bool own_trouble = (syncing || !report.fit) && keeps(Rule::kTellDiskFromLink);
-  const bool lacks = matched < index_.last() && is_heard(follower, now_, seconds(2));
-  follower.stall_detector.observe(now_,
+  const bool syncing = report.last_term == node_.led_term && report.last_index > matched;
+  const bool own_trouble = (syncing || !report.fit) && node_.keeps(Rule::kTellDiskFromLink);
+  const bool lacks =
+      matched < node_.index.last() && is_heard(follower, node_.now, node_.seconds(2));
+  follower.stall_detector.observe(node_.now,
                                   lacks && !own_trouble,
                                   report.last_index + matched,
-                                  keeps(Rule::kCountArrivingBytes) ? report.arriving : 0);
-  const bool stalled = follower.stall_detector.stalled_ticks(now_) >
-                       std::max(seconds(kStalledSeconds), Tick{2} * settings_.election_ticks);
+                                  node_.keeps(Rule::kCountArrivingBytes) ? report.arriving : 0);
+  const bool stalled =
+      follower.stall_detector.stalled_ticks(node_.now) >
+      std::max(node_.seconds(kStalledSeconds), Tick{2} * node_.settings.election_ticks);
   if (!std::exchange(follower.stalled, stalled) && stalled) {
-    env_.broker.log(TENON_LOG_WARN,
-                    fmt::format("heartbeats reach node {} at {} and entries do not; does the "
-                                "network drop large packets (MTU)?",
-                                id,
-                                address_of(id)));
+    node_.env.broker.log(TENON_LOG_WARN,
+                         fmt::format("heartbeats reach node {} at {} and entries do not; does the "
+                                     "network drop large packets (MTU)?",
+                                     id,
+                                     peers_.address_of(id)));
   }
 }
 
@@ -109,19 +82,20 @@ void Driver::step_down_if_stalled() {
   std::size_t voters = 0;
   std::size_t others = 0;
   std::size_t reached = 0;
-  for (const Member& member : members().list) {
+  for (const Member& member : node_.members().list) {
     voters += member.voter ? 1U : 0U;
-    if (member.voter && is_heard(peer(member.id), now_, seconds(2))) {
+    if (member.voter && is_heard(peers_.of(member.id), node_.now, node_.seconds(2))) {
       ++others;
-      reached += peer(member.id).stalled ? 0U : 1U;
+      reached += peers_.of(member.id).stalled ? 0U : 1U;
     }
   }
   const std::size_t majority = voters / 2 + 1;
   if (reached + 1 < majority && others >= majority) {
-    env_.broker.log(TENON_LOG_WARN, "the entries of this leader reach no majority; stepping down");
-    library_->step_down();
-    if (keeps(Rule::kAbstainAfterYielding)) {
-      abstain_until_ = now_ + Tick{kAbstainedTimeouts} * settings_.election_ticks;
+    node_.env.broker.log(TENON_LOG_WARN,
+                         "the entries of this leader reach no majority; stepping down");
+    node_.library->step_down();
+    if (node_.keeps(Rule::kAbstainAfterYielding)) {
+      abstain_until_ = node_.now + Tick{kAbstainedTimeouts} * node_.settings.election_ticks;
     }
     run();
   }
@@ -130,26 +104,78 @@ void Driver::step_down_if_stalled() {
 /// Once a tick, while leading. @return true if it has begun to hand over
 bool Driver::transfer_if_unregistered() {
   const bool others_are_found =
-      std::any_of(members().list.begin(), members().list.end(), [&](const Member& m) {
-        return m.voter && is_present(m.id) && peer(m.id).report.registered;
+      std::any_of(node_.members().list.begin(), node_.members().list.end(), [&](const Member& m) {
+        return m.voter && peers_.is_present(m.id) && peers_.of(m.id).report.registered;
       });
-  if (env_.broker.is_registered() || (!others_are_found && keeps(Rule::kStayIfNobodyIsFound)) ||
-      !keeps(Rule::kYieldWhenUnregistered)) {
+  if (node_.env.broker.is_registered() ||
+      (!others_are_found && node_.keeps(Rule::kStayIfNobodyIsFound)) ||
+      !node_.keeps(Rule::kYieldWhenUnregistered)) {
     unregistered_ticks_ = 0;
     return false;
   }
   const NodeId to =
-      ++unregistered_ticks_ > seconds(kUnregisteredSeconds) ? best_successor() : NodeId{0};
-  if (to == 0 || (!peer(to).report.registered && keeps(Rule::kStayIfNobodyIsFound))) {
+      ++unregistered_ticks_ > node_.seconds(kUnregisteredSeconds) ? best_successor() : NodeId{0};
+  if (to == 0 || (!peers_.of(to).report.registered && node_.keeps(Rule::kStayIfNobodyIsFound))) {
     return false;
   }
-  env_.broker.log(
+  node_.env.broker.log(
       TENON_LOG_WARN,
       fmt::format("this leader reaches no name server, so clients cannot find it; node {} does",
                   to));
   unregistered_ticks_ = 0;
-  begin_handover(to);
+  leadership_->begin_handover(to);
   return true;
+}
+
+NodeId Driver::best_successor() const {
+  NodeId best = 0;
+  const auto rank = [&](NodeId id) {
+    return std::tuple(peers_.of(id).report.registered,
+                      peers_.of(id).heard + 2 >= node_.now,
+                      node_.library->matched(id));
+  };
+  for (const Member& member : node_.members().list) {
+    if (member.voter && peers_.is_in_sync(member.id) && can_lead(member.id) &&
+        (best == 0 || rank(member.id) > rank(best))) {
+      best = member.id;
+    }
+  }
+  return best;
+}
+
+/// What a leader does of its own accord, once a tick.
+void Driver::leader_tick() {
+  if (!told_to_lead() || is_handing_over() || leaving_) {
+    return;
+  }
+  if (leadership_->is_serving()) {
+    leadership_->refresh_progress();
+  }
+  const bool damaged = sender_.unsent().wants_to_yield(node_.env.log, node_.now, node_.seconds(5));
+  if (const NodeId to =
+          (!was_fit_ || damaged) && node_.now >= next_handover_ ? best_successor() : NodeId{0};
+      to != 0) {
+    node_.env.broker.log(TENON_LOG_WARN, "the disk of this leader is full, hangs or is damaged");
+    sender_.unsent().yielded();
+    next_handover_ = node_.now + node_.seconds(5);
+    leadership_->begin_handover(to);
+    return;
+  }
+  if (transfer_if_unregistered()) {
+    return;
+  }
+  if (replace_members()) {
+    run();
+    return;
+  }
+  for (const Member& member : node_.members().list) {
+    if (member.promote_when_ready && peers_.is_in_sync(member.id) &&
+        guard_.missing_capabilities_of(member.id).empty() &&
+        leadership_->propose_members(Kind::kPromote, member)) {
+      run();
+      return;
+    }
+  }
 }
 
 }  // namespace tenon::raft

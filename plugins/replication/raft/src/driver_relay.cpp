@@ -24,11 +24,12 @@ bool is_for_the_leader(Command::Verb verb) {
 
 /// A leader of wire 1 takes no commands from peers: the operator is told its address.
 bool Driver::relays(Operation& op) {
-  const NodeId leader = live_leader();
-  if (op.relay.leader == 0 && !op.acted && !op.command.from_peer && led_term_ == 0 && leader != 0 &&
-      leader != settings_.node && wire_of(leader) >= 2 && is_for_the_leader(op.command.verb)) {
+  const NodeId leader = peers_.live_leader();
+  if (op.relay.leader == 0 && !op.acted && !op.command.from_peer && node_.led_term == 0 &&
+      leader != 0 && leader != node_.settings.node && peers_.wire_of(leader) >= 2 &&
+      is_for_the_leader(op.command.verb)) {
     op.relay.leader = leader;
-    op.relay.id = env_.broker.random() | 1;
+    op.relay.id = node_.env.broker.random() | 1;
     op.acted = true;
   }
   return op.relay.leader != 0;
@@ -39,32 +40,32 @@ Driver::CommandResult Driver::advance_relay(Operation& op) {
   if (relay.result) {
     // The operator is shown this node's view, which should contain the outcome.
     const Message& result = *relay.result;
-    const bool current =
-        applied_.index >= result.commit && state_.term >= result.term && live_leader() != 0;
+    const bool current = applier_.applied().index >= result.commit &&
+                         node_.state.term >= result.term && peers_.live_leader() != 0;
     if (result.relayed.status == TENON_OK && !current &&
-        now_ - op.acted_at <= seconds(kRelaySettleSeconds)) {
+        node_.now - op.acted_at <= node_.seconds(kRelaySettleSeconds)) {
       return {};
     }
     return std::pair(result.relayed.status, result.relayed.text);
   }
-  if (now_ - peer(relay.leader).heard > seconds(kRelaySilenceSeconds) ||
-      wire_of(relay.leader) < 2) {
+  if (node_.now - peers_.of(relay.leader).heard > node_.seconds(kRelaySilenceSeconds) ||
+      peers_.wire_of(relay.leader) < 2) {
     return std::pair(std::int32_t{TENON_TIMEOUT},
                      fmt::format("node {} got the command as the leader and is gone; it may have "
                                  "taken effect, see `tenon raft status`",
                                  relay.leader));
   }
-  if (now_ >= relay.ask_at) {
-    relay.ask_at = now_ + seconds(1);
+  if (node_.now >= relay.ask_at) {
+    relay.ask_at = node_.now + node_.seconds(1);
     Message m;
     m.type = Type::kCommand;
     m.to = relay.leader;
-    m.term = state_.term;
+    m.term = node_.state.term;
     m.relayed = {.id = relay.id,
                  .verb = static_cast<std::uint8_t>(op.command.verb),
                  .node = op.command.node,
                  .text = op.command.address};
-    transmit(m);
+    sender_.transmit(m);
   }
   return {};
 }
@@ -74,34 +75,34 @@ void Driver::receive_relayed(const Message& m) {
     if (operation_ && operation_->relay.leader == m.from && operation_->relay.id == m.relayed.id &&
         !operation_->relay.result) {
       operation_->relay.result = m;
-      operation_->acted_at = now_;
+      operation_->acted_at = node_.now;
     }
     return;
   }
   const auto verb = static_cast<Command::Verb>(m.relayed.verb);
   const bool complete = (verb == Command::Verb::kTransfer || m.relayed.node != 0) &&
                         (verb != Command::Verb::kAdd || parse_address(m.relayed.text));
-  if (members().find(m.from) == nullptr || !is_for_the_leader(verb) || !complete) {
+  if (node_.members().find(m.from) == nullptr || !is_for_the_leader(verb) || !complete) {
     return;
   }
   Peer& asker = peers_[m.from];
   if (std::exchange(asker.relayed_id, m.relayed.id) == m.relayed.id) {
     if (asker.result) {
-      transmit(*asker.result);
+      sender_.transmit(*asker.result);
     }
     return;
   }
   asker.result.reset();
   const auto respond = [this, &asker, to = m.from, id = m.relayed.id](std::int32_t status,
                                                                       const std::string& text) {
-    if (asker.relayed_id == id && wire_of(to) >= 2) {
+    if (asker.relayed_id == id && peers_.wire_of(to) >= 2) {
       Message& result = asker.result.emplace();
       result.type = Type::kCommandResult;
       result.to = to;
-      result.term = state_.term;
-      result.commit = applied_.index;
+      result.term = node_.state.term;
+      result.commit = applier_.applied().index;
       result.relayed = {.id = id, .status = status, .text = text};
-      transmit(result);
+      sender_.transmit(result);
     }
   };
   command({verb, m.relayed.node, m.relayed.text, respond, true});

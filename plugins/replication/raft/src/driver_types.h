@@ -74,20 +74,6 @@ struct Settings {
   Rule waived = Rule::kNone;
 };
 
-/// One or more readies that wait for the same sync.
-struct ReadyBatch {
-  std::uint64_t number = 0;
-  std::uint64_t writes = 0;  ///< complete when synced_ has reached it
-  std::vector<Message> messages;
-};
-
-/// An empty change: done when a majority has still followed this leader after it was asked.
-struct Confirmation {
-  Change change;
-  std::uint64_t after = 0;      ///< index
-  std::uint64_t heartbeat = 0;  ///< number; 0 = the entry `after` proves it
-};
-
 using Pairs = std::vector<std::pair<std::string, std::string>>;
 
 /// Names for what the broker understands.

@@ -1,6 +1,7 @@
 // What Raft nodes store and tell each other.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -142,6 +143,9 @@ struct Message {
   /// Of the sender's broker, if tells_capabilities(). Release 1.1.0 has none, and skips them.
   std::vector<std::string> capabilities{};
 
+  bool has_data() const {
+    return std::any_of(entries.begin(), entries.end(), [](const Entry& e) { return e.in_log(); });
+  }
   bool asks_for_vote() const { return type == Type::kPreVote || type == Type::kVote; }
   /// A node that comes back with another release may ask for votes before it reports.
   bool tells_capabilities() const { return type == Type::kReport || asks_for_vote(); }

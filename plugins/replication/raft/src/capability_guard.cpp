@@ -1,7 +1,4 @@
-// A node that lacks a capability on which the broker's tables rely would do harm as the leader. It
-// is not added or promoted, and gets neither a vote nor the leadership. A member still takes entries
-// and votes, so the group keeps its majority, unless it could not read the messages.
-#include "driver.h"
+#include "capability_guard.h"
 
 #include "tenon/abi/host.h"
 #include "tenon/proto/inner_batch.h"
@@ -10,8 +7,10 @@
 
 #include <algorithm>
 #include <span>
+#include <utility>
 
 namespace tenon::raft {
+
 namespace {
 
 constexpr const char* kCompression = "batch.compression";
@@ -37,8 +36,8 @@ bool has_packed_batch(std::span<const std::byte> records) {
 
 }  // namespace
 
-std::string Driver::missing_capabilities_of(NodeId id) const {
-  const auto& has = peer(id).capabilities;
+std::string CapabilityGuard::missing_capabilities_of(NodeId id) const {
+  const auto& has = peers_.of(id).capabilities;
   std::string names;
   for (const std::string& name : capabilities_.needed) {
     if (has && std::find(has->begin(), has->end(), name) == has->end()) {
@@ -51,19 +50,41 @@ std::string Driver::missing_capabilities_of(NodeId id) const {
   return names.empty() ? names : fmt::format("node {} does not support {}", id, names);
 }
 
-void Driver::guard_log(const Capabilities& capabilities) {
+std::string CapabilityGuard::missing_capabilities() const {
+  std::string all;
+  for (const auto& known : peers_) {
+    if (const std::string lack = missing_capabilities_of(known.first);
+        !lack.empty() && peers_.is_present(known.first)) {
+      all.append(all.empty() ? "" : "; ").append(lack);
+    }
+  }
+  return all;
+}
+
+void CapabilityGuard::log_missing_capabilities() {
+  const std::string all = missing_capabilities();
+  if (std::exchange(logged_missing_capabilities_, all) != all && !all.empty()) {
+    node_.env.broker.log(
+        TENON_LOG_WARN,
+        "a node is neither added nor elected until it is upgraded and has the same "
+        "plug-ins: " +
+            all);
+  }
+}
+
+void CapabilityGuard::guard_log(const Capabilities& capabilities) {
   has_compressed_batches_.store(names_compression(capabilities.needed));
 }
 
-bool Driver::may_misread_log(NodeId id) const {
-  return (found_batches_ || has_compressed_batches_.load()) && !reads_batches(peer(id));
+bool CapabilityGuard::may_misread_log(NodeId id) const {
+  return (found_batches_ || has_compressed_batches_.load()) && !reads_batches(peers_.of(id));
 }
 
-bool Driver::holds_back(const Message& append) {
-  if (reads_batches(peer(append.to))) {
+bool CapabilityGuard::holds_back(const Message& append) {
+  if (reads_batches(peers_.of(append.to))) {
     return false;
   }
-  const bool is_current = append.term == led_term_;
+  const bool is_current = append.term == node_.led_term;
   auto rest = std::as_bytes(std::span(append.payload.view));
   for (const Entry& entry : append.entries) {
     const auto bytes = rest.first(std::min<std::size_t>(entry.payload_bytes(), rest.size()));
@@ -77,36 +98,6 @@ bool Driver::holds_back(const Message& append) {
     rest = rest.subspan(bytes.size());
   }
   return false;
-}
-
-Driver::CommandResult Driver::not_capable(NodeId id) const {
-  const std::string lack = missing_capabilities_of(id);
-  if (lack.empty()) {
-    return {};
-  }
-  return std::pair<std::int32_t, std::string>(
-      TENON_CONFLICT, lack + ", which is in use; upgrade it, and give it the same plug-ins");
-}
-
-std::string Driver::missing_capabilities() const {
-  std::string all;
-  for (const auto& known : peers_) {
-    if (const std::string lack = missing_capabilities_of(known.first);
-        !lack.empty() && is_present(known.first)) {
-      all.append(all.empty() ? "" : "; ").append(lack);
-    }
-  }
-  return all;
-}
-
-void Driver::log_missing_capabilities() {
-  const std::string all = missing_capabilities();
-  if (std::exchange(logged_missing_capabilities_, all) != all && !all.empty()) {
-    env_.broker.log(TENON_LOG_WARN,
-                    "a node is neither added nor elected until it is upgraded and has the same "
-                    "plug-ins: " +
-                        all);
-  }
 }
 
 }  // namespace tenon::raft
