@@ -24,11 +24,13 @@ void attempt(Decode decode) {
   }
 }
 
-/// Type 1, bytes of payload 1, body.
+/// Type 1, bytes of payload 1, body. The top bit of the type picks the latest wire.
 void frames(std::string_view input) {
   attempt([&] { wire::decode_head(input); });
   const Bytes body = Bytes::of(std::string(input.substr(2)));
-  wire::Head head{.type = static_cast<Type>(input[0])};
+  const auto first = static_cast<std::uint8_t>(input[0]);
+  wire::Head head{.type = static_cast<Type>(first % 128)};
+  head.speaks = head.wire = first < 128 ? std::uint8_t{1} : kWireVersion;
   head.payload_bytes = static_cast<std::uint32_t>(
       std::min<std::size_t>(static_cast<std::uint8_t>(input[1]), body.view.size()));
   head.field_bytes = static_cast<std::uint32_t>(body.view.size()) - head.payload_bytes;

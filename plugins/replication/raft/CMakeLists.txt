@@ -51,7 +51,7 @@ tenon_library(raft_driver LAYER 4
   PRIVATE tenon::proto
   EXTERNAL tenon_raft_shim
   SOURCES src/consensus.cpp src/local_node.cpp src/log_writer.cpp src/checkpoints.cpp src/applier.cpp src/peers.cpp
-    src/capability_guard.cpp src/sender.cpp src/leadership.cpp
+    src/capability_guard.cpp src/sender.cpp src/leadership.cpp src/succession.cpp
     src/driver.cpp src/driver_damage.cpp src/driver_recovery.cpp src/driver_peers.cpp src/driver_commands.cpp
     src/driver_liveness.cpp src/driver_relay.cpp src/driver_joining.cpp src/driver_status.cpp)
 

@@ -19,7 +19,9 @@ void Driver::tick() {
   }
   // A successor must know of a full disk before it leads, or it may hand the leadership back.
   const bool fit = is_fit();
-  if (std::exchange(was_fit_, fit) != fit ||
+  const std::uint8_t rank = succession_.doubt().rank;
+  const bool new_rank = std::exchange(reported_rank_, rank) != rank;
+  if (std::exchange(was_fit_, fit) != fit || new_rank ||
       node_.now % std::max<Tick>(node_.seconds(1) / 2, 1) == 0) {
     send_reports();
   }
@@ -29,6 +31,7 @@ void Driver::tick() {
   }
   run();
   watch_peers();
+  succession_.tick();
   guard_.log_missing_capabilities();
   leader_tick();
 }
@@ -128,11 +131,11 @@ void Driver::handle_ready(const shim::Status& status) {
   writer_.begin_batch(ready.number);
   for (const shim::Message& raw : ready.messages) {
     Message message = Consensus::translate(raw);
-    if (node_.has_lost_entries() && node_.keeps(Rule::kAbstainAfterLoss) &&
-        message.asks_for_vote()) {
+    if (holds_back(message)) {
       continue;
     }
     number_heartbeat(message);
+    message.force = leadership_ && leadership_->is_handover_forced();
     // The response to a heartbeat promises nothing, and a slow disk must not look like a dead node.
     if ((raw.flags & shim::kAfterSync) != 0 && message.type != Type::kHeartbeatResponse &&
         node_.keeps(Rule::kRespondAfterSync)) {
@@ -143,6 +146,16 @@ void Driver::handle_ready(const shim::Status& status) {
   }
   // At once, because batches that a cut has synced must not vouch for entries that come later.
   complete_ready_batches();
+}
+
+/// Whether a message of the library is dropped. The library repeats these kinds.
+bool Driver::holds_back(const Message& m) {
+  if (m.type == Type::kBase && m.term == node_.led_term && succession_.holds_back_base(m.to)) {
+    node_.library->base_sent(m.to, false);
+    return true;
+  }
+  return (m.asks_for_vote() && node_.has_lost_entries() && node_.keeps(Rule::kAbstainAfterLoss)) ||
+         (m.type == Type::kPreVote && succession_.holds_back_campaign());
 }
 
 void Driver::complete_ready_batches() {

@@ -12,6 +12,7 @@
 //   CapabilityGuard  nodes that must not lead
 //   Sender           messages out
 //   Leadership       proposals and the hand-over, while the node leads
+//   Succession       which node should lead
 //
 // The driver itself takes the inputs, and does what concerns several parts:
 //
@@ -35,6 +36,7 @@
 #include "log_writer.h"
 #include "peers.h"
 #include "sender.h"
+#include "succession.h"
 
 #include <atomic>
 #include <cstdint>
@@ -59,6 +61,7 @@ class Driver {
   void set_capabilities(Capabilities capabilities) { guard_.set(std::move(capabilities)); }
   /// From any thread, before set_capabilities(): a run that is under way may see the first batch.
   void guard_log(const Capabilities& capabilities) { guard_.guard_log(capabilities); }
+  void set_doubt(Doubt doubt) { succession_.set_doubt(std::move(doubt)); }
   void stop();
   /// Whether the node goes on after this failure, to get its log from the others.
   bool try_recover_from(const std::exception& failure);
@@ -105,15 +108,13 @@ class Driver {
 
   bool told_to_lead() const { return leadership_ && leadership_->has_told_broker(); }
   bool is_handing_over() const { return leadership_ && leadership_->is_handing_over(); }
-  bool can_lead(NodeId id) const {
-    return peers_.of(id).report.fit && guard_.missing_capabilities_of(id).empty();
-  }
 
   // driver.cpp
   bool step_once();
   shim::Status observe_role();
   void end_leadership(std::uint64_t term);
   void handle_ready(const shim::Status& status);
+  bool holds_back(const Message& message);
   void complete_ready_batches();
   void announce();
   void retain();
@@ -151,6 +152,7 @@ class Driver {
   bool advance_operation();
   void end_operation(std::int32_t status, const std::string& text);
   CommandResult not_capable(NodeId id) const;
+  CommandResult too_doubtful(const Operation& op, NodeId id) const;
   CommandResult not_leader() const;
   CommandResult check_can_join(const Operation& op, NodeId id) const;
   CommandResult advance_init(Operation& op);
@@ -178,7 +180,7 @@ class Driver {
   void watch_follower(NodeId id, Peer& follower);
   void step_down_if_stalled();
   bool transfer_if_unregistered();
-  NodeId best_successor() const;
+  bool transfer_if_doubtful();
   void leader_tick();
 
   LocalNode node_;
@@ -189,6 +191,7 @@ class Driver {
   CapabilityGuard guard_{node_, peers_};
   Sender sender_{node_, applier_, peers_, guard_};
   std::optional<Leadership> leadership_;
+  Succession succession_{node_, peers_, guard_};
 
   std::string broker_address_;
   std::optional<Message> base_, progress_;  ///< received, until the end of the next run
@@ -201,6 +204,7 @@ class Driver {
   std::uint64_t watched_term_ = 0;
   Tick abstain_until_ = 0, unregistered_ticks_ = 0, invited_at_ = 0, next_handover_ = 0;
   bool was_fit_ = true;  ///< at the last tick, and so in the reports
+  std::uint8_t reported_rank_ = 0;
 
   std::optional<Operation> operation_;
   bool indexing_ = false;  ///< a worker indexes the log of a plain store

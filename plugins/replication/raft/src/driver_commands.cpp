@@ -103,6 +103,18 @@ Driver::CommandResult Driver::not_capable(NodeId id) const {
       TENON_CONFLICT, lack + ", which is in use; upgrade it, and give it the same plug-ins");
 }
 
+Driver::CommandResult Driver::too_doubtful(const Operation& op, NodeId id) const {
+  const Doubt& doubt = peers_.of(id).report.doubt;
+  if (op.command.force || !peers_.is_present(id) || doubt.rank <= succession_.doubt().rank) {
+    return {};
+  }
+  return failed(TENON_CONFLICT,
+                "node {} is less fit to lead than node {}: {}; --force transfers all the same",
+                id,
+                node_.settings.node,
+                doubt.reason);
+}
+
 Driver::CommandResult Driver::not_leader() const {
   if (node_.led_term != 0) {
     return {};
@@ -366,6 +378,9 @@ Driver::CommandResult Driver::advance_transfer(Operation& op) {
     return result;
   }
   if (to == node_.settings.node) {
+    if (op.command.force) {
+      succession_.force_term(node_.led_term);
+    }
     return succeeded(fmt::format("node {} is the leader", to));
   }
   if (to != 0 && !node_.members().is_voter(to)) {
@@ -374,10 +389,15 @@ Driver::CommandResult Driver::advance_transfer(Operation& op) {
   if (CommandResult result = not_capable(to)) {
     return result;
   }
-  const NodeId target = to == 0 ? best_successor() : to;
+  const NodeId target = to == 0 ? succession_.best_successor() : to;
+  // A new leader does not know its followers yet.
+  const bool may_wait = node_.now - op.began <= node_.seconds(2);
+  if (CommandResult result = too_doubtful(op, target)) {
+    return to == 0 && may_wait ? CommandResult() : result;
+  }
   if (target == 0 || !peers_.is_in_sync(target) || !peers_.of(target).report.fit) {
-    if (node_.now - op.began <= node_.seconds(2)) {
-      return {};  // a new leader does not know its followers yet
+    if (may_wait) {
+      return {};
     }
     return to == 0
                ? failed(TENON_NOT_READY, "no other voter is running, in sync and able to write")
@@ -386,7 +406,7 @@ Driver::CommandResult Driver::advance_transfer(Operation& op) {
   }
   to = target;
   op.acted = true;
-  leadership_->begin_handover(to);
+  leadership_->begin_handover(to, op.command.force);
   return {};
 }
 
@@ -401,12 +421,12 @@ Driver::CommandResult Driver::advance_leave(Operation& op) {
   if (!is_handing_over()) {
     const bool others =
         std::any_of(node_.members().list.begin(), node_.members().list.end(), [&](const Member& m) {
-          return m.voter && peers_.is_present(m.id) && can_lead(m.id);
+          return m.voter && peers_.is_present(m.id) && succession_.can_lead(m.id);
         });
     if (!others) {
       return succeeded("no other node can take over");
     }
-    if (const NodeId to = best_successor(); to != 0) {
+    if (const NodeId to = succession_.best_successor(); to != 0) {
       op.acted = true;
       leadership_->begin_handover(to);
     }

@@ -61,7 +61,7 @@ void Driver::watch_follower(NodeId id, Peer& follower) {
   const bool lacks =
       matched < node_.index.last() && is_heard(follower, node_.now, node_.seconds(2));
   follower.stall_detector.observe(node_.now,
-                                  lacks && !own_trouble,
+                                  lacks && !own_trouble && !succession_.is_base_held_back(id),
                                   report.last_index + matched,
                                   node_.keeps(Rule::kCountArrivingBytes) ? report.arriving : 0);
   const bool stalled =
@@ -94,6 +94,7 @@ void Driver::step_down_if_stalled() {
     node_.env.broker.log(TENON_LOG_WARN,
                          "the entries of this leader reach no majority; stepping down");
     node_.library->step_down();
+    succession_.note_failure();
     if (node_.keeps(Rule::kAbstainAfterYielding)) {
       abstain_until_ = node_.now + Tick{kAbstainedTimeouts} * node_.settings.election_ticks;
     }
@@ -103,19 +104,19 @@ void Driver::step_down_if_stalled() {
 
 /// Once a tick, while leading. @return true if it has begun to hand over
 bool Driver::transfer_if_unregistered() {
-  const bool others_are_found =
-      std::any_of(node_.members().list.begin(), node_.members().list.end(), [&](const Member& m) {
-        return m.voter && peers_.is_present(m.id) && peers_.of(m.id).report.registered;
-      });
   if (node_.env.broker.is_registered() ||
-      (!others_are_found && node_.keeps(Rule::kStayIfNobodyIsFound)) ||
+      (!succession_.others_are_registered() && node_.keeps(Rule::kStayIfNobodyIsFound)) ||
       !node_.keeps(Rule::kYieldWhenUnregistered)) {
     unregistered_ticks_ = 0;
     return false;
   }
-  const NodeId to =
-      ++unregistered_ticks_ > node_.seconds(kUnregisteredSeconds) ? best_successor() : NodeId{0};
-  if (to == 0 || (!peers_.of(to).report.registered && node_.keeps(Rule::kStayIfNobodyIsFound))) {
+  const auto is_found = [this](NodeId id) {
+    return peers_.of(id).report.registered || !node_.keeps(Rule::kStayIfNobodyIsFound);
+  };
+  const NodeId to = ++unregistered_ticks_ > node_.seconds(kUnregisteredSeconds)
+                        ? succession_.best_successor(is_found)
+                        : NodeId{0};
+  if (to == 0) {
     return false;
   }
   node_.env.broker.log(
@@ -127,36 +128,34 @@ bool Driver::transfer_if_unregistered() {
   return true;
 }
 
-NodeId Driver::best_successor() const {
-  NodeId best = 0;
-  const auto rank = [&](NodeId id) {
-    return std::tuple(peers_.of(id).report.registered,
-                      peers_.of(id).heard + 2 >= node_.now,
-                      node_.library->matched(id));
-  };
-  for (const Member& member : node_.members().list) {
-    if (member.voter && peers_.is_in_sync(member.id) && can_lead(member.id) &&
-        (best == 0 || rank(member.id) > rank(best))) {
-      best = member.id;
-    }
+/// It does not wait for a commit, which may need a follower whose base is held back.
+bool Driver::transfer_if_doubtful() {
+  const NodeId to = succession_.try_fitter_successor();
+  if (to != 0) {
+    node_.env.broker.log(
+        TENON_LOG_WARN,
+        fmt::format("node {} is fitter to lead than this one: {}", to, succession_.doubt().reason));
+    leadership_->begin_handover(to);
   }
-  return best;
+  return to != 0;
 }
 
 /// What a leader does of its own accord, once a tick.
 void Driver::leader_tick() {
-  if (!told_to_lead() || is_handing_over() || leaving_) {
+  if (!leadership_ || is_handing_over() || leaving_ || transfer_if_doubtful() || !told_to_lead()) {
     return;
   }
   if (leadership_->is_serving()) {
     leadership_->refresh_progress();
   }
   const bool damaged = sender_.unsent().wants_to_yield(node_.env.log, node_.now, node_.seconds(5));
-  if (const NodeId to =
-          (!was_fit_ || damaged) && node_.now >= next_handover_ ? best_successor() : NodeId{0};
+  if (const NodeId to = (!was_fit_ || damaged) && node_.now >= next_handover_
+                            ? succession_.best_successor()
+                            : NodeId{0};
       to != 0) {
     node_.env.broker.log(TENON_LOG_WARN, "the disk of this leader is full, hangs or is damaged");
     sender_.unsent().yielded();
+    succession_.note_failure();
     next_handover_ = node_.now + node_.seconds(5);
     leadership_->begin_handover(to);
     return;

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 namespace tenon::raft {
 
@@ -62,7 +63,10 @@ std::string Driver::receive(const Message& m) {
     sender.capabilities_hold = true;
   }
   if (m.type == Type::kReport) {
-    sender.report = m.report;
+    Report earlier = std::exchange(sender.report, m.report);
+    if (m.wire < peers_.wire_of(m.from)) {  // it has not heard us yet, and so cannot tell its rank
+      sender.report.doubt = std::move(earlier.doubt);
+    }
     if (node_.led_term != 0 && !m.report.fit &&
         m.report.last_index < node_.library->matched(m.from)) {
       node_.library->forget(m.from);  // it has lost entries and says so
@@ -104,6 +108,9 @@ void Driver::step(const Message& m) {
   }
   if (must_abstain(m) || (m.asks_for_vote() && !guard_.missing_capabilities_of(m.from).empty())) {
     return;
+  }
+  if (m.type == Type::kTimeoutNow && m.force) {
+    succession_.force_term(m.term + 1);
   }
   note_heartbeat(m);
   if (m.type == Type::kAppendResponse || m.type == Type::kHeartbeatResponse) {
@@ -190,7 +197,15 @@ void Driver::send_report(NodeId to) {
               is_fit(),
               node_.env.broker.is_registered(),
               !node_.takes_writes(),
-              node_.env.network.arriving(to)};
+              node_.env.network.arriving(to),
+              succession_.doubt(),
+              succession_.has_failed_lately() || sender_.unsent().at(node_.env.log).has_value(),
+              std::max(node_.index.start(), node_.env.log.bounds().min)};
+  // A leader of wire 2 knows no ranks, but picks an unregistered successor last. If it is
+  // unregistered itself, it needs the truth.
+  if (m.report.doubt.rank != 0 && peers_.wire_of(to) < 3 && peers_.of(to).report.registered) {
+    m.report.registered = false;
+  }
   sender_.transmit(m);
 }
 

@@ -60,6 +60,7 @@ Driver::CommandResult Driver::advance_relay(Operation& op) {
     Message m;
     m.type = Type::kCommand;
     m.to = relay.leader;
+    m.force = op.command.force;
     m.term = node_.state.term;
     m.relayed = {.id = relay.id,
                  .verb = static_cast<std::uint8_t>(op.command.verb),
@@ -105,7 +106,7 @@ void Driver::receive_relayed(const Message& m) {
       sender_.transmit(result);
     }
   };
-  command({verb, m.relayed.node, m.relayed.text, respond, true});
+  command({verb, m.relayed.node, m.relayed.text, respond, true, m.force});
 }
 
 }  // namespace tenon::raft

@@ -116,6 +116,9 @@ View Driver::view() const {
   if (const std::string lacking = guard_.missing_capabilities(); !lacking.empty()) {
     view.details.emplace_back("must_not_be_master", lacking);
   }
+  if (const std::string doubtful = succession_.doubtful_members(); !doubtful.empty()) {
+    view.details.emplace_back("doubtful", doubtful);
+  }
   if (const auto damaged_at = sender_.unsent().at(node_.env.log)) {
     view.details.emplace_back("damaged_at", std::to_string(*damaged_at));
   }

@@ -47,6 +47,10 @@ enum class Rule {
   kConfirmLeadership,
   kRollOverWithoutSync,
   kInitWithAllPeers,
+  kFitNodesCampaignFirst,
+  kYieldToFitter,
+  kPassOverFailedLeaders,
+  kHoldBackBase,
 };
 
 struct Settings {
@@ -93,6 +97,7 @@ struct Command {
   std::string address;
   Respond respond;
   bool from_peer = false;  ///< it is not passed on again
+  bool force = false;      ///< kTransfer: ranks do not count
 };
 
 /// The node as an operator sees it.

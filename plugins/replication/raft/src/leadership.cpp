@@ -188,13 +188,14 @@ void Leadership::refresh_progress() {
 }
 
 /// Sends wait instead of failing, so that a hand-over that does not succeed costs only time.
-void Leadership::begin_handover(NodeId to) {
+void Leadership::begin_handover(NodeId to, bool forced) {
   TENON_CHECK(node_.led_term != 0 && !handover_,
               "a hand-over begins on a follower or during another");
   node_.env.broker.log(TENON_LOG_INFO, fmt::format("handing over to node {}", to));
   node_.env.broker.pause_gate(true);
   take_backlog();
-  handover_ = {to, Handover::Phase::kDraining, node_.now + Tick{2} * node_.settings.election_ticks};
+  handover_ = {
+      to, Handover::Phase::kDraining, node_.now + Tick{2} * node_.settings.election_ticks, forced};
 }
 
 /// The deadlines let a leader whose disk hangs get rid of its role.

@@ -47,7 +47,8 @@ class Leadership {
   void push_progress(const Bytes& progress);
   void refresh_progress();
 
-  void begin_handover(NodeId to);
+  void begin_handover(NodeId to, bool forced = false);
+  bool is_handover_forced() const { return handover_ && handover_->forced; }
   bool is_handing_over() const { return handover_.has_value(); }
 
  private:
@@ -63,6 +64,7 @@ class Leadership {
     NodeId to = 0;
     Phase phase = Phase::kDraining;
     Tick deadline = 0;
+    bool forced = false;
   };
 
   bool propose();

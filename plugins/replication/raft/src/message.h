@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -14,7 +15,7 @@ namespace tenon::raft {
 using NodeId = std::uint16_t;  ///< 0 = none
 
 /// The highest version of the wire that this release speaks.
-inline constexpr std::uint8_t kWireVersion = 2;
+inline constexpr std::uint8_t kWireVersion = 3;
 
 /// The numbers are stored, sent and known to the shim.
 enum class Kind : std::uint16_t {
@@ -80,6 +81,12 @@ struct Members {
   }
 };
 
+/// The broker's verdict on whether its node should lead.
+struct Doubt {
+  std::uint8_t rank = 0;  ///< 0 = no doubt; higher is worse
+  std::string reason{};
+};
+
 /// What every node tells its peers twice a second, also before there is a group.
 struct Report {
   std::string address;         ///< Raft
@@ -92,6 +99,10 @@ struct Report {
   bool registered = false;     ///< a name server knows it, so clients can find it
   bool full = false;           ///< it drops entries for want of room
   std::uint64_t arriving = 0;  ///< bytes so far of an incomplete bulk message from the addressee
+  // Since wire 3.
+  Doubt doubt{};
+  bool failed_as_leader = false;             ///< it would probably have to give the lead away again
+  std::optional<std::uint64_t> log_start{};  ///< it can send entries from this offset on
 };
 
 /// A command that a follower passes on, or its result.
@@ -134,6 +145,7 @@ struct Message {
   std::uint64_t from_disk = 0, to_disk = 0;
   std::uint64_t term = 0, log_term = 0, index = 0, commit = 0, commit_term = 0, reject_hint = 0;
   bool reject = false, transfer = false;
+  bool force = false;  ///< if tells_force(): the new leader stays, whatever its rank
   std::vector<Entry> entries;
   std::uint64_t start = 0;  ///< kBase: physical offset
   Members members;          ///< kBase
@@ -149,6 +161,9 @@ struct Message {
   bool asks_for_vote() const { return type == Type::kPreVote || type == Type::kVote; }
   /// A node that comes back with another release may ask for votes before it reports.
   bool tells_capabilities() const { return type == Type::kReport || asks_for_vote(); }
+  bool tells_force() const {
+    return wire >= 3 && (type == Type::kCommand || type == Type::kTimeoutNow);
+  }
   /// These keep their order on a connection of their own, so that heartbeats never wait for them.
   bool is_bulk() const {
     return type == Type::kAppend || type == Type::kBase || type == Type::kProgress ||

@@ -23,6 +23,13 @@ std::optional<std::uint16_t> parse_node_id(std::string_view text) {
   return value;
 }
 
+std::string_view argument_of(std::span<const tenon_kv> arguments, std::string_view key) {
+  const auto found = std::find_if(arguments.begin(), arguments.end(), [&](const tenon_kv& kv) {
+    return plugin::text(kv.key) == key;
+  });
+  return found == arguments.end() ? std::string_view() : plugin::text(found->value);
+}
+
 /// @param numbered  an entry without an id gets its position, from 1
 std::map<NodeId, std::string> read_peers(const plugin::Config& config, bool numbered) {
   const auto list = config.array("peers");
@@ -117,6 +124,17 @@ Capabilities parse_capabilities(std::span<const tenon_kv> arguments) {
   return all;
 }
 
+Doubt parse_doubt(std::span<const tenon_kv> arguments) {
+  Doubt doubt{.reason = std::string(argument_of(arguments, "reason"))};
+  const std::string_view rank = argument_of(arguments, "rank");
+  const auto [stop, error] = std::from_chars(rank.data(), rank.data() + rank.size(), doubt.rank);
+  if (error != std::errc() || stop != rank.data() + rank.size()) {
+    throw Failure(TENON_INVALID,
+                  fmt::format("'rank' must be a number from 0 to 255, not '{}'", rank));
+  }
+  return doubt;
+}
+
 Command parse_command(std::string_view verb, std::span<const tenon_kv> arguments) {
   using Verb = Command::Verb;
   static const std::map<std::string_view, Verb> kVerbs{{"init", Verb::kInit},
@@ -129,12 +147,7 @@ Command parse_command(std::string_view verb, std::span<const tenon_kv> arguments
   if (known == kVerbs.end()) {
     throw Failure(TENON_UNSUPPORTED, fmt::format("Raft has no command '{}'", verb));
   }
-  const auto argument = [&](std::string_view key) {
-    const auto found = std::find_if(arguments.begin(), arguments.end(), [&](const tenon_kv& kv) {
-      return plugin::text(kv.key) == key;
-    });
-    return found == arguments.end() ? std::string_view() : plugin::text(found->value);
-  };
+  const auto argument = [&](std::string_view key) { return argument_of(arguments, key); };
   const auto node = [&](std::string_view key) {
     const auto id = parse_node_id(argument(key));
     if (!id) {
@@ -146,6 +159,7 @@ Command parse_command(std::string_view verb, std::span<const tenon_kv> arguments
   };
   Command command;
   command.verb = known->second;
+  command.force = argument("force") == "true";
   if (command.verb == Verb::kTransfer && !argument("to").empty()) {
     command.node = node("to");
   } else if (command.verb == Verb::kAdd || command.verb == Verb::kPromote ||

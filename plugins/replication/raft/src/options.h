@@ -31,5 +31,7 @@ struct Options {
 Command parse_command(std::string_view verb, std::span<const tenon_kv> arguments);
 /// The arguments of the host's own command, "capabilities".
 Capabilities parse_capabilities(std::span<const tenon_kv> arguments);
+/// The same for "doubt". Throws Failure.
+Doubt parse_doubt(std::span<const tenon_kv> arguments);
 
 }  // namespace tenon::raft

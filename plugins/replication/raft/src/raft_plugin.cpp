@@ -388,6 +388,10 @@ tenon_status RaftPlugin::command(
     post([this, told] { driver_->set_capabilities(told); });
     return TENON_OK;
   }
+  if (plugin::text(verb) == "doubt") {
+    post([this, told = parse_doubt({args, n})] { driver_->set_doubt(told); });
+    return TENON_OK;
+  }
   Command command = parse_command(plugin::text(verb), {args, n});
   auto promise = std::make_shared<std::promise<std::pair<tenon_status, std::string>>>();
   auto outcome = promise->get_future();

@@ -91,6 +91,11 @@ void decode_by_type(Reader& in, Message& m) {
         m.report.full = in.next<std::uint8_t>() != 0;
         in.get(m.report.arriving);
       }
+      if (m.wire >= 3) {
+        in.get(m.report.log_start.emplace(), m.report.doubt.rank);
+        m.report.failed_as_leader = in.next<std::uint8_t>() != 0;
+        m.report.doubt.reason = in.text();
+      }
       [[fallthrough]];
     case Type::kAppendResponse:
     case Type::kVote:
@@ -142,6 +147,13 @@ std::string encode(const Message& m) {
     if (m.wire >= 2) {
       out.put(std::uint8_t{r.registered}, std::uint8_t{r.full}, r.arriving);
     }
+    if (m.wire >= 3) {
+      out.put(r.log_start.value_or(0), r.doubt.rank, std::uint8_t{r.failed_as_leader});
+      out.text(r.doubt.reason);
+    }
+  }
+  if (m.tells_force()) {
+    out.put(std::uint8_t{m.force});
   }
   if (!m.capabilities.empty()) {
     out.put(static_cast<std::uint16_t>(m.capabilities.size()));
@@ -207,6 +219,7 @@ Message decode_message(const Head& head, const Bytes& body) {
   require(m.from_disk != 0 && (m.type == Type::kReport || (m.group != 0 && m.term != 0)),
           "the message lacks its disk, group or term");
   decode_by_type(in, m);
+  m.force = m.tells_force() && in.next<std::uint8_t>() != 0;
   if (m.tells_capabilities() && !in.rest().empty()) {
     for (auto left = in.next<std::uint16_t>(); left > 0; --left) {
       m.capabilities.push_back(in.text());

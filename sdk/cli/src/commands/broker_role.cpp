@@ -158,11 +158,10 @@ void add_raft(CLI::App& app, Context& context) {
   const auto o = std::make_shared<RoleOptions>();
   add_status_command(*raft, context, o);
   add_verb_command(*raft, context, o, "init", "Form the broker group, once");
-  add_id_option(add_verb_command(*raft, context, o, "transfer", "Make another voter the master"),
-                o,
-                "to",
-                "The new master [the replica that is furthest]");
-  CLI::App* one = add_verb_command(*raft, context, o, "add", "Add a node as a learner");
+  CLI::App* one = add_verb_command(*raft, context, o, "transfer", "Make another voter the master");
+  add_id_option(one, o, "to", "The new master [the fittest replica that is furthest]");
+  add_true_flag(one, o, "force", "Also to a doubtful node, which then keeps the lead");
+  one = add_verb_command(*raft, context, o, "add", "Add a node as a learner");
   add_id_option(one, o, "node", "Its id, which no member has ever had")->required();
   one->add_option("--address", o->fields["address"], "Its Raft port, host:port")->required();
   add_id_option(add_verb_command(*raft, context, o, "promote", "Make a learner a voter"),

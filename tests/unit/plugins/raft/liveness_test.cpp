@@ -12,13 +12,6 @@
 namespace tenon::raft::sim {
 namespace {
 
-constexpr int kTicksPerSecond = 8;
-
-void let_seconds_pass(Group& group, int seconds) {
-  int ticks = seconds * kTicksPerSecond;
-  group.run_until("", [&] { return ticks-- == 0; });
-}
-
 void expect_leader_stays(Group& group, std::uint64_t term) {
   expect(group[1].is_open() && group[1].term() == term, "a leader that can serve is replaced");
 }
@@ -28,7 +21,7 @@ void expect_successor(Group& group) {
                   [&] { return group.leader() != nullptr && group.leader() != &group[1]; });
   const std::uint64_t before = group.acknowledged;
   group.leader()->send_message(300);
-  let_seconds_pass(group, 1);
+  group.let_seconds_pass(1);
   expect(group.acknowledged > before, "the successor does not serve");
 }
 
@@ -77,7 +70,7 @@ void one_message_takes_long(Rule waived) {
   const std::uint64_t term = group[1].term();
   group[1].uplink.bytes_per_tick = 5;
   group[1].send_message(500);
-  let_seconds_pass(group, 30);
+  group.let_seconds_pass(30);
   expect_leader_stays(group, term);
   expect(group.acknowledged == 1, "the message does not arrive");
 }
@@ -87,7 +80,7 @@ void large_packets_are_dropped(std::uint64_t seed, NodeId count, Rule waived) {
   group.form();
   const std::uint64_t term = group[1].term();
   group[1].uplink.packet_bytes = 300;
-  let_seconds_pass(group, 10);
+  group.let_seconds_pass(10);
   expect_leader_stays(group, term);
   group[1].send_message(400);
   group.run_until("a leader that cannot serve stays", [&] { return !group[1].is_open(); });
@@ -111,11 +104,11 @@ void slow_disks_of_all_followers(Rule waived) {
   const std::uint64_t term = group[1].term();
   group[2].held[Workers::kSync] = group[3].held[Workers::kSync] = true;
   group[1].send_message(100);
-  let_seconds_pass(group, 20);
+  group.let_seconds_pass(20);
   expect_leader_stays(group, term);
   expect(state_of_peer(group[1], 0) == TENON_PEER_CATCHING_UP, "a follower that lags is in sync");
   group[2].held = {};
-  let_seconds_pass(group, 1);
+  group.let_seconds_pass(1);
   expect(group.acknowledged == 1 && state_of_peer(group[1], 0) == TENON_PEER_IN_SYNC,
          "the follower does not catch up");
 }
@@ -128,9 +121,9 @@ void name_servers_are_lost(Rule waived) {
     for (const NodeId id :
          registered ? std::array<NodeId, 3>{3, 2, 1} : std::array<NodeId, 3>{1, 2, 3}) {
       group[id].registered = registered;
-      let_seconds_pass(group, 2);
+      group.let_seconds_pass(2);
     }
-    let_seconds_pass(group, 30);
+    group.let_seconds_pass(30);
     expect_leader_stays(group, term);
   }
   group[1].registered = group[2].registered = false;
@@ -184,7 +177,7 @@ TEST_SUITE("raft/liveness") {
     group[3].kill();
     group[1].uplink.packet_bytes = 300;
     group[1].send_message(400);
-    let_seconds_pass(group, 20);
+    group.let_seconds_pass(20);
     CHECK_NOTHROW(expect_leader_stays(group, term));
     CHECK(state_of_peer(group[1], 0) == TENON_PEER_CATCHING_UP);
     CHECK(state_of_peer(group[2], 0) == TENON_PEER_CATCHING_UP);
@@ -200,11 +193,11 @@ TEST_SUITE("raft/liveness") {
     Group group(1, 3, Rule::kNone);
     group.form();
     group[3].hazards.full = group[3].hazards.full_is_known = true;
-    let_seconds_pass(group, 1);
+    group.let_seconds_pass(1);
     group[1].send_message(100);
-    let_seconds_pass(group, 5);
+    group.let_seconds_pass(5);
     group[3].hazards.full = false;
-    let_seconds_pass(group, 2);
+    group.let_seconds_pass(2);
     CHECK(group[3].visible() == group.truth.size());
     CHECK(group[1].links[3].entry_bytes == group.truth.size());
   }
@@ -241,12 +234,12 @@ TEST_SUITE("raft/liveness") {
     group.form();
     group.add_node().start();
     REQUIRE(group.command(1, Command::Verb::kAdd, 4) == TENON_OK);
-    let_seconds_pass(group, 2);
+    group.let_seconds_pass(2);
     REQUIRE(group[4].detail("leader") == "1");
     for (const NodeId id : {NodeId{1}, NodeId{2}, NodeId{3}}) {
       group[id].kill();
     }
-    let_seconds_pass(group, 3);
+    group.let_seconds_pass(3);
     CHECK(group[4].detail("leader").empty());
     CHECK(group[4].detail("waiting_for").starts_with("a majority"));
     CHECK_FALSE(group[4].outsider);
@@ -260,12 +253,12 @@ TEST_SUITE("raft/liveness") {
     group.add_node().start();
     CHECK(group[4].outsider);
     REQUIRE(group.command(1, Command::Verb::kAdd, 4) == TENON_OK);
-    let_seconds_pass(group, 2);
+    group.let_seconds_pass(2);
     CHECK_FALSE(group[4].outsider);
     group[3].kill();
     REQUIRE(group.command(1, Command::Verb::kRemove, 3) == TENON_OK);
     group[3].start();
-    let_seconds_pass(group, 2);
+    group.let_seconds_pass(2);
     CHECK(group[3].outsider);
     CHECK_FALSE(group[2].outsider);
   }

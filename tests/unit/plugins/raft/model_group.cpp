@@ -23,6 +23,7 @@ void Node::start() {
   const bool full = std::exchange(hazards.full, false);  // nobody starts on a full disk
   try {
     driver_.emplace(settings_, Environment{files, commit_log, *this, *this, *this});
+    set_rank(rank_);
     driver_->recover(std::exchange(stopped_cleanly_, false));
     member_ = static_cast<NodeId>(std::stoi(detail("node")));
     driver_->run();
@@ -140,7 +141,7 @@ void Node::drain(Lane lane) {
 }
 
 void Node::open_gate() {
-  if (leading_ && !open_) {
+  if (leading_ && !open_ && opens) {
     next_queue_offset_ = commit_log.queue_offset_at(commit_log.end());
     open_ = true;
     drive([this](Driver& driver) { driver.serving(term_); });
@@ -207,14 +208,21 @@ void Node::wipe() {
   stopped_cleanly_ = true;
 }
 
-void Node::command(Command::Verb verb, NodeId node) {
+void Node::set_rank(std::uint8_t rank) {
+  rank_ = settings_.wire >= 3 ? rank : std::uint8_t{0};
+  drive([this](Driver& driver) { driver.set_doubt({rank_, "its clock is wrong"}); });
+}
+
+void Node::command(Command::Verb verb, NodeId node, bool force) {
   response.reset();
   drive([&](Driver& driver) {
     driver.command(
         {verb,
          node,
          "node:" + std::to_string(node),
-         [this](std::int32_t status, const std::string& text) { response = {status, text}; }});
+         [this](std::int32_t status, const std::string& text) { response = {status, text}; },
+         false,
+         force});
     driver.run();
   });
 }
@@ -470,9 +478,16 @@ void Group::run_until(const char* otherwise, const std::function<bool()>& condit
   }
 }
 
-std::int32_t Group::command(NodeId at, Command::Verb verb, NodeId node) {
+void Group::let_seconds_pass(std::uint32_t seconds) {
+  for (; seconds > 0; --seconds) {
+    std::uint32_t ticks = settings_.ticks_per_second;
+    run_until("", [&] { return ticks-- == 0; });
+  }
+}
+
+std::int32_t Group::command(NodeId at, Command::Verb verb, NodeId node, bool force) {
   Node& target = nodes.at(at);
-  target.command(verb, node);
+  target.command(verb, node, force);
   run_until("a command does not end", [&] { return target.response.has_value(); });
   return target.response->first;
 }

@@ -52,7 +52,12 @@ class Node final : Broker, Network, Workers {
   void damage_a_file();
   /// Kills the node and gives it an empty disk.
   void wipe();
-  void command(Command::Verb verb, NodeId node = 0);
+  void command(Command::Verb verb, NodeId node = 0, bool force = false);
+  /// The broker's verdict, which it repeats at each start. One of an earlier wire has none.
+  void set_rank(std::uint8_t rank);
+  std::uint8_t rank() const { return rank_; }
+  /// It takes effect at the next start.
+  void set_wire(std::uint8_t wire) { settings_.wire = wire; }
 
   NodeId id() const { return settings_.node; }
   NodeId member() const { return member_; }  ///< differs once it has rejoined
@@ -71,7 +76,8 @@ class Node final : Broker, Network, Workers {
   std::deque<std::pair<NodeId, Bytes>> inbox;
   std::array<bool, kLanes> held{};
   bool damaged = false;
-  bool deaf = false;                                             ///< its inbox fills up
+  bool opens = true;  ///< false: the broker does not finish its role change
+  bool deaf = false;  ///< its inbox fills up
   std::optional<std::pair<std::int32_t, std::string>> response;  ///< to the last command
   Uplink uplink;
   std::map<NodeId, ModelLink> links;
@@ -115,6 +121,7 @@ class Node final : Broker, Network, Workers {
   NodeId member_ = settings_.node;
   std::optional<Driver> driver_;
   bool stopped_cleanly_ = true;
+  std::uint8_t rank_ = 0;
   std::array<std::deque<Job>, kLanes> jobs_;
   bool leading_ = false, open_ = false, paused_ = false;
   std::uint64_t term_ = 0, committed_ = 0, next_queue_offset_ = 0;
@@ -137,10 +144,11 @@ class Group {
   void settle();
   /// Lets time pass until the condition holds.
   void run_until(const char* otherwise, const std::function<bool()>& condition);
+  void let_seconds_pass(std::uint32_t seconds);
   /// Starts all nodes and runs `init` against node 1.
   void form();
   /// Runs a command to its end and returns its status.
-  std::int32_t command(NodeId at, Command::Verb verb, NodeId node = 0);
+  std::int32_t command(NodeId at, Command::Verb verb, NodeId node = 0, bool force = false);
   /// Each node runs, and knows them all and nobody else as voters.
   bool all_are_voters();
   /// Ends all faults; then there must be a leader, a commit, and equal logs and tables.
@@ -170,10 +178,14 @@ struct Totals {
 /// Which disks a schedule loses. With any, the nodes have auto_init and auto_rejoin.
 enum class LostDisks { kNone, kMinority, kAllButOne };
 
+/// Without ranks, all nodes speak wire 2. With them, some schedules have one such node.
+enum class Ranks { kNone, kRandom };
+
 /// A random schedule of faults, then healing. Throws what went wrong.
 void run_schedule(std::uint64_t seed,
                   Rule waived,
                   Totals& totals,
-                  LostDisks lost = LostDisks::kNone);
+                  LostDisks lost = LostDisks::kNone,
+                  Ranks ranks = Ranks::kRandom);
 
 }  // namespace tenon::raft::sim

@@ -1,6 +1,6 @@
 // A random schedule: loss, delay, reordering and duplicates, one-way partitions, slow and full
 // disks, kills, power cuts, deaths between any two calls, retention, transfers, member changes,
-// narrow links, dropped large packets, lost name servers, and one damaged file or lost disks.
+// narrow links, dropped large packets, lost name servers, ranks, and one damaged file or lost disks.
 #include "model_group.h"
 
 #include <algorithm>
@@ -14,10 +14,11 @@ constexpr int kSteps = 4000;
 
 class Schedule {
  public:
-  Schedule(std::uint64_t seed, Rule waived, LostDisks lost)
+  Schedule(std::uint64_t seed, Rule waived, LostDisks lost, Ranks ranks)
       : group_(seed, seed % 3 == 2 ? 5 : 3, waived, lost != LostDisks::kNone),
         dice_(group_.dice),
         lost_(lost),
+        ranks_(ranks),
         members_change_(seed % 3 == 1 && lost == LostDisks::kNone),
         calm_(50 + dice_.below(200)) {
     if (lost == LostDisks::kNone && dice_.one_in(4)) {  // a plain store becomes the first member
@@ -28,6 +29,9 @@ class Schedule {
       log.durable = log.end();
     }
     for (auto& [id, node] : group_.nodes) {
+      if (ranks == Ranks::kNone || id == seed % 16) {
+        node.set_wire(2);
+      }
       node.commit_log.crowded = dice_.one_in(2);
       node.start();
     }
@@ -46,6 +50,10 @@ class Schedule {
       if (members_change_ && dice_.one_in(100)) {
         change_members();
       }
+      if (ranks_ == Ranks::kRandom && dice_.one_in(500)) {
+        Node& judged = often_the_leader();
+        judged.set_rank(static_cast<std::uint8_t>(dice_.below(3)));
+      }
       if (may_damage_ && dice_.one_in(kSteps / 3)) {
         damage();
       }
@@ -58,6 +66,9 @@ class Schedule {
     }
     if (lost_ == LostDisks::kMinority) {
       group_.run_until("a node does not rejoin", [this] { return group_.all_are_voters(); });
+    }
+    if (lost_ != LostDisks::kAllButOne) {
+      expect_fittest_to_lead();
     }
     totals.acknowledged += group_.acknowledged;
     totals.renewed += group_.renewed;
@@ -83,6 +94,25 @@ class Schedule {
   }
   std::uint32_t body_bytes() {
     return static_cast<std::uint32_t>(dice_.below(dice_.one_in(8) ? 500 : 60));
+  }
+
+  bool fittest_leads() {
+    const Node* leader = group_.leader();
+    if (leader == nullptr) {
+      return false;
+    }
+    const std::string voters = "," + leader->detail("voters") + ",";
+    return std::none_of(group_.nodes.begin(), group_.nodes.end(), [&](const auto& entry) {
+      return entry.second.rank() < leader->rank() &&
+             voters.find("," + std::to_string(entry.second.member()) + ",") != std::string::npos;
+    });
+  }
+
+  void expect_fittest_to_lead() {
+    for (int seconds = 0; !fittest_leads(); ++seconds) {
+      expect(seconds < 100, "a doubtful node keeps the lead");
+      group_.let_seconds_pass(1);
+    }
   }
 
   void step(Node& node) {
@@ -278,6 +308,7 @@ class Schedule {
   Group group_;
   Dice& dice_;
   LostDisks lost_;
+  Ranks ranks_;
   const Node* survivor_ = nullptr;
   bool members_change_;
   bool may_damage_ = !members_change_ && lost_ == LostDisks::kNone;
@@ -288,8 +319,8 @@ class Schedule {
 
 }  // namespace
 
-void run_schedule(std::uint64_t seed, Rule waived, Totals& totals, LostDisks lost) {
-  Schedule(seed, waived, lost).run(totals);
+void run_schedule(std::uint64_t seed, Rule waived, Totals& totals, LostDisks lost, Ranks ranks) {
+  Schedule(seed, waived, lost, ranks).run(totals);
 }
 
 }  // namespace tenon::raft::sim
