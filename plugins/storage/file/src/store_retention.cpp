@@ -18,6 +18,9 @@ namespace tenon::store_file {
 namespace {
 
 constexpr std::uint64_t kHeldWarnNs = 120'000'000'000;  ///< (destroyMapedFileIntervalForcibly)
+/// A file time before 2001, or more than a day beyond what retention can wait for, says nothing.
+constexpr std::int64_t kFileTimeMinMs = 1'000'000'000'000;
+constexpr std::int64_t kFileTimeAheadMs = 86'400'000;
 
 /// Used part of the partition in hundredths of a percent: used / (used + usable by this user). Empty if
 /// the file system does not say.
@@ -71,13 +74,9 @@ DiskUse measure_disks(const Options& o) {
   return use;
 }
 
-/// Empty if it cannot be told; 0 if the name is gone.
-std::optional<std::int64_t> modified_ms(const std::string& path) noexcept {
-  struct stat st{};
-  if (::stat(path.c_str(), &st) != 0) {
-    return errno == ENOENT ? std::optional<std::int64_t>(0) : std::nullopt;
-  }
-  return std::int64_t{st.st_mtim.tv_sec} * 1000 + st.st_mtim.tv_nsec / 1'000'000;
+std::int64_t file_time_ms(const timespec& time) noexcept {
+  constexpr std::int64_t kSecondsMax = INT64_MAX / 2000;
+  return std::clamp<std::int64_t>(time.tv_sec, 0, kSecondsMax) * 1000 + time.tv_nsec / 1'000'000;
 }
 
 }  // namespace
@@ -86,14 +85,22 @@ std::optional<std::int64_t> modified_ms(const std::string& path) noexcept {
 /// file, whatever its age.
 bool Store::has_expired(const MappedFile& segment, const tenon_retention& p) {
   const std::int64_t expiry_ms = p.now_ms - p.keep_ms;
-  const auto modified = modified_ms(segment.path());
-  if (!modified || *modified > expiry_ms) {
+  struct stat st{};
+  if (::stat(segment.path().c_str(), &st) != 0) {
+    return errno == ENOENT;
+  }
+  // A tool that copies a file can give it any modification time, but not any change time.
+  const std::int64_t horizon_ms = host_.wall_ms() + p.keep_ms;
+  const std::int64_t modified_ms = file_time_ms(st.st_mtim);
+  const bool long_unchanged = file_time_ms(st.st_ctim) <= expiry_ms;
+  if (modified_ms > horizon_ms + kFileTimeAheadMs ? !long_unchanged : modified_ms > expiry_ms) {
     return false;
   }
   const FilePin next = log_.files().pin(segment.end());
-  const std::int64_t horizon_ms = host_.wall_ms() + p.keep_ms;
-  return *modified == 0 ||
-         segment_age_.newest_ms(segment, next.get(), *modified, horizon_ms) <= expiry_ms;
+  const std::int64_t newest_ms =
+      segment_age_.newest_ms(segment, next.get(), modified_ms, horizon_ms);
+  return newest_ms <= expiry_ms &&
+         (newest_ms > 0 || modified_ms >= kFileTimeMinMs || long_unchanged);
 }
 
 /// Deletes files from the oldest on that are old enough, or whatever their age if `force`.
