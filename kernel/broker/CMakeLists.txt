@@ -116,6 +116,10 @@ tenon_library(broker LAYER 4
     src/admin/inspector.cpp
     src/health/findings.cpp
     src/health/sources.cpp
+    src/role/doubtful_tables.cpp
+    src/tables/table_checksum.cpp
+    src/tables/table_mark.cpp
+    src/tables/table_versions.cpp
   HEADERS
     include/tenon/broker/broker.h
     include/tenon/broker/check.h
@@ -125,4 +129,5 @@ tenon_cold_sources(tenon_broker
   admin/ health/ peers/ address_keys broker config handler_table ports
   feature/allocators feature/bundled feature/declared_attributes log/last_run log/offset_check log/retention
   client/queue_locks requests/client_manage requests/query requests/queue_
+  role/doubtful_tables tables/table_mark tables/table_versions
   role/deletions role/registrar role/role_status role/store_label stats/metric_writer tables/rocksdb_tables util/local_address)

@@ -44,6 +44,7 @@ tenon_library(cluster LAYER 5
     src/state/accounts.cpp
     src/state/master_poller.cpp
     src/state/group_state.cpp
+    src/state/later_tables.cpp
     src/state/local_commits.cpp
     src/state/metadata.cpp
     src/state/metadata_apply.cpp

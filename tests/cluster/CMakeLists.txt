@@ -97,6 +97,7 @@ tenon_cluster_test(groups.hindrances JOBS 4)
 tenon_cluster_test(groups.positions JOBS 3 NEEDS ${raft})
 tenon_cluster_test(groups.resending JOBS 3)
 tenon_cluster_test(groups.returning JOBS 3 NEEDS ${all})
+tenon_cluster_test(groups.tables JOBS 3 NEEDS ${raft})
 
 tenon_cluster_test(grpc JOBS 3 NEEDS ${all})
 

@@ -6,6 +6,7 @@
 #include "pull/consumer_filters.h"
 #include "tables/groups.h"
 #include "tables/offsets.h"
+#include "tables/table_checksum.h"
 #include "tables/topics.h"
 
 #include "tenon/base/check.h"
@@ -78,7 +79,7 @@ std::set<std::pair<std::string, std::string>> others(std::string_view text,
   const proto::JsonNode node = document.value().root();
   for (std::size_t i = 0; i < node.size() && node.is_object(); ++i) {
     const auto [name, value] = node.member(i);
-    if (!own.contains(name)) {
+    if (!own.contains(name) && !name.starts_with("tenon")) {
       found.emplace(std::string(name), value.dump());
     }
   }
@@ -196,6 +197,14 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   }
   if (in.size() < all.size()) {
     write_all(path.string() + ".journal", journal_of(all.substr(in.size() + 1), main_text));
+    write_all(root() / "topics.mark", all.substr(in.size() + 1));
+  }
+  if (!in.empty()) {
+    std::string text = with_checksum('{' + std::string(in));
+    const std::size_t at = text.size() - 1 - data[0] % in.size();
+    const char written = std::exchange(text[at], static_cast<char>(text[at] ^ (1 << (size % 8))));
+    const auto found = find_flipped_bit(text);
+    TENON_CHECK(found && found->at == at && found->written == written, "a flipped bit is missed");
   }
   const auto loaded = file.use();
   if (!loaded.has_value()) {

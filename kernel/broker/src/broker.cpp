@@ -13,6 +13,7 @@
 #include "ports.h"
 #include "requests/router.h"
 #include "requests/services.h"
+#include "role/doubtful_tables.h"
 #include "role/lone_master.h"
 #include "role/registrar.h"
 #include "role/store_label.h"
@@ -208,6 +209,7 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
   TENON_TRY(live_.load());
   TENON_TRY(refuse_rocksdb_tables(config_.store_root));
   const Result<> tables = load_tables();
+  DoubtfulTables{*log_, topics_, groups_}.tell_log();
   if (slots.replication.plugin.empty()) {  // else the group may have what a file has lost
     TENON_TRY(tables);
   }
@@ -479,6 +481,8 @@ void BrokerImpl::start_timers() {
 void BrokerImpl::start_findings() {
   findings_.add(store_findings(*log_, config_.retention));
   findings_.add([this](std::vector<Finding>& out) { role_->status().find_unregistered(out); });
+  findings_.add(
+      [this](std::vector<Finding>& out) { DoubtfulTables{*log_, topics_, groups_}.find(out); });
   findings_.add(plugin_findings(registry_));
   findings_.round();
   every_on_worker(kSamplePeriod, [this] { findings_.round(); });

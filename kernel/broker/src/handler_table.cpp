@@ -45,7 +45,8 @@ Handlers handler_table(const Services& s) {
                              s.features});
   add_queue_admin_handlers(table, {s.log, s.retention, s.role.deletions()});
   add_role_handlers(
-      table, {s.config, s.clock, s.log, s.topics, s.offsets, s.consumers, s.workers, s.role});
+      table,
+      {s.config, s.clock, s.log, s.topics, s.groups, s.offsets, s.consumers, s.workers, s.role});
   return table;
 }
 

@@ -714,6 +714,7 @@ def lost_table(ctx):
         os.remove(path)
     ledger.fill(broker.start(), 8)
     assert "attributes" not in broker.topics()[TOPIC]
+    succeeds(broker.tool("accept-tables"))
     expire(broker)
     assert audit(ledger, broker) == 16
     done(broker.call(DELETE_TOPIC, {"topic": TOPIC}))

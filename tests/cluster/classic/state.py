@@ -3,14 +3,14 @@
 import os
 
 from tests.harness import case, wait_for
+from tests.harness.findings import wait_ended, wait_found
 from tests.harness.pair import MODES, TOPIC, Pair, commit, committed, node, remembers, succeeds
 
 REPLICA_STATE = 9004
 
 
 def damaged_master(ctx, mode):
-    """A master whose tables are damaged or gone takes its slave's; it does not start with a backup that may lack a
-    topic."""
+    """A master whose tables are damaged or gone takes its slave's; until then it reports its backup."""
     pair = Pair(ctx, mode).join()
     pair.fill(8)
     config = os.path.join(pair.master.store, "config")
@@ -28,14 +28,10 @@ def damaged_master(ctx, mode):
     for broker in (pair.master, pair.slave):
         broker.stop()
     os.truncate(os.path.join(config, "topics.json"), 100)
-    try:
-        pair.master.start()
-    except AssertionError:
-        assert "start a replica first" in pair.master.output()
-    else:
-        raise AssertionError("the master starts with its backup")
+    wait_found(pair.master.start(), "table_doubtful", "topics.json")
     pair.slave.start()
-    assert "Later" in pair.master.start().topics()
+    wait_ended(pair.master, "table_doubtful")
+    assert "Later" in pair.master.topics()
     pair.verify()
 
 

@@ -257,6 +257,7 @@ def clean_unused(ctx):
         for name in os.listdir(config := os.path.join(broker.store, "config")):
             if name.startswith("topics.json"):
                 os.unlink(os.path.join(config, name))
+        os.unlink(os.path.join(broker.store, "topics.mark"))  # or the broker lists the topic again
         broker.start()
 
     group = Group(ctx)

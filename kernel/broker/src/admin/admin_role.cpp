@@ -3,6 +3,7 @@
 #include "client/consumers.h"
 #include "requests/remarks.h"
 #include "requests/replica.h"
+#include "role/doubtful_tables.h"
 #include "role/draining.h"
 #include "role/role.h"
 #include "util/workers.h"
@@ -91,6 +92,17 @@ Reply not_replicated(const Request& /*request*/) {
                       "this broker does not replicate: its configuration has no [replication]");
 }
 
+Result<Reply> command_of_lone_broker(const RoleAdminDeps& s, const Request& request) {
+  if (request.command.field("verb") != DoubtfulTables::kAcceptVerb) {
+    return not_replicated(request);
+  }
+  const DoubtfulTables tables{s.log, s.topics, s.groups};
+  TENON_TRY(const auto told, tables.accept());
+  Reply reply;
+  proto::JsonWriter(reply.body).begin_object().member("tables", told.at("tables")).end_object();
+  return reply;
+}
+
 }  // namespace
 
 void add_role_handlers(Handlers& table, const RoleAdminDeps& s) {
@@ -103,11 +115,11 @@ void add_role_handlers(Handlers& table, const RoleAdminDeps& s) {
   // A broker that replicates replaces these.
   for (const std::int32_t code : {RequestCode::kChangeRole,
                                   RequestCode::kFenceMaster,
-                                  RequestCode::kReplicationCommand,
                                   RequestCode::kGetReplicaState,
                                   RequestCode::kReadLogRange}) {
     table[code] = {Run::kInline, not_replicated};
   }
+  table[RequestCode::kReplicationCommand] = {Run::kAdmin, handler(s, command_of_lone_broker)};
   table[proto::RequestCode::kSetDraining] = {Run::kAdmin, handler(s, change_draining)};
   wrap_handlers(table,
                 s,

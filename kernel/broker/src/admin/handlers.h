@@ -109,6 +109,7 @@ struct RoleAdminDeps {
   const Clock& clock;
   Log& log;
   Topics& topics;
+  Groups& groups;
   Offsets& offsets;
   Consumers& consumers;
   Workers& workers;

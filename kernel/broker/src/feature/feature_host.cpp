@@ -226,15 +226,18 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
                                   std::int64_t* number,
                                   tenon_str* text) noexcept {
   const Doubts& doubts = deps.log.doubts();
+  // The log hears of it a moment after a replica has published such a table.
+  const bool of_tables =
+      doubts.has(Doubt::kTables) || deps.topics.doubtful() || deps.groups.doubtful();
   if (key == "retention.trusted_ms" && number != nullptr && deps.trusted_ms) {
     // A doubtful table may have too short a retention, and by this time nothing has expired.
-    *number = doubts.has(Doubt::kTables) ? 1 : deps.trusted_ms();
+    *number = of_tables ? 1 : deps.trusted_ms();
     return TENON_OK;
   }
   for (const auto& [name, on] :
        {std::pair<std::string_view, bool>{"doubt.records", doubts.lacks_records()},
         {"doubt.content", doubts.has(Doubt::kContent)},
-        {"doubt.tables", doubts.has(Doubt::kTables)},
+        {"doubt.tables", of_tables},
         {"doubt.any", doubts.any()}}) {
     if (key == name && number != nullptr) {
       *number = on ? 1 : 0;

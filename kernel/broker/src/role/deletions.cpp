@@ -90,6 +90,11 @@ Result<std::uint32_t> Deletions::drop_unlisted_queues() {
 }
 
 Result<std::uint32_t> Deletions::delete_unlisted() {
+  if (d_.topics.doubtful()) {
+    return Error{Errc::kConflict,
+                 "no queue is removed while the table of topics may lack some; see the finding "
+                 "table_doubtful"};
+  }
   if (!records_.usable() && !d_.log.is_replicated()) {
     return drop_unlisted_queues();
   }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "feature/features.h"
+#include "role/doubtful_tables.h"
 #include "role/role.h"
 
 #include <string>
@@ -17,6 +18,7 @@ class LoneMaster final : public Role {
   Result<> before_ports_open() override {
     d_.log.set_storage_role(TENON_ROLE_MASTER);
     TENON_TRY(deletions_.obey_records(true));
+    DoubtfulTables{d_.log, d_.topics, d_.groups}.fit_to_log();
     if (d_.offset_check.crashed()) {
       d_.offset_check.expect_lost_tail();
     }

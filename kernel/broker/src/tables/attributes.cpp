@@ -272,6 +272,15 @@ Result<> AttributeRules<Config>::apply(const Config* old,
 }
 
 template <class Config>
+bool AttributeRules<Config>::names_guarded(const AttributeChanges& changes) const {
+  return std::ranges::any_of(changes, [this](const AttributeChange& change) {
+    const auto rule = std::ranges::find(
+        rules_, change.key.substr(change.key.empty() ? 0 : 1), &AttributeRule::key);
+    return !change.copied && rule != rules_.end() && (rule->flags & TENON_ATTRIBUTE_GUARDED) != 0;
+  });
+}
+
+template <class Config>
 std::uint32_t AttributeRules<Config>::triggers_of(const Config& config) const {
   const StoredAttributes stored = stored_attributes(&config);
   std::uint32_t features = 0;

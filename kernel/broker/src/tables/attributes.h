@@ -67,6 +67,8 @@ class AttributeRules {
   /// Gives `next` the attributes of `old`, changed. @return kInvalid with the attribute and the reason
   Result<> apply(const Config* old, const AttributeChanges& changes, Config& next) const;
 
+  /// Whether the changes set or remove a guarded attribute.
+  bool names_guarded(const AttributeChanges& changes) const;
   /// The features that see every send to this topic, as a FeatureSet.
   std::uint32_t triggers_of(const Config& config) const;
   /// Adds the capabilities of this node on which its attributes in force rely.

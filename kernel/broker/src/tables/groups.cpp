@@ -45,7 +45,8 @@ Groups::Groups(const BrokerConfig& config, const Clock& clock)
       file_(config.store_root / "config" / "subscriptionGroup.json",
             "subscriptionGroupTable",
             IfEmpty::kRefuse,
-            clock) {
+            clock),
+      mark_(config.store_root / "groups.mark") {
   version_.timestamp = clock.wall_ms();
 }
 
@@ -63,7 +64,11 @@ Result<> Groups::load() {
   TENON_TRY(load_table(file_,
                        proto::decode_subscription_group_table,
                        &proto::SubscriptionGroupTable::groups,
-                       table));
+                       table,
+                       versions_,
+                       mark_.read(),
+                       clock_.wall_ms()));
+  doubtful_ = versions_.gap().has_value();
   add_builtin();
   for (auto& [name, group] : table.groups) {
     if (auto legal = check_group_name(name); legal.has_error()) {
@@ -96,18 +101,19 @@ GroupPtr Groups::put_locked(proto::SubscriptionGroupConfig config) {
 }
 
 void Groups::commit_locked(char kind, const proto::SubscriptionGroupConfig& config) {
-  version_.timestamp = clock_.wall_ms();
-  version_.counter = next_counter(version_.counter);
+  versions_.count(version_, clock_.wall_ms());
   proto::SubscriptionGroupTable change{.version = version_};
   change.groups.emplace(config.name, config);
+  versions_.write_one(config.name, change.extra);
   file_.record(kind + proto::encode(change));
   published_.publish(std::make_shared<const GroupMap>(groups_));
 }
 
-GroupPtr Groups::change_own_locked(proto::SubscriptionGroupConfig config) {
+GroupPtr Groups::change_own_locked(proto::SubscriptionGroupConfig config, ChangeBy by) {
   if (on_put_) {
     on_put_(config);
   }
+  versions_.note(config.name, false, by, clock_.wall_ms());
   GroupPtr group = put_locked(std::move(config));
   commit_locked('+', *group);
   return group;
@@ -142,7 +148,7 @@ GroupPtr Groups::find_or_create(std::string_view name) {
         check_new_locked(name, 1).has_error()) {
       return nullptr;
     }
-    created = change_own_locked({.name = std::string(name)});
+    created = change_own_locked({.name = std::string(name)}, ChangeBy::kBroker);
   }
   log_info("broker", "consumer group created group={}", quote_text(name));
   if (listener_) {
@@ -183,7 +189,7 @@ Result<> Groups::update(std::vector<proto::SubscriptionGroupConfig> configs) {
       log_info("broker",
                "consumer group set group={}",
                quote_text(excerpt(config.name, limit::kGroupBytes)));
-      change_own_locked(std::move(config));
+      change_own_locked(std::move(config), ChangeBy::kAdministrator);
     }
   }
   return persist();
@@ -206,7 +212,7 @@ Result<> Groups::change_attributes(std::string_view name, std::string_view chang
              "consumer group changed group={} attributes={}",
              quote_text(excerpt(name, limit::kGroupBytes)),
              quote_text(excerpt(changes, limit::kGroupBytes)));
-    change_own_locked(std::move(config));
+    change_own_locked(std::move(config), ChangeBy::kAdministrator);
   }
   return persist();
 }
@@ -218,6 +224,7 @@ Result<bool> Groups::remove(std::string_view name) {
     old = groups_.get(name);
     if (old != nullptr) {
       groups_.erase(name);
+      versions_.note(std::string(name), true, ChangeBy::kAdministrator, clock_.wall_ms());
       commit_locked('-', *old);
       log_info("broker",
                "consumer group deleted group={}",
@@ -236,19 +243,40 @@ Result<> Groups::adopt(proto::SubscriptionGroupConfig config) {
   return persist();
 }
 
+void Groups::replace_locked(proto::SubscriptionGroupTable table) {
+  doubtful_ = doubtful_ || versions_.gap();
+  groups_ = {};
+  add_builtin();
+  for (auto& [name, config] : table.groups) {
+    config.name = name;
+    put_locked(std::move(config));
+  }
+  extra_ = std::move(table.extra);
+  version_ = table.version;
+  file_.replaced();
+  published_.publish(std::make_shared<const GroupMap>(groups_));
+  doubtful_ = versions_.gap().has_value();
+}
+
+Result<> Groups::revise(const Revision<proto::SubscriptionGroupTable>& revision) {
+  {
+    const std::scoped_lock lock(mutex_);
+    proto::SubscriptionGroupTable table{.version = version_, .extra = extra_};
+    groups_.for_each([&](const GroupPtr& one) { table.groups.emplace(one->name, *one); });
+    if (!revision(table, versions_)) {
+      return ok();
+    }
+    versions_.count(table.version, clock_.wall_ms());
+    replace_locked(std::move(table));
+  }
+  return persist();
+}
+
 Result<> Groups::replace(proto::SubscriptionGroupTable table) {
   {
     const std::scoped_lock lock(mutex_);
-    groups_ = {};
-    add_builtin();
-    for (auto& [name, config] : table.groups) {
-      config.name = name;
-      put_locked(std::move(config));
-    }
-    extra_ = std::move(table.extra);
-    version_ = table.version;
-    file_.replaced();
-    published_.publish(std::make_shared<const GroupMap>(groups_));
+    versions_.read(table.extra);
+    replace_locked(std::move(table));
   }
   return persist();
 }
@@ -259,25 +287,45 @@ proto::DataVersion Groups::version() const {
 }
 
 std::string Groups::text() const {
-  return proto::encode(table(), true);
+  return with_checksum(proto::encode(stored(), true));
 }
 
 Result<> Groups::persist() {
+  const std::int64_t counter = version().counter;
   const std::size_t size = published_.get()->size();
   TENON_TRY(file_.sync(size, [this] { return text(); }));
+  mark_.write(counter);
   file_.save_when_due(size, [this] { return text(); });
   return ok();
 }
 
 Result<> Groups::flush() {
-  return file_.save([this] { return text(); });
+  const std::int64_t counter = version().counter;
+  TENON_TRY(file_.save([this] { return text(); }));
+  mark_.write(counter);
+  return ok();
+}
+
+TableVersions Groups::versions() const {
+  const std::scoped_lock lock(mutex_);
+  return versions_;
 }
 
 proto::SubscriptionGroupTable Groups::table() const {
+  return copy(false);
+}
+
+proto::SubscriptionGroupTable Groups::stored() const {
+  return copy(true);
+}
+
+proto::SubscriptionGroupTable Groups::copy(bool with_versions) const {
   std::unique_lock lock(mutex_);
   proto::SubscriptionGroupTable t{.version = version_, .extra = extra_};
   const GroupMap groups = groups_;
+  const TableVersions shown = with_versions ? versions_ : TableVersions();
   lock.unlock();
+  shown.write(t.extra);
   groups.for_each([&t](const GroupPtr& group) { t.groups.emplace(group->name, *group); });
   return t;
 }

@@ -3,6 +3,8 @@
 
 #include "tables/attributes.h"
 #include "tables/table_file.h"
+#include "tables/table_mark.h"
+#include "tables/table_versions.h"
 #include "util/hashing.h"
 #include "util/published.h"
 #include "util/shared_map.h"
@@ -12,6 +14,7 @@
 #include "tenon/broker/config.h"
 #include "tenon/proto/bodies.h"
 
+#include <atomic>
 #include <cstdint>
 #include <filesystem>
 #include <functional>
@@ -36,6 +39,9 @@ class Groups {
   }
   Result<> load();  ///< Thread: start
   TableOrigin origin() const noexcept { return file_.origin(); }
+  /// Whether it may lack changes. It is true before such a table is published, and until a sound one is.
+  bool doubtful() const noexcept { return doubtful_.load(); }
+  TableVersions versions() const;
   const Published<GroupMap>& published() const noexcept { return published_; }
 
   GroupPtr find(std::string_view name) const;
@@ -74,17 +80,22 @@ class Groups {
       proto::SubscriptionGroupConfig config);  ///< a master's entry; persists, without on_put
   /// A master's whole table and version, over the built-in entries; persists, without on_put.
   Result<> replace(proto::SubscriptionGroupTable table);
+  /// Persists if the table changes, without on_put.
+  Result<> revise(const Revision<proto::SubscriptionGroupTable>& revision);
+  proto::SubscriptionGroupTable stored() const;  ///< table() with the members of its versions
   proto::DataVersion version() const;
 
  private:
   void add_builtin();
+  void replace_locked(proto::SubscriptionGroupTable table);
+  proto::SubscriptionGroupTable copy(bool with_versions) const;
   /// Completes the configs. @return the table's lock, under which they are right
   Result<std::unique_lock<std::mutex>> prepare(
       std::vector<proto::SubscriptionGroupConfig>& configs);
   /// Changes the table only.
   GroupPtr put_locked(proto::SubscriptionGroupConfig config);
   /// A whole change that begins on this broker.
-  GroupPtr change_own_locked(proto::SubscriptionGroupConfig config);
+  GroupPtr change_own_locked(proto::SubscriptionGroupConfig config, ChangeBy by);
   /// Counts a change, shows it and records it.
   void commit_locked(char kind, const proto::SubscriptionGroupConfig& config);
   Result<> check_new_locked(std::string_view name, std::size_t added) const;
@@ -93,10 +104,13 @@ class Groups {
   const BrokerConfig& config_;
   const Clock& clock_;
   TableFile file_;
+  TableMark mark_;
+  std::atomic<bool> doubtful_{false};
   AttributeRules<proto::SubscriptionGroupConfig> attribute_rules_{};
   mutable std::mutex mutex_;
   GroupMap groups_{};
   proto::DataVersion version_{};
+  TableVersions versions_{};
   std::map<std::string, std::string> extra_{};
   Published<GroupMap> published_;
   std::function<void()> listener_{};

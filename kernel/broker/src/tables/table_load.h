@@ -5,29 +5,29 @@
 #pragma once
 
 #include "tables/limits.h"
+#include "tables/table_checksum.h"
 #include "tables/table_file.h"
+#include "tables/table_versions.h"
 
 #include "tenon/base/log.h"
 #include "tenon/base/result.h"
 
+#include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 
 namespace tenon::broker {
 
-/// Wraps as in Java: a file may hold any number.
-inline std::int64_t next_counter(std::int64_t counter) noexcept {
-  return static_cast<std::int64_t>(static_cast<std::uint64_t>(counter) + 1);
-}
-
 /// Applies the journal to `table`, which is what the file holds.
 template <class Table, class Entries>
 Result<> replay_journal(const TableFile::Journal& journal,
                         Result<Table> (*decode)(std::string_view),
                         Entries Table::* entries,
-                        Table& table) {
+                        Table& table,
+                        TableVersions& versions) {
   Entries of_journal;
   Entries& target = journal.foreign ? of_journal : table.*entries;
   for (const std::string& record : journal.records) {
@@ -41,6 +41,7 @@ Result<> replay_journal(const TableFile::Journal& journal,
     }
     if (!journal.foreign) {
       table.version = change.version;
+      versions.replay(change.extra);
     }
   }
   if (!of_journal.empty()) {
@@ -51,18 +52,29 @@ Result<> replay_journal(const TableFile::Journal& journal,
 }
 
 /// Reads file and journal; `table` stays as it is if there are none. An entry is called like its key,
-/// by which RocketMQ looks it up.
+/// by which RocketMQ looks it up. A table that may lack changes gets a gap in its versions.
+/// @param marked  the counter that the table is known to have reached
 template <class Table, class Entries>
 Result<> load_table(TableFile& file,
                     Result<Table> (*decode)(std::string_view),
                     Entries Table::* entries,
-                    Table& table) {
+                    Table& table,
+                    TableVersions& versions,
+                    std::optional<std::int64_t> marked,
+                    std::int64_t now_ms) {
+  std::string fault;
   const auto parse = [&](std::string_view text) -> Result<> {
     TENON_TRY(table, decode(text));
+    if (const auto flipped = find_flipped_bit(text)) {
+      fault = fmt::format("differs from its checksum by one bit, in line {}",
+                          1 + std::ranges::count(text.substr(0, flipped->at), '\n'));
+    }
     return ok();
   };
   TENON_TRY(const auto journal, file.load(parse));
-  if (auto replayed = replay_journal(journal, decode, entries, table); replayed.has_error()) {
+  versions.read(table.extra);
+  if (auto replayed = replay_journal(journal, decode, entries, table, versions);
+      replayed.has_error()) {
     return Error{Errc::kCorrupt,
                  fmt::format("{}.journal: {}; move it away to start without the last changes",
                              file.path().string(),
@@ -78,6 +90,21 @@ Result<> load_table(TableFile& file,
                file.path().string());
     }
     entry.name = key;
+  }
+  std::int64_t reached = std::max(table.version.counter, marked.value_or(0));
+  if (file.origin() == TableOrigin::kBackup) {
+    fault = "or its journal was damaged or missing, and an earlier state was read";
+    reached = marked ? reached : next_counter(reached);
+  } else if (marked > table.version.counter && table.version != proto::DataVersion{}) {
+    // A file without dataVersion is an operator's own work.
+    fault = file.origin() == TableOrigin::kNowhere ? "was missing"
+                                                   : "is older than the one that was last written";
+  }
+  if (!fault.empty()) {
+    versions.open_gap(
+        {fmt::format("config/{} {}", file.path().filename().string(), fault), reached, now_ms});
+    table.version.timestamp = now_ms;  // a replica of RocketMQ copies only another version
+    file.replaced();
   }
   return ok();
 }

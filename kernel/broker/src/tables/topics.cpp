@@ -87,7 +87,8 @@ Topics::Topics(const BrokerConfig& config, const Clock& clock)
       file_(config.store_root / "config" / "topics.json",
             "topicConfigTable",
             IfEmpty::kRefuse,
-            clock) {
+            clock),
+      mark_(config.store_root / "topics.mark") {
   version_.timestamp = clock.wall_ms();
   system_.insert(proto::kSystemTopics.begin(), proto::kSystemTopics.end());
   system_.insert({config.cluster, config.name, config.cluster + "_REPLY_TOPIC"});
@@ -127,7 +128,14 @@ void Topics::add_builtin() {
 Result<> Topics::load() {
   const std::scoped_lock lock(mutex_);
   proto::TopicTable table{.version = version_};
-  TENON_TRY(load_table(file_, proto::decode_topic_table, &proto::TopicTable::topics, table));
+  TENON_TRY(load_table(file_,
+                       proto::decode_topic_table,
+                       &proto::TopicTable::topics,
+                       table,
+                       versions_,
+                       mark_.read(),
+                       clock_.wall_ms()));
+  doubtful_ = versions_.gap().has_value();
   add_builtin();
   // Trap: the file adds over the built-in entries, so persisted settings win (broker §4.1).
   for (auto& [name, config] : table.topics) {
@@ -200,11 +208,11 @@ void Topics::publish_locked() {
 }
 
 void Topics::commit_locked(char kind, const proto::TopicConfig* config) {
-  version_.timestamp = clock_.wall_ms();
-  version_.counter = next_counter(version_.counter);
+  versions_.count(version_, clock_.wall_ms());
   proto::TopicTable change{.version = version_};
   if (config != nullptr) {
     change.topics.emplace(config->name, *config);
+    versions_.write_one(config->name, change.extra);
   }
   file_.record(kind + proto::encode(change));
   publish_locked();
@@ -216,13 +224,14 @@ TopicPtr Topics::change_locked(proto::TopicConfig config) {
   return topic;
 }
 
-TopicPtr Topics::change_own_locked(proto::TopicConfig config) {
+TopicPtr Topics::change_own_locked(proto::TopicConfig config, ChangeBy by) {
   if (on_create_ && topics_.find(config.name) == nullptr) {
     on_create_(config.name);
   }
   if (on_put_) {
     on_put_(config);
   }
+  versions_.note(config.name, false, by, clock_.wall_ms());
   return change_locked(std::move(config));
 }
 
@@ -279,7 +288,7 @@ TopicPtr Topics::create_for_send(std::string_view topic,
       config->sys_flag = sys_flag;
       config->order = order_topics_.contains(topic);
       not_durable_.emplace(topic);
-      created = change_own_locked(std::move(*config));
+      created = change_own_locked(std::move(*config), ChangeBy::kBroker);
       fresh = true;
       log_info("broker",
                "topic created by a send topic={} queues={} from={}",
@@ -317,7 +326,7 @@ TopicPtr Topics::add_if_absent(proto::TopicConfig config, Publish publish) {
     if (publish == Publish::kOnceDurable) {
       not_durable_.insert(config.name);
     }
-    result = change_own_locked(std::move(config));
+    result = change_own_locked(std::move(config), ChangeBy::kBroker);
   }
   log_info("broker",
            "topic created topic={} queues={}",
@@ -349,6 +358,9 @@ Result<std::unique_lock<std::mutex>> Topics::prepare(std::vector<Update>& update
       // Trap: a 5.x broker that gets the folder back needs its attributes, queue.type above all.
       config.extra.insert(old->config().extra.begin(), old->config().extra.end());
     }
+    if (attribute_rules_.names_guarded(attributes)) {
+      config.extra.erase(kUnconfirmed);
+    }
     TENON_TRY(attribute_rules_.apply(settings_of_topic(old), attributes, config));
     topics += old == nullptr ? 1U : 0U;
     queues += std::max(
@@ -376,7 +388,7 @@ Result<> Topics::update(std::vector<Update> updates) {
                one.config.read_queue_count,
                one.config.write_queue_count,
                one.config.perm);
-      change_own_locked(std::move(one.config));
+      change_own_locked(std::move(one.config), ChangeBy::kAdministrator);
     }
   }
   auto written = persist();
@@ -397,6 +409,7 @@ Result<bool> Topics::remove(std::string_view name) {
       if (changed_) {
         changed_->erase(old->name());
       }
+      versions_.note(std::string(name), true, ChangeBy::kAdministrator, clock_.wall_ms());
       commit_locked('-', &old->config());
       log_info("broker",
                "topic deleted topic={}",
@@ -447,35 +460,62 @@ Result<> Topics::adopt(proto::TopicConfig config) {
   return persist();
 }
 
+void Topics::replace_locked(proto::TopicTable table) {
+  doubtful_ = doubtful_ || versions_.gap();
+  topics_ = {};
+  queues_ = 0;
+  changed_.reset();
+  add_builtin();
+  for (auto& [name, config] : table.topics) {
+    config.name = name;
+    put_locked(std::move(config));
+  }
+  extra_ = std::move(table.extra);
+  version_ = table.version;
+  file_.replaced();
+  publish_locked();
+  doubtful_ = versions_.gap().has_value();
+}
+
+Result<> Topics::revise(const Revision<proto::TopicTable>& revision) {
+  {
+    const std::scoped_lock lock(mutex_);
+    proto::TopicTable table{.version = version_, .extra = extra_};
+    topics_.for_each(
+        [&](const TopicPtr& one) { table.topics.emplace(one->name(), one->config()); });
+    if (!revision(table, versions_)) {
+      return ok();
+    }
+    versions_.count(table.version, clock_.wall_ms());
+    replace_locked(std::move(table));
+  }
+  if (listener_) {
+    listener_();
+  }
+  return persist();
+}
+
 Result<> Topics::replace(proto::TopicTable table) {
   {
     const std::scoped_lock lock(mutex_);
-    topics_ = {};
-    queues_ = 0;
-    changed_.reset();
-    add_builtin();
-    for (auto& [name, config] : table.topics) {
-      config.name = name;
-      put_locked(std::move(config));
-    }
-    extra_ = std::move(table.extra);
-    version_ = table.version;
-    file_.replaced();
-    publish_locked();
+    versions_.read(table.extra);
+    replace_locked(std::move(table));
   }
   return persist();
 }
 
 std::string Topics::text() const {
-  return proto::encode(table(), true);
+  return with_checksum(proto::encode(stored(), true));
 }
 
 Result<> Topics::persist() {
+  const std::int64_t counter = version().counter;
   std::unique_lock lock(mutex_);
   const std::size_t size = topics_.size();
   const std::set<std::string> written = not_durable_;
   lock.unlock();
   TENON_TRY(file_.sync(size, [this] { return text(); }));
+  mark_.write(counter);
   if (!written.empty()) {
     lock.lock();
     for (const std::string& name : written) {
@@ -489,7 +529,10 @@ Result<> Topics::persist() {
 }
 
 Result<> Topics::flush() {
-  return file_.save([this] { return text(); });
+  const std::int64_t counter = version().counter;
+  TENON_TRY(file_.save([this] { return text(); }));
+  mark_.write(counter);
+  return ok();
 }
 
 bool Topics::is_system(std::string_view name) const {
@@ -501,11 +544,26 @@ bool Topics::not_sendable(std::string_view name) const noexcept {
          std::ranges::any_of(reserved_, [name](const auto& own) { return own.first == name; });
 }
 
+TableVersions Topics::versions() const {
+  const std::scoped_lock lock(mutex_);
+  return versions_;
+}
+
 proto::TopicTable Topics::table() const {
+  return copy(false);
+}
+
+proto::TopicTable Topics::stored() const {
+  return copy(true);
+}
+
+proto::TopicTable Topics::copy(bool with_versions) const {
   std::unique_lock lock(mutex_);
   proto::TopicTable t{.version = version_, .extra = extra_};
   const TopicMap topics = topics_;
+  const TableVersions shown = with_versions ? versions_ : TableVersions();
   lock.unlock();
+  shown.write(t.extra);
   topics.for_each(
       [&t](const TopicPtr& topic) { t.topics.emplace(topic->name(), topic->config()); });
   return t;

@@ -3,6 +3,8 @@
 
 #include "tables/attributes.h"
 #include "tables/table_file.h"
+#include "tables/table_mark.h"
+#include "tables/table_versions.h"
 #include "util/hashing.h"
 #include "util/published.h"
 #include "util/shared_map.h"
@@ -34,6 +36,8 @@ using proto::kRetryPrefix;
 using proto::kScheduleTopic;
 inline constexpr std::string_view kDefaultTopic = "TBW102";
 inline constexpr std::string_view kOffsetMovedTopic = "OFFSET_MOVED_EVENT";
+/// A member of a topic whose guarded attributes come from a doubtful table, until one is set again.
+inline constexpr const char* kUnconfirmed = "tenonUnconfirmed";
 
 /// A topic as requests see it: an immutable configuration and the storage handles of its queues.
 /// Handles are opened on first use and belong to this object; a changed topic is a new object.
@@ -86,6 +90,9 @@ class Topics {
   /// The topics that every broker has, then what the file holds (which wins). Thread: start.
   Result<> load();
   TableOrigin origin() const noexcept { return file_.origin(); }
+  /// Whether it may lack changes. It is true before such a table is published, and until a sound one is.
+  bool doubtful() const noexcept { return doubtful_.load(); }
+  TableVersions versions() const;
   /// Without topics that a send has created and that are not durable yet.
   const Published<TopicMap>& published() const noexcept { return published_; }
   TopicPtr find(std::string_view name) const;
@@ -163,9 +170,14 @@ class Topics {
   Result<> adopt(proto::TopicConfig config);  ///< a master's entry; persists, without on_put
   /// A master's whole table and version, over the built-in entries; persists, without on_put.
   Result<> replace(proto::TopicTable table);
+  /// Persists if the table changes, without on_put.
+  Result<> revise(const Revision<proto::TopicTable>& revision);
+  proto::TopicTable stored() const;  ///< table() with the members of its versions
 
  private:
   void add_builtin();
+  void replace_locked(proto::TopicTable table);
+  proto::TopicTable copy(bool with_versions) const;
   /// @return the keys of the guarded attributes that the updates would put in force
   Result<std::set<std::string>> ask_guards(const std::vector<Update>& updates) const;
   /// Completes the configs. @return the table's lock, under which they are right
@@ -176,7 +188,7 @@ class Topics {
   /// A whole change: table, version, journal, readers.
   TopicPtr change_locked(proto::TopicConfig config);
   /// The same for one that begins on this broker.
-  TopicPtr change_own_locked(proto::TopicConfig config);
+  TopicPtr change_own_locked(proto::TopicConfig config, ChangeBy by);
   /// Counts a change, shows it and records it. @param config  null: only the version has changed
   void commit_locked(char kind, const proto::TopicConfig* config);
   void publish_locked();
@@ -189,14 +201,17 @@ class Topics {
   const BrokerConfig& config_;
   const Clock& clock_;
   TableFile file_;
+  TableMark mark_;
+  std::atomic<bool> doubtful_{false};
   AttributeRules<proto::TopicConfig> attribute_rules_{};
-  mutable std::mutex mutex_;  ///< all below; never held for a walk over the table but in replace()
+  mutable std::mutex mutex_;  ///< all below; only replace() and revise() walk the table under it
   TopicMap topics_{};
   std::int64_t queues_ = 0;                         ///< of all topics
   std::set<std::string> not_durable_{};             ///< created by sends, hidden from published_
   std::optional<std::set<std::string>> changed_{};  ///< for take_changed(); nullopt: all
   std::set<std::string, std::less<>> order_topics_{};
   proto::DataVersion version_{};
+  TableVersions versions_{};
   std::map<std::string, std::string> extra_{};
   Published<TopicMap> published_;
   std::set<std::string> system_{};

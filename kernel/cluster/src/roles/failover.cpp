@@ -21,7 +21,6 @@ namespace {
 /// its log for compressed batches could leave the group without a master for hours.
 constexpr std::uint64_t kRecentLogBytes = 1U << 30;
 constexpr std::chrono::milliseconds kRoleStatusTimeout{2'000};
-constexpr std::chrono::milliseconds kTablesTimeout{10'000};
 constexpr std::chrono::milliseconds kWatchPeriod{1'000};
 /// A replica polls every second. One that is silent for longer may have been promoted.
 constexpr std::chrono::milliseconds kSilentReplica{1'500};
@@ -144,31 +143,15 @@ Result<> Failover::restore_tables() {
   if (stored_.replicas.empty()) {
     return ok();
   }
+  metadata_.later_tables().expect_replicas();
   for (const auto& replica : stored_.replicas) {
-    const std::string& address = replica.first;
-    const auto body_of = [&](std::int32_t code) -> Result<std::string> {
-      proto::Command request;
-      request.code = code;
-      TENON_TRY(auto response,
-                node_.rpc().call_blocking(address, std::move(request), kTablesTimeout));
-      if (response.code != proto::ResponseCode::kSuccess) {
-        return Error{Errc::kNotReady, response.remark};
-      }
-      return std::move(response.body);
-    };
-    const auto role = ask_role(node_.rpc(), address);
-    if (role && role->name == d_.config.name && metadata_.restore_files(body_of).has_value()) {
-      return ok();
+    if (const auto role = ask_role(node_.rpc(), replica.first);
+        role && role->name == d_.config.name) {
+      // After an error it is asked again when it polls.
+      (void)metadata_.later_tables().take_from(node_.rpc(), replica.first).has_value();
     }
   }
-  if (!metadata_.used_backup()) {
-    return ok();  // a file that is missing may never have been written
-  }
-  return Error{
-      Errc::kCorrupt,
-      "config/topics.json or config/subscriptionGroup.json is damaged, its backup may lack "
-      "the last changes, and no replica responds that has them; start a replica first, or copy "
-      "the .bak file over the damaged one to go on without them"};
+  return ok();
 }
 
 Result<> Failover::become_master() {

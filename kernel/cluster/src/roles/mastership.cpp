@@ -80,6 +80,9 @@ Result<> Mastership::open_as_master(Tenure tenure, std::uint64_t epoch) {
   TENON_TRY(metadata_.accounts().lead(epoch));
   d_.log.set_storage_role(TENON_ROLE_MASTER);
   TENON_TRY(metadata_.ordered() ? ok() : metadata_.obey_records(true));
+  if (!metadata_.ordered()) {
+    metadata_.later_tables().lead(epoch);
+  }
   metadata_.own_offsets();
   if (!d_.log.open_gate(Gate::kBroker, tenure)) {
     return overtaken;
@@ -99,6 +102,8 @@ void Mastership::close_as_master() {
   stop_serving();
   if (metadata_.ordered()) {
     metadata_.end_term();
+  } else {
+    metadata_.later_tables().follow();
   }
   metadata_.accounts().stop_leading();
   d_.log.set_storage_role(TENON_ROLE_REPLICA);

@@ -1,6 +1,7 @@
 #include "roles/replicated_role.h"
 
 #include "feature/features.h"
+#include "role/doubtful_tables.h"
 #include "roles/diverged_tail.h"
 #include "roles/group_survey.h"
 #include "roles/member_differences.h"
@@ -203,6 +204,13 @@ Result<proto::KvTable> ReplicatedRole::command(std::string_view verb, const prot
     }
     TENON_TRY(metadata_.learn(std::move(earlier)));
     return proto::KvTable{};
+  }
+  if (verb == DoubtfulTables::kAcceptVerb) {
+    const RoleDeps& d = node_.deps();
+    if (d.log.is_replica()) {
+      return Error{Errc::kNotLeader, "a replica gets its tables from its master"};
+    }
+    return DoubtfulTables{d.log, d.topics, d.groups}.accept();
   }
   if (verb == GroupGuard::kCapabilitiesVerb || verb == FitnessCheck::kDoubtVerb) {
     return Error{Errc::kDenied, "only the broker itself tells its capabilities and doubts"};

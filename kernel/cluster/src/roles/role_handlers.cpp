@@ -93,6 +93,11 @@ Result<Reply> replication_command(const MemberDeps& s, const Request& request) {
     }
     return reply;
   }
+  if (request.command.field("verb") == LaterTables::kVerb) {
+    TENON_TRY(const auto code, need_int(request.command, "code"));
+    TENON_TRY(auto table, s.metadata.later_tables().stored_table(code));
+    return Reply::with_body(std::move(table));
+  }
   proto::KvTable args;
   for (const proto::Field& field : request.command.fields) {
     if (field.key != "verb") {
@@ -195,6 +200,15 @@ Result<std::uint64_t> note_replica(const MemberDeps& s, const Request& request) 
   }
   if (const auto version = c.field("accounts")) {
     s.metadata.accounts().note_replica(std::string(address), id, *version);
+  }
+  if (c.field("lmqs")) {  // the first releases send none, and their tables are read only at a start
+    TENON_TRY(
+        const bool compared,
+        s.metadata.later_tables().before_copy(
+            s.role.node().rpc(), std::string(address), c.field("tables").value_or("").empty()));
+    if (compared) {
+      s.role.guard().review_needs();
+    }
   }
   return own_epoch;
 }

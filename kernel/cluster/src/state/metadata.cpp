@@ -124,8 +124,8 @@ Result<> Metadata::remove_group(std::string_view name, bool with_offsets) {
 }
 
 void Metadata::export_tables(SectionWriter& out) const {
-  out.add(SectionKind::kTopics, proto::encode(d_.topics.table()));
-  out.add(SectionKind::kGroups, proto::encode(d_.groups.table()));
+  out.add(SectionKind::kTopics, proto::encode(ordered() ? d_.topics.table() : d_.topics.stored()));
+  out.add(SectionKind::kGroups, proto::encode(ordered() ? d_.groups.table() : d_.groups.stored()));
 }
 
 void Metadata::export_deletions(SectionWriter& out) const {

@@ -19,6 +19,7 @@
 #include "role/deletions.h"
 #include "state/accounts.h"
 #include "state/group_state.h"
+#include "state/later_tables.h"
 #include "state/local_commits.h"
 #include "state/proposals.h"
 #include "state/sections.h"
@@ -61,6 +62,7 @@ class Metadata final : public Deletions {
 
   Proposals& proposals() noexcept { return proposals_; }
   Accounts& accounts() noexcept { return accounts_; }
+  LaterTables& later_tables() noexcept { return later_tables_; }
 
   /// How the tables' own files were read. Before the log recovers.
   void files_loaded(Result<> outcome);
@@ -69,9 +71,6 @@ class Metadata final : public Deletions {
 
   /// Before it takes sends: from here on its offsets are the group's.
   void own_offsets();
-  bool used_backup() const;  ///< for topics or groups
-  /// Takes the tables from a replica, if it has later ones. @param ask  the body for a request code
-  Result<> restore_files(const std::function<Result<std::string>(std::int32_t)>& ask);
   /// Waits until a fail-over cannot lose these accounts: a majority, or every replica, has them.
   Result<> await_accounts(Accounts::Version version);
 
@@ -168,6 +167,7 @@ class Metadata final : public Deletions {
   LocalCommits local_commits_;
   Accounts accounts_;
   Proposals proposals_;
+  LaterTables later_tables_{d_};
   bool state_kept_ = false;
 
   std::mutex state_mutex_;  ///< held while a change is applied, to the state and to the tables
@@ -180,7 +180,7 @@ class Metadata final : public Deletions {
   /// A follower has asked for it in vain. It asks again before this steady time, unless it has got it.
   std::atomic<std::int64_t> state_wanted_until_ms_{0};
   Result<> files_ = ok();
-  std::map<std::int32_t, TableOrigin> to_compare_{};  ///< by the request code that gets the table
+  bool used_backup_ = false;  ///< for topics or groups
 
   std::mutex mutex_;
   std::vector<std::function<void()>> watchers_{};

@@ -1,88 +1,27 @@
 #include "feature/features.h"
+#include "role/doubtful_tables.h"
 #include "state/metadata.h"
-#include "tables/table_load.h"
 
 #include "tenon/base/check.h"
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
-#include "tenon/proto/codes.h"
 
-#include <algorithm>
-#include <type_traits>
 #include <utility>
 
 namespace tenon::broker {
-namespace {
-
-/// A sound file may be an older copy. But a replica also counts the entries that it creates itself, so
-/// it only adds to such a file.
-template <class Own, class Table, class Entries>
-Result<> take_if_later(Own& own, Table table, Entries Table::* entries, std::string_view what) {
-  if (table.version.counter <= own.version().counter) {
-    return ok();
-  }
-  if (own.origin() == TableOrigin::kFile) {
-    Entries of_replica = std::exchange(table.*entries, own.table().*entries);
-    if constexpr (std::is_same_v<Table, proto::TopicTable>) {
-      // batch.compression cannot be taken back, as the log may have such batches.
-      std::erase_if(table.topics, [&of_replica](const auto& topic) {
-        return of_replica.contains(topic.first) &&
-               has_batch_compression(of_replica.at(topic.first)) &&
-               !has_batch_compression(topic.second);
-      });
-    }
-    (table.*entries).merge(of_replica);
-    table.version.counter = next_counter(table.version.counter);
-  }
-  log_warn("broker", "the {} are taken from a replica, which has later ones", what);
-  return own.replace(std::move(table));
-}
-
-}  // namespace
 
 void Metadata::files_loaded(Result<> outcome) {
-  using C = proto::RequestCode;
   files_ = std::move(outcome);
-  to_compare_ = {{C::kGetAllTopicConfig, d_.topics.origin()},
-                 {C::kGetAllSubscriptiongroupConfig, d_.groups.origin()},
-                 {C::kGetAllConsumerOffset, d_.offsets.origin()}};
-  if (d_.offsets.origin() == TableOrigin::kFile) {
-    to_compare_.erase(C::kGetAllConsumerOffset);  // they have no version to compare
-  }
-}
-
-bool Metadata::used_backup() const {
-  return std::ranges::any_of(to_compare_, [](const auto& table) {
-    return table.second == TableOrigin::kBackup &&
-           table.first != proto::RequestCode::kGetAllConsumerOffset;
-  });
-}
-
-Result<> Metadata::restore_files(const std::function<Result<std::string>(std::int32_t)>& ask) {
-  for (const auto& [code, origin] : to_compare_) {
-    TENON_TRY(const std::string json, ask(code));
-    if (code == proto::RequestCode::kGetAllTopicConfig) {
-      TENON_TRY(auto table, proto::decode_topic_table(json));
-      if (origin == TableOrigin::kFile) {  // the replica may have missed a deletion
-        d_.log.list_dropped([&](std::string_view topic, std::uint32_t, std::int64_t) {
-          table.topics.erase(std::string(topic));
-        });
-      }
-      TENON_TRY(take_if_later(d_.topics, std::move(table), &proto::TopicTable::topics, "topics"));
-    } else if (code == proto::RequestCode::kGetAllSubscriptiongroupConfig) {
-      TENON_TRY(auto table, proto::decode_subscription_group_table(json));
-      TENON_TRY(take_if_later(
-          d_.groups, std::move(table), &proto::SubscriptionGroupTable::groups, "consumer groups"));
-    } else {
-      TENON_TRY(const auto table, proto::decode_consumer_offset_table(json));
-      d_.offsets.merge(table);
-    }
-  }
-  return ok();
+  used_backup_ =
+      d_.topics.origin() == TableOrigin::kBackup || d_.groups.origin() == TableOrigin::kBackup;
+  later_tables_.files_loaded();
 }
 
 void Metadata::take_state_from_tables() {
   state_ = {.topics = d_.topics.table(), .groups = d_.groups.table()};
+  if (const DoubtfulTables tables{d_.log, d_.topics, d_.groups}; tables.any()) {
+    tables.unconfirm(state_.topics);  // a group that is founded on them accepts them
+  }
   source_ = Source::kFiles;
 }
 
@@ -104,6 +43,7 @@ Result<> Metadata::recovered() {
   }
   const std::scoped_lock lock(state_mutex_);
   if (source_ == Source::kNone || source_ == Source::kFiles) {
+    DoubtfulTables{d_.log, d_.topics, d_.groups}.fit_to_log();
     take_state_from_tables();
     return files_;
   }
@@ -139,7 +79,7 @@ Result<> Metadata::export_state(std::string& out) {
   SectionWriter sections;
   state_.export_to(sections);
   out = sections.take();
-  if (from_files && used_backup()) {
+  if (from_files && used_backup_) {
     return Error{Errc::kCorrupt, "a table was read from its backup"};
   }
   return ok();
@@ -170,15 +110,18 @@ Result<> Metadata::follow_state() {
       topics.topics.try_emplace(name, topic);
     }
   }
-  if (topics.topics != own.topics || d_.topics.origin() != TableOrigin::kFile) {
+  if (topics.topics != own.topics || d_.topics.origin() != TableOrigin::kFile ||
+      d_.topics.doubtful()) {
     topics.version = successor(own.version);
     TENON_TRY(copied(d_.topics.replace(std::move(topics))));
   }
   if (proto::SubscriptionGroupTable groups = state_.groups;
-      groups.groups != d_.groups.table().groups || d_.groups.origin() != TableOrigin::kFile) {
+      groups.groups != d_.groups.table().groups || d_.groups.origin() != TableOrigin::kFile ||
+      d_.groups.doubtful()) {
     groups.version = successor(d_.groups.version());
     TENON_TRY(copied(d_.groups.replace(std::move(groups))));
   }
+  DoubtfulTables{d_.log, d_.topics, d_.groups}.tell_log();
   if (state_.founded) {
     d_.offsets.replace(state_.offsets);
     // Renewals are not in the log, so every lock counts as renewed just now.

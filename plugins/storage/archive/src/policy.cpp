@@ -3,6 +3,8 @@
 #include "tenon/base/log.h"
 #include "tenon/base/units.h"
 #include "tenon/feature/own_retention.h"
+#include "tenon/proto/bodies.h"
+#include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
@@ -205,6 +207,36 @@ TopicSettings settings_for(const Context& context,
   settings.lost = settings.policy == Policy{} && archived != Policy{} &&
                   has_lost_policy(context, name, json, archived);
   return settings;
+}
+
+bool is_unconfirmed(const Context& context, std::string_view name, std::string_view json) {
+  const std::string followed = feature::followed_topic(context.broker, name, json);
+  const std::string theirs = feature::settings_named(context.broker, TENON_CONFIG_TOPIC, followed);
+  return (followed.empty() ? json : theirs).find(R"("tenonUnconfirmed":)") !=
+         std::string_view::npos;
+}
+
+std::map<std::string, std::string, std::less<>> archived_rows(const Catalog& catalog) {
+  std::map<std::string, std::string, std::less<>> rows;
+  if (const auto table = proto::decode_topic_table(catalog.tables.topics)) {
+    for (const auto& [name, topic] : table.value().topics) {
+      if (catalog.find(name) != nullptr) {
+        rows[name] = proto::encode(topic);
+      }
+    }
+  }
+  return rows;
+}
+
+void keep_at_least(TopicSettings& settings, const Policy& archived, std::string_view archived_row) {
+  const auto kept_ms = [](const Policy& policy) {
+    return policy.compacted && policy.retention_ms == 0 ? INT64_MAX : policy.retention_ms;
+  };
+  settings.lost = settings.lost || settings.policy.compacted != archived.compacted ||
+                  kept_ms(settings.policy) < kept_ms(archived);
+  const std::uint64_t bytes_max = settings_of(archived_row).bytes_max;
+  settings.bytes_max =
+      bytes_max == 0 || settings.bytes_max == 0 ? 0 : std::max(bytes_max, settings.bytes_max);
 }
 
 void warn_of_empty_retentions(const Context& context) {

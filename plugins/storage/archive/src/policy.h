@@ -5,6 +5,7 @@
 
 #include "tenon/archive/catalog.h"
 
+#include <map>
 #include <string>
 #include <string_view>
 
@@ -14,6 +15,9 @@ void declare_attributes(const tenon_host_feature& broker);
 
 /// Also the retention of a topic that only its size limits; catalogs know no size.
 inline constexpr std::int64_t kRetentionMaxMs = 365'000 * kDayMs;
+
+/// The broker's setting that is 1 while its tables may lack changes.
+inline constexpr std::string_view kTablesDoubtful = "doubt.tables";
 
 struct TopicSettings {
   Policy policy{};                ///< of the attributes that are in force
@@ -29,6 +33,12 @@ TopicSettings settings_for(const Context& context,
                            std::string_view name,
                            std::string_view json,
                            const Policy& archived);
+/// Whether the retention comes from a doubtful table that was accepted, and nobody has set it since.
+bool is_unconfirmed(const Context& context, std::string_view name, std::string_view json);
+/// The settings of the archived topics as a catalog has them, by name.
+std::map<std::string, std::string, std::less<>> archived_rows(const Catalog& catalog);
+/// Makes settings that may be outdated keep all that the archive was last told to keep.
+void keep_at_least(TopicSettings& settings, const Policy& archived, std::string_view archived_row);
 /// Release 1.2.0 has accepted such values.
 void warn_of_empty_retentions(const Context& context);
 /// How many of the oldest objects can go and still leave so many bytes; none with a limit of 0.

@@ -149,12 +149,10 @@ Result<> Service::writer_step() {
   if (writer_ && writer_->lead() != known.lead) {
     writer_.reset();
   }
-  // Wrong settings would erase objects, and wrong bytes would be archived for good.
-  if (known.lead != 0 &&
-      (context.broker.flag("doubt.tables") || context.broker.flag("doubt.content"))) {
+  // Wrong bytes would be archived for good.
+  if (known.lead != 0 && context.broker.flag("doubt.content")) {
     writer_.reset();
-    return Error{Errc::kNotReady,
-                 "this master's tables or log are in doubt; see its other findings"};
+    return Error{Errc::kNotReady, "this master's log is in doubt; see its other findings"};
   }
   if (!writer_) {
     const auto all = topics.all();

@@ -3,6 +3,7 @@
 #include "tenon/base/clock_jumps.h"
 
 #include <algorithm>
+#include <set>
 
 namespace tenon::archive {
 namespace {
@@ -154,6 +155,9 @@ void Topics::opened(std::string_view topic, std::uint32_t id, tenon_queue handle
 void Topics::read_settings(const Catalog* catalog) {
   config_version_ = context_.broker.log().state().config_version;
   settings_.clear();
+  // Trap: the tables can become doubtful, or sound, while they are read.
+  bool doubtful = context_.broker.flag(kTablesDoubtful);
+  std::set<std::string> unconfirmed;
   if (catalog != nullptr) {
     for (const auto& [name, topic] : catalog->topics) {
       settings_[name].policy = topic.policy;
@@ -166,7 +170,20 @@ void Topics::read_settings(const Catalog* catalog) {
         found.policy != Policy{} || entry != nullptr) {
       settings_[std::string(name)] = std::move(found);
     }
+    if (entry != nullptr && is_unconfirmed(context_, name, json)) {
+      unconfirmed.emplace(name);
+    }
   });
+  doubtful = doubtful || context_.broker.flag(kTablesDoubtful);
+  doubts_tables_ = doubtful;
+  if (catalog != nullptr && (doubtful || !unconfirmed.empty())) {
+    auto rows = archived_rows(*catalog);
+    for (const auto& [name, topic] : catalog->topics) {
+      if (doubtful || unconfirmed.contains(name)) {
+        keep_at_least(settings_[name], topic.policy, rows[name]);
+      }
+    }
+  }
 }
 
 std::uint64_t Topics::deleted_at(std::string_view name) const {
@@ -206,7 +223,9 @@ TopicPtr Topics::make_topic(const std::string& name,
     topic.unknown = topic.uploads && (!known_.current() || known_.lead == 0);
   }
   topic.seen_ms = context_.broker.trusted_ms();
-  if (topic.policy.retention_ms > 0) {
+  if (doubts_tables_) {
+    topic.bytes_max = 0;
+  } else if (topic.policy.retention_ms > 0) {
     topic.expiry_ms = topic.seen_ms - topic.policy.retention_ms;
   } else if (!topic.policy.compacted) {
     topic.expiry_ms = topic.seen_ms - context_.broker_retention_ms();
@@ -247,7 +266,8 @@ void Topics::publish(TopicMap topics) {
 void Topics::rebuild(bool thorough) {
   const CatalogPtr before = std::exchange(known_, markers_.known()).catalog;
   const std::int64_t before_ms = std::exchange(refreshed_ms_, context_.steady_ms());
-  if (before != known_.catalog || config_version_ != context_.broker.log().state().config_version) {
+  if (before != known_.catalog || doubts_tables_ != context_.broker.flag(kTablesDoubtful) ||
+      config_version_ != context_.broker.log().state().config_version) {
     read_settings(known_.catalog.get());
     thorough = true;
   }

@@ -94,6 +94,8 @@ class Topics {
   std::uint64_t floor();
   /// While the catalog names objects that are lost, the floor does not rely on it. Thread: any.
   void doubt_catalog(bool doubts) { doubts_catalog_ = doubts; }
+  /// The settings come from tables that may lack changes, so nothing expires or is compacted.
+  bool doubts_tables() const { return doubts_tables_.load(); }
   /// Follows the wall clock, but believes a jump ahead only by degrees.
   std::int64_t trusted_ms() const { return trusted_ms_.load(); }
   /// The topic with only those messages expired that may be given up for good.
@@ -126,6 +128,7 @@ class Topics {
   /// Those that end a topic of known_.catalog, which may be older than log and markers remember.
   DeletedTopics ended_{};
   std::atomic<bool> doubts_catalog_{false};
+  std::atomic<bool> doubts_tables_{false};
 
   mutable std::mutex mutex_;
   std::shared_ptr<const TopicMap> topics_ = std::make_shared<const TopicMap>();

@@ -3,6 +3,7 @@
 #include "tenon/archive/inventory.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies.h"
+#include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
 
 #include <fmt/format.h>
@@ -17,8 +18,13 @@ constexpr std::size_t kDeletionsAtOnce = 16;
 /// For so long at most, a catalog waits for jobs that still run.
 constexpr std::int64_t kCatalogWaitMs = 2000;
 
-std::string table_json(const Context& context, std::uint32_t table, std::string_view member) {
-  std::map<std::string, std::string> rows;
+using Rows = std::map<std::string, std::string, std::less<>>;
+
+/// @param rows  in place of the broker's
+std::string table_json(const Context& context,
+                       std::uint32_t table,
+                       std::string_view member,
+                       Rows rows = {}) {
   context.for_each_config(
       table, [&](std::string_view name, std::string_view row) { rows.emplace(name, row); });
   std::string text;
@@ -29,6 +35,25 @@ std::string table_json(const Context& context, std::uint32_t table, std::string_
   }
   json.end_object().end_object();
   return text;
+}
+
+/// A restore must not get a retention that nobody has confirmed, so the catalog keeps its attributes.
+Rows unconfirmed_rows(const Context& context, const Catalog& catalog) {
+  Rows rows;
+  context.for_each_config(TENON_CONFIG_TOPIC, [&](std::string_view name, std::string_view row) {
+    if (catalog.find(name) != nullptr && is_unconfirmed(context, name, row)) {
+      rows.emplace(name, row);
+    }
+  });
+  Rows archived = rows.empty() ? Rows() : archived_rows(catalog);
+  for (auto& [name, row] : rows) {
+    auto now = proto::decode_topic_config(row);
+    if (const auto before = proto::decode_topic_config(archived[name]); now && before) {
+      now.value().extra = before.value().extra;
+      row = proto::encode(now.value());
+    }
+  }
+  return rows;
 }
 
 }  // namespace
@@ -165,7 +190,7 @@ void Writer::begin_round() {
 }
 
 void Writer::start_merges() {
-  while (merges_.can_start()) {
+  while (merges_.can_start() && !topics_.doubts_tables()) {
     const std::string name = merges_.next();
     if (const TopicPtr topic = topics_.find(name); topic && topic->entry_in(&draft_) != nullptr) {
       update_entry(topics_.as_trusted(*topic), context_.local.log_bounds().min_phys);
@@ -225,7 +250,11 @@ Tables Writer::tables() const {
       }
     }
   }
-  return {table_json(context_, TENON_CONFIG_TOPIC, "topicConfigTable"),
+  if (context_.broker.flag(kTablesDoubtful) && !draft_.tables.topics.empty()) {
+    return {draft_.tables.topics, draft_.tables.groups, proto::encode(offsets)};
+  }
+  return {table_json(
+              context_, TENON_CONFIG_TOPIC, "topicConfigTable", unconfirmed_rows(context_, draft_)),
           table_json(context_, TENON_CONFIG_GROUP, "subscriptionGroupTable"),
           proto::encode(offsets)};
 }

@@ -148,6 +148,11 @@ void add_broker(CLI::App& app, Context& context) {
       o,
       "truncate",
       "Cut the tail of a replica's log that has diverged from the master's, and go on");
+  add_verb_command(*broker,
+                   context,
+                   o,
+                   "accept-tables",
+                   "Go on with topics and consumer groups that may lack the last changes");
   add_reload_command(*broker, context, o);
 }
 
