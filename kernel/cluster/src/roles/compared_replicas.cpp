@@ -105,18 +105,18 @@ bool ComparedReplicas::review() {
   if (const Tenure now = d_.log.tenure(); std::exchange(tenure_, now) != now) {
     told_.clear();
   }
-  using Doubt = Replication::Doubt;
-  Doubt doubt = Steady::now() < doubt_until_ ? Doubt::kForNow : Doubt::kNone;
+  auto doubt =
+      Steady::now() < doubt_until_ ? Replication::Doubt::kForNow : Replication::Doubt::kNone;
   std::uint64_t compared_to = 0;
   for (const auto& [address, told] : told_) {
-    doubt = told.suspect ? Doubt::kForGood : doubt;
+    doubt = told.suspect ? Replication::Doubt::kForGood : doubt;
     compared_to = std::max(compared_to, told.compared_to);
   }
   if (d_.log.commits() || !replication_.has(TENON_REPLICATION_WAITS)) {
     return false;
   }
   replication_.doubt_acknowledgements(doubt, compared_to);
-  return doubt != Doubt::kNone;
+  return doubt != Replication::Doubt::kNone;
 }
 
 void ComparedReplicas::correct(std::vector<PeerState>& peers) const {
