@@ -230,14 +230,14 @@ def master_loses_power(ctx):
 
 @case("fault-divergence-policies")
 def divergence_policies(ctx):
-    """on_divergence = truncate cuts at the first difference, wherever it is; wipe copies everything again."""
-    for policy, kept in (("truncate", 399), ("truncate", 0), ("wipe", 200)):
+    """Both values of on_divergence cut at the first difference, wherever it is, and keep the tail."""
+    for policy, kept in (("truncate", 399), ("truncate", 1), ("wipe", 200)):
         pair = Pair(ctx, "async", on_divergence=policy)
         offset = shorten_master(pair, kept)
         pair.fill(20, 700)
         pair.join().verify()
         names = [os.path.basename(p).split("-")[0] for p in glob.glob(os.path.join(pair.slave.store, "diverged", "*"))]
-        assert names == ([str(offset)] if policy == "truncate" else []), (policy, offset, names)
+        assert names == [str(offset)], (policy, offset, names)
 
 
 @in_both_modes("fault-partition")
@@ -314,6 +314,7 @@ def late_slave(ctx):
             [r.raw for r in q] for q in read_all(pair.master.address, TOPIC)
         ]
         assert "has diverged" not in slave.output()
+    assert os.path.getsize(os.path.join(pair.slave.store, "diverged", "expired", f"0-{end}")) == end
 
 
 @case("fault-expired-queues")

@@ -11,12 +11,16 @@ from tests import harness
 from tests.harness import Broker, case, guarded, lite_client, packed, remoting, wait_for
 from tests.harness.audit import log_bytes, segment_path
 from tests.harness.findings import findings, wait_found
-from tests.harness.one_queue import done, fill
+from tests.harness.one_queue import done, fill, for_each
 from tests.harness.pair import (
+    EXPIRING,
     GROUP,
     TOPIC,
     Pair,
+    expire_all_but_the_last_segment,
     fails,
+    node,
+    problem,
     succeeds,
 )
 from tests.harness.servers import tool, topic_fields
@@ -212,6 +216,31 @@ def repaired(ctx):
     assert json.loads(succeeds(tool(*repair, "--apply", "--json")))["cut"]["messages"] == 4
     assert resend(broker.store, broker.start(), code=1) == {"sent": 4, "damaged": 1}
     assert bodies(broker) == names[:5] + names[6:]
+
+
+@for_each("is-not-followed", ("empty", "foreign", "foreign-and-expired"))
+def not_followed(ctx, variant):
+    """Whatever on_divergence says, the replica keeps its log, and serves it after a promotion."""
+    pair = Pair(ctx, "async").join()
+    names = fill(pair.master, "m", 20)
+    end = pair.settle().slave.end()
+    pair.slave.stop()
+    pair.master.stop()
+    other = node(ctx, pair.namesrv, 0, "async", EXPIRING if variant == "foreign-and-expired" else None).start()
+    with other.client() as c:
+        for _ in range(0 if variant == "empty" else 5):
+            done(c.send("Other", bytes(100_000), 0))
+    if variant == "foreign-and-expired":
+        expire_all_but_the_last_segment(other)
+    for policy in ("wipe", "truncate"):
+        pair.configure_slave(on_divergence=policy)
+        slave = pair.slave.start()
+        wait_for("a verdict", lambda s=slave: s.end() != end or "keep it" in problem(s))
+        assert slave.end() == end
+        slave.stop()
+    other.stop()
+    succeeds(slave.start().tool("promote", "--force"))
+    assert bodies(slave) == names
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 #include "divergence.h"
 
 #include "tenon/base/file.h"
+#include "tenon/proto/cut_tail.h"
 
 #include <algorithm>
 
@@ -38,7 +39,8 @@ T file_value(Result<T> result) {
   return std::move(result).value();
 }
 
-/// The file is named after the range; an earlier one of that name stays.
+}  // namespace
+
 std::filesystem::path save(const LocalLog& local,
                            Range range,
                            const std::filesystem::path& directory) {
@@ -58,7 +60,26 @@ std::filesystem::path save(const LocalLog& local,
   return path;
 }
 
-}  // namespace
+bool shares_history(const LocalLog& local, const RemoteLog& remote, Range theirs) {
+  const Range ours = local.range();
+  if (theirs.empty()) {
+    return false;
+  }
+  if (ours.end > theirs.begin) {
+    const Range shared{std::max(ours.begin, theirs.begin), std::min(ours.end, theirs.end)};
+    return common_end(local, remote, shared) > shared.begin;
+  }
+  const std::string bytes = remote.record_at(theirs.begin, 0);
+  const auto first = proto::decode_message(as_bytes(bytes));
+  const std::uint64_t begin = local.segment_start(ours.end - 1);
+  const LocalLog::Slice segment(local, begin, ours.end - begin);
+  std::optional<proto::MessageView> last;
+  proto::walk_tail(std::as_bytes(segment.bytes()), begin, [&](const proto::MessageView& m) {
+    last = proto::destination_of(m).empty() ? last : m;
+  });
+  return first && last && first.value().store_ms >= last->store_ms &&
+         remote.queue_end(last->topic, last->queue_id) > last->queue_offset;
+}
 
 std::optional<std::string> find_divergence(const LocalLog& local,
                                            const RemoteLog& remote,

@@ -21,6 +21,16 @@ std::optional<std::string> find_divergence(const LocalLog& local,
                                            Range theirs,
                                            std::optional<std::uint64_t> known);
 
+/// Whether the master has had a part of this log, and so is neither empty nor another broker group's.
+/// Logs that overlap must share a record. Otherwise the master's must begin later in time, and must
+/// have reached this log's last message in its queue.
+bool shares_history(const LocalLog& local, const RemoteLog& remote, Range theirs);
+
+/// Copies the range to a file that is named after it; an earlier one of that name stays.
+std::filesystem::path save(const LocalLog& local,
+                           Range range,
+                           const std::filesystem::path& directory);
+
 struct TruncatedTail {
   Range range;
   std::filesystem::path file;  ///< has the bytes of the range, as they were in the log

@@ -67,7 +67,8 @@ struct Options {
       plugin::key("on_divergence",
                   TENON_TYPE_STRING,
                   "stop",
-                  "if they differ: stop, truncate (the tail is kept in a file), or wipe the log")};
+                  "if they differ: stop; truncate; or wipe, which also replaces a log that has "
+                  "expired on the master. What goes is kept in a file")};
 
   std::uint16_t ha_port = 0;
   std::vector<Subnet> allowed_slaves;

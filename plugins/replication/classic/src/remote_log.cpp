@@ -5,6 +5,7 @@
 #include "tenon/proto/remark_kind.h"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <string_view>
 
@@ -30,7 +31,7 @@ std::optional<std::uint64_t> unsigned_member(const proto::JsonNode& table, std::
 }  // namespace
 
 RemoteLog::Response RemoteLog::call(std::int32_t code,
-                                    const tenon_kv* field,
+                                    std::span<const tenon_kv> fields,
                                     std::chrono::milliseconds extra) const {
   if (cancelled_.load()) {
     throw plugin::Failure(TENON_CANCELLED, "the replica is stopping");
@@ -43,8 +44,8 @@ RemoteLog::Response RemoteLog::call(std::int32_t code,
   request.size = sizeof request;
   request.code = code;
   request.address = plugin::str(address_);
-  request.fields = field;
-  request.field_count = field != nullptr ? 1 : 0;
+  request.fields = fields.data();
+  request.field_count = static_cast<std::uint32_t>(fields.size());
   request.timeout_ms = static_cast<std::uint32_t>((timeout_ + extra).count());
   Response response;
   const auto collect = [](void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
@@ -54,6 +55,8 @@ RemoteLog::Response RemoteLog::call(std::int32_t code,
         into.body = plugin::text(pair.value);
       } else if (plugin::text(pair.key) == ":remark") {
         into.remark = plugin::text(pair.value);
+      } else if (plugin::text(pair.key) == "offset") {
+        std::from_chars(pair.value.ptr, pair.value.ptr + pair.value.len, into.offset);
       }
     }
   };
@@ -116,7 +119,7 @@ std::string RemoteLog::record_at(std::uint64_t offset, std::uint64_t expected_by
   const std::string number = std::to_string(offset);
   const tenon_kv field{plugin::str("offset"), plugin::str(number)};
   const std::chrono::milliseconds transfer(expected_bytes / kNarrowestBytesPerMs);
-  Response response = call(kViewMessage, &field, transfer);
+  Response response = call(kViewMessage, {&field, 1}, transfer);
   if (response.code != 0 && response.code != kNoSuchMessage) {
     throw_rejected(kViewMessage, response);
   }
@@ -126,6 +129,17 @@ std::string RemoteLog::record_at(std::uint64_t offset, std::uint64_t expected_by
     return {};
   }
   return std::move(response.body);
+}
+
+std::int64_t RemoteLog::queue_end(std::string_view topic, std::int32_t queue_id) const {
+  const std::string id = std::to_string(queue_id);
+  const std::array<tenon_kv, 2> fields{
+      {{plugin::str("topic"), plugin::str(topic)}, {plugin::str("queueId"), plugin::str(id)}}};
+  const Response response = call(proto::RequestCode::kGetMaxOffset, fields);
+  if (response.code != 0) {
+    throw_rejected(proto::RequestCode::kGetMaxOffset, response);
+  }
+  return response.offset;
 }
 
 }  // namespace tenon::classic

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 
@@ -46,16 +47,18 @@ class RemoteLog {
   /// Empty if no record starts there.
   /// @param expected_bytes  extends the timeout, so that a large record gets through a narrow link
   std::string record_at(std::uint64_t offset, std::uint64_t expected_bytes) const;
+  std::int64_t queue_end(std::string_view topic, std::int32_t queue_id) const;
 
  private:
   struct Response {
     std::int32_t code = 0;
     std::string remark;
     std::string body;
+    std::int64_t offset = 0;
   };
 
   Response call(std::int32_t code,
-                const tenon_kv* field = nullptr,
+                std::span<const tenon_kv> fields = {},
                 std::chrono::milliseconds extra = {}) const;
   [[noreturn]] void throw_rejected(std::int32_t code, const Response& response) const;
 

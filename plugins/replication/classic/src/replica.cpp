@@ -1,5 +1,7 @@
 #include "replica.h"
 
+#include "tenon/proto/cut_tail.h"
+
 #include <algorithm>
 #include <array>
 #include <exception>
@@ -215,11 +217,11 @@ Range Replica::ask_range(RemoteLog& remote) {
 
 void Replica::check_segment_size(const RemoteLog& remote) const {
   if (const auto bytes = remote.segment_bytes(); bytes && *bytes != log_.segment_bytes()) {
-    throw PersistentFailure(
-        TENON_PEER_REFUSED,
-        "the master's segment size is " + std::to_string(*bytes) + " bytes, this broker's " +
-            std::to_string(log_.segment_bytes()) +
-            "; start with an empty store and the master's size in commitlog_file");
+    throw PersistentFailure(TENON_PEER_REFUSED,
+                            "the master's segment size is " + std::to_string(*bytes) +
+                                " bytes, this broker's " + std::to_string(log_.segment_bytes()) +
+                                "; move this store aside, keep it, and start with an empty store "
+                                "and the master's size in commitlog_file");
   }
 }
 
@@ -255,34 +257,39 @@ std::uint64_t Replica::prepare(const Target& master) {
     return prepare_empty(remote, theirs);
   }
   if (ours.end < theirs.begin) {
-    if (options_.on_divergence == OnDivergence::kWipe) {
+    if (options_.on_divergence == OnDivergence::kWipe && shares_history(log_, remote, theirs)) {
       return prepare_wiped(remote, theirs, expired_text(ours, theirs));
     }
     throw PersistentFailure(TENON_PEER_REFUSED,
-                            expired_text(ours, theirs) + "; start this broker with an empty store");
+                            expired_text(ours, theirs) +
+                                "; move this store aside, keep it, and start with an empty store");
   }
   const auto difference = find_divergence(log_, remote, theirs, last_record_);
   if (!difference) {
     return ours.end;
   }
-  switch (options_.on_divergence) {
-    case OnDivergence::kWipe:
-      return prepare_wiped(remote, theirs, *difference);
-    case OnDivergence::kTruncate:
-      cut(remote, theirs);
-      return log_.range().empty() ? prepare_empty(remote, theirs) : log_.range().end;
-    case OnDivergence::kStop:
-      break;
+  const bool may_cut = options_.on_divergence != OnDivergence::kStop;
+  if (may_cut && shares_history(log_, remote, theirs)) {
+    cut(remote, theirs);
+    return log_.range().end;
   }
   throw PersistentFailure(
       TENON_PEER_DIVERGED,
-      "the logs have diverged: " + *difference + "; `tenon broker truncate` cuts the tail");
+      "the logs have diverged: " + *difference +
+          (!may_cut && !theirs.empty() ? "; "
+                                       : "; the master is empty or has a foreign log, so promote "
+                                         "this replica with --force to keep its log, or else ") +
+          "`tenon broker truncate` cuts the tail, and `tenon store resend` sends its messages "
+          "again");
 }
 
+/// The master has had these messages, so they are kept apart from those that are to be sent again.
 std::uint64_t Replica::prepare_wiped(const RemoteLog& remote,
                                      Range theirs,
                                      const std::string& why) {
-  host_.warn("the log is wiped, as on_divergence says", {{"reason", why}});
+  const std::filesystem::path file = save(log_, log_.range(), tails_ / "expired");
+  host_.warn("the log is wiped, as on_divergence says",
+             {{"reason", why}, {"messages", proto::count_tail(file)}, {"kept_in", file.string()}});
   last_record_.reset();
   log_.reset(log_.segment_start(theirs.begin));
   return prepare_empty(remote, theirs);
@@ -310,9 +317,10 @@ std::uint64_t Replica::prepare_empty(const RemoteLog& remote, Range theirs) {
 TruncatedTail Replica::cut(const RemoteLog& remote, Range theirs) {
   last_record_.reset();
   TruncatedTail done = cut_diverged_tail(log_, remote, theirs, tails_);
-  host_.warn("a diverged tail was cut",
+  host_.warn("a diverged tail was cut; tenon store resend sends its messages again",
              {{"offset", std::to_string(done.range.begin)},
               {"bytes", std::to_string(done.range.size())},
+              {"messages", proto::count_tail(done.file)},
               {"kept_in", done.file.string()}});
   const std::scoped_lock lock(mutex_);
   state_ = TENON_PEER_CONNECTING;
