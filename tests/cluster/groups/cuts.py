@@ -102,7 +102,8 @@ def starts_alone(ctx):
 
 @for_each("lost-majority", ("force-alone", "init"))
 def lost_majority(ctx, variant):
-    """The survivor lacks what the consumer has read. It restarts before the consumer returns."""
+    """The survivor lacks what the consumer has read. It restarts before the consumer returns. Later the
+    master's disk turns up."""
     group, consumer = Group(ctx).form(), Consumer()
     master = group[group.leader()]
     survivor = next(group[i] for i in (1, 2, 3) if group[i] is not master)
@@ -126,6 +127,9 @@ def lost_majority(ctx, variant):
     survivor.start()
     group.leader()
     assert consumer.read(survivor) == new
+    succeeds(tool("store", "resend", str(Path(master.store, "commitlog")), "--broker", survivor.address))
+    survivor.wait_dispatched()
+    assert consumer.read(survivor) == [f"lost{n}" for n in range(50)]
 
 
 @for_each("killed-without-a-loss", ("lone", "pair"))

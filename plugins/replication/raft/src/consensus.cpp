@@ -62,7 +62,8 @@ bool Consensus::check(shim::Outcome outcome) const {
     throw Failure(
         TENON_CORRUPT,
         "this node lacks Raft entries that it has acknowledged (was its directory restored from a "
-        "backup?); remove it from the group and add it with an empty directory and a new node id");
+        "backup?); keep this store, remove the node from the group and add it with an empty "
+        "directory and a new node id");
   }
   if (outcome == shim::kFatal) {
     const shim::Text text = tenon_raft_failure(node_);

@@ -158,8 +158,8 @@ Driver::CommandResult Driver::check_can_join(const Operation& op, NodeId id) con
                   id,
                   op.command.verb == Command::Verb::kInit
                       ? "run init against the one node whose data is to be kept, and give the "
-                        "others empty stores"
-                      : "give it an empty store");
+                        "others empty stores, keeping their old ones for `tenon store resend`"
+                      : "give it an empty store, and keep the old one for `tenon store resend`");
   }
   return not_capable(id).value_or(succeeded({}));
 }
@@ -278,8 +278,10 @@ Driver::CommandResult Driver::force_alone() {
                                    node_.state.group,
                                    node_.index.end()));
   restart_library();
-  return succeeded(fmt::format("node {} is the only member now; add the others with empty stores",
-                               node_.settings.node));
+  return succeeded(
+      fmt::format("node {} is the only member now; add the others with empty stores, and keep "
+                  "their old ones for `tenon store resend`",
+                  node_.settings.node));
 }
 
 Driver::CommandResult Driver::advance_add(Operation& op) {

@@ -16,7 +16,8 @@ namespace tenon::raft {
 namespace {
 constexpr const char* kStartOver =
     "to found a new group on this store, delete its directory plugins/tenon.replication.raft; to "
-    "rejoin, remove the node from the group and add it with an empty store and a new node id";
+    "rejoin, keep this store, remove the node from the group and add it with an empty store and a "
+    "new node id";
 }  // namespace
 
 Driver::Driver(Settings settings, Environment environment)
@@ -32,7 +33,8 @@ Driver::Driver(Settings settings, Environment environment)
     node_.state = NodeState::decode(*state);
   }
   if (node_.state.group == 0 && node_.state.node != node_.settings.node) {
-    require(state || !applied, "the Raft file 'state' is missing; replace this node");
+    require(state || !applied,
+            "the Raft file 'state' is missing; keep its store and replace this node");
     node_.state.node = node_.settings.node;
     node_.state.disk = node_.env.broker.random() | 1;
     node_.save_state();

@@ -167,8 +167,9 @@ std::optional<std::string> SlotFile::load() {
   }
   if (!newest) {
     exists_ = false;  // for an owner that can write it anew
-    throw Failure(TENON_CORRUPT,
-                  fmt::format("the Raft file '{}' is damaged; replace this node", name_));
+    throw Failure(
+        TENON_CORRUPT,
+        fmt::format("the Raft file '{}' is damaged; keep its store and replace this node", name_));
   }
   // It may be in the page cache only, and after a failed write in a page that no sync would write.
   next_ = newest->sequence;

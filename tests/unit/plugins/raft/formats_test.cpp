@@ -121,7 +121,7 @@ TEST_SUITE("raft/formats") {
     CHECK(SlotFile(files, "state", 64).load().value_or("") == "two");
     files.files["state"].cached[64 + 21] ^= 1;
     CHECK_THROWS_WITH(SlotFile(files, "state", 64).load(),
-                      "the Raft file 'state' is damaged; replace this node");
+                      "the Raft file 'state' is damaged; keep its store and replace this node");
   }
 
   TEST_CASE("what a start reads after a failed write is on the disk afterwards") {
