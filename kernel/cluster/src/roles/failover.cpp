@@ -171,7 +171,8 @@ Result<> Failover::become_master() {
     TENON_TRY(metadata_.recover_topics(std::max(told.synced_phys, log.min_phys)));
     const bool has_polled = told.synced_ms != earlier_synced_ms_;
     const std::uint64_t recent = log.end - std::min(log.end, kRecentLogBytes);
-    TENON_TRY(recover_packed_topics(d_.log, d_.topics, has_polled ? told.synced_phys : recent));
+    TENON_TRY(recover_packed_topics(
+        d_.log, d_.topics, has_polled ? told.synced_phys : recent, has_polled));
     earlier_synced_ms_ = told.synced_ms;
     unsure.reset();
     guard_.review_needs();

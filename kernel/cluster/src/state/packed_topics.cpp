@@ -1,13 +1,20 @@
 #include "state/packed_topics.h"
 
+#include "tables/light_topics.h"
+
 #include "tenon/base/endian.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/command.h"
 #include "tenon/proto/inner_batch.h"
+#include "tenon/proto/properties.h"
 #include "tenon/record/log_reader.h"
 
 #include <algorithm>
+#include <limits>
+#include <map>
+#include <string>
 #include <utility>
 
 namespace tenon::broker {
@@ -28,13 +35,70 @@ Result<> set_packed(Topics& topics, const proto::TopicConfig& old) {
   return topics.adopt(std::move(next));
 }
 
+/// Collects the queues that messages are meant for, and that the table lacks.
+class MissingQueues {
+ public:
+  MissingQueues(const Log& log, Topics& topics, bool widens)
+      : log_(log),
+        topics_(topics),
+        widens_(widens) {}
+
+  void note(const proto::MessageView& m, std::uint64_t phys) {
+    std::string_view name = m.topic;
+    std::int32_t id = m.queue_id;
+    const bool waits = topics_.not_sendable(name);  // elsewhere a client could name any topic
+    if (waits) {
+      name = proto::find_property(m.properties, proto::prop::kRealTopic).value_or("");
+      const auto text = proto::find_property(m.properties, proto::prop::kRealQueueId);
+      id = proto::parse_int(text.value_or("")).value_or(-1);
+    }
+    const TopicPtr topic = topics_.find(name);
+    const bool is_missing = topic ? widens_ && id >= std::max(topic->config().read_queue_count,
+                                                              topic->config().write_queue_count)
+                                  : waits;
+    if (is_missing && !name.empty() && id >= 0 && id < std::numeric_limits<std::int32_t>::max() &&
+        !is_light_name(name) && !topics_.is_system(name) && !topics_.not_sendable(name) &&
+        phys >= log_.deleted_at(name)) {
+      std::int32_t& count = counts_[std::string(name)];
+      count = std::max(count, id + 1);
+    }
+  }
+
+  Result<> add_to_table() const {
+    for (const auto& [name, count] : counts_) {
+      log_warn("broker",
+               "the old master never told of a queue that has messages here; it is added, check "
+               "the topic's settings topic={} queues={}",
+               quote_if_needed(name),
+               count);
+      const TopicPtr topic = topics_.find(name);
+      proto::TopicConfig config = topic ? topic->config() : proto::TopicConfig{};
+      config.name = name;
+      config.read_queue_count = count;
+      config.write_queue_count = count;
+      TENON_TRY(topics_.adopt(std::move(config)));
+    }
+    return ok();
+  }
+
+ private:
+  const Log& log_;
+  Topics& topics_;
+  bool widens_;
+  std::map<std::string, std::int32_t> counts_;
+};
+
 }  // namespace
 
-Result<> recover_packed_topics(const Log& log, Topics& topics, std::uint64_t phys) {
+Result<> recover_packed_topics(const Log& log,
+                               Topics& topics,
+                               std::uint64_t phys,
+                               bool tables_are_older) {
   constexpr std::size_t kPositionAt = proto::kRecordPhysOffsetAt;
   const std::uint64_t segment = log.info().segment_bytes;
   const tenon_log_bounds bounds = log.log_bounds();
   record::Records records(log);
+  MissingQueues missing(log, topics, tables_are_older);
   proto::MessageView m;
   for (phys = std::max(phys, bounds.min_phys); phys < bounds.frame_end;) {
     const std::uint64_t end = std::min(bounds.frame_end, phys - phys % segment + segment);
@@ -53,6 +117,9 @@ Result<> recover_packed_topics(const Log& log, Topics& topics, std::uint64_t phy
       if (topic && !topic->packs_batches() && phys + at >= log.deleted_at(m.topic)) {
         TENON_TRY(set_packed(topics, topic->config()));
       }
+      if (is_record) {
+        missing.note(m, phys + at);
+      }
       at += is_record ? static_cast<std::size_t>(m.total_bytes) : 1;
     }
     if (is_short && at == 0 && phys >= log.log_bounds().min_phys) {
@@ -64,7 +131,7 @@ Result<> recover_packed_topics(const Log& log, Topics& topics, std::uint64_t phy
     }
     phys = is_short && at != 0 ? phys + at : end;
   }
-  return ok();
+  return missing.add_to_table();
 }
 
 }  // namespace tenon::broker

@@ -1,5 +1,6 @@
 // A replica gets the log apart from the tables. So it may be promoted with compressed batches of a
-// topic, but without the attribute that keeps the log from nodes that cannot read them.
+// topic, but without the attribute that keeps the log from nodes that cannot read them. It may also
+// have messages for a topic or queue that its table lacks.
 #pragma once
 
 #include "log/log.h"
@@ -11,7 +12,13 @@
 
 namespace tenon::broker {
 
-/// Gives batch.compression to the topics that have packed batches from `phys` on.
-Result<> recover_packed_topics(const Log& log, Topics& topics, std::uint64_t phys);
+/// Gives batch.compression to the topics that have packed batches from `phys` on, and creates those
+/// for which messages wait there.
+/// @param tables_are_older  whether the tables date from `phys`, so that a queue that they lack was
+///                          added since, and not removed
+Result<> recover_packed_topics(const Log& log,
+                               Topics& topics,
+                               std::uint64_t phys,
+                               bool tables_are_older = false);
 
 }  // namespace tenon::broker
