@@ -19,9 +19,20 @@ from tests.cluster.model.world import World
 from tests.compat.releases import COMMITS, built_bin
 from tests.harness import cluster, runner
 
-# Most of them find a fault of release 1.2.0; 150 and 156 send compressed batches.
-QUICK_SEEDS = (1, 2, 8, 10, 25, 42, 44, 48, 103, 118, 150, 156, 981)
+# Most of the first line find a fault of release 1.2.0, and 150 sends compressed batches. In release 1.3.0, the second
+# line finds a master that leads without its tail, without its oldest segment, with a shorter retention, and after it
+# was cut off.
+QUICK_SEEDS = (1, 2, 8, 10, 25, 42, 44, 48, 150)
+QUICK_SEEDS += (5811, 4790, 24022, 25852)
+SLOW_SEEDS = (103, 118, 156, 981)  # like the first line, but only for a full run
 FULL_SEEDS = 100
+# Faults that few seeds find.
+REPLAYS = {
+    "queues-that-only-the-log-names": (
+        "create Batches 1; become sync; cut; send A 0 delayed 1; send A 1 scheduled 1; send B 0 plain 1; "
+        "send B 1 half 1; create Batches 2; send Batches 1 plain 1; fail-over promote"
+    ),
+}
 
 
 @functools.cache
@@ -33,7 +44,7 @@ def run(ctx, steps, options, patience):
     """Returns the finding, if there is one, with its place in `stage` and the steps that were begun in `steps`."""
     words = {word for step in steps for word in step}
     archive = bool({ARCHIVED, COMPACTED, "expire", "retain", "archive-down"} & words)
-    site = Site(ctx, patience, "set-clock" in words, archive, "cut" in words)
+    site = Site(ctx, patience, "set-clock" in words, archive, bool({"cut", "isolate"} & words))
     with contextlib.closing(World(site, last_release)) as world:
         audit, begun, stage = Audit(world, options.without), [], ""
         try:
@@ -45,6 +56,7 @@ def run(ctx, steps, options, patience):
             for stage in audit.stages():
                 pass
         except Finding as finding:
+            stage += f", after the advice of {', '.join(dict.fromkeys(world.followed))}" * bool(world.followed)
             finding.stage, finding.steps = stage, begun
             return finding
     return None
@@ -111,10 +123,12 @@ def main():
             p.error(f"--replay: {e}")
     else:
         first = runner.seed_of_run()
-        usual = [*QUICK_SEEDS, *range(first, first + FULL_SEEDS * harness.FULL)]
+        usual = [*QUICK_SEEDS, *SLOW_SEEDS * harness.FULL, *range(first, first + FULL_SEEDS * harness.FULL)]
         left_out = options.without + ["last-release"] * (not harness.FULL)  # it may have to be built
         for seed in options.seeds or dict.fromkeys(usual):
             register(f"seed-{seed}", draw(seed, left_out), options)
+        for name, text in () if options.seeds else REPLAYS.items():
+            register(name, parse(text), options)
     return harness.main(__doc__)
 
 

@@ -1,33 +1,16 @@
 """The checks. After each sequence every node becomes the master and one is rebuilt; all must agree with the model."""
 
-from tests.cluster.model import operations
-from tests.cluster.model.consumers import MOVED, NO_MESSAGE, NO_OFFSET, PASSED_OVER
+from tests.cluster.model import operations, roles
+from tests.cluster.model.consumers import NO_OFFSET, read
 from tests.cluster.model.findings import accepted, expect, require
 from tests.cluster.model.model import ATTRIBUTES, COMPACTED, PARENT, QUEUES
+from tests.cluster.model.nodes import table
 from tests.cluster.model.producer import KEY
-from tests.cluster.model.shapes import table
 from tests.harness import remoting
 from tests.harness.workload import name_of
 
 # Those that can be left out.
 CHECKS = ("tables", "keys", "committed", "starts", "compaction", "probes", "consumers", "rotation", "rebuild")
-
-
-def read(client, topic, queue):
-    """{offset by which it is pulled: record}"""
-    records, at = {}, client.offset(remoting.MIN_OFFSET, topic, queue)
-    while (response := client.pull(topic, queue, at)).code != NO_MESSAGE:
-        accepted(response, f"a pull of {topic}/{queue} at {at}", (0, PASSED_OVER, MOVED))
-        batch, following = remoting.records(response.body), int(response.ext["nextBeginOffset"])
-        if following <= at:
-            expect(response.code == MOVED, "stuck", f"a pull of {topic}/{queue} at {at} gets {response.ext}")
-            break
-        if topic == COMPACTED:
-            records.update((record.offset, record) for record in batch)
-        else:
-            records.update(enumerate(batch, following - len(batch)))
-        at = following
-    return records
 
 
 class Audit:
@@ -57,8 +40,7 @@ class Audit:
         first = self.site.master()
         for node in [first] + [n for n in self.site.members if n is not first and "rotation" in self.checks]:
             yield f"with {node} as the master"
-            self.site.lead(node)
-            self._check_master(node)
+            self._lead_and_check(node)
         if self.w.standby:
             yield "in the second cluster"
             self.w.standby.check(read)
@@ -70,8 +52,7 @@ class Audit:
         if "rebuild" in self.checks:
             yield f"after {first} is rebuilt"
             operations.rebuild(self.w, first, all_in_log="probes" in self.checks)
-            self.site.lead(first)
-            self._check_master(first)
+            self._lead_and_check(first)
         yield "after the deleted topics are created again"
         for topic in sorted({m.topic for m in self.model.messages.values()}):
             self.w.topic(topic)
@@ -81,14 +62,16 @@ class Audit:
 
     def _restore(self):
         """Afterwards the nodes are alike, all queues are readable, and no message waits."""
+        self.site.call_off_interruption()
         operations.archive_up(self.w)
         self.w.upgrade()
         for node in self.site.members:
             if not node.options["multi_dispatch"]:
                 operations.toggle(self.w, node, "multi_dispatch")
-            if self.w.clocks_were_wrong:
-                node.set_clock("ahead")  # what was sent by such a clock is due by it
         self.w.gather()
+        self.w.wait_repaired()
+        if self.w.clocks_were_wrong:
+            self._align_clocks()
         for topic, life in self.model.topics.items():
             operations.create(self.w, topic, QUEUES)
             self.w.transactions += [self.model.messages[name] for name in life.halves]
@@ -96,10 +79,26 @@ class Audit:
         operations.end_transactions(self.w, "commit")
         self.w.wait_until_due()
 
+    def _align_clocks(self):
+        """What was sent by a clock that is ahead is due by that clock. Nothing may have come early until now."""
+        for topic in self.model.topics:
+            self.site.eventually(lambda: self._glance(self.site.master(), topic))
+        self.site.is_misled |= self.site.led_ahead
+        for node in self.site.members:
+            node.set_clock("ahead" if self.site.is_misled else "right")
+
+    def _lead_and_check(self, node):
+        """A node that lacks old segments may leave the lead to another."""
+        self.w.gather()
+        roles.lead(self.w, node)
+        self._check_master(self.site.master())
+
     def _check_master(self, node):
         self._check_node(node)
         if "committed" in self.checks:
             self.site.eventually(lambda: self._check_committed(node))
+        if "consumers" in self.checks:
+            self.site.eventually(lambda: self._check_retries(self.site.master()))
         if "starts" in self.checks:
             self.site.eventually(lambda: self._check_starts(node))
         if "compaction" in self.checks and COMPACTED in self.model.topics and not self.w.clocks_were_wrong:
@@ -119,6 +118,8 @@ class Audit:
         def check():
             if "tables" in self.checks:
                 self._check_tables(node)
+            if node.is_short and node is not self.site.master():
+                return
             with node.client() as c:
                 for topic in self.model.topics:
                     self._check_topic(c, topic)
@@ -193,6 +194,15 @@ class Audit:
             self.w.note_expiry()
             wanted = [name for name in names if name in served or not self.model.may_be_missing(name)]
             expect(served == wanted, "lost", f"the lite topic {lite} has {served} in place of {wanted}")
+
+    def _check_retries(self, node):
+        alive = set().union(*(life.names() for life in self.model.topics.values()))
+        for name, group in self.model.groups.items():
+            wanted = {one for one in group.retries.keys() & alive if self.model.messages[one].position is not None}
+            if wanted := {one for one in wanted if self.model.messages[one].position >= self.site.given_up}:
+                with node.client() as c:
+                    wanted -= set(map(name_of, read(c, f"%RETRY%{name}", 0).values()))
+                expect(not wanted, "lost", f"{name} has sent back {sorted(wanted)}, and does not get them again")
 
     def _read_topics(self):
         return [

@@ -5,6 +5,7 @@ import json
 
 from tests.cluster.model.findings import NotYet, accepted, expect, require
 from tests.cluster.model.model import COMPACTED, PARENT
+from tests.cluster.model.nodes import SEND_BACK
 from tests.harness import pop_client, remoting
 from tests.harness.guarded import heartbeat
 from tests.harness.lite_client import NAME
@@ -13,6 +14,23 @@ from tests.harness.workload import name_of
 NO_MESSAGE, PASSED_OVER, MOVED, NO_OFFSET = 19, 20, 21, 22
 ALL = 1000
 LITE_TOPICS = ("x", "y")
+
+
+def read(client, topic, queue):
+    """{offset by which it is pulled: record}"""
+    records, at = {}, client.offset(remoting.MIN_OFFSET, topic, queue)
+    while (response := client.pull(topic, queue, at)).code != NO_MESSAGE:
+        accepted(response, f"a pull of {topic}/{queue} at {at}", (0, PASSED_OVER, MOVED))
+        batch, following = remoting.records(response.body), int(response.ext["nextBeginOffset"])
+        if following <= at:
+            expect(response.code == MOVED, "stuck", f"a pull of {topic}/{queue} at {at} gets {response.ext}")
+            break
+        if topic == COMPACTED:
+            records.update((record.offset, record) for record in batch)
+        else:
+            records.update(enumerate(batch, following - len(batch)))
+        at = following
+    return records
 
 
 def committed_offset(client, group, topic, queue):
@@ -28,6 +46,7 @@ class Puller:
     def __init__(self, site, model, group):
         self.site, self.model, self.group = site, model, group
         self.positions = {}  # (topic, queue): offset
+        self.last = None  # the record that it got last
         self.client = self.process = None
 
     def forget(self, topic=None):
@@ -68,7 +87,7 @@ class Puller:
                 self.model.served(topic, queue, record.offset, name_of(record))
                 self._require_none_skipped(topic, queue, record.offset)
                 self.model.finish(self.group, [name_of(record)])
-                left -= 1
+                self.last, left = record, left - 1
             self.positions[topic, queue] = int(response.ext["nextBeginOffset"])
             if response.code == MOVED:
                 moved_on = topic == COMPACTED and self.positions[topic, queue] > at and response.ext["minOffset"] != "0"
@@ -89,6 +108,12 @@ class Puller:
         for topic, queue in self.positions:
             self._connect(topic)
             self._commit(topic, queue)
+
+    def send_back(self):
+        """It asks to get its last message again."""
+        fields = {"offset": self.last.physical, "group": self.group, "delayLevel": 1, "maxReconsumeTimes": 100}
+        self.site.call(SEND_BACK, fields)
+        self.model.groups[self.group].retries[name_of(self.last)] = self.site.master().mark_end()
 
     def owed(self, topic):
         queues = range(self.model.topics[topic].width)

@@ -2,11 +2,13 @@
 
 import copy
 import dataclasses
+import time
 
 from tests.cluster.model.findings import Finding, expect, require
 
 QUEUES = 2
 PARENT, ARCHIVED, COMPACTED, PROBE = "Lite", "Archived", "Compacted", "Probe"
+GROUPS = ("pull", "pull2", "pop", "lite")
 RETENTIONS = {"long": "+reserve.time=9600", "broker": "+reserve.time=-1", "short": "+reserve.time=1s"}
 ATTRIBUTES = {
     "A": "",
@@ -27,13 +29,19 @@ class Message:
     topic: str
     queue: int
     position: int = None  # in the commit log; None if the send has no known outcome
+    mark: tuple = None  # of its record
+    is_replicated: bool = False  # whether its acknowledgement promised a second copy
+    is_cut: bool = False  # whether the master has lost its record
+    outcome: str = None  # of its transaction
+    due_at: float = 0  # by the right clock
     half_offset: int = None
+    lite: str = None
     key: str = None  # in the compacted topic
     fate: str = "was sent to another queue"  # why it must not turn up where the model lacks it
 
     @property
     def waits(self):
-        return self.name.endswith(("delayed", "scheduled", "half"))
+        return self.name.endswith(("delayed", "scheduled", "half", "distant"))
 
 
 @dataclasses.dataclass
@@ -56,9 +64,11 @@ class Topic:
     queues: list = dataclasses.field(default_factory=lambda: [Queue() for _ in range(QUEUES)])
     halves: list = dataclasses.field(default_factory=list)  # of open transactions
     lite: dict = dataclasses.field(default_factory=dict)  # lite topic: names, in order
+    before_width: set = dataclasses.field(default_factory=set)  # were sent before the width was last set
     retention: str = "broker"
     archived_from: int = 0  # with a long retention, the position at which the log began when it was set
     exposed: set = dataclasses.field(default_factory=set)  # were there while the retention was short
+    lost: set = dataclasses.field(default_factory=set)  # with the tail of a log
 
     def names(self):
         return set(self.halves).union(*(queue.names() for queue in self.queues))
@@ -71,13 +81,18 @@ class Group:
     topics: set = dataclasses.field(default_factory=set)  # that it has read
     done: set = dataclasses.field(default_factory=set)  # consumed, or passed by a reset
     ever_done: set = dataclasses.field(default_factory=set)  # also before a reset to the start
+    retries: dict = dataclasses.field(default_factory=dict)  # name: a mark of the log after it was sent back
 
 
 class Model:
-    def __init__(self):
+    def __init__(self, is_misled):
+        """is_misled: tells whether a clock has been ahead that no majority could contradict."""
+        self.is_misled = is_misled
         self.messages, self.topics, self.groups = {}, {}, {}
+        self.lost = set()  # with the tail of a log, and not deleted since
+        self.lost_groups = {}  # name: what its consumer, which still runs, has got
         self.has_deleted = False  # any message
-        self.log_start = 0  # the highest that any node has had
+        self.log_start = 0  # the log before it has expired
 
     def new_message(self, kind, topic, queue):
         message = Message(f"{len(self.messages)}-{kind}", topic, queue)
@@ -104,6 +119,7 @@ class Model:
     def delete_topic(self, topic):
         self._delete(self.topics[topic].names(), "topic")
         del self.topics[topic]
+        self.lost = {name for name in self.lost if self.messages[name].topic != topic}
 
     def set_retention(self, topic, retention):
         life = self.topics[topic]
@@ -152,6 +168,8 @@ class Model:
         queue, where = self.topics[topic].queues[queue_id], f"offset {offset} of {topic}/{queue_id}"
         if name not in queue.names():
             raise self.ghost(name, where)
+        early = self.messages[name].due_at - time.time()
+        require(early <= 0 or self.is_misled(), "early", f"{where} has {name} {early:.1f} s before it is due")
         if name in queue.due | queue.possible:
             queue.placed.setdefault(offset, name)
         there = queue.placed.get(offset)
@@ -175,6 +193,13 @@ class Model:
     def not_done(self, group, names):
         return [name for name in names if name not in self.groups[group].done and not self.may_be_missing(name)]
 
+    def add_group(self, name):
+        self.groups[name] = Group()
+        self.finish(name, self.lost_groups.pop(name, ()))
+
+    def lose_group(self, name):
+        self.lost_groups[name] = self.groups.pop(name).ever_done
+
     def finish(self, group, names):
         self.groups[group].done.update(names)
         self.groups[group].ever_done.update(names)
@@ -182,24 +207,44 @@ class Model:
     def snapshot(self):
         return copy.deepcopy((self.topics, self.groups, self.has_deleted))
 
-    def lose_tail(self, snapshot):
-        """A replica that has only this much becomes the master. Consumers keep what they have got."""
+    def restore(self, snapshot):
+        """The store is replaced by a backup. Consumers keep what they have got."""
         later, self.topics, groups, self.has_deleted = self.topics, *snapshot
         kept = set().union(*(topic.names() for topic in self.topics.values()))
-        self.condemn(set().union(*(topic.names() for topic in later.values())) - kept, "was lost with its master")
+        self.condemn(set().union(*(topic.names() for topic in later.values())) - kept, "is not in the backup")
         for name in groups.keys() & self.groups.keys():
             groups[name].ever_done |= self.groups[name].ever_done
+        for name in self.groups.keys() - groups.keys():
+            self.lose_group(name)
         self.groups = groups
         self.lose_resets()
 
-    def lose_log_from(self, position):
+    def lose(self, names):
+        """The log has lost its tail with these messages. What waited may be delivered again at another offset."""
+        self.lost |= {name for name in names if not self.messages[name].is_cut}
+        for name in names:
+            self.messages[name].is_cut = True
         for topic in self.topics.values():
-            lost = {name for name in topic.names() if (self.messages[name].position or 0) >= position}
-            self.condemn(lost, "was lost in a power cut")
+            lost = topic.names() & names
+            self.condemn(lost, "was lost with the tail of the log")
+            topic.lost |= lost
             for queue in topic.queues:
-                queue.placed = {offset: name for offset, name in queue.placed.items() if name not in lost}
+                unplaced = lost | queue.due | queue.possible
+                queue.placed = {offset: name for offset, name in queue.placed.items() if name not in unplaced}
+                queue.due -= lost
+                queue.possible -= lost
+            topic.halves = [name for name in topic.halves if name not in lost]
             topic.lite = {lite: [name for name in names if name not in lost] for lite, names in topic.lite.items()}
         self.lose_resets()
+
+    def sent_again(self, message, mark):
+        """A lost message is in the log again. mark: None if that is not certain."""
+        self.lost.remove(message.name)
+        self.topics[message.topic].lost.discard(message.name)
+        message.position, message.mark = mark and mark.begin, mark
+        message.is_cut = message.is_replicated = False
+        if message.lite:
+            self.topics[PARENT].lite.setdefault(message.lite, []).append(message.name)
 
     def lose_resets(self):
         """The broker may be back at any earlier committed offset."""

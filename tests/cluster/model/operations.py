@@ -6,25 +6,30 @@ names, and starts nodes if there is no master. One that makes no sense at its pl
 
 import collections
 import functools
+import math
+import shutil
 import time
+from pathlib import Path
 
+from tests.cluster.model import harms, roles
 from tests.cluster.model.consumers import LITE_TOPICS
 from tests.cluster.model.findings import expect
 from tests.cluster.model.model import ARCHIVED, COMPACTED, PARENT, RETENTIONS
+from tests.cluster.model.nodes import DERIVED, KEPT_HOURS, RESET, table
 from tests.cluster.model.producer import WAITING
-from tests.cluster.model.shapes import DERIVED, KEPT_HOURS, SIZES, table
+from tests.cluster.model.shapes import SIZES
 from tests.cluster.model.standby import Standby
 from tests.harness import lite_client, remoting, topic_fields
-from tests.harness.archive_site import CLEAN_LOG, DELETE_TOPIC
-from tests.harness.pair import SEGMENT, lose_tail
+from tests.harness.archive_site import CLEAN_LOG
+from tests.harness.pair import EXPIRING, SEGMENT, kill_in_doubt, lose_tail
 
-RESET, CLEAN_UNUSED = 222, 316
+CLEAN_UNUSED = 316
 # The values of each kind of argument, the simplest first.
 VALUES = {
     "topic": ("A", "B", "Batches", ARCHIVED, PARENT, COMPACTED),
     "retention": tuple(RETENTIONS),
     "queue": (0, 1),
-    "kind": ("plain", "batch", "large", *WAITING),
+    "kind": ("plain", "batch", "large", *WAITING, "distant"),
     "count": (1, 2, 3, 5, 8, 13),
     "lite": LITE_TOPICS,
     "outcome": ("commit", "rollback"),
@@ -36,6 +41,8 @@ VALUES = {
     "how": ("promote", "id"),
     "option": ("multi_dispatch", "flush", "queue_ext"),
     "clock": ("right", "ahead", "behind"),
+    "harm": tuple(harms.HARMS),
+    "microseconds": (0, 300, 3000),
 }
 SETTINGS = {"multi_dispatch": (True, False), "flush": ("async", "sync"), "queue_ext": (False, True)}
 Operation = collections.namedtuple("Operation", "function arguments weight on_nodes")
@@ -74,7 +81,11 @@ def text_of(steps):
 def perform(world, step):
     name, *values = step
     kinds = OPERATIONS[name].arguments
+    if OPERATIONS[name].on_nodes:
+        world.site.call_off_interruption()
     OPERATIONS[name].function(world, *(world.site.nodes[v] if k == "node" else v for k, v in zip(kinds, values)))
+    world.site.note_clocks()
+    world.site.attend()
 
 
 # --- Topics
@@ -112,11 +123,8 @@ def create(w, topic, width):
 
 @operation("topic", weight=3)
 def delete(w, topic):
-    if topic not in w.model.topics:
-        return
-    w.site.call(DELETE_TOPIC, {"topic": topic})
-    w.model.delete_topic(topic)
-    w.has_lost_messages = True
+    if topic in w.model.topics:
+        w.delete_topic(topic)
 
 
 @operation("lite")
@@ -126,6 +134,7 @@ def delete_lite(w, name):
         if w.site.call(lite_client.DELETE, fields, codes=(0, 1)).code:
             w.gather()  # a master that has not heard from every member asks for that
             w.site.call(lite_client.DELETE, fields)
+        w.losses.note_deletion(PARENT, name)
         w.model.delete_lite_topic(name)
 
 
@@ -154,6 +163,17 @@ def hold(w, group, topic, count):
     """Neither commits nor acknowledges."""
     if consumer := consumer_of(w, group, topic):
         w.try_reading(lambda: consumer.take(topic, count))
+
+
+@operation("topic", weight=2)
+def retry(w, topic):
+    """A consumer fails at the next message, and sends it back."""
+    if topic in ("A", "B", "Batches"):
+        consumer = w.consumer("pull", topic)
+        consumer.last = None
+        consume(w, "pull", topic, 1)
+        if consumer.last and consumer.last.physical >= w.site.given_up:
+            consumer.send_back()
 
 
 @operation()
@@ -198,8 +218,11 @@ def delete_group(w, group):
 @node_operation("shape", weight=2)
 def become(w, shape):
     if shape != w.site.shape:
-        w.site.become(shape)
-        w.replica_has = None
+        w.wait_repaired()
+        with w.site.unattended():
+            w.site.become(shape)
+        w.losses.note_level()
+        w.backup = None
 
 
 @node_operation("node", weight=2)
@@ -220,26 +243,26 @@ def start(w, node):
 @node_operation("node")
 def lead(w, node):
     if node in w.site.members:
-        w.gather()
-        w.site.lead(node)
+        roles.lead(w, node)
 
 
 @node_operation("node")
 def wipe(w, node):
     """It loses its disk while the others have everything, and comes back empty."""
     if node in w.site.members and w.site.shape != "lone":
+        w.wait_repaired()
         w.gather()
-        if w.site.master() is node:
-            w.site.lead(next(other for other in w.site.members if other is not node))
+        if w.site.master() is not node or any(roles.lead(w, other) for other in w.site.others(node)):
             w.gather()
-        node.wipe()
-        w.gather()
+            w.site.lose_disks(node)
+            w.gather()
 
 
 @node_operation("node")
 def repair(w, node):
     if node.has_log():
         w.upgrade()
+        w.wait_repaired()
         w.restart(node, node.repair)
 
 
@@ -252,7 +275,7 @@ def rebuild(w, node, all_in_log=False):
         w.gather()
         w.wait_deletions_logged()
         w.note_expiry()
-        kept = ["manifest"] if w.model.log_start > 0 and not all_in_log else []
+        kept = ["manifest"] if node.first_segment() > 0 and not all_in_log else []
         w.restart(node, lambda: node.remove(*(name for name in DERIVED if name not in kept)))
 
 
@@ -272,50 +295,145 @@ def set_clock(w, node, clock):
 
 @node_operation(weight=5)
 def cut(w):
-    if w.site.shape == "async" and not w.site.is_cut:
+    if w.site.is_pair and not w.site.is_cut:
         w.upgrade()
         w.gather()
         w.site.cut()
 
 
+@node_operation("node", weight=0)
+def isolate(w, node):
+    """It and the other nodes no longer reach each other. An earlier partition ends."""
+    if node in w.site.members and w.site.shape != "lone":
+        w.site.isolate(node)
+
+
+@node_operation(weight=0)
+def heal(w):
+    w.site.heal()
+
+
+@node_operation("microseconds", weight=0)
+def interrupt(w, microseconds):
+    """The master dies so long after the next write is sent to it. The client tries again."""
+    w.site.master().dies_after = microseconds / 1e6
+
+
 @node_operation("how", weight=2)
 def fail_over(w, how):
-    """The master dies. A pair loses what its replica lacks, and the operator creates again what the tables lack."""
+    """The master dies, whatever the others have."""
     if w.site.shape == "raft":
         w.site.master().kill()
-    if not w.site.is_pair:
-        return
-    w.upgrade()
-    was_cut = w.site.is_cut
-    if w.replica_has:
-        w.model.lose_tail(w.replica_has)
-        w.has_lost_messages = True
-    elif was_cut:
-        w.producer.probe()  # a replica that has this one has had its chance to hear of all before it
-        w.site.level(tables=False)
-        w.model.lose_resets()
-    else:
-        w.gather()
-    w.site.fail_over(how)
-    w.replica_has = None
-    if was_cut:
-        for topic, life in w.model.topics.items():
-            w.producer.put_topic(topic, life.width)
-        for group in w.model.groups:
-            w.put_group(group)
+    elif w.site.is_pair:
+        w.upgrade()
+        roles.fail_over(w, how)
+
+
+@node_operation("node", weight=0)
+def force_alone(w, node):
+    if w.site.shape == "raft":
+        w.upgrade()
+        roles.force_alone(w, node)
+
+
+def lose_power(node):
+    """It loses the log that it has not flushed. Returns where that begins."""
+    durable = node.status()["log"]["durable"]
+    kill_in_doubt(node)
+    if node.has_log():
+        lose_tail(node, durable)
+    return durable
 
 
 @node_operation(weight=2)
 def power_cut(w):
-    """A lone broker loses the log that it has not flushed. The model cannot tell what that does to waiting messages."""
-    if w.site.shape == "lone" and not any(name.endswith(tuple(WAITING)) for name in w.model.messages):
+    """Of the master alone, which then starts again."""
+    w.upgrade()
+    node = w.site.master()
+    durable = lose_power(node)
+    node.start()
+    if w.site.shape != "raft":
+        w.losses.accept(lambda message: message.mark.end > durable)
+
+
+def replica_near(w, node):
+    """That node if it is a replica, or else another one."""
+    replicas = w.site.others(w.site.master())
+    return node if node in replicas else next(iter(replicas), None)
+
+
+@node_operation("node", weight=0)
+def power_cut_replica(w, node):
+    w.upgrade()
+    if (node := replica_near(w, node)) and node.process:
+        lose_power(node)
+        node.start()
+
+
+@node_operation("node harm", weight=0)
+def damage(w, node, harm):
+    """Of a file that is not the only copy."""
+    if node in w.site.members and (w.site.shape != "lone" or harm in harms.OF_DERIVED_FILES):
         w.upgrade()
+        w.wait_repaired()
+        w.gather()
+        w.restart(node, lambda: harms.HARMS[harm](w, node))
+
+
+def replica_to_shorten(w, node):
+    """All members get several segments. Only one member at a time lacks old ones."""
+    if w.site.shape == "lone":
+        return None
+    w.upgrade()
+    w.wait_repaired()
+    w.gather()
+    w.producer.probe("large", 6)
+    w.gather()
+    node = replica_near(w, node)
+    if any(other.is_short for other in w.site.others(node)):
+        return None
+    node.is_short = True
+    return node
+
+
+@node_operation("node", weight=0)
+def trim(w, node):
+    """The operator deletes a replica's oldest segment, as the manual describes."""
+    if node := replica_to_shorten(w, node):
+        w.restart(node, lambda: harms.delete_oldest_segment(node))
+
+
+@node_operation("node", weight=0)
+def keep_less(w, node):
+    """A replica gets a shorter retention than the others, and a chance to act on it."""
+    if node := replica_to_shorten(w, node):
+        start = node.first_segment()
+        node.config["retention"].update(EXPIRING["retention"])
+        w.restart(node, lambda: node.keep_log(0))
+        end = time.monotonic() + 5
+        while node.first_segment() == start and time.monotonic() < end:
+            node.call(CLEAN_LOG)
+            time.sleep(0.1)
+
+
+@node_operation(weight=0)
+def back_up(w):
+    """Of a lone broker that has everything in its store."""
+    if w.site.shape == "lone" and not w.site.bucket:
         node = w.site.master()
-        durable = node.status()["log"]["durable"]
-        node.kill()
-        lose_tail(node, durable)
-        w.model.lose_log_from(durable)
-        w.has_lost_messages = True
+        shutil.rmtree(copy := Path(node.folder, "backup"), ignore_errors=True)
+        w.restart(node, lambda: shutil.copytree(node.store, copy))
+        w.backup = w.model.snapshot()
+
+
+@node_operation(weight=0)
+def restore(w):
+    if w.backup:
+        w.upgrade()
+        w.restart(w.site.master(), w.site.master().restore)
+        w.model.restore(w.backup)
+        w.backup, w.has_lost_messages, w.producer.outcomes = None, True, []
+        w.losses.note_level()
 
 
 @node_operation()
@@ -328,6 +446,7 @@ def expire(w):
     end = w.site.master().end()
     w.producer.probe("large", 6)  # Raft keeps the segment of its last checkpoint
     w.gather()
+    w.site.given_up = math.inf
     w.site.keep_log(0)
 
     def expired():
@@ -344,6 +463,7 @@ def expire(w):
     else:
         w.site.persist(expired)
     w.site.keep_log(KEPT_HOURS)
+    w.site.given_up = w.site.master().end() // SEGMENT * SEGMENT
 
 
 @node_operation("topic retention", weight=0)
@@ -362,6 +482,7 @@ def retain(w, topic, retention):
     w.site.persist(known)
     w.note_expiry()
     w.model.set_retention(topic, retention)
+    w.losses.note_level()
 
 
 @node_operation(weight=0)
@@ -393,8 +514,6 @@ def upgrade(w, node):
 
 @node_operation(weight=0)
 def mirror(w):
-    if w.site.is_cut:
-        w.gather()  # the cut keeps the mirror from the master too
     w.standby = w.standby or Standby(w)
 
 

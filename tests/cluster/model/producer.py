@@ -1,6 +1,7 @@
 """Creates topics and sends messages, and enters in the model what is acknowledged."""
 
 import struct
+import time
 
 from tests.cluster.model.findings import accepted, require
 from tests.cluster.model.model import ARCHIVED, ATTRIBUTES, COMPACTED, PROBE, QUEUES, Topic
@@ -12,6 +13,7 @@ from tests.harness.workload import END_TRANSACTION, HALF
 STORED = (0, 10, 11, 12)  # the last three on the master alone
 KEY = "key"
 KEYS_OF_QUEUE = ("bdf", "ace")  # in the compacted topic; the last is for messages that wait
+DISTANT_SECONDS = 1800  # a message of the kind `distant` is due after the test, except by a clock that is ahead
 WAITING = {
     "delayed": {"DELAY": "1"},
     "scheduled": {"TIMER_DELAY_MS": "1000"},
@@ -39,6 +41,7 @@ class Producer:
     def __init__(self, site, model):
         self.site, self.model = site, model
         self.has_timed = False  # whether it has sent a delayed or scheduled message
+        self.outcomes = []  # (message, outcome, a mark of the log after it)
 
     def put_topic(self, topic, width=QUEUES):
         def put():
@@ -51,7 +54,8 @@ class Producer:
 
         self.site.persist(put)
         new = Topic(retention="long" if topic in (ARCHIVED, COMPACTED) else "broker")
-        self.model.topics.setdefault(topic, new).width = width
+        life = self.model.topics.setdefault(topic, new)
+        life.width, life.before_width = width, life.names()
 
     def send(self, topic, queue, kind="plain", count=1, lite=None):
         """Returns the messages. An attempt that fails is not repeated with the same ones."""
@@ -73,27 +77,42 @@ class Producer:
             queue.possible.update(names if kind != "half" else ())
             if lite:
                 life.lite.setdefault(lite, []).append(first.name)
+                first.lite = lite
             if kind == "batch":
                 header = c.send_header(topic, named, batch=True)
                 codec = packed.CODECS[len(self.model.messages) % 2] if packs else None
                 response = packed.send(c, header, b"".join(map(batch_entry, messages)), codec)
             else:
                 properties = properties_of(first, {NAME: lite} if lite else WAITING.get(kind, {}))
+                if kind == "distant":
+                    first.due_at = time.time() + DISTANT_SECONDS
+                    properties["TIMER_DELIVER_MS"] = int(first.due_at * 1000)
+                elif kind in ("delayed", "scheduled") and master.clock == "right":
+                    first.due_at = time.time() + 0.99
                 response = c.send(topic, body_of(first), named, properties, sys_flag=HALF * (kind == "half"))
         accepted(response, f"a send to {topic}", STORED)
-        queue.possible.difference_update(names)
+        self._enter(messages, kind, master, response)
+        return messages
+
+    def _enter(self, messages, kind, master, response):
+        first, ids = messages[0], response.ext["msgId"].split(",")
+        topic, queue_id, queue = first.topic, first.queue, self.model.queue_of(first)
         offset, chosen = int(response.ext["queueOffset"]), int(response.ext["queueId"])
         require(chosen == queue_id, "misplaced", f"{first.name} is acknowledged in {topic}/{chosen}, not in {queue_id}")
         for i, message in enumerate(messages):
-            message.position = int(response.ext["msgId"].split(",")[0][-16:], 16)
+            message.position = int(ids[0][-16:], 16)
+            message.mark = master.mark_record(message.position if topic == "Batches" else int(ids[i][-16:], 16))
+            message.is_replicated = response.code == 0 and self.site.shape.startswith(("sync", "raft"))
+            if kind == "distant":
+                continue
+            queue.possible.discard(message.name)
             if kind == "half":
                 message.half_offset, message.fate = offset, "is not committed"
-                life.halves.append(message.name)
+                self.model.topics[topic].halves.append(message.name)
             elif kind in WAITING:
                 queue.due.add(message.name)
             else:
                 self.model.stored(message, offset + i)
-        return messages
 
     def end_transaction(self, message, outcome):
         """Also of a message whose topic has been deleted since, where any response will do."""
@@ -112,11 +131,14 @@ class Producer:
             response = self.site.master().call(END_TRANSACTION, fields)
             if is_open and message.position >= self.site.log_start():
                 accepted(response, f"the {outcome} of {message.name}", (0, 10, 12))
+            return self.site.master().mark_end()
 
-        self.site.persist(end)
+        mark = self.site.persist(end)
+        if is_open or (life and message.name in life.names()):
+            self.outcomes.append((message, outcome, mark))
         if is_open:
             life.halves.remove(message.name)
-            message.fate = "was rolled back"
+            message.fate, message.outcome = "was rolled back", outcome
             if outcome == "commit":
                 self.model.queue_of(message).due.add(message.name)
 

@@ -5,27 +5,33 @@ import json
 from pathlib import Path
 
 from tests.cluster.model import consumers
+from tests.cluster.model.advice import Adviser
 from tests.cluster.model.findings import NotYet, expect
-from tests.cluster.model.model import ARCHIVED, COMPACTED, PARENT, PROBE, Group, Model
+from tests.cluster.model.losses import Losses
+from tests.cluster.model.model import ARCHIVED, COMPACTED, PROBE, Model
+from tests.cluster.model.nodes import DELETE_GROUP, UPDATE_GROUP
 from tests.cluster.model.producer import Producer
 from tests.harness import GONE, cluster
+from tests.harness.archive_site import DELETE_TOPIC
 from tests.harness.workload import name_of
 
-UPDATE_GROUP, DELETE_GROUP = 200, 207
 DELETIONS = "rmq_sys_tenon.deletions"
 
 
 class World:
     def __init__(self, site, release):
         """release: gives the directory of the programs of the last release."""
-        self.site, self.release, self.model = site, release, Model()
+        self.site, self.release, self.model = site, release, Model(lambda: site.is_misled)
         self.producer = Producer(site, self.model)
         self.consumers = {}  # by consumer group
         self.transactions = []  # that their producer has not ended
-        self.replica_has = None  # the model when the replica of a pair stopped
+        self.losses = Losses(self)
+        self.backup = None  # the model when the store of a lone broker was copied
         self.clocks_were_wrong = False
         self.has_lost_messages = False  # by a deletion or with a master, so that offsets may be used again
         self.standby = None
+        self.followed = []  # the findings whose advice was followed
+        site.on_waiting = Adviser(self).follow
 
     def close(self):
         if self.standby:
@@ -38,14 +44,20 @@ class World:
         """Its present life, which begins now if it has none."""
         if name not in self.model.topics:
             # Every node must know of the attribute.
-            if name in (ARCHIVED, COMPACTED) or (name == PARENT and self.site.is_cut):
+            if name in (ARCHIVED, COMPACTED):
                 self.gather()
             self.producer.put_topic(name)
         return self.model.topics[name]
 
+    def delete_topic(self, name):
+        self.site.call(DELETE_TOPIC, {"topic": name})
+        self.losses.note_deletion(name)
+        self.model.delete_topic(name)
+        self.has_lost_messages = True
+
     def put_group(self, name):
         self.site.call(UPDATE_GROUP, body=json.dumps({"groupName": name, "retryMaxTimes": 100000}).encode())
-        self.model.groups.setdefault(name, Group())
+        self.model.add_group(name)
 
     def consumer(self, group, topic):
         self.topic(topic)
@@ -61,7 +73,7 @@ class World:
         if consumer := self.consumers.pop(name, None):
             consumer.close()
         self.site.call(DELETE_GROUP, {"groupName": name, "removeOffset": "true"})
-        del self.model.groups[name]
+        self.losses.deleted_groups.append((name, self.model.groups.pop(name)))
 
     def try_reading(self, attempt):
         """While the archive is down a read may fail, but what it returns counts."""
@@ -80,22 +92,21 @@ class World:
 
     def gather(self):
         self.site.gather()
-        self.replica_has = None
+        self.losses.note_level()
+
+    def wait_repaired(self):
+        """A flipped bit must be repaired before the sound copies may go."""
+        for node in self.site.members:
+            if node.flaw:
+                self.gather()
+                self.site.persist(node.expect_repaired)
 
     def halt(self, node, how="stop"):
-        """The replica of a pair catches up first, so that the model knows what a fail-over to it loses."""
-        if node.process and self.site.is_pair and node is self.site.replica:
-            self.gather()
-            self.replica_has = self.model.snapshot()
-        elif self.site.is_cut:
-            self.gather()
         self.site.require_no_crash()
         getattr(node, how)()
 
     def resume(self, node):
-        if self.site.is_pair and node is self.site.replica:
-            self.gather()
-        elif node in self.site.members and not self.site.is_fresh:
+        if node in self.site.members and not self.site.is_fresh:
             node.start()
 
     def restart(self, node, change):
