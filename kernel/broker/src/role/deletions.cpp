@@ -65,7 +65,12 @@ Result<> Deletions::remove_topic(const std::string& name, Held /*held*/) {
 }
 
 /// A feature that is switched off has messages in its system topics, and perhaps no entry in the table.
-std::set<std::string> Deletions::kept_topics() const {
+Result<std::set<std::string>> Deletions::kept_topics() const {
+  if (d_.topics.doubtful()) {
+    return Error{Errc::kConflict,
+                 "no queue is removed while the table of topics may lack some; see the finding "
+                 "table_doubtful"};
+  }
   std::set<std::string> kept = d_.topics.system_topics();
   kept.emplace(proto::kTimerTopic);
   kept.emplace(plugin::kDeletionsTopic);
@@ -74,7 +79,7 @@ std::set<std::string> Deletions::kept_topics() const {
 }
 
 Result<std::uint32_t> Deletions::drop_unlisted_queues() {
-  const std::set<std::string> kept = kept_topics();
+  TENON_TRY(const auto kept, kept_topics());
   std::vector<tenon_str> keep;
   keep.reserve(kept.size());
   for (const std::string& topic : kept) {
@@ -90,15 +95,10 @@ Result<std::uint32_t> Deletions::drop_unlisted_queues() {
 }
 
 Result<std::uint32_t> Deletions::delete_unlisted() {
-  if (d_.topics.doubtful()) {
-    return Error{Errc::kConflict,
-                 "no queue is removed while the table of topics may lack some; see the finding "
-                 "table_doubtful"};
-  }
   if (!records_.usable() && !d_.log.is_replicated()) {
     return drop_unlisted_queues();
   }
-  const std::set<std::string> kept = kept_topics();
+  TENON_TRY(const auto kept, kept_topics());
   std::set<std::string> unlisted;
   std::uint32_t queues = 0;
   d_.log.list_queues(d_.log.log_bounds().end,

@@ -99,7 +99,7 @@ class Deletions {
 
  private:
   Result<> erase_topic(const std::string& name, bool listed);
-  std::set<std::string> kept_topics() const;
+  Result<std::set<std::string>> kept_topics() const;
   Result<std::uint32_t> drop_unlisted_queues();
   /// Records and carries out the first of these. @return how many; the log takes no record for the others
   Result<std::size_t> record(std::span<const Deletion> deletions, Tenure tenure, const Held& held);
