@@ -365,7 +365,7 @@ def wrong_follower(ctx):
 
 @case("wrong-bit/winner")
 def wrong_winner(ctx):
-    """The damaged node has the longest log after a stop of all. No sound node is told to start empty."""
+    """The damaged node has the longest log after a stop of all. No sound node is blamed."""
     group = Group(ctx, **CALM).form()
     positions = send_amounts(group[1])
     group.settle()
@@ -378,7 +378,7 @@ def wrong_winner(ctx):
     assert group.leader() == 2 and "role=master" not in group[3].output(), "the damaged node has led"
     wait_for("the repair", lambda: {log_bytes(group[3].store, at, at + 1) for at in positions} == {b"1"})
     assert_repaired(group.start().nodes.values(), positions)
-    assert not any("empty store" in group[i].output() for i in (1, 2))
+    assert not any({DIVERGED, LEADS, FOLLOWS} & ever_found(group[i]) for i in (1, 2))
     group.verify()
 
 

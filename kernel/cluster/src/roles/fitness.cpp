@@ -103,7 +103,7 @@ Fitness judge(const OwnState& own, std::span<const Member> others) {
                     outvoted ? "the majority's" : "another member's",
                     *own.differs_at),
         outvoted ? "wait for the repair, and check the disk; if it lasts, let another member lead "
-                   "and give this one an empty store"
+                   "and move this store aside"
                  : "keep every store, and start all members, so that a majority can decide");
   }
   if (own.unproven && !own.differs_at) {

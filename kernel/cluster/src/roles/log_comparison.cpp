@@ -389,6 +389,7 @@ Result<> LogComparison::round(Session& s) {
   for (std::uint64_t* phys : {&s.equal_to, &s.floor, &s.cursor}) {
     *phys = std::clamp(*phys, low, high);
   }
+  TENON_TRY(return_to_repaired(s, low));
 
   Found found;
   while (!found && s.cursor < high) {
@@ -417,7 +418,7 @@ Result<> LogComparison::round(Session& s) {
     found = before.differs_at;  // the master has deleted that part, and we still have ours
   }
   change(s, [&] {
-    known_.equal_to = s.equal_to;
+    known_.equal_to = std::min(s.equal_to, s.passed_over);
     known_.differs_at = found;
     known_.deposed = known_.deposed && !is_empty && own_end <= their_min;
   });
@@ -426,6 +427,21 @@ Result<> LogComparison::round(Session& s) {
     return ok();
   }
   return found || std::chrono::steady_clock::now() < s.queues_due ? ok() : compare_queues(s);
+}
+
+/// Damage seldom comes alone, so what was passed over is compared once both sides can read it.
+Result<> LogComparison::return_to_repaired(Session& s, std::uint64_t low) {
+  const std::uint64_t phys = std::max(s.passed_over, low);
+  if (phys >= s.cursor || sum_of_log(d_.log, phys, 1).bytes == 0) {
+    return ok();
+  }
+  TENON_TRY(const auto theirs, ask(s, phys, 1));
+  if (number_in(theirs, "bytes") > 0) {
+    s.equal_to = std::min(s.equal_to, phys);
+    s.floor = s.cursor;
+    s.passed_over = TENON_NO_LIMIT;
+  }
+  return ok();
 }
 
 /// Stays with the same queues while one of them differs.
@@ -455,10 +471,7 @@ Result<LogComparison::Found> LogComparison::advance(Session& s,
     return Error{Errc::kNotReady, "the log is being cut"};
   }
   if (bytes == 0 || own.bytes != bytes) {
-    if (const Found before = known().differs_at;
-        before >= phys && before < phys + kDamageStepBytes) {
-      return before;  // it is being repaired, and another wrong byte may follow closely
-    }
+    s.passed_over = std::min(s.passed_over, phys);
     phys = std::min(end, phys + kDamageStepBytes);
   } else if (own.crc == number_in(theirs, "crc")) {
     phys += bytes;

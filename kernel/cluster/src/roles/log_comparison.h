@@ -83,6 +83,7 @@ class LogComparison {
     std::uint64_t equal_to = 0;
     std::uint64_t floor = 0;
     std::uint64_t cursor = 0;
+    std::uint64_t passed_over = TENON_NO_LIMIT;  ///< One side was damaged here.
     std::uint64_t span = 0;  ///< bytes of the next request; it narrows towards a difference
     bool settled = false;    ///< the master has heard a verdict
     bool hurry = false;      ///< sends wait for the comparison
@@ -94,6 +95,7 @@ class LogComparison {
   std::chrono::milliseconds attempt(Session& session);
   Result<> round(Session& session);
   Result<Found> advance(Session& session, std::uint64_t& phys, std::uint64_t end);
+  Result<> return_to_repaired(Session& session, std::uint64_t low);
   Result<> compare_queues(Session& session);
   Result<proto::Command> ask(Session& session,
                              std::uint64_t phys,
