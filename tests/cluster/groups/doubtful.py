@@ -147,6 +147,25 @@ def head_pull(ctx):
     assert pull(short, 3).ext["nextBeginOffset"] == "11"
 
 
+@case("head/while-leading")
+def head_while_leading(ctx):
+    """A master with a shorter retention moves no consumer between its deletion and its next look at the replica."""
+
+    def shorten(pair):
+        pair.master.config = merged(pair.master.config, EXPIRING)
+
+    pair = Pair(ctx, "async", CONFIG, before_start=shorten).join()
+    pair.master.create_topic("T", 1)
+    send(pair.master, range(10))
+    roll(pair.master)
+    pair.settle()
+    for _ in range(2):  # nothing shows that the master has learnt the replica's retention
+        let_rounds_pass()
+    ok(pair.master.call(CLEAN_LOG))
+    with pair.master.client() as c:
+        assert wait_for("the segment goes", lambda: c.pull("T", 0, 3).code, every=0) == 1
+
+
 @case("head/full-disk")
 def head_full_disk(ctx):
     """A doubtful master that is left alone rejects sends rather than delete by force."""

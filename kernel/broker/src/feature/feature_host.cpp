@@ -234,11 +234,11 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
     *number = of_tables ? 1 : deps.trusted_ms();
     return TENON_OK;
   }
-  for (const auto& [name, on] :
-       {std::pair<std::string_view, bool>{"doubt.records", doubts.lacks_records()},
-        {"doubt.content", doubts.has(Doubt::kContent)},
-        {"doubt.tables", of_tables},
-        {"doubt.any", doubts.any()}}) {
+  const bool lacks = deps.log.lacks_records();
+  for (const auto& [name, on] : {std::pair<std::string_view, bool>{"doubt.records", lacks},
+                                 {"doubt.content", doubts.has(Doubt::kContent)},
+                                 {"doubt.tables", of_tables},
+                                 {"doubt.any", lacks || doubts.any()}}) {
     if (key == name && number != nullptr) {
       *number = on ? 1 : 0;
       return TENON_OK;

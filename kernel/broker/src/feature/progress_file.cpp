@@ -103,7 +103,7 @@ bool ProgressFile::offer(const Feature& feature, std::string_view name, Checkpoi
     return false;
   }
   // It would call done what this node has never seen. The next master goes on from the one before.
-  if (is_hint(line->kind) || !log_.doubts().lacks_records()) {
+  if (is_hint(line->kind) || !log_.lacks_records()) {
     line->checkpoints.offer(std::move(checkpoint));
   }
   return true;

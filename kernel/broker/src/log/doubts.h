@@ -32,8 +32,11 @@ class Doubts {
   bool has(Doubt doubt) const noexcept { return (bits_.load() & bit_of(doubt)) != 0; }
   bool any() const noexcept { return bits_.load() != 0; }
   bool only(Doubt doubt) const noexcept { return bits_.load() == bit_of(doubt); }
-  /// Whether another member may have records that this node cannot read.
-  bool lacks_records() const noexcept { return has(Doubt::kHead) || has(Doubt::kContent); }
+
+  /// Where this log began when it was last compared with members that keep theirs for longer. If it
+  /// begins later now, kHead is about to be set. UINT64_MAX if there is no such member.
+  std::uint64_t compared_head() const noexcept { return compared_head_.load(); }
+  void set_compared_head(std::uint64_t phys) noexcept { compared_head_.store(phys); }
 
   /// Says how far this clock is ahead of the group's (negative: behind). Call it before kClock is set.
   /// The group's time then runs on the monotonic clock, so it stays right when this clock is corrected.
@@ -66,6 +69,7 @@ class Doubts {
   }
 
   std::atomic<std::uint32_t> bits_{0};
+  std::atomic<std::uint64_t> compared_head_{UINT64_MAX};
   std::atomic<std::int64_t> told_ms_{0};
   std::atomic<std::int64_t> group_base_ms_{0};
 };

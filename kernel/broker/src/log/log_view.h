@@ -24,9 +24,15 @@ class LogView : public record::LogReader {
  public:
   Doubts& doubts() noexcept { return doubts_; }
   const Doubts& doubts() const noexcept { return doubts_; }
+  /// Whether another member may have records that this node cannot read.
+  bool lacks_records() const noexcept {
+    const std::uint64_t head = doubts_.compared_head();  // first, since it moves after kHead is set
+    return doubts_.has(Doubt::kHead) || doubts_.has(Doubt::kContent) ||
+           (head != UINT64_MAX && log_bounds().min_phys > head);
+  }
   /// The messages below this offset are gone for the whole group, so a consumer may be moved here.
   std::int64_t expired_below(std::int64_t min_offset) const noexcept {
-    return doubts_.lacks_records() ? 0 : min_offset;
+    return lacks_records() ? 0 : min_offset;
   }
 
   /// As open_queue() for a queue of a topic in the table, remembered there.

@@ -297,7 +297,7 @@ void Retention::round(const Log& log,
   constexpr std::uint64_t kLookRounds = 6;
   constexpr std::uint64_t kRepeatRounds = 60 * kLookRounds;
   if ((++rounds_ % kLookRounds == 0 || result.files > 0) && !log.is_replica() &&
-      !log.doubts().lacks_records()) {
+      !log.lacks_records()) {
     report_overtaken(log, offsets, result.files > 0 || rounds_ % kRepeatRounds == 0);
   }
 

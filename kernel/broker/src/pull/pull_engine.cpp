@@ -78,7 +78,7 @@ bool wants_whole_batches(const PullRead& request) noexcept {
 
 /// Whether the record cannot be read here, but has not expired.
 bool is_withheld(const Log& log, const tenon_view& view) noexcept {
-  return view.ptr == nullptr && ((view.flags & TENON_DAMAGED) != 0 || log.doubts().lacks_records());
+  return view.ptr == nullptr && ((view.flags & TENON_DAMAGED) != 0 || log.lacks_records());
 }
 
 bool is_inner_batch(const tenon_view& view) noexcept {
@@ -213,7 +213,7 @@ void PullEngine::read(const PullRead& request, PullResult& out) const {
     out.need_worker = true;
   } else if (out.failed && host::ReadScope::current() != nullptr) {
     out.reason = host::ReadScope::current()->failure;
-  } else if (out.status == PullStatus::kOffsetTooSmall && log_.doubts().lacks_records() &&
+  } else if (out.status == PullStatus::kOffsetTooSmall && log_.lacks_records() &&
              !log_.is_replica()) {  // a replica sends the consumer to its master
     out.failed = true;
     out.next_offset = request.offset;

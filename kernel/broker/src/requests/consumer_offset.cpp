@@ -47,7 +47,7 @@ std::optional<std::int64_t> start_of_new_group(const ConsumerOffsetDeps& s, cons
   if (q.queue_id < 0 || (topic == nullptr && !is_light_name(q.topic))) {
     return 0;
   }
-  if (s.log.doubts().lacks_records()) {
+  if (s.log.lacks_records()) {
     return 0;  // another member's log may have the first message
   }
   const tenon_queue_bounds bounds =

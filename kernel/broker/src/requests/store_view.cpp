@@ -35,7 +35,7 @@ Result<std::int64_t> search_offset(const Log& log,
     return Error{code,
                  fmt::format("the storage cannot search the queue by time: {}", to_string(code))};
   }
-  if (log.doubts().lacks_records() && offset > 0 && offset <= log.bounds(queue).min_offset &&
+  if (log.lacks_records() && offset > 0 && offset <= log.bounds(queue).min_offset &&
       time_ms < earliest_store_ms(log, log.log_bounds())) {
     return Error{Errc::kNotReady,
                  "this broker lacks the messages of that time, which another member of its broker "

@@ -172,6 +172,16 @@ std::optional<MissingHead> missing_head(const OwnHead& own, const Member& member
                                         : std::nullopt;
 }
 
+std::uint64_t compared_head(std::int64_t own_hours, std::span<const Member> others) {
+  std::uint64_t head = UINT64_MAX;
+  for (const Member& member : others) {
+    if (member.responds && hours_of(member, "retention.file_reserved_hours") > own_hours) {
+      head = std::min(head, member.own_min);
+    }
+  }
+  return head;
+}
+
 std::optional<std::string> right_copy(std::vector<RecordCopy> copies) {
   std::erase_if(copies, fails_own_crc);
   do {

@@ -237,6 +237,7 @@ Fitness FitnessCheck::review() {
   for (const Doubt doubt : {Doubt::kHead, Doubt::kTail, Doubt::kContent, Doubt::kClock}) {
     d_.log.doubts().set(doubt, fitness_.has(doubt));
   }
+  d_.log.doubts().set_compared_head(compared_head(d_.config.retention.file_reserved_hours, others));
   tell_plugin();
   const auto signs = std::tuple(node_.master_address(),
                                 contested,
