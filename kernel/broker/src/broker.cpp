@@ -20,6 +20,7 @@
 #include "service/service_host.h"
 #include "tables/light_topics.h"
 #include "tables/rocksdb_tables.h"
+#include "tables/table_mark.h"
 #include "util/local_address.h"
 
 #include "tenon/base/clock_jumps.h"
@@ -117,6 +118,7 @@ class BrokerImpl final : public Broker {
   Result<> build_services();
   void start_timers();
   void start_findings();
+  void doubt_lost_offsets();
   void persist_soon();
   void persist_tables();
   void watch_tables();
@@ -141,6 +143,7 @@ class BrokerImpl final : public Broker {
   Topics topics_;
   Groups groups_;
   Offsets offsets_;
+  TableMark offsets_mark_{config_.store_root / "offsets.mark"};  ///< 1 once they have had a file
   ConsumerFilters consumer_filters_;
   Consumers consumers_;
   Producers producers_{};
@@ -304,6 +307,22 @@ Result<> BrokerImpl::load_tables() {
   return ok();
 }
 
+/// The table of consumer groups carries the doubt, so it is stored, copied and ended like any other.
+void BrokerImpl::doubt_lost_offsets() {
+  log_unwritten({groups_.revise([this](const auto& table, TableVersions& versions) {
+    const auto& gap = versions.gap();
+    versions.open_gap(
+        {fmt::format("{}config/consumerOffset.json was damaged or missing, so let each "
+                     "consumer group run before you accept the tables",
+                     gap ? gap->why + "; " : ""),
+         table.version.counter,
+         clock_.wall_ms()});
+    return true;
+  })});
+  offsets_.merge({});  // the file is written again, even if nobody commits
+  DoubtfulTables{*log_, topics_, groups_}.tell_log();
+}
+
 Result<> BrokerImpl::create_store(const PluginSlots& slots) {
   IndexBitsSource* const bits = config_.calc_filter_bitmap ? &consumer_filters_ : nullptr;
   TENON_TRY(log_,
@@ -372,6 +391,9 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
   TENON_TRY(label_.emplace(deps).check(registry_, slots));
   TENON_TRY(log_->recover());
   TENON_TRY(label_->claim());
+  if (tables && offsets_.origin() != TableOrigin::kFile && offsets_mark_.read()) {
+    doubt_lost_offsets();
+  }
   offset_check_->log_recovered();
   trusted_time_->log_recovered();
   role_->deletions().log_recovered();
@@ -537,6 +559,9 @@ void BrokerImpl::persist_tables() {
                  offsets_.persist(),
                  consumer_filters_.persist(),
                  role_->persist_local_commits()});
+  if (offsets_.origin() == TableOrigin::kFile) {
+    offsets_mark_.write(1);
+  }
 }
 
 void BrokerImpl::expire_clients() {

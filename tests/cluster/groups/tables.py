@@ -1,5 +1,6 @@
 """Tables that are damaged, missing, older or edited, and segments with odd file times, destroy and hide nothing."""
 
+import contextlib
 import functools
 import json
 import os
@@ -11,16 +12,40 @@ from pathlib import Path
 
 from tests import harness
 from tests.harness import Broker, case, remoting, wait_for
-from tests.harness.archive_site import CLEAN_LOG, DELETE_TOPIC, HASTY, LONG, expire, lone, read, roll, set_topic
+from tests.harness.archive_site import (
+    CLEAN_LOG,
+    COMPACT,
+    DELETE_TOPIC,
+    HASTY,
+    LONG,
+    expire,
+    lone,
+    read,
+    roll,
+    set_topic,
+)
 from tests.harness.audit import Ledger, audit, segment_path
 from tests.harness.findings import ever_found, findings, wait_ended, wait_found
-from tests.harness.pair import EXPIRING, TOPIC, Pair, commit, committed, create_group, expire_to, log_min, succeeds
-from tests.harness.pop_client import put_group
+from tests.harness.pair import (
+    EXPIRING,
+    TOPIC,
+    Pair,
+    believe_clock,
+    commit,
+    committed,
+    create_group,
+    expire_to,
+    inject_faults,
+    log_min,
+    succeeds,
+)
+from tests.harness.pop_client import Consumer, put_group, send
 from tests.harness.raft_group import STEADY, Group, raft
+from tests.harness.servers import free_port
 from tests.harness.web import done
 
 DOUBTFUL = "table_doubtful"
-ALL_GROUPS, DELETE_GROUP, CLEAN_UNUSED = 201, 207, 316
+UPDATE_CONFIG, GET_CONFIG, ALL_GROUPS, DELETE_GROUP, CLEAN_UNUSED = 25, 26, 201, 207, 316
 GROUPS, OFFSETS = "subscriptionGroup.json", "consumerOffset.json"
 
 
@@ -324,6 +349,158 @@ def under_raft(ctx):
     succeeds(raft(group[group.leader()], "transfer", "--to", 2))
     group.fill(4)
     assert "Added" in group[2].topics() and DOUBTFUL not in ever_found(group[2])
+
+
+@case("compaction-pauses")
+def compaction_pauses(ctx):
+    """The change that is lost may have ended the compaction."""
+    broker, bucket = lone(ctx, COMPACT, 1, merge_every="100ms")
+    older = table(broker).read_bytes()
+    send(broker, [0], TOPIC, KEYS="key")
+    expire(broker)
+    broker.create_topic("Added")
+    broker.stop()
+    put(table(broker), older)
+    send(broker.start(), [1, 2], TOPIC, KEYS="key")
+    for name in ("First", "Second", "Third", "Fourth"):
+        done(set_topic(broker, LONG, name))
+        Ledger(name).fill(broker, 1)
+        roll(broker)
+        wait_for("a round of the archive", lambda: name in bucket.tool("check").stdout, every=0.2)
+    assert [r.offset for r in read(broker)] == [0, 1, 2]
+    succeeds(broker.tool("accept-tables"))
+    done(set_topic(broker, COMPACT, queues=1))
+    expire(broker)
+    wait_for("compaction", lambda: [r.offset for r in read(broker)] == [2])
+
+
+@each("lost-offsets", missing=remove, backup=lambda path: put(path, b"{"))
+def lost_offsets(ctx, variant):
+    """The queue's first messages have expired, so a new consumer group would start at its end."""
+    broker = Broker(ctx, None, config=EXPIRING).start()
+    broker.create_topic(TOPIC, 1)
+    send(broker, range(2), TOPIC)
+    expire(broker)
+    broker.stop()
+    older = {path: path.read_bytes() for path in table(broker).parent.glob("*onsumerOffset.json")}
+    send(broker.start(), range(5), TOPIC)
+    assert committed(broker, 0) is None
+    commit(broker, 0, 3)
+    broker.stop()
+    for path, content in older.items():
+        path.with_name(path.name + ".bak").write_bytes(content)
+        variant(path)
+    for _ in range(2):
+        assert committed(broker.start(), 0) == 2
+        wait_found(broker, DOUBTFUL, OFFSETS)
+        broker.kill()
+    with contextlib.closing(Consumer(broker.start(), topic=TOPIC, initMode=1)) as consumer:
+        assert consumer.take(1)[0].offset == 2
+    succeeds(broker.tool("accept-tables"))
+    broker.kill()
+    assert committed(broker.start(), 0) is None and DOUBTFUL not in findings(broker)
+    with contextlib.closing(Consumer(broker, "New", TOPIC, initMode=1)) as consumer:
+        assert consumer.take(1)[0].offset == 6
+
+
+@case("lost-offsets/of-a-master-that-restarts")
+def lost_offsets_of_master(ctx):
+    """Its second start finds a sound file, which is empty."""
+    pair = Pair(ctx, "async").join()
+    pair.fill(16)
+    commit(pair.master, 0, 3)
+    wait_for("the replica has it", lambda: committed(pair.slave, 0) == 3)
+    pair.slave.stop()
+    pair.master.stop()
+    remove(table(pair.master, "*onsumerOffset.json"))
+    pair.master.start().stop()
+    pair.master.start()
+    assert committed(pair.join().master, 0) == 3
+    wait_ended(pair.master, DOUBTFUL)
+
+
+@case("a-store-without-marks")
+def without_marks(ctx):
+    """RocketMQ and releases up to 1.3.0 write none, and a crash of RocketMQ can leave only the backup."""
+    broker = Broker(ctx, None).start()
+    broker.create_topic(TOPIC)
+    commit(broker, 0, 0)
+    broker.stop()
+    for path in (*Path(broker.store).glob("*.mark"), table(broker, OFFSETS)):
+        path.unlink()
+    for _ in range(2):
+        assert DOUBTFUL not in findings(broker.start())
+        broker.stop()
+
+
+@case("lost-settings")
+def lost_settings(ctx):
+    """Only what keeps messages comes back, and a line that the operator has deleted does not."""
+    broker = Broker(ctx, None, config=EXPIRING).start()
+    path = table(broker, "broker.properties")
+
+    def settings_after(change):
+        broker.stop()
+        change(path)
+        return set(done(broker.start().call(GET_CONFIG)).body.split())
+
+    longer, others = {b"fileReservedTime=100"}, {b"waitingReservedHours=1", b"maxMsgsNumBatch=99"}
+    done(broker.call(UPDATE_CONFIG, body=b"\n".join(longer | others)))
+    for _ in range(2):
+        assert settings_after(remove) & (longer | others) == longer
+    assert b"fileReservedTime=0" in settings_after(lambda path: put(path, b"")) & settings_after(remove)
+
+
+@each("lost-role", missing=remove, backup=Path.unlink)
+def lost_role(ctx, variant):
+    """Nobody is there to tell the former master of its successor."""
+    pair = Pair(ctx, "async").join()
+    as_master = table(pair.master, "role.json").read_bytes()
+    succeeds(pair.master.tool("demote"))
+    succeeds(pair.slave.tool("promote"))
+    for server in (pair.master, pair.slave, pair.namesrv):
+        server.stop()
+    put(table(pair.master, "role.json.bak"), as_master)
+    variant(table(pair.master, "role.json"))
+    with pair.master.start().client() as c:
+        assert c.send(TOPIC, b"astray", 0).code != 0
+    pair.swap()
+    pair.namesrv.start()
+    pair.master.start()
+    pair.fill(4)
+    pair.verify()
+
+
+@case("a-damaged-trusted-time")
+def damaged_trusted_time(ctx):
+    """Only deleting the file makes the broker believe a clock that has jumped."""
+    broker, _ = lone(ctx, "+reserve.time=50h", 1, {"retention": {"file_reserved_hours": 72}}, inject_faults)
+    send(broker, range(3), TOPIC)
+    done(set_topic(broker, "+reserve.time=1s", "Short", 1))
+    send(broker, [0], "Short")
+    broker.stop()
+    put(table(broker, "trustedTime"), b"")
+    broker.prepared("100-hours-ahead")
+    broker.start()
+    wait_for("retention has run", lambda: not read(broker, "Short"))
+    assert len(read(broker)) == 3
+    believe_clock(broker)
+    wait_for("they expire", lambda: not read(broker))
+
+
+@case("a-replica-saves-later-tables")
+def saved_tables(ctx):
+    """The master neither knows that its tables are older, nor reaches the replica's client port."""
+    pair = outdated(ctx)
+    assert not list(table(pair.slave).parent.glob("later-*"))
+    for path in Path(pair.master.store).glob("*.mark"):
+        path.unlink()
+    pair.slave.config = harness.merged(pair.slave.config, {"addresses": {"advertised_port": free_port()}})
+    pair.master.start()
+    level(pair.join())
+    for name, member in (("topics.json", "topicConfigTable"), (GROUPS, "subscriptionGroupTable")):
+        [saved] = table(pair.slave).parent.glob(f"later-*-{name}")
+        assert "Added" in json.loads(saved.read_text())[member] and saved.name in pair.slave.output()
 
 
 @case("file-time/past")

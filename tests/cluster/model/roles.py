@@ -69,7 +69,7 @@ def fail_over(w, how):
             site.lose_disks(former)
             [site.head] = replicas
             site.head.stop()
-            site.head.remove("config/role.json", "config/role.json.bak")
+            site.head.remove("config/role.json", "config/role.json.bak", "role.mark")
             site.namesrv.kill()
             site.configure()
         is_forced = by_id or _promote(site, replicas)

@@ -98,6 +98,29 @@ std::string setting_text(const std::filesystem::path& path) {
   return path.string();
 }
 
+/// A copy of config/broker.properties outside of config/.
+constexpr const char* kSettingsMark = "settings.mark";
+
+void mark_settings(const std::filesystem::path& store_root, std::string_view text) {
+  const auto path = store_root / kSettingsMark;
+  if (const auto marked = read_text_file(path); marked && marked.value() == text) {
+    return;
+  }
+  if (const auto written = replace_file(path, text); written.has_error()) {
+    log_warn("broker", "the changed settings have no copy reason=\"{}\"", written.error().detail);
+  }
+}
+
+/// Whether a message can last longer with `value` than with `other`.
+bool keeps_longer(std::string_view name, const std::string& value, const std::string& other) {
+  if (name == "cleanFileForciblyEnable") {
+    return flag_of(value) < flag_of(other);
+  }
+  return (name == "fileReservedTime" || name == "waitingReservedHours" ||
+          name == "diskSpaceCleanForciblyRatio") &&
+         proto::parse_long(value) > proto::parse_long(other);
+}
+
 }  // namespace
 
 std::map<std::string, std::string> parse_properties(std::string_view text) {
@@ -235,11 +258,29 @@ std::string LiveConfig::objection(const std::string& name, const std::string& va
 }
 
 Result<> LiveConfig::load() {
-  // Not the backup: who empties or removes the file wants the configuration file's values.
-  const auto text = read_text_file(file_);
+  // Not the backup: who empties or removes the file wants the configuration file's values. But a missing
+  // file may be an accident, so the settings that keep messages longer come back.
+  auto text = read_text_file(file_);
+  if (const auto marked = read_text_file(config_.store_root / kSettingsMark);
+      marked && !text && text.error().code == Errc::kNotFound) {
+    std::string kept;
+    for (const auto& [name, value] : parse_properties(marked.value())) {
+      if (keys_.contains(name) && keeps_longer(name, value, keys_.at(name).get())) {
+        kept += fmt::format("{}={}\n", name, value);
+      }
+    }
+    const auto saved = save_json_file(file_, kept);
+    log_warn("broker",
+             "the changed settings were missing, and only those that keep messages longer are "
+             "restored file={} written={}",
+             file_.string(),
+             saved.has_value());
+    text = std::move(kept);
+  }
   if (text.has_error()) {
     return text.error().code == Errc::kNotFound ? Result<>(ok()) : text.error();
   }
+  mark_settings(config_.store_root, text.value());
   const std::scoped_lock lock(mutex_);
   for (const auto& [name, value] : parse_properties(text.value())) {
     if (only_tunes_java(name)) {
@@ -290,7 +331,9 @@ Result<> LiveConfig::apply_locked(const std::map<std::string, std::string>& want
     for (const auto& [name, value] : changed) {
       text += fmt::format("{}={}\n", name, value);
     }
-    return save_json_file(file_, text);
+    TENON_TRY(save_json_file(file_, text));
+    mark_settings(config_.store_root, text);
+    return ok();
   };
   if (auto applied = apply(); applied.has_error()) {
     for (const auto& [name, value] : before) {

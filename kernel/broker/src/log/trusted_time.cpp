@@ -67,6 +67,13 @@ void TrustedTime::log_recovered() {
   const std::scoped_lock lock(mutex_);
   newest_ms_ = log_.recovered_store_ms();
   log_end_ = log_.log_bounds().end;
+  // An operator deletes the file to have the clock believed. A damaged file says no such thing.
+  if (std::error_code ignored;
+      stored_ms_ == 0 && newest_ms_ > 0 && std::filesystem::exists(path_, ignored)) {
+    log_warn("broker",
+             "config/trustedTime is damaged; expiry goes on from the last message's time");
+    times_.trusted_ms = std::min(times_.trusted_ms - kRestartMs, newest_ms_.load()) + kRestartMs;
+  }
 }
 
 void TrustedTime::note_store_time(std::int64_t ms) noexcept {

@@ -40,7 +40,8 @@ bool keeps_last_of_each_key(const Topic& topic) {
 }
 
 /// Where a group without an offset starts, unless that is left to its client: at 0 while the log has
-/// the queue's first message, and in a compacted topic before every key.
+/// the queue's first message, and in a compacted topic before every key. Under a doubtful table the group
+/// may have lost its offset, so it starts at the oldest message.
 /// Trap: this decides, before consumeFromWhere, where a new group starts (broker §11).
 std::optional<std::int64_t> start_of_new_group(const ConsumerOffsetDeps& s, const GroupQueue& q) {
   const TopicPtr topic = s.topics.find(q.topic);
@@ -52,7 +53,7 @@ std::optional<std::int64_t> start_of_new_group(const ConsumerOffsetDeps& s, cons
   }
   const tenon_queue_bounds bounds =
       s.log.bounds(s.log.find_queue(q.topic, static_cast<std::uint32_t>(q.queue_id)));
-  if (record::log_has_first_message(s.log, bounds) ||
+  if (s.log.doubts().has(Doubt::kTables) || record::log_has_first_message(s.log, bounds) ||
       (topic != nullptr && keeps_last_of_each_key(*topic))) {
     return std::max<std::int64_t>(bounds.min_offset, 0);
   }

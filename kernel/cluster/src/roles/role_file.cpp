@@ -4,6 +4,8 @@
 #include "tenon/base/log.h"
 #include "tenon/proto/json.h"
 
+#include <fstream>
+
 namespace tenon::broker {
 namespace {
 
@@ -11,6 +13,15 @@ constexpr std::int64_t kRoleFileVersion = 1;
 
 std::filesystem::path role_path(const std::filesystem::path& store_root) {
   return store_root / "config" / "role.json";
+}
+
+/// A copy outside of config/. It comes before the backup, which has the role before the last change.
+/// Like the marks of the tables, it is written second and never synced.
+constexpr const char* kRoleMark = "role.mark";
+
+Result<StoredRole> read_role(const std::filesystem::path& path) {
+  TENON_TRY(const auto text, read_text_file(path));
+  return decode_stored_role(text);
 }
 
 Result<std::int64_t> role_number(const proto::JsonNode& node, std::string_view name) {
@@ -65,6 +76,12 @@ Result<StoredRole> load_role(const std::filesystem::path& store_root,
     TENON_TRY(role, decode_stored_role(text));
     return ok();
   }));
+  if (const auto copy = read_role(store_root / kRoleMark);
+      copy && !read_role(role_path(store_root))) {
+    log_warn(
+        "broker", "config/role.json is damaged or missing, and is restored from {}", kRoleMark);
+    role = copy.value();
+  }
   if (role.configured_id != configured_id) {
     if (configured_id == 0 && role.id != 0) {
       ++role.epoch;
@@ -82,6 +99,9 @@ Result<StoredRole> load_role(const std::filesystem::path& store_root,
 Result<> save_role(const std::filesystem::path& store_root, const StoredRole& role) {
   const std::string text = encode(role);
   auto saved = save_json_file(role_path(store_root), text);
+  if (saved) {
+    std::ofstream(store_root / kRoleMark) << text;
+  }
   // A full disk must not prevent a start in the same role.
   if (!saved && saved.error().code == Errc::kFull) {
     if (const auto stored = read_text_file(role_path(store_root));
@@ -93,8 +113,9 @@ Result<> save_role(const std::filesystem::path& store_root, const StoredRole& ro
 }
 
 void forget_role(const std::filesystem::path& store_root) {
-  for (const char* suffix : {".bak", ""}) {  // the backup first, or it would take the file's place
-    const std::string path = role_path(store_root).string() + suffix;
+  const std::string file = role_path(store_root).string();
+  // The copies go first, or they would take the file's place.
+  for (const std::string& path : {(store_root / kRoleMark).string(), file + ".bak", file}) {
     if (std::error_code ignored; std::filesystem::exists(path, ignored)) {
       if (const auto removed = remove_file(path); removed.has_error()) {
         log_error("broker", "an outdated role stays reason=\"{}\"", removed.error().detail);

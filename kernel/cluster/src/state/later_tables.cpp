@@ -199,7 +199,7 @@ bool LaterTables::fits_log(const proto::TopicConfig& own, proto::TopicConfig* la
 /// Offsets have no versions. Once consumers have been served, only those count that are missing here,
 /// and that no deletion has removed.
 void LaterTables::take_offsets(proto::ConsumerOffsetTable theirs) {
-  if (!leads_) {
+  if (!leads_ && lacks_offsets_) {
     d_.offsets.merge(theirs);
     return;
   }
@@ -243,14 +243,16 @@ Result<> LaterTables::take_from(PeerClient& rpc, const std::string& address) {
   TENON_TRY(take(d_.topics, topics, "topics", [this](const auto& own, auto* later) {
     return this->fits_log(own, later);
   }));
-  TENON_TRY(take(d_.groups, groups, "consumer groups", [](const auto&, auto*) { return true; }));
-  DoubtfulTables{d_.log, d_.topics, d_.groups}.tell_log();
-  if (lacks_offsets_) {
+  // Lost offsets make the consumer groups doubtful, so they are taken before that doubt ends.
+  if (lacks_offsets_ || d_.groups.doubtful()) {
     TENON_TRY(json, ask_for_table(rpc, address, C::kGetAllConsumerOffset));
     TENON_TRY(auto offsets, proto::decode_consumer_offset_table(json));
-    lacks_offsets_ = offsets.offsets.empty();
+    const bool has_none = offsets.offsets.empty();
     take_offsets(std::move(offsets));
+    lacks_offsets_ = lacks_offsets_ && has_none;
   }
+  TENON_TRY(take(d_.groups, groups, "consumer groups", [](const auto&, auto*) { return true; }));
+  DoubtfulTables{d_.log, d_.topics, d_.groups}.tell_log();
   return ok();
 }
 

@@ -4,12 +4,45 @@
 
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/escape.h"
+#include "tenon/base/file.h"
 #include "tenon/base/log.h"
 
 #include <algorithm>
 #include <utility>
 
 namespace tenon::broker {
+namespace {
+
+/// Saves a replica's table if it has a later entry than the one that is about to replace it.
+template <class Own>
+Result<> set_aside_if_later(const Own& own,
+                            const TableVersions::Members& of_master,
+                            const BrokerConfig& config,
+                            std::string_view file) {
+  TableVersions theirs;
+  theirs.replay(of_master);
+  std::string later;
+  own.versions().entries().for_each([&](const auto& entry) {
+    if (entry->lives() && entry->changed > theirs.of(entry->name).changed) {
+      later = entry->name;
+    }
+  });
+  if (later.empty() || !theirs.kept()) {
+    return ok();
+  }
+  const auto path =
+      config.store_root / "config" / fmt::format("later-{}-{}", own.version().timestamp, file);
+  TENON_TRY(replace_file(path, proto::encode(own.stored(), true)));
+  log_warn(
+      "broker",
+      "the master's table replaces one with later entries, which is saved; repeat those changes "
+      "on the master file={} example={}",
+      path.string(),
+      quote_if_needed(later));
+  return ok();
+}
+
+}  // namespace
 
 /// The table has changed in memory, and its file is written again later.
 Result<> Metadata::copied(Result<> written) const {
@@ -53,10 +86,13 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
   switch (section.kind) {
     case SectionKind::kTopics: {
       TENON_TRY(auto table, proto::decode_topic_table(body));
+      TENON_TRY(copied(set_aside_if_later(d_.topics, table.extra, d_.config, "topics.json")));
       return copied(d_.topics.replace(std::move(table)));
     }
     case SectionKind::kGroups: {
       TENON_TRY(auto table, proto::decode_subscription_group_table(body));
+      TENON_TRY(
+          copied(set_aside_if_later(d_.groups, table.extra, d_.config, "subscriptionGroup.json")));
       return copied(d_.groups.replace(std::move(table)));
     }
     case SectionKind::kPutTopics: {

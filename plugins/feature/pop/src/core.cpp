@@ -74,7 +74,7 @@ std::int64_t Core::start_of(const Place& place, bool from_oldest) const {
     return std::clamp(offset, queue.min_offset, queue.max_offset);
   }
   if (from_oldest || place.source.kind != Kind::kTopic || log.lacks_records() ||
-      record::log_has_first_message(log, queue)) {
+      record::log_has_first_message(log, queue) || broker.flag("doubt.tables")) {
     return queue.min_offset;
   }
   // RocketMQ's rule, which takes in the last message: a notification may have announced it.
