@@ -147,8 +147,7 @@ def head_pull(ctx):
     assert pull(short, 3).ext["nextBeginOffset"] == "11"
 
 
-@case("head/while-leading")
-def head_while_leading(ctx):
+def head_while_leading(ctx, replica_runs):
     """A master with a shorter retention moves no consumer between its deletion and its next look at the replica."""
 
     def shorten(pair):
@@ -159,11 +158,18 @@ def head_while_leading(ctx):
     send(pair.master, range(10))
     roll(pair.master)
     pair.settle()
-    for _ in range(2):  # nothing shows that the master has learnt the replica's retention
-        let_rounds_pass()
+    wait_for("the master hears the replica", lambda: pair.master.status()["fitness"]["members_heard"])
+    if not replica_runs:
+        pair.slave.stop()
+        wait_for("the master misses it", lambda: not pair.master.status()["fitness"]["members_heard"])
+    let_rounds_pass()
     ok(pair.master.call(CLEAN_LOG))
     with pair.master.client() as c:
         assert wait_for("the segment goes", lambda: c.pull("T", 0, 3).code, every=0) == 1
+
+
+case("head/while-leading")(lambda ctx: head_while_leading(ctx, True))
+case("head/while-the-replica-is-away")(lambda ctx: head_while_leading(ctx, False))
 
 
 @case("head/full-disk")

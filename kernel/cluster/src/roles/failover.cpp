@@ -108,7 +108,7 @@ Result<> Failover::start() {
   if (has_fetched) {
     TENON_TRY(d_.log.catch_up(d_.log.tenure()));
     TENON_TRY(metadata_.recover_topics(recovered_end_));
-    TENON_TRY(recover_packed_topics(d_.log, d_.topics, recovered_end_));
+    TENON_TRY(recover_packed_topics(d_.log, d_.topics, recovered_end_, true));
   }
   node_.set_current({.master = true, .epoch = stored_.epoch, .replica_id = stored_.replica_id});
   announce();

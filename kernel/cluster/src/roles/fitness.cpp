@@ -172,14 +172,8 @@ std::optional<MissingHead> missing_head(const OwnHead& own, const Member& member
                                         : std::nullopt;
 }
 
-std::uint64_t compared_head(std::int64_t own_hours, std::span<const Member> others) {
-  std::uint64_t head = UINT64_MAX;
-  for (const Member& member : others) {
-    if (member.responds && hours_of(member, "retention.file_reserved_hours") > own_hours) {
-      head = std::min(head, member.own_min);
-    }
-  }
-  return head;
+bool keeps_longer(const Member& member, std::int64_t own_hours) {
+  return hours_of(member, "retention.file_reserved_hours") > own_hours;
 }
 
 std::optional<std::string> right_copy(std::vector<RecordCopy> copies) {

@@ -91,8 +91,8 @@ struct OwnHead {
 };
 /// @return nothing unless the member has older log that has not expired there
 std::optional<MissingHead> missing_head(const OwnHead& own, const Member& member);
-/// As Doubts::compared_head().
-std::uint64_t compared_head(std::int64_t own_hours, std::span<const Member> others);
+/// Such a member is taken to have what this node deletes, also while it is silent.
+bool keeps_longer(const Member& member, std::int64_t own_hours);
 
 struct RecordCopy {
   std::string bytes{};

@@ -178,17 +178,24 @@ std::int64_t FitnessCheck::first_store_ms(std::uint64_t min) {
 }
 
 /// What a silent member had stays as it was noted.
-void FitnessCheck::note_members(const std::vector<Member>& all) {
+std::uint64_t FitnessCheck::note_members(std::vector<Member> all) {
   const std::uint64_t min = d_.log.log_bounds().min_phys;
-  for (const Member& member : all) {
-    if (!member.responds || member.own_min != min) {
+  std::uint64_t compared_head = UINT64_MAX;
+  for (Member& member : all) {
+    if (member.responds && member.own_min == min) {
+      own_.heads.erase(member.address);
+      std::erase_if(unheard_, [&](const auto& replica) {  // a replica that has moved keeps its id
+        return replica.first == member.address ||
+               (is_member(member) && replica.second == member.said.replica_id);
+      });
+    }
+    const bool is_longer = keeps_longer(member, d_.config.retention.file_reserved_hours);
+    compared_head = is_longer && is_member(member) ? min : compared_head;
+    if (is_longer && member.own_min != min) {  // it may have copied more since it spoke
+      member.said.committed = member.own_min = min;
+    } else if (!member.responds || member.own_min != min) {
       continue;
     }
-    own_.heads.erase(member.address);
-    std::erase_if(unheard_, [&](const auto& replica) {  // a replica that has moved keeps its id
-      return replica.first == member.address ||
-             (is_member(member) && replica.second == member.said.replica_id);
-    });
     if (is_member(member) && member.said.log_min < min) {
       const OwnHead head{
           first_store_ms(min), min_at_start_, d_.config.retention.waiting_reserved_hours};
@@ -205,6 +212,7 @@ void FitnessCheck::note_members(const std::vector<Member>& all) {
   for (const auto& [address, id] : unheard_) {
     own_.unheard.push_back(address);
   }
+  return compared_head;
 }
 
 Fitness FitnessCheck::review() {
@@ -230,14 +238,14 @@ Fitness FitnessCheck::review() {
   }
   own_.queues_differ = own_.steady_ms - queues_equal_ms_ > kQueuesGraceMs;
   own_.tables_in_doubt = d_.log.doubts().has(Doubt::kTables);
-  note_members(watch_->members());
+  const std::uint64_t compared_head = note_members(watch_->members());
 
   fitness_ = judge(own_, others);
   d_.log.doubts().set_clock_ahead_ms(fitness_.clock_ahead_ms);
   for (const Doubt doubt : {Doubt::kHead, Doubt::kTail, Doubt::kContent, Doubt::kClock}) {
     d_.log.doubts().set(doubt, fitness_.has(doubt));
   }
-  d_.log.doubts().set_compared_head(compared_head(d_.config.retention.file_reserved_hours, others));
+  d_.log.doubts().set_compared_head(compared_head);
   tell_plugin();
   const auto signs = std::tuple(node_.master_address(),
                                 contested,

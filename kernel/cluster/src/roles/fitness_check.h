@@ -66,7 +66,7 @@ class FitnessCheck {
   void settle_difference();
   void save();
   // These need mutex_.
-  void note_members(const std::vector<Member>& all);
+  std::uint64_t note_members(std::vector<Member> all);  ///< @return see Doubts::compared_head()
   void tell_plugin();
 
   bool is_member(const Member& member) const;
