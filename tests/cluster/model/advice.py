@@ -19,6 +19,7 @@ class Adviser:
         self.w, self.site, self.model = world, world.site, world.model
         self.cut_from = collections.defaultdict(set)  # node: the messages in its directory diverged/
         self.actions = {
+            r"accept-tables": lambda *_: self.site.master().order("accept-tables"),
             r"demote": self._demote,
             r"let it lead|let another member lead": self._let_another_lead,
             r"same retention": lambda *_: self.site.keep_log(KEPT_HOURS),

@@ -26,6 +26,7 @@ def harm_table(name, how, w, node):
         path.unlink(missing_ok=True)
     elif how == "flipped" and path.exists():
         flip(path, 0)  # a file that still parses would pass for an operator's edit
+        node.damaged_table = None if older.exists() else path
     elif how == "older" and older.exists():
         shutil.copy(older, path)
 

@@ -2,6 +2,7 @@
 
 import collections
 import os
+import re
 import shutil
 import subprocess
 import time
@@ -60,6 +61,7 @@ class Node(Broker):
         self.dies_after = None  # seconds after the next write is sent to it
         self.was_killed = False
         self.is_short = False  # whether it alone was made to free old segments
+        self.damaged_table = None  # without a backup, it may refuse to start on this file
         self.flaw = None  # the position and the right value of a byte that was flipped in its log
 
     def __str__(self):
@@ -76,6 +78,11 @@ class Node(Broker):
         try:
             return self if self.process else super().start()
         except AssertionError as e:
+            advice = re.search(r"(\S+) is unusable .* move the damaged files away", self.output(self.logged_before))
+            if advice and self.damaged_table == Path(advice[1]):
+                self.remove(self.damaged_table)
+                self.damaged_table = None
+                return self.start()
             raise Finding("no-start", f"{self}: {str(e)[-600:]}") from e
 
     def stop(self):
