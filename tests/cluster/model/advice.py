@@ -82,6 +82,7 @@ class Adviser:
             require(not names, "advice", f"{node} had the only copy of {sorted(names)}: {finding['remedy']}")
             return
         done = tool("store", "resend", node.store, "--broker", node.address)
+        self.w.losses.adopt_returned_topics(master)
         cut = [m for m in self.model.messages.values() if m.name in self.cut_from[node] & self.model.lost]
         for topic in self.model.topics.keys() & {message.topic for message in cut}:
             messages = [message for message in cut if message.topic == topic]

@@ -134,7 +134,8 @@ class Audit:
             ("groups", operations.VALUES["group"], self.model.groups),
         ):
             there, alive = table(node, name).keys() & set(all_names), alive.keys() & set(all_names)
-            expect(not there - alive, "returned", f"its {name} include {sorted(there - alive)}")
+            returned = there - alive - self.model.lost_topics.keys() - self.model.lost_groups.keys()
+            expect(not returned, "returned", f"its {name} include {sorted(returned)}")
             expect(not alive - there, "lost", f"its {name} lack {sorted(alive - there)}")
 
     def _served(self, client, topic, queue):

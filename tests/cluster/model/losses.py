@@ -118,7 +118,7 @@ class Losses:
             life.width = min(there.get(name, {}).get("readQueueNums", 0), QUEUES)
             expect(life.width >= needed, "lost", f"{master} leads with {life.width} of the {needed} queues of {name}")
             if not life.width:
-                del self.model.topics[name]
+                self.model.lost_topics[name] = self.model.topics.pop(name)
             elif shared is not life and not there[name].get("attributes"):
                 life.retention = "broker"
                 if name in (PARENT, COMPACTED):  # it is of no use without its attribute
@@ -126,6 +126,12 @@ class Losses:
         for deletion in self.deletions:
             if not deletion.names and deletion.topic in master.topics():  # only the tables tell of an empty topic
                 self.model.topics.setdefault(deletion.topic, deletion.life)
+
+    def adopt_returned_topics(self, master):
+        there = master.topics()
+        for name in self.model.lost_topics.keys() & there.keys():
+            life = self.model.topics[name] = self.model.lost_topics.pop(name)
+            life.width, life.lost = min(there[name]["readQueueNums"], QUEUES), set()
 
     def _adopt_groups(self, master):
         there = table(master, "groups")

@@ -90,6 +90,7 @@ class Model:
         self.is_misled = is_misled
         self.messages, self.topics, self.groups = {}, {}, {}
         self.lost = set()  # with the tail of a log, and not deleted since
+        self.lost_topics = {}  # name: a life that the master has not heard of, and that another node may bring back
         self.lost_groups = {}  # name: what its consumer, which still runs, has got
         self.has_deleted = False  # any message
         self.log_start = 0  # the log before it has expired

@@ -462,6 +462,9 @@ def expire(w):
             time.sleep(0.2)
     else:
         w.site.persist(expired)
+        deadline = time.monotonic() + 3  # whoever has freed more than another is doubtful once the retention is back
+        while len({node.first_segment() for node in w.site.members}) > 1 and time.monotonic() < deadline:
+            time.sleep(0.05)
     w.site.keep_log(KEPT_HOURS)
     w.site.given_up = w.site.master().end() // SEGMENT * SEGMENT
 

@@ -54,6 +54,7 @@ class Producer:
 
         self.site.persist(put)
         new = Topic(retention="long" if topic in (ARCHIVED, COMPACTED) else "broker")
+        self.model.lost_topics.pop(topic, None)
         life = self.model.topics.setdefault(topic, new)
         life.width, life.before_width = width, life.names()
 

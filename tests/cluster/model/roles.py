@@ -6,7 +6,8 @@ from tests.harness.raft_group import details, raft
 
 
 def may_be_unfit(site, node):
-    return node.is_short or node.flaw or any(other.clock != node.clock for other in site.members)
+    lacks_old_log = any(other.first_segment() < node.first_segment() for other in site.members)
+    return lacks_old_log or node.flaw or any(other.clock != node.clock for other in site.members)
 
 
 def lead(w, node):
