@@ -3,11 +3,13 @@
 import concurrent.futures
 import os
 import shutil
+import signal
 import sys
 from pathlib import Path
+from unittest import mock
 
 from tests import harness
-from tests.harness import case, merged, remoting, wait_for
+from tests.harness import NameServer, case, merged, remoting, wait_for
 from tests.harness.audit import Ledger, audit, log_bytes, read_all, segment_path, segments
 from tests.harness.findings import ever_found, wait_ended, wait_found, wait_sound
 from tests.harness.pair import (
@@ -137,7 +139,7 @@ def replica_later(ctx):
 
 @case("tail/replica-stays-away")
 def replica_away(ctx):
-    """The wait is bounded. The finding lasts until the replica is back or given up."""
+    """The wait is bounded. The finding outlasts a restart, until the replica is back or given up."""
     pair = Pair(ctx, "async").join()
     wait_for_replicas(pair.master, 300)
     for end_doubt in (pair.join, lambda: succeeds(pair.master.tool("promote", "--force"))):
@@ -145,24 +147,79 @@ def replica_away(ctx):
         pair.fill(8)
         cut_power(pair, last := max(pair.ledger.receipts))
         del pair.ledger.receipts[last]
+        pair.master.start().stop()
         assert wait_found(pair.master.start(), LEADS, pair.slave.address)["severity"] == "critical"
         pair.fill(4)
         end_doubt()
         wait_ended(pair.master, LEADS)
+    assert not remembers(pair.master, pair.slave)
     pair.join().verify()
 
 
 @case("tail/empty-master")
 def empty_master(ctx):
-    """A master with a new disk leaves the lead to its replica."""
+    """A master with a new disk leaves the lead to its replica, also when the roles have changed before."""
     pair = Pair(ctx, "sync", on_divergence="wipe").join()
-    pair.fill(40)
+    for _ in range(2):
+        pair.fill(40)
+        pair.settle().master.kill()
+        shutil.rmtree(pair.master.store)
+        assert [pair.master.start().status()["role"], pair.slave.status()["role"]] == ["slave", "master"]
+        pair.swap()
+        pair.settle().fill(4)
+        succeeds(pair.master.tool("demote"))
+        succeeds(pair.slave.tool("promote"))
+        pair.swap()
+        pair.verify()
+
+
+@case("tail/empty-master-and-a-silent-replica")
+def empty_and_silent(ctx):
+    pair = Pair(ctx, "sync").join()
+    other = second_replica(ctx, pair)
+    pair.fill(10)
+    wait_for("the replicas know each other", lambda: hears(pair.slave, 2))
     pair.settle().master.kill()
+    other.kill()
     shutil.rmtree(pair.master.store)
-    assert pair.master.start().status()["role"] == "slave"
-    pair.swap()
-    pair.wait_routed(pair.master)
-    pair.settle().fill(4)
+    wait_for_replicas(pair.master, 300)
+    pair.master.start()
+    wait_found(pair.slave, LEADS, other.address)
+    other.start()
+    wait_ended(pair.slave, LEADS)
+
+
+@case("tail/copy-in-another-cluster")
+def copy_elsewhere(ctx):
+    """The copy of a master's store knows the replica, but takes nothing from it and promotes nobody."""
+    pair = Pair(ctx, "async").join()
+    pair.fill(10)
+    end = pair.settle().master.end()
+    pair.master.stop()
+    copy = node(ctx, NameServer(ctx).start(), 0, "async")
+    shutil.copytree(pair.master.store, copy.store)
+    pair.master.start()
+    pair.fill(10)
+    pair.settle()
+    assert copy.start().end() == end
+    succeeds(copy.tool("demote", "--force"))
+    succeeds(copy.tool("promote", "--force"))
+    assert [n.status()["epoch"] for n in (pair.master, pair.slave)] == [0, 0]
+    pair.verify()
+
+
+@case("tail/stop-during-the-wait")
+def stop_while_waiting(ctx):
+    pair = Pair(ctx, "sync").join()
+    pair.fill(20)
+    pair.settle().slave.stop()
+    cut_power(pair, 10)
+    wait_for_replicas(pair.master, 3_600_000)
+    with mock.patch.object(pair.master, "serves", lambda: "asks its replicas first" in pair.master.output()):
+        os.kill(pair.master.start().pid, signal.SIGTERM)
+    assert pair.master.exit_code() != 0
+    pair.slave.start()
+    pair.master.start()
     pair.verify()
 
 
@@ -203,9 +260,21 @@ def successor_dies(ctx):
     assert other.start().status()["role"] == "slave"
 
 
+@case("promote/two-deposed-masters")
+def two_deposed(ctx):
+    pair = Pair(ctx, "async").join()
+    nodes = [pair.master, pair.slave, second_replica(ctx, pair)]
+    for dead, successor in zip(nodes, nodes[1:]):
+        dead.kill()
+        succeeds(successor.tool("promote", "--force"))
+    for deposed in nodes[:2]:
+        wait_state(deposed.start(), "in-sync")
+    assert len({n.status()["id"] for n in nodes}) == 3
+
+
 @case("promote/replica-lacks-old-log")
 def lacks_old_log(ctx):
-    """It leads only when nobody else can, and remembers its doubt over a restart."""
+    """It leads only when nobody else can, and remembers its doubt over a restart with a damaged file."""
     pair = Pair(ctx, "async").join()
     pair.fill(30, 20_000)
     delete_oldest_segment(pair.settle().slave)
@@ -215,6 +284,8 @@ def lacks_old_log(ctx):
     whole.stop()
     succeeds(short.tool("promote"))
     short.stop()
+    file = Path(short.store, "config", "members.json")
+    file.write_text(file.read_text().replace(str(SEGMENT), str(SEGMENT + 1)))
     assert wait_found(short.start(), LEADS, whole.address)["severity"] == "critical"
     succeeds(short.tool("promote", "--force"))
     wait_ended(short, LEADS)
@@ -305,10 +376,7 @@ def clock_jumps(ctx):
     assert not read_all(group[group.leader()].address, "Due")[0], "waiting messages came early"
 
 
-@case("raft/only-doubtful-nodes-run")
-def only_doubtful(ctx):
-    """One of them leads and says so. The whole node takes over when it is back."""
-    group = Group(ctx, **CALM).form()
+def lose_the_whole_node(group):
     group.fill(30, 20_000)
     for i in (2, 3):
         group.settle()
@@ -318,9 +386,27 @@ def only_doubtful(ctx):
     group[1].kill()
     group.fill(4)
     assert wait_found(group[group.leader()], LEADS, group[1].address)["severity"] == "critical"
+
+
+@case("raft/only-doubtful-nodes-run")
+def only_doubtful(ctx):
+    """One of them leads and says so. The whole node takes over when it is back."""
+    group = Group(ctx, **CALM).form()
+    lose_the_whole_node(group)
     group[1].start()
     wait_for("the whole node leads", lambda: group.leader() == 1)
     assert audit(group.ledger, group[1]) == len(group.ledger.acknowledged())
+
+
+@case("raft/whole-node-is-given-up")
+def given_up(ctx):
+    """One command on the master ends the doubt of all."""
+    group = Group(ctx, **CALM).form()
+    lose_the_whole_node(group)
+    wait_found(follower := group[group.followers()[0]], FOLLOWS)
+    succeeds(group[group.leader()].tool("promote", "--force"))
+    wait_ended(group[group.leader()], LEADS)
+    wait_ended(follower, FOLLOWS)
 
 
 def send_amounts(broker):

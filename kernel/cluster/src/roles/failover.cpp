@@ -77,7 +77,8 @@ Result<> Failover::prepare() {
     return ok();
   }
   // Whether somebody has taken over is asked before the first write is taken.
-  for (const Member& member : regain_lost_tail(node_, fitness_, stored_)) {
+  TENON_TRY(const auto members, regain_lost_tail(node_, fitness_, stored_));
+  for (const Member& member : members) {
     if (member.responds && member.said.epoch > stored_.epoch &&
         (!successor_ || member.said.master)) {
       successor_ = successor_told_by(member.address, member.said);
@@ -108,7 +109,7 @@ Result<> Failover::start() {
   if (has_fetched) {
     TENON_TRY(d_.log.catch_up(d_.log.tenure()));
     TENON_TRY(metadata_.recover_topics(recovered_end_));
-    TENON_TRY(recover_packed_topics(d_.log, d_.topics, recovered_end_, true));
+    TENON_TRY(recover_packed_topics(d_.log, d_.topics, recovered_end_));
   }
   node_.set_current({.master = true, .epoch = stored_.epoch, .replica_id = stored_.replica_id});
   announce();
@@ -237,7 +238,15 @@ Result<> Failover::step_down_for(const MasterInfo& successor) {
   node_.comparison().distrust();
   stored_.epoch = std::max(stored_.epoch, successor.epoch);
   told_epoch_ = stored_.epoch;
-  return become_replica(successor.free_id > 0 ? successor.free_id : free_replica_id(), successor);
+  std::int64_t id = successor.free_id > 0 ? successor.free_id : free_replica_id();
+  const auto has_id = [&](const Member& m) {  // another deposed master may have taken it
+    return m.responds && m.said.epoch >= successor.epoch && !m.said.master &&
+           m.said.replica_id == id;
+  };
+  while (std::ranges::any_of(fitness_.members(), has_id)) {
+    ++id;
+  }
+  return become_replica(id, successor);
 }
 
 /// Asks the replicas that we once had and that no longer poll.
@@ -521,8 +530,9 @@ void Failover::tell_promotion(const RoleChange& before, bool force) {
   std::set<std::string> addresses{force ? before.master_address : ""};
   stored_.replicas.clear();
   for (const Member& member : fitness_.members()) {
-    addresses.insert(member.responds ? member.address : "");
-    if (member.responds && !member.said.master && member.said.replica_id > 0) {
+    if (member.responds && !member.said.master && member.said.replica_id > 0 &&
+        (member.said.follows.empty() || member.said.follows == before.master_address)) {
+      addresses.insert(member.address);
       stored_.replicas[member.address] = member.said.replica_id;
     }
   }
@@ -537,10 +547,24 @@ void Failover::tell_promotion(const RoleChange& before, bool force) {
   }
 }
 
-Result<> Failover::promote(bool force) {
-  if (force && node_.current().master) {
-    fitness_.give_up_silent();
-    return ok();
+Result<> Failover::give_up_silent() {
+  fitness_.give_up_silent();
+  const std::vector<Member> members = fitness_.members();
+  const auto is_silent = [&members](const auto& replica) {
+    const auto it = std::ranges::find(members, replica.first, &Member::address);
+    return it == members.end() || !it->responds;
+  };
+  const auto sequence = node_.begin_sequence();
+  {
+    const std::scoped_lock lock(mutex_);
+    std::erase_if(polls_, is_silent);
+  }
+  return std::erase_if(stored_.replicas, is_silent) > 0 ? save() : ok();
+}
+
+Result<> Failover::promote(bool force, bool keep_doubts) {
+  if (force && !keep_doubts && node_.current().master) {
+    return give_up_silent();
   }
   const auto sequence = node_.begin_sequence();
   TENON_TRY(need_assigned());
@@ -560,6 +584,11 @@ Result<> Failover::promote(bool force) {
   }
   stored_.epoch = epoch + 1;
   tell_promotion(before, force);
+  for (const Member& member : fitness_.members()) {
+    if (keep_doubts && !member.responds && member.address != before.master_address) {
+      fitness_.miss_tail_of({{member.address, member.came_ms == 0 ? -1 : member.said.replica_id}});
+    }
+  }
   {
     const std::scoped_lock lock(mutex_);
     polls_.clear();

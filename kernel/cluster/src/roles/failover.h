@@ -36,7 +36,8 @@ class Failover {
   /// @param id  the replica's id afterwards; 0: the one it had before, or a free one
   Result<> demote(std::int64_t id, bool force);
   /// On a master, and under any plug-in, `force` gives up what only silent members have.
-  Result<> promote(bool force);
+  /// @param keep_doubts  no operator has accepted a loss, so a silent replica makes this master doubtful
+  Result<> promote(bool force, bool keep_doubts);
   /// A master steps down if the group has a later epoch than its own, and a replica stores that epoch.
   /// @param promoted  the address of the broker that is about to lead
   Result<> fence(const MasterInfo& successor, std::string_view promoted);
@@ -58,6 +59,7 @@ class Failover {
   };
 
   Result<> need_assigned() const;
+  Result<> give_up_silent();
   Result<> save();
   void add_polled(StoredRole& role) const;  ///< with mutex_
   Result<> restore_tables();

@@ -119,7 +119,9 @@ Fitness judge(const OwnState& own, std::span<const Member> others) {
       add(Doubt::kHead,
           fmt::format(
               "it lacks the unexpired log below position {}, which {} has", head.below, address),
-          own.master ? fmt::format("start that member and let it lead{}", kGiveUp)
+          own.master ? fmt::format("see that that member runs as a replica or voter and let it "
+                                   "lead, or give it the same retention{}",
+                                   kGiveUp)
                      : "give all members the same retention; then wait until that log expires, or "
                        "move this store aside so that it is copied again");
     }

@@ -44,7 +44,9 @@ void FitnessCheck::connect(PeerClient& rpc, std::string self) {
     log_warn("broker", "the members are looked up again reason=\"{}\"", loaded.error().detail);
   }
   const std::scoped_lock lock(mutex_);
-  own_.heads = saved_;
+  unheard_ = saved_.tails;
+  unheard_.erase(self_);
+  own_.heads = saved_.heads;
   own_.heads.erase(self_);
 }
 
@@ -122,6 +124,7 @@ std::vector<Member> FitnessCheck::survey(std::set<std::string> also) {
   name_members(std::move(also), true);
   watch_->ask_now(*rpc_, kMembersTimeout);
   review();
+  save();
   std::vector<Member> all = members();
   for (Member& member : all) {  // an election sees to the tail itself
     member.continues = !node_.elects() && member_log().is_continued_by(member);
@@ -177,7 +180,7 @@ std::int64_t FitnessCheck::first_store_ms(std::uint64_t min) {
   return first_record_.second;
 }
 
-/// What a silent member had stays as it was noted.
+/// What a silent member had stays as it was noted, until the master has given it up.
 std::uint64_t FitnessCheck::note_members(std::vector<Member> all) {
   const std::uint64_t min = d_.log.log_bounds().min_phys;
   std::uint64_t compared_head = UINT64_MAX;
@@ -205,8 +208,16 @@ std::uint64_t FitnessCheck::note_members(std::vector<Member> all) {
     }
   }
   const std::int64_t now_ms = d_.clock.wall_ms();
+  const auto master = std::ranges::find(all, node_.master_address(), &Member::address);
+  const auto is_given_up = [&](const std::string& address, const MissingHead& head) {
+    const auto owner = std::ranges::find(all, address, &Member::address);
+    return owner != all.end() && !owner->failure.empty() && master != all.end() &&
+           master->responds && master->said.master && master->said.elects.has_value() &&
+           master->said.rank == 0 && master->said.log_min >= head.below;
+  };
   std::erase_if(own_.heads, [&](const auto& head) {
-    return head.second.below > min || (own_.clock_proven && head.second.until_ms <= now_ms);
+    return is_given_up(head.first, head.second) || head.second.below > min ||
+           (own_.clock_proven && head.second.until_ms <= now_ms);
   });
   own_.unheard.clear();
   for (const auto& [address, id] : unheard_) {
@@ -278,6 +289,14 @@ void FitnessCheck::miss_tail_of(std::map<std::string, std::int64_t> replicas) {
   unheard_.merge(replicas);
 }
 
+void FitnessCheck::forget_members() {
+  const std::scoped_lock lock(mutex_);
+  watch_->forget([](const Member&) { return true; });
+  unheard_.clear();
+  own_.unheard.clear();
+  own_.heads.clear();
+}
+
 void FitnessCheck::stop_leading() {
   const std::scoped_lock lock(mutex_);
   unheard_.clear();
@@ -286,7 +305,7 @@ void FitnessCheck::stop_leading() {
 void FitnessCheck::give_up_silent() {
   survey();
   std::unique_lock lock(mutex_);
-  watch_->forget_silent();
+  watch_->forget([](const Member& member) { return !member.responds; });
   unheard_.clear();
   own_.heads.clear();  // those of the responding members are noted again
   const std::string before = fitness_.causes();
@@ -300,10 +319,13 @@ void FitnessCheck::give_up_silent() {
 void FitnessCheck::save() {
   const std::scoped_lock saving(save_mutex_);
   std::unique_lock lock(mutex_);
-  StoredMembers now = own_.heads;
+  StoredMembers now{own_.heads, unheard_};
   lock.unlock();
-  // After a failure, the next round tries again.
-  if (now != saved_ && save_json_file(members_path(d_), encode_members(now)).has_value()) {
+  // The second write makes the backup equal. After a failure, the next round tries again.
+  const auto write = [&] {
+    return save_json_file(members_path(d_), encode_members(now)).has_value();
+  };
+  if (now != saved_ && write() && write()) {
     saved_ = std::move(now);
   }
 }

@@ -52,7 +52,9 @@ class FitnessCheck {
 
   /// This master goes on without these replicas, given by address and id, until it hears from them.
   void miss_tail_of(std::map<std::string, std::int64_t> replicas);
-  void stop_leading();  ///< The next master's log counts, whatever tail this one lacks.
+  void stop_leading();    ///< The next master's log counts, whatever tail this one lacks.
+  void forget_members();  ///< Those that the name servers list are found again.
+  const std::string& self() const noexcept { return self_; }
   /// An operator gives up what only silent members have.
   void give_up_silent();
 

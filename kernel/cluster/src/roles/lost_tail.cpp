@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <csignal>
 #include <thread>
 #include <utility>
 
@@ -14,59 +15,78 @@ namespace {
 constexpr std::chrono::milliseconds kReplicaWaitStep{200};
 constexpr std::chrono::seconds kLeaveLeadTimeout{30};
 
-void leave_lead_to(const Member& member, PeerClient& rpc, std::string_view why) {
+/// @param in_doubt  it is to lead even if it cannot tell what it lacks, and then says so
+bool leave_lead_to(const Member& member, PeerClient& rpc, bool in_doubt) {
   proto::Command request;
   request.code = proto::RequestCode::kChangeRole;
-  request.set("role", "master").set("force", "true");
+  request.set("role", "master").set("force", in_doubt ? "true" : "false").set("keepDoubts", "true");
   const auto response = rpc.call_blocking(member.address, std::move(request), kLeaveLeadTimeout);
-  log_warn(
-      "broker",
-      "a replica has log that this master lacks, and is asked to lead replica={} reason=\"{}\" "
-      "outcome=\"{}\"",
-      member.address,
-      why,
-      !response                                                ? response.error().detail
-      : response.value().code == proto::ResponseCode::kSuccess ? "promoted"
-                                                               : response.value().remark);
+  return response && response.value().code == proto::ResponseCode::kSuccess;
+}
+
+/// The program takes its signals only once the start is over.
+bool is_told_to_stop() {
+  sigset_t pending;
+  return sigpending(&pending) == 0 &&
+         (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
+}
+
+/// Also asks the masters that the replicas follow.
+std::vector<Member> survey_with_masters(FitnessCheck& fitness, const StoredRole& role) {
+  std::set<std::string> addresses;
+  for (const auto& [address, id] : role.replicas) {
+    addresses.insert(address);
+  }
+  std::vector<Member> members = fitness.survey(std::exchange(addresses, {}));
+  for (const Member& member : members) {
+    if (!member.said.its_master.empty() && member.said.its_master != fitness.self()) {
+      addresses.insert(member.said.its_master);
+    }
+  }
+  return addresses.empty() ? members : fitness.survey(addresses);
 }
 
 }  // namespace
 
-std::vector<Member> regain_lost_tail(const Mastership& node,
-                                     FitnessCheck& fitness,
-                                     const StoredRole& role) {
+Result<std::vector<Member>> regain_lost_tail(const Mastership& node,
+                                             FitnessCheck& fitness,
+                                             const StoredRole& role) {
   const host::ThreadTag worker(TENON_AT_WORKER);
   const RoleDeps& d = node.deps();
   const auto deadline =
       std::chrono::steady_clock::now() + std::chrono::milliseconds(d.config.peer.replica_wait_ms);
-  std::set<std::string> known;
-  for (const auto& [address, id] : role.replicas) {
-    known.insert(address);
-  }
   // A new store lacks the accounts and the features' progress too, and copying all could take hours.
-  const bool is_new = known.empty() && d.log.log_bounds().end == 0;
+  const bool is_new = role.replicas.empty() && d.log.log_bounds().end == 0;
   const auto has_other_master = [&](const Member& m) {
-    return m.responds && (m.said.master || m.said.epoch > role.epoch);
+    return m.responds && (m.said.master || (m.said.epoch > role.epoch && !is_new &&
+                                            m.said.its_master != fitness.self()));
   };
-  if (d.offset_check.crashed() && !known.empty()) {
+  if (d.offset_check.crashed() && !role.replicas.empty()) {
     log_info("broker",
              "this master may have lost its tail, and asks its replicas first wait_ms={}",
              d.config.peer.replica_wait_ms);
     fitness.miss_tail_of(role.replicas);
   }
   for (;; std::this_thread::sleep_for(kReplicaWaitStep)) {
-    std::vector<Member> members = fitness.survey(known);
+    std::vector<Member> members = survey_with_masters(fitness, role);
+    if (std::ranges::any_of(members, has_other_master)) {
+      fitness.forget_members();  // this store may be a copy that runs in another cluster
+      return members;
+    }
     const bool is_late = std::chrono::steady_clock::now() >= deadline;
     const std::uint64_t end = d.log.log_bounds().frame_end;
     const Member* longer = fitter_member({}, end, members);
-    if (std::ranges::any_of(members, has_other_master) ||
-        (longer == nullptr && (is_late || !fitness.current().has(Doubt::kTail)))) {
+    if (longer == nullptr && (is_late || !fitness.current().has(Doubt::kTail))) {
       return members;
+    }
+    if (is_told_to_stop()) {
+      return Error{Errc::kCancelled, "the master was stopped while it waited for its replicas"};
     }
     if (longer == nullptr) {
       continue;
     }
-    const bool can_fetch = !is_new && longer->said.log_min <= end;
+    const bool is_deposed = !is_new && longer->said.epoch > role.epoch;
+    const bool can_fetch = !is_new && !is_deposed && longer->said.log_min <= end;
     const Result<> fetched = can_fetch ? fitness.member_log().fetch_tail(*longer)
                                        : Error{Errc::kNotFound, "this store is new, or too old"};
     if (fetched) {
@@ -78,8 +98,15 @@ std::vector<Member> regain_lost_tail(const Mastership& node,
       continue;
     }
     d.offset_check.expect_lost_tail();
-    if (is_late || !can_fetch) {
-      leave_lead_to(*longer, fitness.member_log().rpc, fetched.error().detail);
+    const bool has_left = (is_late || !can_fetch) &&
+                          leave_lead_to(*longer, fitness.member_log().rpc, is_late && !is_deposed);
+    if (has_left || is_late || is_deposed) {
+      log_warn("broker",
+               "a replica has log that this master lacks, and is asked to lead replica={} "
+               "reason=\"{}\" promoted={}",
+               longer->address,
+               fetched.error().detail,
+               has_left);
       return fitness.survey();
     }
     // If it has died meanwhile, it is waited for.

@@ -16,8 +16,6 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::chrono::milliseconds kLogRangeTimeout{10'000};
-/// A record begins with its length, CRC, offsets, position, sender and times, which no other one shares.
-constexpr std::uint32_t kRecordIdentityBytes = 76;
 
 struct OwnRecord {
   std::uint64_t phys = 0;

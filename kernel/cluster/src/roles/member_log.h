@@ -15,6 +15,8 @@ namespace tenon::broker {
 
 /// Most bytes of one request kReadLogRange.
 inline constexpr std::uint32_t kLogRangeMaxBytes = 1U << 20;
+/// A record begins with its length, CRC, offsets, position, sender and times, which no other one shares.
+inline constexpr std::uint32_t kRecordIdentityBytes = 76;
 
 /// Thread: any that may block.
 struct MemberLog {

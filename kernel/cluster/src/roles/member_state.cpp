@@ -29,9 +29,10 @@ Result<MemberState> decode_member_state(std::string_view json) {
   m.epoch = stated<std::uint64_t>(root["epoch"], INT64_MAX).value_or(0);
   m.replica_id = stated<std::int64_t>(root["slave_id"]).value_or(0);
   m.ha_address = root["ha_address"].string();
+  m.its_master = root["master"].string();
   const std::string_view link = root["peers"].at(0)["state"].string();
   if (!m.master && (link == "in-sync" || link == "catching-up")) {
-    m.follows = root["master"].string();
+    m.follows = m.its_master;
   }
   m.log_min = stated<std::uint64_t>(root["log"]["min"]).value_or(0);
   m.log_end = stated<std::uint64_t>(root["log"]["end"]).value_or(0);

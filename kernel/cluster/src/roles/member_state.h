@@ -18,7 +18,8 @@ struct MemberState {
   std::uint64_t epoch = 0;
   std::int64_t replica_id = 0;
   std::string ha_address{};
-  std::string follows{};  ///< This is the master from which it takes the log now.
+  std::string its_master{};  ///< A replica has heard of this master last.
+  std::string follows{};     ///< This is the master from which it takes the log now.
   std::uint64_t log_min = 0;
   std::uint64_t log_end = 0;
   std::uint64_t committed = 0;  ///< Its whole records end here.

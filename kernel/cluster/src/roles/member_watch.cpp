@@ -29,9 +29,9 @@ void MemberWatch::name(const std::set<std::string>& addresses) {
   std::erase_if(entries_, [&](const auto& e) { return now_ms - e.second.known_ms > kRetiredMs; });
 }
 
-void MemberWatch::forget_silent() {
+void MemberWatch::forget(bool (*whom)(const Member&)) {
   const std::scoped_lock lock(mutex_);
-  std::erase_if(entries_, [](const auto& e) { return !e.second.member.responds; });
+  std::erase_if(entries_, [whom](const auto& e) { return whom(e.second.member); });
 }
 
 void MemberWatch::ask(PeerClient& rpc) {

@@ -24,7 +24,7 @@ class MemberWatch : public std::enable_shared_from_this<MemberWatch> {
 
   /// Watches these addresses too. A member is forgotten when it has been silent and unnamed for long.
   void name(const std::set<std::string>& addresses);
-  void forget_silent();
+  void forget(bool (*whom)(const Member&));
   /// Asks those that have no request open and have not just rejected one.
   void ask(PeerClient& rpc);
   /// Asks all and waits for them. Whoever takes longer counts as silent.

@@ -57,7 +57,8 @@ Result<Reply> change_role(const MemberDeps& s, const Request& request) {
   TENON_TRY(const auto role, need_text(c, "role"));
   const bool force = c.field_bool("force").value_or(false);
   if (role == "master") {
-    return status_after(s, s.role.failover().promote(force));
+    return status_after(
+        s, s.role.failover().promote(force, c.field_bool("keepDoubts").value_or(false)));
   }
   if (role == "slave") {
     if (const auto why = s.role.guard().lacking_nodes();

@@ -18,14 +18,22 @@ void look_at_own_log(const Mastership& node, bool is_odd, std::vector<Finding>& 
     return;
   }
   if (const std::string difference = node.comparison().difference(); !difference.empty()) {
+    const auto differs_at = node.comparison().known().differs_at;
+    const bool shares_nothing =
+        differs_at && *differs_at < node.deps().log.log_bounds().min_phys + kRecordIdentityBytes;
+    const std::string first = shares_nothing
+                                  ? "if the master has come back empty or with a wrong store, "
+                                    "promote this replica with --force, and otherwise "
+                                  : "";
     out.push_back({Severity::kCritical,
                    "replica_diverged",
                    difference + ", so this replica serves none of it",
                    node.elects()
                        ? "keep its store and start all members, so that the majority repairs the "
                          "wrong copy; if it lasts while all run, replace this member"
-                       : "run tenon broker truncate on it, and then tenon store resend on its "
-                         "store, which sends the master what only this replica has",
+                       : first +
+                             "run tenon broker truncate on it, and then tenon store resend on its "
+                             "store, which sends the master what only this replica has",
                    "replication.md#diverged-logs",
                    node.elects() ? kChangeOfMasterGrace : std::chrono::seconds(0)});
   } else if (const std::string queue = node.comparison().other_queue(); is_odd && !queue.empty()) {

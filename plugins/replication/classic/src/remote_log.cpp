@@ -94,12 +94,20 @@ Range RemoteLog::range() {
                           "the master " + address_ + " does not say where its log begins and ends");
   }
   segment_bytes_ = unsigned_member(table, kSegmentKey);
+  is_replica_ = is_tenon() && table["brokerRole"].string() == "SLAVE";
   const std::string said(table["accessControl"].string());
   access_ = said == "required" ? MasterAccess::kRequired
             : said == "true"   ? MasterAccess::kPresent
             : said == "false"  ? MasterAccess::kNone
                                : MasterAccess::kUnknown;
   return {*begin, *end};
+}
+
+void RemoteLog::need_master() const {
+  if (is_replica_) {
+    throw plugin::Failure(TENON_NOT_READY,
+                          address_ + " is no master now, so its log does not count");
+  }
 }
 
 std::optional<std::uint64_t> RemoteLog::segment_bytes() const {

@@ -40,6 +40,7 @@ class RemoteLog {
   Range range();
   /// After range(), whose response has the segment size only from a Tenon broker.
   bool is_tenon() const noexcept { return segment_bytes_.has_value(); }
+  void need_master() const;  ///< It throws if range() has shown a Tenon replica.
   /// After range(), also one that has failed.
   MasterAccess access() const noexcept { return access_; }
   /// After range(). Nothing if the master keeps its settings to itself.
@@ -68,6 +69,7 @@ class RemoteLog {
   const std::atomic<bool>& cancelled_;
   std::optional<std::uint64_t> segment_bytes_;
   MasterAccess access_ = MasterAccess::kUnknown;
+  bool is_replica_ = false;
 };
 
 inline Bytes bytes_of(const std::string& text) noexcept {

@@ -268,6 +268,7 @@ std::uint64_t Replica::prepare(const Target& master) {
   if (!difference) {
     return ours.end;
   }
+  remote.need_master();
   const bool may_cut = options_.on_divergence != OnDivergence::kStop;
   if (may_cut && shares_history(log_, remote, theirs)) {
     cut(remote, theirs);
@@ -344,6 +345,7 @@ TruncatedTail Replica::truncate(std::uint64_t differs_at) {
         (differs_at >= ours.end && !find_divergence(log_, remote, theirs, std::nullopt))) {
       throw plugin::Failure(TENON_CONFLICT, "this log has not diverged from the master's");
     }
+    remote.need_master();
     done = cut(remote, {theirs.begin, std::clamp(differs_at, theirs.begin, theirs.end)});
   } catch (...) {
     start();
