@@ -123,16 +123,20 @@ Result<> save_checkpoint(const std::string& root, const Checkpoint& c) {
 
 Result<> create_abort(const std::string& root) {
   const std::string path = root + "/abort";
+  // A directory may need a new block for one more name, so an empty file keeps the room.
+  const std::string spare = root + "/spare";
   // A full disk has no new file, but a second name for the lock. Trap: so a marker that exists is not
   // opened, since closing it would drop the lock.
   if (::access(path.c_str(), F_OK) != 0 &&
       Fd(io().open(path.c_str(), O_RDWR | O_CREAT, 0644)).get() < 0) {
     const int error = errno;
+    const auto links = [&] { return ::link((root + "/lock").c_str(), path.c_str()) == 0; };
     if ((error != ENOSPC && error != EDQUOT) ||
-        ::link((root + "/lock").c_str(), path.c_str()) != 0) {
+        !(links() || (::unlink(spare.c_str()) == 0 && links()))) {
       return os_error("create " + path, error);
     }
   }
+  ::mknod(spare.c_str(), S_IFREG | 0644, 0);
   return sync_directory(root);
 }
 
