@@ -112,11 +112,11 @@ class Group:
         leader = self.leader()
         return [i for i in self.running() if i != leader]
 
-    def transfer(self, to):
+    def transfer(self, to, *flags):
         """For short election timeouts: a hand-over is given up after one, and the votes wait for the disk."""
         wait_for(
             f"node {to} takes over",
-            lambda: raft(self[self.leader()], "transfer", "--to", to).returncode == 0 and self.leader() == to,
+            lambda: raft(self[self.leader()], "transfer", "--to", to, *flags).returncode == 0 and self.leader() == to,
         )
 
     def call(self, code, fields=None, body=b""):

@@ -94,7 +94,7 @@ def leader_ahead(ctx):
     first = Consumer(group[1])
     first.ack(*first.take(1))
     group.settle()
-    group.transfer(2)
+    group.transfer(2, "--force")
     let_rounds_pass()
     second = Consumer(group[2])
     second.ack(*(got := second.pop(1)))
@@ -154,12 +154,12 @@ def leader_behind(ctx):
     """A node whose clock has always been an hour behind leads for a moment. The others keep what it has stored."""
     group = Group(ctx, config=Bucket(ctx).config(), **STEADY)
     inject_faults(group[2])("hour-behind")
-    group.form()
+    group.form().transfer(1, "--force")  # a founder that has heard only node 2 doubts its own clock
     wait_for("the attribute", lambda: set_topic(group[1], "+reserve.time=30m", "T", 1).code == 0)
     group.create_topic("Other")
     for leader, topic in ((1, "Other"), (2, "T"), (1, "T"), (3, "T")):
         if leader != group.leader():
-            group.transfer(leader)
+            group.transfer(leader, "--force")
         send(group[leader], [1], topic)
         group.settle()
     let_rounds_pass()

@@ -323,6 +323,7 @@ def lite_expiry(ctx):
     gets(subscriber("Promoted"), 6, 7, 8)
 
     put("Busy", "x", 2)
+    succeeds(broker.tool("promote", "--force"))  # or it would go by the clock of the dead master
     switch("hour-ahead")
     wait_freed("G")
     assert subscriber("Last").pop(code=POP_LITE) == []

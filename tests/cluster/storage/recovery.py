@@ -200,8 +200,7 @@ def created_again(ctx, length):
 
 @case("deleted-while-away")
 def deleted_while_away(ctx):
-    """A master that starts takes the topics that it lacks from a slave with a later table, but none that it has
-    deleted."""
+    """What a slave creates by itself does not make its table the later one, so a deleted topic stays deleted."""
     pair = Pair(ctx, "async").join()
     pair.fill(4)
     wait_for("the master knows its slave", lambda: remembers(pair.master, pair.slave))
@@ -214,8 +213,10 @@ def deleted_while_away(ctx):
             remoting.HEARTBEAT, body=json.dumps({"clientID": "reader@1", "consumerDataSet": groups}).encode()
         )
     )
-    topics = pair.master.start().topics()
-    assert "%RETRY%G4" in topics and TOPIC not in topics, sorted(topics)
+    assert {"%RETRY%G4", TOPIC} <= set(pair.slave.topics())
+    assert TOPIC not in pair.master.start().topics()
+    wait_for("the slave deletes it too", lambda: TOPIC not in pair.slave.topics())
+    assert TOPIC not in pair.master.topics()
 
 
 @for_each("entry-without-record", KINDS)

@@ -102,6 +102,7 @@ Result<> Failover::start() {
     return become_replica(stored_.id, {});
   }
   if (successor_) {
+    fitness_.survey();  // for the ids that are in use
     return step_down_for(*successor_);
   }
   TENON_TRY(restore_tables());
