@@ -74,12 +74,12 @@ bool Fitness::has(Doubt doubt) const {
 /// Of two nodes that lack old log, the one that lacks less has fewer members before it.
 int Fitness::rank() const {
   const auto heads = static_cast<int>(std::ranges::count(reasons, Doubt::kHead, &Reason::doubt));
-  return (has(Doubt::kTail) ? 64 : 0) + (has(Doubt::kContent) ? 32 : 0) + 4 * std::min(heads, 7) +
-         (has(Doubt::kTables) ? 2 : 0) + (has(Doubt::kClock) ? 1 : 0);
+  return (has(Doubt::kTail) ? 64 : 0) + (has(Doubt::kContent) || unproven ? 32 : 0) +
+         4 * std::min(heads, 7) + (has(Doubt::kTables) ? 2 : 0) + (has(Doubt::kClock) ? 1 : 0);
 }
 
 std::string Fitness::causes() const {
-  std::string all;
+  std::string all = unproven ? "its log has lost its checksums, and is being compared" : "";
   for (const Reason& reason : reasons) {
     all += (all.empty() ? "" : "; ") + reason.cause;
   }
@@ -87,7 +87,8 @@ std::string Fitness::causes() const {
 }
 
 Fitness judge(const OwnState& own, std::span<const Member> others) {
-  Fitness fitness{.clock_ahead_ms = clock_ahead_of_group(own, others)};
+  Fitness fitness{.clock_ahead_ms = clock_ahead_of_group(own, others),
+                  .unproven = own.unproven && !own.differs_at};
   const auto add = [&fitness](Doubt doubt, std::string cause, std::string remedy) {
     fitness.reasons.push_back({doubt, std::move(cause), std::move(remedy)});
   };
@@ -105,9 +106,6 @@ Fitness judge(const OwnState& own, std::span<const Member> others) {
         outvoted ? "wait for the repair, and check the disk; if it lasts, let another member lead "
                    "and move this store aside"
                  : "keep every store, and start all members, so that a majority can decide");
-  }
-  if (own.unproven && !own.differs_at) {
-    add(Doubt::kContent, "its log has lost its checksums, and is being compared", "wait");
   }
   if (has_odd_queues(own, others)) {
     add(Doubt::kContent,

@@ -70,6 +70,8 @@ struct Fitness {
   };
   std::vector<Reason> reasons{};
   std::int64_t clock_ahead_ms = 0;
+  /// This raises only the rank. A full disk writes no checksums, and must still be cleaned.
+  bool unproven = false;
 
   bool has(Doubt doubt) const;
   int rank() const;  ///< A fit node has 0, and a higher rank risks more messages.
