@@ -100,11 +100,12 @@ void describe_peer(config::Visitor& v, PeerConfig& c) {
         &c.require_access_control,
         {.doc = "Do not start without access control, and give no data to a peer "
                 "that has none."});
-  v.key("replica_wait_ms",
-        &c.replica_wait_ms,
-        {.doc = "A master that may have lost its tail waits this long for its replicas as it starts.",
-         .min = 0,
-         .max = 3'600'000});
+  v.key(
+      "replica_wait_ms",
+      &c.replica_wait_ms,
+      {.doc = "A master that may have lost its tail waits this long for its replicas as it starts.",
+       .min = 0,
+       .max = 3'600'000});
   v.check("secret_key",
           c.access_key.empty() == c.secret_key.empty(),
           "access_key and secret_key must be set together");

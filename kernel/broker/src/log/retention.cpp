@@ -132,7 +132,7 @@ struct Retention::Consent {
   std::int64_t now_ms = 0;
   std::uint32_t expired_files = 0;
   std::uint32_t forced_files = 0;
-  std::string objection{};  ///< to forcing more
+  std::string objection{};       ///< to forcing more
   std::uint32_t gone_files = 0;  ///< that every other member has deleted
 };
 
