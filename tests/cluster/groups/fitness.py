@@ -17,7 +17,6 @@ from tests.harness.pair import (
     OK,
     SEGMENT,
     SERVICE_NOT_AVAILABLE,
-    TOPIC,
     Pair,
     expire_all_but_the_last_segment,
     fails,
