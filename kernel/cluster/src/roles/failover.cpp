@@ -494,7 +494,7 @@ Result<> Failover::check_promotion(std::uint64_t& epoch, bool& whole, bool force
   if (const std::string why = node_.comparison().doubt(); !why.empty()) {
     return promotion_refused(why);
   }
-  TENON_TRY(check_other_members(members, whole));
+  TENON_TRY(check_other_members(fitness_.member_log().with_tails(members), whole));
   if (missed_a_master) {
     return promotion_refused(fmt::format(
         "another broker was promoted to epoch {}, and this one has not followed it; start that one",

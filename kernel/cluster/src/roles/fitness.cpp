@@ -92,7 +92,7 @@ Fitness judge(const OwnState& own, std::span<const Member> others) {
   const auto add = [&fitness](Doubt doubt, std::string cause, std::string remedy) {
     fitness.reasons.push_back({doubt, std::move(cause), std::move(remedy)});
   };
-  for (const std::string& address : own.unheard) {
+  for (const auto& [address, id] : own.unheard) {
     add(Doubt::kTail,
         fmt::format("its log may have lost a tail that the replica {} has", address),
         fmt::format("start that replica with its store{}", kGiveUp));

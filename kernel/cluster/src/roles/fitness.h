@@ -32,8 +32,7 @@ struct Member {
   std::uint64_t own_min = 0;  ///< This node's log began here at that time.
   bool responds = false;      ///< The last request has succeeded.
   std::string failure{};
-  bool continues =
-      false;  ///< It has this log's last record and more. Only a survey finds that out.
+  bool continues = false;  ///< It has this log's last record and more. See MemberLog::with_tails().
 };
 
 /// Old log that a member has and this node lacks.
@@ -54,7 +53,8 @@ struct OwnState {
   /// It has led with this clock and without a doubt, and the clock has not been set since.
   bool clock_proven = false;
   std::map<std::string, MissingHead> heads{};  ///< The key is the member's address.
-  std::vector<std::string> unheard{};          ///< These replicas may have a tail that it has lost.
+  std::map<std::string, std::int64_t>
+      unheard{};  ///< These replicas may have a tail that it has lost.
   std::optional<std::uint64_t> differs_at{};
   CopyVerdict verdict = CopyVerdict::kUndecided;  ///< It is about the record at differs_at.
   bool unproven = false;  ///< Its log has lost its checksums, and has not been compared since.

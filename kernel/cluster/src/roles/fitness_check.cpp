@@ -44,8 +44,8 @@ void FitnessCheck::connect(PeerClient& rpc, std::string self) {
     log_warn("broker", "the members are looked up again reason=\"{}\"", loaded.error().detail);
   }
   const std::scoped_lock lock(mutex_);
-  unheard_ = saved_.tails;
-  unheard_.erase(self_);
+  own_.unheard = saved_.tails;
+  own_.unheard.erase(self_);
   own_.heads = saved_.heads;
   own_.heads.erase(self_);
 }
@@ -99,7 +99,9 @@ void FitnessCheck::name_members(std::set<std::string> addresses, bool with_route
   for (const auto& [address, head] : own_.heads) {
     addresses.insert(address);
   }
-  addresses.insert(own_.unheard.begin(), own_.unheard.end());
+  for (const auto& [address, id] : own_.unheard) {
+    addresses.insert(address);
+  }
   addresses.erase("");
   addresses.erase(self_);
   watch_->name(addresses);
@@ -125,11 +127,7 @@ std::vector<Member> FitnessCheck::survey(std::set<std::string> also) {
   watch_->ask_now(*rpc_, kMembersTimeout);
   review();
   save();
-  std::vector<Member> all = members();
-  for (Member& member : all) {  // an election sees to the tail itself
-    member.continues = !node_.elects() && member_log().is_continued_by(member);
-  }
-  return all;
+  return members();
 }
 
 std::optional<std::uint64_t> FitnessCheck::contested_position(
@@ -187,10 +185,11 @@ std::uint64_t FitnessCheck::note_members(std::vector<Member> all) {
   for (Member& member : all) {
     if (member.responds && member.own_min == min) {
       own_.heads.erase(member.address);
-      std::erase_if(unheard_, [&](const auto& replica) {  // a replica that has moved keeps its id
-        return replica.first == member.address ||
-               (is_member(member) && replica.second == member.said.replica_id);
-      });
+      std::erase_if(own_.unheard,
+                    [&](const auto& replica) {  // a replica that has moved keeps its id
+                      return replica.first == member.address ||
+                             (is_member(member) && replica.second == member.said.replica_id);
+                    });
     }
     const bool is_longer = keeps_longer(member, d_.config.retention.file_reserved_hours);
     compared_head = is_longer && is_member(member) ? min : compared_head;
@@ -219,10 +218,6 @@ std::uint64_t FitnessCheck::note_members(std::vector<Member> all) {
     return is_given_up(head.first, head.second) || head.second.below > min ||
            (own_.clock_proven && head.second.until_ms <= now_ms);
   });
-  own_.unheard.clear();
-  for (const auto& [address, id] : unheard_) {
-    own_.unheard.push_back(address);
-  }
   return compared_head;
 }
 
@@ -286,27 +281,26 @@ void FitnessCheck::tell_plugin() {
 void FitnessCheck::miss_tail_of(std::map<std::string, std::int64_t> replicas) {
   const std::scoped_lock lock(mutex_);
   replicas.erase(self_);
-  unheard_.merge(replicas);
+  own_.unheard.merge(replicas);
 }
 
 void FitnessCheck::forget_members() {
   const std::scoped_lock lock(mutex_);
   watch_->forget([](const Member&) { return true; });
-  unheard_.clear();
   own_.unheard.clear();
   own_.heads.clear();
 }
 
 void FitnessCheck::stop_leading() {
   const std::scoped_lock lock(mutex_);
-  unheard_.clear();
+  own_.unheard.clear();
 }
 
 void FitnessCheck::give_up_silent() {
   survey();
   std::unique_lock lock(mutex_);
   watch_->forget([](const Member& member) { return !member.responds; });
-  unheard_.clear();
+  own_.unheard.clear();
   own_.heads.clear();  // those of the responding members are noted again
   const std::string before = fitness_.causes();
   lock.unlock();
@@ -319,7 +313,7 @@ void FitnessCheck::give_up_silent() {
 void FitnessCheck::save() {
   const std::scoped_lock saving(save_mutex_);
   std::unique_lock lock(mutex_);
-  StoredMembers now{own_.heads, unheard_};
+  StoredMembers now{own_.heads, own_.unheard};
   lock.unlock();
   // The second write makes the backup equal. After a failure, the next round tries again.
   const auto write = [&] {

@@ -89,7 +89,6 @@ class FitnessCheck {
   std::condition_variable wake_;
   OwnState own_{};
   Fitness fitness_{};
-  std::map<std::string, std::int64_t> unheard_{};
   std::pair<std::uint64_t, std::int64_t> first_record_{};  ///< These are its position and its time.
   std::optional<std::uint64_t> judged_at_{};               ///< own_.verdict is about this position.
   // These are steady times.

@@ -68,7 +68,8 @@ Result<std::vector<Member>> regain_lost_tail(const Mastership& node,
     fitness.miss_tail_of(role.replicas);
   }
   for (;; std::this_thread::sleep_for(kReplicaWaitStep)) {
-    std::vector<Member> members = survey_with_masters(fitness, role);
+    std::vector<Member> members =
+        fitness.member_log().with_tails(survey_with_masters(fitness, role));
     if (std::ranges::any_of(members, has_other_master)) {
       fitness.forget_members();  // this store may be a copy that runs in another cluster
       return members;

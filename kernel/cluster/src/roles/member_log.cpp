@@ -81,6 +81,13 @@ bool MemberLog::is_continued_by(const Member& member) const {
   return theirs ? is_same_record(last->bytes, theirs.value()) : !member.said.differs_at;
 }
 
+std::vector<Member> MemberLog::with_tails(std::vector<Member> members) const {
+  for (Member& member : members) {
+    member.continues = is_continued_by(member);
+  }
+  return members;
+}
+
 Result<> MemberLog::fetch_tail(const Member& member) const {
   TENON_CHECK(!log.writable(), "a tail is fetched before the first send");
   const std::uint64_t segment = log.info().segment_bytes;
@@ -104,11 +111,13 @@ CopyVerdict MemberLog::arbitrate(std::uint64_t phys,
                                  std::optional<std::uint64_t> unchecked_from,
                                  std::span<const Member> members) const {
   const auto own = own_record_at(log, phys);
-  const tenon_extent range{
-      own ? own->phys : 0, own ? static_cast<std::uint32_t>(own->bytes.size()) : 0, 0};
+  if (!own || phys >= own->phys + own->bytes.size()) {
+    return log.writable() ? CopyVerdict::kOwnIsRight : CopyVerdict::kUndecided;
+  }
+  const tenon_extent range{own->phys, static_cast<std::uint32_t>(own->bytes.size()), 0};
   std::vector<RecordCopy> copies;
   bool is_contested = false;
-  for (const Member& member : own&& phys < range.phys + range.bytes ? members : members.first(0)) {
+  for (const Member& member : members) {
     auto theirs = member.responds ? copy(member.address, range) : Error{Errc::kTimeout, ""};
     // Committed logs cannot fork. Others can, and then hold different records that are all sound.
     if (theirs && (log.commits() || is_same_record(own->bytes, theirs.value()))) {

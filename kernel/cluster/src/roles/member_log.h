@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <span>
 #include <string>
+#include <vector>
 
 namespace tenon::broker {
 
@@ -28,6 +29,8 @@ struct MemberLog {
   Result<std::string> copy(const std::string& address, const tenon_extent& range) const;
   /// Whether the member's log is longer and is not shown to be another one.
   bool is_continued_by(const Member& member) const;
+  /// Sets Member::continues. That may read the whole last segment.
+  std::vector<Member> with_tails(std::vector<Member> members) const;
   /// Appends what the member has behind this log's end. Nobody else may append meanwhile.
   Result<> fetch_tail(const Member& member) const;
   /// Compares the members' copies of the record at `phys`. If ours is wrong, the storage hears of it,
