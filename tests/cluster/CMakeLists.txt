@@ -131,6 +131,13 @@ if(TEST cluster_raft)
   set_tests_properties(cluster_raft PROPERTIES COST 1000) # the longest starts first
 endif()
 
+file(GLOB scale_programs CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/scale scale/*.py)
+list(TRANSFORM scale_programs REPLACE "\\.py$" "")
+list(REMOVE_ITEM scale_programs costs)
+foreach(program IN LISTS scale_programs)
+  tenon_cluster_test(scale.${program} JOBS 2 NEEDS ${all})
+endforeach()
+
 foreach(program damage every_file failed_writes other_plugin power_cuts recovery room store_chain)
   tenon_cluster_test(storage.${program} JOBS 3 NEEDS ${raft})
 endforeach()

@@ -1,0 +1,22 @@
+"""Counts what a broker reads from the disk. A test compares the counts of a small store and a large one."""
+
+import os
+from pathlib import Path
+
+
+def evict(folder):
+    """Drops the files below `folder` from the page cache. Pages that a running process has touched through a mapping stay."""
+    for path in Path(folder).rglob("*"):
+        try:
+            if path.is_file():
+                with open(path, "rb") as file:
+                    os.fdatasync(file.fileno())
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        except FileNotFoundError:
+            continue  # a running broker replaces some files
+
+
+def bytes_read(server):
+    """Returns how many bytes the server's process has fetched from the disk, by system calls or page faults."""
+    lines = Path(f"/proc/{server.process.pid}/io").read_text().splitlines()
+    return int(dict(line.split(": ") for line in lines)["read_bytes"])
