@@ -24,3 +24,7 @@ target_link_libraries(sdk_load PRIVATE tenon::client)
 add_executable(instructions_load instructions_load.cpp)
 tenon_compile_options(instructions_load)
 target_link_libraries(instructions_load PRIVATE tenon::client)
+
+# The generator of production/.
+add_executable(production_load production/load/production_load.cpp)
+tenon_compile_options(production_load)

@@ -26,8 +26,8 @@ def say(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
-def cpu(pid: int) -> float:
-    """Seconds that the process has run, in user mode and in the kernel."""
+def cpu(pid: int | str) -> float:
+    """Seconds that the process, or the thread "PID/task/ID", has run, in user mode and in the kernel."""
     fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 

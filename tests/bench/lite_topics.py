@@ -17,7 +17,7 @@ import sys
 import tempfile
 import time
 
-from tests.bench.many_queues import cpu_seconds
+from tests.bench.common import cpu
 from tests.harness import cluster, remoting
 from tests.harness.lite_client import NAME, Subscriber, delete, on_disk, put_each, put_parent
 from tests.harness.pop_client import ACK, POLL, ok
@@ -74,7 +74,7 @@ def report(server: Server, what: str, began: float) -> tuple[float, int]:
     )
     memory, files = cluster.memory_kb(server.pid) / 1024, len(on_disk(server))
     print(
-        f"{what}: {time.monotonic() - began:.0f} s, {cpu_seconds(server.pid):.0f} s of CPU, RssAnon {memory:.0f} MiB, "
+        f"{what}: {time.monotonic() - began:.0f} s, {cpu(server.pid):.0f} s of CPU, RssAnon {memory:.0f} MiB, "
         f"{files} queue files, {in_trash(server)} entries in the trash, "
         f"{int(du.stdout.split()[0]) / 1024:.0f} MiB of queues and tables",
         flush=True,

@@ -25,8 +25,7 @@ prints '32 per call, MB/s' python3 -m tests.bench.sdk_compare --quick --brokers 
 prints 'memory at the end' python3 -m tests.bench.grpc --messages 500 --warm-up 0 --runs 1
 prints '^\| both ' python3 -m tests.bench.security --runs 1 --seconds 1
 prints '^after a clean stop' "$TENON_BIN/store_bench" recover --mib 16
-prints '^start after SIGKILL' python3 -m tests.bench.many_queues --topics 10
+prints '^ok: Tenon, filter' python3 -m tests.bench.production --systems tenon --scale 0.004 --json build/bench/smoke-production.json
 prints 'growth of memory' python3 -m tests.bench.long_retention --quick
-prints '^sends with scrapes' python3 -m tests.bench.scrape --topics 10 --rate 100
 prints '^all deleted' python3 -m tests.bench.lite_topics --total 1000 --alive 500
 exit $failed

@@ -25,7 +25,8 @@ def lz4(data, linked=False, sized=True):
 
 
 def zstd(data):
-    return _call("libzstd.so.1", "ZSTD_compress", data, 1)
+    level = 1 if len(data) <= 512 << 10 else 3  # a single segment must fit into the level's window
+    return _call("libzstd.so.1", "ZSTD_compress", data, level)
 
 
 def compress(codec, data):

@@ -39,6 +39,7 @@ def tuning(line: Line) -> tuple[int, int, int]:
 
 class Kafka(System):
     clients = ("librdkafka", "Java client")
+    jvm_options = JVM_OPTIONS
 
     @classmethod
     def install(cls, lines: list[Line]) -> None:
@@ -79,7 +80,7 @@ class Kafka(System):
                 "--config",
                 config,
             )
-            self.pids.append(self.spawn(config.stem, [*java(), *JVM_OPTIONS, "kafka.Kafka", config]))
+            self.pids.append(self.spawn(config.stem, [*java(), *self.jvm_options, "kafka.Kafka", config]))
         self.jvms += self.pids
         self.wait_for("the brokers listen", lambda: all(map(clusters.listening, brokers)))
         self.servers = ",".join(brokers)

@@ -5,7 +5,7 @@
 // Each line of the input is a command with tabs between its words, and gets one line of JSON:
 //
 //   brokers
-//   create TOPIC PARTITIONS REPLICAS
+//   create TOPIC[,TOPIC...] PARTITIONS REPLICAS
 //   delete TOPIC
 //   in-sync TOPIC
 //   KIND TOPIC BODIES BYTES CODEC COUNT SECONDS RATE WINDOW BATCH_BYTES LINGER_MS     as in load.h
@@ -162,15 +162,17 @@ public class KafkaLoad {
     }
 
     /** Returns when the leaders have made the logs. */
-    private static String create(String topic, int partitions, short replicas) throws Exception {
+    private static String create(List<String> topics, int partitions, short replicas) throws Exception {
         int made = Math.min(partitions, PARTITIONS_A_REQUEST);
-        admin.createTopics(List.of(new NewTopic(topic, made, replicas))).all().get();
+        admin.createTopics(topics.stream().map(topic -> new NewTopic(topic, Math.min(partitions, PARTITIONS_A_REQUEST), replicas)).toList()).all().get();
         while (made < partitions) {
             made = Math.min(partitions, made + PARTITIONS_A_REQUEST);
-            admin.createPartitions(Map.of(topic, NewPartitions.increaseTo(made))).all().get();
+            for (String topic : topics) admin.createPartitions(Map.of(topic, NewPartitions.increaseTo(made))).all().get();
         }
         Map<TopicPartition, OffsetSpec> ends = new HashMap<>();
-        for (int i = 0; i < partitions; i++) ends.put(new TopicPartition(topic, i), OffsetSpec.latest());
+        for (String topic : topics) {
+            for (int i = 0; i < partitions; i++) ends.put(new TopicPartition(topic, i), OffsetSpec.latest());
+        }
         while (admin.listOffsets(ends).all().toCompletionStage().handle((offsets, error) -> error != null).toCompletableFuture().get()) Thread.sleep(200);
         return "";
     }
@@ -178,7 +180,7 @@ public class KafkaLoad {
     private static String carryOut(String[] words) throws Exception {
         return switch (words[0]) {
             case "brokers" -> "\"brokers\":" + admin.describeCluster().nodes().get().size();
-            case "create" -> create(words[1], Integer.parseInt(words[2]), Short.parseShort(words[3]));
+            case "create" -> create(List.of(words[1].split(",")), Integer.parseInt(words[2]), Short.parseShort(words[3]));
             case "delete" -> admin.deleteTopics(List.of(words[1])).all().thenApply(nothing -> "").get();
             case "in-sync" -> "\"fewest\":" + partitions(words[1]).stream().mapToInt(p -> p.isr().size()).min().orElseThrow();
             default -> {
