@@ -108,6 +108,7 @@ endforeach()
 tenon_cluster_test(http.insight JOBS 2 NEEDS ${all})
 
 tenon_cluster_test(messaging.assignment JOBS 3 NEEDS ${raft})
+tenon_cluster_test(messaging.batch_positions JOBS 3 NEEDS ${all})
 tenon_cluster_test(messaging.compressed_batches JOBS 3 NEEDS ${all})
 tenon_cluster_test(messaging.dedup NEEDS ${raft} KILL_LOOP)
 tenon_cluster_test(messaging.examples JOBS 3 NEEDS ${raft})

@@ -1,8 +1,10 @@
 // Batches that are compressed as a whole: as a request's body, and as a stored record.
 #include "tenon/base/check.h"
 #include "tenon/base/endian.h"
+#include "tenon/proto/batch_cache.h"
 #include "tenon/proto/batch_codec.h"
-#include "tenon/proto/inner_batch.h"
+#include "tenon/proto/batch_positions.h"
+#include "tenon/proto/batch_reads.h"
 
 #include <cstdint>
 #include <string>
@@ -30,6 +32,13 @@ void check_frame(std::span<const std::byte> frame, BatchCodec codec) {
   TENON_CHECK(streamed ? streamed.value() == as_text(plain.value()) : codec == BatchCodec::kZstd,
               "decoders differ");
 
+  if (codec == BatchCodec::kZstd) {
+    std::vector<std::byte> room(frame.size() + 10);
+    BatchInflater other;
+    const auto padded = other.inflate(pad_zstd_frame(frame, room), codec);
+    TENON_CHECK(padded && as_text(padded.value()) == as_text(plain.value()), "padding changes it");
+  }
+
   std::vector<BatchEntry> entries;
   BatchReader reader(plain.value());
   for (BatchEntry entry; reader.next(entry);) {
@@ -37,7 +46,11 @@ void check_frame(std::span<const std::byte> frame, BatchCodec codec) {
   }
   const std::string properties =
       "INNER_FORMAT\0011\002INNER_BASE\0010\002INNER_NUM\001" + std::to_string(entries.size());
-  InnerBatch batch({.sys_flag = kInnerBatchFlags | flags, .body = frame, .properties = properties});
+  const MessageView record{
+      .sys_flag = kInnerBatchFlags | flags, .body = frame, .properties = properties};
+  TENON_CHECK(inflated_batch_bytes(record) == plain.value().size(), "the stated size");
+  InnerBatch batch(record);
+  BatchCache cache(plain.value().size() / 2, system_clock());
   const bool whole = reader.ok() && std::ssize(entries) <= kInnerBatchMaxMessages;
   TENON_CHECK(batch.count() == (whole ? std::ssize(entries) : 0), "count {}", batch.count());
   for (std::int32_t i = 0; i < batch.count(); i += 1 + i % 3) {
@@ -45,6 +58,12 @@ void check_frame(std::span<const std::byte> frame, BatchCodec codec) {
                                      as_text(entries[static_cast<std::size_t>(i)].body),
                 "message {}",
                 i);
+    BatchReads reads(cache);
+    reads.open(record);
+    TENON_CHECK(reads.seek(i) && as_text(reads.message().body) == as_text(batch.message().body),
+                "kept message {}",
+                i);
+    reads.continue_at(i + 1);
   }
 }
 

@@ -3,11 +3,14 @@ tenon_library(proto LAYER 2
   EXTERNAL tenon_ext_boost
   EXTERNAL_PRIVATE ZLIB::ZLIB ${TENON_LZ4} ${TENON_ZSTD} OpenSSL::Crypto
   # Objects of their own, so that a plug-in that does not call them does not need OpenSSL or the compressors.
-  ALONE src/acl.cpp src/base64.cpp src/batch_codec.cpp src/compression.cpp src/inner_batch.cpp
+  ALONE src/acl.cpp src/base64.cpp src/batch_cache.cpp src/batch_codec.cpp src/batch_reads.cpp
+    src/compression.cpp src/inner_batch.cpp
   SOURCES
     src/acl.cpp
     src/base64.cpp
+    src/batch_cache.cpp
     src/batch_codec.cpp
+    src/batch_reads.cpp
     src/bodies_admin.cpp
     src/bodies_client.cpp
     src/bodies_meta.cpp
@@ -40,7 +43,10 @@ tenon_library(proto LAYER 2
     include/tenon/proto/acl.h
     include/tenon/proto/sign.h
     include/tenon/proto/base64.h
+    include/tenon/proto/batch_cache.h
     include/tenon/proto/batch_codec.h
+    include/tenon/proto/batch_positions.h
+    include/tenon/proto/batch_reads.h
     include/tenon/proto/bodies.h
     include/tenon/proto/bodies_admin.h
     include/tenon/proto/check_codes.h

@@ -5,6 +5,7 @@ tenon_library(feature_delay LAYER 5
     src/delay_report.cpp
     src/delay_send.cpp
     src/delay_service.cpp
+    src/failed_message.cpp
     src/send_back.cpp
     src/unread_retries.cpp)
 target_include_directories(tenon_feature_delay INTERFACE src)

@@ -1,6 +1,7 @@
 #include "tenon/ops/message.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/proto/batch_positions.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
@@ -153,6 +154,11 @@ Result<std::optional<Message>> message_at(const Cluster& cluster,
                          {proto::RequestCode::kViewMessageById,
                           {{"offset", std::to_string(phys)}},
                           {proto::ResponseCode::kSystemError}}));
+  if (const auto m = proto::decode_message(as_bytes(response.body));
+      m && proto::is_short_batch(m.value())) {
+    return Error{Errc::kConflict,
+                 "several messages of a batch have this position; give the queue and the offset"};
+  }
   TENON_TRY(auto messages, decode_messages(response.body, broker, limit));
   return messages.empty() ? std::optional<Message>() : std::move(messages.front());
 }

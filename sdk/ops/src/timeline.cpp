@@ -414,7 +414,16 @@ Result<Timeline> timeline_of(Cluster& cluster,
   out.scheduled = scheduled_deliveries(copies, query.key);
   const Copy* shown = stored_copy(copies) != nullptr ? stored_copy(copies) : waiting_copy(copies);
   shown = shown != nullptr ? shown : &copies.begin()->second;
-  const auto message = message_at(cluster, shown->broker, shown->phys, query.body);
+  auto message = message_at(cluster, shown->broker, shown->phys, query.body);
+  // The position of a message in a short batch does not lead to it.
+  const auto is_shown = [shown](const Message& m) {
+    return m.queue == shown->queue && m.offset == shown->offset && m.store_ms == shown->store_ms;
+  };
+  if (message ? !message.value() || !is_shown(*message.value())
+              : message.error().code == Errc::kConflict) {
+    const QueueRange all{shown->broker, shown->queue, 0, INT64_MAX};
+    message = read_one(cluster, shown->topic, all, shown->offset, query.body);
+  }
   out.message = message.has_value() && message.value() ? *message.value()
                                                        : Message{.broker = shown->broker,
                                                                  .topic = shown->topic,

@@ -10,6 +10,7 @@
 
 #include "tenon/base/endian.h"
 #include "tenon/base/name_servers.h"
+#include "tenon/proto/batch_positions.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/seek.h"
@@ -359,6 +360,10 @@ Result<MessageView> Admin::message_by_id(std::string_view id, std::string_view t
       answer.error().code = make_error_code(Errc::kNotFound);
     }
     return std::move(answer).error();
+  }
+  if (const auto m = proto::decode_message(as_bytes(answer->body));
+      m && proto::is_short_batch(m.value())) {
+    return make_error(Errc::kNotFound, "several messages of a batch have this offset id", address);
   }
   std::vector<MessageView> messages = decode_body(*client_, std::move(*answer), address);
   if (messages.empty()) {

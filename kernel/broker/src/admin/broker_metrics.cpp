@@ -4,6 +4,7 @@
 
 #include "tenon/base/text.h"
 #include "tenon/host/process_metrics.h"
+#include "tenon/proto/batch_reads.h"
 
 #include <algorithm>
 #include <charconv>
@@ -104,6 +105,9 @@ void write_traffic_metrics(const Services& s, MetricWriter& out) {
   out.counter({"tenon_sent_bytes_total", "Bytes stored for producers."}, totals.put_bytes);
   out.counter({"tenon_pulled_messages_total", "Messages given to consumers."}, totals.get_count);
   out.counter({"tenon_pulled_bytes_total", "Bytes given to consumers."}, totals.get_bytes);
+  const auto [inflated, cached] = proto::batch_read_totals();
+  out.counter({"tenon_batch_inflated_bytes_total", "Bytes inflated for consumers."}, inflated);
+  out.gauge({"tenon_batch_cache_bytes", "Memory of batches kept open for consumers."}, cached);
 
   std::map<std::string_view, std::set<std::uint64_t>> producers;  // connections by language
   for (const auto& [group, channels] : s.producers.all()) {

@@ -5,7 +5,7 @@
 
 #include "tenon/base/endian.h"
 #include "tenon/base/memory.h"
-#include "tenon/proto/inner_batch.h"
+#include "tenon/proto/batch_reads.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
 #include "tenon/record/convert.h"
@@ -57,7 +57,10 @@ bool is_range_code(tenon_status code) noexcept {
 }
 
 /// A body that cannot be shown to the filter is delivered rather than skipped unseen.
-bool wants_body(const Filter& filter, const proto::MessageView& message, tenon_bytes properties) {
+bool wants_body(const Filter& filter,
+                const proto::MessageView& message,
+                tenon_bytes properties,
+                proto::BatchReads& reads) {
   if (message.total_bytes == 0 || proto::inner_batch_count(message) > 0) {
     return true;
   }
@@ -69,6 +72,7 @@ bool wants_body(const Filter& filter, const proto::MessageView& message, tenon_b
     return ask(message.body);
   }
   const auto plain = proto::decompress(message.body, message.sys_flag);
+  reads.charge(plain ? plain.value().size() : kPullInflatedBytes);
   return plain.has_error() || ask(std::as_bytes(std::span(plain.value())));
 }
 
@@ -134,7 +138,7 @@ struct PullEngine::Scan {
   std::array<proto::MessageView, kDecideChunk> shown{};  ///< total_bytes is 0 if it was not decoded
   std::array<tenon_bytes, kDecideChunk> properties{};
   std::array<std::string, kDecideChunk> texts{};  ///< the properties of messages of inner batches
-  std::vector<std::shared_ptr<const void>> inflated{};  ///< what their bodies may point into
+  proto::BatchReads* batches = nullptr;           ///< has what their bodies may point into
   std::size_t bytes_max = 0;
   std::size_t n = 0;
   std::size_t looked_at = 0;  ///< entries consumed
@@ -145,6 +149,16 @@ struct PullEngine::Scan {
   std::uint64_t last_phys = 0;  ///< of the last entry looked at, the one that did not fit included
   bool full = false;
   bool cold = false;  ///< the first entry, or a message that the filter needs, is not in memory
+
+  /// Ends the scan before entry `i` if the budget does not cover its record. The next pull begins there.
+  bool ends_before(std::size_t i, const proto::MessageView& record, const PullRead& request) {
+    if (i == 0 || batches->affords(record, inflating_budget(request))) {
+      return false;
+    }
+    n = i;
+    cold = !request.may_block;
+    return true;
+  }
 
   /// Whether an entry is a further one of an inner batch, which has one for each of its messages.
   bool repeats(std::size_t i) const noexcept {
@@ -248,7 +262,11 @@ void PullEngine::read_once(const PullRead& request, PullResult& out) const {
     return;
   }
   if (scan.n > 0) {
+    proto::BatchReads batches;
+    scan.batches = &batches;
     this->scan(request, scan, out);
+    scan.batches = nullptr;
+    batches.continue_at(out.need_worker ? request.offset : out.next_offset);
     return;
   }
   if (code < 0 && !is_range_code(code)) {
@@ -306,7 +324,7 @@ void PullEngine::scan(const PullRead& request, Scan& scan, PullResult& out) cons
       out.failed = !scan.cold;
       return;
     }
-    for (std::size_t i = begin; i < end && take(request, scan, i); ++i) {
+    for (std::size_t i = begin; i < std::min(end, scan.n) && take(request, scan, i); ++i) {
       ++scan.looked_at;
     }
   }
@@ -358,7 +376,6 @@ bool PullEngine::decide(const PullRead& request,
     return false;
   }
   show(request, scan);
-  const auto inflated = std::exchange(scan.inflated, {});
   const std::size_t n = scan.asked_at.size();
   std::array<std::uint8_t, kDecideChunk> verdicts{};
   if (n > 0) {
@@ -374,19 +391,24 @@ bool PullEngine::decide(const PullRead& request,
         scan.cold = true;
         return false;
       }
+      if (scan.ends_before(scan.asked_at[k].entry, scan.shown[k], request)) {
+        break;
+      }
       const bool wanted =
-          view.ptr != nullptr && wants_body(*request.filter, scan.shown[k], scan.properties[k]);
+          view.ptr != nullptr &&
+          wants_body(*request.filter, scan.shown[k], scan.properties[k], *scan.batches);
       verdicts[k] = wanted ? Filter::kYes : Filter::kNo;
     }
     verdict = unread || verdicts[k] == Filter::kYes ? Filter::kYes : Filter::kNo;
   }
-  return true;
+  return !scan.cold;
 }
 
 /// Decodes the messages that the filter is asked about, and judges by their own tags those whose entries
 /// do not have them. Leaves the undecided ones in asked_at.
 void PullEngine::show(const PullRead& request, Scan& scan) {
-  std::unique_ptr<proto::InnerBatch> batch;
+  proto::BatchReads& batch = *scan.batches;
+  bool is_batch = false;
   proto::MessageView record;
   std::size_t decoded = SIZE_MAX;
   std::size_t k = 0;
@@ -398,17 +420,17 @@ void PullEngine::show(const PullRead& request, Scan& scan) {
               .has_error()) {
         record = {};
       }
-      batch.reset();
-      if ((record.sys_flag & proto::sys_flag::kInnerBatch) != 0 && request.queue_id >= 0) {
-        batch = std::make_unique<proto::InnerBatch>(record, proto::InnerBatch::Opening::kKeep);
-        scan.inflated.push_back(batch->inflated());
+      is_batch = (record.sys_flag & proto::sys_flag::kInnerBatch) != 0 && request.queue_id >= 0;
+      if (is_batch && scan.ends_before(i, record, request)) {
+        break;
       }
+      batch.open(record);
     }
     proto::MessageView& message = scan.shown[k] = record;
-    if (batch && batch->seek(scan.places[i])) {
-      message = batch->message();
+    if (is_batch && batch.seek(scan.places[i])) {
+      message = batch.message();
       scan.texts[k].clear();
-      batch->append_properties(scan.texts[k]);
+      batch.append_properties(scan.texts[k]);
       message.properties = scan.texts[k];
     }
     scan.properties[k] = record::bytes_of(message.properties);
@@ -526,8 +548,15 @@ void PullEngine::fetch(const PullRead& request, Scan& scan, PullResult& out) con
   if (has_batches && request.queue_id >= 0) {
     if (wants_whole_batches(request)) {
       count_whole_batches(out);
-    } else {
-      unwrap_batches({std::span(scan.offsets).first(kept), scan.further, scan.bytes_max}, out);
+    } else if (!unwrap_batches({std::span(scan.offsets).first(kept),
+                                scan.further,
+                                scan.bytes_max,
+                                inflating_budget(request)},
+                               *scan.batches,
+                               out) &&
+               !request.may_block) {
+      out.need_worker = true;
+      return out.release();
     }
   }
   out.status = kept > 0 ? PullStatus::kFound : PullStatus::kMessageWasRemoving;

@@ -1,7 +1,7 @@
 #include "pull/unwrap.h"
 
 #include "tenon/base/endian.h"
-#include "tenon/proto/inner_batch.h"
+#include "tenon/proto/batch_positions.h"
 
 #include <algorithm>
 #include <memory>
@@ -58,14 +58,26 @@ bool has_offset(const tenon_view& view, std::int64_t offset) {
 
 void count_whole_batches(PullResult& result) {
   result.has_whole_batches = true;
-  for (const tenon_view& view : result.views) {
-    const proto::MessageView record = decoded_record(view);
-    result.count += static_cast<std::uint32_t>(std::max(proto::inner_batch_count(record), 1) - 1);
+  result.bytes = result.count = 0;
+  for (std::size_t i = 0, inflated = 0; i < result.views.size(); ++i) {
+    const proto::MessageView record = decoded_record(result.views[i]);
+    // Trap: the SDK of 1.3.0 would number the messages of a short batch into the next records. So that
+    // batch comes alone, in a response which promises no positions.
+    const bool is_short = proto::is_short_batch(record);
+    if (i > 0 && record.total_bytes > 0 &&
+        (is_short || !result.has_whole_batches || inflated >= kPullInflatedBytes)) {
+      result.next_offset = record.queue_offset;
+      return result.views.resize(i);
+    }
+    result.has_whole_batches = result.has_whole_batches && !is_short;
+    inflated += proto::inflated_batch_bytes(record);
+    result.bytes += result.views[i].len;
+    result.count += static_cast<std::uint32_t>(std::max(proto::inner_batch_count(record), 1));
     pass_whole(record, result);
   }
 }
 
-void unwrap_batches(const WantedMessages& wanted, PullResult& result) {
+bool unwrap_batches(const WantedMessages& wanted, proto::BatchReads& batch, PullResult& result) {
   constexpr std::size_t kHeadBytes = 160;  // of a record, with the properties that a batch shares
   auto records = std::make_unique<std::string>();
   records->reserve(std::min(result.bytes, wanted.bytes_max) +
@@ -74,8 +86,14 @@ void unwrap_batches(const WantedMessages& wanted, PullResult& result) {
   bool full = false;
   for (std::size_t i = 0; i < result.views.size() && !full; ++i) {
     const proto::MessageView record = decoded_record(result.views[i]);
-    proto::InnerBatch batch(record, proto::InnerBatch::Opening::kKeep);
+    const std::int32_t count = proto::inner_batch_count(record);
     std::int64_t offset = wanted.first[i];
+    if (i > 0 && count > 0 && !batch.affords(record, wanted.budget_bytes)) {
+      result.next_offset = offset;
+      adopt_records(std::move(records), result);
+      return false;
+    }
+    batch.open(record);
     further = std::upper_bound(further, wanted.further.end(), offset);
     for (bool more = true; more; offset = more ? *further++ : offset) {
       const std::size_t before = records->size();
@@ -93,10 +111,11 @@ void unwrap_batches(const WantedMessages& wanted, PullResult& result) {
         pass_whole(record, result);
       }
       more = !full && is_part && further != wanted.further.end() &&
-             *further < record.queue_offset + batch.count();
+             *further < record.queue_offset + count;
     }
   }
   adopt_records(std::move(records), result);
+  return true;
 }
 
 }  // namespace tenon::broker

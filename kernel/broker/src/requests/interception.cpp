@@ -9,8 +9,8 @@
 #include "tenon/base/endian.h"
 #include "tenon/broker/config.h"
 #include "tenon/host/interceptors.h"
+#include "tenon/proto/batch_reads.h"
 #include "tenon/proto/check_codes.h"
-#include "tenon/proto/inner_batch.h"
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
@@ -42,7 +42,8 @@ bool is_queued(const Log& log, std::int64_t phys, const proto::MessageView& mess
   const auto whole = reader.fetch_at(static_cast<std::int64_t>(slice.entries[0].phys))
                          ? reader.record(0)
                          : std::nullopt;
-  proto::InnerBatch batch(whole.value_or(proto::MessageView{}), proto::InnerBatch::Opening::kKeep);
+  proto::BatchReads batch;
+  batch.open(whole.value_or(proto::MessageView{}));
   if (!batch.seek(message.queue_offset) || batch.message().phys_offset != phys) {
     return false;
   }

@@ -5,7 +5,7 @@
 #include "tables/limits.h"
 
 #include "tenon/host/plugin_registry.h"
-#include "tenon/proto/inner_batch.h"
+#include "tenon/proto/batch_positions.h"
 #include "tenon/proto/properties.h"
 #include "tenon/record/convert.h"
 
@@ -171,12 +171,18 @@ bool settle_queues(std::span<std::uint64_t> queues,
 }
 
 /// Makes an inner batch a packed one. A frame may be padded to any size, while limits and quotas count
-/// the entries, so only a smaller one is stored.
-void pack(const SentBatch& sent, tenon_record& record) noexcept {
+/// the entries, so only a smaller one is stored. It also needs a byte for each message's position. LZ4
+/// has no padding that all clients read, but it gets so small only if the messages have no ids.
+void pack(const SentBatch& sent, tenon_record& record, Arena& arena) {
   record.flags |= TENON_RECORD_PACKED;
-  if (sent.is_compressed() && sent.body.size() < record.body.len) {
+  std::span<const std::byte> frame = sent.body;
+  if (sent.codec == proto::BatchCodec::kZstd && frame.size() < record.count) {
+    const std::size_t bytes = record.count + proto::kEmptyZstdBlockBytes;
+    frame = proto::pad_zstd_frame(frame, {arena.take(bytes), bytes});
+  }
+  if (sent.is_compressed() && frame.size() >= record.count && frame.size() < record.body.len) {
     record.flags |= sent.codec == proto::BatchCodec::kLz4 ? TENON_RECORD_LZ4 : TENON_RECORD_ZSTD;
-    record.uniq_key = host::abi_str(as_text(sent.body));
+    record.uniq_key = host::abi_str(as_text(frame));
   }
 }
 
@@ -275,7 +281,7 @@ bool SendProcessor::add_plain_batch(IoState& io,
     record.body.ptr = copy;
   }
   if (as_one && target.topic->packs_batches() && s_.log.takes_packed_batches()) {
-    pack(sent, record);
+    pack(sent, record, io.batch.arena);
   }
   if (split) {
     split_batch(record, target.queues);

@@ -1,6 +1,9 @@
 #include "tenon/proto/batch_codec.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/endian.h"
+#include "tenon/proto/batch_positions.h"
+#include "tenon/proto/batch_reads.h"
 #include "tenon/proto/codes.h"
 #include "tenon/proto/command.h"
 
@@ -171,6 +174,30 @@ bool compress_batch(std::string_view entries, BatchCodec codec, std::string& out
   }
   out.assign(room, 0, written);
   return true;
+}
+
+FrameBytes pad_zstd_frame(FrameBytes frame, std::span<std::byte> room) noexcept {
+  // The two highest flags give the width of the size, which ends the header. Zeros are empty blocks.
+  const std::size_t header_bytes =
+      kFrameFlagsAt + 1 + (std::size_t{1} << std::to_integer<int>(frame[kFrameFlagsAt] >> 6));
+  TENON_CHECK(header_bytes < frame.size() && frame.size() <= room.size(),
+              "a frame cannot be padded");
+  const std::size_t padding =
+      (room.size() - frame.size()) / kEmptyZstdBlockBytes * kEmptyZstdBlockBytes;
+  const auto blocks = std::ranges::copy(frame.first(header_bytes), room.begin()).out;
+  std::ranges::copy(frame.subspan(header_bytes), std::fill_n(blocks, padding, std::byte{0}));
+  return room.first(frame.size() + padding);
+}
+
+std::size_t inflated_batch_bytes(const MessageView& record) {
+  constexpr std::int32_t kFlags = kInnerBatchFlags | sys_flag::kCompressed;
+  if ((record.sys_flag & kFlags) != kFlags) {
+    return 0;
+  }
+  FrameBytes frame = record.body;
+  const bool lz4 = (record.sys_flag & sys_flag::kCompressionMask) == sys_flag::kCompressionLz4;
+  const auto stated = lz4 ? begin_lz4(frame) : begin_zstd(frame);
+  return stated ? std::min<std::uint64_t>(stated.value(), kInflatedBatchMaxBytes) : 0;
 }
 
 Result<FrameBytes> BatchInflater::inflate(FrameBytes frame,

@@ -1,5 +1,7 @@
 #include "tenon/proto/inner_batch.h"
 
+#include "inner_message.h"
+
 #include "tenon/proto/properties.h"
 
 #include <algorithm>
@@ -15,23 +17,6 @@ namespace {
 bool is_shared_by_messages(std::string_view name) noexcept {
   return name != prop::kUniqKey && name != prop::kTags && name != prop::kKeys &&
          name != prop::kInnerNum && name != prop::kInnerBase && name != kInnerFormatProperty;
-}
-
-bool is_compressed_record(const MessageView& record) noexcept {
-  return (record.sys_flag & sys_flag::kCompressed) != 0;
-}
-
-/// Whether these are so many entries. Calls at(position) for each of those.
-template <class At>
-bool has_entries(std::span<const std::byte> entries, std::int32_t count, const At& at) {
-  BatchReader reader(entries);
-  BatchEntry entry;
-  std::size_t position = 0;
-  for (; count > 0 && reader.next(entry); --count) {
-    at(position);
-    position += kBatchEntryFixedBytes + entry.body.size() + entry.properties.size();
-  }
-  return count == 0 && position == entries.size();
 }
 
 /// Not the position alone, which another record gets after a cut of the log.
@@ -130,13 +115,8 @@ InnerBatch::InnerBatch(const MessageView& record, Opening opening)
       message_(record),
       reader_(record.body) {
   const bool compressed = is_compressed_record(record);
-  // Trap: releases up to 1.2 give another compressed batch one entry, and all nodes must agree.
-  if ((record.sys_flag & kInnerBatchFlags) != kInnerBatchFlags ||
-      (compressed && !is_packed_batch(record))) {
-    return;
-  }
-  const std::int32_t offsets = inner_batch_count(record);
-  if (offsets == 0 || record.phys_offset > INT64_MAX - offsets) {
+  const std::int32_t offsets = readable_count(record);
+  if (offsets == 0) {
     return;
   }
   if (opening == Opening::kKeep) {
@@ -150,11 +130,10 @@ InnerBatch::InnerBatch(const MessageView& record, Opening opening)
     return;
   }
   count_ = offsets;
-  message_.sys_flag &= ~kInnerBatchFlags;
+  message_ = common_fields_of(record);
   if (compressed) {
     entries_ = opened_->entries.bytes();
     reader_ = BatchReader(entries_);
-    message_.sys_flag &= ~(sys_flag::kCompressed | sys_flag::kCompressionMask);
   }
 }
 
@@ -163,12 +142,7 @@ bool InnerBatch::next() noexcept {
   if (index_ + 1 >= count_ || !reader_.next(entry)) {
     return false;
   }
-  ++index_;
-  message_.queue_offset = record_.queue_offset + index_;
-  message_.phys_offset = inner_position(record_.phys_offset, index_);
-  message_.flag = entry.flag;
-  message_.body = entry.body;
-  message_.properties = entry.properties;
+  set_own_fields(record_, ++index_, entry, message_);
   return true;
 }
 
@@ -189,25 +163,57 @@ bool InnerBatch::seek(std::int64_t queue_offset) noexcept {
 }
 
 void InnerBatch::append_properties(std::string& out) {
-  for (PropertyIterator it(record_.properties); !shared_known_ && it.next();) {
-    if (is_shared_by_messages(it.name())) {
-      append_property(shared_, it.name(), it.value());
-    }
+  if (!shared_known_) {
+    shared_ = shared_properties_of(record_);
+    shared_known_ = true;
   }
-  shared_known_ = true;
-  const std::string_view own = message_.properties;
-  const bool needs_separator = !own.empty() && own.back() != kPropertySeparator;
-  out.append(own);
-  if (!shared_.empty() &&
-      own.size() + (needs_separator ? 1 : 0) + shared_.size() <= kPropertiesMaxBytes) {
-    out.append(needs_separator ? 1 : 0, kPropertySeparator).append(shared_);
-  }
+  append_joined_properties(message_.properties, shared_, out);
 }
 
 void InnerBatch::append_record(std::string& out) {
   scratch_.clear();
   append_properties(scratch_);
-  const MessageView& m = message_;
+  append_as_record(message_, scratch_, out);
+}
+
+std::int32_t readable_count(const MessageView& record) noexcept {
+  // Trap: releases up to 1.2 give another compressed batch one entry, and all nodes must agree.
+  if ((record.sys_flag & kInnerBatchFlags) != kInnerBatchFlags ||
+      (is_compressed_record(record) && !is_packed_batch(record))) {
+    return 0;
+  }
+  const std::int32_t count = inner_batch_count(record);
+  return record.phys_offset > INT64_MAX - count ? 0 : count;
+}
+
+MessageView common_fields_of(MessageView record) noexcept {
+  if (is_compressed_record(record)) {
+    record.sys_flag &= ~(sys_flag::kCompressed | sys_flag::kCompressionMask);
+  }
+  record.sys_flag &= ~kInnerBatchFlags;
+  return record;
+}
+
+std::string shared_properties_of(const MessageView& record) {
+  std::string shared;
+  for (PropertyIterator it(record.properties); it.next();) {
+    if (is_shared_by_messages(it.name())) {
+      append_property(shared, it.name(), it.value());
+    }
+  }
+  return shared;
+}
+
+void append_joined_properties(std::string_view own, std::string_view shared, std::string& out) {
+  const bool needs_separator = !own.empty() && own.back() != kPropertySeparator;
+  out.append(own);
+  if (!shared.empty() &&
+      own.size() + (needs_separator ? 1 : 0) + shared.size() <= kPropertiesMaxBytes) {
+    out.append(needs_separator ? 1 : 0, kPropertySeparator).append(shared);
+  }
+}
+
+void append_as_record(const MessageView& m, std::string_view properties, std::string& out) {
   const MessageRecord record{.topic = m.topic,
                              .queue_id = m.queue_id,
                              .flag = m.flag,
@@ -221,7 +227,7 @@ void InnerBatch::append_record(std::string& out) {
                              .reconsume_times = m.reconsume_times,
                              .prepared_offset = m.prepared_offset,
                              .body = m.body,
-                             .properties = scratch_};
+                             .properties = properties};
   const std::size_t at = out.size();
   out.resize(at + encoded_message_bytes(record));
   encode_message(record, reinterpret_cast<std::byte*>(&out[at]));

@@ -152,7 +152,8 @@ std::optional<Dedup::Original> Dedup::find(const Sent& sent, Messages& messages)
   }
   std::optional<Original> oldest;
   for (const std::uint64_t phys : positions) {
-    const auto m = messages.at(phys);
+    const auto m =
+        messages.at(phys, [&](std::string_view text) { return key_of(text) == sent.key; });
     const auto original = m ? as_original(*m, sent) : std::nullopt;
     if (!original) {
       continue;
@@ -269,9 +270,10 @@ void Dedup::appended(const tenon_record* record, const tenon_send_receipt* recei
 
 void Dedup::arrived(const tenon_arrival* arrival) noexcept {
   const std::scoped_lock lock(mutex_);
-  // The messages of an inner batch have the positions that follow that of their record.
+  // The messages of an inner batch have the positions that follow that of their record, or that one.
   const bool inner = (arrival->flags & TENON_INNER) != 0;
-  if (!inner || arrival->phys != last_position_ + 1 || !last_arrival_) {
+  if (!inner || !last_arrival_ ||
+      (arrival->phys != last_position_ + 1 && arrival->phys != *last_arrival_)) {
     last_arrival_ = arrival->phys - (inner ? 1 : 0);
   }
   last_position_ = arrival->phys;

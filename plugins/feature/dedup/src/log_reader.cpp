@@ -1,7 +1,7 @@
 #include "log_reader.h"
 
 #include "tenon/base/endian.h"
-#include "tenon/proto/inner_batch.h"
+#include "tenon/proto/batch_positions.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -36,6 +36,26 @@ std::optional<proto::MessageView> Messages::at(std::uint64_t phys) {
   return in_batch(phys);
 }
 
+std::optional<proto::MessageView> Messages::at(
+    std::uint64_t phys, const std::function<bool(std::string_view)>& wanted) {
+  if (auto m = at(phys); !m || in_batch(phys) || !proto::is_short_batch(*m)) {
+    return m;
+  }
+  if (!in_batch(phys + 1)) {
+    read_batch_of(phys + 1);
+  }
+  for (std::size_t step = 0; step < entries_.size(); ++step) {
+    if (const std::size_t index = (last_found_ + step) % entries_.size(); wanted(entries_[index])) {
+      last_found_ = index;
+      proto::MessageView m = whole_;
+      m.queue_offset += static_cast<std::int64_t>(index);
+      m.properties = entries_[index];
+      return m;
+    }
+  }
+  return std::nullopt;
+}
+
 std::optional<proto::MessageView> Messages::after(std::uint64_t phys, std::uint32_t bytes) {
   const auto next = in_batch(phys) ? in_batch(phys + 1) : std::nullopt;
   return next ? next : record_at(record_, phys + bytes);
@@ -43,7 +63,8 @@ std::optional<proto::MessageView> Messages::after(std::uint64_t phys, std::uint3
 
 std::optional<proto::MessageView> Messages::in_batch(std::uint64_t phys) const {
   const auto first = static_cast<std::uint64_t>(proto::inner_position(whole_.phys_offset, 0));
-  if (phys < first || phys - first >= entries_.size()) {
+  if (phys < first || phys - first >= entries_.size() ||
+      phys - first + 1 >= static_cast<std::uint64_t>(whole_.total_bytes)) {
     return std::nullopt;
   }
   const auto index = static_cast<std::int32_t>(phys - first);

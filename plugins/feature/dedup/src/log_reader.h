@@ -41,6 +41,10 @@ class Messages {
   /// Valid until the next call; nothing if no message has the position. Of a message in an inner batch,
   /// total_bytes reaches to the end of the record, and the body is the record's.
   std::optional<proto::MessageView> at(std::uint64_t phys);
+  /// The same, but of the messages that share the position of a short batch, one whose properties are
+  /// `wanted`.
+  std::optional<proto::MessageView> at(std::uint64_t phys,
+                                       const std::function<bool(std::string_view)>& wanted);
   /// The message that follows one which at() has given with this position and total_bytes.
   std::optional<proto::MessageView> after(std::uint64_t phys, std::uint32_t bytes);
 
@@ -54,6 +58,7 @@ class Messages {
   proto::MessageView whole_{};               ///< in batch_
   std::vector<std::string_view> entries_{};  ///< the properties of its messages
   std::shared_ptr<const void> inflated_{};   ///< has those of a compressed batch
+  std::size_t last_found_ = 0;               ///< a retry asks for the entries in their order
 };
 
 }  // namespace tenon::dedup

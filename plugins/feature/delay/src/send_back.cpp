@@ -1,5 +1,7 @@
 #include "send_back.h"
 
+#include "failed_message.h"
+
 #include "tenon/feature/log.h"
 #include "tenon/feature/put.h"
 #include "tenon/proto/bodies.h"
@@ -240,34 +242,22 @@ Reply send_back(Broker& broker, const record::DelayLevels& levels, const Request
     return std::move(*answered);
   }
   const std::uint64_t tenure = broker.log().tenure();
-  Records reader(broker.log());
-  auto original =
-      reader.fetch_at(back.offset) ? reader.record(0) : std::optional<proto::MessageView>{};
-  if (!original || !request.may_use(back.offset)) {
-    return {Code::kSystemError, fmt::format("look message by offset failed, {}", back.offset)};
+  FailedMessage failed;
+  if (const auto found = failed.find(broker.log(), request, back.offset); !found) {
+    return {Code::kSystemError, found.error().detail};
   }
-  // The record's position does not say which of its messages failed. Refused, as RocketMQ does, the consumer sends
-  // that one to the retry topic itself.
-  if ((original->sys_flag & proto::sys_flag::kInnerBatch) != 0) {
-    return {Code::kSystemError, "MESSAGE_ILLEGAL"};
-  }
-  if (!is_id_of(request.command.field("originMsgId").value_or(""), *original)) {
-    return {Code::kSystemError,
-            fmt::format("look message by offset failed, {}: the message there has another id",
-                        back.offset)};
-  }
-  const std::string properties = without_earlier_failure(*original);
-  original->properties = properties;
+  proto::MessageView& original = failed.view;
+  const std::string properties = without_earlier_failure(original);
+  original.properties = properties;
   const std::int32_t max = request.command.version >= kVersionWithMax && back.max_reconsume_times
                                ? *back.max_reconsume_times
                                : group.retry_max_times;
-  const std::string stat_key =
-      fmt::format("{}@{}",
-                  proto::find_property(original->properties, proto::prop::kRetryTopic)
-                      .value_or(original->topic),
-                  back.group);
+  const std::string stat_key = fmt::format(
+      "{}@{}",
+      proto::find_property(original.properties, proto::prop::kRetryTopic).value_or(original.topic),
+      back.group);
   std::int32_t level = 0;
-  const bool dead = original->reconsume_times >= max || back.delay_level < 0;
+  const bool dead = original.reconsume_times >= max || back.delay_level < 0;
   if (auto refused = check_name(dead ? proto::kDlqPrefix : proto::kRetryPrefix, back.group)) {
     return std::move(*refused);
   }
@@ -275,7 +265,7 @@ Reply send_back(Broker& broker, const record::DelayLevels& levels, const Request
     topic = ensure_target(broker, std::string(proto::kDlqPrefix).append(back.group), 1, 0);
   } else if (back.delay_level == 0) {
     level = levels.clamp(kFirstRetryLevel +
-                         std::clamp(original->reconsume_times, 0, levels.max_level()));
+                         std::clamp(original.reconsume_times, 0, levels.max_level()));
   } else {
     level = levels.clamp(back.delay_level);
   }
@@ -283,9 +273,9 @@ Reply send_back(Broker& broker, const record::DelayLevels& levels, const Request
     return {Code::kSystemError,
             fmt::format("the topic {} cannot be written to the broker's disk", topic.name)};
   }
-  const tenon_append_result result = RetryCopy(broker.log(), *original, topic).store(level);
+  const tenon_append_result result = RetryCopy(broker.log(), original, topic).store(level);
   if (result.status == kOriginEnded) {  // after an error the consumer would send the retry itself
-    broker.dropped().note(*original);
+    broker.dropped().note(original);
     return {};
   }
   if (result.status < 0) {

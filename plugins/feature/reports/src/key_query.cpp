@@ -26,12 +26,14 @@ struct Hold {
   }
 };
 
-/// The messages of a record that have the key, each as a record, by position; the last query.max.
-std::map<std::int64_t, std::string> matches_in(const tenon_view& view,
-                                               const tenon_key_query& query) {
+/// Records in the order of the log: by the position of what is stored, and then by queue offset.
+using Matches = std::map<std::pair<std::int64_t, std::int64_t>, std::string>;
+
+/// The messages of a record that have the key, each as a record; the last query.max.
+Matches matches_in(const tenon_view& view, const tenon_key_query& query) {
   const auto bytes = std::as_bytes(std::span(view.ptr, view.ptr == nullptr ? 0 : view.len));
   const auto m = proto::decode_message(bytes);
-  std::map<std::int64_t, std::string> found;
+  Matches found;
   if (!m || m.value().topic != plugin::text(query.topic)) {
     return found;
   }
@@ -39,11 +41,11 @@ std::map<std::int64_t, std::string> matches_in(const tenon_view& view,
   const bool whole = has_key(m.value().properties, key);
   proto::InnerBatch batch(m.value());
   if (whole && batch.count() == 0) {
-    found.emplace(m.value().phys_offset, as_text(bytes));
+    found[{m.value().phys_offset, 0}] = as_text(bytes);
   }
   while (batch.next()) {
     if (whole || has_key(batch.message().properties, key)) {
-      batch.append_record(found[batch.message().phys_offset]);
+      batch.append_record(found[{m.value().phys_offset, batch.message().queue_offset}]);
     }
     if (found.size() > query.max) {
       found.erase(found.begin());
@@ -108,7 +110,7 @@ Result<KeyMatches> find_by_key(const Inspector& s, const tenon_key_query& asked)
                                         "this broker's log"}
                                 : failed(status);
     }
-    std::map<std::int64_t, std::string> matches;
+    Matches matches;
     std::size_t bytes = 0;
     const auto has_room = [&] { return matches.size() < asked.max && bytes <= kBytesMax; };
     for (std::size_t i = 0; i < views.size() && has_room(); ++i) {
@@ -122,7 +124,7 @@ Result<KeyMatches> find_by_key(const Inspector& s, const tenon_key_query& asked)
     }
     if (matches.size() == asked.max || bytes > kBytesMax || extents.size() < query.max ||
         query.max >= kCandidatesMax) {
-      for (const auto& [phys, record] : matches) {
+      for (const auto& [place, record] : matches) {
         out.records += record;
       }
       break;

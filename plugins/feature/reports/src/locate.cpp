@@ -4,7 +4,7 @@
 #include "reports.h"
 
 #include "tenon/feature/dispatch.h"
-#include "tenon/proto/inner_batch.h"
+#include "tenon/proto/batch_positions.h"
 #include "tenon/proto/moving.h"
 #include "tenon/proto/properties.h"
 #include "tenon/record/delay_levels.h"
@@ -13,6 +13,7 @@
 
 #include <algorithm>
 #include <array>
+#include <deque>
 #include <limits>
 
 namespace tenon::reports {
@@ -61,6 +62,8 @@ std::string identity_of(const proto::MessageView& m) {
                     : std::string(id);
 }
 
+constexpr std::int32_t kLocatedMax = 64;
+
 class Locator {
  public:
   Locator(const Inspector& s, const Request& request)
@@ -102,7 +105,7 @@ class Locator {
         .member("more", more)
         .member("problem", unread.empty() ? std::string_view(problem_) : unread);
     out.member("by_offset", !named.empty()).key("records").begin_array();
-    for (const auto& [phys, record] : found_) {
+    for (const auto& [place, record] : found_) {
       if (chosen.contains(record.identity)) {
         out.raw(record.json);
       }
@@ -146,19 +149,49 @@ class Locator {
         !s_.may_see_at(id.value().phys_offset)) {
       return {};
     }
+    if (proto::is_short_batch(*m)) {
+      problem_ =
+          "several messages of a batch have this offset id; give the message's own id or a key";
+      return {};
+    }
     note(*m);
     const std::string_view keys = property_in(*m, proto::prop::kKeys);
     const std::string_view unique = property_in(*m, proto::prop::kUniqKey);
     return std::string(unique.empty() ? keys.substr(0, keys.find(' ')) : unique);
   }
 
+  bool may_go_on() {
+    if (problem_.empty() && s_.broker.mono_ns() > deadline_ns_) {
+      problem_ = "the search ran out of time; name the topic";
+    }
+    return problem_.empty();
+  }
+
+  /// A small record may hold thousands of messages with the key, and only the newest can be shown.
+  /// @return whether it has any
+  bool note_matches(const proto::MessageView& record, std::string_view key) {
+    proto::InnerBatch batch(record);
+    std::deque<proto::MessageView> newest;
+    if (batch.count() == 0 && has_key(record.properties, key)) {
+      newest.push_back(record);
+    }
+    while (batch.next()) {
+      if (has_key(batch.message().properties, key)) {
+        newest.push_back(batch.message());
+      }
+      if (std::ssize(newest) > kLocatedMax + 1) {
+        newest.pop_front();
+      }
+    }
+    for (const proto::MessageView& m : newest) {
+      note(m);
+    }
+    return !newest.empty();
+  }
+
   /// @return whether the topic has a record with the key
   bool search(std::string_view topic, std::string_view key) {
-    if (key.empty() || !problem_.empty()) {
-      return false;
-    }
-    if (s_.broker.mono_ns() > deadline_ns_) {
-      problem_ = "the search ran out of time; name the topic";
+    if (key.empty() || !may_go_on()) {
       return false;
     }
     const tenon_key_query query{sizeof query,
@@ -179,14 +212,9 @@ class Locator {
       return false;
     }
     bool any = false;
-    for (std::size_t i = 0; i < count; ++i) {
+    for (std::size_t i = 0; i < count && (i == 0 || may_go_on()); ++i) {
       if (const auto record = reader.record(i); record && record->topic == topic) {
-        proto::for_each_message(*record, [&](const proto::MessageView& m) {
-          if (has_key(m.properties, key)) {
-            any = true;
-            note(m);
-          }
-        });
+        any = note_matches(*record, key) || any;
       }
     }
     return any;
@@ -209,10 +237,10 @@ class Locator {
     const bool wanted = topic_.empty() || origin_topic(m) == topic_ || target_topic(m) == topic_;
     const bool ended =
         is_waiting(m.topic) && feature::has_ended(s_.log, feature::origin_of_waiting(m));
-    if (!wanted || ended || found_.contains(m.phys_offset) || !is_permitted(m)) {
+    if (!wanted || ended || found_.contains({m.phys_offset, m.queue_offset}) || !is_permitted(m)) {
       return;
     }
-    Found& found = found_[m.phys_offset];
+    Found& found = found_[{m.phys_offset, m.queue_offset}];
     found.identity = identity_of(m);
     const proto::HostAddr host = s_.is_outside() ? s_.outside_store_host() : m.store_host;
     proto::JsonWriter out(found.json, {.clean_utf8 = true});
@@ -232,8 +260,9 @@ class Locator {
   const std::string_view topic_;
   const Result<record::DelayLevels> levels_;
   const std::uint64_t deadline_ns_;
-  std::map<std::int64_t, Found> found_{};  ///< by position in the log
-  std::string problem_{};                  ///< why there may be more records
+  std::map<std::pair<std::int64_t, std::int64_t>, Found>
+      found_{};            ///< by position and queue offset
+  std::string problem_{};  ///< why there may be more records
 };
 
 }  // namespace
@@ -242,7 +271,7 @@ Result<Reply> locate_message(const Inspector& s, const Request& request) {
   TENON_TRY(const auto key, need_text(request, "key"));
   // A commit that has been decided must be found, or it would pass for a rollback.
   const bool current = feature::wait_dispatched(s.log);
-  const auto max = std::clamp(request.field_int("max").value_or(10), 1, 64);
+  const auto max = std::clamp(request.field_int("max").value_or(10), 1, kLocatedMax);
   Reply reply{.body = Locator(s, request).locate(key, static_cast<std::size_t>(max))};
   reply.fields.emplace_back("current", current ? "true" : "false");
   return reply;

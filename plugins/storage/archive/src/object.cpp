@@ -50,7 +50,9 @@ const BlockRecord* Block::find(std::uint64_t phys) const {
   }
   const BlockRecord& record = after[-1];
   const std::int64_t inner = record.inner_batch ? record.end - record.first : 0;
-  return std::cmp_less_equal(phys - record.phys, inner) ? &record : nullptr;
+  // Trap: a short batch has more messages than positions, and the next record may be in another block.
+  const std::uint64_t within = phys - record.phys;
+  return within < record.bytes && std::cmp_less_equal(within, inner) ? &record : nullptr;
 }
 
 Span span_of(const proto::MessageView& record) {

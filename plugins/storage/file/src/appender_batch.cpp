@@ -112,7 +112,8 @@ void Appender::pack(tenon_record& r, const BatchNotes& notes) {
     proto::append_property(inner_text_, proto::prop::kKeys, notes.stems);
     r.properties = {reinterpret_cast<const std::uint8_t*>(inner_text_.data()), inner_text_.size()};
   }
-  if ((r.flags & (TENON_RECORD_LZ4 | TENON_RECORD_ZSTD)) != 0) {
+  // The record needs a byte for the position of each message, whoever has made the frame.
+  if ((r.flags & (TENON_RECORD_LZ4 | TENON_RECORD_ZSTD)) != 0 && r.uniq_key.len >= r.count) {
     namespace flag = proto::sys_flag;
     r.body = {reinterpret_cast<const std::uint8_t*>(r.uniq_key.ptr), r.uniq_key.len};
     r.sys_flag =

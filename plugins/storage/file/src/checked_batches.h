@@ -23,12 +23,12 @@ class CheckedBatches {
 
  private:
   static constexpr std::uint64_t kSpread = 0x9e37'79b9'7f4a'7c15;
-  static std::size_t slot_of(std::uint64_t phys) noexcept { return phys * kSpread >> 56; }
+  static std::size_t slot_of(std::uint64_t phys) noexcept { return phys * kSpread >> 52; }
   static std::uint64_t stamp(std::uint64_t phys, std::uint64_t now_ns) noexcept {
     return phys + ((now_ns >> 27) + 1) * kSpread;
   }
 
-  std::array<std::atomic<std::uint64_t>, 256> slots_{};
+  std::array<std::atomic<std::uint64_t>, 4096> slots_{};
 };
 
 }  // namespace tenon::store_file

@@ -5,6 +5,7 @@
 #include "queue_entries.h"
 #include "turn.h"
 
+#include "tenon/proto/batch_positions.h"
 #include "tenon/store/light_queues.h"
 
 #include <algorithm>
@@ -76,8 +77,6 @@ bool Dispatcher::dispatch_inner(ConsumeQueue& queue,
   }
   std::uint32_t index = whole ? static_cast<std::uint32_t>(placed.count - 1) : 0;
   const std::uint32_t flags = TENON_INNER | (whole ? std::uint32_t{TENON_WHOLE_BATCH} : 0);
-  const auto first_phys = static_cast<std::uint64_t>(
-      proto::inner_position(static_cast<std::int64_t>(placed.unit.phys), 0));
   const auto announce = [&](std::int64_t tags_code, std::span<const std::byte> properties) {
     assume_dispatch_role();
     tenon_arrival& next = arrivals_[arrival_count_];
@@ -88,7 +87,8 @@ bool Dispatcher::dispatch_inner(ConsumeQueue& queue,
                      next);
     next.flags = flags;
     next.queue_offset = placed.offset + index;
-    next.phys = first_phys + index++;
+    next.phys = static_cast<std::uint64_t>(proto::position_in_batch(
+        static_cast<std::int64_t>(placed.unit.phys), placed.unit.bytes, index++));
     next.tags_code = tags_code;
     if (++arrival_count_ == arrivals_.size()) {
       flush_arrivals(placed.unit.phys + placed.unit.bytes);

@@ -2,6 +2,7 @@
 #include "store.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/proto/batch_reads.h"
 #include "tenon/proto/inner_batch.h"
 
 #include <algorithm>
@@ -32,10 +33,11 @@ std::string Store::inner_message_at(MappedFile& file, std::uint64_t phys, std::u
       continue;  // Trap: a body may hold what looks like a record
     }
     const auto bytes = static_cast<std::uint32_t>(record.value().total_bytes);
-    if (verify(verifier, file.at(at), {at, bytes, 0}) != 0) {
+    if (phys - at >= bytes || verify(verifier, file.at(at), {at, bytes, 0}) != 0) {
       break;
     }
-    proto::InnerBatch batch(record.value(), proto::InnerBatch::Opening::kKeep);
+    proto::BatchReads batch;
+    batch.open(record.value());
     if (!batch.seek(record.value().queue_offset + static_cast<std::int64_t>(phys - at - 1))) {
       break;
     }

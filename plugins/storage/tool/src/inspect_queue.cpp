@@ -1,5 +1,6 @@
 #include "inspector.h"
 
+#include "tenon/proto/batch_positions.h"
 #include "tenon/proto/properties.h"
 #include "tenon/store/light_queues.h"
 #include "tenon/store/record.h"
@@ -149,9 +150,10 @@ bool Inspector::walk_to_part(const proto::MessageView& m, std::int64_t offset) {
   if ((m.sys_flag & proto::sys_flag::kInnerBatch) == 0) {
     return false;
   }
-  const bool goes_on = parts_ && parts_->message().queue_offset + 1 == offset &&
-                       parts_->message().phys_offset + 1 ==
-                           proto::inner_position(m.phys_offset, offset - m.queue_offset);
+  const bool goes_on =
+      parts_ && parts_->message().queue_offset + 1 == offset &&
+      parts_->message().phys_offset ==
+          proto::position_in_batch(m.phys_offset, m.total_bytes, offset - 1 - m.queue_offset);
   if (!goes_on) {
     parts_.emplace(m);
   }
