@@ -21,8 +21,8 @@ from tests.bench.compare.isolate import keep_to_loopback
 
 from . import results
 from .costs import Unable
-from .lines import LINES, SETS, Stage
-from .sites import JAVA_VERSION, SYSTEMS, Site
+from .lines import LINES, SETS
+from .sites import JAVA_VERSION, SYSTEMS, Site, Stage
 
 LABELS = {"tenon": "Tenon", "java": f"RocketMQ {JAVA_VERSION}", "kafka": f"Kafka {kafka.VERSION}"}
 
@@ -81,8 +81,8 @@ class Runner(contextlib.ExitStack):
     def site_for(self, stage: Stage) -> Site:
         if stage is not self.stage:
             self.close()
-            self.site = SYSTEMS[self.system](self.args, self, stage.setup)
-            self.site.start(stage.wide, stage.scrub)
+            self.site = SYSTEMS[self.system](self.args, self, stage)
+            self.site.start()
             if stage.warm:
                 self.site.warm_up()
             stage.build(self.site)

@@ -3,7 +3,10 @@
 import concurrent.futures
 import contextlib
 import json
+import multiprocessing
+import random
 import re
+import selectors
 import statistics
 import struct
 import time
@@ -12,15 +15,19 @@ from collections.abc import Iterator
 from tests.bench.common import Failure, clusters
 from tests.bench.compare.machine import cpu_seconds
 from tests.harness import remoting
-from tests.harness.pop_client import ACK, NOTHING, POP, ok
+from tests.harness.pop_client import ACK, FULL, NOTHING, POP, ok
 
 from . import costs
 from .results import Figure, Figures, count
 from .sites import QUEUES, RemotingSite
 
 GROUPS = 2000
-WAIT_MS = 600_000  # A waiting request outlasts its line.
+BUSY = 2  # a response code
+FIRST_OPAQUE = 1000  # of a connection's waiting requests
+WAIT_MS = 600_000  # A waiting pull outlasts its line.
 COMMIT, SUSPEND, SUBSCRIPTION = 1, 2, 4  # flags of a pull
+ONE_WAY = 2  # a flag of a request
+POLL_MS = 60_000  # Tenon lets no POP request wait longer.
 POP_RATE = 200
 
 
@@ -47,7 +54,7 @@ def pull_fields(queue: dict, offset: int, flags: int) -> dict:
     return {**queue, **fixed, "queueOffset": offset, "commitOffset": offset, "sysFlag": flags | SUBSCRIPTION}
 
 
-def pop_fields(names: dict, wait_ms: int = WAIT_MS) -> dict:
+def pop_fields(names: dict, wait_ms: int = POLL_MS) -> dict:
     fixed = {"queueId": -1, "maxMsgNums": 32, "invisibleTime": WAIT_MS, "initMode": 0}
     return {**names, **fixed, "pollTime": wait_ms, "bornTime": int(time.time() * 1000)}
 
@@ -69,21 +76,24 @@ def waiting(site: RemotingSite, code: int, requests: list[dict], each: int) -> I
         clients = []
         for at in range(0, len(requests), each):
             clients.append(c := stack.enter_context(site.client()))
-            frames = (remoting.frame(code, r, opaque=1000 + i) for i, r in enumerate(requests[at : at + each]))
+            frames = (remoting.frame(code, r, opaque=FIRST_OPAQUE + i) for i, r in enumerate(requests[at : at + each]))
             c.socket.sendall(b"".join(frames))
             if len(clients) % 20 == 0:  # The broker's request queues must not overflow.
-                ended([c])
+                rejected([c])
         site.settle()
         yield clients
 
 
-def ended(clients: list[remoting.Client]) -> int:
-    """Counts the requests that got a response although they should wait."""
+def rejected(clients: list[remoting.Client]) -> int:
+    """Counts the requests that the broker did not let wait. A further request on each connection collects them."""
     for at in range(0, len(clients), 200):
         calls = {c: c.start(remoting.MAX_OFFSET, {"topic": "T0", "queueId": 0}) for c in clients[at : at + 200]}
         for c, call in calls.items():
             ok(c.wait(call))
-    return sum(len(c.early) for c in clients)
+    responses = [response for c in clients for response in c.early.values() if response.code != NOTHING]
+    if odd := [response[:3] for response in responses if response.code not in (BUSY, FULL)]:
+        raise Failure(f"{len(odd)} requests neither waited nor were rejected, such as {odd[0]}")
+    return len(responses)
 
 
 def heartbeat(subscriptions: list[dict], number: int) -> bytes:
@@ -116,17 +126,17 @@ def memory(site: RemotingSite) -> Figures:
         yield count("page tables, MB", clusters.memory_kb(site.pid, "VmPTE") * 1024 / 1e6)
         yield count("a scrape, MB", size / 1e6)
         yield Figure("a scrape, s", statistics.median(times))
-        yield count("pulls rejected", ended(clients))
+        yield count("pulls rejected", rejected(clients))
 
 
 def limits(site: RemotingSite) -> Figures:
     subscriptions = subscribe(site, site.scaled(GROUPS), 7)
     with waiting(site, remoting.PULL, catch_up(site, subscriptions), 7 * QUEUES) as clients:
-        yield count("pulls rejected", ended(clients))
+        yield count("pulls rejected", rejected(clients))
     series = re.findall(rb'\nrocketmq_messages_out_total\{[^}]*consumer_group="G\d', site.scrape())
     yield count("subscriptions without a rate in the metrics", len(subscriptions) - len(series))
     with waiting(site, POP, [pop_fields(names) for names in subscriptions], 7) as clients:
-        yield count("POP requests rejected", ended(clients))
+        yield count("POP requests rejected", rejected(clients))
 
 
 def pop_delays(site: RemotingSite, total: int, rate: int) -> list[float]:
@@ -157,18 +167,45 @@ def pop_delays(site: RemotingSite, total: int, rate: int) -> list[float]:
     return sorted(delays.values())
 
 
+def poll_again(clients: list[remoting.Client], subscriptions: list[dict]) -> None:
+    """Renews each idle POP request when it expires. Any other response ends this process."""
+    selector = selectors.DefaultSelector()
+
+    def renew(number: int, response: remoting.Answer) -> None:
+        if response.code != NOTHING:
+            raise Failure(f"an idle POP request got code {response.code}: {response.remark}")
+        fields = pop_fields(subscriptions[5 * number + response.opaque - FIRST_OPAQUE])
+        clients[number].socket.sendall(remoting.frame(POP, fields, opaque=response.opaque))
+
+    for number, c in enumerate(clients):
+        selector.register(c.socket, selectors.EVENT_READ, number)
+        for response in c.early.values():
+            renew(number, response)
+    while True:
+        for key, _ in selector.select():
+            renew(key.data, clients[key.data].read())
+            while clients[key.data].buffer:
+                renew(key.data, clients[key.data].read())
+
+
 def pop(site: RemotingSite) -> Figures:
     site.create("Busy", queues=1)
     site.add_groups(["Busy"])
     pop_delays(site, site.scaled(15_000 if site.is_jvm else 100), 2000)
     subscriptions = subscribe(site, site.scaled(GROUPS), 5)
     catch_up(site, subscriptions)
-    with waiting(site, POP, [pop_fields(names) for names in subscriptions], 5) as clients:
+    rng = random.Random(1)  # The first requests expire at different times, and none while the idle broker is measured.
+    requests = [pop_fields(names, rng.randrange(POLL_MS // 3, POLL_MS)) for names in subscriptions]
+    with waiting(site, POP, requests, 5) as clients, contextlib.ExitStack() as stack:
+        idlers = multiprocessing.get_context("fork").Process(target=poll_again, args=(clients, subscriptions))
+        idlers.start()
+        stack.callback(idlers.kill)
         yield Figure("idle, % of a core", costs.core_percent([site.pid], site.scaled(5)))
         delays = pop_delays(site, POP_RATE * site.scaled(site.args.seconds), POP_RATE)
         yield Figure("another group's p50, ms", delays[len(delays) // 2])
         yield Figure("another group's p99, ms", delays[len(delays) * 99 // 100])
-        yield count("idle requests that ended", ended(clients))
+        if not idlers.is_alive():
+            raise Failure("the idle consumer groups did not wait to the end")
 
 
 def pair(site: RemotingSite) -> Figures:
@@ -181,15 +218,14 @@ def pair(site: RemotingSite) -> Figures:
     def commit() -> None:
         nonlocal offset
         offset += 1
-        ok(master.call(remoting.UPDATE_OFFSET, {**busy, "commitOffset": offset}))
+        master.start(remoting.UPDATE_OFFSET, {**busy, "commitOffset": offset}, flag=ONE_WAY)
 
     def is_replicated() -> bool:
         return replica.call(remoting.QUERY_OFFSET, busy).ext.get("offset") == str(offset)
 
     with site.client() as master, remoting.Client(site.addresses[1]) as replica:
         for groups in (site.scaled(GROUPS / 10), site.scaled(GROUPS, 2)):
-            queues = queues_of(subscribe(site, groups, 5))
-            site.call_all(remoting.UPDATE_OFFSET, ({**queue, "commitOffset": 1} for queue in queues))
+            queues = catch_up(site, subscribe(site, groups, 5))
             commit()
             clusters.wait_for("the replica has the offsets", is_replicated)
             site.settle()

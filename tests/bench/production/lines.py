@@ -6,15 +6,7 @@ from functools import partial
 
 from . import bursts, cold, consumers, queues
 from .results import Figures
-
-
-@dataclass(frozen=True, eq=False)
-class Stage:
-    setup: str = "alone"
-    build: Callable[..., None] = lambda site: None
-    wide: bool = False
-    scrub: bool = False  # It would add to the bytes read, and hit one short run but not the next.
-    warm: bool = True  # whether a JVM is warmed up
+from .sites import Stage
 
 
 NO_NOTION, NOT_MEASURED = "no such feature", "not measured"
@@ -39,9 +31,13 @@ DEEP, WIDE, GROUPS, EMPTY = (
 )
 LINES = {
     "fail-over": Line(
-        "a new master, with a message scheduled for tomorrow", Stage("raft", warm=False), cold.fail_over, NO_TIMER, True
+        "a new master, with a message scheduled for tomorrow",
+        Stage("raft", warm=False, segment_mib=16),
+        cold.fail_over,
+        NO_TIMER,
+        True,
     ),
-    "stop": Line("a stop, with 500 scheduled messages", Stage(warm=False), cold.stop, NO_TIMER, True),
+    "stop": Line("a stop, with 500 scheduled messages", Stage(warm=False, segment_mib=16), cold.stop, NO_TIMER, True),
     "backlog": Line("a cold backlog in one topic of 500", DEEP, cold.backlog, is_count=True),
     "crash": Line("a start after SIGKILL, with a cold store", DEEP, cold.crash, is_count=True),
     "raft-8": Line(

@@ -29,9 +29,11 @@ def sends(site: Site, sizes: tuple[int, ...]) -> Figures:
         site.grow(topics)
         run("sync", "--file-system", site.folder)
         site.send("T", topics=topics, ms=site.scaled(3000 if site.is_jvm else 1000, 100))
+        site.wait_until_readable()
         before = cpu_seconds([site.pid])
         sent = site.send("T", topics=topics, ms=site.scaled(1000 * site.args.send_seconds, 100))
-        yield Figure(rate, sent["count"] / sent["ns"] * 1e9)
+        site.wait_until_readable()  # Acknowledgements can run ahead of the queues.
+        yield Figure(rate, sent["count"] * 1e9 / (time.monotonic_ns() - sent["first_id"]))  # That id is a time.
         yield Figure(cost, (cpu_seconds([site.pid]) - before) * 1e6 / sent["count"])
     site.audit("T")
 

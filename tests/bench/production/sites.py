@@ -12,10 +12,11 @@ import signal
 import tempfile
 import time
 import urllib.request
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from pathlib import Path
 
-from tests.bench.common import Failure, clusters, run
+from tests.bench.common import Failure, clusters, run, say
 from tests.bench.compare import kafka
 from tests.harness import remoting
 from tests.harness.pop_client import ok
@@ -28,7 +29,20 @@ HEAP = ["-Xms1g", "-Xmx2g"]
 BINARY_HEADERS = "-Drocketmq.serialize.type=ROCKETMQ"  # Otherwise Java responds to a binary send in JSON.
 PATIENCE = 600  # seconds
 CREATE_TOPICS, CREATE_GROUPS = 18, 225
+PROBES = "DefaultCluster"  # Every broker has this topic.
 NODES = {"alone": 1, "pair": 2, "raft": 3}
+
+
+@dataclass(frozen=True, eq=False)
+class Stage:
+    """What a line needs of its broker group."""
+
+    setup: str = "alone"
+    build: Callable[..., None] = lambda site: None
+    wide: bool = False  # whether it gets tens of thousands of queues
+    segment_mib: int = 1024  # A short log needs small ones, since the open segment is read without read-ahead.
+    scrub: bool = False  # It would add to the bytes read, and hit one short run but not the next.
+    warm: bool = True  # whether a JVM is warmed up
 
 
 def keep(folder: Path) -> None:
@@ -48,11 +62,11 @@ class Site(abc.ABC):
 
     is_jvm = True
 
-    def __init__(self, args: argparse.Namespace, cleanup: contextlib.ExitStack, setup: str) -> None:
-        self.args, self.cleanup, self.setup = args, cleanup, setup
+    def __init__(self, args: argparse.Namespace, cleanup: contextlib.ExitStack, stage: Stage) -> None:
+        self.args, self.cleanup, self.stage, self.setup = args, cleanup, stage, stage.setup
         self.folder = Path(tempfile.mkdtemp(prefix="tenon-production-")).resolve()
         cleanup.callback(keep if args.keep else delete, self.folder)
-        self.nodes = range(NODES[setup])
+        self.nodes = range(NODES[self.setup])
         self.master = 0
         self.addresses: list[str] = []
         self.pids: dict[int, int] = {}  # of the nodes that run
@@ -60,8 +74,8 @@ class Site(abc.ABC):
         self.rejected = collections.Counter[str]()  # sends, by prefix
 
     @abc.abstractmethod
-    def start(self, wide: bool, scrub: bool) -> None:
-        """Returns when the broker group serves. A `wide` one is going to have tens of thousands of queues."""
+    def start(self) -> None:
+        """Returns when the broker group serves."""
 
     @abc.abstractmethod
     def start_node(self, node: int) -> None: ...
@@ -104,7 +118,12 @@ class Site(abc.ABC):
         self.end_master(signal.SIGTERM)
         self.start_node(self.master)
 
+    @abc.abstractmethod
+    def wait_until_readable(self) -> None:
+        """Returns when consumers can read all that was acknowledged."""
+
     def settle(self) -> None:
+        self.wait_until_readable()
         costs.settle(list(self.pids.values()))
 
     def create(self, prefix: str, topics: int = 1, queues: int = QUEUES) -> None:
@@ -182,13 +201,18 @@ class RemotingSite(Site):
                 return False
             self.master = self.addresses.index(address)
             with self.client() as c:
-                return c.send("DefaultCluster", b"probe", 0).code == 0
+                return c.send(PROBES, b"probe", 0).code == 0
 
         clusters.wait_for("a master takes sends", takes_sends)
 
     def restart(self) -> None:
         super().restart()
         self.find_master()
+
+    def wait_until_readable(self) -> None:
+        with self.client() as c:
+            last = int(ok(c.send(PROBES, b"probe", 0)).ext["queueOffset"])
+            clusters.wait_for("the dispatch", lambda: c.offset(remoting.MAX_OFFSET, PROBES, 0) > last, PATIENCE, 0.005)
 
     def scrape(self) -> bytes:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -199,8 +223,8 @@ class RemotingSite(Site):
 class Tenon(RemotingSite):
     is_jvm = False
 
-    def start(self, wide: bool, scrub: bool) -> None:
-        self.storage_options = "" if scrub else 'scrub_rate = "0B"'
+    def start(self) -> None:
+        self.storage_options = "" if self.stage.scrub else 'scrub_rate = "0B"'
         port, self.metrics_port = clusters.free_port(), clusters.free_port()
         self.namesrv = f"127.0.0.1:{port}"
         argv = [self.args.bin / "tenon-namesrv", *clusters.namesrv_argv(self.folder, port)[1:]]
@@ -210,7 +234,10 @@ class Tenon(RemotingSite):
         for node in self.nodes:
             self.start_node(node)
         if self.setup == "raft":
-            run(self.args.bin / "tenon", "raft", "init", "--broker", self.addresses[0])
+            try:
+                run(self.args.bin / "tenon", "raft", "init", "--broker", self.addresses[0])
+            except Failure as error:
+                say(f"waiting for the group all the same: {error}")  # On a slow disk it forms after the timeout.
         self.find_master()
 
     def start_node(self, node: int) -> None:
@@ -235,7 +262,9 @@ class Tenon(RemotingSite):
             page_cache_busy_ms = 60000
             [storage]
             plugin = "tenon.store.file"
-            options = {{ {self.storage_options} }}
+            [storage.options]
+            commitlog_file = "{self.stage.segment_mib}MiB"
+            {self.storage_options}
             [[service]]
             plugin = "tenon.service.http"
             options = {{ listen = "127.0.0.1:{clusters.free_port() if node else self.metrics_port}" }}
@@ -247,7 +276,7 @@ class Tenon(RemotingSite):
 class Java(RemotingSite):
     """Its Raft is DLedger. With many queues it uses RocksDB, since each queue file would take a descriptor."""
 
-    def start(self, wide: bool, scrub: bool) -> None:
+    def start(self) -> None:
         namesrv = clusters.JavaNameServer(str(self.folder / "namesrv"), JAVA_VERSION, "512m")
         self.cleanup.callback(namesrv.stop)
         self.namesrv, self.metrics_port, self.brokers = namesrv.namesrv, clusters.free_port(), []
@@ -259,7 +288,11 @@ class Java(RemotingSite):
                 "pair": f"brokerId={node} brokerRole={'SLAVE' if node else 'SYNC_MASTER'}",
                 "raft": f"enableDLegerCommitLog=true dLegerGroup=broker-a dLegerPeers={peers} dLegerSelfId=n{node}",
             }[self.setup].split()
-            settings += ["diskMaxUsedSpaceRatio=95", f"storeType={'defaultRocksDB' if wide else 'default'}"]
+            settings += [
+                "diskMaxUsedSpaceRatio=95",
+                f"mappedFileSizeCommitLog={self.stage.segment_mib << 20}",
+                f"storeType={'defaultRocksDB' if self.stage.wide else 'default'}",
+            ]
             broker = clusters.Java(str(self.store(node).parent), JAVA_VERSION, self.namesrv, settings)
             homes = [f"-Duser.home={broker.folder}", f"-Djava.io.tmpdir={broker.folder}"]
             broker.env["JAVA_OPTS"] = " ".join([*HEAP, "-XX:+UseG1GC", BINARY_HEADERS, clusters.JAVA_CONNECT, *homes])
@@ -279,7 +312,7 @@ class Java(RemotingSite):
 
 
 class Kafka(Site):
-    def start(self, wide: bool, scrub: bool) -> None:
+    def start(self) -> None:
         self.system = kafka.Kafka(self.setup, self.folder, self.cleanup)
         self.system.jvm_options = [*kafka.JVM_OPTIONS, *HEAP]
         self.system.start()
@@ -297,6 +330,9 @@ class Kafka(Site):
 
     def store(self, node: int = 0) -> Path:
         return self.folder / f"kafka{node}"
+
+    def wait_until_readable(self) -> None:
+        """Kafka acknowledges only what can be read."""
 
     def add_topics(self, names: list[str], queues: int) -> None:
         for at in range(0, len(names), 500):
