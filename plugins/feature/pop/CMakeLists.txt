@@ -29,6 +29,7 @@ tenon_library(feature_pop LAYER 5
     src/settle.cpp
     src/skips.cpp
     src/strategies.cpp
+    src/sweeper.cpp
     src/reconcile.cpp
     src/unsettled_holds.cpp
     src/window.cpp)

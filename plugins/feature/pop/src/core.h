@@ -27,8 +27,8 @@ namespace tenon::pop {
 struct Options {
   std::size_t queue_unsettled_max = 200'000;
   std::size_t unsettled_max = 2'000'000;
-  std::size_t windows_max = 100'000;
-  std::size_t parked_max = 100'000;
+  std::size_t windows_max = 0;  ///< 0 until it follows the limit on offsets
+  std::size_t parked_max = 0;   ///< the same
   std::size_t group_parked_max = 4096;
   std::int64_t lease_ms = 45'000;
   std::int64_t idle_ms = 600'000;
@@ -42,6 +42,7 @@ struct Totals {
   std::uint64_t redelivered = 0;
   std::uint64_t acknowledged = 0;
   std::uint64_t expired = 0;
+  std::uint64_t visits = 0;  ///< to a queue of a group, by requests and sweeps
 };
 
 /// A response that leaves once the journal has the events of its request.
@@ -116,7 +117,6 @@ class Core {
   std::set<std::string> freeing{};  ///< LMQs that get neither a window nor an offset now
   std::map<std::pair<tenon_queue, std::int64_t>, LoadedStamp> stamps{};  ///< by offset
   std::int64_t unreadable_quiet_ms = 0;
-  std::uint64_t sweeps = 0;
   bool failed = false;  ///< an exception may have left an event half written
 
  private:

@@ -13,7 +13,7 @@ void Inbox::close() {
   {
     const std::scoped_lock lock(mutex_);
     open_ = false;
-    used_.store(false);
+    used_.store(0);
     listened_.clear();
   }
   wake_.notify_one();
@@ -40,13 +40,13 @@ tenon_status Inbox::post(Job job, std::size_t weight) {
 
 bool Inbox::listen(const std::string& topic) {
   const std::scoped_lock lock(mutex_);
-  used_.store(true);
+  used_.exchange(1);
   return listened_.insert(topic).second;
 }
 
 void Inbox::arrived(std::string_view topic) {
-  // An arrival that races with the first listen() is found by the sweep a moment later.
-  if (!used_.load()) {
+  // Both sides write. So either this sees the first listen(), or the scan after that sees the message.
+  if (used_.fetch_add(0) == 0) {
     return;
   }
   {

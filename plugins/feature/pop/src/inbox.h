@@ -66,7 +66,7 @@ class Inbox {
   std::vector<Job> jobs_{};
   std::size_t weight_ = 0;
   std::set<std::string, std::less<>> listened_{};
-  std::atomic<bool> used_{false};  ///< spares sends the lock where nobody pops
+  std::atomic<int> used_{0};  ///< spares sends the lock where nobody pops
   std::vector<std::string> arrived_{};
   std::set<std::string, std::less<>> lites_{};  ///< of those
 };

@@ -49,8 +49,12 @@ Window& Ledger::open(Place place, std::int64_t next, std::int64_t highest, std::
   Window& window = windows_.try_emplace(id, id, std::move(place), next, highest).first->second;
   const Place& at = window.place();
   try {
+    if (at.source.kind == Kind::kLite) {
+      lite_windows_.emplace(id, &window);
+    }
     entry_of(entry_of(subscriptions_, at.group), at.topic)[at.source] = &window;
   } catch (...) {
+    lite_windows_.erase(id);
     windows_.erase(id);
     throw;
   }
@@ -116,6 +120,7 @@ void Ledger::retire(Window& window) {
     subscriptions_.erase(topics);
   }
   unsettled_ -= window.unsettled().size();
+  lite_windows_.erase(id);
   windows_.erase(id);
   journal_.retire(id);
 }

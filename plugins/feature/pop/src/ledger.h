@@ -41,6 +41,9 @@ class Ledger {
   Ledger& operator=(const Ledger&) = delete;
 
   std::map<std::uint64_t, Window>& windows() noexcept { return windows_; }
+  const std::map<std::uint64_t, Window*>& lite_windows() const noexcept { return lite_windows_; }
+  /// By group and topic.
+  const ByName<ByName<Subscription>>& subscriptions() const noexcept { return subscriptions_; }
   Subscription* find(std::string_view group, std::string_view topic);
   Window* find(const Place& place);
   Window* find(std::uint64_t id);
@@ -78,6 +81,7 @@ class Ledger {
   void note_moved(Window& window);
 
   std::map<std::uint64_t, Window> windows_{};
+  std::map<std::uint64_t, Window*> lite_windows_{};
   ByName<ByName<Subscription>> subscriptions_{};  ///< by group and topic
   ByName<ByName<Lease>> leases_{};                ///< by group and owner
   JournalWriter journal_{};

@@ -16,6 +16,11 @@ namespace {
 /// How much longer than asked a request waits for a scan that is unfinished.
 constexpr std::int64_t kGraceMs = 2'000;
 constexpr std::int64_t kSlowReaderPauseMs = 50;
+constexpr std::int64_t kUnfinishedPauseMs = 1'000;
+/// A scan tells that the reader of lite topics is still there.
+constexpr std::int64_t kLiteScanEveryMs = 30'000;
+/// Other requests get their turn when very many polls end at once.
+constexpr int kTimeoutsPerRun = 32;
 
 Outcome empty_response(const Core& core, const Receive& request) {
   if (request.mode == Receive::Mode::kNotify) {
@@ -90,7 +95,12 @@ ScanResult Polls::try_once(Parked& parked) {
             core_.now_ms + kSlowReaderPauseMs};
   }
   try {
-    return try_receive(core_, lite_, parked.request, std::exchange(parked.first, false));
+    ScanResult scan = try_receive(core_, lite_, parked.request, std::exchange(parked.first, false));
+    if (scan.unfinished || !parked.request.lite_client.empty()) {
+      const std::int64_t pause_ms = scan.unfinished ? kUnfinishedPauseMs : kLiteScanEveryMs;
+      scan.again_ms = std::min(scan.again_ms, core_.now_ms + pause_ms);
+    }
+    return scan;
   } catch (const std::exception& e) {
     core_.failed = true;
     return {Outcome::refusal(proto::ResponseCode::kSystemError, e.what())};
@@ -137,6 +147,7 @@ void Polls::remove(tenon_token ticket) {
   const auto [line, at] = node.mapped();
   TENON_CHECK(weight_ >= weight_of(at->request), "a parked request was not counted");
   weight_ -= weight_of(at->request);
+  renew_lease_of(at->request);
   deadlines_.erase({at->alarm_ms, ticket});
   line->parked.erase(at);
   if (line->parked.empty()) {
@@ -199,20 +210,44 @@ void Polls::wake(std::string_view topic) {
   }
 }
 
-void Polls::wake(std::string_view topic, std::string_view group) {
+void Polls::wake(std::string_view topic, std::string_view group, std::int64_t at_ms) {
   if (Line* const line = find(topic, group)) {
-    set_alarm(*line, std::min(line->alarm_ms, core_.now_ms));
+    set_alarm(*line, std::min(line->alarm_ms, at_ms));
   }
 }
 
-void Polls::wake_all() {
-  for (const auto& [ticket, position] : by_ticket_) {
-    const Receive& request = position.second->request;
-    if (Lease* const lease = core_.ledger->find_lease(request.group, request.lease_owner)) {
-      lease->until_ms = std::max(lease->until_ms, core_.now_ms + core_.options.lease_ms);
-    }
+void Polls::wake_in_turn(Patrol& patrol, std::size_t slice) {
+  patrol.step(by_ticket_, slice, [this](const Position& position) {
     set_alarm(*position.first, std::min(position.first->alarm_ms, core_.now_ms));
+  });
+}
+
+void Polls::renew_lease_of(const Receive& request) {
+  if (Lease* const lease = core_.ledger->find_lease(request.group, request.lease_owner)) {
+    lease->until_ms = std::max(lease->until_ms, core_.now_ms + core_.options.lease_ms);
   }
+}
+
+void Polls::renew_leases() {
+  for (const auto& [ticket, position] : by_ticket_) {
+    renew_lease_of(position.second->request);
+  }
+}
+
+bool Polls::waits_for(const Place& place) {
+  const Source& source = place.source;
+  const Line* const line = source.kind != Kind::kLite ? find(place.topic, place.group) : nullptr;
+  if (line == nullptr || source.kind != Kind::kTopic) {
+    return line != nullptr;
+  }
+  const auto topic = core_.catalog.topic(place.topic);
+  return topic != nullptr && source.queue_id < topic->read_queues &&
+         std::ranges::any_of(
+             line->parked,
+             [&source](const Parked& parked) {
+               return parked.request.queue_id == kAnyQueue ||
+                      parked.request.queue_id == source.queue_id;
+             });
 }
 
 /// What one request finds empty is empty for all that ask the same.
@@ -260,7 +295,7 @@ void Polls::time_out(tenon_token ticket) {
   deadlines_.emplace(parked.until_ms + kGraceMs, ticket);
   deadlines_.erase({std::exchange(parked.alarm_ms, parked.until_ms + kGraceMs), ticket});
   const Line& line = *by_ticket_.at(ticket).first;
-  wake(line.topic, line.group);
+  wake(line.topic, line.group, core_.now_ms);
 }
 
 void Polls::run() {
@@ -271,7 +306,9 @@ void Polls::run() {
   for (auto it = woken.begin(); it != woken.end() && !hooks_.congested(); ++it) {
     serve(**it);
   }
-  while (!deadlines_.empty() && deadlines_.begin()->first <= core_.now_ms && !hooks_.congested()) {
+  for (int left = kTimeoutsPerRun; left > 0 && !deadlines_.empty() &&
+                                   deadlines_.begin()->first <= core_.now_ms && !hooks_.congested();
+       --left) {
     time_out(deadlines_.begin()->second);
   }
 }

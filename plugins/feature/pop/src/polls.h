@@ -3,6 +3,7 @@
 
 #include "core.h"
 #include "lite.h"
+#include "patrol.h"
 #include "receive.h"
 
 #include <cstddef>
@@ -37,10 +38,13 @@ class Polls {
   void cancel(tenon_token ticket);
   void cancel_all_of(std::string_view group, std::string_view client);
   void wake(std::string_view topic);
-  void wake(std::string_view topic, std::string_view group);
-  /// For changed settings, queues that were added, and whatever has no arrival. Renews the leases of
-  /// those who wait.
-  void wake_all();
+  /// Their requests look again at that time, or earlier.
+  void wake(std::string_view topic, std::string_view group, std::int64_t at_ms);
+  void wake_in_turn(Patrol& patrol, std::size_t slice);
+  /// Whoever waits is not silent.
+  void renew_leases();
+  /// Whether a waiting request would take from that queue; false for a lite topic.
+  bool waits_for(const Place& place);
   /// Serves the requests that are woken or have waited long enough.
   void run();
   /// When run() has something to do; INT64_MAX = never.
@@ -72,6 +76,7 @@ class Polls {
   /// True if it has had its response.
   bool respond_if_done(const Parked& parked, ScanResult& scan);
   void park(Parked parked, const ScanResult& scan);
+  void renew_lease_of(const Receive& request);
   void remove(tenon_token ticket);
   void set_alarm(Line& line, std::int64_t at_ms);
   void serve(Line& line);

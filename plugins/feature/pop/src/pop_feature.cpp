@@ -25,9 +25,12 @@ constexpr std::string_view kPriorityProperty = "_SYS_MSG_PRIORITY_";
 
 Options read_options(const plugin::Config& config) {
   const auto count = [&config](const char* key, std::size_t& value) {
+    const std::size_t least = value == 0 ? 0 : 1;
     value = config.get(key, value);
-    if (value < 1 || value > 1'000'000'000) {
-      config.reject(key, "must be between 1 and 1000000000");
+    if (value < least || value > 1'000'000'000) {
+      config.reject(
+          key,
+          least == 0 ? "must be between 0 and 1000000000" : "must be between 1 and 1000000000");
     }
   };
   const auto duration = [&config](const char* key, std::int64_t& ms) {
@@ -53,6 +56,17 @@ Options read_options(const plugin::Config& config) {
   return o;
 }
 
+/// A group has an offset in each queue that it pops, so the limit on offsets is the one budget.
+Options with_budget(Options options, const feature::Broker& broker) {
+  constexpr std::int64_t kBudgetMin = 100'000;  // the offsets of lite topics are outside that limit
+  const auto budget =
+      static_cast<std::size_t>(std::max(broker.number("limits.offsets_max"), kBudgetMin));
+  for (std::size_t* limit : {&options.windows_max, &options.parked_max}) {
+    *limit = *limit != 0 ? *limit : budget;
+  }
+  return options;
+}
+
 class PopFeature {
  public:
   static constexpr plugin::About kAbout{
@@ -69,12 +83,18 @@ class PopFeature {
                   "unacknowledged messages of one group in one queue"),
       plugin::key("unsettled_max", TENON_TYPE_INT, "2000000", "unacknowledged messages in all"),
       plugin::key(
-          "windows_max", TENON_TYPE_INT, "100000", "pairs of a group and a queue that it pops"),
+          "windows_max",
+          TENON_TYPE_INT,
+          "0",
+          "pairs of a group and a queue that it pops; 0: limits.offsets_max, at least 100000"),
       plugin::key("group_parked_max",
                   TENON_TYPE_INT,
                   "4096",
                   "waiting receives of one group for one topic"),
-      plugin::key("parked_max", TENON_TYPE_INT, "100000", "waiting receives in all"),
+      plugin::key("parked_max",
+                  TENON_TYPE_INT,
+                  "0",
+                  "waiting receives in all; 0: limits.offsets_max, at least 100000"),
       plugin::key("lite_subscriptions_max",
                   TENON_TYPE_INT,
                   "200000",
@@ -105,7 +125,7 @@ class PopFeature {
 
   tenon_status attach(const tenon_host_feature* api, tenon_error* err) {
     feature::Broker& broker = broker_.emplace(host_, api);
-    service_.emplace(broker, options_);
+    service_.emplace(broker, with_budget(options_, broker));
     holds_.emplace(broker, *service_);
     declare_attributes(broker.api());
     lite_admin_.emplace(broker,

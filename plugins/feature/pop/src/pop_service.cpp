@@ -163,6 +163,7 @@ void PopService::start() {
                               },
                               [this](const std::string& topic) { return inbox_.listen(topic); },
                               [this] { return congested(); }});
+  sweeper_.emplace(*core_, *polls_);
   sweep_ms_ = 0;
   inbox_.open();
   thread_ = std::thread([this] { run(); });
@@ -175,6 +176,7 @@ void PopService::stop() {
     thread_.join();
   }
   const std::scoped_lock lock(mutex_);
+  sweeper_.reset();
   polls_.reset();
   lite_.reset();
   core_.reset();
@@ -203,10 +205,14 @@ void PopService::arrived(std::string_view topic) {
   if (topic.starts_with(kLitePrefix)) {
     return inbox_.lite_arrived(topic);
   }
-  if (topic.starts_with(proto::kRetryPrefix)) {
-    topic.remove_prefix(topic.find('+') + 1);  // all of it stays if there is none
-  }
   inbox_.arrived(topic);
+  if (topic.starts_with(proto::kRetryPrefix)) {
+    // The name ends with that of the popped topic, which may begin behind any separator.
+    for (auto at = topic.find_first_of("+_"); at != std::string_view::npos;
+         at = topic.find_first_of("+_", at + 1)) {
+      inbox_.arrived(topic.substr(at + 1));
+    }
+  }
 }
 
 Journaled PopService::run_journaled(std::function<bool()> apply) {
@@ -308,7 +314,8 @@ void PopService::run() {
     Ledger& ledger = *core_->ledger;
     const bool idle = ledger.windows().empty() && polls_->size() == 0 && lite_->empty();
     const bool pending = !core_->woken.empty() || !core_->woken_lites.empty() || !outbox_.empty();
-    const std::int64_t next_ms = std::min({polls_->next_ms(), lite_->next_ms(), sweep_ms_});
+    const std::int64_t next_ms =
+        std::min({polls_->next_ms(), lite_->next_ms(), sweeper_->next_ms(), sweep_ms_});
     wait_ms = pending ? 0 : idle && !journal_.outdated() ? kIdleWaitMs : next_ms - now_ms();
   }
   const std::scoped_lock lock(mutex_);
@@ -357,9 +364,10 @@ void PopService::work(std::vector<Job>& jobs, const std::vector<std::string>& ar
     const std::scoped_lock lock(mutex_);
     core_->now_ms = now_ms();
     housekeeping();
+    sweeper_->run();
     lite_->run();
     for (const auto& [topic, group] : core_->woken) {
-      polls_->wake(topic, group);
+      polls_->wake(topic, group, core_->now_ms);
     }
     core_->woken.clear();
     polls_->run();
@@ -424,10 +432,7 @@ void PopService::housekeeping() {
     sweep_ms_ = core_->now_ms + kSweepEveryMs;
     core_->loader->sweep();
     forget_unused_stamps(*core_);
-    polls_->wake_all();
-    if (broker_.log().writable()) {
-      sweep(*core_);
-    }
+    sweeper_->plan();
     lite_->drop_idle_readers();
     if (!core_->ledger->windows().empty()) {
       journal_.keep_ahead_of_retention(core_->now_ms);
@@ -447,6 +452,7 @@ bool PopService::congested() const noexcept {
 void PopService::send_outbox() {
   if (std::exchange(core_->failed, false)) {
     journal_.invalidate();
+    sweeper_->plan_all();  // a wake-up may be lost too
   }
   const tenon_status written = journal_.flush(*core_->ledger, core_->now_ms);
   const bool master = broker_.log().writable();
@@ -458,6 +464,8 @@ void PopService::send_outbox() {
     }
     if (window->place().source.kind == Kind::kLite) {
       core_->wake(window->place());
+    } else if (!window->unsettled().empty()) {
+      polls_->wake(window->place().topic, window->place().group, window->due_ms(false));
     }
   }
   for (auto& done : std::exchange(changes_, {})) {
@@ -497,13 +505,18 @@ tenon_status PopService::send(tenon_token ticket, const feature::Reply& reply) c
 }
 
 void PopService::metrics(const tenon_metric_sink& out) {
-  std::map<std::pair<std::string, std::string>, std::size_t> unsettled;
+  std::vector<std::pair<std::pair<std::string, std::string>, std::size_t>> unsettled;
   std::unique_lock lock(mutex_);
   const Totals totals = totals_;
   const std::size_t parked = polls_ ? polls_->size() : 0;
   if (core_) {
-    for (const auto& [id, window] : core_->ledger->windows()) {
-      unsettled[{window.place().group, window.place().topic}] += window.unsettled().size();
+    for (const auto& [group, topics] : core_->ledger->subscriptions()) {
+      for (const auto& [topic, windows] : topics) {
+        std::size_t& count = unsettled.emplace_back(std::pair(group, topic), 0).second;
+        for (const auto& [source, window] : windows) {
+          count += window->unsettled().size();
+        }
+      }
     }
   }
   lock.unlock();
@@ -532,6 +545,9 @@ void PopService::metrics(const tenon_metric_sink& out) {
   put("tenon_pop_acknowledged_total", "Messages that were acknowledged.", totals.acknowledged);
   put("tenon_pop_redelivered_total", "Deliveries after the first.", totals.redelivered);
   put("tenon_pop_expired_total", "Messages that expired unacknowledged.", totals.expired);
+  put("tenon_pop_queue_visits_total",
+      "Times that a request or a sweep has looked at a queue of a group.",
+      totals.visits);
 }
 
 }  // namespace tenon::pop

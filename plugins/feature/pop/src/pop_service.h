@@ -9,6 +9,7 @@
 #include "lite.h"
 #include "polls.h"
 #include "skips.h"
+#include "sweeper.h"
 
 #include <cstddef>
 #include <cstdint>
@@ -95,12 +96,13 @@ class PopService {
   Inbox inbox_{};
   std::thread thread_{};
 
-  /// Held by POP's thread while it changes the next four, and by others to read them.
+  /// Held by POP's thread while it changes the next five, and by others to read them.
   std::mutex mutex_{};
   Totals totals_{};
   std::optional<Core> core_{};
   std::optional<LiteSubscribers> lite_{};
   std::optional<Polls> polls_{};
+  std::optional<Sweeper> sweeper_{};
 
   /// Until start(): the highest `next` of each replayed window, by group, stored topic and queue.
   std::map<std::tuple<std::string, std::string, std::int32_t>, std::int64_t> replayed_{};

@@ -1,6 +1,7 @@
 #include "receive.h"
 
 #include "batch.h"
+#include "reconcile.h"
 
 #include "tenon/base/check.h"
 #include "tenon/base/endian.h"
@@ -26,6 +27,8 @@ using Status = proto::ResponseCode;
 /// Reads without a delivery after which a pop lets other requests have their turn.
 constexpr int kEmptyReadsMax = 64;
 constexpr std::int64_t kRetryUnreadableMs = 5'000;
+/// No event tells a notification that other groups have made room.
+constexpr std::int64_t kRetryFullMs = 1'000;
 
 /// The queues of a request in the order in which it takes from them.
 std::vector<Source> sources_of(Core& core,
@@ -42,7 +45,8 @@ std::vector<Source> sources_of(Core& core,
   };
   for (const Kind kind : {Kind::kRetry, Kind::kRetryV2}) {
     const std::string name = Place{request.group, request.topic, {kind}}.stored_topic();
-    const auto retries = core.catalog.topic(name);
+    // Few of these topics exist, and the names of the others would crowd the catalog.
+    const auto retries = core.broker.has_topic(name) ? core.catalog.topic(name) : nullptr;
     // Trap: %RETRY%a_b is also the retry topic of a group a_b.
     if (retries != nullptr && !core.catalog.has_group(name.substr(proto::kRetryPrefix.size()))) {
       add(kind, retries->read_queues);
@@ -387,7 +391,14 @@ ScanResult pop(Core& core,
   Place place{request.group, request.topic};
   for (const Source& source : sources) {
     place.source = source;
-    windows.push_back(core.ledger->find(place));
+    Window* window = core.ledger->find(place);
+    // Pull consumers may have gone on during a long pause, before the sweeper has come by.
+    if (first && window != nullptr && source.kind != Kind::kLite &&
+        core.now_ms - window->used_ms >= core.options.lease_ms && core.broker.log().writable()) {
+      sweep(core, *window);
+      window = core.ledger->find(place);
+    }
+    windows.push_back(window);
   }
   if (const auto missing = static_cast<std::size_t>(std::ranges::count(windows, nullptr));
       missing > 0 && core.ledger->windows().size() + missing > core.options.windows_max) {
@@ -480,6 +491,9 @@ ScanResult notify(Core& core, const Receive& request, bool ordered, std::vector<
                          unsettled.begin()->second.attempt_id == request.attempt_id;
     window->used_ms = core.now_ms;
     scan.again_ms = std::min(scan.again_ms, window->due_ms(ordered));
+    if (!takes_new && !ordered) {
+      scan.again_ms = std::min(scan.again_ms, core.now_ms + kRetryFullMs);
+    }
     scan.empty = scan.again_ms > core.now_ms && !repeats &&
                  !(takes_new && window->next() < core.bounds(*window).max_offset);
   }
@@ -587,6 +601,7 @@ ScanResult try_receive(Core& core, LiteSubscribers& lite, const Receive& request
   }
   const bool retries_last = by_priority && draw / 100 % 100 >= core.options.priority_retry_pct;
   auto sources = sources_of(core, request, *topic, by_priority);
+  core.totals.visits += sources.size();
   if (!by_priority && !sources.empty()) {
     const auto start = static_cast<std::ptrdiff_t>(draw / 100 % sources.size());
     std::rotate(sources.begin(), sources.begin() + start, sources.end());

@@ -14,11 +14,11 @@ namespace {
 /// Lite topics come and go, so their windows stay only until the table of offsets is written.
 constexpr std::int64_t kLiteIdleMs = 30'000;
 constexpr std::int64_t kCrowdedLiteIdleMs = 10'000;
-/// A sweep looks at about so many of their windows, and at each one in turn.
-constexpr std::uint64_t kLiteWindowsSwept = 20'000;
+constexpr std::size_t kCrowdedWindows = 25'000;
 
 std::int64_t idle_limit_ms(const Core& core, const Window& window) {
-  const bool crowded = core.ledger->windows().size() > core.options.windows_max / 4;
+  const bool crowded =
+      core.ledger->windows().size() > std::min(kCrowdedWindows, core.options.windows_max / 4);
   return window.place().source.kind == Kind::kLite
              ? std::min(core.options.idle_ms, crowded ? kCrowdedLiteIdleMs : kLiteIdleMs)
              : core.options.idle_ms;
@@ -86,44 +86,35 @@ void reconcile(Core& core, std::uint64_t journal_phys) {
   }
 }
 
-void sweep(Core& core) {
-  for (const Window* window : core.ledger->end_leases(core.now_ms)) {
-    core.wake(window->place());
+void sweep(Core& core, Window& window) {
+  if (is_orphan(core, window)) {
+    core.wake(window.place());
+    core.ledger->retire(window);
+    return;
   }
-  const std::uint64_t turns = core.ledger->windows().size() / kLiteWindowsSwept + 1;
-  const std::uint64_t turn = ++core.sweeps % turns;
-  for (Window* window : all_windows(core)) {
-    if (window->place().source.kind == Kind::kLite && window->id() % turns != turn) {
-      continue;
+  expire_lite(core, window);
+  const std::int64_t idle_ms = core.now_ms - window.used_ms;
+  if (const std::int64_t committed = core.committed(window.place());
+      committed != window.committed) {
+    // A pull consumer begins at the oldest unsettled message, so its commits leave out none.
+    if (committed >= 0 && idle_ms >= core.options.lease_ms) {
+      log_info("broker",
+               "a group has changed from POP to pulls group={} topic={} queue={}",
+               quote_text(window.place().group),
+               quote_if_needed(window.stored_topic()),
+               window.place().source.queue_id);
+      core.wake(window.place());
+      core.ledger->retire(window);
+      return;
     }
-    if (is_orphan(core, *window)) {
-      core.ledger->retire(*window);
-      continue;
-    }
-    expire_lite(core, *window);
-    const std::int64_t idle_ms = core.now_ms - window->used_ms;
-    if (const std::int64_t committed = core.committed(window->place());
-        committed != window->committed) {
-      // A pull consumer begins at the oldest unsettled message, so its commits leave out none.
-      if (committed >= 0 && idle_ms >= core.options.lease_ms) {
-        log_info("broker",
-                 "a group has changed from POP to pulls group={} topic={} queue={}",
-                 quote_text(window->place().group),
-                 quote_if_needed(window->stored_topic()),
-                 window->place().source.queue_id);
-        core.wake(window->place());
-        core.ledger->retire(*window);
-        continue;
-      }
-      window->committed = -1;
-    }
-    if (core.expire(*window, core.bounds(*window).min_offset)) {
-      core.wake(window->place());
-    }
-    core.commit(*window);
-    if (window->unsettled().empty() && idle_ms >= idle_limit_ms(core, *window)) {
-      core.ledger->retire(*window);
-    }
+    window.committed = -1;
+  }
+  if (core.expire(window, core.bounds(window).min_offset)) {
+    core.wake(window.place());
+  }
+  core.commit(window);
+  if (window.unsettled().empty() && idle_ms >= idle_limit_ms(core, window)) {
+    core.ledger->retire(window);
   }
 }
 

@@ -20,8 +20,8 @@ struct TableChange {
 /// somebody has consumed beyond all that a window has ever delivered.
 /// @param journal_phys  of the journal's last record
 void reconcile(Core& core, std::uint64_t journal_phys);
-/// About once a second: ends leases, and retires windows that are idle, expired or have lost their queue.
-void sweep(Core& core);
+/// Settles what has expired. Retires the window if it is idle, has lost its queue, or is pulled.
+void sweep(Core& core, Window& window);
 /// @return whether it has changed a window
 bool apply_change(Core& core, const TableChange& change);
 

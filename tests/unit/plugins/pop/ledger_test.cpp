@@ -1,5 +1,6 @@
 #include "ledger.h"
 
+#include "patrol.h"
 #include "seed.h"
 
 #include <doctest/doctest.h>
@@ -145,6 +146,33 @@ void check_due(const Window& window, std::int64_t now_ms) {
 }
 
 }  // namespace
+
+TEST_CASE(
+    "a patrol visits each entry after a call for all, however the map grows and calls repeat") {
+  for (const std::uint64_t repeat_every : {1U, 7U, 1000U}) {
+    std::map<std::uint64_t, bool> seen;
+    for (std::uint64_t id = 0; id < 100; ++id) {
+      seen[id] = false;
+    }
+    Patrol patrol;
+    int visits = 0;
+    patrol.ask(30);
+    patrol.step(seen, 100, [&](bool) { ++visits; });
+    CHECK(visits == 30);
+    patrol.ask_all();
+    patrol.step(seen, 50, [](bool) {});
+    for (std::uint64_t round = 0; round < 50; ++round) {
+      if (round % repeat_every == 0) {
+        patrol.ask_all();
+      }
+      patrol.step(seen, 3, [](bool& entry) { entry = true; });
+      for (int i = 0; i < 4; ++i) {
+        seen[seen.size()] = true;
+      }
+    }
+    CHECK(std::ranges::all_of(seen, [](const auto& entry) { return entry.second; }));
+  }
+}
 
 TEST_SUITE("pop/ledger") {
   TEST_CASE("windows agree with a model, and a replay of any prefix with an earlier state") {
