@@ -528,6 +528,11 @@ void BrokerImpl::watch_tables() {
       [this](std::string_view topic) { drop_earlier_offsets(*log_, topic, offsets_); });
   role_->deletions().on_deleted(
       [this](std::string_view topic) {
+        // A replica's table may be ahead of its log, with a new topic that has opened the old queues.
+        const TopicPtr later = topics_.find(topic);
+        for (std::uint32_t id = 0; later != nullptr && id < later->queue_count(); ++id) {
+          later->set_handle(id, 0);
+        }
         stats_.items().remove_topic(topic);
         if (!is_lite_lmq(topic)) {
           locks_.remove_topic(topic);
