@@ -42,6 +42,8 @@ tenon_library(cluster LAYER 5
     src/roles/safety_findings.cpp
     src/state/absent_consumers.cpp
     src/state/accounts.cpp
+    src/state/change_lists.cpp
+    src/state/master_copy.cpp
     src/state/master_poller.cpp
     src/state/group_state.cpp
     src/state/later_tables.cpp
@@ -52,6 +54,7 @@ tenon_library(cluster LAYER 5
     src/state/metadata_state.cpp
     src/state/packed_topics.cpp
     src/state/proposals.cpp
+    src/state/replica_feed.cpp
     src/state/sections.cpp
   HEADERS include/tenon/cluster/cluster.h)
 set_source_files_properties(src/roles/member_differences.cpp PROPERTIES COMPILE_DEFINITIONS TENON_VERSION="${PROJECT_VERSION}")

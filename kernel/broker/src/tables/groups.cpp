@@ -272,6 +272,26 @@ Result<> Groups::revise(const Revision<proto::SubscriptionGroupTable>& revision)
   return persist();
 }
 
+Result<> Groups::follow(const proto::SubscriptionGroupTable& gone,
+                        proto::SubscriptionGroupTable changed) {
+  {
+    const std::scoped_lock lock(mutex_);
+    file_.record('-' + proto::encode(gone));
+    file_.record('+' + proto::encode(changed));
+    for (const auto& [name, config] : gone.groups) {
+      groups_.erase(name);
+    }
+    for (auto& [name, config] : changed.groups) {
+      config.name = name;
+      put_locked(std::move(config));
+    }
+    versions_.replay(changed.extra);
+    version_ = changed.version;
+    published_.publish(std::make_shared<const GroupMap>(groups_));
+  }
+  return persist();
+}
+
 Result<> Groups::replace(proto::SubscriptionGroupTable table) {
   {
     const std::scoped_lock lock(mutex_);
@@ -306,9 +326,9 @@ Result<> Groups::flush() {
   return ok();
 }
 
-TableVersions Groups::versions() const {
+TableSnapshot<proto::SubscriptionGroupConfig> Groups::snapshot() const {
   const std::scoped_lock lock(mutex_);
-  return versions_;
+  return {groups_, versions_, version_, extra_};
 }
 
 proto::SubscriptionGroupTable Groups::table() const {
@@ -320,13 +340,10 @@ proto::SubscriptionGroupTable Groups::stored() const {
 }
 
 proto::SubscriptionGroupTable Groups::copy(bool with_versions) const {
-  std::unique_lock lock(mutex_);
-  proto::SubscriptionGroupTable t{.version = version_, .extra = extra_};
-  const GroupMap groups = groups_;
-  const TableVersions shown = with_versions ? versions_ : TableVersions();
-  lock.unlock();
-  shown.write(t.extra);
-  groups.for_each([&t](const GroupPtr& group) { t.groups.emplace(group->name, *group); });
+  const auto now = snapshot();
+  proto::SubscriptionGroupTable t{.version = now.version, .extra = now.extra};
+  (with_versions ? now.versions : TableVersions()).write(t.extra);
+  now.entries.for_each([&t](const GroupPtr& group) { t.groups.emplace(group->name, *group); });
   return t;
 }
 

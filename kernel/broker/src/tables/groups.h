@@ -29,6 +29,10 @@ namespace tenon::broker {
 using GroupPtr = std::shared_ptr<const proto::SubscriptionGroupConfig>;
 using GroupMap = SharedMap<proto::SubscriptionGroupConfig>;
 
+inline proto::SubscriptionGroupConfig config_of(proto::SubscriptionGroupConfig group) {
+  return group;
+}
+
 /// Thread: any. Functions that say "persists" block on the disk.
 class Groups {
  public:
@@ -41,7 +45,8 @@ class Groups {
   TableOrigin origin() const noexcept { return file_.origin(); }
   /// Whether it may lack changes. It is true before such a table is published, and until a sound one is.
   bool doubtful() const noexcept { return doubtful_.load(); }
-  TableVersions versions() const;
+  TableSnapshot<proto::SubscriptionGroupConfig> snapshot() const;
+  TableVersions versions() const { return snapshot().versions; }
   const Published<GroupMap>& published() const noexcept { return published_; }
 
   GroupPtr find(std::string_view name) const;
@@ -80,6 +85,8 @@ class Groups {
       proto::SubscriptionGroupConfig config);  ///< a master's entry; persists, without on_put
   /// A master's whole table and version, over the built-in entries; persists, without on_put.
   Result<> replace(proto::SubscriptionGroupTable table);
+  /// A master's changes; `changed` has the new versions. Persists, without on_put.
+  Result<> follow(const proto::SubscriptionGroupTable& gone, proto::SubscriptionGroupTable changed);
   /// Persists if the table changes, without on_put.
   Result<> revise(const Revision<proto::SubscriptionGroupTable>& revision);
   proto::SubscriptionGroupTable stored() const;  ///< table() with the members of its versions

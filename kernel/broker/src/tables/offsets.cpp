@@ -9,6 +9,8 @@
 #include "tenon/proto/json.h"
 
 #include <algorithm>
+#include <charconv>
+#include <iterator>
 #include <utility>
 
 namespace tenon::broker {
@@ -64,6 +66,24 @@ Result<proto::ConsumerOffsetTable> decode_offsets_file(std::string text, std::st
   TENON_TRY(auto table, proto::decode_consumer_offset_table(text));
   table.extra.erase(kChecksumMember);
   return table;
+}
+
+/// As RocketMQ writes it, with keys that have no quotes.
+std::string queues_json(const Offsets::QueueOffsets& queues, bool pretty) {
+  constexpr std::size_t kOffsetBytesMax = 33;
+  thread_local std::string text;
+  text.resize(std::max(text.size(), (queues.size() + 1) * kOffsetBytesMax));
+  char* const begin = text.data();
+  char* const end = begin + text.size();
+  char* at = begin;
+  for (const auto& [queue_id, offset] : queues) {
+    *at = at == begin ? '{' : ',';
+    at = std::to_chars(at + 1, end, queue_id).ptr;
+    *at = ':';
+    at = std::to_chars(at + 1, end, offset).ptr;
+  }
+  const std::string_view close = pretty ? "\n\t\t}" : "}";
+  return queues.empty() ? "{}" : std::string(begin, std::ranges::copy(close, at).out);
 }
 
 }  // namespace
@@ -151,6 +171,9 @@ void Offsets::put_locked(std::string_view key, const QueueOffsets& queues, bool 
   Shard& s = shard(key);
   const std::scoped_lock lock(s.mutex);
   const auto [it, added] = s.offsets.try_emplace(std::string(key));
+  if (!added && !merge && it->second == queues) {
+    return;
+  }
   const bool is_note = is_note_key(key);
   if (added && is_note) {
     note_keys_.emplace(key);
@@ -563,6 +586,18 @@ void Offsets::merge(const proto::ConsumerOffsetTable& table) {
   changed();
 }
 
+void Offsets::replace_keys(const proto::ConsumerOffsetTable& table) {
+  const std::scoped_lock keys(keys_mutex_);
+  for (const auto& [key, queues] : table.offsets) {
+    if (queues.empty()) {
+      erase_locked(key);
+    } else {
+      put_locked(key, queues, false);
+    }
+    changed();
+  }
+}
+
 void Offsets::replace(const proto::ConsumerOffsetTable& table) {
   const std::scoped_lock keys(keys_mutex_);
   adopt_locked(table, false);
@@ -593,8 +628,35 @@ proto::ConsumerOffsetTable Offsets::table() const {
   return t;
 }
 
+std::string Offsets::json(bool pretty) const {
+  std::map<std::string, std::string> rows;
+  for (const Shard& s : shards_) {
+    std::vector<std::pair<std::string, std::string>> of_shard;
+    std::unique_lock lock(s.mutex);
+    of_shard.reserve(s.offsets.size());
+    for (const auto& [key, queues] : s.offsets) {
+      of_shard.emplace_back(key, queues_json(queues, pretty));
+    }
+    lock.unlock();
+    rows.insert(std::move_iterator(of_shard.begin()), std::move_iterator(of_shard.end()));
+  }
+  std::string out;
+  proto::JsonWriter w(out,
+                      {.layout = pretty ? proto::JsonLayout::kJava : proto::JsonLayout::kCompact});
+  const auto write = [&w](const auto& member) { w.key(member.first).raw(member.second); };
+  const auto behind = extra_.lower_bound("offsetTable");
+  w.begin_object();
+  std::for_each(extra_.begin(), behind, write);
+  w.key("offsetTable").begin_object();
+  std::ranges::for_each(rows, write);
+  w.end_object();
+  std::for_each(behind, extra_.end(), write);
+  w.end_object();
+  return out;
+}
+
 std::string Offsets::text() const {
-  return with_checksum(proto::encode(table(), true));
+  return with_checksum(json(true));
 }
 
 Result<> Offsets::sync() {

@@ -102,6 +102,7 @@ class Offsets {
   /// Committed offsets of one group and topic by queue; empty = none.
   std::map<std::int32_t, std::int64_t> queues_of(std::string_view group,
                                                  std::string_view topic) const;
+  QueueOffsets find(std::string_view key) const;  ///< the same by its key, also of a note
   std::set<std::string> topics_of(std::string_view group) const;
   std::set<std::string> groups_of(std::string_view topic) const;
   // The next sync() makes these durable.
@@ -112,6 +113,8 @@ class Offsets {
   /// Takes a master's offsets in place of all own ones. A reader sees each one old or new, never none.
   void replace(const proto::ConsumerOffsetTable& table);
   void merge(const proto::ConsumerOffsetTable& table);  ///< the same for those that it names
+  /// The same for all offsets of the keys that it names. A key without any is removed.
+  void replace_keys(const proto::ConsumerOffsetTable& table);
 
   /// First the keys that were removed, then the offsets that were set.
   struct Changes {
@@ -126,6 +129,7 @@ class Offsets {
   PullPositions& positions() noexcept { return positions_; }
 
   proto::ConsumerOffsetTable table() const;  ///< with the notes
+  std::string json(bool pretty) const;       ///< of table(), without the cost of that copy
   /// Writes the files if something changed since the last write; blocks on the disk.
   Result<> persist();
   /// Makes removals and resets durable; the cost does not grow with the table (see TableFile).
@@ -155,7 +159,6 @@ class Offsets {
   void set_note_locked(std::string_view key, std::int32_t queue_id, std::int64_t value, Keep keep);
   std::int64_t next_era(std::int64_t era) const;
   std::int64_t find(std::string_view key, std::int32_t queue_id) const;
-  QueueOffsets find(std::string_view key) const;
   void record_locked(std::string_view record);
   void replay_locked(std::string_view record);
   std::set<std::string> partners(const Index& index, std::string_view name) const;

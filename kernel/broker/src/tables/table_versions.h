@@ -16,6 +16,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -80,6 +81,24 @@ class TableVersions {
   bool follows_ = false;
   std::int64_t epoch_base_ = 0;
   std::size_t deletions_ = 0;  ///< by this process
+};
+
+/// A table at one moment. It shares its memory with the table.
+template <class T>
+struct TableSnapshot {
+  SharedMap<T> entries{};
+  TableVersions versions{};
+  proto::DataVersion version{};
+  TableVersions::Members extra{};
+
+  /// The names whose entry or version was set or removed between the two.
+  std::set<std::string> differences(const TableSnapshot& other) const {
+    std::set<std::string> names;
+    const auto add = [&names](std::string_view name) { names.emplace(name); };
+    entries.for_each_difference(other.entries, add);
+    versions.entries().for_each_difference(other.versions.entries(), add);
+    return names;
+  }
 };
 
 /// Works on a copy of a whole table and on its versions, under the table's lock.

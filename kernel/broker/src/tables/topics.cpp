@@ -495,6 +495,28 @@ Result<> Topics::revise(const Revision<proto::TopicTable>& revision) {
   return persist();
 }
 
+Result<> Topics::follow(const proto::TopicTable& gone, proto::TopicTable changed) {
+  {
+    const std::scoped_lock lock(mutex_);
+    file_.record('-' + proto::encode(gone));
+    file_.record('+' + proto::encode(changed));
+    for (const auto& [name, config] : gone.topics) {
+      if (const TopicPtr old = topics_.get(name)) {
+        queues_ -= old->queue_count();
+        topics_.erase(name);
+      }
+    }
+    for (auto& [name, config] : changed.topics) {
+      config.name = name;
+      put_locked(std::move(config));
+    }
+    versions_.replay(changed.extra);
+    version_ = changed.version;
+    publish_locked();
+  }
+  return persist();
+}
+
 Result<> Topics::replace(proto::TopicTable table) {
   {
     const std::scoped_lock lock(mutex_);
@@ -544,9 +566,9 @@ bool Topics::not_sendable(std::string_view name) const noexcept {
          std::ranges::any_of(reserved_, [name](const auto& own) { return own.first == name; });
 }
 
-TableVersions Topics::versions() const {
+TableSnapshot<Topic> Topics::snapshot() const {
   const std::scoped_lock lock(mutex_);
-  return versions_;
+  return {topics_, versions_, version_, extra_};
 }
 
 proto::TopicTable Topics::table() const {
@@ -558,13 +580,10 @@ proto::TopicTable Topics::stored() const {
 }
 
 proto::TopicTable Topics::copy(bool with_versions) const {
-  std::unique_lock lock(mutex_);
-  proto::TopicTable t{.version = version_, .extra = extra_};
-  const TopicMap topics = topics_;
-  const TableVersions shown = with_versions ? versions_ : TableVersions();
-  lock.unlock();
-  shown.write(t.extra);
-  topics.for_each(
+  const auto now = snapshot();
+  proto::TopicTable t{.version = now.version, .extra = now.extra};
+  (with_versions ? now.versions : TableVersions()).write(t.extra);
+  now.entries.for_each(
       [&t](const TopicPtr& topic) { t.topics.emplace(topic->name(), topic->config()); });
   return t;
 }

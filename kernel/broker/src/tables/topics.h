@@ -78,6 +78,10 @@ class Topic {
 using TopicPtr = std::shared_ptr<const Topic>;
 using TopicMap = SharedMap<Topic>;
 
+inline const proto::TopicConfig& config_of(const Topic& topic) noexcept {
+  return topic.config();
+}
+
 /// Thread: any. Functions that say "persists" block on the disk.
 class Topics {
  public:
@@ -92,7 +96,8 @@ class Topics {
   TableOrigin origin() const noexcept { return file_.origin(); }
   /// Whether it may lack changes. It is true before such a table is published, and until a sound one is.
   bool doubtful() const noexcept { return doubtful_.load(); }
-  TableVersions versions() const;
+  TableSnapshot<Topic> snapshot() const;
+  TableVersions versions() const { return snapshot().versions; }
   /// Without topics that a send has created and that are not durable yet.
   const Published<TopicMap>& published() const noexcept { return published_; }
   TopicPtr find(std::string_view name) const;
@@ -170,6 +175,8 @@ class Topics {
   Result<> adopt(proto::TopicConfig config);  ///< a master's entry; persists, without on_put
   /// A master's whole table and version, over the built-in entries; persists, without on_put.
   Result<> replace(proto::TopicTable table);
+  /// A master's changes; `changed` has the new versions. Persists, without on_put.
+  Result<> follow(const proto::TopicTable& gone, proto::TopicTable changed);
   /// Persists if the table changes, without on_put.
   Result<> revise(const Revision<proto::TopicTable>& revision);
   proto::TopicTable stored() const;  ///< table() with the members of its versions

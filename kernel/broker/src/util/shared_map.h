@@ -73,6 +73,13 @@ class SharedMap {
     walk(root_.get(), visit);
   }
 
+  /// Calls visit(name), maybe twice, where the maps have different objects. Shared nodes cost nothing.
+  template <class Visit>
+  void for_each_difference(const SharedMap& other, const Visit& visit) const {
+    walk_unshared(root_.get(), other.root_.get(), other, visit);
+    walk_unshared(other.root_.get(), root_.get(), *this, visit);
+  }
+
  private:
   static constexpr unsigned kBits = 5;
   static constexpr std::size_t kFanOut = std::size_t{1} << kBits;
@@ -122,6 +129,28 @@ class SharedMap {
     }
     for (const auto& child : node->children) {
       walk(child.get(), visit);
+    }
+  }
+
+  /// @param twin  the node of `other` at the same place, if there is one
+  template <class Visit>
+  // NOLINTNEXTLINE(misc-no-recursion)
+  static void walk_unshared(const Node* node,
+                            const Node* twin,
+                            const SharedMap& other,
+                            const Visit& visit) {
+    if (node == nullptr || node == twin) {
+      return;
+    }
+    for (const Entry& entry : node->entries) {
+      if (other.get(entry.first) != entry.second) {
+        visit(entry.first);
+      }
+    }
+    const bool branches = twin != nullptr && !twin->children.empty();
+    for (std::size_t i = 0; i < node->children.size(); ++i) {
+      walk_unshared(
+          node->children[i].get(), branches ? twin->children[i].get() : nullptr, other, visit);
     }
   }
 

@@ -444,13 +444,17 @@ Result<> LogComparison::return_to_repaired(Session& s, std::uint64_t low) {
   return ok();
 }
 
-/// Stays with the same queues while one of them differs.
+/// Stays with the same queues while one of them differs. Once all have been equal, it goes on slowly
+/// until a topic changes.
 Result<> LogComparison::compare_queues(Session& s) {
   s.queues_due = std::chrono::steady_clock::now() + kQueuesPeriod;
   std::size_t next = s.next_queue;
-  TENON_TRY(const auto response, ask(s, 0, 0, queue_starts(d_, next)));
+  const std::uint64_t topics = d_.topics.published().generation();
+  s.topics_of_pass = next == 0 ? topics : s.topics_of_pass;
+  TENON_TRY(const auto response, ask(s, 0, 0, queue_starts(d_, next, s.topics_compared == topics)));
   const std::string_view other = response.field("otherQueue").value_or("");
   s.next_queue = other.empty() ? next : s.next_queue;
+  s.topics_compared = other.empty() && next == 0 ? s.topics_of_pass : s.topics_compared;
   change(s, [&] { other_queue_ = other; });
   return ok();
 }

@@ -87,6 +87,8 @@ class LogComparison {
     std::uint64_t span = 0;  ///< bytes of the next request; it narrows towards a difference
     bool settled = false;    ///< the master has heard a verdict
     bool hurry = false;      ///< sends wait for the comparison
+    std::uint64_t topics_of_pass = 0;   ///< the generation of the topics at its first queue
+    std::uint64_t topics_compared = 0;  ///< that of the last whole pass
     std::size_t next_queue = 0;
     std::chrono::steady_clock::time_point queues_due{};
   };

@@ -5,12 +5,15 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <optional>
+#include <utility>
 
 namespace tenon::broker {
 namespace {
 
 constexpr std::size_t kQueueStartsMax = 4096;
+constexpr std::size_t kFewQueueStarts = 128;
 
 struct QueueStart {
   std::int64_t offset = 0;
@@ -41,23 +44,25 @@ std::optional<QueueStart> start_of_queue(const Log& log, tenon_queue queue, std:
 
 }  // namespace
 
-std::string queue_starts(const RoleDeps& d, std::size_t& next) {
+std::string queue_starts(const RoleDeps& d, std::size_t& next, bool few) {
   SectionWriter out;
   const std::uint64_t log_min = d.log.log_bounds().min_phys;
   std::size_t number = 0;
+  std::size_t end = next + kQueueStartsMax;
+  std::size_t listed = 0;
   d.topics.published().get()->for_each([&](const TopicPtr& topic) {
-    for (std::uint32_t id = 0; id < topic->queue_count(); ++id, ++number) {
-      if (number < next || number >= next + kQueueStartsMax) {
-        continue;
-      }
+    const std::size_t first = std::exchange(number, number + topic->queue_count());
+    for (std::size_t at = std::max(first, next); at < std::min(number, end); ++at) {
+      const auto id = static_cast<std::uint32_t>(at - first);
       if (const auto start = start_of_queue(d.log, d.log.find_queue(topic->name(), id), log_min)) {
+        end = few && ++listed == kFewQueueStarts ? at + 1 : end;
         for (const auto value : {start->offset, static_cast<std::int64_t>(start->phys)}) {
           out.add(SectionKind::kSeed, QueueValue{topic->name(), id, value});
         }
       }
     }
   });
-  next = next + kQueueStartsMax < number ? next + kQueueStartsMax : 0;
+  next = end < number ? end : 0;
   return out.take();
 }
 

@@ -13,7 +13,8 @@ namespace tenon::broker {
 
 /// Offset and log position of the first message in some thousand queues. Thread: any that may block.
 /// @param next  the number of the first queue; set to where the next call goes on
-std::string queue_starts(const RoleDeps& d, std::size_t& next);
+/// @param few  it ends after about a hundred queues with messages
+std::string queue_starts(const RoleDeps& d, std::size_t& next, bool few = false);
 
 /// Names a queue that has another message at such an offset here, or none yet; empty if none does.
 /// Deletions and messages outside the other broker's log do not count.

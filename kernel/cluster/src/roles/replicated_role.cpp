@@ -71,6 +71,7 @@ void ReplicatedRole::run() {
       election_.step(guard_);
     } else {
       failover_.step();
+      metadata_.feed().forget_silent();
     }
     node_.compare_logs();
     fitness_.review();

@@ -9,7 +9,6 @@
 #include "util/workers.h"
 
 #include "tenon/base/clock.h"
-#include "tenon/base/crc32.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/host_text.h"
 #include "tenon/broker/config.h"
@@ -26,8 +25,6 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::size_t kPeerAddressMaxBytes = 300;
-/// Progress is sent again although it is the same, or the replica's copies of locks would lapse.
-constexpr std::int64_t kProgressRepeatMs = 10'000;
 
 Result<> need_same_group(const MemberDeps& s, const proto::CommandView& c) {
   TENON_TRY(const auto name, need_text(c, "brokerName"));
@@ -141,11 +138,11 @@ Reply replica_state(const MemberDeps& s, const proto::CommandView& c, std::uint6
   if (lacks_accounts(s, c)) {
     s.metadata.accounts().export_to(now);
   }
-  const std::string tables = s.metadata.tables_version();
-  if (c.field("tables") != tables) {
-    s.metadata.export_deletions(now);
-    s.metadata.export_tables(now);
-  }
+  const auto news = s.metadata.feed().respond({.address = c.field("brokerAddr").value_or(""),
+                                               .tables_version = c.field("tables").value_or(""),
+                                               .token = c.field("progress").value_or(""),
+                                               .reads_changes = c.field_int("changes") >= 1},
+                                              now);
   if (const auto known = c.field("lmqs")) {
     reply.field("lmqs", s.metadata.export_lmq_deletions(now, *known));
   }
@@ -154,17 +151,8 @@ Reply replica_state(const MemberDeps& s, const proto::CommandView& c, std::uint6
   }
   reply.body = now.take();
   reply.field("progressAt", static_cast<std::int64_t>(reply.body.size()));
-  SectionWriter later;
-  s.metadata.export_progress(later);
-  const std::string progress = later.take();
-  const std::string version = fmt::format("{}.{}.{}",
-                                          progress.size(),
-                                          crc32_java(as_bytes(progress)),
-                                          s.clock.wall_ms() / kProgressRepeatMs);
-  if (c.field("progress") != version) {
-    reply.body += progress;
-  }
-  reply.field("tables", tables).field("progress", version);
+  reply.body += news.progress;
+  reply.field("tables", news.tables_version).field("progress", news.token);
   reply.field("logEnd", static_cast<std::int64_t>(s.log.log_bounds().frame_end));
   reply.field("capabilities", s.role.guard().own_capabilities());
   reply.field("epoch", static_cast<std::int64_t>(epoch));

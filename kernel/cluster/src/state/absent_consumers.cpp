@@ -28,8 +28,9 @@ void AbsentConsumers::look() {
   asked_at_ = period_over ? now : asked_at_;
   const bool leads = !d_.log.is_replica();
   std::map<std::string, bool> due;
-  std::erase_if(watched_, [this](const auto& name) { return d_.topics.find(name) == nullptr; });
-  d_.topics.published().get()->for_each([&](const TopicPtr& topic) {
+  const auto topics = d_.topics.published().get();
+  std::erase_if(watched_, [&](const auto& name) { return topics->find(name) == nullptr; });
+  topics->for_each([&](const TopicPtr& topic) {
     if (topic->name().starts_with(kRetryPrefix) || d_.topics.is_system(topic->name())) {
       return;
     }

@@ -13,8 +13,8 @@
 #include <future>
 #include <map>
 #include <mutex>
-#include <set>
 #include <string>
+#include <unordered_set>
 
 namespace tenon::broker {
 
@@ -47,7 +47,8 @@ class AbsentConsumers {
   const Deps d_;
   std::mutex mutex_{};
   // While asking_ runs, these are its own.
-  std::set<std::string> watched_{};  ///< seen whole, and not asked about since their first loss
+  std::unordered_set<std::string>
+      watched_{};  ///< seen whole, and not asked about since their first loss
   std::chrono::steady_clock::time_point asked_at_ = std::chrono::steady_clock::now();
   bool failed_ = false;
   std::future<void> asking_{};

@@ -107,6 +107,10 @@ Result<> GroupState::apply(const Section& section) {
     case SectionKind::kSeed:
     case SectionKind::kRepeatsState:
     case SectionKind::kRecorded:
+    case SectionKind::kChangedTopics:
+    case SectionKind::kChangedGroups:
+    case SectionKind::kChangedOffsets:
+    case SectionKind::kUnlockTopic:
       break;
   }
   return ok();

@@ -73,8 +73,9 @@ void MasterPoller::follow(const Target& target) {
   settle_locked();
   oldest_.reset();
   newest_.reset();
-  following_ = !target.master.empty();
-  if (following_) {
+  copy_.reset();
+  if (!target.master.empty()) {
+    copy_ = std::make_unique<MasterCopy>(d_, metadata_);
     metadata_.forget_late_deletions();  // it tells its own
     d_.log.set_deletions_told(0, 0);
     metadata_.offsets_are_as_of(
@@ -253,7 +254,7 @@ void MasterPoller::settle() {
 }
 
 void MasterPoller::settle_locked() {
-  if (!following_) {
+  if (copy_ == nullptr) {
     return;
   }
   for (const auto& done : {metadata_.apply_late_deletions(false), apply_deferred()}) {
@@ -324,7 +325,7 @@ Result<> MasterPoller::fetch_from_tenon(Session& session, bool hurry) {
       .set("brokerAddr", session.target.self)
       .set("brokerId", session.target.id);
   request.set("epoch", static_cast<std::int64_t>(session.target.epoch));
-  request.set("tables", session.tables_version).set("progress", session.progress_version);
+  request.set("tables", session.tables_version).set("progress", session.token).set("changes", "1");
   request.set("lmqs", session.lmqs_version);
   request.set("capabilities", d_.features.capabilities().text());
   request.set("accessControl", access_control_ ? "true" : "false");
@@ -355,18 +356,23 @@ Result<> MasterPoller::fetch_from_tenon(Session& session, bool hurry) {
   recorded_from_ = was_cut ? log_end : std::min(recorded_from_, log_end);
   TENON_TRY(while_current(session, [&]() -> Result<> {
     if (split < response.body.size()) {
-      defer({log_end, [this, copied, progress = response.body.substr(split)] {
-               metadata_.offsets_are_as_of(copied);
-               return metadata_.adopt(progress);
-             }});
+      // It replaces the newest, whose changes must not be lost.
+      const auto progress =
+          newest_ && newest_->progress ? newest_->progress : std::make_shared<ToldProgress>();
+      TENON_TRY(progress->add(std::string_view(response.body).substr(split)));
+      const auto apply = [this, copied, progress] {
+        metadata_.offsets_are_as_of(copied);
+        return copy_->adopt(std::move(*progress));
+      };
+      defer({log_end, apply, progress});
     }
-    TENON_TRY(metadata_.adopt(std::string_view(response.body).substr(0, split)));
+    TENON_TRY(copy_->adopt(std::string_view(response.body).substr(0, split)));
     d_.log.set_deletions_told(recorded_from_,
                               metadata_.has_late_deletions() ? 0 : std::min(copied, log_end));
     return ok();
   }));
   session.tables_version = response.field("tables").value_or("");
-  session.progress_version = response.field("progress").value_or("");
+  session.token = response.field("progress").value_or("");
   session.lmqs_version = response.field("lmqs").value_or("none");
   session.seeded_from = min_phys;
   const std::scoped_lock lock(mutex_);

@@ -4,13 +4,14 @@
 #pragma once
 
 #include "peers/peer_client.h"
-#include "state/metadata.h"
+#include "state/master_copy.h"
 
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -57,6 +58,7 @@ class MasterPoller {
   struct Deferred {
     std::uint64_t log_end = 0;
     std::function<Result<>()> apply{};
+    std::shared_ptr<ToldProgress> progress{};  ///< of a Tenon master: what `apply` applies
   };
   /// What is known about one target; the thread's.
   struct Session {
@@ -64,7 +66,7 @@ class MasterPoller {
     std::uint64_t serial = 0;
     bool java = false;
     std::string tables_version{};
-    std::string progress_version{};
+    std::string token{};
     std::string lmqs_version = "none";
     std::uint64_t seeded_from = 0;
     bool asked_for_state = false;
@@ -96,7 +98,7 @@ class MasterPoller {
   std::optional<Deferred>
       oldest_{};  ///< by apply_mutex_; kept so that a log that always lags gets one
   std::optional<Deferred> newest_{};
-  bool following_ = false;  ///< by apply_mutex_
+  std::unique_ptr<MasterCopy> copy_{};  ///< by apply_mutex_; null if there is nobody to follow
 
   mutable std::mutex mutex_;
   std::condition_variable changed_;

@@ -1,7 +1,6 @@
 #include "state/metadata.h"
 
 #include "feature/features.h"
-#include "tables/light_topics.h"
 
 #include "tenon/base/check.h"
 #include "tenon/base/clock_jumps.h"
@@ -34,12 +33,14 @@ Result<> Metadata::replicate(Proposals::Propose propose, bool state_kept) {
   d_.groups.on_put([this](const proto::SubscriptionGroupConfig& config) {
     changed_here(SectionKind::kPutGroup, proto::encode(config));
   });
-  if (ordered()) {
-    d_.locks.on_change([this](const proto::LockRequest& locks, bool granted) {
-      const SectionKind kind = granted ? SectionKind::kLock : SectionKind::kUnlock;
+  d_.locks.on_change([this](const proto::LockRequest& locks, bool granted) {
+    const SectionKind kind = granted ? SectionKind::kLock : SectionKind::kUnlock;
+    if (ordered()) {
       proposals_.propose_ahead(SectionWriter().add(kind, proto::encode(locks)).take());
-    });
-  }
+    } else {
+      change_lists_.add_lock(kind, proto::encode(locks));
+    }
+  });
   has_offsets_ = !state_kept_ && d_.offsets.origin() != TableOrigin::kNowhere;
   if (const auto loaded = local_commits_.load(); loaded.has_error()) {
     log_warn("broker",
@@ -128,14 +129,6 @@ void Metadata::export_tables(SectionWriter& out) const {
   out.add(SectionKind::kGroups, proto::encode(ordered() ? d_.groups.table() : d_.groups.stored()));
 }
 
-void Metadata::export_deletions(SectionWriter& out) const {
-  d_.log.list_dropped([&](std::string_view topic, std::uint32_t, std::int64_t phys) {
-    if (topic != kOtherLmqs && !is_lite_lmq(topic)) {
-      out.add(SectionKind::kDropped, QueueValue{topic, 0, phys});
-    }
-  });
-}
-
 void Metadata::export_seeds(SectionWriter& out, std::uint64_t phys) const {
   d_.log.list_queues(phys, [&](std::string_view topic, std::uint32_t id, std::int64_t next) {
     out.add(SectionKind::kSeed, QueueValue{topic, id, next});
@@ -144,7 +137,7 @@ void Metadata::export_seeds(SectionWriter& out, std::uint64_t phys) const {
 
 void Metadata::export_progress(SectionWriter& out, bool with_logged) const {
   if (with_logged || !founded_ || steady_ms(d_.clock) < state_wanted_until_ms_) {
-    out.add(SectionKind::kOffsets, proto::encode(d_.offsets.table()));
+    out.add(SectionKind::kOffsets, d_.offsets.json(false));
     for (const proto::LockRequest& held : d_.locks.held(steady_ms(d_.clock))) {
       out.add(SectionKind::kHeldLocks, proto::encode(held));
     }
@@ -156,9 +149,8 @@ void Metadata::export_progress(SectionWriter& out, bool with_logged) const {
   }
 }
 
-std::string Metadata::tables_version() const {
-  const proto::DataVersion topics = d_.topics.version();
-  const proto::DataVersion groups = d_.groups.version();
+std::string Metadata::tables_version(const proto::DataVersion& topics,
+                                     const proto::DataVersion& groups) {
   return fmt::format(
       "{}.{}-{}.{}", topics.timestamp, topics.counter, groups.timestamp, groups.counter);
 }

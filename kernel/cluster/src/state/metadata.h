@@ -22,6 +22,7 @@
 #include "state/later_tables.h"
 #include "state/local_commits.h"
 #include "state/proposals.h"
+#include "state/replica_feed.h"
 #include "state/sections.h"
 #include "tables/groups.h"
 #include "tables/offsets.h"
@@ -63,6 +64,8 @@ class Metadata final : public Deletions {
   Proposals& proposals() noexcept { return proposals_; }
   Accounts& accounts() noexcept { return accounts_; }
   LaterTables& later_tables() noexcept { return later_tables_; }
+  ChangeLists& change_lists() noexcept { return change_lists_; }
+  ReplicaFeed& feed() noexcept { return feed_; }
 
   /// How the tables' own files were read. Before the log recovers.
   void files_loaded(Result<> outcome);
@@ -75,7 +78,6 @@ class Metadata final : public Deletions {
   Result<> await_accounts(Accounts::Version version);
 
   void export_tables(SectionWriter& out) const;
-  void export_deletions(SectionWriter& out) const;  ///< but for lite topics
   /// @param known  what the last call for this replica has returned, if there was one
   std::string export_lmq_deletions(SectionWriter& out, std::string_view known);
   void export_seeds(SectionWriter& out, std::uint64_t phys) const;
@@ -83,7 +85,11 @@ class Metadata final : public Deletions {
   void export_progress(SectionWriter& out, bool with_logged = true) const;
   void export_snapshot(SectionWriter& out, std::uint64_t phys);
   /// Differs whenever a table does. Thread: any.
-  std::string tables_version() const;
+  std::string tables_version() const {
+    return tables_version(d_.topics.version(), d_.groups.version());
+  }
+  static std::string tables_version(const proto::DataVersion& topics,
+                                    const proto::DataVersion& groups);
   /// Runs `wake` once, at the next change of a table or wake_watchers(); it must not block or use
   /// the tables. Thread: any.
   void watch(std::function<void()> wake);
@@ -119,7 +125,9 @@ class Metadata final : public Deletions {
   bool has_offsets() const noexcept { return has_offsets_.load(); }
   /// A committed change at log position `phys`. @param token  not 0 on the broker that proposed it
   Result<> apply_change(std::string_view change, std::uint64_t phys, tenon_token token);
-  Result<> adopt(std::string_view sections);
+  using AfterSection = std::function<Result<>(const Section&)>;
+  Result<> adopt(std::string_view sections, const AfterSection& after = {});
+  void offsets_replaced();  ///< by the master's
   Result<> adopt_progress(std::string_view sections);
   Result<> adopt_snapshot(std::string_view sections);
   /// A Java master tells no deletions: what its table has lost is deleted as of `phys`, our end of
@@ -168,6 +176,8 @@ class Metadata final : public Deletions {
   Accounts accounts_;
   Proposals proposals_;
   LaterTables later_tables_{d_};
+  ChangeLists change_lists_{d_.offsets};
+  ReplicaFeed feed_{d_, *this};
   bool state_kept_ = false;
 
   std::mutex state_mutex_;  ///< held while a change is applied, to the state and to the tables

@@ -58,6 +58,9 @@ Result<> Metadata::copied(Result<> written) const {
 void Metadata::drop_offsets_of_topic(std::string_view topic) {
   local_commits_.forget_topic(topic);
   d_.offsets.remove_topic(topic);
+  if (!is_lite_lmq(topic)) {
+    change_lists_.add_lock(SectionKind::kUnlockTopic, topic);
+  }
 }
 
 void Metadata::drop_offsets_of_group(std::string_view group) {
@@ -79,6 +82,11 @@ Result<bool> Metadata::drop_messages(std::string_view topic, std::uint64_t phys)
     TENON_TRY(forget_offsets(topic));
   }
   return fresh;
+}
+
+void Metadata::offsets_replaced() {
+  local_commits_.apply_to(d_.log, d_.offsets);
+  has_offsets_ = true;
 }
 
 Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
@@ -132,11 +140,13 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
       d_.locks.unlock(given);
       return ok();
     }
+    case SectionKind::kUnlockTopic:
+      d_.locks.remove_topic(body);
+      return ok();
     case SectionKind::kOffsets: {
       TENON_TRY(auto table, proto::decode_consumer_offset_table(body));
       d_.offsets.replace(table);
-      local_commits_.apply_to(d_.log, d_.offsets);
-      has_offsets_ = true;
+      offsets_replaced();
       return ok();
     }
     case SectionKind::kPutOffsets: {
@@ -156,6 +166,9 @@ Result<> Metadata::apply(const Section& section, std::uint64_t phys) {
       return ok();
     case SectionKind::kWholeState:
     case SectionKind::kRecorded:
+    case SectionKind::kChangedTopics:
+    case SectionKind::kChangedGroups:
+    case SectionKind::kChangedOffsets:
       return ok();
     case SectionKind::kServices:
       return d_.features.adopt_progress(body);
@@ -262,11 +275,12 @@ Result<> Metadata::adopt_snapshot(std::string_view sections) {
   return copied(d_.offsets.persist());
 }
 
-Result<> Metadata::adopt(std::string_view sections) {
+Result<> Metadata::adopt(std::string_view sections, const AfterSection& after) {
   TENON_TRY(const auto parts, read_sections(sections));
   bool seeded = false;
   for (const Section& section : parts) {
     TENON_TRY(apply(section, d_.log.log_bounds().end));
+    TENON_TRY(after ? after(section) : ok());
     seeded = seeded || section.kind == SectionKind::kSeed;
   }
   TENON_TRY(apply_late_deletions(false));

@@ -33,7 +33,13 @@ enum class SectionKind : std::uint8_t {
   kPutOffsets = 18,         ///< a table of the changed consumer offsets
   kDropOffsets = 19,        ///< topic@group
   kRepeatsState = 20,  ///< empty, in progress: the leader proposes the whole state again if asked
-  kRecorded = 21  ///< QueueValue: the deletions that follow have their record at this log position
+  kRecorded = 21,  ///< QueueValue: the deletions that follow have their record at this log position
+  // These go only to a polling replica that has asked for changes.
+  kChangedTopics =
+      22,  ///< a table of changed entries; a name with a version and no entry is deleted
+  kChangedGroups = 23,   ///< the same
+  kChangedOffsets = 24,  ///< all offsets of the changed keys; a key without any is removed
+  kUnlockTopic = 25      ///< the name of a deleted topic, in order with the changes of locks
 };
 
 struct Section {

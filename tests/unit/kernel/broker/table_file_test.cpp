@@ -11,11 +11,14 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <random>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -83,7 +86,7 @@ TEST_SUITE("broker/table_file") {
         map.set(*name, name);
         model[*name] = name;
       }
-      if (step % 1000 == 0) {
+      if (step % 1000 == 0 || step == 5 || step == 5990) {
         copies.emplace_back(map, model);
       }
     }
@@ -92,6 +95,15 @@ TEST_SUITE("broker/table_file") {
       copy.first.for_each([&](const auto& name) { seen[*name] = copy.first.get(*name); });
       CHECK((seen == copy.second));
       CHECK(copy.first.size() == copy.second.size());
+      Model differing;
+      std::set_symmetric_difference(model.begin(),
+                                    model.end(),
+                                    seen.begin(),
+                                    seen.end(),
+                                    std::inserter(differing, differing.end()));
+      std::set<std::string> named;
+      map.for_each_difference(copy.first, [&](std::string_view name) { named.emplace(name); });
+      CHECK(std::ranges::equal(named, differing, {}, {}, &Model::value_type::first));
     }
   }
 

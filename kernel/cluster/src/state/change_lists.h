@@ -1,0 +1,41 @@
+// Lists the changes of offsets and queue locks for each of several readers, where replicas poll.
+#pragma once
+
+#include "state/sections.h"
+#include "tables/offsets.h"
+
+#include <map>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace tenon::broker {
+
+/// Thread: any.
+class ChangeLists {
+ public:
+  using Sections = std::vector<std::pair<SectionKind, std::string>>;
+  struct List {
+    std::set<std::string> offset_keys{};
+    Sections locks{};
+  };
+
+  explicit ChangeLists(Offsets& offsets)
+      : offsets_(offsets) {}
+
+  /// The changes since that reader's last call. @return nothing at its first call
+  std::optional<List> take(const void* reader);
+  void forget(const void* reader);
+  void add_lock(SectionKind kind, std::string_view body);
+
+ private:
+  Offsets& offsets_;
+  std::mutex mutex_{};
+  std::map<const void*, List> lists_{};
+};
+
+}  // namespace tenon::broker

@@ -1,0 +1,63 @@
+// What a master sends to the replicas that poll it. Each response has a token. A replica that names
+// the last one gets only the changes since then, and any other gets everything (see master_copy.h).
+#pragma once
+
+#include "role/role_deps.h"
+#include "state/change_lists.h"
+
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <string>
+#include <string_view>
+
+namespace tenon::broker {
+
+class Metadata;
+
+/// Thread: any that may block.
+class ReplicaFeed {
+ public:
+  struct Poll {
+    std::string_view address{};
+    std::string_view tables_version{};
+    std::string_view token{};
+    bool reads_changes = false;  ///< releases up to 1.3.0 need the whole of what has changed
+  };
+  struct Response {
+    std::string tables_version{};
+    std::string token{};
+    std::string progress{};  ///< sections; empty if there is no news
+  };
+
+  ReplicaFeed(const RoleDeps& deps, Metadata& metadata)
+      : d_(deps),
+        metadata_(metadata) {}
+
+  /// @param now  gets what counts at once
+  Response respond(const Poll& poll, SectionWriter& now);
+  void forget_silent();
+
+ private:
+  /// What a replica has, once it has applied the response with that token.
+  struct Sent {
+    std::string token{};
+    TableSnapshot<Topic> topics{};
+    TableSnapshot<proto::SubscriptionGroupConfig> groups{};
+    std::map<std::string, std::int64_t> deletions{};
+    std::string services{};
+    std::int64_t repeat_ms = 0;
+  };
+
+  std::string add_tables(const Poll& poll, Sent& sent, bool continues, SectionWriter& out);
+  std::string progress(const Poll& poll, Sent& sent, bool continues);
+
+  const RoleDeps& d_;
+  Metadata& metadata_;
+  const std::uint64_t started_ns_ = d_.clock.mono_ns();  ///< tells this process from others
+  std::mutex mutex_{};
+  std::map<std::string, Sent> replicas_{};  ///< by address
+  std::uint64_t responses_ = 0;
+};
+
+}  // namespace tenon::broker
