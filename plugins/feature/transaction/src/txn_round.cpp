@@ -7,6 +7,7 @@
 #include "tenon/feature/holds.h"
 #include "tenon/feature/put.h"
 
+#include <algorithm>
 #include <array>
 #include <span>
 #include <utility>
@@ -16,7 +17,10 @@ namespace {
 
 /// A record that is left where it is holds the saved position back. One that lies further behind the
 /// end is copied to it, uncharged, so that a start has a bounded stretch to read. So is one that
-/// would soon hold an expired segment.
+/// would soon hold an expired segment. The stretch grows with the number of pending transactions,
+/// so that these copies stay a small part of the queue.
+constexpr std::int64_t kStretchMin = 256;
+constexpr std::int64_t kStretchPerPending = 16;
 constexpr std::int64_t kStretchMax = 1'000'000;
 /// While the wall clock is further ahead of the trusted time, no transaction is given up.
 constexpr std::int64_t kDoubtMaxMs = 60'000;
@@ -32,14 +36,18 @@ void TxnService::check_round() {
   QueueSlice slice;
   Records records(log_);
   std::int64_t at = bounds.min_offset;
+  {
+    const std::scoped_lock lock(mutex_);
+    const std::int64_t pending = table_.pending(round.end);
+    table_.drop_below(bounds.min_offset);
+    if (const std::int64_t lost = pending - table_.pending(round.end); lost > 0) {
+      log_error("broker", "retention has deleted pending half messages count={}", lost);
+    }
+    round.stretch = std::clamp(kStretchPerPending * pending, kStretchMin, kStretchMax);
+  }
   while (!round.stop && !stopping_.load()) {
     {
       const std::scoped_lock lock(mutex_);
-      const std::int64_t pending = table_.pending(round.end);
-      table_.drop_below(bounds.min_offset);
-      if (const std::int64_t lost = pending - table_.pending(round.end); lost > 0) {
-        log_error("broker", "retention has deleted pending half messages count={}", lost);
-      }
       at = table_.next_undecided(at);
     }
     if (at >= round.end || !read_entries(log_, queue, at, slice)) {
@@ -187,7 +195,7 @@ void TxnService::judge(Round& round, Candidate& c, std::uint32_t verdict, const 
     return;
   }
   ++round.kept;
-  if (round.end - c.offset > kStretchMax ||
+  if (round.end - c.offset > round.stretch ||
       round.start_ms - c.half.record.store_ms > carry_after_ms(broker_)) {
     c.action = TENON_TXN_LATER;
     return;

@@ -141,7 +141,8 @@ class TxnService {
   };
   struct Round {
     std::int64_t start_ms = 0;
-    std::int64_t end = 0;  ///< the half queue's end when the round began
+    std::int64_t end = 0;      ///< the half queue's end when the round began
+    std::int64_t stretch = 0;  ///< how far in front of that a pending record may stay
     bool stop = false;
     bool again_soon = false;
     std::uint64_t asked = 0, kept = 0, given_up = 0;
