@@ -18,6 +18,7 @@ using proto::kHalfTopic;
 using record::text_of;
 
 constexpr std::int64_t kWarnEveryMs = 60'000;
+constexpr std::uint64_t kFirstPieceBytes = 1U << 20;
 
 /// Trap: the first of that name. A stored message may have its own UNIQ_KEY, then its batch's.
 std::string_view property(std::string_view properties, std::string_view name) noexcept {
@@ -285,12 +286,13 @@ void Dedup::arrived(const tenon_arrival* arrival) noexcept {
            last_arrived_);
 }
 
-/// What was stored before this process started: segment by segment from the newest, until the
+/// What was stored before this process started: in growing pieces from the newest, until the
 /// window's time or room ends.
 void Dedup::read_earlier(std::uint64_t end) {
   const std::int64_t since_ms = host_.wall_ms() - options_.window_ms;
+  const std::uint64_t newest = end;
   for (bool more = true; more && end > log_.log_bounds().min_phys;) {
-    const std::uint64_t start = log_.segment_of(end - 1);
+    const std::uint64_t start = log_.record_before(end, std::max(newest - end, kFirstPieceBytes));
     std::deque<Entry> entries;
     Entry before;
     const auto add = [&](const Entry& entry) {
@@ -309,7 +311,7 @@ void Dedup::read_earlier(std::uint64_t end) {
     });
     if (!whole) {
       host_.warn("a segment cannot be read to its end; a retry of a message there is stored again",
-                 {{"segment", std::to_string(start)}});
+                 {{"segment", std::to_string(log_.segment_of(start))}});
     }
     const std::scoped_lock lock(mutex_);
     for (; !entries.empty() && window_.room() > 0; entries.pop_back()) {

@@ -141,6 +141,33 @@ bool LogReader::scan(std::uint64_t from,
   return true;
 }
 
+/// A record names its own position. Since a body can imitate that, its queue must name it too.
+std::uint64_t LogReader::record_before(std::uint64_t end, std::uint64_t bytes) const {
+  constexpr std::size_t kHeadBytes = proto::kRecordPhysOffsetAt + sizeof(std::uint64_t);
+  const std::uint64_t segment = segment_of(end - 1);
+  record::Records pieces(*this);
+  record::Records candidate(*this);
+  record::QueueSlice slice;
+  for (; bytes < end - segment; bytes *= 2) {
+    const std::uint64_t from = end - bytes;
+    const auto piece = pieces.fetch_raw(
+        from, static_cast<std::uint32_t>(std::min<std::uint64_t>(bytes, kPieceBytes)));
+    for (std::size_t at = 0; at + kHeadBytes <= piece.size(); ++at) {
+      if (load_be<std::uint64_t>(&piece[at + proto::kRecordPhysOffsetAt]) != from + at) {
+        continue;
+      }
+      const auto m = record_at(candidate, from + at);
+      const tenon_queue queue =
+          m ? find_queue(m->topic, static_cast<std::uint32_t>(m->queue_id)) : 0;
+      if (queue != 0 && read_entries(*this, queue, m->queue_offset, slice) &&
+          slice.entries[0].phys == from + at) {
+        return from + at;
+      }
+    }
+  }
+  return segment;
+}
+
 std::uint64_t LogReader::segment_of(std::uint64_t phys) const noexcept {
   const std::uint64_t bytes = info().segment_bytes;
   return std::max(bytes == 0 ? 0 : phys - phys % bytes, log_bounds().min_phys);

@@ -26,6 +26,8 @@ class LogReader : public record::LogReader {
   bool scan(std::uint64_t from,
             std::uint64_t to,
             const std::function<void(const proto::MessageView&)>& visit) const;
+  /// Returns the position of a record about `bytes` in front of `end`, or else the start of the segment.
+  std::uint64_t record_before(std::uint64_t end, std::uint64_t bytes) const;
   /// Where the segment with this position starts; the start of the log if it has no segments.
   std::uint64_t segment_of(std::uint64_t phys) const noexcept;
 };
