@@ -1,9 +1,11 @@
 tenon_library(feature_timer LAYER 5
   PUBLIC tenon::feature_common
   SOURCES
+    src/digest_format.cpp
     src/move_index.cpp
     src/moves.cpp
     src/recall.cpp
+    src/timer_digest.cpp
     src/timer_files.cpp
     src/timer_handover.cpp
     src/timer_queue.cpp

@@ -220,6 +220,7 @@ class Broker::Parts {
       for (const char* name : {"consumerOffset.json",
                                "delayOffset.json",
                                "timercheck",
+                               "timerDigest",
                                "timerPending",
                                "serviceProgress"}) {
         std::error_code ignored;

@@ -184,6 +184,10 @@ class TimerFeature {
     service_->stop();
   }
 
+  tenon_status progress(std::uint32_t event, const tenon_checkpoint* /*saved*/, tenon_error* err) {
+    return status_of(event == TENON_PROGRESS_SAVED ? service_->advance_digest() : ok(), err);
+  }
+
   void holds(const tenon_queue_sink* out) {
     service_->holds(*out);
     moves_->holds(*out);

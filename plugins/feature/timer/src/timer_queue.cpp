@@ -3,10 +3,15 @@
 #include "tenon/base/log.h"
 #include "tenon/proto/topics.h"
 
+#include <algorithm>
+
 namespace tenon::feature {
 namespace {
 
 constexpr std::size_t kPageBytes = 4096;
+constexpr std::size_t kFetchedBytesMax = std::size_t{32} << 20;
+/// Offsets that are at most this far apart share one read of the consume queue.
+constexpr std::int64_t kNearEntries = 256;
 
 /// Brings a record into memory before the append lock is held.
 void touch(std::span<const std::byte> bytes) {
@@ -19,6 +24,32 @@ void release(tenon_hold& hold) {
   if (hold.release != nullptr) {
     hold.release(hold.owner, hold.id);
   }
+}
+
+void decode_and_visit(const tenon_view* views,
+                      std::span<const std::int64_t> offsets,
+                      const TimerQueue::Visitor& visitor) {
+  std::array<proto::MessageView, TimerQueue::kBatch> messages{};
+  std::array<TimerQueue::Item, TimerQueue::kBatch> items{};
+  for (std::size_t i = 0; i < offsets.size(); ++i) {
+    const tenon_view& view = views[i];
+    items[i] = {offsets[i], view.phys, nullptr, (view.flags & TENON_DAMAGED) != 0};
+    if (view.ptr == nullptr) {
+      continue;
+    }
+    const std::span bytes(reinterpret_cast<const std::byte*>(view.ptr), std::size_t{view.len});
+    touch(bytes);
+    if (const auto decoded = proto::decode_message(bytes, messages[i]); decoded.has_value()) {
+      items[i].message = &messages[i];
+    } else {
+      log_error("broker",
+                "timer message unreadable offset={} phys={} reason=\"{}\"",
+                offsets[i],
+                view.phys,
+                decoded.error().detail);
+    }
+  }
+  visitor({items.data(), offsets.size()});
 }
 
 }  // namespace
@@ -58,64 +89,122 @@ std::int64_t TimerQueue::read(std::int64_t from, const Visitor& visitor) {
 
 bool TimerQueue::look_up(std::span<const std::int64_t> offsets, const Visitor& visitor) {
   std::array<tenon_index_entry, kBatch> entries{};
-  for (std::size_t i = 0; i < offsets.size(); ++i) {
+  return find_entries(offsets, entries.data()) &&
+         visit({entries.data(), offsets.size()}, offsets, visitor);
+}
+
+/// An entry that is gone is left empty.
+bool TimerQueue::find_entries(std::span<const std::int64_t> offsets, tenon_index_entry* entries) {
+  std::array<tenon_index_entry, kNearEntries> near;
+  bool singly = false;
+  for (std::size_t i = 0; i < offsets.size();) {
+    const std::int64_t first = offsets[i];
+    const auto place = [&](std::size_t k) { return static_cast<std::size_t>(offsets[k] - first); };
+    std::size_t last = i;
+    while (!singly && last + 1 < offsets.size() && offsets[last + 1] > offsets[last] &&
+           offsets[last + 1] < first + kNearEntries) {
+      ++last;
+    }
     std::size_t n = 0;
     std::int64_t next = 0;
     tenon_hold hold{};
     const tenon_status status =
-        log_.index_read(handle(), offsets[i], &entries[i], 1, &n, &next, &hold);
+        log_.index_read(handle(), first, near.data(), place(last) + 1, &n, &next, &hold);
     release(hold);
-    if (status == static_cast<tenon_status>(Errc::kIo)) {
+    if (status >= 0 && n > 0) {
+      for (; i <= last && place(i) < n; ++i) {
+        entries[i] = near[place(i)];
+      }
+    } else if (last > i) {
+      singly = true;  // the fault may be a neighbour's
+    } else if (status == static_cast<tenon_status>(Errc::kIo)) {
       return false;
-    }
-    if (status < 0 || n != 1) {
-      entries[i] = {};
+    } else {
+      entries[i++] = {};
     }
   }
-  return visit({entries.data(), offsets.size()}, offsets, visitor);
+  return true;
 }
 
-bool TimerQueue::visit(std::span<const tenon_index_entry> entries,
-                       std::span<const std::int64_t> offsets,
-                       const Visitor& visitor) {
+bool TimerQueue::fetch(std::span<const tenon_index_entry> entries,
+                       tenon_view* views,
+                       tenon_hold& hold) {
   std::array<tenon_extent, kBatch> extents{};
-  std::array<tenon_view, kBatch> views{};
-  std::array<proto::MessageView, kBatch> messages{};
-  std::array<Item, kBatch> items{};
   const std::size_t n = entries.size();
   for (std::size_t i = 0; i < n; ++i) {
     extents[i] = {entries[i].phys, entries[i].bytes, 0};
   }
   std::uint64_t next_file = 0;
+  const tenon_status status = log_.fetch_each(extents.data(), n, 0, views, &next_file, &hold);
+  for (std::size_t i = 0; i < n; ++i) {
+    if (status < 0 || extents[i].bytes == 0) {
+      views[i] = {};
+    }
+    views[i].phys = entries[i].phys;
+  }
+  return status != TENON_IO && status != TENON_NOMEM;
+}
+
+bool TimerQueue::visit(std::span<const tenon_index_entry> entries,
+                       std::span<const std::int64_t> offsets,
+                       const Visitor& visitor) {
+  std::array<tenon_view, kBatch> views{};
   tenon_hold hold{};
-  const tenon_status status =
-      log_.fetch_each(extents.data(), n, 0, views.data(), &next_file, &hold);
-  if (status == TENON_IO || status == TENON_NOMEM) {
+  if (!fetch(entries, views.data(), hold)) {
     return false;
   }
-  for (std::size_t i = 0; i < n; ++i) {
-    items[i] = {
-        offsets[i], entries[i].phys, nullptr, status >= 0 && (views[i].flags & TENON_DAMAGED) != 0};
-    if (status < 0 || views[i].ptr == nullptr || extents[i].bytes == 0) {
-      continue;
+  decode_and_visit(views.data(), offsets, visitor);
+  release(hold);
+  return true;
+}
+
+TimerQueue::Fetched::Fetched(TimerQueue& queue,
+                             std::span<const std::int64_t> offsets,
+                             const std::atomic<bool>& cancel)
+    : queue_(queue),
+      offsets_(offsets.begin(), offsets.end()) {
+  std::ranges::sort(offsets_);
+  views_.reserve(offsets_.size());
+  holds_.reserve((offsets_.size() + kBatch - 1) / kBatch);
+  std::size_t bytes = 0;
+  for (std::size_t at = 0; at < offsets_.size() && !cancel.load(); at += kBatch) {
+    const std::size_t n = std::min(kBatch, offsets_.size() - at);
+    std::array<tenon_index_entry, kBatch> entries{};
+    if (!queue.find_entries({&offsets_[at], n}, entries.data())) {
+      return;
     }
-    const std::span bytes(reinterpret_cast<const std::byte*>(views[i].ptr),
-                          std::size_t{views[i].len});
-    touch(bytes);
-    auto decoded = proto::decode_message(bytes);
-    if (decoded.has_value()) {
-      messages[i] = decoded.value();
-      items[i].message = &messages[i];
+    for (const tenon_index_entry& entry : entries) {
+      bytes += entry.bytes;
+    }
+    // Large records gain nothing, and would keep the first delivery waiting.
+    if (bytes / (at + n) * offsets_.size() > kFetchedBytesMax) {
+      return;
+    }
+    views_.resize(at + n);
+    if (tenon_hold hold{}; queue.fetch({entries.data(), n}, &views_[at], hold)) {
+      holds_.push_back(hold);
     } else {
-      log_error("broker",
-                "timer message unreadable offset={} phys={} reason=\"{}\"",
-                offsets[i],
-                entries[i].phys,
-                decoded.error().detail);
+      return;
     }
   }
-  visitor({items.data(), n});
-  release(hold);
+}
+
+TimerQueue::Fetched::~Fetched() {
+  std::ranges::for_each(holds_, release);
+}
+
+bool TimerQueue::Fetched::look_up(std::span<const std::int64_t> offsets,
+                                  const Visitor& visitor) const {
+  std::array<tenon_view, kBatch> views{};
+  for (std::size_t i = 0; i < offsets.size(); ++i) {
+    const auto at =
+        static_cast<std::size_t>(std::ranges::lower_bound(offsets_, offsets[i]) - offsets_.begin());
+    if (at >= views_.size() || offsets_[at] != offsets[i] || views_[at].ptr == nullptr) {
+      return queue_.look_up(offsets, visitor);
+    }
+    views[i] = views_[at];
+  }
+  decode_and_visit(views.data(), offsets, visitor);
   return true;
 }
 

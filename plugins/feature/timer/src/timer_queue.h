@@ -5,9 +5,11 @@
 #include "tenon/proto/message.h"
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <span>
+#include <vector>
 
 namespace tenon::feature {
 
@@ -41,7 +43,32 @@ class TimerQueue {
   /// @return false if the queue cannot be read now: the visitor is not called, ask again later
   bool look_up(std::span<const std::int64_t> offsets, const Visitor& visitor);
 
+  /// Holds many records, which it has read in the order of the log. Neighbours there share their pages
+  /// and checksums, so that costs a fraction of reading them in the order of their times.
+  class Fetched {
+   public:
+    /// Leaves out what cannot be read, and what exceeds its budget. @param cancel  polled
+    Fetched(TimerQueue& queue,
+            std::span<const std::int64_t> offsets,
+            const std::atomic<bool>& cancel);
+    ~Fetched();
+    Fetched(const Fetched&) = delete;
+    Fetched& operator=(const Fetched&) = delete;
+
+    /// Works as TimerQueue::look_up(), for any offsets.
+    bool look_up(std::span<const std::int64_t> offsets, const Visitor& visitor) const;
+
+   private:
+    TimerQueue& queue_;
+    std::vector<std::int64_t> offsets_;  ///< sorted
+    std::vector<tenon_view> views_{};    ///< of the first of them
+    std::vector<tenon_hold> holds_{};
+  };
+
  private:
+  // These return false if the queue cannot be read now.
+  bool find_entries(std::span<const std::int64_t> offsets, tenon_index_entry* entries);
+  bool fetch(std::span<const tenon_index_entry> entries, tenon_view* views, tenon_hold& hold);
   bool visit(std::span<const tenon_index_entry> entries,
              std::span<const std::int64_t> offsets,
              const Visitor& visitor);

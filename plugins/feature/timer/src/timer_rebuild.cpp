@@ -23,6 +23,7 @@ struct TimerOrigin {
   std::int64_t offset = 0;            ///< of the queue
   std::uint64_t position = 0;         ///< of the log
   bool by_time = false;               ///< the log is read from the first time of an entry on
+  bool by_digest = false;             ///< the digest stands for the first records of the queue
   /// Entries in front of this offset that were due up to this time are done.
   std::int64_t done_offset = 0;
   std::int64_t done_ms = 0;
@@ -51,8 +52,15 @@ void drop_void_hints(const Log& log, const tenon_queue_bounds& queue, TimerHints
   }
 }
 
-TimerOrigin choose_origin(const Log& log, TimerHints& hints, const std::atomic<bool>& cancel) {
-  const std::optional<Checkpoint>& checkpoint = hints.checkpoint.from;
+TimerOrigin choose_origin(const Log& log,
+                          TimerHints& hints,
+                          const std::optional<DigestHead>& digest,
+                          const std::atomic<bool>& cancel) {
+  std::optional<Checkpoint>& checkpoint = hints.checkpoint.from;
+  if (digest && (!checkpoint || checkpoint->at.position < digest->point.position)) {
+    checkpoint = Checkpoint{digest->point,
+                            {digest->done.oldest, digest->done.read_offset, digest->done.due_ms}};
+  }
   const TimerDone done = checkpoint ? timer_done_of(*checkpoint) : TimerDone{};
   std::optional<TimerCheck> claim = hints.snapshot ? std::nullopt : hints.check;
   if (hints.of_master && (!claim || hints.of_master->read_ms > claim->read_ms)) {
@@ -65,8 +73,10 @@ TimerOrigin choose_origin(const Log& log, TimerHints& hints, const std::atomic<b
             .done_ms = std::min(claim->read_ms,
                                 last_store_ms(log, hints.log_end, cancel) - kClaimMarginMs)};
   }
-  const auto to_read = static_cast<std::uint64_t>(std::clamp<std::int64_t>(
-      done.read_offset - done.oldest, 0, std::numeric_limits<std::int32_t>::max()));
+  const auto to_read = static_cast<std::uint64_t>(
+      std::clamp<std::int64_t>(done.read_offset - std::max(done.oldest, digest ? digest->to : 0),
+                               0,
+                               std::numeric_limits<std::int32_t>::max()));
   if (hints.snapshot &&
       (!checkpoint ||
        checkpoint->at.position <= hints.snapshot->log_position + to_read * kLogBytesPerEntry)) {
@@ -80,6 +90,7 @@ TimerOrigin choose_origin(const Log& log, TimerHints& hints, const std::atomic<b
   }
   return {.offset = done.oldest,
           .position = checkpoint ? checkpoint->at.position : 0,
+          .by_digest = digest.has_value(),
           .done_offset = done.read_offset,
           .done_ms = done.due_ms};
 }
@@ -107,20 +118,22 @@ class Collector {
     }
     const proto::MessageView& m = *item.message;
     const auto record = read_timer_record(m.properties, m.store_ms);
-    if (const auto older = ended_entry(m.prepared_offset)) {
-      ended_.push_back(*older);
-    } else if (record && record->roll_times > 0) {
+    const TimerSummary summary = summary_of(item, record);
+    if (summary.ends < 0 && record && record->roll_times > 0) {
       // Trap: a 5.x broker stores a far message again every two days and leaves the older record as
       // it is: only the latest one counts.
       latest_copy_[identity_of(m)] = item.offset;
     }
-    // A recall is needed as long as its message is.
-    const std::int64_t needed_ms = !record                    ? m.store_ms
-                                   : record->recalled.empty() ? record->due_ms
-                                                              : record->out_ms + kSlotMs;
-    if (item.offset >= origin_.done_offset || needed_ms > origin_.done_ms) {
-      entries_.push_back(
-          {record ? look_at_ms(*record, m.store_ms, roll_ms_) : m.store_ms, item.offset});
+    take_summary(summary);
+  }
+
+  void take_summary(const TimerSummary& e) {
+    if (e.ends >= 0) {
+      ended_.push_back(e.ends);
+    }
+    if (e.offset >= origin_.offset &&
+        (e.offset >= origin_.done_offset || e.needed_ms() > origin_.done_ms)) {
+      entries_.push_back({e.look_ms(roll_ms_), e.offset});
     }
   }
 
@@ -217,6 +230,7 @@ std::uint64_t scan_start(const Log& log,
 
 std::optional<TimerRebuild> rebuild_timers(const Log& log,
                                            TimerQueue& queue,
+                                           TimerDigest& digest,
                                            TimerHints hints,
                                            const std::atomic<bool>& cancel) {
   const tenon_queue_bounds bounds = queue.bounds();
@@ -231,9 +245,11 @@ std::optional<TimerRebuild> rebuild_timers(const Log& log,
     result.read_offset = bounds.max_offset;
     return result;
   }
-  TimerOrigin origin = choose_origin(log, hints, cancel);
+  TimerOrigin origin = choose_origin(log, hints, digest.last(), cancel);
   Collector found(origin, hints);
-  for (std::int64_t at = origin.offset; at < bounds.max_offset;) {
+  const std::int64_t digested =
+      origin.by_digest ? digest.read([&](const TimerSummary& e) { found.take_summary(e); }) : 0;
+  for (std::int64_t at = std::max(origin.offset, digested); at < bounds.max_offset;) {
     at = std::max(at, queue.bounds().min_offset);
     const std::int64_t next = queue.read(at, [&](std::span<const TimerQueue::Item> items) {
       for (const TimerQueue::Item& item : items) {

@@ -3,6 +3,7 @@
 // stored again.
 #pragma once
 
+#include "timer_digest.h"
 #include "timer_files.h"
 #include "timer_queue.h"
 
@@ -14,16 +15,6 @@
 #include <vector>
 
 namespace tenon::feature {
-
-/// The values of a checkpoint of the timer.
-struct TimerDone {
-  std::int64_t oldest = 0;       ///< no entry in front of it is pending
-  std::int64_t read_offset = 0;  ///< no entry from here on is ended
-  std::int64_t due_ms = 0;       ///< between the two, exactly those that were due by then are done
-};
-inline TimerDone timer_done_of(const Checkpoint& checkpoint) {
-  return {checkpoint.values.at(0), checkpoint.values.at(1), checkpoint.values.at(2)};
-}
 
 /// What may spare reading the whole log. Any of it may be missing, old, or of another log.
 struct TimerHints {
@@ -51,6 +42,7 @@ struct TimerRebuild {
 /// @return nothing if it was cancelled or the queue cannot be read now
 std::optional<TimerRebuild> rebuild_timers(const Log& log,
                                            TimerQueue& queue,
+                                           TimerDigest& digest,
                                            TimerHints hints,
                                            const std::atomic<bool>& cancel);
 

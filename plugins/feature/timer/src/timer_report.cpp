@@ -22,12 +22,13 @@ bool TimerReport::find_recalls() {
   const std::int64_t now_ms = broker_.wall_ms();
   if (const std::uint64_t now = log.state().tenure; std::exchange(tenure_, now) != now) {
     recalled_.clear();  // the log may have been cut
+    listed_.clear();
     read_offset_ = cancelled_ = 0;
   }
   while (!recalled_.empty() && recalled_.begin()->first.first < now_ms) {
     cancelled_ -= recalled_.extract(recalled_.begin()).mapped();
   }
-  if (!log.writable()) {
+  if (!log.writable() || !read_listed_recalls(now_ms, deadline_ns)) {
     return false;
   }
   const tenon_queue queue = log.find_queue(proto::kTimerTopic, 0);
@@ -43,7 +44,7 @@ bool TimerReport::find_recalls() {
       const tenon_extent extent{entry.phys, entry.bytes, 0};
       const bool read = entry.tags_code == tags_code && reader.fetch({&extent, 1});
       if (const auto m = read ? reader.record(0) : std::nullopt) {
-        note_recall(*m, now_ms);
+        note_recall(*m, now_ms, false);
       }
     }
     read_offset_ = slice.first + static_cast<std::int64_t>(slice.n);
@@ -51,13 +52,35 @@ bool TimerReport::find_recalls() {
   return read_offset_ >= bounds.max_offset;
 }
 
-void TimerReport::note_recall(const proto::MessageView& message, std::int64_t now_ms) {
+bool TimerReport::read_listed_recalls(std::int64_t now_ms, std::uint64_t deadline_ns) {
+  if (read_offset_ == 0) {
+    read_offset_ = service_.digest().read([&](const TimerSummary& e) {
+      listed_.erase(e.ends);
+      if (e.kind == TimerSummary::Kind::kRecall && e.out_ms >= now_ms) {
+        listed_.insert(e.offset);
+      }
+    });
+  }
+  TimerQueue queue(broker_.log());
+  const auto note = [&](std::span<const TimerQueue::Item> items) {
+    if (items[0].message != nullptr) {
+      note_recall(*items[0].message, now_ms, true);
+    }
+  };
+  for (bool late = false; !late && !listed_.empty() && queue.look_up({&*listed_.begin(), 1}, note);
+       late = broker_.mono_ns() > deadline_ns) {
+    listed_.erase(listed_.begin());
+  }
+  return listed_.empty();
+}
+
+void TimerReport::note_recall(const proto::MessageView& message, std::int64_t now_ms, bool listed) {
   const auto times = read_timer_record(message.properties, message.store_ms);
   if (times && !times->recalled.empty() && times->out_ms >= now_ms) {
     std::int64_t& entries =
         recalled_[{times->out_ms, std::hash<std::string_view>()(times->recalled)}];
     // A rolled copy takes the place of its original, and a repeated recall does not.
-    const std::int64_t more = entries == 0 ? 2 : times->roll_times == 0 ? 1 : 0;
+    const std::int64_t more = entries == 0 ? 2 : listed || times->roll_times == 0 ? 1 : 0;
     entries += more;
     cancelled_ += more;
   }

@@ -11,6 +11,7 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <utility>
 
 namespace tenon::feature {
@@ -33,7 +34,10 @@ class TimerReport {
 
   /// Reads on in the consume queue, which tells recalls by their tag. @return whether to its end
   bool find_recalls();
-  void note_recall(const proto::MessageView& message, std::int64_t now_ms);
+  /// Reads on in the pending recalls that the digest lists. @return whether to their end
+  bool read_listed_recalls(std::int64_t now_ms, std::uint64_t deadline_ns);
+  /// @param listed  no earlier copy of it was noted
+  void note_recall(const proto::MessageView& message, std::int64_t now_ms, bool listed);
   /// Nothing for a record that will not be delivered.
   std::optional<std::int64_t> due_ms(const proto::MessageView& message);
 
@@ -42,6 +46,7 @@ class TimerReport {
   std::mutex mutex_{};
   std::uint64_t tenure_ = 0;
   std::int64_t read_offset_ = 0;
+  std::set<std::int64_t> listed_{};              ///< offsets of unread recalls in front of it
   std::map<Recalled, std::int64_t> recalled_{};  ///< entries of the wheel, the message's too
   std::int64_t cancelled_ = 0;                   ///< their sum
 };

@@ -139,10 +139,6 @@ std::optional<TimerRecord> read_timer_record(std::string_view properties,
   return r;
 }
 
-std::int64_t look_at_ms(const TimerRecord& record, std::int64_t store_ms, std::int64_t roll_ms) {
-  return std::min(record.recalled.empty() ? record.due_ms : record.out_ms, store_ms + roll_ms);
-}
-
 std::string recall_key(std::string_view topic, std::string_view uniq_key) {
   std::string key(topic);
   key.push_back('+');

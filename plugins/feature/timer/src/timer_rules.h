@@ -55,10 +55,6 @@ struct TimerRecord {
 std::optional<TimerRecord> read_timer_record(std::string_view properties,
                                              std::int64_t store_ms) noexcept;
 
-/// When the record is looked at again: its time, a recall a little earlier, and not later than
-/// `roll_ms` after it was stored, because the log does not keep it for ever.
-std::int64_t look_at_ms(const TimerRecord& record, std::int64_t store_ms, std::int64_t roll_ms);
-
 /// A record that ends the entry at `origin` of the timer queue, by delivery or by rolling, says so
 /// in its prepared offset. Transactions use numbers from 0 up there.
 constexpr std::int64_t ends_entry(std::int64_t origin) noexcept {

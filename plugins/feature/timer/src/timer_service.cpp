@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <cstdlib>
 #include <optional>
 #include <span>
 #include <system_error>
@@ -23,9 +24,9 @@ using namespace std::chrono_literals;
 
 /// With something pending the clock is looked at this often, because it may be set.
 constexpr std::int64_t kLookAgainMs = 100;
-constexpr auto kIdlePeriod = 1000ms;  ///< nothing is pending: an arrival wakes earlier
-constexpr int kReadRounds = 64;
-constexpr std::size_t kDeliverRound = 4096;  ///< then the queue is read again
+constexpr auto kIdlePeriod = 1000ms;           ///< nothing is pending: an arrival wakes earlier
+constexpr int kReadRounds = 512;               ///< as many entries as a round delivers
+constexpr std::size_t kDeliverRound = 32'768;  ///< then the queue is read again
 constexpr auto kLookWait = 3000ms;
 
 }  // namespace
@@ -37,6 +38,7 @@ TimerService::TimerService(Broker& broker)
       pending_file_(broker.store_root() / "config" / "timerPending"),
       check_file_(broker.store_root() / "config" / "timercheck"),
       checkpoints_(broker.api(), "timer", 3, TENON_CHECKPOINT_LAZY),
+      digest_(broker),
       queue_(log_) {}
 
 void TimerService::start(std::uint64_t log_end, const std::optional<TimerCheck>& of_master) {
@@ -222,6 +224,11 @@ void TimerService::holds(const tenon_queue_sink& out) const {
   hold_from(log_, proto::kTimerTopic, 0, safe ? timer_done_of(*safe).oldest : 0, out);
 }
 
+Result<> TimerService::advance_digest() {
+  const auto safe = checkpoints_.safe();
+  return safe ? digest_.advance(*safe) : ok();
+}
+
 /// @return false if it was stopped or the queue cannot be read now
 bool TimerService::rebuild(const std::optional<TimerCheck>& of_master) {
   const std::uint64_t begun = clock_.mono_ns();
@@ -243,7 +250,7 @@ bool TimerService::rebuild(const std::optional<TimerCheck>& of_master) {
              pending_file_.string(),
              loaded.error().detail);
   }
-  const auto rebuilt = rebuild_timers(log_, queue_, std::move(hints), stopping_);
+  const auto rebuilt = rebuild_timers(log_, queue_, digest_, std::move(hints), stopping_);
   if (!rebuilt) {
     return false;
   }
@@ -359,7 +366,7 @@ bool TimerService::read_queue() {
             }
             const std::int64_t stored_ms = item.message->store_ms;
             const auto record = read_timer_record(item.message->properties, stored_ms);
-            wheel_.add(record ? look_at_ms(*record, stored_ms, roll_ms) : stored_ms, item.offset);
+            wheel_.add(summary_of(item, record).look_ms(roll_ms), item.offset);
           }
         });
     if (next == read_offset_) {
@@ -374,35 +381,49 @@ bool TimerService::read_queue() {
 
 /// @return whether more is due
 bool TimerService::deliver_due(std::int64_t now_ms) {
-  std::size_t round = 0;
-  while (round < kDeliverRound && !stopping_.load(std::memory_order_acquire)) {
-    due_.clear();
-    std::int64_t done_ms = -1;
-    while (due_.size() < TimerQueue::kBatch) {
-      done_ms = wheel_.pop(now_ms, slot_);
-      if (done_ms < 0) {
-        break;
-      }
-      due_.insert(due_.end(), slot_.begin(), slot_.end());
+  std::vector<std::int64_t> offsets;
+  std::vector<std::int64_t> times;
+  std::int64_t last_ms = 0;
+  while (last_ms >= 0 && offsets.size() < kDeliverRound) {
+    last_ms = wheel_.pop(now_ms, slot_);
+    offsets.insert(offsets.end(), slot_.begin(), slot_.end());
+    times.resize(offsets.size(), last_ms);
+  }
+  const std::span<const std::int64_t> due = offsets;
+  // One batch gains nothing by it, and a single millisecond is in order already.
+  const bool scattered = due.size() > TimerQueue::kBatch && !std::ranges::is_sorted(due);
+  const TimerQueue::Fetched fetched(
+      queue_, due.first(scattered ? std::min(due.size(), 2 * kDeliverRound) : 0), stopping_);
+  std::size_t at = 0;
+  while (at < due.size() && !stopping_.load(std::memory_order_acquire)) {
+    // Neither a stop nor the end of a recall comes in the middle of a millisecond.
+    const std::int64_t until_ms = times[std::min(at + TimerQueue::kBatch, due.size()) - 1];
+    const auto end =
+        static_cast<std::size_t>(std::ranges::upper_bound(times, until_ms) - times.begin());
+    for (; at < end; at = std::min(at + TimerQueue::kBatch, end)) {
+      deliver(fetched, due.subspan(at, std::min(TimerQueue::kBatch, end - at)), now_ms);
     }
-    for (std::size_t at = 0; at < due_.size(); at += TimerQueue::kBatch) {
-      const std::size_t n = std::min(TimerQueue::kBatch, due_.size() - at);
-      deliver({due_.data() + at, n}, now_ms);
-    }
-    round += due_.size();
-    forget_recalls(done_ms < 0 ? now_ms : done_ms);
-    if (done_ms < 0) {
-      return false;
-    }
+    forget_recalls(until_ms);
+  }
+  if (at == due.size() && last_ms < 0) {
+    forget_recalls(now_ms);
+    return false;
+  }
+  // After a stop the rest keeps its times, so that recalls still come before their messages.
+  for (; at < due.size(); ++at) {
+    wheel_.rewind(times[at]);
+    wheel_.add(times[at], due[at]);
   }
   return true;
 }
 
-void TimerService::deliver(std::span<const std::int64_t> offsets, std::int64_t now_ms) {
+void TimerService::deliver(const TimerQueue::Fetched& fetched,
+                           std::span<const std::int64_t> offsets,
+                           std::int64_t now_ms) {
   changed_ = true;
   point_.reset();
   ended_since_oldest_ += offsets.size();
-  const bool read = queue_.look_up(
+  const bool read = fetched.look_up(
       offsets, [&](std::span<const TimerQueue::Item> items) { deliver_items(items, now_ms); });
   for (std::size_t i = 0; !read && i < offsets.size(); ++i) {
     retry_later(offsets[i], now_ms);
@@ -535,7 +556,8 @@ void TimerService::retry_later(std::int64_t offset, std::int64_t now_ms) {
 /// A recall counts until every message of its second has come.
 void TimerService::forget_recalls(std::int64_t done_ms) {
   constexpr std::int64_t kKeptMs = 2000;
-  if (!recalls_.empty()) {
+  if (std::abs(done_ms - recalls_swept_ms_) >= kLookAgainMs) {
+    recalls_swept_ms_ = done_ms;
     std::erase_if(recalls_, [&](const auto& r) { return r.second.out_ms + kKeptMs < done_ms; });
   }
 }

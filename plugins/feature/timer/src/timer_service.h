@@ -7,7 +7,8 @@
 // prepared offset (ends_entry()). One append both delivers and says so, so a crash at any point
 // neither loses nor repeats. config/timerPending shortens the start: it holds what was pending at one
 // position of the log, and only the log behind it is read again (timer_rebuild.h). For replicas,
-// which have no such file, checkpoints say the same in three numbers (TimerDone).
+// which have no such file, checkpoints say the same in three numbers (TimerDone), and each node
+// keeps the times of the entries that these leave pending (timer_digest.h).
 //
 // A stop also leaves the wheel of a 5.x broker (timer_handover.h), so that such a broker can go on.
 //
@@ -74,6 +75,10 @@ class TimerService {
   /// As tenon_feature.holds. It matters when no master has rolled the messages in time.
   void holds(const tenon_queue_sink& out) const;
 
+  /// Lets the digest follow the last safe checkpoint, in any role.
+  Result<> advance_digest();
+  TimerDigest& digest() noexcept { return digest_; }
+
   bool is_rebuilding() const noexcept { return phase_.load() == Phase::kRebuilding; }
   /// TimerWheel::soonest(), between two steps of the thread. @return nothing if that takes long
   std::optional<std::vector<TimerWheel::Place>> soonest(TimerWheel::Place from, std::size_t max);
@@ -116,7 +121,9 @@ class TimerService {
   std::int64_t oldest_pending() const;
   bool read_queue();
   bool deliver_due(std::int64_t now_ms);
-  void deliver(std::span<const std::int64_t> offsets, std::int64_t now_ms);
+  void deliver(const TimerQueue::Fetched& fetched,
+               std::span<const std::int64_t> offsets,
+               std::int64_t now_ms);
   void deliver_items(std::span<const TimerQueue::Item> items, std::int64_t now_ms);
   void add_delivery(const TimerQueue::Item& item, std::int64_t now_ms);
   void add_rolled(const TimerQueue::Item& item, const TimerRecord& record);
@@ -129,7 +136,7 @@ class TimerService {
   void commit_snapshot(TimerPendingWriter& writer);
   void clear_wheel_files(bool foreign);
   void hand_over();
-  std::vector<TimerUnit> units_at(std::span<const std::int64_t> offsets);
+  std::vector<TimerUnit> units_at(std::vector<std::int64_t> offsets);
 
   Broker& broker_;
   const Clock& clock_;
@@ -137,6 +144,7 @@ class TimerService {
   const std::filesystem::path pending_file_;
   const std::filesystem::path check_file_;
   Checkpoints checkpoints_;
+  TimerDigest digest_;
 
   // The service's thread only.
   TimerQueue queue_;
@@ -146,7 +154,7 @@ class TimerService {
   std::unordered_map<std::string, Recall> recalls_{};  ///< by recall_key(), of the last seconds
   std::unordered_set<std::int64_t> damaged_{};         ///< offsets that were logged as such
   std::vector<std::int64_t> slot_{};
-  std::vector<std::int64_t> due_{};
+  std::int64_t recalls_swept_ms_ = 0;
   std::vector<tenon_record> records_{};
   std::vector<tenon_append_result> results_{};
   std::vector<const TimerQueue::Item*> origins_{};

@@ -3,8 +3,6 @@
 
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
-#include "tenon/proto/command.h"
-#include "tenon/proto/properties.h"
 
 #include <algorithm>
 #include <chrono>
@@ -134,9 +132,8 @@ void TimerService::hand_over() {
     offsets.push_back(recall.offset);
   }
   std::sort(offsets.begin(), offsets.end());
-  const std::int64_t last_offset[] = {read_offset_ - 1};
-  const std::vector<TimerUnit> last = units_at(last_offset);
-  std::vector<TimerUnit> units = units_at(offsets);
+  const std::vector<TimerUnit> last = units_at({read_offset_ - 1});
+  std::vector<TimerUnit> units = units_at(std::move(offsets));
   if (last.empty() || units.empty()) {
     return;
   }
@@ -161,26 +158,39 @@ void TimerService::hand_over() {
            (clock_.mono_ns() - begun) / 1'000'000u);
 }
 
-/// Empty if the queue cannot be read now.
-std::vector<TimerUnit> TimerService::units_at(std::span<const std::int64_t> offsets) {
+/// Takes sorted offsets, and reads only the records that the digest lacks. The result is empty if the
+/// queue cannot be read now.
+std::vector<TimerUnit> TimerService::units_at(std::vector<std::int64_t> offsets) {
   std::vector<TimerUnit> units;
   units.reserve(offsets.size());
+  const auto add = [&](const TimerSummary& e) {
+    if (e.kind != TimerSummary::Kind::kWithoutTime) {
+      units.push_back({.offset = e.offset,
+                       .due_ms = e.out_ms,
+                       .phys = e.phys,
+                       .bytes = e.bytes,
+                       .topic_hash = e.topic_hash,
+                       .recall = e.kind == TimerSummary::Kind::kRecall});
+    }
+  };
+  if (offsets.size() > 1) {
+    auto next = std::ranges::lower_bound(offsets, queue_.bounds().min_offset);
+    digest_.read([&](const TimerSummary& e) {
+      next = std::find_if(next, offsets.end(), [&](std::int64_t o) { return o >= e.offset; });
+      if (next != offsets.end() && *next == e.offset) {
+        add(e);
+        *next = -1;
+      }
+    });
+    std::erase(offsets, -1);
+  }
   for (std::size_t at = 0; at < offsets.size(); at += TimerQueue::kBatch) {
-    const auto batch = offsets.subspan(at, std::min(TimerQueue::kBatch, offsets.size() - at));
+    const auto batch =
+        std::span(offsets).subspan(at, std::min(TimerQueue::kBatch, offsets.size() - at));
     const bool read = queue_.look_up(batch, [&](std::span<const TimerQueue::Item> items) {
       for (const TimerQueue::Item& item : items) {
-        const auto times = item.message != nullptr
-                               ? read_timer_record(item.message->properties, item.message->store_ms)
-                               : std::nullopt;
-        if (times) {
-          const auto topic =
-              proto::find_property(item.message->properties, proto::prop::kRealTopic);
-          units.push_back({.offset = item.offset,
-                           .due_ms = times->out_ms,
-                           .phys = item.phys,
-                           .bytes = item.message->total_bytes,
-                           .topic_hash = proto::java_hash(topic.value_or("")),
-                           .recall = !times->recalled.empty()});
+        if (const proto::MessageView* const m = item.message) {
+          add(summary_of(item, read_timer_record(m->properties, m->store_ms)));
         }
       }
     });

@@ -43,6 +43,7 @@ tenon_test(unit_broker_scheduling
     progress_test.cpp
     retry_limits_test.cpp
     features_test.cpp
+    timer_digest_test.cpp
   LINK broker_harness tenon::feature_delay tenon::feature_timer tenon::feature_transaction)
 add_dependencies(unit_broker_scheduling tenon_plugin_org_example_txn_file)
 

@@ -62,7 +62,7 @@ TEST_SUITE("broker/progress") {
     }
     SUBCASE("the files of a longer log without checkpoints, as another broker leaves them") {
       copy_config(store, replica);
-      remove_files(replica, {"serviceProgress"});
+      remove_files(replica, {"serviceProgress", "timerDigest"});
     }
     SUBCASE("the files of a log that was cut and has grown again") {
       copy_config(store, replica);
@@ -433,7 +433,7 @@ TEST_SUITE("broker/progress") {
         node.put("Other", 0, std::string(20'000, 'x'), "");
       }
     }
-    remove_files(store, {"serviceProgress", "timerPending"});
+    remove_files(store, {"serviceProgress", "timerPending", "timerDigest"});
     Node node(store, clock);
     node.promote();
     node.delayed("b", 18);
