@@ -82,7 +82,7 @@ def fail_over(site: RemotingSite) -> Figures:
     deliver_one(site)
     yield Figure("first message with a delay of 1 s after, s", time.monotonic() - begin)
     yield count("read, MB", costs.read_mb_when_done(site.pid) - before[site.pid])
-    site.audit("T", not_due=1)
+    yield count("messages delivered twice", site.audit("T", not_due=1, may_repeat=True)["duplicates"])
 
 
 def stop(site: RemotingSite) -> Figures:

@@ -8,7 +8,6 @@ from . import bursts, cold, consumers, queues
 from .results import Figures
 from .sites import Stage
 
-
 NO_NOTION, NOT_MEASURED = "no such feature", "not measured"
 TENON_ONLY = {"java": NO_NOTION, "kafka": NO_NOTION}
 NO_TIMER, NO_KAFKA = {"kafka": NO_NOTION}, {"kafka": NOT_MEASURED}

@@ -26,7 +26,6 @@ from . import costs
 QUEUES = 8  # of a topic
 JAVA_VERSION = "5.5.0"
 HEAP = ["-Xms1g", "-Xmx2g"]
-BINARY_HEADERS = "-Drocketmq.serialize.type=ROCKETMQ"  # Otherwise Java responds to a binary send in JSON.
 PATIENCE = 600  # seconds
 CREATE_TOPICS, CREATE_GROUPS = 18, 225
 PROBES = "DefaultCluster"  # Every broker has this topic.
@@ -152,12 +151,13 @@ class Site(abc.ABC):
             raise Failure(f"{sent['rejected']} sends were rejected")
         return sent
 
-    def audit(self, prefix: str, not_due: int = 0, **options: object) -> dict[str, int]:
+    def audit(self, prefix: str, not_due: int = 0, may_repeat: bool = False, **options: object) -> dict[str, int]:
         """Reads the topics. Each acknowledged message must be there once, but for so many that are scheduled."""
         end = time.monotonic() + 30
         while (read := self.load("read", prefix, **options))["missing"] > not_due and time.monotonic() < end:
             time.sleep(0.5)
-        if read["missing"] != not_due or read["duplicates"] or read["unacknowledged"] > self.rejected[prefix]:
+        repeats = read["duplicates"] and not may_repeat
+        if read["missing"] != not_due or repeats or read["unacknowledged"] > self.rejected[prefix]:
             raise Failure(f"the audit of the topics {prefix} found {read}")
         return read
 
@@ -295,7 +295,7 @@ class Java(RemotingSite):
             ]
             broker = clusters.Java(str(self.store(node).parent), JAVA_VERSION, self.namesrv, settings)
             homes = [f"-Duser.home={broker.folder}", f"-Djava.io.tmpdir={broker.folder}"]
-            broker.env["JAVA_OPTS"] = " ".join([*HEAP, "-XX:+UseG1GC", BINARY_HEADERS, clusters.JAVA_CONNECT, *homes])
+            broker.env["JAVA_OPTS"] = " ".join([*HEAP, "-XX:+UseG1GC", clusters.JAVA_CONNECT, *homes])
             self.cleanup.callback(broker.kill)
             self.brokers.append(broker)
             self.addresses.append(broker.broker)

@@ -151,13 +151,19 @@ struct Remoting {
                  "");
   }
 
-  static Response sent(Reader in) { return pulled(in); }
+  /// Java responds in JSON even to some binary requests.
+  static Response json_header(const std::string& header) {
+    const auto after = [&](std::string_view name, Int otherwise) -> Int {
+      const std::size_t at = header.find(name);
+      return at == std::string::npos ? otherwise : std::atoll(&header[at + name.size()]);
+    };
+    const Int code = after(R"("code":)", -1);
+    return {.id = after(R"("opaque":)", -1),
+            .error = code == 0 || code == kNoNewMessage ? "" : header,
+            .end = after(R"("maxOffset":")", 0)};
+  }
 
-  static Response pulled(Reader in) {
-    if (in.number(1) != kBinary) {
-      fail("a response has no binary header: " + std::string(in.sized(3)));
-    }
-    Reader header{in.sized(3)};
+  static Response binary_header(Reader header) {
     const Int code = header.number(2);
     Response response{.id = header.skip(3).number(4)};
     const std::string_view remark = header.skip(4).sized(4);
@@ -170,6 +176,14 @@ struct Remoting {
         response.end = std::stoll(std::string(value));
       }
     }
+    return response;
+  }
+
+  static Response sent(Reader in) { return pulled(in); }
+
+  static Response pulled(Reader in) {
+    Response response = in.number(1) == kBinary ? binary_header({in.sized(3)})
+                                                : json_header(std::string(in.sized(3)));
     while (!in.rest.empty()) {
       Reader record{in.raw(in.number(4) - 4)};
       const Int offset = record.skip(16).number(8);
