@@ -21,6 +21,8 @@ constexpr std::size_t kPlainMaxBytes = 256u * 1024;  ///< a new string is begun 
 /// from its callbacks and its server take turns. Small ones gain less by that than the wake-ups cost.
 constexpr std::size_t kEarlyWriteBytes = 32u * 1024;
 constexpr int kPumpRoundsMax = 32;
+/// A server with more connections lets none keep the memory of frames that it has written.
+constexpr std::size_t kKeepingConnectionsMax = 64;
 
 }  // namespace
 
@@ -54,6 +56,9 @@ std::string& TcpConnection::out() noexcept {
 
 void TcpConnection::flush() {
   if (out_.empty()) {
+    if (kind_ == Kind::kServer && out_.capacity() >= 256) {  // a one-way request has left it unused
+      thread_->give_string(std::exchange(out_, {}));
+    }
     write_queued(Writer::kIoThread);
     return;
   }
@@ -287,6 +292,11 @@ bool TcpConnection::next_active(Writer who) {
     }
     if (!out_closed_) {
       if (queued_.empty()) {
+        if (kind_ == Kind::kServer && group_->count() > kKeepingConnectionsMax) {
+          active_.take_spare();  // a string keeps its memory when an empty one is assigned
+          active_ = OutBatch();
+          queued_ = std::vector<QueuedFrame>();
+        }
         writer_ = Writer::kNone;
         return false;
       }
