@@ -65,7 +65,6 @@ libraries() {
   "$1" nghttp2 1.52 libnghttp2-dev libnghttp2
   "$1" OpenSSL 3.0 libssl-dev openssl
   "$1" PEGTL 3.2 tao-pegtl-dev tao/pegtl/version.hpp 'TAO_PEGTL_VERSION_MAJOR TAO_PEGTL_VERSION_MINOR'
-  "$1" prometheus-cpp 1.0 prometheus-cpp-dev prometheus-cpp-core
   "$1" protobuf 3.21 libprotobuf-dev protobuf-lite
   "$1" spdlog 1.10 libspdlog-dev spdlog
   "$1" toml++ 3.3 libtomlplusplus-dev tomlplusplus

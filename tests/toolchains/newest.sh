@@ -14,7 +14,7 @@ if [ "$(cat "$prefix/solved" 2>/dev/null)" != "$(date +%F)" ]; then
   rm -rf "$prefix"
   micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge \
     'gcc>=16' gxx 'clang>=23' clangxx 'libboost-devel>=1.91' 'fmt>=12' 'spdlog>=1.17' tomlplusplus 'libprotobuf>=7' \
-    cmake cli11 libdeflate libnghttp2 libsystemd0 lz4-c openssl prometheus-cpp yaml-cpp zlib zstd
+    cmake cli11 libdeflate libnghttp2 libsystemd0 lz4-c openssl yaml-cpp zlib zstd
   ln -s /usr/include/{tao,systemd} "$prefix/include" # it has neither
   ln -s libsystemd.so.0 "$prefix/lib/libsystemd.so"
   date +%F >"$prefix/solved"

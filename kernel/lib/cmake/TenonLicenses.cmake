@@ -5,7 +5,7 @@ set(licenses ${CMAKE_INSTALL_DOCDIR}/licenses)
 foreach(package
     libboost${Boost_VERSION_MAJOR}.${Boost_VERSION_MINOR}-dev
     libcli11-dev libdeflate-dev libfmt-dev libjs-chart.js liblz4-dev libnghttp2-dev libprotobuf-dev libspdlog-dev
-    libssl-dev libsystemd-dev libtomlplusplus-dev libyaml-cpp-dev libzstd-dev prometheus-cpp-dev tao-pegtl-dev zlib1g-dev)
+    libssl-dev libsystemd-dev libtomlplusplus-dev libyaml-cpp-dev libzstd-dev tao-pegtl-dev zlib1g-dev)
   if(NOT EXISTS /usr/share/doc/${package}/copyright)
     continue()
   endif()

@@ -7,17 +7,14 @@ target_include_directories(tenon_service_http_headers INTERFACE src)
 tenon_library(service_http_history LAYER 3 SOURCES src/history.cpp)
 target_include_directories(tenon_service_http_history INTERFACE src)
 
-option(TENON_HTTP "Build the plug-in tenon.service.http (needs prometheus-cpp and Chart.js 3)" ON)
+option(TENON_HTTP "Build the plug-in tenon.service.http (needs Chart.js 3)" ON)
 if(NOT TENON_HTTP OR TENON_FUZZ)
   return()
 endif()
 
-# Not by find_package: Debian's package file asks for civetweb and curl, which the core library does not need.
-find_library(TENON_PROMETHEUS prometheus-cpp-core)
-find_path(TENON_PROMETHEUS_INCLUDE prometheus/text_serializer.h)
 find_file(TENON_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js)
-if(NOT TENON_PROMETHEUS OR NOT TENON_PROMETHEUS_INCLUDE OR NOT TENON_CHART_JS)
-  message(WARNING "tenon.service.http is left out: it needs prometheus-cpp-dev and libjs-chart.js. "
+if(NOT TENON_CHART_JS)
+  message(WARNING "tenon.service.http is left out: it needs libjs-chart.js. "
     "Run tests/install_packages.sh build, or configure with -DTENON_HTTP=OFF.")
   return()
 endif()
@@ -32,7 +29,6 @@ add_custom_command(OUTPUT ${assets}
 tenon_library(service_http LAYER 4
   PUBLIC tenon::plugin tenon::base tenon::proto tenon::ops tenon::tls tenon::service_http_headers tenon::service_http_history
   PRIVATE tenon::asio tenon::service_common tenon::tls_stream
-  EXTERNAL_PRIVATE ${TENON_PROMETHEUS}
   SOURCES
     src/broker_link.cpp
     src/snapshot.cpp
@@ -52,7 +48,6 @@ tenon_library(service_http LAYER 4
     src/http_server.cpp
     ${assets}
   ALONE ${assets})
-target_include_directories(tenon_service_http SYSTEM PRIVATE ${TENON_PROMETHEUS_INCLUDE})
 tenon_cold_target(tenon_service_http)
 
 tenon_add_plugin(tenon.service.http src/entry.cpp LINK tenon::service_http tenon::feature_common)

@@ -62,41 +62,52 @@ bool is_system_group(std::string_view group) {
          group == "FILTERSRV_CONSUMER" || group == "SELF_TEST_C_GROUP";
 }
 
-void write_topics(const Inspector& s, const std::vector<Topic>& topics, MetricWriter& out) {
-  std::unordered_map<std::string, std::uint64_t> bytes_in;
-  for (auto& [topic, bytes] : s.totals("TOPIC_PUT_SIZE")) {
-    bytes_in.emplace(std::move(topic), bytes);
+/// What the consumer groups of a topic share, so that the storage is asked once for all of them.
+struct QueueState {
+  tenon_queue queue = 0;
+  tenon_queue_bounds bounds{};
+  std::map<std::int64_t, std::int64_t> stored_ms{};  ///< by offset
+};
+
+std::vector<QueueState> queue_states(const Inspector& s, const Topic& topic) {
+  std::vector<QueueState> states;
+  states.reserve(static_cast<std::size_t>(topic.queue_count));
+  for (std::int32_t id = 0; id < topic.queue_count; ++id) {
+    const tenon_queue queue = s.queue(topic.name, id);
+    states.push_back({.queue = queue, .bounds = s.log.bounds(queue)});
   }
+  return states;
+}
+
+void write_topic(const Inspector& s,
+                 const Topic& topic,
+                 const std::vector<QueueState>& states,
+                 std::uint64_t bytes_in,
+                 MetricWriter& out) {
+  std::int64_t ever = 0;
+  std::int64_t kept = 0;
+  for (const QueueState& state : states) {
+    ever += state.bounds.max_offset;
+    kept += state.bounds.max_offset - state.bounds.min_offset;
+  }
+  const std::string_view name = topic.name;
+  const std::string_view system = flag_label(topic.system);
+  out.gauge({"tenon_topic_messages", "Messages that the topic holds."},
+            kept,
+            {{"topic", name}, {"is_system", system}});
   // What a replica copies is not traffic: sums over a cluster would count it twice.
-  const bool master = !s.is_replica();
-  for (const Topic& topic : topics) {
-    std::int64_t ever = 0;
-    std::int64_t kept = 0;
-    for (std::int32_t id = 0; id < topic.queue_count; ++id) {
-      const tenon_queue_bounds bounds = s.log.bounds(s.queue(topic.name, id));
-      ever += bounds.max_offset;
-      kept += bounds.max_offset - bounds.min_offset;
-    }
-    const std::string_view name = topic.name;
-    const std::string_view system = flag_label(topic.system);
-    out.gauge({"tenon_topic_messages", "Messages that the topic holds."},
-              kept,
-              {{"topic", name}, {"is_system", system}});
-    if (!master) {
-      continue;
-    }
-    const MetricWriter::Labels labels{
-        {"topic", name}, {"message_type", topic.message_type}, {"is_system", system}};
-    const auto bytes = bytes_in.find(topic.name);
-    out.counter({"rocketmq_messages_in_total", "Messages that entered the topic."}, ever, labels);
-    out.counter({"rocketmq_throughput_in_total", "Bytes that were sent to the topic."},
-                bytes == bytes_in.end() ? 0 : bytes->second,
-                labels);
-    if (name.starts_with(kDlqPrefix)) {
-      out.counter({"rocketmq_send_to_dlq_messages_total", "Messages that became dead letters."},
-                  ever,
-                  {{"consumer_group", name.substr(kDlqPrefix.size())}, {"is_system", "false"}});
-    }
+  if (s.is_replica()) {
+    return;
+  }
+  const MetricWriter::Labels labels{
+      {"topic", name}, {"message_type", topic.message_type}, {"is_system", system}};
+  out.counter({"rocketmq_messages_in_total", "Messages that entered the topic."}, ever, labels);
+  out.counter(
+      {"rocketmq_throughput_in_total", "Bytes that were sent to the topic."}, bytes_in, labels);
+  if (name.starts_with(kDlqPrefix)) {
+    out.counter({"rocketmq_send_to_dlq_messages_total", "Messages that became dead letters."},
+                ever,
+                {{"consumer_group", name.substr(kDlqPrefix.size())}, {"is_system", "false"}});
   }
 }
 
@@ -121,6 +132,7 @@ void write_pulled(const Inspector& s,
 
 void write_lag(const Inspector& s,
                const Topic& topic,
+               std::vector<QueueState>& states,
                std::string_view group,
                bool queues,
                MetricWriter& out) {
@@ -130,8 +142,7 @@ void write_lag(const Inspector& s,
   std::int64_t oldest_ms = now_ms;
   bool age_known = true;
   for (std::int32_t id = 0; id < topic.read_queue_count; ++id) {
-    const tenon_queue queue = s.queue(topic.name, id);
-    const tenon_queue_bounds bounds = s.log.bounds(queue);
+    auto& [queue, bounds, times] = states[static_cast<std::size_t>(id)];
     const auto offset = committed.find(id);
     // What retention has deleted can no longer be consumed.
     std::int64_t next = std::max(offset == committed.end() ? 0 : offset->second, bounds.min_offset);
@@ -146,7 +157,8 @@ void write_lag(const Inspector& s,
     if (position && position->oldest_ms > 0) {
       oldest_ms = std::min(oldest_ms, position->oldest_ms);
     } else if (behind > 0) {
-      const std::int64_t stored_ms = s.store_time(queue, next);
+      std::int64_t& stored_ms = times[next];
+      stored_ms = stored_ms > 0 ? stored_ms : s.store_time(queue, next);
       age_known = age_known && stored_ms > 0;
       oldest_ms = std::min(oldest_ms, stored_ms);
     }
@@ -207,7 +219,6 @@ void write_members(std::string_view group, const std::vector<Client>& clients, M
 void write_metrics(const Inspector& s, bool queues, const tenon_metric_sink* sink) {
   MetricWriter out(*sink);
   const std::vector<Topic> topics = s.topics();
-  write_topics(s, topics, out);
   std::set<std::string_view> system;
   for (const Topic& topic : topics) {
     if (topic.system) {
@@ -224,11 +235,17 @@ void write_metrics(const Inspector& s, bool queues, const tenon_metric_sink* sin
                "GROUP_GET_SIZE",
                {"rocketmq_throughput_out_total", "Bytes that were pulled."},
                out);
+  std::unordered_map<std::string, std::uint64_t> bytes_in;
+  for (auto& [topic, bytes] : s.totals("TOPIC_PUT_SIZE")) {
+    bytes_in.emplace(std::move(topic), bytes);
+  }
   for (const Topic& topic : topics) {
+    std::vector<QueueState> states = queue_states(s, topic);
+    write_topic(s, topic, states, bytes_in[topic.name], out);
     for (const std::string& group : s.names(TENON_NAMES_COMMITTED_GROUPS, topic.name)) {
       // As in the statistics of tools: a running consumer group owes nothing to a topic it has left.
       if (!s.has_left(group, topic.name)) {
-        write_lag(s, topic, group, queues, out);
+        write_lag(s, topic, states, group, queues, out);
       }
     }
   }

@@ -48,6 +48,11 @@ constexpr std::chrono::seconds kTransferTimeout{
 constexpr std::chrono::seconds kLingerTimeout{30};
 constexpr std::chrono::milliseconds kAcceptPause{100};
 
+/// One response alone, such as the scrape of a large broker, does not shut out the others.
+std::size_t counted_bytes(const std::string& body) {
+  return std::min(body.size(), kUnsentMaxBytes * 3 / 4);
+}
+
 HttpResponse plain(unsigned status, std::string text) {
   return {.status = status, .body = std::move(text) + "\n"};
 }
@@ -355,9 +360,9 @@ class Session : public std::enable_shared_from_this<Session> {
                               : shared.unsent_bytes > kUnsentMaxBytes
                                   ? too_busy()
                                   : guarded([&] { return shared.handler.respond(request); });
-      shared.unsent_bytes += response.body.size();  // the I/O thread may be far behind
+      shared.unsent_bytes += counted_bytes(response.body);  // the I/O thread may be far behind
       asio::post(shared.io, [session = std::move(self), done = std::move(response)]() mutable {
-        session->shared_.unsent_bytes -= done.body.size();
+        session->shared_.unsent_bytes -= counted_bytes(done.body);
         session->write(std::move(done));
       });
     };
@@ -387,7 +392,7 @@ class Session : public std::enable_shared_from_this<Session> {
     if (!head_only_) {
       body_ = std::move(response.body);
     }
-    unsent_bytes_ = body_.size();
+    unsent_bytes_ = counted_bytes(body_);
     shared_.unsent_bytes += unsent_bytes_;
     write_began_ = std::chrono::steady_clock::now();
     close_after(kTransferTimeout);

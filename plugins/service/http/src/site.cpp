@@ -217,10 +217,10 @@ Result<HttpResponse> Site::metrics(const HttpRequest& request) const {
     TENON_TRY(broker.demand_right_to(proto::RequestCode::kGetBrokerRuntimeInfo));
   }
   TENON_TRY(
-      const Snapshot snapshot,
+      Snapshot snapshot,
       Snapshot::take(broker, options_.queue_metrics ? TENON_METRICS_QUEUES : TENON_METRICS_TOPICS));
   return HttpResponse{.content_type = "text/plain; version=0.0.4; charset=utf-8",
-                      .body = snapshot.exposition()};
+                      .body = std::move(snapshot).exposition()};
 }
 
 Result<HttpResponse> Site::api(const HttpRequest& request, std::string_view name) const {

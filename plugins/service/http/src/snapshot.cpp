@@ -2,44 +2,96 @@
 
 #include "tenon/base/text.h"
 
-#include <algorithm>
-#include <limits>
-#include <new>
-#include <sstream>
-#include <utility>
+#include <fmt/format.h>
 
-#include <prometheus/text_serializer.h>
+#include <algorithm>
+#include <cmath>
+#include <new>
+#include <span>
+#include <utility>
 
 namespace tenon::service_http {
 namespace {
 
-prometheus::MetricType type_of(std::uint32_t kind) {
-  switch (kind) {
-    case TENON_METRIC_COUNTER:
-      return prometheus::MetricType::Counter;
-    case TENON_METRIC_HISTOGRAM:
-      return prometheus::MetricType::Histogram;
-    default:
-      return prometheus::MetricType::Gauge;
-  }
-}
-
-prometheus::ClientMetric::Histogram histogram_of(const tenon_metric& metric) {
-  prometheus::ClientMetric::Histogram out;
-  out.sample_sum = metric.value;
-  for (std::size_t i = 0; i <= metric.bound_count; ++i) {
-    out.sample_count += metric.counts[i];
-    out.bucket.push_back(
-        {out.sample_count,
-         i < metric.bound_count ? metric.bounds[i] : std::numeric_limits<double>::infinity()});
-  }
-  return out;
-}
+/// The allocator returns a block of this size to the system when it is freed.
+constexpr std::size_t kScrapePieceBytes = std::size_t{256} << 10;
 
 /// Clients may name a group with any bytes, and one label that is no UTF-8 fails the whole scrape.
-std::string label_text(std::string_view bytes) {
-  const bool ascii = std::ranges::all_of(bytes, [](char c) { return (c & 0x80) == 0; });
-  return ascii ? std::string(bytes) : utf8_or_latin1(bytes);
+void append_escaped(std::string& out, std::string_view bytes, bool quoted) {
+  const auto is_plain = [](unsigned char c) { return c > '"' && c < 0x80 && c != '\\'; };
+  if (std::all_of(bytes.begin(), bytes.end(), is_plain)) {
+    out += bytes;
+    return;
+  }
+  for (const char c : utf8_or_latin1(bytes)) {
+    if (c == '\n' || c == '\\' || (quoted && c == '"')) {
+      out += '\\';
+    }
+    out += c == '\n' ? 'n' : c;
+  }
+}
+
+std::string sample_text(double value) {
+  if (std::isnan(value)) {
+    return "NaN";
+  }
+  if (std::isinf(value)) {
+    return value > 0 ? "+Inf" : "-Inf";
+  }
+  const bool whole = std::abs(value) < 1e15 && value == std::trunc(value);
+  return whole ? std::to_string(static_cast<std::int64_t>(value)) : fmt::format("{}", value);
+}
+
+/// @param bound  of a histogram's bucket
+void append_sample(std::string& out,
+                   const tenon_metric& metric,
+                   std::string_view suffix,
+                   double value,
+                   std::string_view bound = {}) {
+  out.append(plugin::text(metric.name)).append(suffix);
+  char separator = '{';
+  const auto label = [&](std::string_view key, std::string_view text) {
+    out += std::exchange(separator, ',');
+    out += key;
+    out += '=';
+    out += '"';
+    append_escaped(out, text, true);
+    out += '"';
+  };
+  for (const tenon_kv& pair : std::span(metric.labels, metric.label_count)) {
+    label(plugin::text(pair.key), plugin::text(pair.value));
+  }
+  if (!bound.empty()) {
+    label("le", bound);
+  }
+  out.append(separator == ',' ? "} " : " ").append(sample_text(value)).push_back('\n');
+}
+
+void append_histogram(std::string& out, const tenon_metric& metric) {
+  std::string buckets;
+  double count = 0;
+  for (std::size_t i = 0; i <= metric.bound_count; ++i) {
+    count += static_cast<double>(metric.counts[i]);
+    const std::string bound = i < metric.bound_count ? sample_text(metric.bounds[i]) : "+Inf";
+    append_sample(buckets, metric, "_bucket", count, bound);
+  }
+  append_sample(out, metric, "_count", count);
+  append_sample(out, metric, "_sum", metric.value);
+  out += buckets;
+}
+
+std::string family_heading(const tenon_metric& metric) {
+  const std::string_view name = plugin::text(metric.name);
+  std::string out;
+  if (const std::string_view help = plugin::text(metric.help); !help.empty()) {
+    out = fmt::format("# HELP {} ", name);
+    append_escaped(out, help, false);
+    out += '\n';
+  }
+  const std::string_view type = metric.kind == TENON_METRIC_COUNTER     ? "counter"
+                                : metric.kind == TENON_METRIC_HISTOGRAM ? "histogram"
+                                                                        : "gauge";
+  return out + fmt::format("# TYPE {} {}\n", name, type);
 }
 
 }  // namespace
@@ -61,58 +113,55 @@ Result<Snapshot> Snapshot::take(const BrokerLink& broker, std::uint32_t detail) 
   return snapshot;
 }
 
+void Snapshot::Family::append(std::string_view text) {
+  // The first piece grows by itself, because most families are small.
+  if (pieces.back().size() + text.size() > kScrapePieceBytes) {
+    pieces.emplace_back().reserve(kScrapePieceBytes);
+  }
+  pieces.back() += text;
+}
+
 void Snapshot::add(const tenon_metric& metric) {
   const std::string_view name = plugin::text(metric.name);
-  const prometheus::MetricType type = type_of(metric.kind);
   auto known = by_name_.find(name);
   if (known == by_name_.end()) {
-    families_.push_back({std::string(name), std::string(plugin::text(metric.help)), type, {}});
+    families_.push_back({.kind = metric.kind, .pieces = {family_heading(metric)}});
     known = by_name_.emplace(name, families_.size() - 1).first;
   }
-  prometheus::MetricFamily& family = families_[known->second];
-  if (family.type != type) {
+  Family& family = families_[known->second];
+  if (family.kind != metric.kind) {
     return;  // two plug-ins mean different things by one name
   }
-  prometheus::ClientMetric& added = family.metric.emplace_back();
-  added.label.reserve(metric.label_count);
-  for (const tenon_kv& label : std::span(metric.labels, metric.label_count)) {
-    added.label.push_back(
-        {std::string(plugin::text(label.key)), label_text(plugin::text(label.value))});
-  }
-  if (type == prometheus::MetricType::Histogram) {
-    added.histogram = histogram_of(metric);
-  } else if (type == prometheus::MetricType::Counter) {
-    added.counter.value = metric.value;
+  lines_.clear();
+  if (metric.kind == TENON_METRIC_HISTOGRAM) {
+    append_histogram(lines_, metric);
   } else {
-    added.gauge.value = metric.value;
+    append_sample(lines_, metric, "", metric.value);
+    family.sum += metric.value;
   }
+  family.append(lines_);
 }
 
-std::string Snapshot::exposition() const {
-  std::ostringstream out;
-  prometheus::TextSerializer().Serialize(out, families_);
-  return std::move(out).str();
-}
-
-std::span<const prometheus::ClientMetric> Snapshot::series(std::string_view name) const {
-  const auto known = by_name_.find(name);
-  if (known == by_name_.end()) {
-    return {};
+std::string Snapshot::exposition() && {
+  std::size_t bytes = 0;
+  for (const Family& family : families_) {
+    for (const std::string& piece : family.pieces) {
+      bytes += piece.size();
+    }
   }
-  return families_[known->second].metric;
+  std::string out;
+  out.reserve(bytes);
+  for (Family& family : families_) {
+    for (std::string& piece : family.pieces) {
+      out += std::exchange(piece, {});
+    }
+  }
+  return out;
 }
 
 double Snapshot::sum(std::string_view name) const {
-  double total = 0;
-  for (const prometheus::ClientMetric& one : series(name)) {
-    total += value_of(one);
-  }
-  return total;
-}
-
-std::string_view label_of(const prometheus::ClientMetric& series, std::string_view name) {
-  const auto found = std::ranges::find(series.label, name, &prometheus::ClientMetric::Label::name);
-  return found == series.label.end() ? std::string_view() : found->value;
+  const auto known = by_name_.find(name);
+  return known == by_name_.end() ? 0 : families_[known->second].sum;
 }
 
 }  // namespace tenon::service_http

@@ -1,4 +1,5 @@
-// The broker's metrics at one moment, as families of prometheus-cpp.
+// The broker's metrics at one moment, in Prometheus's text format. Each series becomes text as it
+// arrives: a large broker has 100,000 and more, which as objects would take five times the memory.
 #pragma once
 
 #include "broker_link.h"
@@ -9,12 +10,9 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <prometheus/metric_family.h>
 
 namespace tenon::service_http {
 
@@ -23,25 +21,27 @@ class Snapshot {
   /// @param detail  TENON_METRICS_...
   static Result<Snapshot> take(const BrokerLink& broker, std::uint32_t detail);
 
-  /// In Prometheus's text format.
-  std::string exposition() const;
-  /// Empty for an unknown name.
-  std::span<const prometheus::ClientMetric> series(std::string_view name) const;
+  /// Frees its own memory while it joins the text.
+  std::string exposition() &&;
+  /// Adds up the counters or gauges of that name.
   double sum(std::string_view name) const;
 
  private:
+  /// The series of one name, which the format wants together.
+  struct Family {
+    std::uint32_t kind = 0;
+    double sum = 0;
+    std::vector<std::string> pieces{};
+
+    void append(std::string_view text);
+  };
+
   void add(const tenon_metric& metric);
 
-  std::vector<prometheus::MetricFamily> families_{};
+  std::vector<Family> families_{};
   std::map<std::string, std::size_t, std::less<>> by_name_{};
+  std::string lines_{};  ///< of the series that is being added
   bool out_of_memory_ = false;
 };
-
-/// Of a counter or a gauge.
-inline double value_of(const prometheus::ClientMetric& series) {
-  return series.counter.value + series.gauge.value;
-}
-/// Empty if the series has no such label.
-std::string_view label_of(const prometheus::ClientMetric& series, std::string_view name);
 
 }  // namespace tenon::service_http
