@@ -198,7 +198,7 @@ class Broker(Server):
             },
             # A loaded machine is no reason to reject a request.
             "send": {"message_max_bytes": "128KiB", "page_cache_busy_ms": 60000},
-            "threads": {"io_threads": 1, "fast_failure": False},
+            "threads": {"io_threads": 1, "worker_threads": 2, "fast_failure": False},
             "retention": {
                 "file_reserved_hours": 87600,
                 "clean_forcibly": False,

@@ -26,6 +26,7 @@
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/cores.h"
 #include "tenon/base/log.h"
+#include "tenon/base/memory.h"
 #include "tenon/broker/check.h"
 #include "tenon/host/interceptors.h"
 #include "tenon/host/thread_tag.h"
@@ -90,7 +91,7 @@ class BrokerImpl final : public Broker {
         consumers_(consumer_filters_, config_.limits),
         locks_(config_.lock_expired_ms, config_.lock_orphaned_ms),
         holds_([this](std::vector<ParkedPtr>& woken) { router_->pulls().wake(woken); }),
-        stats_(clock_.wall_ms()) {}
+        stats_(clock_.wall_ms(), consumer_budget(config_.limits, usable_memory())) {}
   ~BrokerImpl() override { BrokerImpl::stop(); }
 
   Result<> run(const PluginSlots& slots);
@@ -505,6 +506,7 @@ void BrokerImpl::start_findings() {
   findings_.add([this](std::vector<Finding>& out) { role_->status().find_unregistered(out); });
   findings_.add(
       [this](std::vector<Finding>& out) { DoubtfulTables{*log_, topics_, groups_}.find(out); });
+  findings_.add(budget_findings(config_.parked_pull_max, holds_, stats_.items()));
   findings_.add(plugin_findings(registry_));
   findings_.round();
   every_on_worker(kSamplePeriod, [this] { findings_.round(); });
@@ -682,9 +684,7 @@ Result<std::unique_ptr<Broker>> Broker::start(const BrokerConfig& config,
   if (filled.name.empty()) {
     filled.name = host_name();
   }
-  if (filled.io_threads == 0) {
-    filled.io_threads = static_cast<std::uint32_t>(std::clamp<std::size_t>(usable_cores(), 1, 4));
-  }
+  fit_to_machine(filled, usable_cores(), usable_memory());
   auto broker = std::make_unique<BrokerImpl>(std::move(filled), registry, std::move(hooks));
   TENON_TRY(broker->run(slots));
   return std::unique_ptr<Broker>(std::move(broker));

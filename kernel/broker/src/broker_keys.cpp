@@ -400,9 +400,9 @@ void describe_pull(config::Visitor& v, BrokerConfig& c) {
           .rocketmq = "slaveReadEnable"});
   v.key("parked_pull_max",
         &c.parked_pull_max,
-        {.doc = "Pulls that may wait at the same time.",
+        {.doc = "Pulls that may wait at the same time. 0: follows limits.offsets_max.",
          .rocketmq = "pullThreadPoolQueueCapacity",
-         .min = 1,
+         .min = 0,
          .max = 10'000'000});
   describe_assignment(v, c);
 }
@@ -495,13 +495,15 @@ void describe_forwarding(config::Visitor& v, BrokerConfig& c) {
 void describe_threads(config::Visitor& v, BrokerConfig& c) {
   v.key("io_threads",
         &c.io_threads,
-        {.doc = "Threads for the network. 0: as many as cores that the process may use, at most 4.",
+        {.doc = "Threads for the network. 0: one per usable core up to 4, then half the cores, up "
+                "to 16.",
          .min = 0,
          .max = 64});
   v.key("worker_threads",
         &c.worker_threads,
-        {.doc = "Threads of each of: reads from disk, queries, administration.",
-         .min = 1,
+        {.doc =
+             "Threads of each of: disk reads, queries, administration. 0: half the cores, 2 to 16.",
+         .min = 0,
          .max = 64});
   v.key("send_queue_max",
         &c.send_queue_max,
@@ -530,9 +532,9 @@ void describe_threads(config::Visitor& v, BrokerConfig& c) {
          .max = 10'000'000});
   v.key("pull_queue_max",
         &c.pull_queue_max,
-        {.doc = "Pulls that wait for the disk.",
+        {.doc = "Pulls that wait for the disk. 0: follows limits.offsets_max.",
          .rocketmq = "pullThreadPoolQueueCapacity",
-         .min = 1,
+         .min = 0,
          .max = 10'000'000});
   v.key("query_queue_max",
         &c.query_queue_max,

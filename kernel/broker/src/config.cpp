@@ -144,6 +144,24 @@ void check_addresses(const BrokerConfig& c, Checks& checks) {
 
 }  // namespace
 
+std::uint32_t consumer_budget(const LimitsConfig& limits, std::uint64_t memory_bytes) noexcept {
+  // A waiting pull takes 0.5 KiB, and about 2 KiB with access control.
+  const auto affordable = std::min<std::uint64_t>(limits.offsets_max, memory_bytes / 8192);
+  // Broadcasting consumers have no offsets, so a low offsets_max must not shut them out.
+  return std::max(static_cast<std::uint32_t>(affordable), 100'000U);
+}
+
+void fit_to_machine(BrokerConfig& config, std::size_t cores, std::uint64_t memory_bytes) noexcept {
+  const auto fill = [](std::uint32_t& count, std::size_t value) {
+    count = count != 0 ? count : static_cast<std::uint32_t>(value);
+  };
+  // On a large machine, half of the cores are left to the storage, replication and features.
+  fill(config.io_threads, std::min(cores, std::clamp<std::size_t>(cores / 2, 4, 16)));
+  fill(config.worker_threads, std::clamp<std::size_t>(cores / 2, 2, 16));
+  fill(config.parked_pull_max, consumer_budget(config.limits, memory_bytes));
+  fill(config.pull_queue_max, consumer_budget(config.limits, memory_bytes));
+}
+
 Result<> validate(const BrokerConfig& c) {
   Checks checks;
   check_names(c, checks);

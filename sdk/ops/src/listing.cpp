@@ -33,6 +33,9 @@ constexpr std::array kFigures{
     Figure{"dead_letters", &Figures::dead_letters, true, false, true},
     Figure{"dead_letters_kept", &Figures::dead_letters_kept, true, false, true}};
 
+/// Figures::out of a broker whose statistics are full.
+constexpr std::int64_t kUnknownOut = -1;
+
 using Rows = std::map<std::string, Row, std::less<>>;
 
 Result<std::int64_t Figures::*> figure_named(std::string_view name) {
@@ -52,6 +55,7 @@ Row& add_row(Rows& rows, const std::string& broker, proto::JsonNode node) {
   for (const Figure& figure : kFigures) {
     figures.*figure.member = node[figure.name].integer().value_or(0);
   }
+  figures.out = node["out_partial"].boolean() == true ? kUnknownOut : figures.out;
   figures.dead_letters_kept = figures.dead_letters;
   figures.dead_letters -= node["dead_letters_passed"].integer().value_or(0);
   const std::string name(node["name"].string());
@@ -163,7 +167,9 @@ Result<> recount_dead_letters(Cluster& cluster, Rows& rows) {
 
 void write_figures(proto::JsonWriter& out, const Figures& figures, bool Figure::* applies) {
   for (const Figure& figure : kFigures) {
-    if (figure.*applies) {
+    if (figure.member == &Figures::out && figures.out == kUnknownOut) {
+      out.key(figure.name).null();
+    } else if (figure.*applies) {
       out.member(figure.name, figures.*figure.member);
     }
   }
@@ -196,10 +202,12 @@ bool is_system_topic(std::string_view topic) {
 }
 
 void add_figures(Figures& total, const Figures& more) {
+  const bool lacks_out = total.out == kUnknownOut || more.out == kUnknownOut;
   for (const Figure& figure : kFigures) {
     std::int64_t& value = total.*figure.member;
     value = figure.summed ? value + more.*figure.member : std::max(value, more.*figure.member);
   }
+  total.out = lacks_out ? kUnknownOut : total.out;
 }
 
 Result<Page<Row>> list_topics(Cluster& cluster, const ListQuery& query) {

@@ -1,5 +1,7 @@
 #include "support/memory.h"
 
+#include "tenon/base/cores.h"
+
 #include <algorithm>
 #include <span>
 #include <vector>
@@ -33,8 +35,8 @@ std::vector<Loaded> loaded_objects() {
 
 void tune_allocator() {
   // glibc makes up to eight arenas per core, each of which keeps its own free memory. The hot paths
-  // do not allocate, so the threads do not wait for each other either.
-  ::mallopt(M_ARENA_MAX, 2);
+  // allocate little, so a few are enough.
+  ::mallopt(M_ARENA_MAX, std::clamp(static_cast<int>(usable_cores() / 4), 2, 8));
   ::mallopt(M_TRIM_THRESHOLD, 256 * 1024);
   ::mallopt(M_MMAP_THRESHOLD, 256 * 1024);
 }

@@ -108,6 +108,9 @@ void write_traffic_metrics(const Services& s, MetricWriter& out) {
   const auto [inflated, cached] = proto::batch_read_totals();
   out.counter({"tenon_batch_inflated_bytes_total", "Bytes inflated for consumers."}, inflated);
   out.gauge({"tenon_batch_cache_bytes", "Memory of batches kept open for consumers."}, cached);
+  out.gauge({"tenon_parked_pulls", "Pulls that wait for a message."}, s.holds.size());
+  out.gauge({"tenon_statistics_full", "1 if the rates of some consumer groups are left out."},
+            s.stats.items().is_incomplete());
 
   std::map<std::string_view, std::set<std::uint64_t>> producers;  // connections by language
   for (const auto& [group, channels] : s.producers.all()) {

@@ -89,8 +89,14 @@ std::vector<proto::LockRequest> QueueLocks::held(std::int64_t now_ms) const {
 }
 
 void QueueLocks::sweep(std::int64_t now_ms) {
-  const std::scoped_lock guard(mutex_);
-  for (auto group = groups_.begin(); group != groups_.end();) {
+  // I/O threads need the lock, so it is held for one consumer group at a time.
+  for (std::string next;;) {
+    const std::scoped_lock guard(mutex_);
+    const auto group = groups_.lower_bound(next);
+    if (group == groups_.end()) {
+      return;
+    }
+    next = group->first + '\0';
     std::map<std::string, std::vector<proto::MessageQueue>> lapsed;
     std::erase_if(group->second, [&](const auto& queue) {
       const bool over = now_ms - queue.second.last_update_ms > lifetime_ms_;
@@ -102,7 +108,9 @@ void QueueLocks::sweep(std::int64_t now_ms) {
     for (auto& [owner, queues] : lapsed) {
       tell({group->first, owner, std::move(queues)}, false);
     }
-    group = group->second.empty() ? groups_.erase(group) : std::next(group);
+    if (group->second.empty()) {
+      groups_.erase(group);
+    }
   }
 }
 

@@ -1,6 +1,8 @@
 #include "health/sources.h"
 
 #include "log/log.h"
+#include "pull/hold_table.h"
+#include "stats/stats_items.h"
 
 #include "tenon/base/escape.h"
 #include "tenon/broker/config.h"
@@ -123,6 +125,25 @@ Findings::Source store_findings(const Log& log, const RetentionConfig& retention
   return [&log, &retention](std::vector<Finding>& out) {
     find_disk_trouble(log, retention, out);
     find_damage(log, out);
+  };
+}
+
+Findings::Source budget_findings(std::size_t pulls_max,
+                                 const HoldTable& holds,
+                                 const StatsItems& items) {
+  return [pulls_max, &holds, &items](std::vector<Finding>& out) {
+    if (holds.size() > pulls_max * 9 / 10) {
+      out.push_back({.id = "pulls_near_limit",
+                     .cause = fmt::format("pulls are rejected once {} are waiting", pulls_max),
+                     .remedy = "stop unused consumers, or raise pull.parked_pull_max",
+                     .page = "limits.md#many-consumer-groups"});
+    }
+    if (items.is_incomplete()) {
+      out.push_back({.id = "statistics_full",
+                     .cause = fmt::format("rates beyond {} statistics are left out", items.max()),
+                     .remedy = "delete unused consumer groups, or raise limits.offsets_max",
+                     .page = "limits.md#many-consumer-groups"});
+    }
   };
 }
 

@@ -9,12 +9,17 @@ class PluginRegistry;
 
 namespace tenon::broker {
 
+class HoldTable;
 class Log;
+class StatsItems;
 struct RetentionConfig;
 
 /// Disk use, failures and damage, as any storage tells them.
 Findings::Source store_findings(const Log& log, const RetentionConfig& retention);
 /// What the active plug-ins report.
 Findings::Source plugin_findings(host::PluginRegistry& registry);
+Findings::Source budget_findings(std::size_t pulls_max,
+                                 const HoldTable& holds,
+                                 const StatsItems& items);
 
 }  // namespace tenon::broker

@@ -1,9 +1,32 @@
 #include "pull/hold_table.h"
 
+#include "tenon/base/check.h"
+
 #include <algorithm>
 #include <utility>
 
 namespace tenon::broker {
+
+void ParkedPull::set_texts(const std::array<std::string_view, 4>& parts) {
+  texts.reserve(parts[0].size() + parts[1].size() + parts[2].size() + parts[3].size());
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    text_ends[i] = static_cast<std::uint32_t>(texts.append(parts[i]).size());
+  }
+}
+
+std::string_view ParkedPull::text(Text which) const noexcept {
+  return {texts.data() + (which == 0 ? 0 : text_ends[which - 1U]), texts.data() + text_ends[which]};
+}
+
+bool HoldTable::is_crowded(tenon_queue queue) {
+  constexpr std::size_t kPullsOfQueueMax = 100'000;
+  if (size() < kPullsOfQueueMax) {
+    return false;
+  }
+  Shard& s = shard(queue);
+  const std::scoped_lock lock(s.mutex);
+  return s.queues.contains(queue) && s.queues[queue].size() >= kPullsOfQueueMax;
+}
 
 void HoldTable::park(const ParkedPtr& pull) {
   // An arrival that still sees a count of zero came before this (both are read-modify-writes of one
@@ -12,25 +35,31 @@ void HoldTable::park(const ParkedPtr& pull) {
   count_.fetch_add(1, std::memory_order_acq_rel);
   Shard& s = shard(pull->queue);
   const std::scoped_lock lock(s.mutex);
-  s.queues[pull->queue].push_back(pull);
+  std::vector<ParkedPtr>& pulls = s.queues[pull->queue];
+  pulls.push_back(pull);
+  pull->queue_slot = pulls.size() - 1;
+}
+
+void HoldTable::remove_locked(std::vector<ParkedPtr>& pulls, std::size_t slot) noexcept {
+  TENON_DCHECK(pulls[slot]->queue_slot == slot, "a pull knows its slot");
+  pulls.back()->queue_slot = slot;
+  pulls[slot]->queue_slot = ParkedPull::kNotParked;
+  pulls[slot].swap(pulls.back());
+  pulls.pop_back();
+  count_.fetch_sub(1, std::memory_order_acq_rel);
 }
 
 bool HoldTable::take(const ParkedPtr& pull) {
-  if (pull->taken.exchange(true, std::memory_order_acq_rel)) {
+  Shard& s = shard(pull->queue);
+  const std::scoped_lock lock(s.mutex);
+  if (pull->queue_slot == ParkedPull::kNotParked) {
     return false;
   }
-  {
-    Shard& s = shard(pull->queue);
-    const std::scoped_lock lock(s.mutex);
-    const auto it = s.queues.find(pull->queue);
-    if (it != s.queues.end()) {
-      std::erase(it->second, pull);
-      if (it->second.empty()) {
-        s.queues.erase(it);
-      }
-    }
+  const auto it = s.queues.find(pull->queue);
+  remove_locked(it->second, pull->queue_slot);
+  if (it->second.empty()) {
+    s.queues.erase(it);
   }
-  count_.fetch_sub(1, std::memory_order_acq_rel);
   return true;
 }
 
@@ -57,7 +86,9 @@ void HoldTable::wake_group(tenon_queue queue, std::string_view group) {
       woken = it->second;
     }
   }
-  std::erase_if(woken, [&](const ParkedPtr& pull) { return pull->group != group || !take(pull); });
+  std::erase_if(woken, [&](const ParkedPtr& pull) {
+    return pull->text(ParkedPull::kGroup) != group || !take(pull);
+  });
   if (!woken.empty()) {
     wake_(woken);
   }
@@ -71,7 +102,8 @@ void HoldTable::take_woken(std::span<const tenon_arrival> arrivals, std::vector<
   if (it == s.queues.end()) {
     return;
   }
-  std::erase_if(it->second, [&](const ParkedPtr& pull) {
+  const auto first_woken = std::ssize(woken);
+  for (const ParkedPtr& pull : it->second) {
     const bool wakes = std::ranges::any_of(arrivals, [&](const tenon_arrival& arrival) {
       const bool matches = arrival.queue_offset >= pull->offset &&
                            (pull->filter == nullptr || pull->filter->may_match(arrival));
@@ -80,12 +112,13 @@ void HoldTable::take_woken(std::span<const tenon_arrival> arrivals, std::vector<
       }
       return matches;
     });
-    if (wakes && !pull->taken.exchange(true, std::memory_order_acq_rel)) {
+    if (wakes) {
       woken.push_back(pull);
-      count_.fetch_sub(1, std::memory_order_acq_rel);
     }
-    return wakes;
-  });
+  }
+  for (const ParkedPtr& pull : std::span(woken.begin() + first_woken, woken.end())) {
+    remove_locked(it->second, pull->queue_slot);
+  }
   if (it->second.empty()) {
     s.queues.erase(it);
   }

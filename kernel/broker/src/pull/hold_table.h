@@ -28,33 +28,35 @@ namespace tenon::broker {
 class Clearance;
 struct Permit;
 
-/// A pull without an answer. Everything but `taken` and `offset` is constant after park(); who took
-/// the pull may read `offset`.
+/// A pull without an answer. Everything but `offset` and the slots is constant after
+/// park(); who took the pull may read `offset`. There may be millions, so the fields are packed.
 struct ParkedPull {
+  static constexpr std::size_t kNotParked = SIZE_MAX;
+  enum Text : std::uint8_t { kGroup, kTopic, kExpressionType, kExpression };
+  void set_texts(const std::array<std::string_view, 4>& parts);  ///< in the order of Text
+  std::string_view text(Text which) const noexcept;
+
   net::ConnectionPtr connection{};
-  std::int32_t opaque = 0;
-  proto::HeaderKind kind = proto::HeaderKind::kJson;
-  std::string group{};
-  std::string topic{};
-  std::int32_t queue_id = 0;
+  std::string texts{};
+  std::array<std::uint32_t, 4> text_ends{};
   std::int64_t asked_offset = 0;  ///< of the request
   std::int64_t offset = 0;        ///< moves over arrivals that do not match
-  std::int32_t max_count = 0;
-  std::int32_t max_bytes = 0;
-  bool whole_batches = false;
-  std::int32_t sys_flag = 0;
-  std::string expression{};  ///< of the request, if it brought one
-  std::string expression_type{};
   std::int64_t sub_version = 0;
   Charge charge{};  ///< for a long expression
   std::shared_ptr<const Clearance> clearance{};
   std::shared_ptr<const Permit> permit{};
-
-  tenon_queue queue = 0;
   FilterPtr filter{};
   net::TimerId timer = 0;  ///< I/O thread of the connection only
   std::size_t slot = 0;    ///< index in the connection's list; I/O thread of the connection only
-  std::atomic<bool> taken{false};
+  std::size_t queue_slot = kNotParked;  ///< index in the queue's list; with the lock of the table
+  tenon_queue queue = 0;
+  std::int32_t queue_id = 0;
+  std::int32_t opaque = 0;
+  std::int32_t max_count = 0;
+  std::int32_t max_bytes = 0;
+  std::int32_t sys_flag = 0;
+  proto::HeaderKind kind = proto::HeaderKind::kJson;
+  bool whole_batches = false;
 };
 using ParkedPtr = std::shared_ptr<ParkedPull>;
 
@@ -76,6 +78,8 @@ class HoldTable final : public ArrivalListener {
   /// Ends the wait of a group's pulls of one queue.
   void wake_group(tenon_queue queue, std::string_view group);
   std::size_t size() const noexcept { return count_.load(std::memory_order_acquire); }
+  /// Whether the queue takes no more pulls. Each arrival looks at all of them, and sends wait.
+  bool is_crowded(tenon_queue queue);
 
   void arrived(std::span<const tenon_arrival> arrivals) noexcept override;
 
@@ -84,6 +88,7 @@ class HoldTable final : public ArrivalListener {
     std::mutex mutex{};
     std::unordered_map<tenon_queue, std::vector<ParkedPtr>> queues{};
   };
+  void remove_locked(std::vector<ParkedPtr>& pulls, std::size_t slot) noexcept;
   void take_woken(std::span<const tenon_arrival> arrivals, std::vector<ParkedPtr>& woken);
   Shard& shard(tenon_queue queue) noexcept { return shards_[queue % shards_.size()]; }
 

@@ -32,6 +32,7 @@ using Code = proto::ResponseCode;
 constexpr std::int64_t kSuspendMaxMs = 3'600'000;
 constexpr std::chrono::milliseconds kTailLookPeriod{10};
 constexpr int kTailLooksMax = 500;
+constexpr std::uint32_t kAwaitingTailMax = 100'000;  ///< each keeps its receive buffer
 
 }  // namespace
 
@@ -120,7 +121,7 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
   }
   if (may_be_early && header.offset > result.max_offset && !result.need_worker && !result.failed &&
       !s_.log.is_replica() && pull_code(result.status, header.offset) == Code::kPullOffsetMoved &&
-      awaiting_tail_ < s_.config.parked_pull_max) {
+      awaiting_tail_ < std::min(s_.config.parked_pull_max, kAwaitingTailMax)) {
     await_tail(std::make_shared<const HeldRequest>(request), s_.log.log_bounds().frame_end, 0);
     return;
   }
@@ -224,7 +225,7 @@ void PullProcessor::park(const Request& request,
   constexpr std::size_t kShortExpressionBytes = 256;
   const std::size_t bytes =
       header.subscription.size() > kShortExpressionBytes ? 4 * header.subscription.size() : 0;
-  if (s_.holds.size() >= s_.config.parked_pull_max ||
+  if (s_.holds.size() >= s_.config.parked_pull_max || s_.holds.is_crowded(queue) ||
       (bytes > 0 && !s_.consumers.budget().has_room(bytes))) {
     answer_error({request.connection, request.command.opaque, request.command.kind, true},
                  Code::kSystemBusy,
@@ -235,8 +236,7 @@ void PullProcessor::park(const Request& request,
   pull->connection = request.connection;
   pull->opaque = request.command.opaque;
   pull->kind = request.command.kind;
-  pull->group = header.group;
-  pull->topic = header.topic;
+  pull->set_texts({header.group, header.topic, header.expression_type, header.subscription});
   pull->queue_id = header.queue_id;
   pull->asked_offset = header.offset;
   pull->offset = header.offset;
@@ -244,9 +244,7 @@ void PullProcessor::park(const Request& request,
   pull->max_bytes = header.max_bytes;
   pull->whole_batches = header.whole_batches;
   pull->sys_flag = header.sys_flag;
-  pull->expression = header.subscription;
   pull->charge = bytes > 0 ? s_.consumers.budget().charge(bytes) : Charge();
-  pull->expression_type = header.expression_type;
   pull->sub_version = header.sub_version;
   pull->clearance = header.clearance;
   pull->queue = queue;
@@ -306,16 +304,16 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
     return;
   }
   PullHeader header;
-  header.group = pull->group;
-  header.topic = pull->topic;
+  header.group = pull->text(ParkedPull::kGroup);
+  header.topic = pull->text(ParkedPull::kTopic);
   header.queue_id = pull->queue_id;
   header.offset = pull->offset;
   header.max_count = pull->max_count;
   header.max_bytes = pull->max_bytes;
   header.whole_batches = pull->whole_batches;
   header.sys_flag = pull->sys_flag;
-  header.subscription = pull->expression;
-  header.expression_type = pull->expression_type;
+  header.subscription = pull->text(ParkedPull::kExpression);
+  header.expression_type = pull->text(ParkedPull::kExpressionType);
   header.sub_version = pull->sub_version;
   header.clearance = pull->clearance;
   const Checked checked = check(io, header, pull->connection);

@@ -71,8 +71,9 @@ class Stats {
   };
   enum class Rate : std::uint8_t { kPut, kFound, kMiss, kTotal, kTransferred };
 
-  explicit Stats(std::int64_t start_ms)
-      : start_ms_(start_ms) {}
+  explicit Stats(std::int64_t start_ms, std::size_t items_max = SIZE_MAX)
+      : start_ms_(start_ms),
+        items_(items_max) {}
 
   /// Counters for the calling component; valid as long as this.
   ThreadStats& add_thread();
@@ -111,7 +112,7 @@ class Stats {
   std::map<std::int32_t, LatencyHistogram> latencies_{};
   std::deque<Sample> samples_{};
   Daily daily_{};
-  mutable StatsItems items_{};
+  mutable StatsItems items_;
   RejectionLog rejections_{};
 };
 

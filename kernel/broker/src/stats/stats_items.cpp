@@ -1,9 +1,10 @@
 #include "stats/stats_items.h"
 
-#include "tenon/base/log.h"
+#include "tenon/base/check.h"
+
+#include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 namespace tenon::broker {
 namespace {
@@ -17,16 +18,7 @@ constexpr std::array<Rule, 3> kRules{Rule{10'000, 7}, Rule{600'000, 7}, Rule{3'6
 constexpr std::string_view kSchedule = "SCHEDULE_TOPIC_XXXX";
 
 std::string joined(std::string_view name, std::string_view key) {
-  std::string out(name);
-  out.push_back(' ');
-  out += key;
-  return out;
-}
-
-void append_number(std::string& out, std::int32_t n) {
-  std::array<char, 12> digits{};
-  const auto end = std::to_chars(digits.data(), digits.data() + digits.size(), n).ptr;
-  out.append(digits.data(), end);
+  return fmt::format("{} {}", name, key);
 }
 
 struct StatsOwners {
@@ -58,42 +50,48 @@ StatsItem& StatsItems::item(std::string_view name, std::string_view key) {
   if (const auto known = items_.find(full); known != items_.end()) {
     return *known->second;
   }
-  if (items_.size() >= kItemsMax && !owners_of(full).topic.empty()) {
-    if (!std::exchange(overflowed_, true)) {
-      log_warn("broker",
-               "the limit of {} statistics by topic and group is reached: tools show no rates for "
-               "further ones; messages are not affected",
-               kItemsMax);
-    }
+  // There is a latency for each queue. They end early, so that they cannot crowd out the rates.
+  if (const bool latency = name == stat::kGroupGetLatency;
+      by_group_.size() >= (latency ? max_ / 4 : max_) && !owners_of(full).group.empty()) {
+    (latency ? lacks_latencies_ : incomplete_) = true;
     return overflow_;
   }
   if (removed_.empty()) {
     removed_.push_back(std::make_unique<StatsItem>());
   }
-  auto made = std::move(removed_.back());
+  auto owned = std::move(removed_.back());
   removed_.pop_back();
-  made->set(0, 0);
-  const auto it = items_.emplace(std::move(full), std::move(made)).first;
-  if (const StatsOwners owners = owners_of(it->first); !owners.topic.empty()) {
-    by_topic_.emplace(owners.topic, it->first);
-    by_group_.emplace(owners.group, it->first);
+  StatsItem& made = *owned;
+  made.set(0, 0);
+  made.name_ = std::move(full);
+  made.slot_ = all_.size();
+  items_.emplace(made.name_, std::move(owned));
+  all_.push_back(&made);
+  const StatsOwners owners = owners_of(made.name_);
+  by_topic_.emplace(owners.topic, &made);
+  if (!owners.group.empty()) {
+    by_group_.emplace(owners.group, &made);
   }
-  return *it->second;
+  return made;
 }
 
 void StatsItems::remove(const Index& index, std::string_view owner) {
-  const std::scoped_lock lock(mutex_);
-  auto it = index.lower_bound({owner, {}});
+  const std::scoped_lock lock(samples_mutex_, mutex_);
+  auto it = index.lower_bound({owner, nullptr});
   while (!owner.empty() && it != index.end() && it->first == owner) {
-    const auto found = items_.find((it++)->second);
-    const StatsOwners owners = owners_of(found->first);
+    StatsItem* const gone = (it++)->second;
+    TENON_CHECK(all_.at(gone->slot_) == gone, "an item knows its slot");
+    const StatsOwners owners = owners_of(gone->name_);
     generation_.fetch_add(1, std::memory_order_release);
-    found->second->samples_ = {};
-    removed_.push_back(std::move(found->second));
-    by_topic_.erase({owners.topic, found->first});
-    by_group_.erase({owners.group, found->first});
-    items_.erase(found);
+    gone->samples_ = {};
+    by_topic_.erase({owners.topic, gone});
+    by_group_.erase({owners.group, gone});
+    all_[gone->slot_] = all_.back();
+    all_.back()->slot_ = gone->slot_;
+    all_.pop_back();
+    removed_.push_back(std::move(items_.extract(gone->name_).mapped()));
   }
+  incomplete_ = incomplete_ && by_group_.size() >= max_;
 }
 
 void StatsItems::remove_topic(std::string_view topic) {
@@ -104,72 +102,86 @@ void StatsItems::remove_group(std::string_view group) {
   remove(by_group_, group);
 }
 
+std::vector<StatsItem*> StatsItems::all() const {
+  const std::scoped_lock lock(mutex_);
+  return all_;
+}
+
+const StatsItem* StatsItems::find(std::string_view name, std::string_view key) const {
+  const std::scoped_lock lock(mutex_);
+  const auto it = items_.find(joined(name, key));
+  return it == items_.end() ? nullptr : it->second.get();
+}
+
 std::optional<StatsItems::Data> StatsItems::data(std::string_view name,
                                                  std::string_view key) const {
-  const std::string full = joined(name, key);
-  const std::scoped_lock lock(mutex_);
-  const auto it = items_.find(full);
-  if (it == items_.end()) {
-    return std::nullopt;
+  const std::scoped_lock lock(samples_mutex_);
+  if (const StatsItem* found = find(name, key)) {
+    return Data{window_of(*found, kMinute), window_of(*found, kHour), window_of(*found, kDay)};
   }
-  const auto& samples = it->second->samples_;
-  return Data{window_of(samples[kMinute]), window_of(samples[kHour]), window_of(samples[kDay])};
+  // A pull from memory takes 0 ms, and leaves no item for its queue.
+  const bool never_waited = name == stat::kGroupGetLatency && !lacks_latencies_ &&
+                            find(stat::kGroupGetNums, key.substr(key.find('@') + 1)) != nullptr;
+  return never_waited ? std::optional(Data{}) : std::nullopt;
 }
 
 std::vector<std::pair<std::string, std::uint64_t>> StatsItems::totals(std::string_view name) const {
   const std::string prefix = joined(name, {});
   std::vector<std::pair<std::string, std::uint64_t>> out;
-  const std::scoped_lock lock(mutex_);
-  for (const auto& [full, item] : items_) {
-    if (full.starts_with(prefix)) {
-      out.emplace_back(full.substr(prefix.size()), item->value_.load(std::memory_order_relaxed));
+  const std::scoped_lock lock(samples_mutex_);
+  for (const StatsItem* one : all()) {
+    if (one->name_.starts_with(prefix)) {
+      out.emplace_back(one->name_.substr(prefix.size()), one->value_.load());
     }
   }
   return out;
 }
 
-void StatsItems::take(StatsItem& item, std::size_t window, std::int64_t now_ms) {
+void StatsItems::take(StatsItem& item, std::size_t window) const {
   auto& samples = item.samples_[window];
+  const StatsItem::Sample now{sampled_ms_[window].back(), item.value_, item.times_};
   if (samples.empty()) {
     // What was counted before the first sample counts too.
-    samples.push_back({now_ms - kRules[window].period_ms, 0, 0});
+    samples.push_back({now.at_ms - kRules[window].period_ms, 0, 0});
   }
-  if (samples.size() == kRules[window].kept) {
+  while (samples.size() > 1 && samples[1].at_ms <= sampled_ms_[window].front()) {
     samples.erase(samples.begin());
   }
-  samples.push_back({now_ms,
-                     item.value_.load(std::memory_order_relaxed),
-                     item.times_.load(std::memory_order_relaxed)});
+  if (now.value != samples.back().value || now.times != samples.back().times) {
+    samples.reserve(samples.size() + 1);  // doubling would waste a fifth of the memory
+    samples.push_back(now);
+  }
 }
 
 void StatsItems::sample(std::int64_t now_ms) {
-  const std::scoped_lock lock(mutex_);
-  const bool hour = now_ms - hour_at_ms_ >= kRules[kHour].period_ms;
-  const bool day = now_ms - day_at_ms_ >= kRules[kDay].period_ms;
-  for (auto& [name, item] : items_) {
-    take(*item, kMinute, now_ms);
-    if (hour) {
-      take(*item, kHour, now_ms);
+  const std::scoped_lock lock(samples_mutex_);
+  for (const std::size_t window : {kMinute, kHour, kDay}) {
+    std::vector<std::int64_t>& times = sampled_ms_[window];
+    if (times.empty()) {
+      times.assign(kRules[window].kept, now_ms - kRules[window].period_ms);
     }
-    if (day) {
-      take(*item, kDay, now_ms);
+    if (window == kMinute || now_ms - times.back() >= kRules[window].period_ms) {
+      times.erase(times.begin());
+      times.push_back(now_ms);
+      for (StatsItem* one : all()) {
+        take(*one, window);
+      }
     }
   }
-  hour_at_ms_ = hour ? now_ms : hour_at_ms_;
-  day_at_ms_ = day ? now_ms : day_at_ms_;
 }
 
-StatsItems::Window StatsItems::window_of(const std::vector<StatsItem::Sample>& samples) {
+StatsItems::Window StatsItems::window_of(const StatsItem& item, std::size_t window) const {
   Window w;
-  if (samples.empty()) {
+  if (item.samples_[window].empty()) {
     return w;
   }
-  const auto& first = samples.front();
-  const auto& last = samples.back();
+  const auto& first = item.samples_[window].front();
+  const auto& last = item.samples_[window].back();
   w.sum = last.value - first.value;
   const std::uint64_t times = last.times - first.times;
-  if (last.at_ms > first.at_ms) {
-    w.tps = static_cast<double>(w.sum) * 1000.0 / static_cast<double>(last.at_ms - first.at_ms);
+  const std::int64_t begin_ms = std::max(first.at_ms, sampled_ms_[window].front());
+  if (const std::int64_t ms = sampled_ms_[window].back() - begin_ms; ms > 0) {
+    w.tps = static_cast<double>(w.sum) * 1000.0 / static_cast<double>(ms);
   }
   if (times > 0) {
     w.average = static_cast<double>(w.sum) / static_cast<double>(times);
@@ -179,10 +191,10 @@ StatsItems::Window StatsItems::window_of(const std::vector<StatsItem::Sample>& s
 
 void StatsView::refresh() {
   const std::uint64_t now = items_.generation();
-  if (now != generation_ || gets_.size() > StatsItems::kItemsMax) {
+  if (now != generation_ || gets_.size() > items_.max() / 4) {
     generation_ = now;
-    puts_ = TextMap<Put>();
-    gets_ = TextMap<Get>();
+    puts_ = TextMap<Traffic>();
+    gets_ = TextMap<Traffic>();
   }
 }
 
@@ -190,9 +202,9 @@ void StatsView::put(std::string_view topic, std::uint64_t messages, std::uint64_
   refresh();
   auto it = puts_.find(topic);
   if (it == puts_.end()) {
-    it = puts_.emplace(std::string(topic), Put{}).first;
-    it->second.nums = &items_.item(stat::kTopicPutNums, topic);
-    it->second.size = &items_.item(stat::kTopicPutSize, topic);
+    const Traffic made{&items_.item(stat::kTopicPutNums, topic),
+                       &items_.item(stat::kTopicPutSize, topic)};
+    it = puts_.emplace(topic, made).first;
   }
   it->second.nums->add(messages, 1);
   it->second.size->add(bytes, 1);
@@ -200,34 +212,28 @@ void StatsView::put(std::string_view topic, std::uint64_t messages, std::uint64_
 
 void StatsView::got(const Got& g) {
   refresh();
-  key_.clear();
-  append_number(key_, g.queue_id);
-  key_.push_back('@');
-  key_.append(g.topic).push_back('@');
-  key_.append(g.group);
+  key_.assign(g.topic).append(1, '@').append(g.group);
   auto it = gets_.find(key_);
   if (it == gets_.end()) {
-    it = gets_.emplace(key_, Get{}).first;
-    const std::string_view of_group = std::string_view(key_).substr(key_.find('@') + 1);
-    it->second.nums = &items_.item(stat::kGroupGetNums, of_group);
-    it->second.size = &items_.item(stat::kGroupGetSize, of_group);
-    it->second.latency = &items_.item(stat::kGroupGetLatency, key_);
+    const Traffic made{&items_.item(stat::kGroupGetNums, key_),
+                       &items_.item(stat::kGroupGetSize, key_)};
+    it = gets_.emplace(key_, made).first;
   }
   it->second.nums->add(g.messages, 1);
   it->second.size->add(g.bytes, 1);
-  it->second.latency->add(g.took_ms, 1);
   if (g.from_disk) {
-    const std::string_view of_group = std::string_view(key_).substr(key_.find('@') + 1);
-    items_.item(stat::kGroupDiskNums, of_group).add(g.messages, 1);
-    items_.item(stat::kGroupDiskSize, of_group).add(g.bytes, 1);
+    items_.item(stat::kGroupDiskNums, key_).add(g.messages, 1);
+    items_.item(stat::kGroupDiskSize, key_).add(g.bytes, 1);
+  }
+  if (g.took_ms > 0) {
+    items_.item(stat::kGroupGetLatency, fmt::format("{}@{}", g.queue_id, key_)).add(g.took_ms, 1);
   }
 }
 
 void StatsView::delayed(std::int32_t queue_id, std::uint64_t bytes) {
   const auto [it, made] = delayed_.try_emplace(queue_id);
   if (made) {
-    key_.assign(kSchedule).push_back('@');
-    append_number(key_, queue_id);
+    key_ = fmt::format("{}@{}", kSchedule, queue_id);
     it->second = {&items_.item(stat::kQueuePutNums, key_), &items_.item(stat::kQueuePutSize, key_)};
   }
   it->second.nums->add(1);

@@ -15,6 +15,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -55,7 +56,10 @@ class StatsItem {
   };
   std::atomic<std::uint64_t> value_{0};
   std::atomic<std::uint64_t> times_{0};
-  std::array<std::vector<Sample>, 3> samples_{};  ///< of a minute, an hour, a day
+  /// Those of a minute, an hour and a day. A sample that equals the one before is not kept.
+  std::array<std::vector<Sample>, 3> samples_{};
+  std::string name_{};    ///< "name key"
+  std::size_t slot_ = 0;  ///< in StatsItems::all_
 };
 
 /// Thread: any. The memory of an item lives as long as this; that of a removed one is used again.
@@ -72,9 +76,14 @@ class StatsItems {
     Window day{};
   };
 
-  static constexpr std::size_t kItemsMax = 100'000;
+  /// @param items_max  bounds the items of consumer groups. The table of topics bounds the others.
+  explicit StatsItems(std::size_t items_max = SIZE_MAX)
+      : max_(items_max) {}
 
-  /// Makes it if there is none; beyond kItemsMax one that nobody reads. Valid for counting until
+  std::size_t max() const noexcept { return max_; }
+  /// Whether a rate has been left out since there was last room for one.
+  bool is_incomplete() const noexcept { return incomplete_; }
+  /// Makes it if there is none; beyond max() one that nobody reads. Valid for counting until
   /// generation() changes.
   StatsItem& item(std::string_view name, std::string_view key);
   /// Forgets what was counted for a deleted topic or group.
@@ -90,26 +99,32 @@ class StatsItems {
 
  private:
   static constexpr std::size_t kMinute = 0, kHour = 1, kDay = 2;
-  static void take(StatsItem& item, std::size_t window, std::int64_t now_ms);
-  static Window window_of(const std::vector<StatsItem::Sample>& samples);
-  /// A topic or group, and an item's key in items_ that names it; both are views of that key.
-  using Index = std::set<std::pair<std::string_view, std::string_view>>;
+  std::vector<StatsItem*> all() const;
+  const StatsItem* find(std::string_view name, std::string_view key) const;
+  void take(StatsItem& item, std::size_t window) const;
+  Window window_of(const StatsItem& item, std::size_t window) const;
+  /// A topic or group, as a view of the name of an item, and that item.
+  using Index = std::set<std::pair<std::string_view, StatsItem*>>;
   void remove(const Index& index, std::string_view owner);
 
-  mutable std::mutex mutex_{};                   ///< map and samples
-  TextMap<std::unique_ptr<StatsItem>> items_{};  ///< by "name key"
+  const std::size_t max_;
+  /// Guards the samples, and holds off removals. It is taken before mutex_, and never to count.
+  mutable std::mutex samples_mutex_{};
+  std::array<std::vector<std::int64_t>, 3> sampled_ms_{};  ///< the times of each window
+  mutable std::mutex mutex_{};                             ///< the rest
+  std::unordered_map<std::string_view, std::unique_ptr<StatsItem>> items_{};  ///< by their names
+  std::vector<StatsItem*> all_{};
   Index by_topic_{};
   Index by_group_{};
   std::vector<std::unique_ptr<StatsItem>> removed_{};
   StatsItem overflow_{};
-  bool overflowed_ = false;
+  std::atomic<bool> incomplete_{false};
+  std::atomic<bool> lacks_latencies_{false};
   std::atomic<std::uint64_t> generation_{0};
-  std::int64_t hour_at_ms_ = 0;
-  std::int64_t day_at_ms_ = 0;
 };
 
 /// What one thread counts of the hot paths: finds the items of a topic or group without the lock.
-/// Thread: one. Does not allocate for a known topic, group and queue.
+/// Thread: one. Does not allocate for a known topic and group, unless the disk was read.
 class StatsView {
  public:
   explicit StatsView(StatsItems& items)
@@ -130,23 +145,18 @@ class StatsView {
   void delayed(std::int32_t queue_id, std::uint64_t bytes);
 
  private:
-  struct Put {
+  struct Traffic {
     StatsItem* nums = nullptr;
     StatsItem* size = nullptr;
-  };
-  struct Get {
-    StatsItem* nums = nullptr;
-    StatsItem* size = nullptr;
-    StatsItem* latency = nullptr;
   };
   /// Drops the items of topics and groups if some were removed, or if they are too many.
   void refresh();
 
   StatsItems& items_;
   std::uint64_t generation_ = 0;
-  std::map<std::int32_t, Put> delayed_{};  ///< by queue
-  TextMap<Put> puts_{};
-  TextMap<Get> gets_{};
+  std::map<std::int32_t, Traffic> delayed_{};  ///< by queue
+  TextMap<Traffic> puts_{};
+  TextMap<Traffic> gets_{};
   std::string key_{};
 };
 

@@ -8,6 +8,8 @@ namespace {
 
 constexpr std::uint64_t kPositionKeptNs = std::uint64_t{86'400} * 1'000'000'000;
 constexpr std::uint64_t kToldKeptNs = std::uint64_t{600} * 1'000'000'000;
+constexpr std::uint64_t kPositionSweepNs = kToldKeptNs / 2;
+constexpr std::size_t kQueuesPerPositionKey = 10;  ///< as limits.offsets_max counts them
 
 /// In memory of this thread, valid until the next call on it.
 std::string_view position_key(std::string_view group, std::string_view topic) {
@@ -57,7 +59,7 @@ void PullPositions::update(const GroupQueue& queue, const std::function<void(Pos
   const std::scoped_lock lock(s.mutex);
   auto it = s.queues.find(key);
   if (it == s.queues.end()) {
-    if (s.queues.size() > keys_max_ / shards_.size()) {
+    if (s.queues.size() > 2 * keys_max_ / shards_.size()) {  // the shards fill unevenly
       return;
     }
     it = s.queues.try_emplace(std::string(key)).first;
@@ -70,11 +72,12 @@ void PullPositions::update(const GroupQueue& queue, const std::function<void(Pos
 void PullPositions::tell(std::uint64_t connection, const GroupQueue& queue, Told told) {
   told.at_ns = clock_.mono_ns();
   const std::scoped_lock lock(mutex_);
-  if (told_.size() > keys_max_) {
+  if (told_.size() > keys_max_ * kQueuesPerPositionKey) {
     told_.erase(told_.begin());  // of the oldest connection
   }
   Told& last =
       told_[{connection, queue.queue_id, std::string(position_key(queue.group, queue.topic))}];
+  last = last.at_ns + kToldKeptNs > told.at_ns ? last : Told{};
   if (last.offset < 0 && last.seen >= told.seen) {
     told.offset = -1;  // what it may choose does not get less
   }
@@ -86,12 +89,12 @@ PullPositions::Told PullPositions::told(std::uint64_t connection, const GroupQue
   const std::scoped_lock lock(mutex_);
   const auto it =
       told_.find({connection, queue.queue_id, std::string(position_key(queue.group, queue.topic))});
-  return it == told_.end() ? Told{} : it->second;
+  return it == told_.end() || now_ns() - it->second.at_ns >= kToldKeptNs ? Told{} : it->second;
 }
 
 void PullPositions::add_passage(Passage passage) {
   const std::scoped_lock lock(mutex_);
-  if (passages_.size() <= keys_max_) {
+  if (passages_.size() <= keys_max_ * kQueuesPerPositionKey) {
     passages_.push_back(std::move(passage));
   }
 }
@@ -132,6 +135,10 @@ void PullPositions::forget(std::string_view group, std::string_view topic) {
 }
 
 void PullPositions::sweep() {
+  if (now_ns() < swept_ns_ + kPositionSweepNs) {
+    return;
+  }
+  swept_ns_ = now_ns();
   for (Shard& s : shards_) {
     const std::scoped_lock lock(s.mutex);
     const std::uint64_t now = clock_.mono_ns();

@@ -98,7 +98,8 @@ class PullPositions {
   /// The log goes on from `phys`: nobody has passed a break there or behind it.
   void cut(std::int64_t phys);
   void forget(std::string_view group, std::string_view topic);
-  /// Drops the queues that have not been used for a day, and what was told long ago.
+  /// Drops the queues that have not been used for a day, and what was told long ago. Most calls do
+  /// nothing, because pulls wait for its locks.
   void sweep();
 
  private:
@@ -119,6 +120,7 @@ class PullPositions {
   mutable std::array<Shard, 16> shards_{};
   std::atomic<std::uint64_t> generation_{1};
   std::atomic<std::uint64_t> unlinked_end_{0};
+  std::atomic<std::uint64_t> swept_ns_{0};
 
   mutable std::mutex mutex_{};  ///< the rest
   std::map<std::tuple<std::uint64_t, std::int32_t, std::string>, Told> told_{};

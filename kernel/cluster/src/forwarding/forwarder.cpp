@@ -19,6 +19,7 @@ namespace {
 constexpr std::size_t kEnvelopeTargetBytes = std::size_t{1} << 20;
 constexpr std::size_t kEnvelopeHeaderBytes = 1024;
 constexpr std::size_t kHeldOverheadBytes = 256;
+constexpr std::size_t kSmallReadBytes = 2048;
 /// A heartbeat and the unregistrations that followed it.
 constexpr std::size_t kIntroductionMax = 64;
 /// How long a master that has been replaced gets to respond to what it has taken.
@@ -76,8 +77,9 @@ bool Forwarder::take(const Request& request, bool admitted, bool polls) {
   }
   std::string frame = encode_frame(command);
   const std::size_t bytes = frame.size() + kHeldOverheadBytes;
-  if (const bool fits = frame.size() <= envelope_max_bytes();
-      !fits || !totals_.memory.has_room(bytes)) {
+  const bool small_read = read && bytes <= kSmallReadBytes && totals_.read_memory.has_room(bytes);
+  const Budget& memory = small_read ? totals_.read_memory : totals_.memory;
+  if (const bool fits = frame.size() <= envelope_max_bytes(); !fits || !memory.has_room(bytes)) {
     const Reply reply = Reply::error(
         proto::ResponseCode::kServiceNotAvailable,
         fits ? fmt::format("this broker is not the master, and holds hold_bytes_max = {} for it",
@@ -94,7 +96,7 @@ bool Forwarder::take(const Request& request, bool admitted, bool polls) {
                         command.is_oneway(),
                         read,
                         forward_clock_ms(),
-                        totals_.memory.charge(bytes)});
+                        memory.charge(bytes)});
   totals_.pending += read ? 0 : 1;
   busy_.insert(request.connection->id());
   return true;

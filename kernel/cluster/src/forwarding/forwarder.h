@@ -52,7 +52,13 @@ struct ForwardDeps {
 
 /// What the forwarders of all I/O threads have in common. Thread: any.
 struct ForwardTotals {
+  explicit ForwardTotals(const BrokerConfig& config)
+      : memory(config.hold_bytes_max),
+        read_memory(config.parked_pull_max * std::size_t{1024}) {}
+
   const Budget memory;
+  /// Reads fill this first, so that the pulls which wait at the master leave room for sends.
+  const Budget read_memory;
   std::atomic<std::int64_t> pending{0};    ///< requests that are held or under way, reads apart
   std::atomic<std::int64_t> producers{0};  ///< open connections that have sent a message
   std::atomic<bool> closing{false};  ///< the ports close soon: a response might not get through

@@ -61,7 +61,7 @@ bool Forwarding::ThreadState::offer(const Request& request, bool admitted, const
 Forwarding::Forwarding(ForwardDeps deps, net::IoPool& pool, const LogComparison& comparison)
     : deps_(std::move(deps)),
       comparison_(comparison),
-      totals_{Budget(deps_.config.hold_bytes_max)} {
+      totals_(deps_.config) {
   TENON_CHECK(deps_.log != nullptr && deps_.log->is_replicated(),
               "only a replicated broker has a master");
   for (std::size_t i = 0; i < pool.size(); ++i) {

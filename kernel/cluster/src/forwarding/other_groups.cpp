@@ -83,7 +83,7 @@ OtherGroups::OtherGroups(ForwardDeps own,
                          NameServers& name_servers)
     : own_(std::move(own)),
       polls_(std::move(polls)),
-      totals_{Budget(own_.config.hold_bytes_max)},
+      totals_(own_.config),
       directory_(name_servers) {
   for (std::size_t i = 0; i < pool.size(); ++i) {
     threads_.push_back({pool.at(i)});

@@ -51,7 +51,19 @@ class SummaryRows {
   SummaryRow ignored_{};
 };
 
-void write_figures(proto::JsonWriter& out, const SummaryRow& row) {
+bool lacks_rates(const Inspector& s) {
+  bool full = false;
+  fold_metrics([&s](const tenon_metric_sink* sink) { s.series(sink); },
+               [&full](std::string_view name, const tenon_metric& m) {
+                 full = full || (name == "tenon_statistics_full" && m.value != 0);
+               });
+  return full;
+}
+
+void write_figures(proto::JsonWriter& out, const SummaryRow& row, bool out_partial) {
+  if (out_partial) {
+    out.member("out_partial", true);
+  }
   for (const auto& [name, value] : row.figures) {
     if (value != 0) {
       out.member(name, static_cast<std::int64_t>(value));
@@ -75,11 +87,12 @@ void summarize_topics(const Inspector& s, SummaryRows& rows, proto::JsonWriter& 
       add("lag");
     }
   });
+  const bool out_partial = lacks_rates(s);
   for (const auto& [name, row] : rows.all()) {
     if (const auto topic = s.topic(name)) {
       out.begin_object().member("name", name).member("system", topic->system);
       out.member("queues", topic->write_queue_count).member("perm", topic->perm);
-      write_figures(out.member("type", topic->message_type), row);
+      write_figures(out.member("type", topic->message_type), row, out_partial);
       out.end_object();
     }
   }
@@ -131,8 +144,9 @@ void summarize_groups(const Inspector& s, SummaryRows& rows, proto::JsonWriter& 
   s.for_each_group([&rows](std::string_view group, std::string_view json) {
     rows[group].figures["disabled"] = is_disabled(json) ? 1 : 0;
   });
+  const bool out_partial = lacks_rates(s);
   for (const auto& [name, row] : rows.all()) {
-    write_figures(out.begin_object().member("name", name), row);
+    write_figures(out.begin_object().member("name", name), row, out_partial);
     out.key("topics").begin_array();
     for (const std::string& topic : row.topics) {
       out.value(topic);

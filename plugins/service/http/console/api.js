@@ -56,8 +56,8 @@ export class Rates {
 
   update(key, value, nowMs) {
     const last = this.#last.get(key);
-    this.#last.set(key, { value, nowMs });
-    return last && nowMs > last.nowMs && value >= last.value
+    this.#last.set(key, value === null ? null : { value, nowMs });
+    return last && value !== null && nowMs > last.nowMs && value >= last.value
       ? ((value - last.value) * 1000) / (nowMs - last.nowMs)
       : null;
   }

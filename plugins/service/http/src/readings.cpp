@@ -20,6 +20,8 @@ class ReadingBuilder {
       master = value != 0;
     } else if (name == "tenon_start_time_seconds") {
       reading.start_time = value;
+    } else if (name == "tenon_statistics_full") {
+      reading.lacks_rates = value != 0;
     } else if (name == "rocketmq_storage_size") {
       reading.log_bytes += value;
     } else if (name == "tenon_sent_messages_total") {
@@ -174,6 +176,9 @@ Samples samples_for(const Subject& subject, const std::map<std::string, Readings
   for (const auto& [name, broker] : brokers) {
     if (!broker.last || broker.last->rows.contains(subject)) {
       out.add(rate_of(broker, subject, &Reading::Row::out));
+      if (broker.last && broker.last->lacks_rates && subject.first != Scope::kCluster) {
+        out.add(-1);
+      }
       lag.add(broker.current ? broker.last->rows.at(subject).lag : -1);
       in.add(rate_of(broker, subject, &Reading::Row::in));
       log_bytes.add(broker.current ? broker.last->log_bytes : -1);

@@ -19,7 +19,8 @@ struct Reading {
     double lag = 0;
   };
   std::chrono::steady_clock::time_point time = std::chrono::steady_clock::now();
-  double start_time = 0;  ///< counters begin anew with another process
+  double start_time = 0;     ///< counters begin anew with another process
+  bool lacks_rates = false;  ///< the broker has not counted what some consumer groups have got
   double log_bytes = 0;
   std::map<double, double> sends{};  ///< how many took up to so many milliseconds
   std::map<Subject, Row> rows{};     ///< without the system's own

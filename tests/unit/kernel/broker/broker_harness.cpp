@@ -202,7 +202,7 @@ BrokerConfig test_config(const std::filesystem::path& root) {
   config.listen_host = "127.0.0.1";
   config.port = 0;
   config.store_root = root;
-  config.io_threads = 2;
+  fit_to_machine(config, 2, std::uint64_t{1} << 30);
   // Neither the disk of the machine nor the age of a recorded folder decides what a test sees.
   config.retention.file_reserved_hours = 87'600;
   config.retention.clean_forcibly = false;

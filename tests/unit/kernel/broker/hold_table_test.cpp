@@ -35,6 +35,22 @@ void arrive(HoldTable& table, tenon_queue queue, std::int64_t offset, std::int64
 }  // namespace
 
 TEST_SUITE("broker/hold_table") {
+  TEST_CASE("one queue takes 100,000 pulls, which leave in any order") {
+    std::size_t woken = 0;
+    HoldTable table([&woken](std::vector<ParkedPtr>& some) { woken += some.size(); });
+    std::vector<ParkedPtr> pulls;
+    while (!table.is_crowded(1) && pulls.size() <= 100'000) {
+      table.park(pulls.emplace_back(parked(1, std::ssize(pulls) % 2)));
+    }
+    CHECK(pulls.size() == 100'000);
+    CHECK_FALSE(table.is_crowded(2));
+    arrive(table, 1, 0);
+    CHECK(woken == 50'000);
+    std::erase_if(pulls, [&](const ParkedPtr& p) { return table.take(p) == (p->offset == 1); });
+    CHECK(pulls.empty());
+    CHECK(table.size() == 0);
+  }
+
   TEST_CASE("an arrival takes the pulls of its queue that it can satisfy") {
     std::vector<ParkedPtr> woken;
     HoldTable table([&](std::vector<ParkedPtr>& w) { woken = w; });

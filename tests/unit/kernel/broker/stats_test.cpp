@@ -66,6 +66,58 @@ TEST_SUITE("broker/stats") {
     CHECK(d.day.sum == 3606);
   }
 
+  TEST_CASE("a rate falls to zero in a pause, and covers a whole minute after it") {
+    StatsItems items;
+    std::int64_t now = 1'700'000'000'000;
+    items.item("N", "k").add(60);
+    for (int i = 0; i < 20; ++i) {
+      items.sample(now += 10'000);
+      CHECK(items.data("N", "k")->minute.sum == (i < 6 ? 60 : 0));
+    }
+    items.item("N", "k").add(120);
+    items.item("N", "young").add(120);
+    items.sample(now + 10'000);
+    CHECK(items.data("N", "k")->minute.tps == doctest::Approx(2));
+    CHECK(items.data("N", "young")->minute.tps == doctest::Approx(12));
+  }
+
+  TEST_CASE("latencies leave room for rates, and what does not fit is unknown") {
+    StatsItems items(40);
+    StatsView view(items);
+    for (std::int32_t queue = 0; queue < 100; ++queue) {
+      view.got({"G", "T", queue, 1, 10, 7, true});
+    }
+    CHECK_FALSE(items.data("GROUP_GET_LATENCY", "99@T@G").has_value());
+    for (int group = 0; group <= 15; ++group) {
+      CHECK_FALSE(items.is_incomplete());
+      view.got({std::to_string(group), "T", 0, 1, 10, 0, false});
+    }
+    CHECK(items.is_incomplete());
+    CHECK_FALSE(items.data("GROUP_GET_NUMS", "T@15").has_value());
+    view.put("U", 1, 10);
+    CHECK(items.data("TOPIC_PUT_SIZE", "U").has_value());
+    items.remove_group("G");
+    view.got({"15", "T", 0, 1, 10, 0, false});
+    CHECK_FALSE(items.is_incomplete());
+    CHECK(items.totals("GROUP_GET_NUMS").size() == 16);
+  }
+
+  TEST_CASE("counts that are left at 0 follow the cores, the memory and the limit on offsets") {
+    using Counts = std::array<std::uint32_t, 4>;
+    BrokerConfig given;
+    const auto fitted = [&given](std::size_t cores, std::uint64_t mib) {
+      BrokerConfig c = given;
+      fit_to_machine(c, cores, mib << 20);
+      return Counts{c.io_threads, c.worker_threads, c.parked_pull_max, c.pull_queue_max};
+    };
+    CHECK(fitted(1, 128) == Counts{1, 2, 100'000, 100'000});
+    CHECK(fitted(6, 1024) == Counts{4, 3, 131'072, 131'072});
+    CHECK(fitted(24, 65'536) == Counts{12, 12, 2'000'000, 2'000'000});
+    given.limits.offsets_max = 3'000'000;
+    given.parked_pull_max = given.worker_threads = 5;
+    CHECK(fitted(256, 65'536) == Counts{16, 5, 5, 3'000'000});
+  }
+
   TEST_CASE("a view counts under the keys of tools") {
     StatsItems items;
     StatsView view(items);

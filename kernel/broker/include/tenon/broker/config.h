@@ -143,7 +143,7 @@ struct BrokerConfig {
   std::uint32_t memory_ratio_pct = 40;             ///< [accessMessageInMemoryMaxRatio]
   std::uint64_t memory_bytes = 0;                  ///< RAM for the rule above; 0 = of the machine
   Live<bool> slave_read{false};                    ///< [slaveReadEnable]
-  std::uint32_t parked_pull_max = 100'000;         ///< [pullThreadPoolQueueCapacity]
+  std::uint32_t parked_pull_max = 0;  ///< [pullThreadPoolQueueCapacity] 0 = consumer_budget()
 
   // Assignment by the broker, for a group and topic without a mode of their own.
   std::string request_mode = "PULL";   ///< [defaultMessageRequestMode] PULL or POP
@@ -165,14 +165,14 @@ struct BrokerConfig {
   std::int64_t linger_ms = 35'000;  ///< after it last led; clients keep a route for 30 s
 
   // Threads, queues, connections.
-  std::uint32_t io_threads = 0;           ///< 0 = cores, at most 4
-  std::uint32_t worker_threads = 2;       ///< of each of: cold reads, queries, administration
+  std::uint32_t io_threads = 0;           ///< 0 = by the cores
+  std::uint32_t worker_threads = 0;       ///< of each lane of Workers; 0 = by the cores
   std::uint32_t send_queue_max = 10'000;  ///< [sendThreadPoolQueueCapacity] waiting for flush
   std::uint64_t send_queue_bytes_max = 256u * 1024 * 1024;  ///< of sends that wait for the log
   bool fast_failure = true;                                 ///< [brokerFastFailureEnable]
   Live<std::int64_t> wait_in_send_queue_ms{200};            ///< [waitTimeMillsInSendQueue]
   std::uint32_t reply_queue_max = 10'000;  ///< [replyThreadPoolQueueCapacity] waiting for clients
-  std::uint32_t pull_queue_max = 100'000;  ///< [pullThreadPoolQueueCapacity] cold reads
+  std::uint32_t pull_queue_max = 0;        ///< cold reads, otherwise like parked_pull_max
   std::uint32_t query_queue_max = 20'000;  ///< [queryThreadPoolQueueCapacity]
   std::uint32_t admin_queue_max = 10'000;  ///< [adminBrokerThreadPoolQueueCapacity]
   std::int64_t wait_in_pull_queue_ms = 5'000;         ///< [waitTimeMillsInPullQueue]
@@ -185,6 +185,12 @@ struct BrokerConfig {
   std::uint64_t receive_total_bytes = 1024u * 1024 * 1024;  ///< of all unfinished large requests
   std::uint32_t frame_max_bytes = 16u * 1024 * 1024;  ///< [com.rocketmq.remoting.frameMaxLength]
 };
+
+/// The limit of all that grows with consumer groups times queues: waiting pulls, and statistics.
+/// It is offsets_max, as far as the memory allows.
+std::uint32_t consumer_budget(const LimitsConfig& limits, std::uint64_t memory_bytes) noexcept;
+/// Gives a value to each count of threads or pulls that is 0.
+void fit_to_machine(BrokerConfig& config, std::size_t cores, std::uint64_t memory_bytes) noexcept;
 
 /// Checks all ranges at once. @return kInvalid with one line per problem
 Result<> validate(const BrokerConfig& config);
