@@ -21,6 +21,7 @@
 #include <chrono>
 #include <cstddef>
 #include <exception>
+#include <iterator>
 #include <list>
 #include <sstream>
 #include <thread>
@@ -48,9 +49,17 @@ constexpr std::chrono::seconds kTransferTimeout{
 constexpr std::chrono::seconds kLingerTimeout{30};
 constexpr std::chrono::milliseconds kAcceptPause{100};
 
+std::size_t content_bytes(const HttpResponse& response) {
+  std::size_t bytes = response.body.size();
+  for (const std::string& piece : response.pieces) {
+    bytes += piece.size();
+  }
+  return bytes;
+}
+
 /// One response alone, such as the scrape of a large broker, does not shut out the others.
-std::size_t counted_bytes(const std::string& body) {
-  return std::min(body.size(), kUnsentMaxBytes * 3 / 4);
+std::size_t counted_bytes(const HttpResponse& response) {
+  return std::min(content_bytes(response), kUnsentMaxBytes * 3 / 4);
 }
 
 HttpResponse plain(unsigned status, std::string text) {
@@ -360,9 +369,9 @@ class Session : public std::enable_shared_from_this<Session> {
                               : shared.unsent_bytes > kUnsentMaxBytes
                                   ? too_busy()
                                   : guarded([&] { return shared.handler.respond(request); });
-      shared.unsent_bytes += counted_bytes(response.body);  // the I/O thread may be far behind
+      shared.unsent_bytes += counted_bytes(response);  // the I/O thread may be far behind
       asio::post(shared.io, [session = std::move(self), done = std::move(response)]() mutable {
-        session->shared_.unsent_bytes -= counted_bytes(done.body);
+        session->shared_.unsent_bytes -= counted_bytes(done);
         session->write(std::move(done));
       });
     };
@@ -385,24 +394,30 @@ class Session : public std::enable_shared_from_this<Session> {
     if (!keep_alive_) {
       header.set(http::field::connection, "close");
     }
-    header.set(http::field::content_length, std::to_string(response.body.size()));
+    header.set(http::field::content_length, std::to_string(content_bytes(response)));
     std::ostringstream text;
     text << header;
-    head_ = text.str();
+    output_.push_back(text.str());
     if (!head_only_) {
-      body_ = std::move(response.body);
+      unsent_bytes_ = counted_bytes(response);
+      output_.push_back(std::move(response.body));
+      std::ranges::move(response.pieces, std::back_inserter(output_));
     }
-    unsent_bytes_ = counted_bytes(body_);
     shared_.unsent_bytes += unsent_bytes_;
     write_began_ = std::chrono::steady_clock::now();
     close_after(kTransferTimeout);
-    stream_.async_write({asio::buffer(head_), asio::buffer(body_)},
-                        on_success(&Session::on_written));
+    std::vector<asio::const_buffer> buffers;
+    for (const std::string& piece : output_) {
+      if (!piece.empty()) {
+        buffers.emplace_back(piece.data(), piece.size());
+      }
+    }
+    stream_.async_write(buffers, on_success(&Session::on_written));
   }
 
   void on_written() {
     shared_.unsent_bytes -= std::exchange(unsent_bytes_, 0);
-    std::string().swap(body_);
+    output_.clear();
     if (keep_alive_) {
       read();
       return;
@@ -424,9 +439,8 @@ class Session : public std::enable_shared_from_this<Session> {
   std::array<char, 4096> piece_{};
   std::string input_{};  ///< received and not parsed yet
   std::optional<RequestParser> parser_{};
-  std::size_t held_bytes_ = 0;  ///< counted in received_bytes
-  std::string head_{};          ///< of the response, like the next
-  std::string body_{};
+  std::size_t held_bytes_ = 0;         ///< counted in received_bytes
+  std::vector<std::string> output_{};  ///< the response that is being written
   std::size_t unsent_bytes_ = 0;
   std::chrono::steady_clock::time_point write_began_{};
   bool reading_ = false;

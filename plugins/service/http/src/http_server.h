@@ -32,6 +32,7 @@ struct HttpResponse {
   std::string content_type = "text/plain; charset=utf-8";
   std::string body{};
   std::vector<std::pair<std::string, std::string>> headers{};
+  std::vector<std::string> pieces{};  ///< follow `body`, so that a large text needs no copy
 };
 
 class HttpHandler {

@@ -220,7 +220,7 @@ Result<HttpResponse> Site::metrics(const HttpRequest& request) const {
       Snapshot snapshot,
       Snapshot::take(broker, options_.queue_metrics ? TENON_METRICS_QUEUES : TENON_METRICS_TOPICS));
   return HttpResponse{.content_type = "text/plain; version=0.0.4; charset=utf-8",
-                      .body = std::move(snapshot).exposition()};
+                      .pieces = std::move(snapshot).exposition()};
 }
 
 Result<HttpResponse> Site::api(const HttpRequest& request, std::string_view name) const {

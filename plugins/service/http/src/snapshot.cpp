@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <iterator>
 #include <new>
 #include <span>
 #include <utility>
@@ -142,19 +143,10 @@ void Snapshot::add(const tenon_metric& metric) {
   family.append(lines_);
 }
 
-std::string Snapshot::exposition() && {
-  std::size_t bytes = 0;
-  for (const Family& family : families_) {
-    for (const std::string& piece : family.pieces) {
-      bytes += piece.size();
-    }
-  }
-  std::string out;
-  out.reserve(bytes);
+std::vector<std::string> Snapshot::exposition() && {
+  std::vector<std::string> out;
   for (Family& family : families_) {
-    for (std::string& piece : family.pieces) {
-      out += std::exchange(piece, {});
-    }
+    std::ranges::move(family.pieces, std::back_inserter(out));
   }
   return out;
 }

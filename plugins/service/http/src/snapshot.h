@@ -9,9 +9,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 namespace tenon::service_http {
@@ -21,8 +21,8 @@ class Snapshot {
   /// @param detail  TENON_METRICS_...
   static Result<Snapshot> take(const BrokerLink& broker, std::uint32_t detail);
 
-  /// Frees its own memory while it joins the text.
-  std::string exposition() &&;
+  /// Returns the text in pieces.
+  std::vector<std::string> exposition() &&;
   /// Adds up the counters or gauges of that name.
   double sum(std::string_view name) const;
 
@@ -36,10 +36,14 @@ class Snapshot {
     void append(std::string_view text);
   };
 
+  struct NameHash : std::hash<std::string_view> {
+    using is_transparent = void;
+  };
+
   void add(const tenon_metric& metric);
 
   std::vector<Family> families_{};
-  std::map<std::string, std::size_t, std::less<>> by_name_{};
+  std::unordered_map<std::string, std::size_t, NameHash, std::equal_to<>> by_name_{};
   std::string lines_{};  ///< of the series that is being added
   bool out_of_memory_ = false;
 };
