@@ -262,6 +262,9 @@ def https_required(ctx):
         )[1]
         read += [m["body"] for m in page["messages"]]
     assert read == bodies
+    basic = base64.b64encode(":".join(ADMIN).encode()).decode()
+    connection.request("GET", "/metrics", headers={"Authorization": f"Basic {basic}"})
+    assert b"\ntenon_topic_messages{" in connection.getresponse().read()
 
     assert "https://" in web.refusal(403, "session", ADMIN) and web.post("session", ADMIN).status == 403
     assert [web.get(path).status for path in ("/healthz", "/readyz", "/metrics", "/main.js")] == [200, 200, 403, 403]
