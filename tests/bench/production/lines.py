@@ -58,7 +58,13 @@ LINES = {
     "limits": Line(
         "2,000 groups read 7 topics each", Stage(build=consumers.build, warm=False), consumers.limits, NO_KAFKA, True
     ),
-    "pair": Line("a pair with one busy consumer", Stage("pair", consumers.build), consumers.pair, NO_KAFKA, True),
+    "pair": Line(
+        "a pair with one busy consumer",
+        Stage("pair", consumers.build),
+        consumers.pair,
+        {**NO_KAFKA, "java": NOT_MEASURED},
+        True,
+    ),
     "batches": Line("pulls of 32 from zstd batches of 0.9 MiB", EMPTY, bursts.batches, TENON_ONLY),
     "filter": Line("one filtered pull over compressed batches", EMPTY, bursts.filtered, TENON_ONLY, True),
 }

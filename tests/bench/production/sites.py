@@ -285,7 +285,6 @@ class Java(RemotingSite):
             settings = {
                 "alone": "metricsExporterType=PROM metricsPromExporterHost=127.0.0.1 "
                 f"metricsPromExporterPort={self.metrics_port}",
-                "pair": f"brokerId={node} brokerRole={'SLAVE' if node else 'SYNC_MASTER'}",
                 "raft": f"enableDLegerCommitLog=true dLegerGroup=broker-a dLegerPeers={peers} dLegerSelfId=n{node}",
             }[self.setup].split()
             settings += [
