@@ -124,6 +124,14 @@ def audit(ledger, broker):
     return len(stored)
 
 
+def wait_entry_written(broker, topic, queue, offset):
+    """A broker keeps new consume queue entries in memory for a moment. This one belongs in the queue's first file."""
+    path = os.path.join(broker.store, "consumequeue", topic, str(queue), "0" * 20)
+    wait_for("the queue has a file", lambda: os.path.exists(path))
+    with open(path, "rb") as f:
+        wait_for("the entry is in its file", lambda: any(os.pread(f.fileno(), 20, 20 * offset)))
+
+
 def segments(store):
     """Start offsets of the segments of a store directory."""
     return sorted(int(name) for name in os.listdir(os.path.join(store, "commitlog")) if name.isdigit())

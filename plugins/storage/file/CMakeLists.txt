@@ -26,9 +26,11 @@ tenon_library(store_file LAYER 5
     src/mapped_file.cpp
     src/origin_journal.cpp
     src/page_run.cpp
-    src/pages_ahead.cpp
     src/pending_sums.cpp
     src/queue_entries.cpp
+    src/queue_files.cpp
+    src/queue_files_read.cpp
+    src/queue_mappings.cpp
     src/queue_table.cpp
     src/store_inner_batch.cpp
     src/store_read.cpp
@@ -37,8 +39,10 @@ tenon_library(store_file LAYER 5
 
     src/dispatcher_deletions.cpp
     src/dispatcher_rebuild.cpp
+    src/entries_ahead.cpp
     src/file_sums.cpp
     src/flusher_manifest.cpp
+    src/flusher_queues.cpp
     src/key_index_check.cpp
     src/layout.cpp
     src/log_tail.cpp
@@ -60,5 +64,6 @@ tenon_library(store_file LAYER 5
     src/store_origins.cpp
     src/store_replica.cpp
     src/store_retention.cpp
-    src/trash.cpp)
+    src/trash.cpp
+    src/write_behind.cpp)
 tenon_add_builtin_plugin(tenon.store.file LIB tenon::store_file ENTRY src/entry.cpp ENTRY_SYMBOL tenon_entry_store_file)

@@ -11,7 +11,7 @@ from pathlib import Path
 from tests import harness
 from tests.cluster.access import secured_groups as secured
 from tests.harness import Broker, case, merged, remoting, runner, wait_for
-from tests.harness.audit import Ledger, audit, log_bytes, segment_path
+from tests.harness.audit import Ledger, audit, log_bytes, segment_path, wait_entry_written
 from tests.harness.findings import wait_ended, wait_found, wait_sound
 from tests.harness.guarded import refused
 from tests.harness.pair import MODES, SEGMENT, TOPIC, Pair, problem, states, succeeds, wait_state
@@ -252,6 +252,7 @@ def wrong_entry(ctx):
     broker.create_topic(TOPIC)
     ledger.fill(broker, 60)
     own, other = ledger.receipts[40], ledger.receipts[41]
+    wait_entry_written(broker, TOPIC, own.queue, own.offset)
     with open(os.path.join(broker.store, "consumequeue", TOPIC, str(own.queue), "0" * 20), "r+b") as f:
         os.pwrite(f.fileno(), other.physical.to_bytes(8, "big"), 20 * own.offset)
     assert pull(broker, own).code == SYSTEM_ERROR
@@ -268,6 +269,7 @@ def entry_waits(ctx):
     wait_checksums(broker)
     own, other = ledger.receipts[40], ledger.receipts[45]
     flip(broker, own.physical + 1500)
+    wait_entry_written(broker, TOPIC, own.queue, own.offset)
     with open(os.path.join(broker.store, "consumequeue", TOPIC, str(own.queue), "0" * 20), "r+b") as f:
         os.pwrite(f.fileno(), other.physical.to_bytes(8, "big"), 20 * own.offset)
     assert pull(broker, own).code == SYSTEM_ERROR

@@ -10,7 +10,7 @@ import sys
 
 from tests import harness
 from tests.harness import GONE, Broker, case, disk_image
-from tests.harness.audit import Ledger, audit
+from tests.harness.audit import Ledger, audit, wait_entry_written
 from tests.harness.pair import inject_faults
 from tests.harness.raft_group import PLUGIN, Group
 
@@ -43,8 +43,8 @@ def store_file(ctx, kind, folder, reclaims=False):
     broker.freeze()
     with disk.failing_writes(path):
         broker.thaw()
-        ledger.fill(broker, 100 if reclaims else 500)
-        broker.wait_dispatched()
+        last = ledger.fill(broker, 100 if reclaims else 500)
+        wait_entry_written(broker, "T", 0, last.offset)
         broker.kill()
         fail_write_back(path)
     if reclaims:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from tests import harness
 from tests.harness import GONE, Broker, case, remoting, wait_for
-from tests.harness.audit import Ledger, audit, read_all, segment_path
+from tests.harness.audit import Ledger, audit, read_all, segment_path, wait_entry_written
 from tests.harness.disk_image import KINDS, PAGE, Disk, extents
 from tests.harness.pair import SEGMENT, TOPIC, Pair, inject_faults, queue_ends, remembers, succeeds
 from tests.harness.pop_client import ok
@@ -226,6 +226,7 @@ def entry_without_record(ctx, kind):
     broker, disk, ledger = lone(ctx, kind)
     with start_with_flush(broker, "async").client() as c:
         ok(c.send(QUIET, b"lost" * 15_000, 0))
+    wait_entry_written(broker, QUIET, 0, 10)
     broker.kill()
     disk.write_back(queue_file(broker))
     disk.cut()

@@ -10,7 +10,7 @@
 
 static int is_late(void) {
   static const char* const late[] = {
-      "store-follow", "store-scrub", "registrar", "log-repair", "pop-lite"};
+      "store-follow", "store-queues", "store-scrub", "registrar", "log-repair", "pop-lite"};
   char thread[16] = "";
   prctl(PR_GET_NAME, thread);
   for (size_t i = 0; i < sizeof late / sizeof *late; ++i) {

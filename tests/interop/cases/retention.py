@@ -44,6 +44,7 @@ def retention(ctx):
         for q in range(QUEUES):
             assert c.call(remoting.UPDATE_OFFSET, {"consumerGroup": group, "topic": topic, "queueId": q, "commitOffset": 3}).code == 0
         clusters.wait_for("the key index", lambda: c.query(topic, "key-899")[0] == 0)
+        clusters.wait_for("the queue's last file", lambda: len(files(cluster.store, "consumequeue", topic, "0")) == 3)
         before = {f: files(cluster.store, *f) for f in (("commitlog",), ("consumequeue", topic, "0"), ("index",))}
         ctx.sub("kept-before", [] if bounds(c, topic) == [(0, 225)] * QUEUES else [f"{bounds(c, topic)}"])
         out = mqadmin(cluster.namesrv, "deleteExpiredCommitLog", "-b", cluster.broker)

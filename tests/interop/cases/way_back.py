@@ -238,8 +238,8 @@ def way_back(ctx, version):
     return f"{sum(len(r) for r in end.records.values())} records in {len(end.records)} queues"
 
 
-def files_ahead(ctx, version):
-    """Tenon is killed with an empty file ahead of a queue and of its extension; Java goes on over the end of both, then Tenon."""
+def after_kill(ctx, version):
+    """Tenon is killed with the newest entries of a queue and of its extension in memory; Java goes on over the end of both, then Tenon."""
     config = '[storage.options]\ncommitlog_file = "8MiB"\nqueue_file_bytes = 40000\nqueue_ext = true\nqueue_ext_file = "40000B"\n'
     topic, bodies = unique("Ahead_"), []
 
@@ -254,7 +254,6 @@ def files_ahead(ctx, version):
     tenon = ctx.keep(clusters.Tenon(ctx.temp("tenon"), config=config).start())
     create_topic(tenon, topic, 1)
     go_on(tenon, 1900)  # 2000 fill a file
-    clusters.wait_for("the files ahead", lambda: all(len(os.listdir(os.path.join(tenon.store, f, topic, "0"))) == 2 for f in ("consumequeue", "consumequeue_ext")))
     tenon.kill()
     java = clusters.Java(ctx.temp("java"), version=version, namesrv=f"127.0.0.1:{clusters.free_port()}", settings=[
         "mappedFileSizeCommitLog=8388608", "mappedFileSizeConsumeQueue=40000", "enableConsumeQueueExt=true", "mappedFileSizeConsumeQueueExt=40000"])
@@ -270,5 +269,5 @@ def files_ahead(ctx, version):
 
 
 for _version in ("4.9.7", "5.3.3"):
-    case(f"way-back-files-ahead-{_version}", needs=("java",), full=_version != "4.9.7")(lambda ctx, version=_version: files_ahead(ctx, version))
+    case(f"way-back-killed-{_version}", needs=("java",), full=_version != "4.9.7")(lambda ctx, version=_version: after_kill(ctx, version))
     case(f"way-back-{_version}", needs=("java",))(lambda ctx, version=_version: way_back(ctx, version))

@@ -60,7 +60,7 @@ void find_disk_trouble(const Log& log,
   } else if ((health & TENON_HEALTH_INDEX_ERROR) != 0) {
     out.push_back({Severity::kWarning,
                    "index_failed",
-                   "the index cannot be written, so new messages are not found by key",
+                   "the key index or a queue cannot be written; key queries may miss messages",
                    "look for the disk's error in the log; make room, or repair the disk",
                    "storage.md"});
   }

@@ -192,18 +192,6 @@ tenon_status Appender::append_encoded(const tenon_record& r,
   return TENON_OK;
 }
 
-void Appender::prepare_append(tenon_queue q) {
-  constexpr std::uint64_t kFewQueues = 256;  // their faults are too rare to hold up appends
-  if (queues_.slots() <= kFewQueues) {
-    return;
-  }
-  const QueueTable::Visit visit(queues_);
-  tenon_status status = TENON_OK;
-  if (ConsumeQueue* queue = queues_.at(q, status)) {
-    queue->prepare_put(flusher_.queue_rounds());
-  }
-}
-
 tenon_status Appender::append(const tenon_record* recs,
                               std::size_t stride,
                               std::size_t n,
@@ -284,7 +272,6 @@ tenon_status Appender::append(const tenon_record* recs,
   }
   if (leave.has_role) {
     dispatcher_.flush_arrivals(batch.dispatched);
-    queues_.relieve();
     dispatcher_.role().give();
     leave.has_role = false;
   }

@@ -49,7 +49,6 @@ class Appender {
                           const tenon_bytes* pieces,
                           std::size_t n,
                           tenon_error* err);
-  void prepare_append(tenon_queue q);
   static void survey_batch(tenon_record* batch, void* notes, std::size_t notes_bytes);
 
   /// Refuses appends, by the policy of retention. @return whether that is a change

@@ -13,6 +13,54 @@ constexpr std::int64_t kGapFilesMax = 10;
 using store_format::kFillerUnit;
 }  // namespace
 
+/// Looks at single units, and reads a page of them at a time.
+class ConsumeQueue::Cursor {
+ public:
+  explicit Cursor(ConsumeQueue& queue)
+      : queue_(queue) {}
+
+  /// How many units a read gives.
+  std::int64_t reach() const noexcept { return queue_.number_at(sizeof bytes_); }
+
+  /// Zeros if the unit is not there. @param backwards  the units before it will be asked for
+  Result<Unit> at(std::int64_t number, bool backwards = false) {
+    if (number < first_ || number >= end_) {
+      first_ = end_ =
+          number - (backwards ? std::min(reach() - 1, number % queue_.units_per_file()) : 0);
+      TENON_TRY(const std::size_t got, queue_.copy_units(first_, bytes_));
+      end_ += static_cast<std::int64_t>(got);
+    }
+    return number < end_ ? load_unit(bytes_ + queue_.position_of(number - first_)) : Unit{};
+  }
+
+  /// Of the first message in [number, max), to which `number` moves; the highest there is if only filler
+  /// follows, 0 if the unit is not there.
+  Result<std::uint64_t> phys_from(std::int64_t& number, std::int64_t max) {
+    for (; number < max; ++number) {
+      TENON_TRY(const Unit unit, at(number));
+      if (!unit.is_filler()) {
+        return unit.phys;
+      }
+    }
+    return ~std::uint64_t{0};
+  }
+
+  /// The last unit in [begin, end) that is no filler; filler if there is none.
+  Result<Unit> last_message(std::int64_t begin, std::int64_t end) {
+    Unit unit = kFillerUnit;
+    while (unit.is_filler() && end > begin) {
+      TENON_TRY(unit, at(--end, true));
+    }
+    return unit;
+  }
+
+ private:
+  ConsumeQueue& queue_;
+  std::int64_t first_ = 0;
+  std::int64_t end_ = 0;
+  std::uint8_t bytes_[kPageBytes];
+};
+
 ConsumeQueue::ConsumeQueue(std::string topic,
                            std::uint32_t id,
                            QueueType type,
@@ -22,8 +70,8 @@ ConsumeQueue::ConsumeQueue(std::string topic,
     : topic_(std::move(topic)),
       id_(id),
       type_(type),
-      shared_(shared),
-      files_(std::move(folder), file_bytes, &shared.mappings) {}
+      files_(std::move(folder), file_bytes, shared),
+      shared_(shared) {}
 
 Result<> ConsumeQueue::recover(const Opening& opening) {
   if (files_.empty()) {
@@ -33,22 +81,27 @@ Result<> ConsumeQueue::recover(const Opening& opening) {
   const std::uint64_t begin = files_.first_base();
   const std::uint64_t end = position_of(survey.end);
   // The first file stays even when empty: its name carries the queue's position.
-  if (!files_.remove_from(end == begin ? end + 1 : end)) {
-    return Error{Errc::kBusy, files_.folder() + " is in use"};
+  const std::uint64_t files_from = end == begin ? end + 1 : end;
+  if (survey_ == nullptr || survey.end != end_unit()) {  // else a second look has found the same
+    files_.adopt(files_.last_end() - files_.file_bytes());
+    files_.cut(end, files_from);
   }
   min_.store(number_at(begin), std::memory_order_release);
   max_.store(survey.end, std::memory_order_release);
   min_phys_.store(survey.first_phys, std::memory_order_relaxed);
   max_phys_ = survey.max_phys;
-  flushed_ = opening.crashed ? begin : end;  // after a crash nobody knows what the disk has
+  if (!opening.crashed) {  // else nobody knows what the disk has
+    files_.mark_synced(files_.written());
+  }
+  blank_behind_ = opening.crashed && survey.blank_behind;
   survey_ = std::make_unique<const QueueSurvey>(std::move(survey));
   return settle_offsets(0);
 }
 
 Result<> ConsumeQueue::settle(const Opening& opening) {
   TENON_TRY(settle_ext());
-  if (survey_ == nullptr || !survey_->blank_behind) {
-    TENON_TRY(erase_tail(opening.crashed));
+  if (!blank_behind_ && (survey_ == nullptr || !survey_->blank_behind)) {
+    TENON_TRY(files_.erase_rest(opening.crashed ? 0 : kUnitBytes));
   }
   if (survey_ != nullptr && survey_->first_live && ext_ == nullptr) {
     min_phys_.store(survey_->first_live_phys, std::memory_order_relaxed);
@@ -72,14 +125,18 @@ Result<> ConsumeQueue::put_slow(const PlacedUnit& placed) {
         fmt::format(
             "queue offset {} of {}/{} is {} beyond the end", placed.offset, topic_, id_, gap)};
   }
+  forget_survey();
   if (type_ == QueueType::kBatch) {
     return put_batch(placed);
   }
   const bool first = first_unit() >= end_unit();
-  TENON_TRY(fresh ? begin_files(placed.offset) : pad_to(placed.offset));
-  TENON_TRY(make_room(placed.offset));
-  store_unit(tail_at_, placed.unit);
-  note_written(placed.unit, placed.store_ms);
+  if (gap > 0 && !fresh) {
+    TENON_TRY(pad_to(placed.offset));
+  }
+  if (!try_append(placed.unit)) {
+    TENON_TRY(fresh ? begin_files(placed) : append_unit(placed.unit));
+  }
+  note_added(placed);
   if (first) {
     min_.store(placed.offset, std::memory_order_release);
     min_phys_.store(placed.unit.phys, std::memory_order_release);
@@ -88,17 +145,10 @@ Result<> ConsumeQueue::put_slow(const PlacedUnit& placed) {
   return ok();
 }
 
-/// A page that was written back is protected, and the next write to it faults.
-void ConsumeQueue::prepare_put(std::uint32_t round) {
-  if (prepared_round_.load(std::memory_order_relaxed) == round) {
-    return;
-  }
-  prepared_round_.store(round, std::memory_order_relaxed);
-  const std::uint64_t pos = position_of(end_unit());
-  if (const FilePin file = files_.pin(pos)) {
-    // What fails here fails again in put(), which reports it.
-    static_cast<void>(io().populate(file->at(file->base() + page_down(pos - file->base())), 1));
-  }
+Result<> ConsumeQueue::append_unit(const Unit& unit) {
+  std::uint8_t bytes[kUnitBytes];
+  store_unit(bytes, unit);
+  return files_.append(bytes);
 }
 
 Result<> ConsumeQueue::repair(const PlacedUnit& there, const Unit& unit) {
@@ -108,14 +158,9 @@ Result<> ConsumeQueue::repair(const PlacedUnit& there, const Unit& unit) {
     return ok();
   }
   forget_survey();
-  const std::uint64_t pos = position_of(there.offset);
-  TENON_TRY(const FilePin file, files_.pin_readable(pos));
-  TENON_TRY(file->reserve(pos, pos + kUnitBytes));
-  {
-    const std::scoped_lock lock(repair_mutex_);
-    store_unit(file->at(pos), unit);
-  }
-  forget_flushed(pos);
+  std::uint8_t bytes[kUnitBytes];
+  store_unit(bytes, unit);
+  TENON_TRY(files_.overwrite(position_of(there.offset), bytes));
   min_phys_.store(0, std::memory_order_relaxed);  // perhaps of what stood there
   return ok();
 }
@@ -124,8 +169,8 @@ bool ConsumeQueue::extends(const Unit& unit, std::int64_t tags_code) {
   if (ext_ == nullptr || !is_ext_address(unit.tags_code)) {
     return false;
   }
-  FilePin pin;
-  const auto more = ext_->read(unit.tags_code, pin);
+  ExtCopies copies;
+  const auto more = ext_->read(unit.tags_code, copies);
   return more && more->tags_code == tags_code;
 }
 
@@ -137,49 +182,42 @@ std::int64_t ConsumeQueue::widest_gap() const noexcept {
   return kGapFilesMax * units_per_file();
 }
 
-Result<> ConsumeQueue::put_filler(std::int64_t number) {
-  TENON_TRY(make_room(number));
-  store_unit(tail_at_, kFillerUnit);
-  tail_at_ += kUnitBytes;
-  --room_;
+/// Fills the files up to the unit with that number. A failure may leave a part of the filler.
+Result<> ConsumeQueue::append_filler(std::int64_t end) {
+  std::uint8_t page[kPageBytes / kUnitBytes * kUnitBytes];
+  for (std::size_t at = 0; at < sizeof page; at += kUnitBytes) {
+    store_unit(page + at, kFillerUnit);
+  }
+  for (std::uint64_t pos = files_.extent().end; pos < position_of(end); pos += sizeof page) {
+    TENON_TRY(files_.append({page, std::min<std::size_t>(sizeof page, position_of(end) - pos)}));
+  }
   return ok();
 }
 
 Result<> ConsumeQueue::pad_to(std::int64_t offset) {
-  for (std::int64_t at = max_.load(std::memory_order_relaxed); at < offset; ++at) {
-    TENON_TRY(put_filler(at));
-    max_.store(at + 1, std::memory_order_release);
-  }
-  return ok();
+  forget_survey();
+  auto padded = append_filler(offset);
+  max_.store(number_at(files_.extent().end), std::memory_order_release);
+  return padded;
 }
 
-/// The first file of a queue starts at the file boundary before its first unit.
-Result<> ConsumeQueue::begin_files(std::int64_t offset) {
-  const std::int64_t begin = offset - offset % units_per_file();
-  forget_tail();
-  Result<> made = ok();
-  for (std::int64_t at = begin; made && at <= offset; ++at) {
-    made = at < offset ? put_filler(at) : make_room(at);
-  }
-  if (offset > 0) {
-    forget_flushed(position_of(begin));
-    if (!made) {
-      cancel_ahead();
-      files_.retire_from(0);
-    }
+/// The first file of a queue starts at the file boundary before its first unit. That unit is written at once,
+/// since RocketMQ misreads a queue that has only filler (spec: store §13.2).
+Result<> ConsumeQueue::begin_files(const PlacedUnit& first) {
+  files_.cut(files_.base_of(position_of(first.offset)), 0);
+  auto made = [&]() -> Result<> {
+    TENON_TRY(append_filler(first.offset));
+    TENON_TRY(append_unit(first.unit));
+    return files_.write();
+  }();
+  if (!made) {
+    files_.cut(0, 0);
   }
   return made;
 }
 
-void ConsumeQueue::forget_flushed(std::uint64_t from) {
-  const std::scoped_lock lock(flush_mutex_);
-  flushed_ = std::min(flushed_, from);
-  ++cuts_;
-}
-
 void ConsumeQueue::begin_anew(std::int64_t offset) {
   const std::int64_t number = type_ == QueueType::kBatch ? 0 : offset;
-  cancel_ahead();
   forget_survey();
   min_.store(number, std::memory_order_release);
   max_.store(number, std::memory_order_release);
@@ -188,48 +226,9 @@ void ConsumeQueue::begin_anew(std::int64_t offset) {
   min_phys_.store(0, std::memory_order_relaxed);
   last_store_ms_.store(0, std::memory_order_relaxed);
   max_phys_ = 0;
-  files_.retire_from(0);
+  files_.cut(0, 0);
   if (ext_ != nullptr) {
     ext_->clear();
-  }
-  forget_flushed(0);
-}
-
-Result<> ConsumeQueue::make_room(std::int64_t number) {
-  if (room_ > 0) {
-    return ok();
-  }
-  forget_survey();
-  const std::uint64_t pos = position_of(number);
-  TENON_TRY(MappedFile * file, files_.ensure(files_.base_of(pos)));
-  file->expect_appends();
-  // A page at a time: a full disk is an error here and not a SIGBUS at the store.
-  const std::uint64_t in_file = pos - file->base();
-  std::uint64_t stop = std::min(page_up(in_file + unit_bytes()), file->bytes());
-  TENON_TRY(ahead_.reserve(*file, pos, file->base() + stop));
-  tail_at_ = file->at(pos);
-  room_ = static_cast<std::uint32_t>((stop - in_file) / unit_bytes());
-  return ok();
-}
-
-void ConsumeQueue::unmap_unheld() {
-  forget_tail();
-  files_.unmap_unheld();
-  if (ext_ != nullptr) {
-    ext_->files().unmap_unheld();
-  }
-}
-
-bool ConsumeQueue::take_used() noexcept {
-  const bool ext_used = ext_ != nullptr && ext_->files().take_used();
-  return files_.take_used() || ext_used;
-}
-
-void ConsumeQueue::cancel_ahead() {
-  forget_tail();
-  ahead_.cancel();
-  if (ext_ != nullptr) {
-    ext_->cancel_ahead();
   }
 }
 
@@ -247,13 +246,9 @@ Result<> ConsumeQueue::truncate(std::uint64_t phys) {
   // none stays it is at the first that goes: filler before that says where the queue began.
   const auto file_min = first_stored_unit();
   std::int64_t cut = max_.load(std::memory_order_relaxed);
+  Cursor cursor(*this);
   for (std::int64_t at = cut - 1; at >= file_min; --at) {
-    const std::uint64_t pos = position_of(at);
-    const MappedFile* file = files_.find(pos);
-    if (file == nullptr) {
-      return Error{Errc::kIo, "map a file of " + files_.folder()};
-    }
-    const Unit unit = load_unit(file->at(pos));
+    TENON_TRY(const Unit unit, cursor.at(at, true));
     if (unit.is_filler()) {
       continue;
     }
@@ -285,21 +280,19 @@ Result<> ConsumeQueue::cut_units(std::int64_t end) {
   }
   TENON_TRY(const std::uint64_t max_phys, max_phys_before(end));
   TENON_TRY(const std::int64_t offset, offset_of(end));
-  cancel_ahead();
   forget_survey();
+  max_.store(end, std::memory_order_release);
   const std::uint64_t cut = position_of(end);
   // The file of the cut stays, even when empty: its name carries the queue's position.
-  files_.retire_from(end == 0 ? 0 : cut + 1);
+  files_.cut(cut, end == 0 ? 0 : cut + 1);
   max_phys_ = max_phys;
-  max_.store(end, std::memory_order_release);
   if (min_.load(std::memory_order_relaxed) >= end) {
     min_.store(end, std::memory_order_release);
     min_phys_.store(0, std::memory_order_relaxed);
   }
   TENON_TRY(settle_offsets(end == 0 ? 0 : offset));
   TENON_TRY(settle_ext());
-  forget_flushed(cut);
-  return erase_tail(true);
+  return files_.erase_rest();
 }
 
 Result<> ConsumeQueue::settle_ext() {
@@ -307,84 +300,49 @@ Result<> ConsumeQueue::settle_ext() {
     return ok();
   }
   const auto begin = first_stored_unit();
-  const std::uint8_t* at = nullptr;
-  for (std::int64_t offset = max_offset() - 1; offset >= begin; --offset) {
-    TENON_TRY(const FilePin pin, pin_unit(offset, at));
-    if (!pin) {
-      break;
-    }
-    const Unit unit = load_unit(at);
-    if (!unit.is_filler()) {
-      // The newest message tells; one without an extension says nothing about it.
-      return is_ext_address(unit.tags_code) ? ext_->settle(unit.tags_code) : ok();
-    }
-  }
-  if (max_offset() <= begin) {
+  if (max_offset() <= begin || files_.empty()) {
     ext_->clear();
-  }
-  return ok();
-}
-
-Result<> ConsumeQueue::erase_tail(bool always) {
-  const std::int64_t end = max_.load(std::memory_order_relaxed);
-  const std::uint8_t* at = nullptr;
-  TENON_TRY(const FilePin pin, pin_unit(end, at));
-  if (!pin) {
     return ok();
   }
-  const Unit next = load_unit(at);
-  if (!always && next.phys == 0 && next.bytes == 0) {
-    return ok();
-  }
-  erased_ = true;
-  return pin->erase_from(position_of(end));
+  // The newest message tells; one without an extension says nothing about it.
+  TENON_TRY(const Unit unit, Cursor(*this).last_message(begin, max_offset()));
+  return is_ext_address(unit.tags_code) ? ext_->settle(unit.tags_code) : ok();
 }
 
 Result<> ConsumeQueue::sync_erasure(bool written) {
-  if (std::exchange(erased_, false) && !written) {
-    TENON_TRY(const FilePin pin, files_.pin_readable(position_of(end_unit())));
-    TENON_TRY(pin ? pin->sync(pin->base(), pin->end()) : ok());
-  }
-  TENON_TRY(files_.sync_removals());
-  return ext_ != nullptr ? ext_->files().sync_removals() : ok();
-}
-
-/// Of the first message in [number, max), to which `number` moves; the highest there is if only filler
-/// follows, 0 if the unit is not there.
-Result<std::uint64_t> ConsumeQueue::phys_from(std::int64_t& number, std::int64_t max) {
-  const std::uint8_t* at = nullptr;
-  for (; number < max; ++number) {
-    TENON_TRY(const FilePin pin, pin_unit(number, at));
-    if (!pin) {
-      return std::uint64_t{0};
-    }
-    const std::shared_lock lock(repair_mutex_);
-    if (const Unit unit = load_unit(at); !unit.is_filler()) {
-      return unit.phys;
-    }
-  }
-  return ~std::uint64_t{0};
+  TENON_TRY(files_.sync_erasure(written));
+  return ext_ != nullptr ? ext_->files().sync_erasure(true) : ok();  // no entry leads to its zeros
 }
 
 Result<std::int64_t> ConsumeQueue::first_unit_from(std::uint64_t phys) {
+  Cursor cursor(*this);
+  return search(phys, cursor);
+}
+
+Result<std::int64_t> ConsumeQueue::search(std::uint64_t phys, Cursor& cursor) {
   const std::int64_t max = end_unit();
   std::int64_t low = std::min(std::max(first_unit(), first_stored_unit()), max);
+  // Both ends are known without the file. The last unit may be damaged unless its record has given a time.
   if (const std::uint64_t first = min_phys(); first != 0 && first >= phys && low == first_unit()) {
-    return low;  // without looking into the file
+    return low;
   }
-  // Filler counts as what follows it.
+  if (low == max || (last_store_ms() != 0 && max_phys() != 0 && max_phys() <= phys)) {
+    return max;
+  }
+  // With many queues, a segment has few units of each. So the first read mostly has the answer.
+  TENON_TRY(cursor.at(low));
   std::int64_t high = max;
-  while (low < high) {
-    const std::int64_t middle = low + (high - low) / 2;
-    std::int64_t seen = middle;
-    TENON_TRY(const std::uint64_t found, phys_from(seen, max));
+  for (std::int64_t middle = low + std::min(cursor.reach() - 1, (high - low) / 2); low < high;
+       middle = low + (high - low) / 2) {
+    std::int64_t seen = middle;  // filler counts as what follows it
+    TENON_TRY(const std::uint64_t found, cursor.phys_from(seen, max));
     if (found < phys) {
       low = seen + 1;
     } else {
       high = middle;
     }
   }
-  TENON_TRY(phys_from(low, max));
+  TENON_TRY(cursor.phys_from(low, max));
   return low;
 }
 
@@ -397,9 +355,10 @@ Result<> ConsumeQueue::correct_min(std::uint64_t log_min) {
   if (low == first_unit() && min_phys() != 0 && min_phys() >= log_min) {
     return ok();
   }
-  TENON_TRY(std::int64_t found, first_unit_from(log_min));
+  Cursor cursor(*this);
+  TENON_TRY(std::int64_t found, search(log_min, cursor));
   if (found < max) {
-    TENON_TRY(const std::uint64_t phys, phys_from(found, max));
+    TENON_TRY(const std::uint64_t phys, cursor.phys_from(found, max));
     // Not known while the minimum moves: with the old minimum, expired entries would look damaged.
     min_phys_.store(0, std::memory_order_relaxed);
     TENON_TRY(set_first_unit(found));
@@ -421,34 +380,51 @@ Result<> ConsumeQueue::correct_min(std::uint64_t log_min) {
 bool ConsumeQueue::is_expired(std::uint64_t base, std::uint64_t log_min) {
   const std::uint64_t end = base + files_.file_bytes();
   // Trap: a batch queue has its offsets from its last unit, not from the name of the file after it.
-  if (position_of(end_unit()) < end + (type_ == QueueType::kBatch ? unit_bytes() : 0)) {
+  if (files_.written().end < end + (type_ == QueueType::kBatch ? unit_bytes() : 0)) {
     return false;
   }
-  const FilePin pin = files_.pin(base);
-  for (std::uint64_t pos = end; pin && pos > base; pos -= unit_bytes()) {
-    if (const Unit unit = load_unit(pin->at(pos - unit_bytes())); !unit.is_filler()) {
-      return unit.phys < log_min;
-    }
+  if (min_phys() >= log_min && position_of(first_unit()) < end) {
+    return false;
   }
-  return static_cast<bool>(pin);
+  const auto last = Cursor(*this).last_message(number_at(base), number_at(end));
+  return last && (last.value().is_filler() || last.value().phys < log_min);
 }
 
 std::uint32_t ConsumeQueue::remove_expired(std::uint64_t log_min) {
   std::uint32_t removed = 0;
-  files_.reap();
   while (files_.count() > 1 && is_expired(files_.first_base(), log_min) && files_.remove_first()) {
     ++removed;
   }
   return removed;
 }
 
-Result<FilePin> ConsumeQueue::pin_unit(std::int64_t number, const std::uint8_t*& at) {
-  const std::uint64_t pos = position_of(number);
-  TENON_TRY(FilePin pin, files_.pin_readable(pos));
-  if (pin) {
-    at = pin->at(pos);
+Result<> ConsumeQueue::write_before(std::uint64_t phys) {
+  TENON_TRY(const auto oldest, unit_at(number_at(files_.written().end)));
+  return oldest && oldest->unit.phys < phys ? files_.write() : ok();
+}
+
+Result<std::size_t> ConsumeQueue::copy_units(std::int64_t number, std::span<std::uint8_t> out) {
+  const std::int64_t end = end_unit();
+  if (number < 0 || number >= end) {
+    return std::size_t{0};
   }
-  return pin;
+  const std::uint64_t pos = position_of(number);
+  const std::uint64_t stop =
+      std::min({position_of(end), pos + out.size(), files_.base_of(pos) + files_.file_bytes()});
+  const std::size_t count = (stop - pos) / unit_bytes();
+  TENON_TRY(const bool found, files_.read(pos, out.first(count * unit_bytes())));
+  return found ? count : 0;
+}
+
+Result<std::size_t> ConsumeQueue::units_from(std::int64_t number, std::span<PlacedUnit> out) {
+  std::uint8_t bytes[kPageBytes];
+  TENON_TRY(
+      const std::size_t count,
+      copy_units(number, {bytes, std::min<std::size_t>(sizeof bytes, out.size() * unit_bytes())}));
+  for (std::size_t i = 0; i < count; ++i) {
+    out[i] = load_placed_unit(type_, bytes + i * unit_bytes(), number++);
+  }
+  return count;
 }
 
 Result<std::optional<PlacedUnit>> ConsumeQueue::unit_at(std::int64_t number) {
@@ -457,72 +433,27 @@ Result<std::optional<PlacedUnit>> ConsumeQueue::unit_at(std::int64_t number) {
     placed = survey_->unit_at(type_, number);
   }
   if (!placed && number >= 0 && number < end_unit()) {
-    const std::uint8_t* at = nullptr;
-    TENON_TRY(const FilePin pin, pin_unit(number, at));
-    if (pin) {
-      const std::shared_lock lock(repair_mutex_);
-      placed = load_placed_unit(type_, at, number);
+    std::uint8_t bytes[store_format::kBatchUnitBytes];
+    TENON_TRY(const bool found, files_.read(position_of(number), {bytes, unit_bytes()}));
+    if (found) {
+      placed = load_placed_unit(type_, bytes, number);
     }
   }
   return placed;
 }
 
 Result<std::size_t> ConsumeQueue::read(std::int64_t offset, Unit* out, std::size_t n) {
-  const std::uint8_t* at = nullptr;
-  const std::int64_t max = max_offset();
-  if (offset < 0 || offset >= max) {
-    return std::size_t{0};
-  }
   if (type_ == QueueType::kBatch) [[unlikely]] {
-    return read_batches(offset, out, n);
+    return offset < 0 || offset >= max_offset() ? Result<std::size_t>(std::size_t{0})
+                                                : read_batches(offset, out, n);
   }
-  TENON_TRY(const FilePin pin, pin_unit(offset, at));
-  if (!pin) {
-    return std::size_t{0};
-  }
-  const auto in_file = static_cast<std::int64_t>((pin->end() - position_of(offset)) / kUnitBytes);
-  const auto count =
-      static_cast<std::size_t>(std::min({static_cast<std::int64_t>(n), in_file, max - offset}));
-  const std::shared_lock lock(repair_mutex_);
+  std::uint8_t bytes[256 * kUnitBytes];
+  TENON_TRY(const std::size_t count,
+            copy_units(offset, {bytes, std::min<std::size_t>(sizeof bytes, n * kUnitBytes)}));
   for (std::size_t i = 0; i < count; ++i) {
-    out[i] = load_unit(at + i * kUnitBytes);
+    out[i] = load_unit(bytes + i * kUnitBytes);
   }
   return count;
-}
-
-Result<Flushed> ConsumeQueue::flush(std::uint32_t least_pages) {
-  const std::scoped_lock lock(flush_mutex_);
-  const std::uint64_t end = position_of(end_unit());
-  if (end <= flushed_ || end / kPageBytes - flushed_ / kPageBytes < least_pages) {
-    return Flushed::kNothing;
-  }
-  if (ext_ != nullptr) {
-    TENON_TRY(const bool whole, ext_->flush());
-    if (!whole) {
-      return Flushed::kPart;
-    }
-  }
-  TENON_TRY(flushed_, files_.sync(flushed_, end));
-  return flushed_ < end ? Flushed::kPart : Flushed::kAll;
-}
-
-Unflushed ConsumeQueue::unflushed(std::uint32_t least_pages) {
-  const std::scoped_lock lock(flush_mutex_);
-  const std::uint64_t end = position_of(end_unit());
-  const bool enough = end > flushed_ && end / kPageBytes - flushed_ / kPageBytes >= least_pages;
-  return {enough ? end : 0, cuts_};
-}
-
-Unflushed ConsumeQueue::extent() {
-  const std::scoped_lock lock(flush_mutex_);
-  return {position_of(end_unit()), cuts_};
-}
-
-void ConsumeQueue::mark_flushed(const Unflushed& written) {
-  const std::scoped_lock lock(flush_mutex_);
-  if (cuts_ == written.cuts) {
-    flushed_ = std::max(flushed_, written.end);
-  }
 }
 
 }  // namespace tenon::store_file

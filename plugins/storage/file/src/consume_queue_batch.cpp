@@ -1,6 +1,5 @@
 // Between queue offsets and numbers of units, which differ in batch queues (spec: store §5.5).
 #include "consume_queue.h"
-#include "page_run.h"
 
 #include <algorithm>
 
@@ -44,8 +43,8 @@ bool ConsumeQueue::is_search_in_memory(std::int64_t offset) {
   const std::uint64_t from = position_of(
       std::max(first_stored_unit(), high - 1 - std::max<std::int64_t>(max_offset() - offset, 0)));
   const std::uint64_t to = position_of(high);
-  const FilePin pin = from < to && to - from <= kLookedAtMax ? files_.pin(from) : FilePin{};
-  return pin && to <= pin->end() && PageRun{}.holds(pin->at(from), pin->at(to), pin->at(to));
+  return from < to && to - from <= kLookedAtMax && files_.base_of(from) == files_.base_of(to - 1) &&
+         files_.is_in_memory(from, to);
 }
 
 Result<std::int64_t> ConsumeQueue::offset_of(std::int64_t number) {
@@ -85,9 +84,13 @@ Result<std::size_t> ConsumeQueue::read_batches(std::int64_t offset, Unit* out, s
 
 Result<> ConsumeQueue::put_batch(const PlacedUnit& placed) {
   const std::int64_t number = end_unit();
-  TENON_TRY(make_room(number));
-  store_format::store_batch_unit(tail_at_, placed);
-  note_written(placed.unit, placed.store_ms);
+  std::uint8_t bytes[store_format::kBatchUnitBytes] = {};
+  store_format::store_batch_unit(bytes, placed);
+  if (!files_.try_append<sizeof bytes>(
+          [&bytes](std::uint8_t* to) { std::ranges::copy(bytes, to); })) {
+    TENON_TRY(files_.append(bytes));
+  }
+  note_added(placed);
   if (number == first_unit()) {
     batch_min_.store(placed.offset, std::memory_order_release);
     min_phys_.store(placed.unit.phys, std::memory_order_release);
@@ -98,15 +101,9 @@ Result<> ConsumeQueue::put_batch(const PlacedUnit& placed) {
 }
 
 Result<> ConsumeQueue::repair_batch(std::int64_t number, const PlacedUnit& placed) {
-  const std::uint64_t pos = position_of(number);
-  TENON_TRY(const FilePin file, files_.pin_readable(pos));
-  TENON_TRY(file->reserve(pos, pos + unit_bytes()));
-  {
-    const std::scoped_lock lock(repair_mutex_);
-    store_format::store_batch_unit(file->at(pos), placed);
-  }
-  forget_flushed(pos);
-  return ok();
+  std::uint8_t bytes[store_format::kBatchUnitBytes] = {};
+  store_format::store_batch_unit(bytes, placed);
+  return files_.overwrite(position_of(number), bytes);
 }
 
 Result<> ConsumeQueue::settle_offsets(std::int64_t if_empty) {

@@ -3,17 +3,17 @@
 #pragma once
 
 #include "file_sums.h"
-#include "mapped_file.h"
-#include "pages_ahead.h"
+#include "queue_files.h"
 
 #include "tenon/base/result.h"
 #include "tenon/store_format/unit.h"
 
-#include <atomic>
 #include <cstdint>
-#include <mutex>
+#include <forward_list>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 namespace tenon::store_file {
 
@@ -24,56 +24,41 @@ using store_format::kExtHeadBytes;
 using store_format::kExtUnitMax;
 using store_format::parse_ext_unit;
 
-/// Threads: put(), truncate() and recover() belong to the dispatch role; reads are for any thread.
+/// The bytes that a reader has copied from an extension. The bit maps that it got point into them.
+struct ExtCopies {
+  std::forward_list<std::vector<std::uint8_t>> parts{};
+  std::uint64_t position = 0;  ///< of the first part, which is the newest
+};
+
+/// Threads: put(), settle() and recover() belong to the dispatch role; reads are for any thread.
 class ConsumeQueueExt {
  public:
-  ConsumeQueueExt(std::string folder,
-                  std::uint64_t file_bytes,
-                  MappingCount& mappings,
-                  PageOrders& orders)
-      : files_(std::move(folder), file_bytes, &mappings),
-        ahead_(files_, orders) {}
-  FileSet& files() noexcept { return files_; }
+  ConsumeQueueExt(std::string folder, std::uint64_t file_bytes, QueueShared& shared)
+      : files_(std::move(folder), file_bytes, shared) {}
+  QueueFiles& files() noexcept { return files_; }
 
   /// Finds the end: behind the last whole unit.
   Result<> recover();
   /// Adds a unit. @return its address; kFull, kIo: the caller keeps the plain tags code
   Result<std::int64_t> put(const ExtUnit& unit);
-  /// The unit at an address; `pin` holds its file (and is kept if it does already). Nothing if it
-  /// is not there.
-  std::optional<ExtUnit> read(std::int64_t address, FilePin& pin);
-  static bool is_in(const MappedFile& file, std::int64_t address) noexcept;
+  /// The unit at an address. Nothing if it is not there, or cannot be read now.
+  std::optional<ExtUnit> read(std::int64_t address, ExtCopies& copies);
   /// Cuts behind the unit at `last`, the largest address that the queue has. An address beyond the
   /// end was lost in a crash: its place is not used again.
   Result<> settle(std::int64_t last);
-  void clear();  ///< the queue refers to nothing any more
-  bool is_ordered() const noexcept { return ahead_.is_ordered(); }
-  /// Before its files are cut or removed: nothing counts as reserved, and none is made ahead.
-  void cancel_ahead();
+  /// For a queue that refers to nothing any more.
+  void clear() { files_.cut(0, 0); }
   /// Removes files that lie wholly before the first address of the queue.
   void remove_expired(std::int64_t first);
-  /// Writes dirty pages. @return false if a file cannot be mapped now. Thread: flusher.
-  Result<bool> flush();
-  /// For a sync of many files at once, as for the queues.
-  Unflushed unflushed();
-  void mark_flushed(const Unflushed& written);
   /// For the manifest, as for the queues.
-  Unflushed extent();
+  Extent extent() const;
   GrowingSums& sums() noexcept { return sums_; }
 
  private:
-  std::uint64_t find_end(MappedFile& file) const;
+  Result<std::optional<ExtUnit>> read_at(std::uint64_t at, ExtCopies& copies);
 
-  FileSet files_;
-  PagesAhead ahead_;
+  QueueFiles files_;
   GrowingSums sums_{};
-  std::atomic<std::uint64_t> end_{0};
-  std::uint64_t reserved_ = 0;  ///< pages up to here take a write without a fault; dispatch role
-  void forget_flushed(std::uint64_t end);
-
-  std::mutex flush_mutex_{};
-  std::uint64_t flushed_ = 0;  ///< by flush_mutex_, as the next
-  std::uint32_t cuts_ = 0;     ///< how often the end went back
 };
 
 }  // namespace tenon::store_file

@@ -210,7 +210,6 @@ Result<> Dispatcher::dispatch_entry(ConsumeQueue& queue,
   if (replay_ != nullptr) {
     return replay_->put_entry(queue, handle, placed, m, inner);
   }
-  queues_.relieve();
   TENON_TRY(follow_offset(queue, placed, own));
   if (queue.max_phys() != 0 && !queue.can_reach(offset)) [[unlikely]] {
     host_.log(LogLevel::kError,

@@ -86,7 +86,6 @@ Result<> Dispatcher::put_again(std::string_view topic,
   if (offset < queue->max_offset() || (queue->max_phys() != 0 && !queue->can_reach(offset))) {
     return ok();
   }
-  keeper_.limit_mappings();
   const bool inner =
       own && (m.sys_flag & proto::sys_flag::kInnerBatch) != 0 && proto::inner_message_count(m) > 0;
   return inner ? put_inner(*queue, placed, m) : queue->put(placed);
@@ -260,7 +259,6 @@ Result<> Dispatcher::complete_packed_batches(std::uint64_t to) {
       lacking[queue->topic()] =
           origins_.find(queue->topic(), kWholeTopic).value_or(QueueOrigin{}).phys;
     }
-    keeper_.relieve(*queue);
   }
   TENON_TRY(rebuild_topics(lacking, to));
   origins_.note_searched(kPackedAreWhole);

@@ -37,36 +37,34 @@ Result<std::uint32_t> crc_of_file(const std::string& path,
   return crc;
 }
 
-Result<std::uint64_t> first_difference(const FileSet& files, const FileSums& sums) {
+Result<std::uint64_t> first_difference(const QueueFiles& files, const FileSums& sums) {
   std::uint64_t first = std::min(sums.end, files.last_end());
   std::uint64_t end = sums.end;
   for (std::size_t left = sums.crcs.size(); left > 0 && end > files.first_base(); --left) {
     const std::uint64_t base = files.base_of(end - 1);
-    TENON_TRY(const std::uint32_t crc,
-              crc_of_file(files.folder() + "/" + file_name_of(base), 0, end - base, 0));
+    TENON_TRY(const std::uint32_t crc, crc_of_file(files.path_of(base), 0, end - base, 0));
     first = crc == sums.crcs[left - 1] ? first : std::min(first, base);
     end = base;
   }
   return first;
 }
 
-Result<FileSums> GrowingSums::follow(const FileSet& files, Unflushed now) {
+Result<FileSums> GrowingSums::follow(const QueueFiles& files, Extent now) {
   const std::uint64_t oldest = files.base_of(now.end - std::min(now.end, kSummedBytes));
   const std::uint64_t begin =
       std::min(std::max(oldest, files.first_base()), files.base_of(now.end));
-  if (std::exchange(cuts_, now.cuts) != now.cuts || sums_.end < begin || sums_.end > now.end ||
-      sums_.crcs.empty()) {
+  if (std::exchange(changes_, now.changes) != now.changes || sums_.end < begin ||
+      sums_.end > now.end || sums_.crcs.empty()) {
     sums_ = {.end = begin};
   }
   while (sums_.end < now.end) {
     const std::uint64_t base = files.base_of(sums_.end);
     const std::uint64_t stop = std::min(now.end, base + files.file_bytes());
     const bool continues = sums_.end > base;
-    TENON_TRY(const std::uint32_t crc,
-              crc_of_file(files.folder() + "/" + file_name_of(base),
-                          sums_.end - base,
-                          stop - base,
-                          continues ? sums_.crcs.back() : 0));
+    TENON_TRY(
+        const std::uint32_t crc,
+        crc_of_file(
+            files.path_of(base), sums_.end - base, stop - base, continues ? sums_.crcs.back() : 0));
     (continues ? sums_.crcs.back() : sums_.crcs.emplace_back()) = crc;
     sums_.end = stop;
   }

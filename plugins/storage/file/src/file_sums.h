@@ -2,7 +2,7 @@
 // reasons in queue_survey.h.
 #pragma once
 
-#include "mapped_file.h"
+#include "queue_files.h"
 
 #include "tenon/base/result.h"
 #include "tenon/store_format/manifest.h"
@@ -26,18 +26,21 @@ Result<std::uint32_t> crc_of_file(const std::string& path,
 
 /// Where the first file begins that differs from its checksum; `sums.end` if none does. Files before the
 /// first of the set are not looked for.
-Result<std::uint64_t> first_difference(const FileSet& files, const FileSums& sums);
+Result<std::uint64_t> first_difference(const QueueFiles& files, const FileSums& sums);
 
 /// The checksums of a sequence that grows. Thread: one at a time.
 class GrowingSums {
  public:
-  void adopt(const FileSums& sums) { sums_ = sums; }
+  void adopt(const FileSums& sums, const QueueFiles& files) {
+    sums_ = sums;
+    changes_ = files.extent().changes;
+  }
   /// Reads what was added since the last call, and all again after a cut.
-  Result<FileSums> follow(const FileSet& files, Unflushed now);
+  Result<FileSums> follow(const QueueFiles& files, Extent now);
 
  private:
   FileSums sums_{};
-  std::uint32_t cuts_ = 0;
+  std::uint32_t changes_ = 0;
 };
 
 }  // namespace tenon::store_file

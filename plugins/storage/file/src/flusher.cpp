@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <vector>
 
 namespace tenon::store_file {
 
@@ -108,62 +107,6 @@ void Flusher::flush_log_round(std::uint64_t now_ns) {
   }
 }
 
-/// One sync of the file system in place of very many of single files, which take milliseconds each.
-void Flusher::flush_many_queues(std::uint32_t least_pages) {
-  struct Dirty {
-    ConsumeQueue* queue = nullptr;
-    Unflushed units{};
-    Unflushed ext{};
-  };
-  std::vector<Dirty> dirty;
-  bool with_ext = false;
-  queues_.for_each([&](ConsumeQueue& queue) {
-    if (queue.type() == QueueType::kBatch) {
-      return;  // in another folder, perhaps on another disk
-    }
-    if (const Unflushed units = queue.unflushed(least_pages); units.end != 0) {
-      const Unflushed ext = queue.ext() == nullptr ? Unflushed{} : queue.ext()->unflushed();
-      with_ext = with_ext || ext.end != 0;
-      dirty.push_back({&queue, units, ext});
-    }
-  });
-  if (dirty.size() < kManyQueues) {
-    return;
-  }
-  if (!sync_file_system(options_.root + "/consumequeue") ||
-      (with_ext && !sync_file_system(options_.root + "/consumequeue_ext"))) {
-    return;  // one after another then, and an error there counts
-  }
-  for (const Dirty& d : dirty) {
-    if (d.ext.end != 0) {
-      d.queue->ext()->mark_flushed(d.ext);
-    }
-    d.queue->mark_flushed(d.units);
-  }
-}
-
-/// Queues with that many dirty pages. False: not all of them are on the disk.
-bool Flusher::flush_queues(std::uint32_t least_pages) {
-  const QueueTable::Visit visit(queues_);
-  flush_many_queues(least_pages);
-  bool whole = keeper_.commit_origins();
-  queues_.for_each([&](ConsumeQueue& queue) {
-    if (status_.failure() != TENON_OK) {
-      return;
-    }
-    const auto flushed = queue.flush(least_pages);
-    if (!flushed) {
-      status_.fail(flushed.error());
-    } else if (flushed.value() == Flushed::kAll) {
-      flush_log_round(host_.mono_ns());  // many queues take long: nobody waits for all of them
-    } else if (flushed.value() == Flushed::kPart) {
-      whole = false;
-      flush_is_late();
-    }
-  });
-  return whole && status_.failure() == TENON_OK;
-}
-
 void Flusher::flush_queues_round(std::uint64_t now_ns) {
   if (now_ns - queue_round_ns_ <
       static_cast<std::uint64_t>(options_.queue_flush_interval_ms) * kMs) {
@@ -180,9 +123,7 @@ void Flusher::flush_queues_round(std::uint64_t now_ns) {
   const std::int64_t dispatched_ms = dispatcher_.newest_ms();
   const QueueTable::Visit visit(queues_);
   auto draft = thorough ? draft_manifest() : std::nullopt;
-  const bool flushed = flush_queues(thorough ? 0 : options_.queue_flush_least_pages);
-  queue_rounds_.fetch_add(1, std::memory_order_relaxed);
-  if (!flushed) {
+  if (!(thorough ? flush_queues() : keeper_.commit_origins())) {
     return;
   }
   if (thorough) {
@@ -203,12 +144,14 @@ void Flusher::flush_queues_round(std::uint64_t now_ns) {
 void Flusher::opened(std::uint64_t manifest_position) {
   queue_thorough_phys_ = manifest_position;
   wanted_ = 0;
+  queue_error_ = false;
 }
 
 void Flusher::start() {
   TENON_CHECK(!thread_.joinable(), "the flusher runs already");
   stopping_.store(false);
   thread_ = std::thread([this] { run(); });
+  queue_thread_ = std::thread([this] { run_queues(); });
 }
 
 void Flusher::stop() {
@@ -216,6 +159,10 @@ void Flusher::stop() {
   if (thread_.joinable()) {
     waker_.wake();
     thread_.join();
+  }
+  if (queue_thread_.joinable()) {
+    queues_.write_behind().waker().wake();
+    queue_thread_.join();
   }
 }
 
@@ -227,14 +174,12 @@ void Flusher::cut_to(std::uint64_t phys) {
 
 void Flusher::run() {
   store::prepare_thread("store-flush");
-  log_round_ns_ = log_thorough_ns_ = queue_round_ns_ = queue_thorough_ns_ = host_.mono_ns();
-  const auto pause = std::chrono::milliseconds(
-      std::min(options_.flush_interval_ms, options_.queue_flush_interval_ms));
+  log_round_ns_ = log_thorough_ns_ = host_.mono_ns();
+  const auto pause = std::chrono::milliseconds(options_.flush_interval_ms);
   while (!stopping_.load(std::memory_order_acquire)) {
     const std::uint64_t now = host_.mono_ns();
     const std::uint64_t durable = log_.durable();
     flush_log_round(now);
-    flush_queues_round(now);
     if (wanted_.load(std::memory_order_acquire) <= log_.durable() || log_.durable() == durable ||
         status_.failure() != TENON_OK) {
       waker_.wait_for(pause);
@@ -281,7 +226,7 @@ bool Flusher::flush_everything(std::uint64_t indexed) {
   TENON_CHECK(!thread_.joinable(), "the last flush comes after the flusher's stop");
   const std::int64_t dispatched_ms = dispatcher_.newest_ms();
   sync_log(log_.end());
-  if (log_.durable() < log_.end() || !flush_queues(0)) {
+  if (log_.durable() < log_.end() || !flush_queues()) {
     return false;
   }
   if (const auto synced = index_.sync(); !synced) {

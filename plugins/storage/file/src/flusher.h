@@ -1,5 +1,5 @@
-// The thread that brings log and queues to the disk, moves the durable position, and writes checkpoint and
-// manifest.
+// Two threads. One syncs the log and moves the durable position, and never waits for a queue. The other writes
+// the queues, the checkpoint and the manifest.
 #pragma once
 
 #include "dispatcher.h"
@@ -51,10 +51,8 @@ class Flusher {
 
   /// Somebody waits for this durable position.
   std::uint64_t wanted() const noexcept { return wanted_.load(); }
-  /// How often the queues were written, which protects their pages again.
-  std::uint32_t queue_rounds() const noexcept {
-    return queue_rounds_.load(std::memory_order_relaxed);
-  }
+  /// Whether entries stay in memory because the disk does not take them.
+  bool cannot_write_queues() const noexcept { return queue_error_.load(std::memory_order_relaxed); }
   /// Has so many bytes of blocks allocated ahead of the log.
   void keep_allocated(std::uint64_t bytes) noexcept {
     allocated_ahead_.store(bytes, std::memory_order_relaxed);
@@ -70,8 +68,8 @@ class Flusher {
   struct ManifestDraft {
     struct Source {
       ConsumeQueue* queue = nullptr;
-      Unflushed entries{};
-      Unflushed extension{};
+      Extent entries{};
+      Extent extension{};
     };
     Manifest manifest{};
     std::vector<Source> sources{};
@@ -81,11 +79,17 @@ class Flusher {
   void run();
   void flush_log_round(std::uint64_t now_ns);
   void flush_queues_round(std::uint64_t now_ns);
-  void flush_many_queues(std::uint32_t least_pages);
-  [[nodiscard]] bool flush_queues(std::uint32_t least_pages);
   void allocate_ahead() TENON_EXCLUDES(sync_mutex_);
   void write_back(std::uint64_t upto) TENON_EXCLUDES(sync_mutex_);
   void flush_is_late();
+
+  // flusher_queues.cpp
+  void run_queues();
+  void write_queues(std::size_t unhurried);
+  bool note_queue_write(const Result<>& written);
+  [[nodiscard]] bool flush_queues();
+  [[nodiscard]] bool write_gradually(const std::vector<QueueFiles*>& dirty, std::size_t of_all);
+  [[nodiscard]] bool sync_queues(const std::string& folder, const std::vector<QueueFiles*>& dirty);
 
   // flusher_manifest.cpp
   std::optional<ManifestDraft> draft_manifest() TENON_EXCLUDES(dispatch_role);
@@ -108,12 +112,16 @@ class Flusher {
   std::atomic<std::uint64_t> wanted_{0};
   std::atomic<std::uint64_t> allocated_ahead_{0};
   std::atomic<std::uint64_t> unmapped_{0};
-  std::atomic<std::uint32_t> queue_rounds_{0};
+  std::atomic<bool> queue_error_{false};
   std::atomic<bool> flush_late_{false};  ///< told that something cannot be brought to the disk now
 
-  // The thread's.
+  // The log thread's.
   std::uint64_t log_thorough_ns_ = 0;
   std::uint64_t log_round_ns_ = 0;
+
+  // The queue thread's.
+  std::uint64_t writeback_ns_ = 0;
+  std::uint64_t sweep_ns_ = 0;
   std::uint64_t queue_thorough_ns_ = 0;
   std::uint64_t queue_thorough_phys_ = 0;  ///< how far the log was dispatched then
   std::uint64_t queue_round_ns_ = 0;
@@ -121,6 +129,7 @@ class Flusher {
   Waker waker_{};
   std::atomic<bool> stopping_{false};
   std::thread thread_{};
+  std::thread queue_thread_{};
 };
 
 }  // namespace tenon::store_file

@@ -1,5 +1,6 @@
 // What the manifest says.
 #include "flusher.h"
+#include "turn.h"
 
 #include <algorithm>
 
@@ -8,8 +9,15 @@ namespace tenon::store_file {
 /// The queues as they are at one position of the log. Nothing while they hold more than is dispatched,
 /// as after a start under a visible limit. The caller has a Visit.
 std::optional<Flusher::ManifestDraft> Flusher::draft_manifest() {
+  // Dispatch waits while the role is held, so the memory is ready before and the names are added later.
+  ManifestDraft draft;
+  std::vector<ManifestQueue> listed(queues_.size());
+  draft.sources.resize(listed.size());
+  listed.clear();
+  draft.sources.clear();
   const DispatchRole::Holder role(dispatcher_.role());
-  ManifestDraft draft{.manifest = manifest_.blank()};
+  draft.manifest = manifest_.blank();
+  draft.manifest.queues = std::move(listed);
   draft.withdrawals = manifest_.withdrawals();
   if (manifest_.queues_are_short()) {
     return draft;
@@ -21,14 +29,14 @@ std::optional<Flusher::ManifestDraft> Flusher::draft_manifest() {
       return std::nullopt;
     }
     if (queue->max_phys() > 0) {  // where an empty one goes on is among the origins
-      draft.manifest.queues.push_back({.topic = queue->topic(),
-                                       .id = queue->id(),
+      draft.manifest.queues.push_back({.id = queue->id(),
                                        .begin = queue->position_of(queue->first_unit()),
                                        .min_phys = queue->min_phys(),
                                        .max_phys = queue->max_phys(),
                                        .next_offset = queue->max_offset()});
-      draft.sources.push_back(
-          {queue, queue->extent(), queue->ext() != nullptr ? queue->ext()->extent() : Unflushed{}});
+      draft.sources.push_back({queue,
+                               queue->files().extent(),
+                               queue->ext() != nullptr ? queue->ext()->extent() : Extent{}});
     }
   }
   return draft;
@@ -37,16 +45,16 @@ std::optional<Flusher::ManifestDraft> Flusher::draft_manifest() {
 Result<> Flusher::write_manifest(ManifestDraft draft) {
   Manifest& manifest = draft.manifest;
   TENON_CHECK(draft.sources.size() == manifest.queues.size(), "each queue has its source");
+  Turn turn;
   for (std::size_t i = 0; i < draft.sources.size(); ++i) {
     const ManifestDraft::Source& source = draft.sources[i];
+    manifest.queues[i].topic = source.queue->topic();
     TENON_TRY(manifest.queues[i].entries,
               source.queue->sums().follow(source.queue->files(), source.entries));
     if (ConsumeQueueExt* ext = source.queue->ext()) {
       TENON_TRY(manifest.queues[i].extension, ext->sums().follow(ext->files(), source.extension));
     }
-    if (status_.is_active()) {
-      flush_log_round(host_.mono_ns());  // no send waits for all queues
-    }
+    turn.end_if_long();
   }
   std::uint64_t index_synced = TENON_NO_LIMIT;
   if (status_.is_active()) {

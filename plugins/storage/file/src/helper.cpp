@@ -18,7 +18,6 @@ constexpr std::uint64_t kAllocatedWindows = 8;
 constexpr std::uint64_t kKeepBehind = 16u << 20;
 constexpr std::uint64_t kGiveBackStep = 8u << 20;
 constexpr auto kHelperPause = std::chrono::seconds(1);
-constexpr std::size_t kUnmapStep = 128;  ///< queues
 /// A reader that goes on where a sweep took its pages pays a fault for each 64 KiB.
 constexpr std::uint64_t kSweepPauseNs = 60'000'000'000;
 /// Of the log: the pages of the key index grow with it.
@@ -95,18 +94,7 @@ bool Helper::sweep_pages(std::uint64_t now_ns) {
   return false;
 }
 
-/// A few queues at a time: the appender leaves its units to the thread store-follow meanwhile.
-void Helper::unmap_queues() {
-  while (queues_.has_many_mappings() && !stopping_.load(std::memory_order_acquire)) {
-    if (!role_.take()) {
-      // No Holder: store-follow keeps the role for long while it catches up.
-      std::this_thread::sleep_for(std::chrono::microseconds(50));
-      continue;
-    }
-    queues_.reclaim();
-    queues_.unmap_some(kUnmapStep);
-    role_.give();
-  }
+void Helper::reclaim_queues() {
   if (queues_.retired() > 0 && role_.take()) {
     queues_.reclaim();
     role_.give();
@@ -114,11 +102,11 @@ void Helper::unmap_queues() {
 }
 
 void Helper::wake_if_due() {
-  const bool for_log =
+  const bool is_due =
       log_.writes_prevail()
           ? log_.end() >= given_back_.load(std::memory_order_relaxed) + kKeepBehind + kGiveBackStep
           : log_.reserved() < log_.end() + window_.load(std::memory_order_relaxed) / 2;
-  if (for_log || queues_.page_orders().has_new() || queues_.has_many_mappings()) {
+  if (is_due) {
     waker_.wake();
   }
 }
@@ -149,18 +137,12 @@ void Helper::run() {
                   moved.error().detail);
       }
       reported = !moved;
-      const bool served = [&] {
-        const QueueTable::Visit visit(queues_);
-        return queues_.page_orders().serve_one(now_ns);
-      }();
       give_back_pages();
-      if (served) {
-        unmap_queues();  // it may have mapped one more
-      } else if (!moved || !moved.value()) {
+      if (!moved || !moved.value()) {
         break;
       }
     }
-    unmap_queues();
+    reclaim_queues();
     if (sweep_pages(host_.mono_ns())) {
       std::this_thread::yield();
       continue;

@@ -38,7 +38,7 @@ class Helper {
   void run();
   void give_back_pages();
   bool sweep_pages(std::uint64_t now_ns);
-  void unmap_queues() TENON_EXCLUDES(dispatch_role);
+  void reclaim_queues() TENON_EXCLUDES(dispatch_role);
 
   const store::HostServices host_;
   CommitLog& log_;

@@ -193,6 +193,10 @@ bool sync_file_system(const std::string& folder) {
   return fd.get() >= 0 && io().syncfs(fd.get()) == 0;
 }
 
+Error space_error(std::string_view what, int error) {
+  return os_error(what, error, error == ENOSPC || error == EDQUOT ? Errc::kFull : Errc::kIo);
+}
+
 bool was_not_tried(const Error& error) noexcept {
   return error.os_errno == EMFILE || error.os_errno == ENFILE || error.os_errno == ENOMEM;
 }

@@ -101,6 +101,8 @@ Result<> replace_durably(const std::string& path, std::string_view bytes);
 Result<> remove_durably(const std::string& path);
 /// Writes all of the file system that a folder is in: a disk of its own may be mounted there.
 [[nodiscard]] bool sync_file_system(const std::string& folder);
+/// kFull for a full disk or a quota that is used up, else kIo.
+Error space_error(std::string_view what, int error);
 /// Whether a call failed as no descriptor or memory was left: it did nothing and may succeed later.
 bool was_not_tried(const Error& error) noexcept;
 using store_format::is_zero;

@@ -26,11 +26,11 @@ bool passes_cache([[maybe_unused]] const Fd& direct) {
 #endif
 }
 
-/// How far the disk has what the page cache has of [from, to). It is `from` where the disk cannot be
-/// read past the cache. @param goes_on  is told how far it has come
+/// How far the disk has what the page cache has of a file, from `from` on. It is `from` where the disk cannot
+/// be read past the cache. Beyond `known_end`, zeros end the comparison. @param goes_on  is told how far it has come
 std::uint64_t on_disk_until(const MappedFile& file,
                             std::uint64_t from,
-                            std::uint64_t to,
+                            std::uint64_t known_end,
                             const std::function<bool(std::uint64_t)>& goes_on) {
   struct alignas(kPageBytes) Step {
     std::array<std::uint8_t, kRewriteStep> on_disk, cached;
@@ -40,8 +40,8 @@ std::uint64_t on_disk_until(const MappedFile& file,
     return from;
   }
   const auto step = std::make_unique_for_overwrite<Step>();
-  const std::uint64_t end = page_up(to - file.base());
-  while (goes_on(from) && from < to) {
+  const std::uint64_t end = page_up(file.bytes());
+  for (bool has_more = true; goes_on(from) && has_more && from < file.end();) {
     const std::uint64_t at = page_down(from - file.base());
     const std::size_t asked = std::min(kRewriteStep, end - at);
     const std::size_t bytes = std::min(asked, file.bytes() - at);
@@ -52,7 +52,9 @@ std::uint64_t on_disk_until(const MappedFile& file,
         std::memcmp(step->on_disk.data(), step->cached.data(), bytes) != 0) {
       break;
     }
-    from = std::min(to, file.base() + at + bytes);
+    from = file.base() + at + bytes;
+    has_more = from < known_end ||
+               !is_zero(std::span(step->cached).first(bytes).last(std::min(bytes, kPageBytes)));
   }
   return from;
 }
@@ -70,26 +72,24 @@ Result<std::uint64_t> write_again(const MappedFile& file, std::uint64_t from) {
 LogTail::LogTail(const store::HostServices& host,
                  FileSet& files,
                  std::uint64_t synced,
-                 std::uint64_t expected_end)
+                 std::uint64_t known_end)
     : host_(host),
       files_(files),
       synced_(synced),
       stable_end_(synced),
       on_disk_(synced),
-      comparison_(
-          [this, expected_end](const std::stop_token& stop) { compare(expected_end, stop); }) {}
+      comparison_([this, known_end](const std::stop_token& stop) { compare(known_end, stop); }) {}
 
-void LogTail::compare(std::uint64_t to, const std::stop_token& stop) {
+void LogTail::compare(std::uint64_t known_end, const std::stop_token& stop) {
   const auto goes_on = [&](std::uint64_t reached) {
     const std::scoped_lock lock(mutex_);
     on_disk_ = reached;
     progress_.notify_one();
     return !stop.stop_requested();
   };
-  for (std::uint64_t from = synced_; from < to;) {
+  for (std::uint64_t from = synced_;;) {
     const FilePin file = files_.pin(from);
-    if (!file ||
-        on_disk_until(*file.get(), from, std::min(to, file->end()), goes_on) < file->end()) {
+    if (!file || on_disk_until(*file.get(), from, known_end, goes_on) < file->end()) {
       break;
     }
     from = file->end();
@@ -101,6 +101,7 @@ void LogTail::compare(std::uint64_t to, const std::stop_token& stop) {
 
 /// A failed write that the last process did not live to hear of is reported to the next sync.
 void LogTail::end_comparison() {
+  comparison_.request_stop();
   comparison_.join();
   stable_end_ = on_disk_;
   for (const MappedFile* file = files_.find(synced_); file != nullptr;

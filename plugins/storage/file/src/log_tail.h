@@ -17,11 +17,12 @@ namespace tenon::store_file {
 /// for it. What was read from a page before that must not be relied on. Thread: one.
 class LogTail {
  public:
-  /// Compares [synced, expected_end) with the disk in the background, which costs far less than writing it.
+  /// Compares the log from `synced` on with the disk in the background, which costs far less than writing it.
+  /// @param known_end  the log probably goes at least this far
   LogTail(const store::HostServices& host,
           FileSet& files,
           std::uint64_t synced,
-          std::uint64_t expected_end);
+          std::uint64_t known_end);
 
   std::uint64_t stable_end() const noexcept { return stable_end_; }
   /// Moves stable_end() at least this far.
@@ -33,7 +34,7 @@ class LogTail {
   Result<> renew_last_page(std::uint64_t end);
 
  private:
-  void compare(std::uint64_t to, const std::stop_token& stop);
+  void compare(std::uint64_t known_end, const std::stop_token& stop);
   void end_comparison();
 
   const store::HostServices host_;

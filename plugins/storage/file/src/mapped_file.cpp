@@ -16,11 +16,6 @@ namespace tenon::store_file {
 namespace {
 constexpr std::uint64_t kEvictStep = 2u << 20;
 
-/// A quota that is used up is a full disk, too.
-Error space_error(std::string_view what, int error) {
-  return os_error(what, error, error == ENOSPC || error == EDQUOT ? Errc::kFull : Errc::kIo);
-}
-
 /// Ends a file that has lost its name. Trap: else its last close frees all pages in one call, which keeps
 /// its core for 200 ms a GiB. Not by cutting the file: somebody else may have it mapped.
 void dispose_of(std::unique_ptr<MappedFile> file) noexcept {
@@ -34,19 +29,8 @@ void dispose_of(std::unique_ptr<MappedFile> file) noexcept {
 }  // namespace
 
 MappedFile::~MappedFile() {
-  unmap();
-}
-
-void MappedFile::unmap() noexcept {
   if (data_ != nullptr) {
     ::munmap(data_, bytes_);
-    data_ = nullptr;
-    fd_ = Fd{};
-    if (count_ != nullptr) {
-      count_->mapped.fetch_sub(1, std::memory_order_relaxed);
-      count_->bytes.fetch_sub(bytes_, std::memory_order_relaxed);
-    }
-    appending_.store(false, std::memory_order_relaxed);
   }
 }
 
@@ -82,12 +66,7 @@ Result<> MappedFile::map(bool create) {
         error);
   }
   data_ = static_cast<std::uint8_t*>(at);
-  if (count_ == nullptr) {
-    fd_ = std::move(fd);
-  } else {
-    count_->mapped.fetch_add(1, std::memory_order_relaxed);
-    count_->bytes.fetch_add(bytes_, std::memory_order_relaxed);
-  }
+  fd_ = std::move(fd);
   if (create) {
     expect_appends();
   }
@@ -137,16 +116,12 @@ Result<> MappedFile::reserve(std::uint64_t from, std::uint64_t to) const {
 /// Of the whole pages of [begin, stop) in the file: a write to one byte needs all blocks of its page.
 /// @return false: the file system cannot
 Result<bool> MappedFile::allocate_blocks(std::uint64_t begin, std::uint64_t stop) const {
-  const Fd opened(fd_.get() < 0 ? io().open(path_.c_str(), O_RDWR, 0) : -1);
-  const int fd = std::max(fd_.get(), opened.get());
-  if (fd < 0) {
-    return false;
-  }
   begin = page_down(begin);
   stop = std::min(page_up(stop), bytes_);
   int done = 0;
   do {
-    done = io().fallocate(fd, 0, static_cast<off_t>(begin), static_cast<off_t>(stop - begin));
+    done =
+        io().fallocate(fd_.get(), 0, static_cast<off_t>(begin), static_cast<off_t>(stop - begin));
   } while (done != 0 && errno == EINTR);
   if (const int error = errno; done != 0 && error != EOPNOTSUPP && error != ENOSYS) {
     return space_error("allocate space in " + path_, error);
@@ -175,17 +150,6 @@ Result<> MappedFile::check_loaded(std::uint64_t from, std::uint64_t to) const {
   return ok();
 }
 
-Result<> MappedFile::erase_from(std::uint64_t from) const {
-  if (fd_.get() >= 0) {
-    return erase_range(fd_.get(), data_, from - base_, bytes_);
-  }
-  const Fd fd(io().open(path_.c_str(), O_RDWR, 0));
-  if (fd.get() < 0) {
-    return os_error("open " + path_, errno);
-  }
-  return erase_range(fd.get(), data_, from - base_, bytes_);
-}
-
 void MappedFile::forget(std::uint64_t from, std::uint64_t to) const noexcept {
   if (from < base_) {
     from = base_;
@@ -200,7 +164,7 @@ void MappedFile::forget(std::uint64_t from, std::uint64_t to) const noexcept {
 void FileSet::adopt(std::uint64_t base, const std::string& folder) {
   const std::scoped_lock lock(mutex_);
   files_.push_back(
-      std::make_unique<MappedFile>(folder + "/" + file_name_of(base), base, file_bytes_, count_));
+      std::make_unique<MappedFile>(folder + "/" + file_name_of(base), base, file_bytes_));
 }
 
 /// The name and size of a new file reach the disk, where that is not settled by their order.
@@ -245,8 +209,7 @@ Result<MappedFile*> FileSet::ensure(std::uint64_t base) {
                    fmt::format("{} would get a hole before {}", folder, file_name_of(base))};
     }
     first = files_.empty();
-    created =
-        std::make_unique<MappedFile>(folder + "/" + file_name_of(base), base, file_bytes_, count_);
+    created = std::make_unique<MappedFile>(folder + "/" + file_name_of(base), base, file_bytes_);
   }
   if (first || spread_ != nullptr) {
     TENON_TRY(make_directories(folder));
@@ -255,8 +218,7 @@ Result<MappedFile*> FileSet::ensure(std::uint64_t base) {
   TENON_TRY(keep_name(*created));
   const std::scoped_lock lock(mutex_);
   struct stat st{};
-  const bool unlinked = created->fd() < 0 ? ::stat(created->path().c_str(), &st) != 0
-                                          : ::fstat(created->fd(), &st) != 0 || st.st_nlink == 0;
+  const bool unlinked = ::fstat(created->fd(), &st) != 0 || st.st_nlink == 0;
   if (unlinked || (!files_.empty() && files_.back()->end() != base)) {
     // The set was cut meanwhile: a file beyond its end would leave a hole.
     if (!unlinked) {
@@ -265,12 +227,10 @@ Result<MappedFile*> FileSet::ensure(std::uint64_t base) {
     return Error{Errc::kBusy, "the files were cut while " + created->path() + " was made"};
   }
   files_.push_back(std::move(created));
-  used_.store(true, std::memory_order_relaxed);
   return files_.back().get();
 }
 
 MappedFile* FileSet::find_locked(std::uint64_t pos) {
-  used_.store(true, std::memory_order_relaxed);
   if (files_.empty() || pos < files_.front()->base() || pos >= files_.back()->end()) {
     return nullptr;
   }
@@ -362,16 +322,6 @@ std::uint64_t FileSet::first_base() const {
 std::uint64_t FileSet::last_end() const {
   const std::scoped_lock lock(mutex_);
   return files_.empty() ? 0 : files_.back()->end();
-}
-
-std::vector<std::uint64_t> FileSet::bases() const {
-  const std::scoped_lock lock(mutex_);
-  std::vector<std::uint64_t> all;
-  all.reserve(files_.size());
-  for (const auto& f : files_) {
-    all.push_back(f->base());
-  }
-  return all;
 }
 
 std::uint64_t FileSet::next_base(std::uint64_t pos) const {
@@ -474,26 +424,6 @@ bool FileSet::remove_from(std::uint64_t pos) {
   return true;
 }
 
-void FileSet::retire_from(std::uint64_t pos) {
-  {
-    const std::scoped_lock lock(mutex_);
-    for (; !files_.empty() && files_.back()->base() >= pos; files_.pop_back()) {
-      unlink_last();
-      removed_.push_back(std::move(files_.back()));
-    }
-  }
-  reap();
-}
-
-void FileSet::unmap_unheld() {
-  const std::scoped_lock lock(mutex_);
-  for (const auto& f : files_) {
-    if (!f->is_pinned()) {
-      f->unmap();
-    }
-  }
-}
-
 bool FileSet::clear() {
   const std::scoped_lock lock(mutex_);
   if (has_pins_locked()) {
@@ -502,11 +432,6 @@ bool FileSet::clear() {
   files_.clear();
   removed_.clear();
   return true;
-}
-
-bool FileSet::has_pins() const {
-  const std::scoped_lock lock(mutex_);
-  return has_pins_locked();
 }
 
 bool FileSet::has_pins_from(std::uint64_t pos) const {

@@ -22,32 +22,19 @@ namespace tenon::store_file {
 
 using store_format::file_name_of;
 
-/// How many files of many sets are mapped together. A file that is counted keeps no descriptor: a
-/// process may have a thousand descriptors and 65 530 mappings, and a store more queues than that.
-struct MappingCount {
-  std::atomic<std::size_t> mapped{0};
-  std::atomic<std::uint64_t> bytes{0};  ///< together
-};
-
-/// One file of a sequence. The mapping exists from map() to unmap() or the destructor.
+/// One file of a sequence. The mapping exists from map() to the destructor.
 class MappedFile {
  public:
-  MappedFile(std::string path,
-             std::uint64_t base,
-             std::uint64_t bytes,
-             MappingCount* count = nullptr)
+  MappedFile(std::string path, std::uint64_t base, std::uint64_t bytes)
       : path_(std::move(path)),
         base_(base),
-        bytes_(bytes),
-        count_(count) {}
+        bytes_(bytes) {}
   ~MappedFile();
   MappedFile(const MappedFile&) = delete;
   MappedFile& operator=(const MappedFile&) = delete;
 
   /// Maps an existing file of exactly bytes() bytes, or creates a sparse one.
   Result<> map(bool create);
-  /// Ends the mapping; map() makes another one. Nobody uses it any more.
-  void unmap() noexcept;
 
   std::uint8_t* data() const noexcept { return data_; }
   std::uint8_t* at(std::uint64_t pos) const noexcept { return data_ + (pos - base_); }
@@ -55,7 +42,6 @@ class MappedFile {
   std::uint64_t bytes() const noexcept { return bytes_; }
   std::uint64_t end() const noexcept { return base_ + bytes_; }
   const std::string& path() const noexcept { return path_; }
-  /// -1 for a file that is counted.
   int fd() const noexcept { return fd_.get(); }
 
   /// The file grows at its end. Trap: without this a fault on a new page reads ahead: the system
@@ -71,11 +57,8 @@ class MappedFile {
   Result<> reserve(std::uint64_t from, std::uint64_t to) const;
   /// The same by allocating blocks only: no page becomes resident. For random access.
   Result<> allocate(std::uint64_t from, std::uint64_t to) const;
-  /// After a load of [from, to): kIo, with file and offset, for a page that cannot be read. Not for a
-  /// file that is counted.
+  /// After a load of [from, to): kIo, with file and offset, for a page that cannot be read.
   Result<> check_loaded(std::uint64_t from, std::uint64_t to) const;
-  /// Zeroes [from, end()), giving blocks back where the file system can.
-  Result<> erase_from(std::uint64_t from) const;
   /// Gives the pages of [from, to) back to the page cache; their content stays. Thread: any.
   void forget(std::uint64_t from, std::uint64_t to) const noexcept;
 
@@ -92,18 +75,11 @@ class MappedFile {
   std::string path_;
   std::uint64_t base_;
   std::uint64_t bytes_;
-  MappingCount* count_;
   std::uint8_t* data_ = nullptr;
   Fd fd_{};
   std::atomic<std::uint32_t> pins_{0};
   std::atomic<bool> appending_{false};
   DiskStream stream_{};
-};
-
-/// What a sync of a whole file system would write of a sequence, to be marked as written afterwards.
-struct Unflushed {
-  std::uint64_t end = 0;   ///< position; 0 = nothing
-  std::uint32_t cuts = 0;  ///< how often the sequence had been cut
 };
 
 /// Holds a file in its set for a scope.
@@ -142,11 +118,6 @@ class FilePin {
 /// a system call that waits for a disk.
 class FileSet {
  public:
-  FileSet() = default;
-  FileSet(std::string folder, std::uint64_t file_bytes, MappingCount* count = nullptr)
-      : folder_(std::move(folder)),
-        file_bytes_(file_bytes),
-        count_(count) {}
   void configure(std::string folder, std::uint64_t file_bytes) {
     folder_ = std::move(folder);
     file_bytes_ = file_bytes;
@@ -181,9 +152,8 @@ class FileSet {
 
   bool empty() const;
   std::size_t count() const;
-  std::uint64_t first_base() const;  ///< 0 without files
-  std::uint64_t last_end() const;    ///< end of the last file; 0 without files
-  std::vector<std::uint64_t> bases() const;
+  std::uint64_t first_base() const;                  ///< 0 without files
+  std::uint64_t last_end() const;                    ///< end of the last file; 0 without files
   std::uint64_t next_base(std::uint64_t pos) const;  ///< start of the first file behind pos, or 0
 
   /// Removes and unlinks the first file unless it is the only one; false also if the system does
@@ -197,18 +167,11 @@ class FileSet {
   /// Removes and unlinks all files that start at or behind pos. False if a reader holds one; then
   /// nothing is removed.
   bool remove_from(std::uint64_t pos);
-  /// The same whoever holds them: those stay mapped until reap(), as with remove_first().
-  void retire_from(std::uint64_t pos);
-  /// Makes what these two have removed stay away after a power cut. Fails if a name could not be removed.
+  /// Makes what that has removed stay away after a power cut. Fails if a name could not be removed.
   Result<> sync_removals();
-  /// Ends the mappings that no reader holds. Thread: the one that alone removes files.
-  void unmap_unheld();
-  /// Whether the set was used since the last call.
-  bool take_used() noexcept { return used_.exchange(false, std::memory_order_relaxed); }
   /// Unmaps everything and forgets it; files stay on the disk. False while readers hold files.
   bool clear();
-  bool has_pins() const;
-  /// In the file that contains pos, or a later one.
+  /// Whether a reader holds the file that contains pos, or a later one.
   bool has_pins_from(std::uint64_t pos) const;
 
  private:
@@ -223,10 +186,8 @@ class FileSet {
 
   std::string folder_{};
   std::uint64_t file_bytes_ = 0;
-  MappingCount* count_ = nullptr;
   const store_format::FolderSpread* spread_ = nullptr;  ///< null: all files lie in folder_
-  std::atomic<bool> used_{false};
-  std::atomic<bool> has_removals_{false};  ///< that are not synced
+  std::atomic<bool> has_removals_{false};               ///< that are not synced
   std::atomic<int> removal_errno_{0};
   std::mutex making_{};  ///< held while a file is made; before mutex_
   mutable std::mutex mutex_{};

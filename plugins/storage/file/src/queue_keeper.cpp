@@ -23,7 +23,6 @@ Result<> prune_topic_directory(const std::filesystem::path& folder) {
 
 }  // namespace
 
-/// The files go at once; what a reader still maps goes with its release.
 void QueueKeeper::drop_queue(ConsumeQueue& queue) {
   const Lock lock(trim_mutex_);
   queues_.drop(queue);
@@ -184,22 +183,8 @@ Result<> QueueKeeper::sync_erasures() {
       sync_file_system(options_.root + "/consumequeue");
   for (ConsumeQueue* queue : queues) {
     TENON_TRY(queue->sync_erasure(written && queue->type() == QueueType::kSimple));
-    relieve(*queue);
   }
   return ok();
-}
-
-/// Recovery looks into every queue, and a store may have more than a process may map.
-void QueueKeeper::relieve(ConsumeQueue& queue) {
-  if (queues_.has_many_mappings()) {
-    queue.unmap_unheld();
-  }
-}
-
-void QueueKeeper::limit_mappings() {
-  if (queues_.has_many_mappings()) {
-    queues_.unmap_some(2 * queues_.size());
-  }
 }
 
 }  // namespace tenon::store_file

@@ -44,9 +44,6 @@ class QueueKeeper {
   void throttle() TENON_EXCLUDES(dispatch_role) { trash_.throttle(); }
   Result<> sync_erasures() TENON_REQUIRES(dispatch_role);
 
-  void relieve(ConsumeQueue& queue) TENON_REQUIRES(dispatch_role);
-  void limit_mappings() TENON_REQUIRES(dispatch_role);
-
  private:
   void drop_queue(ConsumeQueue& queue) TENON_REQUIRES(dispatch_role) TENON_EXCLUDES(trim_mutex_);
 

@@ -24,9 +24,9 @@ constexpr std::uint64_t kReadMax = 128u * 1024;
 /// One file of a queue, open for a scope.
 class QueueFile {
  public:
-  static Result<QueueFile> open(const FileSet& files, std::uint64_t base) {
+  static Result<QueueFile> open(const QueueFiles& files, std::uint64_t base) {
     QueueFile file;
-    file.path_ = files.folder() + "/" + file_name_of(base);
+    file.path_ = files.path_of(base);
     // For writing too: a store that cannot write says so at its start.
     file.fd_ = Fd(io().open(file.path_.c_str(), O_RDWR, 0));
     if (file.fd_.get() < 0) {
@@ -62,25 +62,25 @@ class QueueFile {
 
 class Surveyor {
  public:
-  Surveyor(const FileSet& files, QueueType type, const Opening& opening)
+  Surveyor(const QueueFiles& files, QueueType type, const Opening& opening)
       : files_(files),
         type_(type),
         opening_(opening) {}
 
   Result<QueueSurvey> run() && {
-    const std::vector<std::uint64_t> bases = files_.bases();
-    std::size_t i = bases.size() > 3 ? bases.size() - 3 : 0;
-    for (; i > 0; --i) {
-      TENON_TRY(const bool before, may_end_before(bases[i]));
+    const std::uint64_t file_bytes = files_.file_bytes();
+    std::uint64_t base = files_.last_end() - std::min<std::size_t>(files_.count(), 3) * file_bytes;
+    for (; base > files_.first_base(); base -= file_bytes) {
+      TENON_TRY(const bool before, may_end_before(base));
       if (!before) {
         break;
       }
     }
-    first_ = number_at(bases.front());
-    survey_.end = number_at(bases[i]);
-    seeks_live_ = i == 0;
-    for (; i < bases.size() && survey_.end == number_at(bases[i]); ++i) {
-      TENON_TRY(read_file(bases[i]));
+    first_ = number_at(files_.first_base());
+    survey_.end = number_at(base);
+    seeks_live_ = survey_.end == first_;
+    for (; base < files_.last_end() && survey_.end == number_at(base); base += file_bytes) {
+      TENON_TRY(read_file(base));
     }
     if (seeks_live_) {
       survey_.first_live = survey_.end;
@@ -173,7 +173,7 @@ class Surveyor {
     tail.insert(tail.end(), newest.begin(), newest.end());
   }
 
-  const FileSet& files_;
+  const QueueFiles& files_;
   const QueueType type_;
   const Opening opening_;
   const std::uint64_t unit_bytes_ = store_format::unit_bytes_of(type_);
@@ -195,7 +195,7 @@ std::optional<PlacedUnit> QueueSurvey::unit_at(QueueType type, std::int64_t numb
   return load_placed_unit(type, &tail[tail.size() - back], number);
 }
 
-Result<QueueSurvey> survey_queue(const FileSet& files, QueueType type, const Opening& opening) {
+Result<QueueSurvey> survey_queue(const QueueFiles& files, QueueType type, const Opening& opening) {
   return Surveyor(files, type, opening).run();
 }
 

@@ -3,7 +3,7 @@
 // whole process, and a store may have more queues than a process may map.
 #pragma once
 
-#include "mapped_file.h"
+#include "queue_files.h"
 
 #include "tenon/base/result.h"
 #include "tenon/store_format/batch_queue.h"
@@ -49,7 +49,7 @@ struct QueueSurvey {
 /// @param files  not empty
 /// @return kIo, with its name, for a file that cannot be read or could not be written
 /// Thread: any; waits for the disk.
-Result<QueueSurvey> survey_queue(const FileSet& files,
+Result<QueueSurvey> survey_queue(const QueueFiles& files,
                                  store_format::QueueType type,
                                  const Opening& opening);
 

@@ -127,16 +127,11 @@ std::uint64_t QueueTable::units() const {
   return sum;
 }
 
-void QueueTable::unmap_some(std::size_t queues) {
-  const std::uint64_t count = count_.load(std::memory_order_acquire);
-  while (queues > 0 && count > 0 && mappings() > mappings_max_ / 4 * 3) {
-    --queues;
-    hand_ = hand_ % count + 1;
-    ConsumeQueue* queue = slot_at(hand_ - 1).queue.load();
-    if (queue != nullptr && !queue->take_used()) {
-      queue->unmap_unheld();
-    }
-  }
+bool QueueTable::write_before(std::uint64_t phys) const {
+  const Visit visit(*this);
+  bool all = true;
+  for_each([&](ConsumeQueue& queue) { all = queue.write_before(phys) && all; });
+  return all;
 }
 
 void QueueTable::drop(ConsumeQueue& queue) {
@@ -144,7 +139,7 @@ void QueueTable::drop(ConsumeQueue& queue) {
   names_.erase(Key{queue.topic(), queue.id()});
   sorted_.erase(Key{queue.topic(), queue.id()});
   queue.drop();
-  const std::uint64_t i = queue.handle() % kNextUse - 1;
+  const std::uint64_t i = slot_of(queue);
   slot_at(i).queue.store(nullptr);
   retired_.push_back(std::move(slot_at(i).owner));
   free_slots_.push_back(i);
@@ -153,13 +148,10 @@ void QueueTable::drop(ConsumeQueue& queue) {
   }
 }
 
-/// In this order: the helper takes an order during a Visit, and a reader pins a file during one.
 void QueueTable::reclaim() {
   const std::scoped_lock lock(mutex_);
   if (visits_.load() == 0) {
-    std::erase_if(retired_, [this](const auto& queue) {
-      return !queue->is_ordered() && visits_.load() == 0 && !queue->is_held();
-    });
+    retired_.clear();
   }
 }
 
@@ -173,14 +165,8 @@ std::size_t QueueTable::size() const {
   return names_.size();
 }
 
-bool QueueTable::clear() {
+void QueueTable::clear() {
   const std::scoped_lock lock(mutex_);
-  if (std::any_of(
-          names_.begin(), names_.end(), [](const auto& n) { return n.second->is_held(); }) ||
-      std::any_of(retired_.begin(), retired_.end(), [](const auto& q) { return q->is_held(); })) {
-    return false;
-  }
-  shared_.orders.clear();
   names_.clear();
   sorted_.clear();
   free_slots_.clear();
@@ -191,7 +177,6 @@ bool QueueTable::clear() {
     chunk.store(nullptr, std::memory_order_release);
   }
   owned_.clear();
-  return true;
 }
 
 }  // namespace tenon::store_file

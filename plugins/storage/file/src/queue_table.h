@@ -2,6 +2,7 @@
 #pragma once
 
 #include "consume_queue.h"
+#include "prefetch.h"
 
 #include "tenon/abi/types.h"
 
@@ -80,6 +81,14 @@ class QueueTable {
     status = handle <= slot.last_handle.load() ? TENON_STALE : TENON_NOT_FOUND;
     return nullptr;
   }
+  /// Has the processor fetch what an append needs of a queue. It reads nothing of it, so it needs no Visit.
+  [[gnu::always_inline]] void prefetch(tenon_queue handle) const noexcept {
+    if (const std::uint64_t i = handle % kNextUse - 1; i < count_.load(std::memory_order_acquire)) {
+      if (const ConsumeQueue* queue = slot_at(i).queue.load()) {
+        prefetch_for_read(reinterpret_cast<const std::uint8_t*>(queue), 3 * kCacheLineBytes);
+      }
+    }
+  }
   /// Existing queue or nullptr. Does not allocate.
   ConsumeQueue* find(std::string_view topic, std::uint32_t id, tenon_queue& handle) const;
   /// nullptr if the table is full.
@@ -98,27 +107,16 @@ class QueueTable {
       }
     }
   }
-  /// With more mapped files than this, those that nobody used lately are to be unmapped. Thread: the
-  /// one that opens the store.
-  void limit_mappings(std::size_t most) noexcept { mappings_max_ = most; }
-  bool has_many_mappings() const noexcept { return mappings() > mappings_max_; }
-  std::size_t mappings() const noexcept {
-    return shared_.mappings.mapped.load(std::memory_order_relaxed);
+  /// A small number that no other queue has at the same time.
+  static std::size_t slot_of(const ConsumeQueue& queue) noexcept {
+    return queue.handle() % kNextUse - 1;
   }
-  std::uint64_t mapped_bytes() const noexcept {
-    return shared_.mappings.bytes.load(std::memory_order_relaxed);
-  }
-  /// Looks at the next queues, at most that many, until there are clearly fewer. Dispatch role.
-  void unmap_some(std::size_t queues);
-  /// For who dispatches: a burst over very many queues must not outrun the helper. Dispatch role.
-  void relieve() {
-    if (mappings() > 2 * mappings_max_) [[unlikely]] {
-      unmap_some(256);
-    }
-  }
+  QueueMappings& mappings() noexcept { return shared_.mappings; }
+  WriteBehind& write_behind() noexcept { return shared_.behind; }
+  /// Writes the buffers that have entries of records before phys. @return false: some stay in memory
+  bool write_before(std::uint64_t phys) const;
   /// Sum of the ends of all queues: differs once one of them has lost something.
   std::uint64_t units() const;
-  PageOrders& page_orders() noexcept { return shared_.orders; }
   /// Removes a queue from the names; its handle answers STALE from now on.
   void drop(ConsumeQueue& queue);
   /// Frees the dropped queues that nobody can be using. Dispatch role.
@@ -126,12 +124,9 @@ class QueueTable {
   /// Dropped and not freed yet.
   std::size_t retired() const;
   std::size_t size() const;
-  /// The most queues that there were at once. Wait-free.
-  std::uint64_t slots() const noexcept { return count_.load(std::memory_order_relaxed); }
   /// How many queues of light topics there are.
   std::uint32_t light_count() const noexcept { return lights_.load(std::memory_order_relaxed); }
-  /// False while a reader holds a file of a queue; then nothing happens.
-  bool clear();
+  void clear();
 
  private:
   static constexpr std::size_t kChunk = 1024;
@@ -165,8 +160,6 @@ class QueueTable {
   std::uint64_t batch_file_bytes_ = 0;
   store_format::TopicNames batch_topics_{};
   QueueShared shared_{};
-  std::size_t mappings_max_ = 16'384;
-  std::uint64_t hand_ = 0;  ///< where unmap_some() goes on; dispatch role
   mutable std::mutex mutex_{};
   std::unordered_map<Key, ConsumeQueue*, KeyHash> names_{};
   std::map<Key, ConsumeQueue*> sorted_{};  ///< the same, for the queues of one topic

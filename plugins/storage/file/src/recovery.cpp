@@ -168,9 +168,7 @@ Result<> Recovery::open_files(const Layout& layout) {
   }
   TENON_TRY(for_each_in_parallel(queues.size(), [&](std::size_t i) -> Result<> {
     assume_dispatch_role();
-    TENON_TRY(recover_queue(layout, layout.queues[i], *queues[i]));
-    keeper_.relieve(*queues[i]);
-    return ok();
+    return recover_queue(layout, layout.queues[i], *queues[i]);
   }));
   TENON_TRY(judge_ghosts());
   TENON_TRY(keeper_.apply_origins());
@@ -302,7 +300,6 @@ Result<> Recovery::scan_file(const tenon_recover_opts* o,
         once_visible_ = scan.waits_at = scan.pos;
         limit = std::min(limit, scan.pos);
       }
-      keeper_.limit_mappings();
     }
     if (next <= limit) {
       scan.dispatched = next;
@@ -438,9 +435,7 @@ Result<> Recovery::settle_queue(ConsumeQueue& queue, std::uint64_t end) {
     TENON_TRY(queue.cut_units(ghost));
   }
   TENON_TRY(queue.settle(opening_));
-  TENON_TRY(keeper_.apply_origin(queue, true));
-  keeper_.relieve(queue);
-  return ok();
+  return keeper_.apply_origin(queue, true);
 }
 
 /// Durably erases what lies behind the end that the scan found.
@@ -497,7 +492,6 @@ Result<> Recovery::settle(const Layout& layout, Scan& scan) {
   TENON_TRY(keeper_.sync_erasures());
   proof_ = {};
   settled_ = 0;
-  queues_.page_orders().clear();  // a queue that was made anew is not busy for that
   const Lock index_lock(indexer_.step_mutex());
   TENON_TRY(indexer_.cut_index(end, opening_.crashed));
   std::uint64_t durable = end;
@@ -531,14 +525,20 @@ Result<tenon_recover_result> Recovery::run(const tenon_recover_opts* o) {
       mode == TENON_RECOVER_CRASHED || (mode == TENON_RECOVER_DECIDE && layout.abort);
   const std::size_t mappings = mappings_of_process();
   // After a crash the scan goes through the busy queues in turns, and nobody else needs mappings yet.
-  queues_.limit_mappings(opening_.crashed ? mappings - mappings / 8 : mappings / 4);
+  queues_.mappings().reset(mappings - mappings / 8);
   TENON_TRY(open_files(layout));
+  // If this start is killed, the next one trusts the queues as well. So none may be behind the others.
+  queues_.write_behind().write_through(opening_.proven == TENON_NO_LIMIT);
   if (!layout.log_bases.empty()) {
     TENON_TRY(scan_log(o, layout.log_bases, scan));
     found_topics_ = {};
   }
-  queues_.limit_mappings(mappings / 4);  // later there are bursts, and other parts
+  // What a full disk does not take stays in memory, and the flusher tries again.
+  queues_.write_before(TENON_NO_LIMIT);
+  queues_.write_behind().write_through(false);
   TENON_TRY(settle(layout, scan));
+  queues_.write_before(TENON_NO_LIMIT);
+  queues_.mappings().reset(std::min(QueueMappings::kMost, mappings / 4));
   if (scan.cut_bytes > 0) {
     host_.log(LogLevel::kWarn,
               "the log is cut where its last sound record ends; a few bytes are normal after a "

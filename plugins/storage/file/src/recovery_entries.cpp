@@ -263,7 +263,6 @@ Result<> Recovery::judge_ghosts() {
       }
     }
     TENON_TRY(queue->cut_units(end));
-    keeper_.relieve(*queue);
   }
   return ok();
 }

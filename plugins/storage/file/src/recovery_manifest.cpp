@@ -125,7 +125,7 @@ Result<> Recovery::prove_queue(ConsumeQueue& queue) {
       return ok();
     }
     proof.rebuild_from = TENON_NO_LIMIT;
-    queue.sums().adopt(proof.listed->entries);
+    queue.sums().adopt(proof.listed->entries, queue.files());
   }
   if (!opening_.crashed || queue.end_unit() <= proven) {
     return ok();
@@ -134,7 +134,7 @@ Result<> Recovery::prove_queue(ConsumeQueue& queue) {
   if (proof_.manifest && queue.ext() != nullptr && opening_.proven >= opening_.log_min) {
     return queue.cut_units(proven);
   }
-  queue.unmap_unheld();
+  queue.files().unmap();
   TENON_TRY(
       rewrite_files(queue.files(), queue.position_of(proven), queue.position_of(queue.end_unit())));
   return queue.recover(opening_);  // a page may have been dropped since the first look

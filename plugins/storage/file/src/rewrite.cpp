@@ -65,10 +65,10 @@ Result<std::uint64_t> rewrite_step(int fd,
   return at + copy.size();
 }
 
-Result<> rewrite_files(const FileSet& files, std::uint64_t from, std::uint64_t to) {
+Result<> rewrite_files(const QueueFiles& files, std::uint64_t from, std::uint64_t to) {
   for (from = std::max(from, files.first_base()); from < to;) {
     const std::uint64_t base = files.base_of(from);
-    const std::string path = files.folder() + "/" + file_name_of(base);
+    const std::string path = files.path_of(base);
     const Fd fd(io().open(path.c_str(), O_RDWR, 0));
     if (fd.get() < 0) {
       return os_error("open " + path, errno);

@@ -2,7 +2,7 @@
 // would write, and may drop them at any time. Recovery writes such pages again, and only then reads them.
 #pragma once
 
-#include "mapped_file.h"
+#include "queue_files.h"
 
 #include "tenon/base/result.h"
 
@@ -23,6 +23,6 @@ Result<std::uint64_t> rewrite_step(int fd,
                                    std::uint64_t to);
 
 /// All of [from, to) in the files of a queue, and the pages that were reserved behind it.
-Result<> rewrite_files(const FileSet& files, std::uint64_t from, std::uint64_t to);
+Result<> rewrite_files(const QueueFiles& files, std::uint64_t from, std::uint64_t to);
 
 }  // namespace tenon::store_file

@@ -22,6 +22,7 @@ constexpr std::uint64_t kSealAtStopBytes = 4ull << 30;
 
 void Scrubber::start(Hooks hooks) {
   hooks_ = std::move(hooks);
+  hooks_.forget_queues();
   pass_.reset();
   urgent_walk_.reset();
   to_seal_ = 0;
@@ -98,8 +99,7 @@ void Scrubber::run() {
     if (options_.scrub_rate > 0) {
       if (!pass_ && host_.mono_ns() >= pass_due_ns_) {
         pass_due_ns_ = after_ms(options_.scrub_interval_ms);
-        const auto lock = integrity_.lock();
-        pass_ = {passes_ == 0 ? load_position() : 0, integrity_.settled_end(), integrity_.cuts()};
+        begin_pass();
       }
       if (pass_ && host_.mono_ns() >= step_due_ns) {
         step_due_ns = host_.mono_ns();
@@ -156,14 +156,33 @@ bool Scrubber::urgent_step() {
     }
     const std::uint64_t base = urgent_.extract(urgent_.begin()).value();
     urgent_walk_ = {base, base + log_.file_bytes(), integrity_.cuts()};
+    hooks_.forget_queues();  // the damage may be newer
   }
   if (step(*urgent_walk_) == 0) {
     urgent_walk_.reset();
+    hooks_.forget_queues();
     if (suspects_queue_damage()) {
       pass_due_ns_ = 0;  // the entry's record may be anywhere
     }
   }
   return true;
+}
+
+void Scrubber::begin_pass() {
+  constexpr std::uint64_t kDaySeconds = 86'400;
+  const auto lock = integrity_.lock();
+  pass_ = {passes_ == 0 ? load_position() : 0, integrity_.settled_end(), integrity_.cuts()};
+  const std::uint64_t bytes = pass_->end - std::min(pass_->end, log_.min());
+  const auto seconds =
+      std::max(kDaySeconds, static_cast<std::uint64_t>(options_.scrub_interval_ms / 1000));
+  if (bytes / options_.scrub_rate > seconds) {
+    host_.log(
+        LogLevel::kWarn,
+        "a scrub of this log takes longer than scrub_interval, so damage is found late; raise "
+        "scrub_rate hours={} needed_rate={}",
+        bytes / options_.scrub_rate / 3600,
+        bytes / seconds + 1);
+  }
 }
 
 /// @return the bytes that it has read
@@ -176,6 +195,7 @@ std::uint64_t Scrubber::pass_step() {
     }
     return bytes;
   }
+  hooks_.forget_queues();
   {
     const auto lock = integrity_.lock();
     bytes = hooks_.check_index();

@@ -26,6 +26,8 @@ class Scrubber {
     std::function<void()> before_first_seal{};
     /// Compares queues and key index with a sound record. @return whether a queue entry was rebuilt
     std::function<bool(const proto::MessageView&)> check_record{};
+    /// Drops what check_record has read ahead. It needs no lock.
+    std::function<void()> forget_queues{};
     /// Checks some links of the key index. @return how many bytes; 0 when all are done
     std::function<std::uint64_t()> check_index{};
   };
@@ -60,6 +62,7 @@ class Scrubber {
   void seal_round();
   bool seal(std::uint64_t end);
   bool urgent_step();
+  void begin_pass();
   std::uint64_t pass_step();
   std::uint64_t scrub(std::uint64_t pos, std::uint64_t end);
   std::uint64_t scrub_frame(SegmentReader& reader,

@@ -24,9 +24,10 @@ Store::~Store() {
 }
 
 bool Store::forget_all() {
-  if (!queues_.clear() || !log_.files().clear()) {
+  if (!log_.files().clear()) {
     return false;
   }
+  queues_.clear();
   index_.clear(false);
   const Lock index(indexer_.step_mutex());
   const Lock sync(flusher_.sync_mutex());

@@ -7,6 +7,7 @@
 #include "appender.h"
 #include "checked_batches.h"
 #include "dispatcher.h"
+#include "entries_ahead.h"
 #include "flusher.h"
 #include "helper.h"
 #include "indexer.h"
@@ -142,7 +143,7 @@ class Store {
   void survey_batch(tenon_record* batch, void* notes, std::size_t notes_bytes) {
     Appender::survey_batch(batch, notes, notes_bytes);
   }
-  void prepare_append(tenon_queue q) { appender_.prepare_append(q); }
+  void prepare_append(tenon_queue q) { queues_.prefetch(q); }
   tenon_status set_deletions_told(std::uint64_t from, std::uint64_t to);
 
  private:
@@ -236,6 +237,7 @@ class Store {
   Flusher flusher_{parts_, keeper_, dispatcher_};
   Helper helper_{parts_, dispatcher_.role(), flusher_};
   Appender appender_{parts_, indexer_.appended_keys(), dispatcher_, flusher_, helper_};
+  EntriesAhead entries_ahead_{};
   Scrubber scrubber_{log_, integrity_, options_, host_};
 
   std::uint64_t memory_bytes_ = 0;  ///< distance from the end within which data counts as hot

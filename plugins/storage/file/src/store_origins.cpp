@@ -104,9 +104,6 @@ tenon_status Store::list_queues(std::uint64_t phys, const tenon_queue_sink* out)
     if (offset.value() > 0) {
       out->put(out->ctx, plugin::str(queue->topic()), queue->id(), offset.value());
     }
-    if (queues_.has_many_mappings()) {
-      helper_.wake();
-    }
   }
   return TENON_OK;
 }

@@ -99,30 +99,17 @@ class ViewPins {
 };
 
 /// Entries of queues with an extension: tags code, store time and bit map come from there. Keeps
-/// the files that bit maps lie in.
+/// the copies that bit maps lie in.
 class ExtReader {
  public:
   explicit ExtReader(ConsumeQueueExt* ext)
       : ext_(ext) {}
   /// Trap: an address that leads nowhere stays: filters take it as "unknown, may match" (spec:
   /// broker §9.1).
-  /// @return false: bit maps lie in two files already, so that this entry waits for the next read
-  bool fill(tenon_index_entry& entry, bool with_bitmap) {
-    if (ext_ == nullptr) {
-      return true;
-    }
-    if (pin_ && !ConsumeQueueExt::is_in(*pin_.get(), entry.tags_code)) {
-      if (first_) {
-        return false;  // one hold keeps two files
-      }
-      if (bitmaps_) {
-        first_ = std::move(pin_);
-      }
-      pin_ = FilePin{};
-    }
-    const auto unit = ext_->read(entry.tags_code, pin_);
+  void fill(tenon_index_entry& entry, bool with_bitmap) {
+    const auto unit = ext_ != nullptr ? ext_->read(entry.tags_code, copies_) : std::nullopt;
     if (!unit) {
-      return true;
+      return;
     }
     entry.flags |= TENON_EXTENDED;
     entry.tags_code = unit->tags_code;
@@ -131,23 +118,20 @@ class ExtReader {
       entry.bitmap = {unit->bitmap.data(), unit->bitmap.size()};
       bitmaps_ = true;
     }
-    return true;
   }
   void keep(tenon_hold* hold) {
-    if (!bitmaps_) {
-      return;
-    }
-    if (first_) {
-      fill_hold(hold, std::move(first_), std::move(pin_));
-    } else {
-      fill_hold(hold, std::move(pin_), FilePin{});
+    if (bitmaps_) {
+      *hold = {new ExtCopies(std::move(copies_)), &release, 0};
     }
   }
 
  private:
+  static void release(void* copies, std::uint64_t) noexcept {
+    delete static_cast<ExtCopies*>(copies);
+  }
+
   ConsumeQueueExt* ext_;
-  FilePin first_;
-  FilePin pin_;
+  ExtCopies copies_{};
   bool bitmaps_ = false;
 };
 
@@ -163,16 +147,6 @@ Result<std::int64_t> next_entry(ConsumeQueue& queue, std::int64_t from, std::int
   return max;
 }
 
-/// Whether [from, to) can be read without the disk, as far as it lies in the file of `from`.
-bool is_in_memory(FileSet& files, std::uint64_t from, std::uint64_t to) {
-  const FilePin pin = files.pin(from);
-  if (!pin) {
-    return true;  // the read will say what is wrong
-  }
-  const std::uint8_t* stop = pin->at(std::clamp(to, from + 1, pin->end()));
-  return PageRun{}.holds(pin->at(from), stop, stop);
-}
-
 /// Where the extension of an entry lies, if it has one.
 std::optional<std::uint64_t> ext_position(ConsumeQueue& queue, std::int64_t offset) {
   Unit unit;
@@ -184,12 +158,12 @@ std::optional<std::uint64_t> ext_position(ConsumeQueue& queue, std::int64_t offs
 
 /// Whether the entries from `first` to `last`, of one file, can be read without the disk.
 bool are_in_memory(ConsumeQueue& queue, std::int64_t first, std::int64_t last) {
-  if (!is_in_memory(queue.files(), queue.position_of(first), queue.position_of(last + 1))) {
+  if (!queue.files().is_in_memory(queue.position_of(first), queue.position_of(last + 1))) {
     return false;
   }
   const auto from = ext_position(queue, first);
   return !from ||
-         is_in_memory(queue.ext()->files(), *from, ext_position(queue, last).value_or(*from) + 1);
+         queue.ext()->files().is_in_memory(*from, ext_position(queue, last).value_or(*from) + 1);
 }
 
 /// A check otherwise waits for memory about as long as it computes.
@@ -312,8 +286,8 @@ tenon_status Store::index_read(tenon_queue q,
       if (units[i].phys < end && end - units[i].phys > memory_bytes_) {
         entry.flags |= TENON_COLD;
       }
-      if (is_ext_address(entry.tags_code) && !ext.fill(entry, hold != nullptr)) [[unlikely]] {
-        break;
+      if (is_ext_address(entry.tags_code)) [[unlikely]] {
+        ext.fill(entry, hold != nullptr);
       }
     }
     *n += i;
@@ -362,17 +336,17 @@ tenon_status Store::index_probe(tenon_queue q,
   if (cap == 0 || from < queue->min_offset() || from >= max) {
     return TENON_OK;
   }
-  // A consumer that keeps up reads the page that was just written, and costs no system call.
+  // A consumer that keeps up reads what was just added, and costs no system call.
   const std::uint64_t pos = queue->position_of(from);
   if (queue->position_of(max) - pos <= kPageBytes &&
-      queue->last_store_ms() > host_.wall_ms() - kHotMs) {
+      queue->last_store_ms() > host_.wall_ms() - kHotMs && queue->files().is_recent(pos)) {
     return TENON_OK;
   }
   if (queue->type() == QueueType::kBatch) {
     *flags = queue->is_search_in_memory(from) ? 0 : std::uint32_t{TENON_COLD};
     return TENON_OK;
   }
-  const FileSet& files = queue->files();
+  const QueueFiles& files = queue->files();
   const std::uint64_t stop =
       std::min(queue->position_of(max), files.base_of(pos) + files.file_bytes());
   const auto count =
@@ -383,7 +357,7 @@ tenon_status Store::index_probe(tenon_queue q,
   return TENON_OK;
 }
 
-/// Trap: a queue file that cannot be mapped now is no gap: whoever asks would go on behind its messages.
+/// Trap: a queue file that cannot be read now is no gap: whoever asks would go on behind its messages.
 tenon_status Store::unreadable(const ConsumeQueue& queue, const Error& error) {
   if (!read_error_.exchange(true, std::memory_order_relaxed)) {
     host_.log(LogLevel::kError,
@@ -616,7 +590,7 @@ std::uint32_t Store::health() const noexcept {
   if (appender_.is_full()) {
     bits |= TENON_HEALTH_DISK_FULL;
   }
-  if (indexer_.has_error() || dispatcher_.has_error()) {
+  if (indexer_.has_error() || dispatcher_.has_error() || flusher_.cannot_write_queues()) {
     bits |= TENON_HEALTH_INDEX_ERROR;
   }
   if (!is_active()) {

@@ -90,7 +90,6 @@ Result<> Store::cut_to(std::uint64_t phys, bool durably) {
         TENON_TRY(queue->truncate(phys));
       }
       TENON_TRY(keeper_.apply_origin(*queue, true));
-      keeper_.limit_mappings();
     }
   }
   TENON_TRY(dispatcher_.rebuild_topics(revived, std::min(phys, dispatcher_.dispatched())));

@@ -1,5 +1,6 @@
 // Deleting what has expired (spec: store §11), disk use, and the figures for operators.
 #include "store.h"
+#include "turn.h"
 
 #include <fmt/format.h>
 
@@ -124,6 +125,9 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
     if (early && !force) {
       return;
     }
+    // No recovery could find these entries again, and their offsets would be given twice. A disk that is too
+    // full for them gets them once the segment has made room.
+    const bool has_entries = queues_.write_before(base + log_.file_bytes());
     // Trap: the minimum moves first, so that no new reader starts in a file that goes.
     log_.set_min(base + log_.file_bytes());
     if (early) {  // its messages are gone with that, whether or not the name goes in this round
@@ -146,6 +150,9 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
                 "log file cannot be deleted, trying again: {}",
                 os_error(path, errno).detail);
       return;
+    }
+    if (!has_entries) {
+      queues_.write_before(log_.min());
     }
     ++result.files;
     result.bytes += log_.file_bytes();
@@ -218,15 +225,16 @@ tenon_status Store::retention(const tenon_retention* p,
   }
   if (result.files > 0) {
     const QueueTable::Visit visit(queues_);
-    for (ConsumeQueue* queue : queues_.all()) {
+    Turn turn;
+    queues_.for_each([&](ConsumeQueue& queue) {
+      turn.end_if_long();
       const Lock lock(keeper_.trim_mutex());
-      queue->remove_expired(log_.min());
       // One that stays too low costs a pull that finds nothing.
-      static_cast<void>(queue->correct_min(log_.min()).has_value());
-      if (queues_.has_many_mappings()) {
-        helper_.wake();
+      static_cast<void>(queue.correct_min(log_.min()).has_value());
+      if (queue.remove_expired(log_.min()) > 0) {
+        static_cast<void>(queue.correct_min(log_.min()).has_value());
       }
-    }
+    });
     index_.remove_expired(log_.min());
     // Trap: a file of the log that a power cut brings back needs the deletions behind it.
     if (log_.sync_folders()) {
@@ -306,7 +314,7 @@ void Store::stats(const tenon_sink* out) {
       {"storeIndexFiles", fmt::format("{}", index_.count())},
       {"storeMappedBytes",
        fmt::format("{}",
-                   log_.files().count() * log_.file_bytes() + queues_.mapped_bytes() +
+                   log_.files().count() * log_.file_bytes() + queues_.mappings().bytes() +
                        index_.mapped_bytes())},
       {"storeAppendedRecords", fmt::format("{}", appender_.appended_records())},
   };

@@ -13,6 +13,7 @@ void Store::start_scrubber() {
   scrubber_.start({.dispatched = [this] { return dispatcher_.dispatched(); },
                    .before_first_seal = [this] { checkpoint_.save(); },
                    .check_record = [this](const proto::MessageView& m) { return check_derived(m); },
+                   .forget_queues = [this] { entries_ahead_.forget(); },
                    .check_index =
                        [this] {
                          const KeyIndex::LinksChecked checked = index_.check_links();
@@ -144,9 +145,16 @@ bool Store::check_entry(const proto::MessageView& m, std::string_view topic, std
   if (offset >= queue->max_offset()) {
     return topic == m.topic && add_missing_entry(*queue, m);
   }
+  const PlacedUnit placed{
+      wanted,
+      offset,
+      queue->type() == QueueType::kBatch ? offsets_taken_by(m, QueueType::kBatch) : 1,
+      m.store_ms};
+  if (entries_ahead_.confirms(*queue, placed)) {
+    return false;
+  }
   if (queue->type() == QueueType::kBatch) {
-    return check_batch_entry(*queue,
-                             {wanted, offset, offsets_taken_by(m, QueueType::kBatch), m.store_ms});
+    return check_batch_entry(*queue, placed);
   }
   Unit found;
   if (!differs(found)) {
@@ -165,8 +173,7 @@ bool Store::check_entry(const proto::MessageView& m, std::string_view topic, std
       return false;
     }
   }
-  const std::uint64_t position = queue->position_of(offset);
-  if (const auto synced = queue->files().sync(position, position + kUnitBytes); !synced) {
+  if (const auto synced = queue->files().sync(); !synced) {
     status_.fail(synced.error());
   }
   report_rebuilt(*queue, {wanted, offset});
@@ -248,6 +255,8 @@ bool Store::add_missing_entry(ConsumeQueue& queue, const proto::MessageView& m) 
   dispatcher_.flush_arrivals(dispatcher_.dispatched());
   queue.set_next(std::max(queue.next(), queue.max_offset()));
   if (added) {
+    static_cast<void>(
+        queue.write_before(TENON_NO_LIMIT).has_value());  // no recovery reads this far back
     report_rebuilt(queue, {{.phys = phys}, m.queue_offset});
   }
   return added;

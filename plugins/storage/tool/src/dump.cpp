@@ -5,6 +5,7 @@
 #include "tenon/store/record.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <vector>
 
@@ -142,20 +143,78 @@ void by_index(const Folder& folder,
   }
 }
 
+/// The records of a queue that follow the last entry in its files.
+struct Unwritten {
+  std::int64_t from_offset = 0;
+  std::vector<std::uint64_t> places{};
+};
+
+/// A running broker has its newest entries in memory, and a crash loses them. Their records follow the manifest.
+std::map<std::uint32_t, Unwritten> find_unwritten(const Folder& folder, const Filter& filter) {
+  std::map<std::uint32_t, Unwritten> queues;
+  if (!folder.abort() || !folder.read_manifest()) {
+    return queues;
+  }
+  for (const QueueFiles& queue : folder.queues()) {
+    if (queue.topic == filter.topic && filter.queue_id.value_or(queue.id) == queue.id) {
+      queues[queue.id].from_offset = offset_of(queue, queue_end(queue));
+    }
+  }
+  LogWalk walk(
+      folder.log(), std::max(evidence_of(folder).manifest, folder.log().first_base()), false);
+  for (Frame frame; !queues.empty() && walk.next(frame);) {
+    const proto::MessageView& m = frame.record;
+    if (frame.kind != Frame::Kind::kRecord || !store::has_queue_entry(m.sys_flag)) {
+      continue;
+    }
+    const bool own = m.topic == filter.topic;
+    const auto queue =
+        queues.find(own ? static_cast<std::uint32_t>(m.queue_id) : store::kLightQueueId);
+    const std::int64_t offset =
+        own ? m.queue_offset : store::light_offset_of(m.properties, filter.topic).value_or(-1);
+    if (queue != queues.end() && offset >= queue->second.from_offset &&
+        (own ? matches(filter, m)
+             : store::enters_light_queues(m.topic) && offset >= filter.from_offset &&
+                   offset <= filter.to_offset)) {
+      queue->second.places.push_back(frame.at);
+    }
+  }
+  return queues;
+}
+
 void by_queues(const Folder& folder,
                const Filter& filter,
                const ProgressSink& progress,
                Taker& taker) {
-  for_each_unit(folder,
-                filter,
-                progress,
-                [&](const QueueFiles& queue, std::int64_t, const store_format::Unit& unit) {
-                  proto::MessageView m;
-                  return unit.is_filler() ||
-                         folder.origins().hides(queue.topic, queue.id, unit.phys) ||
-                         !read_record(folder.log().at(unit.phys), unit.phys, m) ||
-                         !content_matches(filter, m) || taker.take(m);
-                });
+  bool more = true;
+  const auto take = [&](std::uint32_t id, std::uint64_t phys) {
+    proto::MessageView m;
+    more = more && (folder.origins().hides(filter.topic, id, phys) ||
+                    !read_record(folder.log().at(phys), phys, m) || !content_matches(filter, m) ||
+                    taker.take(m));
+  };
+  auto unwritten = find_unwritten(folder, filter);
+  auto next = unwritten.begin();
+  const auto finish_queues_below = [&](std::uint64_t id) {
+    for (; next != unwritten.end() && next->first < id; ++next) {
+      for (const std::uint64_t phys : next->second.places) {
+        take(next->first, phys);
+      }
+    }
+  };
+  for_each_unit(
+      folder,
+      filter,
+      progress,
+      [&](const QueueFiles& queue, std::int64_t offset, const store_format::Unit& unit) {
+        finish_queues_below(queue.id);
+        const auto rest = unwritten.find(queue.id);  // the broker may have written more since
+        if (!unit.is_filler() && (rest == unwritten.end() || offset < rest->second.from_offset)) {
+          take(queue.id, unit.phys);
+        }
+        return more;
+      });
+  finish_queues_below(kAll);
 }
 
 void by_log(const Folder& folder,

@@ -5,7 +5,7 @@ tenon_compile_options(tenon_store_harness)
 target_link_libraries(tenon_store_harness PUBLIC tenon::api tenon::proto tenon::store_format ${CMAKE_DL_LIBS})
 
 tenon_test(unit_store_file COMPUTES
-  SOURCES ../../../support/fault_disk.cpp pages_ahead_test.cpp queue_survey_test.cpp
+  SOURCES ../../../support/fault_disk.cpp queue_survey_test.cpp
           store_audit.cpp store_ahead_test.cpp store_cold_test.cpp store_contract_test.cpp store_crash_test.cpp
           store_edge_test.cpp store_ext_test.cpp
           store_fault_test.cpp store_file_test.cpp store_folder_test.cpp store_golden_test.cpp store_io_test.cpp store_light_test.cpp

@@ -34,10 +34,13 @@ struct WrittenQueue {
     for (std::int64_t number = 0; number < end; ++number) {
       REQUIRE(queue.put({unit(number), number}).has_value());
     }
-    bases = queue.files().bases();
+    REQUIRE(queue.files().write().has_value());
+    for (std::uint64_t base = 0; base < queue.files().last_end(); base += kPerFile * 20) {
+      bases.push_back(base);
+    }
   }
   ConsumeQueue& reopened() {
-    REQUIRE(table.clear());
+    table.clear();
     tenon_queue handle = 0;
     ConsumeQueue& queue = *table.find_or_create("TopicTest", 0, handle);
     for (const std::uint64_t base : bases) {
@@ -72,7 +75,7 @@ TEST_SUITE("store_file/survey") {
         REQUIRE(queue.settle(opening).has_value());
         CHECK(queue.min_offset() == live);
         const bool in_unread_file = end == 4'500 && live <= 2'000;
-        CHECK((written.table.mappings() > 0) == in_unread_file);
+        CHECK((written.table.mappings().count() > 0) == in_unread_file);
       }
     }
   }

@@ -162,7 +162,8 @@ TEST_SUITE("store_file/ahead") {
   TEST_CASE("the pages of a deleted file go in steps, once no reader holds it") {
     const WatchedDisk disk(0);
     const TempFolder folder;
-    store_file::FileSet files(folder / "commitlog", kLogFileBytes);
+    store_file::FileSet files;
+    files.configure(folder / "commitlog", kLogFileBytes);
     for (const std::uint64_t n : {0u, 1u, 2u}) {
       REQUIRE(files.ensure(n * kLogFileBytes).has_value());
     }

@@ -1,13 +1,18 @@
 // Messages whose pages have left the memory: who may not wait is told so, who may gets them whole.
 #include "../../../support/store_harness.h"
+#include "../../../support/wait_until.h"
 #include "io.h"
+
+#include "tenon/store_format/manifest.h"
 
 #include <doctest/doctest.h>
 
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <fstream>
 #include <future>
+#include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
@@ -93,6 +98,16 @@ struct Fixture {
     }
     REQUIRE(host.arrived(1'000));
   }
+  /// Waits for a checkpoint, after which no entry is in a buffer.
+  void wait_for_entries() {
+    REQUIRE(wait_until([&] {
+      host.mono_ahead_ns += 60'000'000'000;
+      std::ostringstream bytes;
+      bytes << std::ifstream(folder.path() / "manifest", std::ios::binary).rdbuf();
+      const auto manifest = store_format::parse_manifest(bytes.view());
+      return manifest && manifest.value().position == store.log().end;
+    }));
+  }
   std::uint32_t probe(std::int64_t from) {
     std::uint32_t flags = 0;
     REQUIRE(store.table().index_probe(
@@ -168,6 +183,7 @@ TEST_SUITE("store_file/cold") {
 
   TEST_CASE("entries of a queue are cold until all their pages are in memory") {
     Fixture f;
+    f.wait_for_entries();
     CHECK(f.probe(0) == TENON_COLD);
     CHECK(f.disk.loads() == 0);
     f.disk.load_what_was_asked_about();
@@ -177,6 +193,7 @@ TEST_SUITE("store_file/cold") {
 
   TEST_CASE("entries are cold while their extension is") {
     Fixture f("queue_ext");
+    f.wait_for_entries();
     CHECK(f.probe(0) == TENON_COLD);
     f.disk.load_what_was_asked_about();
     CHECK(f.probe(0) == TENON_COLD);
@@ -188,6 +205,7 @@ TEST_SUITE("store_file/cold") {
     Fixture f;
     CHECK(f.probe(999) == 0);
     CHECK(f.disk.asked() == 0);
+    f.wait_for_entries();
     f.host.fixed_wall_ms += 3'600'000;
     CHECK(f.probe(999) == TENON_COLD);
   }

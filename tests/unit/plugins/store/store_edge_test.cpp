@@ -1,6 +1,7 @@
 // The checklist of the format (spec: store §26), line by line where the other tests do not cover it.
 #include "../../../support/copy_in_use.h"
 #include "../../../support/seed.h"
+#include "../../../support/wait_until.h"
 #include "small_store.h"
 
 #include "tenon/base/endian.h"
@@ -105,7 +106,8 @@ TEST_SUITE("store_file/format") {
     for (int i = 0; i < 20; ++i) {
       s.store->append(sized(120));
     }
-    CHECK(fs::exists(s.folder() / "consumequeue/TopicTest/0/00000000000000000160"));
+    CHECK(wait_until(
+        [&] { return fs::exists(s.folder() / "consumequeue/TopicTest/0/00000000000000000160"); }));
     tenon_index_entry out[32];
     std::size_t n = 0;
     std::int64_t next = 0;

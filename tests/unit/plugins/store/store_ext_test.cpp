@@ -1,5 +1,6 @@
 // The extension of consume queues: read and written as RocketMQ does (spec: store §5.4).
 #include "../../../support/store_harness.h"
+#include "../../../support/wait_until.h"
 #include "consume_queue_ext.h"
 #include "paths.h"
 
@@ -220,7 +221,9 @@ TEST_SUITE("store_file/ext") {
       small.fill(store, 100);
       small.check(store, 100);
     }
-    CHECK(std::distance(fs::directory_iterator(small.ext()), fs::directory_iterator()) == 3);
+    CHECK(wait_until([&] {
+      return std::distance(fs::directory_iterator(small.ext()), fs::directory_iterator()) == 3;
+    }));
     StoreInstance store(tenon_entry_store_file, kId, small.host);
     REQUIRE_MESSAGE(store.start() == TENON_OK, store.error());
     small.check(store, 100);
@@ -327,7 +330,9 @@ TEST_SUITE("store_file/ext") {
     REQUIRE(result.files == 2);
     const std::int64_t min = store.bounds("TopicTest", 0).min;
     CHECK(min > 92);
-    CHECK(std::distance(fs::directory_iterator(small.ext()), fs::directory_iterator()) == 3);
+    CHECK(wait_until([&] {
+      return std::distance(fs::directory_iterator(small.ext()), fs::directory_iterator()) == 3;
+    }));
     for (const Entry& e : store.entries("TopicTest", 0, min)) {
       CHECK(e.bitmap == std::string{static_cast<char>(e.offset), '\x01'});
     }

@@ -110,7 +110,7 @@ TEST_SUITE("store_file/io") {
   }
 
   // Trap: an offset that moves here is one at which a consumer goes on behind the messages.
-  TEST_CASE("a queue file that cannot be mapped is an error for its readers, not a gap") {
+  TEST_CASE("a queue file that cannot be read is an error for its readers, not a gap") {
     Broken b;
     b.host.set("queue_file_bytes", 160);  // 8 units
     REQUIRE_MESSAGE(b.store.start() == TENON_OK, b.store.error());
@@ -128,10 +128,11 @@ TEST_SUITE("store_file/io") {
       return b.store.table().index_read(
           b.store.self(), queue, from, entries, sizeof entries[0], 32, &n, &next, nullptr);
     };
-    for (const Call call : {Call::kOpen, Call::kMmap}) {
+    for (const Call call : {Call::kOpen, Call::kPread}) {
       const std::int64_t from = call == Call::kOpen ? 24 : 40;
       CAPTURE(from);
-      b.disk.fail(call, call == Call::kOpen ? EMFILE : ENOMEM, "consumequeue");
+      b.disk.fail(call, call == Call::kOpen ? EMFILE : EIO, "consumequeue");
+      b.disk.fail(Call::kMmap, ENOMEM, "consumequeue");
       CHECK(read(from) == TENON_IO);
       CHECK(n == 0);
       CHECK(next == from);
@@ -276,6 +277,33 @@ TEST_SUITE("store_file/io") {
     }
   }
 
+  TEST_CASE("entries that cannot be written are served, and no checkpoint passes them") {
+    Broken b;
+    REQUIRE_MESSAGE(b.store.start() == TENON_OK, b.store.error());
+    Message m = b.message();
+    m.store_ms = 1;
+    REQUIRE(b.store.append(m).status == TENON_OK);
+    b.disk.fail(Call::kPwrite, ENOSPC, "consumequeue");
+    m.store_ms = 2;
+    REQUIRE(b.store.append(m).status == TENON_OK);
+    CHECK(wait_until([&] { return b.disk.failures() > 10; }));
+    CHECK(b.store.log().health == TENON_HEALTH_INDEX_ERROR);
+    CHECK(b.store.entries("TopicTest", 0, 0).size() == 2);
+    CHECK(checkpoint_of(b.root.path()).logics_ms < 2);
+    SUBCASE("the disk gets room") {
+      b.disk.heal();
+      CHECK(wait_until([&] { return checkpoint_of(b.root.path()).logics_ms == 2; }));
+      CHECK(b.store.log().health == 0);
+    }
+    SUBCASE("the store stops before that") {
+      b.store.stop();
+      CHECK(fs::exists(b.root.path() / "abort"));
+      b.disk.heal();
+      REQUIRE_MESSAGE(b.store.start() == TENON_OK, b.store.error());
+      CHECK(b.store.entries("TopicTest", 0, 0).size() == 2);
+    }
+  }
+
   TEST_CASE("a queue file cannot be made: the message is kept and found when it can") {
     struct Case {
       Call call;
@@ -283,8 +311,8 @@ TEST_SUITE("store_file/io") {
     };
     for (const Case& c : {Case{Call::kOpen, EMFILE},
                           Case{Call::kFtruncate, ENOSPC},
-                          Case{Call::kMmap, ENOMEM},
-                          Case{Call::kPopulate, EFAULT}}) {
+                          Case{Call::kPwrite, EIO},
+                          Case{Call::kPwrite, ENOSPC}}) {
       CAPTURE(static_cast<int>(c.call));
       Broken b;
       REQUIRE_MESSAGE(b.store.start() == TENON_OK, b.store.error());

@@ -139,6 +139,14 @@ TEST_SUITE("store_file/kernels") {
       errno = OtherKernel::fallocate_errno;
       return -1;
     };
+    io().pwrite = [](int fd, const void* from, std::size_t bytes, off_t at) -> ssize_t {
+      const int error = OtherKernel::fallocate_errno;
+      if (error == 0 || error == EOPNOTSUPP || !store_file::is_hole_from(fd, 0)) {
+        return system_io().pwrite(fd, from, bytes, at);
+      }
+      errno = error;
+      return -1;
+    };
     SmallStore s;
     s.open();
     Message m;

@@ -95,11 +95,16 @@ class Life {
     }
   }
   /// Leaves what a killed process leaves; the store goes.
-  void crash() {
+  /// @param entries_written  it had no queue entry left in memory
+  void crash(bool entries_written = true) {
     REQUIRE(store_->query("TopicTest", "k0").size() <= 1);  // waits for the index
     auto image = std::make_unique<TempFolder>();
     copy_in_use(folder_->path(), image->path());
     store_.reset();
+    if (entries_written && fs::exists(path("consumequeue"))) {
+      fs::remove_all(image->path() / "consumequeue");
+      fs::rename(path("consumequeue"), image->path() / "consumequeue");
+    }
     folder_ = std::move(image);
   }
   void stop() { store_.reset(); }
@@ -117,7 +122,7 @@ class Life {
       const int next = 1000 + static_cast<int>(expected.size());
       append(next, next + 1);
       expected.push_back(next);
-      clean ? stop() : crash();
+      clean ? stop() : crash(false);
       open();
       check(expected);
     }

@@ -1,6 +1,7 @@
 // What goes when: age, hour, disk use, floors and holds (spec: store §10.3, §11).
 #include "../../../../plugins/storage/file/src/io.h"
 #include "../../../support/store_harness.h"
+#include "../../../support/wait_until.h"
 
 #include "tenon/base/endian.h"
 
@@ -270,7 +271,7 @@ TEST_SUITE("store_file/retention") {
   TEST_CASE("consume queues and key index follow the log") {
     const ProbedDisk disk;
     Full f(6);
-    CHECK(f.count("consumequeue/TopicTest/0") == 6);
+    CHECK(wait_until([&] { return f.count("consumequeue/TopicTest/0") == 6; }));
     CHECK(f.store.query("TopicTest", "k77").size() == 1);  // the index has everything by now
     CHECK(f.count("index") == 6);
     f.age(73);

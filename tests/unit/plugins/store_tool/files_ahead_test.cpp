@@ -1,4 +1,4 @@
-// Files that the storage plug-in makes ahead of busy queues, as `tenon store check` sees them.
+// Files that releases up to 1.3.0 make ahead of busy queues, as `tenon store check` sees them.
 #include "../../../support/wait_until.h"
 #include "../store/small_store.h"
 #include "stores.h"
@@ -8,6 +8,7 @@
 #include <doctest/doctest.h>
 
 #include <filesystem>
+#include <fstream>
 #include <string>
 
 namespace tenon::test {
@@ -48,17 +49,23 @@ struct BusyQueue : SmallStore {
 
 TEST_SUITE("store_tool/files_ahead") {
   TEST_CASE_FIXTURE(BusyQueue, "empty files ahead are no fault, and the queue goes on after them") {
-    REQUIRE(wait_until([&] { return has_second_files(); }));
     check_after_stop(kUnits - 100);
+    for (const char* folder : {"consumequeue", "consumequeue_ext"}) {
+      std::ofstream(root.path() / folder / "TopicTest/0" / store_format::file_name_of(20 * kUnits))
+          << std::string(20 * kUnits, '\0');
+    }
+    REQUIRE(has_second_files());
+    check_well(root.path().string());
     open();
     append(200);
     check_after_stop(kUnits + 100);
   }
 
-  TEST_CASE_FIXTURE(BusyQueue, "a cut of the log while they are made leaves none behind") {
+  TEST_CASE_FIXTURE(BusyQueue,
+                    "a cut of the log while the next files are made leaves none behind") {
     for (int round = 0; round < 20; ++round) {
       REQUIRE(store->table().truncate(store->self(), first, 0, nullptr) == TENON_OK);
-      append(kUnits - 170 + round);  // ends about where the last page is begun
+      append(2 * kUnits + round);  // enough to be written at once
     }
     REQUIRE(store->table().truncate(store->self(), first, 0, nullptr) == TENON_OK);
     append(3);
