@@ -48,6 +48,7 @@ void checkpoint(std::span<const std::uint8_t> in) {
   write_checkpoint(c, out);
   const Checkpoint again = parse_checkpoint(out);
   TENON_CHECK(again.physic_ms == c.physic_ms && again.indexed == c.indexed, "round trip");
+  TENON_CHECK(again.index_mark.has_value() == c.index_mark.has_value(), "the mark is kept");
 }
 
 void dledger(std::span<const std::uint8_t> in) {

@@ -34,6 +34,7 @@ tenon_library(store_file LAYER 5
     src/queue_table.cpp
     src/store_inner_batch.cpp
     src/store_read.cpp
+    src/read_ahead.cpp
     src/store_scrub.cpp
     src/store_search.cpp
 
@@ -43,6 +44,7 @@ tenon_library(store_file LAYER 5
     src/file_sums.cpp
     src/flusher_manifest.cpp
     src/flusher_queues.cpp
+    src/index_mark.cpp
     src/key_index_check.cpp
     src/layout.cpp
     src/log_tail.cpp

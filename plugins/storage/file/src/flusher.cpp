@@ -131,6 +131,7 @@ void Flusher::flush_queues_round(std::uint64_t now_ns) {
     queue_thorough_phys_ = dispatched;
     flush_late_ = false;
     checkpoint_.update([&](Checkpoint& c) { c.logics_ms = dispatched_ms; });
+    indexer_.mark();
     const std::uint64_t position = draft ? draft->manifest.position : 0;
     write_back(position);
     sync_log(position);

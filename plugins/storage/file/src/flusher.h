@@ -18,7 +18,7 @@ namespace tenon::store_file {
 /// Thread: start(), stop() and flush_everything() control, the rest any.
 class Flusher {
  public:
-  Flusher(const Parts& parts, QueueKeeper& keeper, Dispatcher& dispatcher)
+  Flusher(const Parts& parts, QueueKeeper& keeper, Indexer& indexer, Dispatcher& dispatcher)
       : host_(parts.host),
         options_(parts.options),
         status_(parts.status),
@@ -29,6 +29,7 @@ class Flusher {
         checkpoint_(parts.checkpoint),
         manifest_(parts.manifest),
         keeper_(keeper),
+        indexer_(indexer),
         dispatcher_(dispatcher) {}
 
   /// After recovery, which has found a manifest of that position.
@@ -106,6 +107,7 @@ class Flusher {
   CheckpointFile& checkpoint_;
   ManifestFile& manifest_;
   QueueKeeper& keeper_;
+  Indexer& indexer_;
   Dispatcher& dispatcher_;
 
   Mutex sync_mutex_{};

@@ -74,6 +74,13 @@ Result<std::uint32_t> IndexFile::checksum() {
   return crc;
 }
 
+Result<> IndexFile::return_to(const IndexMark& mark) {
+  TENON_TRY(return_to_mark(file_, shape_, mark));
+  header_ = mark.header;
+  checksum_.reset();
+  return ok();
+}
+
 bool IndexFile::cut(std::uint64_t phys) {
   checksum_.reset();
   bool changed = false;

@@ -1,6 +1,7 @@
 // One file of the key index: a hash table on disk (spec: store §6).
 #pragma once
 
+#include "index_mark.h"
 #include "mapped_file.h"
 
 #include "tenon/base/result.h"
@@ -61,6 +62,11 @@ class IndexFile {
   bool cut(std::uint64_t phys);
   /// Of the header and the last items; of a file that is not full, also of the slots and more items.
   Result<std::uint32_t> checksum();
+  /// See index_mark.h. This call and sync() need no lock.
+  Result<std::uint32_t> crc_at(std::uint32_t next_item) const {
+    return index_crc_at(file_, shape_, next_item);
+  }
+  Result<> return_to(const IndexMark& mark);
   Result<> sync() const { return file_.sync(0, file_.bytes()); }
   /// Gives back the pages of the items that are not written any more.
   void forget_items() const noexcept;

@@ -138,9 +138,57 @@ bool Indexer::rebuild_from(const std::string& path, std::uint64_t dispatched) {
   return true;
 }
 
+void Indexer::mark() {
+  if (!options_.key_index) {
+    return;
+  }
+  IndexMark mark;
+  std::optional<IndexMark> last;
+  std::shared_ptr<const IndexFile> file;
+  std::uint64_t cuts = 0;
+  {
+    const Lock lock(step_mutex_);
+    file = index_.newest_file();
+    if (has_error()) {
+      return;  // The last record may lack some of its keys.
+    }
+    mark = {.header = file ? file->header() : IndexHeader{}, .indexed = indexed()};
+    last = checkpoint_.get().index_mark;
+    cuts = cuts_;
+  }
+  if (last && last->header == mark.header) {
+    mark.crc = last->crc;
+  } else if (file) {
+    const auto crc = file->crc_at(mark.header.next_item);
+    if (const auto synced = crc ? index_.sync() : crc.error(); !synced) {
+      host_.log(LogLevel::kWarn, "the key index gets no checkpoint: {}", synced.error().detail);
+      if (crc && !was_not_tried(synced.error())) {
+        status_.fail(synced.error());
+      }
+      return;
+    }
+    mark.crc = crc.value();
+  }
+  const Lock lock(step_mutex_);
+  if (cuts == cuts_) {
+    checkpoint_.update([&](Checkpoint& c) { c.index_mark = mark; });
+  }
+}
+
+/// Forgets a mark that speaks of the records from phys on.
+void Indexer::withdraw_mark(std::uint64_t phys) {
+  ++cuts_;
+  const auto mark = checkpoint_.get().index_mark;
+  if (mark && (mark->indexed > phys || mark->header.end_phys >= phys)) {
+    checkpoint_.update([](Checkpoint& c) { c.index_mark.reset(); });
+    checkpoint_.save();
+  }
+}
+
 /// After a crash the checkpoint vouches for full files. It takes its word back before one of them is
 /// touched: a file that was cut half would be believed otherwise.
 Result<> Indexer::cut_index(std::uint64_t phys, bool durably) {
+  withdraw_mark(phys);
   if (index_.count() == 0 || index_.last_phys() < phys) {
     return ok();
   }
@@ -157,6 +205,7 @@ Result<> Indexer::cut_index(std::uint64_t phys, bool durably) {
 }
 
 void Indexer::begin_at(std::uint64_t phys) {
+  ++cuts_;
   appended_keys_.clear();
   copied_keys_.clear();
   indexed_.store(phys, std::memory_order_release);

@@ -35,6 +35,10 @@ class Indexer {
   /// Removes that file and the later ones. Thread: scrubber. @return false: it was done too recently
   bool rebuild_from(const std::string& path, std::uint64_t dispatched) TENON_EXCLUDES(step_mutex_);
 
+  /// Brings the index to the disk and marks it in the checkpoint, which the caller saves. Keys are added
+  /// meanwhile. Thread: one at a time.
+  void mark() TENON_EXCLUDES(step_mutex_);
+
   /// Removes the keys of the records from phys on.
   Result<> cut_index(std::uint64_t phys, bool durably) TENON_REQUIRES(step_mutex_);
   /// Goes on at `phys`; other records may have the positions behind it from now on.
@@ -44,6 +48,7 @@ class Indexer {
 
  private:
   std::uint64_t collect_keys(std::uint64_t pos, std::uint64_t limit) TENON_REQUIRES(step_mutex_);
+  void withdraw_mark(std::uint64_t phys) TENON_REQUIRES(step_mutex_);
 
   const store::HostServices host_;
   const Options& options_;
@@ -54,6 +59,7 @@ class Indexer {
 
   Mutex step_mutex_{};
   KeyGroup key_group_ TENON_GUARDED_BY(step_mutex_){};
+  std::uint64_t cuts_ TENON_GUARDED_BY(step_mutex_) = 0;
   KeyHandover appended_keys_{};  ///< both are taken from with step_mutex_
   KeyHandover copied_keys_{};
   std::atomic<std::uint64_t> indexed_{0};

@@ -34,34 +34,54 @@ Result<IndexShape> KeyIndex::find_shape(const std::string& folder,
                   configured.items)};
 }
 
-Result<> KeyIndex::load(std::string folder,
-                        IndexShape shape,
-                        const std::vector<std::string>& names,
-                        bool crashed,
-                        std::span<const store_format::ManifestIndexFile> listed) {
+/// Takes the file back to the mark, if it is the one that was marked.
+bool KeyIndex::resume(IndexFile& file, const IndexMark& mark) const {
+  if (mark.header.next_item <= 1 || file.header().begin_phys != mark.header.begin_phys) {
+    return false;
+  }
+  const auto returned = file.return_to(mark);
+  if (!returned) {
+    host_.log(LogLevel::kWarn,
+              "an index file cannot be resumed file={}: {}",
+              file.path(),
+              returned.error().detail);
+  }
+  return static_cast<bool>(returned);
+}
+
+Result<bool> KeyIndex::load(std::string folder,
+                            IndexShape shape,
+                            const std::vector<std::string>& names,
+                            bool crashed,
+                            std::span<const store_format::ManifestIndexFile> listed,
+                            const std::optional<IndexMark>& mark) {
   const std::scoped_lock lock(mutex_);
   folder_ = std::move(folder);
   shape_ = shape;
   files_.clear();
+  bool resumed = false;
   for (const std::string& name : names) {
     auto file = std::make_unique<IndexFile>(folder_ + "/" + name, shape_);
     const auto opened = file->open();
     if (!opened && opened.error().code != Errc::kCorrupt) {
       return opened.error();
     }
-    if (!opened || file->is_empty() || (crashed && !file->is_full())) {
+    if (!opened || file->is_empty() || (!listed.empty() && name > listed.front().name)) {
       break;
     }
-    if (!listed.empty() && name >= listed.front().name) {
+    bool whole = !crashed || (file->is_full() && !listed.empty());
+    if (whole && !listed.empty() && name == listed.front().name) {
       TENON_TRY(const std::uint32_t crc, file->checksum());
-      if (name != listed.front().name || crc != listed.front().crc) {
-        break;
-      }
+      whole = crc == listed.front().crc;
       listed = listed.subspan(1);
-    } else if (crashed && listed.empty()) {
+    }
+    resumed = !whole && mark && resume(*file, *mark);
+    if (whole || resumed) {
+      files_.push_back(std::move(file));
+    }
+    if (!whole) {
       break;
     }
-    files_.push_back(std::move(file));
   }
   // The index grows at its end only, so the later files go too. Newest first: a crash leaves no hole.
   for (std::size_t n = names.size(); n > files_.size(); --n) {
@@ -69,7 +89,12 @@ Result<> KeyIndex::load(std::string folder,
     host_.log(LogLevel::kInfo, "index file is rebuilt file={}", path);
     TENON_TRY(remove_durably(path));
   }
-  return ok();
+  return resumed || (files_.empty() && mark && mark->header.next_item <= 1);
+}
+
+std::shared_ptr<const IndexFile> KeyIndex::newest_file() const {
+  const std::scoped_lock lock(mutex_);
+  return files_.empty() ? nullptr : files_.back();
 }
 
 Result<std::vector<store_format::ManifestIndexFile>> KeyIndex::describe(std::uint64_t synced) {
@@ -272,9 +297,8 @@ void KeyIndex::clear(bool delete_files) {
 }
 
 Result<> KeyIndex::sync() const {
-  const std::scoped_lock lock(mutex_);
-  if (!files_.empty()) {
-    TENON_TRY(files_.back()->sync());
+  if (const auto file = newest_file()) {
+    TENON_TRY(file->sync());
   }
   // Trap: a file that was cut off and comes back would be taken for the end of the index.
   auto named = sync_directory(folder_);

@@ -70,12 +70,16 @@ class KeyIndex {
                                        IndexShape configured);
 
   /// Opens the files up to the first that is blank, damaged, not as listed or, after a crash, not
-  /// listed. The rest is deleted and made again from the log (spec: store §13.5).
-  Result<> load(std::string folder,
-                IndexShape shape,
-                const std::vector<std::string>& names,
-                bool crashed,
-                std::span<const store_format::ManifestIndexFile> listed);
+  /// listed. That one is taken back to the mark if it can be. The rest is deleted and made again from
+  /// the log (spec: store §13.5). @return whether the index is as it was at the mark
+  Result<bool> load(std::string folder,
+                    IndexShape shape,
+                    const std::vector<std::string>& names,
+                    bool crashed,
+                    std::span<const store_format::ManifestIndexFile> listed,
+                    const std::optional<IndexMark>& mark);
+  /// Returns null for an index without a file. Its header changes with each insert and cut.
+  std::shared_ptr<const IndexFile> newest_file() const;
   /// For the manifest: the full files that end up to that position; all files for TENON_NO_LIMIT.
   Result<std::vector<store_format::ManifestIndexFile>> describe(std::uint64_t synced);
   /// Log position of the last record with an entry; 0 without any.
@@ -133,6 +137,7 @@ class KeyIndex {
     std::vector<std::uint32_t> newest{};  ///< for each slot, of the items before `item`
   };
 
+  bool resume(IndexFile& file, const IndexMark& mark) const;
   bool add_at_once(const KeyGroup& group);
   Result<> add_keys(const KeyGroup::Record& record,
                     std::span<const std::int32_t> hashes,

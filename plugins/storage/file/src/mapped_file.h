@@ -50,6 +50,7 @@ class MappedFile {
   void expect_appends() noexcept;
   /// The file is complete: readers profit from read-ahead. Thread: any, not the appender.
   void expect_reads() noexcept;
+  bool reads_ahead() const noexcept { return !appending_.load(std::memory_order_relaxed); }
 
   /// Writes the pages of [from, to) (positions in the sequence) to the disk.
   Result<> sync(std::uint64_t from, std::uint64_t to) const;

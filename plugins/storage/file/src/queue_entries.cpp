@@ -1,5 +1,7 @@
 #include "queue_entries.h"
 
+#include "read_ahead.h"
+
 #include "tenon/store/record.h"
 
 #include <utility>
@@ -15,6 +17,7 @@ bool is_record_of(CommitLog& log,
   if (unit.is_filler() || file == nullptr || unit.phys + unit.bytes > file->end()) {
     return false;
   }
+  announce_record_ends(*file, unit.phys, unit.bytes);
   const auto m = sound_record({file->at(unit.phys), unit.bytes}, unit.phys, false);
   if (!m || std::cmp_not_equal(m.value().total_bytes, unit.bytes) ||
       !store_format::names_place(m.value(), queue.topic(), queue.id(), offset)) {

@@ -177,8 +177,15 @@ Result<> Recovery::open_files(const Layout& layout) {
     listed = proof_.manifest->index;
     std::erase_if(listed, [&](const auto& file) { return file.last_phys < opening_.log_min; });
   }
-  return index_.load(
-      index_folder(options_.root), shape, layout.index_names, opening_.crashed, listed);
+  const auto mark = opening_.crashed && proof_.manifest ? checkpoint.index_mark : std::nullopt;
+  TENON_TRY(
+      index_is_at_mark_,
+      index_.load(
+          index_folder(options_.root), shape, layout.index_names, opening_.crashed, listed, mark));
+  if (checkpoint.index_mark && index_.last_phys() < checkpoint.index_mark->header.end_phys) {
+    checkpoint_.update([](Checkpoint& c) { c.index_mark.reset(); });  // Its file is gone.
+  }
+  return ok();
 }
 
 Result<> Recovery::recover_queue(const Layout& layout,
@@ -250,6 +257,32 @@ std::size_t Recovery::choose_start(const std::vector<std::uint64_t>& bases, std:
     --start;
   }
   return start;
+}
+
+/// Returns where the scan begins in its first segment. What the manifest vouches for is left out, except
+/// for its last megabytes. Any doubt about those makes the scan begin with the segment.
+std::uint64_t Recovery::skip_settled(const MappedFile& file) const {
+  constexpr std::uint64_t kReadAgainBytes = 8u << 20;
+  const std::uint64_t needed = std::min(settled_, dispatcher_.visible_limit());
+  if (!proof_.manifest || rescan_from_ != TENON_NO_LIMIT || settled_ > file.end() ||
+      needed <= file.base() + kReadAgainBytes) {
+    return file.base();
+  }
+  const std::uint64_t first =
+      SegmentReader(file, SegmentReader::From::kCache).next_frame(needed - kReadAgainBytes, needed);
+  // A body can look like a record, so the records must lead to the manifest's position.
+  std::uint64_t pos = first;
+  while (pos < settled_) {
+    const std::span<const std::uint8_t> rest{file.at(pos), file.end() - pos};
+    if (store::peek_frame(rest).kind == store::FrameKind::kBlank) {
+      pos = file.end();
+    } else if (sound_record(rest, pos, options_.check_crc)) {
+      pos += store::peek_frame(rest).bytes;
+    } else {
+      break;
+    }
+  }
+  return first < needed && pos == settled_ ? first : file.base();
 }
 
 Result<> Recovery::scan_file(const tenon_recover_opts* o,
@@ -361,6 +394,9 @@ Result<> Recovery::scan_log(const tenon_recover_opts* o,
     gaps_are_real_ = gaps_are_real_ || start == 0;
     scan = Scan{};
     scan.pos = scan.from = scan.dispatched = bases[start];
+    if (o == nullptr || !TENON_HAS(o, tenon_recover_opts, judge_frame)) {
+      scan.pos = scan.dispatched = skip_settled(*log_.files().find(scan.from));
+    }
     const auto done = scan_files(o, judge, scan);
     if (done || done.error().code != Errc::kGap) {
       return done;
@@ -401,12 +437,14 @@ Result<> Recovery::scan_files(const tenon_recover_opts* o, const LogJudge& judge
 Result<std::uint64_t> Recovery::index_start() {
   const std::uint64_t newest = index_.last_phys();
   const std::uint64_t last = std::max(newest, log_.min());
-  const std::uint64_t saved = checkpoint_.get().indexed;
-  const std::uint64_t saved_newest = checkpoint_.get().index_last;
+  const Checkpoint checkpoint = checkpoint_.get();
+  const auto mark = index_is_at_mark_ ? checkpoint.index_mark : std::nullopt;
+  const std::uint64_t saved = mark ? mark->indexed : checkpoint.indexed;
+  const std::uint64_t saved_newest = mark ? mark->header.end_phys : checkpoint.index_last;
   if (!options_.key_index) {
     return log_.end();
   }
-  if (opening_.crashed || index_.ends_full()) {
+  if ((opening_.crashed && !mark) || index_.ends_full()) {
     // A part of the record's keys may be missing: all once more.
     TENON_TRY(indexer_.cut_index(newest, true));
     return last;

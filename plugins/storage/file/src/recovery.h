@@ -67,6 +67,7 @@ class Recovery final : private Replay {
   Result<> recover_queue(const Layout& layout, const QueueFolder& folder, ConsumeQueue& queue);
   Error lost_files(const ConsumeQueue& queue);
   store_format::LogEvidence find_evidence() TENON_REQUIRES(dispatch_role);
+  std::uint64_t skip_settled(const MappedFile& file) const;
   std::size_t choose_start(const std::vector<std::uint64_t>& bases, std::uint64_t known)
       TENON_REQUIRES(dispatch_role);
   Result<> scan_log(const tenon_recover_opts* o,
@@ -145,6 +146,7 @@ class Recovery final : private Replay {
 
   Opening opening_{};
   Proof proof_{};
+  bool index_is_at_mark_ = false;
   bool is_foreign_ = false;     ///< RocketMQ or Tenon 1.0 has written last
   bool gaps_are_real_ = false;  ///< no queue misses what lies before the scan
   /// Sound queues have all up to here. What they do not have was removed with its topic, which may have

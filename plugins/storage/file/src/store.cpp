@@ -113,6 +113,7 @@ void Store::deactivate() {
   flusher_.stop();
   status_.wake_waiters();
   indexer_.wake_waiters();
+  indexer_.mark();
   const bool flushed = flusher_.flush_everything(indexer_.indexed());
   const bool clean = flushed && status_.failure() == TENON_OK && dispatcher_.is_drained();
   // Files made ahead do not survive a clean stop (spec: store §2.5); the first one does when its

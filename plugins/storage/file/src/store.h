@@ -234,7 +234,7 @@ class Store {
   QueueKeeper keeper_{parts_};
   Indexer indexer_{parts_};
   Dispatcher dispatcher_{parts_, keeper_, indexer_};
-  Flusher flusher_{parts_, keeper_, dispatcher_};
+  Flusher flusher_{parts_, keeper_, indexer_, dispatcher_};
   Helper helper_{parts_, dispatcher_.role(), flusher_};
   Appender appender_{parts_, indexer_.appended_keys(), dispatcher_, flusher_, helper_};
   EntriesAhead entries_ahead_{};

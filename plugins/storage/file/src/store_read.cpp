@@ -1,6 +1,7 @@
 // Reading: queues and the log.
 #include "page_run.h"
 #include "prefetch.h"
+#include "read_ahead.h"
 #include "store.h"
 
 #include "tenon/base/endian.h"
@@ -24,7 +25,7 @@ constexpr std::uint64_t kHotBytes = 16u << 20;
 constexpr std::int64_t kHotMs = 1'000;
 constexpr std::uint64_t kRepeatNs = 60'000'000'000;
 /// Records with less between them are read from the disk together.
-constexpr std::uint64_t kRunGapMax = 64u << 10;
+constexpr std::uint64_t kRunGapMax = 16u << 10;
 /// The head of a record is mostly in no cache: it is asked for so many records before it is checked.
 constexpr std::size_t kFetchLookAhead = 4;
 
@@ -39,6 +40,21 @@ std::uint64_t end_of_run(const tenon_extent* ext,
     end = ext[i].phys + ext[i].bytes;
   }
   return end;
+}
+
+/// Asks the disk at once for the records from ext[i] on that lie in this file.
+/// @return the number of the first one that is left
+std::size_t announce_runs(const MappedFile& file,
+                          const tenon_extent* ext,
+                          std::size_t i,
+                          std::size_t n) {
+  for (std::uint64_t end = 0; i < n && ext[i].phys - file.base() < file.bytes(); ++i) {
+    if (ext[i].phys >= end || ext[i].phys < ext[i - 1].phys) {
+      end = end_of_run(ext, i, n, file.end());
+      announce_read(file, ext[i].phys, end);
+    }
+  }
+  return i;
 }
 
 /// One or two pinned files travel in the hold itself.
@@ -409,6 +425,7 @@ tenon_status Store::fetch(const tenon_extent* ext,
   ViewPins pins;
   Verifier verifier(integrity_, may_wait, n == 0 ? 0 : ext[n - 1].phys + ext[n - 1].bytes);
   PageRun pages;
+  std::size_t announced = 0;
   MappedFile* pin = nullptr;  // of the record before, held by `unkept` or by `pins`
   FilePin unkept;
   for (std::size_t i = 0; i < n; ++i) {
@@ -453,6 +470,7 @@ tenon_status Store::fetch(const tenon_extent* ext,
       }
       if (may_wait && missing()) {
         pin->stream().missed(now_ns);
+        announced = i < announced ? announced : announce_runs(*pin, ext, i, n);
         const std::uint64_t stop = end_of_run(ext, i, n, pin->end());
         pages.load(at, pin->at(stop));
         if (const auto loaded = pin->check_loaded(e.phys, stop); !loaded) {
@@ -499,6 +517,9 @@ tenon_status Store::message_at(std::uint64_t phys,
   }
   const std::uint64_t stop = std::min(limit, pin->end());
   const std::span<const std::uint8_t> rest{at, static_cast<std::size_t>(stop - phys)};
+  if (!integrity_.is_fresh(phys) && integrity_.first_damaged(phys, phys + 1) != phys) {
+    announce_record(*pin.get(), phys);
+  }
   Verifier verifier(integrity_, true);
   const bool sound_head = verifier.sound_until(at, phys, phys + 1) != phys;
   const auto m = sound_record(sound_head ? rest : rest.first(0), phys, false);

@@ -1,4 +1,5 @@
 // Searches by time and by key.
+#include "read_ahead.h"
 #include "store.h"
 
 #include "tenon/store/time_search.h"
@@ -37,6 +38,9 @@ Result<std::int64_t> Store::store_time_of(const Unit& unit) {
   TENON_TRY(const FilePin pin, log_.pin_range(unit.phys, unit.bytes, at));
   if (!pin || unit.is_filler()) {
     return Error{Errc::kNotFound, "the message is not in the log any more"};
+  }
+  if (!integrity_.is_fresh(unit.phys)) {
+    announce_record_ends(*pin.get(), unit.phys, unit.bytes);
   }
   TENON_TRY(const auto m, store::parse_record({at, unit.bytes}, false));
   return m.store_ms;
@@ -135,6 +139,7 @@ Result<std::optional<tenon_extent>> Store::match_at(std::uint64_t phys, const te
   if (!pin) {
     return Match();
   }
+  announce_record(*pin.get(), phys);
   const std::span<const std::uint8_t> rest{at, static_cast<std::size_t>(pin->end() - phys)};
   const auto m = store::parse_record(rest, false);
   // The damage may be in its key. Whoever fetches it learns that the result is incomplete.

@@ -36,6 +36,8 @@ struct IndexHeader {
   std::uint64_t end_phys = 0;
   std::uint32_t used_slots = 0;
   std::uint32_t next_item = 1;
+
+  bool operator==(const IndexHeader&) const = default;
 };
 
 struct IndexItem {
