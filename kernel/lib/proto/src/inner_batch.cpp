@@ -4,10 +4,6 @@
 
 #include "tenon/proto/properties.h"
 
-#include <algorithm>
-#include <array>
-#include <deque>
-#include <mutex>
 #include <vector>
 
 namespace tenon::proto {
@@ -17,17 +13,6 @@ namespace {
 bool is_shared_by_messages(std::string_view name) noexcept {
   return name != prop::kUniqKey && name != prop::kTags && name != prop::kKeys &&
          name != prop::kInnerNum && name != prop::kInnerBase && name != kInnerFormatProperty;
-}
-
-/// Not the position alone, which another record gets after a cut of the log.
-using RecordIdentity = std::array<std::int64_t, 6>;
-RecordIdentity identity_of(const MessageView& record) noexcept {
-  return {record.phys_offset,
-          record.store_ms,
-          record.body_crc,
-          std::ssize(record.body),
-          record.sys_flag,
-          inner_batch_count(record)};
 }
 
 }  // namespace
@@ -54,62 +39,18 @@ PlainEntries::PlainEntries(const MessageView& record) {
 
 struct InnerBatch::Opened {
   Opened(const MessageView& record, std::int32_t offsets)
-      : identity(identity_of(record)),
-        entries(record) {
+      : entries(record) {
     starts.reserve(static_cast<std::size_t>(offsets));
     whole = has_entries(entries.bytes(), offsets, [this](std::size_t at) {
       starts.push_back(static_cast<std::uint32_t>(at));
     });
-    bytes = starts.size() * sizeof starts[0] +
-            (is_compressed_record(record) ? entries.bytes().size() : 0);
   }
-  RecordIdentity identity;
-  PlainEntries entries;  ///< Trap: of a plain batch, it points into the record of its first reader
+  PlainEntries entries;
   std::vector<std::uint32_t> starts{};
-  std::size_t bytes = 0;
   bool whole = false;
 };
 
-/// The oldest leaves first, as a batch is mostly read once from its start to its end. Thread: any.
-class InnerBatch::Cache {
- public:
-  std::shared_ptr<const Opened> open(const MessageView& record, std::int32_t offsets) {
-    if (auto found = find(identity_of(record))) {
-      return found;
-    }
-    auto opened = std::make_shared<const Opened>(record, offsets);
-    if (opened->whole && opened->bytes <= kBytesMax) {
-      keep(opened);
-    }
-    return opened;
-  }
-
- private:
-  static constexpr std::size_t kBytesMax = std::size_t{16} << 20;
-  static constexpr std::size_t kBatchesMax = 256;
-
-  std::shared_ptr<const Opened> find(const RecordIdentity& identity) {
-    const std::scoped_lock lock(mutex_);
-    const auto found = std::find_if(kept_.rbegin(), kept_.rend(), [&](const auto& one) {
-      return one->identity[0] == identity[0] && one->identity == identity;
-    });
-    return found == kept_.rend() ? nullptr : *found;
-  }
-  void keep(const std::shared_ptr<const Opened>& opened) {
-    const std::scoped_lock lock(mutex_);
-    kept_.push_back(opened);
-    for (bytes_ += opened->bytes; bytes_ > kBytesMax || kept_.size() > kBatchesMax;
-         kept_.pop_front()) {
-      bytes_ -= kept_.front()->bytes;
-    }
-  }
-
-  std::mutex mutex_{};
-  std::deque<std::shared_ptr<const Opened>> kept_{};
-  std::size_t bytes_ = 0;
-};
-
-InnerBatch::InnerBatch(const MessageView& record, Opening opening)
+InnerBatch::InnerBatch(const MessageView& record)
     : entries_(record.body),
       record_(record),
       message_(record),
@@ -119,10 +60,7 @@ InnerBatch::InnerBatch(const MessageView& record, Opening opening)
   if (offsets == 0) {
     return;
   }
-  if (opening == Opening::kKeep) {
-    static Cache cache;
-    opened_ = cache.open(record, offsets);
-  } else if (compressed) {
+  if (compressed) {
     opened_ = std::make_shared<const Opened>(record, offsets);
   }
   // Trap: parts without queue offsets of their own would hide the messages that have those offsets.

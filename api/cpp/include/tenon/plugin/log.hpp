@@ -179,7 +179,7 @@ class LogReader {
         if (stored.inner_count() == 0) {
           return stored;
         }
-        return at(entry.phys + 1 + static_cast<std::uint64_t>(from - stored.queue_offset));
+        return inner_at(stored, from - stored.queue_offset);
       }
       if (status != TENON_GAP) {
         throw Failure(TENON_IO, "the queue of " + std::string(topic) + " cannot be read");
@@ -208,7 +208,7 @@ class LogReader {
           visit(stored);
         }
         for (std::uint32_t i = 0; i < count; ++i) {
-          visit(at(phys + 1 + i));
+          visit(inner_at(stored, i));
         }
       }
       phys += word(head.ptr);
@@ -227,6 +227,16 @@ class LogReader {
     }
     tenon_hold hold{};
   };
+  /// Release 1.3.0 may have stored a batch in fewer bytes than its messages need for their positions.
+  StoredMessage inner_at(const StoredMessage& batch, std::int64_t index) const {
+    StoredMessage found = at(batch.phys + 1 + static_cast<std::uint64_t>(index));
+    if (found.queue_offset != batch.queue_offset + index ||
+        found.record.queue_id != batch.record.queue_id ||
+        text(found.record.topic) != text(batch.record.topic)) {
+      throw Failure(TENON_CORRUPT, "a message of a batch has no position; read it with pull");
+    }
+    return found;
+  }
   static std::uint32_t word(const std::uint8_t* p) noexcept {
     return std::uint32_t{p[0]} << 24 | std::uint32_t{p[1]} << 16 | std::uint32_t{p[2]} << 8 | p[3];
   }

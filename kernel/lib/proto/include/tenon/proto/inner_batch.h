@@ -20,7 +20,7 @@ inline constexpr std::int32_t kInnerBatchMaxMessages = INT16_MAX;
 inline constexpr std::string_view kInnerBatchField = "innerBatch";
 
 /// What names a message of an inner batch in ids and requests. It lies within the record, which is
-/// longer than its number of messages, so no record has it.
+/// longer than its number of messages, so no record has it. batch_positions.h has the exception.
 constexpr std::int64_t inner_position(std::int64_t record_phys, std::int64_t index) noexcept {
   return record_phys + 1 + index;
 }
@@ -50,10 +50,7 @@ class PlainEntries {
 /// Walks the messages of a record, whose bytes must outlive it.
 class InnerBatch {
  public:
-  /// kKeep is for a reader that comes back for a few messages at a time: the batch is inflated and
-  /// walked once, and then kept in a bounded cache of the process. The record must be a sound one.
-  enum class Opening : std::uint8_t { kOnce, kKeep };
-  explicit InnerBatch(const MessageView& record, Opening opening = Opening::kOnce);
+  explicit InnerBatch(const MessageView& record);
 
   /// 0 unless the record is an inner batch with a well-formed entry for each of its offsets.
   std::int32_t count() const noexcept { return count_; }
@@ -72,9 +69,8 @@ class InnerBatch {
 
  private:
   struct Opened;
-  class Cache;
 
-  std::shared_ptr<const Opened> opened_{};  ///< null for a plain batch that is not kept
+  std::shared_ptr<const Opened> opened_{};  ///< null for a plain batch
   std::span<const std::byte> entries_{};
   MessageView record_;
   MessageView message_;
