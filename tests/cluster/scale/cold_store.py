@@ -8,8 +8,10 @@ from pathlib import Path
 from tests import harness
 from tests.cluster.scale.costs import bytes_read, evict
 from tests.harness import Broker, case, remoting, wait_for
+from tests.harness.guarded import batch
 from tests.harness.pop_client import ok
 from tests.harness.raft_group import Group
+from tests.harness.servers import merged
 from tests.harness.setups import wait_position_stored
 
 MB, TOPIC, QUEUES, SLOTS, ITEMS = 1 << 20, "Stored", 100, 1000, 5000
@@ -86,6 +88,30 @@ def start(ctx, kind):
             read.append(store.start_cold())
     assert all(0 < large < small + 3 * MB for small, large in zip(read[:3], read[3:], strict=True)), read
     store.assert_all_found()
+
+
+@case("start/long-queues")
+def long_queues(ctx):
+    """A start reads only the ends of long queues. It notices a short one, and a reader notices other damage."""
+    options = {"queue_file_bytes": 6_000_000, "key_index": False}
+    broker = Broker(ctx, None, config=merged(CONFIG, {"storage": {"options": options}})).start()
+    store, read, body = Store(broker, keys=False), [], batch(*[{}] * 1000)
+    for rounds in (10, 90):
+        with broker.client() as c:
+            for queue in list(range(10)) * rounds:
+                ok(c.send(TOPIC, body, queue, batch=True))
+                store.count += 1000
+        store.checkpoint()
+        broker.kill()
+        read.append(store.start_cold())
+    assert 0 < read[1] < read[0] + 3 * MB, read
+    broker.kill()
+    for queue, first in ((1, 99_990), (2, 50_000)):
+        overwrite(Path(broker.store, "consumequeue", TOPIC, str(queue), "0" * 20), 20 * first, bytes(200))
+    broker.start()
+    store.assert_all_found()
+    with broker.client() as c:
+        wait_for("the entries are rebuilt", lambda: len(remoting.records(c.pull(TOPIC, 2, 50_000).body)) == 32)
 
 
 def overwrite(path, at, data):

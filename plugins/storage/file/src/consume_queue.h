@@ -87,6 +87,7 @@ class ConsumeQueue {
   Result<> recover(const Opening& opening);
   /// Right after recover(): whether a damaged unit has ended the queue.
   bool ends_at_damage() const noexcept { return survey_ != nullptr && survey_->damaged_behind; }
+  bool is_vouched_for() const noexcept { return survey_ != nullptr && survey_->is_vouched_for; }
   /// Ends what recover() began, once the queue agrees with the log: nothing stale stays behind its end
   /// (spec: store §13.3) or that of the extension, and it begins with the first message that the log has.
   /// Dispatch role, while nobody else knows the queue.

@@ -76,11 +76,18 @@ class Surveyor {
         break;
       }
     }
+    return std::move(*this).run_from(base);
+  }
+
+  /// Begins with the unit at that position in the files.
+  Result<QueueSurvey> run_from(std::uint64_t pos) && {
     first_ = number_at(files_.first_base());
-    survey_.end = number_at(base);
+    survey_.end = number_at(pos);
     seeks_live_ = survey_.end == first_;
-    for (; base < files_.last_end() && survey_.end == number_at(base); base += file_bytes) {
-      TENON_TRY(read_file(base));
+    while (pos < files_.last_end() && survey_.end == number_at(pos)) {
+      const std::uint64_t base = files_.base_of(pos);
+      TENON_TRY(read_file(base, pos - base));
+      pos = base + files_.file_bytes();
     }
     if (seeks_live_) {
       survey_.first_live = survey_.end;
@@ -104,11 +111,11 @@ class Surveyor {
   }
 
   /// Up to its end, or that of the queue.
-  Result<> read_file(std::uint64_t base) {
+  Result<> read_file(std::uint64_t base, std::uint64_t from) {
     TENON_TRY(QueueFile file, QueueFile::open(files_, base));
     const std::uint64_t file_bytes = files_.file_bytes();
     std::uint64_t step = kPageBytes;
-    for (std::uint64_t from = 0; from < file_bytes; step = std::min(2 * step, kReadMax)) {
+    for (; from < file_bytes; step = std::min(2 * step, kReadMax)) {
       const std::uint64_t to = std::min((from + step) / kPageBytes * kPageBytes, file_bytes);
       TENON_TRY(const Bytes bytes, file.read(from, to));
       const std::size_t taken = take_units(bytes);
@@ -150,6 +157,10 @@ class Surveyor {
   void note_message(const Unit& unit) noexcept {
     // Trap: one damaged unit must not make later records look dispatched, nor earlier ones expired.
     survey_.max_phys = unit.phys + unit.bytes;
+    if (opening_.vouched != nullptr && survey_.max_phys == opening_.vouched->max_phys &&
+        survey_.end + 1 == number_at(opening_.vouched->entries.end)) {
+      survey_.is_vouched_for = true;
+    }
     if (survey_.end == first_) {
       survey_.first_phys = unit.phys;
     }
@@ -196,7 +207,18 @@ std::optional<PlacedUnit> QueueSurvey::unit_at(QueueType type, std::int64_t numb
 }
 
 Result<QueueSurvey> survey_queue(const QueueFiles& files, QueueType type, const Opening& opening) {
-  return Surveyor(files, type, opening).run();
+  const std::uint64_t unit_bytes = store_format::unit_bytes_of(type);
+  const std::uint64_t tail_bytes = QueueSurvey::kTailUnits * unit_bytes;
+  const std::uint64_t end = opening.vouched != nullptr ? opening.vouched->entries.end : 0;
+  if (end > files.first_base() + tail_bytes && end % unit_bytes == 0) {
+    auto survey = Surveyor(files, type, opening).run_from(end - tail_bytes);
+    if (survey && survey.value().is_vouched_for) {
+      return survey;
+    }
+  }
+  Opening whole = opening;
+  whole.vouched = nullptr;
+  return Surveyor(files, type, whole).run();
 }
 
 }  // namespace tenon::store_file

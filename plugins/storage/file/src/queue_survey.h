@@ -7,6 +7,7 @@
 
 #include "tenon/base/result.h"
 #include "tenon/store_format/batch_queue.h"
+#include "tenon/store_format/manifest.h"
 
 #include <cstdint>
 #include <limits>
@@ -22,6 +23,8 @@ struct Opening {
   /// a clean stop are taken as they are.
   std::uint64_t proven = std::numeric_limits<std::uint64_t>::max();
   std::uint64_t log_min = 0;
+  /// The manifest says this of a queue whose older units need not be read, if its last listed one agrees.
+  const store_format::ManifestQueue* vouched = nullptr;
 };
 
 /// Holds until the files are written. Units are counted by their number.
@@ -38,6 +41,7 @@ struct QueueSurvey {
   /// A unit of zeros follows; after a crash: nothing but zeros up to the end of the file.
   bool blank_behind = false;
   bool damaged_behind = false;  ///< what ends the queue is neither zeros nor a half-written unit
+  bool is_vouched_for = false;  ///< it agrees with Opening::vouched, so only its end was read
   std::vector<std::uint8_t> tail{};  ///< the bytes before `end`
 
   /// Nothing if it is not in `tail`.

@@ -203,7 +203,7 @@ Result<> Recovery::recover_queue(const Layout& layout,
     }
     TENON_TRY(queue.ext()->recover());
   }
-  TENON_TRY(queue.recover(opening_));
+  TENON_TRY(queue.recover(opening_of(queue)));
   if (options_.log_folders.several() && !opening_.crashed &&
       queue.max_phys() > log_.files().last_end()) {
     return lost_files(queue);

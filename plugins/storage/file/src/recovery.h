@@ -49,6 +49,7 @@ class Recovery final : private Replay {
     struct Queue {
       const ManifestQueue* listed;
       std::uint64_t rebuild_from;  ///< log position; TENON_NO_LIMIT: it agrees
+      bool is_read_whole;          ///< else only its end is compared
     };
     std::optional<Manifest> manifest;
     std::optional<Manifest> outdated;  ///< in its place, if the checkpoint is gone
@@ -67,6 +68,7 @@ class Recovery final : private Replay {
   Result<> recover_queue(const Layout& layout, const QueueFolder& folder, ConsumeQueue& queue);
   Error lost_files(const ConsumeQueue& queue);
   store_format::LogEvidence find_evidence() TENON_REQUIRES(dispatch_role);
+  Opening opening_of(const ConsumeQueue& queue) const;
   std::uint64_t skip_settled(const MappedFile& file) const;
   std::size_t choose_start(const std::vector<std::uint64_t>& bases, std::uint64_t known)
       TENON_REQUIRES(dispatch_role);

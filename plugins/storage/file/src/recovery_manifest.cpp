@@ -76,12 +76,26 @@ void Recovery::open_manifest() {
   const Manifest& manifest = *proof_.manifest;
   opening_.proven = manifest.position;
   restore_origins(manifest);
+  // The queues of a large store have gigabytes. Like their older files, they are then left to readers and the scrub.
+  std::uint64_t budget = std::max<std::uint64_t>(options_.checkpoint_bytes / 64, 1u << 20);
   for (const ManifestQueue& listed : manifest.queues) {
     if (!origins_.hides(listed.topic, listed.id, listed.max_phys - 1)) {
+      const std::uint64_t bytes = std::min(listed.entries.end, kSummedBytes);
+      const bool is_read_whole = bytes <= std::max<std::uint64_t>(budget, kPageBytes);
+      budget -= is_read_whole ? std::min(budget, bytes) : 0;
       // Until prove_queue() finds its files.
-      proof_.queues[{listed.topic, listed.id}] = {&listed, 0};
+      proof_.queues[{listed.topic, listed.id}] = {&listed, 0, is_read_whole};
     }
   }
+}
+
+Opening Recovery::opening_of(const ConsumeQueue& queue) const {
+  Opening opening = opening_;
+  const auto found = proof_.queues.find({queue.topic(), queue.id()});
+  if (found != proof_.queues.end() && !found->second.is_read_whole) {
+    opening.vouched = found->second.listed;
+  }
+  return opening;
 }
 
 /// The position in its files up to which a queue is what the manifest says; 0 if nothing of it can stay.
@@ -99,6 +113,9 @@ Result<std::uint64_t> Recovery::sound_end_of(ConsumeQueue& queue, const Manifest
     if (end < listed.extension.end) {
       return std::uint64_t{0};
     }
+  }
+  if (queue.is_vouched_for()) {
+    return listed.entries.end;
   }
   TENON_TRY(std::uint64_t end, first_difference(queue.files(), listed.entries));
   end = std::min(end, queue.position_of(queue.end_unit()));
@@ -137,7 +154,7 @@ Result<> Recovery::prove_queue(ConsumeQueue& queue) {
   queue.files().unmap();
   TENON_TRY(
       rewrite_files(queue.files(), queue.position_of(proven), queue.position_of(queue.end_unit())));
-  return queue.recover(opening_);  // a page may have been dropped since the first look
+  return queue.recover(opening_of(queue));  // a page may have been dropped since the first look
 }
 
 bool Recovery::is_wanted(std::string_view topic, std::uint32_t queue_id, const Unit& unit) const {
