@@ -1,11 +1,16 @@
 """Counts what a broker reads from the disk. A test compares the counts of a small store and a large one."""
 
 import os
+import subprocess
 from pathlib import Path
+
+from tests.harness import clients
 
 
 def evict(folder):
     """Drops the files below `folder` from the page cache. Pages that a running process has touched through a mapping stay."""
+    if subprocess.check_output(["stat", "--file-system", "--format=%T", folder], text=True).strip() == "tmpfs":
+        raise clients.Missing("a cold store needs a disk, and TMPDIR is in memory like /dev/shm")
     for path in Path(folder).rglob("*"):
         try:
             if path.is_file():

@@ -10,10 +10,9 @@
 namespace tenon::store_file {
 
 namespace {
-using std::chrono::milliseconds;
 using std::chrono::nanoseconds;
 
-constexpr milliseconds kWritePause{100};
+constexpr std::chrono::milliseconds kWritePause{100};
 constexpr std::size_t kQueuesPerStep = 32;
 /// If more queues than this have new entries, they wait for the checkpoint or until memory is short.
 constexpr std::size_t kPromptQueuesMax = 256;
@@ -41,7 +40,8 @@ void Flusher::write_queues(std::size_t unhurried) {
   WriteBehind& behind = queues_.write_behind();
   const std::uint64_t now_ns = host_.mono_ns();
   std::uint32_t writeback_pages = QueueFiles::kNoWriteback;
-  if (nanoseconds(now_ns - writeback_ns_) >= milliseconds(options_.queue_flush_interval_ms)) {
+  if (nanoseconds(now_ns - writeback_ns_) >=
+      std::chrono::milliseconds(options_.queue_flush_interval_ms)) {
     writeback_ns_ = now_ns;
     writeback_pages = options_.queue_flush_least_pages;
   }
@@ -67,9 +67,10 @@ void Flusher::write_queues(std::size_t unhurried) {
 bool Flusher::write_gradually(const std::vector<QueueFiles*>& dirty, std::size_t of_all) {
   const auto began = std::chrono::steady_clock::now();
   const std::uint64_t hurry_at = log_.end() + options_.checkpoint_bytes / 4;
-  const nanoseconds pause = std::min(kQueuePauseMax,
-                                     nanoseconds(milliseconds(options_.queue_flush_thorough_ms)) /
-                                         static_cast<std::int64_t>(2 * of_all + 1));
+  const nanoseconds pause =
+      std::min(kQueuePauseMax,
+               nanoseconds(std::chrono::milliseconds(options_.queue_flush_thorough_ms)) /
+                   static_cast<std::int64_t>(2 * of_all + 1));
   bool whole = true;
   std::size_t done = 0;
   Turn turn;
@@ -151,7 +152,8 @@ void Flusher::run_queues() {
   wake_up_gently();
   WriteBehind& behind = queues_.write_behind();
   queue_round_ns_ = queue_thorough_ns_ = writeback_ns_ = sweep_ns_ = host_.mono_ns();
-  const milliseconds pause = std::min(kWritePause, milliseconds(options_.queue_flush_interval_ms));
+  const std::chrono::milliseconds pause =
+      std::min(kWritePause, std::chrono::milliseconds(options_.queue_flush_interval_ms));
   auto step_due = std::chrono::steady_clock::now();
   while (!stopping_.load(std::memory_order_acquire)) {
     const auto now = std::chrono::steady_clock::now();

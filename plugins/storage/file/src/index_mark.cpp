@@ -151,7 +151,7 @@ Result<> return_to_mark(const MappedFile& file,
   std::array<std::uint8_t, store_format::kIndexHeaderBytes> header{};
   store_format::store_index_header(header.data(), mark.header);
   TENON_TRY(slots.write(0, header));
-  return file.erase_from(shape.item_at(next_item));
+  return erase_range(file.fd(), file.data(), shape.item_at(next_item), file.bytes());
 }
 
 }  // namespace tenon::store_file
