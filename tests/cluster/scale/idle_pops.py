@@ -115,6 +115,29 @@ def wake_ups(ctx):
     assert response().code == NO_PERMISSION
 
 
+@case("back-from-pulls")
+def back_from_pulls(ctx):
+    """POP goes on where pull consumers have stopped, whichever request comes first and before any sweep."""
+    crowd = Crowd(ctx, 200, with_options({}, lease="1s"))
+    broker = crowd.broker
+    broker.create_topic("Both", 1)
+    crowd.park()
+    groups = ("G0", "G1", "G2")
+    popping, notified, late = (Consumer(broker, group, "Both") for group in groups)
+    assert popping.pop() == notified.pop() == []
+    send(broker, "a", "Both")
+    held = late.take(1)
+    send(broker, "bc", "Both")
+    crowd.wait_quiet()  # which outlasts the lease
+    for group in groups:
+        fields = {"consumerGroup": group, "topic": "Both", "queueId": 0, "commitOffset": 2}
+        ok(broker.call(remoting.UPDATE_OFFSET, fields))
+    assert notified.client.wait(notified.start(code=NOTIFICATION)).ext["hasMsg"] == "true"
+    late.ack(*held)
+    got = [texts(consumer.pop()) for consumer in (popping, notified, late)]
+    assert got == [["c"]] * 3, got
+
+
 @case("one-budget")
 @sanitizers.without
 def one_budget(ctx):

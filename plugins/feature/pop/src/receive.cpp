@@ -391,14 +391,7 @@ ScanResult pop(Core& core,
   Place place{request.group, request.topic};
   for (const Source& source : sources) {
     place.source = source;
-    Window* window = core.ledger->find(place);
-    // Pull consumers may have gone on during a long pause, before the sweeper has come by.
-    if (first && window != nullptr && source.kind != Kind::kLite &&
-        core.now_ms - window->used_ms >= core.options.lease_ms && core.broker.log().writable()) {
-      sweep(core, *window);
-      window = core.ledger->find(place);
-    }
-    windows.push_back(window);
+    windows.push_back(current_window(core, place, first));
   }
   if (const auto missing = static_cast<std::size_t>(std::ranges::count(windows, nullptr));
       missing > 0 && core.ledger->windows().size() + missing > core.options.windows_max) {
@@ -470,12 +463,13 @@ ScanResult pop_lite(Core& core,
 }
 
 /// Opens no window, and asks no filter.
-ScanResult notify(Core& core, const Receive& request, bool ordered, std::vector<Source> sources) {
+ScanResult notify(
+    Core& core, const Receive& request, bool ordered, std::vector<Source> sources, bool first) {
   ScanResult scan{.empty = true};
   Place place{request.group, request.topic};
   for (auto it = sources.begin(); it != sources.end() && scan.empty; ++it) {
     place.source = std::move(*it);
-    Window* const window = core.ledger->find(place);
+    Window* const window = current_window(core, place, first);
     if (window == nullptr) {
       const feature::Log& log = core.broker.log();
       const auto queue_id = static_cast<std::uint32_t>(place.source.queue_id);
@@ -607,7 +601,7 @@ ScanResult try_receive(Core& core, LiteSubscribers& lite, const Receive& request
     std::rotate(sources.begin(), sources.begin() + start, sources.end());
   }
   if (request.mode == Receive::Mode::kNotify) {
-    return notify(core, request, ordered, std::move(sources));
+    return notify(core, request, ordered, std::move(sources), first);
   }
   return request.mode == Receive::Mode::kPeek
              ? peek(core, request, std::move(sources))

@@ -118,6 +118,16 @@ void sweep(Core& core, Window& window) {
   }
 }
 
+Window* current_window(Core& core, const Place& place, bool first) {
+  Window* const window = core.ledger->find(place);
+  if (first && window != nullptr && place.source.kind != Kind::kLite &&
+      core.now_ms - window->used_ms >= core.options.lease_ms && core.broker.log().writable()) {
+    sweep(core, *window);
+    return core.ledger->find(place);
+  }
+  return window;
+}
+
 bool apply_change(Core& core, const TableChange& change) {
   if (change.kind == TENON_CHANGE_OFFSET) {
     Window* const window = core.ledger->find(change.place);

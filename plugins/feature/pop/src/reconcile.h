@@ -22,6 +22,9 @@ struct TableChange {
 void reconcile(Core& core, std::uint64_t journal_phys);
 /// Settles what has expired. Retires the window if it is idle, has lost its queue, or is pulled.
 void sweep(Core& core, Window& window);
+/// Finds the window for a request, or returns null. Pull consumers may have gone on during a long
+/// pause, before the sweeper has come by. @param first  false if the request has waited here
+Window* current_window(Core& core, const Place& place, bool first);
 /// @return whether it has changed a window
 bool apply_change(Core& core, const TableChange& change);
 

@@ -1,6 +1,7 @@
 #include "settle.h"
 
 #include "lite.h"
+#include "reconcile.h"
 #include "skips.h"
 
 #include "tenon/base/escape.h"
@@ -21,7 +22,7 @@ struct Held {
 };
 
 Held find_held(Core& core, const Receipt& receipt, std::int64_t offset) {
-  Window* const window = core.ledger->find(receipt.place);
+  Window* const window = current_window(core, receipt.place, true);
   if (window == nullptr) {
     return {offset < core.committed(receipt.place) ? Held::State::kSettled : Held::State::kStale};
   }
