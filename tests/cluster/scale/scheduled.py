@@ -16,7 +16,7 @@ from tests.harness import case, cluster, merged, remoting, wait_for
 from tests.harness.pair import TOPIC, succeeds
 from tests.harness.setups import Alone, RaftGroup, SyncPair
 
-END_TRANSACTION, COMMIT, ROLLBACK = 37, 8, 12
+END_TRANSACTION, RECALL, COMMIT, ROLLBACK = 37, 370, 8, 12
 N, BODY = 50, bytes(16_000)
 SLACK = 6 << 20  # for read-ahead and the last segments; each log grows by 14 MB or more
 COMPARED = 16 << 20  # a replica compares so much with each new master, which warms the cache
@@ -233,6 +233,24 @@ def start_and_stop(ctx):
         return read
 
     return compare(cost)
+
+
+@case("recall-after-a-missed-roll")
+def missed_roll(ctx):
+    """The broker is down from before the messages should roll until after they are due."""
+    timer = {"timer": {"timer_roll_window_sec": 600, "recall_message": True}}
+    for end in ("stop", "kill"):
+        load = Load(setup := Alone(ctx, merged(CONFIG, timer)))
+        (broker,) = setup.nodes
+        recalled, *_ = load.send([{"TIMER_DELAY_SEC": 1200}] * 200, b"later")
+        load.due += [f"key-{n}" for n in range(2, 201)]
+        with broker.client() as c:
+            assert c.call(RECALL, {"topic": TOPIC, "recallHandle": recalled.ext["recallHandle"]}).code == 0
+        getattr(broker, end)()
+        setup.set_clock("hour-ahead")
+        broker.start()
+        load.deliver_one()
+        load.audit()
 
 
 @case("start-with-a-pending-transaction")

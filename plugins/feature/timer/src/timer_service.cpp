@@ -401,7 +401,8 @@ bool TimerService::deliver_due(std::int64_t now_ms) {
     const auto end =
         static_cast<std::size_t>(std::ranges::upper_bound(times, until_ms) - times.begin());
     for (; at < end; at = std::min(at + TimerQueue::kBatch, end)) {
-      deliver(fetched, due.subspan(at, std::min(TimerQueue::kBatch, end - at)), now_ms);
+      const std::size_t n = std::min(TimerQueue::kBatch, end - at);
+      deliver(fetched, due.subspan(at, n), std::span(times).subspan(at, n), now_ms);
     }
     forget_recalls(until_ms);
   }
@@ -419,18 +420,22 @@ bool TimerService::deliver_due(std::int64_t now_ms) {
 
 void TimerService::deliver(const TimerQueue::Fetched& fetched,
                            std::span<const std::int64_t> offsets,
+                           std::span<const std::int64_t> look_ms,
                            std::int64_t now_ms) {
   changed_ = true;
   point_.reset();
   ended_since_oldest_ += offsets.size();
-  const bool read = fetched.look_up(
-      offsets, [&](std::span<const TimerQueue::Item> items) { deliver_items(items, now_ms); });
+  const bool read = fetched.look_up(offsets, [&](std::span<const TimerQueue::Item> items) {
+    deliver_items(items, look_ms, now_ms);
+  });
   for (std::size_t i = 0; !read && i < offsets.size(); ++i) {
     retry_later(offsets[i], now_ms);
   }
 }
 
-void TimerService::deliver_items(std::span<const TimerQueue::Item> items, std::int64_t now_ms) {
+void TimerService::deliver_items(std::span<const TimerQueue::Item> items,
+                                 std::span<const std::int64_t> look_ms,
+                                 std::int64_t now_ms) {
   std::array<std::optional<TimerRecord>, TimerQueue::kBatch> times{};
   for (std::size_t i = 0; i < items.size(); ++i) {
     const proto::MessageView* m = items[i].message;
@@ -467,6 +472,10 @@ void TimerService::deliver_items(std::span<const TimerQueue::Item> items, std::i
     const bool recall = !times[i]->recalled.empty();
     if ((recall ? times[i]->out_ms : times[i]->due_ms) > now_ms) {
       add_rolled(items[i], *times[i]);
+    } else if (!recall && look_ms[i] < times[i]->due_ms) {
+      // Its time to roll was missed. It waits for its own turn, which follows that of its recall.
+      wheel_.rewind(times[i]->due_ms);
+      wheel_.add(times[i]->due_ms, items[i].offset);
     } else if (!recall) {
       add_delivery(items[i], now_ms);
     }
@@ -556,6 +565,9 @@ void TimerService::retry_later(std::int64_t offset, std::int64_t now_ms) {
 /// A recall counts until every message of its second has come.
 void TimerService::forget_recalls(std::int64_t done_ms) {
   constexpr std::int64_t kKeptMs = 2000;
+  if (const std::int64_t next_ms = recalls_.empty() ? -1 : wheel_.next_ms(); next_ms >= 0) {
+    done_ms = std::min(done_ms, next_ms);
+  }
   if (std::abs(done_ms - recalls_swept_ms_) >= kLookAgainMs) {
     recalls_swept_ms_ = done_ms;
     std::erase_if(recalls_, [&](const auto& r) { return r.second.out_ms + kKeptMs < done_ms; });

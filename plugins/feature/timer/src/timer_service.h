@@ -123,8 +123,11 @@ class TimerService {
   bool deliver_due(std::int64_t now_ms);
   void deliver(const TimerQueue::Fetched& fetched,
                std::span<const std::int64_t> offsets,
+               std::span<const std::int64_t> look_ms,
                std::int64_t now_ms);
-  void deliver_items(std::span<const TimerQueue::Item> items, std::int64_t now_ms);
+  void deliver_items(std::span<const TimerQueue::Item> items,
+                     std::span<const std::int64_t> look_ms,
+                     std::int64_t now_ms);
   void add_delivery(const TimerQueue::Item& item, std::int64_t now_ms);
   void add_rolled(const TimerQueue::Item& item, const TimerRecord& record);
   void append_batch(std::int64_t now_ms);
