@@ -35,10 +35,13 @@ class ConsumeQueue::Cursor {
 
   /// Of the first message in [number, max), to which `number` moves; the highest there is if only filler
   /// follows, 0 if the unit is not there.
-  Result<std::uint64_t> phys_from(std::int64_t& number, std::int64_t max) {
+  /// @param passes_zeros  position 0 counts as filler, because a wiped unit says nothing about those before it
+  Result<std::uint64_t> phys_from(std::int64_t& number,
+                                  std::int64_t max,
+                                  bool passes_zeros = false) {
     for (; number < max; ++number) {
       TENON_TRY(const Unit unit, at(number));
-      if (!unit.is_filler()) {
+      if (passes_zeros ? unit.phys != 0 : !unit.is_filler()) {
         return unit.phys;
       }
     }
@@ -335,14 +338,14 @@ Result<std::int64_t> ConsumeQueue::search(std::uint64_t phys, Cursor& cursor) {
   for (std::int64_t middle = low + std::min(cursor.reach() - 1, (high - low) / 2); low < high;
        middle = low + (high - low) / 2) {
     std::int64_t seen = middle;  // filler counts as what follows it
-    TENON_TRY(const std::uint64_t found, cursor.phys_from(seen, max));
+    TENON_TRY(const std::uint64_t found, cursor.phys_from(seen, max, phys > 0));
     if (found < phys) {
       low = seen + 1;
     } else {
       high = middle;
     }
   }
-  TENON_TRY(cursor.phys_from(low, max));
+  TENON_TRY(cursor.phys_from(low, max, phys > 0));
   return low;
 }
 

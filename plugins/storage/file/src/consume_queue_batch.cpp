@@ -75,6 +75,17 @@ Result<std::size_t> ConsumeQueue::read_batches(std::int64_t offset, Unit* out, s
     if (!placed) {
       break;
     }
+    if (offset < placed->offset) {
+      // Trap: wiped units look like a hole, and mislead the search. The reader must not go on behind them.
+      TENON_TRY(const auto before, unit_at(number - 2));
+      const bool is_wiped = before && before->unit.is_end();
+      if (is_wiped && got > 0) {
+        break;
+      }
+      if (is_wiped) {
+        return Error{Errc::kIo, "an entry of " + files_.folder() + " is damaged"};
+      }
+    }
     for (; got < n && offset < placed->end(); ++offset) {
       out[got++] = offset < placed->offset ? store_format::kFillerUnit : placed->unit;
     }

@@ -195,6 +195,42 @@ class Surveyor {
   std::optional<PlacedUnit> last_batch_{};
 };
 
+/// Sets first_live of an ordinary queue. It reads on from the last unit that had expired at the checkpoint.
+/// @return false if a unit on the way is in doubt
+Result<bool> find_first_live(const QueueFiles& files, const Opening& opening, QueueSurvey& survey) {
+  constexpr std::uint64_t kUnit = store_format::kUnitBytes;
+  const std::uint64_t begin = opening.vouched->begin / kUnit * kUnit;
+  const std::uint64_t end = static_cast<std::uint64_t>(survey.end) * kUnit;
+  std::uint64_t least = opening.vouched->min_phys;
+  for (std::uint64_t pos = std::max(begin, files.first_base() + kUnit) - kUnit; pos < end;) {
+    const std::uint64_t base = files.base_of(pos);
+    const std::uint64_t stop =
+        std::min({end, base + files.file_bytes(), pos + kPageBytes / kUnit * kUnit});
+    TENON_TRY(QueueFile file, QueueFile::open(files, base));
+    TENON_TRY(const Bytes bytes, file.read(pos - base, stop - base));
+    for (std::size_t at = 0; pos < stop; at += kUnit, pos += kUnit) {
+      const Unit unit = store_format::load_unit(&bytes[at]);
+      if (unit.is_filler()) {
+        continue;
+      }
+      const bool is_live = unit.phys >= opening.log_min;
+      if (unit.is_end() || unit.phys >= survey.max_phys ||
+          (pos < begin ? is_live : unit.phys < least)) {
+        return false;
+      }
+      if (is_live) {
+        survey.first_live = static_cast<std::int64_t>(pos / kUnit);
+        survey.first_live_phys = unit.phys;
+        return true;
+      }
+      least = std::max(least, unit.phys);
+    }
+  }
+  survey.first_live = survey.end;
+  survey.first_live_phys = 0;
+  return survey.max_phys <= opening.log_min;
+}
+
 }  // namespace
 
 std::optional<PlacedUnit> QueueSurvey::unit_at(QueueType type, std::int64_t number) const noexcept {
@@ -213,7 +249,10 @@ Result<QueueSurvey> survey_queue(const QueueFiles& files, QueueType type, const 
   if (end > files.first_base() + tail_bytes && end % unit_bytes == 0) {
     auto survey = Surveyor(files, type, opening).run_from(end - tail_bytes);
     if (survey && survey.value().is_vouched_for) {
-      return survey;
+      TENON_TRY(const bool is_sure, find_first_live(files, opening, survey.value()));
+      if (is_sure) {
+        return survey;
+      }
     }
   }
   Opening whole = opening;

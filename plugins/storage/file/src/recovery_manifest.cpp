@@ -92,7 +92,9 @@ void Recovery::open_manifest() {
 Opening Recovery::opening_of(const ConsumeQueue& queue) const {
   Opening opening = opening_;
   const auto found = proof_.queues.find({queue.topic(), queue.id()});
-  if (found != proof_.queues.end() && !found->second.is_read_whole) {
+  // The other kinds of queue are searched by halves, where one damaged entry hides many sound ones.
+  const bool is_plain = queue.type() == QueueType::kSimple && queue.ext() == nullptr;
+  if (is_plain && found != proof_.queues.end() && !found->second.is_read_whole) {
     opening.vouched = found->second.listed;
   }
   return opening;

@@ -1,0 +1,90 @@
+"""Wiped entries in a queue that is too long to be read at a start make no consumer skip a message."""
+
+import os
+import sys
+from pathlib import Path
+
+from tests import harness
+from tests.harness import Broker, case, remoting
+from tests.harness.guarded import batch
+from tests.harness.pair import EXPIRING, expire_to
+from tests.harness.pop_client import ok
+from tests.harness.servers import merged, topic_fields
+
+TOPIC, SEGMENT, EXPIRED, LIVE = "Long", 16 << 20, 1000, 60_000
+OPTIONS = {
+    "commitlog_file": "16MiB",
+    "queue_file_bytes": 6_000_000,
+    "checkpoint_every": "64MiB",  # A start reads 1 MiB of entries.
+    "scrub_rate": "0B",
+}
+CONFIG = merged(EXPIRING, {"storage": {"options": OPTIONS}})
+
+
+def wipe(broker, folder, at, size):
+    with open(Path(broker.store, folder, TOPIC, "0", "0" * 20), "r+b") as file:
+        os.pwrite(file.fileno(), bytes(size), at)
+
+
+def long_queue(ctx):
+    """Returns a broker with EXPIRED messages of the queue in its first segment, and LIVE in its second."""
+    broker, thousand = Broker(ctx, None, config=CONFIG).start(), batch(*[{}] * 1000)
+    broker.create_topic(TOPIC, 2)
+    with broker.client() as c:
+        ok(c.send(TOPIC, thousand, 0, batch=True))
+        while broker.end() < SEGMENT:
+            ok(c.send(TOPIC, bytes(100 << 10), 1))
+        for _ in range(LIVE // 1000):
+            ok(c.send(TOPIC, thousand, 0, batch=True))
+    return broker
+
+
+def assert_begins_with_the_log(broker):
+    with broker.client() as c:
+        assert (first := c.offset(remoting.MIN_OFFSET, TOPIC, 0)) == EXPIRED, first
+        ok(c.pull(TOPIC, 0, EXPIRED))
+
+
+@case("retention")
+def retention(ctx):
+    """Retention does not take the entries before wiped ones for expired."""
+    broker = long_queue(ctx)
+    broker.stop()
+    wipe(broker.start(), "consumequeue", 20 * 30_000, 20 * 1000)
+    expire_to(SEGMENT, broker)
+    assert_begins_with_the_log(broker)
+
+
+@case("start")
+def start(ctx):
+    """A start finds the queue's first message, even if its entry is among the wiped ones."""
+    broker = long_queue(ctx)
+    expire_to(SEGMENT, broker)
+    for first in (30_000, EXPIRED):
+        broker.stop()
+        wipe(broker, "consumequeue", 20 * first, 20 * 1000)
+        assert_begins_with_the_log(broker.start())
+
+
+@case("batch-queue")
+def batch_queue(ctx):
+    """A pull of a batch queue is not led past its messages, and a start rebuilds the entries."""
+    broker = Broker(ctx, None, config=CONFIG).start()
+    ok(broker.call(remoting.UPDATE_TOPIC, topic_fields(TOPIC, 1) | {"attributes": "+queue.type=BatchCQ"}))
+    with broker.client() as c:
+        for _ in range(48):
+            for request in [c.start(remoting.SEND, c.send_header(TOPIC, 0), b"x") for _ in range(500)]:
+                ok(c.wait(request))
+    broker.stop()
+    wipe(broker.start(), "batchconsumequeue", 46 * 12_000, 46 * 100)
+    with broker.client() as c:
+        pulled = c.pull(TOPIC, 0, 100)
+        assert int(pulled.ext.get("nextBeginOffset", 100)) == 100 + len(remoting.records(pulled.body)), pulled.ext
+    broker.stop()
+    with broker.start().client() as c:
+        pulled = c.pull(TOPIC, 0, 100)
+        assert (pulled.code, pulled.ext.get("nextBeginOffset")) == (0, "132"), pulled.ext
+
+
+if __name__ == "__main__":
+    sys.exit(harness.main(__doc__))
