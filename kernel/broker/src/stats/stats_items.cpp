@@ -225,8 +225,15 @@ void StatsView::got(const Got& g) {
     items_.item(stat::kGroupDiskNums, key_).add(g.messages, 1);
     items_.item(stat::kGroupDiskSize, key_).add(g.bytes, 1);
   }
-  if (g.took_ms > 0) {
-    items_.item(stat::kGroupGetLatency, fmt::format("{}@{}", g.queue_id, key_)).add(g.took_ms, 1);
+  // A queue gets its item with the first pull that takes time. From then on every pull counts.
+  key_.append(1, '\n').append(fmt::format_int(g.queue_id).c_str());
+  it = gets_.find(key_);
+  if (it == gets_.end() && g.took_ms > 0) {
+    const std::string queue = fmt::format("{}@{}@{}", g.queue_id, g.topic, g.group);
+    it = gets_.emplace(key_, Traffic{&items_.item(stat::kGroupGetLatency, queue), nullptr}).first;
+  }
+  if (it != gets_.end()) {
+    it->second.nums->add(g.took_ms, 1);
   }
 }
 
