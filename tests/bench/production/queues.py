@@ -1,5 +1,6 @@
 """The lines about a broker with very many queues."""
 
+import os
 import re
 import signal
 import time
@@ -40,7 +41,9 @@ def sends(site: Site, sizes: tuple[int, ...]) -> Figures:
 
 def raft(site: RemotingSite, topics: int) -> Figures:
     site.grow(site.scaled(topics))
-    sent = site.send("T", may_reject=True, rate=1000, ms=1000 * site.scaled(site.args.seconds), window=5000)
+    os.sync()  # Making the queues leaves a gigabyte of directories and inodes to be written.
+    seconds = site.scaled(site.args.seconds + 35)  # A checkpoint of many queues takes half a minute.
+    sent = site.send("T", may_reject=True, rate=1000, ms=1000 * seconds, window=5000)
     yield Figure("p50, ms", sent["p50_ns"] / 1e6)
     yield Figure("p99, ms", sent["p99_ns"] / 1e6)
     yield Figure("longest time without an acknowledgement, ms", sent["pause_ns"] / 1e6)
