@@ -18,7 +18,7 @@ endforeach()
 
 # The same between the directories of the broker, from the lowest (kernel/broker/README.md).
 add_test(NAME layering_broker COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/includes.py ${PROJECT_SOURCE_DIR}/kernel/broker/src
-  util tables log stats health pull client peers feature role requests admin service)
+  util tables log stats pull health client peers feature role requests admin service)
 add_test(NAME layering_includes COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/includes_test.py)
 set_tests_properties(layering_broker layering_includes PROPERTIES TIMEOUT 60)
 
