@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import shutil
 import ssl
 import time
 import zlib
@@ -326,6 +327,34 @@ def secured_source(ctx):
     limited.wait_texts("T", ["a"])
     wait_for("the offset is copied", lambda: limited.committed("G", "T") == 1)
     fails(limited.tool("mirror", "start", "--topics", "Forbidden"), "responds with code", "Forbidden")
+
+
+@case("source-without-a-master")
+def source_without_a_master(ctx):
+    """The source's master returns as a replica with a shorter queue. That is no divergence."""
+    source, copy = two_sites(ctx)
+    source.create("T", 1)
+    source.send("T", "first", queue=0)
+    broker, shorter = source.master, f"{ctx.temp('replica')}/store"
+    broker.stop()
+    shutil.copytree(broker.store, shorter)
+    broker.start()
+    source.send("T", "second", queue=0)
+    copy.mirror("start", "--topics", "T")
+    copy.wait_equal(source, "T", 1)
+    broker.stop()
+    usual = broker.config
+    as_replica = {"broker": {"id": 1, "store_root": shorter}, "replication": {"plugin": "tenon.replication.async"}}
+    broker.config = merged(usual, as_replica)
+    broker.start()
+    wait_for("the mirror reads the replica", lambda: "ends at offset 1" in str(copy.status()))
+    time.sleep(3)  # A master is believed after three intervals of 0.3 s.
+    assert "diverged" not in str(copy.status())
+    broker.stop()
+    broker.config = usual
+    broker.start()
+    source.send("T", "third", queue=0)
+    copy.wait_equal(source, "T", 1)
 
 
 @case("kills")

@@ -8,7 +8,7 @@ from tests.harness import clients
 
 
 def evict(folder):
-    """Drops the files below `folder` from the page cache. Pages that a running process has touched through a mapping stay."""
+    """Drops the files below `folder` from the page cache. Pages that a running process has mapped stay."""
     if subprocess.check_output(["stat", "--file-system", "--format=%T", folder], text=True).strip() == "tmpfs":
         raise clients.Missing("a cold store needs a disk, and TMPDIR is in memory like /dev/shm")
     for path in Path(folder).rglob("*"):

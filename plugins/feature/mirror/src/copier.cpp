@@ -276,7 +276,10 @@ Result<> Copier::compare(const Place& at, const Pulled& pulled) {
 Result<> Copier::shorter(const Place& at, std::int64_t source_end) {
   Queue& queue = at.queue;
   const std::uint64_t now_ns = local_.broker().mono_ns();
-  queue.shorter_since_ns = queue.shorter_since_ns == 0 ? now_ns : queue.shorter_since_ns;
+  // A killed master returns as a replica, and shows its newest messages only after an election.
+  if (queue.shorter_since_ns == 0 || !source_.has_master()) {
+    queue.shorter_since_ns = now_ns;
+  }
   std::string reason = fmt::format("queue {} ends at offset {} at the source, and {} was reached",
                                    at.id,
                                    source_end,

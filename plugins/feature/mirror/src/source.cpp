@@ -215,7 +215,8 @@ Result<> Source::locate(const std::set<std::string>& topics) {
     broker_groups_.insert(entry.first);
   }
   const auto ours = info.brokers.find(broker_);
-  if (ours == info.brokers.end() || !ours->second.addrs.contains(0)) {
+  has_master_ = ours != info.brokers.end() && ours->second.addrs.contains(0);
+  if (!has_master_) {
     ++name_server_;  // another may know it
     return ours != info.brokers.end()
                ? Error{Errc::kNotReady, fmt::format("the source's {} has no master", broker_)}

@@ -45,6 +45,8 @@ class Source {
   const Options& options() const noexcept { return options_; }
   const std::string& broker() const noexcept { return broker_; }
   const std::string& master() const noexcept { return master_; }  ///< empty until it is found
+  /// Whether the name servers named a master when they last responded.
+  bool has_master() const noexcept { return has_master_; }
   /// For how long no response has come.
   std::chrono::nanoseconds silence() const noexcept {
     return std::chrono::steady_clock::now() - heard_;
@@ -92,6 +94,7 @@ class Source {
   std::chrono::steady_clock::time_point heard_ = std::chrono::steady_clock::now();
   std::size_t name_server_ = 0;
   std::string responsive_{};  ///< the name server that has responded last
+  bool has_master_ = false;
   bool holds_on_ = false;
 };
 
