@@ -117,6 +117,8 @@ typedef struct tenon_pull {
   tenon_str filter_type, filter; /* as in a subscription; both empty = every message */
   void* ctx;
   TENON_FN(void, put, void* ctx, tenon_bytes record); /* each match in turn, as it is stored */
+  /* Since 1.6. The consumer group that the filter is of, or empty. Its attribute filter.type applies. */
+  tenon_str group;
 } tenon_pull;
 
 /* Tables of config. */
@@ -295,7 +297,7 @@ TENON_ASSERT_SIZE(tenon_send_receipt, 56);
 TENON_ASSERT_SIZE(tenon_claim, 40);
 TENON_ASSERT_SIZE(tenon_exchange, 88);
 TENON_ASSERT_SIZE(tenon_response, 80);
-TENON_ASSERT_SIZE(tenon_pull, 80);
+TENON_ASSERT_SIZE(tenon_pull, 96);
 TENON_ASSERT_SIZE(tenon_attribute, 80);
 TENON_ASSERT_SIZE(tenon_attribute_change, 56);
 TENON_ASSERT_SIZE(tenon_change, 64);

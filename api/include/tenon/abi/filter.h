@@ -46,7 +46,9 @@ typedef struct tenon_filter {
            tenon_str text,
            uint32_t* where,
            tenon_error* err);
-  /* [worker] Optional, for tools. Normalised form, constants, properties used, cost class. */
+  /* [worker] Optional, for tools. Normalised form, constants, properties used, cost class.
+   * Since 1.6 the broker asks about expressions in use, and shows operators the value of the key
+   * "warning": why the text, though accepted, may not mean what its author thinks. */
   TENON_FN(void, explain, void* self, const tenon_filter_expr* e, const tenon_sink* out);
   /* [io] One TENON_MATCH_... per entry. No allocation. */
   TENON_FN(void,
