@@ -106,6 +106,8 @@ pub const TENON_TXN_CHECK: u32 = 2;
 pub const TENON_TXN_NEED_OP: u32 = 3;
 pub const TENON_TXN_EXHAUSTED: u32 = 4;
 pub const TENON_TXN_SKIP: u32 = 5;
+pub const TENON_TXN_COMMIT: u32 = 6;
+pub const TENON_TXN_ROLLBACK: u32 = 7;
 
 pub const TENON_EXHAUSTED_TOPIC: u32 = 0;
 pub const TENON_EXHAUSTED_ROLLBACK: u32 = 1;

@@ -34,7 +34,12 @@ enum {
   TENON_TXN_CHECK = 2,     /* ask a producer of the group, if one is connected */
   TENON_TXN_NEED_OP = 3,   /* as STOP: the broker knows every op record already */
   TENON_TXN_EXHAUSTED = 4, /* see exhausted */
-  TENON_TXN_SKIP = 5       /* as LATER */
+  TENON_TXN_SKIP = 5,      /* as LATER */
+  /* Since 1.6: the plug-in knows the outcome, which counts as if the producer had sent it. If the
+   * broker cannot store it, the next round shows the message again. An older broker takes both as
+   * STOP. They differ from the outcomes that resolved is told, TENON_TXN_COMMITTED and so on. */
+  TENON_TXN_COMMIT = 6,
+  TENON_TXN_ROLLBACK = 7
 };
 
 /* Zeroed by the host before the call. */
