@@ -2,6 +2,7 @@
 
 #include "tenon/proto/command.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/limits.h"
 
 #include <boost/json.hpp>
 #include <fmt/format.h>
@@ -38,11 +39,33 @@ std::optional<std::int64_t> integer_from(double d) noexcept {
   return static_cast<std::int64_t>(d);
 }
 
+/// Takes the next character that counts in a member's name. @return -1 at the end
+int take_letter(std::string_view& name) noexcept {
+  while (!name.empty()) {
+    const int c = static_cast<unsigned char>(name.front());
+    name.remove_prefix(1);
+    if (c != '_' && c != '-') {
+      return c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c;
+    }
+  }
+  return -1;
+}
+
 }  // namespace
+
+bool same_member_name(std::string_view a, std::string_view b) noexcept {
+  while (!a.empty() || !b.empty()) {
+    if (take_letter(a) != take_letter(b)) {
+      return false;
+    }
+  }
+  return true;
+}
 
 struct JsonDocument::Tree {
   json::monotonic_resource memory{};
   json::value root{};
+  bool any_spelling = false;
 };
 
 JsonDocument::JsonDocument(std::unique_ptr<Tree> tree) noexcept
@@ -75,8 +98,19 @@ Result<JsonDocument> JsonDocument::parse(std::string_view text) {
   return JsonDocument(std::move(tree));
 }
 
+Result<JsonDocument> JsonDocument::parse_body(std::string_view text, std::size_t values_max) {
+  TENON_TRY(check_json_size(text, values_max));
+  TENON_TRY(JsonDocument document, parse(text));
+  document.tree_->any_spelling = true;
+  return document;
+}
+
+Result<JsonDocument> JsonDocument::parse_body(std::string_view text) {
+  return parse_body(text, kRequestJsonValuesMax);
+}
+
 JsonNode JsonDocument::root() const noexcept {
-  return JsonNode(&tree_->root);
+  return {&tree_->root, tree_->any_spelling};
 }
 
 bool JsonNode::is_null() const noexcept {
@@ -102,8 +136,16 @@ JsonNode JsonNode::operator[](std::string_view key) const noexcept {
   if (!is_object()) {
     return {};
   }
-  return JsonNode(
-      as_value(value_).get_object().if_contains(json::string_view(key.data(), key.size())));
+  const json::value* const exact =
+      as_value(value_).get_object().if_contains(json::string_view(key.data(), key.size()));
+  if (exact == nullptr && any_spelling_) {
+    for (std::size_t i = size(); i-- > 0;) {
+      if (const auto [name, node] = member(i); same_member_name(name, key)) {
+        return node;
+      }
+    }
+  }
+  return {exact, any_spelling_};
 }
 
 std::size_t JsonNode::size() const noexcept {
@@ -114,7 +156,8 @@ std::size_t JsonNode::size() const noexcept {
 }
 
 JsonNode JsonNode::at(std::size_t index) const noexcept {
-  return is_array() ? JsonNode(as_value(value_).get_array().if_contains(index)) : JsonNode();
+  return is_array() ? JsonNode(as_value(value_).get_array().if_contains(index), any_spelling_)
+                    : JsonNode();
 }
 
 std::pair<std::string_view, JsonNode> JsonNode::member(std::size_t index) const noexcept {
@@ -123,7 +166,7 @@ std::pair<std::string_view, JsonNode> JsonNode::member(std::size_t index) const 
   }
   const auto& pair = *(as_value(value_).get_object().begin() + index);
   const auto key = pair.key();
-  return {std::string_view(key.data(), key.size()), JsonNode(&pair.value())};
+  return {std::string_view(key.data(), key.size()), JsonNode(&pair.value(), any_spelling_)};
 }
 
 std::string_view JsonNode::string() const noexcept {

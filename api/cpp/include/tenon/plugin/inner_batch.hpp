@@ -91,14 +91,16 @@ inline std::string inner_message(std::span<const std::uint8_t> stored, std::uint
   }
   const tenon_record& r = batch.record;
   std::string_view entries(reinterpret_cast<const char*>(r.body.ptr), r.body.len);
-  std::string_view entry;
+  std::string_view flag;
+  std::string_view body;
+  std::string_view own;
+  // The size in front of an entry is not read: Java stores what the producer wrote there.
   for (std::uint32_t i = 0; i <= index; ++i) {
-    entry = take_bytes(entries, take_length(entries, 4) - 4);
+    flag = take_bytes(entries, 16).substr(12);
+    body = take_bytes(entries, take_length(entries, 4));
+    own = take_bytes(entries, take_length(entries, 2));
   }
-  const std::string_view flag = take_bytes(entry, 12).substr(8);
-  const std::string_view body = take_bytes(entry, take_length(entry, 4));
-  const std::string properties =
-      detail::with_shared(take_bytes(entry, take_length(entry, 2)), r.properties);
+  const std::string properties = detail::with_shared(own, r.properties);
 
   // The times, hosts and counts behind the flags are the batch's.
   const std::string_view head(reinterpret_cast<const char*>(stored.data()), stored.size());

@@ -35,6 +35,8 @@ struct JsonStyle {
 };
 
 bool is_utf8(std::string_view text) noexcept;
+/// Whether fastjson takes the two for one member: it ignores the letter case, '_' and '-'.
+bool same_member_name(std::string_view a, std::string_view b) noexcept;
 
 /// Writes JSON at the end of a buffer. The caller keeps the grammar: key() before each value inside
 /// an object, every begin has its end. Thread: any, one at a time.
@@ -142,9 +144,11 @@ class JsonNode {
  private:
   friend class JsonDocument;
   friend class JsonWriter;
-  explicit JsonNode(const void* value) noexcept
-      : value_(value) {}
+  JsonNode(const void* value, bool any_spelling) noexcept
+      : value_(value),
+        any_spelling_(any_spelling) {}
   const void* value_ = nullptr;
+  bool any_spelling_ = false;
 };
 
 class JsonDocument {
@@ -153,6 +157,12 @@ class JsonDocument {
   /// keys, extra commas, comments. Of duplicate keys the last one wins. Nesting is limited to 64.
   /// @return kInvalid with the reason
   static Result<JsonDocument> parse(std::string_view text);
+  /// For the body of a request. Whoever judges or serves one parses it here, so all read the same.
+  /// Where an object lacks a name, operator[] gives its last member of the same_member_name().
+  /// Walk a map of topics or groups with member(), because their letter case matters.
+  /// @return kLimit if it has more members and elements than `values_max`, kInvalid
+  static Result<JsonDocument> parse_body(std::string_view text, std::size_t values_max);
+  static Result<JsonDocument> parse_body(std::string_view text);  ///< with the limit of requests
 
   JsonDocument(JsonDocument&&) noexcept;
   JsonDocument& operator=(JsonDocument&&) noexcept;
