@@ -93,8 +93,8 @@ void check_request(std::string_view text) {
   const tenon_addr stranger{{10, 0, 0, 2}, 1, 4, 0, 0};
   TENON_CHECK(!acl::authorize(accounts, rule, request, {stranger}), "a stranger passed");
   const std::string_view topic = request.field("topic").value_or("SCHEDULE_TOPIC_XXXX");
-  (void)acl::authorize_message(accounts, request, {kPeer, "c"}, topic, text);
-  (void)acl::explain_access(accounts, request, "c");
+  (void)acl::authorize_message(accounts, request, {kPeer, {"c"}}, topic, text);
+  (void)acl::explain_access(accounts, request, {"c"});
   (void)acl::check_user_changes(accounts, request, "c");
   for (const auto edit :
        {acl::update_account, acl::create_user, acl::update_user, acl::put_acl, acl::delete_acl}) {

@@ -30,7 +30,8 @@ constexpr tenon_interceptor kKeeper{
         [](void*, tenon_bytes state, tenon_error*) noexcept {
           imported.assign(state.ptr, state.ptr + state.len);
           return 0;
-        }};
+        },
+    .feature_topics = nullptr};
 
 }  // namespace
 

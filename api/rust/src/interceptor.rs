@@ -124,6 +124,7 @@ pub fn interface<I: Interceptor>() -> Interface {
         state_version: I::KEEPS_STATE.then_some(state_version::<I>),
         export_state: I::KEEPS_STATE.then_some(export_state::<I>),
         import_state: I::KEEPS_STATE.then_some(import_state::<I>),
+        feature_topics: None,
     };
     Interface::new(TENON_INTERCEPTOR_IID, table)
 }

@@ -626,6 +626,14 @@ pub struct tenon_interceptor {
             err: *mut tenon_error,
         ) -> tenon_status,
     >,
+    pub feature_topics: Option<
+        unsafe extern "C" fn(
+            self_: *mut c_void,
+            names: *const tenon_str,
+            n: usize,
+            err: *mut tenon_error,
+        ) -> tenon_status,
+    >,
 }
 
 pub const TENON_FINDINGS_IID: &str = "tenon.findings/1";

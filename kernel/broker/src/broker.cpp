@@ -205,6 +205,7 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
   peer_options_.tls = tls_to_peers;
   peer_options_.limits.frame_max_bytes = kPeerFrameMaxBytes;
   TENON_TRY(create_store(slots));
+  TENON_TRY(interceptors_.set_feature_topics(topics_.reserved()));
   TENON_TRY(replace_plugins(PluginKind::kService, slots.services));
   live_.add(
       "deleteWhen",

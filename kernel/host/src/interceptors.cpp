@@ -102,6 +102,23 @@ Result<> give_state(const Interface<tenon_interceptor>& api,
   return in.result(status) < 0 ? Result<>(error.make_error(status, id)) : ok();
 }
 
+Result<> tell_feature_topics(const Interface<tenon_interceptor>& api,
+                             std::string_view id,
+                             std::span<const std::string> topics) {
+  if (api->feature_topics == nullptr || topics.empty()) {
+    return ok();
+  }
+  std::vector<tenon_str> names;
+  for (const std::string& topic : topics) {
+    names.push_back(abi_str(topic));
+  }
+  ErrorBuffer error;
+  const Call in(api.meter, "feature_topics");
+  const tenon_status status =
+      api->feature_topics(api.self, names.data(), names.size(), error.raw());
+  return in.result(status) < 0 ? Result<>(error.make_error(status, id)) : ok();
+}
+
 std::size_t hash_of_state(std::string_view state) noexcept {
   return std::hash<std::string_view>{}(state);
 }
@@ -281,6 +298,7 @@ Result<Started> Interceptors::load(PluginRegistry& registry,
         continue;
       }
       TENON_TRY(const auto api, instance->interface<tenon_interceptor>(TENON_INTERCEPTOR_IID));
+      TENON_TRY(tell_feature_topics(api, instance->id(), feature_topics_));
       fresh.links_.push_back({instance, api, has_state(api) ? hash_of_state(state_of(api)) : 0});
     }
     // Replication has opened its port and chosen what to send by what it found at the start.
@@ -349,6 +367,16 @@ Result<> Interceptors::replace_chain(InterceptorChain fresh,
       log_error("host",
                 "a change during the reload has not reached the new interceptors reason=\"{}\"",
                 taken.error().detail);
+    }
+  }
+  return ok();
+}
+
+Result<> Interceptors::set_feature_topics(std::vector<std::string> names) {
+  feature_topics_ = std::move(names);
+  if (const auto now = chain()) {
+    for (const InterceptorChain::Link& link : now->links_) {
+      TENON_TRY(tell_feature_topics(link.api, link.instance->id(), feature_topics_));
     }
   }
   return ok();

@@ -3,6 +3,7 @@
 #include "tenon/base/text.h"
 #include "tenon/ops/dead_letters.h"
 #include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/feature_topics.h"
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
@@ -197,8 +198,7 @@ bool is_system_group(std::string_view group) {
 bool is_system_topic(std::string_view topic) {
   return proto::is_system_topic(topic) || topic.starts_with(proto::kRetryPrefix) ||
          topic.starts_with(proto::kDlqPrefix) || topic == kJournalTopic ||
-         topic == kUndeliverableTopic || topic == "TENON_POP_JOURNAL" ||
-         topic == "TENON_SKIP_JOURNAL" || topic == "TENON_ARCHIVE";
+         topic == kUndeliverableTopic || proto::is_bundled_feature_topic(topic);
 }
 
 void add_figures(Figures& total, const Figures& more) {

@@ -49,6 +49,7 @@ typedef struct tenon_host_feature {
   /* Entries of this topic reach arrived; "*" = of every topic. */
   TENON_FN(void, declare_watch, void* ctx, tenon_str topic);
   /* A topic of the feature's own: producers cannot send to it, tools neither change nor delete it.
+   * Under access control, only a right that names it in full opens it.
    * It is in the table from the start, unless queue_count is 0. */
   TENON_FN(void, declare_topic, void* ctx, tenon_str topic, uint32_t queue_count);
   TENON_FN(void, declare_claim, void* ctx, const tenon_claim* claim);

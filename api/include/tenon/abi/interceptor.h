@@ -73,10 +73,14 @@ typedef struct tenon_interceptor {
   TENON_FN(void, export_state, void* self, const tenon_sink* out);
   /* [worker] Replaces the state, durably. UNCHANGED = it was the same. */
   TENON_FN(tenon_status, import_state, void* self, tenon_bytes state, tenon_error* err);
+  /* [control] Optional, broker, since 1.6. The topics that features have declared as their own. They
+   * may hold messages of any other topic. Called at most once, before the first request. */
+  TENON_FN(
+      tenon_status, feature_topics, void* self, const tenon_str* names, size_t n, tenon_error* err);
 } tenon_interceptor;
 
 TENON_ASSERT_SIZE(tenon_request, 64);
-TENON_ASSERT_SIZE(tenon_interceptor, 56);
+TENON_ASSERT_SIZE(tenon_interceptor, 64);
 
 TENON_EXTERN_C_END
 

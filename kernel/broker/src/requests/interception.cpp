@@ -95,8 +95,9 @@ std::optional<Reply> refuse_message(const host::Interceptors& interceptors,
 ClearancePtr clearance_to_read(const host::Interceptors& interceptors,
                                const Request& request,
                                std::string_view topic) {
-  const bool mixed =
-      topic.starts_with('%') || topic.starts_with("TENON_") || proto::is_system_topic(topic);
+  const bool mixed = topic.starts_with('%') || topic.starts_with("TENON_") ||
+                     proto::is_system_topic(topic) ||
+                     std::ranges::count(interceptors.feature_topics(), topic) > 0;
   if (!mixed || interceptors.chain() == nullptr || is_own(*request.connection)) {
     return nullptr;
   }

@@ -557,6 +557,12 @@ Result<> Topics::flush() {
   return ok();
 }
 
+std::vector<std::string> Topics::reserved() const {
+  std::vector<std::string> names(reserved_.size());
+  std::ranges::transform(reserved_, names.begin(), [](const auto& own) { return own.first; });
+  return names;
+}
+
 bool Topics::is_system(std::string_view name) const {
   return proto::is_system_topic(name) || system_.find(std::string(name)) != system_.end();
 }

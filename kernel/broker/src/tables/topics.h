@@ -90,6 +90,7 @@ class Topics {
   /// A feature's own topic: a system topic that producers cannot send to. Before load().
   /// @param queue_count  0 = it is not in the table from the start
   void reserve(const std::string& name, std::int32_t queue_count);
+  std::vector<std::string> reserved() const;
   AttributeRules<proto::TopicConfig>& attribute_rules() noexcept { return attribute_rules_; }
   /// The topics that every broker has, then what the file holds (which wins). Thread: start.
   Result<> load();

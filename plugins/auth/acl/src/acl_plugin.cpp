@@ -190,6 +190,13 @@ class Acl {
 
   void deactivate() noexcept { host_.exec.cancel(host_.ctx(), timer_); }
 
+  tenon_status feature_topics(const tenon_str* names, std::size_t n, tenon_error*) {
+    for (const tenon_str name : std::span(names, n)) {
+      feature_topics_.emplace_back(plugin::text(name));
+    }
+    return TENON_OK;
+  }
+
   tenon_status before(const tenon_request* request,
                       std::int32_t* response_code,
                       tenon_error* err) const {
@@ -199,7 +206,7 @@ class Acl {
     }
     proto::CommandView view = view_of(*request);
     const Result<> allowed =
-        authorize(file_.current()->accounts, rule, view, {request->peer, cluster()});
+        authorize(file_.current()->accounts, rule, view, {request->peer, server()});
     if (!allowed && is_user_command(request->code)) {
       *response_code = Response::kNoPermission;
     }
@@ -224,7 +231,7 @@ class Acl {
                               tenon_error* err) const {
     return verdict_of(authorize_message(file_.current()->accounts,
                                         view_of(*request),
-                                        {request->peer, cluster()},
+                                        {request->peer, server()},
                                         plugin::text(topic),
                                         text_of(properties)),
                       err);
@@ -284,6 +291,7 @@ class Acl {
   using Edit = std::function<Result<>(Accounts&, const proto::CommandView&)>;
 
   std::string_view cluster() const noexcept { return plugin::text(host_.api.cluster); }
+  Server server() const noexcept { return {cluster(), feature_topics_}; }
 
   Result<> add_super_users(Accounts& accounts) const {
     for (const auto& [name, password] : super_users_) {
@@ -329,7 +337,7 @@ class Acl {
       case Request::kAuthListAcl:
         return respond(list_acls(now->accounts, request));
       default:
-        return respond(explain_access(now->accounts, request, cluster()));
+        return respond(explain_access(now->accounts, request, server()));
     }
   }
 
@@ -436,6 +444,7 @@ class Acl {
   const bool open_routes_;
   const std::vector<Login> super_users_;
   const Rule* (*const rule_of_)(std::int32_t) noexcept;
+  std::vector<std::string> feature_topics_{};  ///< complete before the first request
   std::uint64_t timer_ = 0;
   std::mutex checked_mutex_;
   SnapshotPtr checked_ = std::make_shared<const Snapshot>();

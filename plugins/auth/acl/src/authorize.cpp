@@ -32,7 +32,7 @@ struct Caller {
   const Origin& origin;
 
   Access access(Kind kind, std::string_view name, Actions actions) const noexcept {
-    return {kind, name, actions, origin.peer, origin.cluster};
+    return {kind, name, actions, origin.peer, origin.server};
   }
   bool may(Kind kind, std::string_view name, Actions actions) const {
     return decide(account, access(kind, name, actions)).allowed;
@@ -296,7 +296,7 @@ Result<> check_administration(const Caller& caller,
   std::string hint = rule != nullptr ? "" : "; the code is unknown";
   // RocketMQ 4's form has no action that would help.
   if (rule != nullptr && !account.plain) {
-    const std::vector<Resource> needed = administered(*rule, request, caller.origin.cluster);
+    const std::vector<Resource> needed = administered(*rule, request, caller.origin.server.cluster);
     const auto lacking = std::ranges::find_if(
         needed, [&](const Resource& r) { return !caller.may(r.kind, r.name, rule->actions); });
     if (lacking != needed.end()) {

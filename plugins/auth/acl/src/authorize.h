@@ -16,7 +16,7 @@ namespace tenon::acl {
 /// Where a request comes from, and where it has arrived.
 struct Origin {
   tenon_addr peer{};
-  std::string_view cluster{};  ///< empty on a name server
+  Server server{};
 };
 
 /// What an account that is no administrator needs the actions of a rule for administration on.

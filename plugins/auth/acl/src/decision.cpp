@@ -87,7 +87,7 @@ Decision unless_denied(const Decision& grant, const Policies& policies, const Ac
 }
 
 Decision decide_topic(const Policies& policies, const Access& access) {
-  const Lineage lineage = lineage_of(access.name, access.cluster);
+  const Lineage lineage = lineage_of(access.name, access.server);
   Decision decision = grant_on_topic(policies, access, lineage);
   decision = unless_denied(decision, policies, to_group(access, lineage.group));
   return unless_denied(decision, policies, to_topic(access, lineage.topic));
@@ -170,7 +170,7 @@ Decision decide_message(const Account& account,
                         std::string_view topic,
                         std::string_view properties) {
   Decision decision = decide(account, access);
-  for (const std::string_view origin : origins_of(topic, properties)) {
+  for (const std::string_view origin : origins_of(topic, properties, access.server)) {
     if (const Lineage lineage = lineage_of(origin); origin != access.name &&
                                                     lineage.form != Form::kWaiting &&
                                                     decision.basis != Basis::kSuper) {

@@ -2,6 +2,7 @@
 
 #include "plain_rights.h"
 
+#include "tenon/proto/feature_topics.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
 
@@ -16,9 +17,15 @@ bool holds_abandoned_messages(std::string_view topic) noexcept {
   return topic == "TRANS_CHECK_MAX_TIME_TOPIC" || topic == "TENON_UNDELIVERABLE";
 }
 
+/// The records of a bundled feature stay closed after the feature has been switched off.
+bool belongs_to_feature(std::string_view topic, const Server& server) noexcept {
+  return std::ranges::count(server.feature_topics, topic) > 0 ||
+         proto::is_bundled_feature_topic(topic);
+}
+
 }  // namespace
 
-Lineage lineage_of(std::string_view topic, std::string_view cluster) noexcept {
+Lineage lineage_of(std::string_view topic, const Server& server) noexcept {
   using enum Lineage::Form;
   constexpr std::string_view kLitePrefix = "%LMQ%$";
   if (topic.starts_with(kRetryPrefix)) {
@@ -40,11 +47,12 @@ Lineage lineage_of(std::string_view topic, std::string_view cluster) noexcept {
     return {kWaiting};
   }
   if (holds_abandoned_messages(topic) || topic.starts_with("rmq_sys_") || topic == kTraceTopic ||
-      topic == "RMQ_SYS_TRANS_OP_HALF_TOPIC" || topic == "TENON_POP_JOURNAL" ||
-      topic == "TENON_SKIP_JOURNAL" || topic == "OFFSET_MOVED_EVENT") {
+      topic == "RMQ_SYS_TRANS_OP_HALF_TOPIC" || topic == "OFFSET_MOVED_EVENT" ||
+      belongs_to_feature(topic, server)) {
     return {kShared};
   }
-  const bool replies = topic.starts_with(cluster) && topic.substr(cluster.size()) == "_REPLY_TOPIC";
+  const bool replies =
+      topic.starts_with(server.cluster) && topic.substr(server.cluster.size()) == "_REPLY_TOPIC";
   return {replies ? kReplies : kOrdinary};
 }
 
@@ -63,7 +71,7 @@ std::string_view target_of(std::string_view topic, std::string_view properties) 
              : topic;
 }
 
-TopicNames origins_of(std::string_view topic, std::string_view properties) {
+TopicNames origins_of(std::string_view topic, std::string_view properties, const Server& server) {
   TopicNames names{topic};
   const auto add = [&](std::string_view property) {
     if (const auto name = proto::find_property(properties, property)) {
@@ -71,7 +79,7 @@ TopicNames origins_of(std::string_view topic, std::string_view properties) {
     }
   };
   const auto add_destination = [&] {
-    if (holds_abandoned_messages(names.back()) ||
+    if (holds_abandoned_messages(names.back()) || belongs_to_feature(names.back(), server) ||
         lineage_of(names.back()).form == Lineage::Form::kWaiting) {
       add(proto::prop::kRealTopic);
     }

@@ -5,6 +5,8 @@
 #include <boost/container/small_vector.hpp>
 
 #include <cstdint>
+#include <span>
+#include <string>
 #include <string_view>
 
 namespace tenon::acl {
@@ -13,6 +15,12 @@ namespace tenon::acl {
 /// topic names a consumer group, and the offset of this group passes over that group's letters.
 inline constexpr std::string_view kLetterJournal = "TENON_DLQ_JOURNAL";
 inline constexpr std::string_view kLetterKeeper = "tenon_cli_dlq";
+
+/// The server at which a request has arrived. A name server has neither member.
+struct Server {
+  std::string_view cluster{};
+  std::span<const std::string> feature_topics{};  ///< those that its features have declared
+};
 
 struct Lineage {
   enum class Form : std::uint8_t {
@@ -29,7 +37,7 @@ struct Lineage {
   std::string_view topic{};  ///< the one whose messages it holds; empty: the name does not tell
 };
 
-Lineage lineage_of(std::string_view topic, std::string_view cluster = {}) noexcept;
+Lineage lineage_of(std::string_view topic, const Server& server = {}) noexcept;
 
 /// The topic that `group` pops from "%RETRY%group_topic" or "%RETRY%group+topic". Empty for any
 /// other name.
@@ -40,7 +48,7 @@ std::string_view target_of(std::string_view topic, std::string_view properties) 
 
 using TopicNames = boost::container::small_vector<std::string_view, 4>;
 /// Where a message is stored, where it is bound, and where it was first sent.
-TopicNames origins_of(std::string_view topic, std::string_view properties);
+TopicNames origins_of(std::string_view topic, std::string_view properties, const Server& server);
 /// The items of INNER_MULTI_DISPATCH, split exactly as the storage does it. Removes the first.
 std::string_view take_lmq(std::string_view& list) noexcept;
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "address_pattern.h"
+#include "lineage.h"
 
 #include "tenon/abi/types.h"
 #include "tenon/base/result.h"
@@ -82,7 +83,7 @@ struct Access {
   std::string_view name{};
   Actions actions = kNoAction;  ///< any one of them
   tenon_addr from{};            ///< family 0: unknown
-  std::string_view cluster{};   ///< the server's
+  Server server{};
 };
 
 class Policies {

@@ -378,7 +378,7 @@ Result<std::string> list_acls(const Accounts& accounts, const proto::CommandView
 
 Result<std::string> explain_access(const Accounts& accounts,
                                    const proto::CommandView& request,
-                                   std::string_view cluster) {
+                                   const Server& server) {
   TENON_TRY(const std::string_view name, user_of(request));
   TENON_TRY(const Account* const account, existing(accounts, name));
   TENON_TRY(const Resource resource, Resource::parse(request.field("resource").value_or("")));
@@ -386,9 +386,9 @@ Result<std::string> explain_access(const Accounts& accounts,
     return Error{Errc::kInvalid, "resource must be one topic, group or cluster, or all of a kind"};
   }
   TENON_TRY(check_plausible(resource));
-  Access access{.kind = resource.kind, .name = resource.name, .cluster = cluster};
+  Access access{.kind = resource.kind, .name = resource.name, .server = server};
   if (resource.kind == Kind::kCluster && !resource.exact) {
-    access.name = cluster;
+    access.name = server.cluster;
   }
   TENON_TRY(access.actions, parse_actions(request.field("actions").value_or("")));
   TENON_TRY(access.from, source_of(request.field("sourceIp").value_or("")));

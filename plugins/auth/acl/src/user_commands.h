@@ -45,6 +45,6 @@ Result<std::string> list_acls(const Accounts& accounts, const proto::CommandView
 /// Whether the user may do `actions` to `resource` from `sourceIp`, and why.
 Result<std::string> explain_access(const Accounts& accounts,
                                    const proto::CommandView& request,
-                                   std::string_view cluster);
+                                   const Server& server);
 
 }  // namespace tenon::acl

@@ -268,6 +268,7 @@ struct Interceptor {
     TENON_BIND_OPTIONAL(state_version);
     TENON_BIND_OPTIONAL(export_state);
     TENON_BIND_OPTIONAL(import_state);
+    TENON_BIND_OPTIONAL(feature_topics);
     return t;
   }
 };

@@ -99,6 +99,11 @@ class Interceptors {
     return chain_;
   }
 
+  /// Tells the present and all later instances which topics belong to features. Thread: that of
+  /// load(), once, before the first request.
+  Result<> set_feature_topics(std::vector<std::string> names);
+  const std::vector<std::string>& feature_topics() const noexcept { return feature_topics_; }
+
   /// Whether one of them keeps strangers out.
   bool controls_access() const;
 
@@ -116,6 +121,7 @@ class Interceptors {
                          StateOwner owner);
 
   PluginList plugins_{TENON_INTERCEPTOR_IID};
+  std::vector<std::string> feature_topics_{};
   mutable std::mutex state_mutex_;  ///< keeps import_state() and a replacement apart
   std::future<void> released_{};    ///< ready once nobody uses chain_
   mutable std::mutex mutex_;

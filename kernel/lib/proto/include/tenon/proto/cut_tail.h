@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tenon/base/crc32.h"
+#include "tenon/proto/feature_topics.h"
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
@@ -75,19 +76,13 @@ std::uint64_t walk_tail(std::span<const std::byte> bytes, std::uint64_t begin, c
 
 /// The topic in which consumers are to get the record. It is empty for a broker's bookkeeping.
 inline std::string_view destination_of(const MessageView& m) {
-  constexpr std::array<std::string_view, 6> kJournals{"TENON_ARCHIVE",
-                                                      "TENON_DLQ_JOURNAL",
-                                                      "TENON_MIRROR",
-                                                      "TENON_MIRROR_WAITING",
-                                                      "TENON_POP_JOURNAL",
-                                                      "TENON_SKIP_JOURNAL"};
   const bool waits = m.topic == kScheduleTopic || m.topic == kTimerTopic || m.topic == kHalfTopic ||
                      m.topic == kGivenUpTopic;
   const std::string_view topic =
       waits ? find_property(m.properties, prop::kRealTopic).value_or("") : m.topic;
   const bool is_internal =
       (is_system_topic(topic) && topic != "BenchmarkTest" && topic != "RMQ_SYS_TRACE_TOPIC") ||
-      std::ranges::count(kJournals, topic) > 0 ||
+      is_bundled_feature_topic(topic) || topic == "TENON_DLQ_JOURNAL" ||
       (m.topic == kTimerTopic && find_property(m.properties, prop::kTimerDelUniqKey));
   return is_internal ? "" : topic;
 }
