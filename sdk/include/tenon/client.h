@@ -303,6 +303,10 @@ typedef enum tenon_start {
   TENON_START_END = 3 /* exactly at the end that it has when the consumer is opened */
 } tenon_start;
 
+/* As a consumer's option allocator: a broker assigns the queues, by the consumer group's attribute allocator, or else
+ * by AVG. While no broker does, the member keeps the queues that it has. */
+#define TENON_BROKER_ALLOCATOR "BROKER"
+
 #ifdef __cplusplus
 }
 #endif

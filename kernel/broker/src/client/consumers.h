@@ -44,9 +44,10 @@ struct ClientChannel {
   std::int64_t last_update_ms = 0;
   WantedPtr wanted{};  ///< of a consumer: what it subscribes itself
   Charge charge{};
-  ClearancePtr clearance{};                ///< of a producer; null: it may see all
-  std::shared_ptr<const Permit> permit{};  ///< of its last heartbeat
-  bool pops = false;                       ///< see Consumers::Registration
+  ClearancePtr clearance{};                 ///< of a producer; null: it may see all
+  std::shared_ptr<const Permit> permit{};   ///< of its last heartbeat
+  bool pops = false;                        ///< see Consumers::Registration
+  std::optional<std::int64_t> listed_ms{};  ///< when it last asked for the members of the group
 };
 
 /// Keeps a client that replicas relay only if it is not there otherwise, and then once.
@@ -115,6 +116,10 @@ class Consumers {
   PullView pull_view(std::string_view group, std::string_view topic) const;
 
   std::vector<std::string> client_ids(std::string_view group) const;  ///< each once
+  /// Notes that a member has asked for the others, as one does that shares the queues itself.
+  void note_listing(const net::ConnectionPtr& connection,
+                    std::string_view group,
+                    std::int64_t now_ms);
   bool is_member(const net::ConnectionPtr& connection, std::string_view group) const;
   /// Nothing unless the group broadcasts. Else the connection's client id; empty if it is no member.
   std::optional<std::string> broadcasting_member(std::uint64_t connection,

@@ -48,6 +48,13 @@ enum class OnReplica : std::uint8_t {
   kFollowClient,    ///< as kForwardOrServe for a client that the master is told of, else as kServe
 };
 
+/// Whether a consumer finds its queues with it. The master knows the members best, but consumers
+/// must also be able to start while only a replica runs.
+inline bool is_rebalance(std::int32_t code) noexcept {
+  return code == proto::RequestCode::kGetConsumerListByGroup ||
+         code == proto::RequestCode::kQueryAssignment;
+}
+
 /// A replica that has lost touch with its master may hold outdated accounts.
 enum class Needs : std::uint8_t {
   kCurrentAccounts,

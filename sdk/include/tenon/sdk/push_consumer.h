@@ -78,6 +78,10 @@ struct QueuesToShare {
 /// thread of the client: must not block nor destroy the consumer.
 using Allocate = std::function<std::vector<Queue>(const QueuesToShare&)>;
 
+/// As the option `allocator`: a broker assigns the queues, by the consumer group's attribute
+/// `allocator`, or else by AVG. While no broker does, the member keeps the queues that it has.
+inline constexpr const char* kBrokerAllocator = "BROKER";
+
 struct PushConsumerOptions {
   std::string group{};                                  ///< 1 to 255 characters as of a topic
   std::map<std::string, Subscription> subscriptions{};  ///< topic → which of its messages; all
