@@ -153,6 +153,8 @@ struct RequestCode {
     kAuthDeleteAcl = 3008,
     kAuthGetAcl = 3009,
     kAuthListAcl = 3010,
+    kDeleteTopicInBrokerList = 5002,
+    kDeleteSubscriptionGroupList = 5003,
     // Tenon's own; a Java broker responds with kRequestCodeNotSupported.
     kGetRoleStatus = 9001,
     kChangeRole = 9002,
