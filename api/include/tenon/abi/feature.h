@@ -203,6 +203,10 @@ typedef struct tenon_host_feature {
            int32_t* code,
            const tenon_sink* out,
            tenon_error* err);
+  /* [worker] Since 1.6, on a master, not in lead or resign. Consumers may come with offsets that they
+   * have reached elsewhere, beyond the present ends of the queues. The broker will send them back to
+   * those ends, as after a fail-over that has lost messages. NOT_LEADER. */
+  TENON_FN(tenon_status, note_cut, void* ctx);
 } tenon_host_feature;
 
 /* tenon_feature.caps, since 1.5: arrived may get a packed batch as one entry with TENON_WHOLE_BATCH. */
@@ -316,10 +320,14 @@ typedef struct tenon_feature {
    * messages. Puts a topic, a queue and a position for what still waits there. The log then stays from
    * the lowest one on, within retention.waiting_reserved_hours and while the disk has room. */
   TENON_FN(void, holds, void* self, const tenon_queue_sink* out);
+  /* [any-thread] Since 1.6. A request is about to change or delete a consumer group, or to commit, reset
+   * or clone its offsets. A failure rejects it with the text of err. It is not called for pulls, claimed
+   * requests and those of invoke. Be short, and call no [worker] function. */
+  TENON_FN(tenon_status, check_group, void* self, tenon_str group, tenon_error* err);
 } tenon_feature;
 
-TENON_ASSERT_SIZE(tenon_host_feature, 328);
-TENON_ASSERT_SIZE(tenon_feature, 168);
+TENON_ASSERT_SIZE(tenon_host_feature, 336);
+TENON_ASSERT_SIZE(tenon_feature, 176);
 
 TENON_EXTERN_C_END
 

@@ -182,6 +182,7 @@ struct Feature {
     TENON_BIND_OPTIONAL(reset_requested);
     TENON_BIND_OPTIONAL(detailed_metrics);
     TENON_BIND_OPTIONAL(holds);
+    TENON_BIND_OPTIONAL(check_group);
     return t;
   }
 };
