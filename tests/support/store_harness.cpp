@@ -181,7 +181,7 @@ struct FakeServices {
   }
 
   static const void* get_interface(void*, const char* iid) noexcept {
-    static const tenon_host_log log{sizeof log, TENON_LOG_INFO, log_enabled, log_write};
+    static const tenon_host_log log{sizeof log, TENON_LOG_INFO, log_enabled, log_write, nullptr};
     static const tenon_host_clock clock{sizeof clock, 0, wall_ms, mono_ns};
     static const tenon_host_config config{sizeof config,
                                           0,

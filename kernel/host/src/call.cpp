@@ -3,11 +3,17 @@
 #include "crash_report.h"
 #include "thread_calls.h"
 
+#include "tenon/base/escape.h"
+#include "tenon/base/log.h"
+
+#include <algorithm>
+#include <bit>
 #include <csignal>
 #include <functional>
 #include <mutex>
 #include <set>
 #include <string>
+#include <utility>
 
 namespace tenon::host {
 namespace {
@@ -17,10 +23,15 @@ constexpr std::uint64_t kTimedEvery = 61;
 /// From here on reading the clock costs nothing in comparison.
 constexpr std::chrono::nanoseconds kSlowCall{10'000};
 constexpr std::size_t kSignalStackBytes = std::size_t{64} * 1024;
+/// A client may cause a failure with each request, so later ones are logged ever more rarely.
+constexpr std::uint64_t kFailuresAllLogged = 16;
+constexpr std::chrono::minutes kQuietBeforeLoggedAgain{1};
+constexpr std::size_t kFailureTextMaxBytes = 256;
 
 std::atomic<bool> recording{false};
 std::atomic<ThreadCalls*> all_threads{nullptr};
 thread_local ThreadCalls* own_calls = nullptr;
+thread_local const Call* innermost_call = nullptr;
 thread_local bool thread_ended = false;
 
 ThreadCalls* take_thread_calls() {
@@ -118,10 +129,55 @@ CallTotals CallMeter::totals() const noexcept {
     sum.errors += shard.errors.load(std::memory_order_relaxed);
     sum.time_ns += shard.time_ns.load(std::memory_order_relaxed);
   }
+  const std::scoped_lock lock(failures_mutex_);
+  sum.errors += failures_.count;
   return sum;
 }
 
-Call::Call(CallMeter* meter, const char* function) noexcept {
+CallFailures CallMeter::failures() const {
+  const std::scoped_lock lock(failures_mutex_);
+  return failures_;
+}
+
+void CallMeter::note_failure(std::string_view function, std::string_view reason) noexcept {
+  if (innermost_call != nullptr && innermost_call->plugin_ == plugin_) {
+    innermost_call->failed_ = true;
+    function = function.empty() ? innermost_call->function_ : function;
+  }
+  const std::scoped_lock lock(failures_mutex_);
+  const auto before = std::exchange(failures_.at, std::chrono::steady_clock::now());
+  const std::uint64_t count = ++failures_.count;
+  failures_.function = function.empty() ? "a function" : function.substr(0, kFailureTextMaxBytes);
+  failures_.reason = reason.substr(0, kFailureTextMaxBytes);
+  if (count <= kFailuresAllLogged || std::has_single_bit(count) ||
+      failures_.at - before > kQuietBeforeLoggedAgain) {
+    log_error("host",
+              "a plug-in has failed plugin={} function={} reason={} failures={}",
+              plugin_,
+              failures_.function,
+              quote_text(failures_.reason),
+              count);
+  }
+}
+
+void Call::fail(std::string_view reason) const noexcept {
+  if (!std::exchange(failed_, true) && meter_ != nullptr) {
+    meter_->note_failure(function_, reason);
+  }
+}
+
+void Call::count_error(tenon_status status, const tenon_error* error) const noexcept {
+  if (status == TENON_INTERNAL || status == TENON_NOMEM) {
+    fail(error != nullptr && error->len > 0 && error->cap > 0
+             ? std::string_view(error->buf, std::min(error->len, error->cap - 1))
+             : "it has given no reason");
+  } else if (!failed_) {
+    shard_->errors.fetch_add(1, std::memory_order_relaxed);
+  }
+}
+
+Call::Call(CallMeter* meter, const char* function) noexcept
+    : meter_(meter) {
   if (meter == nullptr) {
     return;
   }
@@ -143,6 +199,9 @@ Call::Call(const char* plugin, const char* function, Budget budget) noexcept {
 }
 
 void Call::enter(const char* plugin, const char* function, Budget budget) noexcept {
+  plugin_ = plugin;
+  function_ = function;
+  enclosing_ = std::exchange(innermost_call, this);
   if (own_calls == nullptr) {
     if (!recording.load(std::memory_order_relaxed) || thread_ended) {
       return;
@@ -155,6 +214,9 @@ void Call::enter(const char* plugin, const char* function, Budget budget) noexce
 }
 
 Call::~Call() {
+  if (function_ != nullptr) {
+    innermost_call = enclosing_;
+  }
   if (weight_ != 0) {
     const std::chrono::nanoseconds took = std::chrono::steady_clock::now() - began_;
     const bool slow = took >= kSlowCall;

@@ -69,8 +69,21 @@ bool needs_quotes(std::string_view value) {
   return value.empty() || value.find_first_of(" =\"\n\t") != std::string_view::npos;
 }
 
+void log_failed_c(void* ctx, tenon_str function, tenon_str reason) noexcept {
+  of(ctx).meter.note_failure(text(function), text(reason));
+}
+
 void log_write_c(
     void* ctx, std::int32_t level, tenon_str line, const tenon_kv* kv, std::size_t n) noexcept {
+  // Before ABI 1.6, the wrappers for C++ and Rust told of a failure only by these lines.
+  if (n == 1 && text(line) == "exception stopped at the edge of the plug-in") {
+    log_failed_c(ctx, {}, kv[0].value);
+    return;
+  }
+  if (n == 3 && text(line) == "the plug-in panicked") {
+    log_failed_c(ctx, kv[0].value, kv[1].value);
+    return;
+  }
   const bool misbehaves = level == TENON_LOG_HOST_MISBEHAVES;
   const LogLevel as = misbehaves ? LogLevel::kError : level_of(level);
   if (!log_enabled(as, of(ctx).component)) {
@@ -571,7 +584,7 @@ const tenon_host_broker kBroker{sizeof(tenon_host_broker),
                                 broker_settings};
 const tenon_host_channel kChannel{
     sizeof(tenon_host_channel), 0, channel_open, channel_submit, channel_close, channel_cancel};
-const tenon_host_log kLog{sizeof(tenon_host_log), 0, log_enabled_c, log_write_c};
+const tenon_host_log kLog{sizeof(tenon_host_log), 0, log_enabled_c, log_write_c, log_failed_c};
 const tenon_host_config kConfig{sizeof(tenon_host_config),
                                 0,
                                 config_root,

@@ -15,6 +15,8 @@
 // only must; optional members, found by name: activate(), deactivate(), reconfigure(),
 // tenon_status quiesce(tenon_token), status(const tenon_sink&), kKeys. Anything may throw: it
 // arrives at the host as a status with text (Failure: its own status; others: TENON_INTERNAL).
+// A function without a status then gives the answer that loses nothing: a filter delivers, and a
+// transaction check keeps. The host counts each exception, except a Failure that states a refusal.
 #pragma once
 
 #include "tenon/abi/plugin.h"

@@ -1,6 +1,7 @@
 /* Message filter: decides which messages of a queue a subscription gets (broker).
  * A message is judged by its index entry, then by its properties, then by its body, until one of the
- * three answers YES or NO. */
+ * three answers YES or NO. A message is delivered if a step fails on it (tenon_host_log.failed) or gives
+ * no valid verdict. After a failure in a batch, the host asks about each message alone. */
 #ifndef TENON_ABI_FILTER_H
 #define TENON_ABI_FILTER_H
 
@@ -59,8 +60,8 @@ typedef struct tenon_filter {
            size_t stride,
            size_t n,
            uint8_t* verdict);
-  /* [io] props = raw property text of each message: YES or NO; UNDECIDED counts as NO unless there is
-   * match_body. No allocation. */
+  /* [io] props = raw property text of each message: YES or NO. UNDECIDED is valid only if there is
+   * match_body; from a plug-in built before 1.6 it otherwise counts as NO. No allocation. */
   TENON_FN(void,
            match_properties,
            void* self,

@@ -38,6 +38,11 @@ typedef struct tenon_host_log {
   /* [any-thread] One line; kv is appended as key=value. The only service allowed after deactivate.
    */
   TENON_FN(void, write, void* ctx, int32_t level, tenon_str text, const tenon_kv* kv, size_t n);
+  /* [any-thread] Since 1.6. Says that a function of the plug-in could not do its work. The host counts
+   * that, logs it at a bounded rate and has a finding. If the function returns no status and calls this
+   * on its own thread, the host sets its answer aside and does what loses nothing: it delivers, keeps or
+   * asks again. A function that returns a status also returns TENON_INTERNAL. */
+  TENON_FN(void, failed, void* ctx, tenon_str function, tenon_str reason);
 } tenon_host_log;
 
 /* A table or array of the configuration, owned by the host, valid until the next reconfigure or
@@ -233,7 +238,7 @@ typedef struct tenon_host_buffer {
            uint64_t id);
 } tenon_host_buffer;
 
-TENON_ASSERT_SIZE(tenon_host_log, 24);
+TENON_ASSERT_SIZE(tenon_host_log, 32);
 TENON_ASSERT_SIZE(tenon_host_config, 64);
 TENON_ASSERT_SIZE(tenon_host_clock, 24);
 TENON_ASSERT_SIZE(tenon_host_metrics, 40);

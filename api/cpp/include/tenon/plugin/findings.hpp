@@ -59,7 +59,8 @@ struct Findings {
     }
     t.list = [](void* self, const tenon_finding_sink* out) noexcept {
       auto& held = *static_cast<detail::Holder<T>*>(self);
-      detail::guarded<void>(held, nullptr, [&] { held.object->list_findings(FindingSink(out)); });
+      detail::guarded(
+          held.host, "list_findings", [&] { held.object->list_findings(FindingSink(out)); });
     };
     return t;
   }

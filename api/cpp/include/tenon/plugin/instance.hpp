@@ -7,6 +7,7 @@
 #include "tenon/plugin/views.hpp"
 
 #include <array>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <new>
@@ -66,38 +67,82 @@ tenon_error* error_argument(First first, Rest... rest) noexcept {
   }
 }
 
-/// Calls F and stops what it throws: status results become a status with text, void results a log
-/// line, other results zero.
-template <class R, class T, class F>
-R guarded(Holder<T>& holder, tenon_error* err, F&& call) noexcept {
+/// Inside a catch block: tells the host that a function has failed.
+inline void report_exception(const Host& host, const char* function) noexcept {
+  ErrorText reason;
+  fail_current_exception(reason.raw());
+  host.failed(function, reason.text());
+}
+
+/// Inside a catch block of a function that returns a status. A Failure such as TENON_DENIED is the
+/// function's answer, so it is not reported.
+inline tenon_status status_of_exception(const Host& host,
+                                        const char* function,
+                                        tenon_error* err) noexcept {
+  ErrorText reason;
+  const tenon_status status = fail_current_exception(err != nullptr ? err : reason.raw());
+  if (status == TENON_INTERNAL || status == TENON_NOMEM) {
+    report_exception(host, function);
+  } else if (err == nullptr) {
+    host.error("the plug-in refuses a call", {{"function", function}, {"reason", reason.text()}});
+  }
+  return status;
+}
+
+/// Runs a function without a result, and reports what it throws.
+template <class F>
+void guarded(const Host& host, const char* function, F&& call) noexcept {
   try {
-    return call();
+    call();
   } catch (...) {
-    ErrorText text;
-    const tenon_status status = fail_current_exception(err != nullptr ? err : text.raw());
-    if (err == nullptr) {
-      holder.host.log(
-          TENON_LOG_ERROR, "exception stopped at the edge of the plug-in", {{"what", text.text()}});
-    }
-    if constexpr (std::is_same_v<R, tenon_status>) {
-      return status;
-    } else if constexpr (!std::is_void_v<R>) {
-      return R{};
-    }
+    report_exception(host, function);
   }
 }
 
+/// Runs a step of the life cycle. Whoever has asked for the step is told of its failure.
+template <class F>
+tenon_status guarded_step(tenon_error* err, F&& call) noexcept {
+  try {
+    return call();
+  } catch (...) {
+    return fail_current_exception(err);
+  }
+}
+
+/// A string literal as a template argument.
+template <std::size_t kBytes>
+struct FunctionName {
+  constexpr explicit FunctionName(const char (&literal)[kBytes]) noexcept {
+    for (std::size_t i = 0; i < kBytes; ++i) {
+      letters[i] = literal[i];
+    }
+  }
+  char letters[kBytes] = {};
+};
+
 /// The C function for a member function whose parameters are those of the ABI without `self`.
+/// After an exception, Fallback::answer gets the same arguments and answers in its place.
 template <class T, class Signature>
 struct Bind;
 template <class T, class C, class R, class... A>
 struct Bind<T, R (C::*)(A...)> {
-  template <auto kMethod>
+  template <auto kMethod, auto kName, class Fallback>
   static R call(void* self, A... a) noexcept {
     auto& holder = *static_cast<Holder<T>*>(self);
-    return guarded<R>(holder, error_argument(a...), [&]() -> R {
+    try {
       return (static_cast<C&>(*holder.object).*kMethod)(a...);
-    });
+    } catch (...) {
+      if constexpr (!std::is_void_v<Fallback>) {
+        report_exception(holder.host, kName.letters);
+        return Fallback::answer(a...);
+      } else if constexpr (std::is_void_v<R>) {
+        report_exception(holder.host, kName.letters);
+      } else {
+        static_assert(std::is_same_v<R, tenon_status>,
+                      "the result type differs from the ABI's, or needs a fallback");
+        return status_of_exception(holder.host, kName.letters, error_argument(a...));
+      }
+    }
   }
 };
 template <class T, class C, class R, class... A>
@@ -107,8 +152,8 @@ struct Bind<T, R (C::*)(A...) noexcept> : Bind<T, R (C::*)(A...)> {};
 template <class T, class C, class R, class... A>
 struct Bind<T, R (C::*)(A...) const noexcept> : Bind<T, R (C::*)(A...)> {};
 
-template <class T, auto kMethod>
-inline constexpr auto kThunk = &Bind<T, decltype(kMethod)>::template call<kMethod>;
+template <class T, auto kMethod, auto kName, class Fallback = void>
+inline constexpr auto kThunk = &Bind<T, decltype(kMethod)>::template call<kMethod, kName, Fallback>;
 
 template <class T>
 struct InterfacesOf;
@@ -131,7 +176,7 @@ struct Instance {
 
   static tenon_status init(void* self, tenon_error* err) noexcept {
     auto& h = *static_cast<Self*>(self);
-    return guarded<tenon_status>(h, err, [&] {
+    return guarded_step(err, [&] {
       h.host.fetch();
       h.object.emplace(h.host);
       return tenon_status{TENON_OK};
@@ -139,7 +184,7 @@ struct Instance {
   }
   static tenon_status activate(void* self, tenon_error* err) noexcept {
     auto& h = *static_cast<Self*>(self);
-    return guarded<tenon_status>(h, err, [&] {
+    return guarded_step(err, [&] {
       if constexpr (requires(T& t) { t.activate(); }) {
         h.object->activate();
       }
@@ -148,7 +193,7 @@ struct Instance {
   }
   static void deactivate(void* self) noexcept {
     auto& h = *static_cast<Self*>(self);
-    guarded<void>(h, nullptr, [&] {
+    guarded(h.host, "deactivate", [&] {
       if constexpr (requires(T& t) { t.deactivate(); }) {
         h.object->deactivate();
       }
@@ -159,7 +204,10 @@ struct Instance {
     if constexpr (requires(T& t) {
                     t.extra_interface(iid);
                   }) {  // interfaces that the glue does not know
-      if (const void* found = static_cast<Self*>(self)->object->extra_interface(iid)) {
+      auto& h = *static_cast<Self*>(self);
+      const void* found = nullptr;
+      guarded(h.host, "extra_interface", [&] { found = h.object->extra_interface(iid); });
+      if (found != nullptr) {
         return found;
       }
     }
@@ -167,19 +215,18 @@ struct Instance {
   }
   static tenon_status quiesce(void* self, tenon_token token, tenon_error* err) noexcept {
     auto& h = *static_cast<Self*>(self);
-    return guarded<tenon_status>(
-        h, err, [&]() -> tenon_status { return h.object->quiesce(token); });
+    return guarded_step(err, [&]() -> tenon_status { return h.object->quiesce(token); });
   }
   static tenon_status reconfigure(void* self, tenon_error* err) noexcept {
     auto& h = *static_cast<Self*>(self);
-    return guarded<tenon_status>(h, err, [&] {
+    return guarded_step(err, [&] {
       h.object->reconfigure();
       return tenon_status{TENON_OK};
     });
   }
   static void status(void* self, const tenon_sink* out) noexcept {
     auto& h = *static_cast<Self*>(self);
-    guarded<void>(h, nullptr, [&] { h.object->status(*out); });
+    guarded(h.host, "status", [&] { h.object->status(*out); });
   }
 
   static constexpr void fill(tenon_plugin& p) noexcept {

@@ -8,16 +8,48 @@
 
 namespace tenon::plugin {
 
-#define TENON_BIND_REQUIRED(member)                                                \
+namespace detail {
+
+/// The answers of functions that have thrown and have no status to say so. None loses a message.
+template <auto kValue>
+struct Answers {
+  static auto answer(const auto&...) noexcept { return kValue; }
+};
+struct DeliversAll {
+  static void answer(const tenon_filter_expr*,
+                     const void*,
+                     std::size_t n,
+                     std::uint8_t* verdict) noexcept {
+    for (std::size_t i = 0; i < n; ++i) {
+      verdict[i] = TENON_MATCH_YES;
+    }
+  }
+  static void answer(const tenon_filter_expr* e,
+                     const void* in,
+                     std::size_t /*stride*/,
+                     std::size_t n,
+                     std::uint8_t* verdict) noexcept {
+    answer(e, in, n, verdict);
+  }
+};
+struct InOneSecond {
+  static std::int64_t answer(std::int64_t now_ms) noexcept { return now_ms + 1000; }
+};
+
+}  // namespace detail
+
+#define TENON_BIND_REQUIRED_OR(member, Fallback)                                   \
   static_assert(                                                                   \
       requires { &T::member; },                                                    \
       "the interface requires a public, not overloaded member function " #member); \
-  t.member = detail::kThunk<T, &T::member>
-#define TENON_BIND_OPTIONAL(member)           \
-  if constexpr (requires { &T::member; }) {   \
-    t.member = detail::kThunk<T, &T::member>; \
-  }                                           \
+  t.member = detail::kThunk<T, &T::member, detail::FunctionName<sizeof(#member)>(#member), Fallback>
+#define TENON_BIND_OPTIONAL_OR(member, Fallback) \
+  if constexpr (requires { &T::member; }) {      \
+    TENON_BIND_REQUIRED_OR(member, Fallback);    \
+  }                                              \
   static_assert(true)
+#define TENON_BIND_REQUIRED(member) TENON_BIND_REQUIRED_OR(member, void)
+#define TENON_BIND_OPTIONAL(member) TENON_BIND_OPTIONAL_OR(member, void)
 /// Interface capability bits: `static constexpr std::uint32_t kStorageCaps = ...;`, default 0.
 #define TENON_BIND_CAPS(constant)            \
   if constexpr (requires { T::constant; }) { \
@@ -125,7 +157,7 @@ struct Replication {
     t.size = sizeof t;
     TENON_BIND_CAPS(kReplicationCaps);
     TENON_BIND_REQUIRED(bind);
-    TENON_BIND_OPTIONAL(judge_frame);
+    TENON_BIND_OPTIONAL_OR(judge_frame, detail::Answers<std::int32_t{TENON_FRAME_KEEP}>);
     TENON_BIND_REQUIRED(recovered);
     TENON_BIND_REQUIRED(set_role);
     TENON_BIND_REQUIRED(notify);
@@ -232,9 +264,9 @@ struct Filter {
     TENON_BIND_REQUIRED(release);
     TENON_BIND_OPTIONAL(validate);
     TENON_BIND_OPTIONAL(explain);
-    TENON_BIND_REQUIRED(match_index);
-    TENON_BIND_REQUIRED(match_properties);
-    TENON_BIND_OPTIONAL(match_body);
+    TENON_BIND_REQUIRED_OR(match_index, detail::DeliversAll);
+    TENON_BIND_REQUIRED_OR(match_properties, detail::DeliversAll);
+    TENON_BIND_OPTIONAL_OR(match_body, detail::Answers<std::uint8_t{TENON_MATCH_YES}>);
     return t;
   }
 };
@@ -247,9 +279,9 @@ struct TxnCheck {
     tenon_txn_check t{};
     t.size = sizeof t;
     TENON_BIND_CAPS(kTxnCheckCaps);
-    TENON_BIND_REQUIRED(next_round);
+    TENON_BIND_REQUIRED_OR(next_round, detail::InOneSecond);
     TENON_BIND_REQUIRED(decide);
-    TENON_BIND_REQUIRED(exhausted);
+    TENON_BIND_REQUIRED_OR(exhausted, detail::Answers<std::uint32_t{TENON_EXHAUSTED_KEEP}>);
     TENON_BIND_OPTIONAL(resolved);
     return t;
   }
@@ -266,7 +298,7 @@ struct Interceptor {
     TENON_BIND_REQUIRED(before);
     TENON_BIND_OPTIONAL(before_message);
     TENON_BIND_OPTIONAL(serve);
-    TENON_BIND_OPTIONAL(state_version);
+    TENON_BIND_OPTIONAL_OR(state_version, detail::Answers<std::uint64_t{0}>);
     TENON_BIND_OPTIONAL(export_state);
     TENON_BIND_OPTIONAL(import_state);
     TENON_BIND_OPTIONAL(feature_topics);

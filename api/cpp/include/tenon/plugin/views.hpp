@@ -113,7 +113,8 @@ inline tenon_status fail_current_exception(tenon_error* err) noexcept {
   try {
     throw;
   } catch (const Failure& f) {
-    return fail(err, f.status(), f.what(), f.os_errno());
+    // A status of success would let a request pass a guard that has thrown.
+    return fail(err, f.status() < 0 ? f.status() : TENON_INTERNAL, f.what(), f.os_errno());
   } catch (const std::bad_alloc&) {
     return fail(err, TENON_NOMEM, "out of memory");
   } catch (const std::exception& e) {

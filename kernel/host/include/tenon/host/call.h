@@ -9,6 +9,8 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <mutex>
+#include <string>
 #include <string_view>
 
 namespace tenon::host {
@@ -18,8 +20,16 @@ const char* lasting_text(std::string_view text);
 
 struct CallTotals {
   std::uint64_t calls = 0;
-  std::uint64_t errors = 0;
+  std::uint64_t errors = 0;   ///< refusals and failures
   std::uint64_t time_ns = 0;  ///< an estimate: fast calls are sampled
+};
+
+/// The calls that could not do their work, unlike those that refuse. The rest describes the last one.
+struct CallFailures {
+  std::uint64_t count = 0;
+  std::string function{};
+  std::string reason{};
+  std::chrono::steady_clock::time_point at{};
 };
 
 /// Counts the calls of one instance. Thread: any.
@@ -30,6 +40,10 @@ class CallMeter {
 
   const char* plugin() const noexcept { return plugin_; }
   CallTotals totals() const noexcept;
+  CallFailures failures() const;
+  /// Counts and logs a failure, and marks this thread's Call into the plug-in as failed.
+  /// @param function  empty: that of the Call
+  void note_failure(std::string_view function, std::string_view reason) noexcept;
 
  private:
   friend class Call;
@@ -43,6 +57,8 @@ class CallMeter {
 
   const char* const plugin_;
   std::array<Shard, 8> shards_{};
+  mutable std::mutex failures_mutex_{};
+  CallFailures failures_{};
 };
 
 /// How long a call may take before it is reported.
@@ -65,13 +81,17 @@ class Call {
   Call(const Call&) = delete;
   Call& operator=(const Call&) = delete;
 
-  /// Counts a failure, and returns the status.
-  tenon_status result(tenon_status status) const noexcept {
+  /// Counts an error, and returns the status. TENON_INTERNAL and TENON_NOMEM are failures.
+  tenon_status result(tenon_status status, const tenon_error* error = nullptr) const noexcept {
     if (status < 0 && shard_ != nullptr) {
-      shard_->errors.fetch_add(1, std::memory_order_relaxed);
+      count_error(status, error);
     }
     return status;
   }
+  /// Whether the plug-in has failed in this call. Its answer then means nothing.
+  bool failed() const noexcept { return failed_; }
+  /// Notes a failure that the host has seen, unless the plug-in has reported one.
+  void fail(std::string_view reason) const noexcept;
 
   struct Place {
     const char* plugin = nullptr;  ///< null: in no plug-in
@@ -81,8 +101,15 @@ class Call {
   };
 
  private:
+  friend class CallMeter;
+  void count_error(tenon_status status, const tenon_error* error) const noexcept;
   void enter(const char* plugin, const char* function, Budget budget) noexcept;
 
+  CallMeter* meter_ = nullptr;
+  const char* plugin_ = nullptr;
+  const char* function_ = nullptr;
+  const Call* enclosing_ = nullptr;
+  mutable bool failed_ = false;
   ThreadCalls* thread_ = nullptr;  ///< null: nobody watches
   Place outer_{};
   CallMeter::Shard* shard_ = nullptr;

@@ -37,7 +37,10 @@ enum class StateOwner : std::uint8_t {
 struct Refusal {
   std::int32_t code = 0;
   std::string remark{};
+  bool failed = false;  ///< the interceptor could not judge, and may let it pass later
 };
+
+class InterceptorState;
 
 /// Active interceptors in the order in which they are asked. Never changes. Thread: as
 /// tenon_interceptor says for the function of the same name.
@@ -62,6 +65,7 @@ class InterceptorChain {
     Interface<tenon_interceptor> api{};
     std::size_t first_state = 0;     ///< hash of what the instance exported when it was new
     std::uint64_t seen_version = 0;  ///< of its state, in a copy that a replacement has made
+    std::shared_ptr<InterceptorState> state{};  ///< null: it has none
   };
   /// An instance that leaves, and the new one of the same plug-in that takes its place.
   struct Replacement {

@@ -85,7 +85,21 @@ class CompletionEvents {
 
 class BrokerAccess;
 class CallMeter;
-struct PluginInfo;
+
+struct ConfigKeyInfo {
+  std::string name{}, type{}, default_text{}, doc{};
+  std::uint32_t flags = 0;
+};
+struct PluginInfo {
+  std::string id{}, name{}, vendor{}, version{}, url{}, doc{}, build_info{};
+  std::filesystem::path file{};  ///< empty for a statically registered one
+  std::uint16_t abi_major = 0, abi_minor = 0;
+  std::uint32_t flags = 0;
+  std::vector<std::string> interfaces{};
+  std::vector<ConfigKeyInfo> keys{};
+  std::string refused{};          ///< why the file cannot be used; empty if it can
+  std::uint64_t load_number = 0;  ///< equal for plug-ins of one mapping of one file
+};
 
 /// Everything an instance gets from its host. Pointers must outlive the instance; null = service
 /// not offered.
@@ -114,7 +128,8 @@ template <class Table>
 struct Interface {
   Table table{};
   void* self = nullptr;
-  CallMeter* meter = nullptr;  ///< for a Call around each use
+  CallMeter* meter = nullptr;                 ///< for a Call around each use
+  std::uint16_t abi_minor = TENON_ABI_MINOR;  ///< that the plug-in was built for
   const Table* operator->() const noexcept { return &table; }
 };
 
@@ -155,6 +170,7 @@ class Instance {
     TENON_TRY(adopt(iid, &adopted.table, sizeof(Table)));
     adopted.self = self();
     adopted.meter = &meter();
+    adopted.abi_minor = plugin().abi_minor;
     return adopted;
   }
 
@@ -162,21 +178,6 @@ class Instance {
   /// Copies min(size, table_bytes), sets the copied size, checks required members of interfaces
   /// that the host knows.
   virtual Result<> adopt(const char* iid, void* table, std::size_t table_bytes) = 0;
-};
-
-struct ConfigKeyInfo {
-  std::string name{}, type{}, default_text{}, doc{};
-  std::uint32_t flags = 0;
-};
-struct PluginInfo {
-  std::string id{}, name{}, vendor{}, version{}, url{}, doc{}, build_info{};
-  std::filesystem::path file{};  ///< empty for a statically registered one
-  std::uint16_t abi_major = 0, abi_minor = 0;
-  std::uint32_t flags = 0;
-  std::vector<std::string> interfaces{};
-  std::vector<ConfigKeyInfo> keys{};
-  std::string refused{};          ///< why the file cannot be used; empty if it can
-  std::uint64_t load_number = 0;  ///< equal for plug-ins of one mapping of one file
 };
 
 struct RegistryOptions {
