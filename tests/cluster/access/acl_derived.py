@@ -1,13 +1,14 @@
 """Names that are derived from a topic or a group have its rights."""
 
 import json
+from pathlib import Path
 
-from tests.harness import case, guarded, remoting, wait_for
+from tests.harness import case, cluster, guarded, remoting, wait_for
 from tests.harness.guarded import ACCOUNTS, ADMIN, EXPLAIN, add_user, batch, done, entry, position, refusal, refused
 
 LIGHT = {"storage": {"options": {"multi_dispatch": True}}}
 EVERYTHING = entry("Topic:*", "All"), entry("Group:*", "All")
-JOURNAL, SEND_BACK = "TENON_DLQ_JOURNAL", 36
+JOURNAL, SEND_BACK, RELOAD = "TENON_DLQ_JOURNAL", 36, 9006
 
 
 @case("acl-derived-names")
@@ -139,3 +140,31 @@ def journal(ctx):
         "the audit line",
         lambda: f"account=clerk client=127.0.0.1 object={JOURNAL},mine" in broker.output().replace('"', ""),
     )
+
+
+@case("acl-derived-topic-of-a-feature")
+def topic_of_a_feature(ctx):
+    """A third party's feature holds messages in a topic that it has declared. No pattern opens that topic."""
+    broker = guarded.Broker(ctx)
+    plugin = Path(cluster.BIN).parent / "tests/plugins/org.example.approval.tenon.so"
+    broker.env = {"TENON_FEATURE__0__PATH": str(plugin)}
+    with broker.with_topics().caller(ADMIN) as c:
+        other, order = (position(c.send(t, t.encode(), 0, {"APPROVAL": "yes"})) for t in ("Other", "Orders"))
+    rights = (*EVERYTHING, entry("Topic:Orders", "All", "Deny"))
+    wide = add_user(broker, "wide", *rights)
+    approver = add_user(broker, "approver", *rights, entry("Topic:AwaitingApproval", "Sub"))
+
+    def check():
+        with broker.caller(wide) as c:
+            refused(c.call(33, {"offset": order}))
+            refused(c.pull("AwaitingApproval", 0, 0))
+        with broker.caller(approver) as c:
+            done(c.call(33, {"offset": other}))
+            refused(c.call(33, {"offset": order}), "Topic:Orders is denied")
+            assert [r.body for r in remoting.records(done(c.pull("AwaitingApproval", 0, 0)).body)] == [b"Other"]
+
+    check()
+    broker.interceptors[0]["options"]["open_routes"] = False  # The reload then makes a new instance.
+    broker.argv()
+    assert b"tenon.auth.acl" in done(broker.ask(ADMIN, RELOAD)).body
+    check()

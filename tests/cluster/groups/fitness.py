@@ -432,8 +432,11 @@ def assert_repaired(nodes, positions):
     wait_for("the repair", lambda: digits() == {b"1"})
     wait_sound(*nodes)
     for n in nodes:
-        wait_for("the messages", lambda n=n: n.call(remoting.MAX_OFFSET, {"topic": "Pay", "queueId": 0}).code == OK)
-        assert [b"amount\x01100" in r.raw for r in read_all(n.address, "Pay")[0]] == [True, True]
+        # A follower shows a message only once it has heard that it is committed.
+        queue = {"topic": "Pay", "queueId": 0}
+        wait_for("the messages", lambda n=n, q=queue: n.call(remoting.MAX_OFFSET, q).ext.get("offset") == "2")
+        stored = [r.raw for r in read_all(n.address, "Pay")[0]]
+        assert [b"amount\x01100" in raw for raw in stored] == [True, True], stored
 
 
 @case("wrong-bit/follower")
