@@ -273,6 +273,21 @@ def void_entry(ctx):
     wait_for("the entry ends", lambda: not bucket.check()["topics"])
 
 
+@case("a-deletion-on-a-slow-disk")
+def slow_deletion(ctx):
+    """Rounds run while the storage removes one queue after the other. They must not take the rest for a new topic."""
+    broker, bucket = lone(ctx, queues=2, prepare=lambda b: inject_faults(b, "slow_shim.c"), upload_every="100ms")
+    with broker.client() as c:
+        for queue in range(2):
+            done(c.send(TOPIC, b"deleted", queue))
+    wait_for("the catalog", lambda: bucket.catalogs() and bucket.check()["topics"][0]["messages"] == 2)
+    broker.prepared("slow-removal")
+    broker.prepared("disk-slow")
+    delete(broker)
+    broker.prepared("disk-slow", False)
+    wait_for("the entry ends", lambda: not bucket.check()["topics"])
+
+
 def declare_lost(catalogs):
     catalogs.mkdir(parents=True, exist_ok=True)
     (lost := catalogs / ".lost").touch()

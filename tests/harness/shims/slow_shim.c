@@ -88,3 +88,10 @@ int msync(void* at, size_t bytes, int flags) {
   wait_for_the_disk();
   return (int)syscall(SYS_msync, at, bytes, flags);
 }
+
+int remove(const char* path) {
+  if (strstr(path, "/consumequeue/") != NULL && is_on("slow-removal")) {
+    sleep(1);
+  }
+  return unlink(path) == 0 ? 0 : rmdir(path);
+}

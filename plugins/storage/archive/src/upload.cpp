@@ -228,6 +228,10 @@ Result<> upload_topic(Output& output,
                       std::uint64_t expected_bytes,
                       ArchivedTopic& entry,
                       UploadOutcome& outcome) {
+  // Trap: while the storage works on a deletion, the queues still have the deleted topic's messages.
+  if (safe_end <= topic.deleted_at) {
+    return ok();
+  }
   TopicUpload upload(output, topic, expected_bytes, entry, outcome);
   for (const auto& [id, queue] : topic.queues) {
     TENON_TRY(upload.copy_queue(id, queue, safe_end));
