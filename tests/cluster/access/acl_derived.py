@@ -166,5 +166,5 @@ def topic_of_a_feature(ctx):
     check()
     broker.interceptors[0]["options"]["open_routes"] = False  # The reload then makes a new instance.
     broker.argv()
-    assert b"tenon.auth.acl" in done(broker.ask(ADMIN, RELOAD)).body
+    assert "interceptor.0" in json.loads(done(broker.ask(ADMIN, RELOAD)).body)["applied"]
     check()
