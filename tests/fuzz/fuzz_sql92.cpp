@@ -1,5 +1,5 @@
 // SQL92 expressions: the text up to the first zero byte is one, the rest is a properties text that
-// it is evaluated over, in both dialects.
+// it is evaluated over, in each dialect for properties.
 #include "compile.h"
 
 #include "tenon/base/check.h"
@@ -26,7 +26,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const std::string_view all(reinterpret_cast<const char*>(data), size);
   const std::string_view text = all.substr(0, all.find('\0'));
   const std::string_view properties = all.substr(std::min(text.size() + 1, all.size()));
-  for (const Dialect dialect : {Dialect::k4, Dialect::k5}) {
+  for (const Dialect dialect : {Dialect::k4, Dialect::k5, Dialect::kExtended}) {
     try {
       const Program program = compile(text, dialect, small());
       const Outcome first = program.run(properties);

@@ -5,6 +5,7 @@ tenon_library(filter_sql92 LAYER 3
   SOURCES
     src/builder.cpp
     src/compile.cpp
+    src/like.cpp
     src/program.cpp
     src/token.cpp
     src/value.cpp

@@ -1,5 +1,6 @@
 #include "builder.h"
 
+#include "like.h"
 #include "name_bit.h"
 #include "order.h"
 
@@ -17,6 +18,8 @@ namespace {
 constexpr std::string_view kRuntime = "java.lang.RuntimeException: ";
 constexpr std::string_view kParse = "org.apache.rocketmq.filter.parser.ParseException: ";
 constexpr std::string_view kNumber = "java.lang.NumberFormatException: ";
+constexpr std::size_t kLikeCostMax = 1024;
+constexpr std::size_t kWeightPerTextByte = 16;
 
 [[noreturn]] void refuse(std::string_view kind, std::string what) {
   throw SyntaxError{std::string(kind) + std::move(what), 0};
@@ -46,6 +49,8 @@ std::string_view word_of(Search how) noexcept {
       return "STARTSWITH";
     case Search::kEndsWith:
       return "ENDSWITH";
+    case Search::kLike:
+      return "LIKE";
   }
   return "";
 }
@@ -81,8 +86,28 @@ std::string conversion_error(const Value& l, const Value& r) {
 
 }  // namespace
 
+std::size_t Builder::weight_of(const Node& node) const {
+  if (node.op == Op::kConstant) {
+    return 1 + std::size_t{program_.constants_[node.a].text_bytes};
+  }
+  if (node.op == Op::kProperty) {
+    return program_.names_[node.a].size();
+  }
+  const bool binary = node.op == Op::kAnd || node.op == Op::kOr || node.op == Op::kCompare;
+  std::size_t weight = 1 + nodes_[node.l].weight + (binary ? nodes_[node.r].weight : 0);
+  for (std::uint32_t i = 0; i < node.count; ++i) {
+    weight += 1 + lists_[node.a + i].size();
+  }
+  return weight;
+}
+
 NodeId Builder::add(const Node& node) {
-  nodes_.push_back(node);
+  // Trap: BETWEEN uses its operand twice, so each nested one doubles the program.
+  const std::size_t weight = weight_of(node);
+  if (weight > kWeightPerTextByte * limits_.text_bytes_max) {
+    refuse("", "the expression is too large once BETWEEN and IN are written out");
+  }
+  nodes_.emplace_back(node).weight = weight;
   return static_cast<NodeId>(nodes_.size() - 1);
 }
 
@@ -146,7 +171,7 @@ NodeId Builder::floating(std::string_view image) {
     refuse(kRuntime, fmt::format("{} is greater than 1.7976931348623157E308", image));
   }
   // Trap: zero is refused too (spec: broker §9.2).
-  if (d < std::numeric_limits<double>::denorm_min()) {
+  if (dialect_ != Dialect::kDocument && d < std::numeric_limits<double>::denorm_min()) {
     refuse(kRuntime, fmt::format("{} is less than 4.9E-324", image));
   }
   return constant(Value::floating(d));
@@ -300,10 +325,23 @@ NodeId Builder::between(NodeId x, NodeId low, NodeId high, bool negated) {
   return logical_and(from, to);
 }
 
-NodeId Builder::in(NodeId x, std::vector<std::string_view> quoted, bool negated) {
+void Builder::check_listed(NodeId x) const {
   if (nodes_[x].op != Op::kProperty) {
     refuse(kRuntime, "Expected a property for In expression, got: " + shown(x));
   }
+}
+
+NodeId Builder::one_of(NodeId x, const std::vector<NodeId>& choices, bool negated) {
+  check_listed(x);
+  NodeId any = equal(x, choices.front(), false);
+  for (std::size_t i = 1; i < choices.size(); ++i) {
+    any = logical_or(any, equal(x, choices[i], false));
+  }
+  return negated ? logical_not(any) : any;
+}
+
+NodeId Builder::in(NodeId x, std::vector<std::string_view> quoted, bool negated) {
+  check_listed(x);
   count_constants(quoted.size());
   Node node;
   node.op = Op::kIn;
@@ -327,6 +365,21 @@ NodeId Builder::search(NodeId x, std::string_view quoted, Search how, bool negat
   node.l = x;
   node.a = static_cast<std::uint32_t>(program_.constants_.size() - 1);
   return add(node);
+}
+
+NodeId Builder::like(NodeId x, std::string_view quoted, std::string_view quoted_escape) {
+  const NodeId node = search(x, quoted, Search::kLike, false);
+  const std::string escape = unquoted(quoted_escape);
+  std::string& pattern = program_.texts_.back();
+  pattern =
+      quoted_escape.empty() ? like_pattern(pattern, std::nullopt) : like_pattern(pattern, escape);
+  program_.constants_.back() = Value::text(pattern);
+  like_cost_ += like_cost(pattern);
+  if (like_cost_ > kLikeCostMax) {
+    refuse("",
+           fmt::format("the patterns of LIKE have more than {} bytes behind a %", kLikeCostMax));
+  }
+  return node;
 }
 
 std::string Builder::shown_constant(const Value& v) const {
@@ -520,7 +573,8 @@ void Builder::emit(NodeId root) {
       code.push_back(direct);
       continue;
     }
-    if (node.op == Op::kSearch && program_.constants_[node.a].str().empty()) {
+    if (node.op == Op::kSearch && node.search != Search::kLike &&
+        program_.constants_[node.a].str().empty()) {
       // Trap: decided before its left side is looked at.
       program_.constants_.push_back(Value::boolean(false));
       filter_sql92::Op no;
@@ -578,13 +632,14 @@ std::size_t Builder::stack_need() const {
   return deep;
 }
 
-Program Builder::finish(NodeId root) {
+Program Builder::finish(NodeId root, std::string_view unread) {
   root = as_boolean(root);
   emit(root);
   if (stack_need() > Program::kStackMax) {
     refuse("", "the expression is too deep");
   }
   program_.normalised_ = shown(root);
+  program_.unread_ = unread;
   return std::move(program_);
 }
 

@@ -25,8 +25,9 @@ using NodeId = std::uint32_t;
 /// Every function throws SyntaxError with Java's text when the combination is not allowed.
 class Builder {
  public:
-  explicit Builder(const Limits& limits)
-      : limits_(limits) {}
+  Builder(const Limits& limits, Dialect dialect)
+      : limits_(limits),
+        dialect_(dialect) {}
 
   NodeId property(std::string_view name);
   NodeId text(std::string_view quoted);    ///< with its quotes
@@ -44,10 +45,13 @@ class Builder {
   NodeId order(NodeId l, NodeId r, Compare how);
   NodeId between(NodeId x, NodeId low, NodeId high, bool negated);
   NodeId in(NodeId x, std::vector<std::string_view> quoted, bool negated);
+  /// IN for values with types.
+  NodeId one_of(NodeId x, const std::vector<NodeId>& choices, bool negated);
+  NodeId like(NodeId x, std::string_view quoted, std::string_view quoted_escape);  ///< or empty
   NodeId search(NodeId x, std::string_view quoted, Search how, bool negated);
 
   /// The finished program of the expression. The builder is used up.
-  Program finish(NodeId root);
+  Program finish(NodeId root, std::string_view unread);
 
  private:
   enum class Op : std::uint8_t {
@@ -71,9 +75,12 @@ class Builder {
     NodeId r = 0;
     std::uint32_t a = 0;      ///< constant, property, or first of an IN list
     std::uint32_t count = 0;  ///< of an IN list
+    std::size_t weight = 0;   ///< operations and bytes of text, with those of its operands
   };
 
   NodeId add(const Node& node);
+  std::size_t weight_of(const Node& node) const;
+  void check_listed(NodeId x) const;
   NodeId constant(const Value& value);
   NodeId as_boolean(NodeId x);
   bool is_boolean(NodeId x) const;
@@ -90,9 +97,11 @@ class Builder {
   std::size_t stack_need() const;
 
   const Limits limits_;
+  const Dialect dialect_;
   std::vector<Node> nodes_{};
   Program program_{};
   std::size_t constants_ = 0;
+  std::size_t like_cost_ = 0;
   std::vector<std::string_view> lists_{};  ///< IN lists in the order of the text
 };
 

@@ -31,6 +31,7 @@ struct State {
   Token token{};  ///< the last one matched
   std::vector<NodeId> operands{};
   std::vector<std::string_view> list{};
+  std::vector<NodeId> choices{};
 
   std::uint32_t is_null_end = UINT32_MAX;  ///< where the last IS NULL ended
 
@@ -235,16 +236,36 @@ struct PlusAhead {
   }
 };
 
-/// Succeeds if the keywords of 5.x exist.
-struct OnlyFive : Primitive {
-  using rule_t = OnlyFive;
+/// A keyword that 4.9 lacks.
+template <Kind kWord>
+struct NewWord : Primitive {
+  using rule_t = NewWord;
+  template <p::apply_mode,
+            p::rewind_mode,
+            template <typename...> class,
+            template <typename...> class,
+            typename Input>
+  static bool match(Input& in, State& s) {
+    const Token& token = s.lexer.at(offset_of(in));
+    const bool by_place = s.dialect == Dialect::kExtended || s.dialect == Dialect::kDocument;
+    if (by_place ? !s.lexer.acts_as(token, kWord) : token.kind != kWord) {
+      return false;
+    }
+    s.token = token;
+    in.bump(token.end - offset_of(in));
+    return true;
+  }
+};
+
+struct OnlyDocument : Primitive {
+  using rule_t = OnlyDocument;
   template <p::apply_mode,
             p::rewind_mode,
             template <typename...> class,
             template <typename...> class,
             typename Input>
   static bool match(Input&, const State& s) {
-    return s.dialect == Dialect::k5;
+    return s.dialect == Dialect::kDocument;
   }
 };
 
@@ -281,16 +302,24 @@ struct Bounds : p::seq<T<Kind::kBetween>, Unary, Need<Where::kAnd, T<Kind::kAnd>
 struct ListItem : T<Kind::kString> {};
 struct List : p::seq<T<Kind::kIn>, Need<Where::kOpen, T<Kind::kOpen>>, Need<Where::kString, ListItem>,
                      p::star<T<Kind::kComma>, Need<Where::kString, ListItem>>, Need<Where::kListMore, T<Kind::kClose>>> {};
+struct Number : p::sor<DecimalLiteral, FloatLiteral> {};
+struct NegativeNumber : p::seq<T<Kind::kMinus>, Number> {};
+struct Choice : Need<Where::kString, p::sor<StringLiteral, Number, NegativeNumber>> {};
+struct Choices : p::seq<OnlyDocument, T<Kind::kIn>, Need<Where::kOpen, T<Kind::kOpen>>, p::list<Choice, T<Kind::kComma>>,
+                        Need<Where::kListMore, T<Kind::kClose>>> {};
 struct Wanted : T<Kind::kString> {};
-template <Kind kWord> struct SearchFor : p::seq<T<kWord>, Need<Where::kString, Wanted>> {};
+template <Kind kWord> struct SearchFor : p::seq<NewWord<kWord>, Need<Where::kString, Wanted>> {};
 struct Between : p::seq<Bounds> {};
 struct NotBetween : p::seq<T<Kind::kNot>, Bounds> {};
-struct In : p::seq<List> {};
-struct NotIn : p::seq<T<Kind::kNot>, List> {};
+struct In : p::sor<Choices, List> {};
+struct NotIn : p::seq<T<Kind::kNot>, p::sor<Choices, List>> {};
 template <Kind kWord> struct Has : p::seq<SearchFor<kWord>> {};
 template <Kind kWord> struct HasNot : p::seq<T<Kind::kNot>, SearchFor<kWord>> {};
-struct Searches : p::seq<OnlyFive, p::sor<Has<Kind::kContains>, HasNot<Kind::kContains>, Has<Kind::kStartsWith>,
-    HasNot<Kind::kStartsWith>, Has<Kind::kEndsWith>, HasNot<Kind::kEndsWith>>> {};
+struct Pattern : p::seq<NewWord<Kind::kLike>, ListItem, p::opt<NewWord<Kind::kEscape>, ListItem>> {};
+struct Like : p::seq<Pattern> {};
+struct NotLike : p::seq<T<Kind::kNot>, Pattern> {};
+struct Searches : p::sor<Like, NotLike, Has<Kind::kContains>, HasNot<Kind::kContains>, Has<Kind::kStartsWith>,
+    HasNot<Kind::kStartsWith>, Has<Kind::kEndsWith>, HasNot<Kind::kEndsWith>> {};
 struct StrayNot : p::seq<p::at<T<Kind::kNot>>, Refuse<Where::kAfterNot>> {};
 struct Comparison : p::seq<Unary, p::star<p::sor<Greater, GreaterEqual, Less, LessEqual, Between, NotBetween, In, NotIn, Searches, StrayNot>>> {};
 
@@ -365,6 +394,8 @@ struct Act<Negation> {
   static void apply0(State& s) { s.operands.push_back(s.build.negate(s.pop())); }
 };
 template <>
+struct Act<NegativeNumber> : Act<Negation> {};
+template <>
 struct Act<LogicalNot> {
   static void apply0(State& s) { s.operands.push_back(s.build.logical_not(s.pop())); }
 };
@@ -404,17 +435,36 @@ template <>
 struct Act<ListItem> {
   static void apply0(State& s) { s.list.push_back(s.token_text()); }
 };
+template <>
+struct Act<Choice> {
+  static void apply0(State& s) { s.choices.push_back(s.pop()); }
+};
 template <bool kNegated>
 struct InList {
   static void apply0(State& s) {
     const NodeId x = s.pop();
-    s.operands.push_back(s.build.in(x, std::exchange(s.list, {}), kNegated));
+    s.operands.push_back(s.choices.empty()
+                             ? s.build.in(x, std::exchange(s.list, {}), kNegated)
+                             : s.build.one_of(x, std::exchange(s.choices, {}), kNegated));
   }
 };
 template <>
 struct Act<In> : InList<false> {};
 template <>
 struct Act<NotIn> : InList<true> {};
+
+template <bool kNegated>
+struct Likened {
+  static void apply0(State& s) {
+    const std::vector<std::string_view> texts = std::exchange(s.list, {});
+    const NodeId like = s.build.like(s.pop(), texts[0], texts.size() > 1 ? texts[1] : "");
+    s.operands.push_back(kNegated ? s.build.logical_not(like) : like);
+  }
+};
+template <>
+struct Act<Like> : Likened<false> {};
+template <>
+struct Act<NotLike> : Likened<true> {};
 
 template <Kind kWord, bool kNegated>
 struct Searched {
@@ -482,8 +532,8 @@ Program compile(std::string_view text, Dialect dialect, const Limits& limits) {
             "the expression has {} bytes, more than {}", text.size(), limits.text_bytes_max),
         static_cast<std::uint32_t>(limits.text_bytes_max)};
   }
-  Lexer lexer(text, dialect == Dialect::k5);
-  Builder build(limits);
+  Lexer lexer(text, dialect);
+  Builder build(limits, dialect);
   State state(lexer, build, dialect, limits);
   try {
     using Input = p::memory_input<p::tracking_mode::lazy, p::eol::lf, const char*>;
@@ -491,7 +541,11 @@ Program compile(std::string_view text, Dialect dialect, const Limits& limits) {
     // Trap: what follows a complete expression is ignored, if only its first token is one (spec:
     // broker §9.3).
     p::parse<Or, Act>(in, state);
-    return build.finish(state.pop());
+    const Token next = lexer.at(offset_of(in));
+    if (dialect == Dialect::kDocument && next.kind != Kind::kEnd) {
+      unexpected(lexer, next, {Kind::kAnd, Kind::kOr, Kind::kEnd});
+    }
+    return build.finish(state.pop(), text.substr(next.begin));
   } catch (SyntaxError& error) {
     error.where = error.where == 0 ? state.token.begin : error.where;
     throw;

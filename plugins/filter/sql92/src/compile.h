@@ -2,17 +2,12 @@
 #pragma once
 
 #include "builder.h"
+#include "dialect.h"
 #include "program.h"
 
 #include <string_view>
 
 namespace tenon::filter_sql92 {
-
-/// Which filter is imitated, in behaviour and in messages.
-enum class Dialect {
-  k4,  ///< RocketMQ 4.9
-  k5,  ///< RocketMQ 5.x: CONTAINS, STARTSWITH, ENDSWITH
-};
 
 /// Time is linear in the text, depth bounded by the limits. Throws SyntaxError; a text beyond a
 /// limit is one too. Thread: any.

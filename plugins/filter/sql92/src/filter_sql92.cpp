@@ -31,8 +31,9 @@ struct Sql92Filter {
   static constexpr tenon_config_key kKeys[] = {
       tenon::plugin::key("dialect",
                          TENON_TYPE_STRING,
-                         "4.9",
-                         "whose rules: 4.9, or 5.x with CONTAINS, STARTSWITH and ENDSWITH"),
+                         "extended",
+                         "extended has CONTAINS, STARTSWITH, ENDSWITH and LIKE; 4.9 and 5.x are "
+                         "exactly those of RocketMQ"),
       tenon::plugin::key(
           "text_max", TENON_TYPE_BYTES, "64KiB", "longest expression, 64 bytes to 1 MiB"),
       tenon::plugin::key("depth_max",
@@ -45,11 +46,11 @@ struct Sql92Filter {
 
   explicit Sql92Filter(tenon::plugin::Host& host) {
     const tenon::plugin::Config c = host.config();
-    const std::string dialect = c.get("dialect", "4.9");
-    if (dialect != "4.9" && dialect != "5.x") {
-      c.reject("dialect", "must be 4.9 or 5.x");
+    const std::string dialect = c.get("dialect", "extended");
+    if (dialect != "4.9" && dialect != "5.x" && dialect != "extended") {
+      c.reject("dialect", "must be 4.9 or 5.x, or extended");
     }
-    dialect_ = dialect == "5.x" ? Dialect::k5 : Dialect::k4;
+    dialect_ = dialect == "5.x" ? Dialect::k5 : dialect == "4.9" ? Dialect::k4 : Dialect::kExtended;
     const std::uint64_t bytes =
         c.get("text_max", tenon::plugin::ByteSize{limits_.text_bytes_max}).value;
     if (bytes < 64 || bytes > 1u << 20) {
@@ -100,6 +101,11 @@ struct Sql92Filter {
         {tenon::plugin::str("cost"), tenon::plugin::str("properties")},
     };
     out->put(out->ctx, facts, std::size(facts));
+    if (!of(e).unread().empty()) {
+      const std::string why = "the end of the expression is ignored: " + of(e).unread();
+      const tenon_kv warning{tenon::plugin::str("warning"), tenon::plugin::str(why)};
+      out->put(out->ctx, &warning, 1);
+    }
   }
 
   void match_index(const tenon_filter_expr*,
@@ -139,7 +145,7 @@ struct Sql92Filter {
     }
   }
 
-  Dialect dialect_ = Dialect::k4;
+  Dialect dialect_ = Dialect::kExtended;
   Limits limits_{};
 };
 

@@ -5,6 +5,7 @@
 #include "program.h"
 #include "value.h"
 
+#include <cmath>
 #include <cstdint>
 #include <string_view>
 
@@ -78,6 +79,36 @@ inline Order order_of(const Value& l, const Value& r, Compare how) noexcept {
     return order_of(real_of(l), real_of(r));
   }
   return order_of(l.number, r.number);
+}
+
+/// NaN for what is no number, nor the text of one.
+inline Value number_in(const Value& v) noexcept {
+  if (std::int64_t n = 0; v.type == Type::kText && parse_integer(v.str(), 64, n)) {
+    return Value::integer(Type::kLong, n);
+  }
+  if (double d = 0; v.type == Type::kText && parse_double(v.str(), d)) {
+    return Value::floating(d);
+  }
+  return v.is_number() ? v : Value::floating(std::nan(""));
+}
+
+/// The same for Dialect::kDocument, where a number's type is of no account. kThrows: they have no order.
+inline Order typed_order_of(const Value& l, const Value& r, Compare how) noexcept {
+  if (how == Compare::kEqual && !l.is_number() && !r.is_number()) {
+    const auto word = [](const Value& v) {
+      return v.type == Type::kText ? v.str() : std::string_view(v.truth ? "true" : "false");
+    };
+    return word(l) == word(r) ? Order::kSame : Order::kLess;
+  }
+  const Value a = number_in(l);
+  const Value b = number_in(r);
+  if (a.type != Type::kDouble && b.type != Type::kDouble) {
+    return order_of(a.number, b.number);
+  }
+  if (std::isunordered(real_of(a), real_of(b))) {
+    return how == Compare::kEqual ? Order::kLess : Order::kThrows;
+  }
+  return real_of(a) == real_of(b) ? Order::kSame : order_of(real_of(a), real_of(b));
 }
 
 }  // namespace tenon::filter_sql92

@@ -1,5 +1,6 @@
 #include "program.h"
 
+#include "like.h"
 #include "name_bit.h"
 #include "order.h"
 
@@ -12,6 +13,7 @@ namespace tenon::filter_sql92 {
 namespace {
 
 /// False: evaluation throws.
+template <bool kTyped>
 bool compare(const Value& l, const Value& r, Compare how, Value& out) noexcept {
   if (l.is_null() || r.is_null()) {
     // Trap: null on the left is unknown, on the right only FALSE; two nulls are equal.
@@ -20,9 +22,10 @@ bool compare(const Value& l, const Value& r, Compare how, Value& out) noexcept {
               : Value::boolean(l.is_null() && r.is_null());
     return true;
   }
-  const Order order = order_of(l, r, how);
+  const Order order = kTyped ? typed_order_of(l, r, how) : order_of(l, r, how);
   if (order == Order::kThrows) {
-    return false;
+    out = Value::null();
+    return kTyped;
   }
   bool result = false;
   switch (how) {
@@ -79,9 +82,10 @@ Value either(const Value& l, const Value& r) noexcept {
 }
 
 /// Trap: FALSE for whatever cannot be searched, in the NOT forms too (spec: broker §9.5).
+/// LIKE is as in standard SQL.
 Value search(const Value& in, std::string_view wanted, Search how, bool negated) noexcept {
-  if (in.type != Type::kText || wanted.empty()) {
-    return Value::boolean(false);
+  if (in.type != Type::kText) {
+    return how == Search::kLike && in.is_null() ? in : Value::boolean(false);
   }
   const std::string_view text = in.str();
   bool found = false;
@@ -94,6 +98,9 @@ Value search(const Value& in, std::string_view wanted, Search how, bool negated)
       break;
     case Search::kEndsWith:
       found = text.ends_with(wanted);
+      break;
+    case Search::kLike:
+      found = is_like(text, wanted);
       break;
   }
   return Value::boolean(found != negated);
@@ -127,10 +134,17 @@ Outcome Program::run(std::string_view properties) const noexcept {
 
 Outcome Program::evaluate(const std::string_view* values) const noexcept {
   // An absent property has no text at all; an empty one cannot be stored.
-  const auto property = [values](std::uint32_t i) {
+  return execute<false>([values](std::uint32_t i) {
     return values[i].data() == nullptr ? Value::null() : Value::text(values[i]);
-  };
+  });
+}
 
+Outcome Program::evaluate(const Value* values) const noexcept {
+  return execute<true>([values](std::uint32_t i) { return values[i]; });
+}
+
+template <bool kTyped, class Lookup>
+Outcome Program::execute(Lookup property) const noexcept {
   union Stack {  // left uninitialised on purpose
     Stack() noexcept {}
     Value values[kStackMax];
@@ -148,12 +162,12 @@ Outcome Program::evaluate(const std::string_view* values) const noexcept {
         break;
       case Code::kCompare:
         --top;
-        if (!compare(top[-1], top[0], op.compare, top[-1])) {
+        if (!compare<kTyped>(top[-1], top[0], op.compare, top[-1])) {
           return Outcome::kFailed;
         }
         break;
       case Code::kCompareDirect:
-        if (!compare(property(op.a), constants_[op.b], op.compare, *top++)) {
+        if (!compare<kTyped>(property(op.a), constants_[op.b], op.compare, *top++)) {
           return Outcome::kFailed;
         }
         break;

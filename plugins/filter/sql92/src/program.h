@@ -13,7 +13,7 @@
 namespace tenon::filter_sql92 {
 
 enum class Compare : std::uint8_t { kEqual, kLess, kLessEqual, kGreater, kGreaterEqual };
-enum class Search : std::uint8_t { kContains, kStartsWith, kEndsWith };
+enum class Search : std::uint8_t { kContains, kStartsWith, kEndsWith, kLike };
 
 enum class Code : std::uint8_t {
   kProperty,       ///< push property a
@@ -60,10 +60,15 @@ class Program {
   Outcome run(std::string_view properties) const noexcept;
   /// The same for values in the order of properties(); no data pointer = absent.
   Outcome evaluate(const std::string_view* values) const noexcept;
+  /// The same for Dialect::kDocument. It never fails: values that cannot be converted are unequal,
+  /// and their order is unknown. NaN stands for a value that compares with nothing.
+  Outcome evaluate(const Value* values) const noexcept;
 
   const std::vector<std::string>& properties() const noexcept { return names_; }
   std::size_t constant_count() const noexcept { return constants_.size() + set_.size(); }
   const std::string& normalised() const noexcept { return normalised_; }
+  /// What follows the complete expression in its text, and has no effect.
+  const std::string& unread() const noexcept { return unread_; }
 
  private:
   friend class Builder;
@@ -72,6 +77,8 @@ class Program {
     std::uint32_t bytes = 0;
   };
 
+  template <bool kTyped, class Lookup>
+  Outcome execute(Lookup property) const noexcept;
   void collect(std::string_view text, std::string_view* values) const noexcept;
 
   std::vector<Op> code_{};
@@ -81,6 +88,7 @@ class Program {
   std::uint64_t name_bits_ = 0;  ///< which names can be wanted, by length and first byte
   std::deque<std::string> texts_{};
   std::string normalised_{};
+  std::string unread_{};
 };
 
 }  // namespace tenon::filter_sql92

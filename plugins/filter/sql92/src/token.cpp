@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <tao/pegtl.hpp>
 #include <utility>
@@ -11,6 +12,7 @@ namespace tenon::filter_sql92 {
 namespace {
 
 namespace p = tao::pegtl;
+using Input = p::memory_input<p::tracking_mode::lazy, p::eol::lf, const char*>;
 
 // The lexical grammar. Longest match wins, as in a JavaCC lexer: longer forms stand first.
 // clang-format off
@@ -27,6 +29,9 @@ struct Decimal : p::seq<p::sor<p::one<'0'>, p::seq<p::range<'1', '9'>, p::star<p
 // Two quotes stand for one: adjoining strings are one token.
 struct String : p::plus<p::seq<p::one<'\''>, p::star<p::not_one<'\''>>, p::one<'\''>>> {};
 struct Name : p::seq<p::sor<p::alpha, p::one<'_', '$'>>, p::star<p::sor<p::alnum, p::one<'_', '$'>>>> {};
+struct Member : p::sor<Name, p::plus<p::one<'`'>, p::star<p::not_one<'`'>>, p::one<'`'>>> {};
+struct Index : p::seq<p::one<'['>, p::rep_min_max<1, 9, p::digit>, p::one<']'>> {};
+struct Path : p::seq<p::sor<Member, Index>, p::star<p::sor<p::seq<p::one<'.'>, Member>, Index>>> {};
 
 struct NotEqual : p::string<'<', '>'> {};
 struct LessEqual : p::string<'<', '='> {};
@@ -79,7 +84,7 @@ struct Found<Minus> : Is<Kind::kMinus> {};
 template <>
 struct Found<Plus> : Is<Kind::kPlus> {};
 
-constexpr std::array<std::pair<std::string_view, Kind>, 12> kKeywords{
+constexpr std::array<std::pair<std::string_view, Kind>, 14> kKeywords{
     {{"NOT", Kind::kNot},
      {"AND", Kind::kAnd},
      {"OR", Kind::kOr},
@@ -91,8 +96,11 @@ constexpr std::array<std::pair<std::string_view, Kind>, 12> kKeywords{
      {"IS", Kind::kIs},
      {"CONTAINS", Kind::kContains},
      {"STARTSWITH", Kind::kStartsWith},
-     {"ENDSWITH", Kind::kEndsWith}}};
+     {"ENDSWITH", Kind::kEndsWith},
+     {"LIKE", Kind::kLike},
+     {"ESCAPE", Kind::kEscape}}};
 constexpr std::size_t kOldKeywords = 9;
+constexpr std::size_t kKeywordsOfFive = 12;
 
 bool same_word(std::string_view upper, std::string_view text) noexcept {
   if (upper.size() != text.size()) {
@@ -244,6 +252,10 @@ std::string_view image_of(Kind kind) noexcept {
       return "\"STARTSWITH\"";
     case Kind::kEndsWith:
       return "\"ENDSWITH\"";
+    case Kind::kLike:
+      return "\"LIKE\"";
+    case Kind::kEscape:
+      return "\"ESCAPE\"";
     case Kind::kDecimal:
       return "<DECIMAL_LITERAL>";
     case Kind::kFloat:
@@ -294,8 +306,16 @@ const Token& Lexer::at(std::uint32_t at) {
   return last_;
 }
 
+bool Lexer::acts_as(const Token& token, Kind keyword) const {
+  const auto is_spelled = [&](const auto& one) {
+    return one.second == keyword && same_word(one.first, text(token));
+  };
+  Input rest(text_.data() + token.end, text_.data() + text_.size(), "");
+  return token.kind == Kind::kName && std::ranges::any_of(kKeywords, is_spelled) &&
+         p::parse<p::seq<Skip, String>>(rest);
+}
+
 void Lexer::read(std::uint32_t at) {
-  using Input = p::memory_input<p::tracking_mode::lazy, p::eol::lf, const char*>;
   const char* const base = text_.data();
   Input in(base + at, base + text_.size(), "");
   p::parse<Skip>(in);
@@ -304,14 +324,16 @@ void Lexer::read(std::uint32_t at) {
   if (in.empty()) {
     return;
   }
-  if (!p::parse<Any, Found>(in, last_.kind)) {
+  if (dialect_ == Dialect::kDocument && p::parse<p::seq<p::at<Path>, Path>>(in)) {
+    last_.kind = Kind::kName;
+  } else if (!p::parse<Any, Found>(in, last_.kind)) {
     refuse(last_.begin);
   }
   last_.end = static_cast<std::uint32_t>(in.current() - base);
   if (last_.kind != Kind::kName) {
     return;
   }
-  const std::size_t n = extended_ ? kKeywords.size() : kOldKeywords;
+  const std::size_t n = dialect_ == Dialect::k5 ? kKeywordsOfFive : kOldKeywords;
   for (std::size_t i = 0; i < n; ++i) {
     if (same_word(kKeywords[i].first, text(last_))) {
       last_.kind = kKeywords[i].second;

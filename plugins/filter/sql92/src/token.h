@@ -1,6 +1,8 @@
 // Tokens of an SQL92 expression (spec: broker §9.2). The lexical grammar is in token.cpp.
 #pragma once
 
+#include "dialect.h"
+
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -21,6 +23,8 @@ enum class Kind : std::uint8_t {
   kContains,  ///< 5.x only, as the next two
   kStartsWith,
   kEndsWith,
+  kLike,  ///< never reserved, as the next
+  kEscape,
   kDecimal,
   kFloat,
   kString,
@@ -61,10 +65,9 @@ struct Place {
 
 class Lexer {
  public:
-  /// @param extended  the keywords of 5.x exist
-  Lexer(std::string_view text, bool extended)
+  Lexer(std::string_view text, Dialect dialect)
       : text_(text),
-        extended_(extended) {}
+        dialect_(dialect) {}
 
   std::string_view text() const noexcept { return text_; }
   std::string_view text(const Token& token) const noexcept {
@@ -72,6 +75,8 @@ class Lexer {
   }
   /// The token at or behind `at`, white space and comments skipped. Throws SyntaxError.
   const Token& at(std::uint32_t at);
+  /// Whether the token is a name that spells this keyword, and a string follows it.
+  bool acts_as(const Token& token, Kind keyword) const;
   /// Place of the token, of the last character if it is the end.
   Place place(const Token& token) const;
 
@@ -80,7 +85,7 @@ class Lexer {
   [[noreturn]] void refuse(std::uint32_t begin) const;
 
   std::string_view text_;
-  bool extended_;
+  Dialect dialect_;
   std::uint32_t asked_ = UINT32_MAX;  ///< what last_ was read for
   Token last_{};
 };

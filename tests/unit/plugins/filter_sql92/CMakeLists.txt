@@ -1,5 +1,5 @@
 tenon_test(unit_plugin_filter_sql92
-  SOURCES alloc_test.cpp golden_test.cpp limits_test.cpp plugin_test.cpp
+  SOURCES alloc_test.cpp extended_test.cpp golden_test.cpp limits_test.cpp plugin_test.cpp
   LINK
     tenon::config
     tenon::host

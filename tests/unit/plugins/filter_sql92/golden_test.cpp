@@ -111,4 +111,12 @@ TEST_SUITE("plugins/filter_sql92") {
   TEST_CASE("every recorded expression has the result of RocketMQ 5.3.3 in its dialect") {
     check_all("sql92-5.3.3.txt", Dialect::k5);
   }
+  TEST_CASE("the default dialect has the results of 5.3.3, and rejects nothing that 4.9.8 takes") {
+    for (const Row& row : rows("sql92-5.3.3.txt")) {
+      CAPTURE(row.expression);
+      const bool rejected = row.expected.find(':') != std::string::npos;
+      CHECK(run(row.expression, Dialect::kExtended) ==
+            (rejected ? run(row.expression, Dialect::k4) : row.expected));
+    }
+  }
 }

@@ -134,7 +134,8 @@ TEST_SUITE("plugins/filter_sql92") {
     Plugin five("dialect = \"5.x\"");
     REQUIRE(five.compile("b NOT CONTAINS 'z'") == TENON_OK);
     CHECK(five.verdicts({raw({{"b", "abc"}}), raw({{"b", "xyz"}})}) == std::vector<int>{1, 0});
-    Plugin four;
+    CHECK(Plugin().compile("b NOT CONTAINS 'z'") == TENON_OK);
+    Plugin four("dialect = \"4.9\"");
     CHECK(four.compile("b NOT CONTAINS 'z'") == TENON_INVALID);
     CHECK(Plugin("dialect = \"6\"").failure().find("must be 4.9 or 5.x") != std::string::npos);
     CHECK(Plugin("depth_max = 0").failure().find("must be 1 to 400") != std::string::npos);
