@@ -26,6 +26,7 @@ tenon_library(broker LAYER 4
     src/feature/checkpoints.cpp
     src/feature/batch_compression.cpp
     src/feature/declared_attributes.cpp
+    src/feature/filter_type.cpp
     src/feature/feature_host.cpp
     src/feature/features.cpp
     src/feature/host_table.cpp
@@ -114,6 +115,7 @@ tenon_library(broker LAYER 4
     src/client/channel.cpp
     src/requests/pull_check.cpp
     src/admin/inspector.cpp
+    src/health/filter_findings.cpp
     src/health/findings.cpp
     src/health/sources.cpp
     src/role/doubtful_tables.cpp
@@ -127,7 +129,7 @@ tenon_library(broker LAYER 4
     include/tenon/broker/keys.h)
 tenon_cold_sources(tenon_broker
   admin/ health/ peers/ address_keys broker config handler_table ports
-  feature/allocators feature/bundled feature/declared_attributes log/last_run log/offset_check log/retention
+  feature/allocators feature/bundled feature/declared_attributes feature/filter_type log/last_run log/offset_check log/retention
   client/queue_locks requests/client_manage requests/query requests/queue_
   role/doubtful_tables tables/table_mark tables/table_versions
   role/deletions role/registrar role/role_status role/store_label stats/metric_writer tables/rocksdb_tables util/local_address)

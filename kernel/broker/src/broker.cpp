@@ -5,6 +5,7 @@
 #include "cluster_factory.h"
 #include "feature/allocators.h"
 #include "feature/features.h"
+#include "health/filter_findings.h"
 #include "health/sources.h"
 #include "log/offset_check.h"
 #include "log/trusted_time.h"
@@ -87,7 +88,7 @@ class BrokerImpl final : public Broker {
         topics_(config_, clock_),
         groups_(config_, clock_),
         offsets_(config_.store_root, config_.limits, clock_),
-        consumer_filters_(config_, clock_, filters_),
+        consumer_filters_(config_, clock_, filters_, &groups_),
         consumers_(consumer_filters_, config_.limits),
         locks_(config_.lock_expired_ms, config_.lock_orphaned_ms),
         holds_([this](std::vector<ParkedPtr>& woken) { router_->pulls().wake(woken); }),
@@ -507,6 +508,8 @@ void BrokerImpl::start_findings() {
   findings_.add([this](std::vector<Finding>& out) { role_->status().find_unregistered(out); });
   findings_.add(
       [this](std::vector<Finding>& out) { DoubtfulTables{*log_, topics_, groups_}.find(out); });
+  findings_.add(expression_findings(clock_, filters_, consumer_filters_));
+  findings_.add(filter_type_findings(groups_, filters_));
   findings_.add(budget_findings(config_.parked_pull_max, holds_, stats_.items()));
   findings_.add(plugin_findings(registry_));
   findings_.round();

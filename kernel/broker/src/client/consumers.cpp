@@ -231,7 +231,9 @@ bool Consumers::was_forgotten(std::string_view group,
                               const Subscription& known,
                               const proto::SubscriptionData& wanted) const {
   if (known.filter_broken && known.data.sub_version == wanted.sub_version) {
-    return known.plugins_version != filters_.plugins_version();  // new ones may take it
+    // New plug-ins, or another one, may take it.
+    return known.plugins_version != filters_.plugins_version() ||
+           known.filter_type != filters_.type_for(group, wanted.expression_type);
   }
   return known.filter != nullptr && known.data.sub_version == wanted.sub_version &&
          !wanted.expression_type.empty() && wanted.expression_type != kTagType &&
@@ -254,7 +256,8 @@ Consumers::SubscriptionChange Consumers::update_subscriptions(Group& group,
     subscription->charge = budget_.charge(subscription_bytes(wanted));
     change.any = true;
     subscription->plugins_version = filters_.plugins_version();
-    auto filter = filters_.subscribe(data.group, wanted);
+    subscription->filter_type = filters_.type_for(data.group, wanted.expression_type);
+    auto filter = filters_.subscribe(data.group, wanted, subscription->filter_type);
     if (filter.has_value()) {
       subscription->filter = std::move(filter).value();
     } else {

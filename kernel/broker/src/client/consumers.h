@@ -66,6 +66,7 @@ struct Subscription {
   FilterPtr filter{};                 ///< null: everything, unless broken
   bool filter_broken = false;         ///< the expression does not compile (answer 27)
   std::uint64_t plugins_version = 0;  ///< of the filters that were asked
+  std::string filter_type{};          ///< that they were asked for, by the group's filter.type
   Charge charge{};
 };
 using SubscriptionPtr = std::shared_ptr<const Subscription>;

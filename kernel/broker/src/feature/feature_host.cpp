@@ -174,11 +174,14 @@ void FeatureHost::notify(net::Connection& connection, const tenon_request& reque
 
 tenon_status FeatureHost::pull(const tenon_pull& pull, std::int64_t& next, tenon_error* err) const {
   const std::string_view type = host::text(pull.filter_type);
-  if (!type.empty() && type != kTagType && !d_.config.property_filter) {
+  const bool by_tags = type.empty() || type == kTagType;
+  if (!by_tags && !d_.config.property_filter) {
     return tenon_fail(
         err, TENON_UNSUPPORTED, "this broker filters by tags only; set property_filter");
   }
-  const auto filter = d_.filters.compiled(type, host::text(pull.filter));
+  const GroupPtr group =
+      by_tags ? nullptr : d_.groups.published().get()->get(host::text(pull.group));
+  const auto filter = d_.filters.compiled(type, host::text(pull.filter), group.get());
   if (filter.has_error()) {
     return tenon_fail_str(err, TENON_INVALID, host::abi_str(filter.error().detail));
   }

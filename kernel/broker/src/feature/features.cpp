@@ -2,6 +2,7 @@
 
 #include "feature/batch_compression.h"
 #include "feature/declared_attributes.h"
+#include "feature/filter_type.h"
 #include "stats/metric_writer.h"
 #include "tables/topics.h"
 
@@ -102,6 +103,7 @@ Result<> Features::attach(host::PluginRegistry& registry, const PluginSlots& slo
   }
   sends_.seal();
   tolerate_rocketmq_attributes(d_);
+  declare_filter_type(host_);
   declare_batch_compression(host_, obstacle_to_packing(d_, features_));
   return ok();
 }

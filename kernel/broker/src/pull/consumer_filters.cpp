@@ -1,5 +1,6 @@
 #include "pull/consumer_filters.h"
 
+#include "tables/groups.h"
 #include "tables/limits.h"
 
 #include "tenon/base/escape.h"
@@ -125,10 +126,12 @@ FilterPtr retry_filter(const ConsumerFilters& filters, std::string_view group, F
 
 ConsumerFilters::ConsumerFilters(const BrokerConfig& config,
                                  const Clock& clock,
-                                 const Filters& filters)
+                                 const Filters& filters,
+                                 const Groups* groups)
     : config_(config),
       clock_(clock),
       filters_(filters),
+      groups_(groups),
       bloom_(config.bloom_error_pct, config.expected_filter_groups),
       budget_(config.limits.filter_bytes_max),
       file_(config.store_root / "config" / "consumerFilter.json",
@@ -137,8 +140,9 @@ ConsumerFilters::ConsumerFilters(const BrokerConfig& config,
             clock) {}
 
 FilterPtr ConsumerFilters::matcher(const GroupFilterPtr& filter) const {
-  if (filter->compiled == nullptr) {
-    return nullptr;
+  // Bit maps speak only of an expression's own type, since filter.type can change at any time.
+  if (filter->compiled_as != filter->type) {
+    return filter->compiled;
   }
   return std::make_shared<ExpressionFilter>(filter, bloom_.bytes());
 }
@@ -165,13 +169,19 @@ std::optional<std::string> ConsumerFilters::last_tags(std::string_view group,
 }
 
 Result<FilterPtr> ConsumerFilters::subscribe(std::string_view group,
-                                             const proto::SubscriptionData& data) {
+                                             const proto::SubscriptionData& data,
+                                             std::string_view as) {
   remember_tags(group, data);
-  if (is_tag(data.expression_type)) {
-    return filters_.compile(data.expression_type, data.sub_string);
+  as = as.empty() ? data.expression_type : as;
+  if (is_tag(as)) {
+    return filters_.compile(as, data.sub_string);
   }
   const std::scoped_lock lock(mutex_);
-  const GroupFilterPtr known = find_locked(group, data.topic);
+  GroupFilterPtr known = find_locked(group, data.topic);
+  if (known != nullptr && known->type == data.expression_type && known->compiled_as != as) {
+    erase_locked(*std::exchange(known, nullptr));
+    publish_locked();
+  }
   auto next = std::make_shared<GroupFilter>();
   if (known != nullptr) {
     // Trap: only a larger version counts; an equal one revives what is dead (spec: broker §9.6).
@@ -193,7 +203,7 @@ Result<FilterPtr> ConsumerFilters::subscribe(std::string_view group,
     next->expression = data.sub_string;
     Result<FilterPtr> compiled =
         budget_.has_room(filter_bytes(*next))
-            ? filters_.compile(data.expression_type, data.sub_string)
+            ? filters_.compile(as, data.sub_string)
             : Result<FilterPtr>(limit_reached(
                   "filter_bytes_max", budget_.max_bytes(), "delete unused consumer groups"));
     if (compiled.has_error()) {
@@ -205,6 +215,7 @@ Result<FilterPtr> ConsumerFilters::subscribe(std::string_view group,
     }
     next->charge = budget_.charge(filter_bytes(*next));
     next->type = data.expression_type;
+    next->compiled_as = as;
     next->born_ms = clock_.wall_ms();
     next->client_version = data.sub_version;
     next->bits = bloom_.positions(group, data.topic);
@@ -213,7 +224,7 @@ Result<FilterPtr> ConsumerFilters::subscribe(std::string_view group,
              "expression of a group group={} topic={} type={} text={}",
              quote_text(group),
              quote_if_needed(data.topic),
-             quote_if_needed(data.expression_type),
+             quote_if_needed(as),
              quote_text(excerpt(data.sub_string, 1024)));
   }
   put_locked(next);
@@ -335,7 +346,19 @@ void ConsumerFilters::group_gone(std::string_view group) {
 
 GroupFilterPtr ConsumerFilters::find(std::string_view group, std::string_view topic) const {
   const std::scoped_lock lock(mutex_);
-  return find_locked(group, topic);
+  const GroupFilterPtr found = find_locked(group, topic);
+  return found != nullptr && found->compiled_as == type_for(group, found->type) ? found : nullptr;
+}
+
+std::string ConsumerFilters::type_for(std::string_view group, std::string_view asked) const {
+  const bool may_differ = groups_ != nullptr && asked == kSqlType;
+  return filter_type_of(may_differ ? groups_->published().get()->get(group).get() : nullptr, asked);
+}
+
+void ConsumerFilters::for_each(const std::function<void(const GroupFilter&)>& visit) const {
+  published_.get()->for_each([&](const auto& of_topic) {
+    of_topic->groups.for_each([&](const GroupFilterPtr& filter) { visit(*filter); });
+  });
 }
 
 void ConsumerFilters::fill_bits(const tenon_arrival& arrival,
@@ -353,7 +376,7 @@ void ConsumerFilters::fill_bits(const tenon_arrival& arrival,
   groups->second->groups.for_each([&](const GroupFilterPtr& filter) {
     std::uint8_t verdict = Filter::kNo;
     filter->compiled->match_properties(&arrival.properties, 1, &verdict);
-    if (verdict != Filter::kNo) {
+    if (verdict != Filter::kNo || filter->compiled_as != filter->type) {
       for (const std::uint32_t bit : filter->bits) {
         bits[bit / 8] = static_cast<std::uint8_t>(bits[bit / 8] | 1u << bit % 8);
       }
@@ -408,8 +431,9 @@ Result<> ConsumerFilters::read(std::string_view text) {
                  "changed the size of the bit map; consumers send them again");
         return ok();
       }
-      auto compiled = filters_.compile(filter->type, filter->expression);
-      if (compiled.has_error() || is_tag(filter->type)) {
+      filter->compiled_as = type_for(group, filter->type);
+      auto compiled = filters_.compile(filter->compiled_as, filter->expression);
+      if (compiled.has_error() || is_tag(filter->compiled_as)) {
         log_warn("broker",
                  "expression of a group forgotten group={} topic={} reason={}",
                  quote_text(group),

@@ -19,6 +19,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -28,6 +29,8 @@
 #include <vector>
 
 namespace tenon::broker {
+
+class Groups;
 
 /// The expression of a group for a topic. Immutable.
 struct GroupFilter {
@@ -40,6 +43,7 @@ struct GroupFilter {
   std::int64_t client_version = 0;  ///< of the subscription
   std::vector<std::uint32_t> bits{};
   FilterPtr compiled{};
+  std::string compiled_as{};  ///< `type`, or what filter.type made of it; not stored
   Charge charge{};
   /// Removed from the table: bit maps no longer have bits for it, though a subscription may still use it.
   std::shared_ptr<std::atomic<bool>> removed = std::make_shared<std::atomic<bool>>(false);
@@ -51,7 +55,10 @@ using GroupFilterPtr = std::shared_ptr<const GroupFilter>;
 /// Thread: any.
 class ConsumerFilters final : public IndexBitsSource {
  public:
-  ConsumerFilters(const BrokerConfig& config, const Clock& clock, const Filters& filters);
+  ConsumerFilters(const BrokerConfig& config,
+                  const Clock& clock,
+                  const Filters& filters,
+                  const Groups* groups = nullptr);
 
   Result<> load();  ///< Thread: start, with the filter plug-ins there
   /// Drops what is dead for too long, then writes the file if something changed. Blocks on the disk.
@@ -59,8 +66,11 @@ class ConsumerFilters final : public IndexBitsSource {
 
   /// What a subscription asks for; null matches everything. Other types than TAG are remembered, a
   /// text that does not compile any more is forgotten.
+  /// @param as  type_for() of it; empty for its own type
   /// @return the parser's message; kLimit if expressions take too much memory
-  Result<FilterPtr> subscribe(std::string_view group, const proto::SubscriptionData& data);
+  Result<FilterPtr> subscribe(std::string_view group,
+                              const proto::SubscriptionData& data,
+                              std::string_view as = {});
   /// The group subscribes to these topics and to no others any more.
   void subscribed(const proto::ConsumerData& data);
   /// Its last member is gone.
@@ -69,6 +79,9 @@ class ConsumerFilters final : public IndexBitsSource {
   Result<> remove_topic(std::string_view topic);
   Result<> remove_group(std::string_view group);
 
+  std::string type_for(std::string_view group, std::string_view asked) const;  ///< filter_type_of()
+  void for_each(const std::function<void(const GroupFilter&)>& visit) const;
+  /// Null also if the group's filter.type has changed since the expression was compiled.
   GroupFilterPtr find(std::string_view group, std::string_view topic) const;
   /// The tags that the group has subscribed last, unless it filters otherwise. In memory only.
   std::optional<std::string> last_tags(std::string_view group, std::string_view topic) const;
@@ -104,6 +117,7 @@ class ConsumerFilters final : public IndexBitsSource {
   const BrokerConfig& config_;
   const Clock& clock_;
   const Filters& filters_;
+  const Groups* groups_;
   const Bloom bloom_;
   const Budget budget_;
   TableFile file_;

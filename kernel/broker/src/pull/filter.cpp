@@ -1,6 +1,11 @@
 #include "pull/filter.h"
 
+#include "tables/attributes.h"
+
 #include "tenon/proto/tag_expression.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <utility>
@@ -39,6 +44,21 @@ class TagFilter final : public Filter {
 
 }  // namespace
 
+std::string filter_type_of(const proto::SubscriptionGroupConfig* group, std::string_view asked) {
+  if (group != nullptr && asked == kSqlType) {
+    const auto json = group->extra.find("attributes");
+    if (json != group->extra.end() &&
+        json->second.find(kFilterTypeAttribute) != std::string::npos) {
+      for (const AttributeChange& one : attribute_changes_in(*group)) {
+        if (one.key.starts_with('+') && one.key.substr(1) == kFilterTypeAttribute) {
+          return one.value;
+        }
+      }
+    }
+  }
+  return std::string(asked);
+}
+
 bool Filter::may_match(const tenon_arrival& arrival) const {
   if ((arrival.flags & TENON_WHOLE_BATCH) != 0) {
     return true;
@@ -67,6 +87,17 @@ bool Filters::knows(std::string_view type) const {
   });
 }
 
+std::string Filters::expression_types() const {
+  return types_.read([](const Types& types) {
+    std::set<std::string_view> names;
+    for (const auto& one : types.plugins) {
+      names.insert(one.first);
+    }
+    names.erase(kTagType);
+    return fmt::to_string(fmt::join(names, ", "));
+  });
+}
+
 Result<FilterPtr> Filters::compile(std::string_view type, std::string_view text) const {
   if (type.empty()) {
     type = kTagType;
@@ -90,10 +121,30 @@ void Filters::forget_kept() {
   kept_.clear();
 }
 
-Result<FilterPtr> Filters::compiled(std::string_view type, std::string_view text) const {
-  if (type.empty() || type == kTagType) {
-    return compile(type, text);
+std::vector<std::pair<std::string, FilterPtr>> Filters::take_users() {
+  std::vector<std::pair<std::string, FilterPtr>> out;
+  const std::scoped_lock lock(mutex_);
+  for (Kept& kept : kept_) {
+    for (const std::string& group : std::exchange(kept.users, {})) {
+      out.emplace_back(group, kept.filter);
+    }
   }
+  return out;
+}
+
+Result<FilterPtr> Filters::compiled(std::string_view asked,
+                                    std::string_view text,
+                                    const proto::SubscriptionGroupConfig* group) const {
+  if (asked.empty() || asked == kTagType) {
+    return compile(asked, text);
+  }
+  const std::string type = filter_type_of(group, asked);
+  const auto use = [group](Kept& kept) {
+    if (group != nullptr && kept.filter != nullptr) {
+      kept.users.insert(group->name);
+    }
+    return kept.filter;
+  };
   {
     const std::scoped_lock lock(mutex_);
     const auto it = std::find_if(kept_.begin(), kept_.end(), [&](const Kept& k) {
@@ -101,7 +152,7 @@ Result<FilterPtr> Filters::compiled(std::string_view type, std::string_view text
     });
     if (it != kept_.end()) {
       std::rotate(kept_.begin(), it, it + 1);
-      return kept_.front().filter;
+      return use(kept_.front());
     }
   }
   auto filter = compile(type, text);
@@ -110,7 +161,7 @@ Result<FilterPtr> Filters::compiled(std::string_view type, std::string_view text
     if (kept_.size() >= kKept) {
       kept_.pop_back();
     }
-    kept_.insert(kept_.begin(), Kept{std::string(type), std::string(text), filter.value()});
+    return use(*kept_.insert(kept_.begin(), Kept{type, std::string(text), filter.value()}));
   }
   return filter;
 }

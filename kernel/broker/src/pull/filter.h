@@ -8,12 +8,14 @@
 #include "tenon/abi/plugin.h"
 #include "tenon/base/result.h"
 #include "tenon/host/plugin_registry.h"
+#include "tenon/proto/bodies.h"
 
 #include <cstddef>
 #include <cstdint>
 #include <list>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -22,6 +24,12 @@
 namespace tenon::broker {
 
 inline constexpr std::string_view kTagType = "TAG";
+inline constexpr std::string_view kSqlType = "SQL92";
+inline constexpr const char* kFilterTypeAttribute = "filter.type";
+
+/// The type that judges a subscription of the type `asked`: for SQL, that of the group's attribute.
+/// @param group  may be null
+std::string filter_type_of(const proto::SubscriptionGroupConfig* group, std::string_view asked);
 
 /// While it lives, each Filter of this thread stays with one plug-in instance: what one instance leaves
 /// undecided, its successor may not expect to be asked. A replacement waits for it. May be nested.
@@ -53,6 +61,8 @@ class Filter {
   /// For what the properties left undecided. Thread: a worker.
   virtual bool match_body(tenon_bytes /*properties*/, tenon_bytes /*body*/) const { return false; }
 
+  /// Why the text may not mean what its author thinks, or empty. Thread: a worker.
+  virtual std::string warning() const { return {}; }
   /// Whether an arriving message may wake a pull.
   bool may_match(const tenon_arrival& arrival) const;
 };
@@ -74,12 +84,17 @@ class Filters {
     return types_.read([](const Types& types) { return types.version; });
   }
   bool knows(std::string_view type) const;
+  std::string expression_types() const;  ///< all but TAG, for a message
   /// @param type  empty = TAG. @return kUnsupported for an unknown type, kInvalid with the parser's
   /// message
   Result<FilterPtr> compile(std::string_view type, std::string_view text) const;
   /// The same for an expression that comes with every pull: the last kKept expressions of plug-ins
-  /// are kept, so that each is compiled once.
-  Result<FilterPtr> compiled(std::string_view type, std::string_view text) const;
+  /// are kept, so that each is compiled once. @param group  whose it is, for its filter.type
+  Result<FilterPtr> compiled(std::string_view asked,
+                             std::string_view text,
+                             const proto::SubscriptionGroupConfig* group = nullptr) const;
+  /// The groups that have asked for a kept expression since the last call.
+  std::vector<std::pair<std::string, FilterPtr>> take_users();
 
   static constexpr std::size_t kKept = 64;
 
@@ -88,6 +103,7 @@ class Filters {
     std::string type{};
     std::string text{};
     FilterPtr filter{};
+    std::set<std::string> users{};
   };
 
   struct Types {

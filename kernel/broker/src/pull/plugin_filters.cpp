@@ -10,6 +10,7 @@
 #include <atomic>
 #include <chrono>
 #include <map>
+#include <optional>
 #include <thread>
 #include <utility>
 
@@ -20,6 +21,15 @@ namespace {
 std::atomic<std::uint64_t> filter_era{1};
 /// filter_era at the beginning of this thread's Judgement; 0 outside of one.
 thread_local std::uint64_t judged_in_era = 0;
+
+void keep_warning(void* out, const tenon_kv* facts, std::size_t n) noexcept {
+  constexpr std::size_t kWarningMaxBytes = 300;
+  for (const tenon_kv& fact : std::span(facts, n)) {
+    if (host::text(fact.key) == "warning") {
+      *static_cast<std::string*>(out) = excerpt(host::text(fact.value), kWarningMaxBytes);
+    }
+  }
+}
 
 class PluginFilter final : public Filter {
  public:
@@ -32,6 +42,16 @@ class PluginFilter final : public Filter {
   }
   PluginFilter(const PluginFilter&) = delete;
   PluginFilter& operator=(const PluginFilter&) = delete;
+
+  std::string warning() const override {
+    const std::scoped_lock lock(match_mutex_);
+    if (!warning_ && plugin_->explain != nullptr) {
+      const tenon_sink sink{sizeof sink, 0, &warning_.emplace(), keep_warning};
+      const host::Call call(plugin_.meter, "explain");
+      plugin_->explain(plugin_.self, expr_, &sink);
+    }
+    return warning_.value_or("");
+  }
 
   void match_index(const tenon_index_entry* in,
                    std::size_t n,
@@ -65,6 +85,7 @@ class PluginFilter final : public Filter {
   }
 
   mutable std::mutex match_mutex_;
+  mutable std::optional<std::string> warning_{};
   host::Interface<tenon_filter> plugin_;
   tenon_filter_expr* expr_;
 };
@@ -127,6 +148,10 @@ class Filters::LiveFilter final : public Filter {
   LiveFilter(const LiveFilter&) = delete;
   LiveFilter& operator=(const LiveFilter&) = delete;
 
+  std::string warning() const override {
+    const Judgement judgement;
+    return expression_.filter().warning();
+  }
   void match_index(const tenon_index_entry* in,
                    std::size_t n,
                    std::uint8_t* verdict) const override {

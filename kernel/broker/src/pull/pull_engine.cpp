@@ -126,6 +126,19 @@ struct PullEngine::Scan {
     std::size_t entry = 0;
     std::size_t view = 0;
   };
+  /// Those that the filter has judged, by their stored size.
+  struct Bodies {
+    std::size_t bytes = 0;
+    std::int64_t wanted = 0;
+    std::size_t wanted_bytes = 0;
+
+    void add(std::size_t size, bool is_wanted) {
+      bytes += size;
+      wanted += is_wanted ? 1 : 0;
+      wanted_bytes += is_wanted ? size : 0;
+    }
+  };
+  Bodies bodies{};
   std::vector<tenon_index_entry> entries{};
   std::vector<std::int64_t> places{};  ///< offsets of the entries
   std::vector<std::uint8_t> verdicts{};
@@ -158,6 +171,17 @@ struct PullEngine::Scan {
     n = i;
     cold = !request.may_block;
     return true;
+  }
+
+  /// Ends the scan before entry `i` if the bodies so far fill the response, or have been enough work.
+  bool has_judged_enough(std::size_t i, const PullRead& request, const BrokerConfig& config) {
+    const std::int64_t count_max =
+        std::min<std::int64_t>(request.max_count, config.pull_count_memory);
+    const bool enough = bodies.bytes >= kPullInflatedBytes ||
+                        (bodies.wanted > 0 && (bodies.wanted >= count_max ||
+                                               bodies.wanted_bytes >= config.pull_bytes_memory));
+    n = enough ? i : n;
+    return enough;
   }
 
   /// Whether an entry is a further one of an inner batch, which has one for each of its messages.
@@ -301,6 +325,7 @@ void PullEngine::scan(const PullRead& request, Scan& scan, PullResult& out) cons
   scan.looked_at = 0;
   scan.messages = 0;
   scan.bytes = 0;
+  scan.bodies = {};
   scan.full = false;
   scan.end = log_.log_bounds().end;
   scan.last_phys = scan.entries[0].phys;
@@ -391,12 +416,14 @@ bool PullEngine::decide(const PullRead& request,
         scan.cold = true;
         return false;
       }
-      if (scan.ends_before(scan.asked_at[k].entry, scan.shown[k], request)) {
+      if (scan.has_judged_enough(scan.asked_at[k].entry, request, config_) ||
+          scan.ends_before(scan.asked_at[k].entry, scan.shown[k], request)) {
         break;
       }
       const bool wanted =
           view.ptr != nullptr &&
           wants_body(*request.filter, scan.shown[k], scan.properties[k], *scan.batches);
+      scan.bodies.add(scan.shown[k].body.size(), wanted);
       verdicts[k] = wanted ? Filter::kYes : Filter::kNo;
     }
     verdict = unread || verdicts[k] == Filter::kYes ? Filter::kYes : Filter::kNo;

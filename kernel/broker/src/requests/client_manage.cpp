@@ -192,7 +192,9 @@ Result<Reply> check_client(const ClientDeps& s, const Request& request) {
   if (!s.config.property_filter) {
     return Reply::error(Code::kSystemError, fmt::format(remark::kFilterNotSupported, type));
   }
-  auto filter = s.filters.compile(type, subscription["subString"].string());
+  const GroupPtr group = s.groups.find(document.root()["group"].string());
+  auto filter =
+      s.filters.compile(filter_type_of(group.get(), type), subscription["subString"].string());
   if (filter.has_error()) {
     return Reply::error(Code::kSubscriptionParseFailed, filter.error().detail);
   }

@@ -321,6 +321,10 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
     answer_error(caller, checked.code, checked.remark);
     return;
   }
+  if (header.expression_type == kSqlType && checked.filter != pull->filter) {
+    header.offset =
+        pull->asked_offset;  // filter.type may have changed while it passed messages over
+  }
   const tenon_queue queue =
       s_.log.queue_of(*checked.topic, static_cast<std::uint32_t>(header.queue_id));
   PullResult result;

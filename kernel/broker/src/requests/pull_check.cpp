@@ -82,18 +82,20 @@ void PullProcessor::check_subscription(const PullHeader& header, Checked& out) c
     fail(Code::kSystemError, fmt::format(remark::kFilterNotSupported, type));
     return true;
   };
-  if ((header.sys_flag & PullHeader::kSubscription) != 0) {
-    if (refused_type(header.expression_type)) {
+  const auto compile = [&](std::string_view type, std::string_view text) {
+    if (refused_type(type)) {
       return;
     }
     // Trap: Java filters nothing if an SQL text does not compile here; 23 is right.
-    auto filter = s_.filters.compiled(header.expression_type, header.subscription);
+    auto filter = s_.filters.compiled(type, text, out.group.get());
     if (filter.has_error()) {
       fail(Code::kSubscriptionParseFailed, std::string(remark::kParseSubscriptionFailed));
       return;
     }
     out.filter = std::move(filter).value();
-    return;
+  };
+  if ((header.sys_flag & PullHeader::kSubscription) != 0) {
+    return compile(header.expression_type, header.subscription);
   }
   const Consumers::PullView view = s_.consumers.pull_view(header.group, header.topic);
   if (!view.online) {
@@ -109,8 +111,13 @@ void PullProcessor::check_subscription(const PullHeader& header, Checked& out) c
   if (subscription.data.sub_version < header.sub_version) {
     return fail(Code::kSubscriptionNotLatest, std::string(remark::kSubscriptionNotLatest));
   }
-  // An expression of a kind that nobody here knows is not called wrong while such kinds are off.
   const std::string_view type = subscription.data.expression_type;
+  if (type == kSqlType &&
+      (subscription.filter_type != filter_type_of(out.group.get(), type) ||
+       (subscription.filter_broken && subscription.plugins_version != s_.filters.version()))) {
+    return compile(type, subscription.data.sub_string);  // until the next heartbeat
+  }
+  // An expression of a kind that nobody here knows is not called wrong while such kinds are off.
   if (subscription.filter_broken && (s_.config.property_filter || s_.filters.knows(type))) {
     return fail(Code::kFilterDataNotExist, std::string(remark::kFilterDataNotExist));
   }

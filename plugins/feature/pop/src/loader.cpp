@@ -204,7 +204,7 @@ void Loader::run() {
 ReadResult Loader::copy(const Key& key, const Load& load, Copies& out) const {
   const auto& [queue, offset, group, type, text] = key;
   try {
-    const Filter filter{type, text};
+    const Filter filter{type, text, group};
     return read_queue(
         broker_,
         {queue, load.queue_id, load.lmq, offset, load.count_max, &filter, TENON_PULL_PARKS},

@@ -65,6 +65,7 @@ tenon_pull pull_with(const Filter* filter) {
   if (filter != nullptr) {
     pull.filter_type = plugin::str(filter->type);
     pull.filter = plugin::str(filter->text);
+    pull.group = plugin::str(filter->group);
   }
   return pull;
 }

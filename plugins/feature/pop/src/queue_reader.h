@@ -16,6 +16,7 @@ namespace tenon::pop {
 struct Filter {
   std::string type{};
   std::string text{};
+  std::string group{};  ///< whose it is
 };
 
 struct QueueRead {

@@ -104,7 +104,8 @@ Receive read_receive(HeaderReader& in, Receive::Mode mode) {
     r.queue_id = static_cast<std::int32_t>(
         std::max<std::int64_t>(in.within("queueId", INT32_MIN, INT32_MAX), kAnyQueue));
     r.filter = {in.text("expType", in.raw("expType")),
-                in.text("exp", in.raw("exp"), kFilterBytesMax)};
+                in.text("exp", in.raw("exp"), kFilterBytesMax),
+                r.group};
   }
   if (mode == Receive::Mode::kPop || mode == Receive::Mode::kPeek) {
     r.count_max =
