@@ -26,6 +26,7 @@ prints 'memory at the end' python3 -m tests.bench.grpc --messages 500 --warm-up 
 prints '^\| both ' python3 -m tests.bench.security --runs 1 --seconds 1
 prints '^after a clean stop' "$TENON_BIN/store_bench" recover --mib 16
 prints '^ok: Tenon, filter' python3 -m tests.bench.production --systems tenon --scale 0.004 --json build/bench/smoke-production.json
+prints 'events in a CPU second' python3 -m tests.bench.json_filter
 prints 'growth of memory' python3 -m tests.bench.long_retention --quick
 prints '^all deleted' python3 -m tests.bench.lite_topics --total 1000 --alive 500
 exit $failed

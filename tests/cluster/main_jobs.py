@@ -33,6 +33,7 @@ JOBS = [
     ("cluster.http.api", "service.http", "cluster groups dead-letters changes browse"),
     ("cluster.http.service", "service.http", "metrics-values bad-requests"),
     ("cluster.messaging.dedup", "feature.dedup", "retry-through-a-follower"),
+    ("cluster.messaging.filters", "filter.json", "every-protocol"),
     ("cluster.messaging.lite", "store.memory", "memory-store deletion"),
     (
         "cluster.messaging.pop",

@@ -12,6 +12,7 @@ tenon_fuzz(fuzz_tool_text SOURCES fuzz_tool_text.cpp ../../sdk/cli/src/report/ti
 tenon_fuzz(fuzz_ha_stream SOURCES fuzz_ha_stream.cpp LINK tenon::replication_classic tenon::base CORPUS corpus/ha_stream)
 tenon_fuzz(fuzz_transaction SOURCES fuzz_transaction.cpp LINK tenon::feature_transaction CORPUS corpus/transaction)
 tenon_fuzz(fuzz_sql92 SOURCES fuzz_sql92.cpp LINK tenon::filter_sql92 tenon::base CORPUS corpus/sql92)
+tenon_fuzz(fuzz_json_filter SOURCES fuzz_json_filter.cpp LINK tenon::filter_json tenon::base CORPUS corpus/json_filter)
 tenon_fuzz(fuzz_deletions SOURCES fuzz_deletions.cpp LINK tenon::base tenon::plugin CORPUS corpus/deletions)
 tenon_fuzz(fuzz_light_queues SOURCES fuzz_light_queues.cpp LINK tenon::store_common CORPUS corpus/light_queues)
 tenon_fuzz(fuzz_queue_ext SOURCES fuzz_queue_ext.cpp LINK tenon::store_format CORPUS corpus/queue_ext)

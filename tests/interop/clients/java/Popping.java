@@ -1,9 +1,10 @@
 // Push consumers of the unmodified Java client 5.x that leave the assignment of queues to the broker.
 // Each --member is GROUP:KIND, with KIND concurrent, single (pops one message at a time), hash (by CONSISTENT_HASH) or orderly.
-// A message with the property "fail" fails at its first delivery. Further: --namesrv, --topic.
+// A message with the property "fail" fails at its first delivery. Further: --namesrv, --topic, --sql.
 import java.util.ArrayList;
 import java.util.List;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.MessageSelector;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
@@ -14,6 +15,8 @@ import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
 
 public class Popping {
+    private static String sql;
+
     /** Whether the message is done. */
     private static boolean tell(String group, int member, MessageExt m) {
         Scenario.line("{\"group\":" + Scenario.quote(group) + ",\"member\":" + member + ",\"topic\":" + Scenario.quote(m.getTopic()) + ",\"body\":" + Scenario.quote(new String(m.getBody()))
@@ -37,7 +40,8 @@ public class Popping {
         consumer.setMqClientApiTimeout(15000);
         consumer.setConsumeThreadMin(4);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        consumer.subscribe(topic, "*");
+        if (sql == null) consumer.subscribe(topic, "*");
+        else consumer.subscribe(topic, MessageSelector.bySql(sql));
         if (kind.equals("orderly")) {
             consumer.registerMessageListener((MessageListenerOrderly) (ms, context) -> {
                 tell(group, member, ms.get(0));
@@ -56,6 +60,7 @@ public class Popping {
         for (int i = 1; i + 1 < args.length; i += 2) {
             if (args[i].equals("--namesrv")) namesrv = args[i + 1];
             if (args[i].equals("--topic")) topic = args[i + 1];
+            if (args[i].equals("--sql")) sql = args[i + 1];
             if (args[i].equals("--member")) members.add(args[i + 1]);
         }
         for (int i = 0; i < members.size(); i++) start(namesrv, topic, members.get(i).split(":")[0], members.get(i).split(":")[1], i);

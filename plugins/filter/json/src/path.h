@@ -1,0 +1,24 @@
+// The way from the root of a JSON document to one of its values.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace tenon::filter_json {
+
+/// A member of an object, or an element of an array.
+struct Step {
+  static constexpr std::size_t kMember = SIZE_MAX;
+
+  std::string name{};
+  std::size_t index = kMember;
+};
+using Path = std::vector<Step>;
+
+/// @param name  one that the grammar has accepted, such as items[0].`unit-price`
+Path path_of(std::string_view name);
+
+}  // namespace tenon::filter_json

@@ -1,0 +1,229 @@
+"""SQL's operators, the JSON filter, and the consumer group's attribute filter.type."""
+
+import json
+import sys
+import zlib
+from pathlib import Path
+
+from tests import harness
+from tests.compat.releases import built_bin
+from tests.harness import Broker, case, cluster, grpc_site, packed, popping, remoting, topic_fields, wait_for
+from tests.harness.filtering import (
+    JSON,
+    LARGE_IN_THE_EAST,
+    SQL,
+    batch,
+    config,
+    order,
+    pull_fields,
+    pulled,
+    reload,
+    set_type,
+)
+from tests.harness.findings import findings, wait_ended, wait_found
+from tests.harness.guarded import done
+from tests.harness.pair import TOPIC, Pair, fails, succeeds, wait_tables
+
+CHECK_CLIENT, BAD_EXPRESSION, NO_EXPRESSION = 46, 23, 27
+DEFAULT_FILTERS = {"topics": {"property_filter": True}}
+ORDERS = [order(n) for n in range(8)]
+
+
+def lone(ctx, settings):
+    broker = Broker(ctx, None, config=settings).start()
+    broker.create_topic(TOPIC, 1)
+    return broker
+
+
+def send(broker, bodies, sys_flag=0, **properties):
+    with broker.client() as c:
+        for body in bodies:
+            done(c.send(TOPIC, body, 0, properties, sys_flag=sys_flag))
+    broker.wait_dispatched()
+
+
+def subscription(sql, version=1):
+    return {"topic": TOPIC, "subString": sql, "expressionType": "SQL92", "subVersion": version}
+
+
+def subscribe(c, group, sql, version=1):
+    consumer = {"groupName": group, "subscriptionDataSet": [subscription(sql, version)]}
+    done(c.call(remoting.HEARTBEAT, None, json.dumps({"clientID": "one", "consumerDataSet": [consumer]}).encode()))
+
+
+def popped(c, group, sql, count):
+    bodies = []
+
+    def all_have_come():
+        bodies.extend(m.body.encode() for m in popping.pop(c, group, TOPIC, 900_000, expType="SQL92", exp=sql))
+        return len(bodies) >= count
+
+    wait_for(f"{count} messages", all_have_come)
+    return bodies
+
+
+def unjudged(broker):
+    reasons = ("not_json", "too_large", "too_deep")
+    return [grpc_site.metric(broker, "tenon_filter_unjudged_bodies_total", reason=one) for one in reasons]
+
+
+@case("operators")
+def operators(ctx):
+    """The default filter has RocketMQ 5's operators and LIKE, and a property may have their names."""
+    broker = lone(ctx, DEFAULT_FILTERS)
+    send(broker, [b"no"], city="上海", contains=1)
+    send(broker, [b"yes"], city="浙江杭州", contains=2)
+    with broker.client() as c:
+        for test in ("CONTAINS '杭州'", "STARTSWITH '浙'", "NOT ENDSWITH '海'", "LIKE '%杭_'"):
+            assert pulled(c, "g", TOPIC, f"city {test}") == [b"yes"], test
+        assert pulled(c, "g", TOPIC, "contains = 2") == [b"yes"]
+
+
+@case("unread-text")
+def unread_text(ctx):
+    """It is accepted, logged once, and a finding that names the group, however the expression has come."""
+    broker = lone(ctx, DEFAULT_FILTERS)
+    send(broker, [b"one"], a=1, b=1)
+    mistaken = "a = 1 ADN b = 2"
+    with broker.client() as c:
+        subscribe(c, "pushed", mistaken)
+        assert pulled(c, "pushed", TOPIC) == [b"one"]
+        wait_found(broker, "filter_doubtful", "group pushed", "ignored: ADN b = 2")
+        subscribe(c, "pushed", "a = 1 AND b = 2", version=2)
+        wait_ended(broker, "filter_doubtful")
+        assert pulled(c, "sound", TOPIC, "a = 1") == pulled(c, "pulls", TOPIC, mistaken) == [b"one"]
+        wait_found(broker, "filter_doubtful", "group pulls")
+        assert popped(c, "pops", mistaken, 1) == [b"one"]
+    assert "sound" not in wait_found(broker, "filter_doubtful", "group pulls", "group pops")["cause"]
+    broker.wait_logged("may skip wanted messages", "group pops")
+    assert broker.output().count("may skip wanted messages") == 3
+
+
+@case("every-protocol")
+def every_protocol(ctx):
+    """Pull, POP and gRPC get the same of plain, compressed and batched messages. Other groups keep SQL92."""
+    broker = grpc_site.lone(ctx, config())
+    done(broker.call(remoting.UPDATE_TOPIC, dict(topic_fields(TOPIC, 1), attributes=packed.ATTRIBUTES)))
+    grpc_site.topic(broker, TOPIC, queues=1)
+    orders = [order(n) for n in range(208)]
+    send(broker, orders[:4], region="north")
+    with broker.client() as c:
+        for codec, some in ((None, orders[4:40]), ("lz4", orders[40:60]), ("zstd", orders[60:200])):
+            done(packed.send(c, c.send_header(TOPIC, 0, batch=True), batch(some), codec))
+        send(broker, map(zlib.compress, orders[200:]), sys_flag=1)
+        for group in ("pushed", "pulls", "pops", "grpc"):
+            done(set_type(broker, group))
+        for group, code in (("pushed", 0), ("other", BAD_EXPRESSION)):
+            asked = {"clientId": "one", "group": group, "subscriptionData": subscription(LARGE_IN_THE_EAST)}
+            assert c.call(CHECK_CLIENT, None, json.dumps(asked).encode()).code == code
+        subscribe(c, "pushed", LARGE_IN_THE_EAST)
+        assert pulled(c, "pushed", TOPIC) == pulled(c, "pulls", TOPIC, LARGE_IN_THE_EAST) == orders[::4]
+        assert popped(c, "pops", LARGE_IN_THE_EAST, 52) == orders[::4]
+        assert pulled(c, "other", TOPIC, "region = 'north'") == orders[:4]
+        assert pulled(c, "pulls", TOPIC, "region = 'north'") == []
+        assert [r.body for r in remoting.records(c.pull(TOPIC, 0, 0, 4, group="pulls").body)] == orders[:4]
+        done(c.call(remoting.UPDATE_OFFSET, {"consumerGroup": "grpc", "topic": TOPIC, "queueId": 0, "commitOffset": 0}))
+    grpc, by_sql = grpc_site.connect(ctx, broker), {3: {1: 2, 2: LARGE_IN_THE_EAST}}
+    got = [m for _ in range(2) for m in grpc.receive_all(TOPIC, "grpc", 25, more=by_sql)]
+    assert [m(4) for m in got] == orders[:200:4]
+    assert unjudged(broker) == [0, 0, 0]
+
+
+@case("unjudged-bodies")
+def unjudged_bodies(ctx):
+    """They are delivered and counted once. The option skips only what is not JSON."""
+    limits = {"body_max": "1KiB", "body_depth_max": 4}
+    broker = grpc_site.lone(ctx, config(JSON | {"options": limits}))
+    broker.create_topic(TOPIC, 1)
+    done(set_type(broker, "g"))
+    texts, beyond = [b"text"] * 100, [order(1, 1025), b"[[[[[]]]]]"]
+    send(broker, [*texts, order(1, 1024), *beyond])
+    with broker.client() as c:
+        subscribe(c, "g", LARGE_IN_THE_EAST)
+        assert pulled(c, "g", TOPIC) == texts + beyond
+        wait_for("the counts", lambda: unjudged(broker) == [100, 1, 1])
+        for key, value in (("not_json", "drop"), ("body_max", "0B"), ("body_depth_max", 257)):
+            fails(reload(broker, JSON | {"options": {key: value}}), key, "must be")
+        fails(reload(broker, SQL), "a subscription has the JSON expression")
+        succeeds(reload(broker, JSON | {"options": limits | {"not_json": "skip"}}))
+        assert pulled(c, "g", TOPIC) == beyond
+
+
+@case("large-bodies")
+def large_bodies(ctx):
+    """One pull parses about 4 MiB, and the next goes on there."""
+    broker = lone(ctx, config() | grpc_site.LARGE)
+    done(set_type(broker, "g"))
+    send(broker, [order(1, 1 << 20)] * 6 + [order(0)])
+    with broker.client() as c:
+        assert c.call(remoting.PULL, pull_fields("g", TOPIC, 0, LARGE_IN_THE_EAST)).ext["nextBeginOffset"] == "4"
+        assert pulled(c, "g", TOPIC, LARGE_IN_THE_EAST) == [order(0)]
+
+
+@case("attribute-changes")
+def attribute_changes(ctx):
+    """A change needs no heartbeat. Neither a parked pull nor a bit map skips a message by the former type."""
+    bitmaps = {"topics": {"calc_filter_bitmap": True}, "storage": {"options": {"queue_ext": True}}}
+    broker = lone(ctx, harness.merged(config(), bitmaps))
+    with broker.client() as c:
+        subscribe(c, "paths", LARGE_IN_THE_EAST)
+        subscribe(c, "g", "region = 'east'")
+        parked = c.start(remoting.PULL, pull_fields("g", TOPIC, wait_ms=600_000))
+        assert c.call(remoting.PULL, pull_fields("paths", TOPIC)).code == NO_EXPRESSION
+        for group in ("g", "paths"):
+            done(set_type(broker, group))
+        send(broker, ORDERS)
+        send(broker, [b"{}"], region="east")
+        assert [r.body for r in remoting.records(c.wait(parked).body)] == ORDERS[::2]
+        assert pulled(c, "paths", TOPIC) == ORDERS[::4]
+    broker.stop()
+    with broker.start().client() as c:
+        for kind, wanted in (("JSON", ORDERS[::2]), (None, [b"{}"]), ("JSON", ORDERS[::2]), ("SQL92", [b"{}"])):
+            done(set_type(broker, "g", kind))
+            assert pulled(c, "g", TOPIC) == wanted, kind
+            subscribe(c, "g", "region = 'east'")
+            assert pulled(c, "g", TOPIC) == wanted, kind
+    for wrong in ("json", "TAG", ""):
+        assert "one of [JSON, SQL92]" in set_type(broker, "g", wrong).remark
+    done(set_type(broker, "standby", "LATER", consumeEnable=False))
+    wait_found(broker, "filter_missing", "group standby", "filter.type=LATER")
+
+
+@case("replica-without-the-plug-in")
+def replica_without(ctx):
+    """It says so beforehand. As the master it skips nothing, and serves the group after a reload."""
+    pair = Pair(ctx, "async", config())
+    master, replica = pair.master, pair.slave
+    replica.config["filter"] = [SQL]
+    pair.join()
+    wait_for("the attribute", lambda: set_type(master, "g").code == 0, every=0.3)
+    send(master, ORDERS)
+    wait_found(replica, "filter_missing", "group g", "filter.type=JSON")
+    assert "filter_missing" not in findings(master)
+    pair.settle()
+    wait_tables(replica)
+    succeeds(master.tool("demote"))
+    wait_for("the promotion", lambda: replica.tool("promote").returncode == 0, every=0.3)
+    sql = "region = 'east'"
+    with replica.client() as c:
+        subscribe(c, "g", sql)
+        assert c.call(remoting.PULL, pull_fields("g", TOPIC)).code == NO_EXPRESSION
+        assert c.call(remoting.PULL, pull_fields("g", TOPIC, 0, sql)).code == BAD_EXPRESSION
+        succeeds(reload(replica, SQL, JSON))
+        assert pulled(c, "g", TOPIC) == ORDERS[::2]
+    wait_ended(replica, "filter_missing")
+
+
+@case("beside-1.3.0", full=True)
+def beside_a_release(ctx):
+    """That release would ignore the attribute, so it cannot be set."""
+    release = built_bin("1.3.0", Path(cluster.BIN).parent, ["tenon", "tenon-broker", "plugins/all"])
+    pair = Pair(ctx, "async", config())
+    pair.slave.config["filter"] = [SQL]
+    pair.slave.argv = lambda: [str(release / "tenon-broker"), *Broker.argv(pair.slave)[1:]]
+    pair.join()
+    wait_for("the refusal", lambda: "does not support filter.type" in set_type(pair.master, "g").remark, every=0.3)
+
+
+if __name__ == "__main__":
+    sys.exit(harness.main(__doc__))
