@@ -6,6 +6,7 @@
 #include "tenon/base/log.h"
 #include "tenon/host/interceptors.h"
 #include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/default_members.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/limits.h"
 #include "tenon/proto/registration.h"
@@ -459,6 +460,7 @@ void Processor::query_data_version(Request request, Answer& answer) {
   answer.fields.emplace_back("changed", changed ? "true" : "false");
   if (const auto stored = table_.version_of(address)) {
     answer.body = proto::encode(*stored);
+    answer.body = proto::with_default_members(request, answer.body).value_or(answer.body);
   }
 }
 

@@ -83,6 +83,8 @@ void check_meta_body(std::uint8_t which, std::string_view text) {
     case 9:
       static_cast<void>(decode_register_broker_body(text, true, 479));
       return;
+    case 10:
+      return stable(text, decode_subscription_group);
     default:
       return stable(text, [](std::string_view t) {
         return decode_register_broker_body(t.empty() ? "{}" : t, false, 409);

@@ -22,6 +22,7 @@ tenon_library(proto LAYER 2
     src/command_binary.cpp
     src/command_json.cpp
     src/compression.cpp
+    src/default_members.cpp
     src/fields.cpp
     src/frame.cpp
     src/frame_writer.cpp
@@ -52,11 +53,13 @@ tenon_library(proto LAYER 2
     include/tenon/proto/check_codes.h
     include/tenon/proto/codes.h
     include/tenon/proto/command.h
+    include/tenon/proto/default_members.h
     include/tenon/proto/cut_tail.h
     include/tenon/proto/fields.h
     include/tenon/proto/frame.h
     include/tenon/proto/inner_batch.h
     include/tenon/proto/json.h
+    include/tenon/proto/json_enum.h
     include/tenon/proto/json_check.h
     include/tenon/proto/limits.h
     include/tenon/proto/message.h

@@ -74,6 +74,13 @@ Result<Reply> get_group(const GroupDeps& s, const Request& request) {
   return Reply::with_body(proto::encode(*group));
 }
 
+Reply all_groups(const GroupDeps& s) {
+  const auto table = s.groups.table();
+  Reply reply = Reply::with_body(proto::encode(table));
+  reply.field("totalGroupNum", std::ssize(table.groups));
+  return reply;
+}
+
 Result<Reply> update_group_list(const GroupDeps& s, const Request& request) {
   TENON_TRY(auto document, parse_json_body(request));
   const proto::JsonNode list = document.root()["groupConfigList"];
@@ -122,9 +129,7 @@ void add_group_handlers(Handlers& table, const GroupDeps& s) {
   using C = proto::RequestCode;
   table[C::kUpdateAndCreateSubscriptiongroup] = {Run::kAdmin, handler(s, update_group)};
   table[C::kGetAllSubscriptiongroupConfig] = {
-      Run::kAdmin,
-      [s](const Request&) { return Reply::with_body(proto::encode(s.groups.table())); },
-      OnReplica::kServe};
+      Run::kAdmin, handler(s, all_groups), OnReplica::kServe};
   table[C::kDeleteSubscriptiongroup] = {Run::kAdmin, handler(s, delete_group)};
   table[C::kUpdateAndCreateSubscriptiongroupList] = {Run::kAdmin, handler(s, update_group_list)};
   table[proto::CheckCode::kGroups] = {Run::kAdmin, handler(s, update_group_list)};

@@ -166,8 +166,9 @@ Result<Reply> get_topic(const TopicDeps& s, const Request& request) {
 }
 
 Reply all_topics(const TopicDeps& s) {
-  Reply reply = Reply::with_body(proto::encode(s.topics.table()));
-  reply.empty_fields = true;
+  const auto table = s.topics.table();
+  Reply reply = Reply::with_body(proto::encode(table));
+  reply.field("totalTopicNum", std::ssize(table.topics));
   return reply;
 }
 

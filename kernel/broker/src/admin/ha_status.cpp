@@ -53,6 +53,10 @@ Result<Reply> ha_status(const HaStatusDeps& s, const Request& /*request*/) {
     w.key("haConnectionInfo").begin_array();
     const std::int64_t in_sync = write_ha_connections(w, status["peers"]);
     w.end_array().member("inSyncSlaveNums", in_sync);
+    // Java's master writes it too, though it copies from nobody.
+    w.key("haClientRuntimeInfo")
+        .raw(R"({"lastReadTimestamp":0,"lastWriteTimestamp":0,"masterFlushOffset":0,)"
+             R"("maxOffset":0,"transferredByteInSecond":0})");
   } else {
     w.key("haClientRuntimeInfo").begin_object();
     write_ha_client(w, status);

@@ -147,7 +147,7 @@ Result<Reply> heartbeat(const ClientDeps& s, const Request& request) {
     return short_heartbeat(s, request, beat);
   }
   TENON_TRY(join_groups(s, request, beat));
-  return Reply();
+  return Reply().field("IS_SUPPORT_HEART_BEAT_V2", "false").field("IS_SUB_CHANGE", "true");
 }
 
 Reply unregister(const ClientDeps& s, const Request& request) {

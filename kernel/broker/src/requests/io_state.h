@@ -52,6 +52,7 @@ struct PendingSend {
   bool one_id = false;           ///< its sender can count the ids of an inner batch on
   const Topic* topic = nullptr;  ///< of the record, which may be the retry, DLQ or delay topic
   HookedSend* hooked = nullptr;
+  std::string_view uniq_key{};  ///< in the request
 };
 
 struct SendBatch {

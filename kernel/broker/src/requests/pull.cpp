@@ -43,9 +43,13 @@ Result<> parse_pull_header(const proto::CommandView& c, PullHeader& out) {
   TENON_TRY(out.offset, need_long(c, "queueOffset"));
   TENON_TRY(out.max_count, need_int(c, "maxMsgNums"));
   TENON_TRY(out.sys_flag, need_int(c, "sysFlag"));
-  TENON_TRY(out.commit_offset, need_long(c, "commitOffset"));
-  TENON_TRY(out.suspend_ms, need_long(c, "suspendTimeoutMillis"));
-  TENON_TRY(out.sub_version, need_long(c, "subVersion"));
+  if ((out.sys_flag & PullHeader::kCommit) != 0) {
+    TENON_TRY(out.commit_offset, need_long(c, "commitOffset"));
+  }
+  if ((out.sys_flag & PullHeader::kSuspend) != 0) {
+    TENON_TRY(out.suspend_ms, need_long(c, "suspendTimeoutMillis"));
+  }
+  out.sub_version = c.field_long("subVersion").value_or(0);
   out.subscription = c.field("subscription").value_or("");
   out.expression_type = c.field("expressionType").value_or("");
   out.max_bytes = std::max(c.field_int("maxMsgBytes").value_or(0), 0);
@@ -160,7 +164,7 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
     log_if_overtaken(request, header, result.min_offset);
     report_moved(header, result.next_offset);
   }
-  answer(caller, *checked.group, result, header.offset);
+  answer(caller, *checked.group, checked.topic_flag(), result, header.offset);
 }
 
 PositionCheck::Verdict PullProcessor::check_position(const Caller& caller,
@@ -215,7 +219,7 @@ void PullProcessor::redirect(const Caller& caller,
                                s_.log.expired_below(read.min_offset));
   proto::SubscriptionGroupConfig at_master = *checked.group;
   at_master.broker_id = 0;
-  answer(caller, at_master, moved, header.offset);
+  answer(caller, at_master, checked.topic_flag(), moved, header.offset);
 }
 
 void PullProcessor::park(const Request& request,
@@ -347,7 +351,7 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
   if (result.status == PullStatus::kOffsetOverflowOne && pull->offset != pull->asked_offset) {
     result.status = PullStatus::kNoMatchedMessage;  // entries were passed over while it waited
   }
-  answer(caller, *checked.group, result, header.offset);
+  answer(caller, *checked.group, checked.topic_flag(), result, header.offset);
 }
 
 void PullProcessor::wake(std::vector<ParkedPtr>& woken) {
@@ -418,6 +422,7 @@ void PullProcessor::to_worker(const Caller& caller,
                   read = read_of(header, queue, checked.filter),
                   filter = checked.filter,  // keeps that of `read`
                   group = checked.group,
+                  topic_flag = checked.topic_flag(),
                   clearance = header.clearance,
                   topic = std::string(header.topic),
                   queue_id = header.queue_id,
@@ -448,7 +453,7 @@ void PullProcessor::to_worker(const Caller& caller,
         }
       });
     }
-    answer({connection, opaque, kind, false}, *group, result, read.offset);
+    answer({connection, opaque, kind, false}, *group, topic_flag, result, read.offset);
     return {};
   };
   const bool taken = s_.workers.post_ageing(

@@ -95,6 +95,8 @@ class PullProcessor {
     GroupPtr group{};
     const Topic* topic = nullptr;
     FilterPtr filter{};
+
+    std::int32_t topic_flag() const { return topic != nullptr ? topic->config().sys_flag : 0; }
   };
   struct ConnectionPulls {
     std::vector<ParkedPtr> parked{};
@@ -127,6 +129,7 @@ class PullProcessor {
                  tenon_queue queue);
   void answer(const Caller& caller,
               const proto::SubscriptionGroupConfig& group,
+              std::int32_t topic_flag,
               PullResult& result,
               std::int64_t offset) const;
   void answer_error(const Caller& caller, std::int32_t code, std::string_view remark) const;

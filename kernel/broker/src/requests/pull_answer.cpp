@@ -64,6 +64,7 @@ void PullProcessor::answer_error(const Caller& caller,
 
 void PullProcessor::answer(const Caller& caller,
                            const proto::SubscriptionGroupConfig& group,
+                           std::int32_t topic_flag,
                            PullResult& result,
                            std::int64_t offset) const {
   if (result.failed) {
@@ -101,6 +102,10 @@ void PullProcessor::answer(const Caller& caller,
   writer.field("nextBeginOffset", result.next_offset);
   writer.field("minOffset", result.min_offset);
   writer.field("maxOffset", result.max_offset);
+  writer.field("topicSysFlag", topic_flag);
+  const auto flag = group.extra.find("groupSysFlag");
+  writer.field("groupSysFlag",
+               flag == group.extra.end() ? 0 : proto::parse_int(flag->second).value_or(0));
   if (result.has_whole_batches) {
     writer.field_bool(proto::kInnerBatchField, true);
   }

@@ -4,7 +4,7 @@
 #include "tables/limits.h"
 
 #include "tenon/base/endian.h"
-#include "tenon/proto/limits.h"
+#include "tenon/proto/default_members.h"
 
 #include <fmt/format.h>
 
@@ -28,7 +28,8 @@ void write_reply(std::string& out, const proto::CommandView& request, const Repl
   if (reply.empty_fields && reply.fields.empty() && reply.owned_fields.empty()) {
     writer.empty_fields();
   }
-  writer.finish(as_bytes(reply.body));
+  const auto complete = proto::with_default_members(request, reply.body);
+  writer.finish(as_bytes(complete ? *complete : reply.body));
 }
 
 void send_reply(const net::ConnectionPtr& connection,
@@ -50,8 +51,7 @@ Reply system_error(const Error& error) {
 }
 
 Result<proto::JsonDocument> parse_json_body(const Request& request) {
-  TENON_TRY(proto::check_json_size(as_text(request.command.body)));
-  return proto::JsonDocument::parse(as_text(request.command.body));
+  return proto::JsonDocument::parse_body(as_text(request.command.body));
 }
 
 }  // namespace tenon::broker

@@ -214,7 +214,7 @@ bool SendProcessor::add_single(IoState& io,
            fmt::format(remark::kMessageIllegal, s_.config.message_max_bytes));
     return false;
   }
-  const bool wait = properties.wait_stored();
+  const SendProperties sent = properties;
   tenon_record record = base_record(request, header, target);
   if (target.hooked != nullptr) {
     target.hooked->properties = text;
@@ -225,7 +225,7 @@ bool SendProcessor::add_single(IoState& io,
   record.tags_code = properties.tags.empty() ? 0 : proto::java_hash(properties.tags);
   record.keys = host::abi_str(properties.keys);
   record.uniq_key = host::abi_str(properties.uniq_key);
-  push(io, request, target, record, wait);
+  push(io, request, target, record, sent);
   return true;
 }
 
@@ -273,9 +273,9 @@ void SendProcessor::push(IoState& io,
                          const Request& request,
                          const Target& target,
                          const tenon_record& record,
-                         bool wait) {
+                         const SendProperties& sent) {
   // What is not committed may vanish, so there WAIT=false counts for nothing.
-  const bool waits = s_.log.puts_wait() && (wait || s_.log.commits());
+  const bool waits = s_.log.puts_wait() && (sent.wait_stored() || s_.log.commits());
   if (waits && s_.log.waiting_puts() + io.batch.pending.size() >= s_.config.send_queue_max) {
     // Java's bound of the send queue: here the puts that wait for the disk or for replicas.
     write_reply(request.connection->out(),
@@ -290,7 +290,8 @@ void SendProcessor::push(IoState& io,
                               waits,
                               false,
                               target.topic,
-                              target.hooked});
+                              target.hooked,
+                              sent.uniq_key});
   if (target.hooked != nullptr) {
     if (record.inner_phys != nullptr) {
       std::byte* const room = io.batch.arena.take(record.count * sizeof(std::uint64_t));

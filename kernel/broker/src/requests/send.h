@@ -32,6 +32,7 @@ struct SendAnswer {
   std::int32_t queue_id = 0;
   std::int64_t queue_offset = 0;
   std::string message_id{};
+  std::string uniq_key{};
   ResponseFields fields{};  ///< of a feature
 };
 
@@ -80,7 +81,8 @@ class SendProcessor {
                        const Request& request,
                        const SendHeader& header,
                        Target& target,
-                       const SentBatch& sent);
+                       const SentBatch& sent,
+                       const BatchSurvey& survey);
   bool keep_batch(IoState& io,
                   const Request& request,
                   std::string_view outer,
@@ -105,7 +107,7 @@ class SendProcessor {
             const Request& request,
             const Target& target,
             const tenon_record& record,
-            bool wait);
+            const SendProperties& sent);
 
   // send_create.cpp
   void create_topic_then_again(IoState& io,
@@ -163,6 +165,7 @@ class SendProcessor {
   void write_answer(std::string& out,
                     const SendAnswer& answer,
                     std::string_view message_id,
+                    std::string_view uniq_key,
                     std::int32_t code) const;
 
   const SendDeps s_;

@@ -190,9 +190,10 @@ void SendProcessor::answer_put(const net::ConnectionPtr& connection,
   }
   if (send.waits) {
     answer.message_id = message_id;
+    answer.uniq_key = send.uniq_key;
     later.push_back(std::move(answer));
   } else {
-    write_answer(connection->out(), answer, message_id, Code::kSuccess);
+    write_answer(connection->out(), answer, message_id, send.uniq_key, Code::kSuccess);
   }
 }
 
@@ -212,7 +213,7 @@ void SendProcessor::answer_when_settled(const net::ConnectionPtr& connection,
         }
         std::string frames;
         for (const SendAnswer& answer : answers) {
-          write_answer(frames, answer, answer.message_id, response_code(outcome));
+          write_answer(frames, answer, answer.message_id, answer.uniq_key, response_code(outcome));
         }
         if (!frames.empty()) {
           connection->send(std::move(frames));
@@ -224,6 +225,7 @@ void SendProcessor::answer_when_settled(const net::ConnectionPtr& connection,
 void SendProcessor::write_answer(std::string& out,
                                  const SendAnswer& answer,
                                  std::string_view message_id,
+                                 std::string_view uniq_key,
                                  std::int32_t code) const {
   proto::FrameWriter::Head head;
   head.code = code;
@@ -241,6 +243,9 @@ void SendProcessor::write_answer(std::string& out,
   writer.field("msgId", message_id);
   writer.field("queueId", answer.queue_id);
   writer.field("queueOffset", answer.queue_offset);
+  if (!uniq_key.empty()) {  // RocketMQ's proxy and Flink's sink end a transaction by it.
+    writer.field("transactionId", uniq_key);
+  }
   for (const auto& [key, value] : answer.fields) {
     writer.field(key, std::string_view(value));
   }

@@ -25,7 +25,8 @@ namespace tenon::broker {
 struct BatchSurvey {
   std::size_t count = 0;
   std::size_t longest_properties = 0;
-  bool whole = false;  ///< the body ends with an entry
+  bool whole = false;      ///< the body ends with an entry
+  bool misstated = false;  ///< an entry begins with another size than it has
 };
 
 /// A batch as it has come.
@@ -111,11 +112,31 @@ class InheritedProperties {
   std::string text_{};
 };
 
+std::uint32_t entry_bytes(const proto::BatchEntry& entry) noexcept {
+  return static_cast<std::uint32_t>(proto::kBatchEntryFixedBytes + entry.body.size() +
+                                    entry.properties.size());
+}
+
+/// Features, storages, consumers and members of earlier releases may go by an entry's stated size.
+std::span<const std::byte> with_true_sizes(std::span<const std::byte> body, Arena& arena) {
+  std::byte* const copy = arena.take(body.size());
+  std::memcpy(copy, body.data(), body.size());
+  std::byte* at = copy;
+  proto::BatchReader reader(body);
+  for (proto::BatchEntry entry; reader.next(entry); at += entry_bytes(entry)) {
+    store_be(at, entry_bytes(entry));
+  }
+  return {copy, body.size()};
+}
+
 BatchSurvey survey_batch(std::span<const std::byte> body) noexcept {
   BatchSurvey survey;
+  const std::byte* at = body.data();
   proto::BatchReader reader(body);
   for (proto::BatchEntry entry; reader.next(entry); ++survey.count) {
     survey.longest_properties = std::max(survey.longest_properties, entry.properties.size());
+    survey.misstated = survey.misstated || load_be<std::uint32_t>(at) != entry_bytes(entry);
+    at += entry_bytes(entry);
   }
   survey.whole = reader.ok();
   return survey;
@@ -193,7 +214,7 @@ bool SendProcessor::add_batch(IoState& io,
                               const Request& request,
                               const SendHeader& header,
                               Target& target) {
-  const SentBatch sent{proto::batch_codec_of(request.command), request.command.body};
+  SentBatch sent{proto::batch_codec_of(request.command), request.command.body};
   if (const auto named =
           sent.codec ? std::nullopt : request.command.field(proto::kBatchCodecField)) {
     refuse(request,
@@ -203,30 +224,36 @@ bool SendProcessor::add_batch(IoState& io,
                        proto::kBatchCodecs));
     return false;
   }
-  if (!sent.codec || !sent.is_compressed()) {
-    return add_plain_batch(io, request, header, target, sent);
+  proto::CommandView plain = request.command;
+  if (sent.codec && sent.is_compressed()) {
+    const auto inflated =
+        io.bodies.plain(request.command, *sent.codec, s_.config.message_max_bytes);
+    io.bodies.forget();
+    if (inflated.has_error()) {
+      refuse(request, Code::kMessageIllegal, inflated.error().detail);
+      return false;
+    }
+    plain.body = inflated.value();
   }
-  const auto plain = io.bodies.plain(request.command, *sent.codec, s_.config.message_max_bytes);
-  io.bodies.forget();
-  if (plain.has_error()) {
-    refuse(request, Code::kMessageIllegal, plain.error().detail);
+  const BatchSurvey survey = survey_batch(plain.body);
+  if (!survey.whole) {
+    fail(request, remark::kBatchCut);
     return false;
   }
-  proto::CommandView inflated = request.command;
-  inflated.body = plain.value();
-  return add_plain_batch(io, {request.connection, inflated, request.keep}, header, target, sent);
+  if (survey.misstated) {
+    plain.body = with_true_sizes(plain.body, io.batch.arena);
+    sent = {sent.codec ? std::optional(proto::BatchCodec::kNone) : std::nullopt, plain.body};
+  }
+  return add_plain_batch(
+      io, {request.connection, plain, request.keep}, header, target, sent, survey);
 }
 
 bool SendProcessor::add_plain_batch(IoState& io,
                                     const Request& request,
                                     const SendHeader& header,
                                     Target& target,
-                                    const SentBatch& sent) {
-  const BatchSurvey survey = survey_batch(request.command.body);
-  if (!survey.whole) {
-    fail(request, remark::kBatchCut);
-    return false;
-  }
+                                    const SentBatch& sent,
+                                    const BatchSurvey& survey) {
   const SendProperties outer = scan_properties(header.properties, s_.features.sends().triggers());
   SendPlan plan{.concerned = outer.features | target.topic->triggers(),
                 .properties = header.properties};
@@ -294,7 +321,7 @@ bool SendProcessor::add_plain_batch(IoState& io,
     s_.log.survey_batch(record, {io.batch.arena.take(notes_bytes), notes_bytes});
   }
   const std::size_t index = io.batch.pending.size();
-  push(io, request, target, record, outer.wait_stored());
+  push(io, request, target, record, outer);
   if (io.batch.pending.size() > index) {
     io.batch.pending[index].one_id = as_one && sent.codec;
   }

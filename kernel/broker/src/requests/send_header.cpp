@@ -28,35 +28,32 @@ class HeaderReader {
         out_.default_topic = value;
         break;
       case 'd':
-        number(letter, value, out_.default_queue_count);
+        out_.default_queue_count = proto::parse_int(value).value_or(out_.default_queue_count);
         break;
       case 'e':
-        number(letter, value, out_.queue_id);
+        number(letter, proto::parse_int(value), out_.queue_id);
         break;
       case 'f':
-        number(letter, value, out_.sys_flag);
+        number(letter, proto::parse_int(value), out_.sys_flag);
         break;
       case 'g':
-        number(letter, value, out_.born_ms);
+        number(letter, proto::parse_long(value), out_.born_ms);
         break;
       case 'h':
-        number(letter, value, out_.flag);
+        number(letter, proto::parse_int(value), out_.flag);
         break;
       case 'i':
         out_.properties = value;
         break;
       case 'j':
-        number(letter, value, out_.reconsume_times);
+        out_.reconsume_times = proto::parse_int(value).value_or(0);
         break;
       case 'k':
         out_.unit_mode = is_true(value);
         break;
-      case 'l': {
-        std::int32_t max = 0;
-        number(letter, value, max);
-        out_.max_reconsume_times = max;
+      case 'l':
+        out_.max_reconsume_times = proto::parse_int(value);
         break;
-      }
       case 'm':
         out_.batch = is_true(value);
         break;
@@ -68,7 +65,7 @@ class HeaderReader {
 
   /// The first required letter without a value; 0 if all came.
   char missing() const noexcept {
-    for (const char letter : {'a', 'c', 'd', 'e', 'f', 'g', 'h'}) {
+    for (const char letter : {'e', 'f', 'g', 'h'}) {
       if ((seen_ & (1u << (letter - 'a'))) == 0) {
         return letter;
       }
@@ -83,11 +80,9 @@ class HeaderReader {
            (v[3] | 0x20) == 'e';
   }
   template <class T>
-  void number(char letter, std::string_view text, T& out) {
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), out);
-    if (error != std::errc{} || end != text.data() + text.size()) {
-      bad_ = letter;
-    }
+  void number(char letter, std::optional<T> parsed, T& out) {
+    out = parsed.value_or(0);
+    bad_ = parsed ? bad_ : letter;
   }
 
   SendHeader& out_;

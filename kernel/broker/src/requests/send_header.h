@@ -19,7 +19,7 @@ struct SendHeader {
   std::string_view topic{};
   std::string_view default_topic{};
   std::string_view properties{};
-  std::int32_t default_queue_count = 0;
+  std::int32_t default_queue_count = 4;  ///< as in Java's client
   std::int32_t queue_id = 0;
   std::int32_t sys_flag = 0;
   std::int32_t flag = 0;

@@ -66,6 +66,39 @@ SubscriptionGroupConfig read_group(BodyReader& in, JsonNode node, std::string_vi
   return g;
 }
 
+/// The members of a group that are kept as JSON, each with a value of its type.
+constexpr std::string_view kKeptOfGroup =
+    R"({"attributes":{},"consumeMessageOrderly":false,"consumeTimeoutMinute":0,"groupSysFlag":0,)"
+    R"("groupRetryPolicy":{"type":"","customizedRetryPolicy":{"next":[]},)"
+    R"("exponentialRetryPolicy":{"initial":0,"max":0,"multiplier":0}}})";
+
+/// Writes `node` with the names and types of `model`. What does not fit there stays as it is.
+void write_like(JsonWriter& w, JsonNode node, JsonNode model) {
+  constexpr std::array<std::string_view, 2> kPolicyTypes{"EXPONENTIAL", "CUSTOMIZED"};
+  const auto type = model.is_string() ? enum_ordinal(node, kPolicyTypes) : std::nullopt;
+  const auto flag = model.is_bool() ? node.boolean() : std::nullopt;
+  const auto whole = model.is_number() ? node.integer() : std::nullopt;
+  if (type) {
+    w.value(kPolicyTypes[*type]);
+  } else if (flag) {
+    w.value(*flag);
+  } else if (whole && node.number() == static_cast<double>(*whole)) {
+    w.value(*whole);
+  } else if (node.is_object() && model.is_object()) {
+    w.begin_object();
+    for (std::size_t i = 0; i < node.size(); ++i) {
+      auto [name, value] = node.member(i);
+      for (std::size_t k = 0; k < model.size(); ++k) {
+        name = same_member_name(name, model.member(k).first) ? model.member(k).first : name;
+      }
+      write_like(w.key(name), value, model[name]);
+    }
+    w.end_object();
+  } else {
+    w.value(node);
+  }
+}
+
 void write_group(JsonWriter& w, const SubscriptionGroupConfig& g) {
   MemberWriter m(w, g.extra);
   m.member("brokerId", g.broker_id);
@@ -177,7 +210,13 @@ std::string encode(const SubscriptionGroupConfig& g) {
 }
 
 Result<SubscriptionGroupConfig> decode_subscription_group(std::string_view json) {
-  TENON_TRY(const JsonDocument document, parse_object(json, "group", kRequestJsonValuesMax));
+  TENON_TRY(const JsonDocument sent, parse_object(json, "group", kRequestJsonValuesMax));
+  // Features, earlier releases and RocketMQ 5 read the stored members in Java's spelling only.
+  TENON_TRY(const JsonDocument model, JsonDocument::parse(kKeptOfGroup));
+  std::string respelled;
+  JsonWriter w(respelled);
+  write_like(w, sent.root(), model.root());
+  TENON_TRY(const JsonDocument document, parse_object(respelled, "group", kRequestJsonValuesMax));
   BodyReader in("group");
   SubscriptionGroupConfig g = read_group(in, document.root(), {});
   if (in.failed()) {

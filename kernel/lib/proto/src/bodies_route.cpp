@@ -19,13 +19,18 @@ namespace {
 /// Senders below this version put the bare topic table into a registration (V3_0_11).
 constexpr std::int32_t kRegisterBodyVersion = 37;
 
-void write_broker(JsonWriter& w, const BrokerData& b) {
-  w.begin_object().key("brokerAddrs").begin_object();
+void write_broker_members(JsonWriter& w, const BrokerData& b) {
+  w.key("brokerAddrs").begin_object();
   for (const auto& [id, addr] : b.addrs) {
     w.key(id).value(addr);
   }
   w.end_object();
-  w.member("brokerName", b.broker_name).member("cluster", b.cluster).end_object();
+  w.member("brokerName", b.broker_name).member("cluster", b.cluster);
+}
+
+void write_broker(JsonWriter& w, const BrokerData& b) {
+  write_broker_members(w.begin_object(), b);
+  w.member("enableActingMaster", false).end_object();
 }
 
 BrokerData read_broker(BodyReader& in, JsonNode node) {
@@ -360,8 +365,8 @@ Result<KvTable> decode_kv_table(std::string_view json) {
 std::string encode_broker_member_group(const BrokerData& group) {
   std::string out;
   JsonWriter w(out, fastjson_style());
-  write_broker(w.begin_object().key("brokerMemberGroup"), group);
-  w.end_object();
+  write_broker_members(w.begin_object().key("brokerMemberGroup").begin_object(), group);
+  w.end_object().end_object();
   return out;
 }
 

@@ -25,6 +25,11 @@ bool absent(JsonNode node) noexcept {
   return !node.present() || node.is_null();
 }
 
+/// Some clients write an empty text for a number or boolean that they have not set.
+bool unset(JsonNode node) noexcept {
+  return absent(node) || (node.is_string() && node.string().empty());
+}
+
 }  // namespace
 
 const std::span<const std::string_view> kConsumeTypes(kConsumeTypeNames);
@@ -54,7 +59,7 @@ void BodyReader::get(JsonNode object, std::string_view name, std::optional<std::
 
 void BodyReader::get(JsonNode object, std::string_view name, bool& out) {
   const JsonNode node = object[name];
-  if (absent(node)) {
+  if (unset(node)) {
     return;
   }
   if (const auto value = node.boolean()) {
@@ -66,7 +71,7 @@ void BodyReader::get(JsonNode object, std::string_view name, bool& out) {
 
 void BodyReader::get(JsonNode object, std::string_view name, double& out) {
   const JsonNode node = object[name];
-  if (absent(node)) {
+  if (unset(node)) {
     return;
   }
   if (const auto value = node.number()) {
@@ -78,14 +83,14 @@ void BodyReader::get(JsonNode object, std::string_view name, double& out) {
 
 void BodyReader::get(JsonNode object, std::string_view name, std::int32_t& out) {
   const JsonNode node = object[name];
-  if (!absent(node)) {
+  if (!unset(node)) {
     int32(node, name, out);
   }
 }
 
 void BodyReader::get(JsonNode object, std::string_view name, std::int64_t& out) {
   const JsonNode node = object[name];
-  if (!absent(node)) {
+  if (!unset(node)) {
     int64(node, name, out);
   }
 }
@@ -122,20 +127,6 @@ bool BodyReader::int_key(std::string_view key, std::string_view name, std::int64
   }
   out = *value;
   return true;
-}
-
-int BodyReader::enum_index(JsonNode node, std::span<const std::string_view> names) {
-  if (node.is_string()) {
-    const auto found = std::find(names.begin(), names.end(), node.string());
-    if (found != names.end()) {
-      return static_cast<int>(found - names.begin());
-    }
-  }
-  // Trap: the C++ client sends enums as ordinals (spec remoting §2).
-  const auto ordinal = node.integer();
-  return ordinal && *ordinal >= 0 && *ordinal < static_cast<std::int64_t>(names.size())
-             ? static_cast<int>(*ordinal)
-             : -1;
 }
 
 JsonNode BodyReader::object(JsonNode parent, std::string_view name) {
@@ -249,6 +240,10 @@ TopicConfig BodyReader::topic_config(JsonNode node, std::string_view key) {
   get(node, "writeQueueNums", c.write_queue_count);
   get(node, "perm", c.perm);
   get(node, "topicFilterType", c.filter_type);
+  constexpr std::array<std::string_view, 2> kFilterTypes{"SINGLE_TAG", "MULTI_TAG"};
+  if (const auto type = enum_ordinal(node["topicFilterType"], kFilterTypes)) {
+    c.filter_type = kFilterTypes[*type];
+  }
   get(node, "topicSysFlag", c.sys_flag);
   get(node, "order", c.order);
   extra(node,
@@ -283,7 +278,8 @@ TopicTable BodyReader::topic_table(JsonNode root) {
 void BodyReader::extra(JsonNode object, std::initializer_list<std::string_view> known, Extra& out) {
   for (std::size_t i = 0; i < object.size(); ++i) {
     const auto [key, node] = object.member(i);
-    if (std::find(known.begin(), known.end(), key) == known.end()) {
+    const auto is_key = [name = key](std::string_view one) { return same_member_name(one, name); };
+    if (std::ranges::find(known, key) == known.end() && std::ranges::none_of(known, is_key)) {
       out.insert_or_assign(std::string(key), node.dump());
     }
   }
@@ -292,12 +288,9 @@ void BodyReader::extra(JsonNode object, std::initializer_list<std::string_view> 
 Result<JsonDocument> parse_object(std::string_view json,
                                   std::string_view what,
                                   std::size_t values_max) {
-  if (const auto fits = check_json_size(json, values_max); !fits) {
-    return Error{Errc::kLimit, fmt::format("{}: {}", what, fits.error().detail)};
-  }
-  auto document = JsonDocument::parse(json);
+  auto document = JsonDocument::parse_body(json, values_max);
   if (!document.has_value()) {
-    return Error{Errc::kInvalid, fmt::format("{}: {}", what, document.error().detail)};
+    return Error{document.error().code, fmt::format("{}: {}", what, document.error().detail)};
   }
   if (!document.value().root().is_object()) {
     return Error{Errc::kInvalid, fmt::format("{}: no object", what)};

@@ -5,6 +5,7 @@
 #include "tenon/base/result.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/json_enum.h"
 #include "tenon/proto/limits.h"
 
 #include <array>
@@ -45,9 +46,8 @@ class BodyReader {
                 std::string_view name,
                 std::span<const std::string_view> names,
                 E& out) {
-    const int index = enum_index(object[name], names);
-    if (index >= 0) {
-      out = static_cast<E>(index);
+    if (const auto ordinal = enum_ordinal(object[name], names)) {
+      out = static_cast<E>(*ordinal);
     }
   }
   /// Member that must be an object or array if it is there; absent otherwise.
@@ -73,8 +73,6 @@ class BodyReader {
   static void extra(JsonNode object, std::initializer_list<std::string_view> known, Extra& out);
 
  private:
-  static int enum_index(JsonNode node, std::span<const std::string_view> names);
-
   std::string_view body_;
   bool failed_ = false;
   std::string reason_{};

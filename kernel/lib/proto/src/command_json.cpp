@@ -2,6 +2,8 @@
 #include "command_codec.h"
 #include "json_scan.h"
 
+#include "tenon/proto/json.h"
+
 #include <charconv>
 #include <limits>
 
@@ -30,7 +32,7 @@ bool int_from_number(std::string_view text, std::int32_t& out) noexcept {
   return true;
 }
 
-/// Number, number as string, or null (keeps the default).
+/// Number, number as string, or null and "", which keep the default.
 bool read_int(JsonScanner& in, std::int32_t& out) noexcept {
   std::string_view text;
   switch (in.peek()) {
@@ -40,7 +42,7 @@ bool read_int(JsonScanner& in, std::int32_t& out) noexcept {
       }
       const auto value = parse_int(text);
       if (!value) {
-        return false;
+        return text.empty();
       }
       out = *value;
       return true;
@@ -149,10 +151,24 @@ bool read_member(JsonScanner& in, std::string_view key, CommandView& out) {
     out.remark = present ? text : std::string_view{};
     return true;
   }
-  return in.raw_value(text);
+  const std::string_view usual = respelled_header_member(key);
+  return usual.empty() ? in.raw_value(text) : read_member(in, usual, out);
 }
 
 }  // namespace
+
+std::string_view respelled_header_member(std::string_view key) noexcept {
+  if (key == "serializeTypeCurrentRPC" || key == "language" || key == "version") {
+    return {};  // These come with most requests.
+  }
+  for (const std::string_view name :
+       {"code", "extFields", "flag", "language", "opaque", "remark", "version"}) {
+    if (key != name && same_member_name(key, name)) {
+      return name;
+    }
+  }
+  return {};
+}
 
 Result<> decode_json_header(std::span<std::byte> header, CommandView& out) {
   auto* begin = reinterpret_cast<char*>(header.data());

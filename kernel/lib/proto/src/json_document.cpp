@@ -2,6 +2,7 @@
 
 #include "tenon/proto/command.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/json_enum.h"
 #include "tenon/proto/limits.h"
 
 #include <boost/json.hpp>
@@ -60,6 +61,16 @@ bool same_member_name(std::string_view a, std::string_view b) noexcept {
     }
   }
   return true;
+}
+
+std::optional<std::size_t> enum_ordinal(JsonNode node, std::span<const std::string_view> names) {
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    if (same_member_name(node.string(), names[i]) ||
+        node.integer() == static_cast<std::int64_t>(i)) {
+      return i;
+    }
+  }
+  return std::nullopt;
 }
 
 struct JsonDocument::Tree {
@@ -231,10 +242,10 @@ std::optional<bool> JsonNode::boolean() const noexcept {
   }
   if (is_string()) {
     const std::string_view s = string();
-    if (s == "true" || s == "TRUE" || s == "1") {
+    if (same_member_name(s, "true") || s == "1") {
       return true;
     }
-    return s == "false" || s == "FALSE" || s == "0" ? std::optional<bool>(false) : std::nullopt;
+    return same_member_name(s, "false") || s == "0" ? std::optional<bool>(false) : std::nullopt;
   }
   const auto n = integer();
   return n ? std::optional<bool>(*n == 1) : std::nullopt;

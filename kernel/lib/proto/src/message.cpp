@@ -247,30 +247,26 @@ bool BatchReader::next(BatchEntry& out) noexcept {
     return false;
   }
   const std::byte* p = rest_.data();
-  const auto total = load_be<std::int32_t>(p);
-  if (total < static_cast<std::int32_t>(kBatchEntryFixedBytes) ||
-      static_cast<std::size_t>(total) > rest_.size()) {
+  // The size in front is not read. Java ignores it, and EMQX's client writes it 4 bytes short.
+  const std::size_t room = rest_.size() - kBatchEntryFixedBytes;
+  const std::size_t body_bytes = load_be<std::uint32_t>(p + 16);
+  if (body_bytes > room) {
     return false;
   }
-  const auto entry = rest_.first(static_cast<std::size_t>(total));
+  const auto properties_bytes = load_be<std::int16_t>(p + 20 + body_bytes);
+  if (properties_bytes < 0 || static_cast<std::size_t>(properties_bytes) > room - body_bytes) {
+    return false;
+  }
+  const auto entry =
+      rest_.first(kBatchEntryFixedBytes + body_bytes + static_cast<std::size_t>(properties_bytes));
   // Neighbours are mostly of one size: this is near the properties of one and the head of the next.
   if (const std::size_t later = 4 * entry.size(); later < rest_.size()) {
     __builtin_prefetch(p + later - 64);
     __builtin_prefetch(p + later);
   }
   out.flag = load_be<std::int32_t>(p + 12);
-  const auto body_bytes = load_be<std::int32_t>(p + 16);
-  if (body_bytes < 0 ||
-      static_cast<std::size_t>(body_bytes) > entry.size() - kBatchEntryFixedBytes) {
-    return false;
-  }
-  out.body = entry.subspan(20, static_cast<std::size_t>(body_bytes));
-  const std::size_t at = 20 + out.body.size();
-  const auto properties_bytes = load_be<std::int16_t>(p + at);
-  if (properties_bytes < 0 || static_cast<std::size_t>(properties_bytes) != entry.size() - at - 2) {
-    return false;
-  }
-  out.properties = as_text(entry.subspan(at + 2));
+  out.body = entry.subspan(20, body_bytes);
+  out.properties = as_text(entry.subspan(kBatchEntryFixedBytes + body_bytes));
   rest_ = rest_.subspan(entry.size());
   ok_ = true;
   return true;

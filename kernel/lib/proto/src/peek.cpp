@@ -1,5 +1,7 @@
 #include "tenon/proto/peek.h"
 
+#include "command_codec.h"
+
 #include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 
@@ -67,7 +69,7 @@ class JsonPeek {
     if (key == "flag") {
       return number(out.flag);
     }
-    return key == "extFields" ? map() : simple();
+    return key == "extFields" ? map() : detail::respelled_header_member(key).empty() && simple();
   }
   bool map() noexcept {
     if (!accept('{')) {

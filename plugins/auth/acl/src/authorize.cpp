@@ -42,8 +42,7 @@ struct Caller {
 /// Nobody's rights are known yet, and a parsed value takes many times the memory of its text.
 Result<proto::JsonDocument> parse_bounded(std::string_view body,
                                           std::size_t values_max = proto::kRequestJsonValuesMax) {
-  TENON_TRY(proto::check_json_size(body, values_max));
-  return proto::JsonDocument::parse(body);
+  return proto::JsonDocument::parse_body(body, values_max);
 }
 
 Result<> need_group(const Caller& caller, std::string_view group, Actions actions) {

@@ -50,7 +50,7 @@ Result<const Account*> existing(const Accounts& accounts, std::string_view name)
 /// The parser's own reason might quote the body.
 Result<proto::JsonDocument> object_in(const proto::CommandView& request) {
   TENON_TRY(proto::check_json_size(as_text(request.body)));
-  auto body = proto::JsonDocument::parse(as_text(request.body));
+  auto body = proto::JsonDocument::parse_body(as_text(request.body));
   if (!body || !body.value().root().is_object()) {
     return Error{Errc::kInvalid, "the body is no JSON object"};
   }

@@ -4,6 +4,7 @@
 
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies.h"
+#include "tenon/proto/json_enum.h"
 #include "tenon/proto/topics.h"
 #include "tenon/record/convert.h"
 
@@ -11,6 +12,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <array>
 #include <limits>
 #include <set>
 #include <span>
@@ -104,7 +106,8 @@ tenon_status Assignment::serve(tenon_exchange& exchange) {
     return feature::respond(exchange, {.body = modes_.json()});
   }
   const std::string_view body = record::text_of(exchange.request->body);
-  const auto document = proto::JsonDocument::parse(body.size() > kAssignmentBodyMax ? "" : body);
+  const auto document =
+      proto::JsonDocument::parse_body(body.size() > kAssignmentBodyMax ? "" : body);
   const proto::JsonNode request = document ? document.value().root() : proto::JsonNode();
   if (request["topic"].string().empty() || request["consumerGroup"].string().empty()) {
     return feature::respond(
@@ -120,8 +123,9 @@ feature::Reply Assignment::set_mode(const proto::JsonNode& request) {
   using Code = proto::ResponseCode;
   const std::string_view topic = request["topic"].string();
   const std::string_view group = request["consumerGroup"].string();
-  const std::string word = request["mode"].text().value_or("PULL");
-  if (word != "POP" && word != "PULL") {
+  constexpr std::array<std::string_view, 2> kModes{"PULL", "POP"};
+  const auto mode = proto::enum_ordinal(request["mode"], kModes);
+  if (!mode && request["mode"].text()) {
     return {Code::kSystemError, "mode must be POP or PULL"};
   }
   if (topic.starts_with(proto::kRetryPrefix)) {
@@ -137,14 +141,15 @@ feature::Reply Assignment::set_mode(const proto::JsonNode& request) {
   }
   const std::int64_t share = std::clamp<std::int64_t>(
       request["popShareQueueNum"].integer().value_or(-1), -1, std::numeric_limits<int>::max());
-  const auto stored = modes_.set(group, topic, {word == "POP", static_cast<std::int32_t>(share)});
+  const auto stored = modes_.set(group, topic, {mode == 1U, static_cast<std::int32_t>(share)});
   return stored ? feature::Reply() : feature::system_error(stored.error());
 }
 
 feature::Reply Assignment::assign(const proto::JsonNode& request) {
   const std::string topic(request["topic"].string());
   const std::string_view group = request["consumerGroup"].string();
-  const bool broadcast = request["messageModel"].string() == "BROADCASTING";
+  constexpr std::array<std::string_view, 2> kModels{"BROADCASTING", "CLUSTERING"};
+  const bool broadcast = proto::enum_ordinal(request["messageModel"], kModels) == 0U;
   RequestMode mode = modes_.of(group, topic);
   mode.pop = mode.pop && !broadcast;  // each member needs every message
   // Trap: a Java client whose first request fails shares the queues itself and pulls from then on.

@@ -6,6 +6,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/proto/base64.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/json_enum.h"
 #include "tenon/proto/limits.h"
 
 #include <fmt/format.h>
@@ -101,8 +102,9 @@ Receive read_receive(HeaderReader& in, Receive::Mode mode) {
   if (lite) {
     r.lite_client = in.needed("clientId");
   } else {
-    r.queue_id = static_cast<std::int32_t>(
-        std::max<std::int64_t>(in.within("queueId", INT32_MIN, INT32_MAX), kAnyQueue));
+    const std::int64_t id =
+        in.raw("queueId").empty() ? 0 : in.within("queueId", INT32_MIN, INT32_MAX);
+    r.queue_id = static_cast<std::int32_t>(std::max<std::int64_t>(id, kAnyQueue));
     r.filter = {in.text("expType", in.raw("expType")),
                 in.text("exp", in.raw("exp"), kFilterBytesMax),
                 r.group};
@@ -118,7 +120,7 @@ Receive read_receive(HeaderReader& in, Receive::Mode mode) {
   r.ordered = lite || in.flag("order");
   r.attempt_id = hash_attempt_id(in.raw("attemptId"));
   if (mode == Receive::Mode::kPop) {
-    r.from_oldest = in.command.field_int("initMode") == 0;
+    r.from_oldest = in.command.field_int("initMode").value_or(0) == 0;
     r.lease_owner = in.text("leaseOwner", in.raw("leaseOwner"));
     r.awaits_confirmation = !r.lease_owner.empty() && in.flag("confirm");
     r.client = r.lease_owner.empty() ? in.text("clientId", in.raw("clientId")) : r.lease_owner;
@@ -196,7 +198,8 @@ Receipt read_batch_entry(FieldChecker& in, const proto::JsonNode& json, std::siz
     return json[brief] ? json[brief] : json[full];
   };
   const auto number = [&](std::string_view brief, std::string_view full, std::int64_t max) {
-    return in.number(full, member(brief, full).integer(), 0, max);
+    const proto::JsonNode node = member(brief, full);  // Some encoders leave out a zero.
+    return node.text().value_or("").empty() ? 0 : in.number(full, node.integer(), 0, max);
   };
   Receipt receipt{place_named(in.name("consumerGroup", member("c", "consumerGroup").string()),
                               in.name("topic", member("t", "topic").string(), kTopicNameBytesMax),
@@ -231,12 +234,12 @@ Receipt read_batch_entry(FieldChecker& in, const proto::JsonNode& json, std::siz
 
 LiteChange read_lite_change(FieldChecker& in, const proto::JsonNode& json) {
   const auto choice = [&in](const proto::JsonNode& node, std::array<std::string_view, 4> names) {
-    const auto* const found = std::ranges::find(names, node.string());
-    if (found == names.end()) {
+    const auto found = proto::enum_ordinal(node, names);
+    if (!found) {
       in.reject(fmt::format("expected {}, {}, {} or {}", names[0], names[1], names[2], names[3]));
       return std::ptrdiff_t{0};
     }
-    return found - names.begin();
+    return static_cast<std::ptrdiff_t>(*found);
   };
   LiteChange change{
       static_cast<LiteChange::Action>(choice(
@@ -264,7 +267,7 @@ void read_list(HeaderReader& in, std::string_view key, const Read& read) {
   if (const auto fits = proto::check_json_size(body); fits.has_error()) {
     return in.reject(fits.error().detail);
   }
-  const auto json = proto::JsonDocument::parse(body);
+  const auto json = proto::JsonDocument::parse_body(body);
   const proto::JsonNode list = json.has_value() ? json.value().root()[key] : proto::JsonNode();
   if (!list.is_array()) {
     return in.reject(fmt::format("the body is no JSON object with the list {}", key));

@@ -111,7 +111,7 @@ Result<Reply> query_queue(const Inspector& s, const Request& request) {
   GroupQueue q{.group = request.field("consumerGroup").value_or("")};
   TENON_TRY(q.topic, need_text(request, "topic"));
   TENON_TRY(q.queue_id, need_int(request, "queueId"));
-  TENON_TRY(const auto index, need_long(request, "index"));
+  const std::int64_t index = request.field_long("index").value_or(0);
   TENON_TRY(const auto count, need_int(request, "count"));
   const auto topic = s.topic(q.topic);
   const bool known = topic && q.queue_id >= 0 && q.queue_id < topic->queue_count;

@@ -40,7 +40,9 @@ void CheckBack::send(std::uint64_t producer,
   const std::string offset = std::to_string(copy.queue_offset);
   const std::string id = proto::offset_message_id(copy.store_host, copy.phys_offset);
   using plugin::str;
-  const std::array<tenon_kv, 5> fields{{{str("commitLogOffset"), str(phys)},
+  const std::array<tenon_kv, 7> fields{{{str("bname"), str(broker_name_)},
+                                        {str("topic"), str(half.real_topic)},
+                                        {str("commitLogOffset"), str(phys)},
                                         {str("msgId"), str(half.uniq_key)},
                                         {str("tranStateTableOffset"), str(offset)},
                                         {str("offsetMsgId"), str(id)},

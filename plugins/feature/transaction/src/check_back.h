@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 namespace tenon::feature {
@@ -17,8 +18,9 @@ class CheckBack {
  public:
   using Producer = std::optional<std::uint64_t>;  ///< its connection
 
-  explicit CheckBack(const tenon_host_feature& api)
-      : api_(api) {}
+  CheckBack(const tenon_host_feature& api, std::string_view broker_name)
+      : api_(api),
+        broker_name_(broker_name) {}
 
   bool online(std::string_view group) const;
   /// A live producer of the half's group that may see it, each in turn. Nothing: there is none, or all
@@ -29,6 +31,7 @@ class CheckBack {
 
  private:
   const tenon_host_feature& api_;
+  std::string broker_name_;
 };
 
 }  // namespace tenon::feature

@@ -54,16 +54,6 @@ class TransactionFeature {
     return divert_to_half_topic(*broker_, *send, *verdict, err);
   }
 
-  /// RocketMQ's proxy ends a transaction by this id. It names the producer group after the topic.
-  void annotate(tenon_bytes properties, const tenon_sink* fields) {
-    const auto value = [&](std::string_view name) {
-      return proto::find_property(record::text_of(properties), name).value_or("");
-    };
-    if (value(proto::prop::kProducerGroup) == value(proto::prop::kRealTopic)) {
-      put_pair(*fields, "transactionId", value(proto::prop::kUniqKey));
-    }
-  }
-
   tenon_status serve(tenon_exchange* exchange, tenon_error* /*err*/) {
     const Request request(*exchange);
     if (request.command.code == proto::RequestCode::kGetTransactionState) {

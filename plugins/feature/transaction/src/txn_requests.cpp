@@ -58,7 +58,7 @@ Reply end_transaction(TxnService& service, const Request& request) {
     TENON_TRY(end.table_offset, need_long(c, "tranStateTableOffset"));
     TENON_TRY(end.log_offset, need_long(c, "commitLogOffset"));
     TENON_TRY(const auto state, need_int(c, "commitOrRollback"));
-    TENON_TRY(end.message_id, need_text(c, "msgId"));
+    end.message_id = c.field("msgId").value_or(c.field("transactionId").value_or(""));
     return state;
   };
   const auto state = parse();

@@ -28,7 +28,7 @@ TxnService::TxnService(Broker& broker)
       clock_(broker),
       op_batch_ms_(broker.number("transactions.transaction_op_batch_ms")),
       policy_self_(broker.api().check_self),
-      check_back_(broker.api()),
+      check_back_(broker.api(), broker.text("broker.name")),
       checkpoints_(broker.api(), "transactions", 3) {
   tenon_adopt(&policy_, sizeof policy_, broker.api().check);
 }

@@ -157,7 +157,7 @@ TEST_SUITE("broker/reply") {
     CHECK(c.call(queue).remark.find("request queueId[7] is illegal") == 0);
     auto missing = reply_command("x");
     missing.code = proto::RequestCode::kSendReplyMessage;
-    CHECK(c.call(missing).remark == "the custom field <producerGroup> is null");
+    CHECK(c.call(missing).remark == "the custom field <queueId> is null");
     auto unknown = reply_command("x");
     unknown.set("b", "Nowhere").set("c", "NoSuchDefault");
     CHECK(c.call(unknown).code == 17);

@@ -83,7 +83,7 @@ TEST_SUITE("broker/send_header") {
     SendHeader header;
     const auto missing = parse_send_header(command(310, {{"a", "g"}}), header);
     REQUIRE(missing.has_error());
-    CHECK(missing.error().detail == "the custom field <c> is null");
+    CHECK(missing.error().detail == "the custom field <e> is null");
     const auto bad = parse_send_header(command(10, {{"queueId", "x"}}), header);
     REQUIRE(bad.has_error());
     CHECK(bad.error().detail.find("queueId") != std::string::npos);

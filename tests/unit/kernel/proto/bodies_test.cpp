@@ -121,6 +121,16 @@ TEST_SUITE("proto/bodies") {
     CHECK(r.value().consumers.empty());
   }
 
+  TEST_CASE("members have any spelling, but the names of topics do not") {
+    const auto t =
+        decode_topic_table(R"({"TopicConfigTable":{"a_b":{"PERM":2},"AB":{"perm":4,"Perm":6}}})");
+    REQUIRE(t.has_value());
+    CHECK(t.value().topics.at("a_b").perm == 2);
+    CHECK(t.value().topics.at("AB").perm == 4);
+    CHECK(t.value().topics.at("AB").extra.empty());
+    CHECK(t.value().extra.empty());
+  }
+
   TEST_CASE("bodies of the wrong shape name the member") {
     CHECK(decode_heartbeat("").error().code == Errc::kInvalid);
     CHECK(decode_heartbeat("[]").error().detail == "heartbeat: no object");
@@ -168,13 +178,15 @@ TEST_SUITE("proto/bodies") {
     r.queues = {q};
     CHECK(encode(r, false) ==
           R"({"brokerDatas":[{"brokerAddrs":{0:"127.0.0.1:10911",1:"127.0.0.1:10921"},)"
-          R"("brokerName":"broker-a","cluster":"DefaultCluster"}],"filterServerTable":{},)"
+          R"("brokerName":"broker-a","cluster":"DefaultCluster","enableActingMaster":false}],)"
+          R"("filterServerTable":{},)"
           R"("queueDatas":[{"brokerName":"broker-a","perm":6,"readQueueNums":4,"topicSysFlag":0,)"
           R"("writeQueueNums":4}]})");
     r.order_topic_conf = "broker-\u8BA2:4";
     CHECK(encode(r, true) ==
           R"({"brokerDatas":[{"brokerAddrs":{"0":"127.0.0.1:10911","1":"127.0.0.1:10921"},)"
-          R"("brokerName":"broker-a","cluster":"DefaultCluster"}],"filterServerTable":{},)"
+          R"("brokerName":"broker-a","cluster":"DefaultCluster","enableActingMaster":false}],)"
+          R"("filterServerTable":{},)"
           R"("orderTopicConf":"broker-\u8BA2:4","queueDatas":[{"brokerName":"broker-a","perm":6,)"
           R"("readQueueNums":4,"topicSysFlag":0,"writeQueueNums":4}]})");
     CHECK(decode_topic_route(encode(r, true)).value() == r);
@@ -246,7 +258,7 @@ TEST_SUITE("proto/bodies") {
           R"({"table":{"k":"v","n":"1"}})");
     CHECK_ROUND_TRIP(
         R"({"brokerAddrTable":{"broker-a":{"brokerAddrs":{0:"ip:1"},"brokerName":"broker-a",)"
-        R"("cluster":"C"}},"clusterAddrTable":{"C":["broker-a"]}})",
+        R"("cluster":"C","enableActingMaster":false}},"clusterAddrTable":{"C":["broker-a"]}})",
         decode_cluster_info);
     CHECK(
         encode_broker_member_group(

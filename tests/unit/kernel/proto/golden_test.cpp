@@ -74,6 +74,9 @@ std::string canonical(JsonNode node) {
   if (node.is_object()) {
     for (std::size_t i = 0; i < node.size(); ++i) {
       const auto [key, value] = node.member(i);
+      if (key == "enableActingMaster" && value.dump() == "false") {
+        continue;  // Tenon writes it as 5.x does, and the recorded 4.x servers do not.
+      }
       // An object as key is JSON text itself.
       const auto inner = JsonDocument::parse(key);
       const bool is_object = inner.has_value() && inner.value().root().is_object();

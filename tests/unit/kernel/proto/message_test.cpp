@@ -257,7 +257,7 @@ TEST_SUITE("proto/batch") {
       return !reader.next(entry) && !reader.ok();
     };
     for (const std::uint32_t v : {0u, 21u, 28u, 30u, 0x7fffffffu, 0xffffffffu}) {
-      CHECK(refused(0, v));
+      CHECK_FALSE(refused(0, v));  // The stated size is not read.
     }
     for (const std::uint32_t v : {3u, 5u, 8u, 0x7fffffffu, 0xffffffffu}) {
       CHECK(refused(16, v));

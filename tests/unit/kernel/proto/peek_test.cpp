@@ -79,6 +79,7 @@ TEST_SUITE("proto/peek") {
                                           R"({"code":310 ,"opaque":1})",
                                           R"({"co\u0064e":310})",
                                           R"({"code":3.0})",
+                                          R"({"code":310,"Code":11})",
                                           R"({"code":null})",
                                           R"({"code":310,"x":[1]})",
                                           R"({"code":310,"extFields":null})",
