@@ -7,12 +7,12 @@
 #                                asan-build lint asan-tests
 #   tests/run.sh --full          all of those, fully optimised and with TENON_FULL=1 (fresh seeds, slow cases, more Java versions),
 #                                and: package asan-cluster tsan-build tsan-tests tsan-cluster fuzz-build fuzz-tests long-loops
-#                                disk-faults soak bench-smoke newest arm64
+#                                disk-faults differential soak bench-smoke newest arm64
 #   tests/run.sh --quick         only: format programs unit-build unit-tests
 #   tests/run.sh STEP...         only these steps, on what was built before
 #   tests/run.sh --repeat N      builds, then runs each test of the release build N times in a row beside a busy loop
 #
-#   --no-interop   skips the steps clients and interop
+#   --no-interop   skips the steps clients, interop and differential
 #   --resume       leaves out the steps and cases that have passed; --full does so by itself while the sources are the same
 #   --failed       the same, but only for the steps that have failed, and their builds
 #   --fresh        forgets what has passed in the chosen steps of --full
@@ -25,7 +25,7 @@ cd "$(dirname "$0")/.." || exit 1
 usage() { sed -n '2,/^set/s/^# \?//p' tests/run.sh; exit 2; }
 default_steps=(programs main-jobs clients unit-build unit-tests)
 further_steps=(format build benchmarks fuzz-targets tests cluster interop instructions asan-build lint asan-tests)
-full_steps=(package asan-cluster tsan-build tsan-tests tsan-cluster fuzz-build fuzz-tests long-loops disk-faults soak bench-smoke newest arm64)
+full_steps=(package asan-cluster tsan-build tsan-tests tsan-cluster fuzz-build fuzz-tests long-loops disk-faults differential soak bench-smoke newest arm64)
 all_steps=("${default_steps[@]}" "${further_steps[@]}" "${full_steps[@]}")
 build_steps=(programs unit-build build benchmarks fuzz-targets asan-build tsan-build fuzz-build)
 command_line=$(sed -E 's/ --(resume|failed|fresh)//g' <<<"tests/run.sh${1:+ $*}")
@@ -161,10 +161,10 @@ for name in "${further_steps[@]}" "${full_steps[@]}"; do ! chosen "$name" || gro
 ! chosen package || groups+=(deb release deb-test interop)
 ! chosen arm64 || groups+=(chroot)
 ! chosen instructions || groups+=(profile)
-! { chosen clients || chosen interop; } || [ $interop = no ] || groups+=(interop)
+! { chosen clients || chosen interop || chosen differential; } || [ $interop = no ] || groups+=(interop)
 bash tests/install_packages.sh "${groups[@]}" || exit 1
 
-[ $interop = yes ] || for name in clients interop; do ! chosen $name || skip $name --no-interop; done
+[ $interop = yes ] || for name in clients interop differential; do ! chosen $name || skip $name --no-interop; done
 in_background show_progress
 step format - format
 step programs - build release "${product[@]}"
@@ -195,6 +195,7 @@ step fuzz-build - build fuzz fuzzers tenon_sdk_static # the SDK has to build wit
 step fuzz-tests fuzz-build run_tests fuzz -j "$jobs" -L '^fuzz$'
 step long-loops build long_loops
 step disk-faults build disk_faults
+[ $interop = no ] || step differential build python3 -m tests.integration.wire.differential --java
 step soak build python3 -m tests.soak.soak --seconds "${SOAK_SECONDS:-140}"
 step bench-smoke benchmarks bash tests/bench/smoke.sh
 step newest - toolchain bash tests/toolchains/newest.sh

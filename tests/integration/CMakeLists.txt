@@ -31,6 +31,12 @@ if(NOT TENON_SANITIZE AND NOT TENON_FUZZ)
   set_tests_properties(wire_replay PROPERTIES TIMEOUT 300 LABELS integration)
 endif()
 
+# Variations of every request, compared with what Java's servers were recorded to do.
+if(NOT TENON_FUZZ)
+  add_test(NAME wire_differential COMMAND ${TENON_PYTHON_MODULE} tests.integration.wire.differential --bin ${PROJECT_BINARY_DIR}/bin)
+  set_tests_properties(wire_differential PROPERTIES TIMEOUT 900 LABELS integration)
+endif()
+
 # The examples of the SDK, each on a broker of its own.
 add_executable(with_broker ../support/with_broker.cpp)
 tenon_test_options(with_broker)
