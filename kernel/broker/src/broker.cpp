@@ -286,7 +286,10 @@ Result<host::Started> BrokerImpl::replace_plugins(PluginKind kind,
     case PluginKind::kFilter:
       return filter_plugins_.update(registry_, specs("filter"), [this](Instances all) -> Result<> {
         TENON_TRY(const auto tables, host::interfaces_of<tenon_filter>(all, TENON_FILTER_IID));
-        return filters_.replace(tables);
+        consumer_filters_.trust_bitmaps_after(INT64_MAX);
+        Result<> replaced = filters_.replace(tables);
+        consumer_filters_.trust_bitmaps_after(clock_.wall_ms());
+        return replaced;
       });
     case PluginKind::kTxnCheck:
       return txn_plugins_.update(registry_, specs("txn_check"), [this](Instances all) {

@@ -2,6 +2,7 @@
 
 import json
 import sys
+import time
 import zlib
 from pathlib import Path
 
@@ -77,6 +78,28 @@ def operators(ctx):
         for test in ("CONTAINS '杭州'", "STARTSWITH '浙'", "NOT ENDSWITH '海'", "LIKE '%杭_'"):
             assert pulled(c, "g", TOPIC, f"city {test}") == [b"yes"], test
         assert pulled(c, "g", TOPIC, "contains = 2") == [b"yes"]
+
+
+@case("bit-maps-of-an-earlier-filter")
+def earlier_bitmaps(ctx):
+    """What a filter has noted with a message does not bind its successor."""
+    bitmaps = {"topics": {"calc_filter_bitmap": True}, "storage": {"options": {"queue_ext": True}}}
+    broker = lone(ctx, harness.merged(config(dict(SQL, options={"dialect": "4.9"})), bitmaps))
+
+    def read():
+        with broker.client() as c:
+            subscribe(c, "g", "city CONTAINS 'a'")
+            return pulled(c, "g", TOPIC)
+
+    read()
+    time.sleep(0.05)  # A bit map counts only for a message that is younger than the subscription.
+    send(broker, [b"old"], city="bar")
+    assert read() == []
+    succeeds(reload(broker, SQL))
+    assert read() == [b"old"]
+    broker.stop()
+    broker.start()
+    assert read() == [b"old"]
 
 
 @case("unread-text")

@@ -26,9 +26,12 @@ std::string_view as_view(tenon_bytes b) noexcept {
 /// The expression of a group, with the bit map looked at first.
 class ExpressionFilter final : public Filter {
  public:
-  ExpressionFilter(GroupFilterPtr filter, std::size_t bitmap_bytes)
+  ExpressionFilter(GroupFilterPtr filter,
+                   std::size_t bitmap_bytes,
+                   const std::atomic<std::int64_t>& trusted_after_ms)
       : filter_(std::move(filter)),
-        bitmap_bytes_(bitmap_bytes) {}
+        bitmap_bytes_(bitmap_bytes),
+        trusted_after_ms_(trusted_after_ms) {}
 
   void match_index(const tenon_index_entry* in,
                    std::size_t n,
@@ -53,7 +56,8 @@ class ExpressionFilter final : public Filter {
   /// Trap: a map says something only about messages that were stored after the expression was known
   /// (spec: broker §9.7).
   bool is_unwanted(const tenon_index_entry& entry) const noexcept {
-    if ((entry.flags & TENON_EXTENDED) == 0 || entry.store_ms <= filter_->born_ms ||
+    if ((entry.flags & TENON_EXTENDED) == 0 ||
+        entry.store_ms <= std::max(filter_->born_ms, trusted_after_ms_.load()) ||
         entry.bitmap.len != bitmap_bytes_ || filter_->removed->load()) {
       return false;
     }
@@ -64,6 +68,7 @@ class ExpressionFilter final : public Filter {
 
   GroupFilterPtr filter_;
   std::size_t bitmap_bytes_;
+  const std::atomic<std::int64_t>& trusted_after_ms_;
 };
 
 class RetryFilter final : public Filter {
@@ -144,7 +149,7 @@ FilterPtr ConsumerFilters::matcher(const GroupFilterPtr& filter) const {
   if (filter->compiled_as != filter->type) {
     return filter->compiled;
   }
-  return std::make_shared<ExpressionFilter>(filter, bloom_.bytes());
+  return std::make_shared<ExpressionFilter>(filter, bloom_.bytes(), trusted_after_ms_);
 }
 
 void ConsumerFilters::remember_tags(std::string_view group, const proto::SubscriptionData& data) {

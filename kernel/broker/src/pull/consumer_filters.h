@@ -94,6 +94,8 @@ class ConsumerFilters final : public IndexBitsSource {
                  std::uint8_t* bits,
                  std::size_t bytes) noexcept override;
   std::size_t bitmap_bytes() const noexcept { return bloom_.bytes(); }
+  /// Other plug-ins, or other options, may have judged the messages that were stored up to then.
+  void trust_bitmaps_after(std::int64_t wall_ms) noexcept { trusted_after_ms_ = wall_ms; }
 
  private:
   struct OfTopic {
@@ -120,6 +122,7 @@ class ConsumerFilters final : public IndexBitsSource {
   const Groups* groups_;
   const Bloom bloom_;
   const Budget budget_;
+  std::atomic<std::int64_t> trusted_after_ms_{0};
   TableFile file_;
   mutable std::mutex mutex_;
   Topics topics_{};

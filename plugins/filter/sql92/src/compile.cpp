@@ -330,8 +330,12 @@ struct IsNotNull : p::seq<Need<Where::kNot, T<Kind::kNot>>, Need<Where::kNull, T
 struct Is : p::seq<T<Kind::kIs>, p::sor<IsNull, IsNotNull>> {};
 struct Equality : p::seq<Comparison, p::star<p::sor<Equal, NotEqual, Is>>> {};
 
-struct AndTerm : p::seq<T<Kind::kAnd>, Equality> {};
-struct And : p::seq<Equality, p::star<AndTerm>> {};
+// RocketMQ reads NOT a = 1 as (NOT a) = 1. Documents follow standard SQL.
+struct Condition;
+struct NotCondition : p::seq<OnlyDocument, T<Kind::kNot>, Deeper<Condition>> {};
+struct Condition : p::sor<NotCondition, Equality> {};
+struct AndTerm : p::seq<T<Kind::kAnd>, Condition> {};
+struct And : p::seq<Condition, p::star<AndTerm>> {};
 struct OrTerm : p::seq<T<Kind::kOr>, And> {};
 struct Or : p::seq<And, p::star<OrTerm>> {};
 // clang-format on
@@ -399,6 +403,8 @@ template <>
 struct Act<LogicalNot> {
   static void apply0(State& s) { s.operands.push_back(s.build.logical_not(s.pop())); }
 };
+template <>
+struct Act<NotCondition> : Act<LogicalNot> {};
 
 template <Compare kHow>
 struct Ordered {

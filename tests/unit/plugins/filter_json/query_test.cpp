@@ -60,6 +60,7 @@ TEST_SUITE("plugins/filter_json") {
              "order[1] > 0",
              "region.x NOT IN (1)",
              "order > 0"});
+    all_are("TRUE", {"NOT order IS NULL", "NOT empty = 'x' AND NOT NOT none IS NULL"});
     all_are("TRUE", {"none IS NULL", "order IS NOT NULL AND items IS NOT NULL AND empty = ''"});
   }
   TEST_CASE("numbers compare by value, and a wrong type spoils only its own comparison") {
