@@ -55,6 +55,7 @@ tenon_library(broker LAYER 4
     src/requests/client_manage.cpp
     src/requests/consumer_offset.cpp
     src/admin/consumer_relay.cpp
+    src/admin/group_guard.cpp
     src/requests/parking.cpp
     src/requests/pull.cpp
     src/requests/pull_answer.cpp

@@ -367,7 +367,8 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
                                                      delete_lmqs,
                                                      [this] { return trusted_time_->now_ms(); },
                                                      &allocators_.table(),
-                                                     invoke});
+                                                     invoke,
+                                                     [this] { return offset_check_->cut_here(); }});
   return features_->attach(registry_, slots);
 }
 

@@ -5,6 +5,7 @@ tenon_library(feature_pop LAYER 5
     src/batch.cpp
     src/catalog.cpp
     src/core.cpp
+    src/handover.cpp
     src/inbox.cpp
     src/java_import.cpp
     src/journal.cpp

@@ -82,36 +82,6 @@ Result<> visit_lite_topics(Cluster& one,
   }
 }
 
-/// A lite topic that nobody has subscribed yet is in nobody's lag.
-/// @param left  that of the parent's queues; only what is pulled from those stays in it
-Result<> count_lite_topics(Cluster& one, const std::string& parent, std::vector<Backlog>& left) {
-  const auto info = one.call_json(one.brokers().front().name,
-                                  {proto::RequestCode::kGetParentTopicInfo, {{"topic", parent}}});
-  if (info.has_error()) {  // without POP or LMQs it is a topic like any other
-    const Errc why = info.error().code;
-    return why == Errc::kUnsupported || why == Errc::kInvalid ? Result<>(ok()) : info.error();
-  }
-  std::set<std::string> read;
-  const proto::JsonNode groups = info.value().root()["groups"];
-  for (std::size_t i = 0; i < groups.size(); ++i) {
-    Backlog lag{Backlog::Kind::kLite, 0, parent, std::string(groups.at(i).string())};
-    TENON_TRY(visit_lite_topics(one, parent, lag.group, [&](const LiteTopic& lite) {
-      read.insert(lite.name);
-      lag.messages += lite.lag;
-    }));
-    std::erase_if(left, [&lag](const Backlog& part) { return part.group == lag.group; });
-    left.push_back(lag);
-  }
-  std::erase_if(left, [](const Backlog& part) {
-    return part.kind == Backlog::Kind::kUnread ||
-           (part.kind == Backlog::Kind::kClosed && part.group.empty());
-  });
-  left.push_back({Backlog::Kind::kLite, 0, parent});
-  return visit_lite_topics(one, parent, {}, [&](const LiteTopic& lite) {
-    left.back().messages += read.contains(lite.name) ? 0 : lite.end - lite.begin;
-  });
-}
-
 /// Not those in which messages wait, nor journals, traces and replies.
 bool is_for_consumers(const Row& topic) {
   return !topic.system || topic.name.starts_with(proto::kRetryPrefix);
@@ -177,6 +147,34 @@ Result<std::int64_t> last_arrival_ms(Cluster& one) {
 }
 
 }  // namespace
+
+Result<> count_lite_topics(Cluster& one, const std::string& parent, std::vector<Backlog>& left) {
+  const auto info = one.call_json(one.brokers().front().name,
+                                  {proto::RequestCode::kGetParentTopicInfo, {{"topic", parent}}});
+  if (info.has_error()) {  // without POP or LMQs it is a topic like any other
+    const Errc why = info.error().code;
+    return why == Errc::kUnsupported || why == Errc::kInvalid ? Result<>(ok()) : info.error();
+  }
+  std::set<std::string> read;
+  const proto::JsonNode groups = info.value().root()["groups"];
+  for (std::size_t i = 0; i < groups.size(); ++i) {
+    Backlog lag{Backlog::Kind::kLite, 0, parent, std::string(groups.at(i).string())};
+    TENON_TRY(visit_lite_topics(one, parent, lag.group, [&](const LiteTopic& lite) {
+      read.insert(lite.name);
+      lag.messages += lite.lag;
+    }));
+    std::erase_if(left, [&lag](const Backlog& part) { return part.group == lag.group; });
+    left.push_back(lag);
+  }
+  std::erase_if(left, [](const Backlog& part) {
+    return part.kind == Backlog::Kind::kUnread ||
+           (part.kind == Backlog::Kind::kClosed && part.group.empty());
+  });
+  left.push_back({Backlog::Kind::kLite, 0, parent});
+  return visit_lite_topics(one, parent, {}, [&](const LiteTopic& lite) {
+    left.back().messages += read.contains(lite.name) ? 0 : lite.end - lite.begin;
+  });
+}
 
 bool is_draining(const Cluster& cluster, const std::string& broker) {
   const auto mark = drain_mark(cluster, broker);

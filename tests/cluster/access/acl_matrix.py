@@ -96,6 +96,9 @@ COMMITS |= {9036}
 ADMINISTRATION += [(READER, (200074, 200078)), (MANAGER, (9035, 200079))]
 # Checks of changes, and moves of waiting messages.
 ADMINISTRATION += [(MANAGER, (9090, 9091, 9093, 9094)), (ADMINISTRATOR, (9092, 9095, 9096, 9097, 9098))]
+# The windows of POP, which a mirror carries over.
+READS |= {9112}
+ADMINISTRATION += [(ADMINISTRATOR, (9113,))]
 BODIES = {
     9090: {"topicConfigList": [{"topicName": "not valid"}]},
     9091: {"groupConfigList": [{"groupName": ""}]},
@@ -172,7 +175,7 @@ def on_names(topic, group, message, half):
         **{code: (member, b"") for code in (14, 15, 208)},
         **{code: (both, b"") for code in (222, 223, 303, 345)},
         # Without their other fields these take no message.
-        **{code: (member, b"") for code in (9030, 9032, 9033, 9042, 9047, *range(200050, 200056), 200070)},
+        **{code: (member, b"") for code in (9030, 9032, 9033, 9042, 9047, 9112, *range(200050, 200056), 200070)},
         400: (
             {"topic": "Other", "consumerGroup": "others"},
             json.dumps({"topic": topic, "consumerGroup": group}).encode(),

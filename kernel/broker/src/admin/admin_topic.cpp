@@ -162,7 +162,11 @@ Result<Reply> get_topic(const TopicDeps& s, const Request& request) {
   if (topic == nullptr) {
     return Reply::error(Code::kTopicNotExist, fmt::format(remark::kTopicUnknown, name));
   }
-  return Reply::with_body(proto::encode(topic->config()));
+  Reply reply = Reply::with_body(proto::encode(topic->config()));
+  if (request.command.field("withLife")) {  // a mirror drops what waits for an earlier topic
+    reply.field("lifeFrom", static_cast<std::int64_t>(s.log.deleted_at(name)));
+  }
+  return reply;
 }
 
 Reply all_topics(const TopicDeps& s) {

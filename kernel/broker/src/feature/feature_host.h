@@ -55,6 +55,7 @@ struct FeatureDeps {
   std::function<std::int64_t()> trusted_ms{};
   const void* allocators = nullptr;  ///< a tenon_host_allocators
   std::function<Result<std::int32_t>(const tenon_invoke&, const tenon_sink&)> invoke{};
+  std::function<bool()> note_cut{};  ///< false on a replica
 };
 
 /// Shared by all features of a broker. Contracts and threads are those of tenon_host_feature.

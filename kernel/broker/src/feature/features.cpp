@@ -350,6 +350,27 @@ Result<bool> Features::reset_requested(const tenon_offset_reset& reset) const {
   return false;
 }
 
+bool Features::guards_groups() const noexcept {
+  return std::ranges::any_of(features_,
+                             [](const Feature& f) { return f.api->check_group != nullptr; });
+}
+
+Result<> Features::check_group(std::string_view group) const {
+  for (const Feature& feature : features_) {
+    if (feature.api->check_group == nullptr || group.empty()) {
+      continue;
+    }
+    host::ErrorBuffer error;
+    const host::Call call(feature.api.meter->plugin(), "check_group", host::kControlBudget);
+    if (const tenon_status status =
+            feature.api->check_group(feature.api.self, host::abi_str(group), error.raw());
+        status < 0) {
+      return error.make_error(status);
+    }
+  }
+  return ok();
+}
+
 std::optional<tenon_position> Features::position(const GroupQueue& queue) const {
   for (const Feature& feature : features_) {
     if (feature.api->position == nullptr) {

@@ -85,6 +85,8 @@ class Features final : public ArrivalListener {
   Result<> group_deleted(std::string_view group) const;
   /// @return whether a feature has served it in place of the broker
   Result<bool> reset_requested(const tenon_offset_reset& reset) const;
+  bool guards_groups() const noexcept;                 ///< Thread: any
+  Result<> check_group(std::string_view group) const;  ///< Thread: any
   /// Nothing unless a feature settles the group's messages of that queue one by one.
   std::optional<tenon_position> position(const GroupQueue& queue) const;
 

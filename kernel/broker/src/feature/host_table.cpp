@@ -342,6 +342,10 @@ tenon_status invoke(Feature& f,
   return TENON_OK;
 }
 
+tenon_status note_cut(Feature& f) {
+  return f.host.deps().note_cut() ? TENON_OK : TENON_NOT_LEADER;
+}
+
 }  // namespace feature_abi
 }  // namespace
 
@@ -389,6 +393,7 @@ tenon_host_feature FeatureHost::table_for(Feature& feature) const {
   t.all_capable = abi::Guarded<abi::all_capable>::call;
   t.append_from = abi::Guarded<abi::append_from>::call;
   t.invoke = abi::Guarded<abi::invoke>::call;
+  t.note_cut = abi::Guarded<abi::note_cut>::call;
   return t;
 }
 

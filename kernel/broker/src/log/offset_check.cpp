@@ -103,6 +103,16 @@ void OffsetCheck::run() {
   offsets_.positions().check_again();
 }
 
+bool OffsetCheck::cut_here() {
+  const std::scoped_lock lock(mutex_);
+  if (log_.is_replica()) {
+    return false;
+  }
+  note_cut();
+  store_cut();
+  return true;
+}
+
 void OffsetCheck::repeat() {
   if (const std::unique_lock lock(mutex_, std::try_to_lock); lock && log_.writable()) {
     if (proposed_ && proposed_->first == log_.tenure() && !log_.is_replica() &&

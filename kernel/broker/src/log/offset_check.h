@@ -54,7 +54,8 @@ class OffsetCheck {
   void expect_lost_tail() noexcept { lost_tail_ = true; }
   void topic_deleted(std::string_view topic);  ///< in the log already
   void run();                                  ///< on a master, before it takes sends
-  void repeat();  ///< if topics are still held; and drops the notes that are of no more use
+  bool cut_here();  ///< as tenon_host_feature.note_cut; false on a replica
+  void repeat();    ///< if topics are still held; and drops the notes that are of no more use
 
  private:
   void fit(std::chrono::milliseconds timeout);

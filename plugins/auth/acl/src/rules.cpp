@@ -4,6 +4,7 @@
 #include "tenon/proto/codes.h"
 #include "tenon/proto/mirror.h"
 #include "tenon/proto/moving.h"
+#include "tenon/proto/pop_window.h"
 
 #include <algorithm>
 #include <span>
@@ -55,6 +56,7 @@ constexpr Rule kBrokerRules[] = {
     {R::kRenewLeases, kAccount, kSub, "", "consumerGroup"},
     {R::kPollingInfo, kAccount, kRead, "topic", "consumerGroup"},
     {R::kGetMessageState, kAccount, kRead, "topic", "consumerGroup"},
+    {proto::WindowCode::kGet, kAccount, kRead, "topic", "consumerGroup"},
     {R::kSkipMessage, kAccount, kCommit, "topic", "consumerGroup"},
 
     // These name a message by its position; authorize_message() judges them by its topic.
@@ -146,6 +148,7 @@ constexpr Rule kBrokerRules[] = {
 
     // It creates, changes and deletes any topic and consumer group.
     {proto::MirrorCode::kChange, kAdmin},
+    {proto::WindowCode::kSet, kAdmin},
 
     // Accounts. Whoever may change them has every right.
     {R::kAuthGetUser, Need::kOwnAccount, kGet},

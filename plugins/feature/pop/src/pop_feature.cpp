@@ -1,12 +1,14 @@
 // tenon.feature.pop: consumption with an invisible time and an acknowledgement for each message.
 #include "assignment.h"
 #include "attributes.h"
+#include "handover.h"
 #include "java_import.h"
 #include "lite_admin.h"
 #include "pop_service.h"
 #include "unsettled_holds.h"
 
 #include "tenon/plugin.hpp"
+#include "tenon/proto/pop_window.h"
 #include "tenon/proto/properties.h"
 #include "tenon/record/convert.h"
 
@@ -156,6 +158,10 @@ class PopFeature {
            Requests::kSkipMessage,
            Requests::kLiteSubscriptionCtl});
     assignment_.emplace(host_, broker);
+    for (const std::int32_t code : {proto::WindowCode::kGet, proto::WindowCode::kSet}) {
+      broker.declare_claim(
+          {0, code, TENON_LANE_ADMIN, 0, proto::ResponseCode::kServiceNotAvailable, 0, {}});
+    }
     SkipJournal(broker).declare();
     return feature::status_of(import_.emplace(broker).check_store(), err);
   }
@@ -206,6 +212,11 @@ class PopFeature {
     if (exchange->request->code == Requests::kGetSkip) {
       return feature::respond(*exchange,
                               SkipJournal(*broker_).look_up(feature::Request(*exchange)));
+    }
+    if (const std::int32_t code = exchange->request->code;
+        code == proto::WindowCode::kGet || code == proto::WindowCode::kSet) {
+      return feature::respond(*exchange,
+                              hand_over_window(*service_, feature::Request(*exchange).command));
     }
     if (LiteAdmin::serves(exchange->request->code)) {
       return lite_admin_->serve(*exchange);

@@ -18,6 +18,10 @@ bool is_draining(const Cluster& cluster, const std::string& broker);
 Result<Plan> plan_drain(Cluster& cluster, const std::string& broker, bool force);
 Result<Plan> plan_drain_undo(const Cluster& cluster, const std::string& broker);
 
+/// Counts by lite topics, because one that nobody has subscribed yet is in nobody's lag.
+/// @param left  the backlog of the parent's queues; only what is pulled from those stays in it
+Result<> count_lite_topics(Cluster& one, const std::string& parent, std::vector<Backlog>& left);
+
 struct DrainProgress {
   bool draining = false;
   std::int64_t quiet_ms = 0;  ///< since the drain began or a message last entered a topic
