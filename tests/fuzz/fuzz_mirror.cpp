@@ -1,4 +1,4 @@
-// The mirror's state, which is written back as it was read, and the body of a source's response to a pull.
+// The mirror's state, which is written back as it was read, and the bodies of a source's responses.
 #include "pulled.h"
 #include "state.h"
 
@@ -20,6 +20,15 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       static_cast<void>(state.value().topic_patterns.match(name));
     }
   }
+  if (const auto window = tenon::proto::decode_pop_window(bytes)) {
+    TENON_CHECK(encode(window.value()) == bytes, "a window is written back");
+  }
+  mirror::State told;
+  told.delivered.read_levels(bytes);
+  told.delivered.read_timer(bytes);
+  const auto stored = mirror::decode_state(encode(told));
+  TENON_CHECK(stored && stored.value().delivered == told.delivered,
+              "the state can hold the progress");
   tenon::proto::Command response{.body = std::string(bytes)};
   response.set("minOffset", "0").set("maxOffset", "9").set("nextBeginOffset", "1");
   if (const auto pulled = mirror::Pulled::from(std::move(response))) {
@@ -28,6 +37,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       const mirror::Mark mark = mirror::mark_of(message);
       TENON_CHECK(mark.offset > last && mark.offset < mirror::kOffsetMax, "offsets ascend");
       TENON_CHECK(mark.sum >= 0 && mark.sum <= mirror::kOffsetMax, "the state can hold it");
+      static_cast<void>(mirror::popping_group(message));
       last = mark.offset;
     }
   }

@@ -6,13 +6,22 @@ import socket
 import struct
 import threading
 import zlib
+from pathlib import Path
 
-from tests.harness import remoting
+from tests.harness import guarded, remoting
 from tests.harness.pair import succeeds
 from tests.harness.raft_group import Group
 from tests.harness.servers import GONE, Broker, NameServer, free_port, merged, tool, topic_fields, wait_for
 
 STATUS, CHANGE, DELETE_TOPIC = 9110, 9111, 215
+# Beside the names that it copies, the manual gives the mirror's account these rights.
+SYSTEM_TOPICS = (
+    "SCHEDULE_TOPIC_XXXX",
+    "rmq_sys_wheel_timer",
+    "RMQ_SYS_TRANS_HALF_TOPIC",
+    "RMQ_SYS_TRANS_OP_HALF_TOPIC",
+)
+ACCOUNT = {"access_key": "mirror", "secret_key": "the-secret"}
 
 
 def mirror_of(namesrv, **options):
@@ -42,6 +51,25 @@ class Site:
         for node in self.nodes:
             node.config = merged(node.config, config)
         return self
+
+    def guard(self):
+        """Starts a lone broker with access control and the user ACCOUNT. The test is its administrator."""
+        [node] = self.nodes
+        file = Path(node.folder, "plain_acl.yml")
+        file.write_text(guarded.ACCOUNTS)
+        node.client = lambda *_, **__: guarded.Caller(node.port, guarded.ADMIN)
+        self.configure({"interceptor": [{"plugin": "tenon.auth.acl", "options": {"file": str(file)}}]}).start()
+        self.call(*guarded.user_request(guarded.CREATE_USER, "mirror", password=ACCOUNT["secret_key"]))
+        self.grant("Group:tenon_mirror")
+        return self
+
+    def grant(self, *resources, actions="Sub", decision="Allow"):
+        entries = [guarded.entry(resource, actions, decision) for resource in resources]
+        self.call(*guarded.acl_request(guarded.CREATE_ACL, "mirror", *entries))
+
+    def grant_system_topics(self):
+        self.grant(*(f"Topic:{name}" for name in SYSTEM_TOPICS))
+        self.grant("Cluster:*", actions="Get")
 
     def start(self):
         if self.group and not self.group.created:
@@ -80,6 +108,31 @@ class Site:
                 assert response.code == 0, response
         self.master.wait_dispatched()
         return response
+
+    def send_half(self, topic, body, queue=0):
+        """Returns what commits it."""
+        with self.master.client() as c:
+            properties = {"UNIQ_KEY": body, "TRAN_MSG": "true", "PGROUP": "raw-producer"}
+            half = c.send(topic, body.encode(), queue, properties, sys_flag=4)
+        fields = {"commitLogOffset": guarded.position(half), "tranStateTableOffset": half.ext["queueOffset"]}
+        self.master.wait_dispatched()
+        return lambda: self.call(37, {**fields, "producerGroup": "raw-producer", "msgId": body, "commitOrRollback": 8})
+
+    def recall(self, topic, sent):
+        return self.master.call(370, {"topic": topic, "recallHandle": sent.ext["recallHandle"]})
+
+    def consume(self, group, topic, queue=0, count=1000):
+        """As a pull consumer that begins at the end if it is told no offset. Returns the records."""
+        fields, got = {"consumerGroup": group, "topic": topic, "queueId": queue}, []
+        with self.master.client() as c:
+            told = c.call(remoting.QUERY_OFFSET, fields).ext.get("offset")
+            at = c.offset(remoting.MAX_OFFSET, topic, queue) if told is None else int(told)
+            while len(got) < count and (response := c.pull(topic, queue, at, count=1, group=group)).code != 19:
+                assert response.code in (0, 20, 21), response
+                got += remoting.records(response.body)
+                at = int(response.ext["nextBeginOffset"])
+            guarded.done(c.call(remoting.UPDATE_OFFSET, {**fields, "commitOffset": at}))
+        return got
 
     def fill(self, segments):
         """The log, with a topic that is not mirrored."""

@@ -1,7 +1,7 @@
 # What reads outside bytes, for the fuzzer.
 tenon_library(feature_mirror_formats LAYER 3
   PUBLIC tenon::base tenon::proto
-  SOURCES src/pulled.cpp src/state.cpp)
+  SOURCES src/phase.cpp src/pulled.cpp src/state.cpp)
 target_include_directories(tenon_feature_mirror_formats INTERFACE src)
 
 tenon_library(feature_mirror LAYER 5
@@ -9,11 +9,14 @@ tenon_library(feature_mirror LAYER 5
   SOURCES
     src/catalog.cpp
     src/copier.cpp
+    src/inventory.cpp
     src/local.cpp
     src/mirror.cpp
     src/mirror_commands.cpp
     src/mirror_groups.cpp
+    src/mirror_moves.cpp
     src/mirror_topics.cpp
+    src/recalls.cpp
     src/report.cpp
     src/source.cpp
     src/waiting.cpp)

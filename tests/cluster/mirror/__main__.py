@@ -3,7 +3,7 @@
 import sys
 
 from tests import harness
-from tests.cluster.mirror import batches, denials, disaster, following, moving, watching  # noqa: F401
+from tests.cluster.mirror import batches, denials, disaster, following, inventory, moving, progress, topics, watching  # noqa: F401
 
 if __name__ == "__main__":
     sys.exit(harness.main(__doc__))

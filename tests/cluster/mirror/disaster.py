@@ -50,10 +50,9 @@ class Billing:
 
     def read(self, site):
         for queue in range(4):
-            at = max(site.committed("billing", "Orders", queue), 0)
-            records = [r for r in site.read("Orders", queue) if r.offset >= at]
-            self.got.update(number_of(r) for r in records)
-            site.commit("billing", "Orders", records[-1].offset + 1 if records else at, queue)
+            if site.committed("billing", "Orders", queue) < 0:
+                site.commit("billing", "Orders", 0, queue)
+            self.got.update(map(number_of, site.consume("billing", "Orders", queue, len(site.read("Orders", queue)))))
 
 
 def number_of(record):
@@ -108,6 +107,7 @@ def the_manual(ctx):
     manual.run("The way back", 1)
     ledger.wait_for_more(20)
     billing.read(new)
+    manual.run("What stays behind", swapped=True)
     manual.run("Moving to the new cluster", 0, swapped=True)
     billing.read(old)
     manual.run("Moving to the new cluster", 1, swapped=True)
@@ -126,3 +126,17 @@ def the_manual(ctx):
     assert acknowledged <= set(billing.got), acknowledged - set(billing.got)
     repeats = sum(billing.got.values()) - len(billing.got)
     return f"{len(acknowledged)} messages, {len(tail)} collected from the returning source, {repeats} consumed again"
+
+
+@case("the-states")
+def the_states(_):
+    """The page draws the table of transitions."""
+    code = Path(cluster.ROOT, "plugins/feature/mirror/src/phase.cpp").read_text("utf-8")
+    table = re.findall(r"\{k(topic|group), k(\w+), k\w+, k(\w+)\}", code.lower())
+    page = Path(cluster.ROOT, "docs", "second-cluster.md").read_text("utf-8")
+    drawn = [
+        (subject, *arrow)
+        for subject, drawing in zip(("topic", "group"), re.findall(r"```mermaid\n(.*?)```", page, re.S))
+        for arrow in re.findall(r"(\w+) --> (\w+)", drawing)
+    ]
+    assert table and sorted(table) == sorted(drawn), set(table) ^ set(drawn)

@@ -103,7 +103,7 @@ def tables_follow(ctx):
     wait_for("the queues follow", lambda: copy.master.topics()["T"]["readQueueNums"] == 3)
     copy.wait_texts("T", ["c"], queue=2)
     copy.wait_row("Taken", "conflict", "a local topic")
-    copy.wait_row("TLite", "conflict", "lite")
+    copy.wait_row("TLite", "skipped", "lite")
     copy.send("Taken", "still local")
     fails(copy.tool("mirror", "status"), "Taken", "conflict")
     source.create("T", 1)

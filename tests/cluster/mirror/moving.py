@@ -77,7 +77,7 @@ def consumer_groups(ctx):
     source.commit("G", "T", 0)
 
     assert "Pops" in copy.mirror("promote", "--topic", "T")
-    assert texts(Consumer(copy.master, "Pops").take(6)) == list("123456")
+    assert texts(Consumer(copy.master, "Pops").take(5)) == list("13456")
     assert copy.committed("G", "T") == 7
     fails(copy.tool("mirror", "promote"), "consumer group Taken is not copied")
 

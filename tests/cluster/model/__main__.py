@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 from tests import harness
+from tests.cluster.model import moves
 from tests.cluster.model.checks import CHECKS, Audit
 from tests.cluster.model.drawing import draw
 from tests.cluster.model.findings import Finding
@@ -26,6 +27,7 @@ QUICK_SEEDS = (1, 2, 8, 10, 25, 42, 44, 48, 150)
 QUICK_SEEDS += (5811, 4790, 24022, 25852)
 SLOW_SEEDS = (103, 118, 156, 981)  # like the first line, but only for a full run
 FULL_SEEDS = 100
+QUICK_MOVES, FULL_MOVES = (1, 2, 3), 40
 # Faults that few seeds find.
 REPLAYS = {
     "queues-that-only-the-log-names": (
@@ -101,6 +103,7 @@ def seed_range(text):
 def main():
     p = argparse.ArgumentParser(add_help=False, allow_abbrev=False, usage=argparse.SUPPRESS)
     p.add_argument("--seeds", type=seed_range, metavar="FIRST[-LAST]", help="in place of the usual ones")
+    p.add_argument("--moves", type=seed_range, metavar="FIRST[-LAST]", help="only these moves to a second cluster")
     p.add_argument("--replay", metavar="STEPS", help="run this sequence")
     p.add_argument(
         "--without",
@@ -121,6 +124,8 @@ def main():
             register("replay", parse(options.replay), options)
         except ValueError as e:
             p.error(f"--replay: {e}")
+    elif options.moves:
+        moves.register(options.moves)
     else:
         first = runner.seed_of_run()
         usual = [*QUICK_SEEDS, *SLOW_SEEDS * harness.FULL, *range(first, first + FULL_SEEDS * harness.FULL)]
@@ -129,6 +134,8 @@ def main():
             register(f"seed-{seed}", draw(seed, left_out), options)
         for name, text in () if options.seeds else REPLAYS.items():
             register(name, parse(text), options)
+        if not options.seeds:
+            moves.register({*QUICK_MOVES, *range(first, first + FULL_MOVES * harness.FULL)})
     return harness.main(__doc__)
 
 

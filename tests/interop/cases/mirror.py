@@ -5,8 +5,9 @@ import os
 from pathlib import Path
 
 from tests.harness import cluster, remoting, topic_fields, wait_for
-from tests.harness.guarded import done
+from tests.harness.guarded import done, position
 from tests.harness.mirrored import Site, identity, mirror_of
+from tests.harness.pair import fails
 from tests.harness.pop_client import Consumer, texts
 from tests.harness.runner import case
 from tests.harness.slow_bucket import batch_of
@@ -141,6 +142,7 @@ def pop_and_batches(ctx):
     java = ctx.keep(cluster.Java(ctx.temp("java"), "5.5.0")).start()
     java.client = lambda timeout: remoting.Client(java.broker, timeout)
     create(java.broker, "T", 1)
+    create(java.broker, "Timed", 1)
     create(java.broker, "Batches", 1, attributes="+queue.type=BatchCQ")
     with remoting.Client(java.broker) as c:
         done(c.call(200, body=json.dumps({"groupName": "G"}).encode()))
@@ -150,13 +152,23 @@ def pop_and_batches(ctx):
         for _ in range(2):
             header = c.send_header("Batches", 0, {"UNIQ_KEY": "batch"}, batch=True)
             done(c.call(remoting.SEND_BATCH, header, batch_of("xyz", 20)))
+        half = c.send("T", b"d", 0, {"UNIQ_KEY": "d", "TRAN_MSG": "true", "PGROUP": "raw-producer"}, sys_flag=4)
+        for body, wait in (("e", {"DELAY": 1}), ("f", {"TIMER_DELAY_SEC": 2}), ("g", {"TIMER_DELAY_SEC": 3600})):
+            done(c.send("Timed", body.encode(), 0, wait))  # without an id, only the progress tells their fate
         wait_for("they can be read", lambda: c.offset(remoting.MAX_OFFSET, "T", 0) == 3)
     popping = Consumer(java, bornTime=1 << 62)
-    popped = remoting.records(done(popping.ask(2, invisible=8000)).body)
+    popped = remoting.records(done(popping.ask(2, invisible=30_000)).body)
     assert texts(popped) == ["a", "b"]
     new = Site(ctx, mirror_of(java.namesrv)).start()
-    new.mirror("start", "--topics", "T,Batches", "--groups", "G")
+    new.mirror("start", "--topics", "T,Timed,Batches", "--groups", "G")
     new.mirror("promote")
     assert [(r.offset, r.props["KEYS"]) for r in new.read("Batches")] == list(enumerate("xyzxyz"))
     assert json.loads(new.call(352, {"group": "G"}).body)["attributes"]["request.mode.T"] == "POP"
-    assert sorted(texts(Consumer(new.master).take(3))) == ["a", "b", "c"]
+    fails(new.tool("mirror", "end", "--quiet", "0s"), "1 open transaction", "POP messages in flight")
+    with remoting.Client(java.broker) as c:
+        fields = {"commitLogOffset": position(half), "tranStateTableOffset": half.ext["queueOffset"], "msgId": "d"}
+        done(c.call(37, {**fields, "topic": "T", "producerGroup": "raw-producer", "commitOrRollback": 8}))
+    wait_for("the mirror ends", lambda: new.tool("mirror", "end", "--quiet", "0s").returncode == 0, 120, every=1)
+    java.kill()
+    assert sorted(texts(Consumer(new.master).take(4))) == ["a", "b", "c", "d"]
+    assert (sorted(new.texts("Timed")), new.texts("rmq_sys_wheel_timer")) == (["e", "f"], ["g"])

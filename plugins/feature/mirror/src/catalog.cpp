@@ -72,8 +72,8 @@ Result<std::string> body_of(Source& source, std::int32_t code) {
 }
 
 bool is_copyable_topic(const std::string& name, std::string_view broker, std::string_view cluster) {
-  return !ops::is_system_topic(name) && !name.starts_with('%') && !name.starts_with("TENON_") &&
-         !name.ends_with("_REPLY_TOPIC") && name != broker && name != cluster;
+  return !ops::is_system_topic(name) && !name.starts_with('%') && !name.starts_with(kStateTopic) &&
+         name != fmt::format("{}_REPLY_TOPIC", cluster) && name != broker && name != cluster;
 }
 
 Result<> read_groups(Source& source,
@@ -81,8 +81,7 @@ Result<> read_groups(Source& source,
                      Catalog& catalog,
                      proto::SubscriptionGroupTable& table) {
   const auto selects = [&wanted](const std::string& name) {
-    return wanted.match(name) && name != kSourceGroup && !ops::is_system_group(name) &&
-           name != "CID_SYS_RMQ_TRANS";
+    return wanted.match(name) && is_copyable_group(name);
   };
   TENON_TRY(const auto offsets_text, body_of(source, C::kGetAllConsumerOffset));
   TENON_TRY(const auto offsets, proto::decode_consumer_offset_table(offsets_text));
@@ -141,7 +140,9 @@ Result<Catalog> read_tables(Source& source, const Patterns& topics, const Patter
 }
 
 /// With the rights of a consumer: from the broker if it tells, else only the queues from the route.
-Result<std::optional<proto::TopicConfig>> read_topic(Source& source, const std::string& name) {
+Result<std::optional<proto::TopicConfig>> read_topic(Source& source,
+                                                     const std::string& name,
+                                                     Catalog& catalog) {
   std::optional<proto::TopicConfig> found;
   proto::Command request{.code = C::kGetTopicConfig};
   TENON_TRY(const auto response, source.ask(request.set("topic", name)));
@@ -154,11 +155,13 @@ Result<std::optional<proto::TopicConfig>> read_topic(Source& source, const std::
   }
   auto route = source.route(name);
   if (!route) {
+    catalog.denied[name] = route.error().detail;
     return route.error().code == Errc::kDenied ? Result<decltype(found)>(found) : route.error();
   }
   for (const proto::QueueData& queues : route.value().value_or(proto::TopicRoute{}).queues) {
     if (queues.broker_name == source.broker()) {
       found = {name, queues.read_queue_count, queues.write_queue_count, queues.perm};
+      found->extra[kFromRoute] = "true";
     }
   }
   return found;
@@ -167,21 +170,25 @@ Result<std::optional<proto::TopicConfig>> read_topic(Source& source, const std::
 Result<> read_offsets(Source& source,
                       const std::string& group,
                       const proto::TopicConfig& topic,
-                      Offsets& offsets) {
+                      Catalog::SourceGroup& into) {
   constexpr std::int32_t kQueuesMax = 65'536;
   std::vector<proto::Command> requests;
   for (std::int32_t id = 0; id < std::min(topic.read_queue_count, kQueuesMax); ++id) {
-    proto::Command& request = requests.emplace_back();
-    request.code = C::kQueryConsumerOffset;
-    request.set("consumerGroup", group).set("topic", topic.name).set("queueId", id);
-    request.set("setZeroIfNotFound", "false");
+    requests.push_back(offset_request(group, topic.name, id));
   }
   TENON_TRY(const auto responses, source.ask_all(std::move(requests)));
   for (std::int32_t id = 0; const proto::Command& response : responses) {
     if (const auto offset = response.field_long("offset"); response.code == 0 && offset) {
-      offsets[topic.name][id] = *offset;
+      into.offsets[topic.name][id] = *offset;
     } else if (response.code != proto::ResponseCode::kQueryNotFound) {
-      return refusal_in(response);
+      const Error why = refusal_in(response);
+      if (why.code == Errc::kBusy) {
+        return why;
+      }
+      // A consumer group seldom reads its dead letters, and their topic shows the refusal itself.
+      if (why.code == Errc::kDenied && !topic.name.starts_with(proto::kDlqPrefix)) {
+        into.denied = fmt::format("its offsets in {} are not told: {}", topic.name, why.detail);
+      }
     }
     ++id;
   }
@@ -189,17 +196,27 @@ Result<> read_offsets(Source& source,
 }
 
 Result<> read_named_group(Source& source, const std::string& group, Catalog& catalog) {
-  Offsets& offsets = catalog.groups[group].offsets;
+  Catalog::SourceGroup& into = catalog.groups[group];
   for (const auto& [name, topic] : catalog.topics) {
     if (topic.group.empty()) {
-      TENON_TRY(read_offsets(source, group, topic.config, offsets));
+      TENON_TRY(read_offsets(source, group, topic.config, into));
     }
   }
-  for (const std::string& name : failure_topics(group, offsets)) {
-    TENON_TRY(const auto config, read_topic(source, name));
+  for (const std::string& name : failure_topics(group, into.offsets)) {
+    TENON_TRY(const auto config, read_topic(source, name, catalog));
     if (config) {
       add_topic(catalog, *config, group);
-      TENON_TRY(read_offsets(source, group, *config, offsets));
+      TENON_TRY(read_offsets(source, group, *config, into));
+    }
+  }
+  proto::Command request{.code = C::kQueryTopicsByConsumer};
+  TENON_TRY(const auto response, source.ask(request.set("group", group)));
+  if (response.code != 0 && refusal_in(response).code == Errc::kBusy) {
+    return refusal_in(response);
+  }
+  if (const auto list = proto::decode_topic_list(response.body)) {  // RocketMQ's proxy has none
+    for (const std::string& name : list.value().topics) {
+      into.offsets.try_emplace(name);
     }
   }
   return ok();
@@ -208,7 +225,7 @@ Result<> read_named_group(Source& source, const std::string& group, Catalog& cat
 Result<Catalog> read_names(Source& source, const Patterns& topics, const Patterns& groups) {
   Catalog catalog;
   for (const std::string& name : topics.all) {
-    TENON_TRY(const auto config, read_topic(source, name));
+    TENON_TRY(const auto config, read_topic(source, name, catalog));
     if (config && is_copyable_topic(name, source.broker(), source.cluster())) {
       add_topic(catalog, *config, "");
     }
@@ -217,7 +234,7 @@ Result<Catalog> read_names(Source& source, const Patterns& topics, const Pattern
     TENON_TRY(read_named_group(source, group, catalog));
   }
   for (const std::string_view name : {proto::kScheduleTopic, proto::kTimerTopic}) {
-    TENON_TRY(const auto config, read_topic(source, std::string(name)));
+    TENON_TRY(const auto config, read_topic(source, std::string(name), catalog));
     if (config) {
       catalog.waiting.emplace(name, config->read_queue_count);
     }
@@ -273,6 +290,10 @@ Result<std::string> uncopied_topics(Source& source,
                         broker);
   }
   return text;
+}
+
+bool is_copyable_group(std::string_view name) {
+  return name != kSourceGroup && !ops::is_system_group(name) && name != "CID_SYS_RMQ_TRANS";
 }
 
 std::string json_of(const ops::Attributes& attributes) {

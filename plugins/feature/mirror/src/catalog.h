@@ -12,6 +12,9 @@
 
 namespace tenon::mirror {
 
+/// A member of the settings of a topic whose attributes the source does not tell.
+inline constexpr const char* kFromRoute = "fromRoute";
+
 struct Catalog {
   struct SourceTopic {
     proto::TopicConfig config{};
@@ -22,11 +25,14 @@ struct Catalog {
   struct SourceGroup {
     std::optional<proto::SubscriptionGroupConfig> config{};  ///< if the source tells it
     Offsets offsets{};
+    std::string denied{};  ///< why some of them are not told
   };
 
   std::map<std::string, SourceTopic> topics{};
   std::map<std::string, SourceGroup> groups{};
   std::map<std::string, std::int32_t> waiting{};  ///< queues of the topics in which messages wait
+  std::map<std::string, std::string>
+      denied{};  ///< named topics of which not even the route is told
   bool from_tables = false;
 };
 
@@ -42,6 +48,8 @@ Result<Catalog> read_catalog(Source& source,
 Result<std::string> uncopied_topics(Source& source,
                                     const Patterns& topics,
                                     const std::set<std::string>& copied);
+
+bool is_copyable_group(std::string_view name);
 
 std::string json_of(const ops::Attributes& attributes);
 

@@ -1,5 +1,6 @@
 #include "copier.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/put.h"
@@ -52,18 +53,14 @@ bool was_sent(const proto::MessageView& m, bool waits) {
 
 }  // namespace
 
-void stop_topic(State& state,
-                const std::string& name,
-                Topic& topic,
-                std::string_view kind,
-                std::string reason) {
+void stop_topic(
+    State& state, const std::string& name, Topic& topic, Event event, std::string reason) {
+  topic.on(event, std::move(reason));
   log_error("mirror",
             "a topic is not copied topic={} state={} reason={}",
             quote_if_needed(name),
-            kind,
-            quote_text(reason));
-  topic.stop = kind;
-  topic.reason = std::move(reason);
+            topic.stop(),
+            quote_text(topic.reason));
   state.changed = true;
 }
 
@@ -96,6 +93,16 @@ void Copier::recheck(Topic& topic) {
   }
 }
 
+void Copier::retry(Topic& topic) {
+  recheck(topic);
+  for (auto& [id, queue] : topic.queues) {
+    if (queue.problem && queue.problem->code == Errc::kDenied) {
+      queue.problem->code = Errc::kBusy;
+      queue.due_ns = 0;
+    }
+  }
+}
+
 Result<> Copier::open(const std::string& name, std::uint32_t id, Queue& queue) {
   if (queue.opened) {
     return ok();
@@ -120,7 +127,7 @@ void Copier::kick(const Place& at) {
   if (queue.due_ns > now_ns) {
     return;
   }
-  if (const auto opened = at.topic.collecting ? ok() : open(at.name, at.id, queue); !opened) {
+  if (const auto opened = at.topic.is_promoted() ? ok() : open(at.name, at.id, queue); !opened) {
     fail(at, opened.error());
     return;
   }
@@ -161,6 +168,7 @@ void Copier::polled(const Place& at, const Ticket& ticket, Source::Response resp
       (code != proto::ResponseCode::kPullNotFound && code != proto::ResponseCode::kSuccess)) {
     queue.wants_read = true;
   } else if (!queue.wants_read && !queue.reading) {
+    queue.polled_ns = ticket.sent_ns;
     queue.complete_ms = local_.broker().wall_ms();
   }
 }
@@ -221,6 +229,7 @@ Result<> Copier::read(const Place& at,
     return shorter(at, pulled.max_offset);
   }
   queue.shorter_since_ns = 0;
+  queue.source_begin = pulled.min_offset;
   queue.source_end = pulled.max_offset;
   if (!pulled.messages.empty()) {
     queue.bytes_each = pulled.bytes / pulled.messages.size();
@@ -250,6 +259,9 @@ Result<> Copier::read(const Place& at,
   queue.fetches = behind && !has_more;
   queue.wants_read = queue.wants_read || behind;
   note_progress(queue, pulled.max_offset, ticket.sent_ns);
+  if (at.topic.compacted && !at.topic.whole && caught_ns_of(at.topic, false) > 0) {
+    at.topic.whole = state_.changed = true;
+  }
   return ok();
 }
 
@@ -292,14 +304,14 @@ Result<> Copier::shorter(const Place& at, std::int64_t source_end) {
 }
 
 Result<> Copier::differ(const Place& at, std::string reason) {
-  if (at.topic.collecting) {
+  if (at.topic.is_promoted()) {
     log_warn("mirror",
              "collecting goes back by time, so messages may come twice topic={} reason={}",
              quote_if_needed(at.name),
              quote_text(reason));
     at.queue.rewinds = true;
   } else {
-    stop_topic(state_, at.name, at.topic, kDiverged, reason);
+    stop_topic(state_, at.name, at.topic, Event::kDiffer, reason);
   }
   return Error{Errc::kConflict, std::move(reason)};
 }
@@ -313,6 +325,10 @@ Result<> Copier::rewound(const Place& at, const Source::Response& response) {
   Queue& queue = at.queue;
   queue.next = std::min(queue.next, offset);
   queue.same_until = std::min(queue.same_until, queue.next);
+  at.topic.knows_life = false;
+  if (at.waits) {
+    waiting_.rewind(at.name, at.id, queue.next);
+  }
   queue.last.offset = queue.target = -1;
   queue.rewinds = false;
   queue.wants_read = true;
@@ -367,13 +383,19 @@ Result<> Copier::take(const Place& at, const Pulled& pulled) {
   if (pulled.messages.empty()) {
     skip_to(at, std::min(std::max(pulled.min_offset, pulled.next_offset), pulled.max_offset));
   }
+  const auto has_waited = [&queue](const proto::MessageView& m) {
+    return m.queue_offset >= queue.next && number_in(m, proto::prop::kTimerOutMs) > 0;
+  };
+  if (!at.waits && at.topic.is_promoted() && std::ranges::any_of(pulled.messages, has_waited)) {
+    TENON_TRY(waiting_.recalls().read_local(local_.broker()));
+  }
   for (Messages rest = pulled.messages; !rest.empty();) {
     const std::int64_t first = rest.front().queue_offset;
     std::size_t count = 1;
     skip_to(at, first);
     if (first < queue.next) {
       // It is here already.
-    } else if (at.topic.collecting) {
+    } else if (at.topic.is_promoted()) {
       TENON_TRY(collect(at, rest.front()));
     } else {
       while (count < rest.size() && std::cmp_equal(rest[count].queue_offset - first, count)) {
@@ -404,6 +426,10 @@ void Copier::skip_to(const Place& at, std::int64_t offset) {
     at.topic.missed_ns = local_.broker().mono_ns();
     state_.changed = true;
   }
+  if (at.topic.compacted && at.topic.whole && queue.next > 0) {
+    at.topic.unsure = std::min(at.topic.unsure + (offset - queue.next), kOffsetMax);
+    state_.changed = true;
+  }
   state_.moved = true;
   queue.next = offset;
 }
@@ -411,6 +437,9 @@ void Copier::skip_to(const Place& at, std::int64_t offset) {
 /// Only the first of the run may follow a gap, so that none passes one that has failed.
 Result<> Copier::follow(const Place& at, Messages run) {
   Queue& queue = at.queue;
+  TENON_CHECK(at.topic.phase == Phase::kFollowing && run.front().queue_offset == queue.next,
+              "{} gets a copy out of turn",
+              at.name);
   const proto::HostAddr here = local_.broker().store_host();
   std::vector<tenon_record> records;
   std::vector<std::uint64_t> offsets;
@@ -442,11 +471,34 @@ Result<> Copier::follow(const Place& at, Messages run) {
     return differ(
         at, fmt::format("a local message has taken offset {} of queue {}", queue.next, at.id));
   }
-  if (failed->status == TENON_LIMIT && queue.next > queue.local_end) {
-    const std::string why = fmt::format("queue {} cannot have a gap of {} offsets", at.id, gap);
-    stop_topic(state_, at.name, at.topic, kStopped, why);
+  if (failed->status != TENON_LIMIT || queue.next <= queue.local_end) {
+    return unstorable(failed->status, queue.next);
   }
-  return unstorable(failed->status, queue.next);
+  const tenon_status status = at.topic.compacted ? bridge(at, records.front()) : failed->status;
+  if (status == TENON_LIMIT) {
+    const std::string why = fmt::format("queue {} cannot have a gap of {} offsets", at.id, gap);
+    stop_topic(state_, at.name, at.topic, Event::kStop, why);
+  }
+  return status < 0 ? unstorable(status, queue.next) : follow(at, run);
+}
+
+/// Narrows a gap that is too wide for the storage, by storing the message behind it within it too. That
+/// changes no key's last value, and compaction removes it again.
+tenon_status Copier::bridge(const Place& at, tenon_record record) {
+  constexpr std::int64_t kStepsMax = 1024;  // the index grows with the gap
+  Queue& queue = at.queue;
+  const std::int64_t gap = queue.next - queue.local_end;
+  const feature::Origin origin{static_cast<std::uint64_t>(at.topic.since), {at.name}};
+  tenon_append_result put{};
+  put.status = TENON_LIMIT;
+  for (std::int64_t steps = 2; put.status == TENON_LIMIT && steps <= std::min(kStepsMax, gap);
+       steps *= 2) {
+    auto offset = static_cast<std::uint64_t>(queue.local_end + gap / steps);
+    record.inner_phys = &offset;
+    local_.log().append({&record, 1}, {&put, 1}, 0, {&origin, 1});
+    queue.local_end = put.status < 0 ? queue.local_end : static_cast<std::int64_t>(offset) + 1;
+  }
+  return put.status;
 }
 
 /// One at a time, since without a given offset nothing else keeps a later one from passing it.
@@ -454,7 +506,7 @@ Result<> Copier::collect(const Place& at, const proto::MessageView& message) {
   tenon_status status = TENON_UNCHANGED;
   if (at.waits) {
     status = waiting_.keep(message);
-  } else {
+  } else if (!at.topic.group.empty() || !waiting_.recalls().has(message)) {
     proto::MessageRecord m = local_copy(message, local_.broker().store_host());
     m.topic = at.name;
     m.queue_id = static_cast<std::int32_t>(at.id);

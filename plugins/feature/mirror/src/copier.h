@@ -31,6 +31,8 @@ class Copier {
   Result<> open(const std::string& name, std::uint32_t id, Queue& queue);
   /// Has each of its queues read, so that caught_ns moves on.
   static void recheck(Topic& topic);
+  /// The same at once, also of those that were refused.
+  static void retry(Topic& topic);
   /// Whether a request has failed since the last call.
   bool take_failure() noexcept { return std::exchange(failed_, false); }
   /// When something last reached the source that a producer may have sent; 0: nothing in this tenure.
@@ -53,7 +55,7 @@ class Copier {
   };
   using Messages = std::span<const proto::MessageView>;
 
-  bool is_copied(const Topic& topic) const noexcept { return topic.stop.empty() && !state_.ending; }
+  bool is_copied(const Topic& topic) const noexcept { return topic.is_copied() && !state_.ending; }
   std::optional<Place> find(const Ticket& ticket);
   void kick(const Place& at);
   void issue_reads();
@@ -69,6 +71,7 @@ class Copier {
   Result<> take(const Place& at, const Pulled& pulled);
   void skip_to(const Place& at, std::int64_t offset);
   Result<> follow(const Place& at, Messages run);
+  tenon_status bridge(const Place& at, tenon_record record);
   Result<> collect(const Place& at, const proto::MessageView& message);
 
   State& state_;
@@ -81,8 +84,8 @@ class Copier {
   std::uint64_t arrival_ns_ = 0;
 };
 
-/// Ends the copying of a topic until an operator acts. @param kind  kConflict, kDiverged or kStopped
+/// Ends the copying of a topic until an operator acts.
 void stop_topic(
-    State& state, const std::string& name, Topic& topic, std::string_view kind, std::string reason);
+    State& state, const std::string& name, Topic& topic, Event event, std::string reason);
 
 }  // namespace tenon::mirror

@@ -102,7 +102,7 @@ class MirrorFeature {
 
   tenon_status attach(const tenon_host_feature* api, tenon_error* err) {
     feature::Broker& broker = broker_.emplace(host_, api);
-    if (broker.api().invoke == nullptr) {
+    if (broker.api().note_cut == nullptr) {
       return plugin::fail(err, TENON_INCOMPATIBLE, "the broker is older than this feature");
     }
     std::random_device random;
@@ -132,10 +132,8 @@ class MirrorFeature {
 
   /// Only topics with the attribute come here.
   tenon_status on_send(const tenon_record* send, tenon_verdict* verdict, tenon_error* err) const {
-    const auto report = board_.report();
     const std::string_view topic = plugin::text(send->topic);
-    if (const auto row = report->topics.find(topic);
-        row != report->topics.end() && row->second.open) {
+    if (takes_sends(topic)) {
       return TENON_OK;
     }
     return feature::reject(
@@ -146,6 +144,20 @@ class MirrorFeature {
                     topic,
                     namesrv_),
         err);
+  }
+
+  tenon_status check_group(tenon_str group, tenon_error* err) const {
+    const auto report = board_.report();
+    const auto row = report->groups.find(plugin::text(group));
+    if (!leads_ || row == report->groups.end() || row->second.open) {
+      return TENON_OK;
+    }
+    return plugin::fail(err,
+                        TENON_CONFLICT,
+                        fmt::format("consumer group {} follows the cluster at {}; change it there, "
+                                    "or run tenon mirror promote",
+                                    row->first,
+                                    namesrv_));
   }
 
   tenon_status check_attributes(const tenon_attribute_change* change, tenon_error* err) const {
@@ -165,6 +177,10 @@ class MirrorFeature {
     const feature::Request request(*exchange);
     const bool reads = request.command.code == proto::MirrorCode::kStatus;
     const std::string_view brokers = request.command.field("brokers").value_or("");
+    if (const auto topic = request.command.field("takesSends"); reads && topic) {
+      return feature::respond(*exchange,
+                              {takes_sends(*topic) ? Code::kSuccess : Code::kNoPermission});
+    }
     if (reads && brokers.empty()) {
       const bool brief = request.command.field("brief") == "true";
       return feature::respond(
@@ -207,7 +223,7 @@ class MirrorFeature {
     }
   }
 
-  void holds(const tenon_queue_sink* out) { hold_waiting(*broker_, held_from_, *out); }
+  void holds(const tenon_queue_sink* out) { hold_waiting(broker_->log(), *out); }
 
   void list_findings(const plugin::FindingSink& out) const {
     if (leads_) {
@@ -224,6 +240,12 @@ class MirrorFeature {
   }
 
  private:
+  bool takes_sends(std::string_view topic) const {
+    const auto report = board_.report();
+    const auto row = report->topics.find(topic);
+    return row != report->topics.end() && row->second.open;
+  }
+
   void work() {
     ::pthread_setname_np(::pthread_self(), "mirror");
     feature::keep_running("mirror", inbox_.closed(), [this] {
@@ -242,7 +264,6 @@ class MirrorFeature {
   Board board_{};
   std::optional<Shared> shared_{};
   std::atomic<bool> leads_{false};
-  std::int64_t held_from_ = 0;
   std::thread thread_{};
 };
 

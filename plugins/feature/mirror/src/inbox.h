@@ -2,6 +2,7 @@
 #pragma once
 
 #include "tenon/abi/types.h"
+#include "tenon/base/text.h"
 #include "tenon/proto/command.h"
 
 #include <algorithm>
@@ -12,6 +13,7 @@
 #include <functional>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <utility>
 
 namespace tenon::mirror {
@@ -21,6 +23,11 @@ struct Order {
   proto::Command request{};
 
   bool has(std::string_view flag) const noexcept { return request.field(flag) == "true"; }
+  std::string_view verb() const noexcept { return request.field("verb").value_or(""); }
+  std::set<std::string> names(std::string_view field) const {
+    const auto all = split_list(request.field(field).value_or(""), ",");
+    return {all.begin(), all.end()};
+  }
 };
 
 /// Thread: any.

@@ -1,9 +1,12 @@
 #include "local.h"
 
+#include "catalog.h"
+
 #include "tenon/base/endian.h"
 #include "tenon/feature/own_retention.h"
 #include "tenon/feature/put.h"
 #include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/check_codes.h"
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/mirror.h"
@@ -37,6 +40,30 @@ Result<> checked(const Call& call) {
   tenon_error error{sizeof error, 0, 0, 0, text.data(), text.size() - 1, 0};
   const tenon_status status = call(&error);
   return status >= 0 ? Result<>(ok()) : Error{static_cast<Errc>(status), text.data()};
+}
+
+/// One edit may need another, so the rejected ones are offered again as long as any is taken.
+template <class Set>
+Result<ops::Attributes> accepted_of(const ops::Attributes& edits,
+                                    std::string& note,
+                                    const Set& set) {
+  ops::Attributes taken;
+  for (std::size_t before = SIZE_MAX; std::exchange(before, taken.size()) != taken.size();) {
+    note.clear();
+    for (const auto& edit : edits) {
+      if (const Result<> tried = taken.insert(edit).second ? set(taken, true) : ok(); !tried) {
+        if (tried.error().code != Errc::kDenied) {
+          return tried.error();
+        }
+        taken.erase(edit.first);
+        note += fmt::format("{}attribute {} is not copied: {}",
+                            note.empty() ? "" : "; ",
+                            edit.first.substr(1),
+                            tried.error().detail);
+      }
+    }
+  }
+  return taken;
 }
 
 }  // namespace
@@ -131,6 +158,31 @@ void Local::commit(std::string_view group,
   api.commit(api.ctx, str(group), str(topic), static_cast<std::uint32_t>(id), offset);
 }
 
+Result<std::map<std::string, Offsets>> Local::offsets() const {
+  TENON_TRY(const auto response, call({.code = C::kGetAllConsumerOffset}));
+  TENON_TRY(auto table, proto::decode_consumer_offset_table(response.body));
+  std::map<std::string, Offsets> all;
+  for (auto& [key, queues] : table.offsets) {
+    if (const std::size_t at = key.find('@'); at != std::string::npos) {
+      all[key.substr(at + 1)][key.substr(0, at)] = std::move(queues);
+    }
+  }
+  return all;
+}
+
+Result<> Local::confirm_offsets(const std::string& group) {
+  proto::Command request{.code = C::kCloneGroupOffset};
+  TENON_TRY(call(request.set("srcGroup", group).set("destGroup", group).set("offline", "true")));
+  return ok();
+}
+
+Result<> Local::note_cut() {
+  if (broker_.api().note_cut(broker_.api().ctx) < 0) {
+    return Error{Errc::kBusy, "this broker is not the master"};
+  }
+  return ok();
+}
+
 bool Local::has_members(std::string_view group) const {
   bool any = false;
   auto put = [&any](std::string_view /*id*/, std::string_view /*value*/) { any = true; };
@@ -178,17 +230,17 @@ void Local::respond(tenon_token ticket, std::int32_t code, std::string_view text
   broker_.api().respond(broker_.api().ctx, ticket, &response);
 }
 
-Result<> Local::set_topic(const proto::TopicConfig& config, const std::string& attributes) {
+Result<> Local::set_topic(proto::TopicConfig config,
+                          const ops::Attributes& edits,
+                          bool only_checks) {
   // Only a broker can make the name of a POP consumer's retry topic.
   if (config.name.find('+') != std::string::npos && !broker_.durable_topic(config.name)) {
     return Error{Errc::kDenied, "the topic cannot be created"};
   }
-  proto::Command request{.code = C::kUpdateAndCreateTopic};
-  request.set("topic", config.name).set("perm", config.perm).set("attributes", attributes);
-  request.set("readQueueNums", config.read_queue_count);
-  request.set("writeQueueNums", config.write_queue_count);
-  request.set("topicFilterType", config.filter_type).set("topicSysFlag", config.sys_flag);
-  request.set("order", config.order ? "true" : "false");
+  config.extra = {{"attributes", json_of(edits)}};
+  const proto::Command request{
+      .code = only_checks ? std::int32_t{proto::CheckCode::kTopics} : C::kUpdateAndCreateTopicList,
+      .body = fmt::format(R"({{"topicConfigList":[{}]}})", proto::encode(config))};
   const auto change = [this](std::string_view topic) {
     const std::scoped_lock lock(mutex_);
     changing_ = topic;
@@ -205,8 +257,14 @@ bool Local::is_changing(std::string_view topic) const {
   return changing_ == topic;
 }
 
-Result<> Local::set_group(const proto::SubscriptionGroupConfig& config) {
-  TENON_TRY(call({.code = C::kUpdateAndCreateSubscriptiongroup, .body = proto::encode(config)}));
+Result<> Local::set_group(const proto::SubscriptionGroupConfig& config, bool only_checks) {
+  proto::Command request{.code = C::kUpdateAndCreateSubscriptiongroup,
+                         .body = proto::encode(config)};
+  if (only_checks) {
+    request.code = proto::CheckCode::kGroups;
+    request.body = fmt::format(R"({{"groupConfigList":[{}]}})", request.body);
+  }
+  TENON_TRY(call(request));
   return ok();
 }
 
@@ -216,22 +274,34 @@ Result<> Local::delete_topic(const std::string& name) {
   return ok();
 }
 
-Result<> set_accepted(ops::Attributes attributes,
+Result<> set_accepted(const ops::Attributes& has,
+                      const ops::Attributes& wanted,
+                      Names& copied,
                       std::string& note,
-                      const std::function<Result<>(const ops::Attributes&)>& set) {
-  note.clear();
-  for (Result<> done = set(attributes); !done; done = set(attributes)) {
-    const std::string& why = done.error().detail;
-    if (attributes.empty() || why.find("attribute") == std::string::npos) {
-      return Error{Errc::kDenied, "its settings cannot be stored here: " + why};
-    }
-    note = "an attribute is not copied: " + why;
-    const auto is_named = [&](const auto& one) { return why.find(one.first + "'") < why.size(); };
-    if (std::erase_if(attributes, is_named) == 0) {
-      attributes.clear();
-      note = "its attributes are not copied: " + why;
+                      const std::function<Result<>(const ops::Attributes&, bool)>& set) {
+  ops::Attributes edits;
+  std::erase_if(copied, [&has](const std::string& key) { return !has.contains(key); });
+  for (const auto& [key, value] : wanted) {
+    copied.insert(key);
+    if (const auto found = has.find(key); found == has.end() || found->second != value) {
+      edits.emplace("+" + key, value);
     }
   }
+  for (const std::string& key : copied) {
+    if (!wanted.contains(key)) {
+      edits.emplace("-" + key, "");
+    }
+  }
+  note.clear();
+  Result<> done = set(edits, false);
+  if (!done && done.error().code == Errc::kDenied && set({}, true)) {
+    TENON_TRY(edits, accepted_of(edits, note, set));
+    done = set(edits, false);
+  }
+  if (!done) {
+    return Error{Errc::kDenied, "its settings cannot be stored here: " + done.error().detail};
+  }
+  std::erase_if(copied, [&edits](const std::string& key) { return edits.contains("-" + key); });
   return ok();
 }
 

@@ -31,6 +31,10 @@ class Local {
   Result<Mark> last_of(std::string_view topic, std::uint32_t queue_id) const;
   std::int64_t offset(std::string_view group, std::string_view topic, std::int32_t id) const;
   void commit(std::string_view group, std::string_view topic, std::int32_t id, std::int64_t offset);
+  Result<std::map<std::string, Offsets>> offsets() const;  ///< by consumer group
+  /// Makes its committed offsets durable, and ends the resets and POP windows that stand against them.
+  Result<> confirm_offsets(const std::string& group);
+  Result<> note_cut();
   bool has_members(std::string_view group) const;
   /// Whether delayed or scheduled messages are bound for the topic.
   Result<bool> has_waiting(const std::string& topic) const;
@@ -38,26 +42,32 @@ class Local {
   /// @param text  the body if the code is 0, else the remark
   void respond(tenon_token ticket, std::int32_t code, std::string_view text) const;
 
-  /// @param attributes  as "+a=1,-b". @return kDenied if the broker rejects the settings
-  Result<> set_topic(const proto::TopicConfig& config, const std::string& attributes);
-  Result<> set_group(const proto::SubscriptionGroupConfig& config);
+  /// @param edits  of attributes, by "+key" and "-key". @param only_checks  nothing changes
+  /// @return kDenied if the broker rejects the settings
+  Result<> set_topic(proto::TopicConfig config,
+                     const ops::Attributes& edits,
+                     bool only_checks = false);
+  Result<> set_group(const proto::SubscriptionGroupConfig& config, bool only_checks = false);
   Result<> delete_topic(const std::string& name);
   /// Whether a change of this topic's attributes is the mirror's own.
   bool is_changing(std::string_view topic) const;
-
- private:
   Result<proto::Command> call(const proto::Command& request) const;
 
+ private:
   feature::Broker& broker_;
   mutable std::mutex mutex_{};
   std::string changing_{};
 };
 
-/// Calls `set` until the broker takes the settings, without the attributes that it rejects.
+/// Stores settings with the source's attributes, but for those that the broker rejects one by one.
+/// @param has  the local ones. @param copied  the keys that stem from the source, before and afterwards
 /// @param note  says why one is left out
-Result<> set_accepted(ops::Attributes attributes,
-                      std::string& note,
-                      const std::function<Result<>(const ops::Attributes&)>& set);
+Result<> set_accepted(
+    const ops::Attributes& has,
+    const ops::Attributes& wanted,
+    Names& copied,
+    std::string& note,
+    const std::function<Result<>(const ops::Attributes& edits, bool only_checks)>& set);
 
 /// Calls `use` with the record at a queue offset. @return kNotFound if it has expired, else kIo
 Result<> read_record(const feature::Log& log,

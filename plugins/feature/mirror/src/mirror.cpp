@@ -1,5 +1,6 @@
 #include "mirror.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/dispatch.h"
@@ -26,22 +27,6 @@ constexpr auto kSavePeriod = 60s;
 constexpr std::uint64_t kTableRounds = 60;  // after which refused tables are asked for again
 
 }  // namespace
-
-std::uint64_t caught_ns_of(const Topic& topic, bool waits) noexcept {
-  if (topic.gone && topic.stop.empty()) {
-    return UINT64_MAX;
-  }
-  std::uint64_t oldest =
-      topic.stop.empty() && topic.unread.empty() && topic.serial != 0 && (waits || topic.applied)
-          ? UINT64_MAX
-          : 0;
-  for (const auto& [id, queue] : topic.queues) {
-    // The report says that these are not protected.
-    const bool refused = waits && queue.problem && queue.problem->code == Errc::kDenied;
-    oldest = id < topic.readable && !refused ? std::min(oldest, queue.caught_ns) : oldest;
-  }
-  return oldest;
-}
 
 Mirror::Mirror(Shared& shared)
     : shared_(shared),
@@ -213,6 +198,8 @@ Result<> Mirror::locate(const Patterns& topics) {
 
 Result<> Mirror::round() {
   TENON_TRY(locate(state_.topic_patterns));
+  TENON_TRY(
+      waiting_.read_progress());  // first, so that the catalog has the topics of those deliveries
   const std::uint64_t read_ns = now_ns();
   TENON_TRY(const Catalog catalog,
             read_catalog(source_,
@@ -221,7 +208,8 @@ Result<> Mirror::round() {
                          from_tables_ || ++rounds_ % kTableRounds == 0));
   from_tables_ = catalog.from_tables;
   TENON_TRY(waiting_.learn_levels());
-  discover_groups(catalog, false);
+  const Result<> reviewed = waiting_.review();  // its failure stops no copying
+  discover_groups(catalog);
   discover_topics(catalog, false);
   settle_waiting(catalog);
   if (state_.changed) {
@@ -229,7 +217,10 @@ Result<> Mirror::round() {
     publish();          // and on_send must, before a topic has the attribute
   }
   TENON_TRY(settle_topics(catalog));
-  return settle_groups(catalog, read_ns);
+  TENON_TRY(settle_groups(catalog, read_ns));
+  TENON_TRY(waiting_.learn_lives());
+  waiting_.confirm_progress();
+  return reviewed;
 }
 
 /// What a promotion or the end has left to do. It asks the source nothing.
@@ -246,10 +237,22 @@ Result<> Mirror::finish() {
   }
   for (const std::string& name : local_.marked_topics()) {
     if (const auto config = local_.topic(name)) {
-      TENON_TRY(local_.set_topic(*config, fmt::format("-{}", proto::kMirrorAttribute)));
+      TENON_TRY(local_.set_topic(*config, {{fmt::format("-{}", proto::kMirrorAttribute), ""}}));
     }
   }
-  state_ = {};
+  State ended{.moved_groups = state_.moved_groups, .moved_topics = state_.moved_topics};
+  for (const auto& [name, topic] : state_.topics) {
+    if (topic.is_ours() && topic.group.empty()) {
+      ended.moved_topics.insert(name);
+    }
+  }
+  for (const auto& [name, group] : state_.groups) {
+    TENON_CHECK(group.phase != Phase::kOpening, "the mirror ends before {} can consume", name);
+    if (group.is_promoted()) {
+      ended.moved_groups.insert(name);
+    }
+  }
+  state_ = std::move(ended);
   unreadable_.clear();
   log_info("mirror", "the mirror has ended");
   return save_order();
@@ -272,7 +275,8 @@ void Mirror::run() {
       continue;
     }
     const std::chrono::nanoseconds waited(now_ns() - round_ns_);
-    if (hurries || waited >= shared_.options.interval || (waited >= 1s && copier_.take_failure())) {
+    if (std::exchange(compares_, false) || hurries || waited >= shared_.options.interval ||
+        (waited >= 1s && copier_.take_failure())) {
       if (!unreadable_.empty() && !state_.ending) {
         load();
       }

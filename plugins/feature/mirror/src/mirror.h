@@ -5,6 +5,7 @@
 #include "catalog.h"
 #include "copier.h"
 #include "inbox.h"
+#include "inventory.h"
 #include "local.h"
 #include "report.h"
 #include "source.h"
@@ -32,14 +33,6 @@ class Mirror {
   void run();
 
  private:
-  using Names = std::set<std::string>;
-  /// What an order would do, or has done.
-  struct Effect {
-    Names topics{};
-    Names groups{};
-    std::vector<std::string> notes{};
-  };
-
   // mirror.cpp
   void load();
   void replay(std::uint64_t from);
@@ -56,17 +49,26 @@ class Mirror {
   }
 
   // mirror_topics.cpp
-  Topic new_topic(const std::string& group);
+  Topic& renew_topic(const std::string& name, std::string group);
   void discover_topics(const Catalog& catalog, bool adopts);
   Result<> settle_topics(const Catalog& catalog);
   Result<> settle_topic(const std::string& name, Topic& topic, const Catalog::SourceTopic& theirs);
-  Result<std::string> why_not_adopted(const std::string& name);
+  Result<std::string> why_not_adopted(const std::string& name, Topic& topic, bool compacted);
+  Result<std::string> compare_queue(const std::string& name,
+                                    std::uint32_t id,
+                                    Queue& queue,
+                                    bool compacted);
   Result<> apply_settings(Topic& topic, const proto::TopicConfig& theirs);
   void settle_waiting(const Catalog& catalog);
   void open_for_sends(const std::string& name, Topic& topic);
 
   // mirror_groups.cpp
-  void discover_groups(const Catalog& catalog, bool adopts);
+  void discover_groups(const Catalog& catalog);
+  Result<std::map<std::string, Event>> judge_groups(const Catalog& catalog,
+                                                    const Names& named,
+                                                    bool adds,
+                                                    Effect& effect) const;
+  void renew_group(const std::string& name, const Catalog::SourceGroup& theirs, Event event);
   Result<> settle_groups(const Catalog& catalog, std::uint64_t read_ns);
   Result<> apply_settings(const std::string& name,
                           Group& group,
@@ -74,6 +76,10 @@ class Mirror {
   Offsets translated(const Offsets& offsets) const;
   void commit(const std::string& name, const Offsets& offsets);
   void commit_pending();
+  void seed(const std::string& name, Group& group);
+  Result<> read_windows(const Names& groups);
+  void hand_over(const std::string& name, Group& group, Offsets own, bool exact);
+  void install_windows(const std::string& name, Group& group);
   Result<> open_groups();
   bool reads(const std::string& name, const Group& group, const std::string& topic) const;
 
@@ -81,17 +87,24 @@ class Mirror {
   void serve(const Order& order);
   Result<Effect> carry_out(std::string_view verb, const Order& order);
   Result<Effect> start(const Order& order);
-  Result<Effect> promote(const Order& order);
-  Effect chosen(const Order& order) const;
   Names lost_groups(const Order& order) const;
   Result<> check_namesakes(const Order& order);
-  Result<> check_promotion(const Effect& effect);
-  Result<> catch_up(const Names& topics, std::uint64_t since_ns);
-  void carry_out_promotion(const Effect& effect, bool forced);
-  void leave_out_conflicts(Effect& effect) const;
-  Result<Effect> end(const Order& order);
+  void note_broker_groups(const Order& order, Effect& effect) const;
   Result<Effect> restart(const Order& order);
   std::string outcome_json(const Effect& effect) const;
+
+  // mirror_moves.cpp
+  void choose(const Order& order, Effect& effect) const;
+  Result<> check_groups(Effect& effect);
+  Result<> catch_up(Effect& effect, std::chrono::milliseconds patience);
+  Result<> check_quiet(const Order& order) const;
+  Result<> survey(const Order& order, Effect& effect, bool& exact);
+  Result<Effect> take_stock(const Order& order, bool& exact);
+  Result<> carry_out_promotion(const Order& order, const Effect& effect, bool exact);
+  void leave_out_conflicts(Effect& effect) const;
+  Result<Effect> promote(const Order& order);
+  Result<> leave_source();
+  Result<Effect> end(const Order& order);
 
   Shared& shared_;
   Local& local_;
@@ -103,6 +116,8 @@ class Mirror {
   std::uint64_t serial_ = 0;
   std::uint64_t rounds_ = 0;
   bool from_tables_ = true;
+  bool compares_ = false;  ///< an adoption goes on in the next round
+  std::uint64_t compare_until_ns_ = 0;
   bool abandoned_ = false;  ///< state_ is ahead of the log for good
   std::string checked_master_{};
   std::uint64_t saved_end_ = 0;
@@ -116,7 +131,8 @@ class Mirror {
   std::string unreadable_{};
 };
 
-/// Since when all that the source had is here; never if nothing can be said, always if nothing will come.
-std::uint64_t caught_ns_of(const Topic& topic, bool waits) noexcept;
+inline Error refused(std::string text) {
+  return {Errc::kConflict, std::move(text)};
+}
 
 }  // namespace tenon::mirror

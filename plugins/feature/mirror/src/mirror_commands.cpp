@@ -1,9 +1,8 @@
-// start, promote, end and restart. Each can be repeated.
+// Operators' orders, each of which can be repeated; and start and restart.
 #include "mirror.h"
 
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
-#include "tenon/base/text.h"
 #include "tenon/feature/dispatch.h"
 #include "tenon/ops/changes.h"
 #include "tenon/proto/json.h"
@@ -15,19 +14,6 @@
 namespace tenon::mirror {
 namespace {
 
-using namespace std::chrono_literals;
-
-constexpr auto kCatchUpTime = 5s;  // the tool asks again
-
-std::set<std::string> names_in(const Order& order, std::string_view field) {
-  const auto names = split_list(order.request.field(field).value_or(""), ",");
-  return {names.begin(), names.end()};
-}
-
-Error refused(std::string text) {
-  return {Errc::kConflict, std::move(text)};
-}
-
 std::int32_t response_code_of(Errc code) {
   using Code = proto::ResponseCode;
   const bool passes = code == Errc::kBusy || code == Errc::kCancelled || code == Errc::kTimeout;
@@ -38,7 +24,7 @@ std::int32_t response_code_of(Errc code) {
 
 }  // namespace
 
-Result<Mirror::Effect> Mirror::carry_out(std::string_view verb, const Order& order) try {
+Result<Effect> Mirror::carry_out(std::string_view verb, const Order& order) {
   if (!unreadable_.empty() && !(verb == "end" && order.has("force"))) {
     return refused(unreadable_ + "; tenon mirror end --force makes its topics ordinary ones");
   }
@@ -57,13 +43,28 @@ Result<Mirror::Effect> Mirror::carry_out(std::string_view verb, const Order& ord
          : verb == "promote" ? promote(order)
          : verb == "restart" ? restart(order)
                              : refused("verb must be start, promote, end or restart");
-} catch (const std::exception& e) {
-  abandoned_ = true;
-  return Error{Errc::kInternal, e.what()};
 }
 
-void Mirror::serve(const Order& order) {
-  const std::string_view verb = order.request.field("verb").value_or("");
+void Mirror::note_broker_groups(const Order& order, Effect& effect) const {
+  const Names ours = order.names("brokers");
+  Names theirs = state_.source_groups;
+  theirs.insert(source_.broker_groups().begin(), source_.broker_groups().end());
+  for (const std::string& name : theirs) {
+    if (ours.empty() || ours.contains(name)) {
+      continue;
+    }
+    effect.notes.push_back("nobody copies the source's broker group " + name);
+    if (order.has("force") && state_.is_active() &&
+        (state_.own_groups.empty() || state_.own_groups.contains(name))) {
+      effect.absent.insert(name);
+      effect.notes.push_back(
+          fmt::format("{} of this cluster is down; repeat this command when it runs", name));
+    }
+  }
+}
+
+void Mirror::serve(const Order& order) try {
+  const std::string_view verb = order.verb();
   Result<Effect> done = carry_out(verb, order);
   // A source that has lost this broker group is no reason to leave it out.
   if (!done && state_.is_active() &&
@@ -72,12 +73,14 @@ void Mirror::serve(const Order& order) {
     done = refused(done.error().detail +
                    (forcible ? "; try again, or use --force if it is lost" : ""));
   }
-  const Names ours = names_in(order, "brokers");
-  Names theirs = state_.source_groups;
-  theirs.insert(source_.broker_groups().begin(), source_.broker_groups().end());
-  for (const std::string& name : theirs) {
-    if (done && !ours.empty() && !ours.contains(name)) {
-      done.value().notes.push_back("nobody copies the source's broker group " + name);
+  std::string outcome;
+  if (done) {
+    note_broker_groups(order, done.value());
+    outcome = outcome_json(done.value());  // before the end forgets the names
+  }
+  if (done && state_.ending && verb == "end" && !order.has("dryRun")) {
+    if (const Result<> finished = finish(); !finished) {
+      done = finished.error();
     }
   }
   if (done && !order.has("dryRun") && verb != "check") {
@@ -91,37 +94,48 @@ void Mirror::serve(const Order& order) {
   publish();
   local_.respond(order.ticket,
                  done ? 0 : response_code_of(done.error().code),
-                 done ? outcome_json(done.value()) : done.error().detail);
+                 done ? outcome : done.error().detail);
+} catch (const std::exception& e) {
+  abandoned_ = true;
+  local_.respond(order.ticket, response_code_of(Errc::kInternal), e.what());
 }
 
 std::string Mirror::outcome_json(const Effect& effect) const {
   std::string text;
   proto::JsonWriter out(text, {.clean_utf8 = true});
-  const auto write = [&out](const Names& names, const auto& among, const auto& complete_ms) {
+  const Report report = report_of(state_, now_ns());
+  const auto write_rows = [&out](const char* key, const Names& names, const Rows& rows) {
+    out.key(key).begin_array();
     for (const std::string& name : names) {
-      const std::int64_t ms = among.contains(name) ? complete_ms(among.at(name)) : 0;
-      out.begin_object().member("name", name).key("complete_ms");
-      (ms > 0 ? out.value(ms) : out.null()).end_object();
+      const Row row = rows.contains(name) ? rows.at(name) : Row{};
+      out.begin_object().member("name", name).member("missed", row.missed).key("complete_ms");
+      (row.complete_ms > 0 ? out.value(row.complete_ms) : out.null()).end_object();
     }
+    out.end_array();
   };
-  out.begin_object().key("topics").begin_array();
-  write(effect.topics, state_.topics, complete_ms_of);
-  out.end_array().key("groups").begin_array();
-  write(effect.groups, state_.groups, [](const Group& group) { return group.complete_ms; });
-  out.end_array().key("notes").begin_array();
-  for (const std::string& note : effect.notes) {
-    out.value(note);
-  }
-  out.end_array().end_object();
+  const auto write_texts = [&out](const char* key, const auto& texts) {
+    out.key(key).begin_array();
+    for (const std::string& one : texts) {
+      out.value(one);
+    }
+    out.end_array();
+  };
+  out.begin_object();
+  write_rows("topics", effect.topics, report.topics);
+  write_rows("groups", effect.groups, report.groups);
+  write_texts("notes", effect.notes);
+  write_texts("given_up", effect.missing);
+  write_texts("absent", effect.absent);
+  out.end_object();
   return text;
 }
 
-Result<Mirror::Effect> Mirror::start(const Order& order) {
+Result<Effect> Mirror::start(const Order& order) {
   if (state_.promoted) {
     return refused("the mirror is promoted; run tenon mirror end before it starts again");
   }
-  Patterns topics{names_in(order, "topics")};
-  Patterns groups{names_in(order, "groups")};
+  Patterns topics{order.names("topics")};
+  Patterns groups{order.names("groups")};
   topics.all.insert(state_.topic_patterns.all.begin(), state_.topic_patterns.all.end());
   groups.all.insert(state_.group_patterns.all.begin(), state_.group_patterns.all.end());
   if (topics.all.empty()) {
@@ -135,7 +149,8 @@ Result<Mirror::Effect> Mirror::start(const Order& order) {
   for (const auto& [name, theirs] : catalog.topics) {
     const auto known = state_.topics.find(name);
     effect.topics.insert(name);
-    if (!catalog.from_tables && known == state_.topics.end()) {  // a route needs no right
+    if (!catalog.from_tables && known == state_.topics.end() && theirs.group.empty()) {
+      // A route needs no right.
       TENON_TRY(auto response, source_.ask(pull_request(name, 0, 0, 1)));
       if (const auto pulled = Pulled::from(std::move(response)); !pulled) {
         return refused(fmt::format("{} cannot be read: {}", name, pulled.error().detail));
@@ -148,8 +163,16 @@ Result<Mirror::Effect> Mirror::start(const Order& order) {
       in_use.insert(name);
     }
   }
-  for (const auto& entry : catalog.groups) {
-    effect.groups.insert(entry.first);
+  const bool adds =
+      topics.all != state_.topic_patterns.all || groups.all != state_.group_patterns.all;
+  TENON_TRY(const auto events,
+            judge_groups(
+                catalog, order.names("groups"), topics.all != state_.topic_patterns.all, effect));
+  for (const auto& [name, theirs] : catalog.topics) {
+    if (!theirs.group.empty() && !effect.groups.contains(theirs.group)) {
+      effect.topics.erase(name);
+      in_use.erase(name);
+    }
   }
   if (!in_use.empty()) {
     effect.notes.push_back("local topics that are empty or copies will follow, and reject sends: " +
@@ -167,7 +190,9 @@ Result<Mirror::Effect> Mirror::start(const Order& order) {
     return effect;
   }
   state_.source_groups = source_.broker_groups();
-  if (topics.all != state_.topic_patterns.all || groups.all != state_.group_patterns.all) {
+  state_.own_groups.merge(order.names("brokers"));
+  waiting_.ask_anew();
+  if (adds) {
     state_.waiting.clear();  // they were read for fewer names
   }
   state_.waiting_from = state_.is_active() ? state_.waiting_from : waiting_.end();
@@ -176,40 +201,17 @@ Result<Mirror::Effect> Mirror::start(const Order& order) {
   from_tables_ = catalog.from_tables;
   state_.topic_patterns = std::move(topics);
   state_.group_patterns = std::move(groups);
-  discover_groups(catalog, true);
+  for (const auto& [name, event] : events) {
+    renew_group(name, catalog.groups.at(name), event);
+  }
   discover_topics(catalog, true);
   TENON_TRY(save_order());
   return effect;
 }
 
-/// The named ones, or all. A topic brings the consumer groups that read it, and those their retries.
-Mirror::Effect Mirror::chosen(const Order& order) const {
-  const Names topics = names_in(order, "topics");
-  const Names groups = names_in(order, "groups");
-  const bool all = topics.empty() && groups.empty();
-  Effect effect;
-  for (const auto& [name, group] : state_.groups) {
-    const auto is_read = [&, &entry = *state_.groups.find(name)](const std::string& topic) {
-      const auto found = state_.topics.find(topic);
-      return found != state_.topics.end() &&
-             (found->second.group == entry.first || reads(entry.first, entry.second, topic));
-    };
-    if (all || groups.contains(name) ||
-        (group.conflict.empty() && std::ranges::any_of(topics, is_read))) {
-      effect.groups.insert(name);
-    }
-  }
-  for (const auto& [name, topic] : state_.topics) {
-    if (all || topics.contains(name) || effect.groups.contains(topic.group)) {
-      effect.topics.insert(name);
-    }
-  }
-  return effect;
-}
-
 /// The source's broker groups that have no namesake at work, and that its name server no longer lists.
-Mirror::Names Mirror::lost_groups(const Order& order) const {
-  const Names ours = names_in(order, "brokers");
+Names Mirror::lost_groups(const Order& order) const {
+  const Names ours = order.names("brokers");
   Names lost = state_.source_groups;
   std::erase_if(lost, [&](const std::string& name) {
     return ours.empty() || ours.contains(name) || source_.broker_groups().contains(name);
@@ -226,7 +228,7 @@ Result<> Mirror::check_namesakes(const Order& order) {
         ops::some_names(lost),
         state_.promoted ? "use --force" : "repeat tenon mirror start"));
   }
-  const Names ours = names_in(order, "brokers");
+  const Names ours = order.names("brokers");
   if (ours.empty() || std::ranges::includes(ours, source_.broker_groups())) {
     return ok();
   }
@@ -244,233 +246,17 @@ Result<> Mirror::check_namesakes(const Order& order) {
   return ok();
 }
 
-Result<> Mirror::check_promotion(const Effect& effect) {
-  const Report report = report_of(state_, now_ns());
-  std::vector<proto::Command> requests;
-  std::vector<std::string> asked;
-  Names needed = effect.topics;
-  for (const std::string& name : effect.groups) {
-    const Group& group = state_.groups.at(name);
-    if (!group.conflict.empty() && !group.gone) {
-      return refused(fmt::format("consumer group {} is not copied: {}", name, group.conflict));
-    }
-    if (!group.follows()) {
-      continue;
-    }
-    if (local_.has_members(name)) {
-      return refused(fmt::format("consumer group {} has members here; stop them first", name));
-    }
-    for (const auto& entry : group.latest) {
-      needed.insert(entry.first);
-    }
-    asked.push_back(name);
-    requests.push_back({.code = proto::RequestCode::kGetConsumerListByGroup});
-    requests.back().set("consumerGroup", name);
-  }
-  for (const auto& [name, row] : report.topics) {
-    if (needed.contains(name) && row.is_stopped() && !row.open &&
-        !state_.topics.at(name).hopeless) {
-      return refused(fmt::format("topic {} is not copied: {}", name, row.reason));
-    }
-  }
-  for (const auto& [name, topic] : state_.topics) {
-    if (needed.contains(name) && topic.adopting && topic.stop.empty() && !topic.gone) {
-      return Error{Errc::kBusy, fmt::format("{} is not compared yet: {}", name, topic.note)};
-    }
-  }
-  TENON_TRY(const auto responses, source_.ask_all(std::move(requests)));
-  for (std::size_t i = 0; i < responses.size(); ++i) {
-    const proto::Command& response = responses[i];
-    if (response.code != 0 && !response.remark.starts_with("no consumer for this group")) {
-      return refusal_in(response);
-    }
-    if (const auto ids = proto::decode_consumer_ids(response.body); ids && !ids.value().empty()) {
-      return refused(fmt::format("consumer group {} has members at the source; stop them first: {}",
-                                 asked[i],
-                                 ops::some_names({ids.value().begin(), ids.value().end()})));
-    }
-  }
-  return ok();
-}
-
-/// Until these topics and the waiting messages have all that the source had at that time.
-Result<> Mirror::catch_up(const Names& topics, std::uint64_t since_ns) {
-  std::vector<std::pair<const std::string*, Topic*>> awaited;
-  for (Topics* among : {&state_.topics, &state_.waiting}) {
-    for (auto& [name, topic] : *among) {
-      if (among == &state_.waiting || (topics.contains(name) && topic.is_ours())) {
-        Copier::recheck(topic);
-        awaited.emplace_back(&name, &topic);
-      }
-    }
-  }
-  copier_.tick();
-  for (const auto& [name, topic] : awaited) {
-    while (caught_ns_of(*topic, state_.waiting.contains(*name)) < since_ns) {
-      if (const std::string& why = topic->stop.empty() ? topic->unread : topic->reason;
-          !why.empty()) {
-        return refused(fmt::format("topic {} is not copied: {}", *name, why));
-      }
-      if (std::chrono::nanoseconds(now_ns() - since_ns) > kCatchUpTime) {
-        const Rows rows = report_of(state_, now_ns()).topics;
-        const auto row = rows.find(*name);
-        const std::string why = row == rows.end() ? "" : row->second.reason;
-        return Error{
-            Errc::kBusy,
-            fmt::format("{} is still catching up{}{}", *name, why.empty() ? "" : ": ", why)};
-      }
-      TENON_TRY(source_.breathe(50ms));
-    }
-  }
-  if (!feature::wait_dispatched(local_.log())) {
-    return Error{Errc::kBusy, "the local queues are behind the log"};
-  }
-  return ok();
-}
-
-void Mirror::carry_out_promotion(const Effect& effect, bool forced) {
-  for (const std::string& name : effect.groups) {
-    Group& group = state_.groups.at(name);
-    if (!group.follows()) {
-      continue;
-    }
-    if (!forced) {
-      commit(name, translated(group.latest));
-      group.complete_ms = local_.broker().wall_ms();
-    }
-    for (const auto& [topic, queues] : group.latest) {
-      for (const auto& entry : queues) {
-        if (const std::int64_t offset = local_.offset(name, topic, entry.first); offset >= 0) {
-          group.handed_over[topic][entry.first] = offset;
-        }
-      }
-    }
-    group.pending.reset();
-    group.promoted = true;
-    group.promoted_ns = now_ns();
-  }
-  for (const std::string& name : effect.topics) {
-    Topic& topic = state_.topics.at(name);
-    open_for_sends(name, topic);
-    if (forced && topic.is_ours()) {
-      topic.release_to = waiting_.end();
-    }
-  }
-}
-
-void Mirror::leave_out_conflicts(Effect& effect) const {
-  for (const auto& [name, topic] : state_.topics) {
-    if (!topic.is_ours() && effect.topics.erase(name) > 0) {
-      effect.notes.push_back(fmt::format("{} was never copied: {}", name, topic.reason));
-    }
-  }
-  for (const auto& [name, group] : state_.groups) {
-    if (!group.conflict.empty() && effect.groups.erase(name) > 0) {
-      effect.notes.push_back(
-          fmt::format("consumer group {} was never copied: {}", name, group.conflict));
-    }
-  }
-}
-
-Result<Mirror::Effect> Mirror::promote(const Order& order) {
-  if (!state_.is_active()) {
-    return Error{Errc::kNotFound, "nothing is mirrored"};
-  }
-  const bool forced = order.has("force");
-  if (!forced) {
-    TENON_TRY(round());
-    TENON_TRY(check_namesakes(order));
-    TENON_TRY(check_promotion(chosen(order)));
-  }
-  if (!forced && !order.has("dryRun")) {
-    TENON_TRY(round());  // without members, these offsets are the last
-    const Effect effect = chosen(order);
-    Names topics = effect.topics;
-    for (const std::string& name : effect.groups) {
-      const Group& group = state_.groups.at(name);
-      if (group.follows() && !group.gone && !local_.group(name)) {
-        return refused(fmt::format("consumer group {} is not copied: {}", name, group.note));
-      }
-      for (const auto& entry : group.latest) {
-        topics.insert(entry.first);
-      }
-    }
-    TENON_TRY(catch_up(topics, now_ns()));
-    TENON_TRY(check_promotion(effect));
-  }
-  Effect effect = chosen(order);
-  if (!order.has("dryRun")) {
-    carry_out_promotion(effect, forced);
-    state_.promoted =
-        state_.promoted || (names_in(order, "topics").empty() && names_in(order, "groups").empty());
-    TENON_TRY(save_order());
-    TENON_TRY(open_groups());
-  }
-  leave_out_conflicts(effect);
-  if (const std::string why = why_unprotected(state_); !why.empty()) {
-    effect.notes.push_back("waiting messages come only while the source runs: " + why);
-  }
-  return effect;
-}
-
-Result<Mirror::Effect> Mirror::end(const Order& order) {
-  if (!state_.is_active() && unreadable_.empty()) {
-    // The other broker groups may have yet to end, and must not take this one for uncopied.
-    if (local_.end_of(kStateTopic, 0) > 0) {
-      return Effect{.notes = {"the mirror has ended already"}};
-    }
-    return Error{Errc::kNotFound, "nothing is mirrored"};
-  }
-  if (!order.has("force") && !state_.ending) {
-    if (!state_.promoted) {
-      return refused("the mirror is not promoted; run tenon mirror promote first");
-    }
-    TENON_TRY(round());
-    TENON_TRY(check_namesakes(order));
-    const Result<> caught_up = catch_up(chosen({}).topics, now_ns());
-    // Only now: a new master learns it by reading.
-    if (const std::string why = why_unprotected(state_); !why.empty()) {
-      return refused("messages may still wait at the source, so this needs --force: " + why);
-    }
-    TENON_TRY(caught_up);
-    const std::chrono::milliseconds quiet(order.request.field_long("quietMs").value_or(60'000));
-    const auto silence = std::chrono::duration_cast<std::chrono::milliseconds>(
-        std::chrono::nanoseconds(now_ns() - std::max(copier_.arrival_ns(), began_ns_)));
-    if (silence < quiet) {
-      return Error{Errc::kBusy,
-                   fmt::format("sends may still reach the source: it has been quiet for {} s of {}",
-                               silence / 1s,
-                               quiet / 1s)};
-    }
-  }
-  Effect effect = chosen({});
-  if (!order.has("dryRun") && !state_.ending) {
-    carry_out_promotion(effect, true);
-    state_.promoted = state_.ending = true;
-    TENON_TRY(save_order());
-  }
-  leave_out_conflicts(effect);
-  if (const std::string why = why_unprotected(state_); !why.empty()) {
-    effect.notes.push_back("messages that wait at the source are left there: " + why);
-  }
-  if (!unreadable_.empty()) {
-    effect.notes.emplace_back("consumer groups that followed cannot consume until you enable them");
-  }
-  TENON_TRY(order.has("dryRun") ? ok() : finish());
-  return effect;
-}
-
-Result<Mirror::Effect> Mirror::restart(const Order& order) {
+Result<Effect> Mirror::restart(const Order& order) {
   Effect effect;
-  const Names only_stopped = names_in(order, "onlyStopped");
+  const Names only_stopped = order.names("onlyStopped");
   const Rows rows = report_of(state_, now_ns()).topics;
-  for (const std::string& name : names_in(order, "topics")) {
+  for (const std::string& name : order.names("topics")) {
     if (const auto found = state_.topics.find(name); found != state_.topics.end()) {
       if (only_stopped.contains(name) && !rows.at(name).is_stopped()) {
         effect.notes.push_back(name + " is not stopped here, and keeps its messages");
         continue;
       }
-      if (found->second.collecting || state_.promoted) {
+      if (found->second.is_promoted() || state_.promoted) {
         return refused(fmt::format("{} is promoted, so its messages may be only here", name));
       }
       effect.topics.insert(name);
@@ -502,8 +288,10 @@ Result<Mirror::Effect> Mirror::restart(const Order& order) {
   for (auto& [name, topic] : state_.topics) {
     // The retry topics of its POP consumers have gone with it.
     if (effect.topics.contains(name) ||
-        (!topic.collecting && before > 0 && local_.log().deleted_at(name) >= before)) {
-      topic = new_topic(topic.group);
+        (!topic.is_promoted() && before > 0 && local_.log().deleted_at(name) >= before)) {
+      const auto owner = state_.groups.find(topic.group);
+      const bool collects = owner != state_.groups.end() && owner->second.is_promoted();
+      renew_topic(name, topic.group).on(collects ? Event::kPromote : Event::kFollow);
     }
   }
   TENON_TRY(save_order());

@@ -16,6 +16,7 @@ namespace tenon::mirror {
 namespace {
 
 constexpr std::int32_t kWaitingQueuesMax = 1024;
+constexpr std::uint64_t kCompareNs = 2'000'000'000;  // in one round, so that the others go on
 
 bool is_compacted(const ops::Attributes& attributes) {
   const auto policy = attributes.find("cleanup.policy");
@@ -34,68 +35,60 @@ ops::Attributes copied_attributes(const proto::TopicConfig& theirs) {
   return attributes;
 }
 
-/// By "+key" and "-key". @param before  what was copied earlier
-ops::Attributes edits_between(const ops::Attributes& has,
-                              const ops::Attributes& before,
-                              const ops::Attributes& wanted) {
-  ops::Attributes edits;
-  for (const auto& [key, value] : wanted) {
-    if (const auto found = has.find(key); found == has.end() || found->second != value) {
-      edits.emplace("+" + key, value);
-    }
-  }
-  for (const auto& entry : before) {
-    if (has.contains(entry.first) && !wanted.contains(entry.first)) {
-      edits.emplace("-" + entry.first, "");
-    }
-  }
-  return edits;
-}
-
 }  // namespace
 
-Topic Mirror::new_topic(const std::string& group) {
-  const auto owner = state_.groups.find(group);
+/// Forgets all about it. The caller gives it its first event.
+Topic& Mirror::renew_topic(const std::string& name, std::string group) {
+  Topic& topic = state_.topics[name];
+  if (topic.phase != Phase::kNew) {
+    topic.on(Event::kRenew);
+  }
   state_.changed = true;
-  return {.group = group,
-          .collecting = state_.promoted || (owner != state_.groups.end() && owner->second.promoted),
-          .since = static_cast<std::int64_t>(local_.log().log_bounds().frame_end),
-          .started_ms = local_.broker().wall_ms(),
-          .serial = ++serial_};
+  return topic = {.group = std::move(group),
+                  .since = static_cast<std::int64_t>(local_.log().log_bounds().frame_end),
+                  .started_ms = local_.broker().wall_ms(),
+                  .serial = ++serial_};
 }
 
 /// @param adopts  an operator asks for it, so a local topic of the same name may become the copy
 void Mirror::discover_topics(const Catalog& catalog, bool adopts) {
   for (const auto& [name, theirs] : catalog.topics) {
-    const auto known = state_.topics.find(name);
     const auto owner = state_.groups.find(theirs.group);
-    if ((known != state_.topics.end() && !(adopts && known->second.stop == kConflict)) ||
-        (!theirs.group.empty() &&
-         (owner == state_.groups.end() || !owner->second.conflict.empty()))) {
+    const Topic* const known = state_.find(name);
+    const bool is_due =
+        known == nullptr || (known->stop() == kConflict &&
+                             (adopts || theirs.hopeless != (known->phase == Phase::kSkipped)));
+    if (!is_due ||
+        (!theirs.group.empty() && (owner == state_.groups.end() || !owner->second.is_ours()))) {
       continue;
     }
-    Topic& topic = state_.topics[name] = new_topic(theirs.group);
+    Topic& topic = renew_topic(name, theirs.group);
     topic.begun = !adopts;
-    const bool in_use = !topic.collecting && local_.broker().has_topic(name);
-    if (!theirs.refusal.empty()) {
-      stop_topic(state_, name, topic, kConflict, theirs.refusal);
-    } else if (in_use && !adopts && theirs.group.empty()) {
+    if (theirs.hopeless) {
+      topic.on(Event::kSkip, theirs.refusal);
+    } else if (!theirs.refusal.empty()) {
+      stop_topic(state_, name, topic, Event::kClash, theirs.refusal);
+    } else if (state_.promoted || (!theirs.group.empty() && owner->second.is_promoted())) {
+      topic.on(Event::kPromote);
+    } else if (!local_.broker().has_topic(name)) {
+      topic.on(Event::kFollow);
+    } else if (adopts || !theirs.group.empty()) {
+      topic.on(Event::kAdopt);
+    } else {
       const char* why =
           "a local topic has this name; tenon mirror start adopts an empty one or a copy";
-      stop_topic(state_, name, topic, kConflict, why);
-    } else {
-      topic.adopting = in_use;
+      stop_topic(state_, name, topic, Event::kClash, why);
     }
   }
 }
 
 Result<> Mirror::settle_topics(const Catalog& catalog) {
+  compare_until_ns_ = now_ns() + kCompareNs;
   for (auto& [name, topic] : state_.topics) {
     const auto theirs = catalog.topics.find(name);
-    topic.gone = theirs == catalog.topics.end();
-    topic.hopeless = topic.stop == kConflict && (topic.gone || theirs->second.hopeless);
-    topic.unread.clear();
-    if (topic.gone || !topic.stop.empty()) {
+    topic.unread = catalog.denied.contains(name) ? catalog.denied.at(name) : "";
+    topic.gone = theirs == catalog.topics.end() && topic.unread.empty();
+    if (theirs == catalog.topics.end() || !topic.stop().empty()) {
       topic.readable = 0;
       continue;
     }
@@ -115,23 +108,24 @@ Result<> Mirror::settle_topic(const std::string& name,
                               Topic& topic,
                               const Catalog::SourceTopic& theirs) {
   if (!theirs.refusal.empty()) {
-    stop_topic(state_, name, topic, topic.adopting ? kConflict : kStopped, theirs.refusal);
+    stop_topic(state_, name, topic, topic.is_ours() ? Event::kStop : Event::kClash, theirs.refusal);
     return ok();
   }
   if (std::cmp_greater(local_.log().deleted_at(name), topic.since)) {
-    stop_topic(state_, name, topic, kConflict, "the copy was deleted here");
+    stop_topic(state_, name, topic, Event::kClash, "the copy was deleted here");
     return ok();
   }
   if (theirs.config.write_queue_count > theirs.config.read_queue_count) {
     topic.unread = "the source writes to queues that cannot be read; raise its read queues there";
   }
-  if (topic.adopting) {
-    TENON_TRY(std::string reason, why_not_adopted(name));
+  if (topic.phase == Phase::kAdopting) {
+    TENON_TRY(std::string reason, why_not_adopted(name, topic, ops::is_compacted(theirs.config)));
     if (!reason.empty()) {
-      stop_topic(state_, name, topic, kConflict, "a local topic has this name, and " + reason);
+      stop_topic(state_, name, topic, Event::kClash, "a local topic has this name, and " + reason);
       return ok();
     }
-    topic.adopting = false;
+    topic.on(Event::kFollow);
+    topic.whole = !topic.queues.empty();
     state_.changed = true;
   }
   if (topic.applied != theirs.config || !topic.note.empty()) {
@@ -152,8 +146,51 @@ Result<> Mirror::settle_topic(const std::string& name,
   return ok();
 }
 
-/// @return empty if each local queue is empty, or ends with the source's message at that offset
-Result<std::string> Mirror::why_not_adopted(const std::string& name) {
+/// Goes on where the last call has ended. @return how it differs where both sides have messages
+Result<std::string> Mirror::compare_queue(const std::string& name,
+                                          std::uint32_t id,
+                                          Queue& queue,
+                                          bool compacted) {
+  constexpr std::int32_t kCount = 1024;
+  const feature::Log& log = local_.log();
+  const tenon_queue own = log.find_queue(name, id);
+  const tenon_queue_bounds bounds = log.bounds(own);
+  std::int64_t& at = queue.compared;
+  for (at = std::max(at, bounds.min_offset); at < bounds.max_offset;) {
+    TENON_TRY(auto response, source_.ask(pull_request(name, id, at, kCount)));
+    TENON_TRY(const Pulled pulled, Pulled::from(std::move(response)));
+    for (const proto::MessageView& theirs : pulled.messages) {
+      const std::int64_t offset = theirs.queue_offset;
+      if (offset >= bounds.max_offset) {
+        break;
+      }
+      std::optional<bool> same;
+      const auto read = read_record(log, own, offset, [&](const proto::MessageView& ours) {
+        same = ours.queue_offset == offset ? std::optional(sum_of(ours) == sum_of(theirs)) : same;
+      });
+      TENON_TRY(read || read.error().code == Errc::kNotFound ? ok() : read);
+      if (!same.value_or(compacted || offset < log.bounds(own).min_offset)) {
+        return fmt::format("its queue {} differs at offset {}", id, offset);
+      }
+    }
+    const std::int64_t next =
+        pulled.messages.empty() ? pulled.next_offset : pulled.messages.back().queue_offset + 1;
+    if (next <= at) {
+      return Error{Errc::kBusy, fmt::format("the source delivers nothing at offset {}", at)};
+    }
+    at = std::min(next, bounds.max_offset);
+    if (at < bounds.max_offset && now_ns() > compare_until_ns_) {
+      compares_ = true;
+      return Error{
+          Errc::kBusy,
+          fmt::format("queue {} is compared up to offset {} of {}", id, at, bounds.max_offset)};
+    }
+  }
+  return std::string();
+}
+
+/// @return empty if each local queue is empty, or has the source's messages at their offsets
+Result<std::string> Mirror::why_not_adopted(const std::string& name, Topic& topic, bool compacted) {
   TENON_TRY(const bool waits, local_.has_waiting(name));
   if (waits) {
     return std::string("delayed messages wait for it");
@@ -185,6 +222,10 @@ Result<std::string> Mirror::why_not_adopted(const std::string& name) {
                          id,
                          pulled ? "" : "; " + pulled.error().detail);
     }
+    TENON_TRY(std::string difference, compare_queue(name, id, topic.queues[id], compacted));
+    if (!difference.empty()) {
+      return difference;
+    }
   }
   return std::string();
 }
@@ -192,34 +233,35 @@ Result<std::string> Mirror::why_not_adopted(const std::string& name) {
 /// Queues are never taken away, and a promoted topic only gains them.
 Result<> Mirror::apply_settings(Topic& topic, const proto::TopicConfig& theirs) {
   const auto own = local_.topic(theirs.name);
-  const bool keeps = own && topic.collecting;
+  const bool keeps = own && topic.is_promoted();
   proto::TopicConfig wanted = keeps ? *own : theirs;
   wanted.extra = own ? own->extra : decltype(wanted.extra)();
   wanted.read_queue_count = std::max(theirs.read_queue_count, own ? own->read_queue_count : 0);
   // A source is often closed to writers for the move.
   wanted.perm |= keeps ? 0 : proto::kPermRead | proto::kPermWrite;
   const ops::Attributes has = ops::attributes_in(wanted.extra);
-  const auto set = [&](const ops::Attributes& edits) -> Result<> {
-    std::string text = fmt::format("+{}=true", proto::kMirrorAttribute);
-    for (const auto& [key, value] : edits) {
-      text += fmt::format(",{}{}{}", key, key.starts_with('+') ? "=" : "", value);
+  const auto set = [&](ops::Attributes edits, bool only_checks) -> Result<> {
+    if (own == wanted && edits.empty() && has.contains(std::string(proto::kMirrorAttribute))) {
+      return ok();
     }
-    const bool marked = has.contains(std::string(proto::kMirrorAttribute));
-    return own == wanted && edits.empty() && marked ? ok() : local_.set_topic(wanted, text);
+    edits.emplace(fmt::format("+{}", proto::kMirrorAttribute), "true");
+    return local_.set_topic(wanted, edits, only_checks);
   };
-  const auto before = topic.applied ? copied_attributes(*topic.applied) : ops::Attributes();
-  const auto edits = edits_between(has, before, copied_attributes(theirs));
-  TENON_TRY(set_accepted(keeps ? ops::Attributes() : edits, topic.note, set));
-  topic.compacted = is_compacted(ops::attributes_in(theirs.extra));
+  const bool told = !theirs.extra.contains(kFromRoute);
+  const bool follows = told && !keeps;
+  Names copied = follows ? topic.attributes : Names();
+  TENON_TRY(set_accepted(
+      has, follows ? copied_attributes(theirs) : ops::Attributes(), copied, topic.note, set));
+  state_.changed = (follows && std::exchange(topic.attributes, copied) != copied) || state_.changed;
+  topic.compacted = is_compacted(told ? ops::attributes_in(theirs.extra) : has);
   topic.applied = theirs;
   return ok();
 }
 
 void Mirror::settle_waiting(const Catalog& catalog) {
   for (const std::string_view name : {proto::kScheduleTopic, proto::kTimerTopic}) {
-    Topic& topic = state_.waiting[std::string(name)];
+    Topic& topic = state_.waiting_topic(name);
     const auto theirs = catalog.waiting.find(std::string(name));
-    topic.collecting = true;
     topic.gone = theirs == catalog.waiting.end();
     topic.serial = topic.serial == 0 ? ++serial_ : topic.serial;
     const std::int32_t count = topic.gone ? 0 : std::clamp(theirs->second, 0, kWaitingQueuesMax);
@@ -232,10 +274,10 @@ void Mirror::settle_waiting(const Catalog& catalog) {
 
 /// From here on offsets differ, so the log must say where each queue is at the source.
 void Mirror::open_for_sends(const std::string& name, Topic& topic) {
-  if (topic.adopting) {
-    stop_topic(state_, name, topic, kConflict, "a local topic has this name");
+  if (topic.phase == Phase::kAdopting) {
+    stop_topic(state_, name, topic, Event::kClash, "a local topic has this name");
   }
-  if (topic.collecting || !topic.is_ours()) {
+  if (topic.is_promoted() || !topic.is_ours()) {
     return;
   }
   const auto own = local_.topic(name);
@@ -250,9 +292,7 @@ void Mirror::open_for_sends(const std::string& name, Topic& topic) {
     }
     queue.same_until = queue.local_end;
   }
-  topic.collecting = true;
-  topic.stop.clear();
-  topic.reason.clear();
+  topic.on(Event::kPromote);
 }
 
 }  // namespace tenon::mirror

@@ -4,11 +4,13 @@
 #include "tenon/base/endian.h"
 #include "tenon/base/escape.h"
 #include "tenon/proto/inner_batch.h"
+#include "tenon/proto/json.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/remark_kind.h"
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 namespace tenon::mirror {
@@ -25,6 +27,23 @@ std::int64_t sum_of(const proto::MessageView& message) noexcept {
     hash = (hash ^ (hash >> 29) ^ static_cast<std::uint64_t>(part)) * kOdd;
   }
   return static_cast<std::int64_t>(hash >> 4);
+}
+
+std::string_view property_of(const proto::MessageView& message, std::string_view name) noexcept {
+  return proto::find_property(message.properties, name).value_or("");
+}
+
+std::int64_t number_in(const proto::MessageView& message, std::string_view name) noexcept {
+  return std::clamp<std::int64_t>(
+      proto::parse_long(property_of(message, name)).value_or(0), 0, kOffsetMax);
+}
+
+std::string popping_group(const proto::MessageView& record) {
+  if (property_of(record, proto::prop::kTags) != "ck") {
+    return {};
+  }
+  const auto document = proto::JsonDocument::parse(as_text(record.body));
+  return std::string(document ? document.value().root()["c"].string() : "");
 }
 
 Error refusal_in(const proto::Command& response) {

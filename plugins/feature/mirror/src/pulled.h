@@ -18,6 +18,15 @@ inline constexpr std::int64_t kOffsetMax = std::int64_t{1} << 60;
 /// the message that has waited. It is stored, so it must never change.
 std::int64_t sum_of(const proto::MessageView& message) noexcept;
 
+std::string_view property_of(const proto::MessageView& message, std::string_view name) noexcept;
+/// A time or a position; 0 if the property is missing.
+std::int64_t number_in(const proto::MessageView& message, std::string_view name) noexcept;
+
+/// RocketMQ notes each pop in a check point, which waits for this topic until the invisible time is over.
+inline constexpr std::string_view kRevivePrefix = "rmq_sys_REVIVE_LOG_";
+/// The consumer group of such a check point; empty for another record of that topic.
+std::string popping_group(const proto::MessageView& record);
+
 /// A response that found the queue, whether or not it has messages.
 class Pulled {
  public:

@@ -15,53 +15,22 @@ constexpr std::string_view kGone = "gone";
 constexpr std::int64_t kBehindMaxMs = 300'000;
 constexpr std::uint64_t kMissedShownNs = 3'600'000'000'000;
 
-Row row_of(const Topic& topic, std::uint64_t now_ns) {
-  Row row{.state = topic.collecting ? "collecting" : "following",
-          .reason = topic.note,
-          .complete_ms = complete_ms_of(topic),
-          .started_ms = topic.started_ms,
-          .missed = topic.missed,
-          .missed_lately = topic.missed_ns != 0 && now_ns - topic.missed_ns < kMissedShownNs,
-          .open = topic.collecting};
-  if (!topic.stop.empty()) {
-    row.state = topic.stop;
-    row.reason = topic.reason;
-    return row;
-  }
-  if (topic.gone) {
-    row.state = kGone;
-    row.reason = "the source has no such topic any more";
-    return row;
-  }
-  if (!topic.unread.empty()) {
-    row.state = kStopped;
-    row.reason = topic.unread;
-    return row;
-  }
-  std::int64_t lag = 0;
-  std::uint32_t known = 0;
-  for (const auto& [id, queue] : topic.queues) {
-    if (id >= topic.readable) {
-      break;
-    }
-    const bool blocked = queue.problem && queue.problem->code == Errc::kLimit;
-    if (queue.problem && row.state != kStopped) {
-      row.state = blocked ? std::string(kStopped) : row.state;
-      row.reason = fmt::format("queue {}: {}", id, queue.problem->detail);
-    }
-    known += queue.source_end >= 0 && (!queue.problem || blocked) ? 1 : 0;
-    lag = std::min(lag + std::max<std::int64_t>(queue.source_end - queue.next, 0), kOffsetMax);
-  }
-  row.lag = known > 0 && known == topic.readable ? std::optional(lag) : std::nullopt;
-  return row;
-}
-
-Row row_of(const Group& group) {
-  const std::string_view state = group.promoted ? "promoted" : group.gone ? kGone : "following";
-  return {.state = std::string(group.conflict.empty() ? state : kConflict),
-          .reason = group.conflict.empty() ? group.note : group.conflict,
+Row row_of_group(const Group& group) {
+  Row row{.state = group.is_promoted() ? "promoted"
+                   : group.gone        ? std::string(kGone)
+                                       : "following",
+          .reason = group.note,
           .complete_ms = group.complete_ms,
-          .started_ms = group.started_ms};
+          .started_ms = group.started_ms,
+          .open = group.phase != Phase::kOpening && (!group.follows() || group.gone)};
+  if (!group.is_ours()) {
+    row.state = group.phase == Phase::kLocal ? "local" : kConflict;
+    row.reason = group.reason;
+  } else if (group.follows() && !group.denied.empty()) {
+    row.state = kStopped;
+    row.reason = group.denied;
+  }
+  return row;
 }
 
 void write_number(proto::JsonWriter& out, std::string_view key, std::optional<std::int64_t> value) {
@@ -95,8 +64,51 @@ std::string names_where(const Report& report, const Test& test) {
 
 }  // namespace
 
+Row row_of(const Topic& topic, std::uint64_t now_ns) {
+  Row row{.state = topic.is_promoted() ? "collecting" : "following",
+          .reason = topic.unsure > 0 ? topic.why_unsure() : topic.note,
+          .complete_ms = complete_ms_of(topic),
+          .started_ms = topic.started_ms,
+          .missed = topic.missed,
+          .missed_lately = topic.missed_ns != 0 && now_ns - topic.missed_ns < kMissedShownNs,
+          .unsure = topic.unsure > 0,
+          .open = topic.is_promoted()};
+  if (!topic.stop().empty()) {
+    row.state = topic.phase == Phase::kSkipped ? "skipped" : topic.stop();
+    row.reason = topic.reason;
+    return row;
+  }
+  if (topic.gone) {
+    row.state = kGone;
+    row.reason = "the source has no such topic any more";
+    return row;
+  }
+  if (!topic.unread.empty()) {
+    row.state = kStopped;
+    row.reason = topic.unread;
+    return row;
+  }
+  std::int64_t lag = 0;
+  std::uint32_t known = 0;
+  for (const auto& [id, queue] : topic.queues) {
+    if (id >= topic.readable) {
+      break;
+    }
+    const bool unstorable = queue.problem && queue.problem->code == Errc::kLimit;
+    if (queue.problem && row.state != kStopped) {
+      row.state = queue.is_blocked() ? std::string(kStopped) : row.state;
+      row.reason = fmt::format("queue {}: {}", id, queue.problem->detail);
+    }
+    known += queue.source_end >= 0 && (!queue.problem || unstorable) ? 1 : 0;
+    lag = std::min(lag + std::max<std::int64_t>(queue.source_end - queue.next, 0), kOffsetMax);
+  }
+  row.lag = known > 0 && known == topic.readable ? std::optional(lag) : std::nullopt;
+  return row;
+}
+
 std::optional<std::int64_t> Row::behind_ms(std::int64_t now_ms) const noexcept {
-  if (state == kConflict || state == kGone || state == "promoted") {
+  if (state == kConflict || state == kGone || state == "promoted" || state == "skipped" ||
+      state == "local") {
     return std::nullopt;
   }
   return std::max<std::int64_t>(now_ms - (complete_ms > 0 ? complete_ms : started_ms), 0);
@@ -122,8 +134,7 @@ std::string why_unprotected(const State& state) {
       return "the source does not show " + name;
     }
     for (const auto& [id, queue] : topic.queues) {
-      if (queue.problem && !topic.gone &&
-          (queue.problem->code == Errc::kDenied || queue.problem->code == Errc::kLimit)) {
+      if (queue.is_blocked() && !topic.gone) {
         return fmt::format("{}: {}", name, queue.problem->detail);
       }
       all_read = all_read && (id >= topic.readable || (queue.source_end >= 0 && !queue.problem));
@@ -143,7 +154,15 @@ Report report_of(const State& state, std::uint64_t now_ns) {
     report.topics.emplace_hint(report.topics.end(), name, row_of(topic, now_ns));
   }
   for (const auto& [name, group] : state.groups) {
-    report.groups.emplace_hint(report.groups.end(), name, row_of(group));
+    report.groups.emplace_hint(report.groups.end(), name, row_of_group(group));
+  }
+  for (const auto& [name, topic] : state.topics) {
+    const auto owner = report.groups.find(topic.group);
+    if (name.starts_with(proto::kRetryPrefix) && owner != report.groups.end() &&
+        owner->second.state == "following" && report.topics.at(name).is_stopped()) {
+      owner->second.state = kStopped;
+      owner->second.reason = fmt::format("its offsets wait until {} is copied", name);
+    }
   }
   return report;
 }
@@ -219,7 +238,7 @@ void list_findings(const Report& report, std::int64_t now_ms, const plugin::Find
        "see tenon mirror status, and check the link and the source's transfer limits");
   warn("mirror_missed",
        "the source has deleted messages before they were copied",
-       names_where(report, [](const Row& row) { return row.missed_lately; }),
+       names_where(report, [](const Row& row) { return row.missed_lately || row.unsure; }),
        "keep messages longer at the source; tenon mirror status has their number");
   warn("mirror_unprotected",
        "delayed messages and waiting retries would be lost with the source",

@@ -24,7 +24,8 @@ struct Row {
   std::int64_t started_ms = 0;
   std::int64_t missed = 0;
   bool missed_lately = false;
-  bool open = false;  ///< for sends
+  bool unsure = false;  ///< a tombstone may be missing
+  bool open = false;    ///< a topic for sends, a consumer group for changes
 
   bool is_stopped() const noexcept {
     return state == kConflict || state == kDiverged || state == kStopped;
@@ -49,6 +50,7 @@ struct Report {
   std::string unreadable{};               ///< why the state is not known
 };
 
+Row row_of(const Topic& topic, std::uint64_t now_ns);
 Report report_of(const State& state, std::uint64_t now_ns);
 /// Up to when all its queues are known to be complete; 0 if they never were.
 std::int64_t complete_ms_of(const Topic& topic) noexcept;

@@ -11,6 +11,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <stdexcept>
 #include <utility>
 
@@ -19,6 +20,8 @@ namespace {
 
 constexpr std::chrono::milliseconds kLookPeriod{100};
 constexpr std::chrono::milliseconds kNameServerTimeout{3'000};
+constexpr std::chrono::seconds kHurriedSilence{2};
+constexpr std::chrono::seconds kHurriedTime{8};
 
 }  // namespace
 
@@ -74,6 +77,12 @@ void Source::send(proto::Command request, std::function<void(Response)> done) {
           });
 }
 
+void Source::hurry(bool hurried) noexcept {
+  const auto now = std::chrono::steady_clock::now();
+  deadline_ = hurried ? std::optional(now + kHurriedTime) : std::nullopt;
+  hurried_ = hurried && heard_ > hurried_ ? now : hurried_;
+}
+
 Result<> Source::breathe(std::chrono::milliseconds patience) {
   for (const auto& event : inbox_.take_events(patience)) {
     event();
@@ -81,6 +90,10 @@ Result<> Source::breathe(std::chrono::milliseconds patience) {
   between_();
   if (inbox_.closed() || inbox_.has_order(holds_on_)) {
     return Error{Errc::kCancelled, "another command, or a change of the master, came between"};
+  }
+  if (deadline_ && std::chrono::steady_clock::now() >
+                       std::min(*deadline_, std::max(heard_, hurried_) + kHurriedSilence)) {
+    return Error{Errc::kNotReady, "the source does not respond in time"};
   }
   return ok();
 }
@@ -234,6 +247,15 @@ Result<> Source::locate(const std::set<std::string>& topics) {
     }
   }
   return ok();
+}
+
+proto::Command offset_request(std::string_view group,
+                              std::string_view topic,
+                              std::int32_t queue_id) {
+  proto::Command request{.code = proto::RequestCode::kQueryConsumerOffset};
+  request.set("consumerGroup", group).set("topic", topic).set("queueId", queue_id);
+  request.set("setZeroIfNotFound", "false");
+  return request;
 }
 
 proto::Command pull_request(std::string_view topic,

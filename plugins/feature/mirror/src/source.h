@@ -71,6 +71,8 @@ class Source {
   Result<> breathe(std::chrono::milliseconds patience = {});
   /// From now on only a forced order interrupts, or again any.
   void hold_on(bool held) noexcept { holds_on_ = held; }
+  /// For a forced order: from now on a wait fails with kNotReady after a few seconds, or again never.
+  void hurry(bool hurried) noexcept;
 
  private:
   void send_to(const std::string& address,
@@ -96,7 +98,14 @@ class Source {
   std::string responsive_{};  ///< the name server that has responded last
   bool has_master_ = false;
   bool holds_on_ = false;
+  std::optional<std::chrono::steady_clock::time_point> deadline_{};
+  std::chrono::steady_clock::time_point hurried_{};  ///< the first time since a response
 };
+
+/// For a committed offset, and nothing in its place.
+proto::Command offset_request(std::string_view group,
+                              std::string_view topic,
+                              std::int32_t queue_id);
 
 /// A pull without a filter. @param commit  negative: none
 proto::Command pull_request(std::string_view topic,

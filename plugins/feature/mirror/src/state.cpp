@@ -1,6 +1,9 @@
 #include "state.h"
 
+#include "tenon/base/check.h"
+#include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
 
@@ -12,6 +15,62 @@
 namespace tenon::mirror {
 namespace {
 
+/// A phase is stored as the flags of release 1.3.0, which may lead after this one.
+struct TopicFlags {
+  bool collecting = false;
+  bool adopting = false;
+  std::string stop{};
+  bool skipped = false;
+};
+struct GroupFlags {
+  bool promoted = false;
+  bool opened = false;
+  bool local = false;
+};
+
+Phase phase_of(const TopicFlags& flags) {
+  if (flags.stop == kConflict) {
+    return flags.skipped ? Phase::kSkipped : flags.collecting ? Phase::kDropped : Phase::kConflict;
+  }
+  if (flags.collecting) {
+    return flags.stop.empty() ? Phase::kCollecting : Phase::kHalted;
+  }
+  if (flags.stop.empty()) {
+    return flags.adopting ? Phase::kAdopting : Phase::kFollowing;
+  }
+  return flags.stop == kDiverged ? Phase::kDiverged : Phase::kStopped;
+}
+
+Phase phase_of(const GroupFlags& flags, bool has_reason) {
+  if (has_reason) {
+    return flags.local ? Phase::kLocal : Phase::kConflict;
+  }
+  return !flags.promoted ? Phase::kFollowing : flags.opened ? Phase::kPromoted : Phase::kOpening;
+}
+
+/// As for_each_stored(), for what release 1.3.0 neither writes nor reads. Empty ones are left out.
+template <class T, class Visit>
+void for_each_added(T& of, const Visit& visit) {
+  if constexpr (std::is_same_v<const T, const TopicFlags>) {
+    visit("skipped", of.skipped);
+  } else if constexpr (std::is_same_v<const T, const GroupFlags>) {
+    visit("local", of.local);
+  } else if constexpr (std::is_same_v<const T, const Topic>) {
+    visit("whole", of.whole);
+    visit("unsure", of.unsure);
+    visit("life_from", of.life_from);
+    visit("attributes", of.attributes);
+    visit("delivered", of.delivered);
+  } else if constexpr (std::is_same_v<const T, const Group>) {
+    visit("attributes", of.attributes);
+  } else if constexpr (std::is_same_v<const T, const State>) {
+    visit("own_groups", of.own_groups);
+    visit("moved_groups", of.moved_groups);
+    visit("moved_topics", of.moved_topics);
+    visit("delivered", of.delivered);
+  }
+}
+
 /// Calls visit(key, member) for each plain member that is stored.
 template <class T, class Visit>
 void for_each_stored(T& of, const Visit& visit) {
@@ -21,12 +80,21 @@ void for_each_stored(T& of, const Visit& visit) {
     visit("sum", of.last.sum);
     visit("source_ms", of.last.source_ms);
     visit("same_until", of.same_until);
-  } else if constexpr (std::is_same_v<const T, const Topic>) {
-    visit("group", of.group);
+  } else if constexpr (std::is_same_v<const T, const Delivered>) {
+    visit("has_levels", of.has_levels);
+    visit("levels", of.levels);
+    visit("timer_ms", of.timer_ms);
+    visit("timer_offset", of.timer_offset);
+  } else if constexpr (std::is_same_v<const T, const TopicFlags>) {
     visit("collecting", of.collecting);
     visit("adopting", of.adopting);
-    visit("begun", of.begun);
     visit("stop", of.stop);
+  } else if constexpr (std::is_same_v<const T, const GroupFlags>) {
+    visit("promoted", of.promoted);
+    visit("opened", of.opened);
+  } else if constexpr (std::is_same_v<const T, const Topic>) {
+    visit("group", of.group);
+    visit("begun", of.begun);
     visit("reason", of.reason);
     visit("since", of.since);
     visit("started_ms", of.started_ms);
@@ -35,10 +103,8 @@ void for_each_stored(T& of, const Visit& visit) {
     visit("release_from", of.release_from);
     visit("release_to", of.release_to);
   } else if constexpr (std::is_same_v<const T, const Group>) {
-    visit("promoted", of.promoted);
     visit("enabled", of.enabled);
-    visit("opened", of.opened);
-    visit("conflict", of.conflict);
+    visit("conflict", of.reason);
     visit("started_ms", of.started_ms);
     visit("complete_ms", of.complete_ms);
   } else {
@@ -46,22 +112,66 @@ void for_each_stored(T& of, const Visit& visit) {
     visit("ending", of.ending);
     visit("waiting_from", of.waiting_from);
     visit("unprotected", of.unprotected);
+    visit("topic_patterns", of.topic_patterns.all);
+    visit("group_patterns", of.group_patterns.all);
+    visit("source_groups", of.source_groups);
+  }
+}
+
+using ByQueue = std::map<std::int32_t, std::int64_t>;
+
+template <class T>
+void write_members(proto::JsonWriter& out, const T& of);
+
+template <class T>
+void write_value(proto::JsonWriter& out, const T& value) {
+  if constexpr (std::is_same_v<T, Names>) {
+    out.begin_array();
+    for (const std::string& name : value) {
+      out.value(name);
+    }
+    out.end_array();
+  } else if constexpr (std::is_same_v<T, ByQueue>) {
+    out.begin_object();
+    for (const auto& [id, offset] : value) {
+      out.key(std::int64_t{id}).value(offset);
+    }
+    out.end_object();
+  } else if constexpr (std::is_same_v<T, std::optional<Delivered>>) {
+    write_value(out, *value);
+  } else if constexpr (std::is_same_v<T, Delivered>) {
+    write_members(out.begin_object(), value);
+    out.end_object();
+  } else {
+    out.value(value);
   }
 }
 
 template <class T>
 void write_members(proto::JsonWriter& out, const T& of) {
-  for_each_stored(of, [&out](const char* key, const auto& value) { out.member(key, value); });
+  for_each_stored(of,
+                  [&out](const char* key, const auto& value) { write_value(out.key(key), value); });
+  for_each_added(of, [&out]<class Value>(const char* key, const Value& value) {
+    if (value != Value{}) {
+      write_value(out.key(key), value);
+    }
+  });
 }
 
 void write_topics(proto::JsonWriter& out, const Topics& topics) {
   out.begin_object();
   for (const auto& [name, topic] : topics) {
     write_members(out.key(name).begin_object(), topic);
+    TENON_CHECK(topic.phase != Phase::kNew, "topic {} is stored without a state", name);
+    write_members(out,
+                  TopicFlags{topic.is_promoted(),
+                             topic.phase == Phase::kAdopting,
+                             std::string(topic.stop()),
+                             topic.phase == Phase::kSkipped});
     out.key("queues").begin_object();
     for (const auto& [id, queue] : topic.queues) {
       // Otherwise the local queue says it all.
-      if (topic.collecting || !topic.stop.empty() || queue.next > queue.local_end) {
+      if (topic.is_promoted() || !topic.stop().empty() || queue.next > queue.local_end) {
         write_members(out.key(std::int64_t{id}).begin_object(), queue);
         out.end_object();
       }
@@ -79,6 +189,11 @@ class Reader {
   template <class T>
   void members(proto::JsonNode node, T& into) {
     for_each_stored(into, [&](const char* key, auto& value) { read(node[key], value); });
+    for_each_added(into, [&](const char* key, auto& value) {
+      if (node[key]) {
+        read(node[key], value);
+      }
+    });
   }
   template <class Use>
   void each(proto::JsonNode object, const Use& use) {
@@ -91,6 +206,9 @@ class Reader {
     each(object, [&](const std::string& name, proto::JsonNode node) {
       Topic& topic = into[name];
       members(node, topic);
+      TopicFlags flags;
+      members(node, flags);
+      topic.phase = phase_of(flags);
       each(node["queues"], [&](const std::string& id, proto::JsonNode cursor) {
         Queue& queue = topic.queues[static_cast<std::uint32_t>(queue_id(id))];
         members(cursor, queue);
@@ -98,18 +216,9 @@ class Reader {
       });
     });
   }
-  void names(proto::JsonNode list, std::set<std::string>& into) {
-    sound_ = sound_ && list.is_array();
-    for (std::size_t i = 0; list.is_array() && i < list.size(); ++i) {
-      into.emplace(list.at(i).string());
-    }
-  }
   void offsets(proto::JsonNode object, Offsets& into) {
-    each(object, [&](const std::string& topic, proto::JsonNode queues) {
-      each(queues, [&](const std::string& id, proto::JsonNode offset) {
-        read(offset, into[topic][queue_id(id)]);
-      });
-    });
+    each(object,
+         [&](const std::string& topic, proto::JsonNode queues) { read(queues, into[topic]); });
   }
 
  private:
@@ -121,6 +230,20 @@ class Reader {
   void read(proto::JsonNode node, std::int64_t& value) {
     value = node.integer().value_or(-2);
     sound_ = sound_ && value >= -1 && value <= kOffsetMax;
+  }
+  void read(proto::JsonNode list, Names& into) {
+    sound_ = sound_ && list.is_array();
+    for (std::size_t i = 0; list.is_array() && i < list.size(); ++i) {
+      into.emplace(list.at(i).string());
+    }
+  }
+  void read(proto::JsonNode object, ByQueue& into) {
+    each(object,
+         [&](const std::string& id, proto::JsonNode offset) { read(offset, into[queue_id(id)]); });
+  }
+  void read(proto::JsonNode node, Delivered& value) { members(node, value); }
+  void read(proto::JsonNode node, std::optional<Delivered>& value) {
+    members(node, value.emplace());
   }
   void read(proto::JsonNode node, bool& value) {
     value = node.boolean().value_or(false);
@@ -140,6 +263,111 @@ Mark mark_of(const proto::MessageView& original) noexcept {
   return {original.queue_offset,
           sum_of(original),
           std::clamp<std::int64_t>(original.store_ms, 0, kOffsetMax)};
+}
+
+void Delivered::read_levels(std::string_view body) {
+  if (const auto table = proto::decode_delay_offset_table(body); table && !body.empty()) {
+    has_levels = true;
+    levels = table.value().offsets;
+    std::erase_if(levels, [](const auto& one) {
+      return one.first < 1 || one.second <= 0 || one.second > kOffsetMax;
+    });
+  }
+}
+
+void Delivered::read_timer(std::string_view body) noexcept {
+  constexpr std::size_t kOffsetAt = 16;
+  if (body.size() < kOffsetAt + sizeof timer_offset) {
+    return;
+  }
+  const auto ms = load_be<std::int64_t>(body.data());
+  const auto offset = load_be<std::int64_t>(&body[kOffsetAt]);
+  if (std::min(ms, offset) >= 0 && std::max(ms, offset) <= kOffsetMax) {
+    timer_ms = ms;
+    timer_offset = offset;
+  }
+}
+
+std::optional<bool> Delivered::covers(const proto::MessageView& waiting,
+                                      std::int64_t due_ms) const {
+  if (waiting.topic != proto::kScheduleTopic) {
+    return timer_ms > 0 ? std::optional(due_ms < timer_ms && waiting.queue_offset < timer_offset)
+                        : std::nullopt;
+  }
+  const auto level = levels.find(std::min(waiting.queue_id, INT32_MAX - 1) + 1);
+  return has_levels ? std::optional(level != levels.end() && waiting.queue_offset < level->second)
+                    : std::nullopt;
+}
+
+void Topic::on(Event event, std::string why) {
+  phase = phase_after(Subject::kTopic, phase, event);
+  reason = std::move(why);
+  TENON_CHECK(reason.empty() == stop().empty(), "exactly a topic that is not copied has a reason");
+}
+
+std::string_view Topic::stop() const noexcept {
+  switch (phase) {
+    case Phase::kConflict:
+    case Phase::kDropped:
+    case Phase::kSkipped:
+      return kConflict;
+    case Phase::kDiverged:
+      return kDiverged;
+    case Phase::kStopped:
+    case Phase::kHalted:
+      return kStopped;
+    default:
+      return {};
+  }
+}
+
+std::string Topic::obstacle() const {
+  if (!reason.empty() || !unread.empty()) {
+    return reason.empty() ? unread : reason;
+  }
+  for (const auto& [id, queue] : queues) {
+    if (id < readable && queue.is_blocked()) {
+      return fmt::format("queue {}: {}", id, queue.problem->detail);
+    }
+  }
+  return {};
+}
+
+std::string Topic::why_unsure() const {
+  return fmt::format(
+      "the source has compacted {} offsets before they were copied, so a tombstone may be missing "
+      "and its key live on here (restart the topic)",
+      unsure);
+}
+
+std::uint64_t caught_ns_of(const Topic& topic, bool waits, bool by_polls) noexcept {
+  if (topic.gone && topic.stop().empty()) {
+    return UINT64_MAX;
+  }
+  std::uint64_t oldest =
+      topic.is_copied() && topic.unread.empty() && topic.serial != 0 && (waits || topic.applied)
+          ? UINT64_MAX
+          : 0;
+  for (const auto& [id, queue] : topic.queues) {
+    // The report says that these are not protected.
+    const bool denied = waits && queue.problem && queue.problem->code == Errc::kDenied;
+    if (id < topic.readable && !denied) {
+      oldest = std::min(oldest, std::max(queue.caught_ns, by_polls ? queue.polled_ns : 0));
+    }
+  }
+  return oldest;
+}
+
+std::int64_t offset_in(const Offsets& offsets, std::string_view topic, std::int32_t id) {
+  const auto queues = offsets.find(topic);
+  return queues != offsets.end() && queues->second.contains(id) ? queues->second.at(id) : -1;
+}
+
+void Group::on(Event event, std::string why) {
+  phase = phase_after(Subject::kGroup, phase, event);
+  reason = std::move(why);
+  TENON_CHECK(reason.empty() == (is_ours() || phase == Phase::kNew),
+              "exactly a consumer group that is not copied has a reason");
 }
 
 bool Patterns::match(std::string_view name) const {
@@ -162,31 +390,31 @@ Topic* State::find(std::string_view name) noexcept {
   return nullptr;
 }
 
+Topic& State::waiting_topic(std::string_view name) {
+  Topic& topic = waiting[std::string(name)];
+  if (topic.phase == Phase::kNew) {
+    topic.on(Event::kPromote);  // they are always collected
+  }
+  return topic;
+}
+
 std::string encode(const State& state) {
   std::string text;
   proto::JsonWriter out(text);
   write_members(out.begin_object().member("version", kStateVersion), state);
-  for (const auto& [key, names] : {std::pair{"topic_patterns", &state.topic_patterns.all},
-                                   {"group_patterns", &state.group_patterns.all},
-                                   {"source_groups", &state.source_groups}}) {
-    out.key(key).begin_array();
-    for (const std::string& name : *names) {
-      out.value(name);
-    }
-    out.end_array();
-  }
   write_topics(out.key("topics"), state.topics);
   write_topics(out.key("waiting"), state.waiting);
   out.key("groups").begin_object();
   for (const auto& [name, group] : state.groups) {
     write_members(out.key(name).begin_object(), group);
+    TENON_CHECK(group.phase != Phase::kNew, "consumer group {} is stored without a state", name);
+    write_members(
+        out,
+        GroupFlags{
+            group.is_promoted(), group.phase == Phase::kPromoted, group.phase == Phase::kLocal});
     out.key("handed_over").begin_object();
     for (const auto& [topic, queues] : group.handed_over) {
-      out.key(topic).begin_object();
-      for (const auto& [id, offset] : queues) {
-        out.key(std::int64_t{id}).value(offset);
-      }
-      out.end_object();
+      write_value(out.key(topic), queues);
     }
     out.end_object().end_object();
   }
@@ -211,14 +439,15 @@ Result<State> decode_state(std::string_view json) {
   State state;
   Reader in;
   in.members(root, state);
-  in.names(root["topic_patterns"], state.topic_patterns.all);
-  in.names(root["group_patterns"], state.group_patterns.all);
-  in.names(root["source_groups"], state.source_groups);
   in.topics(root["topics"], state.topics);
   in.topics(root["waiting"], state.waiting);
   in.each(root["groups"], [&](const std::string& name, proto::JsonNode node) {
-    in.members(node, state.groups[name]);
-    in.offsets(node["handed_over"], state.groups[name].handed_over);
+    Group& group = state.groups[name];
+    GroupFlags flags;
+    in.members(node, group);
+    in.members(node, flags);
+    group.phase = phase_of(flags, !group.reason.empty());
+    in.offsets(node["handed_over"], group.handed_over);
   });
   return in.sound() ? Result<State>(std::move(state)) : damaged;
 }

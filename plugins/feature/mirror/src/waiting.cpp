@@ -5,7 +5,6 @@
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/base/text.h"
-#include "tenon/feature/dispatch.h"
 #include "tenon/feature/holds.h"
 #include "tenon/feature/put.h"
 #include "tenon/proto/properties.h"
@@ -25,17 +24,9 @@ namespace {
 namespace prop = proto::prop;
 
 constexpr std::string_view kDue = "DUE_MS";
-/// What was due so long before the copy was last complete counts as delivered.
+constexpr std::string_view kSourcePosition = "SOURCE_PHYS";
+/// If the source does not tell, what was due so long before the copy was last complete counts as delivered.
 constexpr std::int64_t kLateMaxMs = 3'600'000;
-
-std::string_view property_of(const proto::MessageView& m, std::string_view name) noexcept {
-  return proto::find_property(m.properties, name).value_or("");
-}
-
-std::int64_t time_in(const proto::MessageView& m, std::string_view name) noexcept {
-  return std::clamp<std::int64_t>(
-      proto::parse_long(property_of(m, name)).value_or(0), 0, kOffsetMax);
-}
 
 std::string record_of(const proto::MessageView& message) {
   proto::MessageRecord m = feature::copy_of(message);
@@ -96,20 +87,192 @@ Result<> Waiting::learn_levels() {
   return ok();
 }
 
+Result<> Waiting::read_progress() {
+  constexpr std::uint64_t kPauseNs = 300'000'000'000;  // the source logs each refusal
+  if (told_ || local_.broker().mono_ns() < ask_ns_) {
+    return ok();
+  }
+  std::vector<proto::Command> requests{{.code = proto::RequestCode::kGetAllDelayOffset}};
+  if (const Topic* const timer = state_.find(proto::kTimerTopic);
+      timer == nullptr || !timer->gone) {
+    requests.push_back({.code = proto::RequestCode::kGetTimerCheckPoint});
+  }
+  TENON_TRY(const auto responses, source_.ask_all(std::move(requests)));
+  told_ = state_.delivered;
+  told_->read_levels(responses[0].code == 0 ? responses[0].body : "");
+  told_->read_timer(responses.size() > 1 && responses[1].code == 0 ? responses[1].body : "");
+  const auto dispatch =
+      std::min<std::chrono::nanoseconds>(source_.options().interval, std::chrono::seconds(1));
+  told_ns_ = local_.broker().mono_ns() + static_cast<std::uint64_t>(dispatch.count());
+  ask_ns_ = told_ == Delivered{} ? told_ns_ + kPauseNs : 0;
+  if (state_.waiting.empty() && state_.waiting_from >= end()) {
+    state_.delivered = *told_;  // at the start, earlier deliveries are messages like all others
+  }
+  return ok();
+}
+
+void Waiting::confirm_progress() {
+  const auto lags = [this](const Topics::value_type& entry) {
+    const bool waits = state_.waiting.contains(entry.first);
+    return entry.second.is_ours() && caught_ns_of(entry.second, waits, true) < told_ns_;
+  };
+  const auto is_awaited = [&](const auto& entry) {
+    return lags(entry) && entry.second.obstacle().empty();
+  };
+  if (!told_ || std::ranges::any_of(state_.waiting, lags) ||
+      std::ranges::any_of(state_.topics, is_awaited)) {
+    return;
+  }
+  for (auto& entry : state_.topics) {
+    auto& own = entry.second.delivered;
+    own = lags(entry) ? std::optional(own.value_or(state_.delivered)) : std::nullopt;
+  }
+  state_.delivered = *std::exchange(told_, std::nullopt);
+}
+
+Result<> Waiting::await_dispatch() {
+  while (state_.waiting_from < end() && local_.broker().mono_ns() < told_ns_) {
+    TENON_TRY(source_.breathe(std::chrono::milliseconds(20)));
+  }
+  return ok();
+}
+
+void Waiting::rewind(std::string_view topic, std::uint32_t queue_id, std::int64_t offset) {
+  const auto lower = [&](Delivered& delivered) {
+    std::int64_t& next = topic == proto::kTimerTopic
+                             ? delivered.timer_offset
+                             : delivered.levels[static_cast<std::int32_t>(queue_id) + 1];
+    next = std::min(next, offset);
+  };
+  lower(state_.delivered);
+  for (auto& [name, copy] : state_.topics) {
+    copy.life_from = 0;  // positions may be used again too
+    if (copy.delivered) {
+      lower(*copy.delivered);
+    }
+  }
+  ask_anew();
+}
+
+void Waiting::ask_anew() {
+  told_.reset();
+  ask_ns_ = 0;
+  for (auto& [name, topic] : state_.topics) {
+    topic.knows_life = false;
+  }
+}
+
+Result<> Waiting::learn_lives() {
+  std::vector<proto::Command> requests;
+  std::vector<Topic*> asked;
+  for (auto& [name, topic] : state_.topics) {
+    topic.knows_life = topic.knows_life && !topic.gone;
+    if (!topic.knows_life && !topic.gone && topic.is_ours()) {
+      requests.push_back({.code = proto::RequestCode::kGetTopicConfig});
+      requests.back().set("topic", name).set("withLife", "true");
+      asked.push_back(&topic);
+    }
+  }
+  TENON_TRY(const auto responses, source_.ask_all(std::move(requests)));
+  for (std::size_t i = 0; i < asked.size(); ++i) {
+    const auto from =
+        std::clamp<std::int64_t>(responses[i].field_long("lifeFrom").value_or(0), 0, kOffsetMax);
+    state_.changed = std::exchange(asked[i]->life_from, from) != from || state_.changed;
+    asked[i]->knows_life = true;
+  }
+  return ok();
+}
+
+/// Whether the source has delivered it, with the copy of that here, or never will.
+bool Waiting::is_spent(const Kept& kept) const {
+  const auto names = feature::origin_of_waiting(kept.message).topics;
+  for (const std::string_view name : names) {
+    if (const Topic* const topic = state_.find(name);
+        topic != nullptr && kept.phys < topic->life_from) {
+      return true;
+    }
+  }
+  const Topic* const topic = state_.find(names[0]);
+  const Delivered& delivered =
+      topic != nullptr && topic->delivered ? *topic->delivered : state_.delivered;
+  if (const auto covered = delivered.covers(kept.message, kept.due_ms)) {
+    return *covered;
+  }
+  const bool has_copy = kept.offset >= 0 && topic != nullptr && topic->is_ours() && !topic->gone;
+  return kept.due_ms <
+         std::min(local_.broker().trusted_ms(), has_copy ? topic->complete_ms : kOffsetMax) -
+             kLateMaxMs;
+}
+
+bool Waiting::has_expired() const noexcept {
+  const feature::Log& log = local_.log();
+  return state_.waiting_from < log.bounds(log.find_queue(kWaitingTopic, 0)).min_offset;
+}
+
+Result<> Waiting::review() {
+  const feature::Log& log = local_.log();
+  if (has_expired() && log.lacks_records()) {
+    return ok();  // another member may have them
+  }
+  if (has_expired()) {
+    state_.unprotected = "retention here has deleted some, which are read again";
+    log_warn("mirror", "retention has deleted copies of waiting messages, which are read again");
+    state_.waiting_from = log.bounds(log.find_queue(kWaitingTopic, 0)).min_offset;
+    state_.waiting.clear();
+    state_.changed = true;
+  }
+  if (state_.waiting.empty()) {
+    popped_until_.clear();
+    return ok();
+  }
+  return for_each_kept([this](const Kept& kept) -> Result<bool> {
+    if (kept.offset != state_.waiting_from || !is_spent(kept)) {
+      return false;
+    }
+    ++state_.waiting_from;
+    state_.moved = true;
+    return true;
+  });
+}
+
+Result<std::map<std::string, std::int64_t>> Waiting::pops_in_flight() {
+  std::map<std::string, std::int64_t> until;
+  TENON_TRY(for_each_kept([&](const Kept& kept) -> Result<bool> {
+    if (property_of(kept.message, prop::kRealTopic).starts_with(kRevivePrefix) && !is_spent(kept)) {
+      std::int64_t& ms = until[popping_group(kept.message)];
+      ms = std::max(ms, kept.due_ms + (state_.delivered.timer_ms > 0 ? 0 : kLateMaxMs));
+    }
+    return true;
+  }));
+  return until;
+}
+
 tenon_status Waiting::keep(const proto::MessageView& message) {
   const std::int64_t due_ms =
       message.topic == proto::kScheduleTopic
           ? levels_.deliver_ms(std::clamp(message.queue_id, 0, record::kDelayLevelMax) + 1,
                                mark_of(message).source_ms)
-          : time_in(message, prop::kTimerOutMs);
+          : number_in(message, prop::kTimerOutMs);
   feature::Broker& broker = local_.broker();
-  if (!is_selected(state_, property_of(message, prop::kRealTopic)) ||
-      due_ms < broker.trusted_ms() - kLateMaxMs) {
+  const std::string_view topic = property_of(message, prop::kRealTopic);
+  // Of a consumer group's pops, only the one that ends last is needed.
+  const std::string popper = topic.starts_with(kRevivePrefix) ? popping_group(message) : "";
+  const bool is_wanted =
+      popper.empty() ? is_selected(state_, topic)
+                     : state_.group_patterns.match(popper) && due_ms > popped_until_[popper];
+  if (!is_wanted || is_spent({message, due_ms})) {
     return TENON_UNCHANGED;
   }
   const std::string body = record_of(message);
   std::string properties;
   proto::append_property(properties, kDue, std::to_string(due_ms));
+  proto::append_property(properties, kSourcePosition, std::to_string(message.phys_offset));
+  // Denials of access follow these.
+  for (const std::string_view name : {prop::kRealTopic, prop::kRetryTopic}) {
+    if (const std::string_view value = property_of(message, name); !value.empty()) {
+      feature::append_if_room(properties, name, value);
+    }
+  }
   const proto::MessageRecord envelope{.topic = kWaitingTopic,
                                       .born_ms = broker.wall_ms(),
                                       .born_host = broker.store_host(),
@@ -119,6 +282,9 @@ tenon_status Waiting::keep(const proto::MessageView& message) {
                                       .properties = properties};
   const tenon_append_result put = feature::put_message(broker.log(), envelope);
   kept_end_ = put.status >= 0 ? put.queue_offset + 1 : kept_end_;
+  if (put.status >= 0 && !popper.empty()) {
+    popped_until_[popper] = due_ms;
+  }
   return put.status;
 }
 
@@ -129,8 +295,7 @@ void Waiting::replay(const proto::MessageView& record) {
       topic->release_from = offset + 1;
     }
   } else if (const auto kept = proto::decode_message(record.body)) {
-    Topic& topic = state_.waiting[std::string(kept.value().topic)];
-    topic.collecting = true;
+    Topic& topic = state_.waiting_topic(kept.value().topic);
     Queue& queue = topic.queues[static_cast<std::uint32_t>(kept.value().queue_id)];
     queue.last = mark_of(kept.value());
     queue.next = offset + 1;
@@ -143,7 +308,7 @@ bool Waiting::has_release() const noexcept {
   });
 }
 
-Result<> Waiting::for_each_kept(const Visit& visit) {
+Result<> Waiting::for_each_kept(const std::function<Result<bool>(const Kept&)>& visit) {
   constexpr std::int64_t kBreathRecords = 256;
   const feature::Log& log = local_.log();
   const tenon_queue queue = log.find_queue(kWaitingTopic, 0);
@@ -154,56 +319,58 @@ Result<> Waiting::for_each_kept(const Visit& visit) {
   for (std::int64_t offset = std::max(bounds.min_offset, state_.waiting_from);
        offset < bounds.max_offset;
        ++offset) {
-    Result<> visited = ok();
+    Result<bool> visited = true;
     const Result<> read = read_record(log, queue, offset, [&](const proto::MessageView& envelope) {
       const auto kept = proto::decode_message(envelope.body);
-      visited = kept ? visit(offset, kept.value(), time_in(envelope, kDue)) : kept.error();
+      const auto phys = proto::parse_long(property_of(envelope, kSourcePosition));
+      visited =
+          kept ? visit({kept.value(), number_in(envelope, kDue), phys.value_or(kOffsetMax), offset})
+               : kept.error();
     });
     if (!read && read.error().code != Errc::kNotFound) {
       return read.error();
     }
     TENON_TRY(visited);
+    if (!visited.value()) {
+      break;
+    }
     TENON_TRY(offset % kBreathRecords == 0 ? source_.breathe() : ok());
   }
   return ok();
 }
 
 Result<> Waiting::release() {
-  if (!feature::wait_dispatched(local_.log())) {
-    return Error{Errc::kBusy, "the local queues are behind the log"};
-  }
-  std::unordered_set<std::string> recalled;
-  TENON_TRY(for_each_kept([&](std::int64_t, const proto::MessageView& m, std::int64_t) -> Result<> {
-    if (const std::string_view key = property_of(m, prop::kTimerDelUniqKey); !key.empty()) {
-      recalled.emplace(key);
-    }
-    return ok();
+  TENON_TRY(recalls_.read_local(local_.broker()));  // which waits for the local queues
+  Recalls recalled = recalls_;
+  TENON_TRY(for_each_kept([&](const Kept& kept) -> Result<bool> {
+    recalled.add(kept.message);
+    return true;
   }));
   std::unordered_set<std::uint64_t> seen;
   std::set<std::tuple<std::uint64_t, std::int32_t, std::int64_t>> places;  // of those without an id
   std::int64_t scheduled = 0;
-  const auto visit =
-      [&](std::int64_t offset, const proto::MessageView& m, std::int64_t due_ms) -> Result<> {
+  const auto visit = [&](const Kept& kept) -> Result<bool> {
+    const proto::MessageView& m = kept.message;
     const auto found = state_.topics.find(property_of(m, prop::kRealTopic));
-    if (found == state_.topics.end() || offset >= found->second.release_to ||
-        !property_of(m, prop::kTimerDelUniqKey).empty()) {
-      return ok();
+    if (found == state_.topics.end() || kept.offset >= found->second.release_to ||
+        !property_of(m, prop::kTimerDelUniqKey).empty() || is_spent(kept) ||
+        (m.topic == proto::kTimerTopic && recalled.has(m)) ||
+        std::cmp_greater(local_.log().deleted_at(found->first), found->second.since)) {
+      return true;
     }
     auto& [name, topic] = *found;
-    const std::string id(property_of(m, prop::kUniqKey));
-    const bool waits = due_ms >= topic.complete_ms - kLateMaxMs && !recalled.contains(id) &&
-                       !recalled.contains(fmt::format("{}+{}", name, id));
+    const std::string_view id = property_of(m, prop::kUniqKey);
     // Equal messages without an id are several, unless one of them was stored or read again.
-    const bool is_another = id.empty() && time_in(m, prop::kTimerRollTimes) == 0 &&
+    const bool is_another = id.empty() && number_in(m, prop::kTimerRollTimes) == 0 &&
                             places.emplace(identity_of(m), m.queue_id, m.queue_offset).second;
     const bool is_new = seen.insert(identity_of(m)).second || is_another;
-    if (offset >= topic.release_from && waits && is_new) {
+    if (kept.offset >= topic.release_from && is_new) {
       TENON_TRY(const bool delivered, was_delivered(name, m));
-      TENON_TRY(delivered ? ok() : schedule(m, due_ms, offset));
+      TENON_TRY(delivered ? ok() : schedule(m, kept.due_ms, kept.offset));
       scheduled += delivered ? 0 : 1;
     }
-    topic.release_from = std::max(topic.release_from, offset + 1);
-    return ok();
+    topic.release_from = std::max(topic.release_from, kept.offset + 1);
+    return true;
   };
   TENON_TRY(for_each_kept(visit));
   for (auto& [name, topic] : state_.topics) {
@@ -214,6 +381,7 @@ Result<> Waiting::release() {
   return ok();
 }
 
+/// The source's progress is some seconds old, so later deliveries are looked up here.
 /// False also where the key index cannot tell: the message then comes twice.
 Result<bool> Waiting::was_delivered(std::string_view topic,
                                     const proto::MessageView& message) const {
@@ -272,27 +440,11 @@ Result<> Waiting::schedule(const proto::MessageView& message,
   return ok();
 }
 
-void hold_waiting(feature::Broker& broker, std::int64_t& from, const tenon_queue_sink& out) {
-  const feature::Log& log = broker.log();
-  const tenon_queue queue = log.find_queue(kWaitingTopic, 0);
-  const tenon_queue_bounds bounds = log.bounds(queue);
-  // While the source is away, what comes due there is not delivered.
+void hold_waiting(const feature::Log& log, const tenon_queue_sink& out) {
   std::uint64_t end = 0;
-  const Result<State> state = read_state(log, end);
-  std::int64_t contact_ms = state && !state.value().is_active() ? kOffsetMax : 0;
-  for (const auto& entry : state ? state.value().topics : Topics()) {
-    contact_ms = std::max(contact_ms, entry.second.complete_ms);
+  if (const Result<State> state = read_state(log, end); !state || state.value().is_active()) {
+    feature::hold_from(log, kWaitingTopic, 0, state ? state.value().waiting_from : 0, out);
   }
-  const std::int64_t spent_ms = std::min(broker.trusted_ms(), contact_ms) - kLateMaxMs;
-  for (from = std::clamp(from, bounds.min_offset, bounds.max_offset); from < bounds.max_offset;
-       ++from) {
-    bool needed = true;
-    const auto look = [&](const proto::MessageView& m) { needed = time_in(m, kDue) >= spent_ms; };
-    if (!read_record(log, queue, from, look) || needed) {
-      break;
-    }
-  }
-  feature::hold_from(log, kWaitingTopic, 0, from, out);
 }
 
 }  // namespace tenon::mirror

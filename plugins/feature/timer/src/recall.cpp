@@ -3,9 +3,11 @@
 #include "timer_rules.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/feature/own_retention.h"
 #include "tenon/feature/put.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/fields.h"
+#include "tenon/proto/mirror.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
 
@@ -27,6 +29,26 @@ bool has_separator(std::string_view text) noexcept {
   return text.find(proto::kPropertySeparator) != std::string_view::npos;
 }
 
+/// The source delivers the messages of a topic that follows it, and does not learn of a recall here.
+bool follows_a_source(const Broker& broker, std::string_view topic) {
+  const std::string settings = settings_named(broker, TENON_CONFIG_TOPIC, topic);
+  if (attribute_in_force(settings, proto::kMirrorAttribute).empty()) {
+    return false;
+  }
+  const tenon_kv field{plugin::str("takesSends"), plugin::str(topic)};
+  tenon_invoke asked{};
+  asked.size = sizeof asked;
+  asked.code = proto::MirrorCode::kStatus;
+  asked.fields = &field;
+  asked.field_count = 1;
+  asked.timeout_ms = 3000;
+  const tenon_sink ignored{
+      sizeof ignored, 0, nullptr, [](void*, const tenon_kv*, std::size_t) noexcept {}};
+  std::int32_t code = 0;
+  return broker.api().invoke(broker.api().ctx, &asked, &code, &ignored, nullptr) < 0 ||
+         (code != Code::kSuccess && code != Code::kRequestCodeNotSupported);
+}
+
 /// Java's checks in their order. A reply means: refused.
 std::optional<Reply> check(const Broker& broker, std::string_view topic, std::string_view text) {
   const auto refuse = [](std::int32_t code, std::string_view remark) {
@@ -43,6 +65,9 @@ std::optional<Reply> check(const Broker& broker, std::string_view topic, std::st
   if (!broker.has_topic(topic)) {
     return refuse(Code::kTopicNotExist,
                   fmt::format("recall failed, the topic[{}] not exist", topic));
+  }
+  if (follows_a_source(broker, topic)) {
+    return refuse(Code::kNoPermission, "recall failed, the topic is a copy; recall at its source");
   }
   const auto handle = decode_recall_handle(text);
   if (handle.has_error()) {

@@ -13,6 +13,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <iterator>
 #include <map>
 #include <set>
 #include <utility>
@@ -56,7 +57,9 @@ ops::Failure mirror_failure(ops::Failure failure) {
 
 std::string complete_text(proto::JsonNode row) {
   const auto ms = row["complete_ms"].integer();
-  return ms ? time_text(*ms) : "never";
+  const std::int64_t missed = row["missed"].integer().value_or(0);
+  return (ms ? time_text(*ms) : "never") +
+         (missed > 0 ? fmt::format(", but for {} missed", missed) : "");
 }
 
 /// Repeats a request at the broker group's present master, while that is busy or changes.
@@ -104,6 +107,7 @@ MirrorReplies rehearse_mirror_order(const Context& context,
     auto reply =
         ask_mirror(context, asked, cluster, broker.name, {proto::MirrorCode::kChange, fields});
     if (reply) {
+      incomplete = incomplete || (o.force && reply.value().root()["absent"].size() > 0);
       replies.emplace(broker.name, std::move(reply).value());
       continue;
     }
@@ -154,7 +158,7 @@ void check_mirror_names(const MirrorCommand& o, const MirrorReplies& replies, op
       fail(sdk::Errc::kNotFound, "not mirrored: " + ops::some_names(unknown));
     }
     if (!unknown.empty()) {
-      plan.warnings.push_back("not at the source, or not yet: " + ops::some_names(unknown));
+      plan.warnings.push_back("not at the source yet, or left alone: " + ops::some_names(unknown));
     }
   }
 }
@@ -174,6 +178,7 @@ void show_mirror_outcome(const Context& context,
         table.add(at, noun, row["name"].string(), complete_text(row));
       });
     }
+    json.key("given_up").writer().value(reply.root()["given_up"]);
     json.end_object();
     lines +=
         escape_controls(fmt::format("{}: {}: done", broker, mirror_effect(o, reply.root()))) + '\n';
@@ -183,6 +188,18 @@ void show_mirror_outcome(const Context& context,
   } else {
     write_output(o.force ? lines + '\n' + table.text() + '\n' : lines);
   }
+}
+
+/// @param key  "notes", or "given_up" for what only a forced order passes over
+std::vector<std::string> mirror_notes(const MirrorReplies& replies, std::string_view key) {
+  std::vector<std::string> notes;
+  for (const auto& [broker, reply] : replies) {
+    for_each_element(reply.root()[key], [&, &at = broker](proto::JsonNode note) {
+      notes.push_back(
+          fmt::format("{}: {}{}", at, key == "notes" ? "" : "given up: ", note.string()));
+    });
+  }
+  return notes;
 }
 
 /// Of the named topics, those that are stopped on some broker group. Only there they restart.
@@ -253,13 +270,21 @@ int change_mirror(const Context& context, MirrorCommand o) {
     if (o.verb != "restart" || reply.root()["topics"].size() > 0) {
       plan.steps.push_back({broker, mirror_effect(o, reply.root()), run});
     }
-    for_each_element(reply.root()["notes"], [&, &at = broker](proto::JsonNode note) {
-      plan.warnings.push_back(fmt::format("{}: {}", at, note.string()));
-    });
+  }
+  std::vector<std::string> notes = plan.warnings;
+  for (const char* key : {"given_up", "notes"}) {
+    std::ranges::move(mirror_notes(replies, key), std::back_inserter(plan.warnings));
   }
   ops::Cluster brokers = cluster.brokers(o.cluster);
   if (carry_out(context, o.consent.asking_at_a_terminal(), brokers, plan)) {
-    print_some_notes(plan.warnings);
+    std::erase_if(replies, [&done](const auto& entry) { return done.contains(entry.first); });
+    for (const MirrorReplies* part : {&done, &replies}) {
+      std::ranges::move(mirror_notes(*part, "notes"), std::back_inserter(notes));
+    }
+    print_some_notes(notes);
+    for (const std::string& loss : mirror_notes(done, "given_up")) {
+      print_note(escape_controls(loss));
+    }
     show_mirror_outcome(context, o, done);
   }
   return incomplete ? kExitFailed : kExitOk;
@@ -391,12 +416,13 @@ void add_mirror(CLI::App& app, Context& context) {
       command("promote", "Open all, or the named ones, for sends and consumers here");
   names(promote, "--topic", o->topics, "Only these, with the consumer groups that read them");
   names(promote, "--group", o->groups, "Only these consumer groups");
-  promote.add_flag("--force", o->force, "Ask the source nothing; what was not copied is missing");
+  promote.add_flag(
+      "--force", o->force, "Also if the source is down or has more; lists what is given up");
   CLI::App& end = command("end", "Stop collecting, so that the source can be switched off");
   end.add_option("--quiet", o->quiet, "How long no send must have reached the source")
       ->check(check_duration)
       ->capture_default_str();
-  end.add_flag("--force", o->force, "Ask the source nothing, and promote what still follows");
+  end.add_flag("--force", o->force, "Promote what still follows, and list what is given up");
   CLI::App& restart =
       command("restart", "Delete the local messages of topics, and copy them again");
   names(restart, "TOPIC", o->topics, "Topics that follow, or are stopped")->required();

@@ -1,0 +1,403 @@
+#include "inventory.h"
+
+#include "catalog.h"
+
+#include "tenon/base/endian.h"
+#include "tenon/base/text.h"
+#include "tenon/ops/drain.h"
+#include "tenon/ops/status.h"
+#include "tenon/ops/waiting.h"
+#include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/properties.h"
+#include "tenon/proto/topics.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace tenon::mirror {
+namespace {
+
+std::int64_t unread_by(const std::vector<ops::Backlog>& parts, std::string_view group) {
+  std::int64_t sum = 0;
+  for (const ops::Backlog& part : parts) {
+    sum += part.group == group ? part.messages : 0;
+  }
+  return sum;
+}
+
+/// Offsets of a lite topic are kept under "%LMQ%$parent$name".
+std::string subscribed_topic(const std::string& name) {
+  constexpr std::string_view kLite = "%LMQ%$";
+  return name.starts_with(kLite)
+             ? name.substr(kLite.size(), name.find('$', kLite.size()) - kLite.size())
+             : name;
+}
+
+}  // namespace
+
+ops::Result<proto::Command> Inventory::call(const ops::Broker& /*broker*/, proto::Command request) {
+  TENON_TRY(auto response, source_.ask(std::move(request)));
+  return response;
+}
+
+ops::Result<std::optional<proto::TopicRoute>> Inventory::route(const std::string& topic) {
+  TENON_TRY(auto found, source_.route(topic));
+  return found;
+}
+
+ops::Result<> Inventory::delete_route(const proto::KvTable& /*fields*/) {
+  return Error{Errc::kUnsupported, "an inventory changes nothing"};
+}
+
+/// What the source refuses to tell counts as missing. @return an error that may pass
+Result<> Inventory::known(std::string_view what, const ops::Result<>& counted) {
+  if (counted) {
+    return ok();
+  }
+  const Errc code = counted.error().code;
+  if (code == Errc::kBusy || code == Errc::kNotReady || code == Errc::kCancelled) {
+    return Error{code, counted.error().detail};
+  }
+  effect_.missing.insert(
+      fmt::format("the source does not tell {}: {}", what, counted.error().detail));
+  return ok();
+}
+
+/// @param group  empty: nobody is known to read it, so every message counts
+void Inventory::count_expired(const std::string& name,
+                              const Topic& topic,
+                              const std::string& group) {
+  const feature::Log& log = local_.log();
+  std::int64_t count = 0;
+  for (const auto& [id, queue] : topic.queues) {
+    std::int64_t from = queue.source_begin;
+    if (!group.empty()) {
+      const Group& reader = state_.groups.at(group);
+      const auto queue_id = static_cast<std::int32_t>(id);
+      from = std::max({from,
+                       offset_in(reader.latest, name, queue_id),
+                       reader.follows() ? -1 : local_.offset(group, name, queue_id)});
+    }
+    const std::int64_t kept_from = std::min({log.bounds(log.find_queue(name, id)).min_offset,
+                                             topic.is_promoted() ? queue.same_until : kOffsetMax,
+                                             queue.source_end});
+    count = std::min(count + std::max<std::int64_t>(kept_from - from, 0), kOffsetMax);
+  }
+  // Compaction moves the beginning of a queue too.
+  if (count > 0 && !ops::is_compacted(local_.topic(name).value_or(proto::TopicConfig{}))) {
+    effect_.missing.insert(fmt::format(
+        "retention here has deleted {} of topic {} that {} read (consume them at the source, or "
+        "keep messages longer here and restart the topic)",
+        ops::counted(count, "message"),
+        name,
+        group.empty() ? "no consumer group has" : fmt::format("consumer group {} has not", group)));
+  }
+}
+
+void Inventory::count_in_copies() {
+  Names read;
+  Names needed = effect_.topics;
+  for (const auto& [name, group] : state_.groups) {
+    for (const auto& entry : group.latest) {
+      const auto topic = state_.topics.find(entry.first);
+      read.insert(entry.first);
+      if (effect_.groups.contains(name) && topic != state_.topics.end() &&
+          topic->second.is_ours()) {
+        needed.insert(entry.first);
+        count_expired(entry.first, topic->second, name);
+      }
+    }
+  }
+  for (const std::string& name : needed) {
+    const Topic& topic = state_.topics.at(name);
+    if (topic.phase == Phase::kFollowing && !read.contains(name)) {
+      count_expired(name, topic, "");
+    }
+    if (topic.unsure > 0) {
+      effect_.missing.insert(fmt::format("topic {}: {}", name, topic.why_unsure()));
+    }
+    if (topic.missed > 0) {
+      effect_.notes.push_back(
+          fmt::format("the source has deleted {} of topic {} before the mirror came to them",
+                      ops::counted(topic.missed, "message"),
+                      name));
+    }
+  }
+}
+
+ops::Result<Inventory::Backlogs> Inventory::backlog_of(const std::string& topic) {
+  if (!backlogs_.contains(topic)) {
+    TENON_TRY(const auto queues, ops::find_queues(cluster_, topic));
+    TENON_TRY(auto parts, ops::queue_backlog(cluster_, topic, queues));
+    const auto told =
+        cluster_.call(source_.broker(), {proto::RequestCode::kGetTopicConfig, {{"topic", topic}}});
+    const auto config = proto::decode_topic_config(told ? told.value().body : "");
+    if (config && ops::message_type_of(config.value()) == "lite") {
+      TENON_TRY(ops::count_lite_topics(cluster_, topic, parts));
+    }
+    backlogs_[topic] = std::move(parts);
+  }
+  return backlogs_.at(topic);
+}
+
+ops::Result<> Inventory::count_unselected(const std::string& group, const std::string& topic) {
+  TENON_TRY(const Backlogs parts, backlog_of(topic));
+  if (const std::int64_t count = unread_by(parts, group); count > 0) {
+    effect_.missing.insert(fmt::format(
+        "consumer group {} has {} to read in topic {}, which is not copied (select it, or consume "
+        "them at the source)",
+        group,
+        ops::counted(count, "message"),
+        topic));
+  } else if (!proto::holds_failed_messages(topic)) {
+    effect_.notes.push_back(
+        fmt::format("consumer group {} also reads topic {}, which is not copied", group, topic));
+  }
+  if (!unselected_.insert(topic).second || state_.moved_topics.contains(topic)) {
+    return ok();
+  }
+  // Only Tenon lists them.
+  const auto list =
+      ops::list_waiting(cluster_, {.topic = topic, .limit = 1, .body = {.max_bytes = 0}});
+  if (list && (!list.value().messages.empty() || list.value().withheld > 0)) {
+    effect_.missing.insert(fmt::format(
+        "messages for consumer group {} wait for topic {}, which is not copied (select it)",
+        group,
+        topic));
+  }
+  return ok();
+}
+
+ops::Result<> Inventory::count_skipped(const std::string& name, const Topic& topic) {
+  TENON_TRY(const Backlogs parts, backlog_of(name));
+  std::int64_t most = 0;
+  for (const ops::Backlog& part : parts) {
+    most = std::max(most, part.messages);
+  }
+  if (most > 0) {
+    effect_.missing.insert(fmt::format("topic {} has {} at the source: {}",
+                                       name,
+                                       ops::counted(most, "unread message"),
+                                       topic.reason));
+  }
+  return ok();
+}
+
+/// A consumer group that is not selected has no offset here, and may begin behind what it has to read.
+ops::Result<> Inventory::count_strangers(const std::string& topic, const proto::Command& readers) {
+  if (readers.code == proto::ResponseCode::kRequestCodeNotSupported) {  // as by RocketMQ's proxy
+    effect_.notes.push_back("the source cannot tell which consumer groups read topic " + topic);
+    return ok();
+  }
+  if (readers.code != 0) {
+    return ops::failure_of(readers);
+  }
+  TENON_TRY(const auto list, proto::decode_group_list(readers.body));
+  for (const std::string& group : list.groups) {
+    if (state_.groups.contains(group) || !is_copyable_group(group)) {
+      continue;
+    }
+    TENON_TRY(const Backlogs parts, backlog_of(topic));
+    if (const std::int64_t count = unread_by(parts, group); count > 0) {
+      effect_.missing.insert(fmt::format(
+          "consumer group {} is not copied, and has {} to read in topic {} (select it, or consume "
+          "them at the source)",
+          group,
+          ops::counted(count, "message"),
+          topic));
+    } else if (state_.moved_groups.contains(group) && !state_.promoted) {
+      effect_.missing.insert(fmt::format(
+          "consumer group {} has moved here without its offsets in topic {} (select it)",
+          group,
+          topic));
+    } else {
+      effect_.notes.push_back(fmt::format(
+          "consumer group {} reads topic {} at the source, and is not copied", group, topic));
+    }
+  }
+  return ok();
+}
+
+ops::Result<> Inventory::count_closed() {
+  auto closed = ops::closed_queues(cluster_, source_.broker());
+  if (!closed &&
+      (closed.error().code == Errc::kDenied || closed.error().code == Errc::kUnsupported)) {
+    return ok();  // no consumer can read them at the source either
+  }
+  TENON_TRY(closed);
+  for (auto& [name, queues] : closed.value()) {
+    if (!effect_.topics.contains(name)) {
+      continue;
+    }
+    std::erase_if(queues,
+                  [&copies = state_.topics.at(name).queues, &topic = name, this](
+                      const ops::QueueRange& range) {
+                    const auto id = static_cast<std::uint32_t>(range.queue);
+                    return (copies.contains(id) ? copies.at(id).next : local_.end_of(topic, id)) >=
+                           range.end;
+                  });
+    TENON_TRY(const auto parts, ops::closed_backlog(cluster_, name, queues));
+    if (!parts.empty()) {
+      effect_.missing.insert(fmt::format(
+          "topic {} has unread messages in closed queues (raise its read queues at the source)",
+          name));
+    }
+  }
+  return ok();
+}
+
+Result<> Inventory::count_uncopied() {
+  for (const std::string& name : effect_.groups) {
+    const Group& group = state_.groups.at(name);
+    Names topics;
+    for (const auto& entry : group.latest) {
+      topics.insert(subscribed_topic(entry.first));
+    }
+    for (const std::string& topic : group.is_ours() ? topics : Names()) {
+      if (const auto copy = state_.topics.find(topic);
+          copy == state_.topics.end() || copy->second.phase == Phase::kSkipped) {
+        TENON_TRY(known(
+            fmt::format(
+                "what consumer group {} has to read in topic {}, which is not copied", name, topic),
+            count_unselected(name, topic)));
+      }
+    }
+  }
+  std::vector<proto::Command> requests;
+  for (const std::string& name : effect_.topics) {
+    const Topic& topic = state_.topics.at(name);
+    if (!topic.gone && !topic.is_ours()) {
+      TENON_TRY(known(fmt::format("what topic {} holds", name), count_skipped(name, topic)));
+    } else if (topic.readable > 0 && topic.group.empty()) {
+      requests.push_back({.code = proto::RequestCode::kQueryTopicConsumeByWho});
+      requests.back().set("topic", name);
+    }
+  }
+  TENON_TRY(const auto readers, source_.ask_all(requests));
+  for (std::size_t i = 0; i < readers.size(); ++i) {
+    const std::string topic(requests[i].field("topic").value_or(""));
+    TENON_TRY(known(fmt::format("what other consumer groups have to read in topic {}", topic),
+                    count_strangers(topic, readers[i])));
+  }
+  return known("what its closed queues hold", count_closed());
+}
+
+/// @return -1 if there is none, or the account is not told
+ops::Result<std::int64_t> Inventory::committed(std::string_view group,
+                                               std::string_view topic,
+                                               std::int32_t id) {
+  TENON_TRY(const auto response, source_.ask(offset_request(group, topic, id)));
+  return std::clamp<std::int64_t>(response.field_long("offset").value_or(-1), -1, kOffsetMax);
+}
+
+/// Up to where the queue ends at first. A topic that the source lacks is empty.
+ops::Result<> Inventory::scan(std::string_view topic,
+                              std::int32_t id,
+                              std::int64_t from,
+                              const Visit& visit) {
+  constexpr std::int32_t kCount = 1024;
+  for (std::int64_t at = std::max<std::int64_t>(from, 0), end = kOffsetMax; at < end;) {
+    TENON_TRY(auto response,
+              source_.ask(pull_request(topic, static_cast<std::uint32_t>(id), at, kCount)));
+    if (response.code == proto::ResponseCode::kTopicNotExist) {
+      return ok();
+    }
+    TENON_TRY(const Pulled pulled, Pulled::from(std::move(response)));
+    std::ranges::for_each(pulled.messages, visit);
+    end = std::min(end, pulled.max_offset);
+    const std::int64_t next =
+        pulled.messages.empty() ? pulled.next_offset : pulled.messages.back().queue_offset + 1;
+    if (next <= at && at < end) {
+      return Error{Errc::kBusy,
+                   fmt::format("the source delivers nothing at offset {} of {}", at, topic)};
+    }
+    at = std::max(at, next);
+  }
+  return ok();
+}
+
+/// Tenon counts them, but not by topic. So they are read from the two queues that either broker keeps.
+ops::Result<> Inventory::count_transactions() {
+  constexpr std::string_view kDecisions = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
+  constexpr std::string_view kChecker = "CID_RMQ_SYS_TRANS";
+  const auto counted = ops::waiting_backlog(cluster_, source_.broker());
+  if (counted &&
+      std::ranges::count(counted.value(), ops::Backlog::Kind::kHalf, &ops::Backlog::kind) == 0) {
+    return ok();
+  }
+  TENON_TRY(const std::int64_t decisions_from, committed(kChecker, kDecisions, 0));
+  TENON_TRY(const std::int64_t halves_from, committed(kChecker, proto::kHalfTopic, 0));
+  std::map<std::int64_t, std::string> ids;  // by offset; a check-back stores its half again
+  std::map<std::string, std::string> open;  // topics by id
+  TENON_TRY(scan(proto::kHalfTopic, 0, halves_from, [&](const proto::MessageView& half) {
+    const std::string topic(property_of(half, proto::prop::kRealTopic));
+    if (effect_.topics.contains(topic) || unselected_.contains(topic)) {
+      open[ids[half.queue_offset] = fmt::format("{} {}", topic, sum_of(half))] = topic;
+    }
+  }));
+  const auto decide = [&](const proto::MessageView& decision) {
+    for (const std::string& offset : split_list(as_text(decision.body), ",")) {
+      if (const auto id = ids.find(proto::parse_long(offset).value_or(-1)); id != ids.end()) {
+        open.erase(id->second);
+      }
+    }
+  };
+  TENON_TRY(open.empty() ? ops::Result<>(ok()) : scan(kDecisions, 0, decisions_from, decide));
+  std::map<std::string, std::int64_t> by_topic;
+  for (const auto& [id, topic] : open) {
+    ++by_topic[topic];
+  }
+  for (const auto& [topic, count] : by_topic) {
+    effect_.missing.insert(
+        fmt::format("topic {} has {} at the source (keep a producer there until that is decided)",
+                    topic,
+                    ops::counted(count, "open transaction")));
+  }
+  return ok();
+}
+
+/// The check points of pops whose invisible time is over, and which RocketMQ has yet to turn into retries.
+ops::Result<> Inventory::count_revivals() {
+  const std::string topic = std::string(kRevivePrefix) + source_.cluster();
+  TENON_TRY(const auto found, route(topic));
+  if (!found || cluster_.call(source_.broker(), {proto::RequestCode::kGetRoleStatus})) {
+    return ok();  // Tenon has that topic only from a store of RocketMQ
+  }
+  TENON_TRY(const auto queues, ops::find_queues(cluster_, topic));
+  std::string popper;
+  for (const ops::QueueRange& range : queues) {
+    // Trap: the offset of this group is the last that was handled, not the next.
+    TENON_TRY(const std::int64_t handled,
+              committed("CID_RMQ_SYS_REVIVE_GROUP", topic, range.queue));
+    TENON_TRY(scan(topic, range.queue, handled + 1, [&](const proto::MessageView& record) {
+      if (std::string group = popping_group(record); effect_.groups.contains(group)) {
+        popper = std::move(group);
+      }
+    }));
+  }
+  if (!popper.empty()) {
+    return Error{
+        Errc::kBusy,
+        fmt::format("the source is handing back POP messages in flight of consumer group {}",
+                    popper)};
+  }
+  return ok();
+}
+
+Result<> Inventory::count_undecided(Waiting& waiting) {
+  // In the order in which a message moves.
+  TENON_TRY(known("whether transactions are open", count_transactions()));
+  TENON_TRY(const auto pops, waiting.pops_in_flight());
+  for (const auto& [group, until_ms] : pops) {
+    effect_.missing.insert(
+        fmt::format("consumer group {} may have POP messages in flight at the source (wait {} s, "
+                    "until their invisible time is over)",
+                    group,
+                    std::max<std::int64_t>(until_ms - local_.broker().wall_ms(), 0) / 1000 + 1));
+  }
+  return effect_.groups.empty() ? ok()
+                                : known("which POP messages are in flight", count_revivals());
+}
+
+}  // namespace tenon::mirror

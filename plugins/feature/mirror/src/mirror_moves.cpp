@@ -1,0 +1,334 @@
+// promote and end. Both catch up and take the inventory; a dry run stops after that.
+#include "mirror.h"
+
+#include "tenon/base/check.h"
+#include "tenon/feature/dispatch.h"
+#include "tenon/ops/changes.h"
+#include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/topics.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace tenon::mirror {
+namespace {
+
+Error refusal_for(const Names& missing) {
+  constexpr std::size_t kShownMax = 20;
+  std::string text;
+  for (std::size_t shown = 0; const std::string& one : missing) {
+    text += shown++ < kShownMax ? one + "; " : "";
+  }
+  text +=
+      missing.size() > kShownMax ? fmt::format("and {} more; ", missing.size() - kShownMax) : "";
+  return refused(text + "--force gives that up");
+}
+
+}  // namespace
+
+/// The named ones, or all. A topic brings the consumer groups that read it, and those their retries.
+void Mirror::choose(const Order& order, Effect& effect) const {
+  const Names topics = order.names("topics");
+  const Names groups = order.names("groups");
+  const bool all = order.verb() == "end" || (topics.empty() && groups.empty());
+  for (const auto& entry : state_.groups) {
+    const auto is_read = [&](const std::string& topic) {
+      const auto found = state_.topics.find(topic);
+      return found != state_.topics.end() &&
+             (found->second.group == entry.first || reads(entry.first, entry.second, topic));
+    };
+    if (all || groups.contains(entry.first) || std::ranges::any_of(topics, is_read)) {
+      effect.groups.insert(entry.first);
+    }
+  }
+  for (const auto& [name, topic] : state_.topics) {
+    if (all || topics.contains(name) || effect.groups.contains(topic.group)) {
+      effect.topics.insert(name);
+    }
+  }
+}
+
+Result<> Mirror::check_groups(Effect& effect) {
+  std::vector<proto::Command> requests;
+  for (const std::string& name : effect.groups) {
+    const Group& group = state_.groups.at(name);
+    const std::string& why = !group.follows()     ? group.reason
+                             : local_.group(name) ? group.denied
+                                                  : group.note;
+    if (!why.empty() && !group.gone && group.phase != Phase::kLocal && !state_.promoted) {
+      effect.missing.insert(fmt::format("consumer group {} is not copied: {}", name, why));
+    }
+    if (group.follows() && local_.has_members(name)) {
+      effect.missing.insert(
+          fmt::format("consumer group {} has members here (stop them first)", name));
+    }
+    if (group.follows()) {
+      requests.push_back({.code = proto::RequestCode::kGetConsumerListByGroup});
+      requests.back().set("consumerGroup", name);
+    }
+  }
+  TENON_TRY(const auto responses, source_.ask_all(requests));
+  for (std::size_t i = 0; i < responses.size(); ++i) {
+    const proto::Command& response = responses[i];
+    const std::string_view name = requests[i].field("consumerGroup").value_or("");
+    if (response.code != 0 && !response.remark.starts_with("no consumer for this group")) {
+      const Error why = refusal_in(response);
+      if (why.code == Errc::kBusy) {
+        return why;
+      }
+      effect.missing.insert(
+          fmt::format("the members of consumer group {} are not known: {}", name, why.detail));
+    } else if (const auto ids = proto::decode_consumer_ids(response.body);
+               ids && !ids.value().empty()) {
+      effect.missing.insert(
+          fmt::format("consumer group {} has members at the source (stop them first): {}",
+                      name,
+                      ops::some_names({ids.value().begin(), ids.value().end()})));
+    }
+  }
+  return ok();
+}
+
+/// Until the topics, those that the consumer groups read, and the waiting messages have all that the
+/// source has now.
+Result<> Mirror::catch_up(Effect& effect, std::chrono::milliseconds patience) {
+  const std::uint64_t since_ns = now_ns();
+  Names needed = effect.topics;
+  for (const std::string& name : effect.groups) {
+    for (const auto& entry : state_.groups.at(name).latest) {
+      needed.insert(entry.first);
+    }
+  }
+  needed.insert({std::string(proto::kScheduleTopic), std::string(proto::kTimerTopic)});
+  std::erase_if(needed, [this](const std::string& name) {
+    const Topic* const topic = state_.find(name);
+    return topic == nullptr || topic->phase == Phase::kSkipped || topic->phase == Phase::kDropped ||
+           (!topic->is_ours() && (topic->gone || state_.promoted));
+  });
+  for (const std::string& name : needed) {
+    Copier::retry(*state_.find(name));
+  }
+  copier_.tick();
+  for (const std::string& name : needed) {
+    const Topic& topic = *state_.find(name);
+    const bool waits = state_.waiting.contains(name);
+    while (caught_ns_of(topic, waits) < since_ns) {
+      if (const std::string why = waits ? "" : topic.obstacle(); !why.empty()) {
+        effect.missing.insert(fmt::format("topic {} is not copied: {}", name, why));
+        break;
+      }
+      if (topic.phase == Phase::kAdopting ||
+          std::chrono::nanoseconds(now_ns() - since_ns) > patience) {
+        const Row row = row_of(topic, now_ns());
+        const std::string why =
+            row.lag ? ops::counted(*row.lag, "message") + " to copy" : row.reason;
+        return Error{
+            Errc::kBusy,
+            fmt::format("{} is still catching up{}{}", name, why.empty() ? "" : ": ", why)};
+      }
+      TENON_TRY(source_.breathe(std::chrono::milliseconds(50)));
+    }
+  }
+  if (!feature::wait_dispatched(local_.log())) {
+    return Error{Errc::kBusy, "the local queues are behind the log"};
+  }
+  waiting_.confirm_progress();
+  return ok();
+}
+
+Result<> Mirror::check_quiet(const Order& order) const {
+  const std::int64_t quiet_ms = order.request.field_long("quietMs").value_or(60'000);
+  const auto silent_ms =
+      static_cast<std::int64_t>((now_ns() - std::max(copier_.arrival_ns(), began_ns_)) / 1'000'000);
+  if (silent_ms >= quiet_ms || order.has("force")) {
+    return ok();
+  }
+  return Error{Errc::kBusy,
+               fmt::format("sends may still reach the source: it has been quiet for {} s of {}",
+                           silent_ms / 1000,
+                           quiet_ms / 1000)};
+}
+
+/// @param exact  is set once the latest offsets have passed nothing that is not here
+Result<> Mirror::survey(const Order& order, Effect& effect, bool& exact) {
+  const bool ends = order.verb() == "end";
+  const std::chrono::seconds patience(order.has("force") ? 1 : 5);  // the tool asks again
+  waiting_.ask_anew();
+  TENON_TRY(round());
+  if (const Result<> checked = check_namesakes(order); !checked) {
+    if (checked.error().code != Errc::kConflict) {
+      return checked;
+    }
+    effect.missing.insert(checked.error().detail);
+  }
+  choose(order, effect);
+  TENON_TRY(check_groups(effect));
+  TENON_TRY(round());  // without members, these offsets are the last
+  choose(order, effect);
+  TENON_TRY(order.has("dryRun") ? ok() : read_windows(effect.groups));
+  TENON_TRY(ends ? waiting_.await_dispatch() : ok());
+  TENON_TRY(catch_up(effect, patience));
+  TENON_TRY(check_groups(effect));
+  exact = effect.missing.empty();
+  TENON_TRY(ends ? check_quiet(order) : ok());
+  Inventory inventory(state_, source_, local_, effect);
+  TENON_TRY(inventory.count_uncopied());
+  if (!ends) {
+    return ok();
+  }
+  TENON_TRY(inventory.count_undecided(waiting_));
+  // What has been decided or handed back meanwhile is in its topic by now.
+  exact = false;
+  TENON_TRY(round());
+  choose(order, effect);
+  TENON_TRY(catch_up(effect, patience));
+  exact = effect.missing.empty();
+  return check_quiet(order);
+}
+
+Result<Effect> Mirror::take_stock(const Order& order, bool& exact) {
+  const bool forced = order.has("force");
+  const bool ends = order.verb() == "end";
+  Effect effect;
+  source_.hurry(forced);
+  Result<> surveyed = unreadable_.empty() ? survey(order, effect, exact) : refused(unreadable_);
+  source_.hurry(false);
+  choose(order, effect);
+  if (surveyed && waiting_.has_expired()) {
+    surveyed =
+        Error{Errc::kBusy, "retention here has deleted waiting messages, which are read again"};
+  } else if (forced && waiting_.has_expired()) {
+    effect.missing.emplace("retention here has deleted messages that may still wait at the source");
+  }
+  if (!surveyed && !forced && surveyed.error().code != Errc::kBusy) {
+    return surveyed.error();
+  }
+  Inventory(state_, source_, local_, effect).count_in_copies();
+  if (const std::string why = why_unprotected(state_); !why.empty() && ends) {
+    effect.missing.insert("messages may still wait at the source, and are left there: " + why);
+  } else if (!why.empty()) {
+    effect.notes.push_back("waiting messages come only while the source runs: " + why);
+  }
+  if (!forced) {
+    TENON_TRY(effect.missing.empty() ? surveyed : refusal_for(effect.missing));
+    TENON_CHECK(exact, "a planned move goes on with offsets that may skip messages");
+  } else if (!surveyed) {
+    effect.missing.insert("whatever else the source has, because the inventory is not whole: " +
+                          surveyed.error().detail);
+  }
+  return effect;
+}
+
+Result<> Mirror::carry_out_promotion(const Order& order, const Effect& effect, bool exact) {
+  TENON_TRY(auto offsets, local_.offsets());
+  const bool opens = std::ranges::any_of(effect.topics, [this](const std::string& name) {
+    return state_.topics.at(name).is_ours() && !state_.topics.at(name).is_promoted();
+  });
+  // A consumer that runs on, or keeps its own offsets, may have read beyond the end of a copy.
+  TENON_TRY(opens && order.has("force") ? local_.note_cut() : ok());
+  for (const std::string& name : effect.groups) {
+    if (Group& group = state_.groups.at(name); group.follows()) {
+      hand_over(name, group, std::move(offsets[name]), exact);
+    } else if (group.phase != Phase::kConflict) {
+      seed(name, group);
+    }
+  }
+  for (const std::string& name : effect.topics) {
+    Topic& topic = state_.topics.at(name);
+    open_for_sends(name, topic);
+    if ((order.has("force") || order.verb() == "end") && topic.is_ours()) {
+      topic.release_to = waiting_.end();
+    }
+  }
+  return ok();
+}
+
+void Mirror::leave_out_conflicts(Effect& effect) const {
+  for (const auto& [name, topic] : state_.topics) {
+    if (!topic.is_ours() && effect.topics.erase(name) > 0) {
+      effect.notes.push_back(fmt::format("{} was never copied: {}", name, topic.reason));
+    }
+  }
+  for (const auto& [name, group] : state_.groups) {
+    if (group.phase == Phase::kConflict && effect.groups.erase(name) > 0) {
+      effect.notes.push_back(
+          fmt::format("consumer group {} was never copied: {}", name, group.reason));
+    }
+  }
+}
+
+Result<Effect> Mirror::promote(const Order& order) {
+  if (!state_.is_active()) {
+    return Error{Errc::kNotFound, "nothing is mirrored"};
+  }
+  bool exact = false;
+  TENON_TRY(Effect effect, take_stock(order, exact));
+  if (!order.has("dryRun")) {
+    TENON_TRY(carry_out_promotion(order, effect, exact));
+    state_.promoted =
+        state_.promoted || (order.names("topics").empty() && order.names("groups").empty());
+    TENON_TRY(save_order());
+    TENON_TRY(open_groups());
+    TENON_TRY(state_.changed ? save() : ok());  // or a new master would install the progress again
+  }
+  leave_out_conflicts(effect);
+  return effect;
+}
+
+/// Removes the mirror's offsets there, which would show as a lag for ever. Its consumer group stays, for
+/// another mirror of a source that creates none on demand. The first request shows that it can be created.
+Result<> Mirror::leave_source() {
+  proto::SubscriptionGroupConfig own{.name = std::string(kSourceGroup)};
+  own.retry_queue_count = 0;
+  const proto::Command create{.code = proto::RequestCode::kUpdateAndCreateSubscriptiongroup,
+                              .body = proto::encode(own)};
+  proto::Command remove{.code = proto::RequestCode::kDeleteSubscriptiongroup};
+  remove.set("groupName", kSourceGroup).set("cleanOffset", "true").set("removeOffset", "true");
+  for (const proto::Command& request : {create, remove, create}) {
+    TENON_TRY(const auto response, source_.ask(request));
+    if (response.code != 0) {
+      return refusal_in(response);
+    }
+  }
+  return ok();
+}
+
+Result<Effect> Mirror::end(const Order& order) {
+  if (!state_.is_active() && unreadable_.empty()) {
+    // The other broker groups may have yet to end, and must not take this one for uncopied.
+    if (local_.end_of(kStateTopic, 0) > 0) {
+      return Effect{.notes = {"the mirror has ended already"}};
+    }
+    return Error{Errc::kNotFound, "nothing is mirrored"};
+  }
+  if (!state_.promoted && !order.has("force")) {
+    return refused("the mirror is not promoted; run tenon mirror promote first");
+  }
+  Effect effect;
+  bool exact = false;
+  choose(order, effect);
+  if (!state_.ending) {
+    TENON_TRY(effect, take_stock(order, exact));
+  }
+  if (!state_.ending && !order.has("dryRun")) {
+    TENON_TRY(carry_out_promotion(order, effect, exact));
+    state_.promoted = state_.ending = true;
+    TENON_TRY(save_order());
+    source_.hurry(order.has("force"));
+    if (const Result<> left = leave_source(); !left) {
+      effect.notes.push_back(
+          fmt::format("if the source stays, delete its consumer group {} with the offsets: {}",
+                      kSourceGroup,
+                      left.error().detail));
+    }
+    source_.hurry(false);
+  }
+  leave_out_conflicts(effect);
+  if (!unreadable_.empty()) {
+    effect.notes.emplace_back("consumer groups that followed cannot consume until you enable them");
+  }
+  return effect;
+}
+
+}  // namespace tenon::mirror
