@@ -38,7 +38,7 @@ tenon_library(broker LAYER 4
     src/util/local_address.cpp
     src/pull/consumer_filters.cpp
     src/tables/groups.cpp
-    src/tables/light_topics.cpp
+    src/requests/send_wishes.cpp
     src/tables/offsets.cpp
     src/tables/pull_positions.cpp
     src/tables/rocksdb_tables.cpp
@@ -117,6 +117,7 @@ tenon_library(broker LAYER 4
     src/requests/pull_check.cpp
     src/admin/inspector.cpp
     src/health/filter_findings.cpp
+    src/admin/announced_address.cpp
     src/health/findings.cpp
     src/health/sources.cpp
     src/role/doubtful_tables.cpp

@@ -1,6 +1,7 @@
 // The names and offsets of light queues in the properties of a record (spec: store §21): what was
 // cut out is gone, what was written is read back.
 #include "tenon/base/check.h"
+#include "tenon/proto/offset_key.h"
 #include "tenon/store/light_queues.h"
 
 #include <cstdint>
@@ -11,6 +12,13 @@ using namespace tenon::store;
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view properties{reinterpret_cast<const char*>(data), size};
+  const std::string lmq = "%LMQ%a" + std::string(properties.substr(0, size / 2));
+  if (const std::string_view group = properties.substr(size / 2); is_queue_name(lmq)) {
+    std::string key;
+    tenon::proto::assign_offset_key(key, lmq, group);
+    const auto pair = tenon::proto::split_offset_key(key);
+    TENON_CHECK(pair.first == lmq && pair.second == group, "the key of an offset keeps its pair");
+  }
   const LightTexts texts = light_texts(properties);
   std::size_t queues = 0;
   for_each_light(texts, [&](std::string_view, std::int64_t offset) {

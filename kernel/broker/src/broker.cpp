@@ -1,6 +1,7 @@
 // Wiring, start and stop of a broker (spec: broker §1.2).
 #include "tenon/broker/broker.h"
 
+#include "admin/announced_address.h"
 #include "admin/handlers.h"
 #include "cluster_factory.h"
 #include "feature/allocators.h"
@@ -136,6 +137,7 @@ class BrokerImpl final : public Broker {
   BrokerHooks hooks_;
   const Clock& clock_;
   Advertised advertised_{};
+  AnnouncedAddress announced_{};
   std::atomic<bool> has_address_{false};
 
   host::Interceptors interceptors_{};
@@ -247,6 +249,7 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
   persist_tables();
   TENON_TRY(role_->start(*registrar_, *rpc_, advertised_.address));
   has_role_ = true;
+  announced_.attach(*registrar_);
   label_->note(role_->may_trail());
   every_on_worker(kLabelPeriod, [this] { label_->note(role_->may_trail()); });
   others_->role_started();
@@ -441,6 +444,9 @@ Result<> BrokerImpl::build_services() {
   live_.add("aclEnable", [this] { return interceptors_.controls_access() ? "true" : "false"; }, {});
   live_.add("brokerIP1", [this] { return advertised_.ip; }, {});
   live_.add("advertisedAddress", [this] { return advertised_.address; }, {});
+  if (!log_->is_replicated()) {  // the members of a broker group know each other by their addresses
+    announced_.add_to(live_, config_, advertised_);
+  }
   if (advertised_.outside_store_host.port != 0) {
     live_.add("outsideStoreHost", [this] { return to_string(advertised_.outside_store_host); }, {});
   }
@@ -456,7 +462,6 @@ Result<> BrokerImpl::build_services() {
   others_->add_handlers(handlers);
   TENON_TRY(add_claimed_handlers(handlers, claim_deps(*services_)));
   router_ = std::make_unique<Router>(*services_, std::move(handlers), *pool_, *others_);
-  router_->pulls().serve_light_queues(log_->info().lmq_max);
   ports_.serve(*router_);
   return ok();
 }

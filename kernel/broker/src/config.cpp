@@ -2,6 +2,7 @@
 
 #include "log/retention.h"
 #include "peers/peer_client.h"
+#include "util/host_names.h"
 #include "util/key_visitor.h"
 #include "util/local_address.h"
 
@@ -62,17 +63,6 @@ class Checks final : public KeyVisitor {
  private:
   std::string problems_{};
 };
-
-/// Digits and dots alone must be an IPv4 address.
-bool is_host(const std::string& text) {
-  const bool v6 = text.find(':') != std::string::npos;
-  if (v6 || text.find_first_not_of("0123456789.") == std::string::npos) {
-    return proto::parse_host_addr(v6 ? "[" + text + "]:1" : text + ":1").has_value();
-  }
-  return std::all_of(text.begin(), text.end(), [](unsigned char c) {
-    return std::isalnum(c) != 0 || c == '.' || c == '-' || c == '_';
-  });
-}
 
 bool is_host_port(const std::string& text) {
   const std::size_t colon = text.rfind(':');

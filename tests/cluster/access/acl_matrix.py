@@ -87,7 +87,7 @@ ADMINISTRATION = [
             9050,
         ),
     ),
-    (MANAGER, (17, 18, 25, 200, 207, 215, 225, 306, 314, 316, 323, 329, 401, 9006, 9025)),
+    (MANAGER, (17, 18, 25, 200, 207, 215, 225, 306, 314, 316, 323, 329, 401, 5002, 5003, 9006, 9025)),
     (ADMINISTRATOR, (50, 51, 53, 309, 3001, 3002, 3003, 3006, 3007, 3008, 9002, 9003, 9004, 9005, 9008, 9010, 9020)),
 ]
 # Of lite topics.
@@ -100,6 +100,8 @@ ADMINISTRATION += [(MANAGER, (9090, 9091, 9093, 9094)), (ADMINISTRATOR, (9092, 9
 READS |= {9112}
 ADMINISTRATION += [(ADMINISTRATOR, (9113,))]
 BODIES = {
+    5002: {"topicList": ["Absent"]},
+    5003: {"groupNameList": ["absent"]},
     9090: {"topicConfigList": [{"topicName": "not valid"}]},
     9091: {"groupConfigList": [{"groupName": ""}]},
     18: {"topicConfigList": [{"topicName": "not valid"}]},

@@ -283,12 +283,17 @@ def delegated(ctx):
         done(c.call(18, {}, listed("topicConfigList", "topicName", ["shop-b", "shop-c"])))
         done(c.call(225, {}, listed("groupConfigList", "groupName", ["shop-g"])))
         done(c.call(215, {"topic": "shop-c"}))
+        done(c.call(17, topic_fields("shop-e")))
+        done(c.call(5002, {}, b'{"topicList":["shop-e"]}'))
         for code, fields, body, lacking in [
             (17, topic_fields("bank"), b"", "Create on Topic:bank"),
             (18, {}, listed("topicConfigList", "topicName", ["shop-d", "bank"]), "Create on Topic:bank"),
             (200, {}, b'{"groupName":"bank"}', "Create on Group:bank"),
             (225, {}, listed("groupConfigList", "groupName", ["shop-h", "bank"]), "Create on Group:bank"),
             (207, {"groupName": "shop-g"}, b"", "Delete on Group:shop-g"),
+            (5002, {}, b'{"topicList":["shop-a","zoo"]}', "Delete on Topic:zoo"),
+            (5002, {}, b'{"topicConfigList":[{"topicName":"shop-a"}],"topicList":["zoo"]}', "Delete on Topic:zoo"),
+            (5003, {}, b'{"groupNameList":["shop-g"]}', "Delete on Group:shop-g"),
             (21, {"": "shop-a"}, b"", "List on Topic:*"),
             (CONFIG, {}, b"", "Get on Cluster:DefaultCluster"),
         ]:

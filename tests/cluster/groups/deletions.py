@@ -25,7 +25,7 @@ from tests.harness.topic_lives import (
     use_and_delete,
 )
 
-DELETE_GROUP, CLEAN_UNUSED = 207, 316
+DELETE_GROUP, CLEAN_UNUSED, DELETE_TOPICS, DELETE_GROUPS = 207, 316, 5002, 5003
 LITE = lite.with_lite()
 
 
@@ -244,6 +244,46 @@ def lmqs_node_by_node(ctx):
     assert lite.stored(group[3], "a") == [1, 2, 3, 4]
     group.settle()
     assert lite.stored(group[1], "a") == [1, 2, 3, 4]
+
+
+@case("by-list")
+def by_list(ctx):
+    """A wrong list deletes nothing. A replica takes a list as it takes a single name, and follows its master."""
+    pair = Pair(ctx, "async").join()
+    master, replica = pair.master, pair.slave
+
+    def ask(broker, code, **body):
+        return broker.call(code, body=json.dumps(body).encode()).code
+
+    for name in "ABC":
+        master.create_topic(name)
+        put(master, 0, 2, name)
+        assert ask(master, 200, groupName=name) == 0
+    create_group(master)
+    pair.fill(4)
+    commit(master, 0, 1)
+    wait_for("the replica has them", lambda: "C" in replica.topics() and GROUP in groups_of(replica))
+    for wrong in ([], None, "A", ["A", " "], ["A", None]):
+        assert ask(master, DELETE_TOPICS, topicList=wrong) == ask(master, DELETE_GROUPS, groupNameList=wrong) == 29, (
+            wrong
+        )
+    assert ask(master, DELETE_TOPICS, topicList=["A", "SCHEDULE_TOPIC_XXXX"]) == 29
+    assert "A" in master.topics() and "A" in groups_of(master)
+    assert ask(replica, DELETE_GROUPS, groupNameList=["None"]) == replica.call(DELETE_GROUP, {"groupName": "None"}).code
+    assert ask(replica, DELETE_TOPICS, topicList=["A"]) == 0
+    assert "A" not in master.topics()
+    assert ask(master, DELETE_TOPICS, topicList=["A", "B", "B", "None"]) == 0
+    assert ask(master, DELETE_GROUPS, groupNameList=["A", "B", GROUP]) == 0
+    assert committed(master, 0) == 1
+    assert ask(master, DELETE_GROUPS, groupNameList=[GROUP], cleanOffset=True) == 0
+
+    def has_only_c(node):
+        return set("ABC") & set(node.topics()) == {*"ABC", GROUP} & set(groups_of(node)) == {"C"}
+
+    wait_for("the replica follows", lambda: has_only_c(replica))
+    master.kill()
+    assert has_only_c(master.start())
+    assert not committed(master, 0)
 
 
 @case("clean-unused")

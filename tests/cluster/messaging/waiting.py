@@ -8,7 +8,8 @@ import threading
 import time
 
 from tests import harness
-from tests.harness import case, remoting, wait_for
+from tests.harness import case, packed, remoting, wait_for
+from tests.harness.guarded import batch
 from tests.harness.lite_client import NAME, PARENT, Subscriber, delete, put, put_parent, stored, with_lite
 from tests.harness.pair import inject_faults
 from tests.harness.pop_client import (
@@ -331,6 +332,33 @@ def deleted_under_load(ctx):
         lambda: web.scrape().one("tenon_delayed_messages") == web.scrape().one("rocketmq_timing_messages") == 0,
     )
     assert [text for topic in topics for text in texts(read(broker, topic))] == ["last"]
+
+
+@case("in-a-batch")
+def in_a_batch(ctx):
+    """No kind of batch takes a message that asks for what only a single one gets. What asks for nothing passes."""
+    broker = lone_broker(ctx, with_lite())
+    kinds = {"Kept": "+queue.type=BatchCQ", "Packed": packed.ATTRIBUTES, "Ranked": "+message.type=PRIORITY"}
+    for topic, attributes in kinds.items():
+        ok(broker.call(remoting.UPDATE_TOPIC, dict(harness.topic_fields(topic, 1), attributes=attributes)))
+    wishes = [{"DELAY": 2}, LATER, {"TIMER_DELAY_MS": 9000}, {"TIMER_DELIVER_MS": 1 << 50}, {"TIMER_DELAY_SEC": "soon"}]
+    wishes += [HALF, {DISPATCH: "%LMQ%a"}]
+    idle = [{"DELAY": 0}, {"TIMER_DELAY_SEC": 0}, {"TIMER_DELIVER_MS": 1}, HALF | {"REAL_TOPIC": "T"}, {"k": "DELAY"}]
+    idle += [{DISPATCH: "%LMQ%a", "INNER_MULTI_QUEUE_OFFSET": 0}]
+    with broker.client() as c:
+
+        def send_batch(topic, codec, shared, *own):
+            return packed.send(c, c.send_header(topic, 0, shared, batch=True), batch(*own), codec)
+
+        for topic, codec in [("T", None), ("Kept", None), *(("Packed", codec) for codec in packed.CODECS)]:
+            before = c.offset(remoting.MAX_OFFSET, topic, 0)
+            for wish in wishes:
+                refused = send_batch(topic, codec, {}, {}, wish, {})
+                assert refused.code == 13 and next(iter(wish)) in refused.remark, (topic, codec, wish, refused)
+                assert send_batch(topic, codec, wish, {}, {}).code == 13, (topic, codec, wish)
+            assert int(ok(send_batch(topic, codec, {}, *idle)).ext["queueOffset"]) == before
+            arrived(broker, before + len(idle), topic)
+        assert "priority" in send_batch("Ranked", None, {}, {}, {PRIORITY: 1}).remark
 
 
 @case("deleted-lite")

@@ -1,4 +1,4 @@
-// Administration of consumer groups: 200, 201, 203, 207, 225, 352 (spec: broker §15.3,
+// Administration of consumer groups: 200, 201, 203, 207, 225, 352, 5003 (spec: broker §15.3,
 // remoting §7.2, §7.5).
 #include "admin/handlers.h"
 #include "client/client_ids.h"
@@ -12,6 +12,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/check_codes.h"
+#include "tenon/proto/deletion_list.h"
 #include "tenon/proto/json.h"
 
 #include <fmt/format.h>
@@ -61,6 +62,23 @@ Result<Reply> delete_group(const GroupDeps& s, const Request& request) {
   const bool with_offsets = request.command.field_bool("removeOffset").value_or(false) ||
                             request.command.field_bool("cleanOffset").value_or(false);
   TENON_TRY(s.deletions.delete_group(name, with_offsets));
+  return Reply();
+}
+
+Result<Reply> delete_group_list(const GroupDeps& s, const Request& request) {
+  TENON_TRY(const auto body, parse_json_body(request));
+  const auto names = proto::names_to_delete(request.command.code, body.root());
+  if (names.has_error()) {
+    return Reply::error(Code::kInvalidParameter, names.error().detail);
+  }
+  TENON_TRY(check_count("groups in one request", names.value().size(), limit::kListEntries));
+  for (const std::string& name : names.value()) {
+    TENON_TRY(s.groups.find(name) != nullptr ? ok() : check_group_name(name));
+  }
+  const bool with_offsets = body.root()["cleanOffset"].boolean().value_or(false);
+  for (const std::string& name : names.value()) {
+    TENON_TRY(s.deletions.delete_group(name, with_offsets));
+  }
   return Reply();
 }
 
@@ -131,6 +149,7 @@ void add_group_handlers(Handlers& table, const GroupDeps& s) {
   table[C::kGetAllSubscriptiongroupConfig] = {
       Run::kAdmin, handler(s, all_groups), OnReplica::kServe};
   table[C::kDeleteSubscriptiongroup] = {Run::kAdmin, handler(s, delete_group)};
+  table[C::kDeleteSubscriptionGroupList] = {Run::kAdmin, handler(s, delete_group_list)};
   table[C::kUpdateAndCreateSubscriptiongroupList] = {Run::kAdmin, handler(s, update_group_list)};
   table[proto::CheckCode::kGroups] = {Run::kAdmin, handler(s, update_group_list)};
   // Only access control has a say.

@@ -128,9 +128,11 @@ void add_role_handlers(Handlers& table, const RoleAdminDeps& s) {
                  RequestCode::kUpdateAndCreateTopicList,
                  RequestCode::kSetDraining,
                  RequestCode::kDeleteTopicInBroker,
+                 RequestCode::kDeleteTopicInBrokerList,
                  RequestCode::kUpdateAndCreateSubscriptiongroup,
                  RequestCode::kUpdateAndCreateSubscriptiongroupList,
                  RequestCode::kDeleteSubscriptiongroup,
+                 RequestCode::kDeleteSubscriptionGroupList,
                  RequestCode::kInvokeBrokerToResetOffset,
                  RequestCode::kCloneGroupOffset});
   wrap_handlers(table, s, commit_offset, {RequestCode::kUpdateConsumerOffset});

@@ -1,9 +1,10 @@
-// Administration of topics: 17, 18, 21, 215, 305, 351 (spec: broker §15.3, remoting §7.1).
+// Administration of topics: 17, 18, 21, 215, 305, 351, 5002 (spec: broker §15.3, remoting §7.1).
 #include "admin/handlers.h"
 #include "admin/queue_choice.h"
 #include "log/log.h"
 #include "requests/remarks.h"
 #include "role/deletions.h"
+#include "tables/light_topics.h"
 #include "tables/limits.h"
 #include "tables/offsets.h"
 #include "tables/topics.h"
@@ -11,6 +12,7 @@
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/check_codes.h"
+#include "tenon/proto/deletion_list.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/message.h"
 
@@ -140,19 +142,50 @@ Result<Reply> update_topic_list(const TopicDeps& s, const Request& request) {
   return Reply();
 }
 
-Result<Reply> delete_topic(const TopicDeps& s, const Request& request) {
-  const std::string_view name = request.command.field("topic").value_or("");
-  if (auto refused = refuse_name(s, name)) {
-    return std::move(*refused);
-  }
-  if (request.command.code == proto::CheckCode::kTopicDeletion) {
-    return Reply();
-  }
+/// The LMQ of a lite topic has a request of its own.
+std::optional<Reply> refuse_deletion(const TopicDeps& s, std::string_view name) {
+  return is_light_name(name) && !is_lite_lmq(name) && s.topics.find(name) == nullptr
+             ? std::nullopt
+             : refuse_name(s, name);
+}
+
+Result<> delete_with_retries(const TopicDeps& s, std::string_view name) {
   // What waits in these is delivered as of the topic, and would be of a later one with its name.
   for (const std::string& group : s.offsets.groups_of(name)) {
     TENON_TRY(s.deletions.delete_topic(fmt::format("{}{}+{}", kRetryPrefix, group, name)));
   }
-  TENON_TRY(s.deletions.delete_topic(std::string(name)));
+  return s.deletions.delete_topic(std::string(name));
+}
+
+Result<Reply> delete_topic(const TopicDeps& s, const Request& request) {
+  const std::string_view name = request.command.field("topic").value_or("");
+  if (auto refused = refuse_deletion(s, name)) {
+    return std::move(*refused);
+  }
+  if (request.command.code != proto::CheckCode::kTopicDeletion) {
+    TENON_TRY(delete_with_retries(s, name));
+  }
+  return Reply();
+}
+
+/// All names are checked first. After a failure some topics may be gone, and it can be repeated.
+Result<Reply> delete_topic_list(const TopicDeps& s, const Request& request) {
+  TENON_TRY(const auto body, parse_json_body(request));
+  const auto names = proto::names_to_delete(request.command.code, body.root());
+  if (names.has_error()) {
+    return Reply::error(Code::kInvalidParameter, names.error().detail);
+  }
+  TENON_TRY(check_count("topics in one request", names.value().size(), limit::kListEntries));
+  for (const std::string& name : names.value()) {
+    // A name that no topic can have is no error: that of a retry topic becomes one by its deletion.
+    if (s.topics.is_system(name) || is_lite_lmq(name)) {
+      return Reply::error(Code::kInvalidParameter,
+                          fmt::format(remark::kSystemTopicConflict, excerpt(name)));
+    }
+  }
+  for (const std::string& name : names.value()) {
+    TENON_TRY(delete_with_retries(s, name));
+  }
   return Reply();
 }
 
@@ -196,6 +229,8 @@ void add_topic_handlers(Handlers& table, const TopicDeps& s) {
   // Trap: 5.x tools ask every member of the group, in any order, and stop at the first error.
   table[C::kDeleteTopicInBroker] = {
       Run::kAdmin, handler(s, delete_topic), OnReplica::kForwardOrServe};
+  table[C::kDeleteTopicInBrokerList] = {
+      Run::kAdmin, handler(s, delete_topic_list), OnReplica::kForwardOrServe};
   table[C::kGetSystemTopicListFromBroker] = {
       Run::kAdmin, handler(s, system_topics), OnReplica::kServe};
   table[C::kGetTopicConfig] = {Run::kAdmin, handler(s, get_topic), OnReplica::kServe};

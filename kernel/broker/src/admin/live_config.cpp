@@ -324,7 +324,9 @@ Result<> LiveConfig::apply_locked(const std::map<std::string, std::string>& want
             fmt::format(
                 "{} cannot be '{}'; it is '{}' now", name, excerpt(value), before.at(name))};
       }
-      changed.insert_or_assign(name, key.get());
+      if (key.stored) {
+        changed.insert_or_assign(name, key.get());
+      }
     }
     std::string text =
         "# Changed while the broker ran (updateBrokerConfig); wins over the configuration file.\n";
@@ -348,7 +350,7 @@ Result<> LiveConfig::apply_locked(const std::map<std::string, std::string>& want
     log_info("broker",
              "setting changed name={} value=\"{}\" was=\"{}\"",
              name,
-             changed_.at(name),
+             keys_.at(name).get(),
              value);
   }
   return ok();
@@ -393,8 +395,8 @@ Result<> LiveConfig::change_configured(const std::string& name, const std::strin
                  fmt::format("{} has {}={}, which wins", file_.string(), name, own->second)};
   }
   const auto key = keys_.find(name);
-  if (key == keys_.end() || !key->second.set || !objection(name, value).empty() ||
-      !key->second.set(value)) {
+  if (key == keys_.end() || !key->second.set || !key->second.stored ||
+      !objection(name, value).empty() || !key->second.set(value)) {
     return Error{Errc::kUnsupported, "needs a restart"};
   }
   ++version_.counter;

@@ -45,19 +45,22 @@ class LiveConfig {
            std::function<std::string()> get,
            std::function<bool(std::string_view)> set);
 
-  /// Every setting as `name=value` lines.
-  std::string text() const;
-  proto::DataVersion version() const;
-
- private:
-  class LiveKeys;
   struct Key {
     std::function<std::string()> get{};
     std::function<bool(std::string_view)> set{};  ///< empty: only at start
     /// Whether set() would take the value; empty: only set() can tell.
     std::function<bool(std::string_view)> fits{};
     std::string rule{};  ///< said of a value that is rejected
+    bool stored = true;  ///< false: a change ends with the process
   };
+  void add(std::string name, Key key) { keys_.insert_or_assign(std::move(name), std::move(key)); }
+
+  /// Every setting as `name=value` lines.
+  std::string text() const;
+  proto::DataVersion version() const;
+
+ private:
+  class LiveKeys;
   template <class T>
   void add_number(std::string name, Live<T>& member, std::int64_t min, std::int64_t max);
   void add_flag(std::string name, Live<bool>& member);

@@ -37,6 +37,21 @@ bool may_outlive_log(const Log& log, const proto::TopicConfig& topic, std::int32
   return proto::holds_failed_messages(topic.name) && bounds.min_offset < bounds.max_offset;
 }
 
+/// RocketMQ and releases up to 1.3.0 write the key of an LMQ and a group with '@' like that of another
+/// LMQ. If that one does not exist, the offset goes to the pair whose LMQ has so many messages.
+void keep_for_other_pair(const Log& log,
+                         Offsets& offsets,
+                         std::string_view key,
+                         std::int64_t offset) {
+  const auto [lmq, own_group] = split_offset_key(key);
+  const std::string_view topic = key.substr(0, key.find('@'));
+  const std::string_view group = key.substr(topic.size() + 1);
+  if (record::find_lmq(log, lmq) == 0U && !is_light_name(own_group) &&
+      offset <= end_of_queue(log, topic, 0) && offsets.query(group, topic, 0) < 0) {
+    offsets.commit(group, topic, 0, offset);
+  }
+}
+
 }  // namespace
 
 void OffsetCheck::log_recovered() {
@@ -235,8 +250,10 @@ void OffsetCheck::sweep() {
   const bool has_cuts = !offsets_.notes(Note::kCuts, {}).empty();
   for (const Note kind : {Note::kListed, Note::kOlder, Note::kYounger}) {
     offsets_.revise_notes(kind, kKeep, [&](const GroupQueue& of, std::int64_t cut) {
-      return has_cuts && (of.group.empty() || groups_.find(of.group) != nullptr ||
-                          !offsets_.topics_of(of.group).empty())
+      // A note has '!' for '@', so such a group cannot be looked up.
+      return has_cuts &&
+                     (of.group.empty() || of.group.find('!') != std::string_view::npos ||
+                      groups_.find(of.group) != nullptr || !offsets_.topics_of(of.group).empty())
                  ? cut
                  : -1;
     });
@@ -281,6 +298,7 @@ void OffsetCheck::fit(std::chrono::milliseconds timeout) {
       if (done.has_error()) {
         break;
       }
+      keep_for_other_pair(log_, offsets_, key, offset);
       offsets_.commit(group, topic, queue_id, end);
       if (const GroupQueue of{group, topic, queue_id}; offsets_.note(Note::kPending, of) >= 0) {
         offsets_.set_note(Note::kPending, of, end, Offsets::Keep::kLikeCommit);

@@ -1,11 +1,20 @@
 #include "pull/hold_table.h"
 
 #include "tenon/base/check.h"
+#include "tenon/record/lmq.h"
 
 #include <algorithm>
 #include <utility>
 
 namespace tenon::broker {
+namespace {
+
+/// Without a queue, pulls wait under a hash of their topic, which others may share.
+tenon_queue hold_key(tenon_queue queue, std::string_view topic) noexcept {
+  return queue != 0 ? queue : std::hash<std::string_view>{}(topic);
+}
+
+}  // namespace
 
 void ParkedPull::set_texts(const std::array<std::string_view, 4>& parts) {
   texts.reserve(parts[0].size() + parts[1].size() + parts[2].size() + parts[3].size());
@@ -18,14 +27,15 @@ std::string_view ParkedPull::text(Text which) const noexcept {
   return {texts.data() + (which == 0 ? 0 : text_ends[which - 1U]), texts.data() + text_ends[which]};
 }
 
-bool HoldTable::is_crowded(tenon_queue queue) {
+bool HoldTable::is_crowded(tenon_queue queue, std::string_view topic) {
   constexpr std::size_t kPullsOfQueueMax = 100'000;
   if (size() < kPullsOfQueueMax) {
     return false;
   }
-  Shard& s = shard(queue);
+  const tenon_queue key = hold_key(queue, topic);
+  Shard& s = shard(key);
   const std::scoped_lock lock(s.mutex);
-  return s.queues.contains(queue) && s.queues[queue].size() >= kPullsOfQueueMax;
+  return s.queues.contains(key) && s.queues[key].size() >= kPullsOfQueueMax;
 }
 
 void HoldTable::park(const ParkedPtr& pull) {
@@ -33,9 +43,10 @@ void HoldTable::park(const ParkedPtr& pull) {
   // word), and one that looked into the shard before the insertion came before that: either way its
   // message is visible to whoever looks at the queue after park().
   count_.fetch_add(1, std::memory_order_acq_rel);
-  Shard& s = shard(pull->queue);
+  const tenon_queue key = hold_key(pull->queue, pull->text(ParkedPull::kTopic));
+  Shard& s = shard(key);
   const std::scoped_lock lock(s.mutex);
-  std::vector<ParkedPtr>& pulls = s.queues[pull->queue];
+  std::vector<ParkedPtr>& pulls = s.queues[key];
   pulls.push_back(pull);
   pull->queue_slot = pulls.size() - 1;
 }
@@ -50,12 +61,13 @@ void HoldTable::remove_locked(std::vector<ParkedPtr>& pulls, std::size_t slot) n
 }
 
 bool HoldTable::take(const ParkedPtr& pull) {
-  Shard& s = shard(pull->queue);
+  const tenon_queue key = hold_key(pull->queue, pull->text(ParkedPull::kTopic));
+  Shard& s = shard(key);
   const std::scoped_lock lock(s.mutex);
   if (pull->queue_slot == ParkedPull::kNotParked) {
     return false;
   }
-  const auto it = s.queues.find(pull->queue);
+  const auto it = s.queues.find(key);
   remove_locked(it->second, pull->queue_slot);
   if (it->second.empty()) {
     s.queues.erase(it);
@@ -94,16 +106,23 @@ void HoldTable::wake_group(tenon_queue queue, std::string_view group) {
   }
 }
 
-/// The arrivals are of one queue.
-void HoldTable::take_woken(std::span<const tenon_arrival> arrivals, std::vector<ParkedPtr>& woken) {
-  Shard& s = shard(arrivals.front().queue);
+/// The arrivals are of one queue. @param queue  that one, or 0 for the pulls that came before it
+void HoldTable::take_woken(tenon_queue queue,
+                           std::span<const tenon_arrival> arrivals,
+                           std::vector<ParkedPtr>& woken) {
+  const std::string_view topic = host::text(arrivals.front().topic);
+  const tenon_queue key = hold_key(queue, topic);
+  Shard& s = shard(key);
   const std::scoped_lock lock(s.mutex);
-  const auto it = s.queues.find(arrivals.front().queue);
+  const auto it = s.queues.find(key);
   if (it == s.queues.end()) {
     return;
   }
   const auto first_woken = std::ssize(woken);
   for (const ParkedPtr& pull : it->second) {
+    if (pull->queue != queue || (queue == 0 && pull->text(ParkedPull::kTopic) != topic)) {
+      continue;
+    }
     const bool wakes = std::ranges::any_of(arrivals, [&](const tenon_arrival& arrival) {
       const bool matches = arrival.queue_offset >= pull->offset &&
                            (pull->filter == nullptr || pull->filter->may_match(arrival));
@@ -132,7 +151,10 @@ void HoldTable::arrived(std::span<const tenon_arrival> arrivals) noexcept {
   for (auto first = arrivals.begin(), last = first; first != arrivals.end(); first = last) {
     last =
         std::find_if(first, arrivals.end(), [&](const auto& a) { return a.queue != first->queue; });
-    take_woken({first, last}, woken);
+    take_woken(first->queue, {first, last}, woken);
+    if (host::text(first->topic).starts_with(record::kLmqPrefix)) {
+      take_woken(0, {first, last}, woken);
+    }
   }
   if (!woken.empty()) {
     wake_(woken);

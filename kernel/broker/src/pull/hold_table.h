@@ -49,7 +49,7 @@ struct ParkedPull {
   net::TimerId timer = 0;  ///< I/O thread of the connection only
   std::size_t slot = 0;    ///< index in the connection's list; I/O thread of the connection only
   std::size_t queue_slot = kNotParked;  ///< index in the queue's list; with the lock of the table
-  tenon_queue queue = 0;
+  tenon_queue queue = 0;  ///< 0: it waits for the first message of the LMQ that is its topic
   std::int32_t queue_id = 0;
   std::int32_t opaque = 0;
   std::int32_t max_count = 0;
@@ -79,7 +79,7 @@ class HoldTable final : public ArrivalListener {
   void wake_group(tenon_queue queue, std::string_view group);
   std::size_t size() const noexcept { return count_.load(std::memory_order_acquire); }
   /// Whether the queue takes no more pulls. Each arrival looks at all of them, and sends wait.
-  bool is_crowded(tenon_queue queue);
+  bool is_crowded(tenon_queue queue, std::string_view topic = {});
 
   void arrived(std::span<const tenon_arrival> arrivals) noexcept override;
 
@@ -89,7 +89,9 @@ class HoldTable final : public ArrivalListener {
     std::unordered_map<tenon_queue, std::vector<ParkedPtr>> queues{};
   };
   void remove_locked(std::vector<ParkedPtr>& pulls, std::size_t slot) noexcept;
-  void take_woken(std::span<const tenon_arrival> arrivals, std::vector<ParkedPtr>& woken);
+  void take_woken(tenon_queue queue,
+                  std::span<const tenon_arrival> arrivals,
+                  std::vector<ParkedPtr>& woken);
   Shard& shard(tenon_queue queue) noexcept { return shards_[queue % shards_.size()]; }
 
   Wake wake_;

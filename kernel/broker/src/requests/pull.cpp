@@ -111,8 +111,7 @@ void PullProcessor::serve(IoState& io, const Request& request, bool may_be_early
     answer_error(caller, checked.code, checked.remark);
     return;
   }
-  const tenon_queue queue =
-      s_.log.queue_of(*checked.topic, static_cast<std::uint32_t>(header.queue_id));
+  const tenon_queue queue = checked.queue;
   const std::uint64_t since_ns = system_clock().mono_ns();
   PullResult result;
   const auto refusal = read_cleared(
@@ -171,6 +170,9 @@ PositionCheck::Verdict PullProcessor::check_position(const Caller& caller,
                                                      const PullHeader& header,
                                                      std::int64_t next_offset,
                                                      const proto::CommandView* request) const {
+  if (next_offset == 0 && header.offset == 0 && record::find_lmq(s_.log, header.topic) == 0U) {
+    return {};  // empty LMQs would fill the table of positions
+  }
   const GroupQueue queue{header.group, header.topic, header.queue_id};
   const std::uint64_t connection = caller.connection->id();
   // A replica's log and table change without notice.
@@ -229,7 +231,7 @@ void PullProcessor::park(const Request& request,
   constexpr std::size_t kShortExpressionBytes = 256;
   const std::size_t bytes =
       header.subscription.size() > kShortExpressionBytes ? 4 * header.subscription.size() : 0;
-  if (s_.holds.size() >= s_.config.parked_pull_max || s_.holds.is_crowded(queue) ||
+  if (s_.holds.size() >= s_.config.parked_pull_max || s_.holds.is_crowded(queue, header.topic) ||
       (bytes > 0 && !s_.consumers.budget().has_room(bytes))) {
     answer_error({request.connection, request.command.opaque, request.command.kind, true},
                  Code::kSystemBusy,
@@ -277,7 +279,8 @@ void PullProcessor::park(const Request& request,
   });
   s_.holds.park(pull);
   // Trap: a message that arrived between the read and park() woke nobody: look again (broker §8.5).
-  if (s_.log.bounds(queue).max_offset > header.offset && s_.holds.take(pull)) {
+  const tenon_queue now = queue != 0 ? queue : record::find_lmq(s_.log, header.topic).value_or(0);
+  if (s_.log.bounds(now).max_offset > header.offset && s_.holds.take(pull)) {
     rerun(state_of_(thread), pull);
   }
 }
@@ -329,8 +332,7 @@ void PullProcessor::rerun(IoState& io, const ParkedPtr& pull) {
     header.offset =
         pull->asked_offset;  // filter.type may have changed while it passed messages over
   }
-  const tenon_queue queue =
-      s_.log.queue_of(*checked.topic, static_cast<std::uint32_t>(header.queue_id));
+  const tenon_queue queue = checked.queue;
   PullResult result;
   const auto refusal = read_cleared(
       s_.pulls, read_of(header, queue, checked.filter), header.group, header.clearance, result);

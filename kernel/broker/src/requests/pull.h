@@ -78,8 +78,6 @@ class PullProcessor {
   /// wait out their 30 s. Thread: any but an I/O thread.
   /// @param expect_more  also wait if none is parked
   void dismiss_consumers(bool expect_more);
-  /// Topics %LMQ% are served without an entry in the table, so many of them. Thread: start.
-  void serve_light_queues(std::uint32_t max) { light_topics_.allow(max); }
 
  private:
   /// Whom to answer.
@@ -93,7 +91,7 @@ class PullProcessor {
     std::int32_t code = 0;
     std::string remark{};
     GroupPtr group{};
-    const Topic* topic = nullptr;
+    tenon_queue queue = 0;  ///< 0 for an LMQ that has had no message
     FilterPtr filter{};
 
     std::int32_t topic_flag() const { return topic != nullptr ? topic->config().sys_flag : 0; }
@@ -142,7 +140,6 @@ class PullProcessor {
 
   const PullDeps s_;
   StateOf state_of_;
-  mutable LightTopics light_topics_{};
   std::atomic<std::size_t> awaiting_tail_{0};
   std::atomic<bool> dismissing_{false};
   std::atomic<std::uint64_t> dismissed_{0};

@@ -39,17 +39,15 @@ PullProcessor::Checked PullProcessor::check(const IoState& io,
   if (!out.group->consume_enable) {
     return fail(Code::kNoPermission, fmt::format(remark::kGroupNoPermission, header.group));
   }
-  out.topic = io.find_topic(header.topic);
-  if (out.topic == nullptr) {
-    out.topic = light_topics_.find(header.topic);
-  }
-  if (out.topic == nullptr) {
+  const Topic* const topic = io.find_topic(header.topic);
+  const auto lmq = topic == nullptr ? record::find_lmq(s_.log, header.topic) : std::nullopt;
+  if (topic == nullptr && !lmq) {
     return fail(Code::kTopicNotExist, fmt::format(remark::kPullTopicNotExist, header.topic));
   }
-  if (!out.topic->readable()) {
+  if (topic != nullptr && !topic->readable()) {
     return fail(Code::kNoPermission, fmt::format(remark::kTopicPullForbidden, header.topic));
   }
-  const std::int32_t queues = out.topic->config().read_queue_count;
+  const std::int32_t queues = topic != nullptr ? topic->config().read_queue_count : 1;
   if (header.queue_id < 0 || header.queue_id >= queues) {
     return fail(Code::kSystemError,
                 fmt::format(remark::kPullQueueIdIllegal,
@@ -65,6 +63,11 @@ PullProcessor::Checked PullProcessor::check(const IoState& io,
   }
   if (s_.config.filter_support_retry && header.topic.starts_with(kRetryPrefix)) {
     out.filter = retry_filter(s_.consumer_filters, header.group, std::move(out.filter));
+  }
+  if (out.code == 0) {
+    out.queue = topic != nullptr
+                    ? s_.log.queue_of(*topic, static_cast<std::uint32_t>(header.queue_id))
+                    : lmq.value_or(0);
   }
   return out;
 }

@@ -2,6 +2,7 @@
 
 #include "requests/remarks.h"
 #include "requests/send_check.h"
+#include "requests/send_wishes.h"
 
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
@@ -212,6 +213,10 @@ bool SendProcessor::add_single(IoState& io,
     refuse(request,
            Code::kMessageIllegal,
            fmt::format(remark::kMessageIllegal, s_.config.message_max_bytes));
+    return false;
+  }
+  if (const auto refusal = reserve_lmqs(s_.log, header.topic, text)) {
+    refuse(request, refusal->code, refusal->remark);
     return false;
   }
   const SendProperties sent = properties;

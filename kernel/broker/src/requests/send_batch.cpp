@@ -2,6 +2,7 @@
 #include "log/split_batch.h"
 #include "requests/remarks.h"
 #include "requests/send.h"
+#include "requests/send_wishes.h"
 #include "tables/limits.h"
 
 #include "tenon/host/plugin_registry.h"
@@ -267,6 +268,11 @@ bool SendProcessor::add_plain_batch(IoState& io,
     }
     split = settle_queues(target.queues, *target.topic, target.queue_id);
     target.answer_queue_id = target.queue_id;
+  }
+  if (const auto refusal =
+          check_batch_wishes(s_.log, s_.clock, plan.properties, request.command.body)) {
+    refuse(request, refusal->code, refusal->remark);
+    return false;
   }
   if (auto fits = check_batch_growth(request.command.body.size(),
                                      survey.count,

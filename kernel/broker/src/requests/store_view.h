@@ -41,7 +41,7 @@ Disk disk_of(const std::filesystem::path& path);
 
 /// For looking only: 0 if the queue has never had a message, and none is created.
 tenon_queue existing_queue(const Log& log, const Topic& topic, std::int32_t queue_id);
-/// The light queue of that name, 0 if no message entered it and nobody asked for it. Makes none.
+/// The light queue of that name, 0 until something is sent to it. Makes none.
 tenon_queue find_light_queue(const Log& log, std::string_view name, std::int32_t queue_id) noexcept;
 /// A stored topic may claim more queues than are served.
 std::int32_t served_queues(const Topic& topic, std::int32_t claimed) noexcept;

@@ -15,7 +15,22 @@
 namespace tenon::broker {
 
 Result<> Deletions::delete_topic(const std::string& name) {
-  return erase_topic(name, true);
+  const auto queue = record::find_lmq(d_.log, name);
+  if (!queue || d_.topics.find(name) != nullptr) {
+    return erase_topic(name, true);
+  }
+  if (*queue == 0 && d_.offsets.groups_of(name).empty()) {
+    return ok();
+  }
+  tenon_lmq_state lmq{host::abi_str(name), *queue, -1, TENON_OK, 0};
+  TENON_TRY(delete_lmqs({&lmq, 1}, d_.log.tenure()));
+  if (lmq.status < 0) {
+    return Error{Errc::kConflict, "the LMQ was created or deleted at the same time; try again"};
+  }
+  const Result<> told = d_.features.topic_deleted(name);
+  d_.offsets.remove_topic(name);  // what a feature has committed until it was told
+  TENON_TRY(told);
+  return d_.log.commits() ? ok() : d_.offsets.sync();
 }
 
 Result<> Deletions::erase_topic(const std::string& name, bool listed) {

@@ -161,6 +161,7 @@ struct Registrar::Link final : net::ConnectionHandler {
   std::string order_topics{};
   bool ignores_addresses = false;
   bool lists_us = false;
+  std::string listed_address{};  ///< as in Standing
 
   std::thread thread{};
   PeerClient rpc;
@@ -398,6 +399,16 @@ Registrar::Outcome Registrar::play(Link& link, Round& round) {
   if (!round.standing.listed) {
     return withdraw(link, round);
   }
+  if (link.lists_us && link.listed_address != round.standing.address) {
+    // Trap: when the old address expired, the name server would close this connection.
+    const Standing old{.id = round.standing.id, .address = link.listed_address};
+    if (const auto left = call(link, command_of(proto::RequestCode::kUnregisterBroker, old));
+        !left) {
+      round.problem = left.error().detail;
+      return Outcome::kUnreachable;
+    }
+  }
+  link.listed_address = round.standing.address;
   link.lists_us = true;
   if (round.standing.id != 0) {
     return play_slave(link, round);
@@ -515,7 +526,7 @@ void Registrar::finish_round(Link& link, const Round& round, Outcome outcome) {
              "registered name_server={} broker={} address={}",
              link.address,
              config_.name,
-             advertised_.address);
+             round.standing.address.empty() ? advertised_.address : round.standing.address);
   } else if (link.outcome != outcome) {
     log_warn("broker", "not registered name_server={} reason=\"{}\"", link.address, link.problem);
   }
@@ -574,7 +585,7 @@ proto::Command Registrar::command_of(std::int32_t code, const Standing& standing
   proto::Command c;
   c.code = code;
   c.set("brokerName", config_.name);
-  c.set("brokerAddr", advertised_.address);
+  c.set("brokerAddr", standing.address.empty() ? advertised_.address : standing.address);
   c.set("clusterName", config_.cluster);
   c.set("brokerId", standing.id);
   return c;

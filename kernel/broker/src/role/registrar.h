@@ -27,6 +27,7 @@ struct Standing {
   std::uint16_t ha_port = 0;  ///< 0: the broker's port + 1
   std::int64_t own_id = 0;    ///< under which a master is listed beside a group address; 0: any
   bool listed = true;         ///< false: it stays out of the routes
+  std::string address{};      ///< empty: the advertised one
   friend bool operator==(const Standing&, const Standing&) = default;
 };
 

@@ -1,6 +1,7 @@
 #include "stats/stats_items.h"
 
 #include "tenon/base/check.h"
+#include "tenon/proto/offset_key.h"
 
 #include <fmt/format.h>
 
@@ -35,11 +36,11 @@ StatsOwners owners_of(std::string_view full) {
   if (name == stat::kGroupGetLatency) {
     key.remove_prefix(key.find('@') + 1);
   }
-  const std::size_t at = key.find('@');
-  if (at == std::string_view::npos || key.starts_with(kSchedule)) {
+  const auto [topic, group] = proto::split_offset_key(key);
+  if (group.empty() || key.starts_with(kSchedule)) {
     return {};
   }
-  return {key.substr(0, at), key.substr(at + 1)};
+  return {topic, group};
 }
 
 }  // namespace

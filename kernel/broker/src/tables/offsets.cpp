@@ -7,6 +7,7 @@
 #include "tenon/base/json_file.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/json.h"
+#include "tenon/proto/offset_key.h"
 
 #include <algorithm>
 #include <charconv>
@@ -19,9 +20,7 @@ namespace {
 /// topic@group in memory of this thread, valid until the next call on it.
 std::string_view key_of(std::string_view group, std::string_view topic) {
   thread_local std::string key;
-  key.clear();
-  key.append(topic).push_back('@');
-  key.append(group);
+  proto::assign_offset_key(key, topic, group);
   return key;
 }
 
@@ -37,8 +36,7 @@ constexpr std::size_t kOffsetsPerKey = 10;
 
 /// Java puts the offsets of groups that are named like a light queue into a table of their own.
 bool is_light_group(std::string_view key) {
-  const auto at = key.find('@');
-  return at != std::string_view::npos && is_light_name(key.substr(at + 1));
+  return is_light_name(split_offset_key(key).second);
 }
 
 /// When the file was written; the first moment of all if it is not there.
@@ -89,8 +87,7 @@ std::string queues_json(const Offsets::QueueOffsets& queues, bool pretty) {
 }  // namespace
 
 std::pair<std::string_view, std::string_view> split_offset_key(std::string_view key) noexcept {
-  const std::string_view topic = key.substr(0, key.find('@'));
-  return {topic, key.substr(std::min(topic.size() + 1, key.size()))};
+  return proto::split_offset_key(key);
 }
 
 std::string_view note_key(Note kind, std::string_view group, std::string_view topic) {

@@ -1,5 +1,7 @@
 #include "tables/pull_positions.h"
 
+#include "tenon/proto/offset_key.h"
+
 #include <algorithm>
 #include <utility>
 
@@ -14,7 +16,8 @@ constexpr std::size_t kQueuesPerPositionKey = 10;  ///< as limits.offsets_max co
 /// In memory of this thread, valid until the next call on it.
 std::string_view position_key(std::string_view group, std::string_view topic) {
   thread_local std::string key;
-  return key.assign(topic).append(1, '@').append(group);
+  proto::assign_offset_key(key, topic, group);
+  return key;
 }
 
 }  // namespace

@@ -1,5 +1,7 @@
 #include "util/local_address.h"
 
+#include "util/host_names.h"
+
 #include "tenon/base/endian.h"
 #include "tenon/base/host_text.h"
 #include "tenon/base/log.h"
@@ -21,10 +23,6 @@
 
 namespace tenon::broker {
 namespace {
-
-std::string bracketed(const std::string& host) {
-  return host.find(':') == std::string::npos ? host : "[" + host + "]";
-}
 
 std::uint16_t port_in(std::string_view address) {
   return static_cast<std::uint16_t>(

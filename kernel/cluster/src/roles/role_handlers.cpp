@@ -306,7 +306,10 @@ Result<Reply> need_queue_offset(const MemberDeps& s, const Request& request, con
 /// A replica tells no offset that it cannot know, and changed accounts reach all members.
 void wrap_broker_handlers(Handlers& table, const MemberDeps& s) {
   using proto::RequestCode;
-  wrap_handlers(table, s, leave_deletion_to_java, {RequestCode::kDeleteTopicInBroker});
+  wrap_handlers(table,
+                s,
+                leave_deletion_to_java,
+                {RequestCode::kDeleteTopicInBroker, RequestCode::kDeleteTopicInBrokerList});
   wrap_handlers(table,
                 s,
                 need_group_offset,

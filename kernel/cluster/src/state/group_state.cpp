@@ -43,6 +43,16 @@ Result<> put_topics(proto::TopicTable& table, std::string_view json) {
   return ok();
 }
 
+void erase_offsets_of_topic(proto::ConsumerOffsetTable& table, std::string_view topic) {
+  for (const char* const separator : {"@", "/@"}) {
+    const std::string prefix = std::string(topic) + separator;
+    for (auto it = table.offsets.lower_bound(prefix);
+         it != table.offsets.end() && it->first.starts_with(prefix);) {
+      it = split_offset_key(it->first).first == topic ? table.offsets.erase(it) : std::next(it);
+    }
+  }
+}
+
 }  // namespace
 
 Result<> GroupState::apply(const Section& section) {
@@ -78,8 +88,7 @@ Result<> GroupState::apply(const Section& section) {
       return put_offsets(offsets, body);
     case SectionKind::kDeleteTopic:
       topics.topics.erase(std::string(body));
-      offsets.offsets.erase(offsets.offsets.lower_bound(std::string(body) + '@'),
-                            offsets.offsets.lower_bound(std::string(body) + char{'@' + 1}));
+      erase_offsets_of_topic(offsets, body);
       for (auto& [group, owners] : lock_owners) {
         std::erase_if(owners, [body](const auto& owner) { return owner.first.topic == body; });
       }

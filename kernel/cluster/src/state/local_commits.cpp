@@ -2,6 +2,8 @@
 
 #include "tables/offsets.h"
 
+#include "tenon/proto/offset_key.h"
+
 #include <utility>
 
 namespace tenon::broker {
@@ -11,7 +13,9 @@ constexpr const char* kErasMember = "eras";
 constexpr const char* kSeenMember = "seen";
 
 std::string commit_key(const LocalCommits::Commit& commit) {
-  return commit.topic + '@' + commit.group;
+  std::string key;
+  proto::assign_offset_key(key, commit.topic, commit.group);
+  return key;
 }
 
 /// @return -1 if the table has none for the queue of that commit

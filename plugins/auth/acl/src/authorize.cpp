@@ -8,6 +8,7 @@
 #include "tenon/base/text.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/deletion_list.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/limits.h"
 #include "tenon/proto/message.h"
@@ -256,14 +257,18 @@ Result<> check_use(const Caller& caller, const Rule& rule, const proto::CommandV
                                    : check_names(caller, rule, request);
 }
 
-/// The topics or groups that the body would create, read as the broker reads them.
-Result<std::vector<std::string>> configured_names(Need need, std::string_view body) {
-  if (need == Need::kGroupConfig) {
+/// The topics or groups that the body would create or delete, read as the broker reads them.
+Result<std::vector<std::string>> listed_names(const Rule& rule, std::string_view body) {
+  if (rule.need == Need::kGroupConfig) {
     TENON_TRY(auto group, proto::decode_subscription_group(body));
     return std::vector{std::move(group.name)};
   }
   TENON_TRY(const auto document, parse_bounded(body));
-  const bool topics = need == Need::kTopicList;
+  if (rule.actions == kDelete) {
+    TENON_TRY(const auto deleted, proto::names_to_delete(rule.code, document.root()));
+    return std::vector(deleted.begin(), deleted.end());
+  }
+  const bool topics = rule.need == Need::kTopicList;
   const proto::JsonNode list = document.root()[topics ? "topicConfigList" : "groupConfigList"];
   std::vector<std::string> names;
   for (std::size_t i = 0; i < list.size(); ++i) {
@@ -373,7 +378,7 @@ std::vector<Resource> administered(const Rule& rule,
                                       : one(Kind::kGroup, named_by(rule.group, request))};
   }
   std::vector<Resource> all;
-  if (const auto names = configured_names(rule.need, as_text(request.body))) {
+  if (const auto names = listed_names(rule, as_text(request.body))) {
     for (const std::string& name : names.value()) {
       all.push_back(one(rule.need == Need::kTopicList ? Kind::kTopic : Kind::kGroup, name));
     }

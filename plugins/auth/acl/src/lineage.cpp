@@ -88,6 +88,9 @@ TopicNames origins_of(std::string_view topic, std::string_view properties, const
   if (holds_abandoned_messages(topic) || !lineage_of(names.back()).group.empty()) {
     add(proto::prop::kRetryTopic);
     add_destination();  // a dead letter of somebody who pops one of the broker's topics
+    if (lineage_of(names.back()).form == Lineage::Form::kLmq) {
+      add(proto::prop::kRealTopic);
+    }
   }
   if (const Lineage first = lineage_of(names.back());
       first.form == Lineage::Form::kRetries && first.topic.empty()) {

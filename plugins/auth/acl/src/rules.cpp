@@ -129,6 +129,8 @@ constexpr Rule kBrokerRules[] = {
     {R::kUpdateAndCreateSubscriptiongroup, Need::kGroupConfig, kCreate},
     {R::kUpdateAndCreateSubscriptiongroupList, Need::kGroupList, kCreate},
     {R::kDeleteSubscriptiongroup, Need::kGroup, kDelete, "", "groupName"},
+    {R::kDeleteTopicInBrokerList, Need::kTopicList, kDelete},
+    {R::kDeleteSubscriptionGroupList, Need::kGroupList, kDelete},
     {R::kUpdateBrokerConfig, kCluster, kUpdate},
     {R::kSetDraining, kCluster, kUpdate},
     {R::kReloadConfig, kCluster, kUpdate},

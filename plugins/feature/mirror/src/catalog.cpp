@@ -5,6 +5,7 @@
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/mirror.h"
+#include "tenon/proto/offset_key.h"
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
@@ -93,9 +94,9 @@ Result<> read_groups(Source& source,
     }
   }
   for (const auto& [key, queues] : offsets.offsets) {
-    if (const std::size_t at = key.find('@');
-        at != std::string::npos && selects(key.substr(at + 1))) {
-      catalog.groups[key.substr(at + 1)].offsets[key.substr(0, at)] = queues;
+    if (const auto [topic, group] = proto::split_offset_key(key);
+        !group.empty() && selects(std::string(group))) {
+      catalog.groups[std::string(group)].offsets[std::string(topic)] = queues;
     }
   }
   TENON_TRY(const auto modes, source.ask({.code = C::kGetAllMessageRequestMode}));

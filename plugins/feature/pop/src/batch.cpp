@@ -113,8 +113,11 @@ void Batch::append_record(const Stored& record, std::int32_t reconsume_times) {
     out.append(wide ? 1 : 0, static_cast<char>(length >> 8)).push_back(static_cast<char>(length));
   };
   out.append(as_text(record.bytes.first(body_at + m.body.size())));
-  append_length(request_.topic.size(), m.magic == proto::kMessageMagicV2);
-  out.append(request_.topic);
+  // In an LMQ a message keeps its topic, as in RocketMQ, and access control judges it by that.
+  const std::string_view topic =
+      lmq_name_of(request_.topic).empty() ? std::string_view(request_.topic) : m.topic;
+  append_length(topic.size(), m.magic == proto::kMessageMagicV2);
+  out.append(topic);
   append_length(properties.size() + (separated ? 0 : 1) + added_.size(), true);
   out.append(properties).append(separated ? 0 : 1, proto::kPropertySeparator).append(added_);
   store_be(&out[begin], static_cast<std::int32_t>(out.size() - begin));

@@ -3,6 +3,7 @@
 #include "tenon/plugin/views.hpp"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/json.h"
+#include "tenon/record/lmq.h"
 
 #include <algorithm>
 #include <array>
@@ -129,6 +130,12 @@ std::shared_ptr<const T> Catalog::find(ByName<std::shared_ptr<const T>>& known,
 }
 
 std::shared_ptr<const TopicSettings> Catalog::topic(std::string_view name) {
+  // The LMQ of a lite topic is popped through its parent.
+  if (record::find_lmq(broker_.log(), name) && !name.starts_with(kLitePrefix) &&
+      !broker_.has_topic(name)) {
+    return std::make_shared<const TopicSettings>(
+        TopicSettings{.read_queues = 1, .readable = true, .lmq = true});
+  }
   return find(topics_, TENON_CONFIG_TOPIC, name);
 }
 

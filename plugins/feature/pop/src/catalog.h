@@ -22,6 +22,7 @@ struct TopicSettings {
   bool priority = false;
   bool lite = false;
   bool compacted = false;
+  bool lmq = false;                 ///< it has no entry in the table
   std::int64_t lite_expiry_ms = 0;  ///< 0 = never
 };
 

@@ -154,6 +154,9 @@ tenon_status Core::move_to_dead_letters(Window& window, const Stored& record) {
     }
   };
   add_if_absent(prop::kRetryTopic, place.topic);
+  if (place.source.kind == Kind::kTopic && !lmq_name_of(place.topic).empty()) {
+    feature::append_if_room(properties, prop::kRealTopic, original.topic);  // for access control
+  }
   add_if_absent("TENON_POP", "true");  // whoever resends it must choose the retry topic of POP
   add_if_absent(prop::kOriginMessageId,
                 proto::offset_message_id(original.store_host, original.phys_offset));

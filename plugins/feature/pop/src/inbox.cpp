@@ -44,6 +44,11 @@ bool Inbox::listen(const std::string& topic) {
   return listened_.insert(topic).second;
 }
 
+void Inbox::stop_listening(const std::string& topic) {
+  const std::scoped_lock lock(mutex_);
+  listened_.erase(topic);
+}
+
 void Inbox::arrived(std::string_view topic) {
   // Both sides write. So either this sees the first listen(), or the scan after that sees the message.
   if (used_.fetch_add(0) == 0) {

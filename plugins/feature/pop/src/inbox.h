@@ -53,6 +53,7 @@ class Inbox {
 
   /// The topic's next arrival is reported, once. @return false if that was asked already
   bool listen(const std::string& topic);
+  void stop_listening(const std::string& topic);
   void arrived(std::string_view topic);
   void lite_arrived(std::string_view lmq);  ///< is reported unasked
 

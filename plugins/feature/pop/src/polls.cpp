@@ -155,6 +155,9 @@ void Polls::remove(tenon_token ticket) {
     const auto groups = lines_.find(line->topic);
     groups->second.erase(groups->second.find(line->group));
     if (groups->second.empty()) {
+      if (!lmq_name_of(groups->first).empty()) {  // clients name any number of these
+        hooks_.stop_listening(groups->first);
+      }
       lines_.erase(groups);
     }
   }

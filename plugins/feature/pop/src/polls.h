@@ -27,6 +27,7 @@ class Polls {
     std::function<bool(const std::string& topic)> listen{};
     /// Whether to take no more messages until the responses so far have left.
     std::function<bool()> congested{};
+    std::function<void(const std::string& topic)> stop_listening{};
   };
   Polls(Core& core, LiteSubscribers& lite, Hooks hooks)
       : core_(core),

@@ -176,17 +176,21 @@ class PopFeature {
 
   /// A priority picks the queue, and a lite topic names an LMQ.
   tenon_status on_send(const tenon_record* send, tenon_verdict* verdict, tenon_error* err) {
-    remove_lite_queues(record::text_of(send->properties), *verdict);
+    if (!remove_lite_queues(record::text_of(send->properties), *verdict) &&
+        broker_->log().info().lmq_max > 0) {
+      return refuse(
+          *verdict, "only the LMQs of lite topics have names that begin with %LMQ%$", err);
+    }
     const auto topic = service_->catalog().topic(plugin::text(send->topic));
     if (topic == nullptr || (!topic->priority && !topic->lite)) {
       return TENON_OK;
     }
-    auto value = proto::find_property(record::text_of(send->properties),
-                                      topic->lite ? kLiteTopicProperty : kPriorityProperty);
-    if (topic->lite && (send->flags & TENON_RECORD_BATCH) != 0) {
+    const std::string_view property = topic->lite ? kLiteTopicProperty : kPriorityProperty;
+    auto value = proto::find_property(record::text_of(send->properties), property);
+    if ((send->flags & TENON_RECORD_BATCH) != 0) {
       proto::BatchReader reader(std::as_bytes(plugin::bytes(send->body)));
       for (proto::BatchEntry entry; !value && reader.next(entry);) {
-        value = proto::find_property(entry.properties, kLiteTopicProperty);
+        value = proto::find_property(entry.properties, property);
       }
     }
     if (!value) {
@@ -294,20 +298,25 @@ class PopFeature {
   }
 
   /// Only the broker names the LMQ of a lite topic. A delivered message that is sent on still has it.
-  static void remove_lite_queues(std::string_view properties, const tenon_verdict& verdict) {
+  /// @return false if a name only begins like one
+  static bool remove_lite_queues(std::string_view properties, const tenon_verdict& verdict) {
     std::string_view names =
         proto::find_property(properties, proto::prop::kInnerMultiDispatch).value_or("");
     if (names.find(kLitePrefix) == std::string_view::npos) {
-      return;
+      return true;
     }
+    bool all_lite = true;
     std::string others;
     while (!names.empty()) {
       if (const std::string_view name = take_list_item(names); !name.starts_with(kLitePrefix)) {
         others.append(others.empty() ? "" : ",").append(name);
+      } else if (!is_lite_name(split_lite_queue_name(name).second)) {
+        all_lite = false;
       }
     }
     feature::edit(verdict, proto::prop::kInnerMultiDispatch, others);
     feature::edit(verdict, proto::prop::kInnerMultiQueueOffset, {});
+    return all_lite;
   }
 
   tenon_status send_lite(std::string_view parent,
@@ -325,7 +334,6 @@ class PopFeature {
                     "that of its parent at most 120",
                     err);
     }
-    // Else the storage would keep the message out of the LMQ in silence.
     if (broker_->log().open_queue(lmq, 0) == 0) {
       return feature::reject(
           verdict,

@@ -162,7 +162,8 @@ void PopService::start() {
                                 enqueue(ticket, std::move(outcome));
                               },
                               [this](const std::string& topic) { return inbox_.listen(topic); },
-                              [this] { return congested(); }});
+                              [this] { return congested(); },
+                              [this](const std::string& topic) { inbox_.stop_listening(topic); }});
   sweeper_.emplace(*core_, *polls_);
   sweep_ms_ = 0;
   inbox_.open();

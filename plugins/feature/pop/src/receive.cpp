@@ -11,6 +11,7 @@
 #include "tenon/proto/properties.h"
 #include "tenon/proto/tag_expression.h"
 #include "tenon/proto/topics.h"
+#include "tenon/record/lmq.h"
 
 #include <fmt/format.h>
 
@@ -52,7 +53,10 @@ std::vector<Source> sources_of(Core& core,
       add(kind, retries->read_queues);
     }
   }
-  add(Kind::kTopic, topic.read_queues);
+  // An LMQ gets no window and no offset until something is sent to it.
+  if (!topic.lmq || record::find_lmq(core.broker.log(), request.topic) != 0U) {
+    add(Kind::kTopic, topic.read_queues);
+  }
   // A queue that the topic has lost is served until nothing of it is unsettled.
   Subscription* const open = core.ledger->find(request.group, request.topic);
   if (open != nullptr && (request.queue_id == kAnyQueue || request.fifo_queue_id == 0)) {

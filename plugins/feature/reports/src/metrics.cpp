@@ -3,6 +3,7 @@
 #include "reports.h"
 
 #include "tenon/base/text.h"
+#include "tenon/proto/offset_key.h"
 
 #include <algorithm>
 #include <unordered_map>
@@ -117,9 +118,7 @@ void write_pulled(const Inspector& s,
                   const MetricWriter::Name& name,
                   MetricWriter& out) {
   for (const auto& [key, total] : s.totals(item)) {
-    const std::string_view topic = std::string_view(key).substr(0, key.find('@'));
-    const std::string_view group =
-        std::string_view(key).substr(std::min(topic.size() + 1, key.size()));
+    const auto [topic, group] = proto::split_offset_key(key);
     const bool system = system_topics.contains(topic) || proto::is_system_topic(topic);
     out.counter(name,
                 total,

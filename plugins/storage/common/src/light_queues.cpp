@@ -50,7 +50,7 @@ bool are_light_names(std::string_view queues) noexcept {
   bool any = false;
   while (next_light_item(queues, name)) {
     any = true;
-    if (!is_light(name) || name.size() == kLightPrefix.size() || !is_storable_topic(name)) {
+    if (!is_light(name) || name.size() == kLightPrefix.size() || !is_queue_name(name)) {
       return false;
     }
   }

@@ -97,7 +97,7 @@ tenon_status Appender::append_one(const tenon_record& r, Batch& batch, tenon_app
           std::string_view::npos) [[unlikely]] {
     const auto entered = with_light_offsets(r);
     return entered ? append_encoded(*entered, queue, handle, batch, out)
-                   : plugin::fail(batch.err, TENON_LIMIT, store::kLiteRefused);
+                   : plugin::fail(batch.err, TENON_LIMIT, store::kLightRefused);
   }
   return append_encoded(r, queue, handle, batch, out);
 }

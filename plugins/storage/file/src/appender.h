@@ -179,7 +179,6 @@ class Appender {
   std::string inner_text_{};             ///< what is changed of the batch that is appended
   std::vector<LightTarget> light_targets_{};  ///< of the record that is appended
   std::string light_text_{};                  ///< its properties
-  std::atomic<bool> light_full_{false};       ///< told that there are too many
 };
 
 }  // namespace tenon::store_file

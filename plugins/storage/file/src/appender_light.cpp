@@ -14,11 +14,7 @@ std::optional<tenon_record> Appender::with_light_offsets(const tenon_record& r) 
           return std::nullopt;
         }
         tenon_queue handle = 0;
-        const bool full =
-            store::is_lite(name) &&
-            queues_.light_count() >= store::light_limit(name, options_.light_queues_max);
-        ConsumeQueue* queue =
-            full ? queues_.find(name, store::kLightQueueId, handle) : light_queue(name, handle);
+        ConsumeQueue* queue = light_queue(name, handle);
         if (queue == nullptr) {
           return std::nullopt;
         }
@@ -28,7 +24,10 @@ std::optional<tenon_record> Appender::with_light_offsets(const tenon_record& r) 
   if (!changed.entered) {
     light_targets_.clear();
   }
-  return changed.refused ? std::nullopt : std::optional(changed.record);
+  // Without the option the names mean nothing, unless the broker has set that of a lite topic.
+  const bool refused = changed.refused && (options_.multi_dispatch ||
+                                           store::is_lite(store::light_texts(light_text_).queues));
+  return refused ? std::nullopt : std::optional(changed.record);
 }
 
 /// Trap: each queue has a mapped file; without a bound producers could use up all mappings. It binds
@@ -37,14 +36,7 @@ ConsumeQueue* Appender::light_queue(std::string_view name, tenon_queue& handle) 
   if (ConsumeQueue* known = queues_.find(name, store::kLightQueueId, handle)) {
     return known;
   }
-  if (!store::is_lite(name) && queues_.light_count() >= options_.light_queues_max) {
-    if (!light_full_.exchange(true)) {
-      host_.log(LogLevel::kWarn,
-                "too many light queues, messages for new ones are stored without them; raise "
-                "light_queues_max or delete some first_refused={} max={}",
-                name,
-                options_.light_queues_max);
-    }
+  if (queues_.light_count() >= store::light_limit(options_.light_queues_max)) {
     return nullptr;
   }
   return queues_.find_or_create(name, store::kLightQueueId, handle);

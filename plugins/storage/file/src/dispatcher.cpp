@@ -232,7 +232,7 @@ Result<> Dispatcher::dispatch_entry(ConsumeQueue& queue,
 /// A slave that catches up does not make all the lite topics that its master has deleted since.
 bool Dispatcher::awaits_deletions(std::string_view name, std::uint64_t phys) {
   if (!store::is_lite(name) || !status_.is_active() ||
-      queues_.light_count() <= store::light_limit(name, options_.light_queues_max)) {
+      queues_.light_count() <= store::light_limit(options_.light_queues_max)) {
     return false;
   }
   const Lock lock(told_mutex_);

@@ -208,7 +208,7 @@ tenon_status Store::open_queue(tenon_str topic,
   if ((flags & TENON_OPEN_CREATE) == 0) {
     return plugin::fail(err, TENON_NOT_FOUND, "no such queue");
   }
-  if (!store::is_storable_topic(name) || queue_id > 0x7fff'ffffu) {
+  if (!store::is_queue_name(name) || queue_id > 0x7fff'ffffu) {
     return plugin::fail(err, TENON_INVALID, "the topic is empty, too long or no file name");
   }
   if (options_.multi_dispatch && store::is_light(name) &&

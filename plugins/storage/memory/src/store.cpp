@@ -230,7 +230,7 @@ tenon_status Store::append_one(const tenon_record& r, tenon_append_result& out, 
   }
   const auto entered = with_light_offsets(r);
   return entered ? append_checked(*entered, queue, out, err)
-                 : plugin::fail(err, TENON_LIMIT, store::kLiteRefused);
+                 : plugin::fail(err, TENON_LIMIT, store::kLightRefused);
 }
 
 tenon_status Store::append_at_offset(tenon_record r,
@@ -259,7 +259,7 @@ std::optional<tenon_record> Store::with_light_offsets(const tenon_record& r) {
   const auto changed = store::with_light_offsets(
       r, light_text_, [this](std::string_view name) -> std::optional<std::int64_t> {
         Queue* queue =
-            find(name, store::kLightQueueId, lights_ < store::light_limit(name, light_queues_max_));
+            find(name, store::kLightQueueId, lights_ < store::light_limit(light_queues_max_));
         if (queue == nullptr) {
           return std::nullopt;
         }

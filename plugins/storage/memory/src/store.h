@@ -38,7 +38,7 @@ inline constexpr tenon_config_key kOptionKeys[] = {
     plugin::key("light_queues_max",
                 TENON_TYPE_INT,
                 "20000",
-                "further light queues are not made; their messages are stored all the same"),
+                "a send that names a further light queue is refused"),
 };
 
 class Store {

@@ -38,11 +38,15 @@ tenon_status Store::open_queue(tenon_str topic,
                                tenon_error* err) {
   const std::string_view name = plugin::text(topic);
   const bool create = (flags & TENON_OPEN_CREATE) != 0;
-  if (create && (!store::is_storable_topic(name) || queue_id > 0x7fff'ffffu)) {
+  if (create && (!store::is_queue_name(name) || queue_id > 0x7fff'ffffu)) {
     return plugin::fail(err, TENON_INVALID, "the topic is empty, too long or no file name");
   }
   const std::scoped_lock lock(mutex_);
-  const Queue* queue = find(name, queue_id, create);
+  const bool full = multi_dispatch_ && store::is_light(name) && lights_ >= light_queues_max_;
+  const Queue* queue = find(name, queue_id, create && !full);
+  if (queue == nullptr && create && full) {
+    return plugin::fail(err, TENON_LIMIT, "there are light_queues_max LMQs already");
+  }
   if (queue == nullptr) {
     return plugin::fail(err, TENON_NOT_FOUND, "no such queue");
   }

@@ -140,13 +140,13 @@ TEST_SUITE("broker/light") {
     CHECK(long_field(ask(c, C::kGetMaxOffset, "%LMQ%a"), "offset") == 1);
   }
 
-  TEST_CASE("a light queue has one queue, and only so many are known") {
+  TEST_CASE("a light queue has one queue, and any number of them can be pulled") {
     LightBroker b(2);
     Client c(b.port());
     CHECK(c.call(pull_command({.topic = "%LMQ%a", .queue_id = 1})).code == 1);
     CHECK(c.call(pull_command({.topic = "%LMQ%a"})).code == 19);
     CHECK(c.call(pull_command({.topic = "%LMQ%b"})).code == 19);
-    CHECK(c.call(pull_command({.topic = "%LMQ%c"})).code == 17);
+    CHECK(c.call(pull_command({.topic = "%LMQ%c"})).code == 19);
     CHECK(c.call(pull_command({.topic = "%LMQ%a"})).code == 19);
     CHECK(c.call(pull_command({.topic = "%LMQ%x/y"})).code == 17);
   }

@@ -82,9 +82,9 @@ TEST_SUITE("broker/live_config") {
     const auto black = c.call(update("maxMessageSize=1500\nrocketmqHome=/x\n"));
     CHECK(black.code == 16);
     CHECK(black.remark == "Can not update config in black list.");
-    const auto fixed = c.call(update("maxMessageSize=1500\nlistenPort=1\n"));
+    const auto fixed = c.call(update("maxMessageSize=1500\nbrokerName=other\n"));
     CHECK(fixed.code == 1);
-    CHECK(fixed.remark.find("listenPort") == 0);
+    CHECK(fixed.remark.find("brokerName") == 0);
     for (const auto& [line, reason] : std::map<std::string, std::string>{
              {"maxMessageSize=many", "maxMessageSize is 'many', must be a whole number"},
              {"maxMessageSize=33554432", "from 1024 to 15728640"},

@@ -179,6 +179,8 @@ TEST_SUITE("store/light") {
     for (const char* topic : {"SCHEDULE_TOPIC_XXXX",
                               "RMQ_SYS_TRANS_HALF_TOPIC",
                               "rmq_sys_wheel_timer",
+                              "TRANS_CHECK_MAX_TIME_TOPIC",
+                              "TENON_UNDELIVERABLE",
                               "%RETRY%g",
                               "%DLQ%g"}) {
       CAPTURE(topic);
@@ -228,19 +230,17 @@ TEST_SUITE("store/light") {
     CHECK(life.light("%LMQ%a").empty());
   }
 
-  TEST_CASE("beyond the limit messages are stored without new light queues") {
+  TEST_CASE("at twice the limit a message for a new light queue is not stored") {
     bool file = true;
     SUBCASE("file") {}
     SUBCASE("memory") {
       file = false;
     }
     Life life(file);
-    life.set_max(2);
+    life.set_max(1);
     life.open();
     REQUIRE(life.put("%LMQ%a,%LMQ%b").status == TENON_OK);
-    const auto third = life.put("%LMQ%a,%LMQ%c");
-    CHECK(third.status == TENON_OK);
-    CHECK(life.offsets_at(third.phys) == "none");
+    CHECK(life.put("%LMQ%a,%LMQ%c").status == TENON_LIMIT);
     CHECK(life.light("%LMQ%a").size() == 1);
     const auto known = life.put("%LMQ%a");
     CHECK(life.offsets_at(known.phys) == "1");

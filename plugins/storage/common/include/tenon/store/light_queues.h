@@ -21,19 +21,19 @@ inline bool is_light(std::string_view topic) noexcept {
   return topic.starts_with(kLightPrefix);
 }
 
-/// That of a lite topic, whose consumers would never see a message that was stored without it.
+/// That of a lite topic.
 inline bool is_lite(std::string_view topic) noexcept {
   return topic.starts_with("%LMQ%$");
 }
 
-/// How many light queues there may be for an append to make this one. The send to a lite topic has got its
-/// place from open_queue, and may have lost it to a deletion since.
-inline std::uint64_t light_limit(std::string_view name, std::uint32_t light_queues_max) noexcept {
-  return std::uint64_t{light_queues_max} * (is_lite(name) ? 2 : 1);
+/// How many light queues there may be for an append to make one. A send has got its place from
+/// open_queue, and may have lost it to a deletion or a restart while its message waited.
+inline std::uint64_t light_limit(std::uint32_t light_queues_max) noexcept {
+  return std::uint64_t{light_queues_max} * 2;
 }
 
-inline constexpr const char* kLiteRefused =
-    "the message cannot enter its lite topic: there are too many, or its properties are too long";
+inline constexpr const char* kLightRefused =
+    "the message cannot enter its LMQs: there are too many, or its properties are too long";
 
 struct LightTexts {
   std::string_view queues{};   ///< INNER_MULTI_DISPATCH
@@ -46,6 +46,17 @@ LightTexts light_texts(std::string_view properties) noexcept;
 /// Trap: 4.9 also enters messages that wait: a delayed one shows up in them at once and when it is
 /// delivered, a half before it is committed, a retry once more. Here it is the final message only.
 bool enters_light_queues(std::string_view topic) noexcept;
+
+/// What the broker has given up is not delivered through light queues either. Releases up to 1.3.0 let it
+/// enter them, so this counts for appends only.
+inline bool holds_given_up(std::string_view topic) noexcept {
+  return topic == "TRANS_CHECK_MAX_TIME_TOPIC" || topic == "TENON_UNDELIVERABLE";
+}
+
+/// A light queue's name is the topic of no record, and may be longer.
+inline bool is_queue_name(std::string_view name) noexcept {
+  return is_light(name) ? is_readable_topic(name) : is_storable_topic(name);
+}
 
 /// Whether every name is a usable light queue.
 bool are_light_names(std::string_view queues) noexcept;
@@ -80,7 +91,7 @@ std::string with_claims_renamed(const tenon_record& batch);
 struct LightRecord {
   tenon_record record{};
   bool entered = false;  ///< the light queues it names
-  bool refused = false;  ///< it has not entered a lite topic, and must not be stored
+  bool refused = false;  ///< it has not entered them, and must not be stored
 };
 
 /// A record as it is appended: with its offsets in the text, or with none. One that enters no light
@@ -98,7 +109,7 @@ LightRecord with_light_offsets(const tenon_record& r, std::string& text, Enter&&
   }
   without_light_offsets(given, text);
   if (has_queue_entry(r.sys_flag) && enters_light_queues(plugin::text(r.topic)) &&
-      are_light_names(texts.queues)) {
+      !holds_given_up(plugin::text(r.topic)) && are_light_names(texts.queues)) {
     const std::size_t plain = text.size();
     begin_light_offsets(text);
     std::string_view rest = texts.queues;
@@ -114,7 +125,7 @@ LightRecord with_light_offsets(const tenon_record& r, std::string& text, Enter&&
     out.entered = out.entered && text.size() <= proto::kPropertiesMaxBytes;
     if (!out.entered) {
       text.resize(plain);
-      out.refused = is_lite(texts.queues);
+      out.refused = true;
     }
   }
   out.record.properties = {reinterpret_cast<const std::uint8_t*>(text.data()), text.size()};

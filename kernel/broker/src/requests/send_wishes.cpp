@@ -1,0 +1,101 @@
+#include "requests/send_wishes.h"
+
+#include "tables/light_topics.h"
+
+#include "tenon/base/escape.h"
+#include "tenon/base/text.h"
+#include "tenon/proto/properties.h"
+#include "tenon/proto/topics.h"
+#include "tenon/record/lmq.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace tenon::broker {
+namespace {
+
+template <class Test>
+std::optional<std::string_view> first_lmq_failing(std::string_view list, const Test& test) {
+  while (!list.empty()) {
+    const std::string_view name = list.substr(0, list.find(','));
+    if (!test(name)) {
+      return name;
+    }
+    list.remove_prefix(std::min(name.size() + 1, list.size()));
+  }
+  return std::nullopt;
+}
+
+/// A consumed message that is sent on keeps the properties of its transaction and of its LMQs, and
+/// asks for nothing by them. Only the broker names the LMQ of a lite topic.
+/// @return the property; empty if there is none
+std::string_view wish_of_single(const Log& log, const Clock& clock, std::string_view properties) {
+  namespace prop = proto::prop;
+  for (proto::PropertyIterator it(properties); it.next();) {
+    const std::string_view name = it.name();
+    bool asks = false;
+    if (name == prop::kDelay || name == prop::kTimerDelaySec || name == prop::kTimerDelayMs) {
+      asks = proto::parse_long(it.value()).value_or(1) > 0;
+    } else if (name == prop::kTimerDeliverMs) {
+      asks = proto::parse_long(it.value()).value_or(INT64_MAX) > clock.wall_ms();
+    } else if (name == prop::kTransactionPrepared) {
+      asks =
+          ascii_lower(it.value()) == "true" && !proto::find_property(properties, prop::kRealTopic);
+    } else if (name == prop::kInnerMultiDispatch) {
+      asks = log.info().lmq_max > 0 && first_lmq_failing(it.value(), is_lite_lmq) &&
+             !proto::find_property(properties, prop::kInnerMultiQueueOffset);
+    }
+    if (asks) {
+      return name;
+    }
+  }
+  return {};
+}
+
+}  // namespace
+
+std::optional<Refusal> reserve_lmqs(const Log& log,
+                                    std::string_view topic,
+                                    std::string_view properties) {
+  if (log.info().lmq_max == 0 || proto::holds_failed_messages(topic)) {
+    return std::nullopt;
+  }
+  const auto list = proto::find_property(properties, proto::prop::kInnerMultiDispatch).value_or("");
+  if (const auto name = first_lmq_failing(list, record::is_lmq_name)) {
+    return Refusal{proto::ResponseCode::kMessageIllegal,
+                   fmt::format("INNER_MULTI_DISPATCH names '{}', but the name of an LMQ is %LMQ% "
+                               "and more, has no '/', and has at most {} bytes",
+                               excerpt(*name),
+                               record::kLmqNameMaxBytes)};
+  }
+  const auto opens = [&log](std::string_view name) { return log.open_queue(name, 0) != 0; };
+  if (const auto name = first_lmq_failing(list, opens)) {
+    return Refusal{proto::ResponseCode::kLmqQuotaExceeded,
+                   fmt::format("there is no room for the LMQ {}; delete some, or raise the storage "
+                               "option light_queues_max = {}",
+                               excerpt(*name),
+                               log.info().lmq_max)};
+  }
+  return std::nullopt;
+}
+
+std::optional<Refusal> check_batch_wishes(const Log& log,
+                                          const Clock& clock,
+                                          std::string_view shared,
+                                          std::span<const std::byte> body) {
+  std::string_view wish = wish_of_single(log, clock, shared);
+  proto::BatchReader reader(body);
+  for (proto::BatchEntry entry; wish.empty() && reader.next(entry);) {
+    wish = wish_of_single(log, clock, entry.properties);
+  }
+  if (wish.empty()) {
+    return std::nullopt;
+  }
+  return Refusal{
+      proto::ResponseCode::kMessageIllegal,
+      fmt::format("a message with the property {} cannot be part of a batch; send it by itself",
+                  wish)};
+}
+
+}  // namespace tenon::broker

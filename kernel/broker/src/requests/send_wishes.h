@@ -1,0 +1,26 @@
+// What a message asks for by its properties and cannot get. Such a send is refused, so that no
+// response promises a delay, a transaction or an LMQ in vain.
+#pragma once
+
+#include "log/log.h"
+#include "requests/send_check.h"
+
+#include <cstddef>
+#include <optional>
+#include <span>
+#include <string_view>
+
+namespace tenon::broker {
+
+/// Creates the LMQs that a single message names, so that it has its place also if it waits first.
+std::optional<Refusal> reserve_lmqs(const Log& log,
+                                    std::string_view topic,
+                                    std::string_view properties);
+
+/// A batch goes straight into the queues of its topic. @param shared  the properties of the request
+std::optional<Refusal> check_batch_wishes(const Log& log,
+                                          const Clock& clock,
+                                          std::string_view shared,
+                                          std::span<const std::byte> body);
+
+}  // namespace tenon::broker
