@@ -182,7 +182,7 @@ class Broken(Case):
         ("tenon.filter.tag", "null-function", "member match_index is null"),
         ("tenon.filter.tag", "compile-overreads", "compile crashed with SIGSEGV"),
         ("tenon.filter.sql92", "compile-is-silent", "did not say why"),
-        ("tenon.filter.sql92", "verdict-missing", "match_properties gave no verdict for message 7 of 7"),
+        ("tenon.filter.sql92", "verdict-missing", "match_properties gave no verdict for message 14 of 14"),
         ("tenon.selector.hash", "select-beyond", "select returned the index 1 of 1 queues"),
         ("tenon.selector.round-robin", "select-ignores-key", 'for the key "order-1"'),
         ("tenon.allocator.averagely", "queue-unowned", "with 4 queues and 1 members, queue 3 has 0 owners"),
@@ -289,6 +289,14 @@ class Scaffold(Case):
 
 
 class Templates(Case):
+    def link_zlib_as_the_tutorial_does(self, project):
+        section = (TESTS.parent / "docs/plugins/tutorial.md").read_text().split("## Link a library")[1]
+        commands = section.split("```")[1].removeprefix("sh").replace("example_prefix", "example_filter_c")
+        self.succeed("sh", "-c", commands, cwd=project)
+        source = (project / "plugin.c").read_text().replace("text.len == 0", "text.len == crc32(0, NULL, 0)")
+        self.assertIn("crc32", source)
+        (project / "plugin.c").write_text("#include <zlib.h>\n" + source)
+
     def test_each_builds_against_the_installed_package_and_passes_its_tests(self):
         prefix = self.scratch / "prefix"
         self.succeed("cmake", "--install", BUILD, "--prefix", prefix)
@@ -299,6 +307,7 @@ class Templates(Case):
             self.succeed(
                 prefix / "bin/tenon", "plugin", "new", name, "--kind", kind, "--lang", language, cwd=self.scratch
             )
+        self.link_zlib_as_the_tutorial_does(self.scratch / "org.example.filter-c")
         projects = [(self.scratch / name, 1 if "replication" in name else 2) for name in names]
         if not FULL:  # one stands alone, and the others share the search for a compiler
             parts = "".join(f"add_subdirectory({name})\n" for name in names[1:])
@@ -363,33 +372,44 @@ class Rust(Case):
 
     def test_no_panic_reaches_the_host(self):
         check = ["plugin", "check", self.panics(), "--strict", "--timeout", "120s", "--option"]
-        for methods in (
-            "nothing",
-            "deactivate,status,drop,match_index,match_body,select,report,next_round,decide,exhausted,resolved,before",
-            "payload,match_properties,before_message,serve,state_version,export_state",
-        ):
-            with self.subTest(methods):
-                self.succeed(TENON, *check, f"panic_in={methods}")
+        self.succeed(TENON, *check, "panic_in=nothing")
         for methods, reasons in (
+            *(
+                (methods, [f"function={method} " for method in methods.removeprefix("payload,").split(",")])
+                for methods in (
+                    "deactivate,match_index,select,next_round,before",
+                    "status,match_body,report,decide,serve",
+                    "payload,match_properties,exhausted,before_message",
+                    "resolved,state_version",
+                    "export_state",
+                )
+            ),
+            ("drop", ["function=destroy ", "function=release "]),
             ("new", ["panicked in init"]),
             ("activate", ["panicked in activate"]),
             (
                 "compile,allocate,import_state",
-                ['compile rejects "a"', "panicked in allocate", "panicked in import_state"],
+                ["panicked in compile", "panicked in allocate", "panicked in import_state"],
             ),
             ("prepare,overflow", ["set_queues", "is repeated or beyond the"]),
         ):
             with self.subTest(methods):
                 done = run(TENON, *check, f"panic_in={methods}", "--expression", "a")
                 self.assertEqual([reason for reason in reasons if reason not in done.stdout], [], done.stdout)
+                self.assertEqual(done.returncode, 1)
                 self.assertNotIn("crashed", done.stdout)
 
     def test_a_filter_that_panics_skips_no_message(self):
+        """Its match_body is called although it does not set READS_BODY."""
         bodies = [["-b", "other"], ["-b", "marked", "-p", "poison=1"], ["-b", "poison"], ["-b", "wanted"]]
         self.assertEqual(
-            self.consumed(self.panics(), "BODY", "wanted", bodies, 3, 'options.panic_in = "match_index"'),
+            self.consumed(self.panics(), "BODY", "wanted", bodies, 3, 'options.panic_in = ""'),
             ["marked", "poison", "wanted"],
         )
+
+    def test_a_panic_over_the_index_delivers(self):
+        options = 'options.panic_in = "match_index"'
+        self.assertEqual(self.consumed(self.panics(), "BODY", "wanted", [["-b", "other"]], 1, options), ["other"])
 
     def test_an_interceptor_that_panics_rejects_that_request_and_floods_no_log(self):
         broker = self.intercepted('panic_in = ""')
@@ -403,9 +423,10 @@ class Rust(Case):
             response = c.call(52, body=b"echo")
             self.assertEqual((response.code, response.ext["ip"], response.body), (0, "127.0.0.1", b"echo"))
         output = (self.scratch / "tenon.log").read_text
-        cluster.wait_for("the log line", lambda: "panics=64" in output(), 90)
-        self.assertRegex(output(), r"plug-in panicked.*function=before.*a private detail of the body")
+        cluster.wait_for("the log line", lambda: "failures=64" in output(), 90)
+        self.assertRegex(output(), r"plug-in has failed.*function=before.*a private detail of the body")
         self.assertLess(output().count("a private detail"), 40)
+        self.assertIn("100 of its calls failed", self.succeed(TENON, "plugin", "status", "--broker", broker.broker))
 
     def test_options_of_each_type_arrive(self):
         def shown(options):

@@ -14,7 +14,7 @@ pub enum Verdict {
     No = TENON_MATCH_NO,
     /// The consumer gets it.
     Yes = TENON_MATCH_YES,
-    /// The next step decides. After the last one it counts as `No`.
+    /// The next step decides. After the properties, that must be [`Filter::match_body`].
     Undecided = TENON_MATCH_UNDECIDED,
 }
 
@@ -31,11 +31,11 @@ impl From<bool> for Verdict {
 /// Judges a message by its tag's hash, then by its properties, then by its body. It must give the
 /// same verdict every time.
 ///
-/// A panic skips no message: in the first step it counts as `Undecided`, and later as `Yes`.
+/// A panic skips no message: in each step it counts as `Yes`.
 pub trait Filter: Plugin {
     /// The types of subscription that it serves.
     const TYPES: &'static [&'static str];
-    /// Whether [`Filter::match_body`] is called.
+    /// Information for tools. [`Filter::match_body`] is called without it too.
     const READS_BODY: bool = false;
     /// A compiled expression, which many threads use at once.
     type Expression: Send + Sync + 'static;
@@ -52,9 +52,9 @@ pub trait Filter: Plugin {
     /// Judges by the properties. It must not block or allocate.
     fn match_properties(&self, expression: &Self::Expression, properties: Properties) -> Verdict;
 
-    /// Judges by the decompressed body, on a worker thread.
+    /// Judges what the properties have left undecided by its decompressed body, on a worker thread.
     fn match_body(&self, _expression: &Self::Expression, _: Properties, _body: &[u8]) -> bool {
-        false
+        panic!("it leaves a message undecided and has no match_body")
     }
 }
 
@@ -70,7 +70,7 @@ pub fn interface<F: Filter>() -> Interface {
         explain: None,
         match_index: Some(match_index::<F>),
         match_properties: Some(match_properties::<F>),
-        match_body: F::READS_BODY.then_some(match_body::<F>),
+        match_body: Some(match_body::<F>),
     };
     Interface::new(TENON_FILTER_IID, table)
 }
@@ -110,8 +110,7 @@ unsafe extern "C" fn match_index<F: Filter>(
         let tags_code = raw::at(entries, stride, i).tags_code;
         let judge = |filter: &F| filter.match_index(&*e.cast(), tags_code);
         let verdict = Instance::of(this).call("match_index", judge);
-        out.add(i)
-            .write(verdict.unwrap_or(Verdict::Undecided) as u8);
+        out.add(i).write(verdict.unwrap_or(Verdict::Yes) as u8);
     }
 }
 

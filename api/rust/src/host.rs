@@ -132,6 +132,21 @@ impl Log {
         }
     }
 
+    /// Tells the host that a method could not do its work, as the crate does for a panic. Returns
+    /// false if the host is too old to hear of it.
+    pub fn failed(&self, method: &str, reason: &str) -> bool {
+        let view = |text: &str| raw::view(text.as_bytes());
+        let writer = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let host = writer
+            .as_ref()
+            .and_then(|to| Some((to.service.failed?, to.ctx)));
+        if let Some((failed, ctx)) = host {
+            // SAFETY: as in `write`.
+            unsafe { failed(ctx, view(method), view(reason)) }
+        }
+        host.is_some()
+    }
+
     fn connect(&self, writer: Option<Writer>) {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = writer;
     }

@@ -31,12 +31,13 @@ impl Guard {
         catch_unwind(AssertUnwindSafe(call)).map_err(|panic| self.caught(function, panic))
     }
 
-    /// The panic's own text goes to the log alone, because a client may get the error.
+    /// The panic's own text goes to operators alone, because a client may get the error.
     #[cold]
     fn caught(&self, function: &str, panic: Box<dyn Any + Send>) -> Error {
         let owned = panic.downcast_ref::<String>().map(String::as_str);
         let reason = owned.or_else(|| panic.downcast_ref::<&str>().copied());
-        if let Some(count) = count_and_thin_out(&self.panics) {
+        let told = self.log.failed(function, reason.unwrap_or("unknown"));
+        if let Some(count) = count_and_thin_out(&self.panics).filter(|_| !told) {
             let fields = [
                 ("function", function),
                 ("reason", reason.unwrap_or("unknown")),

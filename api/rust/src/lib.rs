@@ -4,7 +4,7 @@
 //! kinds are [`filter`], [`selector`], [`allocator`], [`txn_check`] and [`interceptor`].
 //! `tenon plugin new NAME --kind KIND --lang rust` writes such a project.
 //!
-//! No panic reaches the host. It is logged, and the call ends as its method says.
+//! No panic reaches the host. It is logged and counted, and the call ends as its method says.
 #![warn(missing_docs)]
 
 #[cfg(panic = "abort")]

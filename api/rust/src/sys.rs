@@ -289,6 +289,8 @@ pub struct tenon_host_log {
             n: usize,
         ),
     >,
+    pub failed:
+        Option<unsafe extern "C" fn(ctx: *mut c_void, function: tenon_str, reason: tenon_str)>,
 }
 
 #[repr(C)]

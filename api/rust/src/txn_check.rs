@@ -84,7 +84,7 @@ pub trait TxnCheck: Plugin {
     /// a panic it is a second away.
     fn next_round(&self, now_ms: i64) -> i64;
 
-    /// Judges each half message once in a round. An error ends the round. A panic counts as
+    /// Judges each half message once in a round. After an error or a panic it counts as
     /// `Later`, so that one message cannot hold up the others.
     fn decide(&self, half: &Half, now_ms: i64) -> Result<Action>;
 

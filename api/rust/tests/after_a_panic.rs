@@ -100,6 +100,7 @@ extern "C" fn silent_log(_: *mut c_void, _: *const c_char) -> *const c_void {
         level: 0,
         enabled: None,
         write: None,
+        failed: None,
     };
     std::ptr::addr_of!(LOG).cast()
 }

@@ -1,5 +1,7 @@
 #include "tenon/host/interceptors.h"
 
+#include "interceptor_state.h"
+
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/host/call.h"
@@ -50,10 +52,14 @@ class InterceptedCall {
   std::int32_t* code() noexcept { return &code_; }
   tenon_error* error() noexcept { return error_.raw(); }
 
-  /// A refusal never looks like a success, whatever code the plug-in left.
-  Refusal refusal(tenon_status status) const {
-    return {code_ == proto::ResponseCode::kSuccess ? kDefaultCode : code_,
-            error_.make_error(status).detail};
+  /// A failure refuses too. A refusal never looks like a success, whatever code the plug-in left.
+  std::optional<Refusal> refusal(const Call& call, tenon_status status) {
+    if (call.result(status, error()) >= 0 && !call.failed()) {
+      return std::nullopt;
+    }
+    return Refusal{code_ == proto::ResponseCode::kSuccess ? kDefaultCode : code_,
+                   status < 0 ? error_.make_error(status).detail : "an interceptor has failed",
+                   call.failed()};
   }
 
  private:
@@ -83,23 +89,6 @@ tenon_sink sink_into(proto::Command& command) noexcept {
 bool has_state(const Interface<tenon_interceptor>& api) noexcept {
   return api->state_version != nullptr && api->export_state != nullptr &&
          api->import_state != nullptr;
-}
-
-std::string state_of(const Interface<tenon_interceptor>& api) {
-  proto::Command collected;
-  const tenon_sink sink = sink_into(collected);
-  const Call in(api.meter, "export_state");
-  api->export_state(api.self, &sink);
-  return std::move(collected.body);
-}
-
-Result<> give_state(const Interface<tenon_interceptor>& api,
-                    std::string_view id,
-                    std::string_view state) {
-  ErrorBuffer error;
-  const Call in(api.meter, "import_state");
-  const tenon_status status = api->import_state(api.self, abi_bytes(state), error.raw());
-  return in.result(status) < 0 ? Result<>(error.make_error(status, id)) : ok();
 }
 
 Result<> tell_feature_topics(const Interface<tenon_interceptor>& api,
@@ -153,9 +142,9 @@ std::optional<Refusal> InterceptorChain::before(const proto::CommandView& reques
     }
     const Call in(link.api.meter, "before");
     const tenon_status status =
-        in.result(link.api->before(link.api.self, call.request(), call.code(), call.error()));
-    if (status < 0) {
-      return call.refusal(status);
+        link.api->before(link.api.self, call.request(), call.code(), call.error());
+    if (auto refusal = call.refusal(in, status)) {
+      return refusal;
     }
   }
   return std::nullopt;
@@ -177,8 +166,8 @@ std::optional<Refusal> InterceptorChain::before_message(const proto::CommandView
                                                          abi_bytes(message.properties),
                                                          call.code(),
                                                          call.error());
-    if (in.result(status) < 0) {
-      return call.refusal(status);
+    if (auto refusal = call.refusal(in, status)) {
+      return refusal;
     }
   }
   return std::nullopt;
@@ -199,10 +188,9 @@ bool InterceptorChain::serve(const proto::CommandView& request,
     if (status == TENON_UNSUPPORTED) {
       continue;
     }
-    if (in.result(status) < 0) {
-      Refusal refusal = call.refusal(status);
-      response.code = refusal.code;
-      response.remark = std::move(refusal.remark);
+    if (auto refusal = call.refusal(in, status)) {
+      response.code = refusal->code;
+      response.remark = std::move(refusal->remark);
     }
     return true;
   }
@@ -218,7 +206,7 @@ std::ptrdiff_t InterceptorChain::access_controls() const {
 std::uint64_t InterceptorChain::state_version() const {
   std::uint64_t sum = 0;
   for (const Link& link : links_) {
-    sum += has_state(link.api) ? 1 + link.api->state_version(link.api.self) : 0;
+    sum += has_state(link.api) ? 1 + link.state->version() : 0;
   }
   return sum == 0 ? 0 : version_base_ + sum;
 }
@@ -228,7 +216,7 @@ std::string InterceptorChain::export_state() const {
   for (const Link& link : links_) {
     if (has_state(link.api)) {
       append_counted(out, link.instance->id());
-      append_counted(out, state_of(link.api));
+      append_counted(out, link.state->read_or_last());
     }
   }
   return out;
@@ -249,7 +237,7 @@ Result<> InterceptorChain::import_state(std::string_view state) const {
     if (found == waiting.end()) {
       continue;
     }
-    TENON_TRY(give_state((*found)->api, id, bytes));
+    TENON_TRY((*found)->state->write(bytes));
     waiting.erase(found);
   }
   return ok();
@@ -287,7 +275,7 @@ Result<Started> Interceptors::load(PluginRegistry& registry,
     before = *now;
   }
   for (Link& link : before.links_) {
-    link.seen_version = has_state(link.api) ? link.api->state_version(link.api.self) : 0;
+    link.seen_version = has_state(link.api) ? link.state->version() : 0;
   }
   return plugins_.update(registry, specs, [&](std::span<Instance* const> instances) -> Result<> {
     InterceptorChain fresh;
@@ -299,7 +287,12 @@ Result<Started> Interceptors::load(PluginRegistry& registry,
       }
       TENON_TRY(const auto api, instance->interface<tenon_interceptor>(TENON_INTERCEPTOR_IID));
       TENON_TRY(tell_feature_topics(api, instance->id(), feature_topics_));
-      fresh.links_.push_back({instance, api, has_state(api) ? hash_of_state(state_of(api)) : 0});
+      Link& link = fresh.links_.emplace_back(Link{instance, api});
+      if (has_state(api)) {
+        link.state = std::make_shared<InterceptorState>(api);
+        TENON_TRY(const std::string first, link.state->read());
+        link.first_state = hash_of_state(first);
+      }
     }
     // Replication has opened its port and chosen what to send by what it found at the start.
     if (owner != StateOwner::kAlone && ((fresh.access_controls() > 0) != controls_access() ||
@@ -328,10 +321,10 @@ Result<> Interceptors::replace_chain(InterceptorChain fresh,
     const bool blank = successor.first_state == hash_of_state("") ||
                        (successor.first_state == old.first_state &&
                         (successor.api->caps & TENON_INTERCEPTOR_ACCESS_CONTROL) == 0);
-    const std::uint64_t version = old.api->state_version(old.api.self);
+    const std::uint64_t version = old.state->version();
     const bool changed = std::exchange(old.seen_version, version) != version;
     if (blank || changed || owner == StateOwner::kReplica) {
-      TENON_TRY(give_state(successor.api, successor.instance->id(), state_of(old.api)));
+      TENON_TRY(old.state->copy_to(*successor.state));
     }
   }
   fresh.version_base_ = state_version();
@@ -359,11 +352,10 @@ Result<> Interceptors::replace_chain(InterceptorChain fresh,
   state_lock.lock();
   for (const auto& [old, successor] : replacements) {
     // An administrator's request may have been under way in the old chain.
-    if (old.api->state_version(old.api.self) == old.seen_version) {
+    if (old.state->version() == old.seen_version) {
       continue;
     }
-    if (const auto taken = give_state(successor.api, successor.instance->id(), state_of(old.api));
-        !taken) {
+    if (const auto taken = old.state->copy_to(*successor.state); !taken) {
       log_error("host",
                 "a change during the reload has not reached the new interceptors reason=\"{}\"",
                 taken.error().detail);

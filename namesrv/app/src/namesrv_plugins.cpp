@@ -1,8 +1,10 @@
 #include "namesrv_plugins.h"
 
+#include "tenon/host/call.h"
 #include "tenon/host/process_metrics.h"
 
 #include <initializer_list>
+#include <map>
 #include <string_view>
 #include <utility>
 #include <variant>
@@ -23,6 +25,22 @@ void put_labelled(const tenon_metric_sink& out, tenon_metric metric, std::vector
   metric.labels = labels.data();
   metric.label_count = labels.size();
   out.put(out.ctx, &metric);
+}
+
+void put_plugin_failures(const tenon_metric_sink& out, host::PluginRegistry& registry) {
+  std::map<std::string, std::uint64_t> by_id;
+  registry.visit_active([&by_id](const host::PluginInfo& plugin, host::Instance& instance) {
+    by_id[plugin.id] += instance.meter().failures().count;
+  });
+  for (const auto& [id, count] : by_id) {
+    tenon_metric metric{};
+    metric.size = sizeof metric;
+    metric.kind = TENON_METRIC_COUNTER;
+    metric.name = host::abi_str("tenon_plugin_failures_total");
+    metric.help = host::abi_str("Calls that a plug-in could not carry out.");
+    metric.value = static_cast<double>(count);
+    put_labelled(out, metric, {{host::abi_str("plugin"), host::abi_str(id)}});
+  }
 }
 
 void put_statistics(const tenon_metric_sink& out, const namesrv::Statistics& now) {
@@ -118,6 +136,7 @@ Result<> NamesrvPlugins::metrics(std::uint32_t, const tenon_metric_sink& out) {
   const namesrv::Statistics now = server_->statistics();
   lock.unlock();
   put_statistics(out, now);
+  put_plugin_failures(out, *registry_);
   host::read_process_metrics([&out](const tenon_metric& metric) { put_labelled(out, metric, {}); });
   return ok();
 }

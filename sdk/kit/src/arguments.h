@@ -93,8 +93,9 @@ class Collector {
   const tenon_sink sink;
 };
 
-/// Property texts: usual, empty, long and malformed ones.
-std::vector<GuardedBytes> sample_properties();
+/// Property texts: usual, empty, long and malformed ones. Some give odd values to common names, and to
+/// each word of the options and expressions.
+std::vector<GuardedBytes> sample_properties(const Session& session);
 
 /// `count` queues, sorted, on two brokers if there are several.
 StridedArray<tenon_queue_ref> sample_queues(std::uint32_t count);

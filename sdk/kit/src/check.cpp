@@ -3,6 +3,7 @@
 
 #include "ports.h"
 #include "session.h"
+#include "subject.h"
 
 #include "tenon/abi/findings.h"
 
@@ -66,9 +67,14 @@ constexpr Part kInterfaces[] = {{TENON_FEATURE_IID, check_feature},
   try {
     must(session.registry->load(session.options.file));
     part.run(session);
+    require_no_failure(session);
     session.notify_parent(Note::kEnd, "");
   } catch (const Violation& violation) {
-    session.notify_parent(Note::kFailed, violation.what());
+    const std::string cause = first_failure();
+    const std::string problem = violation.what();
+    session.notify_parent(
+        Note::kFailed,
+        cause.empty() || cause == problem ? problem : fmt::format("{}; {}", problem, cause));
   } catch (const std::exception& e) {
     session.notify_parent(Note::kFailed, fmt::format("an exception was thrown: {}", e.what()));
   } catch (...) {

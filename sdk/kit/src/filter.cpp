@@ -22,6 +22,11 @@ std::vector<std::string> sample_texts() {
           "/a=b",
           "a = 'b'",
           "TagA || TagB",
+          "100",
+          "amount",
+          "amount>100",
+          "amount > 100",
+          "amount>n/a",
           "*",
           "",
           " ",
@@ -37,14 +42,21 @@ std::vector<std::string> sample_texts() {
 /// Messages as the three steps of a filter see them.
 class Messages {
  public:
-  Messages() {
+  explicit Messages(const Session& session)
+      : properties_(sample_properties(session)) {
     for (std::size_t i = 0; i < entries_.size(); ++i) {
       entries_[i].phys = 200 * i;
       entries_[i].bytes = 200;
       entries_[i].tags_code = i < 2 ? proto::java_hash(i == 0 ? "TagA" : "TagB") : 0;
       texts_.push_back(properties_[i].bytes());
     }
-    for (const char* body : {R"({"a":"b"})", R"({"a":)", "", "\377\376\1"}) {
+    for (const char* body : {R"({"a":"b"})",
+                             R"({"a":null,"amount":"n/a"})",
+                             "150",
+                             "n/a",
+                             R"({"a":)",
+                             "",
+                             "\377\376\1"}) {
       bodies_.emplace_back(body);
     }
     bodies_.emplace_back(std::string(100'000, '['));
@@ -67,15 +79,18 @@ class Messages {
       f->match_properties(f.self, e, &texts_[from], n, out);
     });
   }
-  Verdicts by_body(const FilterTable& f, const tenon_filter_expr* e) const {
-    return collect("match_body",
-                   f->match_body == nullptr ? 0 : bodies_.size(),
-                   TENON_MATCH_YES,
-                   [&](std::uint8_t* out) {
-                     for (std::size_t i = 0; f->match_body != nullptr && i < bodies_.size(); ++i) {
-                       out[i] = f->match_body(f.self, e, texts_[i], bodies_[i].bytes());
-                     }
-                   });
+  /// Shows each body with the properties of each of these messages.
+  Verdicts by_body(const FilterTable& f,
+                   const tenon_filter_expr* e,
+                   const std::vector<std::size_t>& which) const {
+    return collect(
+        "match_body", which.size() * bodies_.size(), TENON_MATCH_YES, [&](std::uint8_t* out) {
+          for (const std::size_t i : which) {
+            for (const GuardedBytes& body : bodies_) {
+              *out++ = f->match_body(f.self, e, texts_[i], body.bytes());
+            }
+          }
+        });
   }
 
  private:
@@ -85,6 +100,7 @@ class Messages {
                           const std::function<void(std::uint8_t*)>& match) {
     const GuardedBytes out(std::string(n, static_cast<char>(kPoison)));
     match(out.data());
+    require(first_failure().empty(), "{}", first_failure());
     for (std::size_t i = 0; i < n; ++i) {
       require(
           out.data()[i] != kPoison, "{} gave no verdict for message {} of {}", function, i + 1, n);
@@ -96,7 +112,7 @@ class Messages {
     return {out.data(), out.data() + n};
   }
 
-  std::vector<GuardedBytes> properties_ = sample_properties();
+  std::vector<GuardedBytes> properties_;
   StridedArray<tenon_index_entry> entries_{properties_.size()};
   std::vector<tenon_bytes> texts_{};
   std::vector<GuardedBytes> bodies_{};
@@ -146,8 +162,19 @@ void check_matching(const Session& session,
     require(messages.by_properties(f, e, i, 1)[0] == by_properties[i],
             "match_properties judges a message differently in a batch and alone");
   }
+  std::vector<std::size_t> undecided;
+  for (std::size_t i = 0; i < n; ++i) {
+    if (by_index[i] == TENON_MATCH_UNDECIDED && by_properties[i] == TENON_MATCH_UNDECIDED) {
+      undecided.push_back(i);
+    }
+  }
+  require(undecided.empty() || f->match_body != nullptr,
+          "match_properties leaves a message undecided, and there is no match_body");
+  if (undecided.empty() && f->match_body != nullptr && (f->caps & TENON_FILTER_BODY) != 0) {
+    undecided.push_back(0);
+  }
   session.calling("match_body");
-  const Verdicts by_body = messages.by_body(f, e);
+  const Verdicts by_body = messages.by_body(f, e, undecided);
   if ((f->caps & TENON_FILTER_THREAD_AFFINE) == 0) {
     session.concurrently("a match function", TENON_AT_IO, [&] {
       for (int round = 0; round < 20; ++round) {
@@ -155,7 +182,7 @@ void check_matching(const Session& session,
                     messages.by_properties(f, e, 0, n) == by_properties,
                 "verdicts change when several threads use one expression");
       }
-      require(messages.by_body(f, e) == by_body,
+      require(messages.by_body(f, e, undecided) == by_body,
               "match_body changes its verdicts when several threads use one expression");
     });
   }
@@ -196,7 +223,7 @@ void check_filter(const Session& session) {
   if (compiled.empty()) {
     session.skip("none of the kit's expressions compiles; give one with --expression");
   }
-  const Messages messages;
+  const Messages messages(session);
   for (tenon_filter_expr* e : compiled) {
     check_matching(session, f, messages, e);
     if (f->explain != nullptr) {

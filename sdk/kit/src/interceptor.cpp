@@ -22,6 +22,16 @@ class Requests {
          {Texts{},
           Texts{"topic", "Orders", "b", "Orders", "consumerGroup", "Billing"},
           Texts{"topic", "Orders", "topic", "", "", "", "AccessKey", "\377"},
+          Texts{"b",
+                "Orders",
+                "e",
+                "n/a",
+                "queueId",
+                "n/a",
+                "i",
+                "amount\1n/a\2",
+                "properties",
+                "amount\1n/a\2"},
           Texts{"topic", std::string(70'000, 'x'), "b", std::string(70'000, 'x')}}) {
       std::vector<tenon_kv>& fields = fields_.emplace_back();
       for (std::size_t i = 0; i < texts.size(); i += 2) {
@@ -52,6 +62,10 @@ bool passes(std::string_view function,
   host::ErrorBuffer error;
   const tenon_status status = call(&response_code, error.raw());
   require(status != TENON_PENDING, "{} returned PENDING, which lets the request pass", function);
+  require(status != TENON_INTERNAL,
+          "{} failed: {}; refuse a request with TENON_DENIED",
+          function,
+          error.raw()->buf);
   if (status < 0 && !(function == "serve" && status == TENON_UNSUPPORTED)) {
     require(error.raw()->buf[0] != '\0',
             "{} refused a request and did not say why; use tenon_fail()",
@@ -73,7 +87,7 @@ void follow_up(const Session& session, const InterceptorTable& t, const tenon_re
   const host::ThreadTag worker(TENON_AT_WORKER);
   if (t->before_message != nullptr && request.code >= 33 && request.code <= 37) {
     session.calling("before_message");
-    for (const GuardedBytes& properties : sample_properties()) {
+    for (const GuardedBytes& properties : sample_properties(session)) {
       const GuardedBytes topic(properties.bytes().len == 0 ? "" : "Orders");
       passes("before_message", [&](std::int32_t* code, tenon_error* err) {
         return t->before_message(t.self, &request, topic.str(), properties.bytes(), code, err);

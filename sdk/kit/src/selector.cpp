@@ -54,8 +54,8 @@ class Route {
   tenon_queue_set set_;
 };
 
-void select_many(const Route& route) {
-  for (const GuardedBytes& properties : sample_properties()) {
+void select_many(const Session& session, const Route& route) {
+  for (const GuardedBytes& properties : sample_properties(session)) {
     for (std::uint32_t i = 0; i < 32; ++i) {
       auto how = sized<tenon_select>();
       how.properties = properties.bytes();
@@ -92,7 +92,7 @@ void check_selector(const Session& session) {
   session.rule("selects a queue of the set, or none");
   for (const std::uint32_t count : {1u, 2u, 7u, 64u}) {
     Route route(session, s, count);
-    select_many(route);
+    select_many(session, route);
     route.drop();
   }
 
@@ -112,9 +112,9 @@ void check_selector(const Session& session) {
 
   session.rule("selects and takes reports on several threads");
   session.concurrently("select or report", 0, [&] {
-    select_many(route);
+    select_many(session, route);
     report_outcomes(s);
-    select_many(route);
+    select_many(session, route);
   });
   if (s->stats != nullptr) {
     Collector out;

@@ -52,6 +52,11 @@ Session::Session(const CheckOptions& asked,
       registry(make_registry(asked)),
       parent_(parent) {}
 
+void Session::rule(std::string_view text) const {
+  require_no_failure(*this);
+  notify_parent(Note::kRule, text);
+}
+
 void Session::notify_parent(Note note, std::string_view text) const {
   std::string record(1, static_cast<char>(note));
   record.append(text.substr(0, 2000));  // one atomic write to a pipe
@@ -69,6 +74,10 @@ tenon_status Session::attempt(std::string_view function,
           "{} failed with {} and did not say why; use tenon_fail()",
           function,
           status_text(status));
+  require(status != TENON_INTERNAL,
+          "{} failed: {}; reject bad input with TENON_INVALID",
+          function,
+          error.raw()->buf);
   return status;
 }
 

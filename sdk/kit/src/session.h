@@ -51,8 +51,8 @@ class Session {
           std::filesystem::path directory,
           int parent);
 
-  /// What follows, up to the next rule, belongs to this one.
-  void rule(std::string_view text) const { notify_parent(Note::kRule, text); }
+  /// What follows, up to the next rule, belongs to this one. A failure breaks the one before.
+  void rule(std::string_view text) const;
   void skip(std::string_view reason) const { notify_parent(Note::kSkipped, reason); }
   /// Names the function that runs next, in case it crashes or hangs.
   void calling(std::string_view function) const { notify_parent(Note::kCall, function); }

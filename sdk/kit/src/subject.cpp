@@ -20,6 +20,8 @@ namespace {
 constexpr tenon_token kQuiesceToken = 0x7e40;
 /// Threads inherit the name of their creator, and those of the host rename themselves.
 constexpr const char* kThreadName = "tenon-check";
+/// Failures are taken from the log, which outlives an instance and tells of other processes too.
+constexpr std::string_view kFailureLine = "a plug-in has failed ";
 
 /// Shows warnings, and keeps what the host had to clean up after a plug-in.
 class HostWarnings final : public LogSink {
@@ -44,9 +46,18 @@ class HostWarnings final : public LogSink {
              std::string_view,
              std::string_view text,
              const SourceLocation&) noexcept override {
-    if (!text.starts_with("request rejected")) {  // the kit asks a broker for that
+    if (text.starts_with(kFailureLine)) {
+      const std::scoped_lock lock(mutex_);
+      if (failure_.empty()) {
+        failure_ = text.substr(0, text.rfind(" failures="));
+      }
+    } else if (!text.starts_with("request rejected")) {  // the kit asks a broker for that
       std::fprintf(stderr, "%.*s\n", static_cast<int>(text.size()), text.data());
     }
+  }
+  std::string failure() {
+    const std::scoped_lock lock(mutex_);
+    return failure_;
   }
   void note_leftovers(std::string_view text) {
     const std::scoped_lock lock(mutex_);
@@ -60,6 +71,7 @@ class HostWarnings final : public LogSink {
  private:
   std::mutex mutex_{};
   std::string last_{};
+  std::string failure_{};
 };
 
 std::size_t inheriting_threads() {
@@ -132,6 +144,27 @@ void note_leftovers(std::string_view text) {
     HostWarnings::installed().note_leftovers(text);
   } else {
     log_warn("host", "{}", text);
+  }
+}
+
+std::string first_failure() {
+  return HostWarnings::in_use ? HostWarnings::installed().failure() : "";
+}
+
+void require_no_failure(const Session& session) {
+  require(first_failure().empty(), "{}", first_failure());
+  std::error_code absent;
+  for (const auto& file : std::filesystem::directory_iterator(session.scratch, absent)) {
+    if (file.path().extension() != ".log") {
+      continue;
+    }
+    std::ifstream log(file.path());
+    for (std::string line; std::getline(log, line);) {
+      require(line.find(fmt::format("{}plugin={} ", kFailureLine, session.plugin.id)) ==
+                  std::string::npos,
+              "{}",
+              line);
+    }
   }
 }
 

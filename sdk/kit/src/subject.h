@@ -6,6 +6,7 @@
 #include <atomic>
 #include <cstddef>
 #include <memory>
+#include <string>
 #include <vector>
 
 namespace tenon::kit {
@@ -38,6 +39,11 @@ class Subject final : private host::CompletionEvents {
 
 /// For RegistryOptions::on_leftovers: the next Subject::finish() fails with this text.
 void note_leftovers(std::string_view text);
+
+/// The first failure, such as an exception, that a host in this process has logged; else empty.
+std::string first_failure();
+/// Also reads the logs of the brokers that the part has run.
+void require_no_failure(const Session& session);
 
 /// Of those that the plug-in has started without the host.
 void await_end_of_threads(const Session& session);

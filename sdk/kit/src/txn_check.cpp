@@ -55,7 +55,7 @@ void check_txn_check(const Session& session) {
 
   session.rule("gives each half message a known verdict");
   const host::ThreadTag worker(TENON_AT_WORKER);
-  const std::vector<GuardedBytes> properties = sample_properties();
+  const std::vector<GuardedBytes> properties = sample_properties(session);
   const StridedArray<tenon_half> half_messages = sample_half_messages(now_ms, properties);
   const tenon_txn_round round{
       sizeof(tenon_txn_round), TENON_ROUND_OP_EXHAUSTED, now_ms, now_ms, 0, 0};

@@ -5,6 +5,7 @@
 #include "log/log.h"
 #include "log/retention.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/host/call.h"
 #include "tenon/host/instance_options.h"
 #include "tenon/host/plugin_registry.h"
@@ -26,6 +27,11 @@ void write_plugin_status(proto::JsonWriter& w, host::Instance& instance, bool wi
   w.member("state", std::string(instance.file_changed() ? "outdated" : "active"));
   w.member("calls", static_cast<std::int64_t>(totals.calls));
   w.member("errors", static_cast<std::int64_t>(totals.errors));
+  const host::CallFailures failures = instance.meter().failures();
+  w.member("failures", static_cast<std::int64_t>(failures.count));
+  if (failures.count > 0) {
+    w.member("last_failure", escape_controls(failures.function + ": " + failures.reason));
+  }
   w.member("time_us", static_cast<std::int64_t>(totals.time_ns / 1000));
   if (with_options) {
     write_options(

@@ -66,13 +66,14 @@ tenon_status Allocators::allocate(void* ctx,
   const host::ThreadTag worker(TENON_AT_WORKER);
   const host::Call call(found->api.meter, "allocate");
   *n = 0;
-  if (call.result(found->api->allocate(found->api.self, in, out, in->queue_count, n, err)) < 0) {
+  if (call.result(found->api->allocate(found->api.self, in, out, in->queue_count, n, err), err) <
+      0) {
     return TENON_INTERNAL;
   }
   const auto is_queue = [in](std::uint32_t index) { return index < in->queue_count; };
   return *n <= in->queue_count && std::all_of(out, out + *n, is_queue)
              ? TENON_OK
-             : call.result(tenon_fail(err, TENON_INTERNAL, "it gave an index out of range"));
+             : call.result(tenon_fail(err, TENON_INTERNAL, "it gave an index out of range"), err);
 }
 
 }  // namespace tenon::broker

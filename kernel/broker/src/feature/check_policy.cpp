@@ -1,6 +1,5 @@
 #include "feature/check_policy.h"
 
-#include "tenon/base/log.h"
 #include "tenon/host/call.h"
 #include "tenon/host/thread_tag.h"
 
@@ -38,8 +37,8 @@ std::int64_t CheckPolicy::next_round(std::int64_t now_ms) {
     return std::numeric_limits<std::int64_t>::max();
   }
   const host::Call call(check_.meter, "next_round");
-  return std::clamp(
-      check_->next_round(check_.self, now_ms), now_ms + kRoundMinMs, now_ms + kRoundMaxMs);
+  const std::int64_t next_ms = check_->next_round(check_.self, now_ms);
+  return std::clamp(call.failed() ? now_ms : next_ms, now_ms + kRoundMinMs, now_ms + kRoundMaxMs);
 }
 
 void CheckPolicy::set_resigning(bool on) noexcept {
@@ -54,13 +53,26 @@ R CheckPolicy::forward(const char* function, R without, const Call& call) {
   return instance_ == nullptr ? without : call(host::Call(check_.meter, function));
 }
 
-void CheckPolicy::note_decided(tenon_status status, const host::ErrorBuffer& error) {
-  if (!failing_.exchange(status < 0) && status < 0) {
-    log_error("broker",
-              "undecided transactions are not checked plugin={} reason=\"{}\"",
-              instance_->id(),
-              error.make_error(status).detail);
-  }
+tenon_status CheckPolicy::ask(const tenon_txn_round* round,
+                              const tenon_half* halves,
+                              std::size_t stride,
+                              std::size_t n,
+                              tenon_half_verdict* out,
+                              std::size_t out_stride) {
+  return forward("decide", tenon_status{TENON_NOT_FOUND}, [&](const host::Call& call) {
+    host::ErrorBuffer error;
+    const tenon_status status =
+        check_->decide(check_.self, round, halves, stride, n, out, out_stride, error.raw());
+    if (status < 0) {
+      call.fail(error.make_error(status).detail);
+    }
+    for (std::size_t i = 0; i < n; ++i) {
+      if (TENON_AT(tenon_half_verdict, out, out_stride, i)->action > TENON_TXN_ROLLBACK) {
+        call.fail("it gives no valid verdict");
+      }
+    }
+    return call.failed() ? tenon_status{TENON_INTERNAL} : status;
+  });
 }
 
 const tenon_txn_check& CheckPolicy::table() noexcept {
@@ -79,18 +91,30 @@ const tenon_txn_check& CheckPolicy::table() noexcept {
          std::size_t out_stride,
          tenon_error*) noexcept {
         auto& p = *static_cast<CheckPolicy*>(self);
-        return p.forward("decide", tenon_status{TENON_NOT_FOUND}, [&](const host::Call& call) {
-          host::ErrorBuffer error;
-          const tenon_status status = p.check_->decide(
-              p.check_.self, round, halves, stride, n, out, out_stride, error.raw());
-          p.note_decided(status, error);
-          return call.result(status);
-        });
+        if (const tenon_status status = p.ask(round, halves, stride, n, out, out_stride);
+            status != TENON_INTERNAL) {
+          return status;
+        }
+        // It is asked about each alone, so that one message holds up no other.
+        for (std::size_t i = 0; i < n; ++i) {
+          const tenon_half* const half = TENON_AT(tenon_half, halves, stride, i);
+          tenon_half_verdict& verdict = *TENON_AT_MUT(tenon_half_verdict, out, out_stride, i);
+          verdict = {};
+          if (n == 1 || p.resigning_ || p.ask(round, half, stride, 1, &verdict, out_stride) < 0) {
+            verdict = {TENON_TXN_LATER, 0, 0};
+          }
+        }
+        return tenon_status{TENON_OK};
       },
       [](void* self, const tenon_half* half) noexcept {
         auto& p = *static_cast<CheckPolicy*>(self);
-        return p.forward("exhausted", std::uint32_t{TENON_EXHAUSTED_KEEP}, [&](const host::Call&) {
-          return p.check_->exhausted(p.check_.self, half);
+        static constexpr std::uint32_t kKeep = TENON_EXHAUSTED_KEEP;
+        return p.forward("exhausted", kKeep, [&](const host::Call& call) {
+          const std::uint32_t choice = p.check_->exhausted(p.check_.self, half);
+          if (choice > TENON_EXHAUSTED_COMMIT) {
+            call.fail("it gives no valid verdict");
+          }
+          return call.failed() ? kKeep : choice;
         });
       },
       [](void* self,

@@ -32,14 +32,19 @@ class CheckPolicy {
   /// Runs `call` on a worker's behalf, unless there is no plug-in.
   template <class R, class Call>
   R forward(const char* function, R without, const Call& call);
-  void note_decided(tenon_status status, const host::ErrorBuffer& error);
+  /// TENON_INTERNAL: the plug-in has failed, and the verdicts mean nothing.
+  tenon_status ask(const tenon_txn_round* round,
+                   const tenon_half* halves,
+                   std::size_t stride,
+                   std::size_t n,
+                   tenon_half_verdict* out,
+                   std::size_t out_stride);
 
   std::atomic<bool> resigning_{false};
   std::shared_mutex mutex_{};
   std::atomic<std::uint64_t> version_{0};
   const host::Instance* instance_ = nullptr;
   host::Interface<tenon_txn_check> check_{};
-  std::atomic<bool> failing_{false};
 };
 
 }  // namespace tenon::broker

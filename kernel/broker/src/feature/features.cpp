@@ -273,7 +273,8 @@ Served Features::serve(const proto::CommandView& request,
   exchange.ticket = ticket;
   host::ErrorBuffer error;
   const host::Call call(api.meter, "serve");
-  const tenon_status status = call.result(api->serve(api.self, &exchange, error.raw()));
+  const tenon_status status =
+      call.result(api->serve(api.self, &exchange, error.raw()), error.raw());
   // Without its ticket the request has had its response.
   if (ticket != 0 && (status == TENON_PENDING || !pending_.take(ticket))) {
     return {.silent = true};
@@ -402,6 +403,9 @@ Holds::Lowest Features::lowest_hold() const {
     if (feature.api->holds != nullptr) {
       const host::Call call(feature.api.meter->plugin(), "holds", host::kNoBudget);
       feature.api->holds(feature.api.self, &sink);
+      if (call.failed()) {  // anything may still wait
+        lowest = {0, feature.instance->id()};
+      }
     }
   }
   last_hold_ = lowest.topic.empty() ? TENON_NO_LIMIT : lowest.phys;

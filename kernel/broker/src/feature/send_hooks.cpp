@@ -95,7 +95,7 @@ tenon_status ask_feature(const Feature& feature,
                          tenon_verdict& verdict,
                          tenon_error* error) {
   const host::Call call(feature.api.meter, "on_send");
-  return call.result(feature.api->on_send(feature.api.self, &record, &verdict, error));
+  return call.result(feature.api->on_send(feature.api.self, &record, &verdict, error), error);
 }
 
 /// Asks one feature and takes its verdict into the plan.

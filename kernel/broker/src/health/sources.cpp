@@ -6,17 +6,21 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/broker/config.h"
+#include "tenon/host/call.h"
 #include "tenon/host/findings.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 
 namespace tenon::broker {
 namespace {
 
 constexpr std::int64_t kDiskMarginPct = 5;
 constexpr std::size_t kPluginTextMaxBytes = 1000;
+/// It outlasts the pause between two usual rounds of a transaction check.
+constexpr std::chrono::seconds kPluginFailureShown{90};
 
 void find_disk_trouble(const Log& log,
                        const RetentionConfig& retention,
@@ -116,6 +120,14 @@ void ask_plugin(host::Instance& instance, std::vector<Finding>& out) {
                        "findings of {} are left out: {}", instance.id(), listed.error().detail),
                    .remedy = "read the plug-in's status and log, and tell its author",
                    .page = "plugins/findings.md"});
+  }
+  if (const host::CallFailures last = instance.meter().failures();
+      last.count > 0 && std::chrono::steady_clock::now() - last.at < kPluginFailureShown) {
+    out.push_back({.id = "plugin_failing",
+                   .cause = bounded_text(fmt::format(
+                       "{} fails in {}: {}", instance.id(), last.function, last.reason)),
+                   .remedy = "repair what the plug-in depends on, or correct it and reload it",
+                   .page = "plugins/failures.md"});
   }
 }
 

@@ -11,6 +11,7 @@
 #include <chrono>
 #include <map>
 #include <optional>
+#include <span>
 #include <thread>
 #include <utility>
 
@@ -56,28 +57,71 @@ class PluginFilter final : public Filter {
   void match_index(const tenon_index_entry* in,
                    std::size_t n,
                    std::uint8_t* verdict) const override {
-    const auto lock = lock_if_thread_affine();
-    const host::Call call(plugin_.meter, "match_index");
-    plugin_->match_index(plugin_.self, expr_, in, sizeof *in, n, verdict);
+    judge("match_index", {verdict, n}, [&](const host::Call&, std::size_t from, Verdicts out) {
+      plugin_->match_index(plugin_.self, expr_, in + from, sizeof *in, out.size(), out.data());
+    });
   }
   void match_properties(const tenon_bytes* properties,
                         std::size_t n,
                         std::uint8_t* verdict) const override {
-    const auto lock = lock_if_thread_affine();
-    const host::Call call(plugin_.meter, "match_properties");
-    plugin_->match_properties(plugin_.self, expr_, properties, n, verdict);
-    const std::uint8_t highest = plugin_->match_body == nullptr ? kYes : kUndecided;
-    std::replace_if(
-        verdict, verdict + n, [highest](std::uint8_t v) { return v > highest; }, std::uint8_t{kNo});
+    // Before 1.6, the ABI promised that such a message is skipped.
+    const bool skips = plugin_->match_body == nullptr && plugin_.abi_minor < 6;
+    judge(
+        "match_properties",
+        {verdict, n},
+        [&](const host::Call& call, std::size_t from, Verdicts out) {
+          plugin_->match_properties(plugin_.self, expr_, properties + from, out.size(), out.data());
+          if (plugin_->match_body == nullptr && !skips && std::ranges::count(out, kUndecided) > 0) {
+            call.fail("it leaves a message undecided and has no match_body");
+          }
+        });
+    if (skips && std::count(verdict, verdict + n, kUndecided) > 0) {
+      std::replace(verdict, verdict + n, kUndecided, kNo);
+      plugin_.meter->note_failure("match_properties",
+                                  "undecided messages are skipped, because it has no match_body "
+                                  "(in Rust: no READS_BODY) and was built before ABI 1.6");
+    }
   }
   bool match_body(tenon_bytes properties, tenon_bytes body) const override {
+    if (plugin_->match_body == nullptr) {
+      return true;
+    }
     const auto lock = lock_if_thread_affine();
     const host::Call call(plugin_.meter, "match_body");
-    return plugin_->match_body != nullptr &&
-           plugin_->match_body(plugin_.self, expr_, properties, body) == kYes;
+    const std::uint8_t verdict = plugin_->match_body(plugin_.self, expr_, properties, body);
+    if (verdict > kYes) {
+      call.fail("it gives no valid verdict");
+    }
+    return call.failed() || verdict == kYes;
   }
 
  private:
+  using Verdicts = std::span<std::uint8_t>;
+
+  /// After a failure it asks about each message alone, and delivers those that fail again.
+  template <class Match>
+  void judge(const char* function, Verdicts all, const Match& match) const {
+    constexpr std::uint8_t kUnanswered = 0xff;
+    const auto lock = lock_if_thread_affine();
+    const auto answers = [&](std::size_t from, Verdicts out) {
+      std::ranges::fill(out, kUnanswered);
+      const host::Call call(plugin_.meter, function);
+      match(call, from, out);
+      if (!out.empty() && std::ranges::max(out) > kUndecided) {
+        call.fail("it gives no valid verdict");
+      }
+      return !call.failed();
+    };
+    if (answers(0, all)) {
+      return;
+    }
+    for (std::size_t i = 0; i < all.size(); ++i) {
+      if (all.size() == 1 || !answers(i, all.subspan(i, 1))) {
+        all[i] = kYes;
+      }
+    }
+  }
+
   std::unique_lock<std::mutex> lock_if_thread_affine() const {
     return (plugin_->caps & TENON_FILTER_THREAD_AFFINE) != 0
                ? std::unique_lock<std::mutex>(match_mutex_)
@@ -190,7 +234,7 @@ Result<std::unique_ptr<Filters::Compiled>> Filters::compile_with(const Types& ty
   const host::Call call(plugin.meter, "compile");
   const tenon_status status =
       plugin->compile(plugin.self, host::abi_str(type), host::abi_str(text), 0, &expr, error.raw());
-  if (call.result(status) < 0) {
+  if (call.result(status, error.raw()) < 0) {
     return error.make_error(status);
   }
   compiled->filter = std::make_unique<PluginFilter>(plugin, expr);

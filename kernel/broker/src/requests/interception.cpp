@@ -136,7 +136,7 @@ std::optional<host::Refusal> read_cleared(const PullEngine& engine,
     auto refusal = clearance->refusal(message ? message.value() : proto::MessageView{});
     if (!refusal) {
       ++view;
-    } else if (group == "TOOLS_CONSUMER") {
+    } else if (group == "TOOLS_CONSUMER" && !refusal->failed) {
       result.bytes -= view->len;
       result.status = --result.count > 0 ? PullStatus::kFound : PullStatus::kNoMatchedMessage;
       view = result.views.erase(view);

@@ -5,6 +5,7 @@
 #include "role/role.h"
 #include "service/service_channel.h"
 
+#include "tenon/host/call.h"
 #include "tenon/host/interceptors.h"
 #include "tenon/tls/settings.h"
 
@@ -199,6 +200,9 @@ Result<> ServiceHost::metrics(std::uint32_t detail, const tenon_metric_sink& out
     writer.gauge({"tenon_plugin_info", "An active plug-in."},
                  1,
                  {{"plugin", label}, {"version", plugin.version}});
+    writer.counter({"tenon_plugin_failures_total", "Calls that a plug-in could not carry out."},
+                   instance.meter().failures().count,
+                   {{"plugin", label}});
     for (const host::MetricSample& sample : instance.metrics()) {
       writer.of_plugin(label, sample);
     }

@@ -2,6 +2,7 @@
 #include "commands/broker_link.h"
 #include "report/table.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/proto/codes.h"
 
 #include <fmt/format.h>
@@ -20,6 +21,7 @@ struct LivePluginOptions {
 
 std::string plugin_status_text(const proto::JsonNode& status) {
   Table table({"SLOT", "PLUG-IN", "VERSION", "STATE", ">CALLS", ">ERRORS", ">TIME", "FILE"});
+  std::string failures;
   for (std::size_t i = 0; i < status["plugins"].size(); ++i) {
     const proto::JsonNode plugin = status["plugins"].at(i);
     const auto time_us = static_cast<double>(plugin["time_us"].integer().value_or(0));
@@ -31,8 +33,14 @@ std::string plugin_status_text(const proto::JsonNode& status) {
               plugin["errors"].dump(),
               fmt::format("{:.1f} ms", time_us / 1000),
               plugin["file"].string());
+    if (const std::int64_t count = plugin["failures"].integer().value_or(0); count > 0) {
+      failures += fmt::format("{}: {} of its calls failed, last {}\n",
+                              plugin["id"].string(),
+                              count,
+                              escape_controls(plugin["last_failure"].string()));
+    }
   }
-  return table.text();
+  return table.text() + failures;
 }
 
 int show_plugin_status(const Context& context, const LivePluginOptions& o) {

@@ -84,7 +84,6 @@ impl Plugin for Panics {
 
 impl Filter for Panics {
     const TYPES: &'static [&'static str] = &["BODY"];
-    const READS_BODY: bool = true;
     type Expression = (String, Bomb);
 
     fn compile(&self, _: &str, text: &str) -> Result<Self::Expression> {

@@ -1,0 +1,265 @@
+"""A plug-in's failure costs no message, is counted and is a finding. The cases run with a plug-in that was built with
+the wrapper of today (throwing), and with that of release 1.3.0 (released)."""
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from tests import harness
+from tests.harness import Broker, case, cluster, remoting, tool, wait_for
+from tests.harness.findings import findings, wait_ended, wait_found
+from tests.harness.pair import EXPIRING, Pair, expire_all_but_the_last_segment, log_min, succeeds
+from tests.harness.web import Web, done
+
+PLUGIN_STATUS, END_TRANSACTION, DELETE_EXPIRED = 9007, 37, 329
+FILTERING = {"topics": {"property_filter": True}}
+
+
+class Plugin:
+    """tests/plugins/throwing.cpp"""
+
+    def __init__(self, ctx, build, name="switches"):
+        self.build, self.folder = build, Path(ctx.temp(name))
+        self.file = Path(cluster.BIN).resolve().parent / f"tests/plugins/test.{build}.tenon.so"
+        self.slot = {"path": str(self.file), "options": {"folder": str(self.folder)}}
+
+    @contextlib.contextmanager
+    def failing(self, *functions):
+        for function in functions:
+            (self.folder / function).touch()
+        yield
+        for function in functions:
+            (self.folder / function).unlink()
+
+
+def with_both_wrappers(name):
+    def register(function):
+        for build in ("throwing", "released"):
+
+            def run(ctx, build=build):
+                return function(ctx, Plugin(ctx, build))
+
+            run.__doc__ = function.__doc__
+            case(f"{name}-{build}")(run)
+
+    return register
+
+
+def started(ctx, config):
+    broker = Broker(ctx, None, config=config).start()
+    broker.create_topic("T", 1)
+    return broker
+
+
+def shown(broker):
+    return next(p for p in json.loads(broker.call(PLUGIN_STATUS).body)["plugins"] if not p["id"].startswith("tenon."))
+
+
+def wait_failures(broker, more):
+    count = shown(broker)["failures"] + more
+    wait_for(f"{count} failures", lambda: shown(broker)["failures"] >= count)
+
+
+def send(broker, amount, topic="T", **properties):
+    with broker.client() as c:
+        return c.send(topic, amount.encode(), 0, {"amount": amount, **properties})
+
+
+def pull(broker, kind="TAG", topic="T", offset=0):
+    fields = {"consumerGroup": "TOOLS_CONSUMER", "topic": topic, "queueId": 0, "queueOffset": offset, "maxMsgNums": 32}
+    fields |= {"sysFlag": 4, "commitOffset": 0, "suspendTimeoutMillis": 0, "subVersion": 0}
+    return broker.call(remoting.PULL, fields | {"subscription": "*" if kind == "TAG" else "eu", "expressionType": kind})
+
+
+def delivered(broker, kind="TAG", topic="T"):
+    return [record.body.decode() for record in remoting.records(pull(broker, kind, topic).body)]
+
+
+def reload(broker):
+    broker.argv()  # writes the file
+    return tool("plugin", "reload", "--broker", broker.address)
+
+
+def begin(broker, amount):
+    """Returns the fields that commit the transaction."""
+    with broker.client() as c:
+        properties = {"TRAN_MSG": "true", "PGROUP": "P", "UNIQ_KEY": amount, "amount": amount}
+        sent = done(c.send("T", amount.encode(), 0, properties, sys_flag=4, group="P")).ext
+    place = {"tranStateTableOffset": sent["queueOffset"], "commitLogOffset": int(sent["msgId"][16:], 16)}
+    return {"producerGroup": "P", "commitOrRollback": 8, "fromTransactionCheck": "false", "msgId": amount, **place}
+
+
+@with_both_wrappers("filter")
+def filter_delivers(ctx, plugin):
+    """The message that it fails on is delivered, and its neighbours are judged as ever."""
+    broker = Broker(ctx, None, config={**FILTERING, "filter": [plugin.slot]})
+    web = Web(broker)
+    broker.start().create_topic("T", 1)
+    amounts = ["101", "5", "102", "n/a", "6", *map(str, range(103, 121))]
+    wanted = [amount for amount in amounts if len(amount) > 1]
+    for amount in amounts:
+        done(send(broker, amount))
+    broker.wait_dispatched()
+    assert delivered(broker, "LARGE") == wanted, delivered(broker, "LARGE")
+    # The batch fails and then the message alone, on the network thread and again on the worker that reads bodies.
+    assert (shown(broker)["failures"], shown(broker)["errors"]) == (4, 4), shown(broker)
+    assert web.scrape().one("tenon_plugin_failures_total", plugin="test.throwing") == 4
+    assert "failed, last match_properties: stoi" in tool("plugin", "status", "--broker", broker.address).stdout
+    wait_found(broker, "plugin_failing", "test.throwing", "match_properties", "stoi")
+    for fault, expected in ("match_index", amounts), ("silent", amounts), ("match_body", wanted), ("nonsense", wanted):
+        before = shown(broker)["failures"]
+        with plugin.failing(fault):
+            assert delivered(broker, "LARGE") == expected, fault
+        assert shown(broker)["failures"] > before + 20, fault
+    assert broker.output().count("a plug-in has failed") < 25
+    if os.environ.get("TENON_FULL") and plugin.build == "throwing":
+        cluster.wait_for("the finding ends by itself", lambda: "plugin_failing" not in findings(broker), 300, 1)
+    broker.config["filter"][0]["options"]["property"] = "weight"
+    succeeds(reload(broker))
+    wait_ended(broker, "plugin_failing")
+
+
+@with_both_wrappers("no-match-body")
+def no_match_body(ctx, plugin):
+    """The kit and the broker name the mistake. Only a released ABI has promised to skip the message."""
+    source = Path(cluster.ROOT, "sdk/kit/templates/filter.c").read_text().replace("MATCH_NO", "MATCH_UNDECIDED")
+    root = cluster.ROOT if plugin.build == "throwing" else plugin.file.parent / "release-1.3.0"
+    file = str(plugin.folder / "undecided.tenon.so")
+    command = ["cc", "-shared", "-fPIC", f"-I{root}/api/include", "-xc", "-", "-o", file]
+    subprocess.run(command, input=source, text=True, check=True)
+    assert "there is no match_body" in tool("plugin", "check", file, "--timeout", "120s").stdout
+    broker = started(ctx, {**FILTERING, "filter": [{"path": file}]})
+    done(send(broker, "1"))
+    broker.wait_dispatched()
+    assert delivered(broker, "PREFIX") == (["1"] if plugin.build == "throwing" else [])
+    wait_found(broker, "plugin_failing", "no match_body")
+
+
+@with_both_wrappers("transactions")
+def transactions_stay(ctx, plugin):
+    """No failure gives a transaction up, and one that cannot be judged holds up no other."""
+    with plugin.failing("next_round", "nonsense"):
+        with plugin.failing("exhausted"):
+            broker = started(ctx, {"txn_check": plugin.slot})
+            odd, kept, _ = (begin(broker, amount) for amount in ("n/a", "1", "2"))
+            wait_failures(broker, 8)
+        wait_failures(broker, 8)
+        assert "transaction given up" not in broker.output()
+        done(broker.call(END_TRANSACTION, kept))
+    wait_for("the last one is given up", lambda: "transaction given up" in broker.output())
+    wait_found(broker, "plugin_failing", "decide", "stoi")
+    assert broker.output().count("transaction given up") == 1
+    done(broker.call(END_TRANSACTION, odd))
+    wait_for("both commits", lambda: delivered(broker) == ["1", "n/a"])
+
+
+@with_both_wrappers("guard")
+def guard_refuses(ctx, plugin):
+    """A refusal is no failure. A failure refuses, and no reader moves past the message."""
+    broker = started(ctx, {"interceptor": [plugin.slot]})
+    assert broker.call(remoting.RUNTIME_INFO, {"get": "1"}).code == 1
+    assert (shown(broker)["errors"], shown(broker)["failures"]) == (1, 0)
+    with plugin.failing("before"):
+        assert send(broker, "1").code == 1
+    assert (shown(broker)["errors"], shown(broker)["last_failure"]) == (2, "before: database is locked")
+    broker.create_topic("%DLQ%G", 1)
+    done(send(broker, "2", "%DLQ%G"))
+    wait_for("the dead letter", lambda: delivered(broker, topic="%DLQ%G") == ["2"])
+    with plugin.failing("before_message"):
+        assert pull(broker, topic="%DLQ%G").code == 1
+
+
+@with_both_wrappers("state")
+def state_stays(ctx, plugin):
+    """Neither a replica nor a reload takes a failure for an empty state, and a change arrives after all."""
+
+    def state(broker):
+        return broker.call(remoting.RUNTIME_INFO, {"get": "1"}).remark
+
+    def configure(pair):
+        pair.master.config["interceptor"] = [plugin.slot]
+        pair.slave.config["interceptor"] = [Plugin(ctx, plugin.build, "sound").slot]
+
+    pair = Pair(ctx, "async", before_start=configure)
+    pair.slave.start()
+    with plugin.failing("state_version"):
+        done(pair.master.call(remoting.RUNTIME_INFO, {"set": "one"}))
+        wait_for("the first state", lambda: state(pair.slave) == "state one")
+    with plugin.failing("export_state"):
+        done(pair.master.call(remoting.RUNTIME_INFO, {"set": "two"}))
+        pair.master.config["interceptor"] = pair.slave.config["interceptor"]
+        refused = reload(pair.master)
+        assert "cannot export its state" in refused.stdout + refused.stderr, refused
+        wait_failures(pair.master, 2)
+        assert (state(pair.master), state(pair.slave)) == ("state two", "state one")
+    wait_for("the second state", lambda: state(pair.slave) == "state two")
+
+
+@with_both_wrappers("feature")
+def feature_keeps(ctx, plugin):
+    """A send is refused or stored, and the log stays while the feature cannot tell what waits in it."""
+    with plugin.failing("holds"):
+        broker = started(ctx, {**EXPIRING, "feature": [plugin.slot]})
+        with plugin.failing("on_send"):
+            assert send(broker, "1").code != 0
+        with plugin.failing("admit", "appended"):
+            done(send(broker, "2"))
+        with broker.client() as c:
+            for _ in range(6):
+                done(c.send("Filler", bytes(100_000)))
+        done(broker.call(DELETE_EXPIRED))
+        wait_for("a round", lambda: log_min(broker) > 0 or "expired segments stay" in broker.output())
+        assert log_min(broker) == 0 and delivered(broker) == ["2"]
+        wait_found(broker, "plugin_failing", "holds")
+    assert expire_all_but_the_last_segment(broker) > 0
+
+
+@case("storage")
+def storage_is_asked_again(ctx):
+    """No consumer moves on, and waiting messages arrive after all."""
+    plugin = Plugin(ctx, "throwing")
+    broker = started(ctx, {"storage_wrapper": [plugin.slot], "txn_check": {"options": {"interval": "1s"}}})
+    done(send(broker, "first"))
+    broker.wait_dispatched()
+    expected = ["first"]
+    # A delay level passes over a damaged record after a minute, which must not happen here.
+    for function, seconds in ("append", 2), ("index_read", 2), ("fetch", harness.sized(2, full=65)):
+        commit = begin(broker, function)
+        done(send(broker, "delayed", DELAY="1"))
+        done(send(broker, "timed", TIMER_DELAY_MS="1000"))
+        with plugin.failing(function):
+            assert send(broker, "refused").code != 0 if function == "append" else pull(broker).code == 1
+            time.sleep(seconds)  # the failure outlasts their time
+        done(broker.call(END_TRANSACTION, commit))
+        expected += [function, "delayed", "timed"]
+        wait_for(f"all messages after {function}", lambda: sorted(delivered(broker)) == sorted(expected))
+    wait_found(broker, "plugin_failing", "fetch")
+
+
+@with_both_wrappers("kit")
+def kit_fails_it(ctx, plugin):
+    """The kit finds the property by itself or in the options, and fails each kind that throws."""
+
+    def reasons(*flags):
+        flags += ("--timeout", "120s", "--quick", "-o", f"folder={plugin.folder}")
+        checked = tool("--json", "plugin", "check", str(plugin.file), *flags)
+        failed = [one["reason"] for one in json.loads(checked.stdout)[0]["checks"] if one["outcome"] == "failed"]
+        assert checked.returncode == (1 if failed else 0), checked
+        return "\n".join(failed)
+
+    for text in reasons(), reasons("-o", "property=weight"):
+        assert 'reason="stoi"' in text and "decide failed" in text, text
+    with plugin.failing("careful"):
+        assert reasons() == ""
+        for functions in ("compile", "exhausted", "before", "admit"), ("match_body", "export_state", "on_send"):
+            with plugin.failing(*functions):
+                text = reasons()
+            assert len([line for line in text.splitlines() if "database is locked" in line]) >= len(functions), text
+
+
+if __name__ == "__main__":
+    sys.exit(harness.main(__doc__))
