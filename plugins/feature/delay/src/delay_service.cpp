@@ -39,6 +39,18 @@ DelayOffsets offsets_of(const Checkpoint& checkpoint) {
   return offsets;
 }
 
+/// A failure of the storage's own says nothing about the record, however long it lasts.
+bool storage_fails(const Log& log, const tenon_extent& extent) {
+  tenon_view view{};
+  tenon_hold hold{};
+  std::uint64_t next_file = 0;
+  const tenon_status status = log.fetch_each(&extent, 1, 0, &view, &next_file, &hold);
+  if (hold.release != nullptr) {
+    hold.release(hold.owner, hold.id);
+  }
+  return status == TENON_INTERNAL || status == TENON_NOMEM;
+}
+
 }  // namespace
 
 DelayService::DelayService(Broker& broker, const DelayLevels& levels)
@@ -298,7 +310,8 @@ DelayService::Left DelayService::deliver_level(Level& level) {
 bool DelayService::deliver_next(Level& level, const tenon_index_entry& entry) {
   Records reader(log_);
   const tenon_extent extent{entry.phys, entry.bytes, 0};
-  if (!reader.fetch({&extent, 1}) && !held_up(level, "its record cannot be read", TENON_IO)) {
+  if (!reader.fetch({&extent, 1}) &&
+      (!held_up(level, "its record cannot be read", TENON_IO) || storage_fails(log_, extent))) {
     return false;
   }
   const auto message = reader.record(0);

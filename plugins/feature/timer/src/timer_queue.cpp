@@ -52,6 +52,13 @@ void decode_and_visit(const tenon_view* views,
   visitor({items.data(), offsets.size()});
 }
 
+/// Only a status that speaks of the record itself gives a message up; a failing storage does not.
+bool may_read_later(tenon_status status) noexcept {
+  const bool absent = status <= TENON_NOT_FOUND && status >= TENON_GAP;
+  return status < 0 && !absent && status != TENON_INVALID && status != TENON_CORRUPT &&
+         status != TENON_STALE;
+}
+
 }  // namespace
 
 tenon_queue TimerQueue::handle() {
@@ -117,7 +124,7 @@ bool TimerQueue::find_entries(std::span<const std::int64_t> offsets, tenon_index
       }
     } else if (last > i) {
       singly = true;  // the fault may be a neighbour's
-    } else if (status == static_cast<tenon_status>(Errc::kIo)) {
+    } else if (may_read_later(status)) {
       return false;
     } else {
       entries[i++] = {};
@@ -142,7 +149,7 @@ bool TimerQueue::fetch(std::span<const tenon_index_entry> entries,
     }
     views[i].phys = entries[i].phys;
   }
-  return status != TENON_IO && status != TENON_NOMEM;
+  return !may_read_later(status);
 }
 
 bool TimerQueue::visit(std::span<const tenon_index_entry> entries,
