@@ -3,9 +3,11 @@ import glob
 import hashlib
 import json
 import os
+import platform
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -83,6 +85,34 @@ def _spring() -> list[str]:
     return one_class("spring", "Shop", library_jars("spring"))
 
 
+def _camel() -> list[str]:
+    return one_class("camel", "Routes", library_jars("camel"))
+
+
+def _early(version: str) -> list[str]:
+    _need("java", "javac")
+    group = "com.alibaba.rocketmq" if version.startswith("3.") else "org.apache.rocketmq"
+    jars, classes = library_jars("early", "-Drocketmq.group=" + group, "-Drocketmq.version=" + version), os.path.join(OUT, "classes-early" + version)
+    source = os.path.join(SOURCES, "early", "Early.java")
+    if not _fresh(os.path.join(classes, "Early.class"), source):
+        os.makedirs(classes, exist_ok=True)
+        with open(source, encoding="utf-8") as f, open(os.path.join(classes, "Early.java"), "w", encoding="utf-8") as renamed:
+            renamed.write(f.read().replace("org.apache.rocketmq", group))
+        _run([*JAVAC, "-cp", jars, "Early.java"], classes)
+    return ["java", *JVM, "-Dfile.encoding=UTF-8", "--add-opens=java.base/java.nio=ALL-UNNAMED", "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "-cp", f"{classes}:{jars}", "Early"]
+
+
+def _cpp() -> list[str]:
+    if platform.machine() != "x86_64":
+        raise Missing("the Python package has the C++ client only for x86-64")
+    folder, requirements = os.path.join(OUT, "cpp"), os.path.join(SOURCES, "cpp", "requirements.txt")
+    if not _fresh(os.path.join(folder, ".complete"), requirements):
+        _run([sys.executable, "-m", "venv", "--clear", folder], OUT)
+        _run([folder + "/bin/pip", "install", "--quiet", "--no-compile", "-r", requirements], OUT)
+        open(os.path.join(folder, ".complete"), "w").close()
+    return [folder + "/bin/python", os.path.join(SOURCES, "cpp", "orders.py")]
+
+
 def _go():
     _need("go")
     folder, program = os.path.join(SOURCES, "go"), os.path.join(OUT, "go-scenario")
@@ -114,8 +144,8 @@ def command(name):
         if name not in _built:
             os.makedirs(OUT, exist_ok=True)
             try:
-                other = {"go": _go, "node": _node, "spring": _spring}.get(name)
-                _built[name] = other() if other else _java(name.split("-")[1])
+                kind, *version = name.split("-")
+                _built[name] = {"java": _java, "early": _early, "go": _go, "node": _node, "spring": _spring, "camel": _camel, "cpp": _cpp}[kind](*version)
             except Missing as e:
                 _built[name] = e
         if isinstance(_built[name], Missing):
