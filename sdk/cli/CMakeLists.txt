@@ -13,6 +13,7 @@ tenon_library(app_work LAYER 5 COLD
   PUBLIC tenon::app_report tenon::app_support tenon::sdk_static tenon::net tenon::proto tenon::ops tenon::config
   SOURCES
     src/local/definitions_file.cpp
+    src/local/ignored_settings.cpp
     src/local/input.cpp
     src/local/store_owner.cpp
     src/report/output.cpp

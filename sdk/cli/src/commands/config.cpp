@@ -1,6 +1,7 @@
 // tenon config print|check|convert
 #include "commands/context.h"
 #include "config/broker_program.h"
+#include "local/ignored_settings.h"
 #include "namesrv_program.h"
 
 #include "tenon/config/printer.h"
@@ -9,6 +10,7 @@
 #include <fmt/format.h>
 
 #include <filesystem>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -54,14 +56,52 @@ int print(const Context& context, const ConfigCommand& o) {
   return print_line(text);
 }
 
+/// What does not stop a start, but should be known.
+struct ConfigRemarks {
+  std::vector<std::string> notes{};
+  IgnoredSettings store{};
+};
+
+void check_store_settings(const BrokerProgram& program, std::string_view file, ConfigRemarks& out) {
+  out.store =
+      find_ignored_settings({program.broker.store_root, program.without, !file.ends_with(".toml")});
+  for (const std::string& reason : out.store.unchecked) {
+    out.notes.push_back("settings in the store are not checked: " + reason);
+  }
+  for (const auto& [name, setting] : out.store.by_name) {
+    out.notes.push_back(describe_ignored(name, setting));
+  }
+}
+
+int print_checked_json(std::string_view file, const ConfigRemarks& remarks) {
+  Json json;
+  const auto texts = [&json](std::string_view key, const auto& list) {
+    json.key(key).begin_array();
+    for (const std::string& text : list) {
+      json.value(text);
+    }
+    json.end_array();
+  };
+  json.begin_object().field("file", file).field("ok", true);
+  texts("notes", remarks.notes);
+  json.key("ignored_in_store").begin_array();
+  for (const auto& [name, setting] : remarks.store.by_name) {
+    json.begin_object().field("setting", name).field("consequence", setting.consequence);
+    texts("uses", setting.uses);
+    json.end_object();
+  }
+  return print_line(json.end_array().end_object().text());
+}
+
 /// Takes the steps of a start, up to where it would open the store or a port.
 template <class Program>
-Result<> check_program(Result<Program> loaded) {
+Result<> check_program(Result<Program> loaded, std::string_view file, ConfigRemarks& remarks) {
   TENON_TRY(Program program, std::move(loaded));
-  for (const std::string& note : program.notes) {
-    fmt::print(stderr, "note: {}\n", note);
-  }
+  remarks.notes = program.notes;
   TENON_TRY(complete(program));
+  if constexpr (std::is_same_v<Program, BrokerProgram>) {
+    check_store_settings(program, file, remarks);
+  }
   return check_parts(program);
 }
 
@@ -86,15 +126,18 @@ int check(const Context& context, const ConfigCommand& o) {
   if (o.file.empty()) {
     return failed(context, "the name of the file is empty");
   }
-  const auto checked = o.which == "broker" ? check_program(load_broker_program(o.file))
-                                           : check_program(load_namesrv_program(o.file));
+  ConfigRemarks remarks;
+  const auto checked = o.which == "broker"
+                           ? check_program(load_broker_program(o.file), o.file, remarks)
+                           : check_program(load_namesrv_program(o.file), o.file, remarks);
+  for (const std::string& note : remarks.notes) {
+    fmt::print(stderr, "note: {}\n", note);
+  }
   if (!checked) {
     return failed(context, checked.error().detail);
   }
-  return print_line(
-      context.json
-          ? Json().begin_object().field("file", o.file).field("ok", true).end_object().text()
-          : fmt::format("{} is right", o.file));
+  return context.json ? print_checked_json(o.file, remarks)
+                      : print_line(fmt::format("{} is right", o.file));
 }
 
 }  // namespace
