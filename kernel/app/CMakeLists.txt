@@ -39,6 +39,7 @@ tenon_library(app_broker LAYER 6 COLD
     src/config/broker_program.cpp
     src/servers/broker_node.cpp
     src/config/rocketmq_accounts.cpp
+    src/config/rocketmq_metrics.cpp
     src/config/rocketmq_broker.cpp)
 
 tenon_program(tenon-broker LAYER 7 SOURCES src/main_broker.cpp LINK tenon::app_broker)

@@ -190,6 +190,7 @@ def pair(ctx):
     assert m.one("rocketmq_rpc_latency_sum", request_code="send_message_v2") > 50
     assert (m.one("tenon_broker_master"), s.one("tenon_broker_master")) == (1, 0)
     assert not s.all("rocketmq_messages_in_total")
+    assert m.all("rocketmq_consumer_inflight_messages") and not s.all("rocketmq_consumer_inflight_messages")
     assert m.one("tenon_ha_slave_out_of_range_total", plugin="tenon.replication.sync") == 0
     assert promtool("check", "metrics", stdin=m.text) == promtool("check", "metrics", stdin=s.text) == ""
 

@@ -1,6 +1,7 @@
 #include "config/rocketmq_broker.h"
 
 #include "config/rocketmq_accounts.h"
+#include "config/rocketmq_metrics.h"
 
 #include "tenon/base/escape.h"
 #include "tenon/base/text.h"
@@ -247,13 +248,15 @@ void derive_role(RocketmqFile& file) {
 }  // namespace
 
 RocketmqRules rocketmq_broker_rules() {
-  return {broker_mappings(), [](RocketmqFile& file) {
+  return {broker_mappings(),
+          [](RocketmqFile& file) {
             refuse_unsupported(file);
             derive_identity(file);
             derive_store(file);
             derive_role(file);
             derive_access_control(file);
-          }};
+          },
+          derive_metrics};
 }
 
 }  // namespace tenon::app

@@ -64,6 +64,9 @@ ConfigTree RocketmqFile::convert(std::string_view text,
     file.copy(mapping);
   }
   file.copy_own_keys();
+  if (rules.finish) {
+    rules.finish(file);
+  }
   file.report_unused();
   return std::move(file.tree_);
 }
@@ -245,7 +248,11 @@ void RocketmqFile::derive_tls() {
   // The configured certificates always count here.
   (void)flag("tls.test.mode.enable");
   (void)flag("tls.server.authClient");
-  if (word("tls.server.need.client.auth", {"none", "optional", "require"}) == "require") {
+  const auto client_auth = word("tls.server.need.client.auth", {"none", "optional", "require"});
+  if (client_auth == "optional") {
+    note(
+        "tls.server.need.client.auth=optional has no effect: no client is asked for a certificate");
+  } else if (client_auth == "require") {
     if (const auto authorities = text("tls.server.trustCertPath")) {
       set("tls.server.trustCertPath", "tls.client_ca", *authorities);
     } else {

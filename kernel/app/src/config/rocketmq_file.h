@@ -42,6 +42,7 @@ class RocketmqFile;
 struct RocketmqRules {
   std::vector<KeyMapping> mappings{};  ///< the later of two for one path wins
   std::function<void(RocketmqFile&)> derive{};
+  std::function<void(RocketmqFile&)> finish{};  ///< if set, runs after all keys are copied
 };
 
 /// Those of the rules and of TLS, then those of the description for other pairs of name and path.
@@ -82,6 +83,7 @@ class RocketmqFile {
   void refuse_black_list(std::initializer_list<std::string_view> protected_anyway);
   void note(std::string line) { tree_.notes.push_back(std::move(line)); }
   const std::string& file_name() const { return file_name_; }
+  const ConfigNode& root() const { return tree_.root; }
 
  private:
   RocketmqFile(std::string file_name, const KeyList& keys, config::Problems& problems);

@@ -129,6 +129,76 @@ void write_pulled(const Inspector& s,
   }
 }
 
+/// Some messages that a consumer group has yet to deal with.
+struct Outstanding {
+  std::int64_t count = 0;
+  std::int64_t oldest_ms = 0;  ///< 0 = unknown
+
+  /// Takes in the age of the message at this offset.
+  void include(const Inspector& s, QueueState& state, std::int64_t offset) {
+    std::int64_t& stored_ms = state.stored_ms[offset];
+    stored_ms = stored_ms > 0 ? stored_ms : s.store_time(state.queue, offset);
+    oldest_ms = std::min(oldest_ms, stored_ms);
+  }
+};
+
+struct GroupLag {
+  Outstanding all{};
+  Outstanding ready{};  ///< the part that no consumer has got yet
+};
+
+/// @return the lag of this queue
+std::int64_t add_queue_lag(const Inspector& s,
+                           const GroupQueue& of_group,
+                           QueueState& state,
+                           std::int64_t committed,
+                           GroupLag& lag) {
+  const auto from = [&state](std::int64_t offset) {
+    return std::max<std::int64_t>(state.bounds.max_offset - offset, 0);
+  };
+  const auto position = s.position(of_group);
+  // What retention has deleted can no longer be consumed.
+  const std::int64_t oldest =
+      std::max(position ? position->oldest : committed, state.bounds.min_offset);
+  if (!position && from(oldest) == 0) {
+    return 0;
+  }
+  const std::int64_t next = std::max(position ? position->next : s.pulled(of_group), oldest);
+  const std::int64_t behind = position ? position->unsettled + from(next) : from(oldest);
+  lag.all.count += behind;
+  lag.ready.count += from(next);
+  if (position && position->oldest_ms > 0) {  // Its offsets only stand for counts.
+    lag.all.oldest_ms = std::min(lag.all.oldest_ms, position->oldest_ms);
+    lag.ready.oldest_ms = from(next) > 0 ? 0 : lag.ready.oldest_ms;
+  } else if (behind > 0) {
+    lag.all.include(s, state, oldest);
+    // A storage that is too slow for one age is not asked for a second.
+    lag.ready.oldest_ms = lag.all.oldest_ms > 0 ? lag.ready.oldest_ms : 0;
+    if (from(next) > 0 && lag.ready.oldest_ms > 0) {
+      lag.ready.include(s, state, next);
+    }
+  }
+  return behind;
+}
+
+void write_ready(const GroupLag& lag,
+                 std::int64_t now_ms,
+                 MetricWriter::Labels labels,
+                 MetricWriter& out) {
+  out.gauge({"rocketmq_consumer_ready_messages", "Messages that the group has not received."},
+            lag.ready.count,
+            labels);
+  out.gauge({"rocketmq_consumer_inflight_messages", "Messages received, but not committed."},
+            lag.all.count - lag.ready.count,
+            labels);
+  if (lag.ready.oldest_ms > 0) {
+    out.gauge(
+        {"rocketmq_consumer_queueing_latency_milliseconds", "Age of the oldest ready message."},
+        now_ms - lag.ready.oldest_ms,
+        labels);
+  }
+}
+
 void write_lag(const Inspector& s,
                const Topic& topic,
                std::vector<QueueState>& states,
@@ -137,30 +207,14 @@ void write_lag(const Inspector& s,
                MetricWriter& out) {
   const std::map<std::int32_t, std::int64_t> committed = s.offsets(group, topic.name);
   const std::int64_t now_ms = s.broker.wall_ms();
-  std::int64_t lag = 0;
-  std::int64_t oldest_ms = now_ms;
-  bool age_known = true;
+  GroupLag lag{{0, now_ms}, {0, now_ms}};
   for (std::int32_t id = 0; id < topic.read_queue_count; ++id) {
-    auto& [queue, bounds, times] = states[static_cast<std::size_t>(id)];
     const auto offset = committed.find(id);
-    // What retention has deleted can no longer be consumed.
-    std::int64_t next = std::max(offset == committed.end() ? 0 : offset->second, bounds.min_offset);
-    std::int64_t behind = std::max<std::int64_t>(bounds.max_offset - next, 0);
-    const auto position = s.position({group, topic.name, id});
-    if (position) {
-      next = std::max(position->oldest, bounds.min_offset);
-      behind = position->unsettled +
-               std::max<std::int64_t>(bounds.max_offset - std::max(position->next, next), 0);
-    }
-    lag += behind;
-    if (position && position->oldest_ms > 0) {
-      oldest_ms = std::min(oldest_ms, position->oldest_ms);
-    } else if (behind > 0) {
-      std::int64_t& stored_ms = times[next];
-      stored_ms = stored_ms > 0 ? stored_ms : s.store_time(queue, next);
-      age_known = age_known && stored_ms > 0;
-      oldest_ms = std::min(oldest_ms, stored_ms);
-    }
+    const std::int64_t behind = add_queue_lag(s,
+                                              {group, topic.name, id},
+                                              states[static_cast<std::size_t>(id)],
+                                              offset == committed.end() ? 0 : offset->second,
+                                              lag);
     if (queues) {
       out.gauge({"tenon_consumer_queue_lag_messages", "Uncommitted messages of one queue."},
                 behind,
@@ -173,17 +227,20 @@ void write_lag(const Inspector& s,
       {"is_retry", flag_label(topic.name.starts_with(kRetryPrefix))},
       {"is_system", flag_label(topic.system || is_system_group(group))}};
   out.gauge({"rocketmq_consumer_lag_messages", "Messages that the group has not committed."},
-            lag,
+            lag.all.count,
             labels);
-  if (!age_known) {
+  if (!s.is_replica()) {  // A replica does not know what its master has delivered.
+    write_ready(lag, now_ms, labels, out);
+  }
+  if (lag.all.oldest_ms <= 0) {
     return;
   }
   out.gauge({"rocketmq_consumer_lag_latency",
              "Age in milliseconds of the oldest message that is not committed."},
-            now_ms - oldest_ms,
+            now_ms - lag.all.oldest_ms,
             labels);
   out.gauge({"tenon_consumer_lag_seconds", "Age of the oldest message that is not committed."},
-            static_cast<double>(now_ms - oldest_ms) / 1000,
+            static_cast<double>(now_ms - lag.all.oldest_ms) / 1000,
             labels);
 }
 

@@ -53,6 +53,24 @@ std::vector<std::string> read_hosts(const plugin::Config& config) {
   return hosts;
 }
 
+ExtraLabels read_labels(const plugin::Config& config) {
+  ExtraLabels labels;
+  const auto list = config.array("labels");
+  for (std::size_t i = 0; list && i < list->size(); ++i) {
+    const auto text = list->at(i).require<std::string>("");
+    const std::string lower = ascii_lower(text);
+    const std::size_t end = lower.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_");
+    if (end == std::string::npos || text[end] != '=' || lower[0] < 'a' || text.starts_with("le=")) {
+      config.reject("labels",
+                    fmt::format("has \"{}\", which is not NAME=VALUE with a name such as zone_1, "
+                                "other than le,",
+                                text));
+    }
+    labels[text.substr(0, end)] = text.substr(end + 1);
+  }
+  return labels;
+}
+
 std::chrono::milliseconds read_history_interval(const plugin::Config& config) {
   const auto interval = config.get("history_interval", std::chrono::milliseconds(30'000));
   if (interval < std::chrono::seconds(1) || interval > std::chrono::minutes(10)) {
@@ -114,6 +132,7 @@ class HttpService {
                   "8MiB",
                   "for the last hour and day of those charts; 0 = keep none"),
       plugin::key("queue_metrics", TENON_TYPE_BOOL, "true", "export the lag of each queue"),
+      plugin::key("labels", TENON_TYPE_ARRAY, "[]", "further labels of all metrics, as NAME=VALUE"),
       plugin::key("protect_metrics",
                   TENON_TYPE_BOOL,
                   "false",
@@ -130,7 +149,8 @@ class HttpService {
             .protect_metrics = host.config().get("protect_metrics", false),
             .require_tls = host.config().get("require_tls", false),
             .loopback = is_loopback(listen_.host),
-            .hosts = read_hosts(host.config())},
+            .hosts = read_hosts(host.config()),
+            .labels = read_labels(host.config())},
         known_(host, api_),
         recorder_(host,
                   api_,

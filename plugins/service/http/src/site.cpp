@@ -216,9 +216,10 @@ Result<HttpResponse> Site::metrics(const HttpRequest& request) const {
     }
     TENON_TRY(broker.demand_right_to(proto::RequestCode::kGetBrokerRuntimeInfo));
   }
-  TENON_TRY(
-      Snapshot snapshot,
-      Snapshot::take(broker, options_.queue_metrics ? TENON_METRICS_QUEUES : TENON_METRICS_TOPICS));
+  TENON_TRY(Snapshot snapshot,
+            Snapshot::take(broker,
+                           options_.queue_metrics ? TENON_METRICS_QUEUES : TENON_METRICS_TOPICS,
+                           options_.labels));
   return HttpResponse{.content_type = "text/plain; version=0.0.4; charset=utf-8",
                       .pieces = std::move(snapshot).exposition()};
 }

@@ -4,6 +4,7 @@
 #include "api.h"
 #include "broker_link.h"
 #include "http_server.h"
+#include "snapshot.h"
 
 #include "tenon/plugin/host.hpp"
 
@@ -22,6 +23,7 @@ struct SiteOptions {
   bool require_tls = false;
   bool loopback = true;              ///< the port is not reachable from other machines
   std::vector<std::string> hosts{};  ///< in lower case
+  ExtraLabels labels{};
 };
 
 /// Thread: any.

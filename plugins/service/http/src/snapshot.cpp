@@ -17,6 +17,19 @@ namespace {
 /// The allocator returns a block of this size to the system when it is freed.
 constexpr std::size_t kScrapePieceBytes = std::size_t{256} << 10;
 
+/// RocketMQ's exporter appends the unit to these names. Dashboards use either form.
+std::string_view name_with_unit(std::string_view name) {
+  for (const std::string_view full : {"rocketmq_consumer_lag_latency_milliseconds",
+                                      "rocketmq_rpc_latency_milliseconds",
+                                      "rocketmq_storage_message_reserve_time_milliseconds",
+                                      "rocketmq_storage_size_bytes"}) {
+    if (name == full.substr(0, full.rfind('_'))) {
+      return full;
+    }
+  }
+  return {};
+}
+
 /// Clients may name a group with any bytes, and one label that is no UTF-8 fails the whole scrape.
 void append_escaped(std::string& out, std::string_view bytes, bool quoted) {
   const auto is_plain = [](unsigned char c) { return c > '"' && c < 0x80 && c != '\\'; };
@@ -97,8 +110,11 @@ std::string family_heading(const tenon_metric& metric) {
 
 }  // namespace
 
-Result<Snapshot> Snapshot::take(const BrokerLink& broker, std::uint32_t detail) {
+Result<Snapshot> Snapshot::take(const BrokerLink& broker,
+                                std::uint32_t detail,
+                                ExtraLabels labels) {
   Snapshot snapshot;
+  snapshot.extra_labels_ = std::move(labels);
   const auto put = [](void* ctx, const tenon_metric* metric) noexcept {
     auto& self = *static_cast<Snapshot*>(ctx);
     try {
@@ -122,16 +138,36 @@ void Snapshot::Family::append(std::string_view text) {
   pieces.back() += text;
 }
 
-void Snapshot::add(const tenon_metric& metric) {
+void Snapshot::add(tenon_metric metric) {
+  if (!extra_labels_.empty()) {
+    labels_.assign(metric.labels, metric.labels + metric.label_count);
+    for (const auto& [name, value] : extra_labels_) {
+      const auto key_of = [](const tenon_kv& label) { return plugin::text(label.key); };
+      if (std::ranges::count(labels_, std::string_view(name), key_of) == 0) {
+        labels_.push_back({plugin::str(name), plugin::str(value)});
+      }
+    }
+    metric.labels = labels_.data();
+    metric.label_count = labels_.size();
+  }
+  if (const std::string_view with_unit = write(metric); !with_unit.empty()) {
+    metric.name = plugin::str(with_unit);
+    write(metric);
+  }
+}
+
+std::string_view Snapshot::write(const tenon_metric& metric) {
   const std::string_view name = plugin::text(metric.name);
   auto known = by_name_.find(name);
   if (known == by_name_.end()) {
-    families_.push_back({.kind = metric.kind, .pieces = {family_heading(metric)}});
+    families_.push_back({.kind = metric.kind,
+                         .with_unit = name_with_unit(name),
+                         .pieces = {family_heading(metric)}});
     known = by_name_.emplace(name, families_.size() - 1).first;
   }
   Family& family = families_[known->second];
   if (family.kind != metric.kind) {
-    return;  // two plug-ins mean different things by one name
+    return {};  // two plug-ins mean different things by one name
   }
   lines_.clear();
   if (metric.kind == TENON_METRIC_HISTOGRAM) {
@@ -141,6 +177,7 @@ void Snapshot::add(const tenon_metric& metric) {
     family.sum += metric.value;
   }
   family.append(lines_);
+  return family.with_unit;
 }
 
 std::vector<std::string> Snapshot::exposition() && {

@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -16,10 +17,15 @@
 
 namespace tenon::service_http {
 
+/// Each series gets these, unless it has a label of that name.
+using ExtraLabels = std::map<std::string, std::string>;
+
 class Snapshot {
  public:
   /// @param detail  TENON_METRICS_...
-  static Result<Snapshot> take(const BrokerLink& broker, std::uint32_t detail);
+  static Result<Snapshot> take(const BrokerLink& broker,
+                               std::uint32_t detail,
+                               ExtraLabels labels = {});
 
   /// Returns the text in pieces.
   std::vector<std::string> exposition() &&;
@@ -31,6 +37,7 @@ class Snapshot {
   struct Family {
     std::uint32_t kind = 0;
     double sum = 0;
+    std::string_view with_unit{};  ///< its second name, if it has one
     std::vector<std::string> pieces{};
 
     void append(std::string_view text);
@@ -40,8 +47,12 @@ class Snapshot {
     using is_transparent = void;
   };
 
-  void add(const tenon_metric& metric);
+  void add(tenon_metric metric);
+  /// @return the second name of its family
+  std::string_view write(const tenon_metric& metric);
 
+  ExtraLabels extra_labels_{};
+  std::vector<tenon_kv> labels_{};  ///< of the series that is being added
   std::vector<Family> families_{};
   std::unordered_map<std::string, std::size_t, NameHash, std::equal_to<>> by_name_{};
   std::string lines_{};  ///< of the series that is being added
