@@ -111,6 +111,7 @@ def unread(ctx):
     assert f"not checked: {broker.tables}/topics.json" in broker.check().stderr
     assert "forbiddenTable" in broker.ignored()
     shutil.rmtree(broker.tables)
+    assert f"{broker.store} has no store to check" in broker.check().stdout
     broker.tables.touch()
     assert f"not checked: {broker.tables}" in broker.check().stderr
 

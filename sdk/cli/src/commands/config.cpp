@@ -60,11 +60,17 @@ int print(const Context& context, const ConfigCommand& o) {
 struct ConfigRemarks {
   std::vector<std::string> notes{};
   IgnoredSettings store{};
+  std::string no_store{};  ///< ends the verdict, which could else be taken for one on the store
 };
 
 void check_store_settings(const BrokerProgram& program, std::string_view file, ConfigRemarks& out) {
   out.store =
       find_ignored_settings({program.broker.store_root, program.without, !file.ends_with(".toml")});
+  if (std::error_code error;
+      !file.ends_with(".toml") &&
+      !std::filesystem::exists(program.broker.store_root / "config", error) && !error) {
+    out.no_store = fmt::format("; {} has no store to check", program.broker.store_root.string());
+  }
   for (const std::string& reason : out.store.unchecked) {
     out.notes.push_back("settings in the store are not checked: " + reason);
   }
@@ -137,7 +143,7 @@ int check(const Context& context, const ConfigCommand& o) {
     return failed(context, checked.error().detail);
   }
   return context.json ? print_checked_json(o.file, remarks)
-                      : print_line(fmt::format("{} is right", o.file));
+                      : print_line(fmt::format("{} is right{}", o.file, remarks.no_store));
 }
 
 }  // namespace
