@@ -231,7 +231,7 @@ def metrics(web):
                 list(labels) == keys and list(labels.values())[:3] == ["DefaultCluster", "broker", "broker-a"]
                 for labels, _ in series
             ), series
-            age = name.endswith(("_latency", "_seconds"))
+            age = name.endswith(("_latency", "_seconds", "_milliseconds"))
             rows = sorted(
                 ",".join(list(labels.values())[3:]) + ("=AGE" if age and value else f"={value:g}")
                 for labels, value in series
