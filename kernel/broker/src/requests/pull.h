@@ -91,7 +91,8 @@ class PullProcessor {
     std::int32_t code = 0;
     std::string remark{};
     GroupPtr group{};
-    tenon_queue queue = 0;  ///< 0 for an LMQ that has had no message
+    const Topic* topic = nullptr;  ///< null for an LMQ
+    tenon_queue queue = 0;         ///< 0 for an LMQ that has had no message
     FilterPtr filter{};
 
     std::int32_t topic_flag() const { return topic != nullptr ? topic->config().sys_flag : 0; }

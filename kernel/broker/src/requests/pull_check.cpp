@@ -40,6 +40,7 @@ PullProcessor::Checked PullProcessor::check(const IoState& io,
     return fail(Code::kNoPermission, fmt::format(remark::kGroupNoPermission, header.group));
   }
   const Topic* const topic = io.find_topic(header.topic);
+  out.topic = topic;
   const auto lmq = topic == nullptr ? record::find_lmq(s_.log, header.topic) : std::nullopt;
   if (topic == nullptr && !lmq) {
     return fail(Code::kTopicNotExist, fmt::format(remark::kPullTopicNotExist, header.topic));
