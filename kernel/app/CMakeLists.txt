@@ -37,6 +37,8 @@ tenon_library(app_broker LAYER 6 COLD
   PRIVATE tenon::cluster tenon::proto
   SOURCES
     src/config/broker_program.cpp
+    src/config/conflicts.cpp
+    src/config/idle_settings.cpp
     src/servers/broker_node.cpp
     src/config/rocketmq_accounts.cpp
     src/config/rocketmq_metrics.cpp

@@ -239,7 +239,7 @@ void describe_transactions(config::Visitor& v, BrokerConfig& c) {
          .max = 1 << 20});
   v.key("transaction_commit_exhausted",
         &c.transaction_commit_exhausted,
-        {.doc = "Let the check plug-in commit a transaction that no producer decided."});
+        {.doc = "Let the check plug-in commit a transaction after its last check."});
   v.key("transaction_queue_max",
         &c.transaction_queue_max,
         {.doc = "Decisions of producers that wait for a thread.",

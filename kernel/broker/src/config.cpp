@@ -181,6 +181,18 @@ Result<> check_slots(const BrokerConfig& config, const PluginSlots& slots) {
   return check_features(slots);
 }
 
+std::vector<std::uint16_t> fixed_ports(const BrokerConfig& config) {
+  std::vector<std::uint16_t> ports{config.port};
+  for (const ExtraPort& extra : extra_ports(config)) {
+    ports.push_back(extra.port);
+  }
+  for (std::size_t i = ports.size(); config.fast_port && config.port != 0 && i > 0; --i) {
+    ports.push_back(static_cast<std::uint16_t>(ports[i - 1] - 2));
+  }
+  std::erase(ports, 0);
+  return ports;
+}
+
 Result<> check_peer(const PeerConfig& config) {
   TENON_TRY(peer_tls(config));
   return ok();

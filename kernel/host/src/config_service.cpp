@@ -42,7 +42,7 @@ Error wrong_type(const ConfigNode& node, std::string_view key, std::uint32_t typ
                fmt::format("must be of type {}, is {}", config_type_name(type), node.type_name()));
 }
 
-/// A number with a unit as text, or a plain integer where the key names the unit.
+/// A number with a unit as text, or a plain integer where the key names the unit or it is 0.
 Result<> get_with_unit(const ConfigNode& node,
                        std::string_view key,
                        std::uint32_t type,
@@ -50,7 +50,7 @@ Result<> get_with_unit(const ConfigNode& node,
   const bool duration = type == TENON_TYPE_DURATION;
   const std::string_view suffix = duration ? "_ms" : "_bytes";
   if (const auto* number = std::get_if<std::int64_t>(&node.value)) {
-    if (!key.ends_with(suffix)) {
+    if (*number != 0 && !key.ends_with(suffix)) {
       return wrong(node,
                    key,
                    fmt::format("needs a unit, write for example {}",
@@ -87,11 +87,15 @@ struct KeyNames {
 void collect_unread(const ConfigNode& node,
                     const std::string& path,
                     const KeyNames* known,
+                    const std::vector<std::string>& missed,
                     std::vector<std::string>& out) {
   if (const auto* array = std::get_if<ConfigNode::Array>(&node.value)) {
     for (std::size_t i = 0; i < array->size(); ++i) {
-      collect_unread(
-          (*array)[i], fmt::format("{}[{}].", path.substr(0, path.size() - 1), i), nullptr, out);
+      collect_unread((*array)[i],
+                     fmt::format("{}[{}].", path.substr(0, path.size() - 1), i),
+                     nullptr,
+                     missed,
+                     out);
     }
     return;
   }
@@ -101,15 +105,13 @@ void collect_unread(const ConfigNode& node,
   }
   for (const auto& [key, child] : *table) {
     if (child.read) {
-      collect_unread(child, path + key + ".", nullptr, out);
+      collect_unread(child, path + key + ".", nullptr, missed, out);
     } else if (known == nullptr || !known->has(key)) {
-      out.push_back(fmt::format(
-          "{}: unknown key {}{}{}",
-          child.where(),
-          path,
-          key,
-          known == nullptr ? std::string{}
-                           : did_you_mean(key, std::span<const std::string>(known->names))));
+      out.push_back(fmt::format("{}: unknown key {}{}{}",
+                                child.where(),
+                                path,
+                                key,
+                                did_you_mean(key, known == nullptr ? missed : known->names)));
     }
   }
 }
@@ -147,13 +149,21 @@ void InstanceConfig::replace(const ConfigNode* options) {
   root_ = options != nullptr ? options : &empty_;
 }
 
+Error InstanceConfig::miss(std::string_view key) const {
+  const std::scoped_lock lock(mutex_);
+  if (std::ranges::count(missed_, key) == 0) {
+    missed_.emplace_back(key);
+  }
+  return Error{Errc::kNotFound, {}};
+}
+
 Result<> InstanceConfig::get(const ConfigNode& table,
                              std::string_view key,
                              std::uint32_t type,
                              void* out) const {
   const ConfigNode* node = lookup(table, key);
   if (node == nullptr) {
-    return Error{Errc::kNotFound, {}};
+    return miss(key);
   }
   switch (type) {
     case TENON_TYPE_BOOL:
@@ -196,7 +206,7 @@ Result<const ConfigNode*> InstanceConfig::child(const ConfigNode& table,
   }
   const ConfigNode* node = lookup(table, key);
   if (node == nullptr) {
-    return Error{Errc::kNotFound, {}};
+    return miss(key);
   }
   if (node_type(*node) != type) {
     return wrong_type(*node, key, type);
@@ -223,16 +233,24 @@ Result<> InstanceConfig::check_required(const PluginInfo& plugin) const {
   const auto* table = std::get_if<ConfigNode::Table>(&root_->value);
   for (const ConfigKeyInfo& k : plugin.keys) {
     bool present = false;
+    std::string misspelt;
     if (table != nullptr) {
       for (const auto& [name, node] : *table) {
         present = present || name == k.name;
+        if (const std::string hint = did_you_mean(name, {&k.name, 1});
+            !hint.empty() && !KeyNames(plugin).has(name)) {
+          misspelt = fmt::format("; unknown key {}{}", name, hint);
+        }
       }
     }
     if ((k.flags & TENON_KEY_REQUIRED) != 0 && !present) {
-      return Error{
-          Errc::kInvalid,
-          fmt::format(
-              "{}: option {} is required by {} ({})", root_->where(), k.name, plugin.id, k.doc)};
+      return Error{Errc::kInvalid,
+                   fmt::format("{}: option {} is required by {} ({}){}",
+                               root_->where(),
+                               k.name,
+                               plugin.id,
+                               k.doc,
+                               misspelt)};
     }
   }
   return ok();
@@ -241,7 +259,7 @@ Result<> InstanceConfig::check_required(const PluginInfo& plugin) const {
 Result<> InstanceConfig::check_unknown(const PluginInfo& plugin) const {
   const KeyNames known(plugin);
   std::vector<std::string> unknown;
-  collect_unread(*root_, "", &known, unknown);
+  collect_unread(*root_, "", &known, missed_, unknown);
   if (unknown.empty()) {
     return ok();
   }

@@ -12,6 +12,7 @@
 #include <mutex>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace tenon::host {
 
@@ -36,9 +37,12 @@ class InstanceConfig {
   Result<> check_unknown(const PluginInfo& plugin) const;
 
  private:
+  Error miss(std::string_view key) const;
+
   ConfigNode empty_{};
   const ConfigNode* root_;
-  std::mutex mutex_;
+  mutable std::mutex mutex_;
+  mutable std::vector<std::string> missed_;  ///< absent keys that the plug-in has asked for
   std::deque<std::string> texts_;
 };
 

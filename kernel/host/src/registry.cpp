@@ -8,6 +8,7 @@
 #include "tenon/host/thread_tag.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdint>
@@ -74,6 +75,24 @@ std::map<std::string, std::string> build_commands(const fs::path& dir) {
     std::getline(file, commands[id]);
   }
   return commands;
+}
+
+/// As did_you_mean(), but the last part of an id counts first, as people often write only that.
+std::string similar_ids(std::string_view id, std::span<const std::string> known) {
+  const auto last_part = [](std::string_view text) { return text.substr(text.rfind('.') + 1); };
+  for (const std::size_t mistakes : {0U, 1U}) {
+    std::vector<std::string> near;
+    for (const std::string& other : std::set(known.begin(), known.end())) {
+      if (edit_distance(last_part(id), last_part(other)) == mistakes) {
+        near.push_back(other);
+      }
+    }
+    if (!near.empty()) {
+      const std::string one = did_you_mean(id, near);
+      return one.empty() ? fmt::format(", did you mean \"{}\"", fmt::join(near, "\" or \"")) : one;
+    }
+  }
+  return did_you_mean(id, known);
 }
 
 using LibraryPtr = std::shared_ptr<const Library>;
@@ -318,7 +337,7 @@ Error RegistryImpl::not_found(std::string_view id,
   return Error{Errc::kNotFound,
                fmt::format("no plug-in \"{}\"{}; searched {}",
                            id,
-                           did_you_mean(id, std::span<const std::string>(others)),
+                           similar_ids(id, others),
                            where.empty() ? "no folder" : where)};
 }
 

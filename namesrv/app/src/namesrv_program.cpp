@@ -78,7 +78,8 @@ Result<> complete(NamesrvProgram& program) {
 
 Result<> check_parts(const NamesrvProgram& program) {
   TENON_TRY(tls::ServerContext::create(program.namesrv.tls));
-  return check_plugins(program.plugins.options(TENON_SIDE_NAMESRV), list_keys(program).slots);
+  TENON_TRY(check_plugins(program.plugins.options(TENON_SIDE_NAMESRV), list_keys(program).slots));
+  return check_path("log file", program.log.file, false);
 }
 
 std::string namesrv_example() {

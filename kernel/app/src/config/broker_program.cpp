@@ -1,6 +1,8 @@
 #include "config/broker_program.h"
 
 #include "config/config_tree.h"
+#include "config/conflicts.h"
+#include "config/idle_settings.h"
 #include "config/plugin_check.h"
 #include "config/rocketmq_broker.h"
 
@@ -14,6 +16,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <system_error>
 #include <utility>
 
@@ -169,6 +172,9 @@ Result<> complete(BrokerProgram& program) {
   }
   TENON_TRY(resolve_listen_host(c.listen_host));
   TENON_TRY(broker::validate(c));
+  for (std::string& warning : idle_settings(program)) {
+    program.notes.push_back(std::move(warning));
+  }
   return broker::check_slots(c, program.slots());
 }
 
@@ -177,15 +183,20 @@ Result<> check_parts(const BrokerProgram& program) {
   TENON_TRY(broker::check_peer(program.broker.peer));
   BrokerProgram with_defaults = program;
   for (const broker::PluginSlot& slot : broker::feature_slots({.without = program.without})) {
-    with_defaults.features.push_back({.plugin = slot.plugin});
+    if (std::ranges::count(program.features, slot.plugin, &config::Slot::plugin) == 0) {
+      with_defaults.features.push_back({.plugin = slot.plugin});
+    }
   }
   const auto wrappers = program.slots().storage_wrappers;
   for (std::size_t i = program.storage_wrappers.size(); i < wrappers.size(); ++i) {
     with_defaults.storage_wrappers.push_back({.plugin = wrappers[i].plugin});
   }
-  return check_plugins(program.plugins.options(TENON_SIDE_BROKER),
-                       list_keys(with_defaults).slots,
-                       {program.broker.store_root, broker::node_info(program.broker)});
+  TENON_TRY(check_plugins(
+      program.plugins.options(TENON_SIDE_BROKER),
+      list_keys(with_defaults).slots,
+      {program.broker.store_root, broker::node_info(program.broker), Conflicts(program)}));
+  TENON_TRY(check_path("store_root", program.broker.store_root, true));
+  return check_path("log file", program.log.file, false);
 }
 
 std::string broker_example(host::PluginRegistry& registry) {

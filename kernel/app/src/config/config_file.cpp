@@ -13,6 +13,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <iterator>
 #include <utility>
 
 namespace tenon::app {
@@ -96,6 +97,40 @@ void report_rocketmq_keys(ConfigNode& node,
                 [&](const auto& member) { return mapping_of(mappings, member.first) != nullptr; });
 }
 
+/// Likewise for our own keys in the wrong table. @param prefix  "broker.", or empty for the root
+void report_misplaced_keys(ConfigNode& node,
+                           const std::string& prefix,
+                           const KeyList& list,
+                           config::Problems& problems) {
+  auto* members = std::get_if<ConfigNode::Table>(&node.value);
+  const auto is_key_here = [&](const auto& key) {
+    return key.first.starts_with(prefix) && !key.second.info.doc.empty();
+  };
+  if (members == nullptr || std::ranges::none_of(list.keys, is_key_here)) {
+    return;  // in the table of a plug-in, it is rather one of its options
+  }
+  for (auto member = members->begin(); member != members->end();) {
+    const std::string path = prefix + member->first;
+    std::vector<std::string> homes;
+    if (std::holds_alternative<ConfigNode::Table>(member->second.value)) {
+      report_misplaced_keys(member->second, path + ".", list, problems);
+    } else if (!list.keys.contains(path) && !list.tables.contains(path)) {
+      std::ranges::copy_if(list.tables, std::back_inserter(homes), [&](const std::string& table) {
+        return list.keys.contains(table + "." + member->first);
+      });
+    }
+    if (homes.empty()) {
+      ++member;
+      continue;
+    }
+    problems.add(member->second,
+                 fmt::format("unknown key {}; there is one of that name in [{}]",
+                             path,
+                             fmt::join(homes, "] and [")));
+    member = members->erase(member);
+  }
+}
+
 Result<ConfigTree> parse_either(std::string_view text,
                                 const std::string& file,
                                 const ConfigSchema& schema,
@@ -114,6 +149,7 @@ Result<ConfigTree> parse_either(std::string_view text,
     return root.error();
   }
   report_rocketmq_keys(root.value(), all_mappings(schema.keys, schema.rules), problems);
+  report_misplaced_keys(root.value(), "", schema.keys, problems);
   return ConfigTree{.root = std::move(root).value()};
 }
 

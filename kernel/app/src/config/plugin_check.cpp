@@ -1,5 +1,6 @@
 #include "config/plugin_check.h"
 
+#include "tenon/base/log.h"
 #include "tenon/config/problems.h"
 #include "tenon/host/starting_broker.h"
 
@@ -78,8 +79,14 @@ Result<> check_plugin(host::PluginRegistry& registry, const UsedSlot& used, Chec
   const std::string& id = used.slot.id_or_path();
   const bool dispensable =
       !used.slot.required && used.path != "storage" && used.path != "replication";
-  if (dispensable && !registry.describe(id)) {
-    return ok();
+  if (dispensable) {
+    if (const auto found = registry.describe(id); !found) {
+      log_warn("config",
+               "{}: a start goes without this plug-in: {}",
+               used.slot.where,
+               found.error().detail);
+      return ok();
+    }
   }
   host::StartingBroker broker;
   IdleStorageEvents storage;
@@ -113,7 +120,7 @@ Result<> check_plugin(host::PluginRegistry& registry, const UsedSlot& used, Chec
   } else if (!used.interface.empty()) {
     TENON_TRY(instance.value()->interface<AnyInterface>(std::string(used.interface).c_str()));
   }
-  return ok();
+  return server.fits ? server.fits(used, *instance.value()) : Result<>(ok());
 }
 
 }  // namespace
@@ -144,6 +151,17 @@ Result<> check_plugins(host::RegistryOptions registry_options,
     result.error().code = Errc::kNotReady;
   }
   return result;
+}
+
+Result<> check_path(std::string_view what, const std::filesystem::path& path, bool directory) {
+  std::error_code error;
+  const auto status = std::filesystem::status(path, error);
+  if (error ? error == std::errc::not_a_directory : is_directory(status) != directory) {
+    return os_error(fmt::format("{} {}", what, path.string()),
+                    is_directory(status) ? EISDIR : ENOTDIR,
+                    Errc::kIo);
+  }
+  return ok();
 }
 
 }  // namespace tenon::app

@@ -7,6 +7,7 @@
 #include "tenon/host/plugin_registry.h"
 
 #include <filesystem>
+#include <functional>
 #include <vector>
 
 namespace tenon::app {
@@ -15,6 +16,8 @@ namespace tenon::app {
 struct CheckedServer {
   std::filesystem::path store_root{};
   tenon_node_info node{};
+  /// Sees each plug-in that is right by itself, and says whether it fits those before it.
+  std::function<Result<>(const UsedSlot&, host::Instance&)> fits{};
 };
 
 /// Does with each plug-in what a start does before it activates it: loads it, lets it read its
@@ -25,5 +28,9 @@ struct CheckedServer {
 Result<> check_plugins(host::RegistryOptions registry_options,
                        std::vector<UsedSlot> slots,
                        const CheckedServer& server = {});
+
+/// Fails if a file is where the path needs a directory, or the reverse. It does not look at rights,
+/// as the server may run as another user.
+Result<> check_path(std::string_view what, const std::filesystem::path& path, bool directory);
 
 }  // namespace tenon::app

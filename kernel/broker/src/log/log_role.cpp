@@ -2,6 +2,7 @@
 #include "log/log.h"
 
 #include "tenon/base/check.h"
+#include "tenon/broker/check.h"
 #include "tenon/host/thread_tag.h"
 
 #include <algorithm>
@@ -18,20 +19,28 @@ constexpr std::chrono::milliseconds kAdmittedWait{300};
 
 }  // namespace
 
-Result<> Log::bind(const host::Interface<tenon_replication>& replication) {
-  TENON_CHECK(!replicated_ && !active_, "one replication is bound, before the log is activated");
-  if ((storage_->caps & TENON_STORAGE_RAW) == 0 || storage_->seed_queue == nullptr ||
-      storage_->drop_topic == nullptr || info_.segment_bytes == 0) {
+Result<> check_replicable(const std::string& storage_id,
+                          const tenon_storage& storage,
+                          const tenon_storage_info& info,
+                          const tenon_replication& replication) {
+  if ((storage.caps & TENON_STORAGE_RAW) == 0 || storage.seed_queue == nullptr ||
+      storage.drop_topic == nullptr || info.segment_bytes == 0) {
     return Error{Errc::kUnsupported,
-                 "the storage " + instance_->id() +
+                 "the storage " + storage_id +
                      " cannot be replicated: it lacks the raw log functions of plug-in ABI 1.2; "
                      "use tenon.store.file or remove [replication]"};
   }
-  if ((replication->caps & TENON_REPLICATION_OWNS_APPEND) != 0) {
+  if ((replication.caps & TENON_REPLICATION_OWNS_APPEND) != 0) {
     return Error{
         Errc::kUnsupported,
         "this broker does not serve replication plug-ins that append by themselves (OWNS_APPEND)"};
   }
+  return ok();
+}
+
+Result<> Log::bind(const host::Interface<tenon_replication>& replication) {
+  TENON_CHECK(!replicated_ && !active_, "one replication is bound, before the log is activated");
+  TENON_TRY(check_replicable(instance_->id(), storage_.table, info_, replication.table));
   const host::ControlScope control;
   host::ErrorBuffer error;
   if (const tenon_status status =

@@ -27,6 +27,21 @@ KeyInfo within(KeyInfo info) {
   return info;
 }
 
+std::string hint_at_key(const std::string& name,
+                        std::string_view table,
+                        const std::vector<std::string>& known) {
+  std::string hint = did_you_mean(name, known);
+  for (const std::string& longer : known) {
+    if (hint.empty() && (longer.starts_with(name + "_") || longer.ends_with("_" + name))) {
+      hint = fmt::format(", did you mean \"{}\"", longer);
+    }
+  }
+  if (hint.empty() && std::ranges::count(known, "options") > 0) {
+    hint = fmt::format("; plugin names the plug-in, and its options go into [{}.options]", table);
+  }
+  return hint;
+}
+
 }  // namespace
 
 Reader::Reader(const ConfigNode& root, Problems& problems)
@@ -223,7 +238,7 @@ void Reader::report_unknown(const Level& level) {
                     fmt::format("unknown {} {}{}",
                                 is_table ? "table" : "key",
                                 level.path.empty() ? name : level.path + "." + name,
-                                did_you_mean(name, level.known)));
+                                hint_at_key(name, level.path, level.known)));
     }
   }
 }

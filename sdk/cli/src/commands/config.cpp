@@ -4,12 +4,15 @@
 #include "local/ignored_settings.h"
 #include "namesrv_program.h"
 
+#include "tenon/base/log.h"
 #include "tenon/config/printer.h"
 #include "tenon/host/plugin_registry.h"
 
 #include <fmt/format.h>
 
+#include <cstdio>
 #include <filesystem>
+#include <mutex>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -59,6 +62,7 @@ int print(const Context& context, const ConfigCommand& o) {
 /// What does not stop a start, but should be known.
 struct ConfigRemarks {
   std::vector<std::string> notes{};
+  std::vector<std::string> warnings{};
   IgnoredSettings store{};
   std::string no_store{};  ///< ends the verdict, which could else be taken for one on the store
 };
@@ -90,6 +94,7 @@ int print_checked_json(std::string_view file, const ConfigRemarks& remarks) {
   };
   json.begin_object().field("file", file).field("ok", true);
   texts("notes", remarks.notes);
+  texts("warnings", remarks.warnings);
   json.key("ignored_in_store").begin_array();
   for (const auto& [name, setting] : remarks.store.by_name) {
     json.begin_object().field("setting", name).field("consequence", setting.consequence);
@@ -99,12 +104,39 @@ int print_checked_json(std::string_view file, const ConfigRemarks& remarks) {
   return print_line(json.end_array().end_object().text());
 }
 
+/// Prints and keeps the warnings that a start would log.
+class StartWarnings final : public LogSink {
+ public:
+  StartWarnings() { set_log_sink(this); }
+  ~StartWarnings() override { set_log_sink(nullptr); }
+
+  bool enabled(tenon::LogLevel level, std::string_view /*component*/) noexcept override {
+    return level >= tenon::LogLevel::kWarn;
+  }
+  void write(tenon::LogLevel /*level*/,
+             std::string_view /*component*/,
+             std::string_view text,
+             const SourceLocation& /*where*/) noexcept override {
+    const std::scoped_lock lock(mutex_);
+    std::fprintf(stderr, "warning: %s\n", lines_.emplace_back(text).c_str());
+  }
+  std::vector<std::string> lines() {
+    const std::scoped_lock lock(mutex_);
+    return lines_;
+  }
+
+ private:
+  std::mutex mutex_{};
+  std::vector<std::string> lines_{};
+};
+
 /// Takes the steps of a start, up to where it would open the store or a port.
 template <class Program>
 Result<> check_program(Result<Program> loaded, std::string_view file, ConfigRemarks& remarks) {
   TENON_TRY(Program program, std::move(loaded));
-  remarks.notes = program.notes;
+  remarks.notes = std::exchange(program.notes, {});
   TENON_TRY(complete(program));
+  log_notes(program.notes);
   if constexpr (std::is_same_v<Program, BrokerProgram>) {
     check_store_settings(program, file, remarks);
   }
@@ -133,6 +165,7 @@ int check(const Context& context, const ConfigCommand& o) {
     return failed(context, "the name of the file is empty");
   }
   ConfigRemarks remarks;
+  StartWarnings sink;
   const auto checked = o.which == "broker"
                            ? check_program(load_broker_program(o.file), o.file, remarks)
                            : check_program(load_namesrv_program(o.file), o.file, remarks);
@@ -142,8 +175,10 @@ int check(const Context& context, const ConfigCommand& o) {
   if (!checked) {
     return failed(context, checked.error().detail);
   }
+  remarks.warnings = sink.lines();
+  const char* const but = remarks.warnings.empty() ? "" : " but for the warnings";
   return context.json ? print_checked_json(o.file, remarks)
-                      : print_line(fmt::format("{} is right{}", o.file, remarks.no_store));
+                      : print_line(fmt::format("{} is right{}{}", o.file, but, remarks.no_store));
 }
 
 }  // namespace

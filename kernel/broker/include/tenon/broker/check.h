@@ -23,6 +23,15 @@ std::vector<PluginSlot> feature_slots(const PluginSlots& slots);
 /// that are neither configured nor left out.
 std::vector<PluginSlot> wrapper_slots(const PluginSlots& slots);
 
+/// Whether the two plug-ins can work together. Calls neither.
+Result<> check_replicable(const std::string& storage_id,
+                          const tenon_storage& storage,
+                          const tenon_storage_info& info,
+                          const tenon_replication& replication);
+
+/// The ports that a broker listens on, but for one that the system chooses.
+std::vector<std::uint16_t> fixed_ports(const BrokerConfig& config);
+
 /// Loads the TLS files of [peer]. Thread: any that may block.
 Result<> check_peer(const PeerConfig& config);
 

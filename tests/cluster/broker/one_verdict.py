@@ -1,0 +1,141 @@
+"""`tenon config check` and a start agree, warn of settings without effect, and tell a near miss the right word."""
+
+import json
+import sys
+from pathlib import Path
+
+from tests import harness
+from tests.harness import case, cluster, free_port
+from tests.harness.conf_files import FileBroker, hang_up, refused, run, write
+
+
+def slot(table, plugin, options=""):
+    header = f"[{table}]" if table in ("storage", "replication", "txn_check") else f"[[{table}]]"
+    return f'{header}\nplugin = "tenon.{plugin}"\n' + (f"options = {{ {options} }}\n" if options else "")
+
+
+def http(port, more=""):
+    return slot("service", "service.http", f'listen = "127.0.0.1:{port}"{more}')
+
+
+def broker_of(ctx):
+    broker = FileBroker(ctx)
+    broker.env |= {
+        "TENON_BROKER__LISTEN_HOST": "127.0.0.1",
+        "TENON_BROKER__PORT": str(broker.port),
+        "TENON_BROKER__STORE_ROOT": broker.store,
+    }
+    return broker
+
+
+def check(broker, text):
+    broker.path = write(broker.folder, "b.toml", text)
+    return run("tenon", "--json", "config", "check", "broker", broker.path, env=broker.env)
+
+
+MEMORY = slot("storage", "store.memory")
+COMMITS = slot("txn_check", "txn.default", 'on_exhausted = "commit"')
+
+
+@case("conflicts")
+def conflicts(ctx):
+    """Each table is right by itself."""
+    broker, port = broker_of(ctx), free_port()
+    timer = Path(cluster.BIN).resolve().parent / "plugins/tenon.feature.timer.tenon.so"
+    file = write(broker.folder, "file", "")
+    raft = slot("replication", "replication.raft", f'node = 1, peers = ["1@127.0.0.1:{port}"]')
+    for n, (text, word) in enumerate(
+        (
+            (MEMORY + slot("replication", "replication.sync"), "cannot be replicated"),
+            (slot("allocator", "allocator.circle") * 2, "more than once"),
+            (slot("storage_wrapper", "archive") * 2, "tenon.archive"),
+            (slot("feature", "archive", 'cache = "8MiB"'), "remove its [[feature]]"),
+            (f'[[feature]]\npath = "{timer}"', "tenon.feature.timer"),
+            (http(0, ", require_tls = true") + '[tls]\nmode = "disabled"', "[tls] is disabled"),
+            (http(port) * 2, str(port)),
+            (http(port) + raft, str(port)),
+            (MEMORY + http(broker.port - 2), str(broker.port - 2)),
+            (http(broker.port + 1) + slot("replication", "replication.async"), str(broker.port + 1)),
+            (f'[log]\nfile = "{file}/log"', "Not a directory"),
+            (f'[log]\nfile = "{broker.folder}"', "Is a directory"),
+            (slot("storage", "store.file", f'commitlog_folder = "{file}"'), "Not a directory"),
+        )
+    ):
+        broker.env["TENON_BROKER__STORE_ROOT"] = f"{broker.store}-{n}"
+        for result in (check(broker, text), run("tenon-broker", "-c", broker.path, env=broker.env)):
+            assert result.returncode > 0 and word in result.stderr, (text, result)
+
+
+@case("no-false-alarms")
+def no_false_alarms(ctx):
+    """What only looks like a conflict starts, without a warning."""
+    port = free_port()
+    timer = Path(cluster.BIN).resolve().parent / "plugins/tenon.feature.timer.tenon.so"
+    for text in (
+        (Path(__file__).parents[3] / "configs/broker.toml").read_text(),
+        slot("storage", "store.file", "scrub_rate = 0") + slot("feature", "archive") + slot("feature", "feature.pop"),
+        MEMORY + COMMITS + "[transactions]\ntransaction_commit_exhausted = true",
+        MEMORY + http(0) * 2 + http(port) + http(port, ", port_fallback = true"),
+        MEMORY
+        + f'[[feature]]\npath = "{timer}"\n[plugins]\nwithout = ["tenon.feature.timer"]\n'
+        + "[timer]\nrecall_message = true",
+    ):
+        broker = broker_of(ctx)
+        result = check(broker, text)
+        assert (result.returncode, result.stderr) == (0, ""), result
+        broker.start().stop()
+
+
+@case("without-effect")
+def without_effect(ctx):
+    """The file starts, and the check, the start and a reload all warn."""
+    for text, words in (
+        (COMMITS, "without transaction_commit_exhausted = true in [transactions]"),
+        (
+            "[transactions]\ntransaction_commit_exhausted = true",
+            'the option on_exhausted = "commit" of tenon.txn.default',
+        ),
+        ('[txn_check.options]\ninterval = "2h"', "interval counts as 1h"),
+        ("[send]\nsync_flush = true", "sync_flush in [send] has no effect with tenon.store.memory"),
+        ('[timer]\nrecall_message = true\n[plugins]\nwithout = ["tenon.feature.timer"]', "without tenon.feature.timer"),
+        (slot("filter", "filter.sql92", "depth_max = 9"), "without property_filter = true"),
+        (slot("filter", "filter.sql92") * 2, "a second time"),
+        (slot("filter", "filter.tag") + "[topics]\nproperty_filter = true", "without a [[filter]]"),
+        (slot("filter", "filter.tag") + "deepbind = true", "deepbind"),
+        (slot("filter", "filter.sql29") + "required = false", 'did you mean "tenon.filter.sql92"'),
+        ('[peer]\nca = "ca.pem"', "without tls = true in [peer]"),
+        ('[log.levels]\nbrokr = "debug"', 'did you mean "broker"'),
+    ):
+        broker = broker_of(ctx)
+        result = check(broker, MEMORY + text)
+        assert result.returncode == 0 and words in result.stderr, (text, result)
+        [warning] = json.loads(result.stdout)["warnings"]
+        assert words in warning
+        broker.start().wait_logged("warning", words)
+        assert words in hang_up(broker), text
+        broker.stop()
+
+
+@case("near-misses")
+def near_misses(ctx):
+    """Short names, and keys in the wrong table."""
+    folder = ctx.temp("files")
+    for text, words in (
+        ('[storage]\nflush = "sync"', "[storage.options]"),
+        (slot("filter", "filter.sql92") + "depth_max = 9", "[filter.options]"),
+        ('[replication]\nplugin = "raft"', 'did you mean "tenon.replication.raft"'),
+        (slot("replication", "raft"), 'did you mean "tenon.replication.raft"'),
+        ('storage = "Memory"', 'did you mean "tenon.store.memory"'),
+        ('txn_check = "http"', '"tenon.txn.http"'),
+        (slot("allocator", "allocator.consistent_hash"), 'did you mean "tenon.allocator.consistent-hash"'),
+        ("[broker]\nsync_flush = true", "in [send]"),
+        ("property_filter = true", "in [topics]"),
+        ('[forwarding]\nhold = "1s"', 'did you mean "hold_ms"'),
+        ("[txn]", 'did you mean "txn_check"'),
+        (slot("interceptor", "quota", 'limits = [{topic = "T", messages = 1, byte = 1}]'), 'did you mean "bytes"'),
+    ):
+        refused(folder, "b.toml", text, words)
+
+
+if __name__ == "__main__":
+    sys.exit(harness.main(__doc__))
