@@ -40,6 +40,7 @@ JOBS = [
         "feature.pop filter.tag filter.sql92",
         "acknowledge invisible-time long-polling filters fifo dead-letters fault-sigkill",
     ),
+    ("cluster.messaging.txn_http", "txn.http", "outcomes slow-endpoint tls-and-token"),
     ("cluster.mirror.__main__", "feature.mirror", "every-field consumer-groups collecting waiting-read-again"),
     ("cluster.raft.faults", "replication.raft", "fault-leader-killed fault-metadata"),
     ("tool.draining", "", "drain-counts-everything"),

@@ -65,6 +65,7 @@ class Case(unittest.TestCase):
         absent.bind(("127.0.0.1", 0))
         options = {
             "tenon.feature.mirror": [f'namesrv=["127.0.0.1:{absent.getsockname()[1]}"]'],
+            "tenon.txn.http": [f'endpoint=[{{url="http://127.0.0.1:{absent.getsockname()[1]}/"}}]'],
             "tenon.store.file": ["commitlog_file=1MiB", "index_slots=1000", "index_items=4000"],
             "tenon.replication.raft": ["node={node}", 'peers=["1@{peer1}", "2@{peer2}", "3@{peer3}"]'],
             "tenon.store.memory": ["segment=1MiB"],

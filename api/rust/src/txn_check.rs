@@ -51,6 +51,10 @@ pub enum Action {
     Exhausted = TENON_TXN_EXHAUSTED,
     /// The round ends, because no later message can be due.
     Stop = TENON_TXN_STOP,
+    /// The transaction commits, as if its producer had said so. Since ABI 1.6.
+    Commit = TENON_TXN_COMMIT,
+    /// The transaction rolls back, as if its producer had said so. Since ABI 1.6.
+    RollBack = TENON_TXN_ROLLBACK,
 }
 
 /// What happens after the last check-back.

@@ -18,6 +18,7 @@ tenon_library(base LAYER 1
     include/tenon/base/file_calls.h
     include/tenon/base/gate.h
     include/tenon/base/host_port.h
+    include/tenon/base/http_url.h
     include/tenon/base/host_text.h
     include/tenon/base/json_file.h
     include/tenon/base/live.h

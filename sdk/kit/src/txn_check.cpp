@@ -73,7 +73,7 @@ void check_txn_check(const Session& session) {
     });
     out.require_gaps_untouched("decide");
     for (std::size_t i = 0; i < n; ++i) {
-      require(out[i].action <= TENON_TXN_SKIP,
+      require(out[i].action <= TENON_TXN_ROLLBACK,
               "decide chose the action {}, which is no TENON_TXN_...",
               out[i].action);
     }

@@ -47,43 +47,11 @@ std::string first_line(std::string_view body) {
 }  // namespace
 
 Result<HttpUrl> parse_http_url(std::string_view url) {
-  const auto bad = [&] {
-    return make_error(Errc::kInvalidArgument,
-                      "name_server_url must be http[s]://host[:port]/path: " + std::string(url));
-  };
-  const bool tls = url.starts_with("https://");
-  if ((!tls && !url.starts_with("http://")) ||
-      std::any_of(url.begin(), url.end(), [](unsigned char c) { return c <= ' ' || c >= 0x7f; })) {
-    return bad();
+  if (auto parsed = HttpUrl::parse(url)) {
+    return *std::move(parsed);
   }
-  const std::string_view rest = url.substr(url.find("//") + 2);
-  const std::size_t slash = std::min(rest.find_first_of("/?"), rest.size());
-  std::string_view host = rest.substr(0, slash);
-  HttpUrl out;
-  out.path = std::string(rest.substr(slash));
-  if (out.path.empty() || out.path.front() != '/') {
-    out.path.insert(0, "/");
-  }
-  out.tls = tls;
-  out.port = tls ? "443" : "80";
-  const std::size_t bracket = host.starts_with('[') ? host.find(']') : 0;
-  if (bracket == std::string_view::npos) {
-    return bad();
-  }
-  if (const std::size_t colon = host.find(':', bracket); colon != std::string_view::npos) {
-    out.port = std::string(host.substr(colon + 1));
-    host = host.substr(0, colon);
-  }
-  if (host.starts_with('[')) {  // a numeric IPv6 address
-    host = host.substr(1, bracket - 1);
-  }
-  out.host = std::string(host);
-  const bool number = !out.port.empty() && out.port.size() <= 5 &&
-                      out.port.find_first_not_of("0123456789") == std::string::npos;
-  if (out.host.empty() || !number) {
-    return bad();
-  }
-  return out;
+  return make_error(Errc::kInvalidArgument,
+                    "name_server_url must be http[s]://host[:port]/path: " + std::string(url));
 }
 
 Result<HttpUrl> redirected(const HttpUrl& from, std::string_view location) {

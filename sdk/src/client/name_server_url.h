@@ -1,6 +1,7 @@
 // The list of name servers from an HTTP end point (spec: client §1.4).
 #pragma once
 
+#include "tenon/base/http_url.h"
 #include "tenon/sdk/result.h"
 
 #include <chrono>
@@ -10,12 +11,7 @@
 
 namespace tenon::sdk {
 
-struct HttpUrl {
-  std::string host{};
-  std::string port{};  ///< "80" or "443" if the URL names none
-  std::string path{};  ///< with the query; at least "/"
-  bool tls = false;
-};
+using tenon::HttpUrl;
 
 /// @return kInvalidArgument for anything but "http[s]://host[:port][/path]"
 Result<HttpUrl> parse_http_url(std::string_view url);

@@ -1,7 +1,8 @@
 // A check plug-in of an outsider, against the public headers only: a file says what becomes of
 // undecided transactions. One word a line, the unique key of the message and what to do:
 //
-//   0123456789ABCDEF commit      (the broker must allow it: transaction_commit_exhausted)
+//   0123456789ABCDEF commit
+//   0123456789ABCDF2 rollback
 //   0123456789ABCDF0 drop
 //   0123456789ABCDF1 check
 //
@@ -43,25 +44,22 @@ struct TxnFile {
     const std::map<std::string, std::string> words = read();
     for (std::size_t i = 0; i < n; ++i) {
       const auto word = words.find(key_of(*TENON_AT(tenon_half, first, stride, i)));
-      std::uint32_t action = TENON_TXN_SKIP;
-      if (word != words.end()) {
-        action = word->second == "check" ? TENON_TXN_CHECK : TENON_TXN_EXHAUSTED;
-      }
-      TENON_AT_MUT(tenon_half_verdict, out, out_stride, i)->action = action;
+      TENON_AT_MUT(tenon_half_verdict, out, out_stride, i)->action =
+          action_of(word == words.end() ? "" : word->second);
     }
     return TENON_OK;
   }
 
-  std::uint32_t exhausted(const tenon_half* half) {
-    const std::map<std::string, std::string> words = read();
-    const auto word = words.find(key_of(*half));
-    if (word == words.end()) {
-      return TENON_EXHAUSTED_KEEP;
-    }
-    return word->second == "commit" ? TENON_EXHAUSTED_COMMIT : TENON_EXHAUSTED_DROP;
-  }
+  std::uint32_t exhausted(const tenon_half*) noexcept { return TENON_EXHAUSTED_DROP; }
 
  private:
+  static std::uint32_t action_of(const std::string& word) {
+    return word == "commit"     ? TENON_TXN_COMMIT
+           : word == "rollback" ? TENON_TXN_ROLLBACK
+           : word == "drop"     ? TENON_TXN_EXHAUSTED
+           : word == "check"    ? TENON_TXN_CHECK
+                                : TENON_TXN_SKIP;
+  }
   static std::string key_of(const tenon_half& half) {
     tenon_str value{};
     if (tenon_prop_find(half.properties, tenon::plugin::str("UNIQ_KEY"), &value) == 0) {

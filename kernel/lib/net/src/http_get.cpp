@@ -14,6 +14,8 @@
 #include <fmt/format.h>
 
 #include <charconv>
+#include <condition_variable>
+#include <mutex>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -28,8 +30,9 @@ using boost::system::error_code;
 /// Runs one asynchronous step after another on the calling thread, all under one deadline.
 class HttpExchange {
  public:
-  explicit HttpExchange(const HttpRequest& request)
-      : request_(request) {}
+  HttpExchange(const HttpRequest& request, std::optional<std::string_view> posted)
+      : request_(request),
+        posted_(posted) {}
 
   Result<HttpResponse> run() {
     TENON_TRY(const auto endpoints, resolve());
@@ -55,10 +58,24 @@ class HttpExchange {
   };
   Note note() { return {&outcome_}; }
 
+  Result<HostAddresses> look_up() const {
+    std::mutex mutex;
+    std::condition_variable_any wake;
+    std::optional<Result<HostAddresses>> found;
+    const LookUp asked(request_.host, [&](Result<HostAddresses> result) {
+      const std::scoped_lock held(mutex);
+      found.emplace(std::move(result));
+      wake.notify_one();
+    });
+    std::unique_lock lock(mutex);
+    wake.wait(lock, request_.stop, [&] { return found.has_value(); });
+    return found.value_or(Error{Errc::kNotReady, "the look-up was stopped"});
+  }
+
   /// Moves the deadline by the time that it takes.
   Result<std::vector<tcp::endpoint>> resolve() {
     const auto began = std::chrono::steady_clock::now();
-    const auto found = resolve_all(request_.host);
+    const auto found = look_up();
     deadline_ += std::chrono::steady_clock::now() - began;
     if (found.has_error()) {
       return Error{Errc::kNotReady, found.error().detail};
@@ -77,10 +94,14 @@ class HttpExchange {
 
   Result<> wait(Errc failure, std::string_view step) {
     context_.restart();
-    context_.run_until(deadline_);
+    {
+      const std::stop_callback on_stop(request_.stop, [this] { context_.stop(); });
+      context_.run_until(deadline_);
+    }
     if (!outcome_) {
       error_code ignored;
       socket_.close(ignored);
+      context_.restart();
       context_.run();  // the step refers to what its caller is about to destroy
       return Error{Errc::kTimeout, fmt::format("no {} in time", step)};
     }
@@ -97,10 +118,14 @@ class HttpExchange {
     const bool numeric6 = request_.host.find(':') != std::string::npos;
     const bool usual_port = request_.port == (request_.tls ? "443" : "80");
     const std::string text =
-        fmt::format("GET {} HTTP/1.1\r\nHost: {}{}\r\nConnection: close\r\n\r\n",
+        fmt::format("{} {} HTTP/1.1\r\nHost: {}{}\r\nConnection: close\r\n{}{}\r\n{}",
+                    posted_ ? "POST" : "GET",
                     request_.target,
                     numeric6 ? "[" + request_.host + "]" : request_.host,
-                    usual_port ? "" : ":" + request_.port);
+                    usual_port ? "" : ":" + request_.port,
+                    request_.headers,
+                    posted_ ? fmt::format("Content-Length: {}\r\n", posted_->size()) : "",
+                    posted_.value_or(""));
     boost::asio::async_write(stream, boost::asio::buffer(text), note());
     TENON_TRY(wait(Errc::kNotReady, "request"));
     boost::beast::flat_buffer buffer(2 * request_.body_max_bytes);
@@ -116,20 +141,30 @@ class HttpExchange {
   }
 
   const HttpRequest& request_;
+  const std::optional<std::string_view> posted_;
   std::chrono::steady_clock::time_point deadline_ = request_.deadline;
   boost::asio::io_context context_{1};
   tcp::socket socket_{context_};
   std::optional<error_code> outcome_{};
 };
 
-}  // namespace
-
-Result<HttpResponse> http_get(const HttpRequest& request) {
+Result<HttpResponse> run_exchange(const HttpRequest& request,
+                                  std::optional<std::string_view> posted) {
   try {
-    return HttpExchange(request).run();
+    return HttpExchange(request, posted).run();
   } catch (const boost::system::system_error& e) {  // out of descriptors
     return Error{Errc::kNotReady, e.what()};
   }
+}
+
+}  // namespace
+
+Result<HttpResponse> http_get(const HttpRequest& request) {
+  return run_exchange(request, std::nullopt);
+}
+
+Result<HttpResponse> http_post(const HttpRequest& request, std::string_view body) {
+  return run_exchange(request, body);
 }
 
 }  // namespace tenon::net

@@ -169,6 +169,12 @@ bool TxnService::online(Round& round, std::string_view group) const {
 /// Sets what is to be done with the record: CHECK or LATER put a copy at the end, SKIP leaves it.
 void TxnService::judge(Round& round, Candidate& c, std::uint32_t verdict, const tenon_half& half) {
   c.action = TENON_TXN_SKIP;
+  if (verdict == TENON_TXN_COMMIT || verdict == TENON_TXN_ROLLBACK) {
+    if (settle(c.half, half, verdict == TENON_TXN_COMMIT)) {
+      return;
+    }
+    verdict = TENON_TXN_LATER;
+  }
   if (verdict == TENON_TXN_EXHAUSTED) {
     const bool doubts = log_.is_doubtful() || clock_.wall_ms() - broker_.trusted_ms() > kDoubtMaxMs;
     const std::uint32_t what =
@@ -206,12 +212,43 @@ void TxnService::judge(Round& round, Candidate& c, std::uint32_t verdict, const 
   }
 }
 
+/// Takes the plug-in's outcome as it would a producer's. False if the transaction stays pending.
+bool TxnService::settle(const Half& half, const tenon_half& told, bool commit) {
+  std::unique_lock lock(mutex_);
+  const EndAnswer answer = decide(half, commit);
+  const bool late = commit && answer.repeated &&
+                    table_.rolled_back(table_.root_of(half.root, half.uniq_key)).value_or(false);
+  lock.unlock();
+  if (answer.result == EndResult::kPutFailed) {
+    log_error("broker",
+              "the outcome of a transaction is not stored, tried again later half_offset={} "
+              "status={}",
+              told.half_offset,
+              answer.status);
+    return false;
+  }
+  if (answer.result == EndResult::kTopicDeleted) {
+    drop(half);
+  } else if (late) {
+    note_late_commit(half);
+  } else if (!answer.repeated) {
+    log_info("broker",
+             "the check plug-in has {} a transaction topic={} group={} id={}",
+             commit ? "committed" : "rolled back",
+             quote_if_needed(half.real_topic),
+             quote_if_needed(half.group),
+             quote_if_needed(half.uniq_key));
+    resolved(told, commit ? TENON_TXN_COMMITTED : TENON_TXN_ROLLED_BACK);
+  }
+  return true;
+}
+
 bool TxnService::give_up(Round& round, const Candidate& c, std::uint32_t what) {
   if (what == TENON_EXHAUSTED_COMMIT &&
       !broker_.flag("transactions.transaction_commit_exhausted")) {
     log_warn("broker",
-             "a check plug-in may not commit by itself, transaction moved aside instead topic={} "
-             "group={} half_offset={}",
+             "an exhausted transaction is moved aside, because a commit needs "
+             "transaction_commit_exhausted in [transactions] topic={} group={} half_offset={}",
              c.half.real_topic,
              quote_if_needed(c.half.group),
              c.offset);
@@ -240,7 +277,8 @@ bool TxnService::give_up(Round& round, const Candidate& c, std::uint32_t what) {
   }
   ++round.given_up;
   log_info("broker",
-           "transaction given up how={} topic={} group={} half_offset={} checks={}",
+           "transaction {} how={} topic={} group={} half_offset={} checks={}",
+           what == TENON_EXHAUSTED_COMMIT ? "committed after its last check" : "given up",
            what,
            c.half.real_topic,
            quote_if_needed(c.half.group),

@@ -152,6 +152,7 @@ class TxnService {
   void check_slice(Round& round, const QueueSlice& slice, Records& records);
   bool online(Round& round, std::string_view group) const;
   void judge(Round& round, Candidate& c, std::uint32_t verdict, const tenon_half& half);
+  bool settle(const Half& half, const tenon_half& told, bool commit);
   bool give_up(Round& round, const Candidate& c, std::uint32_t what);
   [[nodiscard]] tenon_status move_aside(const Half& half);
   void pass_over(std::int64_t offset, const std::optional<proto::MessageView>& record);

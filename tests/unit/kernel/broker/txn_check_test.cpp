@@ -290,8 +290,7 @@ TEST_SUITE("broker/txn_check") {
     const std::filesystem::path bin(tenon::test::bin_dir());
     TxnBroker b(
         {.check = options({{"file", text_node(file.string())}}),
-         .plugin = (bin.parent_path() / "tests/plugins/org.example.txn-file.tenon.so").string(),
-         .commit_exhausted = true});
+         .plugin = (bin.parent_path() / "tests/plugins/org.example.txn-file.tenon.so").string()});
     Client c(b.port());
     producer_beat(c);
     const SentHalf left =

@@ -7,7 +7,9 @@
 #include <chrono>
 #include <cstddef>
 #include <memory>
+#include <stop_token>
 #include <string>
+#include <string_view>
 
 namespace tenon::net {
 
@@ -18,6 +20,8 @@ struct HttpRequest {
   std::shared_ptr<TlsClient> tls{};  ///< null: plain
   std::chrono::steady_clock::time_point deadline{};
   std::size_t body_max_bytes = std::size_t{64} << 10;
+  std::string headers{};   ///< further lines, each with its CRLF
+  std::stop_token stop{};  ///< ends the request as the deadline does, and the look-up too
 };
 
 struct HttpResponse {
@@ -31,5 +35,6 @@ struct HttpResponse {
 /// limits of the system. Thread: any but an I/O thread.
 /// @return kNotReady without a connection, kTimeout, kInvalid for what is no HTTP or too long
 Result<HttpResponse> http_get(const HttpRequest& request);
+Result<HttpResponse> http_post(const HttpRequest& request, std::string_view body);
 
 }  // namespace tenon::net

@@ -1,0 +1,108 @@
+#include "schedule.h"
+
+#include <doctest/doctest.h>
+
+#include <vector>
+
+namespace tenon::txn_http {
+namespace {
+
+constexpr std::int64_t kBornMs = 1'800'000'000'000;
+
+/// The broker's rounds over one transaction, at the default settings, with a connected producer.
+struct Rounds : Respondent {
+  Rounds() {
+    half.born_ms = half.store_ms = kBornMs;
+    half.immunity_s = -1;
+  }
+
+  Reply ask(std::string /*question*/, bool /*again*/) override {
+    Reply fresh = full ? nullptr : std::make_shared<std::atomic<Answer>>(Answer::kAwaited);
+    questions += full ? 0 : 1;
+    last = fresh;
+    return fresh;
+  }
+
+  /// The answer arrives after the round.
+  std::uint32_t run(Answer answer) {
+    const tenon_txn_round round{sizeof round, TENON_ROUND_OP_EXHAUSTED, now_ms, now_ms, 0, 0};
+    const std::uint32_t verdict = schedule.decide(round, half, this);
+    if (verdict == TENON_TXN_CHECK) {
+      ++half.checks_sent;
+      checked_ms.push_back(half.store_ms = now_ms);
+    }
+    if (const Reply reply = last.lock()) {
+      reply->store(answer);
+    }
+    now_ms = schedule.next_round(now_ms, now_ms);
+    return verdict;
+  }
+
+  Schedule schedule{{}, 5'000};
+  tenon_half half{};
+  std::int64_t now_ms = kBornMs + 10'000;
+  bool full = false;
+  int questions = 0;
+  Reply::weak_type last{};
+  std::vector<std::int64_t> checked_ms{};
+};
+
+TEST_CASE_FIXTURE(Rounds, "an outcome is collected a second later, and holds until it is stored") {
+  CHECK(run(Answer::kCommit) == TENON_TXN_LATER);
+  CHECK(now_ms == kBornMs + 11'000);
+  for (int i = 0; i < 5; ++i) {
+    CHECK(run(Answer::kCommit) == TENON_TXN_COMMIT);
+  }
+  CHECK(questions == 1);
+}
+
+TEST_CASE_FIXTURE(Rounds, "nobody is asked about a young or an immune transaction") {
+  now_ms = kBornMs + 5'000;
+  CHECK(run(Answer::kRollback) == TENON_TXN_STOP);
+  half.immunity_s = 600;
+  CHECK(run(Answer::kRollback) == TENON_TXN_LATER);
+  CHECK(questions == 0);
+}
+
+TEST_CASE_FIXTURE(Rounds, "an unknown outcome is given up after 15 check-backs in 15 minutes") {
+  for (int i = 0; run(Answer::kUnknown) != TENON_TXN_EXHAUSTED; ++i) {
+    REQUIRE(i < 32);
+  }
+  REQUIRE(checked_ms.size() == 15);
+  CHECK(checked_ms.back() - checked_ms.front() == 14 * 60'000);
+  CHECK(questions == 16);
+}
+
+TEST_CASE("without an answer, producers are asked once in an interval, and nothing is given up") {
+  for (const auto& [answer, full] : {std::pair{Answer::kFailed, false},
+                                     std::pair{Answer::kAwaited, false},
+                                     std::pair{Answer::kAwaited, true}}) {
+    Rounds rounds;
+    rounds.full = full;
+    while (rounds.now_ms < kBornMs + 3'600'000) {
+      REQUIRE(rounds.run(answer) != TENON_TXN_EXHAUSTED);
+    }
+    CHECK(rounds.checked_ms.size() == 60);
+    rounds.full = false;
+    rounds.run(Answer::kRollback);
+    CHECK(rounds.run(Answer::kRollback) == TENON_TXN_ROLLBACK);
+  }
+}
+
+TEST_CASE_FIXTURE(Rounds, "another message at the same offset does not inherit an outcome") {
+  run(Answer::kCommit);
+  half.topic = tenon_str_of("Other");
+  CHECK(run(Answer::kAwaited) == TENON_TXN_LATER);
+  CHECK(questions == 2);
+}
+
+TEST_CASE_FIXTURE(Rounds, "long rounds are spaced, and a settled transaction is forgotten") {
+  run(Answer::kAwaited);
+  CHECK(schedule.next_round(now_ms, now_ms + 2'000) == now_ms + 20'000);
+  now_ms += 180'000;
+  CHECK(schedule.next_round(now_ms, now_ms) == now_ms + 60'000);
+  CHECK(last.expired());
+}
+
+}  // namespace
+}  // namespace tenon::txn_http
