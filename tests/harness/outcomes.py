@@ -14,7 +14,7 @@ def response(body, status=200, headers=""):
 
 def txn_check(*endpoints, **options):
     """The broker's table, with short times."""
-    options = {"timeout": 0, "interval": "1s", "request_timeout": "60s", "endpoint": list(endpoints), **options}
+    options = {"timeout": "0s", "interval": "1s", "request_timeout": "60s", "endpoint": list(endpoints), **options}
     return {"txn_check": {"plugin": "tenon.txn.http", "options": options}}
 
 

@@ -102,7 +102,7 @@ def without_effect(ctx):
         (slot("filter", "filter.sql92") * 2, "a second time"),
         (slot("filter", "filter.tag") + "[topics]\nproperty_filter = true", "without a [[filter]]"),
         (slot("filter", "filter.tag") + "deepbind = true", "deepbind"),
-        (slot("filter", "filter.sql29") + "required = false", 'did you mean "tenon.filter.sql92"'),
+        (slot("feature", "feature.dedpu") + "required = false", 'did you mean "tenon.feature.dedup"'),
         ('[peer]\nca = "ca.pem"', "without tls = true in [peer]"),
         ('[log.levels]\nbrokr = "debug"', 'did you mean "broker"'),
     ):
