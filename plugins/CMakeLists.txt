@@ -10,7 +10,7 @@ foreach(dir
     txn/default
     feature/common feature/delay feature/pop feature/reports feature/timer feature/transaction
     selector/round_robin selector/hash selector/random selector/adaptive
-    allocator/rules allocator/averagely allocator/circle allocator/consistent_hash allocator/config allocator/machine_room)
+    allocator/rules allocator/averagely allocator/balanced allocator/circle allocator/consistent_hash allocator/config allocator/machine_room)
   add_subdirectory(${dir})
 endforeach()
 

@@ -9,6 +9,7 @@ SELECTORS = [f"tenon.selector.{name}" for name in ("round-robin", "random", "has
 NEARBY = 'rooms=[{ name = "all", brokers = [""], clients = [""] }]'
 ALLOCATORS = {  # with the option that they need
     "tenon.allocator.averagely": None,
+    "tenon.allocator.balanced": None,
     "tenon.allocator.circle": None,
     "tenon.allocator.consistent-hash": None,
     "tenon.allocator.config": 'queues=[{ broker = "broker-a", queue_id = 1 }]',

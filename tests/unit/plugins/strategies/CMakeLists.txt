@@ -15,6 +15,7 @@ tenon_test(unit_plugin_strategies
     tenon::plugin_static_selector_latency
     tenon::plugin_static_selector_least_in_flight
     tenon::plugin_static_allocator_averagely
+    tenon::plugin_static_allocator_balanced
     tenon::plugin_static_allocator_circle
     tenon::plugin_static_allocator_consistent_hash
     tenon::plugin_static_allocator_config

@@ -15,6 +15,7 @@
 #include <array>
 #include <fstream>
 #include <map>
+#include <random>
 #include <span>
 #include <sstream>
 #include <string>
@@ -24,6 +25,7 @@
 
 extern "C" {
 extern const tenon_entry tenon_entry_allocator_averagely;
+extern const tenon_entry tenon_entry_allocator_balanced;
 extern const tenon_entry tenon_entry_allocator_circle;
 extern const tenon_entry tenon_entry_allocator_consistent_hash;
 extern const tenon_entry tenon_entry_allocator_config;
@@ -126,7 +128,7 @@ std::string line_of(std::size_t members, std::span<const int> owner) {
 }
 
 /// A queue given twice fails the test.
-std::string line(const Allocator& a, const Group& g) {
+std::vector<int> owners(const Allocator& a, const Group& g) {
   std::vector<int> owner(g.queues.size(), -1);
   Input input(g);
   for (std::uint32_t i = 0; i < g.clients.size(); ++i) {
@@ -137,7 +139,55 @@ std::string line(const Allocator& a, const Group& g) {
       owner[k] = static_cast<int>(i);
     }
   }
-  return line_of(g.clients.size(), owner);
+  return owner;
+}
+
+std::string line(const Allocator& a, const Group& g) {
+  return line_of(g.clients.size(), owners(a, g));
+}
+
+/// Client ids that differ as little as real ones, sorted.
+std::vector<std::string> seeded_members(std::mt19937& random, int count) {
+  const auto first = random() % 200;
+  const auto pid = random() % 30'000;
+  std::vector<std::string> all;
+  for (int k = 0; k < count; ++k) {
+    all.push_back(fmt::format("10.0.0.{}@{}", first + all.size(), pid));
+  }
+  std::ranges::sort(all);
+  return all;
+}
+
+/// How many queues each member has of 200 topics with 4 queues.
+std::vector<int> loads_of_small_topics(const Allocator& a, std::vector<std::string> members) {
+  Group g{std::move(members), golden_queues(4, false)};
+  std::vector<int> loads(g.clients.size());
+  for (int topic = 0; topic < 200; ++topic) {
+    g.topic = fmt::format("Topic{}", topic);
+    for (const int owner : owners(a, g)) {
+      ++loads.at(static_cast<std::size_t>(owner));
+    }
+  }
+  return loads;
+}
+
+/// How many of 64 queues an eleventh member moves, on average.
+double moved_by_an_eleventh(const Allocator& a) {
+  constexpr int kRounds = 200;
+  std::mt19937 random(3);
+  int moved = 0;
+  for (int round = 0; round < kRounds; ++round) {
+    const Group after{seeded_members(random, 11), golden_queues(64, false)};
+    Group before = after;
+    const int joined = round % 11;
+    before.clients.erase(before.clients.begin() + joined);
+    const auto was = owners(a, before);
+    const auto is = owners(a, after);
+    for (std::size_t k = 0; k < is.size(); ++k) {
+      moved += is[k] != (was[k] < joined ? was[k] : was[k] + 1) ? 1 : 0;
+    }
+  }
+  return static_cast<double>(moved) / kRounds;
 }
 
 /// A file of tests/data/allocation.
@@ -396,5 +446,50 @@ TEST_SUITE("plugins/allocators") {
     const tenon_status status = a->allocate(a.self(), &in, out, 1, &n, error.raw());
     CHECK(status == TENON_INVALID);
     CHECK(error.make_error(status).detail.find("no room for broker b") != std::string::npos);
+  }
+}
+
+TEST_SUITE("allocator/balanced") {
+  TEST_CASE("each queue has one owner, and the shares of a topic differ by at most one") {
+    const auto a = load(tenon_entry_allocator_balanced, "tenon.allocator.balanced");
+    std::mt19937 random(1);
+    for (int members = 1; members <= 20; ++members) {
+      for (int queues = 0; queues <= 70; ++queues) {
+        CAPTURE(members);
+        CAPTURE(queues);
+        const auto owner = owners(a,
+                                  {seeded_members(random, members),
+                                   golden_queues(static_cast<std::uint32_t>(queues), false)});
+        REQUIRE(std::ranges::count(owner, -1) == 0);
+        for (int member = 0; member < members; ++member) {
+          const auto more = std::ranges::count(owner, member) - queues / members;
+          REQUIRE((more == 0 || more == 1));
+        }
+      }
+    }
+    CHECK(allocate(a, {{"c"}, {{"a", 0}}}, 1).empty());
+  }
+  TEST_CASE("over 200 small topics the busiest of ten members has at most 1.2 times the mean") {
+    const auto a = load(tenon_entry_allocator_balanced, "tenon.allocator.balanced");
+    constexpr int kRounds = 50;
+    std::mt19937 random(2);
+    double busiest = 0;
+    for (int round = 0; round < kRounds; ++round) {
+      busiest += std::ranges::max(loads_of_small_topics(a, seeded_members(random, 10))) / 80.0;
+    }
+    CHECK(busiest / kRounds <= 1.2);
+    const auto avg = load(tenon_entry_allocator_averagely, "tenon.allocator.averagely");
+    CHECK(std::ranges::count(loads_of_small_topics(avg, seeded_members(random, 10)), 0) == 6);
+  }
+  TEST_CASE("an eleventh member moves at most a quarter of 64 queues") {
+    CHECK(moved_by_an_eleventh(load(tenon_entry_allocator_balanced, "tenon.allocator.balanced")) <=
+          16);
+    CHECK(moved_by_an_eleventh(load(tenon_entry_allocator_averagely, "tenon.allocator.averagely")) >
+          16);
+  }
+  TEST_CASE("every release and machine comes to the same result") {
+    const auto a = load(tenon_entry_allocator_balanced, "tenon.allocator.balanced");
+    CHECK(line(a, {{"a", "b", "é"}, golden_queues(14, false)}) ==
+          "3 14 : 2 2 2 2 2 0 1 1 1 1 0 1 0 0\n");
   }
 }
