@@ -38,6 +38,7 @@ tenon_library(sdk_static LAYER 4
     src/client/statistics.cpp
     src/client/topic_info.cpp
     src/client/trace.cpp
+    src/consumer/assignment_wire.cpp
     src/consumer/consume.cpp
     src/consumer/consumer_core.cpp
     src/consumer/listener_pool.cpp

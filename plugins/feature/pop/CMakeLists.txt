@@ -6,6 +6,7 @@ tenon_library(feature_pop LAYER 5
     src/catalog.cpp
     src/core.cpp
     src/handover.cpp
+    src/ignored_allocators.cpp
     src/inbox.cpp
     src/java_import.cpp
     src/journal.cpp

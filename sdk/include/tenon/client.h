@@ -304,7 +304,7 @@ typedef enum tenon_start {
 } tenon_start;
 
 /* As a consumer's option allocator: a broker assigns the queues, by the consumer group's attribute allocator, or else
- * by AVG. While no broker does, the member keeps the queues that it has. */
+ * by AVG. While none responds, the member keeps the queues that it has. */
 #define TENON_BROKER_ALLOCATOR "BROKER"
 
 #ifdef __cplusplus

@@ -14,7 +14,7 @@ constexpr const char* kSelectorId = "tenon.queue-selector/1";
 constexpr const char* kAllocatorId = "tenon.queue-allocator/1";
 constexpr std::uint32_t kClientSide = 2;
 
-class Averagely final : public Allocator {
+class Averagely : public Allocator {
  public:
   std::string_view wire_name() const noexcept override { return "AVG"; }
   Result<std::vector<Queue>> allocate(std::string_view,
@@ -24,6 +24,12 @@ class Averagely final : public Allocator {
                                       std::size_t self_index) override {
     return allocate_averagely(queues, clients.size(), self_index);
   }
+};
+
+class ByBroker final : public Averagely {
+ public:
+  std::string_view wire_name() const noexcept override { return kBrokerAllocator; }
+  bool asks_broker() const noexcept override { return true; }
 };
 
 std::vector<tenon_queue_ref> queue_refs(const std::vector<Queue>& queues) {
@@ -276,6 +282,13 @@ Result<std::string> Plugins::allocator_id(const std::string& wire_name) {
 Result<std::unique_ptr<Allocator>> Plugins::allocator(const std::string& name,
                                                       const std::string& options,
                                                       Files files) {
+  if (name == kBrokerAllocator) {
+    if (!options.empty()) {
+      return make_error(Errc::kInvalidArgument,
+                        "the allocator BROKER has no options; set them in the broker's file");
+    }
+    return std::unique_ptr<Allocator>(std::make_unique<ByBroker>());
+  }
   if (name.empty() || name == "AVG") {
     if (!options.empty()) {
       return make_error(Errc::kInvalidArgument, "the built-in allocator AVG has no options");

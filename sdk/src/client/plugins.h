@@ -62,6 +62,8 @@ class Allocator {
  public:
   virtual ~Allocator() = default;
   virtual std::string_view wire_name() const noexcept = 0;
+  /// If so, allocate() serves only where the brokers decline.
+  virtual bool asks_broker() const noexcept { return false; }
   /// @param queues   sorted; @param clients  sorted, with us at self_index
   virtual Result<std::vector<Queue>> allocate(std::string_view group,
                                               std::string_view topic,
@@ -88,7 +90,7 @@ class Plugins {
   Result<std::shared_ptr<SelectorPlugin>> selector(const std::string& id,
                                                    const std::string& options = {},
                                                    Files files = Files::kAsLoaded);
-  /// @param name  empty or "AVG": built in; else a plug-in id, a path or a wire name
+  /// @param name  empty, "AVG" or "BROKER": built in; else a plug-in id, a path or a wire name
   Result<std::unique_ptr<Allocator>> allocator(const std::string& name,
                                                const std::string& options = {},
                                                Files files = Files::kAsLoaded);

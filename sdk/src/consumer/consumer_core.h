@@ -7,6 +7,7 @@
 #include "client/client_core.h"
 #include "client/plugins.h"
 #include "client/serial_worker.h"
+#include "consumer/assignment_wire.h"
 #include "consumer/listener_pool.h"
 #include "consumer/local_offsets.h"
 #include "consumer/process_queue.h"
@@ -19,6 +20,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -73,6 +75,8 @@ struct SubscriptionState {
   std::vector<std::string> tags{};  ///< exact ones; empty: all
   std::atomic<std::int64_t> version{0};
   std::atomic<bool> missed{false};  ///< the log has been told that the topic does not exist
+  /// The brokers' last word on its queues; of rebalance() alone.
+  BrokerShare::Kind share = BrokerShare::Kind::kAssigned;
 };
 
 /// A subscription as brokers are told it. @return kInvalid for a malformed expression
@@ -184,6 +188,12 @@ class ConsumerCore final : public std::enable_shared_from_this<ConsumerCore> {
   // rebalance.cpp
   void tell_queues(const std::string& topic);
   std::optional<std::vector<Queue>> wanted_queues(const std::string& topic, bool& settled);
+  std::optional<std::vector<Queue>> assigned_queues(const TopicInfo& info, bool& settled);
+  std::optional<std::vector<Queue>> allocated_queues(const TopicInfo& info, bool& settled);
+  void ask_brokers(const TopicInfo& info,
+                   const proto::Command& request,
+                   const std::function<bool(const Result<proto::Command>&)>& suffices);
+  BrokerShare broker_share(const TopicInfo& info);
   std::optional<std::vector<std::string>> group_members(const TopicInfo& info);
   bool apply(const std::string& topic, const std::vector<Queue>& wanted, bool& settled);
   std::size_t take_over(const std::vector<Queue>& added, bool& settled);

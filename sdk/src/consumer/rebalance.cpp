@@ -8,7 +8,9 @@
 #include "tenon/base/log.h"
 
 #include <algorithm>
+#include <iterator>
 #include <random>
+#include <utility>
 
 namespace tenon::sdk::detail {
 namespace {
@@ -100,8 +102,48 @@ std::optional<std::vector<Queue>> ConsumerCore::wanted_queues(const std::string&
   if (!clustering()) {
     return info->subscribe;
   }
-  auto members = group_members(*info);
-  if (!members || info->subscribe.empty()) {
+  return allocator()->asks_broker() ? assigned_queues(*info, settled)
+                                    : allocated_queues(*info, settled);
+}
+
+std::optional<std::vector<Queue>> ConsumerCore::assigned_queues(const TopicInfo& info,
+                                                                bool& settled) {
+  using Kind = BrokerShare::Kind;
+  const BrokerShare share = broker_share(info);
+  if (const SubscriptionPtr s = subscription(info.topic);
+      s && std::exchange(s->share, share.kind) != share.kind && share.kind != Kind::kAssigned &&
+      !info.topic.starts_with("%RETRY%")) {
+    log_warn("sdk",
+             "{} group={} topic={}",
+             share.kind == Kind::kDeclined
+                 ? "the brokers assign no queues for pulling, so the members share them by AVG"
+                 : "no broker assigns queues now, so this member keeps what it has",
+             options_.group,
+             info.topic);
+  }
+  if (share.kind == Kind::kDeclined) {
+    return allocated_queues(info, settled);
+  }
+  if (share.kind == Kind::kUnknown) {
+    settled = false;
+    return std::nullopt;
+  }
+  std::vector<Queue> routed;
+  std::ranges::copy_if(info.subscribe, std::back_inserter(routed), [&share](const Queue& q) {
+    return share.queues.contains(q);
+  });
+  if (routed.size() < share.queues.size()) {  // the broker has another route
+    client_.routes().fetch(info.topic, [](const Result<TopicInfoPtr>&) {});
+    settled = false;
+  }
+  return routed;
+}
+
+std::optional<std::vector<Queue>> ConsumerCore::allocated_queues(const TopicInfo& info,
+                                                                 bool& settled) {
+  const std::string& topic = info.topic;
+  auto members = group_members(info);
+  if (!members || info.subscribe.empty()) {
     settled = settled && members.has_value();
     return std::nullopt;
   }
@@ -119,7 +161,7 @@ std::optional<std::vector<Queue>> ConsumerCore::wanted_queues(const std::string&
   }
   auto wanted = allocator()->allocate(options_.group,
                                       topic,
-                                      info->subscribe,
+                                      info.subscribe,
                                       *members,
                                       static_cast<std::size_t>(self - members->begin()));
   hooks_.leave();
@@ -134,10 +176,12 @@ std::optional<std::vector<Queue>> ConsumerCore::wanted_queues(const std::string&
   return std::move(*wanted);
 }
 
-/// From one broker of the topic, a random one; all of them know all members.
-std::optional<std::vector<std::string>> ConsumerCore::group_members(const TopicInfo& info) {
+/// Begins with a random broker of the topic; all of them know all members.
+void ConsumerCore::ask_brokers(const TopicInfo& info,
+                               const proto::Command& request,
+                               const std::function<bool(const Result<proto::Command>&)>& suffices) {
   if (info.route.brokers.empty()) {
-    return std::nullopt;
+    return;
   }
   static thread_local std::mt19937 random(std::random_device{}());
   const std::size_t first = random() % info.route.brokers.size();
@@ -147,10 +191,11 @@ std::optional<std::vector<std::string>> ConsumerCore::group_members(const TopicI
     if (address.empty()) {
       continue;
     }
-    proto::Command c = make_request(proto::RequestCode::kGetConsumerListByGroup);
-    c.set("consumerGroup", options_.group);
-    auto answer = client_.calls().ask_ok(address, std::move(c), client_.options().api_timeout);
-    if (!answer) {
+    const auto answer = client_.calls().ask_ok(address, request, client_.options().api_timeout);
+    if (suffices(answer)) {
+      return;
+    }
+    if (!answer && answer.error().response != proto::ResponseCode::kRequestCodeNotSupported) {
       log_debug("sdk",
                 "group members unknown group={} broker={} reason=\"{}\"",
                 options_.group,
@@ -162,14 +207,43 @@ std::optional<std::vector<std::string>> ConsumerCore::group_members(const TopicI
       } else {
         client_.doubt_master({info.topic, broker.broker_name, 0});
       }
-      continue;
-    }
-    auto ids = proto::decode_consumer_ids(answer->body);
-    if (ids.has_value() && !ids.value().empty()) {
-      return std::move(ids).value();
     }
   }
-  return std::nullopt;
+}
+
+BrokerShare ConsumerCore::broker_share(const TopicInfo& info) {
+  proto::Command request = make_request(proto::RequestCode::kQueryAssignment);
+  request.body = assignment_query(options_.group, info.topic, client_.id());
+  BrokerShare share;
+  ask_brokers(info, request, [&](const Result<proto::Command>& answer) {
+    if (!answer) {
+      if (answer.error().response == proto::ResponseCode::kRequestCodeNotSupported) {
+        share.kind = BrokerShare::Kind::kDeclined;
+      }
+    } else if (auto told = broker_share_of(answer->body, info.topic);
+               told.kind != BrokerShare::Kind::kUnknown) {
+      share = std::move(told);
+    } else {
+      client_.heartbeat_soon();
+    }
+    return share.kind == BrokerShare::Kind::kAssigned;
+  });
+  return share;
+}
+
+std::optional<std::vector<std::string>> ConsumerCore::group_members(const TopicInfo& info) {
+  proto::Command request = make_request(proto::RequestCode::kGetConsumerListByGroup);
+  request.set("consumerGroup", options_.group);
+  std::optional<std::vector<std::string>> members;
+  ask_brokers(info, request, [&members](const Result<proto::Command>& answer) {
+    if (answer) {
+      if (auto ids = proto::decode_consumer_ids(answer->body); ids && !ids.value().empty()) {
+        members = std::move(ids).value();
+      }
+    }
+    return members.has_value();
+  });
+  return members;
 }
 
 /// @return whether queues were dropped or taken over; `settled` becomes false if one could not be

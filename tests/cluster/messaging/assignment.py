@@ -4,16 +4,31 @@ import contextlib
 import hashlib
 import json
 import os
+import re
 import subprocess
 import sys
+import uuid
 
 from tests import harness
-from tests.harness import HANG, Broker, NameServer, allocators, case, cluster, guarded, popping, tool, wait_for
-from tests.harness.findings import wait_ended, wait_found
+from tests.harness import (
+    HANG,
+    Broker,
+    NameServer,
+    allocators,
+    case,
+    cluster,
+    guarded,
+    popping,
+    remoting,
+    tool,
+    wait_for,
+)
+from tests.harness.findings import ever_found, wait_ended, wait_found
 from tests.harness.pair import TOPIC, Pair, fails, in_both_modes, succeeds
-from tests.harness.raft_group import Group
+from tests.harness.raft_group import CALM, Group
 
-UPDATE_GROUP, DELETE_GROUP, GET_GROUP = 200, 207, 352
+ALL_OFFSETS, UPDATE_GROUP, DELETE_GROUP, GET_GROUP = 43, 200, 207, 352
+SHORT_HOLD = {"forwarding": {"hold_ms": 300}}
 
 
 def two_groups(ctx, config=None):
@@ -60,10 +75,12 @@ def shares(ctx):
         assert [told(m) for m in ("m1", "m2", "stranger")] == ["a0 a1", "a2 b0", ""]
         assert [told(m, strategy="AVG_BY_CIRCLE") for m in ("m1", "m2", "m3")] == ["a0 b0", "a1 b1", "a2"]
         assert popping.assignment(c, "g", "Absent", "m1") is None
-        unknown = c.call(
-            popping.ASSIGNMENT, None, b'{"consumerGroup":"g","topic":"T","clientId":"m1","strategyName":"CONFIG"}'
-        )
-        assert unknown.code == 1 and "setClientRebalance(true)" in unknown.remark, unknown
+        assert [told(m, strategy="CONFIG") for m in ("m1", "m2", "m3")] == ["a0 a1", "a2 b0", "b1"]
+        lmq = "%LMQ%GID_a@@@d2"
+        assert [popping.assignment(c, "g", lmq, m) for m in ("m1", "m2")] == [[("broker-a", 0, "PULL")], []]
+        set_mode(a, "g", lmq)
+        assert popping.assignment(c, "g", lmq, "m2") == [("broker-a", -1, "POP")]
+        assert popping.set_mode(c, "g", "%LMQ%a=POP,+request.mode.T").code == 17
 
         set_mode(a, "g", "T")
         assert popping.assignment(c, "g", "T", "m2", strategy="CONFIG") == [
@@ -129,7 +146,7 @@ def on_ring(points):
 
 @case("allocators/outside")
 def outside_allocator(ctx):
-    """It is chosen by the client or by the group, and is reloaded. If it is gone or fails, nothing is guessed."""
+    """It is chosen by the client or by the group, and is reloaded. AVG stands in if it is gone, but not if it fails."""
     standby = {"path": allocators.build(ctx.folder)}
     with contextlib.ExitStack() as stack:
         site = Members(ctx, stack, allocator=[standby])
@@ -147,18 +164,116 @@ def outside_allocator(ctx):
             assert site.told() == ["024", "135", ""]
 
         succeeds(allocators.reload(site.broker))
-        assert site.told() == [None] * 3
-        wait_found(site.broker, "allocator_failing")
+        assert site.told() == ["01", "23", "45"]
+        wait_found(site.broker, "allocator_unknown", "the attribute of the consumer group g", "STANDBY")
         succeeds(site.set_group("--retries", 3))
         allocators.build(ctx.folder, "= queue;", "= queue + 1;")
         succeeds(allocators.reload(site.broker, standby))
         assert site.told()[0] is None
+        wait_found(site.broker, "allocator_failing")
+        wait_ended(site.broker, "allocator_unknown")
         allocators.build(ctx.folder)
         succeeds(allocators.reload(site.broker, standby))
         assert site.told() == ["012345", "", ""]
         wait_ended(site.broker, "allocator_failing")
         succeeds(site.set_group("--remove-attribute", "allocator"))
         assert site.told() == ["01", "23", "45"]
+
+
+@case("allocators/unknown")
+def unknown_allocator(ctx):
+    """A client's strategy that the broker lacks is a finding, until the broker has it or the group names another."""
+    with contextlib.ExitStack() as stack:
+        site = Members(ctx, stack)
+        for strategy, remedy in (
+            ("BALANCED", lambda: allocators.reload(site.broker, allocators.BALANCED)),
+            ("MACHINE_ROOM", lambda: site.set_group("--allocator", "BALANCED")),
+        ):
+            assert site.told(strategy) == site.told() == ["01", "23", "45"]
+            wait_found(site.broker, "allocator_unknown", "a member of the consumer group g", strategy)
+            succeeds(remedy())
+            assert site.told(strategy) == site.told("BALANCED") != ["01", "23", "45"]
+            wait_ended(site.broker, "allocator_unknown")
+
+
+def started(ctx, *argv):
+    return ctx.keep(cluster.Process(list(argv), os.path.join(ctx.folder, f"member-{uuid.uuid4()}")))
+
+
+def consumer(ctx, namesrv, topic, allocator="BROKER"):
+    where = ("--namesrv", namesrv.address, "-t", topic, "-g", "g")
+    return started(ctx, os.path.join(cluster.BIN, "tenon"), "consume", *where, "--lines", "--allocator", allocator)
+
+
+@case("allocators/sdk")
+def sdk_follows(ctx):
+    """C++ and C members follow the attribute. One that shares the queues itself is a finding."""
+    namesrv = NameServer(ctx).start()
+    broker = Broker(ctx, namesrv, config={"allocator": [allocators.BALANCED]}).start()
+    broker.create_topic("T", 32)
+    with namesrv.client() as c:
+        wait_for("the route", lambda: c.route("T"))
+    in_c = os.path.join(cluster.BIN, "..", "tests", "sdk_assigned")
+    members = [consumer(ctx, namesrv, "T"), started(ctx, in_c, namesrv.address, "g", "T")]
+
+    def shares_now():
+        return allocators.wait_followed(broker, "g", "T", 32, lambda: [set(m.text().split()) for m in members])
+
+    def set_group(*args):
+        done = tool("group", "set", "g", "--namesrv", namesrv.address, *args)
+        return succeeds(done) + done.stderr
+
+    halves = [list(range(16)), list(range(16, 32))]
+    assert shares_now() == halves
+    assert "setClientRebalance(false)" in set_group("--allocator", "BALANCED")
+    balanced = shares_now()
+    assert balanced != halves and [len(share) for share in balanced] == [16, 16]
+    assert "allocator_ignored" not in ever_found(broker)
+
+    for remedy in (lambda member: member.stop(), lambda _: set_group("--remove-attribute", "allocator")):
+        ignoring = consumer(ctx, namesrv, "T", "AVG")
+        wait_found(broker, "allocator_ignored", "BALANCED of the consumer group g", "1 of 3 members")
+        remedy(ignoring)
+        wait_ended(broker, "allocator_ignored")
+
+
+def assigns_alone(ctx, namesrv, replica, others):
+    """The master's members count while it runs. Afterwards a new member gets the replica's messages."""
+    with others[0].client() as at_master, replica.client() as c:
+        for queue in range(4):
+            guarded.done(at_master.send(TOPIC, f"kept-{queue}".encode(), queue))
+            offset = {"consumerGroup": "g", "topic": TOPIC, "queueId": queue, "commitOffset": 0}
+            popping.join(at_master, "g", "m")
+            guarded.done(at_master.call(remoting.UPDATE_OFFSET, offset))
+        wait_for("the master's assignment", lambda: popping.assignment(c, "g", TOPIC, "m"))
+        wait_for("the replica has the offsets", lambda: offset_count(replica) == 4)
+        wait_for("the replica has the messages", lambda: c.offset(remoting.MAX_OFFSET, TOPIC, 3) == 1)
+    for node in others:
+        node.kill()
+    with replica.client() as c:
+        popping.join(c, "g", "late")
+        assert len(wait_for("the replica's assignment", lambda: popping.assignment(c, "g", TOPIC, "late"))) == 4
+    member = consumer(ctx, namesrv, TOPIC)
+    wait_for("the messages", lambda: all(f"kept-{queue}" in member.text() for queue in range(4)), 2 * HANG)
+
+
+def offset_count(broker):
+    found = re.search(rf'"{TOPIC}@g":\s*{{(.*?)}}', broker.call(ALL_OFFSETS).body.decode(), re.DOTALL)
+    return found[1].count(":") if found else 0
+
+
+@case("only-a-slave")
+def only_a_slave(ctx):
+    pair = Pair(ctx, "sync", config=SHORT_HOLD).join()
+    assigns_alone(ctx, pair.namesrv, pair.slave, [pair.master])
+
+
+@case("only-a-follower")
+def only_a_follower(ctx):
+    group = Group(ctx, config=SHORT_HOLD, **CALM).form()
+    group.wait_routed()
+    last, other = group.followers()
+    assigns_alone(ctx, group.namesrv, group[last], [group[group.leader()], group[other]])
 
 
 @case("modes")

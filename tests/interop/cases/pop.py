@@ -11,8 +11,10 @@ import subprocess
 from tests.harness import HANG, Broker, NameServer, allocators, popping, remoting, tool, wait_for
 from tests.harness import cluster as clusters
 from tests.harness.admin_tool import mqadmin
-from tests.harness.pair import fails, node, succeeds
-from tests.harness.raft_group import STEADY, Group, raft
+from tests.harness.findings import ever_found, wait_found
+from tests.harness.pair import TOPIC as ORDERS
+from tests.harness.pair import Pair, fails, node, succeeds, wait_tables
+from tests.harness.raft_group import CALM, STEADY, Group, raft
 from tests.harness.runner import case
 
 from .clients import create_topic
@@ -338,6 +340,58 @@ def allocators_in_the_broker(ctx):
             3 * HANG,
             0.5,
         )
+
+
+@case("allocator-balanced", needs=("java",), waits=True)
+def balanced_allocator(ctx):
+    """Running Java consumers follow BALANCED after a reload has loaded it, and keep their shares over a fail-over.
+    An orderly listener never asks the broker, which is a finding."""
+    group = Group(ctx, **CALM).form()
+    group[group.leader()].create_topic(TOPIC, 16)
+    group.created.add(TOPIC)
+    group.wait_routed()
+    members = ["g:concurrent"] * 3 + ["own:orderly"]
+    run = ctx.client("java-5.5.0", "consume", group.namesrv.address, program="Popping", topic=TOPIC, member=members)
+    run.started()
+
+    def bodies():
+        seen = lines(run, "group")
+        return [{line["body"] for line in seen if line["member"] == member} for member in range(3)]
+
+    def shares():
+        return allocators.wait_followed(group[group.leader()], "g", TOPIC, 16, bodies)
+
+    by_avg = shares()
+    for broker in group.nodes.values():
+        succeeds(allocators.reload(broker, allocators.BALANCED))
+    for name in ("g", "own"):
+        succeeds(tool("group", "set", name, "--namesrv", group.namesrv.address, "--allocator", "BALANCED"))
+    balanced = shares()
+    assert balanced != by_avg and sorted(map(len, balanced)) == [5, 5, 6], balanced
+    ignored = wait_found(group[group.leader()], "allocator_ignored", "consumer group own ")
+    assert "consumer group g " not in ignored["cause"], ignored
+    group[group.leader()].kill()
+    assert shares() == balanced
+    assert not ever_found(group[group.leader()]) & {"allocator_unknown", "allocator_failing"}
+
+
+def assigned_by_a_replica(ctx, name):
+    """Consumers that start while only a slave runs get all messages, also with a strategy that it lacks."""
+    pair = Pair(ctx, "sync").join()
+    with pair.master.client() as c:
+        send(c, ORDERS, [f"m{n}" for n in range(20)])
+    wait_tables(pair.slave)
+    pair.master.kill()
+    members = ["plain:concurrent", "odd:config"]
+    run = ctx.client(name, "consume", pair.namesrv.address, program="Popping", topic=ORDERS, member=members)
+    run.until("20 messages for each", lambda _: len({(m["group"], m["body"]) for m in lines(run, "group")}) == 40)
+    wait_found(pair.slave, "allocator_unknown", "consumer group odd", "CONFIG")
+
+
+for _name in ("java-5.5.0", "java-5.3.3"):
+    case(f"assigned-by-a-replica-{_name}", needs=("java",), waits=True, full=True)(
+        lambda ctx, name=_name: assigned_by_a_replica(ctx, name)
+    )
 
 
 @case("pop-assignment-like-java", needs=("java",), full=True)

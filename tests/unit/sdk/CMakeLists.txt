@@ -40,7 +40,7 @@ tenon_test(unit_sdk
 target_include_directories(unit_sdk PRIVATE ${PROJECT_SOURCE_DIR}/sdk/src)
 
 # Strategies in files, as users have them.
-foreach(strategy selector_hash selector_latency selector_least_in_flight selector_random selector_round_robin
+foreach(strategy selector_hash selector_latency selector_least_in_flight selector_random selector_round_robin allocator_averagely allocator_balanced
                  allocator_circle allocator_config allocator_consistent_hash allocator_machine_room allocator_machine_room_nearby)
   add_dependencies(unit_sdk tenon_plugin_${strategy})
 endforeach()

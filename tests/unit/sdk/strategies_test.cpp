@@ -8,6 +8,7 @@
 #include <doctest/doctest.h>
 
 #include <atomic>
+#include <fstream>
 #include <memory>
 #include <mutex>
 #include <stdexcept>
@@ -186,6 +187,76 @@ options = { queues = [{ topic = "T", broker = "a", queue_id = 2 }] }
     member.options.allocator = "AVG";  // its own, without the options of the other
     member.run(ConsumerCore::create(*member.client, member.options, success).value());
     CHECK(owns(*member.core, {{"T", "a", 0}, {"T", "a", 1}, {"T", "a", 2}, {"T", "a", 3}}));
+  }
+
+  TEST_CASE("each client's TOML on the page Choosing strategies loads its strategy") {
+    Plugins plugins(plugin_dirs());
+    std::ifstream page(tenon::test::data_dir() + "/../../docs/choosing-strategies.md");
+    int loaded = 0;
+    bool in_table = false;
+    for (std::string row; std::getline(page, row);) {
+      if (in_table && row.starts_with("| ")) {
+        CAPTURE(row);
+        row.pop_back();
+        std::string text = row.substr(row.rfind('|') + 1);
+        std::erase(text, '`');
+        while (text.find("<br>") != std::string::npos) {
+          text.replace(text.find("<br>"), 4, "\n");
+        }
+        const ClientOptions o = ClientOptions::from_toml_text(text).value();
+        CHECK((o.allocator.empty()
+                   ? plugins.selector(o.selector, o.selector_options).has_value()
+                   : plugins.allocator(o.allocator, o.allocator_options).has_value()));
+        ++loaded;
+      }
+      in_table = row.ends_with("| `client.toml` |") || (in_table && !row.empty());
+    }
+    CHECK(loaded >= 14);
+  }
+
+  TEST_CASE("a member follows the broker, keeps its queues in doubt, and shares if it declines") {
+    GroupMember<PullConsumerOptions> member(2);
+    const auto body = [](const std::string& text) {
+      proto::Command response;
+      response.body = text;
+      return Outcome::ok(response);
+    };
+    const auto assigned = [&body](const std::string& id, const std::string& mode) {
+      return body(R"({"messageQueueAssignments":[{"messageQueue":{"brokerName":"a","queueId":)" +
+                  id + R"(},"mode":")" + mode + R"("}]})");
+    };
+    const auto owned_after = [&member](const Outcome& outcome) {
+      auto asked = std::make_shared<std::atomic<int>>(0);
+      member.cluster.set_hook([outcome, asked](const Request& r) {
+        return r.command.code == RequestCode::kQueryAssignment && ++*asked > 0
+                   ? std::optional(outcome)
+                   : std::nullopt;
+      });
+      REQUIRE(eventually([&] {
+        member.client->wake_rebalance();
+        return asked->load() >= 2;
+      }));
+      return member.core->owned();
+    };
+    member.options.allocator = kBrokerAllocator;
+    member.run(ConsumerCore::create_pull(*member.client, member.options).value());
+    const std::vector<Queue> second{{"T", "a", 1}};
+    CHECK(owned_after(assigned("1", "PULL")) == second);
+    for (const Outcome& doubt : {body("{}"),
+                                 body("["),
+                                 body(R"({"messageQueueAssignments":[],"tenonNoMember":true})"),
+                                 assigned("4294967296", "PULL"),
+                                 Outcome::code(14),
+                                 Outcome::fail(tenon::Errc::kTimeout)}) {
+      CHECK(owned_after(doubt) == second);
+    }
+    CHECK(owned_after(assigned("7", "PULL")).empty());  // it is not in the route
+    CHECK(owned_after(Outcome::code(3)).size() == 2);
+    CHECK(owned_after(body(R"({"messageQueueAssignments":[]})")).empty());
+    CHECK(owned_after(assigned("-1", "POP")).size() == 2);
+    CHECK(member.core->replace_allocator(kBrokerAllocator, "a = 1")
+              .error()
+              .is(Errc::kInvalidArgument));
   }
 
   TEST_CASE("a callable shares the queues; it sees the names of the program") {

@@ -457,6 +457,17 @@ std::vector<std::string> Consumers::client_ids(std::string_view name) const {
   return ids;
 }
 
+void Consumers::note_listing(const net::ConnectionPtr& connection,
+                             std::string_view name,
+                             std::int64_t now_ms) {
+  Shard& s = shard(name);
+  const std::scoped_lock lock(s.mutex);
+  const auto it = s.groups.find(name);
+  if (it != s.groups.end() && it->second.channels.contains(connection->id())) {
+    it->second.channels.at(connection->id()).listed_ms = now_ms;
+  }
+}
+
 bool Consumers::is_member(const net::ConnectionPtr& connection, std::string_view name) const {
   const Shard& s = shard(name);
   const std::scoped_lock lock(s.mutex);

@@ -6,6 +6,7 @@
 #include "tables/offsets.h"
 #include "tables/topics.h"
 
+#include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
 #include "tenon/record/convert.h"
 
@@ -15,6 +16,7 @@
 #include <chrono>
 #include <cstring>
 #include <exception>
+#include <map>
 #include <type_traits>
 #include <vector>
 
@@ -270,8 +272,14 @@ void config(Feature& f, std::uint32_t table, tenon_str name, const tenon_sink* o
 }
 
 void group_members(Feature& f, tenon_str group, const tenon_sink* out) {
-  for (const std::string& id : f.host.deps().consumers.client_ids(text(group))) {
-    const tenon_kv pair{host::abi_str(id), {}};
+  constexpr std::int64_t kListingKeptMs = 120'000;  // a member asks one of its brokers every 20 s
+  const std::int64_t since_ms = steady_ms(f.host.deps().clock) - kListingKeptMs;
+  std::map<std::string, bool> members;
+  for (const ClientChannel& member : f.host.deps().consumers.channels(text(group))) {
+    members[member.client_id] |= member.listed_ms > since_ms;
+  }
+  for (const auto& [id, shares] : members) {
+    const tenon_kv pair{host::abi_str(id), host::abi_str(shares ? "self" : "")};
     out->put(out->ctx, &pair, 1);
   }
 }

@@ -175,7 +175,9 @@ Result<> add_claimed_handlers(Handlers& table, const ClaimDeps& s) {
         std::array{Run::kQuery, Run::kAdmin, Run::kTransaction, Run::kInline, Run::kLookup}.at(
             claim.lane);
     entry.handler = handler(s, claim.lane == TENON_LANE_IO ? serve_deferrable : serve_on_worker);
-    entry.on_replica = claim.replica_code == 0 ? OnReplica::kServe : OnReplica::kForward;
+    const OnReplica forwards =
+        is_rebalance(code) ? OnReplica::kForwardOrServe : OnReplica::kForward;
+    entry.on_replica = claim.replica_code == 0 ? OnReplica::kServe : forwards;
     // Tools show the figures of a diverged replica too. Any other claim may hand out messages.
     const bool figures = code != proto::RequestCode::kQueryConsumeQueue &&
                          std::ranges::find(kReportCodes, code) != kReportCodes.end();

@@ -164,6 +164,7 @@ Reply unregister(const ClientDeps& s, const Request& request) {
 
 Result<Reply> consumer_list(const ClientDeps& s, const Request& request) {
   TENON_TRY(const auto group, need_text(request.command, "consumerGroup"));
+  s.consumers.note_listing(request.connection, group, steady_ms(s.clock));
   const auto ids = s.consumers.client_ids(group);
   if (ids.empty() && request.command.language == proto::Language::kGo) {
     // Trap: Go reads any response as a list, and keeps its queues only if the request times out.

@@ -253,7 +253,7 @@ void Router::serve_later(const Request& request) {
 /// True: it asks a new master for the members of a group, and is served a moment later.
 bool Router::awaits_introductions(const Request& request) {
   const std::int64_t wait_ms =
-      request.command.code == C::kGetConsumerListByGroup ? others_.introductions_due_in_ms() : 0;
+      is_rebalance(request.command.code) ? others_.introductions_due_in_ms() : 0;
   if (wait_ms > 0) {
     request.connection->io_thread().after(
         std::chrono::milliseconds(wait_ms),

@@ -1,6 +1,7 @@
 #include "forwarding/forwarder.h"
 
 #include "client/channel.h"
+#include "requests/handlers.h"
 
 #include "tenon/base/check.h"
 #include "tenon/base/log.h"
@@ -35,7 +36,7 @@ constexpr std::int64_t kAnyAge = std::numeric_limits<std::int64_t>::max();
 bool changes_nothing(std::int32_t code) noexcept {
   using C = proto::RequestCode;
   return code == C::kPullMessage || code == C::kLitePullMessage ||
-         code == C::kQueryConsumerOffset || code == C::kGetConsumerListByGroup;
+         code == C::kQueryConsumerOffset || is_rebalance(code);
 }
 
 }  // namespace

@@ -1,6 +1,7 @@
 #include "assignment.h"
 
 #include "host_calls.h"
+#include "queue_reader.h"
 
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies.h"
@@ -9,7 +10,6 @@
 #include "tenon/record/convert.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
@@ -31,7 +31,7 @@ using AssignedQueue = std::pair<std::string_view, std::int32_t>;  // broker, id
 
 /// @param in  has members; self_index is their number for a client that is none of them
 Result<std::set<AssignedQueue>> share_queues(Strategies& strategies,
-                                             const std::string& strategy,
+                                             const std::string& asked,
                                              tenon_allocate in,
                                              RequestMode mode) {
   const std::span queues(in.queues, in.queue_count);
@@ -50,6 +50,7 @@ Result<std::set<AssignedQueue>> share_queues(Strategies& strategies,
   } else if (mode.pop && in.client_count > queues.size()) {
     add(queues[self % queues.size()]);
   } else {
+    const std::string strategy = strategies.choose(plugin::text(in.group), asked);
     for (std::uint32_t member = self; member <= self + others; ++member) {
       in.self_index = member % in.client_count;
       TENON_TRY(const auto indexes, strategies.share(strategy, in));
@@ -81,7 +82,8 @@ std::string assignment_json(std::string_view topic,
 Assignment::Assignment(plugin::Host& host, feature::Broker& broker)
     : broker_(broker),
       modes_(broker),
-      strategies_(host, broker) {
+      strategies_(host, broker),
+      ignored_(broker) {
   tenon_claim claim{};
   claim.code = proto::RequestCode::kQueryAssignment;
   claim.replica_code = proto::ResponseCode::kServiceNotAvailable;
@@ -93,6 +95,11 @@ Assignment::Assignment(plugin::Host& host, feature::Broker& broker)
   claim.flags = TENON_CLAIM_MIRROR;
   claim.replica_code = 0;
   broker.declare_claim(claim);
+}
+
+void Assignment::list_findings(const plugin::FindingSink& out) const {
+  strategies_.list_findings(out);
+  ignored_.list_findings(out);
 }
 
 bool Assignment::serves(std::int32_t code) noexcept {
@@ -131,7 +138,7 @@ feature::Reply Assignment::set_mode(const proto::JsonNode& request) {
   if (topic.starts_with(proto::kRetryPrefix)) {
     return {Code::kNoPermission, "a retry topic is always pulled"};
   }
-  if (!broker_.has_topic(topic)) {
+  if (!can_have_mode(broker_, topic)) {
     return {Code::kTopicNotExist, fmt::format("topic[{}] not exist", topic)};
   }
   tenon_feature_group created{};
@@ -152,25 +159,11 @@ feature::Reply Assignment::assign(const proto::JsonNode& request) {
   const bool broadcast = proto::enum_ordinal(request["messageModel"], kModels) == 0U;
   RequestMode mode = modes_.of(group, topic);
   mode.pop = mode.pop && !broadcast;  // each member needs every message
-  // Trap: a Java client whose first request fails shares the queues itself and pulls from then on.
-  // POP and a group with an allocator are therefore never rejected, and what cannot be told is a
-  // response without assignments, on which the client keeps what it has.
-  std::string strategy = strategies_.of_group(group);
-  if (strategy.empty()) {
-    strategy = request["strategyName"].text().value_or("AVG");
-    if (const auto names = strategies_.names(); !names.contains(strategy)) {
-      if (!mode.pop && !broadcast) {
-        return {proto::ResponseCode::kSystemError,
-                fmt::format("the broker shares queues by {}; {} needs an [[allocator]] in its "
-                            "file, or setClientRebalance(true)",
-                            fmt::join(names, ", "),
-                            strategy)};
-      }
-      strategy = "AVG";
-    }
-  }
+  // Trap: after a rejection, Java 5.3.3 and later consume nothing, and earlier clients share the
+  // queues themselves for good. So what cannot be told is a response without assignments, on which
+  // the client keeps what it has and asks again.
   const std::vector<std::string> members = members_of(group);
-  const auto counts = broker_.has_topic(topic) ? queues_of(topic) : std::nullopt;
+  const auto counts = queues_of(topic);
   if (!counts || (members.empty() && !broadcast)) {
     return {.body = "{}"};
   }
@@ -201,7 +194,12 @@ feature::Reply Assignment::assign(const proto::JsonNode& request) {
                           .queue_count = static_cast<std::uint32_t>(queues.size()),
                           .queues = queues.data(),
                           .stride = sizeof(tenon_queue_ref)};
-  const auto share = share_queues(strategies_, strategy, in, mode);
+  const auto share =
+      share_queues(strategies_, request["strategyName"].text().value_or("AVG"), in, mode);
+  if (share && share.value().empty() && in.self_index == in.client_count) {
+    // The SDK tells this from an idle member's share, and sends its heartbeat at once.
+    return {.body = R"({"messageQueueAssignments":[],"tenonNoMember":true})"};
+  }
   return {.body = share ? assignment_json(topic, share.value(), mode) : "{}"};
 }
 
@@ -232,6 +230,12 @@ Result<Assignment::QueueCounts> Assignment::ask_for_queues(std::string_view topi
 }
 
 std::optional<Assignment::QueueCounts> Assignment::queues_of(const std::string& topic) {
+  if (!broker_.has_topic(
+          topic)) {  // an LMQ has no route, and one queue at the broker that is asked
+    return lmq_name_of(topic).empty()
+               ? std::nullopt
+               : std::optional(QueueCounts{{std::string(broker_.text("broker.name")), 1}});
+  }
   const auto known = [&]() -> std::optional<QueueCounts> {
     const auto found = routes_.find(topic);
     return found == routes_.end() ? std::nullopt : std::optional(found->second.counts);

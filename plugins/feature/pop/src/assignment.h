@@ -2,6 +2,7 @@
 // (Java's setClientRebalance(false)): requests 400 to 402.
 #pragma once
 
+#include "ignored_allocators.h"
 #include "request_modes.h"
 #include "strategies.h"
 
@@ -30,6 +31,7 @@ class Assignment {
   tenon_status serve(tenon_exchange& exchange);
   RequestModes& modes() noexcept { return modes_; }
   const Strategies& strategies() const noexcept { return strategies_; }
+  void list_findings(const plugin::FindingSink& out) const;
 
  private:
   /// Readable queues by broker name.
@@ -49,6 +51,7 @@ class Assignment {
   feature::Broker& broker_;
   RequestModes modes_;
   Strategies strategies_;
+  mutable IgnoredAllocators ignored_;
   std::mutex mutex_{};
   std::map<std::string, Route> routes_{};
   std::uint64_t ask_from_ns_ = 0;  ///< name servers that hang must not hold every worker

@@ -1,6 +1,7 @@
 #include "request_modes.h"
 
 #include "host_calls.h"
+#include "queue_reader.h"
 
 #include "tenon/base/file.h"
 #include "tenon/base/log.h"
@@ -27,6 +28,11 @@ std::int32_t share_in(const proto::JsonNode& number) {
 }
 
 }  // namespace
+
+bool can_have_mode(const feature::Broker& broker, std::string_view topic) {
+  return broker.has_topic(topic) ||
+         (!lmq_name_of(topic).empty() && topic.find_first_of(",=") == std::string_view::npos);
+}
 
 RequestModes::RequestModes(feature::Broker& broker)
     : broker_(broker),
@@ -116,7 +122,7 @@ Result<> RequestModes::take_over(std::string_view json) {
     const auto [topic, groups] = table.member(t);
     for (std::size_t g = 0; groups.is_object() && g < groups.size(); ++g) {
       const auto [group, mode] = groups.member(g);
-      if (!known[std::string(group)].contains(topic) && broker_.has_topic(topic) &&
+      if (!known[std::string(group)].contains(topic) && can_have_mode(broker_, topic) &&
           has_group(broker_, group)) {
         missing[std::string(group)][std::string(topic)] = {mode["mode"].string() == "POP",
                                                            share_in(mode["popShareQueueNum"])};

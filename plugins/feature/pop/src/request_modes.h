@@ -19,6 +19,9 @@
 
 namespace tenon::pop {
 
+/// Whether it is a topic of this broker, or an LMQ whose name fits into the key of an attribute.
+bool can_have_mode(const feature::Broker& broker, std::string_view topic);
+
 struct RequestMode {
   bool pop = false;
   std::int32_t share = -1;

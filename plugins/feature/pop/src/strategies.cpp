@@ -2,6 +2,7 @@
 
 #include "host_calls.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/json.h"
 
@@ -15,7 +16,6 @@ namespace tenon::pop {
 namespace {
 
 constexpr std::uint64_t kFailureKeptNs = 60'000'000'000;  // clients ask every 20 s
-constexpr std::size_t kFailuresMax = 100;
 
 /// By Java's strategy AVG or AVG_BY_CIRCLE.
 std::vector<std::uint32_t> even_share(const tenon_allocate& in, bool circle) {
@@ -32,12 +32,15 @@ std::vector<std::uint32_t> even_share(const tenon_allocate& in, bool circle) {
   return share;
 }
 
+}  // namespace
+
 std::string allocator_in(std::string_view group_json) {
+  if (group_json.find(kAllocatorAttribute) == std::string_view::npos) {
+    return {};
+  }
   const auto json = proto::JsonDocument::parse(group_json);
   return json ? json.value().root()["attributes"][kAllocatorAttribute].text().value_or("") : "";
 }
-
-}  // namespace
 
 Strategies::Strategies(plugin::Host& host, const feature::Broker& broker)
     : broker_(broker) {
@@ -53,12 +56,37 @@ std::set<std::string> Strategies::names() const {
   return names;
 }
 
-std::string Strategies::of_group(std::string_view group) const {
-  std::string name;
-  visit_configs(broker_, TENON_CONFIG_GROUP, group, [&name](auto, std::string_view json) {
-    name = allocator_in(json);
+bool Strategies::note(Failures& failures, const Failures::key_type& key, const std::string& cause) {
+  const std::uint64_t now_ns = broker_.mono_ns();
+  const std::scoped_lock lock(mutex_);
+  std::erase_if(failures,
+                [now_ns](const auto& one) { return one.second.at_ns + kFailureKeptNs < now_ns; });
+  const bool known = failures.erase(key) > 0;
+  if (cause.empty() || failures.size() >= kAllocatorFindingsMax) {
+    return false;
+  }
+  failures[key] = {now_ns, cause};
+  return !known;
+}
+
+std::string Strategies::choose(std::string_view group, const std::string& asked) {
+  std::string attribute;
+  visit_configs(broker_, TENON_CONFIG_GROUP, group, [&attribute](auto, std::string_view json) {
+    attribute = allocator_in(json);
   });
-  return name;
+  const std::string& name = attribute.empty() ? asked : attribute;
+  std::string cause;
+  if (const auto known = names(); !known.contains(name)) {
+    cause = fmt::format(
+        "{} of the consumer group {} names the allocator {}, so AVG shares its queues; this broker "
+        "has only {}",
+        attribute.empty() ? "a member" : "the attribute",
+        group,
+        quote_if_needed(name.substr(0, 64)),
+        fmt::join(known, ", "));
+  }
+  note(unknown_, {std::string(group), asked}, cause);
+  return cause.empty() ? name : "AVG";
 }
 
 Result<std::vector<std::uint32_t>> Strategies::ask(const std::string& name,
@@ -83,22 +111,15 @@ Result<std::vector<std::uint32_t>> Strategies::share(const std::string& name,
                                                      const tenon_allocate& in) {
   auto share = ask(name, in);
   const std::pair<std::string, std::string> key(plugin::text(in.group), plugin::text(in.topic));
-  const std::uint64_t now_ns = broker_.mono_ns();
-  const std::scoped_lock lock(mutex_);
-  std::erase_if(failures_,
-                [now_ns](const auto& one) { return one.second.at_ns + kFailureKeptNs < now_ns; });
-  const bool known = failures_.erase(key) > 0;
-  if (share.has_error() && failures_.size() < kFailuresMax) {
-    const Failure& failure = failures_[key] = {
-        now_ns,
-        fmt::format("the allocator {} shares no queues of {} among the members of {}: {}",
-                    name,
-                    key.second,
-                    key.first,
-                    share.error().detail)};
-    if (!known) {
-      log_warn("pop", "consumers keep the queues that they have reason=\"{}\"", failure.cause);
-    }
+  const std::string cause =
+      share ? ""
+            : fmt::format("the allocator {} shares no queues of {} among the members of {}: {}",
+                          name,
+                          key.second,
+                          key.first,
+                          share.error().detail);
+  if (note(failures_, {key.first, fmt::format("{} {}", key.second, in.self_index)}, cause)) {
+    log_warn("pop", "consumers keep the queues that they have reason=\"{}\"", cause);
   }
   return share;
 }
@@ -120,13 +141,23 @@ tenon_status Strategies::check(const tenon_attribute_change& change, tenon_error
 
 void Strategies::list_findings(const plugin::FindingSink& out) const {
   const std::scoped_lock lock(mutex_);
+  std::set<std::string_view> listed;  // several members can have one cause
   for (const auto& [key, failure] : failures_) {
-    if (broker_.mono_ns() < failure.at_ns + kFailureKeptNs) {
+    if (broker_.mono_ns() < failure.at_ns + kFailureKeptNs && listed.insert(failure.cause).second) {
       out.critical("allocator_failing",
                    failure.cause,
-                   "repair or add the [[allocator]] and run `tenon plugin reload`, or change the "
+                   "repair the [[allocator]] and run `tenon plugin reload`, or change the "
                    "consumer group's attribute allocator",
                    "plugins/allocator.md");
+    }
+  }
+  for (const auto& [key, failure] : unknown_) {
+    if (broker_.mono_ns() < failure.at_ns + kFailureKeptNs) {
+      out.warning("allocator_unknown",
+                  failure.cause,
+                  "add the [[allocator]] and run `tenon plugin reload`, pick another with `tenon "
+                  "group set --allocator`, or start the members with setClientRebalance(true)",
+                  "plugins/allocator.md#in-the-broker");
     }
   }
 }

@@ -251,7 +251,9 @@ void add_consume(CLI::App& app, Context& context) {
       ->capture_default_str()
       ->check(CLI::IsMember({"first", "last"}));
   c->add_flag("--broadcast", o->broadcast, "Every member gets every message");
-  c->add_option("--allocator", o->allocator, "Plug-in that shares out the queues");
+  c->add_option("--allocator",
+                o->allocator,
+                "Plug-in that shares out the queues; BROKER leaves that to the broker");
   c->add_flag("--pop", o->pop, "Acknowledge each message by itself; members share every queue")
       ->excludes("--broadcast", "--allocator");
   c->add_option(

@@ -218,6 +218,12 @@ int set_group(const Context& context, const GroupOptions& o) {
   if (!carry_out(context, consent, brokers, plan)) {
     return kExitOk;
   }
+  if (const auto set = o.change.attributes.find("allocator");
+      set != o.change.attributes.end() && set->second) {
+    print_note(
+        "members follow the allocator only with setClientRebalance(false) in Java, or with the "
+        "allocator BROKER in the SDK");
+  }
   if (o.change.attributes.contains(ops::kReserveTopicKey)) {
     print_some_notes(plan.warnings);
   } else if (const std::string warning = ops::lite_order_warning(o.name);
@@ -386,10 +392,21 @@ void add_group(CLI::App& app, Context& context) {
              "Do not tell members who comes and goes");
   add_switch(
       *one, "fifo", change.fifo, "POP and gRPC consumers get each queue in order", "In any order");
-  one->add_option_function<std::string>(
-      "--retention-of",
-      [&change](const std::string& topic) { change.attributes[ops::kReserveTopicKey] = topic; },
-      "Keep its retries and dead letters as long as this topic");
+  const auto attribute = [one, &change](
+                             const char* flag, const std::string& key, const char* help) {
+    one->add_option_function<std::string>(
+        flag, [&change, key](const std::string& value) { change.attributes[key] = value; }, help);
+  };
+  attribute("--retention-of",
+            ops::kReserveTopicKey,
+            "Keep its retries and dead letters as long as this topic");
+  attribute("--allocator",
+            "allocator",
+            "Attribute allocator, such as BALANCED, for members with Java's "
+            "setClientRebalance(false) or the SDK's allocator BROKER");
+  attribute("--filter-type",
+            "filter.type",
+            "Attribute filter.type, such as JSON: the filter that gets its SQL subscriptions");
   one->add_flag(
       "--yes,-y", options->consent.yes, "Do not ask at a terminal before messages expire");
   add_attribute_options(*one, change.attributes);

@@ -79,7 +79,7 @@ struct QueuesToShare {
 using Allocate = std::function<std::vector<Queue>(const QueuesToShare&)>;
 
 /// As the option `allocator`: a broker assigns the queues, by the consumer group's attribute
-/// `allocator`, or else by AVG. While no broker does, the member keeps the queues that it has.
+/// `allocator`, or else by AVG. While none responds, the member keeps the queues that it has.
 inline constexpr const char* kBrokerAllocator = "BROKER";
 
 struct PushConsumerOptions {

@@ -1,5 +1,6 @@
 // Push consumers of the unmodified Java client 5.x that leave the assignment of queues to the broker.
-// Each --member is GROUP:KIND, with KIND concurrent, single (pops one message at a time), hash (by CONSISTENT_HASH) or orderly.
+// Each --member is GROUP:KIND, with KIND concurrent, single (pops one message at a time), hash (by CONSISTENT_HASH),
+// config (by CONFIG without queues) or orderly.
 // A message with the property "fail" fails at its first delivery. Further: --namesrv, --topic, --sql.
 import java.util.ArrayList;
 import java.util.List;
@@ -9,6 +10,7 @@ import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueByConfig;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueConsistentHash;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.MessageExt;
@@ -35,6 +37,8 @@ public class Popping {
                 return new ArrayList<>(); // so whatever it consumes, the broker has assigned
             }
         });
+        if (kind.equals("config")) consumer.setAllocateMessageQueueStrategy(new AllocateMessageQueueByConfig());
+        consumer.setPollNameServerInterval(2000);
         consumer.setInstanceName("member-" + member);
         consumer.setNamesrvAddr(namesrv);
         consumer.setMqClientApiTimeout(15000);
