@@ -7,6 +7,7 @@ from tests.tool import (
     access,  # noqa: F401
     administration,  # noqa: F401
     bench,  # noqa: F401
+    choosing,  # noqa: F401
     definitions,  # noqa: F401
     draining,  # noqa: F401
     first_day,  # noqa: F401
