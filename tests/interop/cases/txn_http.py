@@ -1,6 +1,6 @@
 """tenon.txn.http under the unmodified Java client."""
 
-from tests.harness import wait_for
+from tests.harness import remoting, wait_for
 from tests.harness.conf_files import hang_up
 from tests.harness.outcomes import Outcomes, txn_check
 from tests.harness.pair import TOPIC
@@ -28,7 +28,8 @@ def fail_over_and_reload(ctx):
     def wait_delivered(*numbers):
         def delivered():
             with group[group.leader()].client() as c:
-                return sorted(int(r.props["i"]) for queue in range(4) for r in c.read_queue(TOPIC, queue))
+                pulled = [c.pull(TOPIC, queue, 0) for queue in range(4)]
+            return sorted(int(r.props["i"]) for one in pulled if one.code == 0 for r in remoting.records(one.body))
 
         wait_for(f"exactly {numbers} are delivered", lambda: delivered() == list(numbers), every=0.2)
 
