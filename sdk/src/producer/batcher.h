@@ -7,6 +7,7 @@
 #include "producer/auto_batch.h"
 #include "producer/send_op.h"
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -22,6 +23,15 @@
 #include <vector>
 
 namespace tenon::sdk::detail {
+
+/// A broker honours a priority or a lite topic only outside a batch.
+template <class M>
+bool travels_alone(const M& message) {
+  return std::ranges::any_of(message.properties, [](const auto& property) {
+    const std::string_view name = property.first;
+    return name == "_SYS_MSG_PRIORITY_" || name == "__LITE_TOPIC";
+  });
+}
 
 /// Requests that leave one after another.
 struct SendLine {

@@ -363,8 +363,9 @@ void ProducerCore::start(Message&& message,
     return;
   }
   const bool delayed = message.delay_level > 0 || message.delay.count() > 0 || message.deliver_at;
-  const bool batchable = batcher_ && !delayed && extras == nullptr && form != SendForm::kOneway &&
-                         how.stop == nullptr && !topic.starts_with("%RETRY%");
+  const bool batchable = batcher_ && !delayed && !travels_alone(message) && extras == nullptr &&
+                         form != SendForm::kOneway && how.stop == nullptr &&
+                         !topic.starts_with("%RETRY%");
   if (batchable && batcher_->add(topic, message, done, how, form)) {
     return;
   }

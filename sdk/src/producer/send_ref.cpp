@@ -59,8 +59,8 @@ void ProducerCore::start_ref(const MessageRef& message,
                              const SendOptions& how) {
   if (batcher_ && options_.hooks.empty() && how.stop == nullptr && how.timeout.count() >= 0 &&
       (how.queue == nullptr || how.queue->topic == message.topic) &&
-      !message.topic.starts_with('%') && check_content(message, options_.max_body_bytes) &&
-      check_room(message.body.size())) {
+      !message.topic.starts_with('%') && !travels_alone(message) &&
+      check_content(message, options_.max_body_bytes) && check_room(message.body.size())) {
     const std::string wire = names_.empty() ? std::string() : names_.wrap(message.topic);
     if (batcher_->add(
             names_.empty() ? message.topic : wire, message, done, how, SendForm::kAsync)) {

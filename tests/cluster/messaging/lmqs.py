@@ -102,10 +102,11 @@ def no_room(ctx):
             for kind in ({}, {"DELAY": 1}, {"TIMER_DELAY_SEC": 60}, {"TRAN_MSG": "true", "PGROUP": "p"}):
                 refused = c.send("T", b"x", 0, {DISPATCH: "%LMQ%a,%LMQ%c", **kind})
                 assert refused.code == NO_ROOM and "light_queues_max" in refused.remark, (kind, refused)
-            for name in ("other", "%LMQ%", "%LMQ%x/y", "%LMQ%$SYS%up", "%LMQ%".ljust(256, "n")):
+            for name in ("other", "%LMQ%", "%LMQ%x/y", "%LMQ%$SYS%up", "%LMQ%$SYS$up", "%LMQ%".ljust(256, "n")):
                 assert c.send("T", b"x", 0, {DISPATCH: f"%LMQ%a,{name}"}).code == ILLEGAL, name
             no_room_for_offsets = ",".join(["%LMQ%a"] * 4000)
-            assert c.send("T", b"x", 0, {DISPATCH: no_room_for_offsets}).code == ILLEGAL
+            for kind in ({}, {"DELAY": 1}):
+                assert c.send("T", b"x", 0, {DISPATCH: no_room_for_offsets, **kind}).code == ILLEGAL
         ok(broker.call(DELETE_TOPIC, {"topic": CLIENT}))
         put(broker, ["%LMQ%a", "%LMQ%c"], "2")
         assert [read(broker, name) for name in ("T", "%LMQ%a", CLIENT)] == [["1", "2"], ["1", "2"], []]

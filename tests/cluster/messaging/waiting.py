@@ -358,7 +358,7 @@ def in_a_batch(ctx):
                 assert send_batch(topic, codec, wish, {}, {}).code == 13, (topic, codec, wish)
             assert int(ok(send_batch(topic, codec, {}, *idle)).ext["queueOffset"]) == before
             arrived(broker, before + len(idle), topic)
-        assert "priority" in send_batch("Ranked", None, {}, {}, {PRIORITY: 1}).remark
+        ok(send_batch("Ranked", None, {}, {}, {PRIORITY: 1}))  # Released SDKs batch these by themselves.
 
 
 @case("deleted-lite")

@@ -386,6 +386,17 @@ TEST_CASE("delayed messages and those to a retry topic go alone") {
   CHECK(site.stored().empty());
 }
 
+TEST_CASE("messages with a priority or a lite topic go alone") {
+  Site site(kLingering);
+  for (const char* name : {"_SYS_MSG_PRIORITY_", "__LITE_TOPIC"}) {
+    site.send({.topic = "T", .body = "a", .properties = {{name, "1"}}});
+    site.send({.topic = "T", .body = "b", .properties = {{name, "2"}}});
+  }
+  REQUIRE(eventually([&] { return site.ended() == 4; }));
+  CHECK(site.failed().empty());
+  CHECK(site.requests() == 4);
+}
+
 TEST_CASE("keys, queues and selectors place messages, in the order of each thread") {
   Site site({});
   const Queue third{"Four", "broker-a", 2};

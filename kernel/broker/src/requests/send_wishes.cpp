@@ -4,6 +4,7 @@
 
 #include "tenon/base/escape.h"
 #include "tenon/base/text.h"
+#include "tenon/proto/limits.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
 #include "tenon/record/lmq.h"
@@ -14,6 +15,9 @@
 
 namespace tenon::broker {
 namespace {
+
+/// The least that an offset takes in INNER_MULTI_QUEUE_OFFSET: a digit and a comma.
+constexpr std::size_t kLmqOffsetBytes = 2;
 
 template <class Test>
 std::optional<std::string_view> first_lmq_failing(std::string_view list, const Test& test) {
@@ -68,6 +72,12 @@ std::optional<Refusal> reserve_lmqs(const Log& log,
                                "and more, has no '/', and has at most {} bytes",
                                excerpt(*name),
                                record::kLmqNameMaxBytes)};
+  }
+  // A message that waits gets its offsets later, when nobody can be told that they do not fit.
+  const auto count = static_cast<std::size_t>(std::ranges::count(list, ','));
+  if (properties.size() + count * kLmqOffsetBytes > proto::kPropertiesMaxBytes && count > 0) {
+    return Refusal{proto::ResponseCode::kMessageIllegal,
+                   "the properties leave no room for the offsets of so many LMQs"};
   }
   const auto opens = [&log](std::string_view name) { return log.open_queue(name, 0) != 0; };
   if (const auto name = first_lmq_failing(list, opens)) {

@@ -185,7 +185,8 @@ class PopFeature {
     }
     const std::string_view property = topic->lite ? kLiteTopicProperty : kPriorityProperty;
     auto value = proto::find_property(record::text_of(send->properties), property);
-    if ((send->flags & TENON_RECORD_BATCH) != 0) {
+    // Clients batch by themselves, and a message that only loses its priority still arrives.
+    if (topic->lite && (send->flags & TENON_RECORD_BATCH) != 0) {
       proto::BatchReader reader(std::as_bytes(plugin::bytes(send->body)));
       for (proto::BatchEntry entry; !value && reader.next(entry);) {
         value = proto::find_property(entry.properties, property);
@@ -296,7 +297,7 @@ class PopFeature {
   }
 
   /// Only the broker names the LMQ of a lite topic. A delivered message that is sent on still has it.
-  /// @return false if a name only begins like one
+  /// @return false if a producer has made such a name up
   static bool remove_lite_queues(std::string_view properties, const tenon_verdict& verdict) {
     std::string_view names =
         proto::find_property(properties, proto::prop::kInnerMultiDispatch).value_or("");
@@ -308,7 +309,9 @@ class PopFeature {
     while (!names.empty()) {
       if (const std::string_view name = take_list_item(names); !name.starts_with(kLitePrefix)) {
         others.append(others.empty() ? "" : ",").append(name);
-      } else if (!is_lite_name(split_lite_queue_name(name).second)) {
+      } else if (!is_lite_name(split_lite_queue_name(name).second) ||
+                 (!proto::find_property(properties, proto::prop::kInnerMultiQueueOffset) &&
+                  !proto::find_property(properties, kLiteTopicProperty))) {
         all_lite = false;
       }
     }
