@@ -22,6 +22,11 @@ ALLOWED = [  # file, names, reason
     ),
     ("deletions.cpp", "rmq_sys_wheel_timer", "its queue is kept while the feature is left out"),
     ("bundled.cpp", f"TRAN_MSG DELAY {TIMES}", "such a send is rejected while the feature is left out"),
+    (
+        "send_wishes.cpp",
+        "TRAN_MSG DELAY TIMER_DELAY_SEC TIMER_DELAY_MS TIMER_DELIVER_MS",
+        "a batch with such a message is rejected, also while the feature is left out",
+    ),
     ("send_answer.cpp stats_items.cpp", "SCHEDULE_TOPIC_XXXX", "RocketMQ's statistics count its sends by queue"),
     ("attributes.cpp", "DELAY", "a value of message.type, not the property"),
 ]
