@@ -3,7 +3,18 @@
 import sys
 
 from tests import harness
-from tests.cluster.mirror import batches, denials, disaster, following, inventory, moving, progress, topics, watching  # noqa: F401
+from tests.cluster.mirror import (  # noqa: F401
+    batches,
+    corners,
+    denials,
+    disaster,
+    following,
+    inventory,
+    moving,
+    progress,
+    topics,
+    watching,
+)
 
 if __name__ == "__main__":
     sys.exit(harness.main(__doc__))

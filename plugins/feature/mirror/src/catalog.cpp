@@ -28,6 +28,7 @@ std::string refusal_of(const proto::TopicConfig& config) {
 void add_topic(Catalog& catalog, const proto::TopicConfig& config, const std::string& group) {
   catalog.topics[config.name] = {
       config, group, refusal_of(config), ops::message_type_of(config) == "lite"};
+  catalog.topics[config.name].config.read_queue_count = std::max(config.read_queue_count, 0);
 }
 
 /// The names under which either broker keeps a consumer group's failed messages.
@@ -140,106 +141,151 @@ Result<Catalog> read_tables(Source& source, const Patterns& topics, const Patter
   return catalog;
 }
 
+/// One request for each name, and all at once.
+Result<std::map<std::string, proto::Command>> ask_about(Source& source,
+                                                        std::int32_t code,
+                                                        std::string_view field,
+                                                        const Names& names) {
+  std::vector<proto::Command> requests;
+  for (const std::string& name : names) {
+    requests.push_back({.code = code});
+    requests.back().set(field, name);
+  }
+  TENON_TRY(auto responses, source.ask_all(std::move(requests)));
+  std::map<std::string, proto::Command> by_name;
+  auto name = names.begin();
+  for (proto::Command& response : responses) {
+    if (response.code != 0 && refusal_in(response).code == Errc::kBusy) {
+      return refusal_in(response);
+    }
+    by_name[*name++] = std::move(response);
+  }
+  return by_name;
+}
+
 /// With the rights of a consumer: from the broker if it tells, else only the queues from the route.
-Result<std::optional<proto::TopicConfig>> read_topic(Source& source,
-                                                     const std::string& name,
-                                                     Catalog& catalog) {
-  std::optional<proto::TopicConfig> found;
-  proto::Command request{.code = C::kGetTopicConfig};
-  TENON_TRY(const auto response, source.ask(request.set("topic", name)));
-  if (response.code == 0) {
-    TENON_TRY(found, proto::decode_topic_config(response.body));
-    return found;
+Result<std::map<std::string, proto::TopicConfig>> read_topics(Source& source,
+                                                              const Names& names,
+                                                              Catalog& catalog) {
+  std::map<std::string, proto::TopicConfig> found;
+  Names untold;
+  TENON_TRY(const auto responses, ask_about(source, C::kGetTopicConfig, "topic", names));
+  for (const auto& [name, response] : responses) {
+    if (response.code == 0) {
+      TENON_TRY(found[name], proto::decode_topic_config(response.body));
+    } else if (refusal_in(response).code == Errc::kDenied) {
+      untold.insert(name);
+    }
   }
-  if (const Error refusal = refusal_in(response); refusal.code != Errc::kDenied) {
-    return refusal.code == Errc::kNotFound ? Result<decltype(found)>(found) : refusal;
-  }
-  auto route = source.route(name);
-  if (!route) {
-    catalog.denied[name] = route.error().detail;
-    return route.error().code == Errc::kDenied ? Result<decltype(found)>(found) : route.error();
-  }
-  for (const proto::QueueData& queues : route.value().value_or(proto::TopicRoute{}).queues) {
-    if (queues.broker_name == source.broker()) {
-      found = {name, queues.read_queue_count, queues.write_queue_count, queues.perm};
-      found->extra[kFromRoute] = "true";
+  TENON_TRY(const auto routes, source.routes(untold, &catalog.denied));
+  for (const auto& [name, route] : routes) {
+    for (const proto::QueueData& queues : route.queues) {
+      if (queues.broker_name == source.broker()) {
+        found[name] = {name, queues.read_queue_count, queues.write_queue_count, queues.perm};
+        found[name].extra[kFromRoute] = "true";
+      }
     }
   }
   return found;
 }
 
-Result<> read_offsets(Source& source,
-                      const std::string& group,
-                      const proto::TopicConfig& topic,
-                      Catalog::SourceGroup& into) {
-  constexpr std::int32_t kQueuesMax = 65'536;
-  std::vector<proto::Command> requests;
-  for (std::int32_t id = 0; id < std::min(topic.read_queue_count, kQueuesMax); ++id) {
-    requests.push_back(offset_request(group, topic.name, id));
-  }
-  TENON_TRY(const auto responses, source.ask_all(std::move(requests)));
-  for (std::int32_t id = 0; const proto::Command& response : responses) {
+Result<> ask_offsets(Source& source,
+                     const std::vector<proto::Command>& requests,
+                     Catalog& catalog) {
+  TENON_TRY(const auto responses, source.ask_all(requests));
+  for (std::size_t i = 0; i < responses.size(); ++i) {
+    const proto::Command& response = responses[i];
+    const std::string topic(requests[i].field("topic").value_or(""));
+    const auto id = static_cast<std::int32_t>(requests[i].field_long("queueId").value_or(0));
+    auto& into = catalog.groups[std::string(requests[i].field("consumerGroup").value_or(""))];
     if (const auto offset = response.field_long("offset"); response.code == 0 && offset) {
-      into.offsets[topic.name][id] = *offset;
+      into.offsets[topic][id] = *offset;
     } else if (response.code != proto::ResponseCode::kQueryNotFound) {
       const Error why = refusal_in(response);
       if (why.code == Errc::kBusy) {
         return why;
       }
       // A consumer group seldom reads its dead letters, and their topic shows the refusal itself.
-      if (why.code == Errc::kDenied && !topic.name.starts_with(proto::kDlqPrefix)) {
-        into.denied = fmt::format("its offsets in {} are not told: {}", topic.name, why.detail);
+      if (why.code == Errc::kDenied && !topic.starts_with(proto::kDlqPrefix)) {
+        into.denied = fmt::format("its offsets in {} are not told: {}", topic, why.detail);
       }
     }
-    ++id;
   }
   return ok();
 }
 
-Result<> read_named_group(Source& source, const std::string& group, Catalog& catalog) {
-  Catalog::SourceGroup& into = catalog.groups[group];
-  for (const auto& [name, topic] : catalog.topics) {
-    if (topic.group.empty()) {
-      TENON_TRY(read_offsets(source, group, topic.config, into));
+/// @param topics  by consumer group; those that the catalog lacks are left out
+Result<> read_offsets(Source& source,
+                      const std::map<std::string, Names>& topics,
+                      Catalog& catalog) {
+  constexpr std::int32_t kQueuesMax = 65'536;
+  constexpr std::size_t kBatch = 4096;
+  std::vector<proto::Command> requests;
+  for (const auto& [group, names] : topics) {
+    for (const std::string& name : names) {
+      const auto topic = catalog.topics.find(name);
+      const std::int32_t count =
+          topic == catalog.topics.end() ? 0 : topic->second.config.read_queue_count;
+      for (std::int32_t id = 0; id < std::min(count, kQueuesMax); ++id) {
+        requests.push_back(offset_request(group, name, id));
+      }
+      if (requests.size() >= kBatch) {
+        TENON_TRY(ask_offsets(source, requests, catalog));
+        requests.clear();
+      }
     }
   }
-  for (const std::string& name : failure_topics(group, into.offsets)) {
-    TENON_TRY(const auto config, read_topic(source, name, catalog));
-    if (config) {
-      add_topic(catalog, *config, group);
-      TENON_TRY(read_offsets(source, group, *config, into));
+  return ask_offsets(source, requests, catalog);
+}
+
+Result<> read_named_groups(Source& source,
+                           const Names& topics,
+                           const Names& groups,
+                           Catalog& catalog) {
+  TENON_TRY(const auto lists, ask_about(source, C::kQueryTopicsByConsumer, "group", groups));
+  std::map<std::string, Names> asked;
+  for (const auto& [group, response] : lists) {
+    Offsets& offsets = catalog.groups[group].offsets;
+    const auto list = proto::decode_topic_list(response.body);
+    if (response.code != 0 || !list) {  // RocketMQ's proxy has none
+      asked[group] = topics;
+      continue;
     }
-  }
-  proto::Command request{.code = C::kQueryTopicsByConsumer};
-  TENON_TRY(const auto response, source.ask(request.set("group", group)));
-  if (response.code != 0 && refusal_in(response).code == Errc::kBusy) {
-    return refusal_in(response);
-  }
-  if (const auto list = proto::decode_topic_list(response.body)) {  // RocketMQ's proxy has none
     for (const std::string& name : list.value().topics) {
-      into.offsets.try_emplace(name);
+      offsets.try_emplace(name);
+      asked[group].insert(name);
     }
   }
-  return ok();
+  TENON_TRY(read_offsets(source, asked, catalog));
+  Names failures;
+  for (const auto& [group, has] : catalog.groups) {
+    const Names& own = asked[group] = failure_topics(group, has.offsets);
+    failures.insert(own.begin(), own.end());
+  }
+  TENON_TRY(const auto configs, read_topics(source, failures, catalog));
+  for (const auto& [group, names] : asked) {
+    for (const std::string& name : names) {
+      if (configs.contains(name)) {
+        add_topic(catalog, configs.at(name), group);
+      }
+    }
+  }
+  return read_offsets(source, asked, catalog);
 }
 
 Result<Catalog> read_names(Source& source, const Patterns& topics, const Patterns& groups) {
   Catalog catalog;
-  for (const std::string& name : topics.all) {
-    TENON_TRY(const auto config, read_topic(source, name, catalog));
-    if (config && is_copyable_topic(name, source.broker(), source.cluster())) {
-      add_topic(catalog, *config, "");
+  Names names = topics.all;
+  names.insert({std::string(proto::kScheduleTopic), std::string(proto::kTimerTopic)});
+  TENON_TRY(const auto configs, read_topics(source, names, catalog));
+  for (const auto& [name, config] : configs) {
+    if (name == proto::kScheduleTopic || name == proto::kTimerTopic) {
+      catalog.waiting.emplace(name, config.read_queue_count);
+    } else if (is_copyable_topic(name, source.broker(), source.cluster())) {
+      add_topic(catalog, config, "");
     }
   }
-  for (const std::string& group : groups.all) {
-    TENON_TRY(read_named_group(source, group, catalog));
-  }
-  for (const std::string_view name : {proto::kScheduleTopic, proto::kTimerTopic}) {
-    TENON_TRY(const auto config, read_topic(source, std::string(name), catalog));
-    if (config) {
-      catalog.waiting.emplace(name, config->read_queue_count);
-    }
-  }
+  TENON_TRY(read_named_groups(source, topics.all, groups.all, catalog));
   return catalog;
 }
 

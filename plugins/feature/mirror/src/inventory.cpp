@@ -21,7 +21,9 @@ namespace {
 std::int64_t unread_by(const std::vector<ops::Backlog>& parts, std::string_view group) {
   std::int64_t sum = 0;
   for (const ops::Backlog& part : parts) {
-    sum += part.group == group ? part.messages : 0;
+    // Retries have no reader until their consumer group commits an offset.
+    const bool unclaimed = part.group.empty() && part.kind == ops::Backlog::Kind::kRetries;
+    sum += part.group == group || unclaimed ? part.messages : 0;
   }
   return sum;
 }
@@ -34,11 +36,50 @@ std::string subscribed_topic(const std::string& name) {
              : name;
 }
 
+ops::WaitingQuery first_waiting(const std::string& topic) {
+  return {.topic = topic, .limit = 1, .body = {.max_bytes = 0}};
+}
+
 }  // namespace
 
 ops::Result<proto::Command> Inventory::call(const ops::Broker& /*broker*/, proto::Command request) {
+  Question question(request.code, request.fields);
+  if (const auto found = answers_.find(question); found != answers_.end()) {
+    return found->second;
+  }
+  if (unanswered_) {
+    unanswered_->insert(std::move(question));
+    return Error{Errc::kBusy, "it is not asked yet"};
+  }
   TENON_TRY(auto response, source_.ask(std::move(request)));
   return response;
+}
+
+/// The counting code waits for each response, which over a long link takes more than an order may.
+/// So it first runs only to tell its next request for each topic, and those are sent together.
+Result<> Inventory::read_ahead(Names topics) {
+  constexpr int kPassesMax = 12;  // what is left then is asked singly
+  for (int pass = 0; pass < kPassesMax && !topics.empty(); ++pass) {
+    std::set<Question> questions;
+    std::erase_if(topics, [&](const std::string& topic) {
+      unanswered_.emplace();
+      static_cast<void>(backlog_of(topic).has_value());
+      static_cast<void>(ops::list_waiting(cluster_, first_waiting(topic)).has_value());
+      questions.insert(unanswered_->begin(), unanswered_->end());
+      return std::exchange(unanswered_, std::nullopt)->empty();
+    });
+    std::vector<proto::Command> requests;
+    requests.reserve(questions.size());
+    for (const Question& question : questions) {
+      requests.push_back({.code = question.first, .fields = question.second});
+    }
+    TENON_TRY(auto responses, source_.ask_all(std::move(requests)));
+    for (std::size_t i = 0; const Question& question : questions) {
+      answers_[question] = std::move(responses[i++]);
+    }
+  }
+  backlogs_.clear();  // one may have been counted without a response
+  return ok();
 }
 
 ops::Result<std::optional<proto::TopicRoute>> Inventory::route(const std::string& topic) {
@@ -142,14 +183,17 @@ ops::Result<Inventory::Backlogs> Inventory::backlog_of(const std::string& topic)
 }
 
 ops::Result<> Inventory::count_unselected(const std::string& group, const std::string& topic) {
+  const char* const remedy =
+      topic.starts_with(proto::kRetryPrefix) ? "name its consumer group in start" : "select it";
   TENON_TRY(const Backlogs parts, backlog_of(topic));
   if (const std::int64_t count = unread_by(parts, group); count > 0) {
     effect_.missing.insert(fmt::format(
-        "consumer group {} has {} to read in topic {}, which is not copied (select it, or consume "
+        "consumer group {} has {} to read in topic {}, which is not copied ({}, or consume "
         "them at the source)",
         group,
         ops::counted(count, "message"),
-        topic));
+        topic,
+        remedy));
   } else if (!proto::holds_failed_messages(topic)) {
     effect_.notes.push_back(
         fmt::format("consumer group {} also reads topic {}, which is not copied", group, topic));
@@ -157,14 +201,24 @@ ops::Result<> Inventory::count_unselected(const std::string& group, const std::s
   if (!unselected_.insert(topic).second || state_.moved_topics.contains(topic)) {
     return ok();
   }
-  // Only Tenon lists them.
-  const auto list =
-      ops::list_waiting(cluster_, {.topic = topic, .limit = 1, .body = {.max_bytes = 0}});
+  return count_waiting(
+      topic,
+      fmt::format("messages for consumer group {} wait for topic {}, which is not copied ({})",
+                  group,
+                  topic,
+                  remedy));
+}
+
+/// @param sentence  is what is missing if delayed or scheduled messages are bound for the topic
+ops::Result<> Inventory::count_waiting(const std::string& topic, std::string sentence) {
+  const auto list = ops::list_waiting(cluster_, first_waiting(topic));
   if (list && (!list.value().messages.empty() || list.value().withheld > 0)) {
-    effect_.missing.insert(fmt::format(
-        "messages for consumer group {} wait for topic {}, which is not copied (select it)",
-        group,
-        topic));
+    effect_.missing.insert(std::move(sentence));
+  } else if (list ? list.value().more
+                  : list.error().code == Errc::kUnsupported || list.error().code == Errc::kDenied) {
+    effect_.notes.push_back("the source does not tell whether messages wait for topic " + topic);
+  } else if (!list && list.error().code != Errc::kNotFound) {
+    return list.error();
   }
   return ok();
 }
@@ -181,7 +235,8 @@ ops::Result<> Inventory::count_skipped(const std::string& name, const Topic& top
                                        ops::counted(most, "unread message"),
                                        topic.reason));
   }
-  return ok();
+  return count_waiting(
+      name, fmt::format("messages wait for topic {} at the source: {}", name, topic.reason));
 }
 
 /// A consumer group that is not selected has no offset here, and may begin behind what it has to read.
@@ -195,7 +250,7 @@ ops::Result<> Inventory::count_strangers(const std::string& topic, const proto::
   }
   TENON_TRY(const auto list, proto::decode_group_list(readers.body));
   for (const std::string& group : list.groups) {
-    if (state_.groups.contains(group) || !is_copyable_group(group)) {
+    if (!is_stranger(group)) {
       continue;
     }
     TENON_TRY(const Backlogs parts, backlog_of(topic));
@@ -247,39 +302,84 @@ ops::Result<> Inventory::count_closed() {
   return ok();
 }
 
-Result<> Inventory::count_uncopied() {
-  for (const std::string& name : effect_.groups) {
-    const Group& group = state_.groups.at(name);
-    Names topics;
-    for (const auto& entry : group.latest) {
-      topics.insert(subscribed_topic(entry.first));
-    }
-    for (const std::string& topic : group.is_ours() ? topics : Names()) {
-      if (const auto copy = state_.topics.find(topic);
-          copy == state_.topics.end() || copy->second.phase == Phase::kSkipped) {
-        TENON_TRY(known(
-            fmt::format(
-                "what consumer group {} has to read in topic {}, which is not copied", name, topic),
-            count_unselected(name, topic)));
-      }
-    }
+Names Inventory::unselected_of(const std::string& name) const {
+  const Group& group = state_.groups.at(name);
+  // What an earlier mirror has brought here still looks unread at the source.
+  if (!group.is_ours() && (group.phase != Phase::kLocal || state_.moved_groups.contains(name))) {
+    return {};
   }
+  Names topics;
+  for (const auto& entry : group.latest) {
+    topics.insert(subscribed_topic(entry.first));
+  }
+  if (!group.is_ours()) {
+    topics.insert(std::string(proto::kRetryPrefix) + name);
+  }
+  std::erase_if(topics, [this](const std::string& topic) {
+    return state_.topics.contains(topic) && state_.topics.at(topic).phase != Phase::kSkipped;
+  });
+  return topics;
+}
+
+bool Inventory::is_stranger(const std::string& group) const {
+  return !state_.groups.contains(group) && is_copyable_group(group);
+}
+
+Result<> Inventory::note_unseen() {
+  TENON_TRY(const auto role, source_.ask({.code = proto::RequestCode::kGetRoleStatus}));
+  if (role.code == proto::ResponseCode::kRequestCodeNotSupported && !effect_.groups.empty()) {
+    effect_.notes.emplace_back(
+        "RocketMQ tells neither the members behind its gRPC proxy nor the POP messages that it "
+        "keeps in RocksDB; check those yourself");
+  }
+  return ok();
+}
+
+Result<> Inventory::count_uncopied() {
+  TENON_TRY(note_unseen());
+  Names skipped;
   std::vector<proto::Command> requests;
   for (const std::string& name : effect_.topics) {
     const Topic& topic = state_.topics.at(name);
     if (!topic.gone && !topic.is_ours()) {
-      TENON_TRY(known(fmt::format("what topic {} holds", name), count_skipped(name, topic)));
+      skipped.insert(name);
     } else if (topic.readable > 0 && topic.group.empty()) {
       requests.push_back({.code = proto::RequestCode::kQueryTopicConsumeByWho});
       requests.back().set("topic", name);
     }
   }
   TENON_TRY(const auto readers, source_.ask_all(requests));
+  Names counted = skipped;
+  for (std::size_t i = 0; i < readers.size(); ++i) {
+    if (const auto list = proto::decode_group_list(readers[i].body);
+        list && std::ranges::any_of(list.value().groups, [this](const std::string& group) {
+          return is_stranger(group);
+        })) {
+      counted.emplace(requests[i].field("topic").value_or(""));
+    }
+  }
+  for (const std::string& name : effect_.groups) {
+    counted.merge(unselected_of(name));
+  }
+  TENON_TRY(read_ahead(std::move(counted)));
+  for (const std::string& name : effect_.groups) {
+    for (const std::string& topic : unselected_of(name)) {
+      TENON_TRY(known(
+          fmt::format(
+              "what consumer group {} has to read in topic {}, which is not copied", name, topic),
+          count_unselected(name, topic)));
+    }
+  }
+  for (const std::string& name : skipped) {
+    TENON_TRY(known(fmt::format("what topic {} holds", name),
+                    count_skipped(name, state_.topics.at(name))));
+  }
   for (std::size_t i = 0; i < readers.size(); ++i) {
     const std::string topic(requests[i].field("topic").value_or(""));
     TENON_TRY(known(fmt::format("what other consumer groups have to read in topic {}", topic),
                     count_strangers(topic, readers[i])));
   }
+  answers_.clear();
   return known("what its closed queues hold", count_closed());
 }
 
@@ -385,9 +485,47 @@ ops::Result<> Inventory::count_revivals() {
   return ok();
 }
 
+/// The retries of a consumer group that has moved are not copied again. Those of this wave's topics count.
+ops::Result<> Inventory::count_late_retries(Waiting& waiting) {
+  std::map<std::string, std::string, std::less<>> owners;  // by retry topic
+  for (const auto& [name, group] : state_.groups) {
+    if (group.phase == Phase::kLocal && !group.gone && state_.moved_groups.contains(name)) {
+      owners[std::string(proto::kRetryPrefix) + name] = name;
+    }
+  }
+  const auto count = [&](const proto::MessageView& retry) {
+    const auto owner = owners.find(retry.topic.starts_with(proto::kRetryPrefix)
+                                       ? retry.topic
+                                       : property_of(retry, proto::prop::kRealTopic));
+    const std::string topic(property_of(retry, proto::prop::kRetryTopic));
+    if (owner != owners.end() && effect_.topics.contains(topic) &&
+        !state_.moved_topics.contains(topic)) {
+      effect_.missing.insert(fmt::format(
+          "consumer group {} has moved before, so its retries of topic {} are not copied (consume "
+          "them at the source)",
+          owner->second,
+          topic));
+    }
+  };
+  TENON_TRY(owners.empty() ? ok() : waiting.for_each_waiting(count));
+  for (const auto& [retries, name] : owners) {
+    const Offsets& latest = state_.groups.at(name).latest;
+    if (std::ranges::none_of(
+            latest, [this](const auto& one) { return effect_.topics.contains(one.first); })) {
+      continue;
+    }
+    TENON_TRY(const auto queues, ops::find_queues(cluster_, retries));
+    for (const ops::QueueRange& range : queues) {
+      TENON_TRY(scan(retries, range.queue, offset_in(latest, retries, range.queue), count));
+    }
+  }
+  return ok();
+}
+
 Result<> Inventory::count_undecided(Waiting& waiting) {
   // In the order in which a message moves.
   TENON_TRY(known("whether transactions are open", count_transactions()));
+  TENON_TRY(known("the retries of consumer groups that have moved", count_late_retries(waiting)));
   TENON_TRY(const auto pops, waiting.pops_in_flight());
   for (const auto& [group, until_ms] : pops) {
     effect_.missing.insert(

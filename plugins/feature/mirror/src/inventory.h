@@ -11,7 +11,10 @@
 
 #include <functional>
 #include <map>
+#include <optional>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace tenon::mirror {
@@ -43,20 +46,27 @@ class Inventory final : private ops::Transport {
 
  private:
   using Backlogs = std::vector<ops::Backlog>;
+  using Question = std::pair<std::int32_t, decltype(proto::Command::fields)>;
   using Visit = std::function<void(const proto::MessageView&)>;
 
   ops::Result<proto::Command> call(const ops::Broker& broker, proto::Command request) override;
   ops::Result<std::optional<proto::TopicRoute>> route(const std::string& topic) override;
   ops::Result<> delete_route(const proto::KvTable& fields) override;
 
+  Result<> read_ahead(Names topics);
+  Names unselected_of(const std::string& name) const;  ///< of a consumer group's topics
+  bool is_stranger(const std::string& group) const;
+  Result<> note_unseen();
   Result<> known(std::string_view what, const ops::Result<>& counted);
   void count_expired(const std::string& name, const Topic& topic, const std::string& group);
   ops::Result<Backlogs> backlog_of(const std::string& topic);
   ops::Result<> count_unselected(const std::string& group, const std::string& topic);
+  ops::Result<> count_waiting(const std::string& topic, std::string sentence);
   ops::Result<> count_skipped(const std::string& name, const Topic& topic);
   ops::Result<> count_strangers(const std::string& topic, const proto::Command& readers);
   ops::Result<> count_closed();
   ops::Result<> count_transactions();
+  ops::Result<> count_late_retries(Waiting& waiting);
   ops::Result<> count_revivals();
   ops::Result<std::int64_t> committed(std::string_view group,
                                       std::string_view topic,
@@ -72,7 +82,9 @@ class Inventory final : private ops::Transport {
   Effect& effect_;
   ops::Cluster cluster_{*this, {{.name = source_.broker()}}};
   std::map<std::string, Backlogs> backlogs_{};
-  Names unselected_{};  ///< topics that the consumer groups read too
+  std::map<Question, proto::Command> answers_{};
+  std::optional<std::set<Question>> unanswered_{};  ///< while it reads ahead
+  Names unselected_{};                              ///< topics that the consumer groups read too
 };
 
 }  // namespace tenon::mirror

@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <span>
 
 namespace tenon::mirror {
 namespace {
@@ -20,6 +21,22 @@ std::int32_t response_code_of(Errc code) {
   return passes                    ? Code::kSystemBusy
          : code == Errc::kNotFound ? Code::kQueryNotFound
                                    : Code::kSystemError;
+}
+
+Result<> check_readable(Source& source, std::span<const proto::Command> pulls) {
+  constexpr std::size_t kBatch = 32;  // each response may have a large message
+  while (!pulls.empty()) {
+    const auto batch = pulls.first(std::min(pulls.size(), kBatch));
+    TENON_TRY(auto responses, source.ask_all(std::vector(batch.begin(), batch.end())));
+    for (std::size_t i = 0; i < responses.size(); ++i) {
+      if (const auto pulled = Pulled::from(std::move(responses[i])); !pulled) {
+        return refused(fmt::format(
+            "{} cannot be read: {}", batch[i].field("topic").value_or(""), pulled.error().detail));
+      }
+    }
+    pulls = pulls.subspan(batch.size());
+  }
+  return ok();
 }
 
 }  // namespace
@@ -146,15 +163,12 @@ Result<Effect> Mirror::start(const Order& order) {
   TENON_TRY(const Catalog catalog, read_catalog(source_, topics, groups, true));
   Effect effect;
   Names in_use;
+  std::vector<proto::Command> probes;
   for (const auto& [name, theirs] : catalog.topics) {
     const auto known = state_.topics.find(name);
     effect.topics.insert(name);
     if (!catalog.from_tables && known == state_.topics.end() && theirs.group.empty()) {
-      // A route needs no right.
-      TENON_TRY(auto response, source_.ask(pull_request(name, 0, 0, 1)));
-      if (const auto pulled = Pulled::from(std::move(response)); !pulled) {
-        return refused(fmt::format("{} cannot be read: {}", name, pulled.error().detail));
-      }
+      probes.push_back(pull_request(name, 0, 0, 1));  // a route needs no right
     }
     if (!theirs.refusal.empty()) {
       effect.notes.push_back(fmt::format("{} is not copied: {}", name, theirs.refusal));
@@ -163,6 +177,7 @@ Result<Effect> Mirror::start(const Order& order) {
       in_use.insert(name);
     }
   }
+  TENON_TRY(check_readable(source_, probes));
   const bool adds =
       topics.all != state_.topic_patterns.all || groups.all != state_.group_patterns.all;
   TENON_TRY(const auto events,

@@ -53,10 +53,10 @@ Result<> Mirror::check_groups(Effect& effect) {
   std::vector<proto::Command> requests;
   for (const std::string& name : effect.groups) {
     const Group& group = state_.groups.at(name);
-    const std::string& why = !group.follows()     ? group.reason
-                             : local_.group(name) ? group.denied
-                                                  : group.note;
-    if (!why.empty() && !group.gone && group.phase != Phase::kLocal && !state_.promoted) {
+    const std::string& why = group.phase == Phase::kConflict ? group.reason
+                             : local_.group(name)            ? group.denied
+                                                             : group.note;
+    if (!why.empty() && !group.gone && !state_.promoted) {
       effect.missing.insert(fmt::format("consumer group {} is not copied: {}", name, why));
     }
     if (group.follows() && local_.has_members(name)) {
@@ -222,11 +222,12 @@ Result<Effect> Mirror::take_stock(const Order& order, bool& exact) {
 
 Result<> Mirror::carry_out_promotion(const Order& order, const Effect& effect, bool exact) {
   TENON_TRY(auto offsets, local_.offsets());
-  const bool opens = std::ranges::any_of(effect.topics, [this](const std::string& name) {
-    return state_.topics.at(name).is_ours() && !state_.topics.at(name).is_promoted();
+  const bool opens = std::ranges::any_of(effect.topics, [&](const std::string& name) {
+    const Topic& topic = state_.topics.at(name);
+    return topic.is_ours() && !topic.is_promoted() && (topic.group.empty() || order.has("force"));
   });
   // A consumer that runs on, or keeps its own offsets, may have read beyond the end of a copy.
-  TENON_TRY(opens && order.has("force") ? local_.note_cut() : ok());
+  TENON_TRY(opens ? local_.note_cut() : ok());
   for (const std::string& name : effect.groups) {
     if (Group& group = state_.groups.at(name); group.follows()) {
       hand_over(name, group, std::move(offsets[name]), exact);

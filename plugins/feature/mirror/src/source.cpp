@@ -177,7 +177,7 @@ Result<std::optional<proto::TopicRoute>> Source::route(const std::string& topic)
 }
 
 Result<std::map<std::string, proto::TopicRoute>> Source::routes(
-    const std::set<std::string>& topics) {
+    const std::set<std::string>& topics, std::map<std::string, std::string>* denied) {
   std::vector<proto::Command> requests;
   for (const std::string& topic : topics) {
     requests.push_back({.code = proto::RequestCode::kGetRouteinfoByTopic});
@@ -189,6 +189,8 @@ Result<std::map<std::string, proto::TopicRoute>> Source::routes(
   for (const proto::Command& response : responses) {
     if (response.code == 0) {
       TENON_TRY(found[*topic], proto::decode_topic_route(response.body));
+    } else if (denied != nullptr && refusal_in(response).code == Errc::kDenied) {
+      (*denied)[*topic] = refusal_in(response).detail;
     } else if (response.code != proto::ResponseCode::kTopicNotExist) {
       return refusal_in(response);
     }

@@ -58,8 +58,9 @@ class Source {
   /// @return kNotFound if the source has no broker group of this name
   Result<> locate(const std::set<std::string>& topics);
   Result<std::optional<proto::TopicRoute>> route(const std::string& topic);
-  /// Leaves out the topics that have none.
-  Result<std::map<std::string, proto::TopicRoute>> routes(const std::set<std::string>& topics);
+  /// Leaves out the topics that have none. @param denied  if given, it receives refusals by topic
+  Result<std::map<std::string, proto::TopicRoute>> routes(
+      const std::set<std::string>& topics, std::map<std::string, std::string>* denied = nullptr);
   /// Of all its broker groups.
   Result<std::vector<std::string>> topic_names();
 

@@ -247,6 +247,15 @@ Result<std::map<std::string, std::int64_t>> Waiting::pops_in_flight() {
   return until;
 }
 
+Result<> Waiting::for_each_waiting(const std::function<void(const proto::MessageView&)>& visit) {
+  return for_each_kept([&](const Kept& kept) -> Result<bool> {
+    if (!is_spent(kept)) {
+      visit(kept.message);
+    }
+    return true;
+  });
+}
+
 tenon_status Waiting::keep(const proto::MessageView& message) {
   const std::int64_t due_ms =
       message.topic == proto::kScheduleTopic

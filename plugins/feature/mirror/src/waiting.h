@@ -42,6 +42,8 @@ class Waiting {
   bool has_expired() const noexcept;
   /// Until when each consumer group may have POP messages in flight at RocketMQ.
   Result<std::map<std::string, std::int64_t>> pops_in_flight();
+  /// Shows each message that still waits at the source.
+  Result<> for_each_waiting(const std::function<void(const proto::MessageView&)>& visit);
   Recalls& recalls() noexcept { return recalls_; }  ///< those that this broker has taken
 
   /// @return the status of the append; TENON_UNCHANGED if the message is of no interest
