@@ -151,6 +151,12 @@ def retries_of_a_later_wave(ctx):
     fails(copy.tool(*end), "its retries of topic U are not copied")
     source.commit("G", RETRIES, 2)
     wait_for("it could end", lambda: copy.tool(*end, "--dry-run").returncode == 0)
+    source.create(of_pop := f"{RETRIES}_U")  # RocketMQ keeps the retries of POP in such a topic.
+    source.send(of_pop, "popped")
+    source.commit("G", of_pop, 0)
+    fails(copy.tool(*end, "--dry-run"), "its retries of topic U are not copied")
+    source.commit("G", of_pop, 1)
+    wait_for("it could end", lambda: copy.tool(*end, "--dry-run").returncode == 0)
     fail_one("U", 2)
     fails(copy.tool(*end), "its retries of topic U are not copied")
 

@@ -36,6 +36,14 @@ std::string subscribed_topic(const std::string& name) {
              : name;
 }
 
+std::string late_retries(std::string_view group, std::string_view topic) {
+  return fmt::format(
+      "consumer group {} has moved before, so its retries of topic {} are not copied (consume "
+      "them at the source)",
+      group,
+      topic);
+}
+
 ops::WaitingQuery first_waiting(const std::string& topic) {
   return {.topic = topic, .limit = 1, .body = {.max_bytes = 0}};
 }
@@ -485,6 +493,26 @@ ops::Result<> Inventory::count_revivals() {
   return ok();
 }
 
+/// RocketMQ keeps them in a topic for each pair of consumer group and topic, under one of two names.
+ops::Result<> Inventory::count_late_pop_retries(const std::string& group, const Offsets& latest) {
+  for (const auto& [topic, offsets] : latest) {
+    if (!effect_.topics.contains(topic) || state_.moved_topics.contains(topic)) {
+      continue;
+    }
+    for (const char separator : {'_', '+'}) {
+      const auto retries = fmt::format("{}{}{}{}", proto::kRetryPrefix, group, separator, topic);
+      TENON_TRY(const auto routed, route(retries));
+      if (!routed && !latest.contains(retries)) {
+        continue;
+      }
+      TENON_TRY(const std::int64_t from, committed(group, retries, 0));
+      const std::string sentence = late_retries(group, topic);
+      TENON_TRY(scan(retries, 0, from, [&](const auto&) { effect_.missing.insert(sentence); }));
+    }
+  }
+  return ok();
+}
+
 /// The retries of a consumer group that has moved are not copied again. Those of this wave's topics count.
 ops::Result<> Inventory::count_late_retries(Waiting& waiting) {
   std::map<std::string, std::string, std::less<>> owners;  // by retry topic
@@ -500,11 +528,7 @@ ops::Result<> Inventory::count_late_retries(Waiting& waiting) {
     const std::string topic(property_of(retry, proto::prop::kRetryTopic));
     if (owner != owners.end() && effect_.topics.contains(topic) &&
         !state_.moved_topics.contains(topic)) {
-      effect_.missing.insert(fmt::format(
-          "consumer group {} has moved before, so its retries of topic {} are not copied (consume "
-          "them at the source)",
-          owner->second,
-          topic));
+      effect_.missing.insert(late_retries(owner->second, topic));
     }
   };
   TENON_TRY(owners.empty() ? ok() : waiting.for_each_waiting(count));
@@ -514,6 +538,7 @@ ops::Result<> Inventory::count_late_retries(Waiting& waiting) {
             latest, [this](const auto& one) { return effect_.topics.contains(one.first); })) {
       continue;
     }
+    TENON_TRY(count_late_pop_retries(name, latest));
     TENON_TRY(const auto queues, ops::find_queues(cluster_, retries));
     for (const ops::QueueRange& range : queues) {
       TENON_TRY(scan(retries, range.queue, offset_in(latest, retries, range.queue), count));

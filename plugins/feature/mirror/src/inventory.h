@@ -66,6 +66,7 @@ class Inventory final : private ops::Transport {
   ops::Result<> count_strangers(const std::string& topic, const proto::Command& readers);
   ops::Result<> count_closed();
   ops::Result<> count_transactions();
+  ops::Result<> count_late_pop_retries(const std::string& group, const Offsets& latest);
   ops::Result<> count_late_retries(Waiting& waiting);
   ops::Result<> count_revivals();
   ops::Result<std::int64_t> committed(std::string_view group,

@@ -208,7 +208,7 @@ Result<> Mirror::round() {
                          from_tables_ || ++rounds_ % kTableRounds == 0));
   from_tables_ = catalog.from_tables;
   TENON_TRY(waiting_.learn_levels());
-  const Result<> reviewed = waiting_.review();  // its failure stops no copying
+  Result<> reviewed = waiting_.review();  // its failure stops no copying
   discover_groups(catalog);
   discover_topics(catalog, false);
   settle_waiting(catalog);
