@@ -434,7 +434,8 @@ def errors_like_java(ctx):
         # An exception's text names Java's classes; what clients and tools rely on are the texts of the checks.
         if a[1] != b[1] and "Exception" not in b[1] and "at java." not in b[1]:
             bad.append(f"remark {a[1][:200]!r}, Java's {b[1][:200]!r}")
-        if set(a[2]) != set(b[2]):
+        of_version_5 = {"topicSysFlag", "groupSysFlag"} if "nextBeginOffset" in b[2] else set()
+        if set(a[2]) != set(b[2]) | of_version_5:
             bad.append(f"fields {sorted(a[2])}, Java's {sorted(b[2])}")
         elif a[0] == 0 or "nextBeginOffset" in a[2]:
             bad += [f"field {k} is {a[2][k]}, Java's {v}" for k, v in b[2].items() if k not in changing and a[2][k] != v]

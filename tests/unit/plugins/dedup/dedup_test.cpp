@@ -50,7 +50,9 @@ struct DedupBroker {
     REQUIRE_MESSAGE(r.code == 0, r.remark);
     std::string told;
     for (const auto& [name, value] : r.fields) {
-      told += name + "=" + value + " ";
+      if (name != "transactionId") {  // It repeats the id that this send has.
+        told += name + "=" + value + " ";
+      }
     }
     last = r;
     return told;
