@@ -83,6 +83,11 @@ class Script:
 
     def note(self, name, response):
         fields = dict(response.ext)
+        # These fields of RocketMQ 5 were added after the recording.
+        if response.code == CHECK:
+            assert (fields.pop("bname"), fields.pop("topic")) == ("broker-a", "T")
+        elif "queueOffset" in fields:
+            assert fields.pop("transactionId") == name
         if handle := fields.get("recallHandle"):
             fields["recallHandle"] = base64.urlsafe_b64decode(handle).decode()
         self.responses[name] = [response.code, response.remark, [masked(f"{k}={v}") for k, v in fields.items()]]

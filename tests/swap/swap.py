@@ -5,6 +5,7 @@ import os
 import resource
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -295,10 +296,10 @@ def services(ctx):
 
     assert "service.0" in broker.reload(service=http())["applied"] and console() == "read-only"
     assert "service.0" in broker.reload(service=http(writable=True))["applied"] and console() == "writable"
-    assert (
-        "change listen" in failure(broker.reload(service=http(listen=broker.address)), "service")
-        and console() == "writable"
-    )
+    with socket.create_server(("127.0.0.1", 0)) as stranger:
+        taken = f"127.0.0.1:{stranger.getsockname()[1]}"
+        assert "change listen" in failure(broker.reload(service=http(listen=taken)), "service")
+    assert console() == "writable"
     assert broker.reload(service=[])["not_applied"] == [] and not cluster.listening(address)
 
 
