@@ -353,7 +353,7 @@ def in_a_batch(ctx):
         for topic, codec in [("T", None), ("Kept", None), *(("Packed", codec) for codec in packed.CODECS)]:
             before = c.offset(remoting.MAX_OFFSET, topic, 0)
             for wish in wishes:
-                refused = send_batch(topic, codec, {}, {}, wish, {})
+                refused = send_batch(topic, codec, {}, {}, {"KEYS": "k"} | wish, {})
                 assert refused.code == 13 and next(iter(wish)) in refused.remark, (topic, codec, wish, refused)
                 assert send_batch(topic, codec, wish, {}, {}).code == 13, (topic, codec, wish)
             assert int(ok(send_batch(topic, codec, {}, *idle)).ext["queueOffset"]) == before

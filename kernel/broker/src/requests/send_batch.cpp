@@ -28,6 +28,7 @@ struct BatchSurvey {
   std::size_t longest_properties = 0;
   bool whole = false;      ///< the body ends with an entry
   bool misstated = false;  ///< an entry begins with another size than it has
+  bool may_wish = false;   ///< may_have_wish() of an entry
 };
 
 /// A batch as it has come.
@@ -137,6 +138,7 @@ BatchSurvey survey_batch(std::span<const std::byte> body) noexcept {
   for (proto::BatchEntry entry; reader.next(entry); ++survey.count) {
     survey.longest_properties = std::max(survey.longest_properties, entry.properties.size());
     survey.misstated = survey.misstated || load_be<std::uint32_t>(at) != entry_bytes(entry);
+    survey.may_wish = survey.may_wish || may_have_wish(entry.properties);
     at += entry_bytes(entry);
   }
   survey.whole = reader.ok();
@@ -269,8 +271,8 @@ bool SendProcessor::add_plain_batch(IoState& io,
     split = settle_queues(target.queues, *target.topic, target.queue_id);
     target.answer_queue_id = target.queue_id;
   }
-  if (const auto refusal =
-          check_batch_wishes(s_.log, s_.clock, plan.properties, request.command.body)) {
+  const auto wishing = survey.may_wish ? request.command.body : std::span<const std::byte>();
+  if (const auto refusal = check_batch_wishes(s_.log, s_.clock, plan.properties, wishing)) {
     refuse(request, refusal->code, refusal->remark);
     return false;
   }
