@@ -17,6 +17,9 @@ endforeach()
 if(NOT TENON_SERVERS)
   return()
 endif()
+
+# Libraries that the tool shares with plug-ins.
+add_subdirectory(ops)
 add_subdirectory(storage/tool)
 
 # The presets build in build/<preset> and share build/cargo, so the crates are compiled once.

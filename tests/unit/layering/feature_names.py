@@ -49,7 +49,7 @@ def constants(*folders):
 
 OWN = {
     text
-    for _, text in constants("plugins/feature", "plugins/storage/archive", "sdk/ops")
+    for _, text in constants("plugins/feature", "plugins/storage/archive", "plugins/ops")
     if text.isupper() and "_" in text
 }
 FOREIGN = re.compile(rf"\b(?:{FAMILIES}|{'|'.join(OWN)})\b")
