@@ -46,6 +46,12 @@ impl<T: Value> Key<T> {
         self.flags |= TENON_KEY_SECRET;
         self
     }
+
+    /// Lets the members of a broker group differ in the value.
+    pub const fn per_node(mut self) -> Self {
+        self.flags |= TENON_KEY_PER_NODE;
+        self
+    }
 }
 
 /// A [`Key`] of any type.

@@ -63,6 +63,7 @@ pub const TENON_TYPE_TABLE: u32 = 8;
 pub const TENON_KEY_REQUIRED: u32 = 1;
 pub const TENON_KEY_RELOADABLE: u32 = 2;
 pub const TENON_KEY_SECRET: u32 = 4;
+pub const TENON_KEY_PER_NODE: u32 = 8;
 
 pub const TENON_PLUGIN_SINGLETON: u32 = 1;
 pub const TENON_PLUGIN_REPLACEABLE: u32 = 2;

@@ -16,6 +16,7 @@ tenon_library(base LAYER 1
     include/tenon/base/escape.h
     include/tenon/base/file.h
     include/tenon/base/file_calls.h
+    include/tenon/base/finding.h
     include/tenon/base/gate.h
     include/tenon/base/host_port.h
     include/tenon/base/http_url.h

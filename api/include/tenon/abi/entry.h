@@ -44,7 +44,14 @@ enum {
   TENON_TYPE_ARRAY = 7, /* only with child */
   TENON_TYPE_TABLE = 8  /* only with child */
 };
-enum { TENON_KEY_REQUIRED = 1, TENON_KEY_RELOADABLE = 2, TENON_KEY_SECRET = 4 };
+enum {
+  TENON_KEY_REQUIRED = 1,
+  TENON_KEY_RELOADABLE = 2,
+  TENON_KEY_SECRET = 4,
+  /* Since 1.6. The members of a broker group may differ in it, as in an address or a folder. They
+   * compare all other options that are no secrets. */
+  TENON_KEY_PER_NODE = 8
+};
 
 /* One option of the plug-in, for the list command and for the check of misspelt keys. */
 typedef struct tenon_config_key {

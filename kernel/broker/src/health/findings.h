@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tenon/base/clock.h"
+#include "tenon/base/finding.h"
 
 #include <chrono>
 #include <cstdint>
@@ -20,22 +21,6 @@ class JsonWriter;
 namespace tenon::broker {
 
 class MetricWriter;
-
-/// As TENON_FINDING_WARNING and TENON_FINDING_CRITICAL.
-enum class Severity : std::uint8_t { kWarning, kCritical };
-
-/// The texts are those of tenon_finding. Several may have one id.
-struct Finding {
-  Severity severity = Severity::kWarning;
-  std::string id{};
-  std::string cause{};
-  std::string remedy{};
-  std::string page{};
-  /// It is listed once its id has been reported for so long without a break. That keeps out what
-  /// every start and every change of master brings.
-  std::chrono::seconds grace{0};
-  std::string plugin{};  ///< that has reported it; empty for the kernel
-};
 
 /// Thread: any. Readers get the last round's list, so a source that hangs holds up none of them.
 class Findings {

@@ -5,6 +5,7 @@
 #include "tables/topics.h"
 #include "util/local_address.h"
 
+#include "tenon/base/finding.h"
 #include "tenon/net/io_pool.h"
 #include "tenon/net/tls.h"
 #include "tenon/proto/command.h"
@@ -47,7 +48,8 @@ struct Registration {
   /// None has ever listed it, or all deny it. Name servers that are down deny nothing: clients keep
   /// their routes.
   bool shut_out = true;
-  std::string problem{};  ///< with one of those that are not admitting
+  std::string problem{};            ///< with one of those that are not admitting
+  std::vector<Finding> findings{};  ///< The name servers have reported these about themselves.
 };
 
 /// Each name server has a thread and a connection of its own with one request at a time, so that

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tenon/base/clock.h"
+#include "tenon/base/finding.h"
 #include "tenon/base/result.h"
 #include "tenon/tls/options.h"
 
@@ -62,6 +63,8 @@ struct NamesrvHooks {
   std::function<std::unique_ptr<net::ConnectionHandler>(net::ConnectionHandler&)> intercept{};
   /// Asked before each request is handled; must outlive the server.
   const host::Interceptors* interceptors = nullptr;
+  /// Gives what is wrong with this server, which registering brokers are told. It must not block.
+  std::function<std::vector<Finding>()> findings{};
 };
 
 /// The tables at one moment, and counts since the start.

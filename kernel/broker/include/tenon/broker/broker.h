@@ -3,6 +3,7 @@
 
 #include "tenon/base/clock.h"
 #include "tenon/base/config_node.h"
+#include "tenon/base/finding.h"
 #include "tenon/base/result.h"
 #include "tenon/broker/config.h"
 #include "tenon/host/plugin_list.h"
@@ -66,6 +67,8 @@ struct BrokerHooks {
   /// cluster_factory() of tenon::cluster. Null: the broker runs alone; it cannot replicate, and
   /// exchanges no requests with other broker groups.
   const ClusterFactory* cluster = nullptr;
+  /// Appends the findings of the program around the broker. Thread: a worker.
+  std::function<void(std::vector<Finding>&)> findings{};
 };
 
 /// Life cycle: start() → serving → stop() → destructor (which stops if nobody did).

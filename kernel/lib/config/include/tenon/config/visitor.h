@@ -51,7 +51,8 @@ struct KeyInfo {
   std::string_view unit{};      ///< only where the name does not say it
   std::int64_t min = std::numeric_limits<std::int64_t>::min();  ///< of integers and list elements
   std::int64_t max = std::numeric_limits<std::int64_t>::max();
-  bool secret = false;  ///< the value appears in no message or log
+  bool secret = false;    ///< the value appears in no message or log
+  bool per_node = false;  ///< The members of a broker group may differ in it.
 };
 
 /// Thread: one.

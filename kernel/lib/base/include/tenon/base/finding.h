@@ -1,0 +1,26 @@
+// A finding is something that is wrong with a server now. Each id has a row in docs/findings.md.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <string>
+
+namespace tenon {
+
+/// As TENON_FINDING_WARNING and TENON_FINDING_CRITICAL.
+enum class Severity : std::uint8_t { kWarning, kCritical };
+
+/// The texts are those of tenon_finding. Several may have one id.
+struct Finding {
+  Severity severity = Severity::kWarning;
+  std::string id{};
+  std::string cause{};
+  std::string remedy{};
+  std::string page{};
+  /// It is listed once its id has been reported for so long without a break. That keeps out what
+  /// every start and every change of master brings.
+  std::chrono::seconds grace{0};
+  std::string plugin{};  ///< that has reported it; empty for the kernel
+};
+
+}  // namespace tenon
