@@ -31,7 +31,7 @@ typedef struct tenon_send_attempt {
   int64_t cost_ms; /* after: since this attempt began */
 } tenon_send_attempt;
 
-/* Adds a property to a message, unless it has one of that name. Both texts are copied. */
+/* Adds a property to a message, unless it has one of that name or the value is blank. Both texts are copied. */
 typedef void (*tenon_add_property_fn)(void* to, const char* name, const char* value);
 
 /* `check` and the first `before` are called on the sending thread, everything else there or on a thread of the client: they

@@ -11,12 +11,14 @@ extern "C" {
 
 /* Later versions may add kinds. */
 typedef enum tenon_client_event_kind {
-  TENON_CLIENT_EVENT_ACCESS_DENIED = 0,   /* wrong credentials, or the account lacks a right */
-  TENON_CLIENT_EVENT_SERVER_LOST = 1,     /* a broker or name server does not respond */
-  TENON_CLIENT_EVENT_SERVER_BACK = 2,     /* it responds again */
-  TENON_CLIENT_EVENT_COMMIT_FAILED = 3,   /* a consumer's offset was not stored */
-  TENON_CLIENT_EVENT_REBALANCED = 4,      /* this member has gained or lost queues of the topic */
-  TENON_CLIENT_EVENT_MESSAGE_GIVEN_UP = 5 /* now a dead letter, or dropped when broadcasting */
+  TENON_CLIENT_EVENT_ACCESS_DENIED = 0,    /* wrong credentials, or the account lacks a right */
+  TENON_CLIENT_EVENT_SERVER_LOST = 1,      /* a broker or name server does not respond */
+  TENON_CLIENT_EVENT_SERVER_BACK = 2,      /* it responds again */
+  TENON_CLIENT_EVENT_COMMIT_FAILED = 3,    /* a consumer's offset was not stored */
+  TENON_CLIENT_EVENT_REBALANCED = 4,       /* this member has gained or lost queues of the topic */
+  TENON_CLIENT_EVENT_MESSAGE_GIVEN_UP = 5, /* now a dead letter, or dropped when broadcasting */
+  /* A transaction's commit was rejected, or its outcome stays unknown, after its send had returned. */
+  TENON_CLIENT_EVENT_TRANSACTION_UNCONFIRMED = 6
 } tenon_client_event_kind;
 
 /* Texts that do not apply are "". */
@@ -64,7 +66,7 @@ typedef struct tenon_queue_statistics {
   int64_t lag; /* messages from the oldest of those to the end of the queue; -1: unknown */
 } tenon_queue_statistics;
 
-/* A broker or name server, as the last heartbeat or route query found it. */
+/* A broker or name server, as the connections to it show it. */
 typedef struct tenon_server_statistics {
   size_t size;
   const char* address;

@@ -23,7 +23,9 @@ typedef struct tenon_transaction_listener {
   int32_t (*execute)(void* arg, const tenon_message* message, const tenon_receipt* half);
   /* Says later what became of one, when the broker did not hear of the end: maybe of a message of another member of the group,
    * or of this one before it was started again, so the state has to be looked up where all of them find it. A commit can be lost,
-   * so a check may follow it. The send may fail with response 604 if a check has rolled back first. */
+   * so a check may follow it. After half a second the send waits for the broker's verdict on a commit: it fails with response 604
+   * if a check has rolled back first, and otherwise if no verdict comes. After a quicker transaction such a failure is a
+   * TENON_CLIENT_EVENT_TRANSACTION_UNCONFIRMED. */
   int32_t (*check)(void* arg, const tenon_delivery* stored);
 } tenon_transaction_listener;
 

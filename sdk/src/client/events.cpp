@@ -30,6 +30,8 @@ std::string_view headline_of(EventKind kind) noexcept {
       return "queues rebalanced";
     case EventKind::kMessageGivenUp:
       return "message given up";
+    case EventKind::kTransactionUnconfirmed:
+      return "transaction not confirmed";
   }
   return "event";
 }

@@ -17,6 +17,9 @@ enum class EventKind : std::uint8_t {
   kCommitFailed,    ///< a broker, or the local file, has not stored a consumer's offset
   kRebalanced,      ///< this member has gained or lost queues of the topic
   kMessageGivenUp,  ///< it went to the dead letter queue, or a broadcasting consumer dropped it
+  /// A transaction's commit has failed after its send had returned. With `outcome_unknown` a check-back
+  /// may still deliver the message; without, the broker has rejected the commit for good.
+  kTransactionUnconfirmed,
 };
 
 /// Members that do not apply to it are empty.

@@ -50,6 +50,7 @@ struct SendHook {
 };
 
 /// Puts properties for a message into `add`; a name that the message has already is left alone.
+/// One whose value is empty or blank is left out.
 using AddProperties = std::function<void(const Message&, std::map<std::string, std::string>& add)>;
 
 /// A hook that adds properties, such as a trace context. It runs once for each message, on the thread

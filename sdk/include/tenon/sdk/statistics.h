@@ -47,7 +47,7 @@ struct QueueStatistics {
   std::optional<std::int64_t> lag{};
 };
 
-/// A broker or name server, as the last heartbeat or route query found it.
+/// A broker or name server, as the connections to it show it.
 struct ServerStatistics {
   std::string address{};
   bool reachable = false;

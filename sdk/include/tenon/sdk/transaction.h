@@ -40,7 +40,12 @@ struct TransactionReceipt {
 /// became of one, when the broker did not hear of the end: maybe of a message of another member of
 /// the group, or of this one before it was started again, so the state has to be looked up where all
 /// of them find it. Both may be called at the same time; an exception means kUnknown. A commit can be
-/// lost, so a check may follow it. send() may fail with response 604 if a check rolled back first.
+/// lost, so a check may follow it.
+///
+/// After half a second a check may have rolled the transaction back, so send() then waits for the
+/// broker's verdict on a commit. It fails with response 604 after a rollback, and with another error if
+/// no verdict comes. Both have `outcome_unknown`, since execute() has run. After a quicker transaction
+/// send() returns at once, and such a failure is an EventKind::kTransactionUnconfirmed.
 ///
 /// A producer does not call `check` for a transaction that it is still running, but another member
 /// may be asked meanwhile. So `check` may answer kRollback only once the transaction can no longer
@@ -117,7 +122,7 @@ class TENON_SDK_API TransactionProducer {
     return Task<Result<TransactionReceipt>>(std::move(state));
   }
 
-  /// Waits until nothing is in flight and execute() has run, at most so long, then closes.
+  /// Waits until all sends, execute() calls and commits have ended, at most so long, then closes.
   /// @return kTimeout if something had to be cancelled; kInvalidArgument on an I/O thread, where the
   /// producer stays open
   Result<void> close(std::chrono::milliseconds deadline);

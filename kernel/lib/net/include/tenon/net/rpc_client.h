@@ -43,6 +43,9 @@ struct RpcClientOptions {
   /// The system closes a connection whose peer has confirmed nothing for so long, sent or probed: a
   /// host that is gone says so to nobody. 0: as the system is set, often many minutes.
   std::chrono::milliseconds peer_timeout{10'000};
+  /// Gets a success when a connection has brought its first command, and at its end the error that
+  /// calls on it get. Thread: as RpcCallback.
+  std::function<void(const std::string& address, const Result<>& state)> on_connection{};
 };
 
 /// Thread: any. One connection per (address, lane), made on the first call, made anew after it was
