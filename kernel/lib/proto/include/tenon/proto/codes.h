@@ -168,6 +168,8 @@ struct RequestCode {
     kCancel = 9010,
     kReadLogRange = 9020,
     kSetDraining = 9025,
+    kGetRoster = 9026,
+    kForgetBrokerGroup = 9027,
     kDeadLetterByHandle = 9030,
     kRenewLeases = 9031,
     kGetMessageState = 9032,
