@@ -19,7 +19,7 @@
 namespace tenon::feature {
 namespace {
 
-// Deliveries wait while a request withdraws, and what it takes is late if the tool then stops.
+// A request is kept short: it blocks deliveries, and its messages are late if the tool then stops.
 constexpr std::size_t kWithdrawnMax = 1024;
 constexpr std::size_t kWithdrawnMaxBytes = std::size_t{8} << 20;
 constexpr std::uint64_t kWithdrawalNs = 200'000'000;
@@ -27,7 +27,7 @@ constexpr std::size_t kStayingTopicsMax = 100;
 constexpr std::size_t kReasonBytes = 512;
 constexpr std::chrono::seconds kSecureTimeout{5};
 
-/// A message of a delay level becomes a scheduled one, since its level would begin again.
+/// A message of a delay level becomes a scheduled one, since its delay would otherwise restart.
 std::string properties_for_target(const proto::MessageView& message,
                                   std::int64_t due_ms,
                                   std::string_view broker) {
@@ -35,9 +35,9 @@ std::string properties_for_target(const proto::MessageView& message,
   const bool had_level = message.topic == proto::kScheduleTopic;
   std::string text;
   for (proto::PropertyIterator it(message.properties); it.next();) {
-    const bool spent = it.name() == proto::kMovedFrom || it.name() == kTimerRollTimes ||
-                       (had_level && (it.name() == kDelay || it.name().starts_with("TIMER_")));
-    if (!spent) {
+    const bool obsolete = it.name() == proto::kMovedFrom || it.name() == kTimerRollTimes ||
+                          (had_level && (it.name() == kDelay || it.name().starts_with("TIMER_")));
+    if (!obsolete) {
       proto::append_property(text, it.name(), it.value());
     }
   }
@@ -51,13 +51,13 @@ std::string properties_for_target(const proto::MessageView& message,
   return text;
 }
 
-/// It keeps its position and store host, which tell whether its topic is deleted later.
+/// The record keeps its position and store host, which reveal a later deletion of its topic.
 std::string record_for_target(const proto::MessageView& message, std::string_view properties) {
   proto::MessageRecord m = copy_of(message);
   m.topic = proto::kTimerTopic;
   m.phys_offset = message.phys_offset;
   m.store_ms = message.store_ms;
-  m.sys_flag &= ~proto::sys_flag::kTransactionMask;  // the target has no such transaction
+  m.sys_flag &= ~proto::sys_flag::kTransactionMask;  // The target has no such transaction.
   m.properties = properties;
   std::string bytes(proto::encoded_message_bytes(m), '\0');
   proto::encode_message(m, std::as_writable_bytes(std::span(bytes)).data());
@@ -89,7 +89,8 @@ std::optional<Reply> Withdrawal::begin() {
   error.cap = reason.size();
   const tenon_status capable =
       broker_.api().all_capable(broker_.api().ctx, plugin::str(kOutboxCapability), &error);
-  // One that is silent, like the master before a fail-over, has agreed to the earlier moves.
+  // A node may be unreachable, as the old master is after a fail-over. If the outbox exists, every
+  // node had the capability at an earlier move, so this move may proceed.
   if (capable < 0 &&
       (capable != TENON_NOT_READY || broker_.log().find_queue(proto::kOutboxTopic, 0) == 0)) {
     return Reply{proto::ResponseCode::kSystemError,
@@ -123,7 +124,8 @@ bool Withdrawal::take(const proto::MessageView& message, std::int64_t due_ms, st
     }
     status = put_envelope(record_for_target(message, properties), via_timer, mark, origin);
   }
-  if (status == kOriginEnded) {  // an empty envelope, or it would be counted until its time
+  // The topic was deleted. An empty envelope ends the message, so that it counts as waiting no more.
+  if (status == kOriginEnded) {
     status = put_envelope("-", via_timer, mark, {});
     if (status >= 0) {
       broker_.dropped().note(message);
@@ -148,8 +150,8 @@ bool Withdrawal::leave(std::string_view topic) {
   return false;
 }
 
-/// A replica that starts from a checkpoint learns only from the timer's own queue that an entry has
-/// ended before its time. So that envelope is a scheduled message for the outbox, which is due at once.
+/// A replica that starts from a checkpoint learns only from the timer's queue that an entry ended
+/// early. With `via_timer`, the envelope is therefore a scheduled message that is due at once.
 tenon_status Withdrawal::put_envelope(std::string_view body,
                                       bool via_timer,
                                       std::int64_t mark,
@@ -174,8 +176,8 @@ tenon_status Withdrawal::put_envelope(std::string_view body,
 }
 
 Reply Withdrawal::finish(std::string cursor) const {
-  if (failure_ < 0 &&
-      withdrawn_ == 0) {  // else the next request tells, when these are on their way
+  // If some messages were withdrawn, the tool must move them first; the next request then fails.
+  if (failure_ < 0 && withdrawn_ == 0) {
     return {.append_status = failure_};
   }
   Reply reply{.fields = {{"withdrawn", std::to_string(withdrawn_)}},

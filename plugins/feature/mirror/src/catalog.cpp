@@ -31,7 +31,7 @@ void add_topic(Catalog& catalog, const proto::TopicConfig& config, const std::st
   catalog.topics[config.name].config.read_queue_count = std::max(config.read_queue_count, 0);
 }
 
-/// The names under which either broker keeps a consumer group's failed messages.
+/// Tenon or RocketMQ may keep a consumer group's failed messages in these topics.
 std::set<std::string> failure_topics(const std::string& group, const Offsets& offsets) {
   std::set<std::string> names{fmt::format("{}{}", proto::kRetryPrefix, group),
                               fmt::format("{}{}", proto::kDlqPrefix, group)};
@@ -44,7 +44,7 @@ std::set<std::string> failure_topics(const std::string& group, const Offsets& of
   return names;
 }
 
-/// RocketMQ keeps beside its groups which of them pop, and Tenon in their attributes.
+/// RocketMQ keeps request modes in a table of their own, and Tenon in the groups' attributes.
 void add_request_modes(Catalog& catalog, std::string_view json) {
   const auto document = proto::JsonDocument::parse(json);
   const auto topics =
@@ -104,7 +104,7 @@ Result<> read_groups(Source& source,
   if (modes.code != 0 && refusal_in(modes).code == Errc::kBusy) {
     return refusal_in(modes);
   }
-  add_request_modes(catalog, modes.body);  // 4.9 has none
+  add_request_modes(catalog, modes.body);  // RocketMQ 4.9 has no request modes.
   return ok();
 }
 
@@ -130,7 +130,7 @@ Result<Catalog> read_tables(Source& source, const Patterns& topics, const Patter
   }
   for (const auto& [group, has] : catalog.groups) {
     for (const std::string& name : failure_topics(group, has.offsets)) {
-      // %RETRY%a_b is first of all that of a group a_b.
+      // If a consumer group a_b exists, %RETRY%a_b belongs to it and not to group a.
       const std::string_view rest = std::string_view(name).substr(name.rfind('%') + 1);
       if (const auto found = table.topics.find(name);
           found != table.topics.end() && (rest == group || !group_table.groups.contains(rest))) {
@@ -141,7 +141,7 @@ Result<Catalog> read_tables(Source& source, const Patterns& topics, const Patter
   return catalog;
 }
 
-/// One request for each name, and all at once.
+/// The call sends one request for each name, all in parallel.
 Result<std::map<std::string, proto::Command>> ask_about(Source& source,
                                                         std::int32_t code,
                                                         std::string_view field,
@@ -163,21 +163,21 @@ Result<std::map<std::string, proto::Command>> ask_about(Source& source,
   return by_name;
 }
 
-/// With the rights of a consumer: from the broker if it tells, else only the queues from the route.
+/// A consumer's rights suffice. If the broker withholds a topic, its route gives the queue counts.
 Result<std::map<std::string, proto::TopicConfig>> read_topics(Source& source,
                                                               const Names& names,
                                                               Catalog& catalog) {
   std::map<std::string, proto::TopicConfig> found;
-  Names untold;
+  Names withheld;
   TENON_TRY(const auto responses, ask_about(source, C::kGetTopicConfig, "topic", names));
   for (const auto& [name, response] : responses) {
     if (response.code == 0) {
       TENON_TRY(found[name], proto::decode_topic_config(response.body));
     } else if (refusal_in(response).code == Errc::kDenied) {
-      untold.insert(name);
+      withheld.insert(name);
     }
   }
-  TENON_TRY(const auto routes, source.routes(untold, &catalog.denied));
+  TENON_TRY(const auto routes, source.routes(withheld, &catalog.denied));
   for (const auto& [name, route] : routes) {
     for (const proto::QueueData& queues : route.queues) {
       if (queues.broker_name == source.broker()) {
@@ -205,7 +205,7 @@ Result<> ask_offsets(Source& source,
       if (why.code == Errc::kBusy) {
         return why;
       }
-      // A consumer group seldom reads its dead letters, and their topic shows the refusal itself.
+      // A group seldom reads its dead letters, and their topic's own row reports the denial.
       if (why.code == Errc::kDenied && !topic.starts_with(proto::kDlqPrefix)) {
         into.denied = fmt::format("its offsets in {} are not told: {}", topic, why.detail);
       }
@@ -214,7 +214,7 @@ Result<> ask_offsets(Source& source,
   return ok();
 }
 
-/// @param topics  by consumer group; those that the catalog lacks are left out
+/// @param topics  lists the topics of each consumer group. Those not in the catalog are skipped.
 Result<> read_offsets(Source& source,
                       const std::map<std::string, Names>& topics,
                       Catalog& catalog) {
@@ -247,7 +247,7 @@ Result<> read_named_groups(Source& source,
   for (const auto& [group, response] : lists) {
     Offsets& offsets = catalog.groups[group].offsets;
     const auto list = proto::decode_topic_list(response.body);
-    if (response.code != 0 || !list) {  // RocketMQ's proxy has none
+    if (response.code != 0 || !list) {  // RocketMQ's proxy does not serve this request.
       asked[group] = topics;
       continue;
     }

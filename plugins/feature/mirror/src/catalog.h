@@ -1,4 +1,4 @@
-// The topics, consumer groups and offsets that the source's broker group has now.
+// A catalog lists the topics, consumer groups and offsets that the source's broker group has now.
 #pragma once
 
 #include "source.h"
@@ -12,39 +12,39 @@
 
 namespace tenon::mirror {
 
-/// A member of the settings of a topic whose attributes the source does not tell.
+/// This key in TopicConfig::extra marks a topic whose attributes the source does not report.
 inline constexpr const char* kFromRoute = "fromRoute";
 
 struct Catalog {
   struct SourceTopic {
     proto::TopicConfig config{};
-    std::string group{};    ///< whose retries or dead letters it has
-    std::string refusal{};  ///< why it is not copied
-    bool hopeless = false;  ///< and no operator can change that
+    std::string group{};       ///< The topic holds this consumer group's retries or dead letters.
+    std::string refusal{};     ///< The topic is not copied, for this reason.
+    bool unsupported = false;  ///< The mirror never copies a topic of this kind.
   };
   struct SourceGroup {
-    std::optional<proto::SubscriptionGroupConfig> config{};  ///< if the source tells it
+    std::optional<proto::SubscriptionGroupConfig> config{};  ///< The source may withhold it.
     Offsets offsets{};
-    std::string denied{};  ///< why some of them are not told
+    std::string denied{};  ///< The source withholds some offsets, for this reason.
   };
 
   std::map<std::string, SourceTopic> topics{};
   std::map<std::string, SourceGroup> groups{};
-  std::map<std::string, std::int32_t> waiting{};  ///< queues of the topics in which messages wait
-  std::map<std::string, std::string>
-      denied{};  ///< named topics of which not even the route is told
+  /// The delay and timer topics have so many queues.
+  std::map<std::string, std::int32_t> waiting{};
+  std::map<std::string, std::string> denied{};  ///< The source withholds these topics' routes.
   bool from_tables = false;
 };
 
-/// Only what the patterns select. The offsets are read before the list of retry topics, which so has
-/// every retry that they have passed.
-/// @param try_tables  false: the source has refused them lately
+/// The catalog holds only what the patterns select. The offsets are read before the list of retry
+/// topics, so that list covers every failed message that an offset has passed.
+/// @param try_tables  is false if the source has lately denied access to its tables.
 Result<Catalog> read_catalog(Source& source,
                              const Patterns& topics,
                              const Patterns& groups,
                              bool try_tables);
 
-/// Which selected topics the source has on other broker groups than these; empty if none.
+/// The result names the selected topics that the source has on broker groups outside `copied`.
 Result<std::string> uncopied_topics(Source& source,
                                     const Patterns& topics,
                                     const std::set<std::string>& copied);
@@ -53,7 +53,7 @@ bool is_copyable_group(std::string_view name);
 
 std::string json_of(const ops::Attributes& attributes);
 
-/// Whether messages for this topic are, or will be, copied. It does not wait for a catalog.
+/// A topic is selected if its messages are or will be copied. The test needs no catalog.
 bool is_selected(const State& state, std::string_view topic);
 
 }  // namespace tenon::mirror

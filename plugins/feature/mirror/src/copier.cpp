@@ -16,11 +16,11 @@ namespace tenon::mirror {
 namespace {
 
 constexpr std::int32_t kReadMessages = 1024;
-constexpr std::size_t kReadBytes = std::size_t{256} << 10;  // what brokers put into one response
+constexpr std::size_t kReadBytes = std::size_t{256} << 10;  // Brokers limit a response to this.
 constexpr std::size_t kInFlightBytes = std::size_t{8} << 20;
 constexpr std::uint64_t kMillisecondNs = 1'000'000;
 constexpr std::uint64_t kQuickPollNs = 100 * kMillisecondNs;
-constexpr std::int64_t kRewindMarginMs = 10'000;  // for the clocks of the source's nodes
+constexpr std::int64_t kRewindMarginMs = 10'000;  // The clocks of the source's nodes may differ.
 /// A source that has just failed over may show a short queue for a moment.
 constexpr int kShorterIntervals = 3;
 
@@ -41,7 +41,7 @@ Error unstorable(tenon_status status, std::int64_t offset) {
           fmt::format("the message at offset {} cannot be stored here: {}", offset, why)};
 }
 
-/// Not a message that has only come due, or that the source's timer has stored again.
+/// The result is false for a message that has only come due, or that the timer has stored again.
 bool was_sent(const proto::MessageView& m, bool waits) {
   const auto has = [&m](std::string_view name) { return proto::find_property(m.properties, name); };
   if (waits) {
@@ -80,7 +80,7 @@ void Copier::tick() {
   for (Topics* topics : {&state_.topics, &state_.waiting}) {
     for (auto& [name, topic] : *topics) {
       for (std::uint32_t id = 0; id < topic.readable; ++id) {
-        kick({name, id, topic, topic.queues[id], topics == &state_.waiting});
+        request_next({name, id, topic, topic.queues[id], topics == &state_.waiting});
       }
     }
   }
@@ -117,7 +117,7 @@ Result<> Copier::open(const std::string& name, std::uint32_t id, Queue& queue) {
   return ok();
 }
 
-void Copier::kick(const Place& at) {
+void Copier::request_next(const Place& at) {
   Queue& queue = at.queue;
   if (queue.reading || (queue.polling && !queue.wants_read) || !is_copied(at.topic) ||
       at.id >= at.topic.readable) {
@@ -143,7 +143,7 @@ void Copier::kick(const Place& at) {
                [this, ticket](Source::Response response) {
                  if (const auto place = find(ticket)) {
                    polled(*place, ticket, std::move(response));
-                   kick(*place);
+                   request_next(*place);
                    issue_reads();
                  }
                });
@@ -162,7 +162,7 @@ void Copier::polled(const Place& at, const Ticket& ticket, Source::Response resp
   if (end > queue.next && end <= kOffsetMax) {
     queue.source_end = end;
   } else if (code != proto::ResponseCode::kSuccess && now_ns - ticket.sent_ns < kQuickPollNs) {
-    queue.due_ns = now_ns + kQuickPollNs;  // the source does not hold it
+    queue.due_ns = now_ns + kQuickPollNs;  // The source does not suspend polls.
   }
   if (end != queue.next ||
       (code != proto::ResponseCode::kPullNotFound && code != proto::ResponseCode::kSuccess)) {
@@ -209,7 +209,7 @@ void Copier::issue_reads() {
         if (!done) {
           fail(*place, done.error());
         }
-        kick(*place);
+        request_next(*place);
       }
       issue_reads();
     });
@@ -259,8 +259,8 @@ Result<> Copier::read(const Place& at,
   queue.fetches = behind && !has_more;
   queue.wants_read = queue.wants_read || behind;
   note_progress(queue, pulled.max_offset, ticket.sent_ns);
-  if (at.topic.compacted && !at.topic.whole && caught_ns_of(at.topic, false) > 0) {
-    at.topic.whole = state_.changed = true;
+  if (at.topic.compacted && !at.topic.was_complete && caught_ns_of(at.topic, false) > 0) {
+    at.topic.was_complete = state_.changed = true;
   }
   return ok();
 }
@@ -276,8 +276,8 @@ Result<> Copier::compare(const Place& at, const Pulled& pulled) {
     }
     last.source_ms = std::clamp<std::int64_t>(theirs->store_ms, 0, kOffsetMax);
   } else if (std::max(pulled.min_offset, pulled.next_offset) > last.offset) {
-    // It has expired there, and still tells a topic that is created again. But RocketMQ logs each pull
-    // before a queue's beginning, and retries and waiting messages are read in every round.
+    // The message has expired at the source, but its mark still reveals a re-created topic. Retries
+    // and waiting messages drop the mark: each round reads them, and RocketMQ logs every such pull.
     last.offset = at.waits || !at.topic.group.empty() ? -1 : last.offset;
   } else {
     return Error{Errc::kBusy, fmt::format("the source delivers nothing at offset {}", last.offset)};
@@ -325,7 +325,7 @@ Result<> Copier::rewound(const Place& at, const Source::Response& response) {
   Queue& queue = at.queue;
   queue.next = std::min(queue.next, offset);
   queue.same_until = std::min(queue.same_until, queue.next);
-  at.topic.knows_life = false;
+  at.topic.knows_deletion = false;
   if (at.waits) {
     waiting_.rewind(at.name, at.id, queue.next);
   }
@@ -394,7 +394,7 @@ Result<> Copier::take(const Place& at, const Pulled& pulled) {
     std::size_t count = 1;
     skip_to(at, first);
     if (first < queue.next) {
-      // It is here already.
+      // The message is copied already.
     } else if (at.topic.is_promoted()) {
       TENON_TRY(collect(at, rest.front()));
     } else {
@@ -426,7 +426,7 @@ void Copier::skip_to(const Place& at, std::int64_t offset) {
     at.topic.missed_ns = local_.broker().mono_ns();
     state_.changed = true;
   }
-  if (at.topic.compacted && at.topic.whole && queue.next > 0) {
+  if (at.topic.compacted && at.topic.was_complete && queue.next > 0) {
     at.topic.unsure = std::min(at.topic.unsure + (offset - queue.next), kOffsetMax);
     state_.changed = true;
   }
@@ -434,7 +434,7 @@ void Copier::skip_to(const Place& at, std::int64_t offset) {
   queue.next = offset;
 }
 
-/// Only the first of the run may follow a gap, so that none passes one that has failed.
+/// Only the run's first message may follow a gap, so no message is stored after one that failed.
 Result<> Copier::follow(const Place& at, Messages run) {
   Queue& queue = at.queue;
   TENON_CHECK(at.topic.phase == Phase::kFollowing && run.front().queue_offset == queue.next,
@@ -474,7 +474,7 @@ Result<> Copier::follow(const Place& at, Messages run) {
   if (failed->status != TENON_LIMIT || queue.next <= queue.local_end) {
     return unstorable(failed->status, queue.next);
   }
-  const tenon_status status = at.topic.compacted ? bridge(at, records.front()) : failed->status;
+  const tenon_status status = at.topic.compacted ? narrow_gap(at, records.front()) : failed->status;
   if (status == TENON_LIMIT) {
     const std::string why = fmt::format("queue {} cannot have a gap of {} offsets", at.id, gap);
     stop_topic(state_, at.name, at.topic, Event::kStop, why);
@@ -482,10 +482,10 @@ Result<> Copier::follow(const Place& at, Messages run) {
   return status < 0 ? unstorable(status, queue.next) : follow(at, run);
 }
 
-/// Narrows a gap that is too wide for the storage, by storing the message behind it within it too. That
-/// changes no key's last value, and compaction removes it again.
-tenon_status Copier::bridge(const Place& at, tenon_record record) {
-  constexpr std::int64_t kStepsMax = 1024;  // the index grows with the gap
+/// If a gap is too wide for the storage, the message after it is also stored inside the gap. That
+/// changes no key's last value, and compaction removes the extra copy.
+tenon_status Copier::narrow_gap(const Place& at, tenon_record record) {
+  constexpr std::int64_t kStepsMax = 1024;  // The index grows with the gap.
   Queue& queue = at.queue;
   const std::int64_t gap = queue.next - queue.local_end;
   const feature::Origin origin{static_cast<std::uint64_t>(at.topic.since), {at.name}};
@@ -501,7 +501,7 @@ tenon_status Copier::bridge(const Place& at, tenon_record record) {
   return put.status;
 }
 
-/// One at a time, since without a given offset nothing else keeps a later one from passing it.
+/// Messages are appended singly, since without fixed offsets one could overtake another that failed.
 Result<> Copier::collect(const Place& at, const proto::MessageView& message) {
   tenon_status status = TENON_UNCHANGED;
   if (at.waits) {

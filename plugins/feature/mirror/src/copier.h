@@ -1,7 +1,7 @@
-// Pulls the source's queues, and stores their messages.
+// The copier pulls the source's queues, and stores their messages.
 //
-// A long poll only says that there is more. Messages come from a read that begins at the last one that was
-// taken, so one response shows both that the source's queue is still the same and how it goes on.
+// A long poll only signals new messages. The read that follows begins at the last copied message, so
+// one response shows that the source's queue is still the same, and how it continues.
 #pragma once
 
 #include "local.h"
@@ -16,7 +16,7 @@
 
 namespace tenon::mirror {
 
-/// Thread: the mirror's.
+/// Only the mirror's thread uses this class.
 class Copier {
  public:
   Copier(State& state, Source& source, Local& local, Waiting& waiting)
@@ -25,21 +25,21 @@ class Copier {
         local_(local),
         waiting_(waiting) {}
 
-  /// Begins whatever is due.
+  /// A tick sends the polls and reads that are due.
   void tick();
-  /// Makes a following queue agree with the local one, unless it does.
+  /// The first call for a following queue sets its cursor from the end of the local queue.
   Result<> open(const std::string& name, std::uint32_t id, Queue& queue);
-  /// Has each of its queues read, so that caught_ns moves on.
+  /// The next tick reads each queue of the topic, which advances Queue::caught_ns.
   static void recheck(Topic& topic);
-  /// The same at once, also of those that were refused.
+  /// This works as recheck(), and also ends the pause of queues that the source has denied.
   static void retry(Topic& topic);
-  /// Whether a request has failed since the last call.
+  /// The result is true if a request has failed since the last call.
   bool take_failure() noexcept { return std::exchange(failed_, false); }
-  /// When something last reached the source that a producer may have sent; 0: nothing in this tenure.
+  /// The last message that a producer may have sent was copied at this time; 0 means none so far.
   std::uint64_t arrival_ns() const noexcept { return arrival_ns_; }
 
  private:
-  /// Names a queue while its request is on the way.
+  /// A ticket identifies a queue while its request is in flight.
   struct Ticket {
     std::string name{};
     std::uint32_t id = 0;
@@ -51,13 +51,13 @@ class Copier {
     std::uint32_t id;
     Topic& topic;
     Queue& queue;
-    bool waits;  ///< it is of State::waiting
+    bool waits;  ///< The topic is a member of State::waiting.
   };
   using Messages = std::span<const proto::MessageView>;
 
   bool is_copied(const Topic& topic) const noexcept { return topic.is_copied() && !state_.ending; }
   std::optional<Place> find(const Ticket& ticket);
-  void kick(const Place& at);
+  void request_next(const Place& at);
   void issue_reads();
   void polled(const Place& at, const Ticket& ticket, Source::Response response);
   Result<> read(const Place& at, const Ticket& ticket, bool overlaps, Source::Response response);
@@ -71,20 +71,20 @@ class Copier {
   Result<> take(const Place& at, const Pulled& pulled);
   void skip_to(const Place& at, std::int64_t offset);
   Result<> follow(const Place& at, Messages run);
-  tenon_status bridge(const Place& at, tenon_record record);
+  tenon_status narrow_gap(const Place& at, tenon_record record);
   Result<> collect(const Place& at, const proto::MessageView& message);
 
   State& state_;
   Source& source_;
   Local& local_;
   Waiting& waiting_;
-  std::deque<Ticket> reads_{};  ///< that wait for room
+  std::deque<Ticket> reads_{};  ///< These reads wait until fewer bytes are in flight.
   std::size_t bytes_in_flight_ = 0;
   bool failed_ = false;
   std::uint64_t arrival_ns_ = 0;
 };
 
-/// Ends the copying of a topic until an operator acts.
+/// A stopped topic is not copied until an operator acts.
 void stop_topic(
     State& state, const std::string& name, Topic& topic, Event event, std::string reason);
 

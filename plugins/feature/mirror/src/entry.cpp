@@ -1,4 +1,4 @@
-// tenon.feature.mirror: its options, its thread, and what the broker asks of it.
+// This file has the options, the thread and the broker's callbacks of tenon.feature.mirror.
 #include "mirror.h"
 
 #include "tenon/base/host_port.h"
@@ -109,7 +109,7 @@ class MirrorFeature {
     shared_.emplace(Shared{options_,
                            local_.emplace(broker),
                            inbox_,
-                           board_,
+                           latest_,
                            fmt::format("{:x}{:x}", random(), random())});
     broker.declare_topic(kStateTopic, 0);
     broker.declare_topic(kWaitingTopic, 0);
@@ -130,7 +130,7 @@ class MirrorFeature {
     return TENON_OK;
   }
 
-  /// Only topics with the attribute come here.
+  /// The broker calls this only for topics with the attribute `mirror`.
   tenon_status on_send(const tenon_record* send, tenon_verdict* verdict, tenon_error* err) const {
     const std::string_view topic = plugin::text(send->topic);
     if (takes_sends(topic)) {
@@ -147,7 +147,7 @@ class MirrorFeature {
   }
 
   tenon_status check_group(tenon_str group, tenon_error* err) const {
-    const auto report = board_.report();
+    const auto report = latest_.report();
     const auto row = report->groups.find(plugin::text(group));
     if (!leads_ || row == report->groups.end() || row->second.open) {
       return TENON_OK;
@@ -186,9 +186,9 @@ class MirrorFeature {
       return feature::respond(
           *exchange,
           {.fields = {{"instance", shared_->instance}},
-           .body = brief ? "" : status_json(*board_.report(), namesrv_, host_.wall_ms())});
+           .body = brief ? "" : status_json(*latest_.report(), namesrv_, host_.wall_ms())});
     }
-    // Who may only read chooses no verb.
+    // A status request needs only the right to read, so it must not choose the verb.
     proto::Command order = reads ? proto::Command{} : proto::Command::from(request.command);
     if (reads) {
       order.set("verb", "check").set("brokers", brokers);
@@ -199,13 +199,13 @@ class MirrorFeature {
     return feature::respond(*exchange, {Code::kSystemBusy, "the mirror takes no order now"});
   }
 
-  /// Promoted topics take sends from the first moment on.
+  /// The report is published before the thread starts, so promoted topics accept sends at once.
   tenon_status lead(std::uint64_t tenure, std::uint64_t /*log_end*/, tenon_error* /*err*/) {
     broker_->log().lead(tenure);
     std::uint64_t end = 0;
     const auto state = read_state(broker_->log(), end);
-    board_.publish(state ? report_of(state.value(), 0)
-                         : Report{.unreadable = state.error().detail});
+    latest_.publish(state ? report_of(state.value(), 0)
+                          : Report{.unreadable = state.error().detail});
     inbox_.set_closed(false);
     leads_ = true;
     thread_ = std::thread([this] { work(); });
@@ -227,7 +227,7 @@ class MirrorFeature {
 
   void list_findings(const plugin::FindingSink& out) const {
     if (leads_) {
-      mirror::list_findings(*board_.report(), host_.wall_ms(), out);
+      mirror::list_findings(*latest_.report(), host_.wall_ms(), out);
     }
   }
 
@@ -235,13 +235,13 @@ class MirrorFeature {
                         std::uint32_t /*detail*/,
                         const tenon_metric_sink* out) const {
     if (leads_) {
-      write_metrics(*board_.report(), host_.wall_ms(), *out);
+      write_metrics(*latest_.report(), host_.wall_ms(), *out);
     }
   }
 
  private:
   bool takes_sends(std::string_view topic) const {
-    const auto report = board_.report();
+    const auto report = latest_.report();
     const auto row = report->topics.find(topic);
     return row != report->topics.end() && row->second.open;
   }
@@ -261,7 +261,7 @@ class MirrorFeature {
   std::optional<feature::Broker> broker_{};
   std::optional<Local> local_{};
   Inbox inbox_{};
-  Board board_{};
+  LatestReport latest_{};
   std::optional<Shared> shared_{};
   std::atomic<bool> leads_{false};
   std::thread thread_{};

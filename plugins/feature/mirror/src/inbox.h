@@ -1,4 +1,4 @@
-// What wakes the mirror's thread: responses of the source, operators' commands, and the end of the tenure.
+// The inbox wakes the mirror's thread for a response, an operator's order or the end of the tenure.
 #pragma once
 
 #include "tenon/abi/types.h"
@@ -30,7 +30,7 @@ struct Order {
   }
 };
 
-/// Thread: any.
+/// Any thread may use this class.
 class Inbox {
  public:
   using Events = std::deque<std::function<void()>>;
@@ -40,14 +40,14 @@ class Inbox {
     events_.push_back(std::move(event));
     woken_.notify_one();
   }
-  /// Waits for the first one at most so long.
-  Events take_events(std::chrono::milliseconds patience) {
+  /// The call waits up to `timeout` for the first event.
+  Events take_events(std::chrono::milliseconds timeout) {
     std::unique_lock lock(mutex_);
-    woken_.wait_for(lock, patience, [this] { return !events_.empty(); });
+    woken_.wait_for(lock, timeout, [this] { return !events_.empty(); });
     return std::exchange(events_, {});
   }
 
-  /// @return false: the broker does not lead, or too many wait
+  /// The call fails if the broker is not the master, or if too many orders are queued.
   bool offer(Order order) {
     constexpr std::size_t kOrdersMax = 16;
     const std::scoped_lock lock(mutex_);

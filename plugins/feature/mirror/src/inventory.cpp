@@ -51,42 +51,42 @@ ops::WaitingQuery first_waiting(const std::string& topic) {
 }  // namespace
 
 ops::Result<proto::Command> Inventory::call(const ops::Broker& /*broker*/, proto::Command request) {
-  Question question(request.code, request.fields);
-  if (const auto found = answers_.find(question); found != answers_.end()) {
+  RequestKey key(request.code, request.fields);
+  if (const auto found = responses_.find(key); found != responses_.end()) {
     return found->second;
   }
-  if (unanswered_) {
-    unanswered_->insert(std::move(question));
+  if (unsent_) {
+    unsent_->insert(std::move(key));
     return Error{Errc::kBusy, "it is not asked yet"};
   }
   TENON_TRY(auto response, source_.ask(std::move(request)));
   return response;
 }
 
-/// The counting code waits for each response, which over a long link takes more than an order may.
-/// So it first runs only to tell its next request for each topic, and those are sent together.
+/// The counting code waits for each response, which is too slow over a long link. It therefore runs
+/// first only to collect its next request for each topic, and those requests are sent together.
 Result<> Inventory::read_ahead(Names topics) {
-  constexpr int kPassesMax = 12;  // what is left then is asked singly
+  constexpr int kPassesMax = 12;  // Later requests are sent one by one.
   for (int pass = 0; pass < kPassesMax && !topics.empty(); ++pass) {
-    std::set<Question> questions;
+    std::set<RequestKey> keys;
     std::erase_if(topics, [&](const std::string& topic) {
-      unanswered_.emplace();
+      unsent_.emplace();
       static_cast<void>(backlog_of(topic).has_value());
       static_cast<void>(ops::list_waiting(cluster_, first_waiting(topic)).has_value());
-      questions.insert(unanswered_->begin(), unanswered_->end());
-      return std::exchange(unanswered_, std::nullopt)->empty();
+      keys.insert(unsent_->begin(), unsent_->end());
+      return std::exchange(unsent_, std::nullopt)->empty();
     });
     std::vector<proto::Command> requests;
-    requests.reserve(questions.size());
-    for (const Question& question : questions) {
-      requests.push_back({.code = question.first, .fields = question.second});
+    requests.reserve(keys.size());
+    for (const RequestKey& key : keys) {
+      requests.push_back({.code = key.first, .fields = key.second});
     }
     TENON_TRY(auto responses, source_.ask_all(std::move(requests)));
-    for (std::size_t i = 0; const Question& question : questions) {
-      answers_[question] = std::move(responses[i++]);
+    for (std::size_t i = 0; const RequestKey& key : keys) {
+      responses_[key] = std::move(responses[i++]);
     }
   }
-  backlogs_.clear();  // one may have been counted without a response
+  backlogs_.clear();  // A backlog may have been counted while a response was missing.
   return ok();
 }
 
@@ -99,8 +99,8 @@ ops::Result<> Inventory::delete_route(const proto::KvTable& /*fields*/) {
   return Error{Errc::kUnsupported, "an inventory changes nothing"};
 }
 
-/// What the source refuses to tell counts as missing. @return an error that may pass
-Result<> Inventory::known(std::string_view what, const ops::Result<>& counted) {
+/// A count that the source withholds enters Effect::missing. Only a transient error is returned.
+Result<> Inventory::require_count(std::string_view what, const ops::Result<>& counted) {
   if (counted) {
     return ok();
   }
@@ -113,7 +113,7 @@ Result<> Inventory::known(std::string_view what, const ops::Result<>& counted) {
   return ok();
 }
 
-/// @param group  empty: nobody is known to read it, so every message counts
+/// @param group  is empty if the topic has no known reader; every message then counts.
 void Inventory::count_expired(const std::string& name,
                               const Topic& topic,
                               const std::string& group) {
@@ -179,9 +179,9 @@ ops::Result<Inventory::Backlogs> Inventory::backlog_of(const std::string& topic)
   if (!backlogs_.contains(topic)) {
     TENON_TRY(const auto queues, ops::find_queues(cluster_, topic));
     TENON_TRY(auto parts, ops::queue_backlog(cluster_, topic, queues));
-    const auto told =
+    const auto response =
         cluster_.call(source_.broker(), {proto::RequestCode::kGetTopicConfig, {{"topic", topic}}});
-    const auto config = proto::decode_topic_config(told ? told.value().body : "");
+    const auto config = proto::decode_topic_config(response ? response.value().body : "");
     if (config && ops::message_type_of(config.value()) == "lite") {
       TENON_TRY(ops::count_lite_topics(cluster_, topic, parts));
     }
@@ -217,7 +217,7 @@ ops::Result<> Inventory::count_unselected(const std::string& group, const std::s
                   remedy));
 }
 
-/// @param sentence  is what is missing if delayed or scheduled messages are bound for the topic
+/// @param sentence  enters Effect::missing if delayed or scheduled messages are bound for the topic.
 ops::Result<> Inventory::count_waiting(const std::string& topic, std::string sentence) {
   const auto list = ops::list_waiting(cluster_, first_waiting(topic));
   if (list && (!list.value().messages.empty() || list.value().withheld > 0)) {
@@ -247,9 +247,11 @@ ops::Result<> Inventory::count_skipped(const std::string& name, const Topic& top
       name, fmt::format("messages wait for topic {} at the source: {}", name, topic.reason));
 }
 
-/// A consumer group that is not selected has no offset here, and may begin behind what it has to read.
-ops::Result<> Inventory::count_strangers(const std::string& topic, const proto::Command& readers) {
-  if (readers.code == proto::ResponseCode::kRequestCodeNotSupported) {  // as by RocketMQ's proxy
+/// A consumer group that is not selected has no offset here, and may skip its unread messages.
+ops::Result<> Inventory::count_unselected_groups(const std::string& topic,
+                                                 const proto::Command& readers) {
+  // RocketMQ's proxy does not serve this request.
+  if (readers.code == proto::ResponseCode::kRequestCodeNotSupported) {
     effect_.notes.push_back("the source cannot tell which consumer groups read topic " + topic);
     return ok();
   }
@@ -258,7 +260,7 @@ ops::Result<> Inventory::count_strangers(const std::string& topic, const proto::
   }
   TENON_TRY(const auto list, proto::decode_group_list(readers.body));
   for (const std::string& group : list.groups) {
-    if (!is_stranger(group)) {
+    if (!is_unselected_group(group)) {
       continue;
     }
     TENON_TRY(const Backlogs parts, backlog_of(topic));
@@ -286,7 +288,7 @@ ops::Result<> Inventory::count_closed() {
   auto closed = ops::closed_queues(cluster_, source_.broker());
   if (!closed &&
       (closed.error().code == Errc::kDenied || closed.error().code == Errc::kUnsupported)) {
-    return ok();  // no consumer can read them at the source either
+    return ok();  // No consumer can read closed queues at the source either.
   }
   TENON_TRY(closed);
   for (auto& [name, queues] : closed.value()) {
@@ -312,7 +314,7 @@ ops::Result<> Inventory::count_closed() {
 
 Names Inventory::unselected_of(const std::string& name) const {
   const Group& group = state_.groups.at(name);
-  // What an earlier mirror has brought here still looks unread at the source.
+  // Messages that an earlier mirror has brought here still look unread at the source.
   if (!group.is_ours() && (group.phase != Phase::kLocal || state_.moved_groups.contains(name))) {
     return {};
   }
@@ -329,7 +331,7 @@ Names Inventory::unselected_of(const std::string& name) const {
   return topics;
 }
 
-bool Inventory::is_stranger(const std::string& group) const {
+bool Inventory::is_unselected_group(const std::string& group) const {
   return !state_.groups.contains(group) && is_copyable_group(group);
 }
 
@@ -361,7 +363,7 @@ Result<> Inventory::count_uncopied() {
   for (std::size_t i = 0; i < readers.size(); ++i) {
     if (const auto list = proto::decode_group_list(readers[i].body);
         list && std::ranges::any_of(list.value().groups, [this](const std::string& group) {
-          return is_stranger(group);
+          return is_unselected_group(group);
         })) {
       counted.emplace(requests[i].field("topic").value_or(""));
     }
@@ -372,26 +374,27 @@ Result<> Inventory::count_uncopied() {
   TENON_TRY(read_ahead(std::move(counted)));
   for (const std::string& name : effect_.groups) {
     for (const std::string& topic : unselected_of(name)) {
-      TENON_TRY(known(
+      TENON_TRY(require_count(
           fmt::format(
               "what consumer group {} has to read in topic {}, which is not copied", name, topic),
           count_unselected(name, topic)));
     }
   }
   for (const std::string& name : skipped) {
-    TENON_TRY(known(fmt::format("what topic {} holds", name),
-                    count_skipped(name, state_.topics.at(name))));
+    TENON_TRY(require_count(fmt::format("what topic {} holds", name),
+                            count_skipped(name, state_.topics.at(name))));
   }
   for (std::size_t i = 0; i < readers.size(); ++i) {
     const std::string topic(requests[i].field("topic").value_or(""));
-    TENON_TRY(known(fmt::format("what other consumer groups have to read in topic {}", topic),
-                    count_strangers(topic, readers[i])));
+    TENON_TRY(
+        require_count(fmt::format("what other consumer groups have to read in topic {}", topic),
+                      count_unselected_groups(topic, readers[i])));
   }
-  answers_.clear();
-  return known("what its closed queues hold", count_closed());
+  responses_.clear();
+  return require_count("what its closed queues hold", count_closed());
 }
 
-/// @return -1 if there is none, or the account is not told
+/// The result is -1 if the group has no offset, or if the source withholds it.
 ops::Result<std::int64_t> Inventory::committed(std::string_view group,
                                                std::string_view topic,
                                                std::int32_t id) {
@@ -399,7 +402,7 @@ ops::Result<std::int64_t> Inventory::committed(std::string_view group,
   return std::clamp<std::int64_t>(response.field_long("offset").value_or(-1), -1, kOffsetMax);
 }
 
-/// Up to where the queue ends at first. A topic that the source lacks is empty.
+/// The scan stops where the queue ended in the first response. A missing topic counts as empty.
 ops::Result<> Inventory::scan(std::string_view topic,
                               std::int32_t id,
                               std::int64_t from,
@@ -425,7 +428,7 @@ ops::Result<> Inventory::scan(std::string_view topic,
   return ok();
 }
 
-/// Tenon counts them, but not by topic. So they are read from the two queues that either broker keeps.
+/// Tenon does not count open transactions by topic, so this reads the half and decision queues.
 ops::Result<> Inventory::count_transactions() {
   constexpr std::string_view kDecisions = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
   constexpr std::string_view kChecker = "CID_RMQ_SYS_TRANS";
@@ -436,8 +439,8 @@ ops::Result<> Inventory::count_transactions() {
   }
   TENON_TRY(const std::int64_t decisions_from, committed(kChecker, kDecisions, 0));
   TENON_TRY(const std::int64_t halves_from, committed(kChecker, proto::kHalfTopic, 0));
-  std::map<std::int64_t, std::string> ids;  // by offset; a check-back stores its half again
-  std::map<std::string, std::string> open;  // topics by id
+  std::map<std::int64_t, std::string> ids;  // The keys are offsets; check-backs repeat an id.
+  std::map<std::string, std::string> open;  // This maps each open transaction's id to its topic.
   TENON_TRY(scan(proto::kHalfTopic, 0, halves_from, [&](const proto::MessageView& half) {
     const std::string topic(property_of(half, proto::prop::kRealTopic));
     if (effect_.topics.contains(topic) || unselected_.contains(topic)) {
@@ -465,35 +468,35 @@ ops::Result<> Inventory::count_transactions() {
   return ok();
 }
 
-/// The check points of pops whose invisible time is over, and which RocketMQ has yet to turn into retries.
+/// This finds check points whose invisible time is over, and which RocketMQ has yet to retry.
 ops::Result<> Inventory::count_revivals() {
   const std::string topic = std::string(kRevivePrefix) + source_.cluster();
   TENON_TRY(const auto found, route(topic));
   if (!found || cluster_.call(source_.broker(), {proto::RequestCode::kGetRoleStatus})) {
-    return ok();  // Tenon has that topic only from a store of RocketMQ
+    return ok();  // Tenon has that topic only if it took over a store of RocketMQ.
   }
   TENON_TRY(const auto queues, ops::find_queues(cluster_, topic));
-  std::string popper;
+  std::string pop_group;
   for (const ops::QueueRange& range : queues) {
     // Trap: the offset of this group is the last that was handled, not the next.
     TENON_TRY(const std::int64_t handled,
               committed("CID_RMQ_SYS_REVIVE_GROUP", topic, range.queue));
     TENON_TRY(scan(topic, range.queue, handled + 1, [&](const proto::MessageView& record) {
       if (std::string group = popping_group(record); effect_.groups.contains(group)) {
-        popper = std::move(group);
+        pop_group = std::move(group);
       }
     }));
   }
-  if (!popper.empty()) {
+  if (!pop_group.empty()) {
     return Error{
         Errc::kBusy,
         fmt::format("the source is handing back POP messages in flight of consumer group {}",
-                    popper)};
+                    pop_group)};
   }
   return ok();
 }
 
-/// RocketMQ keeps them in a topic for each pair of consumer group and topic, under one of two names.
+/// RocketMQ keeps POP retries in a topic for each consumer group and topic, under one of two names.
 ops::Result<> Inventory::count_late_pop_retries(const std::string& group, const Offsets& latest) {
   for (const auto& [topic, offsets] : latest) {
     if (!effect_.topics.contains(topic) || state_.moved_topics.contains(topic)) {
@@ -513,9 +516,9 @@ ops::Result<> Inventory::count_late_pop_retries(const std::string& group, const 
   return ok();
 }
 
-/// The retries of a consumer group that has moved are not copied again. Those of this wave's topics count.
+/// A group that moved earlier gets no more retries copied, so those of the moving topics are missing.
 ops::Result<> Inventory::count_late_retries(Waiting& waiting) {
-  std::map<std::string, std::string, std::less<>> owners;  // by retry topic
+  std::map<std::string, std::string, std::less<>> owners;  // The keys are retry topics.
   for (const auto& [name, group] : state_.groups) {
     if (group.phase == Phase::kLocal && !group.gone && state_.moved_groups.contains(name)) {
       owners[std::string(proto::kRetryPrefix) + name] = name;
@@ -548,9 +551,10 @@ ops::Result<> Inventory::count_late_retries(Waiting& waiting) {
 }
 
 Result<> Inventory::count_undecided(Waiting& waiting) {
-  // In the order in which a message moves.
-  TENON_TRY(known("whether transactions are open", count_transactions()));
-  TENON_TRY(known("the retries of consumer groups that have moved", count_late_retries(waiting)));
+  // The counts follow the order in which a message moves, so none slips between two of them.
+  TENON_TRY(require_count("whether transactions are open", count_transactions()));
+  TENON_TRY(
+      require_count("the retries of consumer groups that have moved", count_late_retries(waiting)));
   TENON_TRY(const auto pops, waiting.pops_in_flight());
   for (const auto& [group, until_ms] : pops) {
     effect_.missing.insert(
@@ -559,8 +563,9 @@ Result<> Inventory::count_undecided(Waiting& waiting) {
                     group,
                     std::max<std::int64_t>(until_ms - local_.broker().wall_ms(), 0) / 1000 + 1));
   }
-  return effect_.groups.empty() ? ok()
-                                : known("which POP messages are in flight", count_revivals());
+  return effect_.groups.empty()
+             ? ok()
+             : require_count("which POP messages are in flight", count_revivals());
 }
 
 }  // namespace tenon::mirror

@@ -1,5 +1,5 @@
-// What the source has that is unread or waits, and is missing here. It changes nothing on either side.
-// What is not copied at all is counted by the code of `tenon broker drain`.
+// The inventory finds unread and waiting messages that the source has and this broker lacks. It
+// changes nothing. The code of `tenon broker drain` counts the topics that are not copied at all.
 #pragma once
 
 #include "local.h"
@@ -19,17 +19,17 @@
 
 namespace tenon::mirror {
 
-/// What an order would do, or has done.
+/// An effect describes what an order would do, or has done.
 struct Effect {
   Names topics{};
   Names groups{};
   std::vector<std::string> notes{};
-  Names missing{};  ///< sentences; only a forced order passes over them
-  Names absent{};   ///< this cluster's broker groups that the order does not reach
+  Names missing{};  ///< Each sentence names a loss, which only a forced order accepts.
+  Names absent{};   ///< The order does not reach these broker groups of this cluster.
 };
 
-/// Adds to the notes of an effect and to what is missing, for its topics and consumer groups.
-/// The copies have just caught up. Thread: the mirror's.
+/// An inventory fills Effect::notes and Effect::missing for the effect's topics and consumer groups.
+/// The copies must have caught up just before. Only the mirror's thread uses this class.
 class Inventory final : private ops::Transport {
  public:
   Inventory(const State& state, Source& source, Local& local, Effect& effect)
@@ -38,15 +38,15 @@ class Inventory final : private ops::Transport {
         local_(local),
         effect_(effect) {}
 
-  /// Asks the source nothing.
+  /// This count sends no request to the source.
   void count_in_copies();
   Result<> count_uncopied();
-  /// What the source would still deliver, and the mirror cannot take over.
+  /// This count covers what the source would still deliver, and the mirror cannot take over.
   Result<> count_undecided(Waiting& waiting);
 
  private:
   using Backlogs = std::vector<ops::Backlog>;
-  using Question = std::pair<std::int32_t, decltype(proto::Command::fields)>;
+  using RequestKey = std::pair<std::int32_t, decltype(proto::Command::fields)>;
   using Visit = std::function<void(const proto::MessageView&)>;
 
   ops::Result<proto::Command> call(const ops::Broker& broker, proto::Command request) override;
@@ -54,16 +54,17 @@ class Inventory final : private ops::Transport {
   ops::Result<> delete_route(const proto::KvTable& fields) override;
 
   Result<> read_ahead(Names topics);
-  Names unselected_of(const std::string& name) const;  ///< of a consumer group's topics
-  bool is_stranger(const std::string& group) const;
+  /// The result names the topics that this consumer group reads and the mirror does not copy.
+  Names unselected_of(const std::string& name) const;
+  bool is_unselected_group(const std::string& group) const;
   Result<> note_unseen();
-  Result<> known(std::string_view what, const ops::Result<>& counted);
+  Result<> require_count(std::string_view what, const ops::Result<>& counted);
   void count_expired(const std::string& name, const Topic& topic, const std::string& group);
   ops::Result<Backlogs> backlog_of(const std::string& topic);
   ops::Result<> count_unselected(const std::string& group, const std::string& topic);
   ops::Result<> count_waiting(const std::string& topic, std::string sentence);
   ops::Result<> count_skipped(const std::string& name, const Topic& topic);
-  ops::Result<> count_strangers(const std::string& topic, const proto::Command& readers);
+  ops::Result<> count_unselected_groups(const std::string& topic, const proto::Command& readers);
   ops::Result<> count_closed();
   ops::Result<> count_transactions();
   ops::Result<> count_late_pop_retries(const std::string& group, const Offsets& latest);
@@ -83,9 +84,9 @@ class Inventory final : private ops::Transport {
   Effect& effect_;
   ops::Cluster cluster_{*this, {{.name = source_.broker()}}};
   std::map<std::string, Backlogs> backlogs_{};
-  std::map<Question, proto::Command> answers_{};
-  std::optional<std::set<Question>> unanswered_{};  ///< while it reads ahead
-  Names unselected_{};                              ///< topics that the consumer groups read too
+  std::map<RequestKey, proto::Command> responses_{};
+  std::optional<std::set<RequestKey>> unsent_{};  ///< read_ahead() collects requests here.
+  Names unselected_{};  ///< The consumer groups also read these topics, which are not copied.
 };
 
 }  // namespace tenon::mirror

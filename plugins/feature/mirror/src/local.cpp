@@ -23,7 +23,7 @@ namespace {
 using C = proto::RequestCode;
 using plugin::str;
 
-/// Hands each pair to `put`, which must outlive it.
+/// The sink hands each pair to `put`, which must outlive the sink.
 template <class Put>
 tenon_sink sink_of(Put& put) {
   return {sizeof(tenon_sink), 0, &put, [](void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
@@ -33,7 +33,7 @@ tenon_sink sink_of(Put& put) {
           }};
 }
 
-/// Calls a function of the broker with a place for its reason.
+/// This wrapper gives a function of the broker an error buffer, and converts its status.
 template <class Call>
 Result<> checked(const Call& call) {
   std::array<char, 512> text{};
@@ -42,7 +42,7 @@ Result<> checked(const Call& call) {
   return status >= 0 ? Result<>(ok()) : Error{static_cast<Errc>(status), text.data()};
 }
 
-/// One edit may need another, so the rejected ones are offered again as long as any is taken.
+/// One edit may need another, so rejected edits are tried again until a pass accepts none.
 template <class Set>
 Result<ops::Attributes> accepted_of(const ops::Attributes& edits,
                                     std::string& note,
@@ -69,7 +69,7 @@ Result<ops::Attributes> accepted_of(const ops::Attributes& edits,
 }  // namespace
 
 Result<proto::Command> Local::call(const proto::Command& request) const {
-  constexpr std::uint32_t kTimeoutMs = 10'000;  // resign waits for it
+  constexpr std::uint32_t kTimeoutMs = 10'000;  // resign() waits for this call.
   std::vector<tenon_kv> fields;
   fields.reserve(request.fields.size());
   for (const auto& [key, value] : request.fields) {
@@ -197,7 +197,7 @@ Result<bool> Local::has_waiting(const std::string& topic) const {
       proto::Command request{.code = code};
       const auto page = call(request.set("topic", topic).set("cursor", *cursor).set("max", "1"));
       if (!page && page.error().code == Errc::kUnsupported) {
-        break;  // the broker runs without that feature
+        break;  // The broker runs without that feature.
       }
       TENON_TRY(page);
       TENON_TRY(const auto document, proto::JsonDocument::parse(page.value().body));
@@ -233,7 +233,7 @@ void Local::respond(tenon_token ticket, std::int32_t code, std::string_view text
 Result<> Local::set_topic(proto::TopicConfig config,
                           const ops::Attributes& edits,
                           bool only_checks) {
-  // Only a broker can make the name of a POP consumer's retry topic.
+  // A request cannot create a POP retry topic, because its name has a '+'.
   if (config.name.find('+') != std::string::npos && !broker_.durable_topic(config.name)) {
     return Error{Errc::kDenied, "the topic cannot be created"};
   }
@@ -359,7 +359,7 @@ Result<State> read_state(const feature::Log& log, std::uint64_t& end) {
 proto::MessageRecord local_copy(const proto::MessageView& original, const proto::HostAddr& here) {
   proto::MessageRecord m = feature::copy_of(original);
   m.store_host = here;
-  // POP knows RocketMQ's retries by their two equal hosts.
+  // POP recognises a retry of RocketMQ by its equal born host and store host.
   m.born_host = original.born_host == original.store_host ? here : original.born_host;
   m.properties = original.properties;
   return m;

@@ -24,7 +24,7 @@ constexpr auto kTickPeriod = 50ms;
 constexpr auto kPublishPeriod = 250ms;
 constexpr auto kCursorPeriod = 10s;
 constexpr auto kSavePeriod = 60s;
-constexpr std::uint64_t kTableRounds = 60;  // after which refused tables are asked for again
+constexpr std::uint64_t kTableRounds = 60;  // Denied tables are requested once in so many rounds.
 
 }  // namespace
 
@@ -33,7 +33,7 @@ Mirror::Mirror(Shared& shared)
       local_(shared.local),
       source_(
           shared.options, std::string(local_.broker().text("broker.name")), shared.inbox, [this] {
-            between();
+            tick();
           }) {}
 
 void Mirror::load() {
@@ -83,7 +83,7 @@ void Mirror::replay(std::uint64_t from) {
           queue.next = queue.last.offset + 1;
         }
       });
-  abandoned_ = shared_.inbox.closed();  // the cursors are not whole
+  abandoned_ = shared_.inbox.closed();  // An interrupted replay leaves the cursors incomplete.
 }
 
 Result<> Mirror::save(bool kept) {
@@ -116,8 +116,8 @@ Result<> Mirror::save(bool kept) {
   return ok();
 }
 
-/// What an order has changed counts only if the log has it. Sends that it lets in come behind that record,
-/// so they cannot outlive it.
+/// An order takes effect only once the log has the new state. The sends that it admits are stored
+/// after that record, so no fail-over keeps them and loses the state.
 Result<> Mirror::save_order() {
   const Result<> saved = save(true);
   abandoned_ = abandoned_ || (!saved && saved.error().code != Errc::kTimeout);
@@ -132,11 +132,11 @@ void Mirror::publish() {
   published_ns_ = now_ns();
   Report report = report_of(state_, published_ns_);
   report.master = source_.master();
-  const auto patience = std::max<std::chrono::nanoseconds>(3 * shared_.options.interval, 5s);
+  const auto grace_period = std::max<std::chrono::nanoseconds>(3 * shared_.options.interval, 5s);
   if (state_.is_active() && !state_.ending &&
-      std::chrono::nanoseconds(published_ns_ - sound_ns_) > patience) {
-    // A round that has not ended waits for a frozen source, or has much to do here.
-    const bool silent = source_.silence() > patience;
+      std::chrono::nanoseconds(published_ns_ - succeeded_ns_) > grace_period) {
+    // An unfinished round either waits for a frozen source or has much local work.
+    const bool silent = source_.silence() > grace_period;
     report.problem = problem_.empty() && silent ? "the source does not respond" : problem_;
     for (auto& [name, row] : report.topics) {
       row.lag = silent ? std::nullopt : row.lag;
@@ -144,10 +144,10 @@ void Mirror::publish() {
   }
   report.unreleased = unreleased_;
   report.unreadable = unreadable_;
-  shared_.board.publish(std::move(report));
+  shared_.latest.publish(std::move(report));
 }
 
-void Mirror::between() {
+void Mirror::tick() {
   const auto since = [now = now_ns()](std::uint64_t then) {
     return std::chrono::nanoseconds(now - then);
   };
@@ -158,11 +158,11 @@ void Mirror::between() {
     state_.changed = state_.changed || why.empty() != state_.unprotected.empty();
     state_.unprotected = std::move(why);
   }
-  // The record stays in the last two segments, which also bounds the replay.
+  // The state's record must stay within the last two segments, which also bounds the replay.
   const feature::Log& log = local_.log();
-  const bool outrun = log.log_bounds().frame_end - saved_end_ > log.info().segment_bytes / 2;
-  const bool saves =
-      outrun || state_.changed || since(saved_ns_) > (state_.moved ? kCursorPeriod : kSavePeriod);
+  const bool log_has_grown = log.log_bounds().frame_end - saved_end_ > log.info().segment_bytes / 2;
+  const bool saves = log_has_grown || state_.changed ||
+                     since(saved_ns_) > (state_.moved ? kCursorPeriod : kSavePeriod);
   const bool publishes = since(published_ns_) >= kPublishPeriod;
   copier_.tick();
   commit_pending();
@@ -172,7 +172,7 @@ void Mirror::between() {
   if (publishes) {
     publish();
   }
-  ticked_ns_ = now_ns();  // last, so that this leaves time for the rest however long it takes
+  ticked_ns_ = now_ns();  // The period starts now, so a slow tick leaves time for other work.
 }
 
 Result<> Mirror::locate(const Patterns& topics) {
@@ -198,8 +198,8 @@ Result<> Mirror::locate(const Patterns& topics) {
 
 Result<> Mirror::round() {
   TENON_TRY(locate(state_.topic_patterns));
-  TENON_TRY(
-      waiting_.read_progress());  // first, so that the catalog has the topics of those deliveries
+  // The progress is read first, so that the catalog has the topics of those deliveries.
+  TENON_TRY(waiting_.read_progress());
   const std::uint64_t read_ns = now_ns();
   TENON_TRY(const Catalog catalog,
             read_catalog(source_,
@@ -207,23 +207,23 @@ Result<> Mirror::round() {
                          state_.group_patterns,
                          from_tables_ || ++rounds_ % kTableRounds == 0));
   from_tables_ = catalog.from_tables;
-  TENON_TRY(waiting_.learn_levels());
-  Result<> reviewed = waiting_.review();  // its failure stops no copying
+  TENON_TRY(waiting_.read_levels());
+  Result<> trimmed = waiting_.trim();  // A failure here must not stop the copying.
   discover_groups(catalog);
   discover_topics(catalog, false);
-  settle_waiting(catalog);
+  sync_waiting(catalog);
   if (state_.changed) {
-    TENON_TRY(save());  // the log must know a name before it has any of its messages
-    publish();          // and on_send must, before a topic has the attribute
+    TENON_TRY(save());  // The stored state must name a topic before the log has its messages.
+    publish();          // on_send() must know a topic before it has the attribute.
   }
-  TENON_TRY(settle_topics(catalog));
-  TENON_TRY(settle_groups(catalog, read_ns));
-  TENON_TRY(waiting_.learn_lives());
+  TENON_TRY(sync_topics(catalog));
+  TENON_TRY(sync_groups(catalog, read_ns));
+  TENON_TRY(waiting_.read_deletions());
   waiting_.confirm_progress();
-  return reviewed;
+  return trimmed;
 }
 
-/// What a promotion or the end has left to do. It asks the source nothing.
+/// The call completes a promotion or the end of the mirror. It sends no request to the source.
 Result<> Mirror::finish() {
   TENON_TRY(open_groups());
   if (waiting_.has_release()) {
@@ -260,41 +260,42 @@ Result<> Mirror::finish() {
 
 void Mirror::run() {
   Inbox& inbox = shared_.inbox;
-  // After an earlier Mirror of this tenure, the queues must show what that has stored.
+  // The queues must first show what an earlier Mirror of this tenure has stored.
   while (!feature::wait_dispatched(local_.log()) && !inbox.closed()) {
     std::this_thread::sleep_for(kTickPeriod);
   }
   load();
   publish();
-  bool hurries = true;
+  bool round_due = true;
   while (!inbox.closed() && !abandoned_) {
-    source_.hold_on(true);
+    source_.defer_orders(true);
     if (const auto order = inbox.take_order()) {
       serve(*order);
-      hurries = true;
+      round_due = true;
       continue;
     }
     const std::chrono::nanoseconds waited(now_ns() - round_ns_);
-    if (std::exchange(compares_, false) || hurries || waited >= shared_.options.interval ||
+    if (std::exchange(compares_, false) || round_due || waited >= shared_.options.interval ||
         (waited >= 1s && copier_.take_failure())) {
       if (!unreadable_.empty() && !state_.ending) {
         load();
       }
       Result<> done = finish();
-      source_.hold_on(false);
+      source_.defer_orders(false);
       if (state_.is_active() && !state_.ending && !abandoned_) {
         const Result<> followed = round();
         done = done ? followed : done;
       }
-      hurries = !done && done.error().code == Errc::kCancelled;
-      if (!hurries) {
+      round_due = !done && done.error().code == Errc::kCancelled;
+      if (!round_due) {
         problem_ = done ? "" : done.error().detail;
         round_ns_ = now_ns();
-        sound_ns_ = done ? round_ns_ : sound_ns_;
+        succeeded_ns_ = done ? round_ns_ : succeeded_ns_;
       }
       publish();
     }
-    static_cast<void>(source_.breathe(kTickPeriod).has_value());  // the loop looks for itself
+    // The result is not needed, because the loop checks the inbox itself.
+    static_cast<void>(source_.handle_events(kTickPeriod).has_value());
   }
 }
 

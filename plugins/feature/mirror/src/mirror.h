@@ -1,5 +1,5 @@
-// The mirror of a master, from the state in the log until the tenure ends or that state cannot be written.
-// One thread does everything: rounds that follow the source's tables, operators' orders, and the copying.
+// A Mirror loads its state from the log, and runs until the tenure ends or that state cannot be
+// saved. One thread copies, serves operators' orders, and reads the source's tables in rounds.
 #pragma once
 
 #include "catalog.h"
@@ -18,13 +18,13 @@
 
 namespace tenon::mirror {
 
-/// What outlasts a Mirror.
+/// These objects outlive each Mirror.
 struct Shared {
   const Options& options;
   Local& local;
   Inbox& inbox;
-  Board& board;
-  std::string instance;  ///< by which a broker knows itself as the source
+  LatestReport& latest;
+  std::string instance;  ///< This random id lets a broker detect that it is its own source.
 };
 
 class Mirror {
@@ -38,7 +38,7 @@ class Mirror {
   void replay(std::uint64_t from);
   Result<> save(bool kept = false);
   Result<> save_order();
-  void between();
+  void tick();
   void publish();
   Result<> locate(const Patterns& topics);
   Result<> round();
@@ -51,32 +51,32 @@ class Mirror {
   // mirror_topics.cpp
   Topic& renew_topic(const std::string& name, std::string group);
   void discover_topics(const Catalog& catalog, bool adopts);
-  Result<> settle_topics(const Catalog& catalog);
-  Result<> settle_topic(const std::string& name, Topic& topic, const Catalog::SourceTopic& theirs);
+  Result<> sync_topics(const Catalog& catalog);
+  Result<> sync_topic(const std::string& name, Topic& topic, const Catalog::SourceTopic& theirs);
   Result<std::string> why_not_adopted(const std::string& name, Topic& topic, bool compacted);
   Result<std::string> compare_queue(const std::string& name,
                                     std::uint32_t id,
                                     Queue& queue,
                                     bool compacted);
   Result<> apply_settings(Topic& topic, const proto::TopicConfig& theirs);
-  void settle_waiting(const Catalog& catalog);
+  void sync_waiting(const Catalog& catalog);
   void open_for_sends(const std::string& name, Topic& topic);
 
   // mirror_groups.cpp
   void discover_groups(const Catalog& catalog);
-  Result<std::map<std::string, Event>> judge_groups(const Catalog& catalog,
-                                                    const Names& named,
-                                                    bool adds,
-                                                    Effect& effect) const;
+  Result<std::map<std::string, Event>> plan_groups(const Catalog& catalog,
+                                                   const Names& named,
+                                                   bool adds,
+                                                   Effect& effect) const;
   void renew_group(const std::string& name, const Catalog::SourceGroup& theirs, Event event);
-  Result<> settle_groups(const Catalog& catalog, std::uint64_t read_ns);
+  Result<> sync_groups(const Catalog& catalog, std::uint64_t read_ns);
   Result<> apply_settings(const std::string& name,
                           Group& group,
                           const Catalog::SourceGroup& theirs);
   Offsets translated(const Offsets& offsets) const;
   void commit(const std::string& name, const Offsets& offsets);
   void commit_pending();
-  void seed(const std::string& name, Group& group);
+  void copy_late_offsets(const std::string& name, Group& group);
   Result<> read_windows(const Names& groups);
   void hand_over(const std::string& name, Group& group, Offsets own, bool exact);
   void install_windows(const std::string& name, Group& group);
@@ -88,7 +88,7 @@ class Mirror {
   Result<Effect> carry_out(std::string_view verb, const Order& order);
   Result<Effect> start(const Order& order);
   Names lost_groups(const Order& order) const;
-  Result<> check_namesakes(const Order& order);
+  Result<> check_broker_groups(const Order& order);
   void note_broker_groups(const Order& order, Effect& effect) const;
   Result<Effect> restart(const Order& order);
   std::string outcome_json(const Effect& effect) const;
@@ -96,10 +96,10 @@ class Mirror {
   // mirror_moves.cpp
   void choose(const Order& order, Effect& effect) const;
   Result<> check_groups(Effect& effect);
-  Result<> catch_up(Effect& effect, std::chrono::milliseconds patience);
+  Result<> catch_up(Effect& effect, std::chrono::milliseconds timeout);
   Result<> check_quiet(const Order& order) const;
-  Result<> survey(const Order& order, Effect& effect, bool& exact);
-  Result<Effect> take_stock(const Order& order, bool& exact);
+  Result<> inspect_source(const Order& order, Effect& effect, bool& exact);
+  Result<Effect> take_inventory(const Order& order, bool& exact);
   Result<> carry_out_promotion(const Order& order, const Effect& effect, bool exact);
   void leave_out_conflicts(Effect& effect) const;
   Result<Effect> promote(const Order& order);
@@ -116,16 +116,16 @@ class Mirror {
   std::uint64_t serial_ = 0;
   std::uint64_t rounds_ = 0;
   bool from_tables_ = true;
-  bool compares_ = false;  ///< an adoption goes on in the next round
+  bool compares_ = false;  ///< The comparison of an adopted topic continues in the next round.
   std::uint64_t compare_until_ns_ = 0;
-  bool abandoned_ = false;  ///< state_ is ahead of the log for good
+  bool abandoned_ = false;  ///< state_ differs from the log, so a new Mirror must load it again.
   std::string checked_master_{};
   std::uint64_t saved_end_ = 0;
   std::uint64_t saved_ns_ = 0;
   std::uint64_t ticked_ns_ = 0;
   std::uint64_t published_ns_ = 0;
-  std::uint64_t round_ns_ = 0;         ///< when the last one ended
-  std::uint64_t sound_ns_ = now_ns();  ///< and the last one that has succeeded
+  std::uint64_t round_ns_ = 0;             ///< The last round ended at this time.
+  std::uint64_t succeeded_ns_ = now_ns();  ///< The last successful round ended at this time.
   std::string problem_{};
   std::string unreleased_{};
   std::string unreadable_{};

@@ -1,4 +1,4 @@
-// Operators' orders, each of which can be repeated; and start and restart.
+// This file dispatches operators' orders, and has start and restart. Every order can be repeated.
 #include "mirror.h"
 
 #include "tenon/base/escape.h"
@@ -17,14 +17,14 @@ namespace {
 
 std::int32_t response_code_of(Errc code) {
   using Code = proto::ResponseCode;
-  const bool passes = code == Errc::kBusy || code == Errc::kCancelled || code == Errc::kTimeout;
-  return passes                    ? Code::kSystemBusy
+  const bool transient = code == Errc::kBusy || code == Errc::kCancelled || code == Errc::kTimeout;
+  return transient                 ? Code::kSystemBusy
          : code == Errc::kNotFound ? Code::kQueryNotFound
                                    : Code::kSystemError;
 }
 
 Result<> check_readable(Source& source, std::span<const proto::Command> pulls) {
-  constexpr std::size_t kBatch = 32;  // each response may have a large message
+  constexpr std::size_t kBatch = 32;  // Each response may hold a large message.
   while (!pulls.empty()) {
     const auto batch = pulls.first(std::min(pulls.size(), kBatch));
     TENON_TRY(auto responses, source.ask_all(std::vector(batch.begin(), batch.end())));
@@ -50,7 +50,7 @@ Result<Effect> Mirror::carry_out(std::string_view verb, const Order& order) {
   }
   if (verb == "check") {
     TENON_TRY(locate(state_.topic_patterns));
-    TENON_TRY(check_namesakes(order));
+    TENON_TRY(check_broker_groups(order));
     return Effect{};
   }
   if (state_.ending) {
@@ -83,7 +83,7 @@ void Mirror::note_broker_groups(const Order& order, Effect& effect) const {
 void Mirror::serve(const Order& order) try {
   const std::string_view verb = order.verb();
   Result<Effect> done = carry_out(verb, order);
-  // A source that has lost this broker group is no reason to leave it out.
+  // The tool skips a broker group that reports kNotFound, which an active mirror must prevent.
   if (!done && state_.is_active() &&
       (done.error().code == Errc::kNotFound || done.error().code == Errc::kNotReady)) {
     const bool forcible = verb == "promote" || verb == "end";
@@ -93,7 +93,7 @@ void Mirror::serve(const Order& order) try {
   std::string outcome;
   if (done) {
     note_broker_groups(order, done.value());
-    outcome = outcome_json(done.value());  // before the end forgets the names
+    outcome = outcome_json(done.value());  // finish() clears the names, so this comes first.
   }
   if (done && state_.ending && verb == "end" && !order.has("dryRun")) {
     if (const Result<> finished = finish(); !finished) {
@@ -168,7 +168,7 @@ Result<Effect> Mirror::start(const Order& order) {
     const auto known = state_.topics.find(name);
     effect.topics.insert(name);
     if (!catalog.from_tables && known == state_.topics.end() && theirs.group.empty()) {
-      probes.push_back(pull_request(name, 0, 0, 1));  // a route needs no right
+      probes.push_back(pull_request(name, 0, 0, 1));  // A route proves no right to read.
     }
     if (!theirs.refusal.empty()) {
       effect.notes.push_back(fmt::format("{} is not copied: {}", name, theirs.refusal));
@@ -180,9 +180,9 @@ Result<Effect> Mirror::start(const Order& order) {
   TENON_TRY(check_readable(source_, probes));
   const bool adds =
       topics.all != state_.topic_patterns.all || groups.all != state_.group_patterns.all;
-  TENON_TRY(const auto events,
-            judge_groups(
-                catalog, order.names("groups"), topics.all != state_.topic_patterns.all, effect));
+  TENON_TRY(
+      const auto events,
+      plan_groups(catalog, order.names("groups"), topics.all != state_.topic_patterns.all, effect));
   for (const auto& [name, theirs] : catalog.topics) {
     if (!theirs.group.empty() && !effect.groups.contains(theirs.group)) {
       effect.topics.erase(name);
@@ -206,12 +206,12 @@ Result<Effect> Mirror::start(const Order& order) {
   }
   state_.source_groups = source_.broker_groups();
   state_.own_groups.merge(order.names("brokers"));
-  waiting_.ask_anew();
+  waiting_.forget_reports();
   if (adds) {
-    state_.waiting.clear();  // they were read for fewer names
+    state_.waiting.clear();  // The waiting messages are read again for the added names.
   }
   state_.waiting_from = state_.is_active() ? state_.waiting_from : waiting_.end();
-  sound_ns_ = now_ns();
+  succeeded_ns_ = now_ns();
   problem_.clear();
   from_tables_ = catalog.from_tables;
   state_.topic_patterns = std::move(topics);
@@ -224,7 +224,7 @@ Result<Effect> Mirror::start(const Order& order) {
   return effect;
 }
 
-/// The source's broker groups that have no namesake at work, and that its name server no longer lists.
+/// A broker group of the source is lost if its name server omits it and no local one copies it.
 Names Mirror::lost_groups(const Order& order) const {
   const Names ours = order.names("brokers");
   Names lost = state_.source_groups;
@@ -234,8 +234,8 @@ Names Mirror::lost_groups(const Order& order) const {
   return lost;
 }
 
-/// Nobody copies what a broker group of the source has, unless the tool has found its namesake at work.
-Result<> Mirror::check_namesakes(const Order& order) {
+/// A broker group of the source is copied only if the tool found a running local one of its name.
+Result<> Mirror::check_broker_groups(const Order& order) {
   if (const Names lost = lost_groups(order); !lost.empty()) {
     return refused(fmt::format(
         "nobody copies the source's broker group {}, and it is down, so its topics are not known; "
@@ -280,7 +280,7 @@ Result<Effect> Mirror::restart(const Order& order) {
   if (effect.topics.empty()) {
     return effect;
   }
-  // Without an original, the copy is all that is left.
+  // The copy must not be deleted unless the source still has the original.
   TENON_TRY(locate(state_.topic_patterns));
   TENON_TRY(const Catalog catalog,
             read_catalog(source_, state_.topic_patterns, state_.group_patterns, from_tables_));
@@ -301,7 +301,7 @@ Result<Effect> Mirror::restart(const Order& order) {
   }
   static_cast<void>(feature::wait_dispatched(local_.log()));
   for (auto& [name, topic] : state_.topics) {
-    // The retry topics of its POP consumers have gone with it.
+    // The deletion of a topic has also deleted its POP retry topics.
     if (effect.topics.contains(name) ||
         (!topic.is_promoted() && before > 0 && local_.log().deleted_at(name) >= before)) {
       const auto owner = state_.groups.find(topic.group);

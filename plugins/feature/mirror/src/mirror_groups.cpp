@@ -1,4 +1,4 @@
-// The settings and offsets of consumer groups.
+// This file copies the settings and offsets of consumer groups.
 #include "mirror.h"
 
 #include "tenon/base/check.h"
@@ -13,33 +13,33 @@
 namespace tenon::mirror {
 namespace {
 
-/// Far longer than commits take to reach the disk and the replicas.
+/// Commits reach the disk and the replicas in far less than this time.
 constexpr std::chrono::seconds kHandOverTime{60};
 
-/// Where a local consumer group stands beside its namesake at the source.
-struct Standing {
+/// This compares a local consumer group's offsets with those of the source's group of that name.
+struct Comparison {
   bool ahead = false;
   bool behind = false;
-  bool reads_others = false;  ///< topics that are not selected
+  bool reads_others = false;  ///< The local group also reads topics that are not selected.
 };
 
-Standing standing_of(const Offsets& own, const Offsets& theirs, const Catalog& catalog) {
-  Standing standing;
+Comparison compare_offsets(const Offsets& own, const Offsets& theirs, const Catalog& catalog) {
+  Comparison result;
   for (const auto& [topic, queues] : own) {
     if (proto::holds_failed_messages(topic)) {
       continue;
     }
     if (!catalog.topics.contains(topic)) {
-      standing.reads_others = true;
+      result.reads_others = true;
       continue;
     }
     for (const auto& [id, offset] : queues) {
       const std::int64_t there = std::max<std::int64_t>(offset_in(theirs, topic, id), 0);
-      standing.ahead = standing.ahead || offset > there;
-      standing.behind = standing.behind || offset < there;
+      result.ahead = result.ahead || offset > there;
+      result.behind = result.behind || offset < there;
     }
   }
-  return standing;
+  return result;
 }
 
 proto::Command window_request(std::int32_t code,
@@ -88,26 +88,26 @@ void Mirror::discover_groups(const Catalog& catalog) {
   }
 }
 
-/// What a start does to each consumer group. A pattern takes none away from its consumers here.
-/// @param adds  it selects more topics, so a promoted one may be named only out of habit
-Result<std::map<std::string, Event>> Mirror::judge_groups(const Catalog& catalog,
-                                                          const Names& named,
-                                                          bool adds,
-                                                          Effect& effect) const {
+/// The result has a start's event for each consumer group. A pattern never disables a group in use.
+/// With `adds`, the start selects more topics, and may name a promoted group without an error.
+Result<std::map<std::string, Event>> Mirror::plan_groups(const Catalog& catalog,
+                                                         const Names& named,
+                                                         bool adds,
+                                                         Effect& effect) const {
   TENON_TRY(auto offsets, local_.offsets());
   std::map<std::string, Event> events;
   for (const auto& [name, theirs] : catalog.groups) {
     const Phase phase = state_.groups.contains(name) ? state_.groups.at(name).phase : Phase::kNew;
-    const Standing here = standing_of(offsets[name], theirs.offsets, catalog);
+    const Comparison here = compare_offsets(offsets[name], theirs.offsets, catalog);
     const bool runs = local_.has_members(name);
     const bool was_moved = state_.moved_groups.contains(name) && local_.group(name);
-    const bool insists = named.contains(name) && (phase != Phase::kNew || !was_moved);
-    if (phase == Phase::kPromoted && insists && !runs && !here.ahead) {
+    const bool requested = named.contains(name) && (phase != Phase::kNew || !was_moved);
+    if (phase == Phase::kPromoted && requested && !runs && !here.ahead) {
       effect.notes.push_back(
           fmt::format("consumer group {} was promoted, and follows again", name));
       events[name] = Event::kFollow;
     } else if (phase == Phase::kPromoted || phase == Phase::kOpening) {
-      if (insists && !adds) {
+      if (requested && !adds) {
         return refused(
             fmt::format("consumer group {} is promoted and in use here; to have it follow again, "
                         "stop its members "
@@ -119,7 +119,7 @@ Result<std::map<std::string, Event>> Mirror::judge_groups(const Catalog& catalog
     } else if (phase != Phase::kFollowing) {
       const bool moved =
           phase == Phase::kLocal || here.ahead || here.reads_others || (was_moved && !here.behind);
-      events[name] = moved && !insists ? Event::kSkip : runs ? Event::kClash : Event::kFollow;
+      events[name] = moved && !requested ? Event::kSkip : runs ? Event::kClash : Event::kFollow;
       if (events[name] == Event::kSkip) {
         effect.notes.push_back(fmt::format("consumer group {} is left alone: {}", name, kHasMoved));
         continue;
@@ -130,7 +130,7 @@ Result<std::map<std::string, Event>> Mirror::judge_groups(const Catalog& catalog
   return events;
 }
 
-/// It must not consume here: its retries would take offsets that belong to the source.
+/// A following group is disabled, since its retries would take offsets that belong to the source.
 Result<> Mirror::apply_settings(const std::string& name,
                                 Group& group,
                                 const Catalog::SourceGroup& theirs) {
@@ -166,7 +166,7 @@ Result<> Mirror::apply_settings(const std::string& name,
   return ok();
 }
 
-/// The source's offsets as they hold here: never beyond what is copied, and only of copied topics.
+/// The result has the source's offsets in the copied topics, each limited to what is copied.
 Offsets Mirror::translated(const Offsets& offsets) const {
   Offsets out;
   for (const auto& [name, queues] : offsets) {
@@ -197,9 +197,9 @@ void Mirror::commit(const std::string& name, const Offsets& offsets) {
   }
 }
 
-/// @param read_ns  the offsets were read after this, and before now
-Result<> Mirror::settle_groups(const Catalog& catalog, std::uint64_t read_ns) {
-  Names gated;
+/// @param read_ns  is a time just before the catalog's offsets were read.
+Result<> Mirror::sync_groups(const Catalog& catalog, std::uint64_t read_ns) {
+  Names awaiting_retries;
   for (auto& [name, group] : state_.groups) {
     const auto theirs = catalog.groups.find(name);
     group.gone = theirs == catalog.groups.end();
@@ -210,7 +210,7 @@ Result<> Mirror::settle_groups(const Catalog& catalog, std::uint64_t read_ns) {
     group.latest = theirs->second.offsets;
     group.denied = theirs->second.denied;
     if (group.phase == Phase::kPromoted || group.phase == Phase::kLocal) {
-      seed(name, group);
+      copy_late_offsets(name, group);
     }
     if (!group.follows()) {
       continue;
@@ -231,12 +231,13 @@ Result<> Mirror::settle_groups(const Catalog& catalog, std::uint64_t read_ns) {
     } else if (!group.pending) {
       group.pending = group.latest;
       group.pending_ns = now_ns();
-      gated.insert(name);
+      awaiting_retries.insert(name);
     }
   }
   for (Topics* topics : {&state_.topics, &state_.waiting}) {
     for (auto& [name, topic] : *topics) {
-      if (topics == &state_.waiting ? !gated.empty() : gated.contains(topic.group)) {
+      if (topics == &state_.waiting ? !awaiting_retries.empty()
+                                    : awaiting_retries.contains(topic.group)) {
         Copier::recheck(topic);
       }
     }
@@ -244,7 +245,7 @@ Result<> Mirror::settle_groups(const Catalog& catalog, std::uint64_t read_ns) {
   return ok();
 }
 
-/// An offset may have passed a message that has failed. So it counts only when the retry is here.
+/// An offset may have passed a failed message, so it is committed only once the retry is copied.
 void Mirror::commit_pending() {
   if (state_.waiting.empty() || std::ranges::none_of(state_.groups, [](const auto& one) {
         return one.second.pending.has_value();
@@ -257,9 +258,9 @@ void Mirror::commit_pending() {
   }
   std::map<std::string_view, std::uint64_t> failures_ns;
   for (const auto& [name, topic] : state_.topics) {
-    // Dead letters are not delivered again, so their topic stops alone.
+    // Dead letters are not delivered again, so a blocked topic of them holds back no offset.
     if (!topic.group.empty() &&
-        (!name.starts_with(proto::kDlqPrefix) || topic.obstacle().empty())) {
+        (!name.starts_with(proto::kDlqPrefix) || topic.why_blocked().empty())) {
       std::uint64_t& oldest = failures_ns.try_emplace(topic.group, UINT64_MAX).first->second;
       oldest = std::min(oldest, caught_ns_of(topic, false));
     }
@@ -274,22 +275,22 @@ void Mirror::commit_pending() {
 }
 
 /// A consumer group that has moved gets the source's offsets in queues that are copied only later.
-/// They rise with the copy, until it commits one itself.
-void Mirror::seed(const std::string& name, Group& group) {
-  const Offsets before = std::exchange(group.seeded, {});
+/// These offsets rise with the copy, until the group commits one itself.
+void Mirror::copy_late_offsets(const std::string& name, Group& group) {
+  const Offsets before = std::exchange(group.late_offsets, {});
   for (const auto& [topic, queues] : translated(group.latest)) {
     for (const auto& [id, offset] : queues) {
       if (local_.offset(name, topic, id) == offset_in(before, topic, id) && local_.group(name)) {
         local_.commit(name, topic, id, offset);
         if (offset < offset_in(group.latest, topic, id)) {
-          group.seeded[topic][id] = offset;
+          group.late_offsets[topic][id] = offset;
         }
       }
     }
   }
 }
 
-/// A source that does not tell them only has acknowledged messages come again.
+/// If the source withholds its POP windows, acknowledged messages come again, but none is lost.
 Result<> Mirror::read_windows(const Names& groups) {
   std::vector<proto::Command> requests;
   std::vector<std::pair<Group*, std::pair<std::string, std::int32_t>>> asked;
@@ -318,14 +319,14 @@ Result<> Mirror::read_windows(const Names& groups) {
   return ok();
 }
 
-/// @param own  its local offsets. @param exact  the source's latest take their place
+/// `own` holds the group's local offsets. With `exact`, the source's latest offsets replace them.
 void Mirror::hand_over(const std::string& name, Group& group, Offsets own, bool exact) {
   std::erase_if(own, [this](const auto& entry) { return !state_.topics.contains(entry.first); });
   if (exact && !group.gone) {
     Offsets theirs = group.latest;
     for (const auto& [topic, queues] : own) {
       for (const auto& entry : queues) {
-        theirs[topic].try_emplace(entry.first, 0);  // the local one says nothing about this copy
+        theirs[topic].try_emplace(entry.first, 0);  // The local offset predates this copy.
       }
     }
     for (const auto& [topic, queues] : translated(theirs)) {
@@ -337,7 +338,7 @@ void Mirror::hand_over(const std::string& name, Group& group, Offsets own, bool 
   } else {
     group.windows.clear();
   }
-  // A topic that has moved before it has other offsets, so it reads all that is there.
+  // A topic that moved before the group has other offsets here, so the group reads all of it.
   for (const auto& entry : group.latest) {
     const auto moved =
         state_.topics.contains(entry.first) ? std::nullopt : local_.topic(entry.first);
@@ -374,7 +375,7 @@ void Mirror::install_windows(const std::string& name, Group& group) {
   }
 }
 
-/// Installs the progress of promoted consumer groups, and only then lets them consume.
+/// A promoted consumer group gets its progress first, and is enabled only then.
 Result<> Mirror::open_groups() {
   for (auto& [name, group] : state_.groups) {
     if (group.phase == Phase::kOpening) {

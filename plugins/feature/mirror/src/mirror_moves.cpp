@@ -1,4 +1,4 @@
-// promote and end. Both catch up and take the inventory; a dry run stops after that.
+// The orders promote and end both catch up and take the inventory; a dry run stops after that.
 #include "mirror.h"
 
 #include "tenon/base/check.h"
@@ -27,7 +27,7 @@ Error refusal_for(const Names& missing) {
 
 }  // namespace
 
-/// The named ones, or all. A topic brings the consumer groups that read it, and those their retries.
+/// An order covers what it names, or everything. A topic adds its readers, and they their retries.
 void Mirror::choose(const Order& order, Effect& effect) const {
   const Names topics = order.names("topics");
   const Names groups = order.names("groups");
@@ -90,9 +90,9 @@ Result<> Mirror::check_groups(Effect& effect) {
   return ok();
 }
 
-/// Until the topics, those that the consumer groups read, and the waiting messages have all that the
-/// source has now.
-Result<> Mirror::catch_up(Effect& effect, std::chrono::milliseconds patience) {
+/// The call waits until the copies have all that the source has now. It covers the effect's topics,
+/// the topics that its consumer groups read, and the waiting messages.
+Result<> Mirror::catch_up(Effect& effect, std::chrono::milliseconds timeout) {
   const std::uint64_t since_ns = now_ns();
   Names needed = effect.topics;
   for (const std::string& name : effect.groups) {
@@ -114,12 +114,12 @@ Result<> Mirror::catch_up(Effect& effect, std::chrono::milliseconds patience) {
     const Topic& topic = *state_.find(name);
     const bool waits = state_.waiting.contains(name);
     while (caught_ns_of(topic, waits) < since_ns) {
-      if (const std::string why = waits ? "" : topic.obstacle(); !why.empty()) {
+      if (const std::string why = waits ? "" : topic.why_blocked(); !why.empty()) {
         effect.missing.insert(fmt::format("topic {} is not copied: {}", name, why));
         break;
       }
       if (topic.phase == Phase::kAdopting ||
-          std::chrono::nanoseconds(now_ns() - since_ns) > patience) {
+          std::chrono::nanoseconds(now_ns() - since_ns) > timeout) {
         const Row row = row_of(topic, now_ns());
         const std::string why =
             row.lag ? ops::counted(*row.lag, "message") + " to copy" : row.reason;
@@ -127,7 +127,7 @@ Result<> Mirror::catch_up(Effect& effect, std::chrono::milliseconds patience) {
             Errc::kBusy,
             fmt::format("{} is still catching up{}{}", name, why.empty() ? "" : ": ", why)};
       }
-      TENON_TRY(source_.breathe(std::chrono::milliseconds(50)));
+      TENON_TRY(source_.handle_events(std::chrono::milliseconds(50)));
     }
   }
   if (!feature::wait_dispatched(local_.log())) {
@@ -150,13 +150,13 @@ Result<> Mirror::check_quiet(const Order& order) const {
                            quiet_ms / 1000)};
 }
 
-/// @param exact  is set once the latest offsets have passed nothing that is not here
-Result<> Mirror::survey(const Order& order, Effect& effect, bool& exact) {
+/// @param exact  is set once every message that the latest offsets have passed is copied.
+Result<> Mirror::inspect_source(const Order& order, Effect& effect, bool& exact) {
   const bool ends = order.verb() == "end";
-  const std::chrono::seconds patience(order.has("force") ? 1 : 5);  // the tool asks again
-  waiting_.ask_anew();
+  const std::chrono::seconds timeout(order.has("force") ? 1 : 5);  // The tool repeats the order.
+  waiting_.forget_reports();
   TENON_TRY(round());
-  if (const Result<> checked = check_namesakes(order); !checked) {
+  if (const Result<> checked = check_broker_groups(order); !checked) {
     if (checked.error().code != Errc::kConflict) {
       return checked;
     }
@@ -164,11 +164,11 @@ Result<> Mirror::survey(const Order& order, Effect& effect, bool& exact) {
   }
   choose(order, effect);
   TENON_TRY(check_groups(effect));
-  TENON_TRY(round());  // without members, these offsets are the last
+  TENON_TRY(round());  // The groups have no members, so this round reads their final offsets.
   choose(order, effect);
   TENON_TRY(order.has("dryRun") ? ok() : read_windows(effect.groups));
   TENON_TRY(ends ? waiting_.await_dispatch() : ok());
-  TENON_TRY(catch_up(effect, patience));
+  TENON_TRY(catch_up(effect, timeout));
   TENON_TRY(check_groups(effect));
   exact = effect.missing.empty();
   TENON_TRY(ends ? check_quiet(order) : ok());
@@ -178,31 +178,32 @@ Result<> Mirror::survey(const Order& order, Effect& effect, bool& exact) {
     return ok();
   }
   TENON_TRY(inventory.count_undecided(waiting_));
-  // What has been decided or handed back meanwhile is in its topic by now.
+  // A message that the source has committed or retried meanwhile is in its topic by now.
   exact = false;
   TENON_TRY(round());
   choose(order, effect);
-  TENON_TRY(catch_up(effect, patience));
+  TENON_TRY(catch_up(effect, timeout));
   exact = effect.missing.empty();
   return check_quiet(order);
 }
 
-Result<Effect> Mirror::take_stock(const Order& order, bool& exact) {
+Result<Effect> Mirror::take_inventory(const Order& order, bool& exact) {
   const bool forced = order.has("force");
   const bool ends = order.verb() == "end";
   Effect effect;
-  source_.hurry(forced);
-  Result<> surveyed = unreadable_.empty() ? survey(order, effect, exact) : refused(unreadable_);
-  source_.hurry(false);
+  source_.limit_waits(forced);
+  Result<> inspected =
+      unreadable_.empty() ? inspect_source(order, effect, exact) : refused(unreadable_);
+  source_.limit_waits(false);
   choose(order, effect);
-  if (surveyed && waiting_.has_expired()) {
-    surveyed =
+  if (inspected && waiting_.has_expired()) {
+    inspected =
         Error{Errc::kBusy, "retention here has deleted waiting messages, which are read again"};
   } else if (forced && waiting_.has_expired()) {
     effect.missing.emplace("retention here has deleted messages that may still wait at the source");
   }
-  if (!surveyed && !forced && surveyed.error().code != Errc::kBusy) {
-    return surveyed.error();
+  if (!inspected && !forced && inspected.error().code != Errc::kBusy) {
+    return inspected.error();
   }
   Inventory(state_, source_, local_, effect).count_in_copies();
   if (const std::string why = why_unprotected(state_); !why.empty() && ends) {
@@ -211,11 +212,11 @@ Result<Effect> Mirror::take_stock(const Order& order, bool& exact) {
     effect.notes.push_back("waiting messages come only while the source runs: " + why);
   }
   if (!forced) {
-    TENON_TRY(effect.missing.empty() ? surveyed : refusal_for(effect.missing));
+    TENON_TRY(effect.missing.empty() ? inspected : refusal_for(effect.missing));
     TENON_CHECK(exact, "a planned move goes on with offsets that may skip messages");
-  } else if (!surveyed) {
+  } else if (!inspected) {
     effect.missing.insert("whatever else the source has, because the inventory is not whole: " +
-                          surveyed.error().detail);
+                          inspected.error().detail);
   }
   return effect;
 }
@@ -232,7 +233,7 @@ Result<> Mirror::carry_out_promotion(const Order& order, const Effect& effect, b
     if (Group& group = state_.groups.at(name); group.follows()) {
       hand_over(name, group, std::move(offsets[name]), exact);
     } else if (group.phase != Phase::kConflict) {
-      seed(name, group);
+      copy_late_offsets(name, group);
     }
   }
   for (const std::string& name : effect.topics) {
@@ -264,21 +265,22 @@ Result<Effect> Mirror::promote(const Order& order) {
     return Error{Errc::kNotFound, "nothing is mirrored"};
   }
   bool exact = false;
-  TENON_TRY(Effect effect, take_stock(order, exact));
+  TENON_TRY(Effect effect, take_inventory(order, exact));
   if (!order.has("dryRun")) {
     TENON_TRY(carry_out_promotion(order, effect, exact));
     state_.promoted =
         state_.promoted || (order.names("topics").empty() && order.names("groups").empty());
     TENON_TRY(save_order());
     TENON_TRY(open_groups());
-    TENON_TRY(state_.changed ? save() : ok());  // or a new master would install the progress again
+    // Without this save, a new master would install the progress again.
+    TENON_TRY(state_.changed ? save() : ok());
   }
   leave_out_conflicts(effect);
   return effect;
 }
 
-/// Removes the mirror's offsets there, which would show as a lag for ever. Its consumer group stays, for
-/// another mirror of a source that creates none on demand. The first request shows that it can be created.
+/// The mirror's offsets at the source would show as lag for ever, so its consumer group is deleted.
+/// The group is created again for a later mirror; the first request proves that this is allowed.
 Result<> Mirror::leave_source() {
   proto::SubscriptionGroupConfig own{.name = std::string(kSourceGroup)};
   own.retry_queue_count = 0;
@@ -297,7 +299,7 @@ Result<> Mirror::leave_source() {
 
 Result<Effect> Mirror::end(const Order& order) {
   if (!state_.is_active() && unreadable_.empty()) {
-    // The other broker groups may have yet to end, and must not take this one for uncopied.
+    // Other broker groups may have yet to end, and an error would make them count this one as uncopied.
     if (local_.end_of(kStateTopic, 0) > 0) {
       return Effect{.notes = {"the mirror has ended already"}};
     }
@@ -310,20 +312,20 @@ Result<Effect> Mirror::end(const Order& order) {
   bool exact = false;
   choose(order, effect);
   if (!state_.ending) {
-    TENON_TRY(effect, take_stock(order, exact));
+    TENON_TRY(effect, take_inventory(order, exact));
   }
   if (!state_.ending && !order.has("dryRun")) {
     TENON_TRY(carry_out_promotion(order, effect, exact));
     state_.promoted = state_.ending = true;
     TENON_TRY(save_order());
-    source_.hurry(order.has("force"));
+    source_.limit_waits(order.has("force"));
     if (const Result<> left = leave_source(); !left) {
       effect.notes.push_back(
           fmt::format("if the source stays, delete its consumer group {} with the offsets: {}",
                       kSourceGroup,
                       left.error().detail));
     }
-    source_.hurry(false);
+    source_.limit_waits(false);
   }
   leave_out_conflicts(effect);
   if (!unreadable_.empty()) {

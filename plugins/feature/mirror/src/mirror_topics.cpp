@@ -1,4 +1,4 @@
-// Which topics are copied, and with which settings.
+// This file decides which topics are copied, and with which settings.
 #include "mirror.h"
 
 #include "tenon/base/escape.h"
@@ -16,28 +16,28 @@ namespace tenon::mirror {
 namespace {
 
 constexpr std::int32_t kWaitingQueuesMax = 1024;
-constexpr std::uint64_t kCompareNs = 2'000'000'000;  // in one round, so that the others go on
+constexpr std::uint64_t kCompareNs = 2'000'000'000;  // A round compares for at most this long.
 
 bool is_compacted(const ops::Attributes& attributes) {
   const auto policy = attributes.find("cleanup.policy");
   return policy != attributes.end() && policy->second == "COMPACTION";
 }
 
-/// What deletes messages is copied only where it is in force at a Tenon source.
+/// An attribute that deletes messages is copied only if it is in force at a Tenon source.
 ops::Attributes copied_attributes(const proto::TopicConfig& theirs) {
   ops::Attributes attributes = ops::attributes_in(theirs.extra);
   for (const auto& entry : ops::inherited_attributes(theirs)) {
     attributes.erase(entry.first);
   }
   if (is_compacted(attributes)) {
-    attributes.try_emplace(ops::kQueueChoiceKey, "PRODUCER");  // a new topic would get KEY
+    attributes.try_emplace(ops::kQueueChoiceKey, "PRODUCER");  // A new topic would get KEY.
   }
   return attributes;
 }
 
 }  // namespace
 
-/// Forgets all about it. The caller gives it its first event.
+/// The call resets the topic's state. The caller must then apply the first event.
 Topic& Mirror::renew_topic(const std::string& name, std::string group) {
   Topic& topic = state_.topics[name];
   if (topic.phase != Phase::kNew) {
@@ -50,21 +50,21 @@ Topic& Mirror::renew_topic(const std::string& name, std::string group) {
                   .serial = ++serial_};
 }
 
-/// @param adopts  an operator asks for it, so a local topic of the same name may become the copy
+/// @param adopts  is true for an operator's start, which may turn a local topic into the copy.
 void Mirror::discover_topics(const Catalog& catalog, bool adopts) {
   for (const auto& [name, theirs] : catalog.topics) {
     const auto owner = state_.groups.find(theirs.group);
     const Topic* const known = state_.find(name);
     const bool is_due =
         known == nullptr || (known->stop() == kConflict &&
-                             (adopts || theirs.hopeless != (known->phase == Phase::kSkipped)));
+                             (adopts || theirs.unsupported != (known->phase == Phase::kSkipped)));
     if (!is_due ||
         (!theirs.group.empty() && (owner == state_.groups.end() || !owner->second.is_ours()))) {
       continue;
     }
     Topic& topic = renew_topic(name, theirs.group);
     topic.begun = !adopts;
-    if (theirs.hopeless) {
+    if (theirs.unsupported) {
       topic.on(Event::kSkip, theirs.refusal);
     } else if (!theirs.refusal.empty()) {
       stop_topic(state_, name, topic, Event::kClash, theirs.refusal);
@@ -82,7 +82,7 @@ void Mirror::discover_topics(const Catalog& catalog, bool adopts) {
   }
 }
 
-Result<> Mirror::settle_topics(const Catalog& catalog) {
+Result<> Mirror::sync_topics(const Catalog& catalog) {
   compare_until_ns_ = now_ns() + kCompareNs;
   for (auto& [name, topic] : state_.topics) {
     const auto theirs = catalog.topics.find(name);
@@ -93,20 +93,20 @@ Result<> Mirror::settle_topics(const Catalog& catalog) {
       continue;
     }
     const bool was_ready = topic.applied.has_value();
-    if (const Result<> settled = settle_topic(name, topic, theirs->second); !settled) {
-      if (settled.error().code == Errc::kCancelled || settled.error().code == Errc::kNotReady) {
-        return settled;
+    if (const Result<> synced = sync_topic(name, topic, theirs->second); !synced) {
+      if (synced.error().code == Errc::kCancelled || synced.error().code == Errc::kNotReady) {
+        return synced;
       }
-      topic.note = settled.error().detail;
+      topic.note = synced.error().detail;
     }
-    TENON_TRY(was_ready ? ok() : source_.breathe());
+    TENON_TRY(was_ready ? ok() : source_.handle_events());
   }
   return ok();
 }
 
-Result<> Mirror::settle_topic(const std::string& name,
-                              Topic& topic,
-                              const Catalog::SourceTopic& theirs) {
+Result<> Mirror::sync_topic(const std::string& name,
+                            Topic& topic,
+                            const Catalog::SourceTopic& theirs) {
   if (!theirs.refusal.empty()) {
     stop_topic(state_, name, topic, topic.is_ours() ? Event::kStop : Event::kClash, theirs.refusal);
     return ok();
@@ -125,7 +125,7 @@ Result<> Mirror::settle_topic(const std::string& name,
       return ok();
     }
     topic.on(Event::kFollow);
-    topic.whole = !topic.queues.empty();
+    topic.was_complete = !topic.queues.empty();
     state_.changed = true;
   }
   if (topic.applied != theirs.config || !topic.note.empty()) {
@@ -146,7 +146,7 @@ Result<> Mirror::settle_topic(const std::string& name,
   return ok();
 }
 
-/// Goes on where the last call has ended. @return how it differs where both sides have messages
+/// The comparison resumes where it stopped. The result describes the first difference, if any.
 Result<std::string> Mirror::compare_queue(const std::string& name,
                                           std::uint32_t id,
                                           Queue& queue,
@@ -189,7 +189,7 @@ Result<std::string> Mirror::compare_queue(const std::string& name,
   return std::string();
 }
 
-/// @return empty if each local queue is empty, or has the source's messages at their offsets
+/// The result is empty if each local queue is empty, or has the source's messages at their offsets.
 Result<std::string> Mirror::why_not_adopted(const std::string& name, Topic& topic, bool compacted) {
   TENON_TRY(const bool waits, local_.has_waiting(name));
   if (waits) {
@@ -230,7 +230,7 @@ Result<std::string> Mirror::why_not_adopted(const std::string& name, Topic& topi
   return std::string();
 }
 
-/// Queues are never taken away, and a promoted topic only gains them.
+/// The number of read queues never falls, and a promoted topic follows no other setting.
 Result<> Mirror::apply_settings(Topic& topic, const proto::TopicConfig& theirs) {
   const auto own = local_.topic(theirs.name);
   const bool keeps = own && topic.is_promoted();
@@ -247,18 +247,18 @@ Result<> Mirror::apply_settings(Topic& topic, const proto::TopicConfig& theirs) 
     edits.emplace(fmt::format("+{}", proto::kMirrorAttribute), "true");
     return local_.set_topic(wanted, edits, only_checks);
   };
-  const bool told = !theirs.extra.contains(kFromRoute);
-  const bool follows = told && !keeps;
+  const bool has_attributes = !theirs.extra.contains(kFromRoute);
+  const bool follows = has_attributes && !keeps;
   Names copied = follows ? topic.attributes : Names();
   TENON_TRY(set_accepted(
       has, follows ? copied_attributes(theirs) : ops::Attributes(), copied, topic.note, set));
   state_.changed = (follows && std::exchange(topic.attributes, copied) != copied) || state_.changed;
-  topic.compacted = is_compacted(told ? ops::attributes_in(theirs.extra) : has);
+  topic.compacted = is_compacted(has_attributes ? ops::attributes_in(theirs.extra) : has);
   topic.applied = theirs;
   return ok();
 }
 
-void Mirror::settle_waiting(const Catalog& catalog) {
+void Mirror::sync_waiting(const Catalog& catalog) {
   for (const std::string_view name : {proto::kScheduleTopic, proto::kTimerTopic}) {
     Topic& topic = state_.waiting_topic(name);
     const auto theirs = catalog.waiting.find(std::string(name));
@@ -272,7 +272,7 @@ void Mirror::settle_waiting(const Catalog& catalog) {
   }
 }
 
-/// From here on offsets differ, so the log must say where each queue is at the source.
+/// Local offsets differ from the source's after a promotion, so the state stores each cursor.
 void Mirror::open_for_sends(const std::string& name, Topic& topic) {
   if (topic.phase == Phase::kAdopting) {
     stop_topic(state_, name, topic, Event::kClash, "a local topic has this name");

@@ -1,4 +1,4 @@
-// The states of a mirrored topic and consumer group, and the events that change them.
+// A mirrored topic or consumer group is in one phase, which only an event changes.
 #pragma once
 
 #include <cstdint>
@@ -8,21 +8,21 @@ namespace tenon::mirror {
 enum class Subject : std::uint8_t { kTopic, kGroup };
 
 enum class Phase : std::uint8_t {
-  kNew,  ///< only between two events
+  kNew,  ///< This phase lasts only until the first event, and is never stored.
   kFollowing,
   kConflict,
-  // Of topics.
-  kAdopting,  ///< a local topic is being compared
+  // Only topics have the next phases.
+  kAdopting,  ///< A local topic is being compared with the source's.
   kCollecting,
   kDiverged,
   kStopped,
-  kHalted,   ///< stopped after its promotion
-  kDropped,  ///< in conflict after its promotion
-  kSkipped,  ///< of a kind that is never copied
-  // Of consumer groups.
-  kOpening,  ///< the log has its promotion, and its progress is being installed
+  kHalted,   ///< The topic has stopped after its promotion.
+  kDropped,  ///< The topic has come into conflict after its promotion.
+  kSkipped,  ///< The topic is of a kind that is never copied.
+  // Only consumer groups have the next phases.
+  kOpening,  ///< The log has the group's promotion, and its progress is being installed.
   kPromoted,
-  kLocal,  ///< it has moved here before this mirror, and is left alone
+  kLocal,  ///< The group moved here before this mirror began, and the mirror leaves it alone.
 };
 
 enum class Event : std::uint8_t {
@@ -30,14 +30,14 @@ enum class Event : std::uint8_t {
   kAdopt,
   kPromote,
   kOpen,
-  kClash,   ///< the name is in use here, or the copy was deleted
-  kDiffer,  ///< the source has other messages
+  kClash,   ///< The name is in use here, or the copy was deleted.
+  kDiffer,  ///< The source has other messages than the copy.
   kStop,
   kSkip,
   kRenew,
 };
 
-/// Aborts if the table has no such transition.
+/// The process aborts if the table has no such transition.
 Phase phase_after(Subject subject, Phase from, Event event);
 
 }  // namespace tenon::mirror

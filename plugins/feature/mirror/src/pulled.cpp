@@ -48,10 +48,10 @@ std::string popping_group(const proto::MessageView& record) {
 
 Error refusal_in(const proto::Command& response) {
   using Code = proto::ResponseCode;
-  const bool passing = response.code == Code::kSystemBusy ||
-                       response.code == Code::kServiceNotAvailable ||
-                       response.code == Code::kFlowControl || response.code == Code::kGoAway;
-  return {passing                                 ? Errc::kBusy
+  const bool transient = response.code == Code::kSystemBusy ||
+                         response.code == Code::kServiceNotAvailable ||
+                         response.code == Code::kFlowControl || response.code == Code::kGoAway;
+  return {transient                               ? Errc::kBusy
           : response.code == Code::kTopicNotExist ? Errc::kNotFound
                                                   : Errc::kDenied,
           fmt::format("the source responds with code {}: {}",
@@ -87,7 +87,7 @@ Result<Pulled> Pulled::from(proto::Command response) {
       return Error{Errc::kCorrupt, "the source's message is damaged: " + added.error().detail};
     }
     if (!added) {
-      break;  // the next pull comes back to it
+      break;  // The next pull reads the damaged message again.
     }
   }
   return out;

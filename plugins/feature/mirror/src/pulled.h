@@ -1,4 +1,4 @@
-// The messages in the response to a pull, and what tells one message from another.
+// This file decodes the response to a pull, and identifies messages.
 #pragma once
 
 #include "tenon/base/result.h"
@@ -14,30 +14,30 @@ namespace tenon::mirror {
 
 inline constexpr std::int64_t kOffsetMax = std::int64_t{1} << 60;
 
-/// A hash of id, born time, attempts and body. A copy shares it with its original, and a delivery with
-/// the message that has waited. It is stored, so it must never change.
+/// The sum hashes id, born time, attempts and body. A copy has the sum of its original, and a
+/// delivery that of its waiting message. Sums are stored, so the formula must never change.
 std::int64_t sum_of(const proto::MessageView& message) noexcept;
 
 std::string_view property_of(const proto::MessageView& message, std::string_view name) noexcept;
-/// A time or a position; 0 if the property is missing.
+/// The property holds a time or a position. The result is 0 if it is missing.
 std::int64_t number_in(const proto::MessageView& message, std::string_view name) noexcept;
 
-/// RocketMQ notes each pop in a check point, which waits for this topic until the invisible time is over.
+/// RocketMQ records each pop in a check point, scheduled for this topic at the invisible time's end.
 inline constexpr std::string_view kRevivePrefix = "rmq_sys_REVIVE_LOG_";
-/// The consumer group of such a check point; empty for another record of that topic.
+/// The result is the consumer group of such a check point, and empty for any other record.
 std::string popping_group(const proto::MessageView& record);
 
-/// A response that found the queue, whether or not it has messages.
+/// A Pulled is a response that found the queue, with or without messages.
 class Pulled {
  public:
-  /// Takes inner batches apart. @return kCorrupt for a damaged message; else the source's refusal
+  /// Inner batches are split. The error is kCorrupt for a damaged message, or else refusal_in().
   static Result<Pulled> from(proto::Command response);
 
   std::int64_t min_offset = 0;
   std::int64_t max_offset = 0;
   std::int64_t next_offset = 0;
   std::size_t bytes = 0;
-  std::vector<proto::MessageView> messages{};  ///< by ascending offset
+  std::vector<proto::MessageView> messages{};  ///< The offsets ascend.
 
   Pulled(Pulled&&) = default;
   Pulled& operator=(Pulled&&) = default;
@@ -46,10 +46,10 @@ class Pulled {
   Pulled() = default;
   Result<> add(const proto::MessageView& record);
 
-  std::deque<std::string> texts_{};  ///< what the views point into; a move leaves them in place
+  std::deque<std::string> texts_{};  ///< The views point into these, which a move leaves in place.
 };
 
-/// kBusy if the same request may succeed later, kNotFound for a topic that is gone, else kDenied.
+/// The code is kBusy if the request may succeed later, kNotFound for a missing topic, else kDenied.
 Error refusal_in(const proto::Command& response);
 
 }  // namespace tenon::mirror

@@ -49,8 +49,8 @@ Result<> Recalls::read_local(feature::Broker& broker) {
 }
 
 bool Recalls::has(const proto::MessageView& message) const {
-  constexpr std::int64_t kReachMs =
-      2000;  // as in the timer; the id may be scheduled again for later
+  // A recall reaches only as far as in the timer, since the id may be scheduled again for later.
+  constexpr std::int64_t kReachMs = 2000;
   const std::int64_t out_ms = all_.empty() ? 0 : number_in(message, proto::prop::kTimerOutMs);
   if (out_ms == 0) {
     return false;

@@ -1,4 +1,5 @@
-// Which scheduled messages are recalled. A producer that has moved recalls here what waits at the source.
+// Recalls lists the scheduled messages that were recalled. A producer that has moved sends its
+// recall here, although the message waits at the source.
 #pragma once
 
 #include "tenon/feature/broker.h"
@@ -13,16 +14,16 @@ namespace tenon::mirror {
 
 class Recalls {
  public:
-  /// @return false if this record of a timer is no recall
+  /// The result is false if this timer record is no recall.
   bool add(const proto::MessageView& record);
-  /// Adds those that this broker's timer has got since the last call.
+  /// The call adds the recalls that this broker's timer has received since the last call.
   Result<> read_local(feature::Broker& broker);
-  /// @param message  waits, or has been delivered
+  /// @param message  is a waiting message or its delivery.
   bool has(const proto::MessageView& message) const;
 
  private:
-  std::set<std::pair<std::string, std::int64_t>> all_{};  ///< key and time
-  std::int64_t next_ = 0;                                 ///< in the local timer's queue
+  std::set<std::pair<std::string, std::int64_t>> all_{};  ///< Each entry is a key and a due time.
+  std::int64_t next_ = 0;  ///< read_local() continues at this offset of the timer's queue.
 };
 
 }  // namespace tenon::mirror

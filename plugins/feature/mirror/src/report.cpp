@@ -45,7 +45,7 @@ void write_names(proto::JsonWriter& out, std::string_view key, const std::set<st
   out.end_array();
 }
 
-/// "Orders, Pay and 3 more", with what is said of the first; empty if there is none.
+/// The result reads "Orders, Pay and 3 more", with the first reason. It is empty if no row matches.
 template <class Test>
 std::string names_where(const Report& report, const Test& test) {
   std::set<std::string> names;

@@ -1,4 +1,4 @@
-// The mirror's state for people and monitoring: a copy that any thread may read.
+// A report is a copy of the mirror's state for operators and monitoring. Any thread may read it.
 #pragma once
 
 #include "state.h"
@@ -20,17 +20,17 @@ struct Row {
   std::string state{};
   std::string reason{};
   std::optional<std::int64_t> lag{};
-  std::int64_t complete_ms = 0;  ///< 0: never
+  std::int64_t complete_ms = 0;  ///< 0 means that the copy was never complete.
   std::int64_t started_ms = 0;
   std::int64_t missed = 0;
   bool missed_lately = false;
-  bool unsure = false;  ///< a tombstone may be missing
-  bool open = false;    ///< a topic for sends, a consumer group for changes
+  bool unsure = false;  ///< A tombstone may be missing.
+  bool open = false;    ///< The topic accepts sends, or the consumer group accepts changes.
 
   bool is_stopped() const noexcept {
     return state == kConflict || state == kDiverged || state == kStopped;
   }
-  /// Nothing if no more is expected of the source.
+  /// The result is empty if the mirror expects nothing more from the source.
   std::optional<std::int64_t> behind_ms(std::int64_t now_ms) const noexcept;
 };
 using Rows = std::map<std::string, Row, std::less<>>;
@@ -43,26 +43,26 @@ struct Report {
   Rows topics{};
   Rows groups{};
   std::string master{};
-  std::set<std::string> broker_groups{};  ///< of the source
-  std::string problem{};                  ///< of the last round
-  std::string unprotected{};              ///< why waiting messages are not copied
-  std::string unreleased{};               ///< why they are not scheduled here
-  std::string unreadable{};               ///< why the state is not known
+  std::set<std::string> broker_groups{};  ///< The source has these broker groups.
+  std::string problem{};                  ///< The last round failed for this reason.
+  std::string unprotected{};              ///< This says why waiting messages are not copied.
+  std::string unreleased{};               ///< This says why they are not scheduled here.
+  std::string unreadable{};               ///< This says why the state cannot be read.
 };
 
 Row row_of(const Topic& topic, std::uint64_t now_ns);
 Report report_of(const State& state, std::uint64_t now_ns);
-/// Up to when all its queues are known to be complete; 0 if they never were.
+/// All queues of the topic are complete up to the returned time; 0 means that they never were.
 std::int64_t complete_ms_of(const Topic& topic) noexcept;
-/// Why the source's waiting messages are not copied; empty if they are.
+/// The result says why the source's waiting messages are not copied, and is empty if they are.
 std::string why_unprotected(const State& state);
 
 std::string status_json(const Report& report, std::string_view namesrv, std::int64_t now_ms);
 void list_findings(const Report& report, std::int64_t now_ms, const plugin::FindingSink& out);
 void write_metrics(const Report& report, std::int64_t now_ms, const tenon_metric_sink& out);
 
-/// Thread: any.
-class Board {
+/// Any thread may use this class.
+class LatestReport {
  public:
   void publish(Report report) {
     auto shared = std::make_shared<const Report>(std::move(report));

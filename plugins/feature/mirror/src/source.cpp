@@ -18,27 +18,24 @@
 namespace tenon::mirror {
 namespace {
 
-constexpr std::chrono::milliseconds kLookPeriod{100};
+constexpr std::chrono::milliseconds kEventTimeout{100};
 constexpr std::chrono::milliseconds kNameServerTimeout{3'000};
-constexpr std::chrono::seconds kHurriedSilence{2};
-constexpr std::chrono::seconds kHurriedTime{8};
+constexpr std::chrono::seconds kLimitedSilence{2};
+constexpr std::chrono::seconds kLimitedTime{8};
 
 }  // namespace
 
-Source::Source(const Options& options,
-               std::string broker,
-               Inbox& inbox,
-               std::function<void()> between)
+Source::Source(const Options& options, std::string broker, Inbox& inbox, std::function<void()> tick)
     : options_(options),
       broker_(std::move(broker)),
       inbox_(inbox),
-      between_(std::move(between)) {
+      tick_(std::move(tick)) {
   auto pool = net::IoPool::start({.threads = 1, .name = "mirror-io"});
   if (!pool) {
     throw std::runtime_error(pool.error().detail);
   }
   pool_ = std::move(pool).value();
-  constexpr std::uint32_t kFrameMaxBytes = 256U << 20;  // a table, or a message of any size
+  constexpr std::uint32_t kFrameMaxBytes = 256U << 20;  // A frame may hold a whole table.
   rpc_ = net::RpcClient::create(*pool_,
                                 {.tls = options.tls,
                                  .limits = {.frame_max_bytes = kFrameMaxBytes},
@@ -48,7 +45,7 @@ Source::Source(const Options& options,
 Source::~Source() {
   rpc_->stop();
   pool_->stop();
-  inbox_.take_events({});  // they name what ends here
+  inbox_.take_events({});  // The queued events refer to objects that are being destroyed.
 }
 
 void Source::send_to(const std::string& address,
@@ -67,32 +64,33 @@ void Source::send_to(const std::string& address,
 }
 
 void Source::send(proto::Command request, std::function<void(Response)> done) {
-  request.set("bname", broker_);  // RocketMQ's proxy finds the broker by it
+  request.set("bname", broker_);  // RocketMQ's proxy finds the broker by this field.
   send_to(master_,
           std::move(request),
           options_.timeout,
           [this, done = std::move(done)](Response response) {
-            heard_ = response ? std::chrono::steady_clock::now() : heard_;
+            last_response_ = response ? std::chrono::steady_clock::now() : last_response_;
             done(std::move(response));
           });
 }
 
-void Source::hurry(bool hurried) noexcept {
+void Source::limit_waits(bool limited) noexcept {
   const auto now = std::chrono::steady_clock::now();
-  deadline_ = hurried ? std::optional(now + kHurriedTime) : std::nullopt;
-  hurried_ = hurried && heard_ > hurried_ ? now : hurried_;
+  deadline_ = limited ? std::optional(now + kLimitedTime) : std::nullopt;
+  limited_since_ = limited && last_response_ > limited_since_ ? now : limited_since_;
 }
 
-Result<> Source::breathe(std::chrono::milliseconds patience) {
-  for (const auto& event : inbox_.take_events(patience)) {
+Result<> Source::handle_events(std::chrono::milliseconds timeout) {
+  for (const auto& event : inbox_.take_events(timeout)) {
     event();
   }
-  between_();
-  if (inbox_.closed() || inbox_.has_order(holds_on_)) {
+  tick_();
+  if (inbox_.closed() || inbox_.has_order(defers_orders_)) {
     return Error{Errc::kCancelled, "another command, or a change of the master, came between"};
   }
-  if (deadline_ && std::chrono::steady_clock::now() >
-                       std::min(*deadline_, std::max(heard_, hurried_) + kHurriedSilence)) {
+  if (deadline_ &&
+      std::chrono::steady_clock::now() >
+          std::min(*deadline_, std::max(last_response_, limited_since_) + kLimitedSilence)) {
     return Error{Errc::kNotReady, "the source does not respond in time"};
   }
   return ok();
@@ -128,7 +126,7 @@ Result<std::vector<proto::Command>> Source::gather(std::vector<proto::Command> r
         send_to(name_server, std::move(requests[sent]), kNameServerTimeout, done);
       }
     }
-    TENON_TRY(breathe(kLookPeriod));
+    TENON_TRY(handle_events(kEventTimeout));
   }
   if (all->failure) {
     return Error{Errc::kNotReady, "the source does not respond: " + all->failure->detail};
@@ -151,7 +149,7 @@ Source::Response Source::ask_name_servers(const proto::Command& request) {
             std::min(options_.timeout, kNameServerTimeout),
             [response](Response got) { response->emplace(std::move(got)); });
     while (!response->has_value()) {
-      TENON_TRY(breathe(kLookPeriod));
+      TENON_TRY(handle_events(kEventTimeout));
     }
     Response& got = **response;
     if (got && !got.value().remark.starts_with(kNameServerNotReady)) {
@@ -232,7 +230,7 @@ Result<> Source::locate(const std::set<std::string>& topics) {
   const auto ours = info.brokers.find(broker_);
   has_master_ = ours != info.brokers.end() && ours->second.addrs.contains(0);
   if (!has_master_) {
-    ++name_server_;  // another may know it
+    ++name_server_;  // Another name server may know the master.
     return ours != info.brokers.end()
                ? Error{Errc::kNotReady, fmt::format("the source's {} has no master", broker_)}
                : Error{Errc::kNotFound,
@@ -245,7 +243,7 @@ Result<> Source::locate(const std::set<std::string>& topics) {
   if (const std::string& found = ours->second.addrs.at(0); found != master_) {
     log_info("mirror", "the source's master is found address={}", quote_if_needed(found));
     if (const std::string old = std::exchange(master_, found); !old.empty()) {
-      rpc_->disconnect(old);  // it may be frozen, with our polls
+      rpc_->disconnect(old);  // The old master may be frozen, and never respond to the polls.
     }
   }
   return ok();
@@ -277,7 +275,7 @@ proto::Command pull_request(std::string_view topic,
   request.set("commitOffset", std::max<std::int64_t>(commit, 0));
   request.set("suspendTimeoutMillis", suspend.count()).set("subscription", "*");
   request.set("subVersion", std::int64_t{0}).set("expressionType", "TAG");
-  request.set(proto::kSeekField, "true");  // the comparison judges the offset, not the source
+  request.set(proto::kSeekField, "true");  // The mirror checks the offset itself.
   return request;
 }
 

@@ -1,5 +1,5 @@
-// Requests to the source. While the mirror's thread waits for one, it handles the other responses, so
-// copying goes on and nothing needs a lock.
+// Source sends requests to the source cluster. While the mirror's thread waits for one response, it
+// handles the others, so copying continues and nothing needs a lock.
 #pragma once
 
 #include "inbox.h"
@@ -30,50 +30,51 @@ struct Options {
   std::chrono::milliseconds timeout{30'000};
 };
 
-/// Thread: the mirror's. Whatever waits returns kCancelled when an order or the end of the tenure is due.
+/// Only the mirror's thread uses this class. A call that waits fails with kCancelled when an order
+/// arrives or the tenure ends.
 class Source {
  public:
   using Response = Result<proto::Command>;
 
-  /// @param between  is called after each look into the inbox
+  /// @param tick  is called at the end of each handle_events().
   /// @throws std::runtime_error if there is no thread for the network
-  Source(const Options& options, std::string broker, Inbox& inbox, std::function<void()> between);
+  Source(const Options& options, std::string broker, Inbox& inbox, std::function<void()> tick);
   ~Source();
   Source(const Source&) = delete;
   Source& operator=(const Source&) = delete;
 
   const Options& options() const noexcept { return options_; }
   const std::string& broker() const noexcept { return broker_; }
-  const std::string& master() const noexcept { return master_; }  ///< empty until it is found
-  /// Whether the name servers named a master when they last responded.
+  const std::string& master() const noexcept { return master_; }  ///< locate() sets this address.
+  /// The result is true if the name servers named a master in their last response.
   bool has_master() const noexcept { return has_master_; }
-  /// For how long no response has come.
+  /// The master has not responded for this long.
   std::chrono::nanoseconds silence() const noexcept {
-    return std::chrono::steady_clock::now() - heard_;
+    return std::chrono::steady_clock::now() - last_response_;
   }
   const std::string& cluster() const noexcept { return cluster_; }
   const std::set<std::string>& broker_groups() const noexcept { return broker_groups_; }
 
-  /// Finds the master. @param topics  whose routes may tell it, if the name server lists no brokers
-  /// @return kNotFound if the source has no broker group of this name
+  /// The call finds the master, by the routes of `topics` if the name server lists no brokers. The
+  /// error is kNotFound if the source has no broker group of this broker's name.
   Result<> locate(const std::set<std::string>& topics);
   Result<std::optional<proto::TopicRoute>> route(const std::string& topic);
-  /// Leaves out the topics that have none. @param denied  if given, it receives refusals by topic
+  /// Topics without a route are left out. `denied`, if given, receives the rejections by topic.
   Result<std::map<std::string, proto::TopicRoute>> routes(
       const std::set<std::string>& topics, std::map<std::string, std::string>* denied = nullptr);
-  /// Of all its broker groups.
+  /// The list covers all broker groups of the source.
   Result<std::vector<std::string>> topic_names();
 
-  /// To the master. `done` runs on this thread.
+  /// The request goes to the master. `done` runs on the mirror's thread.
   void send(proto::Command request, std::function<void(Response)> done);
   Response ask(proto::Command request);
   Result<std::vector<proto::Command>> ask_all(std::vector<proto::Command> requests);
-  /// Handles what has come, and waits so long if nothing has.
-  Result<> breathe(std::chrono::milliseconds patience = {});
-  /// From now on only a forced order interrupts, or again any.
-  void hold_on(bool held) noexcept { holds_on_ = held; }
-  /// For a forced order: from now on a wait fails with kNotReady after a few seconds, or again never.
-  void hurry(bool hurried) noexcept;
+  /// The call handles the responses in the inbox, and waits up to `timeout` if there are none.
+  Result<> handle_events(std::chrono::milliseconds timeout = {});
+  /// While orders are deferred, only a forced order cancels a wait.
+  void defer_orders(bool deferred) noexcept { defers_orders_ = deferred; }
+  /// While waits are limited, as for a forced order, they fail with kNotReady after a few seconds.
+  void limit_waits(bool limited) noexcept;
 
  private:
   void send_to(const std::string& address,
@@ -81,34 +82,35 @@ class Source {
                std::chrono::milliseconds timeout,
                std::function<void(Response)> done);
   Response ask_name_servers(const proto::Command& request);
-  /// @param name_server  empty: the master is asked
+  /// The requests go to the master if `name_server` is empty.
   Result<std::vector<proto::Command>> gather(std::vector<proto::Command> requests,
                                              const std::string& name_server);
 
   const Options& options_;
   const std::string broker_;
   Inbox& inbox_;
-  const std::function<void()> between_;
+  const std::function<void()> tick_;
   std::unique_ptr<net::IoPool> pool_{};
   std::unique_ptr<net::RpcClient> rpc_{};
   std::string master_{};
   std::string cluster_{};
   std::set<std::string> broker_groups_{};
-  std::chrono::steady_clock::time_point heard_ = std::chrono::steady_clock::now();
+  std::chrono::steady_clock::time_point last_response_ = std::chrono::steady_clock::now();
   std::size_t name_server_ = 0;
-  std::string responsive_{};  ///< the name server that has responded last
+  std::string responsive_{};  ///< This name server has responded last.
   bool has_master_ = false;
-  bool holds_on_ = false;
+  bool defers_orders_ = false;
   std::optional<std::chrono::steady_clock::time_point> deadline_{};
-  std::chrono::steady_clock::time_point hurried_{};  ///< the first time since a response
+  /// Waits were first limited at this time, counting from the master's last response.
+  std::chrono::steady_clock::time_point limited_since_{};
 };
 
-/// For a committed offset, and nothing in its place.
+/// The request asks for a committed offset, and forbids a default in its place.
 proto::Command offset_request(std::string_view group,
                               std::string_view topic,
                               std::int32_t queue_id);
 
-/// A pull without a filter. @param commit  negative: none
+/// The pull has no filter. It commits no offset if `commit` is negative.
 proto::Command pull_request(std::string_view topic,
                             std::uint32_t queue_id,
                             std::int64_t offset,

@@ -15,7 +15,7 @@
 namespace tenon::mirror {
 namespace {
 
-/// A phase is stored as the flags of release 1.3.0, which may lead after this one.
+/// A phase is stored as the flags of release 1.3.0, since a node of that release may lead next.
 struct TopicFlags {
   bool collecting = false;
   bool adopting = false;
@@ -48,7 +48,7 @@ Phase phase_of(const GroupFlags& flags, bool has_reason) {
   return !flags.promoted ? Phase::kFollowing : flags.opened ? Phase::kPromoted : Phase::kOpening;
 }
 
-/// As for_each_stored(), for what release 1.3.0 neither writes nor reads. Empty ones are left out.
+/// `visit` receives the stored members that release 1.3.0 does not know. Empty ones are not written.
 template <class T, class Visit>
 void for_each_added(T& of, const Visit& visit) {
   if constexpr (std::is_same_v<const T, const TopicFlags>) {
@@ -56,9 +56,9 @@ void for_each_added(T& of, const Visit& visit) {
   } else if constexpr (std::is_same_v<const T, const GroupFlags>) {
     visit("local", of.local);
   } else if constexpr (std::is_same_v<const T, const Topic>) {
-    visit("whole", of.whole);
+    visit("whole", of.was_complete);
     visit("unsure", of.unsure);
-    visit("life_from", of.life_from);
+    visit("life_from", of.source_deleted_at);
     visit("attributes", of.attributes);
     visit("delivered", of.delivered);
   } else if constexpr (std::is_same_v<const T, const Group>) {
@@ -71,7 +71,7 @@ void for_each_added(T& of, const Visit& visit) {
   }
 }
 
-/// Calls visit(key, member) for each plain member that is stored.
+/// `visit` receives the key and the value of each plain member that every release stores.
 template <class T, class Visit>
 void for_each_stored(T& of, const Visit& visit) {
   if constexpr (std::is_same_v<const T, const Queue>) {
@@ -170,7 +170,7 @@ void write_topics(proto::JsonWriter& out, const Topics& topics) {
                              topic.phase == Phase::kSkipped});
     out.key("queues").begin_object();
     for (const auto& [id, queue] : topic.queues) {
-      // Otherwise the local queue says it all.
+      // Any other cursor is restored from the end of the local queue.
       if (topic.is_promoted() || !topic.stop().empty() || queue.next > queue.local_end) {
         write_members(out.key(std::int64_t{id}).begin_object(), queue);
         out.end_object();
@@ -181,10 +181,10 @@ void write_topics(proto::JsonWriter& out, const Topics& topics) {
   out.end_object();
 }
 
-/// Remembers whether anything was missing or out of range.
+/// A Reader remembers whether any member was missing or out of range.
 class Reader {
  public:
-  bool sound() const noexcept { return sound_; }
+  bool is_valid() const noexcept { return valid_; }
 
   template <class T>
   void members(proto::JsonNode node, T& into) {
@@ -197,7 +197,7 @@ class Reader {
   }
   template <class Use>
   void each(proto::JsonNode object, const Use& use) {
-    sound_ = sound_ && object.is_object();
+    valid_ = valid_ && object.is_object();
     for (std::size_t i = 0; object.is_object() && i < object.size(); ++i) {
       use(std::string(object.member(i).first), object.member(i).second);
     }
@@ -212,7 +212,7 @@ class Reader {
       each(node["queues"], [&](const std::string& id, proto::JsonNode cursor) {
         Queue& queue = topic.queues[static_cast<std::uint32_t>(queue_id(id))];
         members(cursor, queue);
-        sound_ = sound_ && queue.last.offset < queue.next;
+        valid_ = valid_ && queue.last.offset < queue.next;
       });
     });
   }
@@ -224,15 +224,15 @@ class Reader {
  private:
   std::int32_t queue_id(std::string_view text) {
     const std::int32_t id = proto::parse_int(text).value_or(-1);
-    sound_ = sound_ && id >= 0;
+    valid_ = valid_ && id >= 0;
     return id;
   }
   void read(proto::JsonNode node, std::int64_t& value) {
     value = node.integer().value_or(-2);
-    sound_ = sound_ && value >= -1 && value <= kOffsetMax;
+    valid_ = valid_ && value >= -1 && value <= kOffsetMax;
   }
   void read(proto::JsonNode list, Names& into) {
-    sound_ = sound_ && list.is_array();
+    valid_ = valid_ && list.is_array();
     for (std::size_t i = 0; list.is_array() && i < list.size(); ++i) {
       into.emplace(list.at(i).string());
     }
@@ -247,14 +247,14 @@ class Reader {
   }
   void read(proto::JsonNode node, bool& value) {
     value = node.boolean().value_or(false);
-    sound_ = sound_ && node.is_bool();
+    valid_ = valid_ && node.is_bool();
   }
   void read(proto::JsonNode node, std::string& value) {
     value = node.string();
-    sound_ = sound_ && node.is_string();
+    valid_ = valid_ && node.is_string();
   }
 
-  bool sound_ = true;
+  bool valid_ = true;
 };
 
 }  // namespace
@@ -321,7 +321,7 @@ std::string_view Topic::stop() const noexcept {
   }
 }
 
-std::string Topic::obstacle() const {
+std::string Topic::why_blocked() const {
   if (!reason.empty() || !unread.empty()) {
     return reason.empty() ? unread : reason;
   }
@@ -349,7 +349,7 @@ std::uint64_t caught_ns_of(const Topic& topic, bool waits, bool by_polls) noexce
           ? UINT64_MAX
           : 0;
   for (const auto& [id, queue] : topic.queues) {
-    // The report says that these are not protected.
+    // A denied queue of waiting messages holds nothing back; the report calls it unprotected.
     const bool denied = waits && queue.problem && queue.problem->code == Errc::kDenied;
     if (id < topic.readable && !denied) {
       oldest = std::min(oldest, std::max(queue.caught_ns, by_polls ? queue.polled_ns : 0));
@@ -393,7 +393,7 @@ Topic* State::find(std::string_view name) noexcept {
 Topic& State::waiting_topic(std::string_view name) {
   Topic& topic = waiting[std::string(name)];
   if (topic.phase == Phase::kNew) {
-    topic.on(Event::kPromote);  // they are always collected
+    topic.on(Event::kPromote);  // Waiting messages are always collected.
   }
   return topic;
 }
@@ -449,7 +449,7 @@ Result<State> decode_state(std::string_view json) {
     group.phase = phase_of(flags, !group.reason.empty());
     in.offsets(node["handed_over"], group.handed_over);
   });
-  return in.sound() ? Result<State>(std::move(state)) : damaged;
+  return in.is_valid() ? Result<State>(std::move(state)) : damaged;
 }
 
 }  // namespace tenon::mirror

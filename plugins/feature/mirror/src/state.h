@@ -1,5 +1,5 @@
-// What the mirror of one broker group knows. The first part of each struct is in the log, as a record of
-// TENON_MIRROR; the rest is found again after a fail-over.
+// State holds what the mirror of one broker group knows. The first block of each struct is stored in
+// a record of TENON_MIRROR, and a new master rebuilds the rest.
 #pragma once
 
 #include "phase.h"
@@ -24,47 +24,47 @@ using Names = std::set<std::string>;
 inline constexpr std::string_view kStateTopic = "TENON_MIRROR";
 inline constexpr std::int64_t kStateVersion = 1;
 
-/// The prepared offset of a record that says how far the mirror has come, so that one append does both.
-/// Timers use negative ones, and transactions positions in the log.
+/// A prepared offset with this bit holds a cursor, so one append stores a message and the progress.
+/// Timers use negative prepared offsets, and transactions use positions in the log.
 inline constexpr std::int64_t kProgressBit = std::int64_t{1} << 62;
 
-/// The last message that was taken from a queue of the source.
+/// A mark describes the last message that was copied from a queue of the source.
 struct Mark {
-  std::int64_t offset = -1;  ///< -1: there is none to compare
+  std::int64_t offset = -1;  ///< -1 means that there is no message to compare.
   std::int64_t sum = 0;
-  std::int64_t source_ms = 0;  ///< it was not stored there before this time
+  std::int64_t source_ms = 0;  ///< The source stored the message at this time or later.
 };
 
 Mark mark_of(const proto::MessageView& original) noexcept;
 
 struct Queue {
-  std::int64_t next = 0;  ///< at the source
+  std::int64_t next = 0;  ///< The copier continues at this offset of the source.
   Mark last{};
-  std::int64_t same_until = 0;  ///< while collecting: offsets below it are those of the source
+  std::int64_t same_until = 0;  ///< After a promotion, offsets below this equal the source's.
 
-  std::int64_t local_end = 0;  ///< while following
-  bool opened = false;         ///< the three above agree with the local queue
+  std::int64_t local_end = 0;  ///< The local queue ends here, while the topic follows.
+  bool opened = false;         ///< next, last and local_end agree with the local queue.
   bool begun = false;
   bool polling = false;
   bool reading = false;
   bool wants_read = true;
-  bool fetches = false;  ///< the next read leaves out the last message, which fills a response
+  bool fetches = false;  ///< The next read omits the last copied message, which fills a response.
   bool rewinds = false;
-  std::shared_ptr<const Pulled> held{};  ///< was fetched, and awaits the comparison
+  std::shared_ptr<const Pulled> held{};  ///< These messages wait until `last` is compared.
   std::size_t bytes_each = 16'384;
   std::uint64_t due_ns = 0;
   std::uint64_t shorter_since_ns = 0;
-  std::int64_t compared = 0;  ///< while it is adopted: the offsets below it are equal
+  std::int64_t compared = 0;  ///< An adoption has found the messages below this offset equal.
   std::int64_t source_begin = 0;
   std::int64_t source_end = -1;
-  std::int64_t target = -1;  ///< where the source's queue ended at target_ns
+  std::int64_t target = -1;  ///< The source's queue ended here at target_ns.
   std::uint64_t target_ns = 0;
-  std::uint64_t caught_ns = 0;  ///< what the source had then is here, and was compared
-  std::uint64_t polled_ns = 0;  ///< the same by a long poll, which compares nothing
+  std::uint64_t caught_ns = 0;  ///< A read showed that the copy has all that the source had then.
+  std::uint64_t polled_ns = 0;  ///< A long poll showed the same, but compared no message.
   std::int64_t complete_ms = 0;
   std::optional<Error> problem{};
 
-  /// Whether the source refuses it, or this broker its next message.
+  /// A queue is blocked if the source denies it, or if this broker cannot store its next message.
   bool is_blocked() const noexcept {
     return problem && (problem->code == Errc::kLimit || problem->code == Errc::kDenied);
   }
@@ -74,50 +74,50 @@ inline constexpr std::string_view kConflict = "conflict";
 inline constexpr std::string_view kDiverged = "diverged";
 inline constexpr std::string_view kStopped = "stopped";
 
-/// How far the source has delivered its waiting messages.
+/// Delivered says how far the source has delivered its waiting messages.
 struct Delivered {
   bool has_levels = false;
-  std::map<std::int32_t, std::int64_t> levels{};  ///< the next offset of each delay level
-  /// The timer has delivered what was due before this time and lies before this offset. 0: not told
+  std::map<std::int32_t, std::int64_t> levels{};  ///< Each delay level continues at this offset.
+  /// The timer has delivered what is due before this time and below this offset. 0 means unknown.
   std::int64_t timer_ms = 0;
   std::int64_t timer_offset = 0;
 
-  /// These take the bodies of GET_ALL_DELAY_OFFSET and GET_TIMER_CHECK_POINT, and ignore others.
+  /// These parse the bodies of GET_ALL_DELAY_OFFSET and GET_TIMER_CHECK_POINT, and ignore bad ones.
   void read_levels(std::string_view body);
   void read_timer(std::string_view body) noexcept;
-  /// Nothing if the source does not tell.
+  /// The result says whether the source has delivered the message, and is empty if that is unknown.
   std::optional<bool> covers(const proto::MessageView& waiting, std::int64_t due_ms) const;
   bool operator==(const Delivered&) const = default;
 };
 
 struct Topic {
-  std::string group{};        ///< whose retries or dead letters it has
-  Phase phase = Phase::kNew;  ///< changed by on()
-  std::string reason{};       ///< of a phase in which it is not copied
-  bool begun = false;         ///< so a gap in front of its first copy was missed
-  bool whole = false;         ///< a compacted one has been, so a gap may hide a tombstone
-  std::int64_t since = 0;     ///< position in the log; a deletion behind it ends the copy
+  std::string group{};        ///< The topic holds this consumer group's retries or dead letters.
+  Phase phase = Phase::kNew;  ///< Only on() changes the phase.
+  std::string reason{};       ///< The topic is not copied, for this reason.
+  bool begun = false;         ///< Copying has begun, so a gap at offset 0 counts as missed too.
+  bool was_complete = false;  ///< The compacted copy was complete, so a gap may hide a tombstone.
+  std::int64_t since = 0;     ///< A deletion after this position of the local log ends the copy.
   std::int64_t started_ms = 0;
-  std::int64_t complete_ms = 0;  ///< 0: never
+  std::int64_t complete_ms = 0;  ///< 0 means that the copy was never complete.
   std::int64_t missed = 0;
-  std::int64_t unsure = 0;  ///< offsets in such gaps
-  std::int64_t life_from =
-      0;  ///< position in the source's log; what waits before it was for an earlier topic
-  Names attributes{};                    ///< the keys that were copied
-  std::optional<Delivered> delivered{};  ///< in place of the state's, while this copy is stuck
-  /// The part of TENON_MIRROR_WAITING whose messages are still to be scheduled here.
+  std::int64_t unsure = 0;  ///< So many offsets are in gaps that may hide a tombstone.
+  /// The source last deleted the topic at this position of its log, which ends older waiting messages.
+  std::int64_t source_deleted_at = 0;
+  Names attributes{};                    ///< These keys were copied from the source.
+  std::optional<Delivered> delivered{};  ///< This replaces State::delivered for a blocked copy.
+  /// The messages in this range of TENON_MIRROR_WAITING are still to be scheduled here.
   std::int64_t release_from = 0;
   std::int64_t release_to = 0;
   std::map<std::uint32_t, Queue> queues{};
 
-  std::uint64_t serial = 0;    ///< responses to an earlier one are dropped
-  std::uint32_t readable = 0;  ///< queues at the source; 0 until the local topic is ready
+  std::uint64_t serial = 0;    ///< The copier drops responses that carry another serial.
+  std::uint32_t readable = 0;  ///< This counts the source's queues, once the local topic is ready.
   bool gone = false;
-  bool knows_life = false;
+  bool knows_deletion = false;
   bool compacted = false;
   std::optional<proto::TopicConfig> applied{};
   std::string note{};
-  std::string unread{};  ///< why some of the source's queues are not copied
+  std::string unread{};  ///< Some queues of the source are not copied, for this reason.
   std::uint64_t missed_ns = 0;
 
   void on(Event event, std::string why = {});
@@ -127,40 +127,43 @@ struct Topic {
   bool is_promoted() const noexcept {
     return phase == Phase::kCollecting || phase == Phase::kHalted || phase == Phase::kDropped;
   }
-  /// Whether the local topic is the mirror's copy.
+  /// The result is true if the local topic is the mirror's copy.
   bool is_ours() const noexcept { return phase != Phase::kAdopting && stop() != kConflict; }
-  std::string_view stop() const noexcept;  ///< empty, kConflict, kDiverged or kStopped
-  std::string obstacle() const;            ///< why it will not catch up unless somebody acts
+  /// The result is empty, kConflict, kDiverged or kStopped.
+  std::string_view stop() const noexcept;
+  std::string why_blocked() const;  ///< A blocked copy catches up only if an operator acts.
   std::string why_unsure() const;
 };
 
-/// Since when all that the source had is here; never if nothing can be said, always if nothing will come.
-/// @param waits  it is of State::waiting. @param by_polls  Queue::polled_ns counts too
+/// The copy has every message that the source had at the returned time. The result is 0 if no such
+/// time is known, and UINT64_MAX if no message is expected. `waits` marks a topic of State::waiting.
+/// With `by_polls`, Queue::polled_ns counts too.
 std::uint64_t caught_ns_of(const Topic& topic, bool waits, bool by_polls = false) noexcept;
 
-/// By topic and queue.
+/// The keys are the topic and the queue id.
 using Offsets = std::map<std::string, std::map<std::int32_t, std::int64_t>, std::less<>>;
 
-/// -1 if there is none.
+/// The result is -1 if the queue has no offset.
 std::int64_t offset_in(const Offsets& offsets, std::string_view topic, std::int32_t id);
 
 struct Group {
-  Phase phase = Phase::kNew;  ///< changed by on()
-  std::string reason{};       ///< of kConflict and kLocal
-  bool enabled = true;        ///< at the source
-  Names attributes{};         ///< the keys that were copied
+  Phase phase = Phase::kNew;  ///< Only on() changes the phase.
+  std::string reason{};       ///< This explains the phase kConflict or kLocal.
+  bool enabled = true;        ///< The group may consume at the source.
+  Names attributes{};         ///< These keys were copied from the source.
   std::int64_t started_ms = 0;
   std::int64_t complete_ms = 0;
-  /// For a while after the promotion, since commits reach the replicas later than the log does.
+  /// The promotion's offsets stay here for a while, since commits reach replicas later than the log.
   Offsets handed_over{};
 
-  Offsets latest{};  ///< the source's; a topic without queues is read, at offsets that are not told
-  Offsets
-      seeded{};  ///< what seed() has committed, where the copy has yet to reach the source's offset
-  std::map<std::pair<std::string, std::int32_t>, proto::PopWindow> windows{};  ///< to be installed
-  std::string denied{};  ///< why the source does not tell some of its offsets
-  std::optional<Offsets>
-      pending{};  ///< they wait for the retries that the source had at pending_ns
+  /// These are the source's offsets. A topic without queues is read there at unknown offsets.
+  Offsets latest{};
+  Offsets late_offsets{};  ///< copy_late_offsets() has committed these, and will raise them.
+  /// install_windows() hands these windows to POP.
+  std::map<std::pair<std::string, std::int32_t>, proto::PopWindow> windows{};
+  std::string denied{};  ///< The source withholds some offsets, for this reason.
+  /// These offsets are committed once the retries that the source had at pending_ns are copied.
+  std::optional<Offsets> pending{};
   std::uint64_t pending_ns = 0;
   std::uint64_t promoted_ns = 0;
   bool gone = false;
@@ -175,7 +178,7 @@ struct Group {
   bool is_ours() const noexcept { return follows() || is_promoted(); }
 };
 
-/// Names, in which '*' stands for any characters.
+/// A pattern is a name in which '*' stands for any characters.
 struct Patterns {
   std::set<std::string> all{};
   bool match(std::string_view name) const;
@@ -187,31 +190,31 @@ using Topics = std::map<std::string, Topic, std::less<>>;
 struct State {
   Patterns topic_patterns{};
   Patterns group_patterns{};
-  bool promoted = false;  ///< all, and whatever still appears
+  bool promoted = false;  ///< Everything is promoted, including topics that appear later.
   bool ending = false;
-  std::int64_t waiting_from = 0;          ///< what TENON_MIRROR_WAITING has before it waits no more
-  std::set<std::string> source_groups{};  ///< its broker groups, with those that have left since
-  Names own_groups{};    ///< their namesakes here; empty if release 1.3.0 has started the mirror
-  Names moved_groups{};  ///< consumer groups that earlier mirrors have promoted
+  std::int64_t waiting_from = 0;  ///< No message waits below this offset of TENON_MIRROR_WAITING.
+  std::set<std::string> source_groups{};  ///< The source has, or once had, these broker groups.
+  Names own_groups{};    ///< These local broker groups copy. Release 1.3.0 leaves the set empty.
+  Names moved_groups{};  ///< Earlier mirrors have promoted these consumer groups.
   Names moved_topics{};
-  Delivered delivered{};      ///< as far as those deliveries are copied
-  std::string unprotected{};  ///< what why_unprotected() said last, for when the source is down
+  Delivered delivered{};      ///< This covers only deliveries that are copied.
+  std::string unprotected{};  ///< This keeps why_unprotected() for when the source is down.
   Topics topics{};
-  Topics waiting{};  ///< the source's topics of delayed and scheduled messages
+  Topics waiting{};  ///< These are the source's topics of delayed and scheduled messages.
   std::map<std::string, Group, std::less<>> groups{};
 
-  bool moved = false;    ///< the log has an older cursor
-  bool changed = false;  ///< it lacks something that no record can tell
+  bool moved = false;    ///< A cursor has moved since the last save.
+  bool changed = false;  ///< The state has an unsaved change that a replay cannot restore.
 
   bool is_active() const noexcept {
     return !topic_patterns.all.empty() || !group_patterns.all.empty();
   }
-  Topic* find(std::string_view name) noexcept;  ///< in both
-  Topic& waiting_topic(std::string_view name);  ///< adds it if it is new
+  Topic* find(std::string_view name) noexcept;  ///< The call searches `topics` and `waiting`.
+  Topic& waiting_topic(std::string_view name);  ///< The call adds the topic if it is new.
 };
 
 std::string encode(const State& state);
-/// @return kIncompatible for another version, else kCorrupt
+/// The error is kIncompatible for another version, and otherwise kCorrupt.
 Result<State> decode_state(std::string_view json);
 
 }  // namespace tenon::mirror

@@ -25,7 +25,8 @@ namespace prop = proto::prop;
 
 constexpr std::string_view kDue = "DUE_MS";
 constexpr std::string_view kSourcePosition = "SOURCE_PHYS";
-/// If the source does not tell, what was due so long before the copy was last complete counts as delivered.
+/// If the source reports no progress, a message counts as delivered once the copy is complete this
+/// long past its due time.
 constexpr std::int64_t kLateMaxMs = 3'600'000;
 
 std::string record_of(const proto::MessageView& message) {
@@ -40,7 +41,7 @@ std::string record_of(const proto::MessageView& message) {
   return bytes;
 }
 
-/// A message of a delay level becomes a scheduled one, since its level would begin again.
+/// A message of a delay level becomes a scheduled one, since its delay would otherwise restart.
 std::string timer_properties(const proto::MessageView& message, std::int64_t due_ms) {
   const bool had_level = message.topic == proto::kScheduleTopic;
   std::string text;
@@ -57,7 +58,7 @@ std::string timer_properties(const proto::MessageView& message, std::int64_t due
   return text;
 }
 
-/// The same for each record that a timer stores of one message.
+/// All records that a timer stores for one message have the same identity.
 std::uint64_t identity_of(const proto::MessageView& message) {
   return static_cast<std::uint64_t>(sum_of(message)) ^
          std::hash<std::string>()(fmt::format("{} {} {}",
@@ -68,7 +69,7 @@ std::uint64_t identity_of(const proto::MessageView& message) {
 
 }  // namespace
 
-Result<> Waiting::learn_levels() {
+Result<> Waiting::read_levels() {
   if (levels_of_ == source_.master()) {
     return ok();
   }
@@ -88,8 +89,8 @@ Result<> Waiting::learn_levels() {
 }
 
 Result<> Waiting::read_progress() {
-  constexpr std::uint64_t kPauseNs = 300'000'000'000;  // the source logs each refusal
-  if (told_ || local_.broker().mono_ns() < ask_ns_) {
+  constexpr std::uint64_t kPauseNs = 300'000'000'000;  // The source logs each rejected request.
+  if (reported_ || local_.broker().mono_ns() < ask_ns_) {
     return ok();
   }
   std::vector<proto::Command> requests{{.code = proto::RequestCode::kGetAllDelayOffset}};
@@ -98,15 +99,15 @@ Result<> Waiting::read_progress() {
     requests.push_back({.code = proto::RequestCode::kGetTimerCheckPoint});
   }
   TENON_TRY(const auto responses, source_.ask_all(std::move(requests)));
-  told_ = state_.delivered;
-  told_->read_levels(responses[0].code == 0 ? responses[0].body : "");
-  told_->read_timer(responses.size() > 1 && responses[1].code == 0 ? responses[1].body : "");
+  reported_ = state_.delivered;
+  reported_->read_levels(responses[0].code == 0 ? responses[0].body : "");
+  reported_->read_timer(responses.size() > 1 && responses[1].code == 0 ? responses[1].body : "");
   const auto dispatch =
       std::min<std::chrono::nanoseconds>(source_.options().interval, std::chrono::seconds(1));
-  told_ns_ = local_.broker().mono_ns() + static_cast<std::uint64_t>(dispatch.count());
-  ask_ns_ = told_ == Delivered{} ? told_ns_ + kPauseNs : 0;
+  reported_ns_ = local_.broker().mono_ns() + static_cast<std::uint64_t>(dispatch.count());
+  ask_ns_ = reported_ == Delivered{} ? reported_ns_ + kPauseNs : 0;
   if (state_.waiting.empty() && state_.waiting_from >= end()) {
-    state_.delivered = *told_;  // at the start, earlier deliveries are messages like all others
+    state_.delivered = *reported_;  // Deliveries before the start are copied as plain messages.
   }
   return ok();
 }
@@ -114,12 +115,12 @@ Result<> Waiting::read_progress() {
 void Waiting::confirm_progress() {
   const auto lags = [this](const Topics::value_type& entry) {
     const bool waits = state_.waiting.contains(entry.first);
-    return entry.second.is_ours() && caught_ns_of(entry.second, waits, true) < told_ns_;
+    return entry.second.is_ours() && caught_ns_of(entry.second, waits, true) < reported_ns_;
   };
   const auto is_awaited = [&](const auto& entry) {
-    return lags(entry) && entry.second.obstacle().empty();
+    return lags(entry) && entry.second.why_blocked().empty();
   };
-  if (!told_ || std::ranges::any_of(state_.waiting, lags) ||
+  if (!reported_ || std::ranges::any_of(state_.waiting, lags) ||
       std::ranges::any_of(state_.topics, is_awaited)) {
     return;
   }
@@ -127,12 +128,12 @@ void Waiting::confirm_progress() {
     auto& own = entry.second.delivered;
     own = lags(entry) ? std::optional(own.value_or(state_.delivered)) : std::nullopt;
   }
-  state_.delivered = *std::exchange(told_, std::nullopt);
+  state_.delivered = *std::exchange(reported_, std::nullopt);
 }
 
 Result<> Waiting::await_dispatch() {
-  while (state_.waiting_from < end() && local_.broker().mono_ns() < told_ns_) {
-    TENON_TRY(source_.breathe(std::chrono::milliseconds(20)));
+  while (state_.waiting_from < end() && local_.broker().mono_ns() < reported_ns_) {
+    TENON_TRY(source_.handle_events(std::chrono::milliseconds(20)));
   }
   return ok();
 }
@@ -146,28 +147,28 @@ void Waiting::rewind(std::string_view topic, std::uint32_t queue_id, std::int64_
   };
   lower(state_.delivered);
   for (auto& [name, copy] : state_.topics) {
-    copy.life_from = 0;  // positions may be used again too
+    copy.source_deleted_at = 0;  // The source may reuse log positions too.
     if (copy.delivered) {
       lower(*copy.delivered);
     }
   }
-  ask_anew();
+  forget_reports();
 }
 
-void Waiting::ask_anew() {
-  told_.reset();
+void Waiting::forget_reports() {
+  reported_.reset();
   ask_ns_ = 0;
   for (auto& [name, topic] : state_.topics) {
-    topic.knows_life = false;
+    topic.knows_deletion = false;
   }
 }
 
-Result<> Waiting::learn_lives() {
+Result<> Waiting::read_deletions() {
   std::vector<proto::Command> requests;
   std::vector<Topic*> asked;
   for (auto& [name, topic] : state_.topics) {
-    topic.knows_life = topic.knows_life && !topic.gone;
-    if (!topic.knows_life && !topic.gone && topic.is_ours()) {
+    topic.knows_deletion = topic.knows_deletion && !topic.gone;
+    if (!topic.knows_deletion && !topic.gone && topic.is_ours()) {
       requests.push_back({.code = proto::RequestCode::kGetTopicConfig});
       requests.back().set("topic", name).set("withLife", "true");
       asked.push_back(&topic);
@@ -177,18 +178,18 @@ Result<> Waiting::learn_lives() {
   for (std::size_t i = 0; i < asked.size(); ++i) {
     const auto from =
         std::clamp<std::int64_t>(responses[i].field_long("lifeFrom").value_or(0), 0, kOffsetMax);
-    state_.changed = std::exchange(asked[i]->life_from, from) != from || state_.changed;
-    asked[i]->knows_life = true;
+    state_.changed = std::exchange(asked[i]->source_deleted_at, from) != from || state_.changed;
+    asked[i]->knows_deletion = true;
   }
   return ok();
 }
 
-/// Whether the source has delivered it, with the copy of that here, or never will.
-bool Waiting::is_spent(const Kept& kept) const {
+/// A message is finished if its delivery is copied, or if the source will never deliver it.
+bool Waiting::is_finished(const Kept& kept) const {
   const auto names = feature::origin_of_waiting(kept.message).topics;
   for (const std::string_view name : names) {
     if (const Topic* const topic = state_.find(name);
-        topic != nullptr && kept.phys < topic->life_from) {
+        topic != nullptr && kept.phys < topic->source_deleted_at) {
       return true;
     }
   }
@@ -209,10 +210,10 @@ bool Waiting::has_expired() const noexcept {
   return state_.waiting_from < log.bounds(log.find_queue(kWaitingTopic, 0)).min_offset;
 }
 
-Result<> Waiting::review() {
+Result<> Waiting::trim() {
   const feature::Log& log = local_.log();
   if (has_expired() && log.lacks_records()) {
-    return ok();  // another member may have them
+    return ok();  // Another member may have the missing envelopes.
   }
   if (has_expired()) {
     state_.unprotected = "retention here has deleted some, which are read again";
@@ -226,7 +227,7 @@ Result<> Waiting::review() {
     return ok();
   }
   return for_each_kept([this](const Kept& kept) -> Result<bool> {
-    if (kept.offset != state_.waiting_from || !is_spent(kept)) {
+    if (kept.offset != state_.waiting_from || !is_finished(kept)) {
       return false;
     }
     ++state_.waiting_from;
@@ -238,7 +239,8 @@ Result<> Waiting::review() {
 Result<std::map<std::string, std::int64_t>> Waiting::pops_in_flight() {
   std::map<std::string, std::int64_t> until;
   TENON_TRY(for_each_kept([&](const Kept& kept) -> Result<bool> {
-    if (property_of(kept.message, prop::kRealTopic).starts_with(kRevivePrefix) && !is_spent(kept)) {
+    if (property_of(kept.message, prop::kRealTopic).starts_with(kRevivePrefix) &&
+        !is_finished(kept)) {
       std::int64_t& ms = until[popping_group(kept.message)];
       ms = std::max(ms, kept.due_ms + (state_.delivered.timer_ms > 0 ? 0 : kLateMaxMs));
     }
@@ -249,7 +251,7 @@ Result<std::map<std::string, std::int64_t>> Waiting::pops_in_flight() {
 
 Result<> Waiting::for_each_waiting(const std::function<void(const proto::MessageView&)>& visit) {
   return for_each_kept([&](const Kept& kept) -> Result<bool> {
-    if (!is_spent(kept)) {
+    if (!is_finished(kept)) {
       visit(kept.message);
     }
     return true;
@@ -264,19 +266,19 @@ tenon_status Waiting::keep(const proto::MessageView& message) {
           : number_in(message, prop::kTimerOutMs);
   feature::Broker& broker = local_.broker();
   const std::string_view topic = property_of(message, prop::kRealTopic);
-  // Of a consumer group's pops, only the one that ends last is needed.
-  const std::string popper = topic.starts_with(kRevivePrefix) ? popping_group(message) : "";
-  const bool is_wanted =
-      popper.empty() ? is_selected(state_, topic)
-                     : state_.group_patterns.match(popper) && due_ms > popped_until_[popper];
-  if (!is_wanted || is_spent({message, due_ms})) {
+  // The inventory needs only that check point of a consumer group which is due last.
+  const std::string pop_group = topic.starts_with(kRevivePrefix) ? popping_group(message) : "";
+  const bool is_wanted = pop_group.empty() ? is_selected(state_, topic)
+                                           : state_.group_patterns.match(pop_group) &&
+                                                 due_ms > popped_until_[pop_group];
+  if (!is_wanted || is_finished({message, due_ms})) {
     return TENON_UNCHANGED;
   }
   const std::string body = record_of(message);
   std::string properties;
   proto::append_property(properties, kDue, std::to_string(due_ms));
   proto::append_property(properties, kSourcePosition, std::to_string(message.phys_offset));
-  // Denials of access follow these.
+  // Access control reads these properties to hide the envelopes of a denied topic.
   for (const std::string_view name : {prop::kRealTopic, prop::kRetryTopic}) {
     if (const std::string_view value = property_of(message, name); !value.empty()) {
       feature::append_if_room(properties, name, value);
@@ -291,8 +293,8 @@ tenon_status Waiting::keep(const proto::MessageView& message) {
                                       .properties = properties};
   const tenon_append_result put = feature::put_message(broker.log(), envelope);
   kept_end_ = put.status >= 0 ? put.queue_offset + 1 : kept_end_;
-  if (put.status >= 0 && !popper.empty()) {
-    popped_until_[popper] = due_ms;
+  if (put.status >= 0 && !pop_group.empty()) {
+    popped_until_[pop_group] = due_ms;
   }
   return put.status;
 }
@@ -318,7 +320,7 @@ bool Waiting::has_release() const noexcept {
 }
 
 Result<> Waiting::for_each_kept(const std::function<Result<bool>(const Kept&)>& visit) {
-  constexpr std::int64_t kBreathRecords = 256;
+  constexpr std::int64_t kRecordsPerEventPass = 256;
   const feature::Log& log = local_.log();
   const tenon_queue queue = log.find_queue(kWaitingTopic, 0);
   const tenon_queue_bounds bounds = log.bounds(queue);
@@ -343,33 +345,34 @@ Result<> Waiting::for_each_kept(const std::function<Result<bool>(const Kept&)>& 
     if (!visited.value()) {
       break;
     }
-    TENON_TRY(offset % kBreathRecords == 0 ? source_.breathe() : ok());
+    TENON_TRY(offset % kRecordsPerEventPass == 0 ? source_.handle_events() : ok());
   }
   return ok();
 }
 
 Result<> Waiting::release() {
-  TENON_TRY(recalls_.read_local(local_.broker()));  // which waits for the local queues
+  TENON_TRY(recalls_.read_local(local_.broker()));  // This call also waits for the dispatcher.
   Recalls recalled = recalls_;
   TENON_TRY(for_each_kept([&](const Kept& kept) -> Result<bool> {
     recalled.add(kept.message);
     return true;
   }));
   std::unordered_set<std::uint64_t> seen;
-  std::set<std::tuple<std::uint64_t, std::int32_t, std::int64_t>> places;  // of those without an id
+  // This set holds the identity, queue and offset of each message without an id.
+  std::set<std::tuple<std::uint64_t, std::int32_t, std::int64_t>> places;
   std::int64_t scheduled = 0;
   const auto visit = [&](const Kept& kept) -> Result<bool> {
     const proto::MessageView& m = kept.message;
     const auto found = state_.topics.find(property_of(m, prop::kRealTopic));
     if (found == state_.topics.end() || kept.offset >= found->second.release_to ||
-        !property_of(m, prop::kTimerDelUniqKey).empty() || is_spent(kept) ||
+        !property_of(m, prop::kTimerDelUniqKey).empty() || is_finished(kept) ||
         (m.topic == proto::kTimerTopic && recalled.has(m)) ||
         std::cmp_greater(local_.log().deleted_at(found->first), found->second.since)) {
       return true;
     }
     auto& [name, topic] = *found;
     const std::string_view id = property_of(m, prop::kUniqKey);
-    // Equal messages without an id are several, unless one of them was stored or read again.
+    // Equal messages without an id count separately, unless one was stored or read again.
     const bool is_another = id.empty() && number_in(m, prop::kTimerRollTimes) == 0 &&
                             places.emplace(identity_of(m), m.queue_id, m.queue_offset).second;
     const bool is_new = seen.insert(identity_of(m)).second || is_another;
@@ -391,7 +394,7 @@ Result<> Waiting::release() {
 }
 
 /// The source's progress is some seconds old, so later deliveries are looked up here.
-/// False also where the key index cannot tell: the message then comes twice.
+/// The result is also false if the key index fails, and the message then comes twice.
 Result<bool> Waiting::was_delivered(std::string_view topic,
                                     const proto::MessageView& message) const {
   const tenon_host_feature& api = local_.broker().api();

@@ -1,4 +1,4 @@
-// Keeps the source's delayed and scheduled messages, and schedules them here when the source is left.
+// Waiting keeps the source's delayed and scheduled messages, and schedules them here after a move.
 #pragma once
 
 #include "local.h"
@@ -13,11 +13,11 @@
 
 namespace tenon::mirror {
 
-/// One queue. The body of each record is one of the source's, and properties have its topic, its due
-/// time and its position there.
+/// This topic has one queue of envelopes. An envelope's body is a record of the source, and its
+/// properties hold that record's topic, due time and position in the source's log.
 inline constexpr std::string_view kWaitingTopic = "TENON_MIRROR_WAITING";
 
-/// Thread: the mirror's.
+/// Only the mirror's thread uses this class.
 class Waiting {
  public:
   Waiting(State& state, Source& source, Local& local)
@@ -25,46 +25,46 @@ class Waiting {
         source_(source),
         local_(local) {}
 
-  /// Asks for the source's delay levels, and takes this broker's if it does not tell.
-  Result<> learn_levels();
-  /// Asks how far the source has delivered. That counts once those deliveries are copied.
+  /// The call reads the source's delay levels. This broker's apply if the source withholds them.
+  Result<> read_levels();
+  /// The call asks how far the source has delivered, which counts once those deliveries are copied.
   Result<> read_progress();
   void confirm_progress();
-  /// Waits until what the source has counted as delivered is in its queues.
+  /// The call waits until the deliveries that the source has reported are in its queues.
   Result<> await_dispatch();
-  /// A queue of the source has other messages from this offset on.
+  /// The copier calls this when the source has replaced a queue's messages from this offset on.
   void rewind(std::string_view topic, std::uint32_t queue_id, std::int64_t offset);
-  /// Asks where the present life of each topic begins, unless that is known.
-  Result<> learn_lives();
-  void ask_anew();  ///< for both, in the next round
-  /// Lets go of the kept messages that wait no more. Has all read again if others have expired here.
-  Result<> review();
+  /// The call asks where the source last deleted each topic, unless that is known.
+  Result<> read_deletions();
+  void forget_reports();  ///< The next round asks for the progress and the deletions again.
+  /// The call drops finished envelopes. If retention deleted others, the source's are read again.
+  Result<> trim();
   bool has_expired() const noexcept;
-  /// Until when each consumer group may have POP messages in flight at RocketMQ.
+  /// Each consumer group may have POP messages in flight at RocketMQ until the returned time.
   Result<std::map<std::string, std::int64_t>> pops_in_flight();
-  /// Shows each message that still waits at the source.
+  /// `visit` receives each message that still waits at the source.
   Result<> for_each_waiting(const std::function<void(const proto::MessageView&)>& visit);
-  Recalls& recalls() noexcept { return recalls_; }  ///< those that this broker has taken
+  Recalls& recalls() noexcept { return recalls_; }  ///< This broker has accepted these recalls.
 
-  /// @return the status of the append; TENON_UNCHANGED if the message is of no interest
+  /// The result is the status of the append, or TENON_UNCHANGED if the message is not needed.
   tenon_status keep(const proto::MessageView& message);
   std::int64_t end() const noexcept { return std::max(kept_end_, local_.end_of(kWaitingTopic, 0)); }
   bool has_release() const noexcept;
-  /// Schedules those that were neither recalled nor delivered. After a failure it goes on where it was.
+  /// The call schedules what was neither recalled nor delivered. The next resumes after a failure.
   Result<> release();
-  /// Takes note of a record of keep() or release() that is newer than the state.
+  /// The call restores a cursor from a record that keep() or release() stored after the last save.
   void replay(const proto::MessageView& record);
 
  private:
   struct Kept {
     const proto::MessageView& message;
     std::int64_t due_ms = 0;
-    std::int64_t phys = kOffsetMax;  ///< at the source; release 1.3.0 has not kept it
-    std::int64_t offset = -1;        ///< of its envelope
+    std::int64_t phys = kOffsetMax;  ///< The source's log has it here. Release 1.3.0 omits this.
+    std::int64_t offset = -1;        ///< The envelope has this queue offset.
   };
-  /// @param visit  returns whether to go on
+  /// @param visit  returns whether to continue.
   Result<> for_each_kept(const std::function<Result<bool>(const Kept&)>& visit);
-  bool is_spent(const Kept& kept) const;
+  bool is_finished(const Kept& kept) const;
   Result<bool> was_delivered(std::string_view topic, const proto::MessageView& message) const;
   Result<> schedule(const proto::MessageView& message, std::int64_t due_ms, std::int64_t offset);
 
@@ -72,18 +72,18 @@ class Waiting {
   Source& source_;
   Local& local_;
   record::DelayLevels levels_{};
-  std::string levels_of_{};    ///< the master that was asked
-  std::int64_t kept_end_ = 0;  ///< the queue may not show it yet
-  std::optional<Delivered>
-      told_{};  ///< counts when the copies have what the source had at told_ns_
-  std::uint64_t told_ns_ = 0;
-  std::uint64_t ask_ns_ = 0;  ///< a source that tells nothing is not asked before
-  std::map<std::string, std::int64_t>
-      popped_until_{};  ///< of the last kept check point, by consumer group
+  std::string levels_of_{};    ///< This master has reported levels_.
+  std::int64_t kept_end_ = 0;  ///< The envelopes end here, though the queue may not show it yet.
+  /// This progress counts once the copies have all that the source had at reported_ns_.
+  std::optional<Delivered> reported_{};
+  std::uint64_t reported_ns_ = 0;
+  std::uint64_t ask_ns_ = 0;  ///< A source that reports no progress is asked again at this time.
+  /// The last kept check point of each consumer group is due at this time.
+  std::map<std::string, std::int64_t> popped_until_{};
   Recalls recalls_{};
 };
 
-/// For tenon_feature.holds, on any node.
+/// This implements tenon_feature.holds, on masters and replicas.
 void hold_waiting(const feature::Log& log, const tenon_queue_sink& out);
 
 }  // namespace tenon::mirror

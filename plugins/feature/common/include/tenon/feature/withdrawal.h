@@ -1,5 +1,5 @@
-// The first step of a move to another broker group. One append ends a waiting message and stores it in
-// an envelope for the outbox, so it is either delivered here or moved, never both.
+// A withdrawal is the first step of a move to another broker group. One append ends a waiting
+// message and stores it in an envelope for the outbox, so it is delivered here or moved, never both.
 //
 // The envelope's body is the record that the target will put into its timer.
 #pragma once
@@ -16,25 +16,24 @@
 
 namespace tenon::feature {
 
-/// A property of an envelope: the broker group that the message is bound for.
+/// This property of an envelope names the broker group that the message is bound for.
 inline constexpr std::string_view kMoveTarget = "TENON_MOVE_TO";
-/// Of a node that, as master, keeps and counts what is in the outbox.
+/// A node declares this capability if, as master, it keeps and counts the envelopes in the outbox.
 inline constexpr std::string_view kOutboxCapability = "timer.outbox";
 
-/// Of one MoveCode::kWithdrawScheduled or kWithdrawDelayed. Thread: one at a time, which may block.
+/// A Withdrawal serves one kWithdrawScheduled or kWithdrawDelayed, on a thread that may block.
 class Withdrawal {
  public:
   Withdrawal(Broker& broker, const Request& request);
 
-  /// Creates the outbox. A reply means: nothing can be withdrawn now.
+  /// The call creates the outbox. It returns a reply if nothing can be withdrawn now.
   std::optional<Reply> begin();
-  /// It has taken enough for one request, or an append has failed.
+  /// A withdrawal is over when it has taken enough for one request, or an append has failed.
   bool is_over() const noexcept;
-  /// @param message  of the timer or of a delay level
-  /// @param mark     the prepared offset that ends its entry
-  /// @return whether it is ended
+  /// The result is true if the scheduled or delayed message was withdrawn. `mark` is the prepared
+  /// offset that ends its entry in the timer or the delay level.
   bool take(const proto::MessageView& message, std::int64_t due_ms, std::int64_t mark);
-  /// @param cursor  empty if nothing is left to look at
+  /// @param cursor  is empty if no message is left to examine.
   Reply finish(std::string cursor) const;
   std::string_view target() const noexcept { return target_; }
 
@@ -55,8 +54,8 @@ class Withdrawal {
   tenon_status failure_ = TENON_OK;
 };
 
-/// Waits until neither a power cut nor a fail-over takes what the log has now, and it is in its queues.
-/// A reply means: that is not certain.
+/// The call waits until the present log is dispatched, and survives a power cut and a fail-over. It
+/// returns a reply if that is not certain.
 std::optional<Reply> secure_log(const Log& log);
 
 }  // namespace tenon::feature
