@@ -16,7 +16,8 @@ enum class Doubt : std::uint8_t {
   kTail,     ///< This master went on although a replica may have a longer log.
   kContent,  ///< The log's bytes or the queues differ from the majority's.
   kClock,    ///< The clock differs from the group's.
-  kTables    ///< A table is a fallback, or is older than another member's.
+  kTables,   ///< A table is a fallback, or is older than another member's.
+  kSupport   ///< An attribute is in force that this node does not know.
 };
 
 /// Thread: any.

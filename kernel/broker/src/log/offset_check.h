@@ -33,13 +33,15 @@ class OffsetCheck {
               const Topics& topics,
               const Groups& groups,
               Offsets& offsets,
-              const std::filesystem::path& store_root)
+              const std::filesystem::path& store_root,
+              std::chrono::milliseconds groups_return = {})
       : log_(log),
         topics_(topics),
         groups_(groups),
         offsets_(offsets),
         root_(store_root),
-        last_run_(log, store_root / "config" / "lastRun") {}
+        last_run_(log, store_root / "config" / "lastRun"),
+        groups_return_(groups_return) {}
 
   /// A loss is marked in the store until its cut is stored: a start may fail or be stopped before.
   void log_recovered();
@@ -61,6 +63,7 @@ class OffsetCheck {
   void fit(std::chrono::milliseconds timeout);
   void note_cut();
   void note_groups(const GroupQueue& cut, std::int64_t end, bool has_all);
+  void note_groups_when_due();
   void store_cut();
   void unmark();
   void note_ends(Offsets::Keep keep);
@@ -82,6 +85,15 @@ class OffsetCheck {
   /// Under Raft, a cut that was noted in this tenure is stored once the log is safe beyond it.
   std::optional<std::pair<Tenure, std::uint64_t>> proposed_{};
   std::uint64_t next_sweep_ns_ = 0;
+  /// Within this time, running consumers create their lost consumer groups again.
+  const std::chrono::milliseconds groups_return_;
+  /// The consumer groups that are older than this cut have yet to be noted.
+  struct UnlistedCut {
+    GroupQueue key{};
+    std::int64_t end = 0;
+    std::uint64_t due_ns = 0;
+  };
+  std::optional<UnlistedCut> unlisted_{};
 };
 
 /// For a topic that is being created: removes the offsets of groups that are beyond the end of a
