@@ -1,4 +1,4 @@
-// Wires this library's parts into a broker.
+// This file wires this library's parts into a broker.
 #include "tenon/cluster/cluster.h"
 
 #include "cluster_factory.h"
@@ -27,7 +27,7 @@ namespace {
 constexpr std::chrono::milliseconds kReplicaPollMax{1'000};
 constexpr std::chrono::milliseconds kAccountsScan{200};
 
-/// What every broker does with those of other broker groups.
+/// This class does the work of every broker with the brokers of other groups.
 class ClusterMember : public OtherBrokers {
  public:
   explicit ClusterMember(const Deps& deps)
@@ -73,7 +73,7 @@ class ClusterMember : public OtherBrokers {
   }
   void find_absent_consumers() override {
     TENON_CHECK(absent_consumers_.has_value(), "retention runs between connect() and disconnect()");
-    absent_consumers_->look();
+    absent_consumers_->check();
   }
 
  protected:
@@ -96,13 +96,13 @@ class ClusterMember : public OtherBrokers {
   PeerClient* rpc_ = nullptr;
 
  private:
-  std::deque<RelayedClients> relayed_{};  ///< for each I/O thread
+  std::deque<RelayedClients> relayed_{};  ///< Each I/O thread has one.
   std::optional<AbsentConsumers> absent_consumers_{};
   std::optional<OtherGroups> other_groups_{};
   RivalMasters rivals_{s_.config, s_.advertised, s_.log};
 };
 
-/// Adds what a replicated broker does with those of its own broker group.
+/// This class adds the work of a replicated broker with the members of its own group.
 class ReplicatedMember final : public ClusterMember {
  public:
   ReplicatedMember(const Deps& deps, ReplicatedRole& role)
@@ -133,12 +133,12 @@ class ReplicatedMember final : public ClusterMember {
     repair_.emplace(s_.config, s_.log, *rpc_, self, [this] { return role_.master_address(); });
     ClusterMember::role_started();
   }
-  /// It may have been elected since the last tick.
+  /// This node may have been elected since the last tick.
   void before_resign() override { forwarding_.note_role(); }
   void recall_reads() override { forwarding_.recall_reads(); }
   void drain(std::span<net::Server* const> group_ports) override {
     forwarding_.drain();
-    // While nothing is under way. Their clients connect again, and reach another node.
+    // The ports close while no request is under way. Their clients then connect to another node.
     for (net::Server* server : group_ports) {
       server->stop();
     }

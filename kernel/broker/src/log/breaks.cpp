@@ -19,7 +19,8 @@ Breaks::Breaks(const LogView& log,
     return;  // the master keeps no notes
   }
   const auto logged = static_cast<std::int64_t>(log.deleted_at(topic));
-  const std::int64_t deleted = logged > 0 ? logged : offsets.note(Note::kLife, {.topic = topic});
+  const std::int64_t deleted =
+      logged > 0 ? logged : offsets.note(Note::kTopicDeleted, {.topic = topic});
   if (deleted > 0 && deleted >= since && log.bounds(queue_).min_offset <= 0) {
     deletion_ = deleted + 1;
     all_.push_back(deletion_);
@@ -80,7 +81,7 @@ std::int64_t Breaks::end_at(std::int64_t cut) const {
   const tenon_queue_bounds bounds = log_.bounds(queue_);
   const std::uint64_t log_end = log_.log_bounds().end;
   const auto is_before = [&](std::int64_t offset) {
-    // What would have to be loaded, or has just expired, has left the log that still has the cut.
+    // An entry that must be loaded, or has just expired, is older than any cut that the log holds.
     host::ReadScope no_waiting(host::ReadScope::Parks::kEverybody);
     record::QueueSlice slice;
     if (!record::read_entries(log_, queue_, offset, slice)) {
@@ -88,7 +89,7 @@ std::int64_t Breaks::end_at(std::int64_t cut) const {
     }
     return std::cmp_less(slice.entries[0].phys, cut) || slice.entries[0].phys >= log_end;
   };
-  // From the queue's end, where the index is in memory.
+  // The search starts at the queue's end, where the index is in memory.
   std::int64_t low = bounds.min_offset;
   std::int64_t high = bounds.max_offset;
   for (std::int64_t step = 1; low < high; step = std::min(2 * step, high - low)) {

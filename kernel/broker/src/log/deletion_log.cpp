@@ -86,7 +86,7 @@ std::vector<Deletion> DeletionLog::unlogged(bool folded) const {
     }
     all.push_back({Deletion::Kind::kEarlierLmqs, previous + ',', fold.mapped()});
   }
-  std::vector<std::uint64_t> recorded;  // ascending
+  std::vector<std::uint64_t> recorded;  // the positions ascend
   record::QueueSlice slice;
   const tenon_queue queue = log_.find_queue(plugin::kDeletionsTopic, plugin::kDeletionsQueue);
   for (auto next = bounds().min_offset; !known.empty() && read_entries(log_, queue, next, slice);

@@ -1,4 +1,4 @@
-// The deletion records in the log (tenon/plugin/deletion_record.hpp).
+// This file writes and reads the deletion records in the log (tenon/plugin/deletion_record.hpp).
 #pragma once
 
 #include "log/log.h"
@@ -19,24 +19,25 @@ class DeletionLog {
   struct Record {
     std::uint64_t phys = 0;
     std::uint64_t end = 0;
-    std::int64_t offset = 0;  ///< in its queue
+    std::int64_t offset = 0;  ///< The record has this offset in its queue.
     std::vector<Deletion> deletions{};
   };
 
   explicit DeletionLog(Log& log)
       : log_(log) {}
 
-  /// Whether the storage obeys such records.
+  /// Tells whether the storage applies deletion records.
   bool usable() const noexcept { return (log_.info().flags & TENON_INFO_READS_DELETIONS) != 0; }
   tenon_queue_bounds bounds(std::uint32_t queue_id = plugin::kDeletionsQueue) const noexcept;
 
-  /// One record with the first of these, as many as fit. @return kUnsupported if the log takes none now
+  /// Appends one record with as many of the first deletions as fit.
+  /// @return kUnsupported if the log takes no such record now
   Result<Record> append(std::uint32_t queue_id, std::span<const Deletion> all, Tenure tenure);
-  /// @return kIo if it is damaged or of a later release
+  /// @return kIo if the record is damaged or of a later release
   Result<Record> read(std::int64_t offset, std::uint32_t queue_id = plugin::kDeletionsQueue) const;
 
-  /// The deletions that the storage knows, and the log does not.
-  /// @param folded  with those of LMQs that the storage has folded into one, which may be logged or not
+  /// Returns the deletions that the storage knows and the log lacks.
+  /// @param folded  adds the deletions of LMQs that the storage has merged, whether logged or not
   std::vector<Deletion> unlogged(bool folded) const;
 
  private:

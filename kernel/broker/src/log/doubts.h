@@ -1,4 +1,4 @@
-// The reasons for which this node may have less than its group, or something else. A doubtful node
+// A doubt is a reason why this node may have less than its group, or other content. A doubtful node
 // frees nothing, gives nothing up, and moves no consumer past what another member may have.
 #pragma once
 
@@ -34,8 +34,8 @@ class Doubts {
   bool any() const noexcept { return bits_.load() != 0; }
   bool only(Doubt doubt) const noexcept { return bits_.load() == bit_of(doubt); }
 
-  /// Where this log began when it was last compared with members that keep theirs for longer. If it
-  /// begins later now, kHead is about to be set. UINT64_MAX if there is no such member.
+  /// Returns where this log began when it was last compared with members that keep theirs for longer.
+  /// If it begins later now, kHead is about to be set. UINT64_MAX if there is no such member.
   std::uint64_t compared_head() const noexcept { return compared_head_.load(); }
   void set_compared_head(std::uint64_t phys) noexcept { compared_head_.store(phys); }
 
@@ -50,12 +50,12 @@ class Doubts {
       group_base_ms_.store(base_ms);
     }
   }
-  /// The group's time with kClock, else `own_ms`.
+  /// Returns the group's time while kClock is set, and otherwise `own_ms`.
   std::int64_t group_ms(std::int64_t own_ms) const noexcept {
     const std::int64_t base_ms = has(Doubt::kClock) ? group_base_ms_.load() : 0;
     return base_ms == 0 ? own_ms : base_ms + steady_ms(system_clock());
   }
-  /// The same, but a jump of the clock is not believed until the next set_clock_ahead_ms().
+  /// Works like group_ms(), but ignores a jump of the clock until the next set_clock_ahead_ms().
   std::int64_t judged_ms(std::int64_t own_ms) const noexcept {
     constexpr std::int64_t kJumpMs = 5'000;
     const std::int64_t base_ms = group_base_ms_.load();
@@ -75,7 +75,7 @@ class Doubts {
   std::atomic<std::int64_t> group_base_ms_{0};
 };
 
-/// The clock of features, by which waiting messages come due.
+/// Features use this clock to decide when waiting messages are due.
 class GroupClock final : public Clock {
  public:
   GroupClock(const Clock& own, const Doubts& doubts)

@@ -1,5 +1,6 @@
-// Requests that were let in while the gate was open. A planned change of master waits for them, so
-// that each request is either carried out here or forwarded, and none is caught in between.
+// A pass marks a request that came while the gate was open. A planned change of master waits for all
+// passes, so that each request is either carried out here or forwarded, and none is caught in
+// between.
 #pragma once
 
 #include <atomic>
@@ -7,7 +8,7 @@
 
 namespace tenon::broker {
 
-/// Counts from its construction until it and all its copies are gone. Thread: any.
+/// A pass counts from its construction until it and all its copies are gone. Thread: any.
 class GatePass {
  public:
   GatePass() = default;

@@ -1,4 +1,4 @@
-// Keeps puts out of a topic.
+// A HeldTopic keeps puts out of a topic.
 #pragma once
 
 #include "log/log.h"
@@ -8,7 +8,7 @@
 
 namespace tenon::broker {
 
-/// Log::hold_topic() for its lifetime.
+/// The object keeps Log::hold_topic() in force while it lives.
 class HeldTopic {
  public:
   HeldTopic(Log& log, std::string name)

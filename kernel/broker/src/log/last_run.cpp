@@ -18,7 +18,8 @@
 namespace tenon::broker {
 namespace {
 
-/// A witness has the log's end, and then the path of its config/lastRun. The 1 is its version.
+/// A witness is a file in shared memory. It holds the log's end, and then the path of the store's
+/// config/lastRun. The 1 in its name is its version.
 constexpr std::string_view kWitnessPrefix = "/dev/shm/tenon-end-1-";
 constexpr std::size_t kWitnessBytes = sizeof(std::uint64_t);
 
@@ -35,7 +36,7 @@ std::optional<std::string> read_witness(const std::string& path) {
   return text && text.value().size() > kWitnessBytes ? std::optional(text.value()) : std::nullopt;
 }
 
-/// Those of killed brokers whose store is gone would stay until the next boot.
+/// The witness of a killed broker whose store is gone would otherwise stay until the next boot.
 void remove_orphaned_witnesses() {
   namespace fs = std::filesystem;
   std::error_code error;
@@ -50,7 +51,7 @@ void remove_orphaned_witnesses() {
   }
 }
 
-/// It names an end that no log reaches until the log has taken it.
+/// A new witness holds the highest possible end, until the log writes its real end there.
 std::shared_ptr<std::uint64_t> create_witness(std::uint64_t run, const std::filesystem::path& of) {
   const int fd = ::open(witness_path(run).c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
   if (fd < 0) {
@@ -99,7 +100,7 @@ std::optional<RunRecord> decode_run_record(std::string_view line) {
 Cut LastRun::judge() {
   const auto text = read_whole_file(file_);
   if (!text && text.error().code == Errc::kNotFound) {
-    before_.trails = log_.recovered_from_crash();  // it does not say in which role
+    before_.trails = log_.recovered_from_crash();  // the role of the crashed run is unknown
     return before_.trails ? Cut::kLog : Cut::kNone;
   }
   const auto record = text ? decode_run_record(text.value()) : std::nullopt;
@@ -133,7 +134,7 @@ void LastRun::set_trails(bool trails) {
   if (now_.run == 0) {
     return;
   }
-  ::unlink(witness_path(now_.run).c_str());  // it would not see what a replica appends
+  ::unlink(witness_path(now_.run).c_str());  // a witness does not see a replica's appends
   if (std::exchange(now_.trails, trails) != trails) {
     save();
   }

@@ -1,4 +1,4 @@
-// The parts of Log that depend on the role: the gate, and the waits for watermarks.
+// This file has the parts of Log that depend on the role: the gate, and the waits for watermarks.
 #include "log/log.h"
 
 #include "tenon/base/check.h"
@@ -14,7 +14,7 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::chrono::milliseconds kWatermarkPoll{1};
-/// Below an election timeout: a leader sends no heartbeats while it waits.
+/// The wait is shorter than an election timeout, since a leader sends no heartbeats meanwhile.
 constexpr std::chrono::milliseconds kAdmittedWait{300};
 
 }  // namespace
@@ -55,7 +55,7 @@ Result<> Log::bind(const host::Interface<tenon_replication>& replication) {
 }
 
 GatePass Log::pass_gate() noexcept {
-  const GatePass pass(&admitted_);  // counted first, so that finish_admitted() sees it
+  const GatePass pass(&admitted_);  // the pass counts first, so finish_admitted() sees it
   return admits_.load() && !is_replica() ? pass : GatePass();
 }
 
@@ -134,7 +134,7 @@ Result<> Log::catch_up(Tenure tenure) {
     TENON_TRY(wait_dispatched(b.frame_end, tenure));
   }
   const host::ControlScope control;
-  // With the lock, so that a plug-in that is deposed meanwhile does not begin to append beside it.
+  // The lock keeps a plug-in that is deposed meanwhile from appending during the rebuild.
   const std::scoped_lock lock(append_mutex_);
   if (tenure != this->tenure()) {
     return Error{Errc::kStale, "the role changed again"};

@@ -1,5 +1,5 @@
-// The reading side of the log. A function that the storage does not offer gives TENON_UNSUPPORTED;
-// contracts and threads are those of tenon/abi/storage.h.
+// LogView is the reading side of the log. A function that the storage does not offer gives
+// TENON_UNSUPPORTED; contracts and threads are those of tenon/abi/storage.h.
 #pragma once
 
 #include "log/doubts.h"
@@ -24,9 +24,10 @@ class LogView : public record::LogReader {
  public:
   Doubts& doubts() noexcept { return doubts_; }
   const Doubts& doubts() const noexcept { return doubts_; }
-  /// Whether another member may have records that this node cannot read.
+  /// Tells whether another member may have records that this node cannot read.
   bool lacks_records() const noexcept {
-    const std::uint64_t head = doubts_.compared_head();  // first, since it moves after kHead is set
+    // Read the head first, since it moves after kHead is set.
+    const std::uint64_t head = doubts_.compared_head();
     return doubts_.has(Doubt::kHead) || doubts_.has(Doubt::kContent) ||
            (head != UINT64_MAX && log_bounds().min_phys > head);
   }
@@ -35,10 +36,10 @@ class LogView : public record::LogReader {
     return lacks_records() ? 0 : min_offset;
   }
 
-  /// As open_queue() for a queue of a topic in the table, remembered there.
+  /// Works like open_queue(), and caches the handle in the topic.
   tenon_queue queue_of(const Topic& topic, std::uint32_t queue_id) const noexcept;
-  tenon_disk_use disk_use() const noexcept;  ///< -1 where the storage does not say
-  /// "CL: 0.41 CQ: 0.41 INDEX: 0.41" for remarks (UtilAll.getDiskPartitionSpaceUsedPercent).
+  tenon_disk_use disk_use() const noexcept;  ///< A figure that the storage lacks is -1.
+  /// Returns "CL: 0.41 CQ: 0.41 INDEX: 0.41" for remarks (UtilAll.getDiskPartitionSpaceUsedPercent).
   std::string disk_ratios() const;
 
   tenon_status index_probe(tenon_queue queue,
@@ -53,7 +54,7 @@ class LogView : public record::LogReader {
     return call(storage_->query_keys, query, out, sizeof *out, result, nullptr);
   }
   void stats(const tenon_sink* out) const noexcept { storage_->stats(storage_.self, out); }
-  std::map<std::string, double, std::less<>> figures() const;  ///< the same, as numbers
+  std::map<std::string, double, std::less<>> figures() const;  ///< Returns stats() as numbers.
 
   bool takes_inner_batches() const noexcept {
     return (storage_->caps & TENON_STORAGE_INNER_BATCH) != 0;
@@ -83,22 +84,23 @@ class LogView : public record::LogReader {
   const tenon_storage& storage_table() const noexcept { return for_plugins_->table; }
   void* storage_self() const noexcept { return for_plugins_->self; }
 
-  /// The first ranges for which the storage needs a sound copy.
+  /// Returns the first ranges for which the storage needs a sound copy.
   std::vector<tenon_extent> damage() const;
-  /// A queue entry names this range, and the record there is another queue's.
+  /// Reports that a queue entry names this range, although the record there is another queue's.
   void report_wrong_entry(const tenon_extent& range) const noexcept {
     call(storage_->report_damage, &range, nullptr);
   }
 
   using QueueVisitor = std::function<void(std::string_view topic, std::uint32_t id, std::int64_t)>;
-  /// Where each queue begins in a copy of the log that starts at `phys`, unless at 0.
+  /// Lists each queue's first offset in a copy of the log that starts at `phys`, unless it is 0.
   void list_queues(std::uint64_t phys, QueueVisitor visit) const;
-  /// Deleted topics with the log position of their deletion.
+  /// Lists the deleted topics with the log position of their deletion.
   void list_dropped(QueueVisitor visit) const;
 
  protected:
   host::Interface<tenon_storage> storage_{};
-  const host::Interface<tenon_storage>* for_plugins_ = &storage_;  ///< features and replication
+  /// Features and replication use this table.
+  const host::Interface<tenon_storage>* for_plugins_ = &storage_;
 
  private:
   Doubts doubts_{};

@@ -84,7 +84,7 @@ void OffsetCheck::unmark() {
 
 void OffsetCheck::topic_deleted(std::string_view topic) {
   const std::uint64_t logged = log_.deleted_at(topic);
-  offsets_.set_note(Note::kLife,
+  offsets_.set_note(Note::kTopicDeleted,
                     {.topic = topic},
                     static_cast<std::int64_t>(logged > 0 ? logged : log_.log_bounds().end),
                     Offsets::Keep::kAtSync);
@@ -95,7 +95,7 @@ void OffsetCheck::run() {
   if (log_.commits() && (unmarked_ || marked_cut(root_) != Cut::kNone)) {
     lost_tail_ = true;
   }
-  // Another kind of broker may have gone on with this store.
+  // RocketMQ or an earlier release may have gone on with this store.
   offsets_.revise_notes(
       Note::kPending, Offsets::Keep::kLikeCommit, [this](const GroupQueue& of, std::int64_t to) {
         if (offsets_.query(of.group, of.topic, of.queue_id) != to) {
@@ -110,7 +110,7 @@ void OffsetCheck::run() {
     offsets_.set_note(Note::kSince, {}, since < 0 && !is_orderly ? 0 : end, Offsets::Keep::kAtSync);
   }
   if (crashed_.exchange(false) && !lost_tail_) {
-    unmark();  // it has got the whole log from another node
+    unmark();  // this node has got the whole log from another one
   }
   fit(kFitDispatchTimeout);
   has_all_groups_ = false;
@@ -152,12 +152,12 @@ void OffsetCheck::note_cut() {
       return std::min(seen, end - 1);
     });
   }
-  bool has_all_groups = has_all_groups_;  // also at the cuts that this one replaces
+  bool has_all_groups = has_all_groups_;  // the same must hold at the cuts that this one replaces
   offsets_.revise_notes(Note::kCuts, kKeep, [&](const GroupQueue& of, std::int64_t cut) {
     has_all_groups = has_all_groups && (cut < end || offsets_.note(Note::kListed, of) == cut);
     return cut < end ? cut : -1;
   });
-  offsets_.revise_notes(Note::kLife, kKeep, [end](const GroupQueue&, std::int64_t deleted) {
+  offsets_.revise_notes(Note::kTopicDeleted, kKeep, [end](const GroupQueue&, std::int64_t deleted) {
     return std::min(deleted, end);
   });
   offsets_.revise_notes(Note::kEnds, kKeep, [this](const GroupQueue& of, std::int64_t noted) {
@@ -258,7 +258,7 @@ void OffsetCheck::sweep() {
                  : -1;
     });
   }
-  keep_latest(Note::kLife);
+  keep_latest(Note::kTopicDeleted);
   keep_latest(Note::kDeleted);
 }
 
@@ -278,7 +278,7 @@ void OffsetCheck::keep_latest(Note kind) {
 }
 
 void OffsetCheck::fit(std::chrono::milliseconds timeout) {
-  // Until then a queue may be shorter than its log says.
+  // A queue may lack entries until the log is dispatched.
   Result<> done = log_.wait_dispatched(log_.log_bounds().frame_end, log_.tenure(), timeout);
   std::size_t fitted = 0;
   for (const auto& [key, queues] : offsets_.table().offsets) {
@@ -323,7 +323,7 @@ void OffsetCheck::fit(std::chrono::milliseconds timeout) {
     note_cut();
     store_cut();
   }
-  if (done.has_value() && !held_.empty() && !log_.commits()) {  // else they go into the log
+  if (done.has_value() && !held_.empty() && !log_.commits()) {  // under Raft the log stores them
     done = offsets_.persist();
   }
   if (done.has_value() || held_.empty()) {

@@ -1,4 +1,4 @@
-// Keeps committed offsets in line with the queues that they are about.
+// OffsetCheck keeps committed offsets in line with the queues that they are about.
 #pragma once
 
 #include "log/held_topic.h"
@@ -21,10 +21,10 @@
 
 namespace tenon::broker {
 
-/// Moves committed offsets that are beyond the end of their queue back to it: after a power cut or a
-/// fail-over the next messages get those offsets, and would be skipped. Until that is durable their
-/// topics take no messages. The broker starts all the same, so that a full disk can be consumed.
-/// For the positions that consumers have not committed, it notes a cut (breaks.h).
+/// The check moves committed offsets that are beyond the end of their queue back to it: after a power
+/// cut or a fail-over the next messages get those offsets, and would be skipped. Until that is
+/// durable their topics take no messages. The broker starts all the same, so that a full disk can be
+/// consumed. For the positions that consumers have not committed, it notes a cut (breaks.h).
 ///
 /// Thread: any that may block on the disk.
 class OffsetCheck {
@@ -45,19 +45,19 @@ class OffsetCheck {
 
   /// A loss is marked in the store until its cut is stored: a start may fail or be stopped before.
   void log_recovered();
-  /// Another node may go on without this one.
+  /// Notes that this node is a replica, so that another node may go on without it.
   void follows();
   bool trailed() const noexcept { return last_run_.trailed(); }
   void stopped(std::optional<bool> trails) { last_run_.end(trails); }
-  /// Whether the log may have lost its tail, and has not been continued as a master's since.
+  /// Tells whether the log may have lost its tail, and has not been continued as a master's since.
   bool crashed() const noexcept { return crashed_; }
 
-  /// Consumers may have read messages that this log does not have. For the next run().
+  /// Tells the next run() that consumers may have read messages which this log lacks.
   void expect_lost_tail() noexcept { lost_tail_ = true; }
-  void topic_deleted(std::string_view topic);  ///< in the log already
-  void run();                                  ///< on a master, before it takes sends
-  bool cut_here();  ///< as tenon_host_feature.note_cut; false on a replica
-  void repeat();    ///< if topics are still held; and drops the notes that are of no more use
+  void topic_deleted(std::string_view topic);  ///< The log already has the deletion.
+  void run();                                  ///< A master calls it before it takes sends.
+  bool cut_here();  ///< Serves tenon_host_feature.note_cut, and returns false on a replica.
+  void repeat();    ///< Checks again while topics are held, and drops obsolete notes.
 
  private:
   void fit(std::chrono::milliseconds timeout);
@@ -76,8 +76,8 @@ class OffsetCheck {
   Offsets& offsets_;
   const std::filesystem::path root_;
   LastRun last_run_;
-  std::atomic<bool> has_all_groups_{false};  ///< the crash has taken no consumer group
-  std::atomic<bool> unmarked_{false};        ///< the disk has not taken the mark
+  std::atomic<bool> has_all_groups_{false};  ///< No consumer group was lost in the crash.
+  std::atomic<bool> unmarked_{false};        ///< The mark of the cut could not be written.
   std::atomic<bool> crashed_{false};
   std::atomic<bool> lost_tail_{false};
   std::mutex mutex_;
@@ -96,8 +96,8 @@ class OffsetCheck {
   std::optional<UnlistedCut> unlisted_{};
 };
 
-/// For a topic that is being created: removes the offsets of groups that are beyond the end of a
-/// queue. They are those of an earlier topic of that name. Thread: any; see Offsets::sync().
+/// Removes the offsets that lie beyond the end of a queue of a new topic. They belong to an earlier
+/// topic of that name. Thread: any; see Offsets::sync().
 void drop_earlier_offsets(const Log& log, std::string_view topic, Offsets& offsets);
 
 }  // namespace tenon::broker

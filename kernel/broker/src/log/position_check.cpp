@@ -12,13 +12,14 @@ namespace {
 using Position = PullPositions::Position;
 
 constexpr std::uint64_t kPositionSecondNs = 1'000'000'000;
-/// Within it, a pull of a push consumer may have crossed request 220.
+/// For this long after a reset, a push consumer's pull may have crossed request 220.
 constexpr std::uint64_t kPushGraceNs = 3 * kPositionSecondNs;
-/// Longer than a long poll and than the pause between heartbeats.
+/// This time is longer than a long poll and than the pause between heartbeats.
 constexpr std::uint64_t kRecentPullNs = 60 * kPositionSecondNs;
-/// Longer than a client waits for a response that it may have missed.
-constexpr std::uint64_t kInsistingNs = 60 * kPositionSecondNs;
-/// The running members of a broadcasting group return within it, perhaps before any heartbeat.
+/// A consumer that repeats an offset for this long means it: no client waits so long for a response
+/// that it has missed.
+constexpr std::uint64_t kRepeatedOffsetNs = 60 * kPositionSecondNs;
+/// The running members of a broadcasting group return within this time, perhaps before any heartbeat.
 constexpr std::uint64_t kOtherMembersNs = 120 * kPositionSecondNs;
 
 /// RocketMQ's tools read any offset under this name.
@@ -49,26 +50,26 @@ std::optional<std::int64_t> PositionCheck::unseen_below(const Breaks& breaks,
     known.seen = position.seen_before;
   }
   for (const GroupQueue& about : {queue_, GroupQueue{{}, queue_.topic, queue_.queue_id}}) {
-    if (const auto told = positions.told(connection, about);
-        told.offset < 0 ? is_pull || !about.group.empty() : told.offset == offset) {
-      known.seen = std::max(known.seen, told.seen);
+    if (const auto learned = positions.learned(connection, about);
+        learned.offset < 0 ? is_pull || !about.group.empty() : learned.offset == offset) {
+      known.seen = std::max(known.seen, learned.seen);
     }
   }
   return breaks.unseen_below(offset, known);
 }
 
-bool PositionCheck::send_back(std::uint64_t connection, std::uint64_t patience_ns) {
+bool PositionCheck::send_back(std::uint64_t connection, std::uint64_t limit_ns) {
   const std::uint64_t now_ns = offsets_.positions().now_ns();
-  bool insists = false;
+  bool is_deliberate = false;
   offsets_.positions().update(queue_, [&](Position& position) {
     if (position.sent_back == connection) {
-      insists = now_ns - position.sent_back_ns >= patience_ns;
+      is_deliberate = now_ns - position.sent_back_ns >= limit_ns;
     } else {
       position.sent_back = connection;
       position.sent_back_ns = now_ns;
     }
   });
-  return !insists;
+  return !is_deliberate;
 }
 
 PositionCheck::Verdict PositionCheck::meet_reset(const Pull& pull, std::int64_t target) {
@@ -104,8 +105,8 @@ PositionCheck::Verdict PositionCheck::pass_breaks(const Pull& pull) {
     if (member && member->empty()) {
       return {.needs_heartbeat = true};
     }
-    // A replica only refers to the master, so nobody insists there.
-    if (log_.is_replica() || send_back(pull.connection, kInsistingNs)) {
+    // A replica only refers the consumer to the master, so repeating the offset there proves nothing.
+    if (log_.is_replica() || send_back(pull.connection, kRepeatedOffsetNs)) {
       return {.resume = resume};
     }
   }
@@ -116,7 +117,7 @@ PositionCheck::Verdict PositionCheck::pass_breaks(const Pull& pull) {
   }
   PullPositions& positions = offsets_.positions();
   if (!is_named && (member || positions.now_ns() < positions.find(queue_).others_due_ns)) {
-    positions.tell(pull.connection, queue_, {.seen = breaks.last()});
+    positions.note_learned(pull.connection, queue_, {.seen = breaks.last()});
   }
   return {};
 }
@@ -173,12 +174,12 @@ void PositionCheck::passed(std::int64_t seen, bool here) {
 }
 
 void PositionCheck::shown_progress(Offsets& offsets, std::uint64_t connection) {
-  offsets.positions().tell(connection, {}, {.seen = 0});
+  offsets.positions().note_learned(connection, {}, {.seen = 0});
 }
 
 /// mqadmin cloneGroupOffset asks for one group's progress, and commits it for another.
 bool PositionCheck::is_cloned(std::int64_t offset, std::uint64_t connection) const {
-  return offsets_.positions().told(connection, {}).seen >= 0 &&
+  return offsets_.positions().learned(connection, {}).seen >= 0 &&
          std::ranges::any_of(offsets_.groups_of(queue_.topic), [&](const std::string& group) {
            return offsets_.query(group, queue_.topic, queue_.queue_id) == offset;
          });
@@ -192,7 +193,7 @@ Result<bool> PositionCheck::commit(std::int64_t offset, std::uint64_t connection
     const bool undoes = target < 0 ? offset < position.floor
                                    : offset != target && offsets_.note(Note::kRunning, queue_) > 0;
     if (undoes && (connection == position.puller ||
-                   positions.told(connection, queue_).era != offsets_.era(queue_))) {
+                   positions.learned(connection, queue_).era != offsets_.era(queue_))) {
       return false;
     }
     if (unseen_below(
@@ -220,7 +221,7 @@ Result<bool> PositionCheck::commit(std::int64_t offset, std::uint64_t connection
 void PositionCheck::asked(std::uint64_t connection, std::int64_t offset) {
   const Stamp now = stamp();
   if (now.seen >= 0 || offsets_.note(Note::kRunning, queue_) > 0) {
-    offsets_.positions().tell(
+    offsets_.positions().note_learned(
         connection, queue_, {.seen = now.seen, .era = now.era, .offset = offset});
   }
 }

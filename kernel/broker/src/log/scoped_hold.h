@@ -1,4 +1,4 @@
-// What keeps the bytes of a read from the storage valid.
+// A hold keeps the bytes of a read from the storage valid.
 #pragma once
 
 #include "tenon/abi/types.h"

@@ -34,7 +34,7 @@ tenon_record take_run(tenon_record& rest) noexcept {
 }  // namespace
 
 void split_batch(tenon_record& batch, std::span<const std::uint64_t> queues) noexcept {
-  auto* at = const_cast<std::uint8_t*>(batch.body.ptr);  // it lies in the arena
+  auto* at = const_cast<std::uint8_t*>(batch.body.ptr);  // the body is in the broker's own arena
   for (const std::uint64_t queue : queues) {
     store_be(reinterpret_cast<std::byte*>(at + proto::kRecordQueueIdAt),
              static_cast<std::uint32_t>(queue));

@@ -18,12 +18,13 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::int64_t kStoreEveryMs = 30'000;
-/// Covers the age of the file and a short stop.
+/// This margin covers the age of the file and a short stop.
 constexpr std::int64_t kRestartMs = 60'000;
-/// Covers a record's way to the replica.
+/// This margin covers a record's way to the replica.
 constexpr std::int64_t kTransferMs = 5'000;
 constexpr std::int64_t kNotableDoubtMs = 60'000;
-/// The default retention of the log. A clock that was set to 1970 must not stop expiry for good.
+/// This is the default retention of the log. A clock that was set to 1970 must not stop expiry for
+/// good.
 constexpr std::int64_t kBehindCountsMs = std::int64_t{72} * 3'600'000;
 constexpr std::int64_t kLatestMs = std::int64_t{1} << 56;  ///< sums do not overflow
 

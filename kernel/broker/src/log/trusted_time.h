@@ -1,6 +1,6 @@
-// The time by which this broker gives messages up. A master's follows its wall clock by degrees. A
-// replica's follows the store times of its master, so a wrong clock gains nothing while it waits to
-// lead. Where store times go back along the log, it stays with the earlier time for three days, so that
+// Messages expire by the trusted time. On a master it follows the wall clock by degrees. On a replica
+// it follows the store times of its master, so a wrong clock gains nothing while it waits to lead.
+// Where store times go back along the log, it stays with the earlier time for three days, so that
 // those messages get their retention too. A restart goes on from a file.
 #pragma once
 
@@ -19,11 +19,11 @@
 
 namespace tenon::broker {
 
-/// What the file holds.
+/// The file config/trustedTime holds these times.
 struct TrustedTimes {
   std::int64_t trusted_ms = 0;
-  std::int64_t behind_ms = 0;       ///< the time by a clock that has stored messages as old ones,
-  std::int64_t behind_left_ms = 0;  ///< and for how long it still counts
+  std::int64_t behind_ms = 0;       ///< A late clock has stored messages, and would show this now.
+  std::int64_t behind_left_ms = 0;  ///< Expiry goes by that clock for this much longer.
 
   std::string text() const;
   static std::optional<TrustedTimes> parse(std::string_view text);
@@ -37,8 +37,8 @@ class TrustedTime final : public ArrivalListener {
 
   void log_recovered();  ///< Thread: start
 
-  /// Never after the wall clock. Call it every second or so: a jump is believed in proportion to
-  /// the time since the last call.
+  /// The result is never later than the wall clock. Call it every second or so: a jump is believed in
+  /// proportion to the time since the last call.
   std::int64_t now_ms();
   /// Blocks on the disk if the file is out of date.
   void persist();
@@ -51,19 +51,20 @@ class TrustedTime final : public ArrivalListener {
   const Clock& clock_;
   const Log& log_;
   const std::filesystem::path path_;
-  std::atomic<std::int64_t> master_ms_{0};        ///< of the last record; 0 once it has been used
-  std::atomic<std::int64_t> newest_ms_{0};        ///< the same, also of this node's own records
-  std::atomic<std::int64_t> went_back_to_ms_{0};  ///< 0 once it has been used
+  /// The master stored its last record at this time; now_ms() resets it to 0.
+  std::atomic<std::int64_t> master_ms_{0};
+  std::atomic<std::int64_t> newest_ms_{0};        ///< The newest record of any node has this time.
+  std::atomic<std::int64_t> went_back_to_ms_{0};  ///< Store times fell to this; now_ms() resets it.
 
   std::mutex mutex_;
   TrustedTimes times_;
   std::uint64_t log_end_ = TENON_NO_LIMIT;
-  std::int64_t asked_ms_;  ///< monotonic
+  std::int64_t asked_ms_;  ///< now_ms() was last called at this steady time.
 
   std::mutex file_mutex_;
   std::int64_t stored_ms_ = 0;
   bool stored_behind_ = false;
-  bool doubts_ = false;  ///< logged on change
+  bool doubts_ = false;  ///< The trusted time lags, and the broker has logged that.
 };
 
 }  // namespace tenon::broker

@@ -45,12 +45,12 @@ Deletions::Deletions(RoleDeps deps)
 }
 
 std::int64_t Deletions::stored_count() const {
-  return d_.offsets.note(Note::kObeyed, {});
+  return d_.offsets.note(Note::kAppliedDeletions, {});
 }
 
 void Deletions::set_count(std::int64_t count) {
   count_ = count;
-  d_.offsets.set_note(Note::kObeyed, {}, count, Offsets::Keep::kAtSync);
+  d_.offsets.set_note(Note::kAppliedDeletions, {}, count, Offsets::Keep::kAtSync);
 }
 
 bool Deletions::has_messages(const std::string& topic) const {
@@ -114,7 +114,7 @@ Result<> Deletions::carry_out(const DeletionLog::Record& record,
   return done;
 }
 
-Result<> Deletions::obey_records(bool to_lead) {
+Result<> Deletions::apply_records(bool to_lead) {
   const std::scoped_lock lock(records_mutex_);
   const tenon_queue_bounds bounds = records_.bounds();
   const std::int64_t stored = stored_count();
@@ -199,7 +199,7 @@ void Deletions::log_known() {
   if (!lock || !records_.usable() || d_.log.is_replica() || !d_.log.writable()) {
     return;
   }
-  if (hindrance_.first != tenure) {
+  if (last_failure_.first != tenure) {
     tend_at_ns_ = tend_pause_ns_ = 0;
   }
   if (d_.clock.mono_ns() < tend_at_ns_ || (!unrecorded_.exchange(false) && tended_ == tenure)) {
@@ -215,13 +215,13 @@ void Deletions::log_known() {
   tend_pause_ns_ =
       done ? 0 : std::min(tend_pause_ns_ + tend_pause_ns_ / 4 + kTendPauseStepNs, kTendPauseMaxNs);
   tend_at_ns_ = d_.clock.mono_ns() + tend_pause_ns_;
-  const std::scoped_lock telling(hindrance_mutex_);
-  hindrance_ = {tenure, done ? "" : done.error().detail};
+  const std::scoped_lock telling(failure_mutex_);
+  last_failure_ = {tenure, done ? "" : done.error().detail};
 }
 
-std::string Deletions::hindrance() const {
-  const std::scoped_lock lock(hindrance_mutex_);
-  return hindrance_.first == d_.log.tenure() ? hindrance_.second : "";
+std::string Deletions::why_not_recorded() const {
+  const std::scoped_lock lock(failure_mutex_);
+  return last_failure_.first == d_.log.tenure() ? last_failure_.second : "";
 }
 
 Result<> Deletions::learn(std::vector<Deletion> earlier) {

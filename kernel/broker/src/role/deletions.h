@@ -1,13 +1,14 @@
 // Deletes topics, consumer groups and LMQs on a master, with all that belongs to them. Replicated state
 // overrides the steps that replicas must hear of.
 //
-// A deletion is a record in the log, which every node obeys: its storage drops the queues, and this class
-// follows with the tables. How many records the table of offsets reflects is a note in that table, the
-// *count*, so it is stored and copied with it. A broker group writes records once it has a count. Until
-// then, and while the log takes nothing, a deletion is only noted in the storage and logged later.
+// A deletion is a record in the log, which every node applies: its storage drops the queues, and
+// this class follows with the tables. How many records the table of offsets reflects is a note in
+// that table, the *count*, so it is stored and copied with it. A broker group writes records once
+// it has a count. Until then, and while the log takes nothing, a deletion is only noted in the
+// storage and logged later.
 //
 //   deletions.cpp         what a master is asked to delete
-//   deletion_records.cpp  writing and obeying the records
+//   deletion_records.cpp  writing and applying the records
 #pragma once
 
 #include "log/deletion_log.h"
@@ -54,12 +55,12 @@ class Deletions {
   void log_recovered() { count_ = records_.bounds().max_offset; }  ///< Thread: start
   /// Brings the tables in line with the records that are dispatched.
   /// @param to_lead  no later chance comes, so an error is logged and its record passed over
-  Result<> obey_records(bool to_lead);
+  Result<> apply_records(bool to_lead);
   /// On a master, regularly: begins to write records once every member can read them, and logs the
   /// deletions that only this node knows.
   void tend();
   /// Why tend() has not succeeded in this tenure; empty if it has, or has not tried. Does not block.
-  std::string hindrance() const;
+  std::string why_not_recorded() const;
   /// On a master: logs those of these earlier deletions that it does not know.
   Result<> learn(std::vector<Deletion> earlier);
 
@@ -115,15 +116,15 @@ class Deletions {
 
   Forget forget_topic_{};
   Forget forget_group_{};
-  std::mutex records_mutex_;             ///< one writes or obeys records
+  std::mutex records_mutex_;             ///< One thread writes or applies records.
   std::int64_t count_ = 0;               ///< for a table of offsets that has none
   Tenure tended_ = ~Tenure{};            ///< in which the log was seen to have all deletions
   std::atomic<bool> unrecorded_{false};  ///< a deletion has come since
   std::uint64_t begin_at_ns_ = 0;
   std::uint64_t tend_at_ns_ = 0;
   std::uint64_t tend_pause_ns_ = 0;
-  mutable std::mutex hindrance_mutex_;  ///< after records_mutex_; both are held for a change
-  std::pair<Tenure, std::string> hindrance_{};
+  mutable std::mutex failure_mutex_;  ///< after records_mutex_; both are held for a change
+  std::pair<Tenure, std::string> last_failure_{};
 };
 
 }  // namespace tenon::broker

@@ -17,7 +17,7 @@ class LoneMaster final : public Role {
 
   Result<> before_ports_open() override {
     d_.log.set_storage_role(TENON_ROLE_MASTER);
-    TENON_TRY(deletions_.obey_records(true));
+    TENON_TRY(deletions_.apply_records(true));
     DoubtfulTables{d_.log, d_.topics, d_.groups}.fit_to_log();
     if (d_.offset_check.crashed()) {
       d_.offset_check.expect_lost_tail();

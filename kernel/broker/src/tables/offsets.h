@@ -40,14 +40,14 @@ enum class Note : std::uint8_t {
   kListed,   ///< of the store, numbered like the cuts: the cut, if all its groups have got kOlder
   kOlder,    ///< of a group: the first such cut at which it existed
   kYounger,  ///< of a group: the last cut before an operator created it
-  kLife,     ///< of a topic: the log position of its deletion, for when the log has forgotten it
-  kDeleted,  ///< of a group: the era that its deletion has begun
-  kReset,    ///< the era that the last reset has begun
-  kPending,  ///< the offset of a reset that the group has yet to meet
-  kRunning,  ///< 1 if consumers were running at that reset
-  kSeen,     ///< the last break (log/breaks.h) that the group has passed
-  kMisread,  ///< of a queue: 1 while its groups have yet to go back to its start
-  kObeyed    ///< of the store: how many deletion records the table reflects (role/deletions.h)
+  kTopicDeleted,  ///< of a topic: the log position of its deletion, for when the log has forgotten it
+  kDeleted,       ///< of a group: the era that its deletion has begun
+  kReset,         ///< the era that the last reset has begun
+  kPending,       ///< the offset of a reset that the group has yet to meet
+  kRunning,       ///< 1 if consumers were running at that reset
+  kSeen,          ///< the last break (log/breaks.h) that the group has passed
+  kMisread,       ///< of a queue: 1 while its groups have yet to go back to its start
+  kAppliedDeletions  ///< of the store: how many deletion records the table reflects (role/deletions.h)
 };
 /// In memory of this thread, valid until the next call on it.
 std::string_view note_key(Note kind, std::string_view group, std::string_view topic);

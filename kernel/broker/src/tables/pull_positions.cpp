@@ -9,11 +9,11 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::uint64_t kPositionKeptNs = std::uint64_t{86'400} * 1'000'000'000;
-constexpr std::uint64_t kToldKeptNs = std::uint64_t{600} * 1'000'000'000;
-constexpr std::uint64_t kPositionSweepNs = kToldKeptNs / 2;
-constexpr std::size_t kQueuesPerPositionKey = 10;  ///< as limits.offsets_max counts them
+constexpr std::uint64_t kLearnedKeptNs = std::uint64_t{600} * 1'000'000'000;
+constexpr std::uint64_t kPositionSweepNs = kLearnedKeptNs / 2;
+constexpr std::size_t kQueuesPerPositionKey = 10;  ///< limits.offsets_max counts alike
 
-/// In memory of this thread, valid until the next call on it.
+/// The result is valid until this thread calls the function again.
 std::string_view position_key(std::string_view group, std::string_view topic) {
   thread_local std::string key;
   proto::assign_offset_key(key, topic, group);
@@ -72,27 +72,31 @@ void PullPositions::update(const GroupQueue& queue, const std::function<void(Pos
   change(entry.position);
 }
 
-void PullPositions::tell(std::uint64_t connection, const GroupQueue& queue, Told told) {
-  told.at_ns = clock_.mono_ns();
+void PullPositions::note_learned(std::uint64_t connection,
+                                 const GroupQueue& queue,
+                                 Learned learned) {
+  learned.at_ns = clock_.mono_ns();
   const std::scoped_lock lock(mutex_);
-  if (told_.size() > keys_max_ * kQueuesPerPositionKey) {
-    told_.erase(told_.begin());  // of the oldest connection
+  if (learned_.size() > keys_max_ * kQueuesPerPositionKey) {
+    learned_.erase(learned_.begin());  // the first entry is that of the oldest connection
   }
-  Told& last =
-      told_[{connection, queue.queue_id, std::string(position_key(queue.group, queue.topic))}];
-  last = last.at_ns + kToldKeptNs > told.at_ns ? last : Told{};
-  if (last.offset < 0 && last.seen >= told.seen) {
-    told.offset = -1;  // what it may choose does not get less
+  Learned& last =
+      learned_[{connection, queue.queue_id, std::string(position_key(queue.group, queue.topic))}];
+  last = last.at_ns + kLearnedKeptNs > learned.at_ns ? last : Learned{};
+  if (last.offset < 0 && last.seen >= learned.seen) {
+    learned.offset = -1;  // a connection that may choose any offset keeps that right
   }
-  told.era = std::max(told.era, last.era);
-  last = told;
+  learned.era = std::max(learned.era, last.era);
+  last = learned;
 }
 
-PullPositions::Told PullPositions::told(std::uint64_t connection, const GroupQueue& queue) const {
+PullPositions::Learned PullPositions::learned(std::uint64_t connection,
+                                              const GroupQueue& queue) const {
   const std::scoped_lock lock(mutex_);
-  const auto it =
-      told_.find({connection, queue.queue_id, std::string(position_key(queue.group, queue.topic))});
-  return it == told_.end() || now_ns() - it->second.at_ns >= kToldKeptNs ? Told{} : it->second;
+  const auto it = learned_.find(
+      {connection, queue.queue_id, std::string(position_key(queue.group, queue.topic))});
+  return it == learned_.end() || now_ns() - it->second.at_ns >= kLearnedKeptNs ? Learned{}
+                                                                               : it->second;
 }
 
 void PullPositions::add_passage(Passage passage) {
@@ -124,7 +128,7 @@ void PullPositions::cut(std::int64_t phys) {
     }
   }
   const std::scoped_lock lock(mutex_);
-  told_.clear();
+  learned_.clear();
   passages_.clear();
 }
 
@@ -155,7 +159,9 @@ void PullPositions::sweep() {
   }
   const std::scoped_lock lock(mutex_);
   const std::uint64_t now = clock_.mono_ns();
-  std::erase_if(told_, [now](const auto& told) { return now - told.second.at_ns >= kToldKeptNs; });
+  std::erase_if(learned_, [now](const auto& learned) {
+    return now - learned.second.at_ns >= kLearnedKeptNs;
+  });
 }
 
 }  // namespace tenon::broker

@@ -1,5 +1,5 @@
-// What this process has seen of each group's pulls, in memory only: for statistics, and for
-// log/position_check.h, whose durable part is in the notes of tables/offsets.h.
+// PullPositions keeps in memory what this process has seen of each group's pulls. Statistics use it,
+// and so does log/position_check.h, whose durable part is in the notes of tables/offsets.h.
 #pragma once
 
 #include "util/hashing.h"
@@ -30,20 +30,20 @@ struct GroupQueue {
 class PullPositions {
  public:
   struct Position {
-    std::int64_t next_offset = -1;  ///< what the last response has named
-    std::int64_t run_from = -1;     ///< since this offset each pull has continued the one before
-    std::uint64_t puller = 0;       ///< id of the connection that has pulled last
+    std::int64_t next_offset = -1;  ///< The last response has named this offset.
+    std::int64_t run_from = -1;     ///< Since this offset each pull has continued the one before.
+    std::uint64_t puller = 0;       ///< The connection with this id has pulled last.
     std::uint64_t pulled_ns = 0;
-    std::uint64_t checked = 0;  ///< the generation() in which the puller was found to be right
+    std::uint64_t checked = 0;  ///< The puller passed its check in this generation().
 
-    std::int64_t seen = -1;         ///< the last break that the group is known to have passed
-    std::int64_t seen_before = -1;  ///< what holds for other connections, until:
+    std::int64_t seen = -1;         ///< The group has passed the breaks up to this one.
+    std::int64_t seen_before = -1;  ///< Other connections get this `seen` until others_due_ns.
     std::uint64_t others_due_ns = 0;
-    std::uint64_t sent_back = 0;  ///< the connection, and since when
+    std::uint64_t sent_back = 0;  ///< This connection was first sent back at sent_back_ns.
     std::uint64_t sent_back_ns = 0;
 
-    std::uint64_t reset_due_ns = 0;  ///< no pull is corrected before
-    std::int64_t floor = 0;          ///< commits below it are from before a reset
+    std::uint64_t reset_due_ns = 0;  ///< No pull is corrected before this time.
+    std::int64_t floor = 0;          ///< Commits below this offset are from before a reset.
 
     void pull(std::int64_t offset, std::int64_t next) noexcept {
       run_from = offset == next_offset && run_from >= 0 ? run_from : offset;
@@ -51,11 +51,11 @@ class PullPositions {
       next_offset = next;
     }
   };
-  /// What a connection has been told about a queue, and so may act on.
-  struct Told {
-    std::int64_t seen = -1;    ///< the last break at that time
-    std::int64_t era = -1;     ///< of the group's offset
-    std::int64_t offset = -1;  ///< it holds only for this one; -1 = for any
+  /// A connection has learned this about a queue from a response, and may act on it.
+  struct Learned {
+    std::int64_t seen = -1;    ///< This was the queue's last break at that time.
+    std::int64_t era = -1;     ///< The group's offset was in this era.
+    std::int64_t offset = -1;  ///< The entry holds only for this offset; -1 means any.
     std::uint64_t at_ns = 0;
   };
   /// A group has passed a break on this replica.
@@ -73,7 +73,7 @@ class PullPositions {
 
   std::uint64_t now_ns() const { return clock_.mono_ns(); }
   std::uint64_t generation() const noexcept { return generation_.load(std::memory_order_acquire); }
-  void check_again() noexcept { ++generation_; }  ///< the next pull of every queue
+  void check_again() noexcept { ++generation_; }  ///< Each queue's next pull is checked.
 
   /// Notes a pull of the connection that was checked last. Does not allocate.
   /// @return false, and notes nothing, if it needs a check
@@ -86,20 +86,21 @@ class PullPositions {
   void update(const GroupQueue& queue, const std::function<void(Position&)>& change);
 
   /// @param queue  without a group if the request had none
-  void tell(std::uint64_t connection, const GroupQueue& queue, Told told);
-  Told told(std::uint64_t connection, const GroupQueue& queue) const;
+  void note_learned(std::uint64_t connection, const GroupQueue& queue, Learned learned);
+  Learned learned(std::uint64_t connection, const GroupQueue& queue) const;
 
   void add_passage(Passage passage);
   std::vector<Passage> take_passages();
-  /// This log ends at `end` and follows no master, so it may differ from the next one's up to there.
+  /// This log ends at `end` and follows no master, so it may differ from the next master's log up to
+  /// there.
   void unlinked_at(std::uint64_t end) noexcept;
   std::uint64_t unlinked_end() const noexcept { return unlinked_end_.load(); }
 
   /// The log goes on from `phys`: nobody has passed a break there or behind it.
   void cut(std::int64_t phys);
   void forget(std::string_view group, std::string_view topic);
-  /// Drops the queues that have not been used for a day, and what was told long ago. Most calls do
-  /// nothing, because pulls wait for its locks.
+  /// Drops the queues that have not been used for a day, and what connections learned long ago. Most
+  /// calls do nothing, because pulls wait for its locks.
   void sweep();
 
  private:
@@ -109,7 +110,7 @@ class PullPositions {
   };
   struct Shard {
     std::mutex mutex{};
-    TextMap<std::map<std::int32_t, Entry>> queues{};  ///< by topic@group
+    TextMap<std::map<std::int32_t, Entry>> queues{};  ///< The key is topic@group.
 
     Entry* find(std::string_view key, std::int32_t queue_id);
   };
@@ -122,8 +123,8 @@ class PullPositions {
   std::atomic<std::uint64_t> unlinked_end_{0};
   std::atomic<std::uint64_t> swept_ns_{0};
 
-  mutable std::mutex mutex_{};  ///< the rest
-  std::map<std::tuple<std::uint64_t, std::int32_t, std::string>, Told> told_{};
+  mutable std::mutex mutex_{};  ///< This mutex guards the members below.
+  std::map<std::tuple<std::uint64_t, std::int32_t, std::string>, Learned> learned_{};
   std::vector<Passage> passages_{};
 };
 

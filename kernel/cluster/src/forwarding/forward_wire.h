@@ -1,4 +1,4 @@
-// What the nodes of a group exchange to forward a client's requests, over one connection from the
+// The nodes of a group use two requests to forward a client's requests, over one connection from the
 // replica to the master's client port.
 //
 // kForward, the envelope: a request of the replica, signed with its [peer] account.
@@ -40,7 +40,7 @@ struct Envelope {
 proto::Command encode_envelope(const Envelope& envelope, std::string frames);
 /// @return kInvalid with the field that is wrong
 Result<Envelope> decode_envelope(const proto::CommandView& request);
-/// The frame of a kDeliver.
+/// Returns the frame of a kDeliver.
 std::string encode_delivery(std::int64_t channel, std::string_view frames);
 
 }  // namespace tenon::broker

@@ -21,9 +21,9 @@ constexpr std::size_t kEnvelopeTargetBytes = std::size_t{1} << 20;
 constexpr std::size_t kEnvelopeHeaderBytes = 1024;
 constexpr std::size_t kHeldOverheadBytes = 256;
 constexpr std::size_t kSmallReadBytes = 2048;
-/// A heartbeat and the unregistrations that followed it.
+/// An introduction is a heartbeat and the unregistrations that followed it.
 constexpr std::size_t kIntroductionMax = 64;
-/// How long a master that has been replaced gets to respond to what it has taken.
+/// A replaced master gets this long to respond to the requests that it has taken.
 constexpr std::int64_t kReplacedGraceMs = 1'000;
 /// A longer outage is no election. Holding requests would only keep clients from other groups.
 constexpr std::int64_t kElectionMaxMs = 10'000;
@@ -108,7 +108,7 @@ void Forwarder::introduce(const Request& request) {
   const bool heartbeat = request.command.code == proto::RequestCode::kHeartBeat;
   if (heartbeat || client.introduction.size() == kIntroductionMax) {
     client.introduction.clear();
-    client.told = 0;
+    client.introduced = 0;
   }
   proto::CommandView oneway = request.command;
   oneway.flag |= proto::kFlagOneway;  // the client gets this broker's response
@@ -146,9 +146,9 @@ void Forwarder::on_close(const net::Connection& connection) {
     Client& client = found->second;
     client.closed = true;
     client.introduction.clear();
-    client.told = 0;
+    client.introduced = 0;
     totals_.producers -= client.produces ? 1 : 0;
-    busy_.insert(connection.id());  // the next tick ends it
+    busy_.insert(connection.id());  // the next tick removes the client
   }
 }
 
@@ -182,7 +182,7 @@ void Forwarder::advance_all() {
   }
 }
 
-/// May erase the client.
+/// This call may erase the client.
 void Forwarder::advance(Client& client) {
   if (!stopped_) {
     step(client, forward_clock_ms());
@@ -207,13 +207,13 @@ void Forwarder::step(Client& client, std::int64_t now_ms) {
   const std::int64_t overdue_ms = now_ms - d_.config.hold_ms;
   if (client.sending || client.replaced_ms != 0) {
     TENON_CHECK(client.link != nullptr, "only a client with a channel waits for its master");
-    // Behind a master that is only slow they wait as they would in its socket.
+    // Behind a master that is only slow, requests wait as they would in its socket.
     if (client.link->address() != master_ || !client.link->works()) {
       serve_here(client, overdue_ms);
     }
     return;
   }
-  if (client.queue.empty() && client.told == client.introduction.size()) {
+  if (client.queue.empty() && client.introduced == client.introduction.size()) {
     return;
   }
   if (const GatePass pass = d_.log != nullptr ? d_.log->pass_gate() : GatePass()) {
@@ -231,7 +231,7 @@ void Forwarder::step(Client& client, std::int64_t now_ms) {
   }
   const bool waits = expected && (link == nullptr || !link->rejects());
   serve_here(client, waits ? overdue_ms : kAnyAge);
-  if (waits && link != nullptr && client.told < client.introduction.size()) {
+  if (waits && link != nullptr && client.introduced < client.introduction.size()) {
     next_sweep_ms_ = 0;  // an introduction alone does not make a client busy
   }
 }
@@ -240,7 +240,7 @@ bool Forwarder::expects_master(std::int64_t now_ms) const {
   return outage_ms_ == 0 || now_ms - outage_ms_ < kElectionMaxMs;
 }
 
-/// True once another node leads and the old master has responded, or has had its time to.
+/// Returns true once another node leads and the old master has responded, or has had its time to.
 bool Forwarder::leaves_old_master(Client& client, std::int64_t now_ms) const {
   if (client.link == nullptr ||
       (!leads_ && (master_.empty() || master_ == client.link->address()))) {
@@ -282,10 +282,11 @@ void Forwarder::send_envelope(Client& client, MasterLink& link) {
     ++count;
     return true;
   };
-  while (client.told < client.introduction.size() && add(client.introduction[client.told])) {
-    ++client.told;
+  while (client.introduced < client.introduction.size() &&
+         add(client.introduction[client.introduced])) {
+    ++client.introduced;
   }
-  while (client.told == client.introduction.size() && !client.queue.empty() &&
+  while (client.introduced == client.introduction.size() && !client.queue.empty() &&
          add(client.queue.front())) {
     client.sent.splice(client.sent.end(), client.queue, client.queue.begin());
   }
@@ -306,13 +307,13 @@ void Forwarder::envelope_done(std::int64_t channel, MasterLink::Outcome outcome)
   using Outcome = MasterLink::Outcome;
   Client* const client = on_channel(channel);
   if (client == nullptr) {
-    return;  // given up
+    return;  // the channel was given up
   }
   TENON_CHECK(client->sending, "an envelope has one outcome");
   client->sending = false;
   std::list<Held> sent = std::exchange(client->sent, {});
   if (outcome != Outcome::kTaken) {
-    client->told = 0;
+    client->introduced = 0;
     if (outage_ms_ == 0 && client->link->address() == master_) {
       outage_ms_ = forward_clock_ms();
     }
@@ -373,7 +374,7 @@ void Forwarder::delivered(std::int64_t channel, const std::string& frames) {
   }
 }
 
-/// Under an opaque of this broker, which may have calls of its own to the client.
+/// The request gets a new opaque, since this broker may have calls of its own to the client.
 void Forwarder::ask_client(const Client& client, const proto::CommandView& request) {
   d_.calls.call(client.connection,
                 proto::Command::from(request),
@@ -397,7 +398,7 @@ void Forwarder::ask_client(const Client& client, const proto::CommandView& reque
 void Forwarder::link_lost(const MasterLink* link) {
   for (auto it = clients_.begin(); it != clients_.end();) {
     if (Client& client = (it++)->second; client.link == link) {
-      client.told = 0;
+      client.introduced = 0;
       give_up_awaited(client, kAnyAge);
       advance(client);
     }
@@ -418,7 +419,7 @@ void Forwarder::detach(Client& client) {
   channels_.erase(client.channel);
   client.link = nullptr;
   client.sending = false;
-  client.told = 0;
+  client.introduced = 0;
   client.replaced_ms = 0;
 }
 
@@ -479,7 +480,7 @@ void Forwarder::serve_here(const Client& client, Held held) {
   finished(held);
 }
 
-/// Those that came until then.
+/// Serves the held requests that came until that time.
 void Forwarder::serve_here(Client& client, std::int64_t until_ms) {
   while (!client.queue.empty() && client.queue.front().since_ms <= until_ms) {
     Held held = std::move(client.queue.front());

@@ -1,5 +1,5 @@
-// A replica's side of forwarding: takes the requests that only the master may serve, holds them while
-// there is none, and brings the responses back.
+// A Forwarder is a replica's side of forwarding. It takes the requests that only the master may
+// serve, holds them while there is none, and brings the responses back.
 //
 // A client has at most one envelope under way, and the master takes all of an envelope or nothing.
 // That keeps the client's order over any change of master. What cannot be forwarded in time is served
@@ -32,7 +32,7 @@
 
 namespace tenon::broker {
 
-/// The time base of forwarding.
+/// All times of forwarding come from this clock.
 inline std::int64_t forward_clock_ms() noexcept {
   return static_cast<std::int64_t>(system_clock().mono_ns() / 1'000'000);
 }
@@ -40,17 +40,18 @@ inline std::int64_t forward_clock_ms() noexcept {
 struct ForwardDeps {
   const BrokerConfig& config;
   std::string group;
-  Log* log = nullptr;  ///< null for another group than this broker's
+  Log* log = nullptr;  ///< The log is null if the group is not this broker's.
   net::ReverseCalls& calls;
   RejectionLog& rejections;
   const Budget& client_memory;
-  std::function<std::string()> master_address{};  ///< empty: none is known, or this broker is it
+  /// The address is empty if no master is known, or if this broker is the master.
+  std::function<std::string()> master_address{};
   std::function<std::unique_ptr<net::RpcClient>(net::ConnectionHandler&)> connect{};
   /// Serves a request that has passed the interceptors. Thread: that of its connection.
   std::function<void(const Request&)> serve{};
 };
 
-/// What the forwarders of all I/O threads have in common. Thread: any.
+/// The forwarders of all I/O threads share these figures. Thread: any.
 struct ForwardTotals {
   explicit ForwardTotals(const BrokerConfig& config)
       : memory(config.hold_bytes_max),
@@ -59,15 +60,15 @@ struct ForwardTotals {
   const Budget memory;
   /// Reads fill this first, so that the pulls which wait at the master leave room for sends.
   const Budget read_memory;
-  std::atomic<std::int64_t> pending{0};    ///< requests that are held or under way, reads apart
-  std::atomic<std::int64_t> producers{0};  ///< open connections that have sent a message
-  std::atomic<bool> closing{false};  ///< the ports close soon: a response might not get through
+  std::atomic<std::int64_t> pending{0};    ///< This many writes are held or under way.
+  std::atomic<std::int64_t> producers{0};  ///< This many open connections have sent a message.
+  std::atomic<bool> closing{false};        ///< The ports close soon, so a response might be lost.
   std::atomic<bool> local_reads{false};
   std::atomic<std::uint64_t> forwarded{0};
   std::atomic<std::uint64_t> unknown{0};
 };
 
-/// One for each I/O thread. Thread: that one.
+/// Each I/O thread has one forwarder, and only that thread uses it.
 class Forwarder {
  public:
   Forwarder(const ForwardDeps& deps, ForwardTotals& totals, net::IoThread& thread)
@@ -83,19 +84,19 @@ class Forwarder {
   /// master: a new one knows the consumers and producers at once. Call flush() afterwards.
   void introduce(const Request& request);
   void flush(const net::Connection& connection);
-  /// Whether the master is told of this connection.
+  /// Tells whether the master is told of this connection.
   bool knows(const net::Connection& connection) const;
   void note_producer(const net::ConnectionPtr& connection);
   void on_close(const net::Connection& connection);
 
   bool has_clients() const noexcept { return !clients_.empty(); }
-  /// Whether no master takes requests, for so short a time that it may be an election.
+  /// Tells whether no master takes requests, for so short a time that it may be an election.
   bool awaits_master() const { return outage_ms_ != 0 && expects_master(forward_clock_ms()); }
 
-  /// Looks at who leads and at the deadlines. To be called every kTickMs.
+  /// Checks who leads and which deadlines have passed. Call it every kTickMs.
   void tick();
   static constexpr std::int64_t kTickMs = 25;
-  /// Nothing is forwarded afterwards. Adds its links, for stop_links().
+  /// Ends forwarding, and adds this forwarder's links to the list for stop_links().
   void stop(std::vector<MasterLink*>& links);
 
  private:
@@ -104,7 +105,7 @@ class Forwarder {
     std::int32_t opaque = 0;
     proto::HeaderKind kind = proto::HeaderKind::kJson;
     bool oneway = false;
-    bool read = false;  ///< may be repeated, and may be parked for long
+    bool read = false;  ///< A read may be repeated, and may be parked for long.
     std::int64_t since_ms = 0;
     Charge charge{};
   };
@@ -113,14 +114,15 @@ class Forwarder {
     bool closed = false;
     bool produces = false;
     std::vector<Held> introduction{};
-    std::size_t told = 0;  ///< of the introduction, on this channel
+    std::size_t introduced = 0;  ///< This channel has carried so many frames of it.
     std::list<Held> queue{};
-    bool sending = false;                         ///< an envelope is under way
-    std::list<Held> sent{};                       ///< in it
-    std::multimap<std::int32_t, Held> awaited{};  ///< taken by the master, by opaque
+    bool sending = false;    ///< An envelope is under way.
+    std::list<Held> sent{};  ///< That envelope holds these requests.
+    /// The master has taken these; the key is the opaque.
+    std::multimap<std::int32_t, Held> awaited{};
     MasterLink* link = nullptr;
     std::int64_t channel = 0;
-    std::int64_t replaced_ms = 0;  ///< since when another node than that of `link` leads
+    std::int64_t replaced_ms = 0;  ///< Another node than that of `link` leads since this time.
   };
 
   static Envelope envelope_of(const Client& client, const ForwardDeps& deps);
@@ -149,21 +151,21 @@ class Forwarder {
   const ForwardDeps& d_;
   ForwardTotals& totals_;
   net::IoThread& thread_;
-  std::unordered_map<std::uint64_t, Client> clients_{};  ///< by id of the connection
+  std::unordered_map<std::uint64_t, Client> clients_{};  ///< The key is the connection's id.
   std::unordered_map<std::int64_t, Client*> channels_{};
-  std::set<std::uint64_t> busy_{};  ///< clients that have requests held or in an envelope
+  std::set<std::uint64_t> busy_{};  ///< These clients have requests held or in an envelope.
   std::map<std::string, std::unique_ptr<MasterLink>> links_{};
   std::int64_t last_channel_ = 0;
   std::string master_{};
   bool leads_ = false;
   std::int64_t outage_ms_ =
-      forward_clock_ms();  ///< since when no master takes requests; 0: one does
+      forward_clock_ms();  ///< No master has taken requests since this time; 0 means that one does.
   std::int64_t next_sweep_ms_ = 0;
-  std::uint64_t last_producer_ = ~std::uint64_t{0};  ///< spares each send a look-up
+  std::uint64_t last_producer_ = ~std::uint64_t{0};  ///< This cache spares each send a look-up.
   bool stopped_ = false;
 };
 
-/// Runs `collect` on that I/O thread, and stops the links on this one, which must be none.
+/// Runs `collect` on that I/O thread, and then stops the links. Thread: any but an I/O thread.
 void stop_links(net::IoThread& thread,
                 const std::function<void(std::vector<MasterLink*>&)>& collect);
 

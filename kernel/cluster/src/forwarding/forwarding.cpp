@@ -17,7 +17,7 @@ namespace {
 constexpr std::int64_t kIntroductionsMs = 500;
 constexpr std::int64_t kForwardDrainMs = 3'000;
 
-/// Whether the request is the master's business.
+/// Tells whether the master should serve the request.
 bool is_for_master(const Forwarder& forwarder, const Request& request, const Router& router) {
   const std::int32_t code = request.command.code;
   if (is_send(code) || is_reply(code)) {
@@ -50,7 +50,7 @@ bool Forwarding::ThreadState::offer(const Request& request, bool admitted, const
   if (is_send(code)) {
     forwarder.note_producer(request.connection);
   }
-  // Consumers stay with a replica that only responds with errors.
+  // Pulls go to the master, since consumers would stay with a replica that only responds with errors.
   const bool withheld =
       !admitted && owner.comparison_.withholds() &&
       (code == proto::RequestCode::kPullMessage || code == proto::RequestCode::kLitePullMessage);

@@ -1,5 +1,5 @@
-// Forwarding between the nodes of a replicated group, as the router and the broker see it: a forwarder
-// for each I/O thread, and when a broker that is told to stop may go.
+// The router and the broker reach forwarding through this class. It has a forwarder for each I/O
+// thread, and decides when a stopping broker may go.
 #pragma once
 
 #include "forwarding/forwarder.h"
@@ -30,10 +30,10 @@ class Forwarding {
 
   /// Notes whether this broker leads, as every tick does.
   void note_role() noexcept;
-  /// How long a new master still gives the other nodes to introduce their clients. Until then its
-  /// list of a group's members may be incomplete, and would make them swap their queues.
+  /// Returns how long a new master still gives the other nodes to introduce their clients. Until then
+  /// its list of a group's members may be incomplete, and would make them swap their queues.
   std::int64_t introductions_due_in_ms() const noexcept;
-  /// How long producers may still take this broker for the master, which it no longer is.
+  /// Returns how long producers may still take this broker for the master, which it no longer is.
   std::int64_t routed_for_ms() const noexcept;
   bool has_senders() const noexcept { return totals_.producers > 0; }
   void write_metrics(MetricWriter& out) const;
@@ -63,7 +63,7 @@ class Forwarding {
   const LogComparison& comparison_;
   ForwardTotals totals_;
   std::deque<ThreadState> threads_{};
-  std::atomic<std::int64_t> led_ms_{0};  ///< when it was last seen as the master; 0: never
+  std::atomic<std::int64_t> led_ms_{0};  ///< This node last led at this time; 0 means never.
   std::atomic<std::int64_t> followed_ms_{0};
 };
 

@@ -1,4 +1,4 @@
-// Where the other broker groups are, as the name servers tell it.
+// The directory learns the addresses of the other broker groups from the name servers.
 #pragma once
 
 #include "peers/name_servers.h"
@@ -19,11 +19,11 @@ class GroupDirectory {
   explicit GroupDirectory(NameServers& name_servers)
       : name_servers_(name_servers) {}
 
-  /// Of the group's master, or without one of a node that will hear of the next. Empty: unknown.
+  /// Returns the address of the group's master, or else of another member; empty if none is known.
   std::string address_of(std::string_view group) const;
   /// Starts a look-up, unless one runs or the last began less than `age_ms` ago.
   void refresh(std::int64_t age_ms);
-  std::uint64_t look_ups() const;  ///< that have ended, in whatever way
+  std::uint64_t look_ups() const;  ///< Counts the look-ups that have succeeded or failed.
 
  private:
   void take(const Result<net::RpcAnswer>& answer);

@@ -10,7 +10,7 @@
 namespace tenon::broker {
 namespace {
 
-/// For a master that is only slow. One that has been replaced is given up sooner.
+/// This timeout is for a slow master. A replaced master is given up sooner.
 constexpr std::chrono::milliseconds kEnvelopeTimeout{10'000};
 constexpr std::chrono::milliseconds kMasterConnectWait{1'000};
 constexpr std::int64_t kRejectedPauseMs = 5'000;
@@ -110,7 +110,7 @@ void MasterLink::on_commands(const net::ConnectionPtr&,
 
 void MasterLink::on_close(const net::ConnectionPtr&, net::CloseReason) {
   thread_.post([this] {
-    last_ = Outcome::kNotNow;  // it may come back as another version
+    last_ = Outcome::kNotNow;  // the master may come back as another release
     events_.lost();
   });
 }

@@ -1,4 +1,4 @@
-// A connection to one master, for the clients of one I/O thread.
+// A MasterLink is a connection to one master, for the clients of one I/O thread.
 #pragma once
 
 #include "forwarding/forward_wire.h"
@@ -15,19 +15,19 @@
 
 namespace tenon::broker {
 
-/// Connects when it is used. Thread: its I/O thread, on which it also makes all its calls.
+/// The link connects when it is used. Thread: its I/O thread, on which it also makes all its calls.
 class MasterLink final : private net::ConnectionHandler {
  public:
-  /// What became of an envelope.
+  /// An outcome says what became of an envelope.
   enum class Outcome : std::uint8_t {
     kTaken,
-    kNotNow,    ///< never written, or that node is not the master
-    kRejected,  ///< that node takes none: an older version, or access control
+    kNotNow,    ///< The envelope was never written, or that node is not the master.
+    kRejected,  ///< That node takes no envelopes, because of its release or its access control.
     kUnknown,
   };
   struct Events {
     std::function<void(std::int64_t channel, const std::string& frames)> delivered{};
-    std::function<void()> lost{};  ///< the master has forgotten all channels
+    std::function<void()> lost{};  ///< The master has forgotten all channels.
   };
 
   MasterLink(std::string address,
@@ -39,7 +39,7 @@ class MasterLink final : private net::ConnectionHandler {
   const std::string& address() const noexcept { return address_; }
   bool works() const noexcept { return last_ == Outcome::kTaken; }
   bool rejects() const noexcept { return last_ == Outcome::kRejected; }
-  /// True while the link works. Otherwise one envelope in every `pause_ms` may try it.
+  /// Returns true while the link works. Otherwise one envelope in every `pause_ms` may try it.
   bool may_send(std::int64_t now_ms, std::int64_t pause_ms);
   /// @param done  optional; without it the envelope does not count for works()
   void send(const Envelope& envelope, std::string frames, std::function<void(Outcome)> done);

@@ -74,7 +74,7 @@ class OtherGroups::GroupHandler final : public net::ConnectionHandler {
 OtherGroups::Group::Group(OtherGroups& all, const std::string& name, net::IoThread& thread)
     : deps(deps_for_group(all.own_, name, all.directory_)),
       forwarder(deps, all.totals_, thread) {
-  forwarder.tick();  // learns the address
+  forwarder.tick();  // the first tick learns the address
 }
 
 OtherGroups::OtherGroups(ForwardDeps own,
@@ -132,7 +132,7 @@ void OtherGroups::tick(ThreadState& here) {
   }
 }
 
-/// In the order of their coming. The first look-up to end may have begun before a request came.
+/// Requests keep their order. The first look-up to end may have begun before a request came.
 void OtherGroups::resolve(ThreadState& here) {
   const std::uint64_t look_ups = directory_.look_ups();
   for (const Unresolved& one : here.unresolved) {

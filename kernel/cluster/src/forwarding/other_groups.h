@@ -1,4 +1,5 @@
-// The far end of channels to other broker groups: a forwarder for each group and I/O thread.
+// OtherGroups serves the channels to other broker groups, with a forwarder for each group and I/O
+// thread.
 #pragma once
 
 #include "forwarding/forwarder.h"
@@ -17,18 +18,18 @@
 
 namespace tenon::broker {
 
-/// Names are the words of clients, so only a group that the name servers list gets a forwarder.
+/// Clients can send any name, so only a group that the name servers list gets a forwarder.
 /// Life cycle: constructor → stop(), before the pool stops. Thread: any but an I/O thread.
 class OtherGroups {
  public:
-  /// @param own    those of this broker's own forwarding
+  /// @param own    the dependencies of this broker's own forwarding
   /// @param polls  whether requests of a code are as HandlerEntry::polls says
   OtherGroups(ForwardDeps own,
               std::function<bool(std::int32_t)> polls,
               net::IoPool& pool,
               NameServers& name_servers);
 
-  /// For one channel. Thread: any.
+  /// Each channel needs a handler of its own. Thread: any.
   std::shared_ptr<net::ConnectionHandler> handler_for(std::string group);
   void stop();
 
@@ -39,11 +40,11 @@ class OtherGroups {
     const ForwardDeps deps;
     Forwarder forwarder;
   };
-  /// A request to a group that has not been found yet.
+  /// This request waits until its group is found.
   struct Unresolved {
     std::string group;
     HeldRequest request;
-    std::uint64_t look_ups = 0;  ///< that had ended when it came
+    std::uint64_t look_ups = 0;  ///< This many look-ups had ended when the request came.
   };
   struct ThreadState {
     net::IoThread& thread;

@@ -27,7 +27,8 @@ Result<Reply> RelayedClients::open_envelope(const Request& request) {
     return Reply::nothing();
   }
   const GatePass pass = envelope.outside ? GatePass() : log_.pass_gate();
-  if (!pass && !envelope.outside) {  // part of every election, and so not logged as a rejection
+  if (!pass && !envelope.outside) {
+    // This happens in every election, so it is not logged as a rejection.
     write_reply(
         link->out(),
         request.command,
@@ -69,7 +70,7 @@ Result<std::shared_ptr<Channel>> RelayedClients::channel_of(const net::Connectio
 
 void RelayedClients::close(Key key) {
   if (const auto found = channels_.find(key); found != channels_.end()) {
-    found->second->close_here(net::CloseReason::kPeer);  // erases it
+    found->second->close_here(net::CloseReason::kPeer);  // closing erases the entry
   }
 }
 

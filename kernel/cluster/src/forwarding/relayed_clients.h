@@ -1,5 +1,5 @@
-// The receiving side of forwarding: each client of a replica, or of another group's service plug-in,
-// is a channel here.
+// This is the receiving side of forwarding: each client of a replica, or of another group's service
+// plug-in, is a channel here.
 #pragma once
 
 #include "client/channel.h"
@@ -17,10 +17,10 @@
 
 namespace tenon::broker {
 
-/// One for each I/O thread. Thread: that one.
+/// Each I/O thread has one such object, and only that thread uses it.
 class RelayedClients {
  public:
-  /// @param handler  of the main port
+  /// @param handler  the handler of the main port
   RelayedClients(const BrokerConfig& config, Log& log, net::ConnectionHandler& handler)
       : config_(config),
         log_(log),
@@ -32,7 +32,8 @@ class RelayedClients {
   void on_close(const net::Connection& link);
 
  private:
-  using Key = std::pair<std::uint64_t, std::int64_t>;  ///< the replica's connection, its channel
+  /// A key is the id of the replica's connection, and the channel's number.
+  using Key = std::pair<std::uint64_t, std::int64_t>;
 
   Result<std::shared_ptr<Channel>> channel_of(const net::ConnectionPtr& link,
                                               const Envelope& envelope);

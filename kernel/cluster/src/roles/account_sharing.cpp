@@ -13,7 +13,7 @@
 namespace tenon::broker {
 namespace {
 
-/// Longer than the master waits for its replicas.
+/// This time is longer than the master waits for its replicas.
 constexpr std::chrono::milliseconds kAccountsOfferTimeout{10'000};
 
 }  // namespace
@@ -93,7 +93,7 @@ Result<> AccountSharing::spread(Accounts::Version version) {
 }
 
 Result<> AccountSharing::offer_to_master() {
-  const std::string master = node_.master_address();  // known only after start()
+  const std::string master = node_.master_address();  // it is empty before start()
   if (master.empty()) {
     return Error{Errc::kNotLeader, "no master is known"};
   }

@@ -1,4 +1,4 @@
-// How a change of accounts, made on any broker, gets to the whole group.
+// AccountSharing brings a change of accounts, made on any broker, to the whole group.
 #pragma once
 
 #include "roles/election.h"
@@ -21,17 +21,18 @@ class AccountSharing {
         election_(election),
         guard_(guard) {}
 
-  /// Replicates their state, and keeps the replication from being a way around them. Before start.
+  /// Replicates the interceptors' state, and keeps replication from bypassing them. Call it before
+  /// the start.
   void connect(const host::Interceptors& interceptors);
-  /// An interceptor has changed its state. Returns when a fail-over cannot undo that any more; the
-  /// error says where the change is in force; kDenied: everywhere but on nodes without access control.
+  /// Spreads an interceptor's changed state, and returns once a fail-over cannot undo it. An error
+  /// says where the change is in force; with kDenied only nodes without access control lack it.
   Result<> changed();
-  /// Does that, and logs an error, if a state has changed in another way than by a request.
+  /// Calls changed() if a state has changed without a request, and logs a failure.
   void watch();
-  /// As changed(), for a change that a replica passes on, with the verb kOfferAccounts.
+  /// Works like changed() for a change that a replica passes on, with the verb kOfferAccounts.
   Result<> offered(std::string_view offer);
-  /// The address of a broker of the group that has access control but not its codes 3001 to 3010.
-  /// Empty if all that are registered and respond have them.
+  /// Returns the address of a member that has access control, but lacks the codes 3001 to 3010. The
+  /// result is empty if all registered members that respond have them.
   std::string member_without_users() const;
 
  private:

@@ -15,10 +15,11 @@ namespace {
 
 constexpr std::size_t kComparedReplicasMax = 64;
 constexpr std::size_t kComparedAddressMaxBytes = 300;
-constexpr std::chrono::seconds kFirstDoubt{2};
-constexpr std::chrono::seconds kToldFresh{3};
-/// For a diverged replica that has fallen silent, while the plug-in has a peer that may be it.
-constexpr std::chrono::seconds kToldRemembered{60};
+constexpr std::chrono::seconds kEarlyAcksPeriod{2};
+constexpr std::chrono::seconds kReportFresh{3};
+/// The report of a diverged replica is kept this long if an unidentified peer still takes the log,
+/// since that peer may be the same replica.
+constexpr std::chrono::seconds kReportRemembered{60};
 
 }  // namespace
 
@@ -27,7 +28,7 @@ Reply ComparedReplicas::respond(const proto::CommandView& c) {
     return static_cast<std::uint64_t>(std::max<std::int64_t>(c.field_long(field).value_or(0), 0));
   };
   const Tenure tenure = d_.log.tenure();
-  const std::string tenure_text = fmt::format("{}.{}", born_, tenure);
+  const std::string tenure_text = fmt::format("{}.{}", started_ms_, tenure);
   const std::uint64_t end = comparable_end(d_.log);
   const std::uint64_t from = std::min(number("sumFrom"), end);
   const LogSum sum = sum_of_log(d_.log, from, std::min(number("sumBytes"), end - from));
@@ -54,13 +55,13 @@ Reply ComparedReplicas::respond(const proto::CommandView& c) {
   const std::string address(c.field("compare").value_or("").substr(0, kComparedAddressMaxBytes));
   const std::scoped_lock lock(mutex_);
   review();
-  if (tenure == tenure_ && (told_.size() < kComparedReplicasMax || told_.contains(address))) {
-    told_[address] = {.at = Steady::now(),
-                      .id = c.field_long("brokerId").value_or(0),
-                      .log_end = number("logEnd"),
-                      .compared_to = counts ? std::min(number("comparedTo"), end) : 0,
-                      .streams = !differs && PeerState{.state = link}.streams(),
-                      .suspect = differs && link != TENON_PEER_DIVERGED};
+  if (tenure == tenure_ && (reports_.size() < kComparedReplicasMax || reports_.contains(address))) {
+    reports_[address] = {.at = Steady::now(),
+                         .id = c.field_long("brokerId").value_or(0),
+                         .log_end = number("logEnd"),
+                         .compared_to = counts ? std::min(number("comparedTo"), end) : 0,
+                         .streams = !differs && PeerState{.state = link}.streams(),
+                         .suspect = differs && link != TENON_PEER_DIVERGED};
   }
   if (review() && !differs) {
     reply.field("hurry", "true");
@@ -68,9 +69,9 @@ Reply ComparedReplicas::respond(const proto::CommandView& c) {
   return reply;
 }
 
-void ComparedReplicas::doubt_at_first() {
+void ComparedReplicas::distrust_early_acks() {
   const std::scoped_lock lock(mutex_);
-  doubt_until_ = Steady::now() + kFirstDoubt;
+  doubt_until_ = Steady::now() + kEarlyAcksPeriod;
   review();
 }
 
@@ -78,9 +79,9 @@ void ComparedReplicas::step() {
   const auto streaming = std::ranges::count_if(replication_.reported_peers(), &PeerState::streams);
   const std::scoped_lock lock(mutex_);
   const bool all_known = std::cmp_less_equal(streaming, sound_streams());
-  std::erase_if(told_, [&](const auto& one) {
+  std::erase_if(reports_, [&](const auto& one) {
     return Steady::now() - one.second.at >
-           (one.second.suspect && !all_known ? kToldRemembered : kToldFresh);
+           (one.second.suspect && !all_known ? kReportRemembered : kReportFresh);
   });
   review();
 }
@@ -88,8 +89,8 @@ void ComparedReplicas::step() {
 std::set<std::string> ComparedReplicas::addresses() const {
   const std::scoped_lock lock(mutex_);
   std::set<std::string> all;
-  for (const auto& [address, told] : told_) {
-    if (Steady::now() - told.at < kToldFresh) {
+  for (const auto& [address, report] : reports_) {
+    if (Steady::now() - report.at < kReportFresh) {
       all.insert(address);
     }
   }
@@ -98,19 +99,19 @@ std::set<std::string> ComparedReplicas::addresses() const {
 
 std::size_t ComparedReplicas::sound_streams() const {
   return static_cast<std::size_t>(
-      std::ranges::count_if(told_, [](const auto& one) { return one.second.streams; }));
+      std::ranges::count_if(reports_, [](const auto& one) { return one.second.streams; }));
 }
 
 bool ComparedReplicas::review() {
   if (const Tenure now = d_.log.tenure(); std::exchange(tenure_, now) != now) {
-    told_.clear();
+    reports_.clear();
   }
   auto doubt =
       Steady::now() < doubt_until_ ? Replication::Doubt::kForNow : Replication::Doubt::kNone;
   std::uint64_t compared_to = 0;
-  for (const auto& [address, told] : told_) {
-    doubt = told.suspect ? Replication::Doubt::kForGood : doubt;
-    compared_to = std::max(compared_to, told.compared_to);
+  for (const auto& [address, report] : reports_) {
+    doubt = report.suspect ? Replication::Doubt::kForGood : doubt;
+    compared_to = std::max(compared_to, report.compared_to);
   }
   if (d_.log.commits() || !replication_.has(TENON_REPLICATION_WAITS)) {
     return false;
@@ -121,21 +122,22 @@ bool ComparedReplicas::review() {
 
 void ComparedReplicas::correct(std::vector<PeerState>& peers) const {
   const std::scoped_lock lock(mutex_);
-  for (const auto& one : told_) {
-    const Told& told = one.second;
-    if (!told.suspect ||
+  for (const auto& one : reports_) {
+    const Report& report = one.second;
+    if (!report.suspect ||
         std::cmp_less_equal(std::ranges::count_if(peers, &PeerState::streams), sound_streams())) {
       continue;
     }
     // Plug-ins name their peers as they like, so this takes the most similar one.
     const std::string host = one.first.substr(0, one.first.rfind(':') + 1);
-    const auto unlikeness = [&](const PeerState& peer) {
-      return std::tuple(!peer.streams(),
-                        peer.id != std::to_string(told.id),
-                        !peer.address.starts_with(host),
-                        std::max(peer.acked, told.log_end) - std::min(peer.acked, told.log_end));
+    const auto distance = [&](const PeerState& peer) {
+      return std::tuple(
+          !peer.streams(),
+          peer.id != std::to_string(report.id),
+          !peer.address.starts_with(host),
+          std::max(peer.acked, report.log_end) - std::min(peer.acked, report.log_end));
     };
-    std::ranges::min_element(peers, {}, unlikeness)->state = TENON_PEER_DIVERGED;
+    std::ranges::min_element(peers, {}, distance)->state = TENON_PEER_DIVERGED;
   }
 }
 

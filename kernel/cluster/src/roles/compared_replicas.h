@@ -1,5 +1,6 @@
-// The master's side of LogComparison. A plug-in does not say which replica an acknowledgement comes
-// from. So while a diverged one may be connected, only what another has compared counts as replicated.
+// This is the master's side of LogComparison. A plug-in does not say which replica an acknowledgement
+// comes from. So while a diverged one may be connected, only what another has compared counts as
+// replicated.
 #pragma once
 
 #include "requests/request.h"
@@ -23,38 +24,39 @@ class ComparedReplicas {
       : d_(deps),
         replication_(replication),
         own_(own),
-        born_(d_.clock.wall_ms()) {}
+        started_ms_(d_.clock.wall_ms()) {}
 
-  Reply respond(const proto::CommandView& request);  ///< may block
-  /// The log may have lost a tail that a replica has, whose plug-in connects before it has compared.
-  void doubt_at_first();
-  void step();  ///< at each step of the role
-  /// Marks as many peers as diverged as the replicas have told.
+  Reply respond(const proto::CommandView& request);  ///< The call may block.
+  /// Distrusts acknowledgements for a moment. This log may have lost a tail that a replica has, and
+  /// that replica's plug-in may connect before the logs are compared.
+  void distrust_early_acks();
+  void step();  ///< The role calls it at each step.
+  /// Marks one peer as diverged for each replica that has reported a difference.
   void correct(std::vector<PeerState>& peers) const;
   std::set<std::string> addresses() const;  ///< These replicas compare their logs now.
 
  private:
   using Steady = std::chrono::steady_clock;
-  struct Told {
+  struct Report {
     Steady::time_point at{};
     std::int64_t id = 0;
     std::uint64_t log_end = 0;
     std::uint64_t compared_to = 0;
     bool streams = false;
-    bool suspect = false;  ///< it differs, and its plug-in has not noticed
+    bool suspect = false;  ///< The replica's log differs, and its plug-in has not noticed.
   };
 
-  std::size_t sound_streams() const;  ///< with mutex_
-  bool review();                      ///< with mutex_. @return whether sends wait for comparisons
+  std::size_t sound_streams() const;  ///< The caller holds mutex_.
+  bool review();  ///< The caller holds mutex_. @return whether sends wait for comparisons
 
   const RoleDeps d_;
   Replication& replication_;
   LogComparison& own_;
-  const std::int64_t born_;
+  const std::int64_t started_ms_;
 
   mutable std::mutex mutex_;
   Tenure tenure_ = 0;
-  std::map<std::string, Told> told_{};  ///< by address
+  std::map<std::string, Report> reports_{};  ///< The key is the replica's address.
   Steady::time_point doubt_until_{};
 };
 

@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::uint64_t kTailPieceBytes = 4U << 20;
 
-/// Of the frame with that byte, or of a damaged one before it.
+/// Returns the start of the frame with that byte, or of a damaged frame before it.
 std::uint64_t frame_begin(const Log& log, std::uint64_t phys) {
   for (std::uint64_t at = phys - phys % log.info().segment_bytes;;) {
     tenon_view view{};

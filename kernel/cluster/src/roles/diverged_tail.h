@@ -1,5 +1,5 @@
-// An operator's commands that give up a tail. Whichever plug-in cuts the log, what it cuts is in a file
-// first.
+// With these commands an operator gives up a tail. Whichever plug-in cuts the log, what it cuts is in
+// a file first.
 #pragma once
 
 #include "roles/replication.h"

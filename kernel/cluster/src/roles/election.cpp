@@ -25,8 +25,8 @@ constexpr std::chrono::milliseconds kElectedRegistrationPeriod{2'000};
 /// A doubtful winner gives the plug-in this long to hand over, before its features touch anything.
 constexpr std::chrono::seconds kFitterMemberWait{5};
 
-/// A follower of release 1.0.1 does, and is known by saying nothing of its access control. One that
-/// is absent gets everything when it connects.
+/// A follower of release 1.0.1 skips the offsets in the log. It is the only kind of peer that says
+/// nothing of its access control. An absent follower gets everything when it connects.
 bool skips_logged_offsets(const PeerState& peer) {
   return peer.streams() &&
          (peer.flags & (TENON_PEER_ACCESS_CONTROL | TENON_PEER_NO_ACCESS_CONTROL)) == 0;
@@ -69,7 +69,7 @@ void Election::step(GroupGuard& guard) {
       d_.note_trailing();
     }
   }
-  // What the last leader told comes before our own term.
+  // The last leader's progress is applied before this node's term begins.
   if (const auto progress = node_.replication().take_progress(); progress && !node_.serving()) {
     if (const auto adopted = metadata_.adopt_progress(*progress); adopted.has_error()) {
       log_warn(
@@ -92,7 +92,7 @@ void Election::step(GroupGuard& guard) {
       return;
     }
     pushed_progress_.clear();
-    guard.review_needs();  // from the echo on, the plug-in relies on what it was told
+    guard.review_needs();  // the plug-in relies on the needs from set_role() on
   }
   if (next) {
     if (!next->master) {
@@ -101,7 +101,7 @@ void Election::step(GroupGuard& guard) {
     node_.set_current(*next);
     (void)node_.replication()
         .set_role(*next)
-        .has_value();  // only an echo, which a later term overtakes
+        .has_value();  // this only confirms the role, so a later term may make it fail
     log_info("broker",
              "role changed role={} epoch={} master={}",
              next->master ? "master" : "slave",

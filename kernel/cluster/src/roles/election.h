@@ -1,4 +1,4 @@
-// The role where the replication plug-in elects the master.
+// Election follows the role where the replication plug-in elects the master.
 #pragma once
 
 #include "roles/fitness_check.h"

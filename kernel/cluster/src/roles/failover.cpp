@@ -28,7 +28,8 @@ constexpr std::chrono::milliseconds kDrainTimeout{5'000};
 constexpr std::chrono::milliseconds kDrainPoll{10};
 constexpr std::size_t kKnownReplicasMax = 16;
 
-/// A Java broker does not say, and counts as a master. @return nothing if it does not respond
+/// A Java broker does not tell its role, and counts as a master.
+/// @return nothing if it does not respond
 std::optional<MemberState> ask_role(PeerClient& rpc, const std::string& address) {
   const auto response =
       rpc.call_blocking(address, {.code = proto::RequestCode::kGetRoleStatus}, kRoleStatusTimeout);
@@ -76,7 +77,7 @@ Result<> Failover::prepare() {
     fitness_.survey();
     return ok();
   }
-  // Whether somebody has taken over is asked before the first write is taken.
+  // A master asks whether another has taken over before it takes the first write.
   TENON_TRY(const auto members, regain_lost_tail(node_, fitness_, stored_));
   for (const Member& member : members) {
     if (member.responds && member.said.epoch > stored_.epoch &&
@@ -98,11 +99,11 @@ Result<> Failover::start() {
     node_.wake();
   });
   if (stored_.id != 0) {
-    metadata_.offsets_are_as_of(0);  // until its master tells, it may have missed any deletion
+    metadata_.offsets_are_as_of(0);  // a replica may have missed any deletion until it has polled
     return become_replica(stored_.id, {});
   }
   if (successor_) {
-    fitness_.survey();  // for the ids that are in use
+    fitness_.survey();  // the survey finds the ids that are in use
     return step_down_for(*successor_);
   }
   TENON_TRY(restore_tables());
@@ -125,7 +126,7 @@ Result<> Failover::start() {
   if (promoted_by_config_ || has_fetched || d_.offset_check.crashed()) {
     d_.offset_check.expect_lost_tail();
     if (!stored_.replicas.empty()) {
-      node_.replicas().doubt_at_first();
+      node_.replicas().distrust_early_acks();
     }
   }
   return become_master();
@@ -149,7 +150,7 @@ Result<> Failover::restore_tables() {
   for (const auto& replica : stored_.replicas) {
     if (const auto role = ask_role(node_.rpc(), replica.first);
         role && role->name == d_.config.name) {
-      // After an error it is asked again when it polls.
+      // After an error the replica is asked again when it polls.
       (void)metadata_.later_tables().take_from(node_.rpc(), replica.first).has_value();
     }
   }
@@ -339,7 +340,7 @@ void Failover::step() {
     }
     if (role != node_.current()) {
       if (role.master_address != node_.current().master_address) {
-        node_.master_poller().follow({});  // before a byte of the other master arrives
+        node_.master_poller().follow({});  // polling ends before the other master's log arrives
       }
       node_.set_current(role);
     }
@@ -491,7 +492,7 @@ Result<> Failover::check_promotion(std::uint64_t& epoch, bool& whole, bool force
   const auto master = master_of(node_.replication());
   const std::uint64_t end = d_.log.log_bounds().end;
   node_.compare_logs();
-  if (const std::string why = node_.comparison().doubt(); !why.empty()) {
+  if (const std::string why = node_.comparison().why_withheld(); !why.empty()) {
     return promotion_refused(why);
   }
   TENON_TRY(check_other_members(fitness_.member_log().with_tails(members), whole));
@@ -603,7 +604,7 @@ Result<> Failover::promote(bool force, bool keep_doubts) {
   return promoted;
 }
 
-/// With no more appends. @return whether a replica has the whole log
+/// Waits for the replicas, once appends have ended. @return whether a replica has the whole log
 bool Failover::drain() {
   const auto has_all = [end = d_.log.log_bounds().end](const PeerState& p) {
     return p.streams() && p.acked >= end;

@@ -1,5 +1,6 @@
-// Roles that nobody elects: they come from the configuration and from operators, and a master steps
-// down when it hears of a later epoch, from a name server, from its successor or from a replica.
+// Failover manages roles that nobody elects. They come from the configuration and from operators, and
+// a master steps down when it hears of a later epoch, from a name server, from its successor or from
+// a replica.
 #pragma once
 
 #include "roles/fitness_check.h"
@@ -30,8 +31,8 @@ class Failover {
 
   /// Reads the role, and lets a master regain its tail. The replication is not active yet.
   Result<> prepare();
-  Result<> start();  ///< within the sequence of the start
-  void step();       ///< takes the sequence
+  Result<> start();  ///< The caller holds Mastership::begin_sequence().
+  void step();       ///< The step calls Mastership::begin_sequence() itself.
 
   /// @param id  the replica's id afterwards; 0: the one it had before, or a free one
   Result<> demote(std::int64_t id, bool force);
@@ -41,13 +42,14 @@ class Failover {
   /// A master steps down if the group has a later epoch than its own, and a replica stores that epoch.
   /// @param promoted  the address of the broker that is about to lead
   Result<> fence(const MasterInfo& successor, std::string_view promoted);
-  /// A Tenon replica has asked for metadata, with which it can be promoted. So it is stored first.
+  /// A Tenon replica has asked for metadata, with which it can be promoted. So its address is stored
+  /// first.
   /// @return our epoch; kNotLeader unless we are its master
   Result<std::uint64_t> replica_polled(const std::string& address,
                                        std::int64_t id,
                                        std::uint64_t epoch);
   void await_polls();
-  /// The Tenon replicas that have polled since the start, as elements of an open array.
+  /// Writes the Tenon replicas that have polled since the start, as elements of an open array.
   void write_replicas(proto::JsonWriter& out) const;
 
  private:
@@ -61,7 +63,7 @@ class Failover {
   Result<> need_assigned() const;
   Result<> give_up_silent();
   Result<> save();
-  void add_polled(StoredRole& role) const;  ///< with mutex_
+  void add_polled(StoredRole& role) const;  ///< The caller holds mutex_.
   Result<> restore_tables();
   Result<> become_master();
   Result<> become_replica(std::int64_t id, const MasterInfo& master);
@@ -80,24 +82,24 @@ class Failover {
   FitnessCheck& fitness_;
   const RoleDeps& d_;
   Metadata& metadata_;
-  // From prepare() to start().
+  // prepare() leaves these for start().
   bool promoted_by_config_ = false;
   std::uint64_t recovered_end_ = 0;
   std::optional<MasterInfo> successor_{};
-  // Within a sequence.
-  std::int64_t earlier_synced_ms_ = 0;  ///< the poller's, at the last promotion
+  // Mastership::begin_sequence() guards these.
+  std::int64_t earlier_synced_ms_ = 0;  ///< The poller had this synced_ms at the last promotion.
   StoredRole stored_{};
-  StoredRole saved_{};                 ///< what the file has
-  std::optional<RoleChange> given_{};  ///< what the plug-in has
-  std::uint64_t told_epoch_ = 0;       ///< what a replica tells the name servers
-  std::uint64_t promoted_epoch_ = 0;   ///< Another broker is known to have been promoted to it.
+  StoredRole saved_{};                 ///< The file has this role.
+  std::optional<RoleChange> given_{};  ///< The plug-in has this role.
+  std::uint64_t told_epoch_ = 0;       ///< A replica tells the name servers this epoch.
+  std::uint64_t promoted_epoch_ = 0;   ///< Another broker was promoted to this epoch.
   std::string promoted_address_{};
   Steady::time_point next_watch_{};
 
   mutable std::mutex mutex_;
   std::optional<MasterInfo> told_master_{};
-  std::map<std::string, Poll> polls_{};  ///< the last of each Tenon replica
-  std::uint64_t later_epoch_ = 0;        ///< that a replica has told
+  std::map<std::string, Poll> polls_{};  ///< The map has the last poll of each Tenon replica.
+  std::uint64_t later_epoch_ = 0;        ///< A replica or a name server has named this epoch.
 };
 
 }  // namespace tenon::broker

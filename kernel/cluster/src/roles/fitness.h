@@ -1,4 +1,4 @@
-// The rule that says whether a node is fit to lead. A start, a promotion and an election all ask it.
+// One rule says whether a node is fit to lead. A start, a promotion and an election all ask it.
 //
 // A node is doubtful if another member has log that it lacks, or if its log, queues or clock differ from
 // the majority's. It then leaves the lead to a fitter member. If there is none, it leads all the same,
@@ -23,11 +23,11 @@ inline constexpr std::int64_t kClockToleranceMs = 5'000;
 /// A member that has been silent for this long is taken for retired, unless it has log that others lack.
 inline constexpr std::int64_t kRetiredMs = 600'000;
 
-/// Another member, as this node has last heard it.
+/// This node has last heard the following of another member.
 struct Member {
   std::string address{};
-  MemberState said{};         ///< It is empty for a Java broker, and for one that was never heard.
-  std::int64_t asked_ms = 0;  ///< It spoke between these two steady times; 0 means never.
+  MemberState said{};  ///< The state is empty for a Java broker, and for one that was never heard.
+  std::int64_t asked_ms = 0;  ///< The member spoke between these two steady times; 0 means never.
   std::int64_t came_ms = 0;
   std::uint64_t own_min = 0;  ///< This node's log began here at that time.
   bool responds = false;      ///< The last request has succeeded.
@@ -35,22 +35,22 @@ struct Member {
   bool continues = false;  ///< It has this log's last record and more. See MemberLog::with_tails().
 };
 
-/// Old log that a member has and this node lacks.
+/// A missing head is old log that a member has and this node lacks.
 struct MissingHead {
   std::uint64_t below = 0;
   std::int64_t until_ms = 0;  ///< The member's retention ends at this wall time.
   friend bool operator==(const MissingHead&, const MissingHead&) = default;
 };
 
-/// Says whose copy of a record is damaged, where the copies differ.
+/// The verdict says whose copy of a record is damaged, where the copies differ.
 enum class CopyVerdict : std::uint8_t { kOwnIsRight, kUndecided, kOwnIsWrong };
 
-/// What a node knows of itself.
+/// A node knows the following of itself.
 struct OwnState {
   bool master = false;
   std::int64_t wall_ms = 0;
   std::int64_t steady_ms = 0;
-  /// It has led with this clock and without a doubt, and the clock has not been set since.
+  /// The node has led with this clock and without a doubt, and the clock has not been set since.
   bool clock_proven = false;
   std::map<std::string, MissingHead> heads{};  ///< The key is the member's address.
   std::map<std::string, std::int64_t>
@@ -80,11 +80,11 @@ struct Fitness {
 
 Fitness judge(const OwnState& own, std::span<const Member> others);
 
-/// @param end  of this log; a member whose log is shorter does not count
+/// @param end  the end of this log; a member whose log is shorter does not count
 /// @return the responding member that should lead in place of this node, or null
 const Member* fitter_member(const Fitness& own, std::uint64_t end, std::span<const Member> others);
 
-/// Where this node's log begins.
+/// OwnHead describes the start of this node's log.
 struct OwnHead {
   std::int64_t first_store_ms = 0;
   /// Below this position, the log may have gone without regard to waiting messages.
@@ -104,7 +104,8 @@ struct RecordCopy {
 /// that is not checked. @return nothing if that leaves it open
 std::optional<std::string> right_copy(std::vector<RecordCopy> copies);
 
-/// How far a clock is ahead of a member's at least; negative if it is behind. A slow link adds nothing.
+/// Returns how far a clock is ahead of a member's at least; negative if it is behind. A slow link
+/// adds nothing.
 std::int64_t clock_ahead_of(const Member& member, std::int64_t wall_ms, std::int64_t now_steady_ms);
 
 }  // namespace tenon::broker

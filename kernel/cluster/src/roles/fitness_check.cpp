@@ -193,7 +193,7 @@ std::uint64_t FitnessCheck::note_members(std::vector<Member> all) {
     }
     const bool is_longer = keeps_longer(member, d_.config.retention.file_reserved_hours);
     compared_head = is_longer && is_member(member) ? min : compared_head;
-    if (is_longer && member.own_min != min) {  // it may have copied more since it spoke
+    if (is_longer && member.own_min != min) {  // the member may have copied more since
       member.said.committed = member.own_min = min;
     } else if (!member.responds || member.own_min != min) {
       continue;
@@ -253,12 +253,12 @@ Fitness FitnessCheck::review() {
   }
   d_.log.doubts().set_compared_head(compared_head);
   tell_plugin();
-  const auto signs = std::tuple(node_.master_address(),
-                                contested,
-                                std::ranges::count_if(peers, &PeerState::streams),
-                                d_.log.log_bounds().min_phys,
-                                fitness_.rank());
-  if (std::exchange(signs_, signs) != signs) {
+  const auto triggers = std::tuple(node_.master_address(),
+                                   contested,
+                                   std::ranges::count_if(peers, &PeerState::streams),
+                                   d_.log.log_bounds().min_phys,
+                                   fitness_.rank());
+  if (std::exchange(triggers_, triggers) != triggers) {
     woken_ = true;
     wake_.notify_all();
   }
@@ -274,7 +274,8 @@ void FitnessCheck::tell_plugin() {
   rank_told_ms_ = own_.steady_ms;
   if (std::exchange(told_rank_, rank) != rank && node_.elects()) {
     const proto::KvTable args{{"rank", std::to_string(rank)}, {"reason", fitness_.causes()}};
-    (void)node_.replication().command(kDoubtVerb, args).has_value();  // it may not know the verb
+    // The plug-in may not know the verb.
+    (void)node_.replication().command(kDoubtVerb, args).has_value();
   }
 }
 
@@ -301,7 +302,7 @@ void FitnessCheck::give_up_silent() {
   std::unique_lock lock(mutex_);
   watch_->forget([](const Member& member) { return !member.responds; });
   own_.unheard.clear();
-  own_.heads.clear();  // those of the responding members are noted again
+  own_.heads.clear();  // review() notes the heads of responding members again
   const std::string before = fitness_.causes();
   lock.unlock();
   if (review().causes() != before) {

@@ -1,5 +1,6 @@
-// Keeps this node's fitness (fitness.h) current. A thread gathers the facts all the time, so that an
-// election need not ask anybody. The verdict goes to the log's doubts, the plug-in and the findings.
+// FitnessCheck keeps this node's fitness (fitness.h) current. A thread gathers the facts all the
+// time, so that an election need not ask anybody. The verdict goes to the log's doubts, the plug-in
+// and the findings.
 #pragma once
 
 #include "roles/mastership.h"
@@ -25,7 +26,7 @@ namespace tenon::broker {
 /// Life cycle: connect() → start() → stop(). Thread: any that may block.
 class FitnessCheck {
  public:
-  /// Tells an electing plug-in this node's rank.
+  /// This verb tells an electing plug-in this node's rank.
   static constexpr std::string_view kDoubtVerb = "doubt";
 
   explicit FitnessCheck(Mastership& node)
@@ -45,7 +46,7 @@ class FitnessCheck {
   std::vector<Member> survey(std::set<std::string> also = {});
   /// Judges again by what is known, and waits for nobody. The role calls it at each step.
   Fitness review();
-  /// Those that are known to belong to another broker group or kind of replication are left out.
+  /// Brokers that are known to belong to another broker group or kind of replication are left out.
   std::vector<Member> members() const;
   const MemberWatch& watch() const noexcept { return *watch_; }
   MemberLog member_log() const { return {d_.config, d_.log, *rpc_}; }
@@ -53,7 +54,7 @@ class FitnessCheck {
   /// This master goes on without these replicas, given by address and id, until it hears from them.
   void miss_tail_of(std::map<std::string, std::int64_t> replicas);
   void stop_leading();    ///< The next master's log counts, whatever tail this one lacks.
-  void forget_members();  ///< Those that the name servers list are found again.
+  void forget_members();  ///< Members that the name servers list are found again.
   const std::string& self() const noexcept { return self_; }
   /// An operator gives up what only silent members have.
   void give_up_silent();
@@ -98,7 +99,7 @@ class FitnessCheck {
   int told_rank_ = 0;
   /// The members are asked at once when one of these changes.
   std::tuple<std::string, std::optional<std::uint64_t>, std::ptrdiff_t, std::uint64_t, int>
-      signs_{};
+      triggers_{};
   bool woken_ = false;
   bool stopping_ = false;
   std::thread thread_{};

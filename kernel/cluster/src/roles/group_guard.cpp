@@ -53,7 +53,7 @@ void GroupGuard::review_needs() {
     return;
   }
   needs_.clear();
-  // Before the tables: what is no longer expected is in them by now, or has been refused.
+  // Expectations are read before the tables: an expired one is in the tables by now, or was refused.
   std::erase_if(expected_, [](const auto& one) { return one.expired(); });
   for (const auto& one : expected_) {
     if (const auto names = one.lock()) {
@@ -83,7 +83,8 @@ void GroupGuard::tell_needs() {
     for (std::string name; names >> name;) {
       all[name] = needs_.contains(name) ? "needed" : "";
     }
-    (void)node_.replication().command(kCapabilitiesVerb, all).has_value();  // it may not know it
+    // The plug-in may not know the verb.
+    (void)node_.replication().command(kCapabilitiesVerb, all).has_value();
   }
 }
 

@@ -1,6 +1,6 @@
 // A group's messages are on all of its nodes, so one node without access control opens them all.
-// This finds such nodes, from either side, as long as another node of the group has it.
-// It also finds the nodes that would ignore a guarded attribute that is in force.
+// GroupGuard finds such nodes, from either side, as long as another node of the group has it. It also
+// finds the nodes that would ignore a guarded attribute that is in force.
 #pragma once
 
 #include "roles/mastership.h"
@@ -20,29 +20,31 @@ namespace tenon::broker {
 /// Thread: any.
 class GroupGuard {
  public:
-  /// Tells an electing plug-in this node's capabilities, and which of them a master needs.
+  /// This verb tells an electing plug-in this node's capabilities, and which of them a master needs.
   static constexpr std::string_view kCapabilitiesVerb = "capabilities";
 
   explicit GroupGuard(Mastership& node)
       : node_(node) {}
 
-  /// A replica has polled this master from `ip`. @param access_control  its own, if that is known
-  /// @return kDenied if it may have no data
+  /// A replica has polled this master from `ip`.
+  /// @param access_control  whether the replica has it, if that is known
+  /// @return kDenied if the replica must get no data
   Result<> note_poll(const std::string& address,
                      const std::string& ip,
                      std::optional<bool> access_control,
                      std::string_view capabilities);
-  const std::string& own_capabilities() const;  ///< of this node
-  /// Looks at the tables, if they have changed. First before the replication is activated.
+  const std::string& own_capabilities() const;
+  /// Reads the needed capabilities from changed tables. The first call precedes the replication's
+  /// start.
   void review_needs();
-  /// The tables are about to need these, and a send may rely on them before the next review. They
-  /// count as needed from now on, and for as long as the result lives.
+  /// The tables are about to need these capabilities, and a send may rely on them before the next
+  /// review. They count as needed from now on, and for as long as the result lives.
   std::shared_ptr<const void> expect_needs(std::set<std::string> names);
   /// Names the other nodes that lack a needed capability; an electing plug-in does that itself.
   std::string lacking_nodes() const;
-  /// Logs changes of open_nodes() and lacking_nodes(). At each step of the role.
+  /// Logs changes of open_nodes() and lacking_nodes(). The role calls it at each step.
   void step();
-  /// As an operator knows them; this broker may be one of them.
+  /// Names the nodes without access control for an operator. This broker may be one of them.
   std::vector<std::string> open_nodes() const;
   /// @return kDenied if a change of accounts is without effect on some node
   Result<> check_covered() const;
@@ -56,21 +58,22 @@ class GroupGuard {
     std::string capabilities{};
   };
 
-  /// With mutex_. @return empty if it has all that are needed
+  /// The caller holds mutex_. @return empty if `who` has all needed capabilities
   std::string lack_of(const std::string& who, std::string_view capabilities) const;
-  void tell_needs();  ///< to the plug-in; with mutex_
+  void tell_needs();  ///< Tells the plug-in. The caller holds mutex_.
   void note_replicas_not_polling(const std::vector<PeerState>& peers);
 
   Mastership& node_;
   mutable std::mutex mutex_;
-  std::map<std::string, Poll> polls_{};  ///< by the replica's address
-  /// By IP address, since when: replicas that take the log and say nothing, as those of RocketMQ do.
+  std::map<std::string, Poll> polls_{};  ///< The key is the replica's address.
+  /// The replicas at these IP addresses take the log without polling, as RocketMQ's do, since that
+  /// time.
   std::map<std::string, Steady::time_point> not_polling_{};
-  std::vector<std::string> logged_{};  ///< of step()
+  std::vector<std::string> logged_{};  ///< step() has last logged these open nodes.
   std::string logged_lacks_{};
   std::set<std::string> needs_{};
   std::vector<std::weak_ptr<const std::set<std::string>>> expected_{};
-  std::optional<std::uint64_t> reviewed_{};  ///< the generation of the tables
+  std::optional<std::uint64_t> reviewed_{};  ///< needs_ reflects this generation of the tables.
 };
 
 }  // namespace tenon::broker

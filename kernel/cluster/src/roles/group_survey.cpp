@@ -16,10 +16,10 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::chrono::milliseconds kSurveyTimeout{5'000};
-/// An operator's request waits for it.
+/// This timeout is short, since an operator's request waits.
 constexpr std::chrono::milliseconds kCapabilityTimeout{1'000};
 
-/// From its start and "[ 0 days, 1 hours, 2 minutes, 3 seconds ]".
+/// Adds a broker's start time and its uptime, such as "[ 0 days, 1 hours, 2 minutes, 3 seconds ]".
 std::optional<double> wall_ms_in(proto::KvTable& table) {
   std::istringstream in(table["bootTimestamp"] + " " + table["runtime"]);
   double sum_ms = 0;
@@ -60,7 +60,7 @@ Result<GroupSurvey::Member> survey_member(PeerClient& rpc, const std::string& ad
   return member;
 }
 
-/// A master's replicas as an operator knows them, each with its address; empty if it is in no route.
+/// The key names a replica for an operator. The value is its address, or empty if no route has it.
 using NamedReplicas = std::map<std::string, std::string>;
 
 NamedReplicas elected_replicas(const Mastership& node) {

@@ -1,5 +1,5 @@
-// Asks the other brokers of the group what retention and features must know of them. It is all in the
-// runtime table, which every release and RocketMQ serve.
+// A survey asks the other brokers of the group what retention and features must know of them. It is
+// all in the runtime table, which every release and RocketMQ serve.
 #pragma once
 
 #include "feature/capabilities.h"
@@ -12,14 +12,14 @@
 
 namespace tenon::broker {
 
-/// For Retention::consult(): asks the master and the brokers in the routes.
+/// The result is for Retention::consult(), and asks the master and the brokers in the routes.
 /// @param self  this broker's address in routes
 std::function<GroupSurvey()> group_surveyor(const BrokerConfig& config,
                                             PeerClient& rpc,
                                             const ReplicatedRole& role,
                                             const std::string& self);
 
-/// For Capabilities::consult().
+/// The result is for Capabilities::consult().
 Capabilities::Survey capability_surveyor(const Mastership& node);
 
 }  // namespace tenon::broker

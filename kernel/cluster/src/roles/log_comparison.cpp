@@ -30,12 +30,12 @@ constexpr std::chrono::seconds kQueuesPeriod{2};
 constexpr std::chrono::seconds kComparedSavePeriod{10};
 /// Once there is a verdict, comparing takes an eighth of the time at most.
 constexpr int kComparisonRest = 7;
-/// Compared before the verdict. What is older follows in the background.
+/// This much of the newest log is compared before the verdict. The rest follows in the background.
 constexpr std::uint64_t kRecentBytes = 64u << 20;
-/// Compared again with each master. Records hold their position and their time, so logs that agree
-/// on whole records, and on all before them once, still do.
+/// This much is compared again with each master. Records hold their position and their time, so two
+/// logs that still agree here also agree on all that was compared before.
 constexpr std::uint64_t kOverlapBytes = 16u << 20;
-/// Passed over where one side is damaged: that is for LogRepair.
+/// The comparison skips this much where one side is damaged, and leaves it to LogRepair.
 constexpr std::uint64_t kDamageStepBytes = 64u << 10;
 
 std::filesystem::path compared_path(const RoleDeps& d) {
@@ -60,7 +60,7 @@ Result<ComparedLog> decode_compared_log(std::string_view json) {
   TENON_TRY(const auto document, proto::JsonDocument::parse(json));
   const proto::JsonNode root = document.root();
   if (root["version"].integer() != kComparedLogVersion) {
-    return ComparedLog{};  // no error, which would bring an outdated backup into force
+    return ComparedLog{};  // an error would bring an outdated backup into force
   }
   return ComparedLog{position_of(root["equalTo"].integer()).value_or(0),
                      position_of(root["differsAt"].integer()),
@@ -78,7 +78,7 @@ void LogComparison::load() {
   }
   const std::scoped_lock lock(mutex_);
   known_ = saved_;
-  starting_ = !d_.log.commits();  // else nothing is visible that another member could lack
+  starting_ = !d_.log.commits();  // a Raft member shows only what is committed
   update();
 }
 
@@ -156,7 +156,8 @@ void LogComparison::follow(const RoleChange& role) {
   const std::scoped_lock lock(mutex_);
   leads_ = false;
   id_ = role.replica_id;
-  unproven_to_ = role.outsider ? 0 : unproven_to_;  // it may found a group on this log
+  // An outsider may found a group on this log.
+  unproven_to_ = role.outsider ? 0 : unproven_to_;
   if (std::exchange(master_, role.master_address) != master_) {
     answered_ = false;
     ++serial_;
@@ -263,7 +264,7 @@ std::string LogComparison::other_queue() const {
   return other_queue_;
 }
 
-std::string LogComparison::doubt() const {
+std::string LogComparison::why_withheld() const {
   const std::string why = difference();
   return why.empty() && withholds() ? "this log has not been compared with the master's yet" : why;
 }
@@ -333,7 +334,8 @@ std::chrono::milliseconds LogComparison::attempt(Session& session) {
     if (known_.equal_to >= unproven_to_ || unsupported || failed_by(Errc::kDenied)) {
       unproven_to_ = 0;
     }
-    // Not for a master that is about to open, nor for one that would believe a deposed master's plug-in.
+    // The plug-in keeps waiting if the master is about to open. It also waits if this node was
+    // deposed, since the master would believe its acknowledgements.
     const bool final = done.has_value() || failed_by(Errc::kDenied) ||
                        !(failed_by(Errc::kNotReady) || known_.deposed);
     news = final && !std::exchange(answered_, true);
@@ -366,7 +368,7 @@ std::chrono::milliseconds LogComparison::attempt(Session& session) {
 }
 
 Result<> LogComparison::round(Session& s) {
-  // Ours first: the master had all of that before we had.
+  // This log's bounds are read first, since the master had all of that before this node did.
   const std::uint64_t own_min = d_.log.log_bounds().min_phys;
   const std::uint64_t own_end = comparable_end(d_.log);
   TENON_TRY(const auto theirs, ask(s, 0, 0));
@@ -394,7 +396,8 @@ Result<> LogComparison::round(Session& s) {
   Found found;
   while (!found && s.cursor < high) {
     TENON_TRY(found, advance(s, s.cursor, high));
-    if (found && s.floor > low && *found < s.floor + kOverlapBytes / 2) {  // it may begin earlier
+    if (found && s.floor > low && *found < s.floor + kOverlapBytes / 2) {
+      // The difference may begin earlier.
       change(s, [&] { known_.differs_at = found; });
       s.cursor = s.floor = std::max(low, bytes_before(s.floor, kOverlapBytes));
       s.equal_to = std::min(s.equal_to, s.floor);

@@ -1,6 +1,6 @@
-// Finds out whether this replica's log is a part of its master's, whichever plug-in has copied it. A
-// thread compares checksums of every byte once, the newest first. While the log differs, or is in
-// doubt, the replica withholds it.
+// LogComparison finds out whether this replica's log is a part of its master's, whichever plug-in has
+// copied it. A thread compares checksums of every byte once, the newest first. While the log differs,
+// or is in doubt, the replica withholds it.
 #pragma once
 
 #include "roles/replication.h"
@@ -17,12 +17,14 @@
 
 namespace tenon::broker {
 
-/// config/comparedLog.json. Without the file, or with another version of it, everything is compared again.
+/// config/comparedLog.json holds this state. Without the file, or with another version of it,
+/// everything is compared again.
 struct ComparedLog {
-  std::uint64_t equal_to = 0;  ///< all before it has been compared
+  std::uint64_t equal_to = 0;  ///< The log is equal up to this position.
   std::optional<std::uint64_t> differs_at{};
-  std::optional<std::uint64_t> forked_at{};  ///< where it differed when this broker became master
-  bool deposed = false;                      ///< and not compared since
+  /// The log differed here when this node began to lead.
+  std::optional<std::uint64_t> forked_at{};
+  bool deposed = false;  ///< This node was deposed, and has not compared its log since.
   friend bool operator==(const ComparedLog&, const ComparedLog&) = default;
 };
 Result<ComparedLog> decode_compared_log(std::string_view json);
@@ -38,57 +40,58 @@ class LogComparison {
   LogComparison(const LogComparison&) = delete;
   LogComparison& operator=(const LogComparison&) = delete;
 
-  void load();  ///< once the replication is bound
-  /// Called whenever withholds() becomes true. Before start().
+  void load();  ///< Call it once the replication is bound.
+  /// The callback runs whenever withholds() becomes true. Set it before start().
   void on_withheld(std::function<void()> callback) { on_withheld_ = std::move(callback); }
   void start(PeerClient& rpc, std::string self);
   /// Waits, some seconds at most, for the first attempt at a comparison.
   void await_start();
   void stop();
 
-  void follow(const RoleChange& role);  ///< of a replica
-  void lead();                          ///< this log is the right one now
-  void distrust();                      ///< a successor may lack its tail. May block
-  /// At each step of the role. @param link  TENON_PEER_... of the master, as the plug-in reports it
+  void follow(const RoleChange& role);  ///< This node is a replica in that role.
+  void lead();                          ///< This node's log is the right one from now on.
+  void distrust();  ///< A successor may lack this log's tail. The call may block.
+  /// The role calls it at each step.
+  /// @param link  TENON_PEER_... of the master, as the plug-in reports it
   void step(std::uint32_t link);
-  void note_equal_to(std::uint64_t phys);  ///< on a master, from a replica
+  void note_equal_to(std::uint64_t phys);  ///< A master notes what a replica has compared.
 
   bool withholds() const noexcept { return withholds_.load(std::memory_order_relaxed); }
-  /// Whether the plug-in may connect: the master knows the verdict, or none can be had.
+  /// Tells whether the plug-in may connect: the master knows the verdict, or none can be had.
   bool answered() const;
   void waive_answer();
   ComparedLog known() const;
   /// The log had no checksums from here on at the start.
   std::optional<std::uint64_t> unchecked_from() const;
-  /// Whether this node could be elected before that part has been compared.
+  /// Tells whether this node could be elected before that part has been compared.
   bool is_unproven() const;
   /// Replicas compare this log again from here, where it has differed or has lost its checksums.
   std::optional<std::uint64_t> doubted_from() const;
-  /// For an operator; empty unless the kernel or the plug-in has found one.
+  /// Describes the difference that the kernel or the plug-in has found; empty if there is none.
   std::string difference() const;
-  std::string other_queue() const;  ///< one that differs although the log is equal, or empty
-  /// Why the log is withheld; empty if it is not.
-  std::string doubt() const;
+  std::string other_queue() const;  ///< Names a queue that differs in spite of equal logs, if any.
+  /// Says why the log is withheld; empty if it is not.
+  std::string why_withheld() const;
   /// Makes the state of the master agree with withholds().
   void correct(PeerState& master) const;
 
  private:
   using Found = std::optional<std::uint64_t>;
-  /// The comparison with one master; the thread's.
+  /// A session is the comparison with one master. Only the comparing thread uses it.
   struct Session {
     std::string master{};
     std::uint64_t serial = 0;
-    std::string tenure{};  ///< of the master; within one, its log only grows
-    // Equal: up to equal_to, and from floor to cursor.
+    std::string tenure{};  ///< Within one tenure of the master, its log only grows.
+    // The logs are equal up to equal_to, and from floor to cursor.
     std::uint64_t equal_to = 0;
     std::uint64_t floor = 0;
     std::uint64_t cursor = 0;
     std::uint64_t passed_over = TENON_NO_LIMIT;  ///< One side was damaged here.
-    std::uint64_t span = 0;  ///< bytes of the next request; it narrows towards a difference
-    bool settled = false;    ///< the master has heard a verdict
-    bool hurry = false;      ///< sends wait for the comparison
-    std::uint64_t topics_of_pass = 0;   ///< the generation of the topics at its first queue
-    std::uint64_t topics_compared = 0;  ///< that of the last whole pass
+    std::uint64_t span = 0;  ///< The next request covers so many bytes; a difference halves it.
+    bool settled = false;    ///< The master has heard a verdict.
+    bool hurry = false;      ///< Sends wait for the comparison.
+    std::uint64_t topics_of_pass = 0;   ///< The topics had this generation when the pass began.
+    std::uint64_t topics_compared = 0;  ///< They had this one in the last complete pass.
     std::size_t next_queue = 0;
     std::chrono::steady_clock::time_point queues_due{};
   };
@@ -103,10 +106,10 @@ class LogComparison {
                              std::uint64_t phys,
                              std::uint64_t bytes,
                              std::string queues = {});
-  /// Unless the session is over. @return false if it is
+  /// Runs `apply` with mutex_. @return false, without running it, if the session is over
   bool change(const Session& session, const std::function<void()>& apply);
   bool pause(const Session& session, std::chrono::steady_clock::duration time);
-  void update();  ///< with mutex_
+  void update();  ///< The caller holds mutex_.
   void save();
 
   const RoleDeps d_;
@@ -116,8 +119,8 @@ class LogComparison {
   std::string self_{};
   std::atomic<bool> withholds_{true};
 
-  std::mutex save_mutex_;  ///< taken before mutex_
-  ComparedLog saved_{};    ///< by save_mutex_
+  std::mutex save_mutex_;  ///< This mutex guards saved_, and is taken before mutex_.
+  ComparedLog saved_{};
 
   mutable std::mutex mutex_;
   std::condition_variable changed_;
@@ -127,7 +130,7 @@ class LogComparison {
   std::string other_queue_{};
   std::string master_{};
   std::int64_t id_ = 0;
-  std::uint64_t serial_ = 0;  ///< of master_
+  std::uint64_t serial_ = 0;  ///< This number rises whenever master_ changes.
   std::uint32_t link_ = 0;
   bool starting_ = true;
   bool answered_ = false;

@@ -1,5 +1,5 @@
-// Bytes of the commit log for a broker of the same group that repairs its own: 9020. They span topics,
-// so access control admits administrators only. A second master makes itself known by the same code.
+// Request 9020 gives bytes of the commit log to a member that repairs its own. They span topics, so
+// access control admits administrators only. A second master makes itself known by the same code.
 #include "log/scoped_hold.h"
 #include "roles/log_sum.h"
 #include "roles/member_log.h"

@@ -77,12 +77,12 @@ bool LogRepair::round(const std::vector<tenon_extent>& damage) {
         break;
       }
       reasons += fmt::format("{}{}: {}", reasons.empty() ? "" : "; ", *peer, done.error().detail);
-      // One that does not respond is not waited for again for each range.
+      // A peer that does not respond is not waited for again for each range.
       peer = copy || copy.error().code == Errc::kDenied ? std::next(peer) : asked.erase(peer);
     }
     problem = problem.empty() ? reasons : problem;
   }
-  if (std::exchange(told_, problem) != problem && !problem.empty()) {
+  if (std::exchange(last_problem_, problem) != problem && !problem.empty()) {
     log_error("broker",
               "no sound copy of a damaged range of the log is found, trying again ranges={} "
               "reason=\"{}\"",

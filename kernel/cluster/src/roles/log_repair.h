@@ -1,6 +1,6 @@
-// Repairs the ranges that the storage lists as damaged, with copies from the other brokers of the
-// group. Every kind of replication keeps their logs equal byte for byte, so it needs none of them; the
-// storage decides whether a copy is sound.
+// LogRepair repairs the ranges that the storage lists as damaged, with copies from the other brokers
+// of the group. Every kind of replication keeps their logs equal byte for byte, so it needs none of
+// them; the storage decides whether a copy is sound.
 #pragma once
 
 #include "log/log.h"
@@ -44,8 +44,8 @@ class LogRepair {
   PeerClient& rpc_;
   const std::string self_;
   const std::function<std::string()> master_;
-  std::set<std::string> routed_{};  ///< what the name servers said last
-  std::string told_{};              ///< why the last round left damage
+  std::set<std::string> routed_{};  ///< The name servers have last listed these.
+  std::string last_problem_{};      ///< The last round left damage for this reason.
 
   std::mutex mutex_{};
   std::condition_variable stop_{};

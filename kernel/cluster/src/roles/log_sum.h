@@ -1,4 +1,4 @@
-// What a master and a replica exchange to compare their logs: request 9020 with the field "compare".
+// A master and a replica compare their logs by these sums, in request 9020 with the field "compare".
 #pragma once
 
 #include "log/log.h"
@@ -10,9 +10,9 @@ namespace tenon::broker {
 inline constexpr std::uint64_t kLogSumMaxBytes = 4u << 20;
 
 struct LogSum {
-  std::uint64_t bytes = 0;  ///< fewer than asked for before damage, and at the end of a segment
+  std::uint64_t bytes = 0;  ///< The sum stops early at damage, and at the end of a segment.
   std::uint32_t crc = 0;
-  bool busy = false;  ///< no bytes now, but no damage either: the log is being cut there
+  bool busy = false;  ///< The log is being cut there, so the lack of bytes is no damage.
 };
 /// Thread: any that may block.
 LogSum sum_of_log(const Log& log, std::uint64_t phys, std::uint64_t bytes);
@@ -20,8 +20,8 @@ LogSum sum_of_log(const Log& log, std::uint64_t phys, std::uint64_t bytes);
 /// Behind this, a sound replica may differ from its master: what is not committed can be replaced.
 std::uint64_t comparable_end(const Log& log);
 
-/// Whether a byte is in the unused end of a segment. Plug-ins need not copy that.
-/// kNotReady while the log is being cut there.
+/// Tells whether a byte is in the unused end of a segment, which plug-ins need not copy.
+/// @return kNotReady while the log is being cut there
 Result<bool> is_filler(const Log& log, std::uint64_t phys);
 
 }  // namespace tenon::broker

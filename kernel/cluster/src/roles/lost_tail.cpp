@@ -15,7 +15,7 @@ namespace {
 constexpr std::chrono::milliseconds kReplicaWaitStep{200};
 constexpr std::chrono::seconds kLeaveLeadTimeout{30};
 
-/// @param in_doubt  it is to lead even if it cannot tell what it lacks, and then says so
+/// @param in_doubt  the member is to lead even if it cannot tell what it lacks, and then says so
 bool leave_lead_to(const Member& member, PeerClient& rpc, bool in_doubt) {
   proto::Command request;
   request.code = proto::RequestCode::kChangeRole;
@@ -31,7 +31,7 @@ bool is_told_to_stop() {
          (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
 }
 
-/// Also asks the masters that the replicas follow.
+/// Asks the replicas, and also the masters that they follow.
 std::vector<Member> survey_with_masters(FitnessCheck& fitness, const StoredRole& role) {
   std::set<std::string> addresses;
   for (const auto& [address, id] : role.replicas) {
@@ -110,7 +110,7 @@ Result<std::vector<Member>> regain_lost_tail(const Mastership& node,
                has_left);
       return fitness.survey();
     }
-    // If it has died meanwhile, it is waited for.
+    // If that replica has died meanwhile, the master waits for it.
     fitness.miss_tail_of({{longer->address, longer->said.replica_id}});
   }
 }

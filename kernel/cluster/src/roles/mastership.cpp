@@ -79,7 +79,7 @@ Result<> Mastership::open_as_master(Tenure tenure, std::uint64_t epoch) {
   }
   TENON_TRY(metadata_.accounts().lead(epoch));
   d_.log.set_storage_role(TENON_ROLE_MASTER);
-  TENON_TRY(metadata_.ordered() ? ok() : metadata_.obey_records(true));
+  TENON_TRY(metadata_.ordered() ? ok() : metadata_.apply_records(true));
   if (!metadata_.ordered()) {
     metadata_.later_tables().lead(epoch);
   }
@@ -88,7 +88,7 @@ Result<> Mastership::open_as_master(Tenure tenure, std::uint64_t epoch) {
     return overtaken;
   }
   // A leader may have died between a record and its change.
-  TENON_TRY(metadata_.ordered() ? metadata_.obey_records(true) : ok());
+  TENON_TRY(metadata_.ordered() ? metadata_.apply_records(true) : ok());
   serving_ = true;
   TENON_TRY(d_.features.start());
   if (metadata_.ordered()) {
@@ -174,7 +174,7 @@ void Mastership::stop() {
   if (replication_ != nullptr) {  // else bind() has failed
     replication_->close_gate(0, TENON_CLOSED);
     replication_->deactivate();
-    std::unique_ptr<MasterPoller> poller;  // joined without the lock
+    std::unique_ptr<MasterPoller> poller;  // its thread is joined after the lock is released
     const std::scoped_lock lock(mutex_);
     poller.swap(master_poller_);
   }

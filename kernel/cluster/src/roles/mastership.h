@@ -1,5 +1,6 @@
-// Whether this broker is its group's master, and the sequences that change that. A demotion closes the
-// gate first and a promotion opens it last. An Election or a Failover decides when.
+// Mastership knows whether this broker is its group's master, and has the sequences that change that.
+// A demotion closes the gate first and a promotion opens it last. An Election or a Failover decides
+// when.
 #pragma once
 
 #include "role/registrar.h"
@@ -37,28 +38,29 @@ class Mastership {
 
   // Thread: any.
   RoleChange current() const;
-  std::string master_address() const;                    ///< of a replica; empty if unknown
-  bool started() const;                                  ///< between start() and stop()
-  std::optional<MasterPoller::State> following() const;  ///< nothing unless started()
+  std::string master_address() const;  ///< The address is empty if unknown, and on a master.
+  bool started() const;                ///< A node is started between start() and stop().
+  std::optional<MasterPoller::State> following() const;  ///< Returns nothing unless started().
 
-  // After start().
+  // These functions need start() first.
   Registrar& registrar() const noexcept { return *registrar_; }
   PeerClient& rpc() const noexcept { return *rpc_; }
   MasterPoller& master_poller() const noexcept { return *master_poller_; }
   const std::string& address() const noexcept { return address_; }
   std::string ha_address() const;
 
-  /// Held through a change of role, and for all the functions from here to stop().
+  /// This lock is held through a change of role, and for all the functions from here to stop().
   std::unique_lock<std::mutex> begin_sequence() { return std::unique_lock(sequence_mutex_); }
   Result<> start(Registrar& registrar, PeerClient& rpc, std::string address);
-  void compare_logs();  ///< at each step of the role
+  void compare_logs();  ///< The role calls it at each step.
   void set_current(const RoleChange& role);
-  /// Tells the name servers. @param followed_epoch  what a replica that nobody elected tells
+  /// Tells the name servers the role.
+  /// @param followed_epoch  the epoch that a replica announces where nobody elects
   void announce(std::uint64_t followed_epoch = 0);
   Result<> open_as_master(Tenure tenure, std::uint64_t epoch);
-  bool serving() const noexcept { return serving_; }  ///< the features lead
+  bool serving() const noexcept { return serving_; }  ///< The features run as a master's.
   void stop_serving();
-  void close_as_master();  ///< with the gate closed
+  void close_as_master();  ///< The caller has closed the gate.
   void stop();
 
   /// The thread that steps the role sleeps here. @return false once it is to end
@@ -74,7 +76,7 @@ class Mastership {
   PeerClient* rpc_ = nullptr;
   std::string address_{};
 
-  std::mutex sequence_mutex_;  ///< taken before mutex_
+  std::mutex sequence_mutex_;  ///< This mutex is taken before mutex_.
   bool serving_ = false;
   bool registering_ = false;
 

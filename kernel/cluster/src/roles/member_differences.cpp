@@ -14,7 +14,7 @@
 namespace tenon::broker {
 namespace {
 
-/// Longer than a period: tools change a setting on one member after the other.
+/// The grace is longer than a period, since tools change a setting on one member after the other.
 constexpr std::chrono::seconds kDifferenceGrace{4};
 constexpr std::chrono::seconds kSilenceGrace{30};
 constexpr std::size_t kSettingMaxBytes = 400;

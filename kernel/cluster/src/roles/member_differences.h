@@ -1,5 +1,5 @@
-// What must be the same on all members of a broker group, or a change of master changes what clients
-// get. Each replica compares itself with its master.
+// Some settings must be the same on all members of a broker group, or a change of master changes what
+// clients get. Each replica compares itself with its master.
 #pragma once
 
 #include "health/findings.h"
@@ -10,9 +10,9 @@
 
 namespace tenon::broker {
 
-/// The member "shared_settings" of an open role status.
+/// Writes the member "shared_settings" of an open role status.
 void write_shared_settings(const Mastership& node, proto::JsonWriter& out);
-/// Asks the master for its role status in the background.
+/// The source compares this node with the master's last role status in `watch`.
 Findings::Source member_differences(const Mastership& node, const MemberWatch& watch);
 
 }  // namespace tenon::broker

@@ -10,7 +10,7 @@
 namespace tenon::broker {
 namespace {
 
-/// Longer than an election, a planned change of master, or the start of the next member.
+/// The grace is longer than an election, a planned change of master, or the start of the next member.
 constexpr std::chrono::seconds kMemberGrace{10};
 
 /// @return empty if the plug-in has no such pair

@@ -1,4 +1,4 @@
-// Findings about the members of a broker group, whichever plug-in replicates.
+// These findings are about the members of a broker group, whichever plug-in replicates.
 #pragma once
 
 #include "health/findings.h"
@@ -7,7 +7,7 @@
 
 namespace tenon::broker {
 
-/// Members that are absent, behind, unprotected or unfit to be master.
+/// The source reports members that are absent, behind, unprotected or unfit to be master.
 Findings::Source member_findings(const Mastership& node, const GroupGuard& guard);
 
 }  // namespace tenon::broker

@@ -22,7 +22,8 @@ struct OwnRecord {
   std::string bytes{};
 };
 
-/// The last record that begins at `phys` or before it in the same segment, and before any broken one.
+/// Returns the last record that begins at `phys` or before it in the same segment, and before any
+/// broken one.
 std::optional<OwnRecord> own_record_at(const Log& log, std::uint64_t phys) {
   const std::uint64_t base = phys - phys % log.info().segment_bytes;
   record::Records reader(log);

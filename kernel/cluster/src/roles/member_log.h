@@ -1,4 +1,5 @@
-// Reads the log of another member through its client port, so it works under any replication plug-in.
+// MemberLog reads the log of another member through its client port, so it works under any
+// replication plug-in.
 #pragma once
 
 #include "log/log.h"
@@ -14,7 +15,7 @@
 
 namespace tenon::broker {
 
-/// Most bytes of one request kReadLogRange.
+/// One request kReadLogRange gets at most this many bytes.
 inline constexpr std::uint32_t kLogRangeMaxBytes = 1U << 20;
 /// A record begins with its length, CRC, offsets, position, sender and times, which no other one shares.
 inline constexpr std::uint32_t kRecordIdentityBytes = 76;
@@ -27,7 +28,7 @@ struct MemberLog {
 
   /// The range is within one segment. @return kDenied if the member responds without the bytes
   Result<std::string> copy(const std::string& address, const tenon_extent& range) const;
-  /// Whether the member's log is longer and is not shown to be another one.
+  /// Tells whether the member's log is longer and is not shown to be another one.
   bool is_continued_by(const Member& member) const;
   /// Sets Member::continues. That may read the whole last segment.
   std::vector<Member> with_tails(std::vector<Member> members) const;

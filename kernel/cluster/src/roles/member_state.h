@@ -1,4 +1,4 @@
-// What a member of the broker group says of itself in its role status.
+// MemberState is what a member of the broker group says of itself in its role status.
 #pragma once
 
 #include "tenon/base/result.h"

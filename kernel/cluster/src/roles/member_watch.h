@@ -1,4 +1,5 @@
-// Asks the other members of the broker group for their role status, and keeps what they said last.
+// MemberWatch asks the other members of the broker group for their role status, and keeps what they
+// said last.
 #pragma once
 
 #include "peers/peer_client.h"
@@ -16,7 +17,7 @@
 
 namespace tenon::broker {
 
-/// Calls that are under way keep it alive. Thread: any; ask_now() blocks.
+/// Calls that are under way keep the object alive. Thread: any; ask_now() blocks.
 class MemberWatch : public std::enable_shared_from_this<MemberWatch> {
  public:
   explicit MemberWatch(RoleDeps deps)
@@ -25,7 +26,7 @@ class MemberWatch : public std::enable_shared_from_this<MemberWatch> {
   /// Watches these addresses too. A member is forgotten when it has been silent and unnamed for long.
   void name(const std::set<std::string>& addresses);
   void forget(bool (*whom)(const Member&));
-  /// Asks those that have no request open and have not just rejected one.
+  /// Asks the members that have no request open and have not just rejected one.
   void ask(PeerClient& rpc);
   /// Asks all and waits for them. Whoever takes longer counts as silent.
   void ask_now(PeerClient& rpc, std::chrono::milliseconds timeout);

@@ -20,7 +20,8 @@ struct QueueStart {
   std::uint64_t phys = 0;
 };
 
-/// A queue's bounds also give position 0 if they do not know it. Waits for no disk or archive.
+/// A queue's bounds also give position 0 if they do not know it. The check waits for no disk or
+/// archive.
 bool begins_the_log(const Log& log, tenon_queue queue, std::int64_t offset) {
   std::uint32_t flags = 0;
   tenon_index_entry entry{};
@@ -32,7 +33,8 @@ bool begins_the_log(const Log& log, tenon_queue queue, std::int64_t offset) {
          entry.phys == 0;
 }
 
-/// Nothing if the queue is empty, or begins before `log_min` or in an archive, which says position 1.
+/// Returns nothing if the queue is empty, or begins before `log_min` or in an archive, which says
+/// position 1.
 std::optional<QueueStart> start_of_queue(const Log& log, tenon_queue queue, std::uint64_t log_min) {
   const tenon_queue_bounds b = log.bounds(queue);
   if (b.min_offset >= b.max_offset || b.min_phys < log_min || b.min_phys == 1 ||

@@ -11,7 +11,8 @@
 
 namespace tenon::broker {
 
-/// Offset and log position of the first message in some thousand queues. Thread: any that may block.
+/// Lists the offset and log position of the first message in some thousand queues. Thread: any that
+/// may block.
 /// @param next  the number of the first queue; set to where the next call goes on
 /// @param few  it ends after about a hundred queues with messages
 std::string queue_starts(const RoleDeps& d, std::size_t& next, bool few = false);

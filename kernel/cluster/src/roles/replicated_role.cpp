@@ -79,7 +79,7 @@ void ReplicatedRole::run() {
     guard_.step();
   } while (node_.sleep(kRoleTick));
   if (!node_.elects()) {
-    failover_.step();  // stores the replicas and the epoch that the last tick has not seen
+    failover_.step();  // this stores the replicas and the epoch that the last tick has missed
   }
 }
 

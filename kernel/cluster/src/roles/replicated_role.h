@@ -1,4 +1,4 @@
-// The role of a replicated broker: the parts that decide and report it, and the thread that steps them.
+// A replicated broker's role has parts that decide and report it, and a thread that steps them.
 #pragma once
 
 #include "role/role.h"
@@ -61,8 +61,8 @@ class ReplicatedRole final : public Role {
   const Mastership& node() const noexcept { return node_; }
 
   Result<proto::KvTable> command(std::string_view verb, const proto::KvTable& args);
-  /// Of a replica: whether an offset that it lacks is one that the group lacks, as far as it can
-  /// tell. Thread: any
+  /// Tells whether this replica is so current that an offset which it lacks does not exist. Thread:
+  /// any
   bool knows_offsets() const;
   bool is_outsider() const { return node_.current().outsider; }  ///< Thread: any
   bool follows_java() const;                                     ///< Thread: any
@@ -79,7 +79,7 @@ class ReplicatedRole final : public Role {
   Failover failover_{node_, guard_, fitness_};
   AccountSharing accounts_{node_, election_, guard_};
   ReplicatedStatus status_{node_, guard_, failover_, fitness_};
-  bool resigned_ = false;  ///< of the thread that stops the broker
+  bool resigned_ = false;  ///< Only the thread that stops the broker uses this flag.
   std::thread thread_{};
 };
 

@@ -33,7 +33,7 @@ std::string_view peer_state_name(std::uint32_t state) {
 
 }  // namespace
 
-/// Notes when the master's log was how long; older samples are thinned out.
+/// Samples the length of the master's log over time. Older samples are thinned out.
 void ReplicatedStatus::sample_end() {
   std::uint64_t end = d_.log.log_bounds().end;
   if (d_.log.is_replica()) {
@@ -54,7 +54,7 @@ void ReplicatedStatus::sample_end() {
   }
 }
 
-/// How long the master has had the first byte that the peer lacks.
+/// Returns how long the master has had the first byte that the peer lacks.
 std::int64_t ReplicatedStatus::lag_ms(const PeerState& peer) const {
   const std::scoped_lock lock(mutex_);
   const auto first = std::ranges::upper_bound(samples_, peer.acked, {}, &Sample::end);
@@ -84,7 +84,8 @@ void ReplicatedStatus::write_members(proto::JsonWriter& w, const Summary& role) 
     const std::vector<PeerState> reported = node_.replication().reported_peers();
     if (const auto master = std::ranges::find_if(reported, &PeerState::is_master);
         master != reported.end()) {
-      w.member("reported_state", peer_state_name(master->state));  // before the comparison
+      // The comparison of logs has not corrected this state.
+      w.member("reported_state", peer_state_name(master->state));
     }
     if (!role.master && !metadata_.ordered()) {
       w.member("metadata_age_ms",
@@ -115,13 +116,13 @@ void ReplicatedStatus::write_details(proto::JsonWriter& details) const {
       details.member(key, value);
     }
   }
-  if (const std::string why = node_.comparison().doubt(); !why.empty()) {
+  if (const std::string why = node_.comparison().why_withheld(); !why.empty()) {
     details.member("not_served", why);
   }
   if (metadata_.lacks_state()) {
     details.member("offsets", "beside the log, until the leader has sent the group's state");
   }
-  if (const std::string why = metadata_.hindrance(); !why.empty()) {
+  if (const std::string why = metadata_.why_not_recorded(); !why.empty()) {
     details.member("deletions_not_in_log", why);
   }
   if (metadata_.accounts().used()) {
@@ -160,7 +161,7 @@ Result<> ReplicatedStatus::serves() const {
                  "this replica is not in sync with its master: " +
                      std::string(peer_state_name(master->state))};
   }
-  if (const std::string why = node_.comparison().doubt(); !why.empty()) {
+  if (const std::string why = node_.comparison().why_withheld(); !why.empty()) {
     return Error{Errc::kNotReady, why};
   }
   if (metadata_.accounts().outdated()) {

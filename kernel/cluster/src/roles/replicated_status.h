@@ -1,4 +1,4 @@
-// What operators and tools are told about replication and the other members.
+// ReplicatedStatus tells operators and tools about replication and the other members.
 #pragma once
 
 #include "role/role_status.h"
@@ -28,7 +28,7 @@ class ReplicatedStatus final : public RoleStatus {
         fitness_(fitness),
         metadata_(node.metadata()) {}
 
-  void sample_end();  ///< at each step of the role
+  void sample_end();  ///< The role calls it at each step.
 
   void write_metrics(MetricWriter& out) const override;
   proto::KvTable runtime_keys() const override;
@@ -36,10 +36,10 @@ class ReplicatedStatus final : public RoleStatus {
  private:
   struct Sample {
     std::int64_t ms = 0;
-    std::uint64_t end = 0;  ///< of the master's log
+    std::uint64_t end = 0;  ///< The master's log ended here.
   };
 
-  std::vector<PeerState> peers() const;  ///< empty until the replication is started
+  std::vector<PeerState> peers() const;  ///< The list is empty until the replication starts.
   Result<> serves() const override;
   Summary summary() const override;
   void write_members(proto::JsonWriter& w, const Summary& role) const override;

@@ -133,7 +133,8 @@ void Replication::progress(const tenon_progress& p) noexcept {
   if (has(TENON_REPLICATION_COMMITS)) {
     d_.log.replication_progress(p);
   } else if ((p.changed & TENON_CHANGED_REPLICATED) != 0 &&
-             p.replicated <= d_.log.log_bounds().end) {  // else it is of a longer log
+             p.replicated <= d_.log.log_bounds().end) {
+    // A higher position would be that of another log.
     const std::scoped_lock lock(acks_mutex_);
     claimed_ = p.replicated;
     claim_in_doubt_ = doubt_ == Doubt::kForGood;
@@ -246,7 +247,7 @@ tenon_status Replication::close_gate(std::uint64_t, tenon_status) noexcept {
 void Replication::pause_gate(bool on) noexcept {
   d_.log.pause_gate(on);
   if (on) {
-    metadata_.proposals().propose_offsets_now();  // the successor gets the very last ones
+    metadata_.proposals().propose_offsets_now();  // the successor gets the latest offsets
   }
 }
 

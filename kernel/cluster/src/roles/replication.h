@@ -1,4 +1,4 @@
-// The instance of the replication plug-in, and the host's side of its interface.
+// This class holds the instance of the replication plug-in, and the host's side of its interface.
 #pragma once
 
 #include "peers/peer_client.h"
@@ -20,7 +20,7 @@
 
 namespace tenon::broker {
 
-/// tenon_role with texts of its own.
+/// A RoleChange is a tenon_role that owns its strings.
 struct RoleChange {
   bool master = false;
   std::uint64_t epoch = 0;
@@ -28,12 +28,12 @@ struct RoleChange {
   std::string leader_id{};
   std::string master_address{};
   std::string ha_address{};
-  Tenure tenure = 0;  ///< when the plug-in told it
+  Tenure tenure = 0;  ///< The plug-in reported the role in this tenure.
   bool outsider = false;
   friend bool operator==(const RoleChange&, const RoleChange&) = default;
 };
 
-/// tenon_peer with texts of its own.
+/// A PeerState is a tenon_peer that owns its strings.
 struct PeerState {
   std::string id{};
   std::string address{};
@@ -58,41 +58,43 @@ class Replication final : public host::ReplicationEvents, public host::Completio
                                                    host::PluginRegistry& registry,
                                                    const PluginSlot& slot,
                                                    std::function<void()> wake);
-  void demand_protected_port() noexcept { access_control_ = true; }  ///< before activate()
+  void demand_protected_port() noexcept { access_control_ = true; }  ///< Call it before activate().
   bool has_access_control() const noexcept { return access_control_; }
-  /// @param address  of this broker, as clients know it
+  /// @param address  this broker's address, as clients know it
   Result<> activate(PeerClient& rpc, std::string address);
   void set_registered(bool registered) noexcept { registered_ = registered; }
-  void hand_over();  ///< lets the plug-in finish its work, some seconds at most
+  void hand_over();  ///< Lets the plug-in finish its work, some seconds at most.
   void deactivate() { instance_->deactivate(); }
 
   const std::string& id() const noexcept { return instance_->id(); }
   bool has(std::uint32_t caps) const noexcept { return (table_->caps & caps) != 0; }
-  /// Whether its ABI lets it expect the command that tells the broker's capabilities.
+  /// Tells whether the plug-in's ABI lets it expect the command that tells the broker's capabilities.
   bool takes_capabilities() const noexcept {
     constexpr std::uint16_t kFirstAbiMinor = 5;
     return has(TENON_REPLICATION_ELECTS) || instance_->plugin().abi_minor >= kFirstAbiMinor;
   }
   std::uint16_t port() const noexcept { return port_.load(); }
   Result<> set_role(const RoleChange& role);
-  /// What the plug-in says of its peers, and the same with what the kernel knows better.
+  /// reported_peers() is what the plug-in says, and peers() adds the kernel's corrections.
   std::vector<PeerState> reported_peers() const;
   std::vector<PeerState> peers() const;
   using Correction = std::function<void(std::vector<PeerState>&)>;
-  void correct_peers(Correction correct) { correct_ = std::move(correct); }  ///< before activate()
+  /// Call it before activate().
+  void correct_peers(Correction correct) { correct_ = std::move(correct); }
   bool can_replicate() const { return table_->ready(table_.self, d_.log.log_bounds().end) >= 0; }
   bool guards_ports() const noexcept { return guards_ports_; }
 
-  /// kForGood: what the plug-in publishes until the doubt ends is not believed afterwards either.
+  /// With kForGood, what the plug-in publishes until the doubt ends is not believed afterwards
+  /// either.
   enum class Doubt : std::uint8_t { kNone, kForNow, kForGood };
-  /// What is in doubt counts as replicated only up to `compared_to`.
+  /// An acknowledgement in doubt counts only up to `compared_to`.
   void doubt_acknowledgements(Doubt doubt, std::uint64_t compared_to);
 
   std::vector<std::pair<std::string, std::string>> status() const { return instance_->status(); }
   Result<proto::KvTable> command(std::string_view verb, const proto::KvTable& args);
   [[nodiscard]] bool push_progress(std::string_view progress);
 
-  /// The newest of what the plug-in has told since the last call.
+  /// These return the newest of what the plug-in has told since the last call.
   std::optional<RoleChange> take_role();
   std::optional<std::string> take_progress();
 
@@ -123,7 +125,7 @@ class Replication final : public host::ReplicationEvents, public host::Completio
         metadata_(metadata),
         wake_(std::move(wake)) {}
 
-  void publish_replicated();  ///< with acks_mutex_
+  void publish_replicated();  ///< The caller holds acks_mutex_.
 
   RoleDeps d_;
   Metadata& metadata_;
@@ -137,7 +139,7 @@ class Replication final : public host::ReplicationEvents, public host::Completio
   std::atomic<bool> registered_{false};
 
   std::mutex acks_mutex_;
-  std::uint64_t claimed_ = 0;  ///< the plug-in's last watermark
+  std::uint64_t claimed_ = 0;  ///< This is the plug-in's last watermark.
   bool claim_in_doubt_ = false;
   Doubt doubt_ = Doubt::kNone;
   std::uint64_t compared_to_ = 0;
@@ -148,7 +150,8 @@ class Replication final : public host::ReplicationEvents, public host::Completio
   std::optional<std::promise<void>> quiesced_{};
 
   host::Interface<tenon_replication> table_{};
-  std::unique_ptr<host::Instance> instance_{};  ///< last: its threads use the rest
+  /// The instance comes last, since its threads use the other members.
+  std::unique_ptr<host::Instance> instance_{};
 };
 
 }  // namespace tenon::broker

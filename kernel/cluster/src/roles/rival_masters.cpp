@@ -16,7 +16,7 @@ namespace {
 constexpr std::chrono::seconds kRivalPeriod{3};
 constexpr std::chrono::seconds kRivalTimeout{2};
 constexpr std::chrono::seconds kRivalRemembered{20};
-/// Longer than a deposed master needs to notice.
+/// The grace is longer than a deposed master needs to notice.
 constexpr std::chrono::seconds kRivalGrace{10};
 constexpr std::size_t kRivalsMax = 16;
 constexpr std::size_t kRivalAddressMaxBytes = 300;
@@ -102,7 +102,7 @@ bool RivalMasters::is_rival(const std::string& address) const {
   request.code = proto::RequestCode::kGetRoleStatus;
   const auto response = rpc_->call_blocking(address, request, kRivalTimeout);
   if (!response || response.value().code == proto::ResponseCode::kRequestCodeNotSupported) {
-    return response.has_value();  // a Java broker that the routes list as the master
+    return response.has_value();  // this is a Java broker that the routes list as the master
   }
   const auto document = proto::JsonDocument::parse(response.value().body);
   const proto::JsonNode status = document ? document.value().root() : proto::JsonNode{};

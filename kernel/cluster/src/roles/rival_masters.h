@@ -1,6 +1,6 @@
-// Finds another broker that stores sends under this broker group's name, whether or not either of
-// them replicates. The name servers list one master at a time; the one that has lost the route
-// finds the other there, and tells it.
+// RivalMasters finds another broker that stores sends under this broker group's name, whether or not
+// either of them replicates. The name servers list one master at a time; the one that has lost the
+// route finds the other there, and tells it.
 #pragma once
 
 #include "health/findings.h"

@@ -15,8 +15,8 @@ std::filesystem::path role_path(const std::filesystem::path& store_root) {
   return store_root / "config" / "role.json";
 }
 
-/// A copy outside of config/. It comes before the backup, which has the role before the last change.
-/// Like the marks of the tables, it is written second and never synced.
+/// The mark is a copy outside of config/. It comes before the backup, which has the role before the
+/// last change. Like the marks of the tables, it is written second and never synced.
 constexpr const char* kRoleMark = "role.mark";
 
 Result<StoredRole> read_role(const std::filesystem::path& path) {

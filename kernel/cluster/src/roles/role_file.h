@@ -1,5 +1,5 @@
-// config/role.json: the role that an operator or a successor gave this broker, so that it outlasts a
-// restart. Only for replication that does not elect.
+// config/role.json keeps the role that an operator or a successor gave this broker over a restart.
+// Only replication that does not elect uses it.
 #pragma once
 
 #include "tenon/base/result.h"
@@ -13,19 +13,21 @@
 namespace tenon::broker {
 
 struct StoredRole {
-  std::int64_t configured_id = 0;  ///< broker.id when this was written
-  std::int64_t id = 0;             ///< 0 = master
-  std::int64_t replica_id = 0;     ///< the id that it last had as a replica; 0 = never was one
-  std::uint64_t epoch = 0;         ///< raised by each promotion in the group
-  std::map<std::string, std::int64_t> replicas{};  ///< address → id: who may have succeeded it
+  std::int64_t configured_id = 0;  ///< broker.id had this value when the file was written.
+  std::int64_t id = 0;             ///< A master has id 0.
+  /// The broker last had this id as a replica; 0 if it never was one.
+  std::int64_t replica_id = 0;
+  std::uint64_t epoch = 0;  ///< Each promotion in the group raises the epoch.
+  /// These replicas, given by address and id, may have succeeded this broker.
+  std::map<std::string, std::int64_t> replicas{};
   friend bool operator==(const StoredRole&, const StoredRole&) = default;
 };
 
 std::string encode(const StoredRole& role);
 Result<StoredRole> decode_stored_role(std::string_view json);
 
-/// What the file says, unless `configured_id` was changed since: then the configuration wins, and a
-/// replica that it makes a master counts as promoted.
+/// Returns what the file says, unless `configured_id` was changed since: then the configuration wins,
+/// and a replica that it makes a master counts as promoted.
 Result<StoredRole> load_role(const std::filesystem::path& store_root,
                              std::int64_t configured_id,
                              bool* promoted = nullptr);

@@ -131,7 +131,7 @@ bool lacks_tables(const MemberDeps& s, const proto::CommandView& c) {
   return c.field("tables") != s.metadata.tables_version() || lacks_accounts(s, c);
 }
 
-/// What has changed since the versions that a replica names.
+/// Returns what has changed since the versions that a replica names.
 Reply replica_state(const MemberDeps& s, const proto::CommandView& c, std::uint64_t epoch) {
   Reply reply;
   SectionWriter now;
@@ -159,7 +159,7 @@ Reply replica_state(const MemberDeps& s, const proto::CommandView& c, std::uint6
   return reply;
 }
 
-/// A replica of release 1.0.1 shows it only by asking for the accounts.
+/// A replica of release 1.0.1 shows its access control only by asking for the accounts.
 std::optional<bool> access_control_of_replica(const MemberDeps& s, const proto::CommandView& c) {
   if (const auto said = c.field("accessControl")) {
     return *said == "true";
@@ -184,13 +184,15 @@ Result<std::uint64_t> note_replica(const MemberDeps& s, const Request& request) 
                                      c.field("capabilities").value_or("")));
   TENON_TRY(const auto own_epoch,
             s.role.failover().replica_polled(std::string(address), id, epoch));
-  if (s.metadata.accounts().outdated()) {  // the replica would go on trusting its own
+  if (s.metadata.accounts().outdated()) {
+    // The replica would go on trusting its own accounts.
     return Error{Errc::kNotReady, "this broker is still starting as the master"};
   }
   if (const auto version = c.field("accounts")) {
     s.metadata.accounts().note_replica(std::string(address), id, *version);
   }
-  if (c.field("lmqs")) {  // the first releases send none, and their tables are read only at a start
+  if (c.field("lmqs")) {
+    // The first releases lack this field, and their tables are read only at a start.
     TENON_TRY(
         const bool compared,
         s.metadata.later_tables().before_copy(
@@ -202,7 +204,7 @@ Result<std::uint64_t> note_replica(const MemberDeps& s, const Request& request) 
   return own_epoch;
 }
 
-/// A long poll: it ends when a table changes, and after a second at most.
+/// This long poll ends when a table changes, and after a second at most.
 Result<Reply> poll_replica_state(const MemberDeps& s, const Request& request) {
   const proto::CommandView& c = request.command;
   const auto epoch = note_replica(s, request);
@@ -267,7 +269,8 @@ Result<Reply> compare_or_read_log(const MemberDeps& s,
                                   const Request& request,
                                   const Handler& read) {
   const proto::CommandView& c = request.command;
-  // A master that needs its tail cannot bring the accounts first, so the group's own one is admitted.
+  // A master that needs its tail cannot bring the accounts first, so the group's [peer] account is
+  // admitted.
   if (s.metadata.accounts().outdated() &&
       (s.config.peer.access_key.empty() ||
        c.field(proto::kAclAccessKey) != s.config.peer.access_key)) {

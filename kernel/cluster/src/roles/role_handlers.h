@@ -1,4 +1,4 @@
-// The requests that only a member of a replicated broker group serves.
+// Only a member of a replicated broker group serves these requests.
 #pragma once
 
 #include "requests/handlers.h"
@@ -17,8 +17,8 @@ struct MemberDeps {
   Metadata& metadata;
   ReplicatedRole& role;
 };
-/// Also wraps handlers of the broker, which must be in the table.
-void add_member_handlers(Handlers& table, const MemberDeps& s);  ///< 9002 to 9005
+/// Adds the codes 9002 to 9005, and wraps handlers of the broker, which must be in the table.
+void add_member_handlers(Handlers& table, const MemberDeps& s);
 
 class RivalMasters;
 
@@ -27,6 +27,6 @@ struct LogRangeDeps {
   Log& log;
   RivalMasters& rivals;
 };
-void add_log_range_handlers(Handlers& table, const LogRangeDeps& s);  ///< 9020
+void add_log_range_handlers(Handlers& table, const LogRangeDeps& s);  ///< Adds the code 9020.
 
 }  // namespace tenon::broker

@@ -1,4 +1,4 @@
-// The brokers of this group, as the name servers know them.
+// These functions ask the name servers for the brokers of this group.
 #pragma once
 
 #include "peers/peer_client.h"
@@ -13,12 +13,12 @@
 
 namespace tenon::broker {
 
-/// Their client addresses, this broker's included. Thread: any that may block.
+/// Returns the members' client addresses, this broker's included. Thread: any that may block.
 /// @param timeout  for each name server; one that does not respond adds nothing
 std::set<std::string> routed_members(const BrokerConfig& config,
                                      PeerClient& rpc,
                                      std::chrono::milliseconds timeout);
-/// The same, each with its broker id.
+/// Returns the same addresses, each with its broker id.
 std::map<std::string, std::int64_t> routed_member_ids(const BrokerConfig& config,
                                                       PeerClient& rpc,
                                                       std::chrono::milliseconds timeout);

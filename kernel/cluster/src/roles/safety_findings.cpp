@@ -7,7 +7,7 @@
 namespace tenon::broker {
 namespace {
 
-/// Longer than a replica needs to find a new master.
+/// The grace is longer than a replica needs to find a new master.
 constexpr std::chrono::seconds kChangeOfMasterGrace{5};
 /// The other replicas may yet say that their queues differ from the master's too.
 constexpr std::chrono::seconds kOtherReplicasGrace{5};

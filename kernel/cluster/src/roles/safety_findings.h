@@ -1,4 +1,4 @@
-// Findings about what replication promises: one log, a copy of each send, a closed port.
+// These findings check what replication promises: one log, a copy of each send, a closed port.
 #pragma once
 
 #include "health/findings.h"

@@ -17,7 +17,7 @@ constexpr std::chrono::seconds kAbsentConsumersTimeout{10};
 
 }  // namespace
 
-void AbsentConsumers::look() {
+void AbsentConsumers::check() {
   const std::unique_lock lock(mutex_, std::try_to_lock);
   if (!lock || d_.config.namesrv.empty() ||
       (asking_.valid() && asking_.wait_for(std::chrono::seconds(0)) != std::future_status::ready)) {

@@ -32,12 +32,14 @@ class AbsentConsumers {
   explicit AbsentConsumers(const Deps& deps)
       : d_(deps) {}
 
-  /// Before and after each round of retention. Asks on a thread of its own: about topics that have all
-  /// their messages every five minutes, and at once about one that has lost its first. Thread: a worker.
-  void look();
+  /// Retention calls it before and after each round. A thread of its own then asks about complete
+  /// topics every five minutes, and at once about a topic that has lost its first message. Thread: a
+  /// worker.
+  void check();
 
  private:
-  using Tables = std::map<std::string, Result<proto::ConsumerOffsetTable>>;  ///< by broker group
+  /// The key is the name of a broker group.
+  using Tables = std::map<std::string, Result<proto::ConsumerOffsetTable>>;
 
   void ask(const std::map<std::string, bool>& is_whole);
   Result<> adopt_consumers(const std::string& topic, Tables& tables);
@@ -46,9 +48,9 @@ class AbsentConsumers {
 
   const Deps d_;
   std::mutex mutex_{};
-  // While asking_ runs, these are its own.
-  std::unordered_set<std::string>
-      watched_{};  ///< seen whole, and not asked about since their first loss
+  // While asking_ runs, only its thread uses these members.
+  /// These topics were seen complete, and nobody was asked since their first message expired.
+  std::unordered_set<std::string> watched_{};
   std::chrono::steady_clock::time_point asked_at_ = std::chrono::steady_clock::now();
   bool failed_ = false;
   std::future<void> asking_{};

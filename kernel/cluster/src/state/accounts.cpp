@@ -17,7 +17,7 @@ constexpr std::size_t kAccountReplicasMax = 64;
 
 }  // namespace
 
-/// Epoch and count (8 bytes each), then the state.
+/// The encoding has epoch and count (8 bytes each), then the state.
 std::string Accounts::encode(const Value& value) {
   std::string bytes(kAccountsVersionBytes, '\0');
   store_be(bytes.data(), value.version.epoch);
@@ -127,7 +127,8 @@ Result<> Accounts::accept(std::string_view offer) {
   if (!leading_) {
     return Error{Errc::kNotLeader, "it is not the master, or has no accounts"};
   }
-  const std::string in_force = interceptors_->export_state();  // perhaps not published yet
+  // It may not be published yet.
+  const std::string in_force = interceptors_->export_state();
   if (offered.state == in_force) {
     return ok();
   }
@@ -135,7 +136,7 @@ Result<> Accounts::accept(std::string_view offer) {
     return Error{Errc::kConflict, "its accounts have changed meanwhile"};
   }
   TENON_TRY(put_in_force(offered.state));
-  number(value_.version.epoch);  // at once, so that a second offer is in conflict
+  number(value_.version.epoch);  // a second offer must be in conflict at once
   return ok();
 }
 
@@ -159,7 +160,7 @@ std::vector<std::string> Accounts::await_replicas(Version version,
   std::vector<std::string> lacking;
   std::unique_lock lock(mutex_);
   confirmed_.wait_for(lock, timeout, [&] {
-    if (leading_) {  // else the list is gone, and those that lacked it still do
+    if (leading_) {  // a deposed master has no list, and keeps the last result
       lacking.clear();
     }
     for (const auto& replica : replicas_) {

@@ -1,9 +1,9 @@
-// The state of the interceptors, which for access control is its accounts, as one value of the whole
-// group: the master numbers each change and replicas adopt what it has. The kernel does not look into
-// it.
+// Accounts makes the state of the interceptors one value of the whole group. For access control that
+// state is its accounts. The master numbers each change, and replicas adopt what it has. The kernel
+// does not look into the state.
 //
 // A broker that starts, or hears that it was deposed, may hold accounts that were revoked meanwhile.
-// They count as outdated until it has heard from the master or become that.
+// They count as outdated until it has heard from the master or become the master.
 #pragma once
 
 #include "state/sections.h"
@@ -32,7 +32,7 @@ namespace tenon::broker {
 /// Thread: any that may block, unless a function says more.
 class Accounts {
  public:
-  /// Rises with every change, as long as the epochs do.
+  /// The version rises with every change, as long as the epochs do.
   struct Version {
     std::uint64_t epoch = 0;
     std::uint64_t count = 0;
@@ -42,7 +42,7 @@ class Accounts {
     Version version{};
     std::string state{};
   };
-  /// Whether values can arrive out of order, as by the log and by the leader's progress.
+  /// kNewer is for values that can arrive out of order, as by the log and by the leader's progress.
   enum class Take : std::uint8_t { kAny, kNewer };
 
   static std::string encode(const Value& value);
@@ -51,23 +51,24 @@ class Accounts {
   explicit Accounts(const Clock& clock)
       : clock_(clock) {}
 
-  /// Without it, or if none of them has a state, nothing is replicated. Thread: start
+  /// Nothing is replicated without this call, or if no interceptor has a state. Thread: start
   void connect(const host::Interceptors& interceptors);
   bool used() const noexcept { return interceptors_ != nullptr; }
-  /// Whether the state has changed here, by a command or in a file, since this was last asked.
+  /// Tells whether the state has changed here, by a command or in a file, since this was last asked.
   bool take_change();
   /// Thread: any
   bool outdated() const noexcept { return outdated_.load(std::memory_order_relaxed); }
-  /// What a replica tells its master that it has; empty if it needs the value whatever its version.
+  /// A replica tells its master this version. It is empty if the replica needs the value in any case.
   std::string version_text() const;
 
-  // On a master.
+  // A master uses these functions.
 
   Result<> lead(std::uint64_t epoch);
   void stop_leading();
   /// Numbers the interceptors' present state. @return nothing unless this broker leads
   std::optional<Version> publish();
-  /// Whether the body of a section kAccounts has this state, whatever its version; true without one.
+  /// Tells whether the body of a section kAccounts has the present state, whatever its version. The
+  /// result is true if accounts are not used.
   bool in_force_are(std::string_view value) const;
   void export_to(SectionWriter& out) const;
   /// Takes the offer() of a replica; publish() follows. @return kConflict if it began from another
@@ -78,14 +79,14 @@ class Accounts {
   /// @return the addresses of the replicas that lack this version after the timeout
   std::vector<std::string> await_replicas(Version version, std::chrono::milliseconds timeout);
 
-  // On a replica.
+  // A replica uses these functions.
 
   /// @param value  the body of a section kAccounts
   Result<> adopt(std::string_view value, Take take);
   /// All that the present master has to tell about accounts has been given to adopt().
   void heard_from_master();
   void distrust();
-  /// The interceptors' present state, as a change of the version that was adopted last.
+  /// Returns the interceptors' present state, as a change of the version that was adopted last.
   std::string offer() const;
   /// The master has not taken the offer: its value is to replace ours.
   void offer_failed();
@@ -110,11 +111,12 @@ class Accounts {
   mutable std::mutex mutex_;
   std::condition_variable confirmed_;
   Value value_{};
-  std::uint64_t seen_change_ = 0;  ///< state_version() of the interceptors
+  std::uint64_t seen_change_ = 0;  ///< The interceptors last had this state_version().
   bool leading_ = false;
-  bool refused_ = false;                        ///< the interceptors have not taken value_
-  bool differs_ = false;                        ///< they have a change that the master has not
-  std::map<std::int64_t, Replica> replicas_{};  ///< by id: all that have polled in this term
+  bool refused_ = false;  ///< The interceptors have not taken value_.
+  bool differs_ = false;  ///< The interceptors have a change that the master lacks.
+  /// These replicas, by id, have polled in this term.
+  std::map<std::int64_t, Replica> replicas_{};
 };
 
 }  // namespace tenon::broker

@@ -1,4 +1,4 @@
-// Lists the changes of offsets and queue locks for each of several readers, where replicas poll.
+// Where replicas poll, each reader gets its own list of the changes of offsets and queue locks.
 #pragma once
 
 #include "state/sections.h"
@@ -27,7 +27,7 @@ class ChangeLists {
   explicit ChangeLists(Offsets& offsets)
       : offsets_(offsets) {}
 
-  /// The changes since that reader's last call. @return nothing at its first call
+  /// Returns the changes since that reader's last call. @return nothing at its first call
   std::optional<List> take(const void* reader);
   void forget(const void* reader);
   void add_lock(SectionKind kind, std::string_view body);

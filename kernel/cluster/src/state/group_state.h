@@ -1,6 +1,6 @@
-// The sum of the committed changes of a group whose replication orders them in its log: topics,
-// consumer groups, offsets, queue locks and accounts. It is the same on every node at the same place
-// in the log. The tables that requests use follow it, and on the leader run ahead of it.
+// GroupState is the sum of the committed changes of a group whose replication orders them in its log:
+// topics, consumer groups, offsets, queue locks and accounts. It is the same on every node at the
+// same place in the log. The tables that requests use follow it, and on the leader run ahead of it.
 #pragma once
 
 #include "state/sections.h"
@@ -15,22 +15,24 @@
 
 namespace tenon::broker {
 
-/// Applying a run of changes once more gives the same state. One thread at a time.
+/// Applying a run of changes once more gives the same state. Thread: one at a time.
 struct GroupState {
   proto::TopicTable topics{};
   proto::SubscriptionGroupTable groups{};
   proto::ConsumerOffsetTable offsets{};
-  std::map<std::string, std::map<proto::MessageQueue, std::string>> lock_owners{};  ///< by group
-  std::string accounts{};  ///< the body of a section kAccounts, or empty
-  /// False in a new group, and under a leader of release 1.0.1, which sends offsets beside the log.
-  /// Only topics and groups are known then, and the next leader proposes the whole state.
+  /// The outer key is the consumer group.
+  std::map<std::string, std::map<proto::MessageQueue, std::string>> lock_owners{};
+  std::string accounts{};  ///< This is the body of a section kAccounts, or empty.
+  /// The state is not founded in a new group, and under a leader of release 1.0.1, which sends
+  /// offsets beside the log. Only topics and groups are known then, and the next leader proposes the
+  /// whole state.
   bool founded = false;
 
   /// Skips sections that are no part of the state. @return kCorrupt
   Result<> apply(const Section& section);
   Result<> apply(std::string_view sections);
   void export_to(SectionWriter& out) const;
-  std::vector<proto::LockRequest> locks() const;  ///< by group and owner
+  std::vector<proto::LockRequest> locks() const;  ///< Returns one request for each group and owner.
 };
 
 }  // namespace tenon::broker

@@ -16,9 +16,9 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::chrono::milliseconds kStoredTableTimeout{10'000};
-/// A master with sound tables then serves a replica that it cannot reach itself.
+/// After so many attempts, a master with sound tables serves a replica that it cannot reach itself.
 constexpr int kComparisonAttempts = 3;
-constexpr std::size_t kComparedReplicasMax = 64;
+constexpr std::size_t kAskedReplicasMax = 64;
 constexpr std::uint64_t kSearchedForBatchesBytes = 1U << 30;
 
 auto& entries_of(proto::TopicTable& table) {
@@ -142,7 +142,7 @@ void LaterTables::lead(std::uint64_t epoch) {
         recover_packed_topics(d_.log, d_.topics, end - std::min(end, kSearchedForBatchesBytes)));
   }
   const auto begin = [epoch](auto& table, TableVersions& versions) {
-    versions.lead(0);  // what it finds is not the work of this epoch
+    versions.lead(0);  // the existing entries do not belong to this epoch
     const bool changed = complete_versions(table, versions);
     versions.lead(epoch);
     return changed;
@@ -178,7 +178,7 @@ Result<std::string> LaterTables::stored_table(std::int32_t code) const {
   }
 }
 
-/// No other member's word hides messages that this node has taken.
+/// Another member's table must not hide messages that this node has stored.
 bool LaterTables::fits_log(const proto::TopicConfig& own, proto::TopicConfig* later) const {
   std::int32_t in_use =
       std::clamp(std::max(own.read_queue_count, own.write_queue_count), 0, limit::kQueuesPerTopic);
@@ -209,7 +209,8 @@ void LaterTables::take_offsets(proto::ConsumerOffsetTable theirs) {
   };
   for (const auto& [key, queues] : theirs.offsets) {
     const auto [topic, group] = split_offset_key(key);
-    if (group.empty() || missed(Note::kLife, {.topic = topic}) || missed(Note::kDeleted, {group})) {
+    if (group.empty() || missed(Note::kTopicDeleted, {.topic = topic}) ||
+        missed(Note::kDeleted, {group})) {
       continue;
     }
     for (const auto& [id, offset] : queues) {
@@ -264,7 +265,7 @@ Result<bool> LaterTables::before_copy(PeerClient& rpc, const std::string& addres
   lock.unlock();
   const Result<> taken = take_from(rpc, address);
   lock.lock();
-  if (failures_.size() >= kComparedReplicasMax) {
+  if (failures_.size() >= kAskedReplicasMax) {
     failures_.clear();
   }
   int& failures = failures_[address];

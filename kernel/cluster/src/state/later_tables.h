@@ -18,7 +18,7 @@ namespace tenon::broker {
 /// Thread: any that may block.
 class LaterTables {
  public:
-  /// The verb of kReplicationCommand that gets a table as it is stored. Its field "code" is the request
+  /// This verb of kReplicationCommand gets a table as it is stored. Its field "code" is the request
   /// by which clients get that table, and which a replica rejects until it has its master's accounts.
   static constexpr std::string_view kVerb = "stored-table";
 
@@ -26,16 +26,17 @@ class LaterTables {
       : d_(std::move(deps)) {}
 
   void files_loaded() { offsets_origin_ = d_.offsets.origin(); }  ///< Thread: start
-  /// For a master that starts and has had replicas, so that a missing file is not just a new one.
+  /// A starting master that has had replicas calls it, since a missing file is then a lost one.
   void expect_replicas() { lacks_offsets_ = offsets_origin_ != TableOrigin::kFile; }
-  /// With the log dispatched, before the gate opens.
+  /// Call it once the log is dispatched, before the gate opens.
   void lead(std::uint64_t epoch);
   void follow();
 
   Result<std::string> stored_table(std::int32_t code) const;
   Result<> take_from(PeerClient& rpc, const std::string& address);
-  /// Takes from a replica that polls, once. @param anew  it has no copy of this master's tables
-  /// @return whether it has done so now; kNotReady if the replica must not get a copy yet
+  /// Takes the later entries of a polling replica, once.
+  /// @param anew  the replica has no copy of this master's tables
+  /// @return whether this call took them; kNotReady if the replica must not get a copy yet
   Result<bool> before_copy(PeerClient& rpc, const std::string& address, bool anew);
 
  private:
@@ -47,7 +48,7 @@ class LaterTables {
   std::atomic<bool> lacks_offsets_{false};
   std::atomic<bool> leads_{false};
   std::mutex mutex_{};
-  std::map<std::string, int> failures_{};  ///< by address; 0 = it may copy
+  std::map<std::string, int> failures_{};  ///< The key is an address; a replica with 0 may copy.
 };
 
 }  // namespace tenon::broker

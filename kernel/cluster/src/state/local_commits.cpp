@@ -89,7 +89,8 @@ void LocalCommits::apply_to(const Log& log, Offsets& offsets) const {
   for (const Commit& commit : all()) {
     PositionCheck position(log, offsets, commit.queue());
     if (position.holds(commit.offset, commit.stamp)) {
-      position.end_reset();  // which it has met, or the commit would not have been taken
+      // The consumer has met the reset, or its commit would have been refused.
+      position.end_reset();
       offsets.commit(commit.group, commit.topic, commit.queue_id, commit.offset);
     }
   }

@@ -1,5 +1,5 @@
-// Offsets that consumers committed on a replica, kept until the master has them too: its table, which
-// replaces the replica's, knows nothing of them. File config/replicaOffsets.json, in the form of
+// A replica keeps the offsets that consumers committed on it until the master has them too, since the
+// master's table replaces its own. The file config/replicaOffsets.json has the form of
 // consumerOffset.json, with the stamps as two more such tables, "eras" and "seen".
 #pragma once
 
@@ -29,7 +29,7 @@ class LocalCommits {
     std::int32_t queue_id = 0;
     std::int64_t offset = 0;
     PositionCheck::Stamp stamp{};
-    std::uint64_t taken_ns = 0;  ///< 0 after a restart
+    std::uint64_t taken_ns = 0;  ///< The time is 0 after a restart.
 
     GroupQueue queue() const noexcept { return {group, topic, queue_id}; }
   };
@@ -38,12 +38,12 @@ class LocalCommits {
       : file_(store_root / "config" / "replicaOffsets.json") {}
 
   Result<> load();
-  Result<> persist();  ///< if something changed; blocks on the disk
+  Result<> persist();  ///< Writes the file if something has changed, and blocks on the disk.
   void note(const Commit& commit);
-  /// Commits those that still hold.
+  /// Applies the commits that are still valid.
   void apply_to(const Log& log, Offsets& offsets) const;
   std::vector<Commit> all() const;
-  void forget(const Commit& commit);  ///< unless a later one has replaced it
+  void forget(const Commit& commit);  ///< A later commit for the same queue stays.
   void forget_topic(std::string_view topic);
   void forget_group(std::string_view group);
   void forget_changed(const proto::ConsumerOffsetTable& changed);
@@ -55,7 +55,8 @@ class LocalCommits {
 
   JsonFile file_;
   mutable std::mutex mutex_;
-  std::map<std::pair<std::string, std::int32_t>, Commit> commits_{};  ///< by topic@group and queue
+  /// The key is topic@group and the queue's id.
+  std::map<std::pair<std::string, std::int32_t>, Commit> commits_{};
 };
 
 }  // namespace tenon::broker

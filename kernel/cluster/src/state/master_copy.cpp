@@ -45,7 +45,7 @@ Result<> follow_changes(Own& own,
 
 }  // namespace
 
-Result<> ToldProgress::add(std::string_view sections) {
+Result<> MasterProgress::add(std::string_view sections) {
   TENON_TRY(auto parts, read_sections(sections));
   const auto table = std::ranges::find_if(parts, [](const Section& part) {
     return part.kind == SectionKind::kOffsets || part.kind == SectionKind::kChangedOffsets;
@@ -88,7 +88,7 @@ Result<> MasterCopy::adopt(std::string_view sections) {
   });
 }
 
-Result<> MasterCopy::adopt(ToldProgress progress) {
+Result<> MasterCopy::adopt(MasterProgress progress) {
   auto& changed = progress.offsets.offsets;
   if (progress.whole) {
     offsets_.offsets = std::exchange(changed, {});

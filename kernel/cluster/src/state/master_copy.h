@@ -1,6 +1,6 @@
-// What a polling replica knows of its master's tables and offsets. The replica changes its own too,
-// for its clients and for the records in its log. Each list of changes from the master takes those
-// back, so that it has the same result as a whole table (see replica_feed.h).
+// MasterCopy is what a polling replica knows of its master's tables and offsets. The replica changes
+// its own too, for its clients and for the records in its log. Each list of changes from the master
+// takes those back, so that it has the same result as a whole table (see replica_feed.h).
 #pragma once
 
 #include "state/metadata.h"
@@ -9,9 +9,9 @@
 
 namespace tenon::broker {
 
-/// The sum of the progress in consecutive responses, while it waits for the log.
-struct ToldProgress {
-  bool whole = false;  ///< else the offsets are those of kChangedOffsets
+/// The progress of consecutive responses adds up here while it waits for the log.
+struct MasterProgress {
+  bool whole = false;  ///< If this is false, the offsets are only those that changed.
   proto::ConsumerOffsetTable offsets{};
   ChangeLists::Sections rest{};
 
@@ -29,9 +29,9 @@ class MasterCopy {
   MasterCopy(const MasterCopy&) = delete;
   MasterCopy& operator=(const MasterCopy&) = delete;
 
-  /// Applies what counts at once.
+  /// Applies the sections that need not wait for the log.
   Result<> adopt(std::string_view sections);
-  Result<> adopt(ToldProgress progress);
+  Result<> adopt(MasterProgress progress);
 
  private:
   const RoleDeps& d_;

@@ -76,7 +76,7 @@ void MasterPoller::follow(const Target& target) {
   copy_.reset();
   if (!target.master.empty()) {
     copy_ = std::make_unique<MasterCopy>(d_, metadata_);
-    metadata_.forget_late_deletions();  // it tells its own
+    metadata_.forget_late_deletions();  // the new master tells its own deletions
     d_.log.set_deletions_told(0, 0);
     metadata_.offsets_are_as_of(
         std::min(metadata_.offsets_as_of(), d_.log.log_bounds().dispatched));
@@ -168,7 +168,7 @@ Result<> MasterPoller::round(Session& session, bool hurry) {
     state_.synced_phys = phys;
     state_.java_master = session.java;
   }
-  return return_commits(session);  // but for those of topics that have turned out to be deleted
+  return return_commits(session);  // the commits of deleted topics are gone by now
 }
 
 Result<> MasterPoller::tell_deletions(Session& session) {
@@ -192,7 +192,7 @@ Result<proto::Command> MasterPoller::call(const Session& session, proto::Command
   auto response = promise->get_future();
   rpc_.call(session.target.master,
             std::move(request),
-            kMasterPollerCallTimeout * patience_,
+            kMasterPollerCallTimeout * timeout_factor_,
             [promise](Result<net::RpcAnswer> answer) {
               if (answer.has_error()) {
                 promise->set_value(std::move(answer).error());
@@ -209,7 +209,7 @@ Result<proto::Command> MasterPoller::call(const Session& session, proto::Command
   Result<proto::Command> result = response.get();
   // Large tables on a narrow link would otherwise run out of time at every attempt.
   const bool late = result.has_error() && result.error().code == Errc::kTimeout;
-  patience_ = late ? std::min(2 * patience_, 8) : std::max(patience_ - 1, 1);
+  timeout_factor_ = late ? std::min(2 * timeout_factor_, 8) : std::max(timeout_factor_ - 1, 1);
   return result;
 }
 
@@ -239,9 +239,9 @@ Result<> MasterPoller::apply_deferred() {
   // Records come before the offsets that reflect them, and again after older ones.
   for (;;) {
     const std::uint64_t dispatched = d_.log.log_bounds().dispatched;
-    Result<> obeyed = metadata_.ordered() ? ok() : metadata_.obey_records(false);
+    Result<> applied = metadata_.ordered() ? ok() : metadata_.apply_records(false);
     if (!oldest_ || oldest_->log_end > dispatched) {
-      return obeyed;
+      return applied;
     }
     const Deferred due = *std::exchange(oldest_, std::exchange(newest_, std::nullopt));
     TENON_TRY(due.apply());
@@ -308,7 +308,8 @@ Result<> MasterPoller::return_commit(const Session& session, const LocalCommits:
   }
   return while_current(session, [&]() -> Result<> {
     metadata_.local_commits().forget(commit);
-    // Not forwards: this log may lack messages that the master's offset has passed.
+    // The offset only moves back, since this log may lack messages that the master's offset has
+    // passed.
     if (offset < commit.offset &&
         d_.offsets.query(commit.group, commit.topic, commit.queue_id) == commit.offset) {
       d_.offsets.commit(commit.group, commit.topic, commit.queue_id, offset);
@@ -356,9 +357,9 @@ Result<> MasterPoller::fetch_from_tenon(Session& session, bool hurry) {
   recorded_from_ = was_cut ? log_end : std::min(recorded_from_, log_end);
   TENON_TRY(while_current(session, [&]() -> Result<> {
     if (split < response.body.size()) {
-      // It replaces the newest, whose changes must not be lost.
+      // This progress replaces the newest deferred one, whose changes must not be lost.
       const auto progress =
-          newest_ && newest_->progress ? newest_->progress : std::make_shared<ToldProgress>();
+          newest_ && newest_->progress ? newest_->progress : std::make_shared<MasterProgress>();
       TENON_TRY(progress->add(std::string_view(response.body).substr(split)));
       const auto apply = [this, copied, progress] {
         metadata_.offsets_are_as_of(copied);
@@ -382,8 +383,8 @@ Result<> MasterPoller::fetch_from_tenon(Session& session, bool hurry) {
   return ok();
 }
 
-/// The next offset of every queue. Once our log is as long as the master's was after this, a queue
-/// that is still empty has lost its messages to retention, or had them before our log begins.
+/// Fetches the next offset of every queue. Once our log is as long as the master's was after this, a
+/// queue that is still empty has lost its messages to retention, or had them before our log begins.
 Result<std::string> MasterPoller::fetch_java_seeds(const Session& session) {
   SectionWriter seeds;
   const proto::TopicTable table = d_.topics.table();
@@ -454,7 +455,7 @@ Result<> MasterPoller::fetch_from_java(Session& session) {
     return ok();
   };
   return while_current(session, [&] {
-    if (seeding) {  // as the oldest, which no later one replaces
+    if (seeding) {  // seeds go into oldest_, which no later response replaces
       oldest_.reset();
       newest_.reset();
       session.seeded_from = before.min_phys;

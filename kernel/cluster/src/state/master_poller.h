@@ -1,6 +1,6 @@
-// A replica's thread towards the remoting port of its master. It returns the offsets that were
-// committed here, and, where the replication plug-in carries no metadata, fetches that: from a Tenon
-// master by a long poll, from a Java master every ten seconds.
+// MasterPoller is a replica's thread that calls the remoting port of its master. It returns the
+// offsets that were committed here, and, where the replication plug-in carries no metadata, fetches
+// that: from a Tenon master by a long poll, from a Java master every ten seconds.
 #pragma once
 
 #include "peers/peer_client.h"
@@ -23,22 +23,23 @@ namespace tenon::broker {
 class MasterPoller {
  public:
   struct Target {
-    std::string master{};  ///< empty: there is nobody to follow
+    std::string master{};  ///< The address is empty if there is nobody to follow.
     std::string self{};
     std::int64_t id = 0;
     std::uint64_t epoch = 0;
     friend bool operator==(const Target&, const Target&) = default;
   };
   struct State {
-    std::uint64_t master_epoch = 0;  ///< 0 for a Java master
-    std::int64_t synced_ms = 0;      ///< when the tables were last fetched; 0 = never
-    std::uint64_t synced_phys = 0;   ///< they list every topic that has a message below this
-    bool seeds_missing = false;      ///< the log began late, and some queues do not know where
-    std::optional<std::string> master_capabilities{};  ///< of a Tenon master that was polled
+    std::uint64_t master_epoch = 0;  ///< A Java master has epoch 0.
+    std::int64_t synced_ms = 0;      ///< The tables were last fetched at this time; 0 means never.
+    /// They list every topic that has a message below this position.
+    std::uint64_t synced_phys = 0;
+    bool seeds_missing = false;  ///< The log began late, and some queues lack their first offset.
+    std::optional<std::string> master_capabilities{};  ///< Only a Tenon master tells them.
     bool java_master = false;
   };
 
-  /// @param access_control  of this broker, which the master is told
+  /// @param access_control  whether this broker has it; the master is told
   MasterPoller(RoleDeps deps, Metadata& metadata, PeerClient& rpc, bool access_control);
   ~MasterPoller();
   MasterPoller(const MasterPoller&) = delete;
@@ -53,14 +54,14 @@ class MasterPoller {
   State state() const;
 
  private:
-  /// Positions that a master has told. They count only once our log is as long as its log was then:
+  /// The positions that a master has told count only once our log is as long as its log was then:
   /// otherwise a promotion would skip deliveries that never arrived here.
   struct Deferred {
     std::uint64_t log_end = 0;
     std::function<Result<>()> apply{};
-    std::shared_ptr<ToldProgress> progress{};  ///< of a Tenon master: what `apply` applies
+    std::shared_ptr<MasterProgress> progress{};  ///< With a Tenon master, `apply` applies this.
   };
-  /// What is known about one target; the thread's.
+  /// A session is what the poller knows about one target. Only the polling thread uses it.
   struct Session {
     Target target{};
     std::uint64_t serial = 0;
@@ -94,24 +95,24 @@ class MasterPoller {
   PeerClient& rpc_;
   const bool access_control_;
 
-  std::mutex apply_mutex_;  ///< taken before mutex_
-  std::optional<Deferred>
-      oldest_{};  ///< by apply_mutex_; kept so that a log that always lags gets one
+  std::mutex apply_mutex_;  ///< This mutex guards the next three, and is taken before mutex_.
+  /// The oldest stays, so that a log that always lags reaches one.
+  std::optional<Deferred> oldest_{};
   std::optional<Deferred> newest_{};
-  std::unique_ptr<MasterCopy> copy_{};  ///< by apply_mutex_; null if there is nobody to follow
+  std::unique_ptr<MasterCopy> copy_{};  ///< The copy is null if there is nobody to follow.
 
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   Target target_{};
-  std::atomic<std::uint64_t> serial_{0};  ///< of the target
-  std::uint64_t wanted_ = 0;              ///< calls of sync_now()
+  std::atomic<std::uint64_t> serial_{0};  ///< This number rises whenever the target changes.
+  std::uint64_t wanted_ = 0;              ///< sync_now() has been called so many times.
   std::uint64_t served_ = 0;
   bool stopping_ = false;
   State state_{};
   /// What a master had at the first contact may be the work of a broker that recorded no deletions.
   std::uint64_t recorded_from_ = TENON_NO_LIMIT;
-  std::uint64_t copied_ = 0;  ///< our log's end before the last request
-  int patience_ = 1;          ///< a factor for the timeout of a call; of thread_
+  std::uint64_t copied_ = 0;  ///< This log ended here before the last request.
+  int timeout_factor_ = 1;    ///< Only the polling thread uses this factor.
   std::thread thread_{};
 };
 

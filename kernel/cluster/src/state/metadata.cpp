@@ -16,7 +16,7 @@
 namespace tenon::broker {
 namespace {
 
-/// Less than the five seconds for which mqadmin waits.
+/// This time is less than the five seconds for which mqadmin waits.
 constexpr std::chrono::seconds kReplicaAccountsTimeout{3};
 
 }  // namespace
@@ -84,7 +84,7 @@ Result<> Metadata::remove_topic(const std::string& name, Held held) {
                                      std::move(held));
 }
 
-/// Ordered tables follow a record by a change, which has the new count too.
+/// Where changes are ordered, a proposal follows the record, and also has the new count of records.
 Result<> Metadata::carry_out(const DeletionLog::Record& record,
                              bool own,
                              Tenure tenure,
@@ -104,7 +104,7 @@ Result<> Metadata::carry_out(const DeletionLog::Record& record,
     }
   }
   proto::ConsumerOffsetTable count;
-  count.offsets[std::string(note_key(Note::kObeyed, {}, {}))][0] = record.offset + 1;
+  count.offsets[std::string(note_key(Note::kAppliedDeletions, {}, {}))][0] = record.offset + 1;
   change.add(SectionKind::kPutOffsets, proto::encode(count));
   proposals_.propose_offsets_now();
   return proposals_.propose_and_wait(change.take(), tenure, std::move(held));

@@ -1,6 +1,6 @@
-// All that a replica needs beside the log: topics, groups, their deletion, consumer offsets, queue
-// locks, accounts, the progress of the master's services and where queues begin. Exports it on a
-// master and applies it on a replica (sections.h).
+// Beside the log a replica needs metadata: topics, groups, their deletion, consumer offsets, queue
+// locks, accounts, the progress of the master's services and where queues begin. This class exports
+// it on a master and applies it on a replica (sections.h).
 //
 // Where the replication orders changes in its log, a creation or update takes effect on the leader at
 // once and is proposed before anybody can use it, so no message is committed ahead of its topic. A
@@ -56,8 +56,9 @@ class Metadata final : public Deletions {
         accounts_(deps.clock),
         proposals_(deps.log, deps.offsets, deps.clock) {}
 
-  /// Makes it the metadata of a replicated broker. @param propose  empty: replicas poll
-  /// @param state_kept  by the replication, so the files of the tables are only copies. Thread: start
+  /// Prepares replication. Thread: start
+  /// @param propose  empty if replicas poll
+  /// @param state_kept  the replication stores the state, so the tables' files are only copies
   Result<> replicate(Proposals::Propose propose, bool state_kept);
   bool ordered() const noexcept { return proposals_.connected(); }
 
@@ -67,12 +68,12 @@ class Metadata final : public Deletions {
   ChangeLists& change_lists() noexcept { return change_lists_; }
   ReplicaFeed& feed() noexcept { return feed_; }
 
-  /// How the tables' own files were read. Before the log recovers.
+  /// Notes how the tables' own files were read. Call it before the log recovers.
   void files_loaded(Result<> outcome);
 
-  // On a master.
+  // A master uses these functions.
 
-  /// Before it takes sends: from here on its offsets are the group's.
+  /// Makes this node's offsets the group's. A master calls it before it takes sends.
   void own_offsets();
   /// Waits until a fail-over cannot lose these accounts: a majority, or every replica, has them.
   Result<> await_accounts(Accounts::Version version);
@@ -84,7 +85,7 @@ class Metadata final : public Deletions {
   /// @param with_logged  false: without offsets and locks, if the followers have them from the log
   void export_progress(SectionWriter& out, bool with_logged = true) const;
   void export_snapshot(SectionWriter& out, std::uint64_t phys);
-  /// Differs whenever a table does. Thread: any.
+  /// The version differs whenever a table does. Thread: any.
   std::string tables_version() const {
     return tables_version(d_.topics.version(), d_.groups.version());
   }
@@ -95,17 +96,20 @@ class Metadata final : public Deletions {
   void watch(std::function<void()> wake);
   void wake_watchers();
 
-  // With ordered().
+  // These functions need ordered().
 
-  /// The stored state, empty if a snapshot will bring it, and the changes after it. During recovery.
+  /// Recovery passes the stored state, which is empty if a snapshot will bring it, and then each
+  /// change.
   Result<> restore(std::string_view state);
   Result<> replay(std::string_view change);
-  /// After recovery. @return the error of files_loaded(), unless the group's state makes up for it
+  /// Call it after recovery.
+  /// @return the error of files_loaded(), unless the group's state makes up for it
   Result<> recovered();
-  /// @return kCorrupt if it is made of files that were damaged; `out` stays empty if it is useless
+  /// @return kCorrupt if the state is made of files that were damaged; `out` stays empty if it is
+  /// useless
   Result<> export_state(std::string& out);
-  Result<> begin_term();         ///< before the gate opens
-  void propose_initial_state();  ///< with the gate open, before clients are let in
+  Result<> begin_term();         ///< Call it before the gate opens.
+  void propose_initial_state();  ///< Call it with the gate open, before clients are let in.
   void end_term();
   /// A follower that was upgraded has passed over the founding while it ran the earlier release. It
   /// sends the verb kRepeatState to the leader.
@@ -119,15 +123,16 @@ class Metadata final : public Deletions {
   /// @return nothing until the group writes deletion records
   std::optional<std::vector<Deletion>> unlogged_deletions() const;
 
-  // On a replica.
+  // A replica uses these functions.
 
-  /// False until the group's offsets have arrived in this store. Thread: any
+  /// Returns false until the group's offsets have arrived in this store. Thread: any
   bool has_offsets() const noexcept { return has_offsets_.load(); }
-  /// A committed change at log position `phys`. @param token  not 0 on the broker that proposed it
+  /// Applies a committed change at log position `phys`.
+  /// @param token  not 0 on the broker that proposed it
   Result<> apply_change(std::string_view change, std::uint64_t phys, tenon_token token);
   using AfterSection = std::function<Result<>(const Section&)>;
   Result<> adopt(std::string_view sections, const AfterSection& after = {});
-  void offsets_replaced();  ///< by the master's
+  void offsets_replaced();  ///< The master's offsets have replaced this node's.
   Result<> adopt_progress(std::string_view sections);
   Result<> adopt_snapshot(std::string_view sections);
   /// A Java master tells no deletions: what its table has lost is deleted as of `phys`, our end of
@@ -140,7 +145,7 @@ class Metadata final : public Deletions {
   void offsets_are_as_of(std::uint64_t phys) noexcept { offsets_as_of_ = phys; }
   std::uint64_t offsets_as_of() const noexcept { return offsets_as_of_; }
   bool has_late_deletions();
-  void forget_late_deletions();  ///< their positions mean nothing in another master's log
+  void forget_late_deletions();  ///< Their positions mean nothing in another master's log.
   /// Lists the topics that have messages from `phys` on but whose creation was never told.
   Result<> recover_topics(std::uint64_t phys);
   LocalCommits& local_commits() noexcept { return local_commits_; }
@@ -168,7 +173,7 @@ class Metadata final : public Deletions {
   Result<> drop_lmqs(std::span<tenon_lmq_deletion> lmqs);
   void drop_stale_lmq_offsets();
   Result<> copied(Result<> written) const;
-  // With state_mutex_.
+  // The caller of these holds state_mutex_.
   void take_state_from_tables();
   Result<> follow_state();
 
@@ -180,24 +185,27 @@ class Metadata final : public Deletions {
   ReplicaFeed feed_{d_, *this};
   bool state_kept_ = false;
 
-  std::mutex state_mutex_;  ///< held while a change is applied, to the state and to the tables
+  std::mutex state_mutex_;  ///< This mutex is held while a change goes to state and tables.
   GroupState state_{};
   enum class Source : std::uint8_t { kNone, kFiles, kGroup, kAwaited };
-  Source source_ = Source::kNone;  ///< of state_
+  Source source_ = Source::kNone;  ///< state_ has come from here.
   std::atomic<bool> lacks_state_{false};
   std::atomic<bool> has_offsets_{false};
-  std::atomic<bool> founded_{false};  ///< of state_, on a leader
-  /// A follower has asked for it in vain. It asks again before this steady time, unless it has got it.
+  std::atomic<bool> founded_{false};  ///< A leader reads state_.founded here without the lock.
+  /// A follower has asked for the state in vain. It asks again before this steady time, unless it has
+  /// got it.
   std::atomic<std::int64_t> state_wanted_until_ms_{0};
   Result<> files_ = ok();
-  bool used_backup_ = false;  ///< for topics or groups
+  bool used_backup_ = false;  ///< The topics or the groups were read from a backup.
 
   std::mutex mutex_;
   std::vector<std::function<void()>> watchers_{};
   std::map<std::string, std::uint64_t> late_deletions_{};
-  std::deque<std::pair<std::string, std::uint64_t>> recent_lmqs_{};  ///< deleted, and where
+  /// These LMQs were deleted last, at these log positions.
+  std::deque<std::pair<std::string, std::uint64_t>> recent_lmqs_{};
   std::uint64_t lmqs_deleted_ = 0;
-  const std::uint64_t started_ns_ = d_.clock.mono_ns();  ///< tells this process from others
+  /// This time tells this process from others.
+  const std::uint64_t started_ns_ = d_.clock.mono_ns();
   std::atomic<std::uint64_t> offsets_as_of_{TENON_NO_LIMIT};
 };
 

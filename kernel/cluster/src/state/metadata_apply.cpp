@@ -252,7 +252,7 @@ Result<> Metadata::apply_change(std::string_view change, std::uint64_t phys, ten
   return ok();
 }
 
-/// Offsets and locks in it are for followers of release 1.0.1, once the log has them.
+/// Once the log has offsets and locks, those in the progress are only for followers of release 1.0.1.
 Result<> Metadata::adopt_progress(std::string_view sections) {
   TENON_TRY(const auto parts, read_sections(sections));
   const std::scoped_lock lock(state_mutex_);
@@ -352,7 +352,7 @@ Result<> Metadata::recover_topics(std::uint64_t phys) {
     const std::string& topic = queue.first;
     if (grown > 0 && !is_light_name(topic) && !d_.topics.is_system(topic) &&
         !d_.topics.not_sendable(topic) && d_.topics.find(topic) == nullptr) {
-      queue_counts[topic] = static_cast<std::int32_t>(queue.second) + 1;  // ascending
+      queue_counts[topic] = static_cast<std::int32_t>(queue.second) + 1;  // the ids ascend
     }
   }
   for (const auto& [topic, queues] : queue_counts) {

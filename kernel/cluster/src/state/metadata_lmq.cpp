@@ -46,7 +46,7 @@ Result<> Metadata::drop_lmqs(std::span<tenon_lmq_deletion> lmqs) {
     return ok();
   }
   const auto forget = [this](std::string_view name, bool fresh) -> Result<> {
-    if (fresh || state_.founded) {  // as in drop_messages()
+    if (fresh || state_.founded) {  // drop_messages() has the same rule
       drop_offsets_of_topic(name);
       TENON_TRY(copied(forget_topic(name)));
     }

@@ -48,7 +48,7 @@ Result<> Metadata::recovered() {
     return files_;
   }
   if (files_.has_error() && source_ == Source::kAwaited) {
-    TENON_TRY(copied(d_.topics.replace(d_.topics.table())));  // adds those of every broker
+    TENON_TRY(copied(d_.topics.replace(d_.topics.table())));  // this adds the built-in topics
     TENON_TRY(copied(d_.groups.replace(d_.groups.table())));
   }
   if (files_.has_error()) {
@@ -57,7 +57,7 @@ Result<> Metadata::recovered() {
              std::exchange(files_, ok()).error().detail);
   }
   if (source_ == Source::kAwaited) {
-    take_state_from_tables();  // for its readers, until the snapshot comes
+    take_state_from_tables();  // readers need a state until the snapshot comes
     return ok();
   }
   has_offsets_ = state_.founded || d_.offsets.origin() != TableOrigin::kNowhere;
@@ -106,7 +106,7 @@ Result<> Metadata::follow_state() {
   const proto::TopicTable own = d_.topics.table();
   proto::TopicTable topics = state_.topics;
   for (const auto& [name, topic] : own.topics) {
-    if (d_.topics.is_system(name)) {  // they follow from this node's configuration
+    if (d_.topics.is_system(name)) {  // system topics follow from this node's configuration
       topics.topics.try_emplace(name, topic);
     }
   }
@@ -153,7 +153,7 @@ void Metadata::propose_initial_state() {
   const bool founded = state_.founded;
   const bool knows_accounts = accounts_.in_force_are(state_.accounts);
   lock.unlock();
-  proposals_.propose_offsets_now();  // those that were moved back come before the next message
+  proposals_.propose_offsets_now();  // offsets that were moved back precede the next message
   if (founded && !knows_accounts) {
     SectionWriter accounts;
     accounts_.export_to(accounts);

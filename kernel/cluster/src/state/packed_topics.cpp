@@ -35,7 +35,7 @@ Result<> set_packed(Topics& topics, const proto::TopicConfig& old) {
   return topics.adopt(std::move(next));
 }
 
-/// Collects the queues that messages are meant for, and that the table lacks.
+/// This class collects the queues that messages are meant for, and that the table lacks.
 class MissingQueues {
  public:
   MissingQueues(const Log& log, Topics& topics, bool widens)
@@ -46,7 +46,8 @@ class MissingQueues {
   void note(const proto::MessageView& m, std::uint64_t phys) {
     std::string_view name = m.topic;
     std::int32_t id = m.queue_id;
-    const bool waits = topics_.not_sendable(name);  // elsewhere a client could name any topic
+    // Only a waiting message's real topic counts; elsewhere a client could name any.
+    const bool waits = topics_.not_sendable(name);
     if (waits) {
       name = proto::find_property(m.properties, proto::prop::kRealTopic).value_or("");
       const auto text = proto::find_property(m.properties, proto::prop::kRealQueueId);
@@ -110,7 +111,7 @@ Result<> recover_packed_topics(const Log& log,
       const bool is_record = load_be<std::uint64_t>(&bytes[at + kPositionAt]) == phys + at &&
                              proto::decode_message(bytes.subspan(at), m).has_value();
       if (!is_record && is_short) {
-        break;  // the next piece begins with it
+        break;  // the next piece begins with this record
       }
       const TopicPtr topic =
           is_record && proto::is_packed_batch(m) ? topics.find(m.topic) : nullptr;

@@ -12,10 +12,11 @@
 namespace tenon::broker {
 namespace {
 
-/// Beyond the time-out: a change may have none, or wait for the one before it.
+/// A caller waits this much beyond the timeout, since a change may have none, or may wait for
+/// another.
 constexpr std::chrono::seconds kCommitWaitSlack{7};
 
-/// Empty if nothing has changed.
+/// The result is empty if nothing has changed.
 std::string encode_changes(const Offsets::Changes& changes) {
   if (changes.dropped.empty() && changes.table.offsets.empty()) {
     return {};

@@ -1,4 +1,5 @@
-// What a leader puts into the log beside messages, where the replication orders such changes.
+// Proposals are what a leader puts into the log beside messages, where the replication orders such
+// changes.
 #pragma once
 
 #include "log/log.h"
@@ -36,15 +37,16 @@ class Proposals {
         clock_(clock) {}
 
   void connect(Propose propose) { propose_ = std::move(propose); }  ///< Thread: start
-  /// How long a change waits for its commit.
+  /// Sets how long a change waits for its commit.
   void set_timeout(std::chrono::milliseconds timeout) noexcept { timeout_ = timeout; }
   bool connected() const noexcept { return static_cast<bool>(propose_); }
 
-  /// For a change that a later proposal confirms. Does nothing unless this broker leads: a replica's
-  /// tables return to the committed state before it does.
+  /// Proposes a change that a later proposal confirms. Does nothing unless this broker leads: a
+  /// replica's tables return to the committed state before it does.
   void propose_ahead(std::string_view change) { static_cast<void>(enqueue(change, log_.tenure())); }
   void propose(std::string_view change, Tenure tenure, Waiters::Done done);
-  /// Only if all that was proposed before is committed. It must change nothing, and may be rejected.
+  /// Proposes only if all earlier changes are committed. The change must alter nothing, and may be
+  /// rejected.
   [[nodiscard]] bool propose_if_idle(std::string_view change, Tenure tenure);
   /// @param kept  released when the outcome is known, also if that is after the return
   Result<> propose_and_wait(std::string_view change,
@@ -54,7 +56,7 @@ class Proposals {
   /// Proposes the offsets that have changed, unless the last such change is still under way.
   void propose_offsets() { propose_offsets(false); }
   void propose_offsets_now() { propose_offsets(true); }
-  /// For all offsets as they are now. Callers share one change.
+  /// Calls `done` once all present offsets are committed. Callers share one change.
   void when_offsets_committed(Tenure tenure, Waiters::Done done);
   Result<> await_offsets(Tenure tenure);
 
@@ -76,13 +78,13 @@ class Proposals {
   const Clock& clock_;
   Propose propose_{};
   std::atomic<std::chrono::milliseconds> timeout_{std::chrono::seconds(3)};
-  Waiters waiters_{};  ///< by token
+  Waiters waiters_{};  ///< They wait for tokens.
 
-  std::mutex offsets_mutex_;  ///< changes of offsets keep their order; taken before mutex_
+  std::mutex offsets_mutex_;  ///< This mutex orders changes of offsets, and is taken before mutex_.
   int offsets_under_way_ = 0;
   std::vector<std::pair<Tenure, Waiters::Done>> offset_waiters_{};
 
-  std::mutex mutex_;  ///< tokens rise in the order of the log
+  std::mutex mutex_;  ///< This mutex makes tokens rise in the order of the log.
   tenon_token last_token_ = 0;
   std::atomic<tenon_token> committed_{0};
 };

@@ -13,12 +13,13 @@ namespace tenon::broker {
 namespace {
 
 constexpr std::size_t kFedReplicasMax = 64;
-/// Longer than a replica waits for a response on a narrow link.
+/// This time is longer than a replica waits for a response on a narrow link.
 constexpr std::int64_t kFedReplicaSilentMs = 120'000;
 /// All locks are sent again, or the replica's copies would lapse.
 constexpr std::int64_t kLocksRepeatMs = 10'000;
 
-/// The body of kChangedTopics or kChangedGroups. @return nothing if the whole table must be sent
+/// Encodes the body of kChangedTopics or kChangedGroups.
+/// @return nothing if the whole table must be sent
 template <class T, class Table, class Entries>
 std::optional<std::string> encode_table_changes(const TableSnapshot<T>& sent,
                                                 const TableSnapshot<T>& now,

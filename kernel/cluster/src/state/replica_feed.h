@@ -1,5 +1,6 @@
-// What a master sends to the replicas that poll it. Each response has a token. A replica that names
-// the last one gets only the changes since then, and any other gets everything (see master_copy.h).
+// The feed is what a master sends to the replicas that poll it. Each response has a token. A replica
+// that names the last one gets only the changes since then, and any other gets everything (see
+// master_copy.h).
 #pragma once
 
 #include "role/role_deps.h"
@@ -22,24 +23,24 @@ class ReplicaFeed {
     std::string_view address{};
     std::string_view tables_version{};
     std::string_view token{};
-    bool reads_changes = false;  ///< releases up to 1.3.0 need the whole of what has changed
+    bool reads_changes = false;  ///< Releases up to 1.3.0 need whole tables instead.
   };
   struct Response {
     std::string tables_version{};
     std::string token{};
-    std::string progress{};  ///< sections; empty if there is no news
+    std::string progress{};  ///< These sections are empty if there is no news.
   };
 
   ReplicaFeed(const RoleDeps& deps, Metadata& metadata)
       : d_(deps),
         metadata_(metadata) {}
 
-  /// @param now  gets what counts at once
+  /// @param now  gets the sections that need not wait for the log
   Response respond(const Poll& poll, SectionWriter& now);
   void forget_silent();
 
  private:
-  /// What a replica has, once it has applied the response with that token.
+  /// A replica has this state once it has applied the response with that token.
   struct Sent {
     std::string token{};
     TableSnapshot<Topic> topics{};
@@ -54,9 +55,10 @@ class ReplicaFeed {
 
   const RoleDeps& d_;
   Metadata& metadata_;
-  const std::uint64_t started_ns_ = d_.clock.mono_ns();  ///< tells this process from others
+  /// This time tells this process from others.
+  const std::uint64_t started_ns_ = d_.clock.mono_ns();
   std::mutex mutex_{};
-  std::map<std::string, Sent> replicas_{};  ///< by address
+  std::map<std::string, Sent> replicas_{};  ///< The key is the replica's address.
   std::uint64_t responses_ = 0;
 };
 

@@ -1,5 +1,5 @@
-// The form in which metadata travels between brokers and lies in a Raft log: a version byte (1), then
-// sections of a kind (1 byte), a length (4 bytes, big-endian) and a body.
+// Metadata has one form between brokers and in a Raft log: a version byte (1), then sections of a
+// kind (1 byte), a length (4 bytes, big-endian) and a body.
 #pragma once
 
 #include "tenon/base/result.h"
@@ -11,7 +11,8 @@
 
 namespace tenon::broker {
 
-/// The numbers are stored: add, never change. A reader skips kinds that it does not know.
+/// The numbers are stored: add, never change. A reader skips kinds that it does not know. Each
+/// comment describes the section's body.
 enum class SectionKind : std::uint8_t {
   kTopics = 1,              ///< the whole table, as JSON
   kGroups = 2,              ///< the whole table, as JSON
@@ -47,7 +48,7 @@ struct Section {
   std::string_view body{};
 };
 
-/// Queue id (4 bytes), value (8 bytes), topic.
+/// The encoding has the queue's id (4 bytes), the value (8 bytes) and the topic.
 struct QueueValue {
   std::string_view topic{};
   std::uint32_t queue_id = 0;
@@ -65,7 +66,7 @@ class SectionWriter {
   std::string bytes_;
 };
 
-/// Views into `bytes`. @return kIncompatible for another version, kCorrupt
+/// The sections are views into `bytes`. @return kIncompatible for another version, kCorrupt
 Result<std::vector<Section>> read_sections(std::string_view bytes);
 Result<QueueValue> read_queue_value(std::string_view body);
 

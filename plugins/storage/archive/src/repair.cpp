@@ -126,14 +126,14 @@ Result<> Repair::inspect(bool troubled) {
     return ok();
   }
   listed_ms_ = now_ms;
-  auto looked = without_exceptions([&] { return look(known); });
-  if (!looked) {
+  auto checked = without_exceptions([&] { return check_catalog(known); });
+  if (!checked) {
     listed_ms_.reset();
   }
-  return looked;
+  return checked;
 }
 
-Result<> Repair::look(const ArchiveState& known) {
+Result<> Repair::check_catalog(const ArchiveState& known) {
   const Catalog& catalog = *known.catalog;
   const std::string root = catalog.self.root();
   TENON_TRY(const auto catalogs, context_.bucket.list(root + "catalog/"));

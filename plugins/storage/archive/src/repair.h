@@ -30,7 +30,7 @@ class Repair {
   using Listing = std::span<const ListedObject>;
 
   bool may_write(const ArchiveState& known);
-  Result<> look(const ArchiveState& known);
+  Result<> check_catalog(const ArchiveState& known);
   Result<std::string> find_damage(const Catalog& catalog, Listing catalogs);
   Result<> replace(const ArchiveState& known, Catalog next, bool declared_lost);
   Result<> replace_lost(const ArchiveState& known, Catalog next, Listing all);

@@ -307,7 +307,7 @@ TEST_SUITE("broker/role") {
     REQUIRE(a.log->catch_up(a.log->tenure()).has_value());
     REQUIRE(a.log->open_gate(Gate::kOpen, a.log->tenure()));
     REQUIRE(a.topics.find("T") != nullptr);
-    auto obeyed = std::async(std::launch::async, [&] { return a.metadata.obey_records(true); });
+    auto obeyed = std::async(std::launch::async, [&] { return a.metadata.apply_records(true); });
     REQUIRE(tenon::test::wait_until([&] { return a.pending() == 1; }));
     a.commit(b);
     CHECK(obeyed.get().has_value());
@@ -315,7 +315,7 @@ TEST_SUITE("broker/role") {
     CHECK(b.topics.find("T") == nullptr);
     CHECK(a.offsets.query("G", "T", 0) == -1);
     CHECK(put_one(*a.log, "T").queue_offset == 0);
-    CHECK(a.metadata.obey_records(true).has_value());
+    CHECK(a.metadata.apply_records(true).has_value());
     CHECK(a.pending() == 0);
   }
 
