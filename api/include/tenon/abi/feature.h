@@ -207,10 +207,23 @@ typedef struct tenon_host_feature {
    * have reached elsewhere, beyond the present ends of the queues. The broker will send them back to
    * those ends, as after a fail-over that has lost messages. NOT_LEADER. */
   TENON_FN(tenon_status, note_cut, void* ctx);
+  /* [any-thread] Since 1.6. The broker removes from the response to a pending pop or peek each record
+   * that an interceptor withholds. This function tells that beforehand. DENIED: the record is withheld,
+   * and *response_code and err say why. UNCHANGED: this request's records are not checked at all. */
+  TENON_FN(tenon_status,
+           may_deliver,
+           void* ctx,
+           tenon_token ticket,
+           tenon_bytes record,
+           int32_t* response_code,
+           tenon_error* err);
 } tenon_host_feature;
 
 /* tenon_feature.caps, since 1.5: arrived may get a packed batch as one entry with TENON_WHOLE_BATCH. */
 enum { TENON_FEATURE_WHOLE_BATCHES = 1 };
+/* tenon_feature.caps, since 1.6: the feature calls route when it delivers a message that it has diverted.
+ * Without this flag, the broker rejects a diverted send that asks for a delay or a transaction. */
+enum { TENON_FEATURE_ROUTES = 2 };
 
 /* Required: attach. Features are asked in the order of the configuration, the default ones last. The
  * pairs of tenon_plugin.status join the broker's runtime table. */
@@ -326,7 +339,7 @@ typedef struct tenon_feature {
   TENON_FN(tenon_status, check_group, void* self, tenon_str group, tenon_error* err);
 } tenon_feature;
 
-TENON_ASSERT_SIZE(tenon_host_feature, 336);
+TENON_ASSERT_SIZE(tenon_host_feature, 344);
 TENON_ASSERT_SIZE(tenon_feature, 176);
 
 TENON_EXTERN_C_END

@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <set>
@@ -17,6 +18,8 @@
 #include <unordered_map>
 
 namespace tenon::broker {
+
+class Clearance;
 
 /// A feature's response to a claimed request; see tenon_exchange.
 struct Served {
@@ -36,7 +39,8 @@ struct PendingRequest {
   std::int32_t opaque = 0;
   std::function<void(const net::ConnectionPtr&, Served)> respond{};
   const Feature* feature = nullptr;
-  PermitPtr permit{};  ///< of a long poll
+  PermitPtr permit{};                            ///< of a long poll
+  std::shared_ptr<const Clearance> clearance{};  ///< It is null if no record is withheld.
 };
 
 /// Thread: any.
@@ -48,6 +52,7 @@ class PendingRequests {
   // As in tenon_host_feature.
   tenon_status respond(tenon_token ticket, const tenon_response& response);
   tenon_status can_respond(tenon_token ticket) const;
+  std::shared_ptr<const Clearance> clearance_of(tenon_token ticket) const;
 
   /// Tells the features of a connection's requests whose opaque is in [first, last].
   void cancel(const net::Connection& connection, std::int32_t first, std::int32_t last) const;

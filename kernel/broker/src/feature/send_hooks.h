@@ -73,6 +73,8 @@ class SendHooks {
  private:
   /// The remark if the message needs a feature that is not loaded.
   std::optional<std::string> unmet(FeatureSet concerned, const tenon_record& record) const;
+  /// A diversion is rejected if it keeps the message from a later feature that the message needs.
+  std::optional<SendRejection> check_diversion(std::string_view topic, const SendPlan& plan) const;
 
   std::vector<const Feature*> features_{};
   Triggers triggers_{};
