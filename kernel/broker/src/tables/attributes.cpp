@@ -304,6 +304,17 @@ void AttributeRules<Config>::add_needs(const Config& config, std::set<std::strin
 }
 
 template <class Config>
+std::string AttributeRules<Config>::unsupported_in(const Config& config) const {
+  const auto stored = stored_attributes(config.extra.contains(kInForceMember) ? &config : nullptr);
+  for (const auto& [key, value] : stored.in_force) {
+    if (const AttributeRule* const rule = rule_for(rules_, key); rule == nullptr || !rule->guard) {
+      return fmt::format("attribute {} of {}", excerpt(key), excerpt(config.name));
+    }
+  }
+  return {};
+}
+
+template <class Config>
 void AttributeRules<Config>::warn_of_ignored(const Config& config) const {
   const StoredAttributes stored = stored_attributes(&config);
   for (const auto& [key, value] : stored.all) {

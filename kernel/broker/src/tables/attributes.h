@@ -73,6 +73,8 @@ class AttributeRules {
   std::uint32_t triggers_of(const Config& config) const;
   /// Adds the capabilities of this node on which its attributes in force rely.
   void add_needs(const Config& config, std::set<std::string>& needs) const;
+  /// Returns an attribute in force that no plug-in of this node has declared, or nothing.
+  std::string unsupported_in(const Config& config) const;
   /// Logs the guarded attributes that it has, but that are without effect.
   void warn_of_ignored(const Config& config) const;
 

@@ -20,6 +20,7 @@ struct StoredRole {
   std::uint64_t epoch = 0;  ///< Each promotion in the group raises the epoch.
   /// These replicas, given by address and id, may have succeeded this broker.
   std::map<std::string, std::int64_t> replicas{};
+  std::uint64_t tables_at = 0;  ///< The tables describe the log at least up to this position.
   friend bool operator==(const StoredRole&, const StoredRole&) = default;
 };
 
