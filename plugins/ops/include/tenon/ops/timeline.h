@@ -48,6 +48,7 @@ struct Timeline {
   std::vector<GroupView> groups{};
   std::size_t groups_left_out = 0;    ///< too many, or not permitted
   std::vector<Delivery> scheduled{};  ///< an offset id as the key names only one of them
+  std::int64_t half_phys = -1;        ///< of its newest half message, at the broker of `message`
 };
 
 struct TraceQuery {

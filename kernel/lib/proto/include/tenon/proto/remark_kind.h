@@ -27,6 +27,7 @@ enum class RemarkKind : std::uint8_t {
   kRolledBack,         ///< a commit came after the rollback
   kStillLoading,       ///< the storage has not fetched the data in time, and goes on
   kUnknownPart,        ///< of a summary
+  kNoHalfMessage,      ///< at the position that the request names
 };
 
 /// It is not called "cause", because released tools read that field of tenon.auth.acl everywhere.
