@@ -337,10 +337,24 @@ typedef struct tenon_feature {
    * or clone its offsets. A failure rejects it with the text of err. It is not called for pulls, claimed
    * requests and those of invoke. Be short, and call no [worker] function. */
   TENON_FN(tenon_status, check_group, void* self, tenon_str group, tenon_error* err);
+  /* [worker] Since 1.6, on a master, before the broker checks a request that creates or changes a topic.
+   * topic->after has the requested settings without attributes. The key of each change begins with a
+   * sign: "+" sets, "-" removes, and "=" sets but confirms no stored value, as in a table that a tool
+   * sends back. With OK, the pairs that were put into out replace the changes. A "?" in front of a sign
+   * drops that change unless every node supports it. UNCHANGED keeps the changes, and a failure rejects
+   * the request. The table is not locked, so rules belong into check_attributes. */
+  TENON_FN(tenon_status,
+           amend_attributes,
+           void* self,
+           const tenon_attribute_change* topic,
+           const tenon_kv* changes,
+           size_t n,
+           const tenon_sink* out,
+           tenon_error* err);
 } tenon_feature;
 
 TENON_ASSERT_SIZE(tenon_host_feature, 344);
-TENON_ASSERT_SIZE(tenon_feature, 176);
+TENON_ASSERT_SIZE(tenon_feature, 184);
 
 TENON_EXTERN_C_END
 

@@ -135,7 +135,10 @@ enum {
    * have the same value: what is in the first alone came with a store or from a RocketMQ master. */
   TENON_ATTRIBUTE_GUARDED = 4,
   /* Every send to a topic that has it, in force if GUARDED, counts as having a trigger. */
-  TENON_ATTRIBUTE_TRIGGER = 8
+  TENON_ATTRIBUTE_TRIGGER = 8,
+  /* Since 1.6, with GUARDED. While it is in force, a consumer group that asks for its offset in the
+   * topic and has none gets that of the oldest message. */
+  TENON_ATTRIBUTE_FROM_OLDEST = 16
 };
 
 /* An attribute that operators may set on topics or consumer groups. Since 1.4. */

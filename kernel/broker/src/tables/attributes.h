@@ -55,10 +55,19 @@ class AttributeRules {
   using Check = std::function<Result<>(
       std::string_view name, std::string_view before, std::string_view after)>;
 
+  /// As tenon_feature.amend_attributes.
+  using Amend = std::function<Result<>(const Config* old, const Config& next, AttributeChanges&)>;
+
   AttributeRules();
   bool add(AttributeRule rule);  ///< @return false if its key is taken
   void add_check(Check check) { checks_.push_back(std::move(check)); }
+  void add_amend(Amend one) { amends_.push_back(std::move(one)); }
 
+  /// Lets the features amend the changes of a request. It may block; see ask_guards().
+  Result<> amend(const Config* old,
+                 const Config& next,
+                 AttributeChanges& changes,
+                 std::set<std::string>& asked) const;
   /// Asks the guards of what the changes would put in force. Before apply(), outside of all locks.
   /// @param old  null for a new entry. @param asked  the keys that have passed in this request
   Result<> ask_guards(const Config* old,
@@ -71,6 +80,7 @@ class AttributeRules {
   bool names_guarded(const AttributeChanges& changes) const;
   /// The features that see every send to this topic, as a FeatureSet.
   std::uint32_t triggers_of(const Config& config) const;
+  bool starts_from_oldest(const Config& config) const;  ///< See TENON_ATTRIBUTE_FROM_OLDEST.
   /// Adds the capabilities of this node on which its attributes in force rely.
   void add_needs(const Config& config, std::set<std::string>& needs) const;
   /// Returns an attribute in force that no plug-in of this node has declared, or nothing.
@@ -81,6 +91,7 @@ class AttributeRules {
  private:
   std::vector<AttributeRule> rules_{};
   std::vector<Check> checks_{};
+  std::vector<Amend> amends_{};
 };
 
 /// The attribute message.type; NORMAL if the topic has none.

@@ -215,6 +215,7 @@ struct Feature {
     TENON_BIND_OPTIONAL(detailed_metrics);
     TENON_BIND_OPTIONAL(holds);
     TENON_BIND_OPTIONAL(check_group);
+    TENON_BIND_OPTIONAL(amend_attributes);
     return t;
   }
 };
