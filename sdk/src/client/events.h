@@ -4,6 +4,7 @@
 #include "client/serial_worker.h"
 
 #include "tenon/base/clock.h"
+#include "tenon/base/locks.h"
 #include "tenon/proto/command.h"
 #include "tenon/sdk/events.h"
 #include "tenon/sdk/statistics.h"
@@ -12,7 +13,6 @@
 #include <deque>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <tuple>
 #include <vector>
@@ -37,18 +37,19 @@ class Events {
   std::vector<ServerStatistics> servers() const;
 
  private:
-  bool is_repetition(const Event& event);  ///< under mutex_
+  bool is_repetition(const Event& event) TENON_REQUIRES(mutex_);
   void deliver();
 
   using Subject = std::tuple<EventKind, std::string, std::string, std::string>;
 
   const Clock& clock_;
   std::recursive_mutex calling_;  ///< held while the callback runs, which may replace itself
-  mutable std::mutex mutex_;
-  std::shared_ptr<const EventCallback> callback_;
-  std::deque<Event> waiting_;
-  std::map<Subject, std::uint64_t> last_seen_ns_;  ///< of failures that may last
-  std::map<std::string, ServerStatistics> servers_;
+  mutable Mutex mutex_;
+  std::shared_ptr<const EventCallback> callback_ TENON_GUARDED_BY(mutex_);
+  std::deque<Event> waiting_ TENON_GUARDED_BY(mutex_);
+  std::map<Subject, std::uint64_t> last_seen_ns_
+      TENON_GUARDED_BY(mutex_);  ///< of failures that may last
+  std::map<std::string, ServerStatistics> servers_ TENON_GUARDED_BY(mutex_);
   SerialWorker worker_;  ///< the last member: it is joined first
 };
 

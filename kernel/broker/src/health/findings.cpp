@@ -53,7 +53,7 @@ void Findings::round() {
     began_ms[finding.id] = began_ms_.try_emplace(finding.id, now_ms).first->second;
   }
   began_ms_ = std::move(began_ms);
-  std::erase_if(list, [&](const Finding& finding) {
+  std::erase_if(list, [&](const Finding& finding) TENON_REQUIRES(round_mutex_) {
     return std::chrono::milliseconds(now_ms - began_ms_[finding.id]) < finding.grace;
   });
   std::ranges::stable_sort(list, std::ranges::greater{}, &Finding::severity);

@@ -4,12 +4,12 @@
 
 #include "tenon/base/clock.h"
 #include "tenon/base/finding.h"
+#include "tenon/base/locks.h"
 
 #include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -45,12 +45,13 @@ class Findings {
   void publish(std::vector<Finding> list);
 
   const Clock& clock_;
-  std::mutex round_mutex_;
-  std::vector<Source> sources_{};                   ///< by round_mutex_
-  std::map<std::string, std::int64_t> began_ms_{};  ///< by round_mutex_; steady time of each id
-  mutable std::mutex mutex_;
-  std::optional<std::vector<Finding>> list_{};
-  std::int64_t listed_ms_ = 0;  ///< steady
+  Mutex round_mutex_;
+  std::vector<Source> sources_ TENON_GUARDED_BY(round_mutex_){};
+  std::map<std::string, std::int64_t> began_ms_
+      TENON_GUARDED_BY(round_mutex_){};  ///< steady time of each id
+  mutable Mutex mutex_;
+  std::optional<std::vector<Finding>> list_ TENON_GUARDED_BY(mutex_){};
+  std::int64_t listed_ms_ TENON_GUARDED_BY(mutex_) = 0;  ///< steady
 };
 
 }  // namespace tenon::broker

@@ -65,6 +65,7 @@ TrustedTime::TrustedTime(const Clock& clock,
 }
 
 void TrustedTime::log_recovered() {
+  const std::scoped_lock file(file_mutex_);
   const std::scoped_lock lock(mutex_);
   newest_ms_ = log_.recovered_store_ms();
   log_end_ = log_.log_bounds().end;

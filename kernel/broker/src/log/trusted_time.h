@@ -7,11 +7,11 @@
 #include "log/log.h"
 
 #include "tenon/base/clock.h"
+#include "tenon/base/locks.h"
 
 #include <atomic>
 #include <cstdint>
 #include <filesystem>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
@@ -56,15 +56,15 @@ class TrustedTime final : public ArrivalListener {
   std::atomic<std::int64_t> newest_ms_{0};        ///< The newest record of any node has this time.
   std::atomic<std::int64_t> went_back_to_ms_{0};  ///< Store times fell to this; now_ms() resets it.
 
-  std::mutex mutex_;
-  TrustedTimes times_;
-  std::uint64_t log_end_ = TENON_NO_LIMIT;
-  std::int64_t asked_ms_;  ///< now_ms() was last called at this steady time.
+  Mutex mutex_;
+  TrustedTimes times_ TENON_GUARDED_BY(mutex_);
+  std::uint64_t log_end_ TENON_GUARDED_BY(mutex_) = TENON_NO_LIMIT;
+  std::int64_t asked_ms_ TENON_GUARDED_BY(mutex_);  ///< now_ms() was last called at this steady time.
 
-  std::mutex file_mutex_;
-  std::int64_t stored_ms_ = 0;
-  bool stored_behind_ = false;
-  bool doubts_ = false;  ///< The trusted time lags, and the broker has logged that.
+  Mutex file_mutex_;
+  std::int64_t stored_ms_ TENON_GUARDED_BY(file_mutex_) = 0;
+  bool stored_behind_ TENON_GUARDED_BY(file_mutex_) = false;
+  bool doubts_ TENON_GUARDED_BY(file_mutex_) = false;  ///< The broker has logged that the time lags.
 };
 
 }  // namespace tenon::broker

@@ -199,7 +199,7 @@ void Deletions::log_known() {
   if (!lock || !records_.usable() || d_.log.is_replica() || !d_.log.writable()) {
     return;
   }
-  if (last_failure_.first != tenure) {
+  if (const std::scoped_lock reading(failure_mutex_); last_failure_.first != tenure) {
     tend_at_ns_ = tend_pause_ns_ = 0;
   }
   if (d_.clock.mono_ns() < tend_at_ns_ || (!unrecorded_.exchange(false) && tended_ == tenure)) {

@@ -15,11 +15,11 @@
 #include "role/role_deps.h"
 
 #include "tenon/abi/plugin.h"
+#include "tenon/base/locks.h"
 
 #include <atomic>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <set>
 #include <span>
 #include <string>
@@ -52,7 +52,8 @@ class Deletions {
   /// As tenon_host_feature.delete_lmqs.
   Result<> delete_lmqs(std::span<tenon_lmq_state> lmqs, Tenure tenure);
 
-  void log_recovered() { count_ = records_.bounds().max_offset; }  ///< Thread: start
+  /// Thread: start
+  void log_recovered() TENON_UNCHECKED { count_ = records_.bounds().max_offset; }
   /// Brings the tables in line with the records that are dispatched.
   /// @param to_lead  no later chance comes, so an error is logged and its record passed over
   Result<> apply_records(bool to_lead);
@@ -73,7 +74,8 @@ class Deletions {
   virtual Result<> remove_lmqs(std::span<tenon_lmq_deletion> lmqs, Tenure tenure, Held held);
 
   /// Does what a record says that this master has written. @param own  by this process, just now
-  virtual Result<> carry_out(const DeletionLog::Record& record, bool own, Tenure tenure, Held held);
+  virtual Result<> carry_out(const DeletionLog::Record& record, bool own, Tenure tenure, Held held)
+      TENON_REQUIRES(records_mutex_);
   virtual bool records_groups() const noexcept { return false; }
   virtual void lmqs_deleted(std::span<const tenon_lmq_deletion> /*lmqs*/) {}
   virtual void tables_changed() {}
@@ -97,6 +99,7 @@ class Deletions {
 
   const RoleDeps d_;
   DeletionLog records_{d_.log};
+  Mutex records_mutex_;  ///< One thread writes or applies records.
 
  private:
   Result<> erase_topic(const std::string& name, bool listed);
@@ -104,27 +107,28 @@ class Deletions {
   Result<std::uint32_t> drop_unlisted_queues();
   /// Records and carries out the first of these. @return how many; the log takes no record for the others
   Result<std::size_t> record(std::span<const Deletion> deletions, Tenure tenure, const Held& held);
-  // With records_mutex_.
-  Result<> begin_records(Tenure tenure);
-  Result<> log_earlier(std::span<const Deletion> earlier, Tenure tenure);
-  void set_count(std::int64_t count);
-  void note_misread(std::span<const Deletion> earlier);
-  void note_misread(std::string_view topic, std::int32_t queue_id);
-  void log_known();
-  // Without it: features are told, which may be deleting.
+  Result<> begin_records(Tenure tenure) TENON_REQUIRES(records_mutex_);
+  Result<> log_earlier(std::span<const Deletion> earlier, Tenure tenure)
+      TENON_REQUIRES(records_mutex_);
+  void set_count(std::int64_t count) TENON_REQUIRES(records_mutex_);
+  void note_misread(std::span<const Deletion> earlier) TENON_REQUIRES(records_mutex_);
+  void note_misread(std::string_view topic, std::int32_t queue_id) TENON_REQUIRES(records_mutex_);
+  void log_known() TENON_EXCLUDES(records_mutex_);
+  // Without records_mutex_: features are told, which may be deleting.
   void rewind_misread();
 
   Forget forget_topic_{};
   Forget forget_group_{};
-  std::mutex records_mutex_;             ///< One thread writes or applies records.
-  std::int64_t count_ = 0;               ///< for a table of offsets that has none
-  Tenure tended_ = ~Tenure{};            ///< in which the log was seen to have all deletions
+  std::int64_t count_ TENON_GUARDED_BY(records_mutex_) =
+      0;  ///< for a table of offsets that has none
+  Tenure tended_ TENON_GUARDED_BY(records_mutex_) =
+      ~Tenure{};                         ///< in which the log was seen to have all deletions
   std::atomic<bool> unrecorded_{false};  ///< a deletion has come since
-  std::uint64_t begin_at_ns_ = 0;
-  std::uint64_t tend_at_ns_ = 0;
-  std::uint64_t tend_pause_ns_ = 0;
-  mutable std::mutex failure_mutex_;  ///< after records_mutex_; both are held for a change
-  std::pair<Tenure, std::string> last_failure_{};
+  std::uint64_t begin_at_ns_ TENON_GUARDED_BY(records_mutex_) = 0;
+  std::uint64_t tend_at_ns_ TENON_GUARDED_BY(records_mutex_) = 0;
+  std::uint64_t tend_pause_ns_ TENON_GUARDED_BY(records_mutex_) = 0;
+  mutable Mutex failure_mutex_;  ///< It is taken after records_mutex_.
+  std::pair<Tenure, std::string> last_failure_ TENON_GUARDED_BY(failure_mutex_){};
 };
 
 }  // namespace tenon::broker

@@ -57,7 +57,7 @@ TableFile::TableFile(std::filesystem::path path,
       saved_ns_(clock.mono_ns()) {}
 
 Result<TableFile::Journal> TableFile::load(const Parse& parse) {
-  const auto take = [&](std::string_view text) -> Result<> {
+  const auto take = [&](std::string_view text) TENON_UNCHECKED -> Result<> {
     TENON_TRY(parse(text));
     const auto own = read_text_file(path_);
     origin_ = own.has_value() && own.value() == text ? TableOrigin::kFile : TableOrigin::kBackup;

@@ -11,6 +11,7 @@
 
 #include "tenon/base/clock.h"
 #include "tenon/base/json_file.h"
+#include "tenon/base/locks.h"
 #include "tenon/base/result.h"
 
 #include <atomic>
@@ -18,7 +19,6 @@
 #include <cstdint>
 #include <filesystem>
 #include <functional>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -53,7 +53,7 @@ class TableFile {
 
   const std::filesystem::path& path() const noexcept { return path_; }
   /// As load_json_file(); writes nothing. @return what the owner has to apply after `parse`
-  Result<Journal> load(const Parse& parse);
+  Result<Journal> load(const Parse& parse) TENON_UNCHECKED;
   TableOrigin origin() const noexcept { return origin_.load(); }
 
   /// The table differs from the file; a crash may lose that.
@@ -73,9 +73,9 @@ class TableFile {
   void save_when_due(std::size_t entries, const Text& text);
 
  private:
-  Result<Journal> read_journal();
+  Result<Journal> read_journal() TENON_REQUIRES(write_mutex_);
   std::string take_pending();
-  Result<> rewrite_locked(const Text& text);
+  Result<> rewrite_locked(const Text& text) TENON_REQUIRES(write_mutex_);
 
   const std::filesystem::path path_;
   const std::filesystem::path journal_path_;
@@ -86,14 +86,14 @@ class TableFile {
   std::atomic<TableOrigin> origin_{TableOrigin::kNowhere};
   std::atomic<bool> must_rewrite_{false};  ///< the journal cannot be continued
 
-  std::mutex pending_mutex_{};
-  std::string pending_{};  ///< lines that are not written yet
+  Mutex pending_mutex_{};
+  std::string pending_ TENON_GUARDED_BY(pending_mutex_){};  ///< lines that are not written yet
 
-  std::mutex write_mutex_{};  ///< the files and the rest
-  std::uint64_t saved_ = 0;   ///< value of changes_ that the file has
-  std::uint64_t saved_ns_ = 0;
-  std::optional<std::uint32_t> file_crc_{};
-  bool has_journal_ = false;
+  Mutex write_mutex_{};                                     ///< the files and the rest
+  std::uint64_t saved_ TENON_GUARDED_BY(write_mutex_) = 0;  ///< value of changes_ that the file has
+  std::uint64_t saved_ns_ TENON_GUARDED_BY(write_mutex_) = 0;
+  std::optional<std::uint32_t> file_crc_ TENON_GUARDED_BY(write_mutex_){};
+  bool has_journal_ TENON_GUARDED_BY(write_mutex_) = false;
 };
 
 }  // namespace tenon::broker

@@ -4,6 +4,7 @@
 #include "account_store.h"
 #include "accounts.h"
 
+#include "tenon/base/locks.h"
 #include "tenon/base/result.h"
 
 #include <atomic>
@@ -11,7 +12,6 @@
 #include <filesystem>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <utility>
@@ -48,19 +48,23 @@ class AccountFile {
 
  private:
   using Stamp = AccountStore::Stamp;
-  Result<bool> read_locked();
+  Result<bool> read_locked() TENON_REQUIRES(file_mutex_);
   bool publish(SnapshotPtr snapshot);
 
-  std::mutex file_mutex_;
+  Mutex file_mutex_;
   AccountStore store_;
-  Stamp polled_{};
-  std::optional<Stamp> changed_{};  ///< of what change() has written, and need not read again
-  std::optional<Stamp> read_{};     ///< of the version that poll() is done with
-  bool unreadable_ = false;         ///< but that one could not be read, and is tried again
-  bool unwritten_ = false;          ///< what is in force is newer than the file
+  Stamp polled_ TENON_GUARDED_BY(file_mutex_){};
+  std::optional<Stamp> changed_
+      TENON_GUARDED_BY(file_mutex_){};  ///< of what change() has written, and need not read again
+  std::optional<Stamp> read_
+      TENON_GUARDED_BY(file_mutex_){};  ///< of the version that poll() is done with
+  bool unreadable_ TENON_GUARDED_BY(file_mutex_) =
+      false;  ///< but that one could not be read, and is tried again
+  bool unwritten_ TENON_GUARDED_BY(file_mutex_) =
+      false;  ///< what is in force is newer than the file
 
-  mutable std::mutex current_mutex_;
-  SnapshotPtr current_ = std::make_shared<const Snapshot>();
+  mutable Mutex current_mutex_;
+  SnapshotPtr current_ TENON_GUARDED_BY(current_mutex_) = std::make_shared<const Snapshot>();
   std::atomic<std::uint64_t> changes_{0};
 };
 

@@ -156,7 +156,7 @@ Result<> LiteReaper::release(std::span<const Candidate> candidates) {
 
 Result<> LiteReaper::release_batch() {
   std::vector<tenon_lmq_state> lmqs;
-  Result<> done = service_.change([&](Core& core, LiteSubscribers&) {
+  Result<> done = service_.change([&](Core& core, LiteSubscribers&) TENON_REQUIRES(batch_mutex_) {
     ByName<std::vector<std::string>> groups;
     for (const Candidate& candidate : batch_) {
       const tenon_queue queue = broker_.log().find_queue(candidate.lmq, 0);

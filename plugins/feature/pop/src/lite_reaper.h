@@ -4,10 +4,11 @@
 
 #include "pop_service.h"
 
+#include "tenon/base/locks.h"
+
 #include <atomic>
 #include <condition_variable>
 #include <cstdint>
-#include <mutex>
 #include <set>
 #include <span>
 #include <string>
@@ -43,9 +44,8 @@ class LiteReaper {
   void run();
   std::vector<Candidate> find_expired();
   Result<> release(std::span<const Candidate> candidates);
-  // With batch_mutex_.
-  Result<> check_replicas();
-  Result<> release_batch();
+  Result<> check_replicas() TENON_REQUIRES(batch_mutex_);
+  Result<> release_batch() TENON_REQUIRES(batch_mutex_);
 
   feature::Broker& broker_;
   PopService& service_;
@@ -56,9 +56,10 @@ class LiteReaper {
   std::set<tenon_queue> unused_{};  ///< opened for a send, and still empty at unused_ms_
   std::int64_t unused_ms_ = 0;
 
-  std::mutex batch_mutex_{};
-  std::vector<Candidate> batch_{};  ///< stays while the outcome of its deletion is open
-  bool replicas_follow_ = false;
+  Mutex batch_mutex_{};
+  std::vector<Candidate> batch_
+      TENON_GUARDED_BY(batch_mutex_){};  ///< stays while the outcome of its deletion is open
+  bool replicas_follow_ TENON_GUARDED_BY(batch_mutex_) = false;
   std::atomic<std::int64_t> alive_{-1};  ///< negative: not counted
   std::atomic<std::uint64_t> freed_{0};
 };

@@ -5,10 +5,10 @@
 
 #include "tenon/archive/catalog.h"
 #include "tenon/archive/marker_notes.h"
+#include "tenon/base/locks.h"
 
 #include <filesystem>
 #include <memory>
-#include <mutex>
 #include <optional>
 
 namespace tenon::archive {
@@ -72,21 +72,23 @@ class Markers {
   void remove_other_copies(const Catalog& catalog) const;
   std::filesystem::path copy_path(const CatalogName& name) const;
   /// @param catalog  null if this node cannot read it; it is then that of the marker before
-  MarkerNotes notes_for(const Catalog* catalog) const;
-  Result<std::uint64_t> append_locked(CatalogName name, const Catalog* catalog);
+  MarkerNotes notes_for(const Catalog* catalog) const TENON_REQUIRES(append_mutex_);
+  Result<std::uint64_t> append_locked(CatalogName name, const Catalog* catalog)
+      TENON_REQUIRES(append_mutex_);
 
   const Context& context_;
   const std::filesystem::path copies_;
-  mutable std::mutex mutex_;
-  mutable ArchiveState read_{};  ///< its catalogs, and the safe marker
-  std::uint64_t read_phys_ = 0;  ///< of the marker of read_.catalog
-  std::uint64_t cuts_ = 0;
+  mutable Mutex mutex_;
+  mutable ArchiveState read_ TENON_GUARDED_BY(mutex_){};  ///< its catalogs, and the safe marker
+  std::uint64_t read_phys_ TENON_GUARDED_BY(mutex_) = 0;  ///< of the marker of read_.catalog
+  std::uint64_t cuts_ TENON_GUARDED_BY(mutex_) = 0;
 
-  std::mutex append_mutex_;
+  Mutex append_mutex_;
   std::atomic<std::uint64_t> lead_{0};
   std::atomic<std::uint64_t> led_from_{0};
-  std::uint64_t leads_ = 0;
-  std::optional<Marker> appended_{};  ///< the last in the log, which may not be visible yet
+  std::uint64_t leads_ TENON_GUARDED_BY(append_mutex_) = 0;
+  std::optional<Marker> appended_
+      TENON_GUARDED_BY(append_mutex_){};  ///< the last in the log, which may not be visible yet
 };
 
 }  // namespace tenon::archive

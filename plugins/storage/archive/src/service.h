@@ -5,8 +5,9 @@
 #include "repair.h"
 #include "writer.h"
 
+#include "tenon/base/locks.h"
+
 #include <condition_variable>
-#include <mutex>
 #include <thread>
 
 namespace tenon::archive {
@@ -57,10 +58,10 @@ class Service {
   void log_hanging_call();
   void set_problem(const std::string& text);
 
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::condition_variable stopping_;
   std::atomic<bool> active_{false};
-  std::string problem_{};
+  std::string problem_ TENON_GUARDED_BY(mutex_){};
   std::thread clock_thread_{};
   std::thread bucket_thread_{};
   std::optional<Writer> writer_{};  ///< the bucket thread's, like the next
@@ -68,9 +69,9 @@ class Service {
   Repair repair_{context, markers, topics, [this] { writer_.reset(); }};
   bool hangs_ = false;  ///< the clock thread's
 
-  std::mutex floor_mutex_;
-  std::uint64_t outer_floor_ = TENON_NO_LIMIT;
-  std::uint64_t own_floor_ = TENON_NO_LIMIT;
+  Mutex floor_mutex_;
+  std::uint64_t outer_floor_ TENON_GUARDED_BY(floor_mutex_) = TENON_NO_LIMIT;
+  std::uint64_t own_floor_ TENON_GUARDED_BY(floor_mutex_) = TENON_NO_LIMIT;
   std::atomic<std::uint64_t> held_bytes_{0};
   std::atomic<bool> rejects_{false};
   std::atomic<bool> fills_store_{false};

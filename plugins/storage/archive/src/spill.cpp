@@ -68,11 +68,12 @@ Result<> Spill::write(const std::string& key, const Block& block) {
     kept.slot = free_slots_.back();
     free_slots_.pop_back();
   }
+  std::shared_ptr<const File> file = file_;
   lock.unlock();
   if (kept.slot == slots_ && !has_room(slots_ + 1)) {
     return Error{Errc::kFull, "the disk is short of room"};
   }
-  const auto file = file_ ? file_ : std::make_shared<const File>(context_.broker.store_root());
+  file = file ? file : std::make_shared<const File>(context_.broker.store_root());
   if (file->fd < 0) {
     return os_error("create a file in the store", errno);
   }
@@ -145,14 +146,14 @@ void Spill::erase(const std::string& key) {
 
 void Spill::tidy() {
   const std::unique_lock writing(write_mutex_, std::try_to_lock);
-  if (!writing || !file_) {
+  if (!writing || slots_ == 0) {
     return;
   }
   const bool crowded = !has_room(slots_ / 2);  // the log has grown since
   const std::int64_t idle_ms = context_.steady_ms() - kSpillIdleMs;
   std::shared_ptr<const File> closed;  // after the lock is released
   const std::scoped_lock lock(mutex_);
-  std::erase_if(kept_, [&](const auto& named) {
+  std::erase_if(kept_, [&](const auto& named) TENON_REQUIRES(mutex_) {
     const bool goes = crowded || named.second.used_ms < idle_ms;
     if (goes) {
       free_slots_.push_back(named.second.slot);

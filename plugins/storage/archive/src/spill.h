@@ -5,10 +5,10 @@
 #include "context.h"
 
 #include "tenon/archive/object.h"
+#include "tenon/base/locks.h"
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <unordered_map>
 
@@ -48,18 +48,18 @@ class Spill {
   };
 
   bool has_room(std::uint64_t slots) const;
-  Result<> write(const std::string& key, const Block& block);
+  Result<> write(const std::string& key, const Block& block) TENON_REQUIRES(write_mutex_);
 
   const Context& context_;
 
-  std::mutex write_mutex_;   ///< held during calls of the disk, so readers never take it
-  std::uint64_t slots_ = 0;  ///< of kBlockBytes each, in the file
-  std::int64_t next_warning_ms_ = 0;
+  Mutex write_mutex_;  ///< held during calls of the disk, so readers never take it
+  std::uint64_t slots_ TENON_GUARDED_BY(write_mutex_) = 0;  ///< of kBlockBytes each, in the file
+  std::int64_t next_warning_ms_ TENON_GUARDED_BY(write_mutex_) = 0;
 
-  mutable std::mutex mutex_;
-  std::shared_ptr<const File> file_{};  ///< changed under both locks
-  std::vector<std::uint64_t> free_slots_{};
-  std::unordered_map<std::string, Kept> kept_{};
+  mutable Mutex mutex_;
+  std::shared_ptr<const File> file_ TENON_GUARDED_BY(mutex_){};  ///< changed under both locks
+  std::vector<std::uint64_t> free_slots_ TENON_GUARDED_BY(mutex_){};
+  std::unordered_map<std::string, Kept> kept_ TENON_GUARDED_BY(mutex_){};
 };
 
 }  // namespace tenon::archive

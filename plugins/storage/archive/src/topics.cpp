@@ -163,17 +163,18 @@ void Topics::read_settings(const Catalog* catalog) {
       settings_[name].policy = topic.policy;
     }
   }
-  context_.for_each_config(TENON_CONFIG_TOPIC, [&](std::string_view name, std::string_view json) {
-    const ArchivedTopic* entry = catalog == nullptr ? nullptr : catalog->find(name);
-    if (auto found =
-            settings_for(context_, name, json, entry != nullptr ? entry->policy : Policy{});
-        found.policy != Policy{} || entry != nullptr) {
-      settings_[std::string(name)] = std::move(found);
-    }
-    if (entry != nullptr && is_unconfirmed(context_, name, json)) {
-      unconfirmed.emplace(name);
-    }
-  });
+  context_.for_each_config(
+      TENON_CONFIG_TOPIC, [&](std::string_view name, std::string_view json) TENON_UNCHECKED {
+        const ArchivedTopic* entry = catalog == nullptr ? nullptr : catalog->find(name);
+        if (auto found =
+                settings_for(context_, name, json, entry != nullptr ? entry->policy : Policy{});
+            found.policy != Policy{} || entry != nullptr) {
+          settings_[std::string(name)] = std::move(found);
+        }
+        if (entry != nullptr && is_unconfirmed(context_, name, json)) {
+          unconfirmed.emplace(name);
+        }
+      });
   doubtful = doubtful || context_.broker.flag(kTablesDoubtful);
   doubts_tables_ = doubtful;
   if (catalog != nullptr && (doubtful || !unconfirmed.empty())) {

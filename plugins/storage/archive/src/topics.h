@@ -5,11 +5,12 @@
 #include "markers.h"
 #include "policy.h"
 
+#include "tenon/base/locks.h"
+
 #include <array>
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <span>
 #include <unordered_map>
 
@@ -106,33 +107,36 @@ class Topics {
   static std::size_t hint_of(tenon_queue handle) {
     return handle * 0x9E37'79B9'7F4A'7C15U >> (64 - kHintBits);
   }
-  void read_settings(const Catalog* catalog);
-  void rebuild(bool thorough);
-  void advance_clock(const TopicMap& topics, bool new_catalog, std::int64_t passed_ms);
-  std::uint64_t deleted_at(std::string_view name) const;
-  std::uint64_t floor_of_markers() const;
-  TopicPtr make_topic(const std::string& name, const TopicSettings& settings, bool thorough) const;
+  void read_settings(const Catalog* catalog) TENON_REQUIRES(refresh_mutex_);
+  void rebuild(bool thorough) TENON_REQUIRES(refresh_mutex_);
+  void advance_clock(const TopicMap& topics, bool new_catalog, std::int64_t passed_ms)
+      TENON_REQUIRES(refresh_mutex_);
+  std::uint64_t deleted_at(std::string_view name) const TENON_REQUIRES(refresh_mutex_);
+  std::uint64_t floor_of_markers() const TENON_REQUIRES(refresh_mutex_);
+  TopicPtr make_topic(const std::string& name, const TopicSettings& settings, bool thorough) const
+      TENON_REQUIRES(refresh_mutex_);
   void opened(std::string_view topic, std::uint32_t id, tenon_queue handle);
   void publish(TopicMap topics);
 
   const Context& context_;
   const Markers& markers_;
 
-  std::mutex refresh_mutex_;  ///< held during calls of the storage, so readers never take it
-  ArchiveState known_{};
-  std::optional<std::uint64_t> config_version_{};
-  std::int64_t refreshed_ms_ = 0;
+  Mutex refresh_mutex_;  ///< held during calls of the storage, so readers never take it
+  ArchiveState known_ TENON_GUARDED_BY(refresh_mutex_){};
+  std::optional<std::uint64_t> config_version_ TENON_GUARDED_BY(refresh_mutex_){};
+  std::int64_t refreshed_ms_ TENON_GUARDED_BY(refresh_mutex_) = 0;
   std::atomic<std::int64_t> trusted_ms_{0};  ///< 0 while nothing is archived
-  std::map<std::string, TopicSettings, std::less<>> settings_{};
-  DeletedTopics deletions_{};
+  std::map<std::string, TopicSettings, std::less<>> settings_ TENON_GUARDED_BY(refresh_mutex_){};
+  DeletedTopics deletions_ TENON_GUARDED_BY(refresh_mutex_){};
   /// Those that end a topic of known_.catalog, which may be older than log and markers remember.
-  DeletedTopics ended_{};
+  DeletedTopics ended_ TENON_GUARDED_BY(refresh_mutex_){};
   std::atomic<bool> doubts_catalog_{false};
   std::atomic<bool> doubts_tables_{false};
 
-  mutable std::mutex mutex_;
-  std::shared_ptr<const TopicMap> topics_ = std::make_shared<const TopicMap>();
-  std::unordered_map<tenon_queue, Queue> queues_{};
+  mutable Mutex mutex_;
+  std::shared_ptr<const TopicMap> topics_ TENON_GUARDED_BY(mutex_) =
+      std::make_shared<const TopicMap>();
+  std::unordered_map<tenon_queue, Queue> queues_ TENON_GUARDED_BY(mutex_){};
   std::atomic<bool> any_{false};
   std::array<std::atomic<bool>, 1U << kHintBits> hints_{};  ///< never cleared
 };

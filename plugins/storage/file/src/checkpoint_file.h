@@ -2,10 +2,11 @@
 #pragma once
 
 #include "integrity.h"
-#include "locks.h"
 #include "markers.h"
 #include "options.h"
 #include "store_status.h"
+
+#include "tenon/base/locks.h"
 
 namespace tenon::store_file {
 
@@ -22,13 +23,13 @@ class CheckpointFile {
         sums_(sums) {}
 
   Checkpoint get() const {
-    const Lock lock(mutex_);
+    const std::scoped_lock lock(mutex_);
     return checkpoint_;
   }
   /// Calls change(Checkpoint&) with the lock.
   template <class Change>
   void update(const Change& change) {
-    const Lock lock(mutex_);
+    const std::scoped_lock lock(mutex_);
     change(checkpoint_);
   }
   /// Not after a failed sync: the next one succeeds without the pages that were lost.
@@ -36,7 +37,7 @@ class CheckpointFile {
     if (status_.failure() != TENON_OK) {
       return;
     }
-    const Lock writing(file_mutex_);  // else an older one may come last
+    const std::scoped_lock writing(file_mutex_);  // else an older one may come last
     Checkpoint c = get();
     c.checksums = !sums_.is_stale();
     if (const auto saved = save_checkpoint(options_.root, c); !saved) {

@@ -1,7 +1,7 @@
 // The right to write consume queues. It is a flag and no mutex: an append takes it only if it is free.
 #pragma once
 
-#include "locks.h"
+#include "tenon/base/locks.h"
 
 #include <atomic>
 #include <chrono>

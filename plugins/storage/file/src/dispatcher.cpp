@@ -235,7 +235,7 @@ bool Dispatcher::awaits_deletions(std::string_view name, std::uint64_t phys) {
       queues_.light_count() <= store::light_limit(options_.light_queues_max)) {
     return false;
   }
-  const Lock lock(told_mutex_);
+  const std::scoped_lock lock(told_mutex_);
   if (phys >= deletions_told_to_) {
     waits_at_ = phys;
   }

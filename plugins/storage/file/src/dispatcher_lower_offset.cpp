@@ -27,7 +27,7 @@ Dispatcher::LowerOffset Dispatcher::judge_lower_offset(ConsumeQueue& queue,
           replay_ != nullptr ? replay_->begins_anew(queue, placed.unit, own) : std::nullopt) {
     return *anew ? LowerOffset::kBeginsAnew : LowerOffset::kDamage;
   }
-  const Lock lock(told_mutex_);
+  const std::scoped_lock lock(told_mutex_);
   // A replication that orders deletions knows none from before its first record.
   const std::uint64_t since = deletions_told_to_ == TENON_NO_LIMIT ? queue.max_phys() - 1 : phys;
   return since < deletions_told_from_ ? LowerOffset::kBeginsAnew
@@ -40,7 +40,7 @@ Dispatcher::LowerOffset Dispatcher::judge_lower_offset(ConsumeQueue& queue,
 Result<> Dispatcher::misplace(ConsumeQueue& queue, const PlacedUnit& placed, bool own) {
   const std::uint64_t phys = placed.unit.phys;
   const auto count = [&](std::uint64_t more) {
-    const Lock lock(told_mutex_);
+    const std::scoped_lock lock(told_mutex_);
     auto& [records, last_phys] = misplaced_[queue.topic()];
     records += phys > last_phys ? more : 0;
     last_phys = more > 0 ? std::max(last_phys, phys) : last_phys;
@@ -90,7 +90,7 @@ Result<> Dispatcher::misplace(ConsumeQueue& queue, const PlacedUnit& placed, boo
 
 /// Those that this process has met, as long as the log has them and their topic lives.
 std::uint64_t Dispatcher::misplaced_records() {
-  const Lock lock(told_mutex_);
+  const std::scoped_lock lock(told_mutex_);
   std::uint64_t sum = 0;
   for (const auto& [topic, found] : misplaced_) {
     const bool gone = found.last_phys < log_.min() || found.last_phys >= log_.end() ||
@@ -101,7 +101,7 @@ std::uint64_t Dispatcher::misplaced_records() {
 }
 
 std::uint64_t Dispatcher::deletions_told_from() {
-  const Lock lock(told_mutex_);
+  const std::scoped_lock lock(told_mutex_);
   return deletions_told_from_;
 }
 
@@ -148,7 +148,7 @@ Result<> Dispatcher::follow_offset(ConsumeQueue& queue, const PlacedUnit& placed
 
 /// For a log that is cut there.
 void Dispatcher::forget_deletions_told(std::uint64_t phys) {
-  const Lock lock(told_mutex_);
+  const std::scoped_lock lock(told_mutex_);
   if (deletions_told_to_ != TENON_NO_LIMIT) {
     deletions_told_to_ = std::min(deletions_told_to_, phys);
   }
@@ -156,7 +156,7 @@ void Dispatcher::forget_deletions_told(std::uint64_t phys) {
 }
 
 void Dispatcher::set_deletions_told(std::uint64_t from, std::uint64_t to) {
-  const Lock lock(told_mutex_);
+  const std::scoped_lock lock(told_mutex_);
   deletions_told_from_ = from;
   deletions_told_to_ = to;
   if (waits_at_.load() == dispatched_.load()) {

@@ -52,7 +52,7 @@ Result<> Dispatcher::empty_queues(const std::vector<ConsumeQueue*>& queues) {
   TENON_TRY(manifest_.withdraw());
   for (ConsumeQueue* queue : queues) {
     if (queue->max_phys() > log_.files().first_base()) {  // else it alone knows its next offset
-      const Lock lock(keeper_.trim_mutex());
+      const std::scoped_lock lock(keeper_.trim_mutex());
       queue->begin_anew(0);
     }
   }
@@ -168,7 +168,7 @@ Result<> Dispatcher::rebuild_topics(const Lives& lives, std::uint64_t to) {
   TENON_TRY(empty_queues(queues));
   for (const auto& [topic, begins] : lives) {
     origins_.add(topic, kWholeTopic, {begins, 0});
-    const Lock lock(told_mutex_);
+    const std::scoped_lock lock(told_mutex_);
     misplaced_.erase(topic);
   }
   for (ConsumeQueue* queue : queues) {
@@ -195,8 +195,9 @@ Result<> Dispatcher::find_foreign_deletions(bool is_foreign, std::uint64_t to) {
     origins_.add(kForeignLog, 0, {to, 0});
   }
   const auto foreign = origins_.find(kForeignLog, 0);
-  if (const Lock lock(told_mutex_); !foreign || foreign->offset > 0 || !status_.is_replica() ||
-                                    deletions_told_to_ != TENON_NO_LIMIT) {
+  if (const std::scoped_lock lock(told_mutex_); !foreign || foreign->offset > 0 ||
+                                                !status_.is_replica() ||
+                                                deletions_told_to_ != TENON_NO_LIMIT) {
     return ok();
   }
   to = std::min(to, foreign->phys);

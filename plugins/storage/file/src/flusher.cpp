@@ -24,7 +24,7 @@ void Flusher::flush_is_late() {
 /// For a log that grows fast. Not by the helper: it would wait for the disk behind a sync.
 void Flusher::allocate_ahead() {
   if (const std::uint64_t bytes = allocated_ahead_.load(std::memory_order_relaxed); bytes > 0) {
-    const Lock lock(sync_mutex_);
+    const std::scoped_lock lock(sync_mutex_);
     log_.allocate_ahead(bytes);
   }
 }
@@ -37,7 +37,7 @@ void Flusher::write_back(std::uint64_t upto) {
   }
   for (Turn turn; wanted_.load(std::memory_order_acquire) <= log_.durable(); turn.end_if_long()) {
     allocate_ahead();
-    const Lock lock(sync_mutex_);
+    const std::scoped_lock lock(sync_mutex_);
     if (!log_.start_writeback(upto, kWritebackStep)) {
       return;
     }
@@ -47,7 +47,7 @@ void Flusher::write_back(std::uint64_t upto) {
 /// One group: whatever is written by now reaches the disk together.
 void Flusher::sync_log(std::uint64_t target) {
   {
-    const Lock lock(sync_mutex_);
+    const std::scoped_lock lock(sync_mutex_);
     if (status_.failure() != TENON_OK) {
       return;
     }

@@ -128,7 +128,7 @@ void Helper::run() {
       // Trap: each sync of a few records would write their whole folio again.
       const bool in_bulk = bytes >= kWindowBulk && flusher_.wanted() + kWindowMax < log_.end();
       const auto moved = [&] {
-        const Lock lock(ahead_mutex_);
+        const std::scoped_lock lock(ahead_mutex_);
         return log_.reserve_ahead(log_.end() + ahead, kReserveStep, in_bulk);
       }();
       if (!moved && !reported) {

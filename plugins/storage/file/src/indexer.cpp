@@ -69,7 +69,7 @@ std::uint64_t Indexer::collect_keys(std::uint64_t pos, std::uint64_t limit) {
 
 /// Feeds the key index with a few records. True if something moved.
 bool Indexer::index_some(const std::atomic<std::uint64_t>& dispatched) {
-  const Lock lock(step_mutex_);
+  const std::scoped_lock lock(step_mutex_);
   const std::uint64_t begin = indexed_.load(std::memory_order_relaxed);
   const std::uint64_t limit = dispatched.load(std::memory_order_acquire);
   if (begin >= limit) {
@@ -92,7 +92,7 @@ bool Indexer::index_some(const std::atomic<std::uint64_t>& dispatched) {
   pos = std::min(pos, limit);
   TENON_CHECK(pos >= begin, "the key index goes back from {} to {}", begin, pos);
   if (pos != begin) {
-    const Lock notify(indexed_mutex_);
+    const std::scoped_lock notify(indexed_mutex_);
     indexed_.store(pos, std::memory_order_release);
     indexed_cv_.notify_all();
   }
@@ -105,14 +105,14 @@ bool Indexer::is_rebuilding(std::uint64_t phys) const noexcept {
 
 void Indexer::wait_for(std::uint64_t phys) {
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(1);
-  Lock lock(indexed_mutex_);
+  std::unique_lock lock(indexed_mutex_);
   while (indexed() < phys && !has_error() && status_.is_active() &&
-         lock.wait_until(indexed_cv_, deadline)) {
+         indexed_cv_.wait_until(lock, deadline) == std::cv_status::no_timeout) {
   }
 }
 
 void Indexer::wake_waiters() {
-  const Lock lock(indexed_mutex_);
+  const std::scoped_lock lock(indexed_mutex_);
   indexed_cv_.notify_all();
 }
 
@@ -124,7 +124,7 @@ bool Indexer::rebuild_from(const std::string& path, std::uint64_t dispatched) {
   host_.log(LogLevel::kWarn,
             "the key index differs from the log and is rebuilt; check the disk file={}",
             path);
-  const Lock lock(step_mutex_);
+  const std::scoped_lock lock(step_mutex_);
   reindex_to_ = dispatched;
   index_.remove_from(path);
   const std::uint64_t newest = index_.last_phys();  // more of its keys may have been in that file
@@ -147,7 +147,7 @@ void Indexer::mark() {
   std::shared_ptr<const IndexFile> file;
   std::uint64_t cuts = 0;
   {
-    const Lock lock(step_mutex_);
+    const std::scoped_lock lock(step_mutex_);
     file = index_.newest_file();
     if (has_error()) {
       return;  // The last record may lack some of its keys.
@@ -169,7 +169,7 @@ void Indexer::mark() {
     }
     mark.crc = crc.value();
   }
-  const Lock lock(step_mutex_);
+  const std::scoped_lock lock(step_mutex_);
   if (cuts == cuts_) {
     checkpoint_.update([&](Checkpoint& c) { c.index_mark = mark; });
   }

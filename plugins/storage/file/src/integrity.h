@@ -7,6 +7,7 @@
 #include "segment_reader.h"
 
 #include "tenon/abi/storage_types.h"
+#include "tenon/base/locks.h"
 #include "tenon/proto/message.h"
 #include "tenon/store/host_services.h"
 #include "tenon/store_format/frames.h"
@@ -16,7 +17,6 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <vector>
@@ -105,8 +105,8 @@ class Integrity {
   std::atomic<std::uint64_t> sealed_{0};
   std::atomic<std::uint64_t> fresh_from_{0};
   std::atomic<std::uint64_t> repairs_{0};
-  mutable std::mutex mutex_{};
-  std::vector<Damage> damage_{};  ///< sorted, disjoint; by mutex_
+  mutable Mutex mutex_{};
+  std::vector<Damage> damage_ TENON_GUARDED_BY(mutex_){};  ///< sorted, disjoint
   std::atomic<bool> has_damage_{false};
 };
 

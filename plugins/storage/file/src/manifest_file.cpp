@@ -21,13 +21,13 @@ void ManifestFile::open(Manifest blank, std::uint64_t position) {
   blank_ = std::move(blank);
   opened_position_ = position;
   queues_are_short_ = false;
-  const Lock lock(mutex_);
+  const std::scoped_lock lock(mutex_);
   written_hash_ = 0;
 }
 
 Result<> ManifestFile::write(const Manifest& manifest, std::uint64_t withdrawals_at_draft) {
   const std::string bytes = encode_manifest(manifest);
-  const Lock lock(mutex_);
+  const std::scoped_lock lock(mutex_);
   const std::size_t hash = std::hash<std::string>{}(bytes);
   if (withdrawals_at_draft == withdrawals_.load() && hash != written_hash_) {
     TENON_TRY(replace_durably(store_format::manifest_path(options_.root), bytes));
@@ -37,7 +37,7 @@ Result<> ManifestFile::write(const Manifest& manifest, std::uint64_t withdrawals
 }
 
 Result<> ManifestFile::withdraw() {
-  const Lock lock(mutex_);
+  const std::scoped_lock lock(mutex_);
   ++withdrawals_;
   written_hash_ = 0;
   opened_position_ = 0;

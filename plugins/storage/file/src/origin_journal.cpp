@@ -18,7 +18,8 @@ constexpr std::size_t kOutdatedOriginsMin = 256;
 }  // namespace
 
 void OriginJournal::open(const std::string& root, store_format::OriginsFile file) {
-  const std::scoped_lock lock(file_mutex_, mutex_);
+  const std::scoped_lock writing(file_mutex_);
+  const std::scoped_lock lock(mutex_);
   root_ = root;
   origins_ = std::move(file.origins);
   highest_.store(origins_.highest(), std::memory_order_release);

@@ -2,13 +2,13 @@
 // which is written anew when most of it is outdated.
 #pragma once
 
+#include "tenon/base/locks.h"
 #include "tenon/base/result.h"
 #include "tenon/store_format/queue_origins.h"
 
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -62,16 +62,16 @@ class OriginJournal {
   std::string root_{};
   std::atomic<std::uint64_t> highest_{0};
 
-  std::mutex file_mutex_{};  ///< before mutex_
-  std::size_t file_bytes_ = 0;
+  Mutex file_mutex_{};  ///< before mutex_
+  std::size_t file_bytes_ TENON_GUARDED_BY(file_mutex_) = 0;
 
-  mutable std::mutex mutex_{};
-  store_format::QueueOrigins origins_{};
-  std::string pending_{};    ///< entries that the file lacks
-  std::size_t entries_ = 0;  ///< of the file and of pending_
-  std::size_t unfolded_ = 0;
-  bool outdated_ = false;  ///< the file has to be written anew
-  bool noted_ = false;     ///< it should be, for note_searched()
+  mutable Mutex mutex_{};
+  store_format::QueueOrigins origins_ TENON_GUARDED_BY(mutex_){};
+  std::string pending_ TENON_GUARDED_BY(mutex_){};    ///< entries that the file lacks
+  std::size_t entries_ TENON_GUARDED_BY(mutex_) = 0;  ///< of the file and of pending_
+  std::size_t unfolded_ TENON_GUARDED_BY(mutex_) = 0;
+  bool outdated_ TENON_GUARDED_BY(mutex_) = false;  ///< the file has to be written anew
+  bool noted_ TENON_GUARDED_BY(mutex_) = false;     ///< it should be, for note_searched()
 };
 
 }  // namespace tenon::store_file

@@ -24,7 +24,7 @@ Result<> prune_topic_directory(const std::filesystem::path& folder) {
 }  // namespace
 
 void QueueKeeper::drop_queue(ConsumeQueue& queue) {
-  const Lock lock(trim_mutex_);
+  const std::scoped_lock lock(trim_mutex_);
   queues_.drop(queue);
   queue.begin_anew(0);
   std::error_code ec;
@@ -34,7 +34,7 @@ void QueueKeeper::drop_queue(ConsumeQueue& queue) {
 
 /// Empties a queue that stays in the table.
 Result<> QueueKeeper::restart_queue(ConsumeQueue& queue, std::int64_t offset) {
-  const Lock lock(trim_mutex_);
+  const std::scoped_lock lock(trim_mutex_);
   queue.begin_anew(offset);
   return queue.sync_erasure(false);
 }
@@ -49,7 +49,7 @@ Result<> QueueKeeper::apply_origin(ConsumeQueue& queue, bool sound) {
   if (queue.max_phys() <= origin->phys) {
     return restart_queue(queue, origin->offset);
   }
-  const Lock lock(trim_mutex_);
+  const std::scoped_lock lock(trim_mutex_);
   return sound ? queue.correct_min(origin->phys) : ok();
 }
 
@@ -142,7 +142,7 @@ void QueueKeeper::drop_lmqs(const std::vector<ConsumeQueue*>& queues) {
       drop_queue(*queue);
       continue;
     }
-    const Lock lock(trim_mutex_);
+    const std::scoped_lock lock(trim_mutex_);
     trash_.link_files_of(queue->files().folder());
     queues_.drop(*queue);
     queue->begin_anew(0);

@@ -530,7 +530,7 @@ Result<> Recovery::settle(const Layout& layout, Scan& scan) {
   TENON_TRY(keeper_.sync_erasures());
   proof_ = {};
   settled_ = 0;
-  const Lock index_lock(indexer_.step_mutex());
+  const std::scoped_lock index_lock(indexer_.step_mutex());
   TENON_TRY(indexer_.cut_index(end, opening_.crashed));
   std::uint64_t durable = end;
   if (opening_.crashed) {

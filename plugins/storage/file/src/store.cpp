@@ -29,8 +29,8 @@ bool Store::forget_all() {
   }
   queues_.clear();
   index_.clear(false);
-  const Lock index(indexer_.step_mutex());
-  const Lock sync(flusher_.sync_mutex());
+  const std::scoped_lock index(indexer_.step_mutex());
+  const std::scoped_lock sync(flusher_.sync_mutex());
   set_positions(0);
   status_.forget_failure();
   appender_.set_disk_full(false);

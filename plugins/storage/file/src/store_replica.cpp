@@ -86,7 +86,7 @@ Result<> Store::cut_to(std::uint64_t phys, bool durably) {
   for (ConsumeQueue* queue : queues_.all()) {
     if (queue->max_phys() == 0 || queue->max_phys() > phys) {
       {
-        const Lock lock(keeper_.trim_mutex());
+        const std::scoped_lock lock(keeper_.trim_mutex());
         TENON_TRY(queue->truncate(phys));
       }
       TENON_TRY(keeper_.apply_origin(*queue, true));
@@ -144,9 +144,9 @@ tenon_status Store::cut_log(std::uint64_t phys, bool durably, tenon_error* err) 
     const auto scrub = uncommitted ? std::unique_lock<std::mutex>() : integrity_.lock();
     const std::scoped_lock deletions(origins_mutex_);
     const DispatchRole::Holder role(dispatcher_.role());
-    const Lock index(indexer_.step_mutex());
-    const Lock sync(flusher_.sync_mutex());
-    const Lock ahead(helper_.ahead_mutex());
+    const std::scoped_lock index(indexer_.step_mutex());
+    const std::scoped_lock sync(flusher_.sync_mutex());
+    const std::scoped_lock ahead(helper_.ahead_mutex());
     cut = cut_to(phys, durably);
   }
   if (!cut) {
@@ -173,7 +173,7 @@ Result<> Store::begin_at(std::uint64_t start) {
   set_positions(start);
   dispatcher_.forget_deletions_told(0);
   queues_.for_each([this](ConsumeQueue& queue) {
-    const Lock lock(keeper_.trim_mutex());
+    const std::scoped_lock lock(keeper_.trim_mutex());
     queue.begin_anew(0);
     queue.rebuild_counter();
   });
@@ -212,9 +212,9 @@ tenon_status Store::reset(std::uint64_t start, tenon_error* err) {
     const auto scrub = integrity_.lock();
     const std::scoped_lock others(retention_mutex_, origins_mutex_);
     const DispatchRole::Holder role(dispatcher_.role());
-    const Lock index(indexer_.step_mutex());
-    const Lock sync(flusher_.sync_mutex());
-    const Lock ahead(helper_.ahead_mutex());
+    const std::scoped_lock index(indexer_.step_mutex());
+    const std::scoped_lock sync(flusher_.sync_mutex());
+    const std::scoped_lock ahead(helper_.ahead_mutex());
     if (const auto withdrawn = manifest_.withdraw(); !withdrawn) {
       return store::report(err, withdrawn.error());
     }

@@ -228,7 +228,7 @@ tenon_status Store::retention(const tenon_retention* p,
     Turn turn;
     queues_.for_each([&](ConsumeQueue& queue) {
       turn.end_if_long();
-      const Lock lock(keeper_.trim_mutex());
+      const std::scoped_lock lock(keeper_.trim_mutex());
       // One that stays too low costs a pull that finds nothing.
       static_cast<void>(queue.correct_min(log_.min()).has_value());
       if (queue.remove_expired(log_.min()) > 0) {

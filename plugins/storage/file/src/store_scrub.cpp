@@ -163,7 +163,7 @@ bool Store::check_entry(const proto::MessageView& m, std::string_view topic, std
   const std::scoped_lock others(retention_mutex_, origins_mutex_);
   {
     const DispatchRole::Holder role(dispatcher_.role());
-    const Lock lock(keeper_.trim_mutex());
+    const std::scoped_lock lock(keeper_.trim_mutex());
     // The place is another record's if the topic was deleted and created again.
     if (queue->is_dropped() || origins_.hides(topic, queue_id, wanted.phys) || !differs(found) ||
         (found.phys != wanted.phys &&
@@ -217,7 +217,7 @@ bool Store::check_batch_entry(ConsumeQueue& queue, const PlacedUnit& wanted) {
     return false;
   }
   const DispatchRole::Holder role(dispatcher_.role());
-  const Lock lock(keeper_.trim_mutex());
+  const std::scoped_lock lock(keeper_.trim_mutex());
   const auto number = damaged_number();
   if (!number || !number.value() || !queue.repair_batch(number.value().value_or(0), wanted)) {
     return false;

@@ -1,12 +1,13 @@
 // Whether a store is open, which role it has, and whether it has failed.
 #pragma once
 
-#include "locks.h"
-
 #include "tenon/base/check.h"
+#include "tenon/base/locks.h"
 #include "tenon/store/host_services.h"
 
 #include <atomic>
+#include <chrono>
+#include <condition_variable>
 #include <cstdint>
 
 namespace tenon::store_file {
@@ -47,14 +48,14 @@ class StoreStatus {
     tenon_status expected = TENON_OK;
     if (failed_.compare_exchange_strong(expected, static_cast<tenon_status>(error.code))) {
       host_.fault(static_cast<tenon_status>(error.code), "the store cannot go on: " + error.detail);
-      const Lock lock(mutex_);
+      const std::scoped_lock lock(mutex_);
       fault_told_ = true;
       changed_.notify_all();
     }
   }
   void forget_failure() {
     failed_.store(TENON_OK);
-    const Lock lock(mutex_);
+    const std::scoped_lock lock(mutex_);
     fault_told_ = false;
   }
 
@@ -62,13 +63,14 @@ class StoreStatus {
   template <class Done>
   bool wait_for(std::chrono::milliseconds timeout, const Done& done) {
     const auto deadline = std::chrono::steady_clock::now() + timeout;
-    Lock lock(mutex_);
-    while (!done() && !fault_told_ && lock.wait_until(changed_, deadline)) {
+    std::unique_lock lock(mutex_);
+    while (!done() && !fault_told_ &&
+           changed_.wait_until(lock, deadline) == std::cv_status::no_timeout) {
     }
     return done() || fault_told_;
   }
   void wake_waiters() {
-    const Lock lock(mutex_);
+    const std::scoped_lock lock(mutex_);
     changed_.notify_all();
   }
 

@@ -1,6 +1,7 @@
 // The interceptors of a server: plug-ins that see each request first and may refuse it.
 #pragma once
 
+#include "tenon/base/locks.h"
 #include "tenon/base/result.h"
 #include "tenon/host/plugin_list.h"
 #include "tenon/host/plugin_registry.h"
@@ -10,7 +11,6 @@
 #include <cstdint>
 #include <future>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
@@ -126,10 +126,10 @@ class Interceptors {
 
   PluginList plugins_{TENON_INTERCEPTOR_IID};
   std::vector<std::string> feature_topics_{};
-  mutable std::mutex state_mutex_;  ///< keeps import_state() and a replacement apart
-  std::future<void> released_{};    ///< ready once nobody uses chain_
-  mutable std::mutex mutex_;
-  std::shared_ptr<const InterceptorChain> chain_{};
+  mutable Mutex state_mutex_;  ///< keeps import_state() and a replacement apart
+  std::future<void> released_ TENON_GUARDED_BY(state_mutex_){};  ///< ready once nobody uses chain_
+  mutable Mutex mutex_;
+  std::shared_ptr<const InterceptorChain> chain_ TENON_GUARDED_BY(mutex_){};
   std::atomic<bool> any_{false};
 };
 
