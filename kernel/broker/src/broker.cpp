@@ -368,7 +368,7 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
                                                      name_servers_,
                                                      slots.replication.plugin,
                                                      delete_lmqs,
-                                                     [this] { return trusted_time_->now_ms(); },
+                                                     [this](auto) { return trusted_time_->now_ms(); },
                                                      &allocators_.table(),
                                                      invoke,
                                                      [this] { return offset_check_->cut_here(); }});
@@ -486,7 +486,7 @@ void BrokerImpl::start_timers() {
     for (std::int32_t level = 1; level <= levels_.max_level(); ++level) {
       holds.longest_delay_ms = std::max(holds.longest_delay_ms, levels_.delay_ms(level));
     }
-    retention_.round(*log_, offsets_, trusted_time_->now_ms(), holds);
+    retention_.round(*log_, offsets_, *trusted_time_, holds);
     others_->find_absent_consumers();
   });
   every_on_worker(kDeletionsPeriod, [this] { role_->deletions().tend(); });

@@ -232,9 +232,10 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
   // The log hears of it a moment after a replica has published such a table.
   const bool of_tables =
       doubts.has(Doubt::kTables) || deps.topics.doubtful() || deps.groups.doubtful();
-  if (key == "retention.trusted_ms" && number != nullptr && deps.trusted_ms) {
+  if (const std::size_t slash = key.find('/');
+      key.substr(0, slash) == "retention.trusted_ms" && number != nullptr && deps.trusted_ms) {
     // A doubtful table may have too short a retention, and by this time nothing has expired.
-    *number = of_tables ? 1 : deps.trusted_ms();
+    *number = of_tables ? 1 : deps.trusted_ms(proto::parse_long(key.substr(slash + 1)).value_or(0));
     return TENON_OK;
   }
   const bool lacks = deps.log.lacks_records();

@@ -52,7 +52,7 @@ struct FeatureDeps {
   NameServers& name_servers;
   std::string replication{};  ///< its plug-in; empty on a lone broker
   std::function<Result<>(std::span<tenon_lmq_state>, Tenure)> delete_lmqs{};
-  std::function<std::int64_t()> trusted_ms{};
+  std::function<std::int64_t(std::int64_t kept_ms)> trusted_ms{};
   const void* allocators = nullptr;  ///< a tenon_host_allocators
   std::function<Result<std::int32_t>(const tenon_invoke&, const tenon_sink&)> invoke{};
   std::function<bool()> note_cut{};  ///< false on a replica

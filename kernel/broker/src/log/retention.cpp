@@ -1,5 +1,6 @@
 #include "log/retention.h"
 
+#include "log/trusted_time.h"
 #include "tables/light_topics.h"
 #include "tables/limits.h"
 #include "tables/offsets.h"
@@ -261,7 +262,7 @@ void Retention::report_hold(const std::string& topic, bool full) {
 
 void Retention::round(const Log& log,
                       const Offsets& offsets,
-                      std::int64_t trusted_ms,
+                      TrustedTime& time,
                       const Holds& holds) {
   const std::unique_lock lock(running_, std::try_to_lock);
   if (!lock) {
@@ -282,7 +283,7 @@ void Retention::round(const Log& log,
     policy.flags |= TENON_RETENTION_MANUAL;
   }
   const Consent consent = consent_to(log, policy);
-  policy.now_ms = deletion_ms(trusted_ms, consent.now_ms);
+  policy.now_ms = deletion_ms(time.now_ms(), consent.now_ms);
   const std::uint32_t short_pct = short_pct_of(policy);
 
   // What has expired goes first, and may be enough.

@@ -33,6 +33,7 @@ Result<HourMask> parse_hours(std::string_view text);
 std::string format_hours(HourMask hours);
 
 class Offsets;
+class TrustedTime;
 
 /// What the other brokers of the group say of themselves.
 struct GroupSurvey {
@@ -68,8 +69,7 @@ class Retention {
 
   /// Lets the storage delete what has expired, and tells it how full the disk may be. Blocks on the
   /// disk. A round that comes while one runs does nothing.
-  /// @param trusted_ms  see TrustedTime
-  void round(const Log& log, const Offsets& offsets, std::int64_t trusted_ms, const Holds& holds);
+  void round(const Log& log, const Offsets& offsets, TrustedTime& time, const Holds& holds);
   /// Nothing of a replicated log is deleted without `survey`, which runs on a thread of its own between
   /// two rounds. Waits for a running one.
   void consult(std::function<GroupSurvey()> survey);

@@ -433,7 +433,7 @@ bool PullEngine::decide(const PullRead& request,
 
 /// Decodes the messages that the filter is asked about, and judges by their own tags those whose entries
 /// do not have them. Leaves the undecided ones in asked_at.
-void PullEngine::show(const PullRead& request, Scan& scan) {
+void PullEngine::show(const PullRead& request, Scan& scan) const {
   proto::BatchReads& batch = *scan.batches;
   bool is_batch = false;
   proto::MessageView record;

@@ -4,6 +4,7 @@
 
 #include "log/log.h"
 #include "pull/filter.h"
+#include "pull/known_tags.h"
 
 #include "tenon/abi/plugin.h"
 #include "tenon/broker/config.h"
@@ -89,7 +90,8 @@ class PullEngine {
   tenon_status read_index(PullRead request, Scan& scan, std::int64_t end, tenon_hold& hold) const;
   void scan(const PullRead& request, Scan& scan, PullResult& out) const;
   bool decide(const PullRead& request, Scan& scan, std::size_t begin, std::size_t end) const;
-  static void show(const PullRead& request, Scan& scan);
+  void show(const PullRead& request, Scan& scan) const;
+  bool confirms_tag(const tenon_index_entry& entry, const proto::MessageView& message) const;
   bool take(const PullRead& request, Scan& scan, std::size_t i) const;
   void fetch(const PullRead& request, Scan& scan, PullResult& out) const;
   bool is_damaged(const tenon_view& view, std::int64_t offset, std::int32_t queue_id) const;
@@ -97,6 +99,7 @@ class PullEngine {
   const BrokerConfig& config_;
   const Log& log_;
   std::uint64_t memory_bytes_;
+  mutable KnownTags known_tags_{};
 };
 
 }  // namespace tenon::broker

@@ -39,6 +39,7 @@ struct SendProperties {
   std::string_view uniq_key{};
   std::string_view wait{};
   FeatureSet features = 0;  ///< those with a trigger among the properties
+  bool names_lmqs = false;
 
   bool wait_stored() const noexcept;
 };

@@ -57,8 +57,8 @@ std::int64_t Broker::number(std::string_view key) const noexcept {
   return value;
 }
 
-std::int64_t Broker::trusted_ms() const noexcept {
-  const std::int64_t ms = number("retention.trusted_ms");
+std::int64_t Broker::trusted_ms(std::int64_t kept_ms) const noexcept {
+  const std::int64_t ms = number("retention.trusted_ms/" + std::to_string(kept_ms));
   return ms > 0 ? ms : wall_ms();
 }
 

@@ -33,7 +33,8 @@ class Broker final : public Clock {
   std::int64_t wall_ms() const noexcept override { return host_.wall_ms(); }
   std::uint64_t mono_ns() const noexcept override { return host_.mono_ns(); }
   /// The time by which messages are given up. After a jump of the wall clock it lags behind.
-  std::int64_t trusted_ms() const noexcept;
+  /// @param kept_ms  a retention that no jump may shorten
+  std::int64_t trusted_ms(std::int64_t kept_ms = 0) const noexcept;
 
   void declare_trigger(std::string_view property) const noexcept;
   void declare_watch(std::string_view topic) const noexcept;
