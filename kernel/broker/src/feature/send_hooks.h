@@ -47,6 +47,7 @@ class SendHooks {
 
   void add(const Feature& feature);
   void seal();
+  bool has(std::string_view plugin_id) const;
 
   const Triggers& triggers() const noexcept { return triggers_; }
   /// Whether one of these features has admit or appended.
