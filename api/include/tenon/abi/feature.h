@@ -82,7 +82,7 @@ typedef struct tenon_host_feature {
   /* [worker] Asks for a flush and waits until safe_end has reached end, or TIMEOUT. */
   TENON_FN(tenon_status, await_safe, void* ctx, uint64_t end, uint32_t timeout_ms);
   /* [any-thread] Offers a message to the on_send of the features behind this one, until one diverts
-   * or rejects it. UNSUPPORTED: it needs a feature that is not loaded. */
+   * or rejects it. UNSUPPORTED: it needs a feature that is not loaded. INTERNAL, since 1.6: one has failed. */
   TENON_FN(tenon_status,
            route,
            void* ctx,
@@ -221,8 +221,8 @@ typedef struct tenon_host_feature {
 
 /* tenon_feature.caps, since 1.5: arrived may get a packed batch as one entry with TENON_WHOLE_BATCH. */
 enum { TENON_FEATURE_WHOLE_BATCHES = 1 };
-/* tenon_feature.caps, since 1.6: the feature calls route when it delivers a message that it has diverted.
- * Without this flag, the broker rejects a diverted send that asks for a delay or a transaction. */
+/* tenon_feature.caps, since 1.6: the feature serves the delay or transaction of a message that it diverts,
+ * itself or by calling route at the delivery. Without this flag, the broker rejects such a send. */
 enum { TENON_FEATURE_ROUTES = 2 };
 
 /* Required: attach. Features are asked in the order of the configuration, the default ones last. The
