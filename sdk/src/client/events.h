@@ -47,8 +47,8 @@ class Events {
   mutable Mutex mutex_;
   std::shared_ptr<const EventCallback> callback_ TENON_GUARDED_BY(mutex_);
   std::deque<Event> waiting_ TENON_GUARDED_BY(mutex_);
-  std::map<Subject, std::uint64_t> last_seen_ns_
-      TENON_GUARDED_BY(mutex_);  ///< of failures that may last
+  /// of failures that may last
+  std::map<Subject, std::uint64_t> last_seen_ns_ TENON_GUARDED_BY(mutex_);
   std::map<std::string, ServerStatistics> servers_ TENON_GUARDED_BY(mutex_);
   SerialWorker worker_;  ///< the last member: it is joined first
 };

@@ -47,8 +47,8 @@ class Findings {
   const Clock& clock_;
   Mutex round_mutex_;
   std::vector<Source> sources_ TENON_GUARDED_BY(round_mutex_){};
-  std::map<std::string, std::int64_t> began_ms_
-      TENON_GUARDED_BY(round_mutex_){};  ///< steady time of each id
+  /// steady time of each id
+  std::map<std::string, std::int64_t> began_ms_ TENON_GUARDED_BY(round_mutex_){};
   mutable Mutex mutex_;
   std::optional<std::vector<Finding>> list_ TENON_GUARDED_BY(mutex_){};
   std::int64_t listed_ms_ TENON_GUARDED_BY(mutex_) = 0;  ///< steady

@@ -59,12 +59,14 @@ class TrustedTime final : public ArrivalListener {
   Mutex mutex_;
   TrustedTimes times_ TENON_GUARDED_BY(mutex_);
   std::uint64_t log_end_ TENON_GUARDED_BY(mutex_) = TENON_NO_LIMIT;
-  std::int64_t asked_ms_ TENON_GUARDED_BY(mutex_);  ///< now_ms() was last called at this steady time.
+  /// now_ms() was last called at this steady time.
+  std::int64_t asked_ms_ TENON_GUARDED_BY(mutex_);
 
   Mutex file_mutex_;
   std::int64_t stored_ms_ TENON_GUARDED_BY(file_mutex_) = 0;
   bool stored_behind_ TENON_GUARDED_BY(file_mutex_) = false;
-  bool doubts_ TENON_GUARDED_BY(file_mutex_) = false;  ///< The broker has logged that the time lags.
+  /// The broker has logged that the time lags.
+  bool doubts_ TENON_GUARDED_BY(file_mutex_) = false;
 };
 
 }  // namespace tenon::broker

@@ -119,10 +119,10 @@ class Deletions {
 
   Forget forget_topic_{};
   Forget forget_group_{};
-  std::int64_t count_ TENON_GUARDED_BY(records_mutex_) =
-      0;  ///< for a table of offsets that has none
-  Tenure tended_ TENON_GUARDED_BY(records_mutex_) =
-      ~Tenure{};                         ///< in which the log was seen to have all deletions
+  /// for a table of offsets that has none
+  std::int64_t count_ TENON_GUARDED_BY(records_mutex_) = 0;
+  /// in which the log was seen to have all deletions
+  Tenure tended_ TENON_GUARDED_BY(records_mutex_) = ~Tenure{};
   std::atomic<bool> unrecorded_{false};  ///< a deletion has come since
   std::uint64_t begin_at_ns_ TENON_GUARDED_BY(records_mutex_) = 0;
   std::uint64_t tend_at_ns_ TENON_GUARDED_BY(records_mutex_) = 0;

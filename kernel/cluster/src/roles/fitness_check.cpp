@@ -36,10 +36,12 @@ void FitnessCheck::connect(PeerClient& rpc, std::string self) {
   rpc_ = &rpc;
   self_ = std::move(self);
   min_at_start_ = d_.log.log_bounds().min_phys;
-  const auto loaded = load_json_file(members_path(d_), [this](std::string_view text) -> Result<> {
-    TENON_TRY(saved_, decode_members(text));
-    return ok();
-  });
+  const std::scoped_lock saving(save_mutex_);
+  const auto loaded = load_json_file(
+      members_path(d_), [this](std::string_view text) TENON_REQUIRES(save_mutex_) -> Result<> {
+        TENON_TRY(saved_, decode_members(text));
+        return ok();
+      });
   if (loaded.has_error()) {
     log_warn("broker", "the members are looked up again reason=\"{}\"", loaded.error().detail);
   }
@@ -78,7 +80,8 @@ void FitnessCheck::run() {
     settle_difference();
     save();
     lock.lock();
-    wake_.wait_for(lock, kFitnessPeriod, [this] { return woken_ || stopping_; });
+    wake_.wait_for(
+        lock, kFitnessPeriod, [this]() TENON_REQUIRES(mutex_) { return woken_ || stopping_; });
   } while (!stopping_);
 }
 
@@ -214,7 +217,7 @@ std::uint64_t FitnessCheck::note_members(std::vector<Member> all) {
            master->responds && master->said.master && master->said.elects.has_value() &&
            master->said.rank == 0 && master->said.log_min >= head.below;
   };
-  std::erase_if(own_.heads, [&](const auto& head) {
+  std::erase_if(own_.heads, [&](const auto& head) TENON_REQUIRES(mutex_) {
     return is_given_up(head.first, head.second) || head.second.below > min ||
            (own_.clock_proven && head.second.until_ms <= now_ms);
   });

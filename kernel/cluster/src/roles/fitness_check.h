@@ -8,12 +8,12 @@
 #include "roles/member_watch.h"
 #include "roles/members_file.h"
 
+#include "tenon/base/locks.h"
 #include "tenon/proto/json.h"
 
 #include <condition_variable>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
@@ -68,13 +68,13 @@ class FitnessCheck {
   void name_members(std::set<std::string> addresses, bool with_routes);
   void settle_difference();
   void save();
-  // These need mutex_.
-  std::uint64_t note_members(std::vector<Member> all);  ///< @return see Doubts::compared_head()
-  void tell_plugin();
+  /// @return see Doubts::compared_head()
+  std::uint64_t note_members(std::vector<Member> all) TENON_REQUIRES(mutex_);
+  void tell_plugin() TENON_REQUIRES(mutex_);
 
   bool is_member(const Member& member) const;
   std::optional<std::uint64_t> contested_position(const std::vector<Member>& others) const;
-  std::int64_t first_store_ms(std::uint64_t min);
+  std::int64_t first_store_ms(std::uint64_t min) TENON_REQUIRES(mutex_);
 
   Mastership& node_;
   const RoleDeps& d_;
@@ -83,25 +83,27 @@ class FitnessCheck {
   std::string self_{};
   std::uint64_t min_at_start_ = 0;
 
-  std::mutex save_mutex_;  ///< It is taken before mutex_, and guards saved_.
-  StoredMembers saved_{};
+  Mutex save_mutex_;  ///< It is taken before mutex_.
+  StoredMembers saved_ TENON_GUARDED_BY(save_mutex_){};
 
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::condition_variable wake_;
-  OwnState own_{};
-  Fitness fitness_{};
-  std::pair<std::uint64_t, std::int64_t> first_record_{};  ///< These are its position and its time.
-  std::optional<std::uint64_t> judged_at_{};               ///< own_.verdict is about this position.
+  OwnState own_ TENON_GUARDED_BY(mutex_){};
+  Fitness fitness_ TENON_GUARDED_BY(mutex_){};
+  /// These are its position and its time.
+  std::pair<std::uint64_t, std::int64_t> first_record_ TENON_GUARDED_BY(mutex_){};
+  /// own_.verdict is about this position.
+  std::optional<std::uint64_t> judged_at_ TENON_GUARDED_BY(mutex_){};
   // These are steady times.
-  std::int64_t judge_again_ms_ = 0;
-  std::int64_t queues_equal_ms_ = 0;
-  std::int64_t rank_told_ms_ = 0;
-  int told_rank_ = 0;
+  std::int64_t judge_again_ms_ TENON_GUARDED_BY(mutex_) = 0;
+  std::int64_t queues_equal_ms_ TENON_GUARDED_BY(mutex_) = 0;
+  std::int64_t rank_told_ms_ TENON_GUARDED_BY(mutex_) = 0;
+  int told_rank_ TENON_GUARDED_BY(mutex_) = 0;
   /// The members are asked at once when one of these changes.
   std::tuple<std::string, std::optional<std::uint64_t>, std::ptrdiff_t, std::uint64_t, int>
-      triggers_{};
-  bool woken_ = false;
-  bool stopping_ = false;
+      triggers_ TENON_GUARDED_BY(mutex_){};
+  bool woken_ TENON_GUARDED_BY(mutex_) = false;
+  bool stopping_ TENON_GUARDED_BY(mutex_) = false;
   std::thread thread_{};
 };
 

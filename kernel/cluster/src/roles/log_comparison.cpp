@@ -69,10 +69,12 @@ Result<ComparedLog> decode_compared_log(std::string_view json) {
 }
 
 void LogComparison::load() {
-  const auto loaded = load_json_file(compared_path(d_), [this](std::string_view text) -> Result<> {
-    TENON_TRY(saved_, decode_compared_log(text));
-    return ok();
-  });
+  const std::scoped_lock saving(save_mutex_);
+  const auto loaded = load_json_file(
+      compared_path(d_), [this](std::string_view text) TENON_REQUIRES(save_mutex_) -> Result<> {
+        TENON_TRY(saved_, decode_compared_log(text));
+        return ok();
+      });
   if (loaded.has_error()) {
     log_warn("broker", "the whole log is compared again reason=\"{}\"", loaded.error().detail);
   }
@@ -129,7 +131,8 @@ void LogComparison::start(PeerClient& rpc, std::string self) {
 
 void LogComparison::await_start() {
   std::unique_lock lock(mutex_);
-  changed_.wait_for(lock, 2 * kComparisonTimeout, [this] { return !starting_; });
+  changed_.wait_for(
+      lock, 2 * kComparisonTimeout, [this]() TENON_REQUIRES(mutex_) { return !starting_; });
 }
 
 void LogComparison::stop() {
@@ -290,7 +293,8 @@ bool LogComparison::change(const Session& session, const std::function<void()>& 
 /// @return false if the session is over
 bool LogComparison::pause(const Session& session, std::chrono::steady_clock::duration time) {
   std::unique_lock lock(mutex_);
-  return !changed_.wait_for(lock, time, [&] { return session.serial != serial_; });
+  return !changed_.wait_for(
+      lock, time, [&]() TENON_REQUIRES(mutex_) { return session.serial != serial_; });
 }
 
 void LogComparison::run() {
@@ -325,7 +329,7 @@ std::chrono::milliseconds LogComparison::attempt(Session& session) {
   const auto failed_by = [&](Errc code) { return done.has_error() && done.error().code == code; };
   const bool unsupported = failed_by(Errc::kUnsupported);
   bool news = false;
-  change(session, [&] {
+  change(session, [&]() TENON_REQUIRES(mutex_) {
     if (unsupported) {  // the plug-in alone judges
       other_queue_.clear();
       known_.deposed = false;
@@ -398,7 +402,7 @@ Result<> LogComparison::round(Session& s) {
     TENON_TRY(found, advance(s, s.cursor, high));
     if (found && s.floor > low && *found < s.floor + kOverlapBytes / 2) {
       // The difference may begin earlier.
-      change(s, [&] { known_.differs_at = found; });
+      change(s, [&]() TENON_REQUIRES(mutex_) { known_.differs_at = found; });
       s.cursor = s.floor = std::max(low, bytes_before(s.floor, kOverlapBytes));
       s.equal_to = std::min(s.equal_to, s.floor);
       found.reset();
@@ -420,7 +424,7 @@ Result<> LogComparison::round(Session& s) {
   if (before.differs_at >= own_min && before.differs_at < std::min(their_min, own_end)) {
     found = before.differs_at;  // the master has deleted that part, and we still have ours
   }
-  change(s, [&] {
+  change(s, [&]() TENON_REQUIRES(mutex_) {
     known_.equal_to = std::min(s.equal_to, s.passed_over);
     known_.differs_at = found;
     known_.deposed = known_.deposed && !is_empty && own_end <= their_min;
@@ -458,7 +462,7 @@ Result<> LogComparison::compare_queues(Session& s) {
   const std::string_view other = response.field("otherQueue").value_or("");
   s.next_queue = other.empty() ? next : s.next_queue;
   s.topics_compared = other.empty() && next == 0 ? s.topics_of_pass : s.topics_compared;
-  change(s, [&] { other_queue_ = other; });
+  change(s, [&]() TENON_REQUIRES(mutex_) { other_queue_ = other; });
   return ok();
 }
 

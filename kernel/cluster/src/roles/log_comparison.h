@@ -5,12 +5,13 @@
 
 #include "roles/replication.h"
 
+#include "tenon/base/locks.h"
+
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <thread>
@@ -109,7 +110,7 @@ class LogComparison {
   /// Runs `apply` with mutex_. @return false, without running it, if the session is over
   bool change(const Session& session, const std::function<void()>& apply);
   bool pause(const Session& session, std::chrono::steady_clock::duration time);
-  void update();  ///< The caller holds mutex_.
+  void update() TENON_REQUIRES(mutex_);
   void save();
 
   const RoleDeps d_;
@@ -119,23 +120,24 @@ class LogComparison {
   std::string self_{};
   std::atomic<bool> withholds_{true};
 
-  std::mutex save_mutex_;  ///< This mutex guards saved_, and is taken before mutex_.
-  ComparedLog saved_{};
+  Mutex save_mutex_;  ///< This mutex is taken before mutex_.
+  ComparedLog saved_ TENON_GUARDED_BY(save_mutex_){};
 
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::condition_variable changed_;
-  ComparedLog known_{};
-  std::optional<std::uint64_t> unchecked_from_{};
-  std::uint64_t unproven_to_ = 0;
-  std::string other_queue_{};
-  std::string master_{};
-  std::int64_t id_ = 0;
-  std::uint64_t serial_ = 0;  ///< This number rises whenever master_ changes.
-  std::uint32_t link_ = 0;
-  bool starting_ = true;
-  bool answered_ = false;
-  bool leads_ = false;
-  bool stopping_ = false;
+  ComparedLog known_ TENON_GUARDED_BY(mutex_){};
+  std::optional<std::uint64_t> unchecked_from_ TENON_GUARDED_BY(mutex_){};
+  std::uint64_t unproven_to_ TENON_GUARDED_BY(mutex_) = 0;
+  std::string other_queue_ TENON_GUARDED_BY(mutex_){};
+  std::string master_ TENON_GUARDED_BY(mutex_){};
+  std::int64_t id_ TENON_GUARDED_BY(mutex_) = 0;
+  /// This number rises whenever master_ changes.
+  std::uint64_t serial_ TENON_GUARDED_BY(mutex_) = 0;
+  std::uint32_t link_ TENON_GUARDED_BY(mutex_) = 0;
+  bool starting_ TENON_GUARDED_BY(mutex_) = true;
+  bool answered_ TENON_GUARDED_BY(mutex_) = false;
+  bool leads_ TENON_GUARDED_BY(mutex_) = false;
+  bool stopping_ TENON_GUARDED_BY(mutex_) = false;
   std::thread thread_{};
 };
 

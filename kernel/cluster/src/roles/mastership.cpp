@@ -119,7 +119,7 @@ void Mastership::wake() {
 
 bool Mastership::sleep(std::chrono::milliseconds longest) {
   std::unique_lock lock(mutex_);
-  wake_.wait_for(lock, longest, [this] { return woken_ || stopping_; });
+  wake_.wait_for(lock, longest, [this]() TENON_REQUIRES(mutex_) { return woken_ || stopping_; });
   woken_ = false;
   return !stopping_;
 }

@@ -9,11 +9,12 @@
 #include "roles/replication.h"
 #include "state/master_poller.h"
 
+#include "tenon/base/locks.h"
+
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 
@@ -80,11 +81,11 @@ class Mastership {
   bool serving_ = false;
   bool registering_ = false;
 
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::condition_variable wake_;
-  bool woken_ = false;
-  bool stopping_ = false;
-  RoleChange current_{};
+  bool woken_ TENON_GUARDED_BY(mutex_) = false;
+  bool stopping_ TENON_GUARDED_BY(mutex_) = false;
+  RoleChange current_ TENON_GUARDED_BY(mutex_){};
 
   std::unique_ptr<LogComparison> comparison_;
   std::unique_ptr<Replication> replication_{};

@@ -4,6 +4,7 @@
 #include "peers/peer_client.h"
 #include "state/metadata.h"
 
+#include "tenon/base/locks.h"
 #include "tenon/proto/bodies.h"
 
 #include <atomic>
@@ -11,7 +12,6 @@
 #include <cstdint>
 #include <future>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
@@ -125,7 +125,7 @@ class Replication final : public host::ReplicationEvents, public host::Completio
         metadata_(metadata),
         wake_(std::move(wake)) {}
 
-  void publish_replicated();  ///< The caller holds acks_mutex_.
+  void publish_replicated() TENON_REQUIRES(acks_mutex_);
 
   RoleDeps d_;
   Metadata& metadata_;
@@ -138,16 +138,17 @@ class Replication final : public host::ReplicationEvents, public host::Completio
   std::atomic<std::uint16_t> port_{0};
   std::atomic<bool> registered_{false};
 
-  std::mutex acks_mutex_;
-  std::uint64_t claimed_ = 0;  ///< This is the plug-in's last watermark.
-  bool claim_in_doubt_ = false;
-  Doubt doubt_ = Doubt::kNone;
-  std::uint64_t compared_to_ = 0;
+  Mutex acks_mutex_;
+  /// This is the plug-in's last watermark.
+  std::uint64_t claimed_ TENON_GUARDED_BY(acks_mutex_) = 0;
+  bool claim_in_doubt_ TENON_GUARDED_BY(acks_mutex_) = false;
+  Doubt doubt_ TENON_GUARDED_BY(acks_mutex_) = Doubt::kNone;
+  std::uint64_t compared_to_ TENON_GUARDED_BY(acks_mutex_) = 0;
 
-  std::mutex mutex_;
-  std::optional<RoleChange> role_{};
-  std::optional<std::string> progress_{};
-  std::optional<std::promise<void>> quiesced_{};
+  Mutex mutex_;
+  std::optional<RoleChange> role_ TENON_GUARDED_BY(mutex_){};
+  std::optional<std::string> progress_ TENON_GUARDED_BY(mutex_){};
+  std::optional<std::promise<void>> quiesced_ TENON_GUARDED_BY(mutex_){};
 
   host::Interface<tenon_replication> table_{};
   /// The instance comes last, since its threads use the other members.

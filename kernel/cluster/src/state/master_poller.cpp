@@ -92,7 +92,7 @@ bool MasterPoller::sync_now(std::chrono::milliseconds timeout) {
   std::unique_lock lock(mutex_);
   const std::uint64_t mine = ++wanted_;
   changed_.notify_all();
-  return changed_.wait_for(lock, timeout, [&] { return served_ >= mine; });
+  return changed_.wait_for(lock, timeout, [&]() TENON_REQUIRES(mutex_) { return served_ >= mine; });
 }
 
 MasterPoller::State MasterPoller::state() const {
@@ -355,13 +355,13 @@ Result<> MasterPoller::fetch_from_tenon(Session& session, bool hurry) {
   const auto log_end = static_cast<std::uint64_t>(response.field_long("logEnd").value_or(0));
   const bool was_cut = std::exchange(copied_, copied) > copied;
   recorded_from_ = was_cut ? log_end : std::min(recorded_from_, log_end);
-  TENON_TRY(while_current(session, [&]() -> Result<> {
+  TENON_TRY(while_current(session, [&]() TENON_REQUIRES(apply_mutex_) -> Result<> {
     if (split < response.body.size()) {
       // This progress replaces the newest deferred one, whose changes must not be lost.
       const auto progress =
           newest_ && newest_->progress ? newest_->progress : std::make_shared<MasterProgress>();
       TENON_TRY(progress->add(std::string_view(response.body).substr(split)));
-      const auto apply = [this, copied, progress] {
+      const auto apply = [this, copied, progress]() TENON_REQUIRES(apply_mutex_) {
         metadata_.offsets_are_as_of(copied);
         return copy_->adopt(std::move(*progress));
       };
@@ -454,7 +454,7 @@ Result<> MasterPoller::fetch_from_java(Session& session) {
     }
     return ok();
   };
-  return while_current(session, [&] {
+  return while_current(session, [&]() TENON_REQUIRES(apply_mutex_) {
     if (seeding) {  // seeds go into oldest_, which no later response replaces
       oldest_.reset();
       newest_.reset();

@@ -6,13 +6,14 @@
 #include "peers/peer_client.h"
 #include "state/master_copy.h"
 
+#include "tenon/base/locks.h"
+
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <thread>
@@ -86,29 +87,31 @@ class MasterPoller {
   Result<std::string> body_of(const Session& session, proto::Command request);
   /// Runs `apply` unless the target has changed.
   Result<> while_current(const Session& session, const std::function<Result<>()>& apply);
-  void settle_locked();
-  void defer(Deferred deferred);
-  Result<> apply_deferred();
+  void settle_locked() TENON_REQUIRES(apply_mutex_);
+  void defer(Deferred deferred) TENON_REQUIRES(apply_mutex_);
+  Result<> apply_deferred() TENON_REQUIRES(apply_mutex_);
 
   RoleDeps d_;
   Metadata& metadata_;
   PeerClient& rpc_;
   const bool access_control_;
 
-  std::mutex apply_mutex_;  ///< This mutex guards the next three, and is taken before mutex_.
+  Mutex apply_mutex_;  ///< This mutex is taken before mutex_.
   /// The oldest stays, so that a log that always lags reaches one.
-  std::optional<Deferred> oldest_{};
-  std::optional<Deferred> newest_{};
-  std::unique_ptr<MasterCopy> copy_{};  ///< The copy is null if there is nobody to follow.
+  std::optional<Deferred> oldest_ TENON_GUARDED_BY(apply_mutex_){};
+  std::optional<Deferred> newest_ TENON_GUARDED_BY(apply_mutex_){};
+  /// The copy is null if there is nobody to follow.
+  std::unique_ptr<MasterCopy> copy_ TENON_GUARDED_BY(apply_mutex_){};
 
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   std::condition_variable changed_;
-  Target target_{};
+  Target target_ TENON_GUARDED_BY(mutex_){};
   std::atomic<std::uint64_t> serial_{0};  ///< This number rises whenever the target changes.
-  std::uint64_t wanted_ = 0;              ///< sync_now() has been called so many times.
-  std::uint64_t served_ = 0;
-  bool stopping_ = false;
-  State state_{};
+  /// sync_now() has been called so many times.
+  std::uint64_t wanted_ TENON_GUARDED_BY(mutex_) = 0;
+  std::uint64_t served_ TENON_GUARDED_BY(mutex_) = 0;
+  bool stopping_ TENON_GUARDED_BY(mutex_) = false;
+  State state_ TENON_GUARDED_BY(mutex_){};
   /// What a master had at the first contact may be the work of a broker that recorded no deletions.
   std::uint64_t recorded_from_ = TENON_NO_LIMIT;
   std::uint64_t copied_ = 0;  ///< This log ended here before the last request.

@@ -29,6 +29,7 @@
 #include "tables/topics.h"
 
 #include "tenon/base/clock.h"
+#include "tenon/base/locks.h"
 #include "tenon/base/result.h"
 
 #include <atomic>
@@ -37,7 +38,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
@@ -156,10 +156,8 @@ class Metadata final : public Deletions {
   Result<> confirm(const Section& section);
   Result<bool> drop_messages(std::string_view topic, std::uint64_t phys);
   Result<> forget_offsets(std::string_view topic);
-  Result<> carry_out(const DeletionLog::Record& record,
-                     bool own,
-                     Tenure tenure,
-                     Held held) override;
+  Result<> carry_out(const DeletionLog::Record& record, bool own, Tenure tenure, Held held) override
+      TENON_REQUIRES(records_mutex_);
   bool records_groups() const noexcept override { return !ordered(); }
   void lmqs_deleted(std::span<const tenon_lmq_deletion> lmqs) override;
   void tables_changed() override { wake_watchers(); }
@@ -173,9 +171,8 @@ class Metadata final : public Deletions {
   Result<> drop_lmqs(std::span<tenon_lmq_deletion> lmqs);
   void drop_stale_lmq_offsets();
   Result<> copied(Result<> written) const;
-  // The caller of these holds state_mutex_.
-  void take_state_from_tables();
-  Result<> follow_state();
+  void take_state_from_tables() TENON_REQUIRES(state_mutex_);
+  Result<> follow_state() TENON_REQUIRES(state_mutex_);
 
   LocalCommits local_commits_;
   Accounts accounts_;
@@ -185,10 +182,10 @@ class Metadata final : public Deletions {
   ReplicaFeed feed_{d_, *this};
   bool state_kept_ = false;
 
-  std::mutex state_mutex_;  ///< This mutex is held while a change goes to state and tables.
+  Mutex state_mutex_;  ///< This mutex is held while a change goes to state and tables.
   GroupState state_{};
   enum class Source : std::uint8_t { kNone, kFiles, kGroup, kAwaited };
-  Source source_ = Source::kNone;  ///< state_ has come from here.
+  Source source_ TENON_GUARDED_BY(state_mutex_) = Source::kNone;  ///< state_ has come from here.
   std::atomic<bool> lacks_state_{false};
   std::atomic<bool> has_offsets_{false};
   std::atomic<bool> founded_{false};  ///< A leader reads state_.founded here without the lock.
@@ -198,12 +195,12 @@ class Metadata final : public Deletions {
   Result<> files_ = ok();
   bool used_backup_ = false;  ///< The topics or the groups were read from a backup.
 
-  std::mutex mutex_;
-  std::vector<std::function<void()>> watchers_{};
-  std::map<std::string, std::uint64_t> late_deletions_{};
+  Mutex mutex_;
+  std::vector<std::function<void()>> watchers_ TENON_GUARDED_BY(mutex_){};
+  std::map<std::string, std::uint64_t> late_deletions_ TENON_GUARDED_BY(mutex_){};
   /// These LMQs were deleted last, at these log positions.
-  std::deque<std::pair<std::string, std::uint64_t>> recent_lmqs_{};
-  std::uint64_t lmqs_deleted_ = 0;
+  std::deque<std::pair<std::string, std::uint64_t>> recent_lmqs_ TENON_GUARDED_BY(mutex_){};
+  std::uint64_t lmqs_deleted_ TENON_GUARDED_BY(mutex_) = 0;
   /// This time tells this process from others.
   const std::uint64_t started_ns_ = d_.clock.mono_ns();
   std::atomic<std::uint64_t> offsets_as_of_{TENON_NO_LIMIT};

@@ -6,6 +6,7 @@
 #include "tables/offsets.h"
 
 #include "tenon/base/clock.h"
+#include "tenon/base/locks.h"
 #include "tenon/base/result.h"
 
 #include <atomic>
@@ -13,7 +14,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -67,7 +67,8 @@ class Proposals {
  private:
   /// @return its token, or 0 if this broker does not lead in that tenure
   [[nodiscard]] tenon_token enqueue(std::string_view change, Tenure tenure);
-  [[nodiscard]] tenon_status enqueue_locked(std::string_view change, Tenure tenure);
+  [[nodiscard]] tenon_status enqueue_locked(std::string_view change, Tenure tenure)
+      TENON_REQUIRES(mutex_);
   void watch(tenon_token token, std::uint64_t deadline_ns, Tenure tenure, Waiters::Done done);
   std::uint64_t deadline() const;
   Result<> wait_for_commit(const std::function<void(Waiters::Done)>& begin) const;
@@ -80,12 +81,12 @@ class Proposals {
   std::atomic<std::chrono::milliseconds> timeout_{std::chrono::seconds(3)};
   Waiters waiters_{};  ///< They wait for tokens.
 
-  std::mutex offsets_mutex_;  ///< This mutex orders changes of offsets, and is taken before mutex_.
-  int offsets_under_way_ = 0;
-  std::vector<std::pair<Tenure, Waiters::Done>> offset_waiters_{};
+  Mutex offsets_mutex_;  ///< This mutex orders changes of offsets, and is taken before mutex_.
+  int offsets_under_way_ TENON_GUARDED_BY(offsets_mutex_) = 0;
+  std::vector<std::pair<Tenure, Waiters::Done>> offset_waiters_ TENON_GUARDED_BY(offsets_mutex_){};
 
-  std::mutex mutex_;  ///< This mutex makes tokens rise in the order of the log.
-  tenon_token last_token_ = 0;
+  Mutex mutex_;  ///< This mutex makes tokens rise in the order of the log.
+  tenon_token last_token_ TENON_GUARDED_BY(mutex_) = 0;
   std::atomic<tenon_token> committed_{0};
 };
 

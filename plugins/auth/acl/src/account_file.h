@@ -54,14 +54,14 @@ class AccountFile {
   Mutex file_mutex_;
   AccountStore store_;
   Stamp polled_ TENON_GUARDED_BY(file_mutex_){};
-  std::optional<Stamp> changed_
-      TENON_GUARDED_BY(file_mutex_){};  ///< of what change() has written, and need not read again
-  std::optional<Stamp> read_
-      TENON_GUARDED_BY(file_mutex_){};  ///< of the version that poll() is done with
-  bool unreadable_ TENON_GUARDED_BY(file_mutex_) =
-      false;  ///< but that one could not be read, and is tried again
-  bool unwritten_ TENON_GUARDED_BY(file_mutex_) =
-      false;  ///< what is in force is newer than the file
+  /// of what change() has written, and need not read again
+  std::optional<Stamp> changed_ TENON_GUARDED_BY(file_mutex_){};
+  /// of the version that poll() is done with
+  std::optional<Stamp> read_ TENON_GUARDED_BY(file_mutex_){};
+  /// but that one could not be read, and is tried again
+  bool unreadable_ TENON_GUARDED_BY(file_mutex_) = false;
+  /// what is in force is newer than the file
+  bool unwritten_ TENON_GUARDED_BY(file_mutex_) = false;
 
   mutable Mutex current_mutex_;
   SnapshotPtr current_ TENON_GUARDED_BY(current_mutex_) = std::make_shared<const Snapshot>();

@@ -57,8 +57,8 @@ class LiteReaper {
   std::int64_t unused_ms_ = 0;
 
   Mutex batch_mutex_{};
-  std::vector<Candidate> batch_
-      TENON_GUARDED_BY(batch_mutex_){};  ///< stays while the outcome of its deletion is open
+  /// stays while the outcome of its deletion is open
+  std::vector<Candidate> batch_ TENON_GUARDED_BY(batch_mutex_){};
   bool replicas_follow_ TENON_GUARDED_BY(batch_mutex_) = false;
   std::atomic<std::int64_t> alive_{-1};  ///< negative: not counted
   std::atomic<std::uint64_t> freed_{0};

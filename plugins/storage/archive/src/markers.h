@@ -87,8 +87,8 @@ class Markers {
   std::atomic<std::uint64_t> lead_{0};
   std::atomic<std::uint64_t> led_from_{0};
   std::uint64_t leads_ TENON_GUARDED_BY(append_mutex_) = 0;
-  std::optional<Marker> appended_
-      TENON_GUARDED_BY(append_mutex_){};  ///< the last in the log, which may not be visible yet
+  /// the last in the log, which may not be visible yet
+  std::optional<Marker> appended_ TENON_GUARDED_BY(append_mutex_){};
 };
 
 }  // namespace tenon::archive
