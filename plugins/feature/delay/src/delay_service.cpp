@@ -1,5 +1,6 @@
 #include "delay_service.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
@@ -231,7 +232,9 @@ void DelayService::run() {
 /// Waits for the watermarks once for all puts of a round; only then do positions move for others.
 /// @return false if they have not moved
 bool DelayService::settle() {
+  TENON_CHECK(recovered_, "a checkpoint has positions that the log has not confirmed");
   if (point_ && point_->position == log_.log_bounds().frame_end) {
+    TENON_CHECK(!appended_, "a level has delivered without outdating its checkpoint");
     return true;
   }
   const auto point = own_end(log_);
@@ -264,6 +267,7 @@ bool DelayService::has_to_wait(Level& level, std::int64_t store_ms, std::int64_t
 }
 
 DelayService::Left DelayService::deliver_level(Level& level) {
+  TENON_CHECK(recovered_, "a level delivers before the log has told its position");
   if (level.queue == 0) {
     level.queue = find_delay_queue(log_, level.number);
   }
@@ -293,6 +297,7 @@ DelayService::Left DelayService::deliver_level(Level& level) {
       held_up(level, log_.lacks_records() ? kLacked : "its queue cannot be read", TENON_IO);
       return Left::kWaiting;
     }
+    TENON_CHECK(slice.first >= level.next, "a level goes back, and would repeat deliveries");
     level.next = slice.first;
     for (std::size_t i = 0; i < slice.n; ++i) {
       if (!deliver_next(level, slice.entries[i])) {

@@ -1,5 +1,6 @@
 #include "timer_service.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/log.h"
 #include "tenon/base/worker_pool.h"
 #include "tenon/feature/holds.h"
@@ -386,9 +387,11 @@ bool TimerService::deliver_due(std::int64_t now_ms) {
   std::int64_t last_ms = 0;
   while (last_ms >= 0 && offsets.size() < kDeliverRound) {
     last_ms = wheel_.pop(now_ms, slot_);
+    TENON_CHECK(slot_.empty() || last_ms <= now_ms, "the wheel gives out an entry before its time");
     offsets.insert(offsets.end(), slot_.begin(), slot_.end());
     times.resize(offsets.size(), last_ms);
   }
+  TENON_CHECK(std::ranges::is_sorted(times), "a message could overtake its recall");
   const std::span<const std::int64_t> due = offsets;
   // One batch gains nothing by it, and a single millisecond is in order already.
   const bool scattered = due.size() > TimerQueue::kBatch && !std::ranges::is_sorted(due);
@@ -528,6 +531,8 @@ void TimerService::append_batch(std::int64_t now_ms) {
   if (records_.empty()) {
     return;
   }
+  TENON_CHECK(records_.size() == origins_.size() && records_.size() <= TimerQueue::kBatch,
+              "a record of the batch ends no entry");
   results_.resize(records_.size());
   std::array<Origin, TimerQueue::kBatch> origins{};
   std::ranges::transform(origins_, origins.begin(), [](const TimerQueue::Item* item) {

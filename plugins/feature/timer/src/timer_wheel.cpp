@@ -1,5 +1,7 @@
 #include "timer_wheel.h"
 
+#include "tenon/base/check.h"
+
 #include <algorithm>
 #include <bit>
 #include <set>
@@ -108,6 +110,8 @@ std::int64_t TimerWheel::pop(std::int64_t now_ms, std::vector<std::int64_t>& off
         free_ = index;
         index = next;
       }
+      TENON_CHECK(!offsets.empty() && offsets.size() <= size_,
+                  "the wheel has lost count of its entries");
       size_ -= offsets.size();
       std::sort(offsets.begin(), offsets.end());
       if (size_ == 0) {

@@ -2,6 +2,7 @@
 #include "txn_send.h"
 #include "txn_service.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/escape.h"
@@ -229,6 +230,7 @@ void TxnService::write_op_later(std::int64_t latest) {
 }
 
 tenon_status TxnService::write_ops(const std::vector<std::int64_t>& halves) {
+  TENON_CHECK(!halves.empty(), "an op record decides nothing");
   // Trap: 4.x cannot read the comma form: one offset is always written without (store §20).
   const std::string body = op_body(halves, halves.size() > 1);
   proto::MessageRecord op = op_record(body);

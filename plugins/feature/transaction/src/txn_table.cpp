@@ -1,5 +1,7 @@
 #include "txn_table.h"
 
+#include "tenon/base/check.h"
+
 #include <algorithm>
 #include <functional>
 
@@ -88,6 +90,7 @@ void TxnTable::done(std::int64_t offset) {
   }
   floor_ = done_.next_gap(floor_);
   done_.erase_below(floor_);
+  TENON_CHECK(!undecided(offset), "a decided half message could be committed again");
 }
 
 void TxnTable::resolve(std::int64_t root, std::int64_t latest) {
@@ -97,6 +100,7 @@ void TxnTable::resolve(std::int64_t root, std::int64_t latest) {
 }
 
 void TxnTable::give_up(std::int64_t root, std::int64_t latest) {
+  TENON_CHECK(undecided(latest), "a decided transaction is given up");
   resolve(root, latest);
   given_up_.insert(root);
   given_up_order_.push_back(root);
@@ -124,6 +128,7 @@ void TxnTable::set_rolled_back(std::int64_t root, bool is_rolled_back) {
 }
 
 void TxnTable::moved(std::int64_t root, std::int64_t from, std::int64_t to) {
+  TENON_CHECK(undecided(from), "a copy revives a decided transaction");
   Known& known = known_[root];
   known.latest = to;
   ++known.visits;

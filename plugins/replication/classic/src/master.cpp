@@ -1,5 +1,6 @@
 #include "master.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/resolve.h"
 
 #include <boost/asio/co_spawn.hpp>
@@ -417,6 +418,8 @@ void Master::publish() {
     if (!link->frames) {
       continue;
     }
+    TENON_CHECK(link->acked <= link->frames->next(),
+                "a replica counts for bytes that it was not sent");
     const auto same = std::ranges::find(ranking_, link->ip, &Link::ip);
     if (same == ranking_.end()) {
       ranking_.push_back(link.get());

@@ -1,5 +1,6 @@
 #include "wire.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 #include "tenon/proto/message.h"
 
@@ -72,6 +73,7 @@ std::uint32_t FrameWriter::window() const noexcept {
 }
 
 void FrameWriter::add_heartbeat() noexcept {
+  TENON_CHECK(!in_frame(), "a heartbeat would land in the replica's log");
   header_ = encode_header(next_, 0);
   header_left_ = kHeaderBytes;
 }
@@ -107,6 +109,7 @@ void FrameWriter::written(std::size_t bytes) noexcept {
     if (bytes == 0) {
       return;
     }
+    TENON_CHECK(i < kFramesPerWrite, "more frames were written than planned");
     header_ = planned_[i];
     header_left_ = kHeaderBytes;
     body_left_ = body_bytes_of(header_);
@@ -121,6 +124,7 @@ std::span<std::uint8_t> FrameReader::room() {
 }
 
 StreamFault FrameReader::received(std::size_t bytes) noexcept {
+  TENON_CHECK(filled_ + bytes <= buffer_.size(), "more was received than room() has offered");
   const StreamFault of_frames = strip_headers(bytes);
   const StreamFault of_records = find_whole();
   return of_records != StreamFault::kNone ? of_records : of_frames;
@@ -196,6 +200,7 @@ StreamFault FrameReader::find_whole() noexcept {
 
 void FrameReader::consume() noexcept {
   if (whole_ > 0) {
+    TENON_CHECK(placed_ && whole_ <= filled_, "the replica would skip bytes");
     std::memmove(buffer_.data(), buffer_.data() + whole_, filled_ - whole_);
     begin_ += whole_;
     filled_ -= whole_;

@@ -1,5 +1,6 @@
 #include "markers.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/endian.h"
 #include "tenon/base/file.h"
 #include "tenon/base/log.h"
@@ -207,6 +208,7 @@ MarkerNotes Markers::notes_for(const Catalog* catalog) const {
 }
 
 Result<std::uint64_t> Markers::append_locked(CatalogName name, const Catalog* catalog) {
+  TENON_CHECK(lead_ != 0, "a replica appends a marker");
   MarkerNotes notes = notes_for(catalog);
   const std::string body = name.marker();
   const std::string properties = notes.properties();

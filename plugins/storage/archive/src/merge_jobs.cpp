@@ -3,6 +3,8 @@
 #include "merge.h"
 #include "policy.h"
 
+#include "tenon/base/check.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -40,6 +42,7 @@ std::string MergeJobs::next() {
 }
 
 void MergeJobs::start(const std::string& topic, const ArchivedTopic& entry) {
+  TENON_CHECK(!runs(topic), "two merges would replace the same objects");
   if (!is_due(entry)) {
     return;
   }

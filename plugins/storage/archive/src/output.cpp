@@ -1,5 +1,7 @@
 #include "output.h"
 
+#include "tenon/base/check.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -88,7 +90,8 @@ Result<> Output::check_location_for_data() const {
 Result<> Output::put(const std::string& name, std::string_view content) {
   TENON_TRY(is_catalog_name(name) ? check_location() : check_location_for_data());
   TENON_TRY(check_leads());
-  names_.insert(name);
+  const bool is_new = names_.insert(name).second;
+  TENON_CHECK(is_new, "a name is used twice, but objects never change");
   TENON_TRY(context_.bucket.put(name, content));
   ++context_.counters.uploads;
   context_.counters.uploaded_bytes += content.size();

@@ -1,5 +1,6 @@
 #include "upload_jobs.h"
 
+#include "tenon/base/check.h"
 #include "tenon/base/log.h"
 
 #include <algorithm>
@@ -67,6 +68,7 @@ void UploadJobs::start(const Catalog& draft) {
 }
 
 void UploadJobs::start_one(const Catalog& draft, const std::string& name, State& state) {
+  TENON_CHECK(!state.job, "two uploads would archive the same offsets");
   const TopicPtr shared = topics_.find(name);
   const ArchivedTopic* entry = shared && shared->uploads ? shared->entry_in(&draft) : nullptr;
   if (entry == nullptr) {
@@ -107,6 +109,7 @@ bool UploadJobs::collect(Catalog& draft) {
 bool UploadJobs::finish(const std::string& name, State& state, Catalog& draft) {
   const Context& context = output_.context();
   const std::shared_ptr<Upload> job = std::move(state.job);
+  TENON_CHECK(job->done && running_ > 0, "the writer takes an entry on which a job still works");
   --running_;
   output_.names().merge(job->output.names());
   const auto entry = draft.topics.find(name);

@@ -1,6 +1,7 @@
 #include "writer.h"
 
 #include "tenon/archive/inventory.h"
+#include "tenon/base/check.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/bodies_admin.h"
@@ -264,6 +265,7 @@ Result<> Writer::publish() {
     return ok();
   }
   const bool whole = !base_ || bytes_since_base_ > base_->self.bytes;
+  TENON_CHECK(whole || base_->base.name.empty(), "a catalog would need more than two requests");
   ++draft_.sequence;
   Catalog next = draft_;
   next.self = {};
