@@ -12,10 +12,14 @@ groups:
           summary: "{{ $labels.instance }} gives no metrics: it is down, unreachable or still recovering its store."
 
       # A deleted pod is no target, so no "up" falls to 0. An installation is known by its name servers and by its past.
+      # Past targets that lack these labels are taken for the present ones that have got them since.
       - alert: TenonNoBroker
         expr: |
-          group by (namespace, installation) (up{job="tenon-namesrv"} or last_over_time(up{job="tenon"}[1d]))
-            unless on (namespace, installation) up{job="tenon"}
+          group by (namespace, installation) (
+            up{job="tenon-namesrv"}
+            or last_over_time(up{job="tenon"}[1d])
+              unless on (namespace, installation) (group by (namespace) (up{job="tenon"}) or group(up{job="tenon"}))
+          ) unless on (namespace, installation) up{job="tenon"}
           or absent(up{job="tenon-namesrv"} or last_over_time(up{job="tenon"}[1d]))
         for: 2m
         labels: {severity: critical}
@@ -157,7 +161,7 @@ groups:
         annotations:
           summary: "Two members of {{ $labels.consumer_group }} have one client id, so both consume the same queues."
 
-      # The second part is for a group's first dead letter, with which its series begins.
+      # The second part is for a group's first dead letter, with which its series begins. An added label begins none.
       - alert: TenonDeadLetters
         expr: |
           sum by (namespace, installation, cluster, consumer_group) (increase(rocketmq_send_to_dlq_messages_total[15m])) > 0
@@ -165,6 +169,10 @@ groups:
           sum by (namespace, installation, cluster, consumer_group) (rocketmq_send_to_dlq_messages_total) > 0
             unless on (namespace, installation, cluster, consumer_group)
               last_over_time(rocketmq_send_to_dlq_messages_total[1d] offset 15m)
+            unless on (namespace, cluster, consumer_group)
+              last_over_time(rocketmq_send_to_dlq_messages_total{installation=""}[1d] offset 15m)
+            unless on (cluster, consumer_group)
+              last_over_time(rocketmq_send_to_dlq_messages_total{namespace="", installation=""}[1d] offset 15m)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has new dead letters."
@@ -187,11 +195,13 @@ groups:
           summary: "{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the memory that it may use."
 
       - alert: TenonCpuSaturated
-        expr: rate(process_cpu_seconds_total[5m]) / tenon_process_max_cores > 0.9
+        expr: |
+          rate(process_cpu_seconds_total[5m]) / tenon_process_max_cores > 0.9
+          or max without (thread) (rate(tenon_process_thread_cpu_seconds_total[5m])) > 0.9
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} keeps all its cores busy."
+          summary: "{{ $labels.instance }} keeps all its cores busy, or one of its threads never rests."
 
       - alert: TenonRestarting
         expr: changes(process_start_time_seconds{job=~"tenon.*"}[30m]) > 2
@@ -210,8 +220,11 @@ groups:
 
       - alert: TenonNoNameServer
         expr: |
-          group by (namespace, installation) (last_over_time(up{job="tenon-namesrv"}[1d]))
-            unless on (namespace, installation) up{job="tenon-namesrv"} == 1
+          group by (namespace, installation) (
+            up{job="tenon-namesrv"}
+            or last_over_time(up{job="tenon-namesrv"}[1d])
+              unless on (namespace, installation) (group by (namespace) (up{job="tenon-namesrv"}) or group(up{job="tenon-namesrv"}))
+          ) unless on (namespace, installation) up{job="tenon-namesrv"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:

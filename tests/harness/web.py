@@ -25,7 +25,7 @@ accounts:
   topicPerms:
   - Orders=SUB
 """
-SEND_BACK = 36
+SEND_BACK, UPDATE_GROUP = 36, 200
 PEER = {"peer": {"access_key": ADMIN[0], "secret_key": ADMIN[1]}}
 Response = collections.namedtuple("Response", "status text headers")
 
@@ -192,6 +192,12 @@ def commit(client, group, topic, queue, offset):
     )
 
 
+def consumed(client, group, topic, queue, offset):
+    """Commits for a consumer group that exists, as it does once a consumer has run."""
+    done(client.call(UPDATE_GROUP, body=json.dumps({"groupName": group}).encode()))
+    commit(client, group, topic, queue, offset)
+
+
 def committed(client, group, topic, queues):
     return [
         int(
@@ -203,14 +209,14 @@ def committed(client, group, topic, queues):
     ]
 
 
-def join(client, client_id, group, topic, expression="*"):
+def join(client, client_id, group, topic, expression="*", model="CLUSTERING"):
     """Makes the connection a member of the group."""
     tags = [] if expression == "*" else expression.split(" || ")
     subscription = {"topic": topic, "subString": expression, "tagsSet": tags, "subVersion": 1, "expressionType": "TAG"}
     data = {
         "groupName": group,
         "consumeType": "CONSUME_PASSIVELY",
-        "messageModel": "CLUSTERING",
+        "messageModel": model,
         "subscriptionDataSet": [subscription],
     }
     done(client.call(remoting.HEARTBEAT, body=json.dumps({"clientID": client_id, "consumerDataSet": [data]}).encode()))

@@ -32,6 +32,7 @@ tenon_library(service_http LAYER 4
   SOURCES
     src/broker_link.cpp
     src/snapshot.cpp
+    src/thread_times.cpp
     src/arguments.cpp
     src/known_brokers.cpp
     src/readings.cpp

@@ -147,3 +147,39 @@ tests:
           - {labels: '{alertname="TenonMirrorBehind",topic="Slow"}', value: 1}
           - {labels: '{alertname="TenonMirrorMissed",topic="Slow"}', value: 1}
           - {labels: '{alertname="TenonMirrorStopped",topic="Diverged"}', value: 1}
+  # An upgrade of the chart adds the label "installation", and an operator adds "namespace".
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tenon",namespace="n",instance="b"}', values: 1x30 stale}
+      - {series: 'up{job="tenon-namesrv",namespace="n",instance="old-pod"}', values: 1x30 stale}
+      - {series: 'up{job="tenon",namespace="n",installation="mq",instance="b"}', values: _x31 1x30}
+      - {series: 'up{job="tenon-namesrv",namespace="n",installation="mq",instance="new-pod"}', values: _x31 1x30}
+      - {series: 'rocketmq_send_to_dlq_messages_total{namespace="n",consumer_group="G"}', values: 5x30 stale}
+      - {series: 'rocketmq_send_to_dlq_messages_total{namespace="n",installation="mq",consumer_group="G"}', values: _x31 5x30}
+      - {series: 'up{job="tenon",instance="c"}', values: 1x30 stale}
+      - {series: 'up{job="tenon-namesrv",instance="d"}', values: 1x30 stale}
+      - {series: 'up{job="tenon",namespace="added",instance="c"}', values: _x31 1x30}
+      - {series: 'up{job="tenon-namesrv",namespace="added",instance="d"}', values: _x31 1x30}
+      - {series: 'rocketmq_send_to_dlq_messages_total{consumer_group="H"}', values: 5x30 stale}
+      - {series: 'rocketmq_send_to_dlq_messages_total{namespace="added",consumer_group="H"}', values: _x31 5x30}
+      - {series: 'up{job="tenon",namespace="n",installation="gone",instance="e"}', values: 1x30 stale}
+      - {series: 'up{job="tenon-namesrv",namespace="n",installation="gone",instance="f"}', values: 1x30 stale}
+    promql_expr_test:
+      - expr: count by (alertname, namespace, installation) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="TenonNoBroker",namespace="n",installation="gone"}', value: 1}
+          - {labels: '{alertname="TenonNoNameServer",namespace="n",installation="gone"}', value: 1}
+  # On 64 cores a thread is saturated long before the machine is.
+  - interval: 1m
+    input_series:
+      - {series: 'process_cpu_seconds_total{job="tenon",instance="saturated"}', values: 0+1000x30}
+      - {series: 'tenon_process_max_cores{job="tenon",instance="saturated"}', values: 64x30}
+      - {series: 'tenon_process_thread_cpu_seconds_total{job="tenon",instance="saturated",thread="io-0"}', values: 0+59x30}
+      - {series: 'tenon_process_thread_cpu_seconds_total{job="tenon",instance="saturated",thread="io-1"}', values: 0+58x30}
+      - {series: 'tenon_process_thread_cpu_seconds_total{job="tenon",instance="has-room",thread="io-0"}', values: 0+40x30}
+      - {series: 'tenon_process_thread_cpu_seconds_total{job="tenon",instance="has-room",thread="io-1"}', values: 0+40x30}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertstate="firing",alertname="TenonCpuSaturated"})
+        eval_time: 25m
+        exp_samples: [{labels: '{instance="saturated"}', value: 1}]

@@ -12,7 +12,7 @@ import zlib
 from tests import harness
 from tests.cluster.http.site import MIB, Site, all_pages, effects, stock
 from tests.harness import FULL, HANG, case, cluster, pop_client, remoting, wait_for
-from tests.harness.web import ADMIN, READER, commit, committed, done, fail, give_up, join, serve
+from tests.harness.web import ADMIN, READER, commit, committed, consumed, done, fail, give_up, join, serve
 
 END_TRANSACTION, RECALL, TOPIC_LIST, GROUP_LIST = 37, 370, 18, 225
 COMMIT, ROLLBACK = 8, 12
@@ -44,7 +44,7 @@ def whole_cluster(ctx):
     for broker, count, name in ((site.a, 3, "a"), (site.b, 500, "b")):
         stock(broker, count, name=name)
         with broker.client() as c:
-            commit(c, "Billing", "Orders", 0, 1)
+            consumed(c, "Billing", "Orders", 0, 1)
     [group] = web.v1("groups/list", search="BILL")["groups"]
     assert (group["lag"], group["topics"], [(b["broker"], b["lag"]) for b in group["brokers"]]) == (
         501,

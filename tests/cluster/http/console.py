@@ -11,7 +11,7 @@ from tests.harness.findings import watcher
 from tests.harness.pair import inject_faults, node, succeeds, wait_tables
 from tests.harness.raft_group import STEADY, Group
 from tests.harness.raft_group import raft as raft_command
-from tests.harness.web import ADMIN, PEER, READER, Web, commit, committed, done, fail, give_up, join, serve
+from tests.harness.web import ADMIN, PEER, READER, Web, commit, committed, consumed, done, fail, give_up, join, serve
 
 UPDATE_USER = 3002
 KEEPS_IDLE = {"clients": {"idle_connection_ms": 0}}  # a case's own connections are silent while the browser works
@@ -198,7 +198,7 @@ def past_and_waiting(ctx):
     with web.broker.client() as c, other.client() as far:
         sent = stock(web.broker, c)
         done(far.send("Orders", b"far", 0))
-        commit(far, "Billing", "Orders", 0, 0)
+        consumed(far, "Billing", "Orders", 0, 0)
         fail(c, "Billing", sent[4], 17)
         for key, how in (
             ("remind-1", {"TIMER_DELAY_SEC": "1800"}),
@@ -275,7 +275,7 @@ def past_and_waiting(ctx):
     assert b.run("return document.getElementById('toast').textContent").startswith("No queue is closed")
     with web.broker.client() as c:
         for queue in (2, 3):
-            commit(c, "Billing", "Orders", queue, 10)
+            consumed(c, "Billing", "Orders", queue, 10)
     succeeds(harness.tool("--namesrv", namesrv.address, "broker", "drain", "broker-b"))
     b.click("nav a", "Cluster")
     b.wait_text(".card", "draining", "tenon broker drain broker-b --status")

@@ -13,7 +13,7 @@ from tests.harness.grpc_site import connect, with_grpc
 from tests.harness.grpc_wire import OK, expect
 from tests.harness.pair import TOPIC
 from tests.harness.raft_group import STEADY, Group, raft
-from tests.harness.web import ADMIN, PEER, READER, Web, commit, done, fail, join, serve
+from tests.harness.web import ADMIN, PEER, READER, Web, commit, consumed, done, fail, join, serve
 
 RESET, RECALL, HOUR_MS = 222, 370, 3_600_000
 WAITS = {"timer": {"recall_message": True}, "send": {"message_delay_level": "1s 1h 3h"}}
@@ -414,7 +414,7 @@ def follower(ctx):
     for broker, count, name in ((leader, 6, "k"), (lone, 20, "b")):
         stock(broker, count, topic=TOPIC, name=name)
         with broker.client() as c:
-            commit(c, "G", TOPIC, 0, 0)
+            consumed(c, "G", TOPIC, 0, 0)
             put_off(c, f"{name}-later", TOPIC, TIMER_DELAY_SEC=3600)
         broker.wait_dispatched()
     stock(lone, 1, topic="OnlyB", name="only")

@@ -33,6 +33,8 @@ def check_process(web, server, began):
     before, m, after = cpu_seconds(pid), web.scrape(), cpu_seconds(pid)
     assert promtool("check", "metrics", stdin=m.text) == ""
     assert before - 0.05 <= m.one("process_cpu_seconds_total") <= after + 0.05
+    threads = {labels["thread"]: seconds for labels, seconds in m.series["tenon_process_thread_cpu_seconds_total"]}
+    assert len(threads) > 2 and sum(threads.values()) <= after + 0.05, threads
     assert began - 1 <= m.one("process_start_time_seconds") <= time.time()
     assert m.one("process_max_fds") == resource.prlimit(pid, resource.RLIMIT_NOFILE)[0]
     assert 1 <= m.one("tenon_process_max_cores") <= len(os.sched_getaffinity(pid))
@@ -67,6 +69,17 @@ def process(ctx):
     broker = serve(ctx)
     check_process(broker, broker.broker, began)
     assert broker.scrape().one("process_open_fds", node_type="broker", node_id="broker-a") > 0
+
+    def network_seconds():
+        series = broker.scrape().series["tenon_process_thread_cpu_seconds_total"]
+        return sum(seconds for labels, seconds in series if labels["thread"].startswith("io-"))
+
+    idle = network_seconds()
+    with broker.broker.client() as c:
+        wait_for(
+            "sends show in the threads of the network",
+            lambda: [c.send("Load", b"x", 0) for _ in range(200)] and network_seconds() > idle + 0.02,
+        )
 
 
 @case("name-server")

@@ -21,6 +21,7 @@ from tests.harness.web import (
     WebNameServer,
     commit,
     committed,
+    consumed,
     done,
     fetch,
     give_up,
@@ -31,7 +32,7 @@ from tests.harness.web import (
 )
 
 CONFIGS = os.path.join(cluster.ROOT, "configs")
-END_TRANSACTION, DELETE_TOPIC = 37, 215
+END_TRANSACTION, DELETE_GROUP, DELETE_TOPIC = 37, 207, 215
 
 
 def refused(response, status, words=""):
@@ -77,7 +78,7 @@ def metrics(ctx):
         assert len(remoting.records(c.pull("Orders", 0, 0, 3, group="Billing").body)) == 3
         commit(c, "Billing", "Orders", 0, 3)
         commit(c, "Billing", "Orders", 1, 1)
-        commit(c, "Done", "Paid", 0, 2)
+        consumed(c, "Done", "Paid", 0, 2)
         give_up(c, "Billing", sent[0])
         wait_for("the timer has read its queue", lambda: web.scrape().one("rocketmq_timing_messages"))
         asked = time.time()
@@ -142,10 +143,10 @@ def odd_names(ctx):
     web = serve(ctx, queue_metrics=False)
     with web.broker.client() as c:
         fill_orders(web, c)
-        commit(c, 'a"b\\c\nd ü', "Orders", 0, 1)
+        commit(c, 'CID_ONSa"b\\c\nd ü', "Orders", 0, 1)
         frame = remoting.frame(
             remoting.UPDATE_OFFSET,
-            {"consumerGroup": "raw-XX", "topic": "Orders", "queueId": 0, "commitOffset": 1},
+            {"consumerGroup": "CID_ONSraw-XX", "topic": "Orders", "queueId": 0, "commitOffset": 1},
             opaque=999,
             binary=True,
         )
@@ -156,6 +157,31 @@ def odd_names(ctx):
     assert m.all("rocketmq_consumer_lag_messages", topic="Orders") == [9, 9]
     assert not m.all("tenon_consumer_queue_lag_messages")
     assert len([g for g in web.api("groups")["groups"] if g["lag"] == 9]) == 2
+
+
+@case("metrics-no-false-lag")
+def no_false_lag(ctx):
+    """Offsets that nobody will move are no lag, but they count again when their consumer group returns."""
+    web = serve(ctx)
+
+    def lagging():
+        series = web.scrape().series
+        names = ("rocketmq_consumer_lag_messages", "tenon_consumer_lag_seconds", "tenon_consumer_queue_lag_messages")
+        return {labels["consumer_group"] for name in names for labels, _ in series[name]}
+
+    with web.broker.client() as c:
+        fill_orders(web, c)
+        for group in ("Stopped", "Deleted", "Broadcasts"):
+            done(c.pull("Orders", 0, 0, 1, group=group))
+            commit(c, group, "Orders", 0, 1)
+        assert lagging() == {"Stopped", "Deleted", "Broadcasts"}
+        done(c.call(DELETE_GROUP, {"groupName": "Deleted"}))
+        join(c, "a", "Broadcasts", "Orders", model="BROADCASTING")
+        assert lagging() == {"Stopped"}
+        assert [g["name"] for g in web.api("groups")["groups"] if g["lag"]] == ["Stopped"]
+        join(c, "a", "Deleted", "Orders")
+        join(c, "a", "Broadcasts", "Orders")
+        assert web.scrape().all("rocketmq_consumer_lag_messages", topic="Orders") == [9, 9, 9]
 
 
 @case("metrics-pair")

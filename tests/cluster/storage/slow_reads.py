@@ -14,7 +14,7 @@ from tests.harness import HANG, Broker, case, cluster, remoting, topic_fields, w
 from tests.harness.lite_client import NAME, Subscriber, put_parent, with_lite
 from tests.harness.pair import believe_clock, fails, inject_faults
 from tests.harness.pop_client import DEAD_LETTER, PEEK, POLL, Consumer, numbers, ok, send
-from tests.harness.web import SEND_BACK, Web, commit, give_up
+from tests.harness.web import SEND_BACK, Web, consumed, give_up
 
 SEARCH, TOPIC_STATS, RESET, PARKING_PROBE, BLOCKING_PROBE, LOCATE = 29, 202, 222, 7001, 7002, 9041
 REASON = "the bucket is on fire"
@@ -51,7 +51,7 @@ class Rig:
         self.slow = [send(self.broker, [i], "Slow", KEYS=f"k{i}", n=i)[0] for i in range(12)]
         self.client = self.broker.client()
         wait_for("the key index", lambda: self.client.query("Slow", "k3")[1])
-        commit(self.client, "Reset", "Slow", 0, 5)
+        consumed(self.client, "Reset", "Slow", 0, 5)
         give_up(self.client, "Others", self.fast[0])  # its topics are written before anything waits
 
     def switch(self, *on):

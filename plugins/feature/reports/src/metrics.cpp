@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <unordered_map>
+#include <unordered_set>
 
 namespace tenon::reports {
 namespace {
@@ -295,21 +296,28 @@ void write_metrics(const Inspector& s, bool queues, const tenon_metric_sink* sin
   for (auto& [topic, bytes] : s.totals("TOPIC_PUT_SIZE")) {
     bytes_in.emplace(std::move(topic), bytes);
   }
+  // The offsets of a consumer group that was deleted, or that now broadcasts, stay but never move.
+  std::unordered_set<std::string> committing;
+  s.for_each_group([&](std::string_view group, std::string_view) {
+    const std::vector<Client> clients = s.consumers(group);
+    if (!clients.empty()) {
+      write_members(group, clients, out);
+    }
+    if (clients.empty() || !clients.front().has(TENON_CLIENT_BROADCASTS)) {
+      committing.emplace(group);
+    }
+  });
   for (const Topic& topic : topics) {
     std::vector<QueueState> states = queue_states(s, topic);
     write_topic(s, topic, states, bytes_in[topic.name], out);
     for (const std::string& group : s.names(TENON_NAMES_COMMITTED_GROUPS, topic.name)) {
       // As in the statistics of tools: a running consumer group owes nothing to a topic it has left.
-      if (!s.has_left(group, topic.name)) {
+      if ((committing.contains(group) || is_system_group(group)) &&
+          !s.has_left(group, topic.name)) {
         write_lag(s, topic, states, group, queues, out);
       }
     }
   }
-  s.for_each_group([&](std::string_view group, std::string_view) {
-    if (const std::vector<Client> clients = s.consumers(group); !clients.empty()) {
-      write_members(group, clients, out);
-    }
-  });
 }
 
 }  // namespace tenon::reports

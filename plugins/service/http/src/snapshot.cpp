@@ -1,5 +1,7 @@
 #include "snapshot.h"
 
+#include "thread_times.h"
+
 #include "tenon/base/text.h"
 
 #include <fmt/format.h>
@@ -119,6 +121,9 @@ Result<Snapshot> Snapshot::take(const BrokerLink& broker,
     auto& self = *static_cast<Snapshot*>(ctx);
     try {
       self.add(*metric);
+      if (plugin::text(metric->name) == "process_cpu_seconds_total") {
+        self.add_threads(*metric);
+      }
     } catch (const std::bad_alloc&) {
       self.out_of_memory_ = true;
     }
@@ -153,6 +158,20 @@ void Snapshot::add(tenon_metric metric) {
   if (const std::string_view with_unit = write(metric); !with_unit.empty()) {
     metric.name = plugin::str(with_unit);
     write(metric);
+  }
+}
+
+void Snapshot::add_threads(tenon_metric metric) {
+  std::vector<tenon_kv> labels(metric.labels, metric.labels + metric.label_count);
+  labels.emplace_back();
+  metric.name = plugin::str("tenon_process_thread_cpu_seconds_total");
+  metric.help = plugin::str("User and system CPU time of one thread.");
+  metric.labels = labels.data();
+  metric.label_count = labels.size();
+  for (const auto& [thread, seconds] : thread_cpu_seconds()) {
+    labels.back() = {plugin::str("thread"), plugin::str(thread)};
+    metric.value = seconds;
+    add(metric);
   }
 }
 

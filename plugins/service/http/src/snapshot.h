@@ -48,6 +48,8 @@ class Snapshot {
   };
 
   void add(tenon_metric metric);
+  /// Adds the CPU time of each thread, with the labels of the process's own `metric`.
+  void add_threads(tenon_metric metric);
   /// @return the second name of its family
   std::string_view write(const tenon_metric& metric);
 
