@@ -143,6 +143,7 @@ def odd_names(ctx):
     web = serve(ctx, queue_metrics=False)
     with web.broker.client() as c:
         fill_orders(web, c)
+        # RocketMQ's own consumer groups have a lag without being created, and so without a valid name.
         commit(c, 'CID_ONSa"b\\c\nd ü', "Orders", 0, 1)
         frame = remoting.frame(
             remoting.UPDATE_OFFSET,
@@ -156,7 +157,7 @@ def odd_names(ctx):
     assert promtool("check", "metrics", stdin=m.text) == ""
     assert m.all("rocketmq_consumer_lag_messages", topic="Orders") == [9, 9]
     assert not m.all("tenon_consumer_queue_lag_messages")
-    assert len([g for g in web.api("groups")["groups"] if g["lag"] == 9]) == 2
+    assert len([g for g in web.api("groups")["groups"] if g["topics"] == ["Orders"]]) == 2
 
 
 @case("metrics-no-false-lag")
