@@ -49,7 +49,6 @@ tenon_library(broker LAYER 4
     src/admin/admin_offset.cpp
     src/admin/admin_queue.cpp
     src/admin/admin_topic.cpp
-    src/admin/queue_choice.cpp
     src/requests/claimed.cpp
     src/admin/ha_status.cpp
     src/requests/client_manage.cpp

@@ -1,4 +1,4 @@
-"""The kernel knows no topic, property or consumer group of a feature or of the tool, but for those listed here."""
+"""The kernel knows no topic, property, attribute or consumer group of a feature or of the tool, but those listed."""
 
 import re
 import unittest
@@ -29,10 +29,17 @@ ALLOWED = [  # file, names, reason
     ),
     ("send_answer.cpp stats_items.cpp", "SCHEDULE_TOPIC_XXXX", "RocketMQ's statistics count its sends by queue"),
     ("attributes.cpp", "DELAY", "a value of message.type, not the property"),
+    (
+        "declared_attributes.cpp",
+        "cleanup.policy reserve.time lite.topic.expiration priority.factor lite.bind.topic request.mode pop.share",
+        "RocketMQ's tools can set them while the feature is left out",
+    ),
 ]
 FAMILIES = (
     r"(?:SCHEDULE_TOPIC|TIMER_|TRAN_|TRANS_|TRANSACTION_|RMQ_SYS_TRANS|POP_|rmq_sys_\w|tenon_cli|"
-    r"tenon_bench)\w*|DELAY|PGROUP"
+    r"tenon_bench)\w*|DELAY|PGROUP|COMPACTION|stateTopic|"
+    r"(?:reserve|lite)(?:\.[a-z]{2,})+|cleanup\.policy|queue\.choice|key\.queues|"
+    r"priority\.factor|request\.mode|pop\.share"
 )
 
 
@@ -70,6 +77,11 @@ class FeatureNames(unittest.TestCase):
                 'f(proto::kTimerTopic, "tenon_cli_dlq", "x@TENON_POP_JOURNAL", "KEYS");  // kHalfTopic "POP_CK"'
             ),
             {"rmq_sys_wheel_timer", "tenon_cli_dlq", "TENON_POP_JOURNAL"},
+        )
+
+    def test_attributes_count(self):
+        self.assertEqual(
+            foreign_names('f("+key.queues", "reserve.size", "queue.type")'), {"key.queues", "reserve.size"}
         )
 
     def test_the_kernel_has_only_the_listed_ones(self):

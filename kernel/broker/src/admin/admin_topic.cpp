@@ -1,6 +1,5 @@
 // Administration of topics: 17, 18, 21, 215, 305, 351, 5002 (spec: broker §15.3, remoting §7.1).
 #include "admin/handlers.h"
-#include "admin/queue_choice.h"
 #include "log/log.h"
 #include "requests/remarks.h"
 #include "role/deletions.h"
@@ -72,11 +71,21 @@ Result<Topics::Update> parse_topic(const proto::CommandView& c) {
   return update;
 }
 
+Result<> amend_updates(Topics& topics, std::vector<Topics::Update>& updates) {
+  std::set<std::string> asked;
+  for (auto& [config, changes] : updates) {
+    const TopicPtr old = topics.find(config.name);
+    TENON_TRY(
+        topics.attribute_rules().amend(old ? &old->config() : nullptr, config, changes, asked));
+  }
+  return ok();
+}
+
 /// A group that consumes a topic gets an offset in each queue that is added. Without one it would
 /// count as new there, and skip the queue's messages once the first has expired.
 Result<> update_topics(const TopicDeps& s, std::vector<Topics::Update> updates) {
   std::vector<std::pair<TopicPtr, std::int32_t>> grown;  // as it was, and its new count
-  TENON_TRY(imply_queue_choice(s.topics, updates));
+  TENON_TRY(amend_updates(s.topics, updates));
   for (const Topics::Update& update : updates) {
     const TopicPtr old = s.topics.find(update.config.name);
     if (old != nullptr && old->config().read_queue_count < update.config.read_queue_count) {
@@ -134,7 +143,7 @@ Result<Reply> update_topic_list(const TopicDeps& s, const Request& request) {
     topics.push_back(std::move(topic));
   }
   if (request.command.code == proto::CheckCode::kTopics) {
-    TENON_TRY(imply_queue_choice(s.topics, topics));
+    TENON_TRY(amend_updates(s.topics, topics));
     TENON_TRY(s.topics.check(std::move(topics)));
     return Reply();
   }

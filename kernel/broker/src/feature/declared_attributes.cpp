@@ -4,6 +4,7 @@
 #include "tables/topics.h"
 
 #include "tenon/host/call.h"
+#include "tenon/proto/bodies_admin.h"
 
 #include <fmt/format.h>
 
@@ -32,6 +33,46 @@ auto attribute_check_of(const Feature& feature, std::uint32_t table) {
   };
 }
 
+void put_amended(void* ctx, const tenon_kv* pairs, std::size_t n) noexcept {
+  for (const auto& [key, value] : std::span(pairs, n)) {
+    AttributeChange change{std::string(host::text(key)), std::string(host::text(value))};
+    if (char& sign = change.key[change.key.starts_with('?') ? 1 : 0]; sign == '=') {
+      sign = '+';
+      change.copied = true;
+    }
+    static_cast<AttributeChanges*>(ctx)->push_back(std::move(change));
+  }
+}
+
+Result<> ask_to_amend(const Feature& feature,
+                      const proto::TopicConfig* old,
+                      const proto::TopicConfig& next,
+                      AttributeChanges& changes) {
+  AttributeChanges shown = changes;
+  std::vector<tenon_kv> pairs;
+  for (AttributeChange& change : shown) {
+    change.key.replace(0, 1, 1, change.copied ? '=' : change.key[0]);
+    pairs.push_back({host::abi_str(change.key), host::abi_str(change.value)});
+  }
+  const std::string before = old == nullptr ? "" : proto::encode(*old);
+  const std::string after = proto::encode(next);
+  const tenon_attribute_change topic{sizeof topic,
+                                     TENON_CONFIG_TOPIC,
+                                     host::abi_str(next.name),
+                                     host::abi_str(before),
+                                     host::abi_str(after)};
+  AttributeChanges amended;
+  const tenon_sink out{sizeof out, 0, &amended, put_amended};
+  host::ErrorBuffer error;
+  const host::Call call(feature.api.meter->plugin(), "amend_attributes", host::kControlBudget);
+  const tenon_status status = feature.api->amend_attributes(
+      feature.api.self, &topic, pairs.data(), pairs.size(), &out, error.raw());
+  if (status == TENON_OK) {
+    changes = std::move(amended);
+  }
+  return status < 0 ? Result<>(error.make_error(status)) : ok();
+}
+
 }  // namespace
 
 Result<> take_attributes(const Feature& feature) {
@@ -55,6 +96,9 @@ Result<> take_attributes(const Feature& feature) {
     if (!(rule.table == TENON_CONFIG_TOPIC ? topics.add(rule) : groups.add(rule))) {
       return Error{Errc::kInvalid, fmt::format("the attribute {} is declared already", rule.key)};
     }
+  }
+  if (feature.api->amend_attributes != nullptr) {
+    topics.add_amend(std::bind_front(ask_to_amend, std::cref(feature)));
   }
   if (feature.api->check_attributes != nullptr) {
     topics.add_check(attribute_check_of(feature, TENON_CONFIG_TOPIC));

@@ -10,7 +10,6 @@
 #include "tables/offsets.h"
 #include "tables/topics.h"
 
-#include "tenon/proto/json.h"
 #include "tenon/proto/seek.h"
 #include "tenon/record/queue_start.h"
 
@@ -32,15 +31,8 @@ Result<GroupQueue> parse(const Request& request) {
   return q;
 }
 
-bool keeps_last_of_each_key(const Topic& topic) {
-  const auto& members = topic.config().extra;
-  const auto in_force = members.find("attributesInForce");
-  const auto json = proto::JsonDocument::parse(in_force == members.end() ? "{}" : in_force->second);
-  return json && json.value().root()["cleanup.policy"].string() == "COMPACTION";
-}
-
 /// Where a group without an offset starts, unless that is left to its client: at 0 while the log has
-/// the queue's first message, and in a compacted topic before every key. Under a doubtful table the group
+/// the queue's first message, and wherever an attribute says so. Under a doubtful table the group
 /// may have lost its offset, so it starts at the oldest message.
 /// Trap: this decides, before consumeFromWhere, where a new group starts (broker §11).
 std::optional<std::int64_t> start_of_new_group(const ConsumerOffsetDeps& s, const GroupQueue& q) {
@@ -54,7 +46,7 @@ std::optional<std::int64_t> start_of_new_group(const ConsumerOffsetDeps& s, cons
   const tenon_queue_bounds bounds =
       s.log.bounds(s.log.find_queue(q.topic, static_cast<std::uint32_t>(q.queue_id)));
   if (s.log.doubts().has(Doubt::kTables) || record::log_has_first_message(s.log, bounds) ||
-      (topic != nullptr && keeps_last_of_each_key(*topic))) {
+      (topic != nullptr && s.topics.attribute_rules().starts_from_oldest(topic->config()))) {
     return std::max<std::int64_t>(bounds.min_offset, 0);
   }
   return std::nullopt;

@@ -241,6 +241,46 @@ Result<> AttributeRules<Config>::ask_guards(const Config* old,
 }
 
 template <class Config>
+Result<> AttributeRules<Config>::amend(const Config* old,
+                                       const Config& next,
+                                       AttributeChanges& changes,
+                                       std::set<std::string>& asked) const {
+  if (std::ranges::any_of(changes, [](auto& one) { return one.key.find_first_of("+-") != 0; })) {
+    return ok();  // apply() rejects them
+  }
+  for (const Amend& feature : amends_) {
+    TENON_TRY(feature(old, next, changes));
+    const auto optional =
+        std::ranges::stable_partition(changes, [](auto& one) { return !one.key.starts_with('?'); });
+    AttributeChanges wishes(optional.begin(), optional.end());
+    changes.resize(changes.size() - wishes.size());
+    for (AttributeChange& wish : wishes) {
+      // This comes first, so that a node which merely cannot be asked fails the request.
+      TENON_TRY(ask_guards(nullptr, changes, asked));
+      const std::string refused = std::exchange(wish.key, wish.key.substr(1));
+      if (const Result<> supported = ask_guards(nullptr, {wish}, asked); !supported) {
+        asked.insert(refused);
+        log_warn("broker",
+                 "an attribute is left out name={} reason={}",
+                 next.name,
+                 quote_text(supported.error().detail));
+      } else if (!asked.contains(refused)) {
+        changes.push_back(std::move(wish));
+      }
+    }
+  }
+  return ok();
+}
+
+template <class Config>
+bool AttributeRules<Config>::starts_from_oldest(const Config& config) const {
+  return std::ranges::any_of(stored_attributes(&config).in_force, [this](const auto& one) {
+    const AttributeRule* const rule = rule_for(rules_, one.first);
+    return rule != nullptr && (rule->flags & TENON_ATTRIBUTE_FROM_OLDEST) != 0;
+  });
+}
+
+template <class Config>
 Result<> AttributeRules<Config>::apply(const Config* old,
                                        const AttributeChanges& changes,
                                        Config& next) const {

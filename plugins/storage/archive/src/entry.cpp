@@ -119,6 +119,15 @@ class ArchivePlugin : public OptionKeys {
     return ok();
   }
 
+  tenon_status amend_attributes(const tenon_attribute_change* topic,
+                                const tenon_kv* changes,
+                                std::size_t n,
+                                const tenon_sink* out,
+                                tenon_error* /*err*/) {
+    amend_queue_choice(*topic, {changes, n}, *out);
+    return TENON_OK;
+  }
+
   tenon_status check_attributes(const tenon_attribute_change* change, tenon_error* err) {
     if (change->table != TENON_CONFIG_TOPIC) {
       const auto kept = check_followers(*change);

@@ -2,6 +2,7 @@
 
 #include "policy.h"
 
+#include "tenon/feature/own_retention.h"
 #include "tenon/proto/command.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/properties.h"
@@ -63,7 +64,58 @@ std::uint32_t queue_for_key(std::string_view key, std::int64_t queues) {
   return static_cast<std::uint32_t>(std::abs(proto::java_hash(key) % queues));
 }
 
+/// @return the first change of the attribute with one of these signs, or null
+const tenon_kv* find_change(std::span<const tenon_kv> changes,
+                            std::string_view signs,
+                            std::string_view key) {
+  const auto found = std::ranges::find_if(changes, [&](const tenon_kv& one) {
+    const std::string_view text = plugin::text(one.key);
+    return text.find_first_of(signs) == 0 && text.substr(1) == key;
+  });
+  return found == changes.end() ? nullptr : &*found;
+}
+
+/// A choice that RocketMQ has kept comes into force with the compaction.
+bool can_choose_by_key(const tenon_attribute_change& topic, std::span<const tenon_kv> changes) {
+  if (const std::string_view before = plugin::text(topic.before); !before.empty()) {
+    return placement_of(before).named && !settings_of(before).policy.compacted;
+  }
+  const Placement after = placement_of(plugin::text(topic.after));
+  const tenon_kv* const type = find_change(changes, "+=", "message.type");
+  // RocketMQ Streams looks for a state in the queue with the number of its source.
+  return !plugin::text(topic.name).ends_with("-stateTopic") &&
+         (type == nullptr || plugin::text(type->value) != "PRIORITY") && after.write_queues > 0 &&
+         after.read_queues >= after.write_queues;
+}
+
 }  // namespace
+
+void amend_queue_choice(const tenon_attribute_change& topic,
+                        std::span<const tenon_kv> changes,
+                        const tenon_sink& out) {
+  const Placement before = placement_of(plugin::text(topic.before));
+  for (const tenon_kv& change : changes) {
+    // A tool may remove all attributes that it was not given.
+    if (const std::string_view key = plugin::text(change.key);
+        !before.by_key || (key != "-queue.choice" && key != "-key.queues")) {
+      out.put(out.ctx, &change, 1);
+    }
+  }
+  const tenon_kv* const policy = find_change(changes, "+=", feature::kCleanupPolicy);
+  if (before.by_key) {
+    // Queues that are added get no keys.
+    if (placement_of(plugin::text(topic.after)).write_queues != before.write_queues &&
+        find_change(changes, "+=", kKeyQueues) == nullptr &&
+        feature::attribute_of(plugin::text(topic.before), kKeyQueues).empty()) {
+      feature::put_pair(out, "+key.queues", std::to_string(before.key_queues));
+    }
+  } else if (policy != nullptr && plugin::text(policy->value) == "COMPACTION" &&
+             find_change(changes, "+=-", kQueueChoice) == nullptr &&
+             can_choose_by_key(topic, changes)) {
+    const bool copied = plugin::text(policy->key).starts_with('=');
+    feature::put_pair(out, copied ? "?=queue.choice" : "?+queue.choice", "KEY");
+  }
+}
 
 void declare_queue_choice(const tenon_host_feature& broker) {
   tenon_attribute attribute{};

@@ -7,12 +7,18 @@
 #include <cstdint>
 #include <map>
 #include <mutex>
+#include <span>
 #include <string>
 #include <string_view>
 
 namespace tenon::archive {
 
 void declare_queue_choice(const tenon_host_feature& broker);
+/// Lets the key choose in a new compacted topic where it can, and keeps the keys of the others in
+/// their queues. The arguments are those of tenon_feature.amend_attributes.
+void amend_queue_choice(const tenon_attribute_change& topic,
+                        std::span<const tenon_kv> changes,
+                        const tenon_sink& out);
 /// Rejects what would move a key to another queue.
 Result<> check_queue_choice(const tenon_attribute_change& change);
 

@@ -155,7 +155,7 @@ void declare_attributes(const tenon_host_feature& broker) {
   attribute.key = plugin::str(kCleanupPolicy);
   attribute.values = plugin::str("DELETE COMPACTION");
   attribute.neutral = plugin::str("DELETE");
-  attribute.flags |= TENON_ATTRIBUTE_FIXED | TENON_ATTRIBUTE_TRIGGER;
+  attribute.flags |= TENON_ATTRIBUTE_FIXED | TENON_ATTRIBUTE_TRIGGER | TENON_ATTRIBUTE_FROM_OLDEST;
   broker.declare_attribute(broker.ctx, &attribute);
 }
 
