@@ -722,6 +722,25 @@ def lost_table(ctx):
     wait_for("the broker's retention holds", lambda: not report(broker)["archived"])
 
 
+@case("faults/another-attribute-after-a-lost-table")
+def attribute_first(ctx):
+    """It does not pass for the removal of the retention."""
+    broker, _ = lone(ctx)
+    ledger = filled(broker, 8)
+    expire(broker)
+    broker.stop()
+    for path in glob.glob(broker.store + "/config/topics.json*"):
+        os.remove(path)
+    succeeds(broker.start().tool("accept-tables"))
+    done(set_topic(broker, "+message.type=NORMAL"))
+    for change in ("+cleanup.policy=DELETE", "-batch.compression"):
+        fails_with(set_topic(broker, change), "first set reserve.time")
+    expire(broker)
+    assert audit(ledger, broker) == 8
+    done(set_topic(broker, "+cleanup.policy=DELETE,+reserve.time=-1"))
+    wait_for("the operator's word holds", lambda: not report(broker)["archived"])
+
+
 @case("faults/a-lost-marker")
 def lost_marker(ctx):
     """The log has expired while the plug-in was left out."""

@@ -14,10 +14,12 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor, wait
 
 from tests import harness
-from tests.harness import Broker, case, remoting, wait_for
+from tests.harness import Broker, case, merged, remoting, wait_for
 from tests.harness.archive_site import (
     CLEAN_LOG,
     DELETE_TOPIC,
+    FILLER,
+    HASTY,
     LONG,
     Bucket,
     expire,
@@ -29,12 +31,14 @@ from tests.harness.archive_site import (
     set_topic,
 )
 from tests.harness.audit import segment_path
-from tests.harness.pair import TOPIC, fails, kill_in_doubt, log_min, succeeds
+from tests.harness.findings import ever_found, wait_ended, wait_found
+from tests.harness.pair import TOPIC, Pair, fails, kill_in_doubt, log_min, succeeds
 from tests.harness.raft_group import STEADY, Group, raft
 from tests.harness.slow_bucket import SlowBucket
 from tests.harness.web import done
 
 COMMIT, NOT_FOUND, OFFSET_MOVED = 15, 19, 21
+UNAVAILABLE, REJECTS = 14, "archive_rejects_sends"
 
 
 def fill(broker, prefix, count):
@@ -66,6 +70,11 @@ def restored(ctx, bucket, *flags, **options):
 
 def files(bucket):
     return {path: path.stat().st_mtime_ns for path in bucket.files.rglob("*")}
+
+
+def send_code(broker, size=1):
+    with broker.client() as c:
+        return c.send(FILLER, bytes(size), 0).code
 
 
 def flip(path, at):
@@ -202,10 +211,73 @@ def still_runs(ctx):
     done(old.call(DELETE_TOPIC, {"topic": TOPIC}))
     wait_for(
         "it gives way",
-        lambda: roll(old) and (not objects[0].exists() or "taken it over" in report(old)["problem"]),
-        every=0.3,
+        lambda: (
+            send_code(old, 100_000) in (0, UNAVAILABLE)
+            and (not objects[0].exists() or "taken it over" in report(old)["problem"])
+        ),
+        every=0.03,
     )
     assert bodies(new.start()) == names
+
+
+@case("the-old-broker-rejects-sends")
+def old_rejects(ctx):
+    """It still delivers what waits there, and takes sends again once it has the archive back."""
+    old, bucket = lone(ctx, queues=1)
+    archived(old, "old", 1)
+    old.create_topic("Later", 1)
+    with old.client() as c:
+        done(c.send("Later", b"waits", 0, {"DELAY": "2"}))
+    new = restored(ctx, bucket).start()
+    wait_for("it gives way", lambda: "taken it over" in report(old)["problem"])
+    assert (send_code(old), send_code(new)) == (UNAVAILABLE, 0)
+    assert wait_found(old, REJECTS, "gone on without")["severity"] == "critical"
+    wait_for("the delivery", lambda: read(old, "Later"))
+    new.stop()
+    for path in bucket.catalogs():
+        if not path.name.startswith("000"):
+            path.unlink()
+    wait_for("it takes sends", lambda: send_code(old) == 0)
+    wait_ended(old, REJECTS)
+
+
+def promoted_from_behind(ctx, meanwhile):
+    """The replica is away until the master has deleted the objects that it knows."""
+    bucket = Bucket(ctx)
+    pair = Pair(ctx, "async", merged(bucket.config(**HASTY), {"retention": {"file_reserved_hours": 72}})).join()
+    wait_for("the retention", lambda: set_topic(pair.master, LONG).code == 0)
+    fill(pair.master, "early", 1)
+    wait_for("the replica has the catalog", lambda: report(pair.slave).get("archivedObjects"))
+    pair.settle().slave.stop()
+    (known,) = bucket.objects()
+    meanwhile(pair.master)
+    wait_for("the deletion", lambda: not known.exists())
+    pair.master.stop()
+    catalogs = bucket.catalogs()
+    succeeds(pair.slave.start().tool("promote", "--force"))
+    return pair.slave, bucket, catalogs
+
+
+@case("a-replica-far-behind/of-a-merge")
+def behind_merge(ctx):
+    """It leaves the archive as it is, so that a restore has everything, until the operator decides."""
+    master, bucket, catalogs = promoted_from_behind(ctx, lambda old: fill(old, "late", 1))
+    wait_for("it rejects sends", lambda: send_code(master) == UNAVAILABLE)
+    wait_found(master, "archive_failing", "tenon archive restore")
+    assert bucket.catalogs() == catalogs
+    assert bodies(restored(ctx, bucket, "--rehearse").start()) == ["early0", "late0"]
+    objects = set(bucket.objects())
+    catalogs[0].with_name(".lost").touch()
+    wait_for("it uploads its log again", lambda: send_code(master) == 0 and set(bucket.objects()) - objects)
+
+
+@case("a-replica-far-behind/of-a-deletion")
+def behind_deletion(ctx):
+    """A restore would not have those messages either."""
+    master, bucket, catalogs = promoted_from_behind(ctx, lambda old: done(old.call(DELETE_TOPIC, {"topic": TOPIC})))
+    fill(master, "new", 1)
+    wait_for("it goes on", lambda: bucket.catalogs() != catalogs)
+    assert send_code(master) == 0 and REJECTS not in ever_found(master)
 
 
 @case("an-idle-restored-broker-writes-catalogs")

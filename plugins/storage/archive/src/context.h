@@ -76,6 +76,10 @@ auto without_exceptions(const Work& work) -> decltype(work()) {
 struct Counters {
   /// A lone broker's disk is short of room, and the archive is on it.
   std::atomic<bool> crowds_store{false};
+  /// A restored broker group has taken the archive over from this master.
+  std::atomic<bool> taken_over{false};
+  /// A former master has merged and deleted objects that this master's catalog names.
+  std::atomic<bool> left_behind{false};
   std::atomic<std::uint64_t> replaced_catalogs{0};
   std::atomic<std::uint64_t> uploads{0};
   std::atomic<std::uint64_t> uploaded_bytes{0};

@@ -123,7 +123,23 @@ class ArchivePlugin : public OptionKeys {
                                 const tenon_kv* changes,
                                 std::size_t n,
                                 const tenon_sink* out,
-                                tenon_error* /*err*/) {
+                                tenon_error* err) {
+    const auto endangers = [&] {
+      const TopicPtr known = service_->topics.find(plugin::text(topic->name));
+      return known && known->archived &&
+             confirms_lost_retention(
+                 service_->context, *topic, {changes, n}, known->archived->policy);
+    };
+    if (endangers()) {
+      service_->topics.refresh();  // the topic may have been deleted just now
+      if (endangers()) {
+        return plugin::fail(
+            err,
+            TENON_INVALID,
+            "the table may have lost the retention with which this topic is archived; first set "
+            "reserve.time again, as with tenon topic create --retention");
+      }
+    }
     amend_queue_choice(*topic, {changes, n}, *out);
     return TENON_OK;
   }
@@ -197,7 +213,7 @@ class ArchivePlugin : public OptionKeys {
                       std::size_t out_stride,
                       tenon_error* err) {
     // Markers and deletions have the flag and make room, and POP's journal lets consumers go on.
-    if (!service_ || !service_->rejects_sends() || n == 0 ||
+    if (!service_ || n == 0 || !rejects(*records) ||
         (records->flags & TENON_RECORD_DELETIONS) != 0 ||
         plugin::text(records->topic) == "TENON_POP_JOURNAL") [[likely]] {
       return local_.call(local_.api.append, records, stride, n, out, out_stride, err);
@@ -338,6 +354,10 @@ class ArchivePlugin : public OptionKeys {
   }
 
  private:
+  /// A record that ends a waiting message names it, and may be the only way to save that message.
+  bool rejects(const tenon_record& record) const {
+    return service_->rejects_sends() || (service_->is_superseded() && record.prepared_offset == 0);
+  }
   bool has_topics() const { return service_ && service_->topics.any(); }
   bool may_have(tenon_queue q) const { return has_topics() && service_->topics.may_have(q); }
 

@@ -31,7 +31,8 @@ Result<> Losses::check_that_it_counts(const Object& object) const {
   }
   CatalogName newest = known.catalog->self;
   for (const ListedObject& file : files) {
-    if (known.lead == 0 && is_catalog_name(file.name) && file.name > newest.name) {
+    if ((known.lead == 0 || context_.counters.left_behind) && is_catalog_name(file.name) &&
+        file.name > newest.name) {
       newest = {file.name, file.bytes};
     }
   }

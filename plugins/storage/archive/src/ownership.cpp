@@ -61,6 +61,7 @@ Result<> Ownership::confirm(const Catalog& draft, std::span<const ListedObject> 
       later_ = object.name;
     }
   }
+  context_.counters.taken_over = !later_.empty();
   if (!later_.empty()) {
     return replaced_by(later_);
   }

@@ -314,6 +314,33 @@ Result<> check_change(const Context& context, const tenon_attribute_change& chan
   return is_archived(context, policy) ? check_can_archive(context) : ok();
 }
 
+bool confirms_lost_retention(const Context& context,
+                             const tenon_attribute_change& topic,
+                             std::span<const tenon_kv> changes,
+                             const Policy& archived) {
+  const std::string_view name = plugin::text(topic.name);
+  const std::string_view before = plugin::text(topic.before);
+  const bool unconfirmed = is_unconfirmed(context, name, before);
+  bool confirms = false;
+  for (const tenon_kv& change : changes) {
+    const std::string_view key = plugin::text(change.key);
+    if (unconfirmed && (key.starts_with('=') || key.ends_with("message.type"))) {
+      continue;  // the topic stays unconfirmed
+    }
+    if (key.ends_with(kReserveTime) || key.ends_with(kReserveSize) ||
+        plugin::text(change.value) == kCompaction) {
+      return false;
+    }
+    confirms = true;
+  }
+  TopicSettings settings = settings_for(context, name, before, archived);
+  const bool has_size = settings.bytes_max > 0;
+  if (unconfirmed) {
+    keep_at_least(settings, archived, {});
+  }
+  return confirms && settings.follows.empty() && (settings.lost || (unconfirmed && has_size));
+}
+
 /// Some clients put a blank behind each key, and others only between keys.
 std::string_view compaction_key(std::string_view properties) {
   const std::string_view keys = proto::find_property(properties, proto::prop::kKeys).value_or("");

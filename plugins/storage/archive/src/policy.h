@@ -6,6 +6,7 @@
 #include "tenon/archive/catalog.h"
 
 #include <map>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -49,6 +50,11 @@ bool is_archived(const Context& context, const Policy& policy);
 /// @return why this broker can archive no topic
 Result<> check_can_archive(const Context& context);
 Result<> check_change(const Context& context, const tenon_attribute_change& change);
+/// Whether a request that names no retention would make a lost or outdated one look wanted.
+bool confirms_lost_retention(const Context& context,
+                             const tenon_attribute_change& topic,
+                             std::span<const tenon_kv> changes,
+                             const Policy& archived);
 std::string_view compaction_key(std::string_view properties);
 bool is_tombstone(const proto::MessageView& message);
 

@@ -61,6 +61,35 @@ bool lacks_objects(const Catalog& catalog, const ObjectSizes& sizes) {
   });
 }
 
+/// @return those objects of `own` whose messages `later` has merged or compacted, and not let expire
+std::vector<ObjectPtr> merged_since(const Catalog& own, const Catalog& later) {
+  const std::set<std::string> live = later.live_names();
+  std::vector<ObjectPtr> merged;
+  for (const auto& [name, topic] : own.topics) {
+    const ArchivedTopic* theirs = later.find(name);
+    if (theirs == nullptr || theirs->since_phys != topic.since_phys) {
+      continue;
+    }
+    std::uint64_t first_phys = topic.policy.compacted ? 0 : UINT64_MAX;
+    for (const ObjectPtr& object : theirs->objects) {
+      first_phys = std::min(first_phys, object->first_phys);
+    }
+    std::ranges::copy_if(topic.objects, std::back_inserter(merged), [&](const ObjectPtr& object) {
+      return object->end_phys > first_phys && !live.contains(object->name);
+    });
+  }
+  return merged;
+}
+
+CatalogName newest_catalog(CatalogName newest, std::span<const ListedObject> catalogs) {
+  for (const ListedObject& file : catalogs) {
+    if (is_catalog_name(file.name) && CatalogName{file.name}.sequence() > newest.sequence()) {
+      newest = {file.name, file.bytes};
+    }
+  }
+  return newest;
+}
+
 /// Takes out the objects that are gone, and sets their queues back to what the log has. Offsets ascend
 /// from object to object, so later ones make way if the log has all of them.
 /// @return about how many messages neither has
@@ -119,6 +148,7 @@ Result<> Repair::inspect(bool troubled) {
   const ArchiveState known = markers_.known();
   if (known.lead == 0 || !known.catalog || known.catalog->topics.empty()) {
     topics_.doubt_catalog(false);
+    context_.counters.left_behind = false;
     listed_ms_.reset();
     return ok();
   }
@@ -141,6 +171,20 @@ Result<> Repair::check_catalog(const ArchiveState& known) {
     return archive_is_missing(context_, root);
   }
   TENON_TRY(check_owns(context_, catalog.self, catalogs));
+  TENON_TRY(const bool behind, is_left_behind(catalog, catalogs));
+  context_.counters.left_behind = behind;
+  if (behind) {
+    end_writer_();
+    topics_.doubt_catalog(true);
+    return Error{
+        Errc::kConflict,
+        fmt::format("this log is too far behind the archive, where a former master has merged "
+                    "objects since; let that master lead again or run tenon archive restore, or to "
+                    "go on with what this log has of them, create an empty {}{} at {}",
+                    root,
+                    kLostFile,
+                    context_.options.bucket.location)};
+  }
   TENON_TRY(const std::string damage, find_damage(catalog, catalogs));
   if (!lists_lost_file(catalogs)) {
     topics_.doubt_catalog(false);
@@ -161,6 +205,26 @@ Result<> Repair::check_catalog(const ArchiveState& known) {
   }
   topics_.doubt_catalog(false);
   return context_.bucket.remove(root + std::string(kLostFile));
+}
+
+Result<bool> Repair::is_left_behind(const Catalog& catalog, Listing catalogs) {
+  const CatalogName newest = newest_catalog(catalog.self, catalogs);
+  if (newest == catalog.self || lists_lost_file(catalogs)) {
+    return false;
+  }
+  const auto later = read_catalog(context_.bucket, newest);
+  if (!later) {
+    return is_lasting(later.error()) ? Result<bool>(context_.counters.left_behind.load())
+                                     : later.error();
+  }
+  const std::vector<ObjectPtr> merged = merged_since(catalog, later.value());
+  if (merged.empty()) {
+    return false;
+  }
+  TENON_TRY(const auto objects, context_.bucket.list(catalog.self.root() + "topics/"));
+  return !std::ranges::all_of(merged, [sizes = sizes_in(objects)](const ObjectPtr& object) {
+    return sizes.contains(object->name);
+  });
 }
 
 /// The listing shows a file that is gone or cut short; the rest takes a download.
@@ -201,6 +265,9 @@ Result<> Repair::without_catalog(Error cause) {
   }
   auto catalogs = context_.bucket.list(last.root() + "catalog/");
   if (!catalogs || !lists_lost_file(catalogs.value())) {
+    if (catalogs && newest_catalog(last, catalogs.value()) != last) {
+      cause.detail += "; the archive has a later catalog, from which tenon archive restore goes on";
+    }
     return cause;
   }
   TENON_TRY(check_owns(context_, last, catalogs.value()));

@@ -31,6 +31,7 @@ class Repair {
 
   bool may_write(const ArchiveState& known);
   Result<> check_catalog(const ArchiveState& known);
+  Result<bool> is_left_behind(const Catalog& catalog, Listing catalogs);
   Result<std::string> find_damage(const Catalog& catalog, Listing catalogs);
   Result<> replace(const ArchiveState& known, Catalog next, bool declared_lost);
   Result<> replace_lost(const ArchiveState& known, Catalog next, Listing all);

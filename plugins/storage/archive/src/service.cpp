@@ -131,6 +131,9 @@ void Service::run_bucket_worker() {
 }
 
 Result<> Service::bucket_step() {
+  if (is_superseded() && markers.known().lead == 0) {
+    context.counters.taken_over = context.counters.left_behind = false;
+  }
   auto followed = markers.follow(true);
   if (!std::exchange(has_followed_, true)) {
     topics.refresh_if_due();
@@ -140,7 +143,9 @@ Result<> Service::bucket_step() {
     return repair_.without_catalog(std::move(followed.error()));
   }
   Result<> inspected = repair_.inspect(!problem().empty());
-  TENON_TRY(writer_step());
+  if (!context.counters.left_behind) {
+    TENON_TRY(writer_step());
+  }
   return inspected;
 }
 
@@ -193,6 +198,10 @@ std::string Service::problem() const {
 }
 
 std::string Service::way_out() const {
+  if (is_superseded()) {
+    return "sends are rejected, as the archive has gone on without this master; do what the "
+           "finding archive_failing says";
+  }
   if (rejects_) {
     return "sends are rejected until the oldest segment is archived; repair the archive, make "
            "room, shorten the retention of archived topics, or delete them";

@@ -36,6 +36,8 @@ class Service {
 
   // Thread: any.
   bool rejects_sends() const { return rejects_.load(std::memory_order_relaxed); }
+  /// The archive has gone on without this master, so a restore would not have what it takes now.
+  bool is_superseded() const { return context.counters.taken_over || context.counters.left_behind; }
   /// Of the full segments that the archive keeps from expiring.
   std::uint64_t held_bytes() const { return held_bytes_; }
   std::string problem() const;
