@@ -61,6 +61,7 @@ tenon_library(replication_raft LAYER 5
   SOURCES
     src/connection.cpp
     src/directory.cpp
+    src/kept_segments.cpp
     src/storage_log.cpp
     src/worker_threads.cpp
     src/host_broker.cpp

@@ -17,10 +17,12 @@ from tests.harness.pair import (
     OK,
     SEGMENT,
     SERVICE_NOT_AVAILABLE,
+    TOPIC,
     Pair,
     expire_all_but_the_last_segment,
     fails,
     inject_faults,
+    log_min,
     lose_tail,
     naive,
     node,
@@ -31,7 +33,7 @@ from tests.harness.pair import (
     wait_tables,
 )
 from tests.harness.raft_group import CALM, Group, raft
-from tests.harness.servers import HANG
+from tests.harness.servers import HANG, tool
 
 LEADS, FOLLOWS, DIVERGED = "master_doubtful", "member_doubtful", "replica_diverged"
 
@@ -406,6 +408,35 @@ def given_up(ctx):
     succeeds(group[group.leader()].tool("promote", "--force"))
     wait_ended(group[group.leader()], LEADS)
     wait_ended(follower, FOLLOWS)
+
+
+@case("raft/follower-has-what-the-leader-lacks")
+def follower_keeps(ctx):
+    """The leader's log does not continue the follower's, and the whole node is gone. The first copy fails."""
+    group = Group(ctx).form()
+    group.fill(5, 20_000)
+    group.settle()
+    early = {r.body for queue in read_all(group[1].address, TOPIC) for r in queue}
+    group[3].stop()
+    group.fill(20, 20_000)
+    delete_oldest_segment(group[2])
+    wait_found(group[2].start(), FOLLOWS)
+    group[1].kill()
+    kept = Path(group[3].store, "diverged", "kept")
+    kept.parent.touch()
+    group[3].start()
+    wait_for("the leader's log comes", lambda: log_min(group[3]) or "segments_not_kept" in ever_found(group[3]))
+    assert log_min(group[3]) == 0, "the follower has discarded its log"
+    kept.parent.unlink()
+    group.fill(1)
+    assert str(kept) in wait_found(group[3], "segments_kept")["remedy"]
+    leader = group[group.leader()]
+    succeeds(leader.tool("promote", "--force"))
+    succeeds(tool("store", "resend", str(kept), "--broker", leader.address))
+    leader.wait_dispatched()
+    assert len(early) == 5 and early <= {r.body for queue in read_all(leader.address, TOPIC) for r in queue}
+    shutil.rmtree(kept)
+    wait_ended(group[3], "segments_kept")
 
 
 def send_amounts(broker):

@@ -123,6 +123,7 @@ class Driver {
   void recover_log(bool knows_acknowledged, bool storage_was_clean);
   void start_library();
   void restart_library();
+  bool keep_log_below(std::uint64_t start);
   void install_base();
   void index_existing_log();
 
@@ -198,6 +199,7 @@ class Driver {
   EntryId heard_heartbeat_;
   std::tuple<std::uint64_t, NodeId, std::string, bool> announced_;
   bool announced_valid_ = false;
+  bool keeping_ = false;  ///< A worker copies a segment.
 
   std::uint32_t timeout_ticks_ = 0;
   std::pair<std::uint64_t, shim::Role> timeout_drawn_for_;

@@ -106,6 +106,10 @@ void Driver::step(const Message& m) {
       (node_.now < node_.full_until && (!m.entries.empty() || m.type == Type::kBase))) {
     return;
   }
+  if (m.type == Type::kBase && m.term >= node_.state.term &&
+      peers_.of(m.from).report.doubt.rank != 0 && !keep_log_below(m.start)) {
+    return;  // the leader repeats it
+  }
   if (must_abstain(m) || (m.asks_for_vote() && !guard_.missing_capabilities_of(m.from).empty())) {
     return;
   }

@@ -189,6 +189,23 @@ void Driver::abandon() {
   }
 }
 
+/// Returns whether all segments below `start` have a copy, and otherwise begins the next one.
+bool Driver::keep_log_below(std::uint64_t start) {
+  const auto segment = keeping_ ? std::nullopt : node_.env.log.first_unkept(start);
+  if (segment) {
+    keeping_ = true;
+    auto kept = std::make_shared<bool>();
+    const auto work = [this, kept, at = *segment] { *kept = node_.env.log.keep_segment(at); };
+    node_.env.workers.offload(Workers::kRead, work, [this, kept, start] {
+      keeping_ = false;
+      if (*kept && !stopped_) {
+        keep_log_below(start);
+      }
+    });
+  }
+  return !keeping_;
+}
+
 void Driver::install_base() {
   require(base_.has_value() && base_->start % node_.env.log.segment_bytes() == 0,
           "a base does not begin with a segment");

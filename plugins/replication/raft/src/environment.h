@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -71,6 +72,12 @@ class Log {
                              std::uint32_t /*length*/,
                              std::uint32_t /*crc*/) {}
   virtual bool has_damage() { return true; }
+  /// Returns the first segment below that offset of which no copy would outlast reset().
+  virtual std::optional<std::uint64_t> first_unkept(std::uint64_t /*below*/) {
+    return std::nullopt;
+  }
+  /// Makes such a copy on a worker, and returns whether that has succeeded.
+  virtual bool keep_segment(std::uint64_t /*start*/) { return false; }
 };
 
 /// A change of the broker's state and its place in the log. One without a body only asks whether

@@ -83,7 +83,7 @@ tenon_status RaftPlugin::bind(const tenon_storage* log, void* log_self, tenon_er
                         TENON_INCOMPATIBLE,
                         "the host offers no replication service of ABI 1.2 or no directory");
   }
-  log_.emplace(log, log_self);
+  log_.emplace(log, log_self, host_.directory(TENON_DIR_STORE_ROOT));
   files_.emplace(directory);
   // Until the next tick, a new master would report the state and the peers of a candidate.
   broker_.emplace(host_, *log_, options_.settings.node, [this] { refresh_view(); });
@@ -285,6 +285,9 @@ void RaftPlugin::status(const tenon_sink& out) {
 }
 
 void RaftPlugin::list_findings(const plugin::FindingSink& out) const {
+  if (log_) {
+    log_->kept().list_findings(out);
+  }
   if (port_is_open_ && access_control_.present) {
     replication::report_open_port(out, "Raft", kRaftPortRemedy);
   }

@@ -26,8 +26,11 @@ void check_storage(tenon_status status,
 
 }  // namespace
 
-StorageLog::StorageLog(const tenon_storage* table, void* self)
-    : self_(self) {
+StorageLog::StorageLog(const tenon_storage* table,
+                       void* self,
+                       const std::filesystem::path& store_root)
+    : self_(self),
+      kept_(*this, store_root) {
   tenon_adopt(&api_, sizeof api_, table);
   tenon_storage_info info{};
   info.size = sizeof info;

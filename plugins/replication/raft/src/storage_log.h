@@ -1,6 +1,7 @@
 #pragma once
 
 #include "environment.h"
+#include "kept_segments.h"
 
 #include "tenon/abi/storage.h"
 
@@ -12,7 +13,7 @@ namespace tenon::raft {
 class StorageLog final : public Log {
  public:
   /// Throws if the storage lacks what replication needs.
-  StorageLog(const tenon_storage* table, void* self);
+  StorageLog(const tenon_storage* table, void* self, const std::filesystem::path& store_root);
 
   /// Of whole records. Thread: any.
   std::uint64_t frame_end() const { return raw_bounds().frame_end; }
@@ -34,6 +35,11 @@ class StorageLog final : public Log {
   void await_written_by_group() override;
   void report_damage(std::uint64_t start, std::uint32_t length, std::uint32_t crc) override;
   bool has_damage() override;
+  std::optional<std::uint64_t> first_unkept(std::uint64_t below) override {
+    return kept_.first_missing(below);
+  }
+  bool keep_segment(std::uint64_t start) override { return kept_.keep(start); }
+  const KeptSegments& kept() const { return kept_; }
 
  private:
   tenon_log_bounds raw_bounds() const;
@@ -43,6 +49,7 @@ class StorageLog final : public Log {
   void* self_;
   std::uint64_t segment_bytes_ = 0;
   std::optional<std::uint64_t> written_by_group_{};
+  KeptSegments kept_;
 };
 
 }  // namespace tenon::raft
