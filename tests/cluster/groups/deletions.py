@@ -7,11 +7,13 @@ import shutil
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, NameServer, case, merged, remoting, wait_for
+from tests.harness import Broker, NameServer, attribute_site, case, merged, packed, remoting, wait_for
 from tests.harness import lite_client as lite
 from tests.harness.audit import segments
+from tests.harness.filtering import batch
 from tests.harness.pair import GROUP, TOPIC, Pair, commit, committed, create_group, inject_faults, succeeds
 from tests.harness.raft_group import Group, raft
 from tests.harness.servers import shim
@@ -190,15 +192,65 @@ def missed_then_promoted(ctx):
     has_obeyed(slave)
 
 
+def start_with_id_0(replica):
+    replica.kill()
+    replica.config["broker"]["id"] = 0
+    for key in ("master_address", "master_ha_address"):
+        del replica.config["replication"]["options"][key]
+    return replica.start()
+
+
 @case("missed-then-given-id-0")
 def missed_then_id_0(ctx):
     """The same for a slave that is killed, and started as the master."""
-    slave = misses_deletions(ctx)
-    slave.kill()
-    slave.config["broker"]["id"] = 0
-    for key in ("master_address", "master_ha_address"):
-        del slave.config["replication"]["options"][key]
-    has_obeyed(slave.start())
+    has_obeyed(start_with_id_0(misses_deletions(ctx)))
+
+
+@case("log-without-tables-then-given-id-0")
+def id_0_without_tables(ctx):
+    """The log alone tells of a deleted lite topic, a new topic and its compressed batch."""
+    pair = Pair(ctx, "async", LITE).join()
+    master, replica = lite.put_parent(pair.master), pair.slave
+    wait_for("an attribute", lambda: attribute_site.change(master, packed.ATTRIBUTES, "First").code == 0, every=0.3)
+    lite.put(master, "a", 1, 2, 3)
+    lite.Subscriber(master, ["a"]).gets(1, 2, 3)
+    wait_for("the replica has the offset", lambda: lite.with_offsets(replica) == {"a"})
+    replica.stop()
+    replica.config["broker"]["namesrv"] = []
+    pair.configure_slave(master_address=master.address, master_ha_address=master.peer_address)
+    replica.start()
+    lite.delete(master, "a")
+    lite.put(master, "a", 4, 5, 6, 7)
+    assert attribute_site.change(master, packed.ATTRIBUTES, "Packed").code == 0
+    with master.client() as c:
+        assert packed.send(c, c.send_header("Packed", 0, batch=True), batch([b"x" * 99] * 2), "lz4").code == 0
+    wait_for("the replica has the log", lambda: replica.end() == master.end())
+    master.kill()
+    lite.Subscriber(start_with_id_0(replica), ["a"]).gets(4, 5, 6, 7)
+    assert replica.topics()["Packed"]["attributesInForce"] == {"batch.compression": "true"}
+
+
+@case("tables-are-a-gibibyte-behind", full=True)
+def far_behind(ctx):
+    """A replica's tables and role are put beside a log that has a compressed batch and then 1 GiB more."""
+    large = {"send": {"message_max_bytes": "5MiB"}, "storage": {"options": {"commitlog_file": "64MiB"}}}
+    pair = Pair(ctx, "async", large).join()
+    master, replica = pair.master, pair.slave
+    wait_for("an attribute", lambda: attribute_site.change(master, packed.ATTRIBUTES, "First").code == 0, every=0.3)
+    pair.settle().slave.stop()
+    assert attribute_site.change(master, packed.ATTRIBUTES, "Packed").code == 0
+    with master.client() as c:
+        assert packed.send(c, c.send_header("Packed", 0, batch=True), batch([b"x" * 99] * 2), "lz4").code == 0
+        assert {c.send(TOPIC, bytes(4_000_000), 0).code for _ in range(270)} == {0}
+    role = Path(master.store, "role.mark")
+    wait_for("the master notes the age of its tables", lambda: str(1 << 30) in role.read_text())
+    master.stop()
+    shutil.rmtree(Path(master.store, "config"))
+    for path in (Path(replica.store, "config"), *Path(replica.store).glob("*.mark")):
+        path.replace(Path(master.store, path.name))
+    replica.config["broker"]["store_root"] = master.store
+    succeeds(replica.start().tool("promote", "--force"))
+    assert replica.topics()["Packed"].get("attributesInForce") == {"batch.compression": "true"}
 
 
 @case("lost-with-the-master")

@@ -24,6 +24,7 @@ from tests.harness.pair import (
     naive,
     node,
     problem,
+    refuses_to_start,
     start_without,
     states,
     succeeds,
@@ -360,6 +361,8 @@ def role_from_before(ctx):
     for number, broker in enumerate((first, second), 1):
         broker.stop()
         broker.config["replication"] = {"plugin": PLUGIN, "options": dict(STEADY, node=number, peers=peers)}
+    role = Path(second.store, "config", "role.json")
+    old_role = shutil.copy2(role, second.folder)
     shutil.rmtree(first.store)
     first.start()
     second.start()
@@ -371,6 +374,11 @@ def role_from_before(ctx):
     for broker in (first, second):
         broker.config["replication"] = classic
         forget_strategy(broker)
+    assert not role.exists()
+    shutil.copy2(old_role, role)  # as releases up to 1.2.0 leave it
+    refuses_to_start(second, str(role), "Raft")
+    role.unlink()
+    for broker in (first, second):
         broker.start()
     assert [broker.status()["role"] for broker in (first, second)] == ["master", "slave"]
     pair.verify()

@@ -17,9 +17,8 @@
 namespace tenon::broker {
 namespace {
 
-/// A replica that has not yet got tables from a master does not know how old its own are. Searching all of
-/// its log for compressed batches could leave the group without a master for hours.
-constexpr std::uint64_t kRecentLogBytes = 1U << 30;
+/// StoredRole::tables_at moves in such steps, so the file is seldom written.
+constexpr std::uint64_t kTablesAtStepBytes = 1U << 30;
 constexpr std::chrono::milliseconds kRoleStatusTimeout{2'000};
 constexpr std::chrono::milliseconds kWatchPeriod{1'000};
 /// A replica polls every second. One that is silent for longer may have been promoted.
@@ -64,7 +63,7 @@ Error promotion_refused(std::string_view why) {
 
 Result<> Failover::prepare() {
   TENON_TRY(stored_, load_role(d_.config.store_root, d_.config.id, &promoted_by_config_));
-  TENON_TRY(save());
+  TENON_TRY(promoted_by_config_ ? ok() : save());  // a promotion is stored once it is complete
   if (stored_.id != d_.config.id) {
     log_info("broker",
              "config/role.json keeps a change of role, which wins over the configured id id={} "
@@ -98,8 +97,11 @@ Result<> Failover::start() {
     }
     node_.wake();
   });
-  if (stored_.id != 0) {
+  if (stored_.id != 0 ||
+      (promoted_by_config_ && d_.offsets.note(Note::kAppliedDeletions, {}) < 0)) {
     metadata_.offsets_are_as_of(0);  // a replica may have missed any deletion until it has polled
+  }
+  if (stored_.id != 0) {
     return become_replica(stored_.id, {});
   }
   if (successor_) {
@@ -161,21 +163,21 @@ Result<> Failover::become_master() {
   TENON_CHECK(!node_.elects(), "only the election makes a master where there is one");
   node_.master_poller().follow({});
   guard_.review_needs();  // the tables may just have come from another node
+  const bool was_replica = std::exchange(promoted_by_config_, false) || stored_.id != 0;
   // The plug-in serves the log at once, and a replica's tables may not yet say what is in it.
-  auto unsure = stored_.id != 0 ? guard_.expect_needs({kBatchCompression}) : nullptr;
+  auto unsure = was_replica ? guard_.expect_needs({kBatchCompression}) : nullptr;
   const RoleChange role{.master = true, .epoch = stored_.epoch, .replica_id = stored_.replica_id};
   given_.reset();
   TENON_TRY(node_.replication().set_role(role));
-  if (stored_.id != 0) {
+  if (was_replica) {
     TENON_TRY(d_.log.catch_up(d_.log.tenure()));
     TENON_TRY(metadata_.apply_late_deletions(true));
     const MasterPoller::State told = node_.master_poller().state();
     const tenon_log_bounds log = d_.log.log_bounds();
     TENON_TRY(metadata_.recover_topics(std::max(told.synced_phys, log.min_phys)));
     const bool has_polled = told.synced_ms != earlier_synced_ms_;
-    const std::uint64_t recent = log.end - std::min(log.end, kRecentLogBytes);
     TENON_TRY(recover_packed_topics(
-        d_.log, d_.topics, has_polled ? told.synced_phys : recent, has_polled));
+        d_.log, d_.topics, has_polled ? told.synced_phys : stored_.tables_at, has_polled));
     earlier_synced_ms_ = told.synced_ms;
     unsure.reset();
     guard_.review_needs();
@@ -332,6 +334,7 @@ void Failover::step() {
     if (streams && node_.master_poller().state().synced_ms != 0) {
       told_epoch_ = node_.master_poller().state().master_epoch;
       next.epoch = std::max(next.epoch, told_epoch_);
+      next.tables_at = node_.master_poller().state().synced_phys;
     }
     role.epoch = next.epoch;
     if (told && !told->address.empty() && told->address != node_.address()) {
@@ -356,6 +359,9 @@ void Failover::step() {
       node_.registrar().trigger();  // the response names the master
     }
   }
+  const std::uint64_t end = d_.log.log_bounds().end;
+  next.tables_at = stored_.id == 0 ? end : std::min(next.tables_at, end);
+  next.tables_at -= next.tables_at % kTablesAtStepBytes;
   if (done.has_value() && (next != stored_ || (watch && next != saved_))) {
     stored_ = std::move(next);
     done = save();

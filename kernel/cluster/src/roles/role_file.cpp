@@ -4,6 +4,9 @@
 #include "tenon/base/log.h"
 #include "tenon/proto/json.h"
 
+#include <fmt/format.h>
+
+#include <algorithm>
 #include <fstream>
 
 namespace tenon::broker {
@@ -32,6 +35,25 @@ Result<std::int64_t> role_number(const proto::JsonNode& node, std::string_view n
   return *value;
 }
 
+/// Releases up to 1.2.0 leave the file when a store goes over to Raft. A pair writes it at each start,
+/// so it is older than Raft's files then. A copy can change those times, so the operator decides.
+Result<> check_not_before_raft(const std::filesystem::path& store_root) {
+  namespace fs = std::filesystem;
+  const fs::path raft = store_root / "plugins" / "tenon.replication.raft";
+  std::error_code absent;
+  if (fs::exists(store_root / kRoleMark, absent) ||
+      fs::last_write_time(raft, absent) <= fs::last_write_time(role_path(store_root), absent)) {
+    return ok();
+  }
+  return Error{
+      Errc::kConflict,
+      fmt::format("{} is older than this store's time under Raft, and could make the wrong "
+                  "node the master: delete it and its .bak file. If the pair has changed "
+                  "roles since, delete {} instead",
+                  role_path(store_root).string(),
+                  raft.string())};
+}
+
 }  // namespace
 
 std::string encode(const StoredRole& role) {
@@ -39,7 +61,7 @@ std::string encode(const StoredRole& role) {
   proto::JsonWriter w(out, {.layout = proto::JsonLayout::kPretty});
   w.begin_object().member("version", kRoleFileVersion).member("configuredId", role.configured_id);
   w.member("id", role.id).member("slaveId", role.replica_id).member("epoch", role.epoch);
-  w.key("replicas").begin_object();
+  w.member("tablesAt", role.tables_at).key("replicas").begin_object();
   for (const auto& [address, id] : role.replicas) {
     w.member(address, id);
   }
@@ -59,6 +81,8 @@ Result<StoredRole> decode_stored_role(std::string_view json) {
   TENON_TRY(role.replica_id, role_number(root["slaveId"], "slaveId"));
   TENON_TRY(const auto epoch, role_number(root["epoch"], "epoch"));
   role.epoch = static_cast<std::uint64_t>(epoch);
+  role.tables_at =
+      static_cast<std::uint64_t>(std::max<std::int64_t>(root["tablesAt"].integer().value_or(0), 0));
   const proto::JsonNode replicas = root["replicas"];
   for (std::size_t i = 0; replicas.is_object() && i < replicas.size(); ++i) {
     const auto member = replicas.member(i);
@@ -82,6 +106,8 @@ Result<StoredRole> load_role(const std::filesystem::path& store_root,
         "broker", "config/role.json is damaged or missing, and is restored from {}", kRoleMark);
     role = copy.value();
   }
+  TENON_TRY(role.epoch > 0 || role.id != role.configured_id ? check_not_before_raft(store_root)
+                                                            : ok());
   if (role.configured_id != configured_id) {
     if (configured_id == 0 && role.id != 0) {
       ++role.epoch;

@@ -107,6 +107,7 @@ TEST_SUITE("broker/role") {
     CHECK((role.id == 1 && role.epoch == 0));
     role.id = 0;
     role.epoch = 4;
+    role.tables_at = 5ULL << 30;
     role.replicas["10.0.0.1:10911"] = 2;
     REQUIRE(save_role(folder.path(), role).has_value());
     CHECK(load_role(folder.path(), 1).value() == role);
