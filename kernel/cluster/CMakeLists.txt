@@ -45,6 +45,7 @@ tenon_library(cluster LAYER 5
     src/state/change_lists.cpp
     src/state/master_copy.cpp
     src/state/master_poller.cpp
+    src/state/filter_types.cpp
     src/state/group_state.cpp
     src/state/later_tables.cpp
     src/state/local_commits.cpp

@@ -11,6 +11,7 @@
 #include "roles/rival_masters.h"
 #include "roles/role_handlers.h"
 #include "state/absent_consumers.h"
+#include "state/filter_types.h"
 
 #include "tenon/base/check.h"
 
@@ -47,12 +48,18 @@ class ClusterMember : public OtherBrokers {
   }
   void connect(NameServers& name_servers, PeerClient& rpc) override {
     rpc_ = &rpc;
+    filter_types_.emplace(s_, rpc);
     absent_consumers_.emplace(
         AbsentConsumers::Deps{s_.config, s_.log, s_.topics, s_.offsets, name_servers, rpc});
   }
   void role_started() override {
     rivals_.start(*rpc_);
-    d_.findings.add([this](std::vector<Finding>& out) { rivals_.list_findings(out); });
+    d_.findings.add([this](std::vector<Finding>& out) {
+      TENON_CHECK(absent_consumers_ && filter_types_, "findings are listed before disconnect()");
+      rivals_.list_findings(out);
+      absent_consumers_->list_findings(out);
+      filter_types_->check();
+    });
   }
   void attach_services(NameServers& name_servers) override {
     const auto polls = [this](std::int32_t code) { return d_.router().polls(code); };
@@ -62,6 +69,7 @@ class ClusterMember : public OtherBrokers {
   void disconnect() override {
     rivals_.stop();
     absent_consumers_.reset();
+    filter_types_.reset();
   }
 
   void on_close(net::Connection& connection) override {
@@ -98,6 +106,7 @@ class ClusterMember : public OtherBrokers {
  private:
   std::deque<RelayedClients> relayed_{};  ///< Each I/O thread has one.
   std::optional<AbsentConsumers> absent_consumers_{};
+  std::optional<FilterTypes> filter_types_{};
   std::optional<OtherGroups> other_groups_{};
   RivalMasters rivals_{s_.config, s_.advertised, s_.log};
 };

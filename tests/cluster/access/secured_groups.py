@@ -9,9 +9,10 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import GONE, HANG, case, cluster, guarded, merged, wait_for
+from tests.harness import GONE, HANG, case, cluster, guarded, merged, remoting, wait_for
 from tests.harness.audit import assert_same_logs, log_bytes
 from tests.harness.certificates import authority, issue
+from tests.harness.findings import wait_ended, wait_found
 from tests.harness.guarded import done, refusal, refused
 from tests.harness.pair import (
     PATIENT,
@@ -530,6 +531,27 @@ def regains_tail(ctx):
     asked = slave.start().call(9020, {"brokerName": "broker-a", "offset": 0, "bytes": 100})
     assert (asked.code, asked.body) == (SERVICE_NOT_AVAILABLE, b"")
     assert master.start().status()["role"] == "master" and master.end() == end
+
+
+@case("new-broker-group-without-rights")
+def without_rights(ctx):
+    """It says so while it has all messages. With the right, a consumer group that is away gets an offset."""
+    namesrv, app = harness.NameServer(ctx).start(), guarded.APP
+    old = guarded.Broker(ctx, config={"broker": {"namesrv": [namesrv.address]}}).with_topics()
+    queue = {"consumerGroup": "billing", "topic": TOPIC, "queueId": 0}
+    done(old.ask(app, remoting.UPDATE_OFFSET, dict(queue, commitOffset=0)))
+    peer = {"access_key": app[0], "secret_key": app[1]}
+    settings = {"broker": {"name": "broker-b"}, "peer": peer, "retention": {"round_ms": 20}}
+    new = harness.Broker(ctx, namesrv, config=settings).start()
+    new.create_topic(TOPIC, 1)
+    with new.client() as c:
+        done(c.send(TOPIC, b"backlog", 0))
+    wait_found(new, "consumers_unknown", "broker-a")
+    query = remoting.QUERY_OFFSET, dict(queue, setZeroIfNotFound="false")
+    assert new.call(*query).code != 0
+    old.write(guarded.ACCOUNTS.replace("app-secret\n", "app-secret\n  admin: true\n"))
+    wait_ended(new, "consumers_unknown")
+    wait_for("the offset", lambda: new.call(*query).ext.get("offset") == "0")
 
 
 if __name__ == "__main__":

@@ -8,7 +8,19 @@ from pathlib import Path
 
 from tests import harness
 from tests.compat.releases import built_bin
-from tests.harness import Broker, case, cluster, grpc_site, packed, popping, remoting, topic_fields, wait_for
+from tests.harness import (
+    Broker,
+    NameServer,
+    case,
+    cluster,
+    grpc_site,
+    packed,
+    popping,
+    remoting,
+    tool,
+    topic_fields,
+    wait_for,
+)
 from tests.harness.filtering import (
     JSON,
     LARGE_IN_THE_EAST,
@@ -235,6 +247,30 @@ def replica_without(ctx):
         succeeds(reload(replica, SQL, JSON))
         assert pulled(c, "g", TOPIC) == ORDERS[::2]
     wait_ended(replica, "filter_missing")
+
+
+@case("new-broker-group")
+def new_broker_group(ctx):
+    """It takes the attribute from the others before a consumer comes. Without the plug-in it skips nothing."""
+    namesrv = NameServer(ctx).start()
+    first = Broker(ctx, namesrv, config=config()).start()
+    wait_for("the registration", namesrv.brokers)
+    succeeds(tool("group", "set", "g", "--filter-type", "JSON", "--namesrv", namesrv.address))
+    fails(tool("group", "set", "g", "--filter-type", "XML", "--namesrv", namesrv.address), "one of [JSON, SQL92]")
+    second = Broker(ctx, namesrv, config=config() | {"broker": {"name": "broker-b"}}).start()
+    third = Broker(ctx, namesrv, config=config(SQL) | {"broker": {"name": "broker-c"}}).start()
+    sql = "region = 'east'"
+    for broker in (first, second, third):
+        broker.create_topic(TOPIC, 1)
+        send(broker, ORDERS)
+        if broker is not first:
+            broker.wait_logged("takes its filter.type from another broker group")
+        with broker.client() as c:
+            if broker is third:
+                wait_found(third, "filter_missing", "group g")
+                assert c.call(remoting.PULL, pull_fields("g", TOPIC, 0, sql)).code == BAD_EXPRESSION
+                succeeds(reload(third, SQL, JSON))
+            assert pulled(c, "g", TOPIC, sql) == ORDERS[::2]
 
 
 @case("beside-1.3.0", full=True)

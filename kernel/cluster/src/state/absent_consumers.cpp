@@ -7,12 +7,13 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 namespace tenon::broker {
 namespace {
 
-constexpr std::chrono::minutes kAbsentConsumersPeriod{5};
+constexpr std::int64_t kAbsentConsumersRounds = 30;
 constexpr std::chrono::seconds kAbsentConsumersTimeout{10};
 
 }  // namespace
@@ -24,7 +25,9 @@ void AbsentConsumers::check() {
     return;
   }
   const auto now = std::chrono::steady_clock::now();
-  const bool period_over = now - asked_at_ >= kAbsentConsumersPeriod;
+  const bool period_over =
+      now - asked_at_ >=
+      std::chrono::milliseconds(kAbsentConsumersRounds * d_.config.retention.round_ms);
   asked_at_ = period_over ? now : asked_at_;
   const bool leads = !d_.log.is_replica();
   std::map<std::string, bool> due;
@@ -51,11 +54,27 @@ void AbsentConsumers::check() {
     }
   });
   if (!due.empty()) {
-    asking_ = std::async(std::launch::async, &AbsentConsumers::ask, this, std::move(due));
+    asking_ =
+        std::async(std::launch::async, &AbsentConsumers::ask, this, std::move(due), period_over);
+  } else if (period_over || !leads) {
+    const std::scoped_lock denial_lock(denial_mutex_);
+    denial_.clear();
   }
 }
 
-void AbsentConsumers::ask(const std::map<std::string, bool>& is_whole) {
+void AbsentConsumers::list_findings(std::vector<Finding>& out) const {
+  const std::scoped_lock lock(denial_mutex_);
+  if (!denial_.empty()) {
+    out.push_back({.id = "consumers_unknown",
+                   .cause = "a consumer group that is new here may skip messages, because this "
+                            "broker may not ask about those of " +
+                            escape_controls(denial_),
+                   .remedy = "make this broker's [peer] account an administrator there",
+                   .page = "operations.md#adding-a-broker-group"});
+  }
+}
+
+void AbsentConsumers::ask(const std::map<std::string, bool>& is_whole, bool asks_all) {
   const host::ThreadTag worker(TENON_AT_WORKER);
   Tables tables;
   std::string failure;
@@ -65,6 +84,13 @@ void AbsentConsumers::ask(const std::map<std::string, bool>& is_whole) {
     } else if (!whole) {
       watched_.erase(topic);
     }
+  }
+  const auto denied = std::ranges::find_if(tables, [](const auto& table) {
+    return table.second.has_error() && table.second.error().code == Errc::kDenied;
+  });
+  if (asks_all || denied != tables.end()) {
+    const std::scoped_lock lock(denial_mutex_);
+    denial_ = denied != tables.end() ? denied->second.error().detail : "";
   }
   if (const auto written = d_.offsets.sync(); written.has_error()) {
     failure = written.error().detail;
@@ -110,7 +136,8 @@ Result<proto::ConsumerOffsetTable> AbsentConsumers::offsets_at(const proto::Brok
                                  {.code = proto::RequestCode::kGetAllConsumerOffset},
                                  kAbsentConsumersTimeout));
   if (response.code != proto::ResponseCode::kSuccess) {
-    return Error{Errc::kDenied, fmt::format("{}: {:.200}", broker.broker_name, response.remark)};
+    return Error{is_denial(response) ? Errc::kDenied : Errc::kNotReady,
+                 fmt::format("{}: {:.200}", broker.broker_name, response.remark)};
   }
   return proto::decode_consumer_offset_table(response.body);
 }

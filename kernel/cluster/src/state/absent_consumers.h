@@ -3,6 +3,7 @@
 // offset 0 if it has offsets of the topic in another broker group.
 #pragma once
 
+#include "health/findings.h"
 #include "log/log.h"
 #include "peers/name_servers.h"
 #include "peers/peer_client.h"
@@ -33,21 +34,24 @@ class AbsentConsumers {
       : d_(deps) {}
 
   /// Retention calls it before and after each round. A thread of its own then asks about complete
-  /// topics every five minutes, and at once about a topic that has lost its first message. Thread: a
+  /// topics every 30 rounds, and at once about a topic that has lost its first message. Thread: a
   /// worker.
   void check();
+  void list_findings(std::vector<Finding>& out) const;
 
  private:
   /// The key is the name of a broker group.
   using Tables = std::map<std::string, Result<proto::ConsumerOffsetTable>>;
 
-  void ask(const std::map<std::string, bool>& is_whole);
+  void ask(const std::map<std::string, bool>& is_whole, bool asks_all);
   Result<> adopt_consumers(const std::string& topic, Tables& tables);
   Result<proto::ConsumerOffsetTable> offsets_at(const proto::BrokerData& broker);
   void give_offsets(std::string_view group, const std::string& topic);
 
   const Deps d_;
   std::mutex mutex_{};
+  mutable std::mutex denial_mutex_{};
+  std::string denial_{};  ///< It tells which broker group has rejected the last request, and why.
   // While asking_ runs, only its thread uses these members.
   /// These topics were seen complete, and nobody was asked since their first message expired.
   std::unordered_set<std::string> watched_{};
