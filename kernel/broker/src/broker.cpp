@@ -8,6 +8,7 @@
 #include "feature/features.h"
 #include "health/filter_findings.h"
 #include "health/sources.h"
+#include "health/unsupported_attributes.h"
 #include "log/offset_check.h"
 #include "log/trusted_time.h"
 #include "peers/name_servers.h"
@@ -245,6 +246,7 @@ Result<> BrokerImpl::run(const PluginSlots& slots) {
   });
   groups_.on_change([this] { persist_soon(); });
   others_->connect(name_servers_, *rpc_);
+  findings_.add(watch_unsupported_attributes(*log_, topics_, groups_));
   start_timers();
   persist_tables();
   TENON_TRY(role_->start(*registrar_, *rpc_, advertised_.address));
@@ -379,7 +381,12 @@ Result<> BrokerImpl::open_store(const PluginSlots& slots, const Result<>& tables
   if (!slots.txn_check.plugin.empty()) {
     TENON_TRY(replace_plugins(PluginKind::kTxnCheck, {&slots.txn_check, 1}));
   }
-  offset_check_.emplace(*log_, topics_, groups_, offsets_, config_.store_root);
+  offset_check_.emplace(*log_,
+                        topics_,
+                        groups_,
+                        offsets_,
+                        config_.store_root,
+                        milliseconds(config_.auto_create_group ? config_.channel_expired_ms : 0));
   const RoleDeps deps{config_,
                       clock_,
                       *log_,

@@ -743,7 +743,7 @@ def attribute_first(ctx):
 
 @case("faults/a-lost-marker")
 def lost_marker(ctx):
-    """The log has expired while the plug-in was left out."""
+    """The log was deleted while the plug-in was left out, as an older release would."""
     broker, _ = lone(ctx)
     ledger = filled(broker, 8)
     expire(broker)
@@ -751,10 +751,14 @@ def lost_marker(ctx):
     broker.config["plugins"] = {"without": ["tenon.archive"]}
     broker.stop()
     forget_strategy(broker)
-    broker.start()
-    expire(broker)
+    end = roll(broker.start())
+    broker.stop()
+    for name in sorted(os.listdir(pathlib.Path(broker.store, "commitlog"))):
+        if int(name) < end:
+            pathlib.Path(broker.store, "commitlog", name).unlink()
+            pathlib.Path(broker.store, "checksums", name).unlink(missing_ok=True)
     broker.config |= {"plugins": {}, "storage_wrapper": wrappers}
-    restart(broker)
+    broker.start()
     ledger.fill(broker, 8)
     expire(broker)
     assert audit(ledger, broker) == 16

@@ -3,9 +3,10 @@
 import json
 import subprocess
 import sys
+import time
 
 from tests import harness
-from tests.harness import HANG, Broker, case, wait_for
+from tests.harness import HANG, Broker, case, merged, wait_for
 from tests.harness.attribute_site import (
     MESSAGE_ILLEGAL,
     REQUIRED,
@@ -20,9 +21,22 @@ from tests.harness.attribute_site import (
     wait_accepted,
     wait_rejected,
 )
+from tests.harness.audit import Ledger
+from tests.harness.findings import findings, wait_ended, wait_found
 from tests.harness.guarded import done
-from tests.harness.pair import TOPIC, Pair, remembers, succeeds, wait_tables
+from tests.harness.pair import (
+    EXPIRING,
+    TOPIC,
+    Pair,
+    expire_all_but_the_last_segment,
+    log_min,
+    remembers,
+    succeeds,
+    wait_tables,
+)
 from tests.harness.raft_group import Group
+
+CLEAN_LOG = 329
 
 
 @case("declared")
@@ -47,6 +61,24 @@ def declared(ctx):
     assert keyless(broker.start()) == {MESSAGE_ILLEGAL}
     done(change(broker, "+keys=OPTIONAL"))
     assert (keyless(broker), in_force(broker)) == ({0}, None)
+
+
+@case("unsupported")
+def unsupported(ctx):
+    """The attribute might keep messages, so a master that does not know it deletes none until it is removed."""
+    broker = Broker(ctx, None, config=merged(example(), EXPIRING)).start()
+    done(change(broker, "+keys=REQUIRED"))
+    Ledger("Other").fill(broker, 30, 20_000)
+    broker.stop()
+    del broker.config["feature"]
+    done(broker.start().call(CLEAN_LOG))
+    wait_for("a verdict", lambda: log_min(broker) or "attribute_unsupported" in findings(broker))
+    time.sleep(0.5)  # some rounds of retention
+    assert log_min(broker) == 0
+    assert wait_found(broker, "attribute_unsupported", f"keys of {TOPIC}")["severity"] == "critical"
+    done(change(broker, "-keys"))
+    wait_ended(broker, "attribute_unsupported")
+    expire_all_but_the_last_segment(broker)
 
 
 @case("wrong-declarations")

@@ -147,12 +147,38 @@ def killed(ctx, variant):
     assert "#cuts" not in Path(broker.store, "config", "consumerOffset.json").read_text()
 
 
+def start_and_list_groups(broker):
+    """Shortens the time in which consumers may bring back a lost consumer group, and waits for its end."""
+    broker.config |= {"clients": {"channel_expired_ms": 1000}, "query": {"flush_consumer_offset_ms": 100}}
+    broker.start()
+    wait_for("the list", lambda: "#listed" in Path(broker.store, "config", "consumerOffset.json").read_text())
+    return broker
+
+
+@case("lone/group-lost-with-the-tail")
+def lost_group(ctx):
+    """Its first pull has created it, and neither it nor the messages have reached the disk."""
+    broker, consumer = begun(ctx)[0], Consumer("Late")
+    end = broker.end()
+    broker.stop()
+    patterns = ("config/subscriptionGroup.*", "groups.mark")
+    tables = {path: path.read_bytes() for pattern in patterns for path in Path(broker.store).glob(pattern)}
+    assert fill(broker.start(), "lost", 50) == consumer.read(broker)[7:]
+    kill_in_doubt(broker)
+    lose_tail(broker, end)
+    for path in [path for pattern in patterns for path in Path(broker.store).glob(pattern)]:
+        path.unlink()
+    for path, content in tables.items():
+        path.write_bytes(content)
+    assert fill(broker.start(), "new", 80) == consumer.read(broker)
+
+
 @case("lone/rebooted")
 def rebooted(ctx):
     """Nothing shows that the log is whole, so only a new group is believed."""
     broker, _ = begun(ctx)
     kill_in_doubt(broker)
-    fill(broker.start(), "new", 80)
+    fill(start_and_list_groups(broker), "new", 80)
     assert (pulls(broker, "New", 60), pulls(broker, GROUP, 60)) == (0, OFFSET_MOVED)
 
 
@@ -161,7 +187,7 @@ def younger(ctx):
     """It is believed until the next crash that takes a tail."""
     broker, consumer = begun(ctx)
     read_and_lose(broker, consumer, broker.kill)
-    new, young = fill(broker.start(), "new", 80), Consumer("Young", 77)
+    new, young = fill(start_and_list_groups(broker), "new", 80), Consumer("Young", 77)
     done(Consumer("Clone", 60).commit(broker))
     assert young.read(broker) == new[70:]
     assert consumer.read(broker) == new

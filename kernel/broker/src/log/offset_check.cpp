@@ -134,6 +134,7 @@ void OffsetCheck::repeat() {
         log_.safe_end() > proposed_->second) {
       unmark();
     }
+    note_groups_when_due();
     if (!held_.empty()) {
       fit(std::chrono::seconds(1));
     }
@@ -167,8 +168,13 @@ void OffsetCheck::note_cut() {
   while (offsets_.note(Note::kCuts, free) >= 0) {
     ++free.queue_id;
   }
-  note_groups(free, end, has_all_groups);
+  note_groups(free, end, false);
+  const std::uint64_t due_ns =
+      offsets_.positions().now_ns() +
+      static_cast<std::uint64_t>(std::chrono::nanoseconds(groups_return_).count());
+  unlisted_ = has_all_groups ? std::optional(UnlistedCut{free, end, due_ns}) : std::nullopt;
   offsets_.set_note(Note::kCuts, free, end, kKeep);
+  note_groups_when_due();
   note_ends(kKeep);
   offsets_.positions().cut(end);
   offsets_.positions().check_again();
@@ -192,6 +198,16 @@ void OffsetCheck::note_groups(const GroupQueue& cut, std::int64_t end, bool has_
     }
   }
   offsets_.set_note(Note::kListed, cut, has_all ? end : -1, kKeep);
+}
+
+/// A group that is created at its first use is served before it is on the disk, so any crash may take it.
+void OffsetCheck::note_groups_when_due() {
+  if (unlisted_ && offsets_.positions().now_ns() >= unlisted_->due_ns) {
+    if (offsets_.note(Note::kCuts, unlisted_->key) == unlisted_->end) {
+      note_groups(unlisted_->key, unlisted_->end, true);
+    }
+    unlisted_.reset();
+  }
 }
 
 void OffsetCheck::store_cut() {

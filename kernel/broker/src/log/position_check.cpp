@@ -2,6 +2,9 @@
 
 #include "tables/limits.h"
 
+#include "tenon/base/escape.h"
+#include "tenon/base/log.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -109,6 +112,14 @@ PositionCheck::Verdict PositionCheck::pass_breaks(const Pull& pull) {
     if (log_.is_replica() || send_back(pull.connection, kRepeatedOffsetNs)) {
       return {.resume = resume};
     }
+    log_warn("broker",
+             "a consumer has ignored its correction for a minute, and may skip messages; reset its "
+             "offset to get them group={} topic={} queue={} from={} to={}",
+             quote_text(excerpt(queue_.group)),
+             quote_if_needed(excerpt(queue_.topic)),
+             queue_.queue_id,
+             *resume,
+             pull.offset);
   }
   passed(breaks.last(), true);
   const bool is_named = member && !member->empty();

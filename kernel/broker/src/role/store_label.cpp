@@ -1,9 +1,6 @@
 #include "role/store_label.h"
 
-#include "feature/features.h"
-#include "tables/attributes.h"
-#include "tables/groups.h"
-#include "tables/topics.h"
+#include "health/unsupported_attributes.h"
 
 #include "tenon/base/crc32.h"
 #include "tenon/base/endian.h"
@@ -75,21 +72,6 @@ std::string foreign_storage(const BrokerConfig& config,
       configured);
 }
 
-/// "attribute reserve.time of Orders", for the first in force that no plug-in has declared.
-template <class Config>
-void find_orphan(const Config& config, std::string_view capabilities, std::string& found) {
-  const auto member = config.extra.find("attributesInForce");
-  if (!found.empty() || member == config.extra.end()) {
-    return;
-  }
-  const auto in_force = proto::JsonDocument::parse(member->second);
-  for (std::size_t i = 0; in_force && i < in_force.value().root().size(); ++i) {
-    if (const auto key = in_force.value().root().member(i).first; !has_word(capabilities, key)) {
-      found = fmt::format("attribute {} of {}", excerpt(key), excerpt(config.name));
-    }
-  }
-}
-
 }  // namespace
 
 std::string encode(const Strategy& strategy) {
@@ -157,12 +139,7 @@ Result<> StoreLabel::check_wrappers() const {
   if (gone.empty()) {
     return ok();
   }
-  const std::string& capabilities = d_.features.capabilities().text();
-  std::string orphan;
-  d_.topics.published().get()->for_each(
-      [&](const TopicPtr& topic) { find_orphan(topic->config(), capabilities, orphan); });
-  d_.groups.published().get()->for_each(
-      [&](const GroupPtr& group) { find_orphan(*group, capabilities, orphan); });
+  const std::string orphan = find_unsupported_attribute(d_.topics, d_.groups);
   if (orphan.empty()) {
     log_warn("broker",
              "the store was last used with a wrapper that is left out now wrappers={}",

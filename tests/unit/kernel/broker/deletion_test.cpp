@@ -83,6 +83,7 @@ TEST_SUITE("broker/deletion") {
   }
 
   TEST_CASE("a client that insists on its position for a minute gets it") {
+    Warnings warnings;
     ManualClock clock;
     TestBroker b(test_config(""), &clock);
     Client c(b.port());
@@ -95,6 +96,7 @@ TEST_SUITE("broker/deletion") {
     clock.advance_ms(1000);
     SUBCASE("on its connection") {
       CHECK(c.call(pull_command({.offset = 6})).code == 0);
+      CHECK(warnings.count("may skip messages", "from=0 to=6") == 1);
     }
     SUBCASE("not on another, since it may have missed the responses") {
       CHECK(Client(b.port()).call(pull_command({.offset = 6})).code == 21);

@@ -1,0 +1,21 @@
+// A guarded attribute may keep messages longer than the log does. A node that lacks its plug-in, or
+// is of an earlier release, cannot tell, and so is doubtful while the attribute is in force.
+#pragma once
+
+#include "health/findings.h"
+
+#include <string>
+
+namespace tenon::broker {
+
+class Groups;
+class Log;
+class Topics;
+
+/// Names one such attribute and its owner, or returns nothing.
+std::string find_unsupported_attribute(Topics& topics, Groups& groups);
+
+/// Sets Doubt::kSupport at once, and the source keeps it up to date.
+Findings::Source watch_unsupported_attributes(Log& log, Topics& topics, Groups& groups);
+
+}  // namespace tenon::broker
