@@ -36,8 +36,9 @@ from tests.harness.filtering import (
 from tests.harness.findings import findings, wait_ended, wait_found
 from tests.harness.guarded import done
 from tests.harness.pair import TOPIC, Pair, fails, succeeds, wait_tables
+from tests.harness.raft_group import Group
 
-CHECK_CLIENT, BAD_EXPRESSION, NO_EXPRESSION = 46, 23, 27
+CHECK_CLIENT, BAD_EXPRESSION, NO_EXPRESSION, ALL_GROUPS = 46, 23, 27, 201
 DEFAULT_FILTERS = {"topics": {"property_filter": True}}
 ORDERS = [order(n) for n in range(8)]
 
@@ -271,6 +272,16 @@ def new_broker_group(ctx):
                 assert c.call(remoting.PULL, pull_fields("g", TOPIC, 0, sql)).code == BAD_EXPRESSION
                 succeeds(reload(third, SQL, JSON))
             assert pulled(c, "g", TOPIC, sql) == ORDERS[::2]
+
+
+@case("new-raft-group", full=True)
+def new_raft_group(ctx):
+    """The followers get the attribute that their master has taken from another broker group."""
+    group = Group(ctx, config=config())
+    done(set_type(Broker(ctx, group.namesrv, config=config() | {"broker": {"name": "broker-b"}}).start(), "g"))
+    wait_for("the registration", lambda: group.namesrv.brokers("broker-b"))
+    nodes = group.form().nodes.values()
+    wait_for("the attribute", lambda: all(b"filter.type" in node.call(ALL_GROUPS).body for node in nodes), every=0.3)
 
 
 @case("beside-1.3.0", full=True)
