@@ -370,7 +370,10 @@ Result<> BrokerImpl::create_store(const PluginSlots& slots) {
                                                      name_servers_,
                                                      slots.replication.plugin,
                                                      delete_lmqs,
-                                                     [this](auto) { return trusted_time_->now_ms(); },
+                                                     [this](std::int64_t kept_ms) {
+                                                       return trusted_time_->without_jumps(
+                                                           trusted_time_->now_ms(), kept_ms);
+                                                     },
                                                      &allocators_.table(),
                                                      invoke,
                                                      [this] { return offset_check_->cut_here(); }});

@@ -5,6 +5,7 @@ import json
 import os
 import sys
 import time
+from pathlib import Path
 
 from tests.harness import Broker, NameServer, case, cluster, main, merged, wait_for
 from tests.harness import lite_client as lite
@@ -116,13 +117,27 @@ def leader_ahead(ctx):
 
 @case("short-retention/by-degrees")
 def by_degrees(ctx):
-    """A jump that stays is believed in the end, also across a restart."""
-    broker, switch = stepping(ctx, Bucket(ctx).config())
-    for topic, retention in (("Short", "1m"), ("Long", "59m")):
-        ok(set_topic(broker, f"+reserve.time={retention}", topic, 1))
+    """A jump shortens no retention, also across a kill. It is believed once it has lasted that long."""
+    broker, switch = stepping(ctx, merged(Bucket(ctx).config(), lite.with_lite()))
+    put_group(lite.put_parent(broker, 1))
+    retentions = {"Short": 3, "Minute": 60, "Long": 3540}
+    for topic, seconds in retentions.items():
+        ok(set_topic(broker, f"+reserve.time={seconds}s", topic, 1))
+    sent = time.monotonic()
+    lite.put(broker, "a", 1)
+    for topic in retentions:
         send(broker, [1], topic)
     switch("hour-ahead")
-    cluster.wait_for("a minute passes in seconds", lambda: min_offset(broker, "Short") == 1, 45)
+    time.sleep(3)  # The trusted time gains more than a minute.
+    for end in (broker.kill, None):
+        cluster.wait_for("seconds pass", lambda: min_offset(broker, "Short") == 1, 45)
+        let_rounds_pass()
+        assert min_offset(broker, "Minute") == 0 or time.monotonic() - sent > 59, "a fresh message has expired"
+        if end:
+            wait_for("the jump is stored", lambda: "jump" in Path(broker.store, "config/trustedTime").read_text())
+            end()
+            broker.start()
+    assert lite.Subscriber(broker, ["a"]).pop(poll=20_000) or time.monotonic() - sent > 59
     restart(broker)
     wait_for("what has expired stays so", lambda: min_offset(broker, "Short") == 1)
     assert min_offset(broker, "Long") == 0

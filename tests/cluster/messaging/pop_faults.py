@@ -6,7 +6,16 @@ import socket
 
 from tests.harness import case, remoting, topic_fields, wait_for
 from tests.harness.audit import segment_path, segments
-from tests.harness.pair import EXPIRING, SEGMENT, TOPIC, Pair, expire_all_but_the_last_segment, inject_faults, succeeds
+from tests.harness.pair import (
+    EXPIRING,
+    SEGMENT,
+    TOPIC,
+    Pair,
+    believe_clock,
+    expire_all_but_the_last_segment,
+    inject_faults,
+    succeeds,
+)
 from tests.harness.pop_client import (
     ACK,
     FEATURE,
@@ -304,7 +313,10 @@ def lite_expiry(ctx):
     assert windows("G")
 
     switch("hour-behind", False)
+    believe_clock(pair.slave)
+    believe_clock(broker)
     wait_freed("G")
+    c = subscriber("G", names="x")
     broker.wait_logged("a lite topic has expired")
     broker.wait_logged("delivered=1 not_delivered=1")
     assert c.by_handle(ACK, held[0], liteTopic="x").code == STALE
@@ -325,6 +337,7 @@ def lite_expiry(ctx):
     put("Busy", "x", 2)
     succeeds(broker.tool("promote", "--force"))  # or it would go by the clock of the dead master
     switch("hour-ahead")
+    believe_clock(broker)
     wait_freed("G")
     assert subscriber("Last").pop(code=POP_LITE) == []
     gets(subscriber("G", "Busy"), 0, 1, 2)

@@ -19,6 +19,7 @@ from tests.harness.pair import (
     SERVICE_NOT_AVAILABLE,
     TOPIC,
     Pair,
+    believe_clock,
     commit,
     fails,
     in_both_modes,
@@ -191,7 +192,7 @@ def cost(ctx):
 
 @case("clock-ahead")
 def clock_ahead(ctx):
-    """Segments expire only when another broker's clock agrees."""
+    """Segments expire only when another broker's clock agrees, and not because both have jumped."""
     config = {"retention": {"round_ms": 100, "file_reserved_hours": 1, "disk_clean_pct": 10}}
     pair = Pair(ctx, "async", config, before_start=lambda p: [inject_faults(p.master), inject_faults(p.slave)]).join()
     at_master, at_slave = pair.prepared
@@ -200,6 +201,10 @@ def clock_ahead(ctx):
     at_slave("hour-ahead")
     keeps_all(pair.slave, "clock is ahead")
     at_master("hour-ahead")
+    keeps_all(pair.master, "the clock has jumped ahead")
+    assert log_min(pair.slave) == 0
+    believe_clock(pair.master)
+    believe_clock(pair.slave)
     wait_cleaned(pair.master, pair.slave)
     pair.slave.kill()
     assert "retention did not delete" not in pair.slave.start().output()

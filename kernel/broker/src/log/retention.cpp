@@ -283,7 +283,7 @@ void Retention::round(const Log& log,
     policy.flags |= TENON_RETENTION_MANUAL;
   }
   const Consent consent = consent_to(log, policy);
-  policy.now_ms = deletion_ms(time.now_ms(), consent.now_ms);
+  policy.now_ms = time.without_jumps(deletion_ms(time.now_ms(), consent.now_ms), policy.keep_ms);
   const std::uint32_t short_pct = short_pct_of(policy);
 
   // What has expired goes first, and may be enough.

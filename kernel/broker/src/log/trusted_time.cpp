@@ -27,23 +27,32 @@ constexpr std::int64_t kNotableDoubtMs = 60'000;
 /// good.
 constexpr std::int64_t kBehindCountsMs = std::int64_t{72} * 3'600'000;
 constexpr std::int64_t kLatestMs = std::int64_t{1} << 56;  ///< sums do not overflow
+constexpr std::string_view kJumpMark = "jump/1 ";
+constexpr std::int64_t kJumpMinMs = 1'000;
+constexpr std::size_t kJumpsMax = 64;
 
 }  // namespace
 
 std::string TrustedTimes::text() const {
-  const std::string numbers = fmt::format("{} {} {}", trusted_ms, behind_ms, behind_left_ms);
+  std::string numbers = fmt::format("{} {} {}", trusted_ms, behind_ms, behind_left_ms);
+  for (const Jump& jump : jumps) {
+    numbers += fmt::format(" {}{} {}", kJumpMark, jump.from_ms, jump.age_ms);
+  }
   return fmt::format("{} {:08x}\n", numbers, crc32(as_bytes(numbers)));
 }
 
 std::optional<TrustedTimes> TrustedTimes::parse(std::string_view text) {
-  TrustedTimes times;
   std::string_view rest = text;
-  for (std::int64_t* ms : {&times.trusted_ms, &times.behind_ms, &times.behind_left_ms}) {
-    const char* end = std::from_chars(rest.data(), rest.data() + rest.size(), *ms).ptr;
+  const auto next = [&rest] {
+    std::int64_t ms = 0;
+    const char* end = std::from_chars(rest.data(), rest.data() + rest.size(), ms).ptr;
     rest.remove_prefix(std::min(static_cast<std::size_t>(end - rest.data()) + 1, rest.size()));
-    if (*ms < 0 || *ms > kLatestMs) {
-      return std::nullopt;
-    }
+    return std::clamp<std::int64_t>(ms, 0, kLatestMs);
+  };
+  TrustedTimes times{next(), next(), next()};
+  while (rest.starts_with(kJumpMark)) {
+    rest.remove_prefix(kJumpMark.size());
+    times.jumps.push_back({next(), next()});
   }
   return times.trusted_ms > 0 && text == times.text() ? std::optional(times) : std::nullopt;
 }
@@ -91,13 +100,37 @@ void TrustedTime::arrived(std::span<const tenon_arrival> arrivals) noexcept {
   }
 }
 
+/// A replica's own stop is no jump, because its master tells it how much time has passed.
+void TrustedTime::note_jump(std::int64_t wall_ms, std::int64_t passed_ms) {
+  auto& jumps = times_.jumps;
+  for (auto& jump : jumps) {
+    jump.age_ms += passed_ms;
+  }
+  const bool takes_over = !std::exchange(led_, log_.writable()) && led_;
+  const std::int64_t before_ms = std::exchange(asked_wall_ms_, wall_ms);
+  const std::int64_t from_ms = std::max(times_.trusted_ms, takes_over ? 0 : before_ms) + passed_ms;
+  if (wall_ms - from_ms > kJumpMinMs) {
+    jumps.insert(jumps.begin(), {from_ms, 0});
+    jumps.resize(std::min(jumps.size(), kJumpsMax));
+  }
+}
+
+std::int64_t TrustedTime::without_jumps(std::int64_t ms, std::int64_t kept_ms) {
+  const std::scoped_lock lock(mutex_);
+  for (const auto& [from_ms, age_ms] : times_.jumps) {
+    ms = age_ms < kept_ms ? std::min(ms, from_ms + age_ms) : ms;
+  }
+  return ms;
+}
+
 std::int64_t TrustedTime::now_ms() {
   const std::scoped_lock lock(mutex_);
   const std::int64_t wall_ms = clock_.wall_ms();
   const std::int64_t agreed_ms = std::min(wall_ms, log_.doubts().group_ms(wall_ms));
   const std::int64_t before_ms = std::exchange(asked_ms_, steady_ms(clock_));
   const std::int64_t passed_ms = asked_ms_ - before_ms;
-  auto& [trusted_ms, behind_ms, behind_left_ms] = times_;
+  note_jump(wall_ms, passed_ms);
+  auto& [trusted_ms, behind_ms, behind_left_ms, jumps] = times_;
   if (const std::int64_t ms = master_ms_.exchange(0, std::memory_order_relaxed); ms > 0) {
     trusted_ms = std::min(wall_ms - kTransferMs, ms) + kTransferMs;
   } else {
@@ -137,8 +170,8 @@ void TrustedTime::persist() {
              "{} behind_seconds={}",
              is_behind
                  ? "a clock that was behind has stored messages; expiry goes by it for three days"
-                 : "the clock has jumped ahead, or this broker was down; expiry catches up by "
-                   "at most a day in each hour",
+                 : "the clock has jumped ahead, or this broker was down; messages expire later, "
+                   "so that they get their whole retention",
              doubted_ms / 1000);
   }
   // A file that stays old only delays expiry after the next start.

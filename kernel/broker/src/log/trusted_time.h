@@ -16,14 +16,21 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace tenon::broker {
 
 /// The file config/trustedTime holds these times.
 struct TrustedTimes {
+  /// A jump ahead, or a master's stop, which looks the same.
+  struct Jump {
+    std::int64_t from_ms = 0;
+    std::int64_t age_ms = 0;  ///< how long the broker has run since
+  };
   std::int64_t trusted_ms = 0;
   std::int64_t behind_ms = 0;       ///< A late clock has stored messages, and would show this now.
   std::int64_t behind_left_ms = 0;  ///< Expiry goes by that clock for this much longer.
+  std::vector<Jump> jumps{};
 
   std::string text() const;
   static std::optional<TrustedTimes> parse(std::string_view text);
@@ -40,6 +47,9 @@ class TrustedTime final : public ArrivalListener {
   /// The result is never later than the wall clock. Call it every second or so: a jump is believed in
   /// proportion to the time since the last call.
   std::int64_t now_ms();
+  /// Takes the jumps of the last `kept_ms` out of a time from now_ms(), so that they do not shorten
+  /// a retention of that length.
+  std::int64_t without_jumps(std::int64_t ms, std::int64_t kept_ms);
   /// Blocks on the disk if the file is out of date.
   void persist();
 
@@ -47,6 +57,7 @@ class TrustedTime final : public ArrivalListener {
 
  private:
   void note_store_time(std::int64_t ms) noexcept;
+  void note_jump(std::int64_t wall_ms, std::int64_t passed_ms) TENON_REQUIRES(mutex_);
 
   const Clock& clock_;
   const Log& log_;
@@ -61,6 +72,8 @@ class TrustedTime final : public ArrivalListener {
   std::uint64_t log_end_ TENON_GUARDED_BY(mutex_) = TENON_NO_LIMIT;
   /// now_ms() was last called at this steady time.
   std::int64_t asked_ms_ TENON_GUARDED_BY(mutex_);
+  std::int64_t asked_wall_ms_ TENON_GUARDED_BY(mutex_) = clock_.wall_ms();
+  bool led_ TENON_GUARDED_BY(mutex_) = false;
 
   Mutex file_mutex_;
   std::int64_t stored_ms_ TENON_GUARDED_BY(file_mutex_) = 0;

@@ -67,7 +67,7 @@ std::int64_t end_of_expired(feature::Broker& broker,
                             std::int64_t from,
                             StoreTime& searched,
                             LiteStamps& stamps) {
-  const std::int64_t now_ms = broker.trusted_ms();
+  const std::int64_t now_ms = broker.trusted_ms(expiry_ms);
   const tenon_queue_bounds bounds = broker.log().bounds(queue);
   const std::int64_t last = bounds.max_offset - 1;
   const std::int64_t first = std::max(std::min(from, last), bounds.min_offset);

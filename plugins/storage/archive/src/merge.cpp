@@ -21,7 +21,8 @@ using RecordFilter = std::function<bool(const proto::MessageView&)>;
 constexpr std::size_t kDownloadsAtOnce = 16;
 
 bool are_tombstones_ripe(const Context& context, const Compaction& state) {
-  return state.seen_ms <= context.broker.trusted_ms() - context.options.keep_tombstones_ms;
+  const std::int64_t kept_ms = context.options.keep_tombstones_ms;
+  return state.seen_ms <= context.broker.trusted_ms(kept_ms) - kept_ms;
 }
 
 /// The position of the last message of each key, by 128 bits of its SHA-256.

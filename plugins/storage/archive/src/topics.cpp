@@ -223,13 +223,13 @@ TopicPtr Topics::make_topic(const std::string& name,
     topic.uploads = topic.uploads && context_.broker.has_topic(name);
     topic.unknown = topic.uploads && (!known_.current() || known_.lead == 0);
   }
-  topic.seen_ms = context_.broker.trusted_ms();
+  const bool has_own = topic.policy.retention_ms > 0;
+  const std::int64_t kept_ms = has_own ? topic.policy.retention_ms : context_.broker_retention_ms();
+  topic.seen_ms = context_.broker.trusted_ms(kept_ms);
   if (doubts_tables_) {
     topic.bytes_max = 0;
-  } else if (topic.policy.retention_ms > 0) {
-    topic.expiry_ms = topic.seen_ms - topic.policy.retention_ms;
-  } else if (!topic.policy.compacted) {
-    topic.expiry_ms = topic.seen_ms - context_.broker_retention_ms();
+  } else if (has_own || !topic.policy.compacted) {
+    topic.expiry_ms = topic.seen_ms - kept_ms;
   }
   std::uint32_t count = !before || (thorough && topic.uploads) ? kProbedQueues : 0;
   if (before && !before->queues.empty()) {
