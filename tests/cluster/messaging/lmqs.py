@@ -112,6 +112,18 @@ def no_room(ctx):
         assert [read(broker, name) for name in ("T", "%LMQ%a", CLIENT)] == [["1", "2"], ["1", "2"], []]
 
 
+@case("switched-off")
+def switched_off(ctx):
+    """Without multi_dispatch, a send that names an LMQ is refused. A consumed message can still be sent on."""
+    broker, wish = lone_broker(ctx), {DISPATCH: "%LMQ%a"}
+    with broker.client() as c:
+        for kind in ({}, {"DELAY": 1}, {"TIMER_DELAY_SEC": 60}, {"TRAN_MSG": "true", "PGROUP": "p"}):
+            refused = c.send("T", b"x", 0, wish | kind)
+            assert refused.code == ILLEGAL and "multi_dispatch" in refused.remark, (kind, refused)
+        assert c.send("T", guarded.batch({}, wish), 0, batch=True).code == ILLEGAL
+        assert ok(c.send("T", b"x", 0, wish | {"INNER_MULTI_QUEUE_OFFSET": 7})).ext["queueOffset"] == "0"
+
+
 @case("lost-place")
 def lost_place(ctx):
     """Scheduled messages whose LMQs were deleted make them up to twice the limit, and are set aside beyond it."""

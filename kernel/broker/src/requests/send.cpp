@@ -215,9 +215,11 @@ bool SendProcessor::add_single(IoState& io,
            fmt::format(remark::kMessageIllegal, s_.config.message_max_bytes));
     return false;
   }
-  if (const auto refusal = reserve_lmqs(s_.log, header.topic, text)) {
-    refuse(request, refusal->code, refusal->remark);
-    return false;
+  if (properties.names_lmqs || (plan.concerned != 0 && s_.log.info().lmq_max > 0)) {
+    if (const auto refusal = reserve_lmqs(s_.log, header.topic, text)) {
+      refuse(request, refusal->code, refusal->remark);
+      return false;
+    }
   }
   const SendProperties sent = properties;
   tenon_record record = base_record(request, header, target);

@@ -272,7 +272,7 @@ bool SendProcessor::add_plain_batch(IoState& io,
     target.answer_queue_id = target.queue_id;
   }
   const auto wishing = survey.may_wish ? request.command.body : std::span<const std::byte>();
-  if (const auto refusal = check_batch_wishes(s_.log, s_.clock, plan.properties, wishing)) {
+  if (const auto refusal = check_batch_wishes(s_.clock, plan.properties, wishing)) {
     refuse(request, refusal->code, refusal->remark);
     return false;
   }

@@ -215,6 +215,8 @@ SendProperties scan_properties(std::string_view text, const Triggers& triggers) 
       p.wait = it.value();
     } else if (name == proto::prop::kUniqKey) {
       p.uniq_key = it.value();
+    } else if (name == proto::prop::kInnerMultiDispatch) {
+      p.names_lmqs = true;
     }
   }
   return p;

@@ -31,10 +31,16 @@ std::optional<std::string_view> first_lmq_failing(std::string_view list, const T
   return std::nullopt;
 }
 
+/// Only the broker names the LMQ of a lite topic, or adds offsets.
+bool asks_for_lmqs(std::string_view list, std::string_view properties) {
+  return first_lmq_failing(list, is_lite_lmq) &&
+         !proto::find_property(properties, proto::prop::kInnerMultiQueueOffset);
+}
+
 /// A consumed message that is sent on keeps the properties of its transaction and of its LMQs, and
-/// asks for nothing by them. Only the broker names the LMQ of a lite topic.
+/// asks for nothing by them.
 /// @return the property; empty if there is none
-std::string_view wish_of_single(const Log& log, const Clock& clock, std::string_view properties) {
+std::string_view wish_of_single(const Clock& clock, std::string_view properties) {
   namespace prop = proto::prop;
   for (proto::PropertyIterator it(properties); it.next();) {
     const std::string_view name = it.name();
@@ -47,8 +53,7 @@ std::string_view wish_of_single(const Log& log, const Clock& clock, std::string_
       asks =
           ascii_lower(it.value()) == "true" && !proto::find_property(properties, prop::kRealTopic);
     } else if (name == prop::kInnerMultiDispatch) {
-      asks = log.info().lmq_max > 0 && first_lmq_failing(it.value(), is_lite_lmq) &&
-             !proto::find_property(properties, prop::kInnerMultiQueueOffset);
+      asks = asks_for_lmqs(it.value(), properties);
     }
     if (asks) {
       return name;
@@ -62,10 +67,15 @@ std::string_view wish_of_single(const Log& log, const Clock& clock, std::string_
 std::optional<Refusal> reserve_lmqs(const Log& log,
                                     std::string_view topic,
                                     std::string_view properties) {
-  if (log.info().lmq_max == 0 || proto::holds_failed_messages(topic)) {
+  const auto list = proto::find_property(properties, proto::prop::kInnerMultiDispatch).value_or("");
+  const bool has_lmqs = log.info().lmq_max > 0;
+  if (proto::holds_failed_messages(topic) || (!has_lmqs && !asks_for_lmqs(list, properties))) {
     return std::nullopt;
   }
-  const auto list = proto::find_property(properties, proto::prop::kInnerMultiDispatch).value_or("");
+  if (!has_lmqs) {
+    return Refusal{proto::ResponseCode::kMessageIllegal,
+                   "INNER_MULTI_DISPATCH needs multi_dispatch = true in [storage.options]"};
+  }
   if (const auto name = first_lmq_failing(list, record::is_lmq_name)) {
     return Refusal{proto::ResponseCode::kMessageIllegal,
                    fmt::format("INNER_MULTI_DISPATCH names '{}', but the name of an LMQ is %LMQ% "
@@ -90,14 +100,13 @@ std::optional<Refusal> reserve_lmqs(const Log& log,
   return std::nullopt;
 }
 
-std::optional<Refusal> check_batch_wishes(const Log& log,
-                                          const Clock& clock,
+std::optional<Refusal> check_batch_wishes(const Clock& clock,
                                           std::string_view shared,
                                           std::span<const std::byte> body) {
-  std::string_view wish = wish_of_single(log, clock, shared);
+  std::string_view wish = wish_of_single(clock, shared);
   proto::BatchReader reader(body);
   for (proto::BatchEntry entry; wish.empty() && reader.next(entry);) {
-    wish = wish_of_single(log, clock, entry.properties);
+    wish = wish_of_single(clock, entry.properties);
   }
   if (wish.empty()) {
     return std::nullopt;

@@ -39,8 +39,7 @@ inline bool may_have_wish(std::string_view properties) noexcept {
 }
 
 /// A batch goes straight into the queues of its topic. @param shared  the properties of the request
-std::optional<Refusal> check_batch_wishes(const Log& log,
-                                          const Clock& clock,
+std::optional<Refusal> check_batch_wishes(const Clock& clock,
                                           std::string_view shared,
                                           std::span<const std::byte> body);
 

@@ -325,11 +325,11 @@ TEST_SUITE("broker/send") {
     }
   }
 
-  TEST_CASE("properties of light queues, traces and batches of 5.x are carried untouched") {
+  TEST_CASE("properties of traces and batches of 5.x are carried untouched") {
     TestBroker b;
     Client c(b.port());
     const std::string properties =
-        "INNER_MULTI_DISPATCH\x01%LMQ%a,%LMQ%b\x02INNER_NUM\x01"
+        "INNER_NUM\x01"
         "3\x02TRACE_CONTEXT\x01t\x02__SHARDINGKEY\x01k";
     REQUIRE(c.call(send_command({.properties = properties})).code == 0);
     const auto pulled = c.call(pull_command({}));
