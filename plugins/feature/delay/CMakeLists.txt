@@ -7,6 +7,7 @@ tenon_library(feature_delay LAYER 5
     src/delay_service.cpp
     src/failed_message.cpp
     src/send_back.cpp
+    src/stand_in.cpp
     src/unread_retries.cpp)
 target_include_directories(tenon_feature_delay INTERFACE src)
 tenon_add_builtin_plugin(tenon.feature.delay

@@ -26,8 +26,8 @@ constexpr auto kDelayIdlePeriod = 1000ms;  ///< nothing waits: an arrival wakes 
 /// Slices of one level in a round; then the others have their turn, and the watermarks are waited for.
 constexpr int kSlicesPerRound = 64;
 constexpr auto kRoundWait = 3000ms;
-/// A record that cannot be read for so long is passed over.
-constexpr std::uint64_t kUnreadablePatienceNs = 60'000'000'000;
+/// A record that cannot be read for so long gets a stand-in.
+constexpr std::uint64_t kUnreadablePatienceNs = 3'000'000'000;
 constexpr std::string_view kLacked = "only another member may have its next message";
 
 DelayOffsets offsets_of(const Checkpoint& checkpoint) {
@@ -315,9 +315,8 @@ DelayService::Left DelayService::deliver_level(Level& level) {
 bool DelayService::deliver_next(Level& level, const tenon_index_entry& entry) {
   Records reader(log_);
   const tenon_extent extent{entry.phys, entry.bytes, 0};
-  if (!reader.fetch({&extent, 1}) &&
-      (!held_up(level, "its record cannot be read", TENON_IO) || storage_fails(log_, extent))) {
-    return false;
+  if (!reader.fetch({&extent, 1})) {
+    return give_way(level, entry);
   }
   const auto message = reader.record(0);
   if (!message && log_.lacks_records()) {
@@ -326,7 +325,7 @@ bool DelayService::deliver_next(Level& level, const tenon_index_entry& entry) {
   }
   if (!message) {
     log_error("broker",
-              "a delayed message is passed over, its record is damaged or gone level={} offset={} "
+              "a delayed message is passed over, its record is gone level={} offset={} "
               "phys={}",
               level.number,
               level.next,
@@ -340,7 +339,10 @@ bool DelayService::deliver_next(Level& level, const tenon_index_entry& entry) {
     next_due_ms_ = std::min(next_due_ms_, due_ms);
     return false;
   }
-  if (const tenon_status status = deliver(level, *message); status < 0) {
+  const auto original = original_of(log_, *message, reader);
+  if (const tenon_status status =
+          original ? deliver_original(level, *original) : deliver(level, *message);
+      status < 0) {
     // The others pass by themselves: a change of role, a topic that is being deleted, a long tail.
     if (status == TENON_FULL || status == TENON_IO || status == TENON_NOMEM) {
       held_up(level, "the store takes nothing: is the disk full?", status);
@@ -349,6 +351,42 @@ bool DelayService::deliver_next(Level& level, const tenon_index_entry& entry) {
   }
   appended_ = true;
   return true;
+}
+
+/// @return whether a stand-in has taken the place of this entry, whose record cannot be read
+bool DelayService::give_way(Level& level, const tenon_index_entry& entry) {
+  const bool lasts =
+      level.next == level.behind_damage || held_up(level, "its record cannot be read", TENON_IO);
+  const std::int64_t due_ms = std::max<std::int64_t>(entry.tags_code, 0);
+  const DelayEntry own{level.number, level.next};
+  if (!lasts || has_to_wait(level, due_ms - levels_.delay_ms(level.number), due_ms) ||
+      log_.lacks_records() || storage_fails(log_, {entry.phys, entry.bytes, 0}) ||
+      put_stand_in(broker_, levels_, own, own) < 0) {
+    return false;
+  }
+  log_error("broker",
+            "a delayed message waits until its record is repaired, and later ones go on level={} "
+            "offset={} phys={}",
+            level.number,
+            level.next,
+            entry.phys);
+  level.behind_damage = level.next + 1;
+  appended_ = true;
+  return true;
+}
+
+tenon_status DelayService::deliver_original(const Level& level, const Original& original) {
+  if (original.message) {
+    return deliver(level, *original.message);
+  }
+  if (!original.has_expired) {
+    return put_stand_in(broker_, levels_, original.entry, {level.number, level.next});
+  }
+  log_error("broker",
+            "a damaged delayed message has expired before it was repaired level={} offset={}",
+            original.entry.level,
+            original.entry.offset);
+  return TENON_OK;
 }
 
 tenon_status DelayService::deliver(const Level& level, const proto::MessageView& message) {
@@ -399,9 +437,11 @@ void DelayService::withdraw_level(Level& level, Withdrawal& withdrawal) {
       const tenon_extent extent{entry.phys, entry.bytes, 0};
       const auto m =
           !withdrawal.is_over() && reader.fetch({&extent, 1}) ? reader.record(0) : std::nullopt;
-      if (!m || !withdrawal.take(*m,
-                                 delay_due_ms(levels_, level.number, entry, m->store_ms),
-                                 delay_mark({level.number, level.next}))) {
+      // A stand-in stays, because no other broker group can read its original.
+      if (!m || delay_entry_of(m->prepared_offset) ||
+          !withdrawal.take(*m,
+                           delay_due_ms(levels_, level.number, entry, m->store_ms),
+                           delay_mark({level.number, level.next}))) {
         return;
       }
       ++level.next;

@@ -7,6 +7,7 @@
 
 #include "delay_queue.h"
 #include "sightings.h"
+#include "stand_in.h"
 
 #include "tenon/base/clock.h"
 #include "tenon/base/json_file.h"
@@ -73,6 +74,7 @@ class DelayService {
     std::int64_t head_store_ms = 0;  ///< of the entry at `next`, once it was found not to be due
     std::int64_t head_due_ms = 0;
     std::optional<std::uint64_t> failing_since_ns{};
+    std::int64_t behind_damage = -1;  ///< the offset after the last one that has given way
     Sightings sightings{};
   };
   /// How a round ends, the most urgent last.
@@ -85,6 +87,8 @@ class DelayService {
   bool has_to_wait(Level& level, std::int64_t store_ms, std::int64_t due_ms) const;
   Left deliver_level(Level& level);
   bool deliver_next(Level& level, const tenon_index_entry& entry);
+  bool give_way(Level& level, const tenon_index_entry& entry);
+  tenon_status deliver_original(const Level& level, const Original& original);
   tenon_status deliver(const Level& level, const proto::MessageView& message);
   bool held_up(Level& level, std::string_view reason, tenon_status status);
   void withdraw_level(Level& level, Withdrawal& withdrawal);
