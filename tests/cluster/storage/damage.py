@@ -14,7 +14,7 @@ from tests.harness import Broker, case, merged, remoting, runner, wait_for
 from tests.harness.audit import Ledger, audit, log_bytes, segment_path, wait_entry_written
 from tests.harness.findings import wait_ended, wait_found, wait_sound
 from tests.harness.guarded import refused
-from tests.harness.pair import MODES, SEGMENT, TOPIC, Pair, problem, states, succeeds, wait_state
+from tests.harness.pair import MODES, SEGMENT, TOPIC, Pair, inject_faults, problem, states, succeeds, wait_state
 from tests.harness.raft_group import STEADY, Group, details, raft
 from tests.harness.setups import wait_position_stored
 from tests.harness.web import Web
@@ -283,6 +283,7 @@ def entry_waits(ctx):
 
 @case("alone/two-records-for-one-offset")
 def one_offset_twice(ctx):
+    """The later one is a finding, and the tool sends it again, once."""
     broker, ledger = Broker(ctx, None, config=NO_SCRUB).start(), Ledger(TOPIC, 1)
     broker.create_topic(TOPIC)
     ledger.fill(broker, 4)
@@ -291,8 +292,51 @@ def one_offset_twice(ctx):
     for derived in ("checksums", "consumequeue"):
         shutil.rmtree(Path(broker.store, derived))
     assert wait_found(broker.start(), "records_misplaced", "1 stored")["severity"] == "critical"
+
+    def resend(*flags):
+        command = ("store", "resend", broker.store, "--misplaced", "--broker", broker.address, *flags)
+        done = json.loads(succeeds(harness.tool("--json", *command)))
+        return done["sent"], done["present"]
+
+    assert [resend("--dry-run"), resend(), resend()] == [(1, 0), (1, 0), (0, 1)]
+    with broker.client() as c:
+        assert [r.props["KEYS"] for r in c.read_queue(TOPIC, 0)] == [f"key-{n}" for n in range(4)]
     assert broker.call(DELETE_TOPIC, {"topic": TOPIC}).code == 0
     wait_sound(broker)
+
+
+@case("alone/export-after-a-crash")
+def export_after_crash(ctx):
+    """The tool exports no topic with settings that a journal has replaced."""
+    broker = Broker(ctx, None).start()
+    for topic in (TOPIC, "Other"):
+        broker.create_topic(topic, 1)
+        Ledger(topic, 1).fill(broker, 1)
+    broker.stop()
+    path, file = Path(broker.store, "config/topics.json"), Path(broker.folder, "export")
+    table = remoting.java_json(path.read_text())
+    del table["tenonChecksum"]
+    topics = table["topicConfigTable"]
+    topics.update({f"T{n}": topics[TOPIC] | {"topicName": f"T{n}"} for n in range(300)})
+    path.write_text(json.dumps(table))
+
+    def crashes_with_a_journal():
+        broker.start()
+        for queues in (2, 7):
+            broker.create_topic(TOPIC, queues)
+        broker.kill()
+        return path.with_suffix(".json.journal").exists()
+
+    def export(topic):
+        file.unlink(missing_ok=True)
+        return harness.tool("store", "export", broker.store, "-t", topic, "--to", file)
+
+    wait_for("the change is in the journal", crashes_with_a_journal)
+    assert (done := export(TOPIC)).returncode != 0 and "start and stop" in done.stderr and not file.exists(), done
+    succeeds(export("Other"))
+    broker.start().stop()
+    succeeds(export(TOPIC))
+    assert json.loads(file.read_bytes().split(b"\n")[0])["topics"][TOPIC]["writeQueueNums"] == 7
 
 
 @case("alone/sound-stores-are-left-alone")
@@ -357,24 +401,40 @@ def scheduled(ctx):
         assert [r.body for r in wait_for("the delivery", lambda: c.read_queue(TOPIC, 0))] == [b"scheduled " * 50]
 
 
-@case("alone/damaged-pending-messages-stop-no-others", waits=True, full=True)
-def passed_over(ctx):
-    """Without a peer a delayed one holds up its level for a minute; a scheduled one waits by itself."""
-    broker = Broker(ctx, None, config=merged(NO_SCRUB, {"send": {"message_delay_level": "5s"}})).start()
-    broker.create_topic(TOPIC)
+@case("alone/damaged-pending-messages-stop-no-others")
+def pending(ctx):
+    """Without a peer, delayed and scheduled ones wait by themselves. They come once when the file is restored."""
+    broker = Broker(ctx, None, config=merged(NO_SCRUB, {"send": {"message_delay_level": "1s 30m"}}))
+    clock = inject_faults(broker)
+    broker.start().create_topic(TOPIC)
+    kinds = {name: {"DELAY": 2} if name in b"abc" else {"TIMER_DELAY_SEC": 1800} for name in b"abcde"}
     with broker.client() as c:
-        sent = [
-            c.send(TOPIC, body * 4000, 0, properties)
-            for properties in ({"DELAY": 1}, {"TIMER_DELIVER_MS": int(time.time() + 6) * 1000})
-            for body in (b"a", b"b")
-        ]
+        sent = {name: c.send(TOPIC, bytes([name]) * 4000, 0, properties) for name, properties in kinds.items()}
+
+    def flip_three():
+        for name in b"abd":
+            flip(broker, int(sent[name].ext["msgId"][-16:], 16) + 2000)
+
+    def wait_delivered(names):
+        with broker.client() as c:
+            wait_for(f"{names} come", lambda: bytes(sorted(r.body[2000] for r in c.read_queue(TOPIC, 0))) == names)
+
     broker.stop()
-    for response in sent[::2]:
-        flip(broker, int(response.ext["msgId"][-16:], 16) + 2000)
-    with broker.start().client() as c:
-        wait_for("the sound ones", lambda: [r.body for r in c.read_queue(TOPIC, 0)] == [b"b" * 4000] * 2, 200, every=1)
-    broker.wait_logged("delayed message is passed over")
+    flip_three()
+    clock("hour-ahead")
+    broker.start()
+    wait_delivered(b"ce")
     broker.wait_logged("scheduled message waits until")
+    with broker.client() as c:
+        wait_for("the stand-ins wait again", lambda: c.offset(remoting.MAX_OFFSET, "SCHEDULE_TOPIC_XXXX", 0) > 2)
+    broker.kill()
+    flip_three()
+    broker.start()
+    wait_delivered(b"abcde")
+    with broker.client() as c:
+        forged = {"DELAY": 1, "TENON_STANDS_FOR_1": -1 - (1 << 62 | 2 << 46)}
+        assert c.send(TOPIC, b"f" * 4000, 0, forged).code == 0
+    wait_delivered(b"abcdef")
 
 
 @case("secured/only-administrators-get-the-log")

@@ -90,13 +90,14 @@ void find_damage(const Log& log, std::vector<Finding>& out) {
                    "storage.md#damage"});
   }
   if (const double count = figures["storeMisplacedRecords"]; count > 0) {
-    out.push_back({Severity::kCritical,
-                   "records_misplaced",
-                   fmt::format("{:.0f} stored messages name an offset that another has, and are "
-                               "in no queue",
-                               count),
-                   "upgrade all members; look the messages up by key or id, and send them again",
-                   "storage.md#damage"});
+    out.push_back(
+        {Severity::kCritical,
+         "records_misplaced",
+         fmt::format("{:.0f} stored messages name an offset that another has, and are "
+                     "in no queue",
+                     count),
+         "upgrade all members; if that does not end it, run tenon store resend --misplaced",
+         "storage.md#damage"});
   }
 }
 

@@ -40,9 +40,29 @@ Result<std::optional<JsonDocument>> load(const std::string& root) {
   return std::optional<JsonDocument>{};
 }
 
+/// A large table has its newest changes only in its journal, which only a broker reads.
+Result<> check_journal(const std::string& root, const std::set<std::string>& topics) {
+  const std::string path = path_of(root) + ".journal";
+  const auto journal = read_whole_file(path);
+  if (!journal) {
+    return journal.error().code == Errc::kNotFound ? ok() : Result<>(journal.error());
+  }
+  for (const std::string& topic : topics) {
+    if (journal.value().find('"' + topic + "\":{") != std::string::npos) {
+      return Error{Errc::kConflict,
+                   fmt::format("the newest settings of the topic {} are only in {}; start and stop "
+                               "the broker once, or try again later if it runs",
+                               topic,
+                               path)};
+    }
+  }
+  return ok();
+}
+
 }  // namespace
 
 Result<std::string> topic_settings(const std::string& root, const std::set<std::string>& topics) {
+  TENON_TRY(check_journal(root, topics));
   TENON_TRY(const auto document, load(root));
   std::string text;
   proto::JsonWriter json(text);

@@ -12,6 +12,7 @@
 #include "tenon/ops/reader.h"
 #include "tenon/ops/status.h"
 #include "tenon/proto/cut_tail.h"
+#include "tenon/store_tool/log_walk.h"
 #include "tenon/store_tool/tail.h"
 
 #include <fmt/format.h>
@@ -36,6 +37,8 @@ struct ResendCommand {
   std::string address{};
   bool dry_run = false;
   bool force = false;
+  bool misplaced = false;
+  std::string log_folder{};
 };
 
 /// The file .resent, with a line for each message of its directory that was sent. A line begins with
@@ -117,6 +120,18 @@ std::vector<std::filesystem::path> tail_files(const std::filesystem::path& path)
   return files;
 }
 
+/// Whether the record's queue has an earlier record at its offset.
+bool is_misplaced(const store_tool::Folder& folder, const proto::MessageView& m) {
+  const auto* queue = folder.find_queue(m.topic, static_cast<std::uint32_t>(m.queue_id));
+  if (queue == nullptr || folder.is_deleted(m)) {
+    return false;
+  }
+  const bool is_simple = queue->type == store_tool::QueueType::kSimple;
+  const auto there =
+      unit_at(*queue, is_simple ? m.queue_offset : first_unit_from(*queue, m.queue_offset));
+  return there && !there->unit.is_end() && std::cmp_less(there->unit.phys, m.phys_offset);
+}
+
 class Resender {
  public:
   Resender(const Context& context, const ResendCommand& options, ops::Cluster master)
@@ -126,6 +141,8 @@ class Resender {
         name_(master_.brokers().front().name) {}
 
   void resend_file(const std::filesystem::path& path);
+  /// @return the number of segments that have some
+  std::size_t resend_misplaced();
   int report(std::size_t files) const;
 
  private:
@@ -134,7 +151,9 @@ class Resender {
     std::uint64_t deleted_at = 0;
   };
   ops::Result<Target> target_of(const std::string& topic);
+  bool is_queued(const ops::Message& theirs) const;
   bool master_has(const TailMessage& m) const;
+  void resend(const store_tool::Tail& tail, ResentJournal& journal);
   ops::Result<> handle(const store_tool::Tail& tail, const TailMessage& m, ResentJournal& journal);
   ops::Result<> send_again(const TailMessage& m, std::int32_t queues);
 
@@ -167,6 +186,12 @@ ops::Result<Resender::Target> Resender::target_of(const std::string& topic) {
   return targets_.at(topic);
 }
 
+bool Resender::is_queued(const ops::Message& theirs) const {
+  const ops::QueueRange one{name_, theirs.queue, theirs.offset, theirs.offset + 1};
+  const auto there = ops::read_one(master_, theirs.topic, one, theirs.offset, {.as_stored = true});
+  return there && there.value() && there.value()->phys == theirs.phys;
+}
+
 /// A master that cannot or may not show the message counts as lacking it.
 bool Resender::master_has(const TailMessage& m) const {
   const ops::BodyLimit raw{.as_stored = true};
@@ -175,13 +200,14 @@ bool Resender::master_has(const TailMessage& m) const {
     return theirs.born_ms == m.stored.born_ms && theirs.body == as_text(m.stored.body) &&
            theirs.property(proto::prop::kUniqKey) == id &&
            theirs.reconsume_times == m.stored.reconsume_times &&
-           (theirs.topic == m.topic || theirs.property(proto::prop::kRealTopic) == m.topic);
+           (theirs.topic == m.topic || theirs.property(proto::prop::kRealTopic) == m.topic) &&
+           (!o_.misplaced || is_queued(theirs));
   };
   if (const auto same = ops::message_at(master_, name_, m.stored.phys_offset, raw);
       same && same.value() && same.value()->store_ms == m.stored.store_ms && is_it(*same.value())) {
     return true;
   }
-  if (m.origin && m.origin->offset < INT64_MAX) {
+  if (!o_.misplaced && m.origin && m.origin->offset < INT64_MAX) {
     const auto [topic, queue_id, offset] = *m.origin;
     const auto waiting = ops::read_one(
         master_, std::string(topic), {name_, queue_id, offset, offset + 1}, offset, raw);
@@ -276,6 +302,31 @@ void Resender::resend_file(const std::filesystem::path& path) {
   const auto bytes = file->bytes().first(std::min<std::size_t>(size, file->data_end(0, size) + 2));
   const store_tool::Tail tail(std::as_bytes(bytes),
                               proto::tail_begin(path.filename().string()).value_or(0));
+  resend(tail, journal);
+}
+
+std::size_t Resender::resend_misplaced() {
+  const auto folder =
+      must(open_store({.root = o_.path, .log_folder = o_.log_folder, .snapshot = true}));
+  const store_tool::Sequence& log = folder->log();
+  ResentJournal journal(o_.path, !o_.dry_run);
+  std::set<std::uint64_t> segments;
+  std::uint64_t frames = 0;
+  store_tool::LogWalk walk(log, log.first_base(), false);
+  for (store_tool::Frame frame; walk.next(frame);) {
+    if (++frames % 4096 == 0 && context_.stop.wait(std::chrono::milliseconds(0))) {
+      fail(sdk::Errc::kInvalidArgument, "interrupted; run the command again for the rest");
+    }
+    damaged_ += frame.kind == store_tool::Frame::Kind::kDamage ? 1U : 0U;
+    if (frame.has_record() && is_misplaced(*folder, frame.record)) {
+      segments.insert(frame.at / log.file_bytes());
+      resend({std::as_bytes(log.at(frame.at, frame.bytes)), frame.at}, journal);
+    }
+  }
+  return segments.size();
+}
+
+void Resender::resend(const store_tool::Tail& tail, ResentJournal& journal) {
   damaged_ += tail.for_each([&](const TailMessage& m) {
     const ops::Result<> done = context_.stop.wait(std::chrono::milliseconds(0))
                                    ? ops::Result<>(Error{Errc::kCancelled, "interrupted"})
@@ -347,6 +398,9 @@ int resend_tails(const Context& context, const ResendCommand& o) {
   }
   Cluster cluster(connect(context).value(), context.access);
   Resender resender(context, o, cluster.brokers_at({master_behind(context, o.address)}));
+  if (o.misplaced) {
+    return resender.report(resender.resend_misplaced());
+  }
   for (const std::filesystem::path& file : files) {
     resender.resend_file(file);
   }
@@ -367,6 +421,14 @@ void add_store_resend(CLI::App& store, Context& context) {
   c->add_flag("--dry-run", o->dry_run, "Only count what the master lacks");
   c->add_flag(
       "--force", o->force, "Also to compacted topics, and to those that were created again");
+  auto* misplaced =
+      c->add_flag("--misplaced",
+                  o->misplaced,
+                  "Instead, send the store's messages whose offset an earlier one has");
+  c->add_option("--commitlog-folder",
+                o->log_folder,
+                "All directories of the log, between commas, if it is not commitlog in PATH")
+      ->needs(misplaced);
   set_run(*c, context, o, resend_tails);
 }
 
