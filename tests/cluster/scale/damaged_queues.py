@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from tests import harness
-from tests.harness import Broker, case, remoting
+from tests.harness import Broker, case, remoting, wait_for
 from tests.harness.guarded import batch
 from tests.harness.pair import EXPIRING, expire_to
 from tests.harness.pop_client import ok
@@ -53,6 +53,28 @@ def retention(ctx):
     wipe(broker.start(), "consumequeue", 20 * 30_000, 20 * 1000)
     expire_to(SEGMENT, broker)
     assert_begins_with_the_log(broker)
+
+
+@case("tag-code")
+def tag_code(ctx):
+    """A filter gets the message whose entry has a changed or wiped tag code, and the entry is rebuilt."""
+    broker, first = long_queue(ctx), EXPIRED + LIVE
+    with broker.client() as c:
+        ok(c.send(TOPIC, batch(*[{"TAGS": "paid"}, {"TAGS": "other"}] * 100), 0, batch=True))
+        for _ in range(90):  # A start compares the entries of the last 8 MiB with the log.
+            ok(c.send(TOPIC, bytes(100 << 10), 1))
+
+    def paid():
+        with broker.client() as c:
+            return [r.offset - first for r in remoting.records(c.pull(TOPIC, 0, first, expression="paid").body)]
+
+    assert paid() == list(range(0, 64, 2)) and broker.runtime()["storeDamagedQueue"] == "0"
+    broker.stop()
+    wipe(broker, "consumequeue", 20 * (first + 2) + 19, 1)
+    wipe(broker, "consumequeue", 20 * (first + 6) + 12, 8)
+    assert broker.start().runtime()["storeRebuilds"] == "0"
+    assert paid() == list(range(0, 64, 2))
+    wait_for("both are rebuilt", lambda: broker.runtime()["storeRebuilds"] == "2")
 
 
 @case("start")

@@ -8,6 +8,7 @@
 #include "tenon/proto/batch_reads.h"
 #include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/topics.h"
 #include "tenon/record/convert.h"
 
 #include <algorithm>
@@ -153,6 +154,7 @@ struct PullEngine::Scan {
   std::array<std::string, kDecideChunk> texts{};  ///< the properties of messages of inner batches
   proto::BatchReads* batches = nullptr;           ///< has what their bodies may point into
   std::size_t bytes_max = 0;
+  std::size_t looks = 0;  ///< that are left; see KnownTags
   std::size_t n = 0;
   std::size_t looked_at = 0;  ///< entries consumed
   std::int64_t next = 0;      ///< the offset behind the record of the last entry
@@ -332,6 +334,7 @@ void PullEngine::scan(const PullRead& request, Scan& scan, PullResult& out) cons
   std::optional<Judgement> judgement;
   if (request.filter != nullptr) {
     judgement.emplace();
+    scan.looks = known_tags_.looks();
     request.filter->match_index(scan.entries.data(), scan.n, scan.verdicts.data());
     for (std::size_t i = 0; i < scan.n; ++i) {
       if ((scan.entries[i].flags & TENON_INNER) != 0) {
@@ -375,7 +378,10 @@ bool PullEngine::decide(const PullRead& request,
   scan.asked.clear();
   scan.asked_at.clear();
   for (std::size_t i = begin; i < end; ++i) {
-    if (scan.verdicts[i] == Filter::kUndecided) {
+    const bool doubted = scan.verdicts[i] == Filter::kNo &&
+                         !known_tags_.has(scan.entries[i].tags_code) && scan.looks > 0;
+    if (doubted || scan.verdicts[i] == Filter::kUndecided) {
+      scan.looks -= doubted ? 1 : 0;
       if (scan.asked.empty() || scan.asked.back().phys != scan.entries[i].phys) {
         scan.asked.push_back({scan.entries[i].phys, scan.entries[i].bytes, 0});
       }
@@ -431,8 +437,20 @@ bool PullEngine::decide(const PullRead& request,
   return !scan.cold;
 }
 
+/// Reports a wrong code as damage, but not a delivery time, an extension's address, or one within a batch.
+bool PullEngine::confirms_tag(const tenon_index_entry& entry,
+                              const proto::MessageView& message) const {
+  const std::int64_t code = proto::tags_code_of(message.properties);
+  known_tags_.add(code);
+  if (code != entry.tags_code && message.topic != proto::kScheduleTopic &&
+      std::cmp_equal(message.phys_offset, entry.phys) && entry.tags_code >= INT32_MIN) {
+    log_.report_wrong_entry({entry.phys, entry.bytes, 0});
+  }
+  return code == entry.tags_code;
+}
+
 /// Decodes the messages that the filter is asked about, and judges by their own tags those whose entries
-/// do not have them. Leaves the undecided ones in asked_at.
+/// may not have them. Leaves the undecided ones in asked_at.
 void PullEngine::show(const PullRead& request, Scan& scan) const {
   proto::BatchReads& batch = *scan.batches;
   bool is_batch = false;
@@ -461,13 +479,15 @@ void PullEngine::show(const PullRead& request, Scan& scan) const {
       message.properties = scan.texts[k];
     }
     scan.properties[k] = record::bytes_of(message.properties);
-    if (tenon_index_entry& entry = scan.entries[i];
-        (entry.flags & TENON_INNER) != 0 && record.total_bytes != 0) {
+    tenon_index_entry& entry = scan.entries[i];
+    const bool is_inner = (entry.flags & TENON_INNER) != 0;
+    const bool doubted = scan.verdicts[i] == Filter::kNo;
+    if (record.total_bytes != 0 && (is_inner || (doubted && !confirms_tag(entry, message)))) {
       entry.tags_code = proto::tags_code_of(message.properties);
       request.filter->match_index(&entry, 1, &scan.verdicts[i]);
     }
     // Trap: a filter that judges by the index alone may have nothing to say about properties.
-    if ((scan.entries[i].flags & TENON_INNER) != 0 && record.total_bytes == 0) {
+    if ((is_inner || doubted) && record.total_bytes == 0) {
       scan.verdicts[i] = Filter::kYes;  // the fetch fails, or finds it gone
     } else if (scan.verdicts[i] == Filter::kUndecided) {
       scan.asked_at[k++] = {i, view};
