@@ -7,6 +7,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/base/hex.h"
 #include "tenon/base/log.h"
+#include "tenon/proto/divided_batch.h"
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/properties.h"
 
@@ -412,6 +413,10 @@ Receipt ProducerCore::make_receipt(const SendOp& op, const proto::CommandView& r
     } else if (f.key == proto::kInnerBatchField && op.batch) {
       r.offset_id = counted_ids(response.field("msgId").value_or(""), op.batch->size());
     }
+  }
+  if (op.batch && response.field(proto::kDividedBatchField)) {
+    r.queue.id = -1;
+    r.queue_offset = -1;
   }
   return r;
 }

@@ -60,6 +60,7 @@ def batches(ctx, kind):
     done(setup.master().call(DELETE_TOPIC, {"topic": TOPIC}))  # a Raft group begins with a plain one
     wait_for("the topic", lambda: set_topic(setup.master(), COMPACT).code == 0, every=0.2)
     responses = [send_numbers(setup.master(), numbers) for numbers in (range(3), range(3, 200))]
+    assert all(sent.ext["dividedBatch"] == "true" for sent, _ in responses)
     positions = [position for _, named in responses for position in named]
 
     def check():

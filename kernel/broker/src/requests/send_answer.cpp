@@ -1,10 +1,12 @@
 // The second half of a send: append the batch, answer each request (spec: broker §6).
+#include "log/split_batch.h"
 #include "requests/remarks.h"
 #include "requests/replica.h"
 #include "requests/send.h"
 #include "util/message_id.h"
 
 #include "tenon/base/log.h"
+#include "tenon/proto/divided_batch.h"
 #include "tenon/proto/inner_batch.h"
 
 #include <fmt/format.h>
@@ -172,6 +174,9 @@ void SendProcessor::answer_put(const net::ConnectionPtr& connection,
     }
     if (send.topic->packs_batches()) {
       answer.fields.emplace_back(proto::kBatchCodecsField, proto::kBatchCodecs);
+    }
+    if ((record.flags & kSplitBatch) != 0) {
+      answer.fields.emplace_back(proto::kDividedBatchField, "true");
     }
     joined.assign(count * step - 1, ',');
     for (std::size_t i = 0, stored = 0; i < count; ++i) {
