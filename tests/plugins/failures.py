@@ -240,6 +240,34 @@ def storage_is_asked_again(ctx):
     wait_found(broker, "plugin_failing", "fetch")
 
 
+@case("storage-look-ups")
+def look_ups_are_repeated(ctx):
+    """A queue whose bounds or handle the storage fails to give is not taken for empty."""
+    plugin = Plugin(ctx, "throwing")
+    broker = started(ctx, {"storage_wrapper": [plugin.slot]})
+    done(send(broker, "first"))
+    for function in "queue_bounds", "open_queue":
+        broker.stop()
+        with broker.start().client() as c:
+            with plugin.failing(function):
+                asked = c.start(remoting.MAX_OFFSET, {"topic": "T", "queueId": 0})
+                broker.wait_logged(f"function={function}")
+                time.sleep(0.3)  # The failure outlasts the request.
+            assert done(c.wait(asked)).ext["offset"] == "1"
+
+
+@case("storage-keeps-failing", full=True)
+def lasting_failure_ends_the_broker(ctx):
+    plugin = Plugin(ctx, "throwing")
+    broker = started(ctx, {"storage_wrapper": [plugin.slot]})
+    done(send(broker, "timed", TIMER_DELAY_MS="2000"))
+    with plugin.failing("log_bounds"):
+        assert broker.exit_code() == 1
+    assert "the storage has failed for 10 s" in broker.output()
+    broker.start()
+    wait_for("the message", lambda: delivered(broker) == ["timed"])
+
+
 @with_both_wrappers("kit")
 def kit_fails_it(ctx, plugin):
     """The kit finds the property by itself or in the options, and fails each kind that throws."""

@@ -6,8 +6,11 @@
 #include <array>
 #include <atomic>
 #include <cstddef>
+#include <cstdio>
+#include <cstdlib>
 #include <new>
 #include <optional>
+#include <thread>
 #include <type_traits>
 
 namespace tenon::host {
@@ -99,6 +102,54 @@ class WaitingRead {
   std::optional<Loads::Time> deadline_{};
 };
 
+bool has_failed(tenon_status status) noexcept {
+  return status == TENON_INTERNAL || status == TENON_NOMEM || status == TENON_IO;
+}
+
+/// Callers take a failed look-up for an empty queue or log, and would drop or expire its messages.
+/// So the call is repeated, and a storage that keeps failing ends the process, as a crash would.
+template <class LookUp>
+tenon_status repeat_until_known(const char* function, const LookUp& look_up) noexcept {
+  constexpr int kAttemptsMax = 500;
+  for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
+    if (const tenon_status status = look_up(); !has_failed(status)) {
+      return status;
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  }
+  // The log's writer thread would not get to this line before the exit.
+  static_cast<void>(std::fprintf(
+      stderr, "the storage has failed for 10 s in %s, so the broker ends\n", function));
+  std::_Exit(EXIT_FAILURE);
+}
+
+/// The functions of `table` get a Link as `self`.
+template <class Link>
+void guard_look_ups(tenon_storage& table) noexcept {
+  table.queue_bounds = [](void* self, tenon_queue queue, tenon_queue_bounds* out) noexcept {
+    const auto& to = static_cast<const Link*>(self)->inner;
+    return repeat_until_known("queue_bounds",
+                              [&] { return to->queue_bounds(to.self, queue, out); });
+  };
+  table.log_bounds = [](void* self, tenon_log_bounds* out) noexcept {
+    const auto& to = static_cast<const Link*>(self)->inner;
+    return repeat_until_known("log_bounds", [&] { return to->log_bounds(to.self, out); });
+  };
+  table.open_queue = [](void* self,
+                        tenon_str topic,
+                        std::uint32_t id,
+                        std::uint32_t flags,
+                        tenon_queue* out,
+                        tenon_error* err) noexcept {
+    const auto& to = static_cast<const Link*>(self)->inner;
+    const auto find = [&] { return to->open_queue(to.self, topic, id, 0, out, nullptr); };
+    const tenon_status status = to->open_queue(to.self, topic, id, flags, out, err);
+    return has_failed(status) && repeat_until_known("open_queue", find) >= 0
+               ? tenon_status{TENON_OK}
+               : status;
+  };
+}
+
 }  // namespace
 
 StorageChain::StorageChain(const Interface<tenon_storage>& storage) {
@@ -149,6 +200,7 @@ const Interface<tenon_storage>& StorageChain::for_reader(ReadScope::Parks reader
   guard.operator()<&tenon_storage::offset_by_time, true>();
   guard.operator()<&tenon_storage::query_keys, true>();
   guard.operator()<&tenon_storage::time_of, false>();
+  guard_look_ups<Link>(link.own.table);
   link.own.self = &link;
   link.outer.meter = link.inner.meter;
   complete(link);
@@ -168,6 +220,7 @@ Result<> StorageChain::wrap(Instance& wrapper) {
     const Call call(to.meter, "append");
     return call.result(to->append(to.self, arguments...));
   };
+  guard_look_ups<Link>(below.outer.table);
   const Interface<tenon_storage>& inner = below.outer;
   const ControlScope control;
   ErrorBuffer error;
