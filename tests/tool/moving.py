@@ -17,7 +17,11 @@ from tests.tool.support import Site, cluster, remoting, wait_for
 case = harness.case
 TIMER = "rmq_sys_wheel_timer"
 RECALL, WITHDRAW_SCHEDULED, WITHDRAW_DELAYED, READ_OUTBOX, ACCEPT = 370, 9095, 9096, 9097, 9098
-CONFIG = {"send": {"message_delay_level": "1s 1h"}, "timer": {"recall_message": True}}
+SETTINGS = {"send": {"message_delay_level": "1s 1h"}, "timer": {"recall_message": True}}
+CONFIG, RESUMING = (
+    {**SETTINGS, "feature": [{"plugin": "tenon.feature.timer", "options": {"resume_move_after": after}}]}
+    for after in ("1h", "1s")
+)
 MOVE = ("broker", "drain", "broker-a", "--move-to", "broker-b")
 IN_AN_HOUR, LEVEL_OF_AN_HOUR = {"TIMER_DELAY_SEC": 3600}, {"DELAY": 2}
 
@@ -154,6 +158,26 @@ def taken_up_again(ctx):
     wait_left(site, {})
     wait_ended(a, "move_unfinished")
     assert sorted(texts(stored(b, TIMER))) == ["first", "for-Lost", "for-T", "second"] and not stored(c, TIMER)
+
+
+@case("move-is-finished-by-the-broker")
+def finished_by_the_broker(ctx):
+    """The tool is killed after the withdrawal, while the target is down. Then the source is killed too."""
+    site = Site(ctx, ("broker-a", "broker-b"), RESUMING)
+    a, b = site.brokers
+    site("topic", "create", "T", "--queues", 1)
+    put(a, "first", IN_AN_HOUR)
+    put(a, "second", LEVEL_OF_AN_HOUR)
+    due = wait_waiting(site, "broker-a", {"first", "second"})
+    b.stop()
+    assert withdraw(a) == 2
+    a.wait_logged("an interrupted move cannot go on")
+    a.kill()
+    wait_found(a.start(), "move_unfinished", "2")
+    b.start()
+    wait_ended(a, "move_unfinished")
+    assert wait_waiting(site, "broker-b", due) == due
+    assert sorted(texts(stored(b, TIMER))) == ["first", "second"]
 
 
 @case("move-while-messages-fall-due")

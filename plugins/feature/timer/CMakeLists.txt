@@ -3,6 +3,7 @@ tenon_library(feature_timer LAYER 5
   SOURCES
     src/digest_format.cpp
     src/move_index.cpp
+    src/move_target.cpp
     src/moves.cpp
     src/recall.cpp
     src/timer_digest.cpp

@@ -1,7 +1,10 @@
 #include "moves.h"
 
+#include "move_target.h"
+
 #include "tenon/base/endian.h"
 #include "tenon/base/escape.h"
+#include "tenon/base/log.h"
 #include "tenon/feature/dispatch.h"
 #include "tenon/feature/holds.h"
 #include "tenon/feature/put.h"
@@ -21,7 +24,6 @@ namespace {
 constexpr std::size_t kOfferedMax = 4096;
 constexpr std::int64_t kOutboxPageMessages = 1024;
 constexpr std::size_t kOutboxPageBytes = std::size_t{1} << 20;  ///< or one message
-constexpr std::uint64_t kAttendedNs = 30'000'000'000;
 
 Reply timer_busy() {
   return {proto::ResponseCode::kSystemBusy, "the timer is still reading its queue; try again"};
@@ -84,6 +86,7 @@ void Moves::lead() {
   const std::scoped_lock lock(mutex_);
   index_ = MoveIndex(broker_);
   attended_until_ns_ = 0;
+  rejected_at_ = -1;
 }
 
 Reply Moves::withdraw(const Request& request) {
@@ -97,7 +100,7 @@ Reply Moves::withdraw(const Request& request) {
   if (auto rejected = withdrawal.begin()) {
     return *std::move(rejected);
   }
-  attended_until_ns_ = broker_.mono_ns() + kAttendedNs;
+  attended_until_ns_ = broker_.mono_ns() + resume_after_ns_;
   // Each recall is in the index before this, or finds its message gone.
   const std::scoped_lock lock(mutex_);
   if (!wait_dispatched(broker_.log()) || !index_.read_timer()) {
@@ -135,17 +138,14 @@ Reply Moves::read_outbox(const Request& request) {
   }
   const tenon_queue queue = log.find_queue(proto::kOutboxTopic, 0);
   const std::int64_t end = log.bounds(queue).max_offset;
-  if (const auto done = request.command.field_long("done");
-      done && *done > first_pending() && *done <= end) {
-    const tenon_host_feature& api = broker_.api();
-    api.commit(
-        api.ctx, plugin::str(proto::kOutboxGroup), plugin::str(proto::kOutboxTopic), 0, *done);
+  if (const auto done = request.command.field_long("done"); done && *done <= end) {
+    confirm(*done);
   }
   OutboxPage page{.next = std::max(from.value_or(0), first_pending())};
   if (page.next >= end) {
     return {};
   }
-  attended_until_ns_ = broker_.mono_ns() + kAttendedNs;
+  attended_until_ns_ = broker_.mono_ns() + resume_after_ns_;
   // A withdrawal that is lost after its target has the message would have both deliver it.
   if (auto unsafe = secure_log(log)) {
     return *std::move(unsafe);
@@ -155,6 +155,37 @@ Reply Moves::read_outbox(const Request& request) {
   }
   return {.fields = {{"target", page.target}, {"next", std::to_string(page.next)}},
           .body = std::move(page.records)};
+}
+
+void Moves::confirm(std::int64_t end) const {
+  if (const tenon_host_feature& api = broker_.api(); end > first_pending()) {
+    api.commit(api.ctx, plugin::str(proto::kOutboxGroup), plugin::str(proto::kOutboxTopic), 0, end);
+  }
+}
+
+bool Moves::resume() {
+  const Log& log = broker_.log();
+  const tenon_queue queue = log.find_queue(proto::kOutboxTopic, 0);
+  const std::int64_t first = first_pending();
+  const std::int64_t end = std::min(log.bounds(queue).max_offset, first + kOutboxPageMessages);
+  OutboxPage page{.next = first};
+  if (first >= end || first == rejected_at_ || is_attended() || secure_log(log) ||
+      !page.fill(broker_, queue, end)) {
+    return false;
+  }
+  const Result<> sent =
+      page.records.empty() ? ok() : send_to_target(broker_, page.target, page.records);
+  if (!sent) {
+    // The target has stored the rest of a rejected page, and would store it again after its retention.
+    rejected_at_ = sent.error().code == Errc::kConflict ? first : -1;
+    log_warn("broker",
+             "an interrupted move cannot go on target={} reason={}",
+             quote_if_needed(page.target),
+             quote_text(sent.error().detail));
+    return false;
+  }
+  confirm(page.next);
+  return true;
 }
 
 Reply Moves::accept(const Request& request) {

@@ -4,6 +4,8 @@
 #include "timer_report.h"
 #include "timer_service.h"
 
+#include "tenon/base/log.h"
+#include "tenon/base/periodic_worker.h"
 #include "tenon/feature/put.h"
 #include "tenon/feature/withdrawal.h"
 #include "tenon/plugin.hpp"
@@ -15,7 +17,9 @@
 #include <fmt/format.h>
 
 #include <atomic>
+#include <chrono>
 #include <cstdint>
+#include <exception>
 #include <optional>
 #include <string>
 
@@ -33,17 +37,28 @@ class TimerFeature {
                                         .vendor = "Tenon",
                                         .doc = "messages for any time, and their recall",
                                         .flags = TENON_PLUGIN_STARTS_THREADS};
+  static constexpr tenon_config_key kKeys[] = {
+      plugin::key("resume_move_after",
+                  TENON_TYPE_DURATION,
+                  "30s",
+                  "the broker finishes a move that no tool has worked on for so long, 1s to 1d")};
+  static constexpr std::uint32_t kFeatureCaps = TENON_FEATURE_ROUTES;
   using Interfaces = plugin::Offers<plugin::Feature, plugin::Findings>;
 
   explicit TimerFeature(plugin::Host& host)
-      : host_(host) {}
+      : host_(host),
+        resume_after_(host.config().get("resume_move_after", std::chrono::milliseconds(30'000))) {
+    if (resume_after_ < std::chrono::seconds(1) || resume_after_ > std::chrono::hours(24)) {
+      host.config().reject("resume_move_after", "must be between 1s and 1d");
+    }
+  }
 
   tenon_status attach(const tenon_host_feature* api, tenon_error* /*err*/) {
     Broker& broker = broker_.emplace(host_, api);
     enabled_ = broker.flag("timer.timer_wheel");
     max_delay_ms_ = broker.number("timer.timer_max_delay_sec") * 1000;
     report_.emplace(broker, service_.emplace(broker));
-    moves_.emplace(broker, *service_);
+    moves_.emplace(broker, *service_, resume_after_);
     of_master_.emplace(broker.api(), "rocketmq-timer", 2, TENON_CHECKPOINT_HINT);
     for (const auto name : {prop::kTimerDelaySec, prop::kTimerDelayMs, prop::kTimerDeliverMs}) {
       broker.declare_trigger(name);
@@ -177,10 +192,12 @@ class TimerFeature {
     moves_->lead();
     service_->start(log_end, told);
     leads_ = true;
+    mover_.start("timer-moves", [this] { resume_moves(); });
     return TENON_OK;
   }
   void resign() {
     leads_ = false;
+    mover_.stop();
     service_->stop();
   }
 
@@ -238,12 +255,24 @@ class TimerFeature {
   }
 
  private:
+  void resume_moves() {
+    for (bool more = false; more ? mover_.running() : mover_.sleep(resume_after_);) {
+      try {
+        more = moves_->resume();
+      } catch (const std::exception& e) {
+        more = false;
+        log_error("broker", "an interrupted move cannot go on reason=\"{}\"", e.what());
+      }
+    }
+  }
+
   /// Nothing on a replica.
   std::optional<std::int64_t> moving() const {
     return leads_.load() ? std::optional(moves_->pending()) : std::nullopt;
   }
 
   plugin::Host& host_;
+  const std::chrono::milliseconds resume_after_;
   std::optional<Broker> broker_{};
   bool enabled_ = false;
   std::int64_t max_delay_ms_ = 0;
@@ -252,6 +281,7 @@ class TimerFeature {
   std::optional<TimerReport> report_{};
   std::optional<Moves> moves_{};
   std::atomic<bool> leads_{false};
+  PeriodicWorker mover_{};
 };
 
 }  // namespace
