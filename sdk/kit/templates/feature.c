@@ -6,7 +6,6 @@
 TENON_DECLARE_OPTIONS(OPTIONS)
 
 static const char topic[] = "Quarantine";
-enum { kHalfMessage = 4 };
 
 static tenon_status attach(void* self, const tenon_host_feature* broker, tenon_error* err) {
   (void)self, (void)err;
@@ -26,9 +25,6 @@ static tenon_status on_send(void* self,
     return tenon_fail(err, TENON_INVALID, "RISK must be from 0 to 9");
   }
   if (risk.ptr[0] - '0' > options->risk_max) {
-    if ((record->sys_flag & kHalfMessage) != 0) { /* its transaction would never see it */
-      return tenon_fail(err, TENON_INVALID, "RISK is too high for a transaction");
-    }
     verdict->topic = tenon_str_of(topic);
     verdict->queue_id = 0;
   }

@@ -31,9 +31,6 @@ class Feature {
       return plugin::fail(err, TENON_INVALID, "RISK must be from 0 to 9");
     }
     if (risk > risk_max_) {
-      if ((record->sys_flag & kHalfMessage) != 0) {  // its transaction would never see it
-        return plugin::fail(err, TENON_INVALID, "RISK is too high for a transaction");
-      }
       verdict->topic = plugin::str(kTopic);
       verdict->queue_id = 0;
     }
@@ -42,7 +39,6 @@ class Feature {
 
  private:
   static constexpr std::string_view kTopic = "Quarantine";
-  static constexpr std::int32_t kHalfMessage = 4;
 
   int risk_max_;
 };

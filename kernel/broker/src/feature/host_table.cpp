@@ -1,4 +1,5 @@
 // The C functions of tenon_host_feature.
+#include "client/clearance.h"
 #include "client/consumers.h"
 #include "feature/feature_host.h"
 #include "peers/name_servers.h"
@@ -107,6 +108,11 @@ void state(Feature& f, tenon_feature_state* out) {
 }
 
 tenon_status setting(Feature& f, tenon_str key, std::int64_t* number, tenon_str* value) {
+  if (constexpr std::string_view kPrefix = "feature.";
+      text(key).starts_with(kPrefix) && number != nullptr) {
+    *number = f.host.sends().has(text(key).substr(kPrefix.size())) ? 1 : 0;
+    return TENON_OK;
+  }
   return read_feature_setting(f.host.deps(), text(key), number, value);
 }
 
@@ -245,6 +251,20 @@ tenon_status respond(Feature& f, tenon_token ticket, const tenon_response* respo
 
 tenon_status can_respond(Feature& f, tenon_token ticket) {
   return f.host.pending().can_respond(ticket);
+}
+
+tenon_status may_deliver(
+    Feature& f, tenon_token ticket, tenon_bytes bytes, std::int32_t* code, tenon_error* err) {
+  const auto clearance = f.host.pending().clearance_of(ticket);
+  if (clearance == nullptr) {
+    return TENON_UNCHANGED;
+  }
+  const auto message = proto::decode_message(std::as_bytes(std::span(bytes.ptr, bytes.len)));
+  if (const auto refusal = clearance->refusal(message ? message.value() : proto::MessageView{})) {
+    *code = refusal->code;
+    return tenon_fail_str(err, TENON_DENIED, host::abi_str(refusal->remark));
+  }
+  return TENON_OK;
 }
 
 tenon_status pull(Feature& f, const tenon_pull* theirs, std::int64_t* next, tenon_error* err) {
@@ -402,6 +422,7 @@ tenon_host_feature FeatureHost::table_for(Feature& feature) const {
   t.append_from = abi::Guarded<abi::append_from>::call;
   t.invoke = abi::Guarded<abi::invoke>::call;
   t.note_cut = abi::Guarded<abi::note_cut>::call;
+  t.may_deliver = abi::Guarded<abi::may_deliver>::call;
   return t;
 }
 

@@ -68,6 +68,12 @@ tenon_status PendingRequests::can_respond(tenon_token ticket) const {
   return revocation_of(permit) ? TENON_CLOSED : TENON_OK;
 }
 
+std::shared_ptr<const Clearance> PendingRequests::clearance_of(tenon_token ticket) const {
+  const std::scoped_lock lock(mutex_);
+  const auto found = requests_.find(ticket);
+  return found != requests_.end() ? found->second.clearance : nullptr;
+}
+
 void PendingRequests::cancel(const net::Connection& connection,
                              std::int32_t first,
                              std::int32_t last) const {

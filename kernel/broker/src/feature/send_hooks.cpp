@@ -90,12 +90,15 @@ class PropertyEditor {
   bool malformed_ = false;
 };
 
+/// The result is TENON_INVALID for a rejection, and TENON_INTERNAL if the feature has failed.
 tenon_status ask_feature(const Feature& feature,
                          const tenon_record& record,
                          tenon_verdict& verdict,
                          tenon_error* error) {
   const host::Call call(feature.api.meter, "on_send");
-  return call.result(feature.api->on_send(feature.api.self, &record, &verdict, error), error);
+  const tenon_status status =
+      call.result(feature.api->on_send(feature.api.self, &record, &verdict, error), error);
+  return status >= 0 ? TENON_OK : call.failed() ? TENON_INTERNAL : TENON_INVALID;
 }
 
 /// Asks one feature and takes its verdict into the plan.
@@ -155,6 +158,11 @@ void SendHooks::add(const Feature& feature) {
   }
 }
 
+bool SendHooks::has(std::string_view plugin_id) const {
+  return std::ranges::any_of(features_,
+                             [&](const Feature* f) { return f->instance->id() == plugin_id; });
+}
+
 void SendHooks::seal() {
   for (const Demand& demand : demands()) {
     const auto honours = [&](const Feature* feature) {
@@ -185,6 +193,27 @@ std::optional<std::string> SendHooks::unmet(FeatureSet concerned,
   return std::nullopt;
 }
 
+std::optional<SendRejection> SendHooks::check_diversion(std::string_view topic,
+                                                        const SendPlan& plan) const {
+  const Feature& feature = *plan.diverted_by;
+  // A feature of an older ABI cannot declare that it routes. No queue shows a prepared record, though.
+  const bool prepared =
+      (plan.sys_flag & proto::sys_flag::kTransactionMask) == proto::sys_flag::kTransactionPrepared;
+  if ((feature.api->caps & TENON_FEATURE_ROUTES) != 0 || (feature.api.abi_minor < 6 && !prepared)) {
+    return std::nullopt;
+  }
+  for (const Demand& demand : demands()) {
+    if (const auto value = proto::find_property(plan.properties, demand.property);
+        value && demand.asks(*value, topic, plan.properties)) {
+      return SendRejection{proto::ResponseCode::kMessageIllegal,
+                           fmt::format("{} diverts this message, and cannot honour its property {}",
+                                       feature.instance->id(),
+                                       demand.property)};
+    }
+  }
+  return std::nullopt;
+}
+
 std::optional<SendRejection> SendHooks::on_send(tenon_record record,
                                                 Arena& arena,
                                                 SendPlan& plan) const {
@@ -200,7 +229,7 @@ std::optional<SendRejection> SendHooks::on_send(tenon_record record,
     PropertyEditor editor(plan, arena);
     if (auto rejection = consult(feature, record, editor, plan);
         rejection || plan.diverted_by != nullptr) {
-      return rejection;
+      return rejection ? rejection : check_diversion(host::text(record.topic), plan);
     }
     record.sys_flag = plan.sys_flag;
     record.queue_id = plan.queue_id;
@@ -228,9 +257,11 @@ tenon_status SendHooks::route(const Feature& from,
   }
   for (std::size_t i = from.index + 1; i < features_.size() && verdict.topic.len == 0; ++i) {
     const Feature& feature = *features_[i];
-    if (concerns(concerned, feature) && feature.api->on_send != nullptr &&
-        ask_feature(feature, record, verdict, error) < 0) {
-      return TENON_INVALID;
+    if (!concerns(concerned, feature) || feature.api->on_send == nullptr) {
+      continue;
+    }
+    if (const tenon_status status = ask_feature(feature, record, verdict, error); status < 0) {
+      return status;
     }
   }
   return TENON_OK;

@@ -117,12 +117,9 @@ Reply serve_on_worker(const ClaimDeps& s, const Request& request) {
 
 Reply serve_deferrable(const ClaimDeps& s, const Request& request) {
   const proto::CommandView& c = request.command;
-  auto respond = [s,
-                  clearance = clearance_of_claimed(s, request),
-                  code = c.code,
-                  opaque = c.opaque,
-                  flag = c.flag,
-                  kind = c.kind](const net::ConnectionPtr& connection, Served served) {
+  const ClearancePtr clearance = clearance_of_claimed(s, request);
+  auto respond = [s, clearance, code = c.code, opaque = c.opaque, flag = c.flag, kind = c.kind](
+                     const net::ConnectionPtr& connection, Served served) {
     proto::CommandView head;
     head.code = code;
     head.opaque = opaque;
@@ -135,6 +132,7 @@ Reply serve_deferrable(const ClaimDeps& s, const Request& request) {
         connection, head, claimed_reply(s, {connection, head, {}}, clearance, std::move(served)));
   };
   PendingRequest later{request.connection, c.opaque, std::move(respond)};
+  later.clearance = clearance;
   if (s.features.claims().at(c.code).claim.polls) {
     later.permit = permit_of(s.interceptors, c, request.connection->peer());
   }

@@ -27,6 +27,7 @@ class DelayFeature {
                                         .vendor = "Tenon",
                                         .doc = "delay levels, consumer retries and dead letters",
                                         .flags = TENON_PLUGIN_STARTS_THREADS};
+  static constexpr std::uint32_t kFeatureCaps = TENON_FEATURE_ROUTES;
   using Interfaces = plugin::Offers<plugin::Feature>;
 
   explicit DelayFeature(plugin::Host& host)

@@ -22,6 +22,7 @@ class TransactionFeature {
                                         .vendor = "Tenon",
                                         .doc = "transactional messages and their check-backs",
                                         .flags = TENON_PLUGIN_STARTS_THREADS};
+  static constexpr std::uint32_t kFeatureCaps = TENON_FEATURE_ROUTES;
   using Interfaces = plugin::Offers<plugin::Feature>;
 
   explicit TransactionFeature(plugin::Host& host)

@@ -152,7 +152,7 @@ tenon_status TxnService::store_commit(const Half& half, std::int64_t latest) {
               "a transaction is not committed and stays pending half_offset={} reason=\"{}\"",
               latest,
               route.error().detail);
-    return TENON_UNSUPPORTED;
+    return static_cast<tenon_status>(route.error().code);
   }
   const bool diverted = !route.value().topic.empty();
   if (diverted) {

@@ -108,8 +108,8 @@ Result<CommitRoute> route_commit(const Broker& broker, const proto::MessageRecor
   plugin::ErrorText error;
   const tenon_status status =
       route_as_plain(broker, to_record(m.topic, 0, m), verdict, error.raw());
-  if (status == TENON_UNSUPPORTED) {
-    return Error{Errc::kUnsupported, std::string(error.text())};
+  if (status < 0 && status != TENON_INVALID) {
+    return Error{static_cast<Errc>(status), std::string(error.text())};
   }
   if (status >= 0 && route.properties.size() <= proto::kPropertiesMaxBytes) {
     route.topic = plugin::text(verdict.topic);

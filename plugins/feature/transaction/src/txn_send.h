@@ -25,7 +25,7 @@ struct CommitRoute {
   std::string properties{};  ///< for that topic
 };
 /// A message that a feature rejects was accepted under other settings, and goes to its own topic.
-/// @return kUnsupported if it needs a feature that is not loaded
+/// The call fails if a feature fails, or if the message needs one that is not loaded.
 Result<CommitRoute> route_commit(const Broker& broker, const proto::MessageRecord& m);
 
 }  // namespace tenon::feature

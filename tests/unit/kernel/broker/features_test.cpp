@@ -6,12 +6,16 @@
 
 #include <doctest/doctest.h>
 
+#include <atomic>
 #include <cstdint>
 #include <map>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
+
+extern "C" const tenon_entry tenon_entry_store_file;
+extern "C" const tenon_entry tenon_entry_feature_transaction;
 
 namespace tenon::broker::test::seam {
 namespace {
@@ -48,6 +52,26 @@ struct Doorman {
   tenon_status before(const tenon_request* /*request*/, std::int32_t* /*code*/, tenon_error* err) {
     return tenon_fail(err, TENON_DENIED, "nobody comes in");
   }
+};
+
+/// Only default features come behind the transactions, so this one takes the timer's id.
+struct FailingTimer {
+  static constexpr plugin::About kAbout{.id = "tenon.feature.timer", .version = "1.0.0"};
+  using Interfaces = plugin::Offers<plugin::Feature>;
+  explicit FailingTimer(plugin::Host& /*host*/) {}
+  tenon_status attach(const tenon_host_feature* broker, tenon_error* /*err*/) {
+    broker->declare_trigger(broker->ctx, str("TIMER_DELAY_SEC"));
+    broker->declare_topic(broker->ctx, str("Held"), 1);
+    return TENON_OK;
+  }
+  tenon_status on_send(const tenon_record* /*record*/,
+                       tenon_verdict* verdict,
+                       tenon_error* /*err*/) {
+    verdict->topic = str("Held");
+    verdict->queue_id = 0;
+    return ++calls == 2 ? TENON_NOMEM : TENON_OK;
+  }
+  std::atomic<int> calls{0};
 };
 
 struct Probed {
@@ -164,6 +188,17 @@ TEST_SUITE("broker/features") {
                                                 "edited"));
       CHECK(c.call(send_command({.topic = "Held"})).code == Code::kNoPermission);
     }
+    SUBCASE("a diversion does not disable a delay or a transaction") {
+      const auto divert = [&](const char* name, const char* value) {
+        return c.call(
+            send_command({.properties = property("do", "divert") + property(name, value)}));
+      };
+      CHECK(divert("DELAY", "2").remark.ends_with("cannot honour its property DELAY"));
+      CHECK(divert("TIMER_DELAY_SEC", "60").code == Code::kMessageIllegal);
+      CHECK(divert("TRAN_MSG", "true").code == Code::kMessageIllegal);
+      CHECK(divert("DELAY", "0").code == 0);
+      CHECK(read_all(c, "Held", 0).messages.size() == 1);
+    }
     SUBCASE("what is rejected or cannot be done is not stored") {
       const auto rejected = send("reject");
       CHECK(rejected.code == Code::kNoPermission);
@@ -174,6 +209,33 @@ TEST_SUITE("broker/features") {
       CHECK(c.call(batch_of_two(property("do", "delay"), 1)).code == Code::kMessageIllegal);
       CHECK(max_offset(c, "T", 1) + max_offset(c, "Held") == 0);
     }
+  }
+
+  TEST_CASE_FIXTURE(Probed, "a transaction stays pending if a feature fails at its commit") {
+    static constexpr tenon_entry kEntry = plugin::detail::Module<FailingTimer>::entry();
+    host::RegistryOptions linked_only;
+    linked_only.use_environment = false;
+    registry = host::PluginRegistry::create(linked_only);
+    for (const auto* entry : {&tenon_entry_store_file, &tenon_entry_feature_transaction, &kEntry}) {
+      add_plugin(*registry, *entry);
+    }
+    PluginSlots slots;
+    slots.storage.options = &options;
+    slots.without = {"tenon.feature.delay", "tenon.feature.pop", "tenon.feature.reports"};
+    broker = Broker::start(test_config(folder.path()), *registry, slots, {&clock}).value();
+    Client c(broker->port());
+    const auto sent = c.call(send_command(
+        {.queue_id = 1,
+         .properties = property("TRAN_MSG", "true") + property("PGROUP", "PG") +
+                       property("UNIQ_KEY", "id") + property("TIMER_DELAY_SEC", "60")}));
+    REQUIRE(sent.code == 0);
+    REQUIRE(read_all(c, kHalfTopicName, 0).messages.size() == 1);
+    const SentHalf half{
+        0, proto::parse_offset_message_id(text_field(sent, "msgId")).value().phys_offset, "id"};
+    CHECK(c.call(end_command(half, kCommitState)).code != 0);
+    end(c, half, kCommitState);
+    CHECK(read_all(c, "Held", 0).messages.size() == 1);
+    CHECK(max_offset(c, "T", 1) == 0);
   }
 
   TEST_CASE_FIXTURE(Probed, "a send that is not admitted gets the response that admit names") {
