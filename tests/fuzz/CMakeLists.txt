@@ -23,7 +23,7 @@ tenon_fuzz(fuzz_archive SOURCES fuzz_archive.cpp LINK tenon::archive_format CORP
 tenon_fuzz(fuzz_mirror SOURCES fuzz_mirror.cpp LINK tenon::feature_mirror_formats CORPUS corpus/mirror)
 tenon_fuzz(fuzz_timer SOURCES fuzz_timer.cpp LINK tenon::feature_timer CORPUS corpus/timer)
 tenon_fuzz(fuzz_timer_digest SOURCES fuzz_timer_digest.cpp LINK tenon::feature_timer CORPUS corpus/timer_digest)
-tenon_fuzz(fuzz_revive_log SOURCES fuzz_revive_log.cpp LINK tenon::feature_pop CORPUS corpus/revive_log)
+tenon_fuzz(fuzz_revive_log SOURCES fuzz_revive_log.cpp LINK tenon::feature_common CORPUS corpus/revive_log)
 tenon_fuzz(fuzz_pop_response SOURCES fuzz_pop_response.cpp LINK tenon::sdk_static tenon::proto tenon::base CORPUS corpus/pop_response INCLUDE ../../sdk/src)
 tenon_fuzz(fuzz_pop_journal SOURCES fuzz_pop_journal.cpp LINK tenon::feature_pop CORPUS corpus/pop_journal)
 tenon_fuzz(fuzz_pop_request SOURCES fuzz_pop_request.cpp LINK tenon::feature_pop CORPUS corpus/pop_request)

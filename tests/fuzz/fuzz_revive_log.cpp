@@ -1,7 +1,6 @@
 // The records in which a RocketMQ 5 broker notes popped messages; each line is "TAG BODY".
-#include "revive_log.h"
-
 #include "tenon/base/check.h"
+#include "tenon/feature/revive_log.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -10,7 +9,7 @@
 #include <vector>
 
 using namespace tenon;
-using namespace tenon::pop;
+using namespace tenon::feature;
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   Unacknowledged joined;

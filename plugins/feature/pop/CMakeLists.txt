@@ -26,8 +26,6 @@ tenon_library(feature_pop LAYER 5
     src/receive.cpp
     src/request_modes.cpp
     src/requests.cpp
-    src/revive_log.cpp
-    src/revive_scan.cpp
     src/settle.cpp
     src/skips.cpp
     src/strategies.cpp

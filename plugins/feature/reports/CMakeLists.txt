@@ -7,6 +7,7 @@ tenon_library(feature_reports LAYER 5 COLD
     src/key_query.cpp
     src/locate.cpp
     src/metrics.cpp
+    src/orphaned_pops.cpp
     src/position.cpp
     src/queues.cpp
     src/summary.cpp)

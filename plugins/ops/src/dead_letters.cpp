@@ -170,6 +170,13 @@ Result<> commit_handled_offset(const Cluster& cluster,
   return ok();
 }
 
+void warn_of_unseen(std::int64_t count, Outcome& outcome) {
+  if (count > 0) {
+    outcome.warnings.push_back(
+        fmt::format("letters that this account could not read stay pending: {}", count));
+  }
+}
+
 /// Records its progress after each letter, so that a run that breaks off repeats one at most.
 Result<> resend_runs(const Cluster& cluster,
                      const LetterChange& change,
@@ -199,10 +206,7 @@ Result<> resend_runs(const Cluster& cluster,
                             : write_journal(cluster, change, range, {{next - 1, next}}));
     }
   }
-  if (unseen > 0) {
-    outcome.warnings.push_back(
-        fmt::format("letters that this account could not read stay pending: {}", unseen));
-  }
+  warn_of_unseen(unseen, outcome);
   return ok();
 }
 
@@ -214,30 +218,46 @@ std::int64_t offsets_in(const std::vector<Mark>& runs) {
   return count;
 }
 
-Result<> change_all(const Cluster& cluster,
-                    const LetterChange& change,
-                    const QueueRange& range,
-                    const std::vector<Mark>& runs,
-                    Outcome& outcome) {
-  if (change.to == LetterState::kResent) {
-    return resend_runs(cluster, change, range, runs, outcome);
+/// Only letters that the account can read are discarded.
+Result<> discard_runs(const Cluster& cluster,
+                      const LetterChange& change,
+                      const QueueRange& range,
+                      const std::vector<Mark>& runs,
+                      Outcome& outcome) {
+  std::vector<Mark> seen;
+  bool stopped = false;
+  for (auto run = runs.begin(); run != runs.end() && !stopped; ++run) {
+    Reader reader(cluster,
+                  dead_letter_topic(change.group),
+                  {{range.broker, range.queue, run->begin, run->end}},
+                  {.body = {0, true}});
+    while (!stopped) {
+      TENON_TRY(const auto letter, reader.next());
+      if (!letter) {
+        break;
+      }
+      if (const std::int64_t offset = letter->offset; seen.empty() || seen.back().end != offset) {
+        seen.push_back({offset, offset});
+      }
+      stopped = ++seen.back().end != runs.back().end && !cluster.keep_going();
+    }
   }
-  TENON_TRY(write_journal(cluster, change, range, runs));
-  outcome.messages += offsets_in(runs);
-  return commit_handled_offset(cluster, change.group, range, runs.back().end);
+  TENON_TRY(seen.empty() ? Result<>(ok()) : write_journal(cluster, change, range, seen));
+  outcome.messages += offsets_in(seen);
+  outcome.more = outcome.more || stopped;
+  const std::int64_t left = offsets_in(runs) - offsets_in(seen);
+  warn_of_unseen(stopped ? 0 : left, outcome);
+  return left == 0 && change.letters.empty()
+             ? commit_handled_offset(cluster, change.group, range, runs.back().end)
+             : ok();
 }
 
 /// What was resent is recorded also if a later letter fails.
-Result<> change_named(const Cluster& cluster,
+Result<> resend_named(const Cluster& cluster,
                       const LetterChange& change,
                       const QueueRange& range,
                       const std::vector<Mark>& letters,
                       Outcome& outcome) {
-  if (change.to == LetterState::kDiscarded) {
-    TENON_TRY(write_journal(cluster, change, range, letters));
-    outcome.messages += std::ssize(letters);
-    return ok();
-  }
   std::vector<Mark> sent;
   Result<> result = [&]() -> Result<> {
     for (const Mark& mark : letters) {
@@ -453,8 +473,9 @@ Result<Plan> plan_dead_letters(Cluster& cluster, const LetterChange& change) {
          resends ? fmt::format("resend {} to consumer group {} only", letters, change.group)
                  : "discard " + letters,
          [change, range = queue.range, chosen](Cluster& c, Outcome& outcome) {
-           return (change.letters.empty() ? change_all : change_named)(
-               c, change, range, chosen, outcome);
+           return (change.to == LetterState::kDiscarded ? discard_runs
+                   : change.letters.empty()             ? resend_runs
+                                            : resend_named)(c, change, range, chosen, outcome);
          }});
   }
   if (count < std::ssize(change.letters)) {

@@ -261,13 +261,18 @@ def pushed_and_mixed(ctx):
         for answer in (c.wait(pull), popping.client.wait(pop)):
             refused(answer, "because Topic:Secret* is denied")
             assert not answer.body
-        assert popping.state(1) == "IN_FLIGHT"
+        assert popping.committed() == 1
 
         web.give_up(admin, "billing", done(admin.send("Open", b"after", 0)))
         wait_for("browsing passes over it", lambda: bodies(c.pull(letters, 0, 0)) == ["before", "after"])
         as_member = c.pull(letters, 0, 0, group="billing")
         assert (bodies(as_member), as_member.ext["nextBeginOffset"]) == (["before"], "1")
         assert [r.body for r in popping.take(2, consumerGroup="another")] == [b"before", b"after"]
+        ordered = popping.pop(consumerGroup="ordered", order="true")
+        assert [r.body for r in ordered] == [b"before"], ordered
+        popping.ack(*popping.take(1))
+        [withheld] = Consumer(broker, "reader", letters).take(1)
+        assert (withheld.body.decode(), withheld.reconsume) == (MARK, ordered[0].reconsume), withheld
 
     def pending():
         return [
@@ -281,6 +286,12 @@ def pushed_and_mixed(ctx):
     resent = broker.post("v1/dead-letters/resend", shop, {"group": "billing", "all": True})
     assert resent.status == 200 and "stay pending" in resent.text, resent
     wait_for("only the withheld one is pending", lambda: pending() == [MARK])
+    with broker.client() as admin:
+        web.give_up(admin, "billing", done(admin.send("Open", b"last", 0)))
+    wait_for("the new letter", lambda: len(pending()) == 2)
+    discarded = broker.post("v1/dead-letters/discard", shop, {"group": "billing", "all": True})
+    assert discarded.status == 200 and "stay pending: 1" in discarded.text, discarded
+    assert pending() == [MARK]
 
 
 if __name__ == "__main__":

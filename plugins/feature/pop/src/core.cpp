@@ -44,13 +44,15 @@ Core::Core(feature::Broker& b,
            Catalog& c,
            LiteQueues& l,
            Totals& t,
+           MixedGroups& m,
            std::unique_ptr<Ledger> replayed)
     : broker(b),
       options(o),
       catalog(c),
       lites(l),
       totals(t),
-      ledger(std::move(replayed)) {}
+      ledger(std::move(replayed)),
+      mixed_(m) {}
 
 tenon_queue_bounds Core::bounds(Window& window) const {
   if (window.queue == 0) {
@@ -103,9 +105,21 @@ Window* Core::resume(const Place& place, bool from_oldest) {
   return window;
 }
 
+void Core::note_overwrite(Window& window, std::int64_t stored) const {
+  if (stored < 0 || window.committed < 0 || stored == window.committed) {
+    return;
+  }
+  // A group that has changed from POP to pulls does not pop between two commits of its members.
+  const std::int64_t before = std::exchange(window.overwritten_ms, now_ms);
+  if (before != 0 && window.used_ms > before && now_ms - before < options.lease_ms) {
+    mixed_.note(window.place().group, window.stored_topic(), now_ms + options.lease_ms);
+  }
+}
+
 void Core::commit(Window& window) const {
   if (window.committed != window.oldest()) {
     TENON_CHECK(window.oldest() <= window.next(), "a commit passes undelivered messages");
+    note_overwrite(window, committed(window.place()));
     window.committed = window.oldest();
     broker.api().commit(broker.api().ctx,
                         plugin::str(window.place().group),

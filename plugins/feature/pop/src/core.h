@@ -5,6 +5,7 @@
 #include "ledger.h"
 #include "lite_queues.h"
 #include "loader.h"
+#include "mixed_groups.h"
 #include "requests.h"
 
 #include "tenon/feature/broker.h"
@@ -76,6 +77,7 @@ class Core {
        Catalog& c,
        LiteQueues& l,
        Totals& t,
+       MixedGroups& m,
        std::unique_ptr<Ledger> replayed);
 
   /// The queue's bounds; zeros if it has never had a message.
@@ -90,6 +92,8 @@ class Core {
   /// Gives the table of offsets the oldest unsettled one.
   void commit(Window& window) const;
   void commit(const Place& place, std::int64_t offset) const;
+  /// POP is about to replace the `stored` offset, which a pull consumer may have committed.
+  void note_overwrite(Window& window, std::int64_t stored) const;
   /// Parked requests for this window's subscription look again.
   void wake(const Place& place);
 
@@ -120,6 +124,7 @@ class Core {
   bool failed = false;  ///< an exception may have left an event half written
 
  private:
+  MixedGroups& mixed_;
   std::int64_t expired_quiet_ms_ = 0;
 };
 

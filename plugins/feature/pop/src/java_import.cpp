@@ -15,13 +15,7 @@
 namespace tenon::pop {
 namespace {
 
-constexpr std::string_view kRevivePrefix = "rmq_sys_REVIVE_LOG_";
 constexpr std::int64_t kTimersPerMark = 20'000;
-
-bool store_has(const feature::Broker& broker, std::string_view file) {
-  std::error_code ignored;
-  return std::filesystem::exists(broker.store_root() / file, ignored);
-}
 
 }  // namespace
 
@@ -30,7 +24,7 @@ JavaImport::JavaImport(feature::Broker& broker)
       marks_(broker.api(), "rocketmq-pop", 3) {}
 
 Result<> JavaImport::check_store() const {
-  if (!store_has(broker_, "kvStore/CURRENT")) {
+  if (!has_pops_in_rocksdb(broker_)) {
     return ok();
   }
   return Error{
@@ -42,20 +36,7 @@ Result<> JavaImport::check_store() const {
                   (broker_.store_root() / "kvStore").string())};
 }
 
-std::vector<std::string> JavaImport::revive_topics() const {
-  std::vector<std::string> topics;
-  const std::string own = fmt::format("{}{}", kRevivePrefix, broker_.text("broker.cluster"));
-  // The cluster may have had another name. Only a store of RocketMQ 5 is worth the look at all topics.
-  const bool of_java = store_has(broker_, "config/consumerOrderInfo.json");
-  visit_configs(broker_, TENON_CONFIG_TOPIC, of_java ? "" : own, [&](std::string_view name, auto) {
-    if (name.starts_with(kRevivePrefix)) {
-      topics.emplace_back(name);
-    }
-  });
-  return topics;
-}
-
-Result<> JavaImport::adopt(const Unacknowledged& found, PopService& service) const {
+Result<> JavaImport::adopt(const feature::Unacknowledged& found, PopService& service) const {
   const tenon_host_feature& api = broker_.api();
   std::map<std::string, std::size_t> by_group;
   for (const auto& [queue, messages] : found.messages()) {
@@ -69,7 +50,7 @@ Result<> JavaImport::adopt(const Unacknowledged& found, PopService& service) con
     // From the committed offset on everything comes anyway. If RocketMQ was killed before it wrote
     // one, the group must not start at the end of the queue.
     std::vector<Adopted> hidden;
-    for (const Unacknowledged::Message& message : messages) {
+    for (const feature::Unacknowledged::Message& message : messages) {
       if (committed < 0 || message.offset < committed) {
         hidden.push_back({message.offset, message.pop_ms, message.visible_ms, 1});
       }
@@ -89,12 +70,12 @@ Result<> JavaImport::adopt(const Unacknowledged& found, PopService& service) con
 }
 
 Result<> JavaImport::run(PopService& service) {
-  const std::vector<std::string> topics = revive_topics();
+  const std::vector<std::string> topics = revive_topics(broker_);
   if (topics.empty()) {
     return ok();
   }
   const std::scoped_lock lock(mutex_);
-  ReviveMark from;
+  feature::ReviveMark from;
   if (const auto last = marks_.start().from) {
     from = {last->values[0], last->values[1], last->values[2]};
   }
@@ -116,7 +97,7 @@ Result<> JavaImport::run(PopService& service) {
   return ok();
 }
 
-void JavaImport::offer(const ReviveMark& mark) {
+void JavaImport::offer(const feature::ReviveMark& mark) {
   if (const auto end = feature::own_end(broker_.log())) {
     marks_.offer({*end, {mark.pop_ms, mark.timer_offset, mark.read_ms}});
   }

@@ -2,9 +2,8 @@
 // commits a group's offset when it pops, so they lie below the committed offset.
 #pragma once
 
-#include "revive_scan.h"
-
 #include "tenon/feature/broker.h"
+#include "tenon/feature/revive_scan.h"
 
 #include <cstdint>
 #include <mutex>
@@ -30,15 +29,14 @@ class JavaImport {
   void advance_mark();
 
  private:
-  std::vector<std::string> revive_topics() const;
-  Result<> adopt(const Unacknowledged& found, PopService& service) const;
-  void offer(const ReviveMark& mark);
+  Result<> adopt(const feature::Unacknowledged& found, PopService& service) const;
+  void offer(const feature::ReviveMark& mark);
 
   feature::Broker& broker_;
   feature::Checkpoints marks_;
   std::mutex mutex_{};
   std::optional<std::uint64_t> tenure_{};  ///< in which the log was read
-  ReviveMark mark_{};
+  feature::ReviveMark mark_{};
 };
 
 }  // namespace tenon::pop

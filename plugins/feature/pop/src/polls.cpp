@@ -61,6 +61,7 @@ void Polls::receive(tenon_token ticket, Receive request) {
     return hooks_.respond(
         ticket, {.reply = {.fields = {{"pollingNum", std::to_string(count_polls(request))}}}});
   }
+  request.ticket = ticket;
   const std::int64_t until_ms = core_.now_ms + request.poll_ms;
   Parked parked{ticket, std::move(request), until_ms, until_ms};
   ScanResult scan = try_once(parked);

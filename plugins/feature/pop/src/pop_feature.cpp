@@ -170,7 +170,10 @@ class PopFeature {
     const tenon_status bound = check_bound_topic(*change, err);
     return bound < 0 ? bound : assignment_->strategies().check(*change, err);
   }
-  void list_findings(const plugin::FindingSink& out) const { assignment_->list_findings(out); }
+  void list_findings(const plugin::FindingSink& out) {
+    assignment_->list_findings(out);
+    service_->list_findings(out);
+  }
 
   /// A priority picks the queue, and a lite topic names an LMQ.
   tenon_status on_send(const tenon_record* send, tenon_verdict* verdict, tenon_error* err) {

@@ -87,7 +87,8 @@ void PopService::replay() {
   auto ledger = journal_.replay(
       now_ms(), now_ms() + options_.lease_ms + std::min(options_.lease_ms, kPromotionGraceMs));
   const std::scoped_lock lock(mutex_);
-  Core& core = core_.emplace(broker_, options_, catalog_, lites_, totals_, std::move(ledger));
+  Core& core =
+      core_.emplace(broker_, options_, catalog_, lites_, totals_, mixed_, std::move(ledger));
   core.now_ms = now_ms();
   for (const auto& [id, window] : core.ledger->windows()) {
     const Place& place = window.place();

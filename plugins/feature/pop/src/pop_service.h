@@ -66,6 +66,7 @@ class PopService {
   tenon_status position(const Place& place, tenon_position& out);
   /// The offsets that are not settled, the last range without an end; nothing without a window.
   std::optional<OffsetRanges> unconsumed(const Place& place);
+  void list_findings(const plugin::FindingSink& out) { mixed_.list_findings(now_ms(), out); }
   void metrics(const tenon_metric_sink& out);
   Catalog& catalog() noexcept { return catalog_; }
   LiteQueues& lites() noexcept { return lites_; }
@@ -98,6 +99,7 @@ class PopService {
 
   /// Held by POP's thread while it changes the next five, and by others to read them.
   std::mutex mutex_{};
+  MixedGroups mixed_{};
   Totals totals_{};
   std::optional<Core> core_{};
   std::optional<LiteSubscribers> lite_{};

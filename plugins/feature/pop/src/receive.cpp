@@ -11,6 +11,7 @@
 #include "tenon/proto/properties.h"
 #include "tenon/proto/tag_expression.h"
 #include "tenon/proto/topics.h"
+#include "tenon/record/convert.h"
 #include "tenon/record/lmq.h"
 
 #include <fmt/format.h>
@@ -154,6 +155,23 @@ class BatchCollector {
     return tag && std::ranges::find(tags_->tags(), *tag) != tags_->tags().end();
   }
 
+  /// An interceptor may withhold a message from this consumer, which must not count as an attempt.
+  bool is_withheld(const Stored& record) {
+    const tenon_host_feature& api = core_.broker.api();
+    if (!checks_records_ || api.may_deliver == nullptr) {
+      return false;
+    }
+    std::int32_t code = Status::kSystemError;
+    plugin::ErrorText error;
+    const tenon_status status = api.may_deliver(
+        api.ctx, request_.ticket, record::bytes_of(as_text(record.bytes)), &code, error.raw());
+    checks_records_ = status != TENON_UNCHANGED;
+    if (status < 0) {
+      failure = Outcome::refusal(code, std::string(error.text()));
+    }
+    return status < 0;
+  }
+
   void deliver(Window& window, const Stored& record, Delivery delivery, std::int64_t start_offset) {
     if (lease_ == nullptr && !request_.lease_owner.empty()) {
       lease_ = &ledger_.lease(
@@ -241,6 +259,8 @@ class BatchCollector {
       const std::int64_t attempts = earlier_attempts(window, record.message) + earlier.attempts;
       if (attempts_max_ > 0 && attempts >= attempts_max_) {
         outcome = core_.move_to_dead_letters(window, record) < 0 ? TENON_FULL : TENON_OK;
+      } else if (is_withheld(record)) {
+        outcome = TENON_DENIED;
       } else {
         deliver(window, record, earlier, offset);
         outcome = TENON_OK;
@@ -259,6 +279,7 @@ class BatchCollector {
   void deliver_new(Window& window, std::int64_t end) {
     const Options& limits = core_.options;
     const std::int64_t start_offset = window.next();
+    bool blocked = false;  // In order, no message passes a withheld one.
     while (batch.room() > 0 && window.next() < end) {
       const auto left = [](std::size_t max, std::size_t used) { return max - std::min(max, used); };
       const std::size_t in_queue = left(limits.queue_unsettled_max, window.unsettled().size());
@@ -274,11 +295,17 @@ class BatchCollector {
       read.filter = &request_.filter;
       const std::size_t before = batch.count();
       const ReadResult result = load(window, read, [&](const Stored& record) {
-        if (wanted(window, record)) {
+        if (blocked || !wanted(window, record)) {
+          return;
+        }
+        if (is_withheld(record)) {
+          postpone(window, record.offset, TENON_DENIED);
+          blocked = ordered_;
+        } else {
           deliver(window, record, {}, start_offset);
         }
       });
-      if (result.status == TENON_BUSY) {
+      if (blocked || result.status == TENON_BUSY) {
         return;
       }
       if (result.status < 0 || result.next == read.offset) {
@@ -301,13 +328,13 @@ class BatchCollector {
     return result;
   }
 
-  /// It stays unsettled, since a replica may repair it.
+  /// The message stays unsettled, since a replica may repair it or another consumer may get it.
   void postpone(Window& window, std::int64_t offset, tenon_status why) {
     const Delivery* const known = window.find(offset);
     Delivery delivery = known != nullptr ? *known : Delivery{};
     delivery.due_ms = core_.now_ms + kRetryUnreadableMs;
     ledger_.hold(window, offset, delivery);
-    if (core_.may_log(core_.unreadable_quiet_ms)) {
+    if (why != TENON_DENIED && core_.may_log(core_.unreadable_quiet_ms)) {
       log_error("broker",
                 "a message cannot be {} and stays unsettled group={} topic={} queue={} offset={}",
                 why == TENON_FULL ? "stored as a dead letter" : "read for a pop",
@@ -345,6 +372,7 @@ class BatchCollector {
   std::optional<proto::TagExpression> tags_{};
   Lease* lease_ = nullptr;
   bool loading_ = false;  ///< the window that is being visited
+  bool checks_records_ = true;
   int empty_reads_ = 0;
 };
 

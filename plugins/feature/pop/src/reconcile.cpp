@@ -107,6 +107,7 @@ void sweep(Core& core, Window& window) {
       core.ledger->retire(window);
       return;
     }
+    core.note_overwrite(window, committed);
     window.committed = -1;
   }
   if (core.expire(window, core.bounds(window).min_offset)) {

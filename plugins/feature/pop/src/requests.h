@@ -41,6 +41,7 @@ struct Receive {
   std::string client{};              ///< the end of whose lease ends the wait
   std::optional<std::int64_t> attempts_max{};  ///< 0 = no limit
   std::string lite_client{};                   ///< not empty: of this client's lite topics
+  tenon_token ticket = 0;
 };
 
 /// Deliveries of one pop from one queue.

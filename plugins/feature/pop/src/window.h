@@ -88,6 +88,7 @@ class Window {
   tenon_queue queue = 0;                     ///< 0 until the queue has had a message
   std::int64_t committed = -1;               ///< what the table of offsets was last given
   std::int64_t used_ms = 0;                  ///< monotonic
+  std::int64_t overwritten_ms = 0;           ///< POP last overwrote another consumer's offset then.
   std::uint64_t replayed_from = UINT64_MAX;  ///< position of the journal record that opened it
   StoreTime searched{};  ///< of a lite topic: how far it was searched for an expiry
 

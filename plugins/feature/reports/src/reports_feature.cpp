@@ -1,5 +1,6 @@
 // tenon.feature.reports: the read-only requests of tools and console, and the metrics of topics and
 // consumer groups.
+#include "orphaned_pops.h"
 #include "reports.h"
 
 #include "tenon/plugin.hpp"
@@ -47,7 +48,7 @@ class ReportsFeature {
       .name = "reports",
       .vendor = "Tenon",
       .doc = "lag, statistics and searches for tools, console and metrics"};
-  using Interfaces = plugin::Offers<plugin::Feature>;
+  using Interfaces = plugin::Offers<plugin::Feature, plugin::Findings>;
 
   explicit ReportsFeature(plugin::Host& host)
       : host_(host) {}
@@ -75,9 +76,21 @@ class ReportsFeature {
     write_metrics({*broker_, *inspector}, detail >= TENON_METRICS_QUEUES, out);
   }
 
+  tenon_status lead(std::uint64_t /*tenure*/, std::uint64_t /*log_end*/, tenon_error* /*err*/) {
+    pops_.lead(*broker_);
+    return TENON_OK;
+  }
+  void resign() { pops_.resign(); }
+  void list_findings(const plugin::FindingSink& out) {
+    if (broker_) {
+      pops_.list_findings(*broker_, out);
+    }
+  }
+
  private:
   plugin::Host& host_;
   std::optional<feature::Broker> broker_{};
+  OrphanedPops pops_{};
 };
 
 }  // namespace

@@ -1,6 +1,7 @@
-#include "revive_scan.h"
+#include "tenon/feature/revive_scan.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/feature/own_retention.h"
 #include "tenon/proto/command.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
@@ -14,7 +15,7 @@
 #include <set>
 #include <utility>
 
-namespace tenon::pop {
+namespace tenon::feature {
 namespace {
 
 constexpr std::string_view kReviveGroup = "CID_RMQ_SYS_REVIVE_GROUP";
@@ -28,7 +29,7 @@ std::int64_t number_property(const proto::MessageView& message, std::string_view
 
 class ReviveScanner {
  public:
-  ReviveScanner(feature::Broker& broker, const ReviveMark& from)
+  ReviveScanner(Broker& broker, const ReviveMark& from)
       : broker_(broker),
         log_(broker.log()),
         from_(from) {
@@ -77,8 +78,8 @@ class ReviveScanner {
                        std::int64_t end = std::numeric_limits<std::int64_t>::max()) {
     const tenon_queue_bounds bounds = log_.bounds(queue);
     end = std::min(end, bounds.max_offset);
-    feature::Records records(log_);
-    feature::QueueSlice slice;
+    Records records(log_);
+    QueueSlice slice;
     for (std::int64_t at = std::max(from, bounds.min_offset); at < end;) {
       if (!feature::read_entries(log_, queue, at, slice)) {
         return Error{Errc::kIo, fmt::format("a queue cannot be read at offset {}", at)};
@@ -157,20 +158,43 @@ class ReviveScanner {
     }
   }
 
-  feature::Broker& broker_;
-  const feature::Log& log_;
+  Broker& broker_;
+  const Log& log_;
   const ReviveMark from_;
   std::map<std::pair<std::string_view, std::int64_t>, Progress> queues_{};  ///< by topic and id
   std::set<std::int64_t> unreadable_{};
   ReviveScan scan_{};
 };
 
+bool store_has(const Broker& broker, std::string_view file) {
+  std::error_code ignored;
+  return std::filesystem::exists(broker.store_root() / file, ignored);
+}
+
 }  // namespace
 
-Result<ReviveScan> scan_revive_log(feature::Broker& broker,
+bool has_pops_in_rocksdb(const Broker& broker) {
+  return store_has(broker, "kvStore/CURRENT");
+}
+
+std::vector<std::string> revive_topics(const Broker& broker) {
+  static constexpr std::string_view kRevivePrefix = "rmq_sys_REVIVE_LOG_";
+  std::vector<std::string> topics;
+  const std::string own = fmt::format("{}{}", kRevivePrefix, broker.text("broker.cluster"));
+  // The cluster may have had another name. Only a store of RocketMQ 5 is worth the look at all topics.
+  const bool of_java = store_has(broker, "config/consumerOrderInfo.json");
+  visit_settings(broker, TENON_CONFIG_TOPIC, of_java ? "" : own, [&](std::string_view name, auto) {
+    if (name.starts_with(kRevivePrefix)) {
+      topics.emplace_back(name);
+    }
+  });
+  return topics;
+}
+
+Result<ReviveScan> scan_revive_log(Broker& broker,
                                    std::span<const std::string> topics,
                                    const ReviveMark& from) {
   return ReviveScanner(broker, from).run(topics);
 }
 
-}  // namespace tenon::pop
+}  // namespace tenon::feature

@@ -1,4 +1,4 @@
-#include "revive_log.h"
+#include "tenon/feature/revive_log.h"
 
 #include "tenon/proto/json.h"
 
@@ -6,7 +6,7 @@
 #include <limits>
 #include <optional>
 
-namespace tenon::pop {
+namespace tenon::feature {
 namespace {
 
 /// Of times and offsets, so that the sum of two is a number.
@@ -117,4 +117,4 @@ std::map<ReviveQueue, std::vector<Unacknowledged::Message>> Unacknowledged::mess
   return all;
 }
 
-}  // namespace tenon::pop
+}  // namespace tenon::feature

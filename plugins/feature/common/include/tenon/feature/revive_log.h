@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace tenon::pop {
+namespace tenon::feature {
 
 struct ReviveQueue {
   std::string group{};
@@ -63,4 +63,4 @@ class Unacknowledged {
   std::map<ReviveQueue, std::map<Pop, Hold>> queues_{};
 };
 
-}  // namespace tenon::pop
+}  // namespace tenon::feature

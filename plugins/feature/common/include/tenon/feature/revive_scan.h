@@ -1,15 +1,15 @@
 // Finds in the log what a RocketMQ 5 broker has popped and not seen acknowledged (revive_log.h).
 #pragma once
 
-#include "revive_log.h"
-
 #include "tenon/feature/broker.h"
+#include "tenon/feature/revive_log.h"
 
 #include <cstdint>
 #include <span>
 #include <string>
+#include <vector>
 
-namespace tenon::pop {
+namespace tenon::feature {
 
 /// How far the log has been looked at.
 struct ReviveMark {
@@ -24,10 +24,15 @@ struct ReviveScan {
   std::size_t unreadable = 0;  ///< records that are damaged or not understood
 };
 
+/// Only a store of RocketMQ 5 has revive topics.
+std::vector<std::string> revive_topics(const Broker& broker);
+/// RocketMQ can keep its pops in RocksDB instead, which Tenon does not read.
+bool has_pops_in_rocksdb(const Broker& broker);
+
 /// Reads what lies beyond `from`. Thread: any that may block.
 /// @param topics  revive topics. @return kIo if a queue cannot be read to its end
-Result<ReviveScan> scan_revive_log(feature::Broker& broker,
+Result<ReviveScan> scan_revive_log(Broker& broker,
                                    std::span<const std::string> topics,
                                    const ReviveMark& from);
 
-}  // namespace tenon::pop
+}  // namespace tenon::feature
