@@ -5,9 +5,10 @@ import struct
 from tests.cluster.mirror.inventory import SHORT_LOG, expire, with_reader
 from tests.cluster.mirror.moving import DEAD, LEVELS, pull_code, scheduled, wait_committed
 from tests.harness import case, remoting, wait_for
+from tests.harness.java_pops import note_pop, with_revive_topic
 from tests.harness.mirrored import ACCOUNT, DELETE_TOPIC, Site, mirror_of, two_sites
 from tests.harness.pair import fails, inject_faults
-from tests.harness.pop_client import Consumer, texts
+from tests.harness.pop_client import Consumer, put_group, texts
 from tests.harness.web import give_up
 
 
@@ -186,3 +187,25 @@ def waiting_for_a_deleted_topic(ctx):
     source.send("T", "new", TIMER_DELAY_SEC=1800)
     copy.mirror("end", "--quiet", "0s")
     assert scheduled(copy) == ["new"], scheduled(copy)
+
+
+@case("pops-in-flight-at-a-lost-rocketmq")
+def pops_in_flight(ctx):
+    """RocketMQ's offset has passed them. The oldest is in a later check point, which ends first."""
+    source, copy = two_sites(ctx)
+    source.create("T")
+    with_revive_topic(source.master)
+    source.start().send("T", *"abcde")
+    note_pop(source.master, "G", 3, 1, 3_600_000)
+    note_pop(source.master, "G", 1, 1, 1_800_000)
+    for group in "GH":
+        put_group(source.master, group)
+        source.commit(group, "T", 4)
+    copy.mirror("start", "--topics", "T", "--groups", "G,H")
+    copy.wait_texts("T", "abcde")
+    wait_for("the offsets", lambda: copy.committed("G", "T") == copy.committed("H", "T") == 4)
+    source.kill()
+    copy.master.stop()
+    copy.start().mirror("promote", "--force")
+    assert (copy.committed("G", "T"), copy.committed("H", "T")) == (1, 4)
+    assert texts(Consumer(copy.master).take(4)) == list("bcde")

@@ -26,6 +26,8 @@ struct Effect {
   std::vector<std::string> notes{};
   Names missing{};  ///< Each sentence names a loss, which only a forced order accepts.
   Names absent{};   ///< The order does not reach these broker groups of this cluster.
+  /// A forced order sets each consumer group back to these offsets of POP messages in flight.
+  std::map<std::string, Offsets> popped{};
 };
 
 /// An inventory fills Effect::notes and Effect::missing for the effect's topics and consumer groups.

@@ -61,7 +61,7 @@ void Mirror::load() {
     group.promoted_ns = now_ns();
     for (const auto& [topic, queues] : group.handed_over) {
       for (const auto& [id, offset] : queues) {
-        if (local_.offset(name, topic, id) < offset) {
+        if (group.phase == Phase::kOpening || local_.offset(name, topic, id) < offset) {
           local_.commit(name, topic, id, offset);
         }
       }

@@ -78,7 +78,8 @@ class Mirror {
   void commit_pending();
   void copy_late_offsets(const std::string& name, Group& group);
   Result<> read_windows(const Names& groups);
-  void hand_over(const std::string& name, Group& group, Offsets own, bool exact);
+  void hand_over(
+      const std::string& name, Group& group, Offsets own, const Offsets& popped, bool exact);
   void install_windows(const std::string& name, Group& group);
   Result<> open_groups();
   bool reads(const std::string& name, const Group& group, const std::string& topic) const;
@@ -99,6 +100,7 @@ class Mirror {
   Result<> catch_up(Effect& effect, std::chrono::milliseconds timeout);
   Result<> check_quiet(const Order& order) const;
   Result<> inspect_source(const Order& order, Effect& effect, bool& exact);
+  Result<> find_popped(Effect& effect);
   Result<Effect> take_inventory(const Order& order, bool& exact);
   Result<> carry_out_promotion(const Order& order, const Effect& effect, bool exact);
   void leave_out_conflicts(Effect& effect) const;

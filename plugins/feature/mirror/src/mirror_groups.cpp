@@ -320,7 +320,8 @@ Result<> Mirror::read_windows(const Names& groups) {
 }
 
 /// `own` holds the group's local offsets. With `exact`, the source's latest offsets replace them.
-void Mirror::hand_over(const std::string& name, Group& group, Offsets own, bool exact) {
+void Mirror::hand_over(
+    const std::string& name, Group& group, Offsets own, const Offsets& popped, bool exact) {
   std::erase_if(own, [this](const auto& entry) { return !state_.topics.contains(entry.first); });
   if (exact && !group.gone) {
     Offsets theirs = group.latest;
@@ -344,6 +345,16 @@ void Mirror::hand_over(const std::string& name, Group& group, Offsets own, bool 
         state_.topics.contains(entry.first) ? std::nullopt : local_.topic(entry.first);
     for (std::int32_t id = 0; moved && id < moved->read_queue_count; ++id) {
       own[entry.first][id] = std::max<std::int64_t>(local_.offset(name, entry.first, id), 0);
+    }
+  }
+  for (const auto& [topic, queues] : popped) {
+    const Topic* const copy = state_.find(topic);
+    for (const auto& [id, offset] : queues) {
+      if (copy != nullptr && copy->is_ours()) {
+        // A group without an offset begins at the queue's start, since its position is unknown.
+        std::int64_t& start = own[topic][id];
+        start = std::min(start, offset);
+      }
     }
   }
   commit(name, own);

@@ -187,6 +187,27 @@ Result<> Mirror::inspect_source(const Order& order, Effect& effect, bool& exact)
   return check_quiet(order);
 }
 
+/// RocketMQ commits an offset when it pops, and a lost source will not retry what is in flight.
+Result<> Mirror::find_popped(Effect& effect) {
+  auto oldest = waiting_.oldest_pops();
+  if (!oldest) {
+    effect.missing.insert("POP messages in flight at RocketMQ, if any: " + oldest.error().detail);
+    return oldest.error().code == Errc::kCancelled ? Result<>(oldest.error()) : ok();
+  }
+  effect.popped = std::move(oldest).value();
+  for (const std::string& name : effect.groups) {
+    if (effect.popped.contains(name)) {
+      effect.notes.push_back(fmt::format(
+          "consumer group {} may have had POP messages in flight at the source; {}",
+          name,
+          state_.groups.at(name).follows()
+              ? "it goes back to the oldest, so acknowledged ones come again"
+              : "if it was promoted without --force, reset it to the time of its last pops there"));
+    }
+  }
+  return ok();
+}
+
 Result<Effect> Mirror::take_inventory(const Order& order, bool& exact) {
   const bool forced = order.has("force");
   const bool ends = order.verb() == "end";
@@ -210,7 +231,12 @@ Result<Effect> Mirror::take_inventory(const Order& order, bool& exact) {
     effect.missing.insert("messages may still wait at the source, and are left there: " + why);
   } else if (!why.empty()) {
     effect.notes.push_back("waiting messages come only while the source runs: " + why);
+  } else if ((ends || forced) && !state_.delivered.has_levels && waiting_.end() > 0) {
+    effect.notes.emplace_back(
+        "the source does not report its deliveries, so a waiting message that was over an hour "
+        "overdue counts as delivered");
   }
+  TENON_TRY(forced ? find_popped(effect) : ok());
   if (!forced) {
     TENON_TRY(effect.missing.empty() ? inspected : refusal_for(effect.missing));
     TENON_CHECK(exact, "a planned move goes on with offsets that may skip messages");
@@ -231,7 +257,8 @@ Result<> Mirror::carry_out_promotion(const Order& order, const Effect& effect, b
   TENON_TRY(opens ? local_.note_cut() : ok());
   for (const std::string& name : effect.groups) {
     if (Group& group = state_.groups.at(name); group.follows()) {
-      hand_over(name, group, std::move(offsets[name]), exact);
+      const Offsets popped = effect.popped.contains(name) ? effect.popped.at(name) : Offsets();
+      hand_over(name, group, std::move(offsets[name]), popped, exact);
     } else if (group.phase != Phase::kConflict) {
       copy_late_offsets(name, group);
     }

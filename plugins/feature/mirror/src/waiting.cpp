@@ -7,6 +7,7 @@
 #include "tenon/base/text.h"
 #include "tenon/feature/holds.h"
 #include "tenon/feature/put.h"
+#include "tenon/feature/revive_log.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
 
@@ -205,6 +206,14 @@ bool Waiting::is_finished(const Kept& kept) const {
              kLateMaxMs;
 }
 
+/// RocketMQ stores the retries of a check point only some seconds after its timer has delivered it.
+bool Waiting::is_needed(const Kept& kept) const {
+  constexpr std::int64_t kReviveMs = 60'000;
+  const bool is_pop = property_of(kept.message, prop::kRealTopic).starts_with(kRevivePrefix);
+  return !is_finished(
+      {kept.message, kept.due_ms + (is_pop ? kReviveMs : 0), kept.phys, kept.offset});
+}
+
 bool Waiting::has_expired() const noexcept {
   const feature::Log& log = local_.log();
   return state_.waiting_from < log.bounds(log.find_queue(kWaitingTopic, 0)).min_offset;
@@ -223,11 +232,10 @@ Result<> Waiting::trim() {
     state_.changed = true;
   }
   if (state_.waiting.empty()) {
-    popped_until_.clear();
     return ok();
   }
   return for_each_kept([this](const Kept& kept) -> Result<bool> {
-    if (kept.offset != state_.waiting_from || !is_finished(kept)) {
+    if (kept.offset != state_.waiting_from || is_needed(kept)) {
       return false;
     }
     ++state_.waiting_from;
@@ -249,6 +257,26 @@ Result<std::map<std::string, std::int64_t>> Waiting::pops_in_flight() {
   return until;
 }
 
+Result<std::map<std::string, Offsets>> Waiting::oldest_pops() {
+  std::map<std::string, Offsets> oldest;
+  TENON_TRY(for_each_kept([&](const Kept& kept) -> Result<bool> {
+    if (!property_of(kept.message, prop::kRealTopic).starts_with(kRevivePrefix)) {
+      return true;
+    }
+    // Without the source's progress, is_needed() would go by the time since the source was lost.
+    const auto pop = feature::parse_revive_record("ck", as_text(kept.message.body));
+    if (pop && !pop.value().offsets.empty() &&
+        (state_.delivered.timer_ms == 0 || is_needed(kept))) {
+      const feature::ReviveQueue& queue = pop.value().queue;
+      std::int64_t& offset =
+          oldest[queue.group][queue.topic].try_emplace(queue.id, kOffsetMax).first->second;
+      offset = std::min(offset, std::ranges::min(pop.value().offsets));
+    }
+    return true;
+  }));
+  return oldest;
+}
+
 Result<> Waiting::for_each_waiting(const std::function<void(const proto::MessageView&)>& visit) {
   return for_each_kept([&](const Kept& kept) -> Result<bool> {
     if (!is_finished(kept)) {
@@ -266,12 +294,10 @@ tenon_status Waiting::keep(const proto::MessageView& message) {
           : number_in(message, prop::kTimerOutMs);
   feature::Broker& broker = local_.broker();
   const std::string_view topic = property_of(message, prop::kRealTopic);
-  // The inventory needs only that check point of a consumer group which is due last.
   const std::string pop_group = topic.starts_with(kRevivePrefix) ? popping_group(message) : "";
-  const bool is_wanted = pop_group.empty() ? is_selected(state_, topic)
-                                           : state_.group_patterns.match(pop_group) &&
-                                                 due_ms > popped_until_[pop_group];
-  if (!is_wanted || is_finished({message, due_ms})) {
+  const bool is_wanted =
+      pop_group.empty() ? is_selected(state_, topic) : state_.group_patterns.match(pop_group);
+  if (!is_wanted || !is_needed({message, due_ms})) {
     return TENON_UNCHANGED;
   }
   const std::string body = record_of(message);
@@ -293,9 +319,6 @@ tenon_status Waiting::keep(const proto::MessageView& message) {
                                       .properties = properties};
   const tenon_append_result put = feature::put_message(broker.log(), envelope);
   kept_end_ = put.status >= 0 ? put.queue_offset + 1 : kept_end_;
-  if (put.status >= 0 && !pop_group.empty()) {
-    popped_until_[pop_group] = due_ms;
-  }
   return put.status;
 }
 

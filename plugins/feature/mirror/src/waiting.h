@@ -42,6 +42,8 @@ class Waiting {
   bool has_expired() const noexcept;
   /// Each consumer group may have POP messages in flight at RocketMQ until the returned time.
   Result<std::map<std::string, std::int64_t>> pops_in_flight();
+  /// The result has, by consumer group, the lowest offset that may be in flight in each queue.
+  Result<std::map<std::string, Offsets>> oldest_pops();
   /// `visit` receives each message that still waits at the source.
   Result<> for_each_waiting(const std::function<void(const proto::MessageView&)>& visit);
   Recalls& recalls() noexcept { return recalls_; }  ///< This broker has accepted these recalls.
@@ -65,6 +67,7 @@ class Waiting {
   /// @param visit  returns whether to continue.
   Result<> for_each_kept(const std::function<Result<bool>(const Kept&)>& visit);
   bool is_finished(const Kept& kept) const;
+  bool is_needed(const Kept& kept) const;
   Result<bool> was_delivered(std::string_view topic, const proto::MessageView& message) const;
   Result<> schedule(const proto::MessageView& message, std::int64_t due_ms, std::int64_t offset);
 
@@ -78,8 +81,6 @@ class Waiting {
   std::optional<Delivered> reported_{};
   std::uint64_t reported_ns_ = 0;
   std::uint64_t ask_ns_ = 0;  ///< A source that reports no progress is asked again at this time.
-  /// The last kept check point of each consumer group is due at this time.
-  std::map<std::string, std::int64_t> popped_until_{};
   Recalls recalls_{};
 };
 
