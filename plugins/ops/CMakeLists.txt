@@ -2,6 +2,9 @@ tenon_library(ops LAYER 3 COLD
   PUBLIC tenon::base tenon::proto
   SOURCES
     src/cluster.cpp
+    src/nodes.cpp
+    src/roster.cpp
+    src/verdict.cpp
     src/message.cpp
     src/reader.cpp
     src/listing.cpp
@@ -37,10 +40,13 @@ tenon_library(ops LAYER 3 COLD
     include/tenon/ops/lite_topics.h
     include/tenon/ops/message.h
     include/tenon/ops/move.h
+    include/tenon/ops/nodes.h
     include/tenon/ops/reader.h
     include/tenon/ops/retention.h
     include/tenon/ops/retry_policy.h
+    include/tenon/ops/roster.h
     include/tenon/ops/send.h
     include/tenon/ops/status.h
     include/tenon/ops/timeline.h
+    include/tenon/ops/verdict.h
     include/tenon/ops/waiting.h)

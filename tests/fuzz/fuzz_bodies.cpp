@@ -7,6 +7,7 @@
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/json_check.h"
+#include "tenon/proto/roster.h"
 
 #include <cstdint>
 #include <string>
@@ -138,7 +139,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       stable(
           text,
           [](std::string_view t) { return JsonDocument::parse(t); },
-          [](const JsonDocument& d) { return d.root().dump(); });
+          [](const JsonDocument& d) {
+            (void)roster_in(d.root());
+            return d.root().dump();
+          });
       break;
   }
   return 0;

@@ -17,6 +17,7 @@ from tests.tool import (
     moving,  # noqa: F401
     strategies,  # noqa: F401
     three_nodes,  # noqa: F401
+    verdict,  # noqa: F401
     walkthrough,  # noqa: F401
 )
 

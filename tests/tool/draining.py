@@ -340,3 +340,40 @@ def removed_delay_levels(ctx):
     site("broker", "drain", "broker-a", "--force")
     wait_left(site, {("delayed", "", ""): 1})
     assert "1 delayed message" in site("topic", "create", "T", "--queues", 1, *AT_ONCE).err
+
+
+@case("drain-counts-lmqs")
+def lmqs(ctx):
+    """The topic that carries them is consumed."""
+    site = Site(ctx, config=lite.with_lite())
+    a = site.broker
+    site("topic", "create", "T", "--queues", 1)
+    send(a, range(3), INNER_MULTI_DISPATCH="%LMQ%read,%LMQ%x,%LMQ%y")
+    commit(a, "all", "T", 0, 3)
+    commit(a, "g", "%LMQ%read", 0, 1)
+    site("broker", "drain", "broker-a", "--force")
+    site("broker", "drain", "broker-a", "--status", *AT_ONCE, code=1)
+    wait_left(site, {("lmq", "%LMQ%read", "g"): 2, ("lmq", "%LMQ%*", ""): 6})
+    for name in ("read", "x", "y"):
+        commit(a, "g", "%LMQ%" + name, 0, 3)
+    wait_left(site, {})
+
+
+@case("drain-counts-broadcasting")
+def broadcasting(ctx):
+    """One member has pulled everything, and the other nothing."""
+    site = Site(ctx)
+    a = site.broker
+    site("topic", "create", "T", "--queues", 2)
+    send(a, range(3), queue=1)
+    subscription = {"topic": "T", "subString": "*", "subVersion": 1}
+    member = {"groupName": "all", "messageModel": "BROADCASTING", "subscriptionDataSet": [subscription]}
+    with a.client() as fast, a.client() as slow:
+        for name, c in (("fast", fast), ("slow", slow)):
+            ok(c.call(34, body=json.dumps({"clientID": name, "consumerDataSet": [member]}).encode()))
+        wait_for("one has read them", lambda: fast.pull("T", 1, 0, group="all").ext.get("nextBeginOffset") == "3")
+        site("broker", "drain", "broker-a", "--force")
+        site("broker", "drain", "broker-a", "--status", *AT_ONCE, code=1)
+        wait_left(site, {("broadcast", "T", "all"): 3})
+        assert "all broadcasts" in site("topic", "create", "T", "--queues", 1, *AT_ONCE).err
+        site("broker", "drain", "broker-a", "--status", "--ignore", "broadcast", *AT_ONCE)

@@ -163,6 +163,7 @@ class BrokerImpl final : public Broker {
   CheckPolicy check_policy_{};
   Allocators allocators_{};
   NameServers name_servers_{config_};
+  ServiceHost service_host_{config_, interceptors_};  ///< outlives the features, which call it
   std::unique_ptr<Features> features_{};
   std::optional<OffsetCheck> offset_check_{};
   Findings findings_{clock_};
@@ -182,7 +183,6 @@ class BrokerImpl final : public Broker {
   net::RpcClientOptions peer_options_{};
   std::unique_ptr<PeerClient> rpc_{};
   std::unique_ptr<Registrar> registrar_{};
-  ServiceHost service_host_{config_, interceptors_};
 
   std::mutex stop_mutex_;
   bool stopped_ = false;

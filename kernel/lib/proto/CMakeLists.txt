@@ -42,6 +42,7 @@ tenon_library(proto LAYER 2
     src/tag_expression.cpp
   HEADERS
     include/tenon/proto/acl.h
+    include/tenon/proto/roster.h
     include/tenon/proto/sign.h
     include/tenon/proto/base64.h
     include/tenon/proto/batch_cache.h

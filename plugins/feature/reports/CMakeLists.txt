@@ -10,6 +10,7 @@ tenon_library(feature_reports LAYER 5 COLD
     src/orphaned_pops.cpp
     src/position.cpp
     src/queues.cpp
+    src/roster_keeper.cpp
     src/summary.cpp)
 target_include_directories(tenon_feature_reports INTERFACE src)
 tenon_add_builtin_plugin(tenon.feature.reports

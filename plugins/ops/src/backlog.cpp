@@ -88,6 +88,11 @@ Result<> add_reader_backlog(const Cluster& cluster,
                             std::vector<Backlog>& out) {
   const std::string& broker = queues.front().broker;
   const bool retries = topic.starts_with(proto::kRetryPrefix);
+  TENON_TRY(const bool broadcasts, is_broadcasting(cluster, broker, group));
+  if (broadcasts && !retries) {
+    out.push_back({Backlog::Kind::kBroadcast, messages_in(queues), topic, group});
+    return ok();
+  }
   // Trap: a broker leaves out a single topic that the running members do not subscribe, but none of
   // a list. RocketMQ 4 knows no list.
   TENON_TRY(const auto response,
@@ -116,10 +121,7 @@ Result<> add_reader_backlog(const Cluster& cluster,
       pulled += next - oldest;
     }
   }
-  if (pulled > 0) {  // those who broadcast commit nothing
-    TENON_TRY(const bool broadcasts, is_broadcasting(cluster, broker, group));
-    lag.messages += broadcasts ? 0 : pulled;
-  }
+  lag.messages += pulled;
   out.insert(out.end(), {lag, popped});
   return ok();
 }
@@ -132,6 +134,10 @@ std::string backlog_phrase(const Backlog& one) {
         counted(
             one.messages,
             fmt::format("{} message", one.kind == Backlog::Kind::kRetries ? "retry" : one.name())));
+  }
+  if (one.kind == Backlog::Kind::kBroadcast) {
+    return fmt::format(
+        "{} broadcasts, and a member may not have read their {}", one.group, messages);
   }
   return one.group.empty()
              ? "no consumer group has read their " + messages

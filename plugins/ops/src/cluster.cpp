@@ -89,7 +89,9 @@ Result<proto::Command> Cluster::call(std::string_view name, Request request) con
     return Error{Errc::kNotFound, fmt::format("there is no broker {}", name)};
   }
   if (!broker->absence.empty()) {
-    return Failure({Errc::kNotLeader, broker->absence}, broker->name);
+    Failure absent({Errc::kNotLeader, broker->absence}, broker->name);
+    absent.unregistered = broker->unregistered;
+    return absent;
   }
   auto response = transport_.call(*broker,
                                   {.code = request.code,
@@ -164,6 +166,12 @@ Result<> Cluster::for_each(const std::function<Result<>(std::size_t)>& ask) {
 
 Result<> Cluster::demand_all() const {
   return missing_.empty() ? Result<>(ok()) : missing_.begin()->second;
+}
+
+Result<> Cluster::demand_registered() const {
+  const auto first =
+      std::ranges::find_if(missing_, [](const auto& entry) { return !entry.second.unregistered; });
+  return first == missing_.end() ? Result<>(ok()) : first->second;
 }
 
 Failure Cluster::not_found(std::string detail) const {

@@ -1,6 +1,7 @@
 // Reading and comparing definitions.
 #include "tenon/ops/definitions.h"
 
+#include "tenon/base/properties.h"
 #include "tenon/base/text.h"
 #include "tenon/ops/listing.h"
 #include "tenon/ops/retention.h"
@@ -163,7 +164,44 @@ void compare_definitions(const BrokerDefinitions& brokers,
   }
 }
 
+template <class Table>
+void add_those_like(const typename Table::mapped_type& model,
+                    const BrokerDefinitions& brokers,
+                    Table Definitions::* table,
+                    Definitions& own) {
+  const auto settings = setting_texts(model);
+  for (const auto& [broker, other] : brokers) {
+    for (const auto& [name, definition] : other.*table) {
+      if (!(own.*table).contains(name) && setting_texts(definition) == settings) {
+        (own.*table).emplace(name, definition);
+      }
+    }
+  }
+}
+
 }  // namespace
+
+Result<> assume_automatic_creation(const Cluster& cluster, BrokerDefinitions& brokers) {
+  constexpr std::int32_t kQueuesThatClientsAskFor = 4;
+  for (auto& [broker, own] : brokers) {
+    TENON_TRY(const auto config, cluster.call(broker, {proto::RequestCode::kGetBrokerConfig}));
+    std::map<std::string, std::string> settings;
+    for (const Property& property : parse_java_properties(config.body)) {
+      settings[property.name] = property.value;
+    }
+    if (settings["autoCreateTopicEnable"] == "true") {
+      const auto most = proto::parse_int(settings["defaultTopicQueueNums"]);
+      const TopicChange topic{
+          .queues = std::min(kQueuesThatClientsAskFor, most.value_or(INT32_MAX)),
+          .permission = proto::kPermRead | proto::kPermWrite};
+      add_those_like(topic, brokers, &Definitions::topics, own);
+    }
+    if (settings["autoCreateSubscriptionGroup"] == "true") {
+      add_those_like(group_definition({}), brokers, &Definitions::groups, own);
+    }
+  }
+  return ok();
+}
 
 Result<std::optional<std::map<std::string, UserDefinition>>> read_users(const Cluster& cluster,
                                                                         const std::string& broker) {

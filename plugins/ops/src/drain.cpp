@@ -132,6 +132,40 @@ Result<std::vector<Backlog>> topic_backlog(Cluster& cluster,
   return left;
 }
 
+/// A broker up to release 1.3.0 cannot count them, but its offsets show whether any are read.
+/// @param stored  the messages of all its topics
+Result<> count_lmqs(const Cluster& cluster,
+                    const std::string& broker,
+                    std::int64_t stored,
+                    DrainProgress& progress) {
+  const auto told =
+      cluster.call_json(broker, {proto::RequestCode::kGetSummary, {{"part", "lmqs"}}});
+  if (told.has_value()) {
+    for (std::size_t i = 0; i < told.value().root().size(); ++i) {
+      const proto::JsonNode row = told.value().root().at(i);
+      progress.left.push_back({Backlog::Kind::kLmq,
+                               row["lag"].integer().value_or(0),
+                               std::string(row["topic"].string()),
+                               std::string(row["group"].string())});
+    }
+    return ok();
+  }
+  if (told.error().response != proto::ResponseCode::kSystemError) {
+    return told.error();
+  }
+  TENON_TRY(const auto all, cluster.call_json(broker, {proto::RequestCode::kGetAllConsumerOffset}));
+  const proto::JsonNode offsets = all.root()["offsetTable"];
+  for (std::size_t i = 0; stored > 0 && offsets.is_object() && i < offsets.size(); ++i) {
+    if (const auto [key, value] = offsets.member(i);
+        key.starts_with("%LMQ%") && !key.starts_with("%LMQ%$")) {
+      progress.left.push_back({Backlog::Kind::kUnknown, stored, "%LMQ%*"});
+      progress.why_unknown = "counting its LMQs needs a release after Tenon 1.3.0";
+      break;
+    }
+  }
+  return ok();
+}
+
 Result<std::int64_t> last_arrival_ms(Cluster& one) {
   std::int64_t last_ms = 0;
   TENON_TRY(const auto topics, list_topics(one, {.having = "messages"}));
@@ -219,7 +253,9 @@ Result<DrainProgress> drain_progress(Cluster cluster, const std::string& broker)
   TENON_TRY(one.narrow(broker));
   TENON_TRY(ClosedQueues closed, closed_queues(cluster, broker));
   TENON_TRY(const auto topics, list_topics(one, {.having = closed.empty() ? "messages" : ""}));
+  std::int64_t stored = 0;
   for (const Row& topic : topics.rows) {
+    stored += topic.total.messages;
     if (topic.total.messages == 0 && !closed.contains(topic.name)) {
       continue;
     }
@@ -227,6 +263,7 @@ Result<DrainProgress> drain_progress(Cluster cluster, const std::string& broker)
     progress.left.insert(progress.left.end(), left.begin(), left.end());
   }
   progress.why_unknown = why_readers_are_unknown(cluster);
+  TENON_TRY(count_lmqs(cluster, broker, stored, progress));
   // A message that has left its queue meanwhile waits for a retry, and one that has ceased to wait is
   // an arrival.
   TENON_TRY(const auto waiting, waiting_backlog(cluster, broker));

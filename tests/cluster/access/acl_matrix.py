@@ -87,7 +87,7 @@ ADMINISTRATION = [
             9050,
         ),
     ),
-    (MANAGER, (17, 18, 25, 200, 207, 215, 225, 306, 314, 316, 323, 329, 401, 5002, 5003, 9006, 9025)),
+    (MANAGER, (17, 18, 25, 200, 207, 215, 225, 306, 314, 316, 323, 329, 401, 5002, 5003, 9006, 9025, 9027)),
     (ADMINISTRATOR, (50, 51, 53, 309, 3001, 3002, 3003, 3006, 3007, 3008, 9002, 9003, 9004, 9005, 9008, 9010, 9020)),
 ]
 # Of lite topics.
@@ -222,7 +222,7 @@ def broker_matrix(broker, message, half):
         for part in on_names("Orders", "billing", message, half)
         for code, request in part.items()
     }
-    expected |= {code: (ACCOUNT, {}, b"") for code in (46, 305, 9041)}
+    expected |= {code: (ACCOUNT, {}, b"") for code in (46, 305, 9026, 9041)}
     expected |= {
         code: (who, {}, json.dumps(BODIES[code]).encode() if code in BODIES else b"")
         for who, codes in ADMINISTRATION

@@ -304,7 +304,7 @@ def past_and_waiting(ctx):
 def findings(ctx):
     """The banner is on every page, shows a plug-in's text as text, and goes with the repair."""
     namesrv = NameServer(ctx).start()
-    web = serve(ctx, namesrv)
+    web = serve(ctx, namesrv, writable=True)
     config = {"broker": {"name": "broker-b"}}
     other = Broker(ctx, namesrv, config={**config, **watcher("relay")})
     switch = inject_faults(other)
@@ -325,8 +325,30 @@ def findings(ctx):
     other.argv()
     succeeds(other.tool("reload"))
     wait_for("the banner goes", lambda: not b.texts("#findings .notice"))
+
+    def reload():
+        """The banner does not wait for its next refresh."""
+        b.open("about:blank")
+        b.open(web.url + "#/cluster")
+
+    for i in range(5):
+        other.create_topic(f"Wide{i}", 6)
+    reload()
+    b.wait_text("#findings .warn", "topic Wide0 is missing on broker-a", "definitions_differ")
+    b.wait_text("#findings .warn", "And 2 more")
+    b.screenshot("differences")
     other.freeze()
     b.wait_text("#findings .warn", "broker-b", "its health is unknown")
+    other.kill()
+    wait_for("it is dropped", lambda: not namesrv.brokers("broker-b"))
+    reload()
+    b.wait_text("#findings .bad", "broker-b is down", "broker_group_missing")
+    b.wait_text("button", "Forget")
+    b.screenshot("broker-group-missing")
+    b.click("button", "Forget")
+    confirm(b, "no longer expect it")
+    succeeds(harness.tool("--namesrv", namesrv.address, "cluster", "status", "--strict"))
+    wait_for("both banners go", lambda: not b.texts("#findings .notice, #missing .notice"))
     assert b.errors() == []
 
 
@@ -481,6 +503,7 @@ def two_groups(ctx):
             done(c.send("Orders", b"order", 0, {"KEYS": f"order-{i}", "TAGS": "paid", "UNIQ_KEY": f"{i:032X}"}))
             for i in range(40)
         ]
+        web.v1("groups/set", ADMIN, group="Billing", broker="broker-a")
         raft.call(
             remoting.UPDATE_OFFSET, {"consumerGroup": "Billing", "topic": "Orders", "queueId": 0, "commitOffset": 0}
         )
@@ -587,7 +610,7 @@ def two_groups(ctx):
     b.open(web.url + "#/groups?group=Billing")
     b.click("button", "Settings")
     b.type("dialog input[name=retry_max]", "3")
-    b.wait_text(".preview:not(.stale)", "3 retries", "broker-b is missing and will not be changed")
+    b.wait_text(".preview:not(.stale)", "from 16 to 3", "broker-b is missing and will not be changed")
     assert b.texts("dialog button.primary:disabled")
     b.screenshot("change-with-missing")
     wait_for(

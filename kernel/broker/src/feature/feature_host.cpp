@@ -248,6 +248,13 @@ tenon_status read_feature_setting(const FeatureDeps& deps,
       return TENON_OK;
     }
   }
+  for (std::size_t i = 0; key.starts_with("broker.namesrv.") && i < deps.config.namesrv.size();
+       ++i) {
+    if (key == "broker.namesrv." + std::to_string(i) && text != nullptr) {
+      *text = host::abi_str(deps.config.namesrv[i]);
+      return TENON_OK;
+    }
+  }
   struct Setting {
     std::string_view key{};
     std::int64_t number = 0;

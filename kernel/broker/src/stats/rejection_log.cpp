@@ -29,7 +29,9 @@ bool is_routine_response(std::int32_t request, std::int32_t response) noexcept {
              request == proto::RequestCode::kGetConsumerListByGroup ||
              request == proto::RequestCode::kGetProducerConnectionList ||
              request == proto::RequestCode::kGetTopicConfig ||
-             (request == proto::RequestCode::kGetRetention &&
+             request == proto::RequestCode::kGetRoster ||
+             ((request == proto::RequestCode::kGetRetention ||
+               request == proto::RequestCode::kAuthListUser) &&
               response == proto::ResponseCode::kRequestCodeNotSupported);
   }
 }

@@ -98,6 +98,7 @@ constexpr Rule kBrokerRules[] = {
     {R::kListScheduled, kAccount, kRead, "topic"},
     {R::kListDelayed, kAccount, kRead, "topic"},
     {R::kCheckClientConfig, kAccount},
+    {R::kGetRoster, kAccount},
     {R::kGetSystemTopicListFromBroker, kAccount},
 
     // What shows more than one topic or group, or the inside of a client or a queue.
@@ -133,6 +134,7 @@ constexpr Rule kBrokerRules[] = {
     {R::kDeleteSubscriptionGroupList, Need::kGroupList, kDelete},
     {R::kUpdateBrokerConfig, kCluster, kUpdate},
     {R::kSetDraining, kCluster, kUpdate},
+    {R::kForgetBrokerGroup, kCluster, kUpdate},
     {R::kReloadConfig, kCluster, kUpdate},
     {R::kCloneGroupOffset, kCluster, kUpdate},
     {R::kSetMessageRequestMode, kCluster, kUpdate},

@@ -2,6 +2,7 @@
 // consumer groups.
 #include "orphaned_pops.h"
 #include "reports.h"
+#include "roster_keeper.h"
 
 #include "tenon/plugin.hpp"
 
@@ -59,13 +60,20 @@ class ReportsFeature {
     for (const Claim& claim : kClaims) {
       broker_->declare_claim({0, claim.code, claim.lane, TENON_CLAIM_PARKS, 0, 0, {}});
     }
+    broker_->declare_claim({0, C::kGetRoster, TENON_LANE_QUERY, 0, 0, 0, {}});
+    broker_->declare_claim({0, C::kForgetBrokerGroup, TENON_LANE_ADMIN, 0, 0, 0, {}});
     return TENON_OK;
   }
 
+  void activate() {
+    if (broker_) {  // A check of the plug-in alone attaches no broker.
+      roster_.emplace(*broker_);
+    }
+  }
+  void deactivate() { roster_.reset(); }
+
   tenon_status serve(tenon_exchange* exchange, tenon_error* /*err*/) {
-    const Claim& claim = *std::ranges::find(kClaims, exchange->request->code, &Claim::code);
-    const auto reply =
-        claim.report({*broker_, *exchange->inspector}, feature::Request(*exchange).command);
+    const auto reply = reply_to(feature::Request(*exchange).command, *exchange);
     return reply ? respond(*exchange, reply.value())
                  : respond(*exchange, feature::system_error(reply.error()));
   }
@@ -88,9 +96,22 @@ class ReportsFeature {
   }
 
  private:
+  Result<Reply> reply_to(const Request& request, const tenon_exchange& exchange) {
+    const std::int32_t code = exchange.request->code;
+    if (code == C::kGetRoster) {
+      return roster_->tell(request);
+    }
+    if (code == C::kForgetBrokerGroup) {
+      return roster_->forget(request);
+    }
+    return std::ranges::find(kClaims, code, &Claim::code)
+        ->report({*broker_, *exchange.inspector}, request);
+  }
+
   plugin::Host& host_;
   std::optional<feature::Broker> broker_{};
   OrphanedPops pops_{};
+  std::optional<RosterKeeper> roster_{};
 };
 
 }  // namespace

@@ -240,6 +240,62 @@ void summarize_closed(const Inspector& s, std::string_view name, proto::JsonWrit
   }
 }
 
+struct LmqLag {
+  std::string topic{};  ///< "%LMQ%*" if there are several
+  std::int64_t messages = 0;
+};
+
+/// @param lags  by consumer group; the empty name has the LMQs in which none has an offset
+void add_lmq_lag(const Inspector& s, const std::string& lmq, std::map<std::string, LmqLag>& lags) {
+  const tenon_queue_bounds bounds = s.log.bounds(s.queue(lmq, 0));
+  const auto add = [&](const std::string& group, std::int64_t from) {
+    if (const std::int64_t left = bounds.max_offset - std::max(from, bounds.min_offset); left > 0) {
+      LmqLag& lag = lags[group];
+      lag = {lag.messages == 0 ? lmq : "%LMQ%*", lag.messages + left};
+    }
+  };
+  std::set<std::string> groups = s.names(TENON_NAMES_COMMITTED_GROUPS, lmq);
+  if (groups.empty()) {
+    add({}, 0);
+    return;
+  }
+  groups.merge(s.names(TENON_NAMES_SUBSCRIBED_GROUPS, lmq));
+  for (const std::string& group : groups) {
+    const auto popped = s.position({group, lmq, 0});
+    add(group, popped ? popped->oldest : s.committed({group, lmq, 0}));
+  }
+}
+
+/// What each consumer group has yet to commit in LMQs. Lite topics have requests of their own.
+void summarize_lmqs(const Inspector& s, proto::JsonWriter& out) {
+  constexpr std::size_t kPage = 256;
+  const tenon_host_feature& api = s.broker.api();
+  std::map<std::string, LmqLag> lags;
+  for (std::string from; api.log->list_lmqs != nullptr;) {
+    std::vector<std::string> page;
+    drain<tenon_queue_sink>(
+        [&](const tenon_queue_sink* sink) {
+          api.log->list_lmqs(api.log_self, plugin::str(from), kPage, sink);
+        },
+        [&page](tenon_str lmq, std::uint32_t, std::int64_t) {
+          page.emplace_back(plugin::text(lmq));
+        });
+    if (page.empty()) {
+      break;
+    }
+    for (const std::string& lmq : page) {
+      if (!lmq.starts_with("%LMQ%$")) {
+        add_lmq_lag(s, lmq, lags);
+      }
+    }
+    from = page.back() + '\1';
+  }
+  for (const auto& [group, lag] : lags) {
+    out.begin_object().member("group", group).member("topic", lag.topic);
+    out.member("lag", lag.messages).end_object();
+  }
+}
+
 }  // namespace
 
 Result<Reply> summary(const Inspector& s, const Request& request) {
@@ -258,8 +314,10 @@ Result<Reply> summary(const Inspector& s, const Request& request) {
     summarize_clients(s, rows, out);
   } else if (part == "closed") {
     summarize_closed(s, request.field("topic").value_or(""), out);
+  } else if (part == "lmqs") {
+    summarize_lmqs(s, out);
   } else {
-    return Error{Errc::kInvalid, "part must be broker, topics, groups, clients or closed"};
+    return Error{Errc::kInvalid, "part must be broker, topics, groups, clients, closed or lmqs"};
   }
   out.end_array();
   return Reply{.body = std::move(body)};

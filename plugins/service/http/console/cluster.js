@@ -32,20 +32,13 @@ function state(broker) {
   return master ? linkState(master, broker.status.now_ms) : badge("no master", "bad");
 }
 
-/** A classic master lists only the connected ones as its peers. One that has moved keeps its id. */
-function goneReplicas(master, brokers) {
-  const gone = (master.status?.known_slaves ?? []).filter(
-    ({ id }) => !brokers.some((b) => (b.status?.id ?? b.id) === id),
-  );
-  const latest = new Map(gone.sort((a, b) => a.last_seen_ms - b.last_seen_ms).map((replica) => [replica.id, replica]));
-  return [...latest.values()].map((replica) => ({ ...replica, state: "connecting" }));
-}
-
-function groupCard(title, brokers) {
+function groupCard(title, brokers, absent) {
   const plugin = brokers.find((broker) => broker.status?.plugin)?.status.plugin;
-  const peers = brokers
-    .filter(isMaster)
-    .flatMap((broker) => [...(broker.status?.peers ?? []), ...goneReplicas(broker, brokers)]);
+  const peers = [
+    ...brokers.filter(isMaster).flatMap((broker) => broker.status?.peers ?? []),
+    // A classic master lists only the connected ones as its peers.
+    ...absent.filter((member) => member.address).map((member) => ({ ...member, state: "connecting" })),
+  ];
   const { now_ms: now, draining_since_ms: drainingSince } = brokers.find(isMaster)?.status ?? {};
   const members = new Table(
     [
@@ -120,7 +113,6 @@ function groupCard(title, brokers) {
           " tells what is left, and when it can be removed.",
         ),
       ),
-    !brokers.some(isMaster) && h("div.inside", notice("bad", "This broker group has no master and takes no sends.")),
     members.show(brokers.sort(order)),
     peers.length > 0 && replicas.show(peers),
   );
@@ -140,7 +132,7 @@ function goneCard({ broker, error }) {
     inside(
       h(
         "div.bar",
-        `${f.sentence(error)}. If it has been taken out of service, this console can forget it.`,
+        `${f.sentence(error)}. If it has been taken out of service, the cluster can forget it.`,
         h("span.end", action("Forget", forget)),
       ),
     ),
@@ -155,7 +147,7 @@ export function clusterPage() {
       {
         title: "State",
         value: (s) => s.error ?? "",
-        show: (error) => (error ? [badge("no response", "bad"), " ", h("span.muted", error)] : badge("up", "good")),
+        show: (error) => (error ? [badge("failed", "bad"), " ", h("span.muted", error)] : badge("up", "good")),
         rest: true,
       },
       { title: "Brokers", value: (s) => s.brokers, number: true },
@@ -174,6 +166,7 @@ export function clusterPage() {
         groupCard(
           title,
           cluster.brokers.filter((broker) => groupOf(broker) === title),
+          cluster.absent_members.filter((member) => groupOf(member) === title),
         ),
       ),
     );

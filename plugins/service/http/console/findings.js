@@ -1,64 +1,56 @@
-// The banner above every page: what the brokers say is wrong with them.
+// The banner above every page: the findings of the check that `tenon cluster status` makes too.
 import { call } from "./api.js";
 import { sentence } from "./format.js";
 import { fill, h, notice } from "./ui.js";
 
 const REFRESH_MS = 5000;
+const REFRESH_MAX_MS = 20_000;
+const SHOWN_OF_AN_ID = 3;
 
 const banner = document.getElementById("findings");
 let watch = null;
-
-const unknown = (reason) => ({
-  id: "findings_unknown",
-  severity: "warning",
-  cause: `its health is unknown: ${reason}`,
-  remedy: "check it by its log and its metrics",
-  page: "findings.md",
-});
-
-function findingsOf({ address, name, status, error }) {
-  const findings = status?.findings ?? [
-    unknown(error ?? (status ? "it is an older Tenon" : "it is not a Tenon broker")),
-  ];
-  return findings.map((finding) => ({ ...finding, broker: status?.name ?? name, address }));
-}
 
 /** A plug-in chooses the page, so only a web address becomes a link. */
 const pageOf = (page) =>
   /^https?:\/\//.test(page) ? h("a", { href: page, rel: "noreferrer" }, page) : h("span.mono", `docs/${page}`);
 
-const isCritical = (finding) => finding.severity !== "warning";
+const line = (f) =>
+  notice(
+    f.severity === "warning" ? "warn" : "bad",
+    h("div", f.broker !== "" && [h("b", f.broker), ` ${f.address}: `], `${f.cause}.`),
+    h(
+      "div.muted",
+      f.remedy !== "" && `${sentence(f.remedy)} · `,
+      h("span.mono", `${f.severity} ${f.id}`),
+      f.page !== "" && [" · ", pageOf(f.page)],
+    ),
+  );
 
 function show(findings) {
+  const counts = new Map();
+  const shown = findings.filter(({ id }) => counts.set(id, (counts.get(id) ?? 0) + 1).get(id) <= SHOWN_OF_AN_ID);
+  const hidden = findings.length - shown.length;
   fill(
     banner,
-    findings
-      .sort((a, b) => isCritical(b) - isCritical(a))
-      .map((f) =>
-        notice(
-          isCritical(f) ? "bad" : "warn",
-          h("div", h("b", f.broker), f.address ? ` ${f.address}` : "", `: ${f.cause}.`),
-          h(
-            "div.muted",
-            f.remedy !== "" && `${sentence(f.remedy)} · `,
-            h("span.mono", `${f.severity} ${f.id}`),
-            f.page !== "" && [" · ", pageOf(f.page)],
-          ),
-        ),
-      ),
+    shown.map(line),
+    hidden > 0 && notice("warn", `And ${hidden} more of these kinds; see `, h("code", "tenon cluster status"), "."),
   );
 }
 
 async function refresh(own) {
-  const [cluster, error] = await call("cluster/nodes").then(
+  const began = performance.now();
+  const [cluster, error] = await call("cluster/nodes", { compare: true }).then(
     (r) => [r, null],
     (e) => [null, e],
   );
   if (own !== watch) return;
   // Repeating a denied call would only fill the broker's log.
   if ([401, 403].includes(error?.status)) return hideFindings();
-  show(cluster ? cluster.brokers.flatMap(findingsOf) : [{ ...unknown(error.message), broker: "The cluster" }]);
-  own.timer = setTimeout(() => refresh(own), REFRESH_MS);
+  if (cluster) show(cluster.findings);
+  else fill(banner, notice("warn", `The cluster's health is unknown: ${error.message}.`));
+  // The check reads all definitions, so a large cluster is checked less often.
+  const pause = Math.min(REFRESH_MS + 10 * (performance.now() - began), REFRESH_MAX_MS);
+  own.timer = setTimeout(() => refresh(own), pause);
 }
 
 export function hideFindings() {

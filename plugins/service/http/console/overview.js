@@ -76,7 +76,7 @@ function record({ now_ms: now, brokers, missing }) {
 function problemsOf({ broker, totals, rejected }) {
   const say = (tone, ...text) => notice(tone, h("b", broker), ...text);
   return [
-    !totals.tenon_broker_master && say("bad", " has no master. These figures are those of a replica."),
+    !totals.tenon_broker_master && say("warn", " is shown with the figures of a replica."),
     rejected > 0 && say("warn", ` rejects ${f.rate(rejected)} requests per second; its log says why.`),
   ];
 }

@@ -58,6 +58,9 @@ ops::Result<> show_session(const ApiCall& call);
 ops::Result<> list_plugins(const ApiCall& call);
 ops::Result<> show_nodes(const ApiCall& call);
 ops::Result<> show_settings(const ApiCall& call);
+ops::Result<> forget_broker(const ApiCall& call);
+/// Asks the nodes of this cluster with the broker's account.
+ops::Rosters read_all_rosters(const BrokerLink& broker);
 /// Writes the body of a response as the member `key`, in strict JSON; null if there is none.
 void copy_json(proto::JsonWriter& out, std::string_view key, std::string_view body);
 

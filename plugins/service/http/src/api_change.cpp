@@ -123,20 +123,6 @@ ops::Result<> change_dead_letters(const ApiCall& call, ops::LetterState to) {
   return run_plan(call, std::move(plan));
 }
 
-ops::Result<> forget_broker(const ApiCall& call) {
-  TENON_TRY(const std::string name, call.in.name("name"));
-  // It needs Update on the cluster, and without a body changes nothing.
-  TENON_TRY(call.broker.demand_right_to(proto::RequestCode::kUpdateBrokerConfig));
-  const auto forget = [&call, name](ops::Cluster&, ops::Outcome&) -> ops::Result<> {
-    TENON_TRY(call.known.forget(name));
-    return ok();
-  };
-  return run_plan(call,
-                  {.action = "forget-broker",
-                   .object = name,
-                   .steps = {{name, "this console no longer shows it as missing", forget}}});
-}
-
 }  // namespace
 
 ops::Result<ops::Outcome> apply_logged(const ApiCall& call, const ops::Plan& plan) {

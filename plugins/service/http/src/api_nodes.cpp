@@ -1,40 +1,36 @@
 // The brokers that the name servers know, each with the role and the settings that it reports itself.
 #include "api.h"
 
-#include "tenon/base/log.h"
 #include "tenon/base/text.h"
-#include "tenon/base/worker_pool.h"
-#include "tenon/proto/bodies.h"
+#include "tenon/ops/verdict.h"
 
 #include <fmt/format.h>
 
-#include <cstddef>
-#include <exception>
+#include <algorithm>
 #include <utility>
 
 namespace tenon::service_http {
 namespace {
 
-/// Servers that are asked at once, so that some that are down do not add up their timeouts.
-constexpr std::size_t kParallelCalls = 8;
+proto::Command command_for(const ops::Request& request) {
+  return {.code = request.code, .fields = {request.fields.begin(), request.fields.end()}};
+}
 
-struct ServerCall {
-  std::string address{};
-  Result<proto::Command> response = Error{Errc::kCancelled, "not asked"};
-};
+ops::CallNode with_peer_account(const BrokerLink& broker) {
+  return
+      [&broker](const ops::Node& node, const ops::Request& request) -> ops::Result<proto::Command> {
+        TENON_TRY(auto response, broker.invoke(node.address, command_for(request)));
+        if (ops::is_denial(response)) {
+          ops::Failure denial = ops::failure_of(response);
+          denial.detail = "it rejects this node's [peer] account: " + denial.detail;
+          return denial;
+        }
+        return response;
+      };
+}
 
-void call_all(const BrokerLink& broker, std::int32_t code, std::vector<ServerCall>& calls) {
-  WorkerPool pool({.name = "http-ask", .threads = kParallelCalls});
-  for (ServerCall& one : calls) {
-    (void)pool.try_post([&broker, &one, code] {
-      try {
-        one.response = broker.call_server(one.address, code);
-      } catch (const std::exception& e) {
-        log_error("http", "a server was not asked address={} reason=\"{}\"", one.address, e.what());
-      }
-    });
-  }
-  pool.stop();
+ops::Registrations registrations_for(const BrokerLink& broker, const std::string& cluster = {}) {
+  return ops::read_registrations(with_peer_account(broker), broker.name_servers(), cluster);
 }
 
 /// Of the text of GET_BROKER_CONFIG, which has one name=value on each line.
@@ -47,41 +43,18 @@ std::string setting_of(std::string_view config, std::string_view name) {
   return {};
 }
 
-struct ClusterMember {
-  std::string cluster{};
-  std::string name{};
-  std::int64_t id = 0;
-};
-
-/// Asks the name servers and writes how each responded. @return what any of them knows, by address
-std::map<std::string, ClusterMember> ask_name_servers(const ApiCall& call) {
-  std::vector<ServerCall> calls;
-  for (std::string& address : call.broker.name_servers()) {
-    calls.push_back({.address = std::move(address)});
-  }
-  call_all(call.broker, proto::RequestCode::kGetBrokerClusterInfo, calls);
-  std::map<std::string, ClusterMember> members;
+/// Asks the name servers and writes how each responded.
+ops::Registrations ask_name_servers(const ApiCall& call) {
+  ops::Registrations registered = registrations_for(call.broker);
   proto::JsonWriter& out = call.out.key("name_servers").begin_array();
-  for (const ServerCall& one : calls) {
-    const auto info = one.response.has_value()
-                          ? proto::decode_cluster_info(one.response.value().body)
-                          : Result<proto::ClusterInfo>(one.response.error());
-    out.begin_object().member("address", one.address);
-    if (info.has_error()) {
-      out.member("error", info.error().detail).end_object();
-      continue;
-    }
-    std::size_t brokers = 0;
-    for (const auto& [name, group] : info.value().brokers) {
-      for (const auto& [id, address] : group.addrs) {
-        members.try_emplace(address, ClusterMember{group.cluster, name, id});
-        ++brokers;
-      }
-    }
-    out.member("brokers", brokers).end_object();
+  for (const auto& [address, nodes] : registered.name_servers) {
+    out.begin_object().member("address", address);
+    (nodes ? out.member("brokers", nodes.value().size())
+           : out.member("error", nodes.error().detail))
+        .end_object();
   }
   out.end_array();
-  return members;
+  return registered;
 }
 
 /// Another node is asked with the broker's account, so the master of its group must admit the user's.
@@ -96,6 +69,31 @@ bool may_ask(const ApiCall& call,
 }
 
 constexpr const char* kNotAdmitted = "no master of its broker group has admitted this account";
+
+Result<std::string> address_of_this_node(const ApiCall& call) {
+  TENON_TRY(const auto config, call.broker.call(proto::RequestCode::kGetBrokerConfig));
+  return setting_of(config.body, "advertisedAddress");
+}
+
+/// Reaches this node with the user's account, and the others as may_ask() allows.
+ops::CallNode on_behalf_of_user(const ApiCall& call, const std::string& own_address) {
+  const auto admitted = call.cluster.call_all({proto::RequestCode::kGetRoleStatus});
+  return [&call, own_address, admitted](
+             const ops::Node& node, const ops::Request& request) -> ops::Result<proto::Command> {
+    if (node.address == own_address) {
+      TENON_TRY(auto response, call.broker.exchange(command_for(request)));
+      return response;
+    }
+    if (may_ask(call, node.name, admitted)) {
+      return with_peer_account(call.broker)(node, request);
+    }
+    const auto missing = call.cluster.missing().find(node.name);
+    if (missing != call.cluster.missing().end() && node.id == 0) {
+      return missing->second;
+    }
+    return Error{Errc::kCancelled, kNotAdmitted};
+  };
+}
 
 /// Of RocketMQ and of releases up to 1.2.0. Only these names, since RocketMQ tells its secrets too.
 void write_main_settings(proto::JsonWriter& out, std::string_view config) {
@@ -144,10 +142,12 @@ ops::Result<> show_settings(const ApiCall& call) {
   constexpr std::int32_t kCode = proto::RequestCode::kGetPluginStatus;
   const Pairs fields{{"settings", "true"}};
   TENON_TRY(std::string node, call.in.text("node"));
-  TENON_TRY(const auto config, call.broker.call(proto::RequestCode::kGetBrokerConfig));
-  const std::string own_address = setting_of(config.body, "advertisedAddress");
+  TENON_TRY(const std::string own_address, address_of_this_node(call));
   node = node.empty() ? own_address : node;
-  std::map<std::string, ClusterMember> members = ask_name_servers(call);
+  std::map<std::string, ops::Node> members;
+  for (const ops::Node& member : ask_name_servers(call).nodes) {
+    members[member.address] = member;
+  }
   members[own_address].name = call.broker.setting("broker");
   if (!members.contains(node)) {
     return Error{Errc::kNotFound, fmt::format("no name server knows a broker at {}", node)};
@@ -173,41 +173,63 @@ ops::Result<> show_settings(const ApiCall& call) {
 }
 
 ops::Result<> show_nodes(const ApiCall& call) {
-  // Other nodes are asked with the broker's account, so the user's must pass here first, and then at
-  // the master of their group.
-  TENON_TRY(const auto own_role, call.broker.call(proto::RequestCode::kGetRoleStatus));
-  TENON_TRY(const auto config, call.broker.call(proto::RequestCode::kGetBrokerConfig));
-  const std::string own_address = setting_of(config.body, "advertisedAddress");
-  std::map<std::string, ClusterMember> members = ask_name_servers(call);
-  const bool registered = members.erase(own_address) > 0;
-
-  const auto admitted = call.cluster.call_all({proto::RequestCode::kGetRoleStatus});
-  std::vector<ServerCall> calls;
-  std::vector<ServerCall> not_asked;
-  for (const auto& [address, member] : members) {
-    const bool may = may_ask(call, member.name, admitted);
-    (may ? calls : not_asked)
-        .push_back({address, Error{Errc::kDenied, may ? "not asked" : kNotAdmitted}});
+  // Other nodes are asked with the broker's account, so the user's must pass here first.
+  TENON_TRY(const std::string own_address, address_of_this_node(call));
+  TENON_TRY(const auto compare, call.in.flag("compare"));
+  const ops::CallNode ask = on_behalf_of_user(call, own_address);
+  const ops::Registrations registered = ask_name_servers(call);
+  ops::CheckOptions options{.masters =
+                                compare.value_or(false) ? &call.cluster.transport() : nullptr};
+  if (std::ranges::count(registered.nodes, own_address, &ops::Node::address) == 0) {
+    options.unregistered = {
+        call.broker.setting("cluster"), call.broker.setting("broker"), -1, own_address};
   }
-  call_all(call.broker, proto::RequestCode::kGetRoleStatus, calls);
-  calls.insert(calls.end(), not_asked.begin(), not_asked.end());
+  const ops::Verdict verdict = ops::check_cluster(ask, registered, options);
+  call.known.learn(verdict.rosters);
+
+  const auto& own = std::ranges::find(verdict.nodes, own_address, &ops::Node::address)->status;
+  if (own.has_error()) {
+    return own.error();
+  }
   proto::JsonWriter& out = call.out.key("brokers").begin_array();
   out.begin_object().member("address", own_address).member("own", true);
-  copy_json(out.member("registered", registered), "status", own_role.body);
-  out.end_object();
-  for (const ServerCall& one : calls) {
-    const ClusterMember& member = members.at(one.address);
-    out.begin_object().member("address", one.address).member("registered", true);
-    out.member("cluster", member.cluster).member("name", member.name).member("id", member.id);
-    if (one.response.has_value()) {
-      copy_json(out, "status", one.response.value().body);
-    } else if (one.response.error().code != Errc::kUnsupported) {  // as a Java broker responds
-      out.member("error", one.response.error().detail);
+  out.member("registered", !options.unregistered).member("status", own.value().root()).end_object();
+  for (const ops::CheckedNode& node : verdict.nodes) {
+    if (node.address == own_address) {
+      continue;
+    }
+    out.begin_object().member("address", node.address).member("registered", true);
+    out.member("cluster", node.cluster).member("name", node.name).member("id", node.id);
+    if (node.status) {
+      out.member("status", node.status.value().root());
+    } else if (!node.is_up()) {
+      out.member("error", node.status.error().detail);
     }
     out.end_object();
   }
-  out.end_array();
+  ops::write_verdict(out.end_array(), verdict);
   return ok();
+}
+
+ops::Rosters read_all_rosters(const BrokerLink& broker) {
+  return ops::read_rosters(with_peer_account(broker),
+                           registrations_for(broker, broker.setting("cluster")).nodes);
+}
+
+ops::Result<> forget_broker(const ApiCall& call) {
+  TENON_TRY(const std::string name, call.in.name("name"));
+  // It needs Update on the cluster, and without a body changes nothing.
+  TENON_TRY(call.broker.demand_right_to(proto::RequestCode::kUpdateBrokerConfig));
+  const auto ask = [&call](const ops::Node& node,
+                           const ops::Request& request) -> ops::Result<proto::Command> {
+    TENON_TRY(auto response, call.broker.exchange(command_for(request), node.name));
+    // A replica gets with the broker's account what its master has let the user do.
+    return node.id == 0 || response.code != 0 ? std::move(response)
+                                              : with_peer_account(call.broker)(node, request);
+  };
+  const auto nodes = registrations_for(call.broker, call.broker.setting("cluster")).nodes;
+  TENON_TRY(ops::Plan plan, ops::plan_forgetting(ask, nodes, name));
+  return run_plan(call, std::move(plan));
 }
 
 }  // namespace tenon::service_http

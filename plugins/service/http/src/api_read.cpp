@@ -210,7 +210,7 @@ std::span<const Endpoint> reading_endpoints() {
   static constexpr std::array kEndpoints{
       Endpoint{"session", show_session},
       Endpoint{"cluster/overview", show_overview, "broker"},
-      Endpoint{"cluster/nodes", show_nodes},
+      Endpoint{"cluster/nodes", show_nodes, "compare"},
       Endpoint{"cluster/plugins", list_plugins},
       Endpoint{"cluster/mirror", show_mirror, "broker"},
       Endpoint{"cluster/export", show_export, "broker"},

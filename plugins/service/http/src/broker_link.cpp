@@ -3,7 +3,6 @@
 #include "tenon/base/text.h"
 #include "tenon/ops/cluster.h"
 #include "tenon/proto/message.h"
-#include "tenon/proto/registration.h"
 #include "tenon/proto/sign.h"
 
 #include <fmt/format.h>
@@ -156,11 +155,7 @@ Result<proto::Command> BrokerLink::call(std::int32_t code) const {
 Result<proto::Command> BrokerLink::call_server(std::string_view address,
                                                std::int32_t code,
                                                Pairs fields) const {
-  proto::Command request{.code = code, .fields = std::move(fields)};
-  if (code == proto::RequestCode::kGetBrokerClusterInfo) {
-    request.set(proto::registration::kNodesOnly, "true");
-  }
-  return successful(invoke(address, request));
+  return successful(invoke(address, {.code = code, .fields = std::move(fields)}));
 }
 
 Result<proto::Command> BrokerLink::call_name_server(std::int32_t code, Pairs fields) const {

@@ -51,6 +51,8 @@ class BrokerLink {
   Result<proto::Command> call_server(std::string_view address,
                                      std::int32_t code,
                                      Pairs fields = {}) const;
+  /// Any response.
+  Result<proto::Command> invoke(std::string_view address, const proto::Command& command) const;
   /// The first one that responds. @return kUnsupported if none is configured
   Result<proto::Command> call_name_server(std::int32_t code, Pairs fields) const;
   /// For what does not come by a request: the account must be allowed this one, which tells as much.
@@ -72,7 +74,6 @@ class BrokerLink {
   Result<proto::Command> submit(const proto::Command& command,
                                 std::uint32_t to,
                                 std::string_view broker) const;
-  Result<proto::Command> invoke(std::string_view address, const proto::Command& command) const;
 
   const plugin::Host& host_;
   const tenon_host_broker& api_;

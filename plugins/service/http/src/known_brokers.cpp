@@ -16,7 +16,6 @@ namespace {
 constexpr std::chrono::seconds kLookInterval{10};
 constexpr std::chrono::seconds kLookAgainInterval{1};
 constexpr std::chrono::seconds kSilencePause{10};
-constexpr std::chrono::hours kRemembered{24};
 
 }  // namespace
 
@@ -66,10 +65,9 @@ void KnownBrokers::refresh() {
   }
   told_ = true;
   const Clock::time_point now = Clock::now();
-  std::erase_if(known_, [now](const auto& entry) { return now - entry.second.seen > kRemembered; });
   for (auto& [name, known] : known_) {
     known.registered = false;
-    known.broker.absence = "it is no longer registered at the name server";
+    known.broker.absence = ops::kUnregistered;
   }
   for (const auto& [name, data] : info.value().brokers) {
     if (data.cluster == cluster) {
@@ -79,16 +77,45 @@ void KnownBrokers::refresh() {
       known.silent_until = address == known.broker.address ? known.silent_until : now;
       known.broker = {name, address, address.empty() ? std::string(ops::kNoMaster) : ""};
       known.registered = true;
-      known.seen = now;
     }
   }
 }
 
-std::vector<ops::Broker> KnownBrokers::list() {
+void KnownBrokers::follow_roster(const BrokerLink& user) {
+  std::set<std::string> registered;
+  std::unique_lock lock(mutex_);
+  for (const auto& [name, known] : known_) {
+    if (known.registered) {
+      registered.insert(name);
+    }
+  }
+  lock.unlock();
+  const ops::Request request = ops::roster_request(registered);
+  const auto response = user.exchange(
+      {.code = request.code, .fields = {request.fields.begin(), request.fields.end()}});
+  const auto told = proto::JsonDocument::parse(response ? response.value().body : "");
+  proto::Roster roster = told ? proto::roster_in(told.value().root()) : proto::Roster();
+  lock.lock();
+  ops::merge_roster(roster, learnt_);
+  std::erase_if(roster, [](const auto& entry) { return proto::is_forgotten(entry.second); });
+  std::erase_if(known_, [&](const auto& entry) {
+    return told && !entry.second.registered && !roster.contains(entry.first);
+  });
+  for (const auto& [name, turn] : roster) {
+    known_.try_emplace(name, Known{.broker = {name, "", std::string(ops::kUnregistered)}});
+  }
+}
+
+std::vector<ops::Broker> KnownBrokers::list(const BrokerLink* user) {
   std::unique_lock lock(mutex_);
   if (problem_.empty() || !told_) {
     lock.unlock();
     refresh();
+    lock.lock();
+  }
+  if (user != nullptr && told_) {
+    lock.unlock();
+    follow_roster(*user);
     lock.lock();
   }
   const std::string own = link_.setting("broker");
@@ -121,17 +148,11 @@ void KnownBrokers::mark_unresponsive(const std::string& broker, const std::strin
   }
 }
 
-Result<> KnownBrokers::forget(const std::string& broker) {
-  const std::scoped_lock lock(mutex_);
-  const auto known = known_.find(broker);
-  if (known == known_.end()) {
-    return Error{Errc::kNotFound, fmt::format("there is no broker {}", broker)};
+void KnownBrokers::learn(const ops::Rosters& rosters) {
+  if (const auto own = rosters.find(link_.setting("cluster")); own != rosters.end()) {
+    const std::scoped_lock lock(mutex_);
+    learnt_ = own->second;
   }
-  if (known->second.registered) {
-    return Error{Errc::kConflict, fmt::format("{} is registered at the name server", broker)};
-  }
-  known_.erase(known);
-  return ok();
 }
 
 ops::Result<proto::Command> UserTransport::call(const ops::Broker& broker, proto::Command request) {

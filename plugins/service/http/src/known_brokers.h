@@ -1,10 +1,10 @@
-// The broker groups of this broker's cluster. Name servers forget a group the moment it is gone; it is
-// remembered here, so that its share of each figure is shown as missing and not as zero.
+// The broker groups of this broker's cluster. One that is gone stays here while the nodes' rosters
+// have it, so that its share of each figure is shown as missing and not as zero.
 #pragma once
 
 #include "broker_link.h"
 
-#include "tenon/ops/cluster.h"
+#include "tenon/ops/roster.h"
 
 #include <chrono>
 #include <condition_variable>
@@ -32,26 +32,28 @@ class KnownBrokers {
 
   /// Asks the name servers, unless they have just failed. If they have never told the cluster, they
   /// stand in the list as a missing broker.
-  std::vector<ops::Broker> list();
+  /// @param user  reads this node's roster; without one, the last reading holds
+  std::vector<ops::Broker> list(const BrokerLink* user = nullptr);
   /// It is not asked for a moment, so that pages do not each wait for it.
   void mark_unresponsive(const std::string& broker, const std::string& reason);
-  /// @return kNotFound, or kConflict while it is registered
-  Result<> forget(const std::string& broker);
+  /// Takes what all nodes remember, since this one may have been down or may be new.
+  void learn(const ops::Rosters& rosters);
 
  private:
   using Clock = std::chrono::steady_clock;
   struct Known {
     ops::Broker broker{};
     bool registered = false;
-    Clock::time_point seen{};
     Clock::time_point silent_until{};
     std::string silence{};
   };
   void refresh();
+  void follow_roster(const BrokerLink& user);
 
   const BrokerLink link_;
   std::mutex mutex_{};
   std::map<std::string, Known> known_{};
+  proto::Roster learnt_{};
   bool told_ = false;      ///< ever
   std::string problem_{};  ///< of the last look
   bool stopping_ = false;

@@ -259,7 +259,10 @@ Result<HttpResponse> Site::run(const Endpoint& endpoint,
   UserTransport transport(broker, known_, versioned);
   std::vector<ops::Broker> brokers{{broker.setting("broker")}};
   if (versioned) {
-    brokers = known_.list();
+    if (endpoint.effect == Effect::kPlanned) {
+      known_.learn(read_all_rosters(broker));
+    }
+    brokers = known_.list(&broker);
   }
   ops::Cluster cluster(transport, std::move(brokers));
   const auto deadline = std::chrono::steady_clock::now() + kCallTime;

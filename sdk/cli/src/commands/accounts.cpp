@@ -51,11 +51,11 @@ using ShowResponse =
     std::function<void(const std::string& broker, const proto::JsonNode& body, Table&, Json&)>;
 
 AccountKeepers keepers_for(const Context& context, const AccountCommand& o) {
-  AccountKeepers keepers{{o.broker, o.broker}};
+  AccountKeepers keepers{{.name = o.broker, .address = o.broker}};
   if (o.broker.empty()) {
     Cluster cluster(connect(context).value(), context.access);
     const std::string name = cluster.choose(o.cluster);
-    keepers = keepers_in(cluster.admin().brokers().value(), name);
+    keepers = cluster.brokers(name).brokers();
   }
   return keepers;
 }

@@ -112,7 +112,7 @@ std::string status_text(const proto::JsonNode& status) {
 std::string status_and_findings_text(const proto::JsonNode& status) {
   const std::string indent(15, ' ');
   std::string findings;
-  for (const Finding& finding : findings_in(status)) {
+  for (const ops::Finding& finding : ops::findings_in(status)) {
     findings += "\nfinding        " + finding_text(finding, indent);
   }
   return role_text(status) + (findings.empty() ? "\nfindings       none" : findings) +

@@ -94,7 +94,8 @@ std::optional<ops::Outcome> carry_out(const Context& context,
     if (failure.code != Errc::kNotLeader) {
       throw sdk::ResultError(to_sdk_error(failure));
     }
-    print_note(escape_controls(fmt::format("broker {} has no master and is left out", name)));
+    print_note(escape_controls(fmt::format(
+        "broker {} {} and is left out", name, failure.unregistered ? "is down" : "has no master")));
   }
   if (consent.dry_run) {
     show_plan(context, brokers, plan);

@@ -100,13 +100,24 @@ int apply_definitions(const Context& context, const DefinitionsCommand& o) {
                                   .delete_users = deletes("users"),
                                   .delete_rights = deletes("rights"),
                                   .delete_attributes = deletes("attributes")};
-  ops::Cluster brokers = cluster.brokers(options.cluster_name);
-  if (brokers.brokers().size() < o.broker_groups) {
-    return failed(context,
-                  fmt::format("only {} of {} broker groups are registered",
-                              brokers.brokers().size(),
-                              o.broker_groups));
+  std::vector<ops::Broker> expected = cluster.brokers(options.cluster_name).brokers();
+  const auto registered =
+      static_cast<std::size_t>(std::ranges::count(expected, false, &ops::Broker::unregistered));
+  if (registered < o.broker_groups) {
+    return failed(
+        context,
+        fmt::format("only {} of {} broker groups are registered", registered, o.broker_groups));
   }
+  if (registered == o.broker_groups) {  // The Helm chart retires a broker group in this way.
+    for (const ops::Broker& broker : expected) {
+      if (broker.unregistered) {
+        print_note(escape_controls(
+            fmt::format("broker {} is down, and --broker-groups leaves it out", broker.name)));
+      }
+    }
+    std::erase_if(expected, [](const ops::Broker& broker) { return broker.unregistered; });
+  }
+  ops::Cluster brokers = cluster.brokers_at(expected);
   ops::Plan plan = must(ops::plan_definitions(brokers, wanted, options));
   warn_of_unset_passwords(wanted, plan);
   if (empty) {

@@ -118,7 +118,7 @@ int change_letters(const Context& context, const DlqCommand& o, ops::LetterState
     change.letters = must(std::move(found));
   }
   const ops::Plan plan = must(ops::plan_dead_letters(brokers, change));
-  must(brokers.demand_all());
+  must(brokers.demand_registered());
   const auto outcome =
       carry_out(context, resends ? o.consent : o.consent.asking_at_a_terminal(), brokers, plan);
   if (!outcome) {

@@ -6,11 +6,8 @@
 #include "report/table.h"
 
 #include "tenon/base/escape.h"
-#include "tenon/base/name_servers.h"
 #include "tenon/ops/drain.h"
 #include "tenon/ops/move.h"
-#include "tenon/proto/codes.h"
-#include "tenon/proto/registration.h"
 
 #include <fmt/format.h>
 
@@ -56,31 +53,18 @@ ops::Cluster cluster_around(Cluster& cluster, const std::string& broker) {
                    ops::some_names(names)));
 }
 
-/// Addresses of the broker group's nodes, from every name server that responds.
-std::set<std::string> nodes_to_drain(BrokerLink& link,
-                                     const Context& context,
-                                     const std::string& broker) {
-  std::set<std::string> nodes;
-  for (const std::string& address :
-       each_name_server(split_name_servers(context.access.namesrv), BrokerLink::kTimeout)) {
-    const auto body = link.body(address,
-                                proto::RequestCode::kGetBrokerClusterInfo,
-                                {{std::string(proto::registration::kNodesOnly), "true"}});
-    const auto info = body ? proto::decode_cluster_info(body.value()) : body.error();
-    if (info && info.value().brokers.contains(broker)) {
-      for (const auto& entry : info.value().brokers.at(broker).addrs) {
-        nodes.insert(entry.second);
-      }
-    }
-  }
-  return nodes;
-}
-
 /// Any member may become the master. One that knows drains says so in its status.
-ops::Result<> check_members_drain(const Context& context, const DrainCommand& o, ops::Plan& plan) {
+ops::Result<> check_members_drain(const Context& context,
+                                  Cluster& cluster,
+                                  const DrainCommand& o,
+                                  ops::Plan& plan) {
   TENON_TRY(auto link, BrokerLink::open(context.access));
   std::set<std::string> old;
-  for (const std::string& node : nodes_to_drain(link, context, o.broker)) {
+  for (const ops::Node& member : cluster.registrations().nodes) {
+    if (member.name != o.broker) {
+      continue;
+    }
+    const std::string& node = member.address;
     const auto status = link.status(node);
     if (!status && status.error().code != Errc::kUnsupported) {
       plan.warnings.push_back(
@@ -260,7 +244,7 @@ int drain_broker(const Context& context, const DrainCommand& o) {
     ops::Plan plan = must(o.undo ? ops::plan_drain_undo(brokers, o.broker)
                                  : ops::plan_drain(brokers, o.broker, o.force));
     if (!o.undo && !plan.steps.empty()) {
-      must(check_members_drain(context, o, plan));
+      must(check_members_drain(context, cluster, o, plan));
     }
     if (!o.undo) {
       must(o.target.empty() ? ops::add_unfinished_move(brokers, o.broker, plan)

@@ -70,7 +70,7 @@ ops::Result<proto::JsonDocument> ask_mirror(const Context& context,
                                             const ops::Request& request) {
   const auto deadline = std::chrono::steady_clock::now() + duration_of(o.wait);
   for (std::string told;;) {
-    auto reply = cluster.brokers(o.cluster).call_json(broker, request);
+    auto reply = cluster.registered_brokers(o.cluster).call_json(broker, request);
     if (reply) {
       return reply;
     }
@@ -99,7 +99,7 @@ MirrorReplies rehearse_mirror_order(const Context& context,
   fields["dryRun"] = "true";
   MirrorReplies replies;
   std::optional<ops::Failure> left_out;
-  const ops::Cluster brokers = cluster.brokers(o.cluster);
+  const ops::Cluster brokers = cluster.registered_brokers(o.cluster);
   MirrorCommand asked = o;
   // The others need not wait for one without a master.
   asked.wait = o.force && brokers.brokers().size() > 1 ? "0s" : o.wait;
@@ -207,7 +207,8 @@ std::string stopped_mirror_topics(const Context& context,
                                   const MirrorCommand& o,
                                   Cluster& cluster) {
   std::string names;
-  for (const ops::Cluster all = cluster.brokers(o.cluster); const auto& broker : all.brokers()) {
+  for (const ops::Cluster all = cluster.registered_brokers(o.cluster);
+       const auto& broker : all.brokers()) {
     const auto status =
         must(ask_mirror(context, o, cluster, broker.name, {proto::MirrorCode::kStatus}));
     for_each_element(status.root()["topics"], [&](proto::JsonNode row) {
@@ -228,7 +229,8 @@ int change_mirror(const Context& context, MirrorCommand o) {
                         {"groups", fmt::to_string(fmt::join(o.groups, ","))},
                         {"force", o.force ? "true" : "false"},
                         {"quietMs", std::to_string(duration_of(o.quiet).count())}};
-  for (const ops::Cluster all = cluster.brokers(o.cluster); const auto& broker : all.brokers()) {
+  for (const ops::Cluster all = cluster.registered_brokers(o.cluster);
+       const auto& broker : all.brokers()) {
     fields["brokers"] += broker.name + ',';
   }
   if (o.verb == "restart") {
@@ -275,7 +277,7 @@ int change_mirror(const Context& context, MirrorCommand o) {
   for (const char* key : {"given_up", "notes"}) {
     std::ranges::move(mirror_notes(replies, key), std::back_inserter(plan.warnings));
   }
-  ops::Cluster brokers = cluster.brokers(o.cluster);
+  ops::Cluster brokers = cluster.registered_brokers(o.cluster);
   if (carry_out(context, o.consent.asking_at_a_terminal(), brokers, plan)) {
     std::erase_if(replies, [&done](const auto& entry) { return done.contains(entry.first); });
     for (const MirrorReplies* part : {&done, &replies}) {
@@ -349,7 +351,7 @@ int show_mirror_status(const Context& context, const MirrorCommand& o) {
     }
   }
   std::string copied;
-  for (const ops::Cluster ours = cluster.brokers(cluster.choose(o.cluster));
+  for (const ops::Cluster ours = cluster.registered_brokers(cluster.choose(o.cluster));
        const auto& broker : ours.brokers()) {
     if (!all.contains(broker.name) || all.at(broker.name).root()["active"].boolean() == true) {
       uncopied.erase(broker.name);

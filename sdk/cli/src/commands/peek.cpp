@@ -1,4 +1,5 @@
 // tenon peek
+#include "commands/changes.h"
 #include "commands/messages.h"
 #include "remote/cluster.h"
 
@@ -37,7 +38,7 @@ struct PeekCommand {
 std::vector<ops::QueueRange> queues_to_peek(ops::Cluster& brokers, const PeekCommand& o) {
   const bool known = brokers.narrow(o.broker).has_value();
   auto ranges = known ? must(ops::find_queues(brokers, o.topic)) : std::vector<ops::QueueRange>();
-  must(brokers.demand_all());
+  must(brokers.demand_registered());
   std::erase_if(ranges,
                 [&o](const ops::QueueRange& r) { return r.queue != o.queue.value_or(r.queue); });
   if (ranges.empty() && (o.queue || !o.broker.empty())) {
@@ -65,6 +66,9 @@ class Peeker {
     ops::Cluster brokers = cluster_.brokers_of_topic(o_.topic);
     std::vector<ops::QueueRange> ranges = queues_to_peek(brokers, o_);
     const bool begun = !positions_.empty();
+    if (brokers.missing().size() != std::exchange(missing_, brokers.missing().size())) {
+      report_missing(context_, brokers);
+    }
     for (ops::QueueRange& range : ranges) {
       const auto [position, added] = positions_.try_emplace({range.broker, range.queue});
       if (added && !begun) {
@@ -124,6 +128,7 @@ class Peeker {
   const Context& context_;
   const PeekCommand& o_;
   Cluster cluster_;
+  std::size_t missing_ = 0;
   const std::int64_t since_ms_;
   const std::uint64_t count_;
   std::uint64_t shown_ = 0;

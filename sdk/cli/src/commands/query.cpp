@@ -52,6 +52,12 @@ Findings locate(Cluster& cluster, const QueryCommand& o, const std::string& key)
   const auto trace = ops::trace_messages(
       brokers,
       {.key = key, .topic = o.topic, .max = static_cast<std::size_t>(o.max), .groups_max = 0});
+  for (const ops::Broker& broker : brokers.brokers()) {
+    if (broker.unregistered) {
+      print_note(
+          escape_controls(fmt::format("broker {} is down and is not searched", broker.name)));
+    }
+  }
   Findings found;
   for (const ops::Timeline& one : trace ? trace.value().timelines : std::vector<ops::Timeline>()) {
     found.emplace_back(one.message, one.status.state == "stored" ? "" : one.status.state);

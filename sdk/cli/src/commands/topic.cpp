@@ -130,9 +130,10 @@ int show_topic(const Context& context, const TopicOptions& o) {
   Cluster cluster(connect(context).value(), context.access);
   ops::Cluster brokers = cluster.brokers_of_topic(o.name);
   const TopicSummary summary = summarize_topic(brokers, o.name);
-  must(brokers.demand_all());
+  must(brokers.demand_registered());
   if (context.json) {
-    return summary_json(o.name, summary);
+    summary_json(o.name, summary);
+    return report_missing(context, brokers);
   }
   Table queues(
       {"BROKER", ">QUEUE", ">MIN OFFSET", ">MAX OFFSET", ">MESSAGES", ">SIZE", "LAST STORED"});
@@ -150,7 +151,7 @@ int show_topic(const Context& context, const TopicOptions& o) {
     groups.add(group, lag);
   }
   const QueueSummary total = total_of(summary);
-  return print_line(
+  print_line(
       fmt::format("topic {}: {}, {}{}\n\n{}{}\n\n{}",
                   o.name,
                   ops::counted(total.messages(), "message"),
@@ -159,6 +160,7 @@ int show_topic(const Context& context, const TopicOptions& o) {
                   retention_text(o.name, summary.retentions),
                   queues.text(),
                   summary.group_lags.empty() ? "no consumer group reads it" : groups.text()));
+  return report_missing(context, brokers);
 }
 
 std::string addresses_of(const sdk::RouteInfo& route, const std::string& broker) {

@@ -77,7 +77,7 @@ int recall_waiting(const Context& context, const WaitingCommand& o) {
   ops::Cluster brokers = cluster.brokers();
   must(brokers.narrow(o.broker));
   const ops::Plan plan = must(ops::plan_recall(brokers, o.key, o.query.topic));
-  must(brokers.demand_all());
+  must(brokers.demand_registered());
   const auto outcome = carry_out(context, o.consent.asking_at_a_terminal(), brokers, plan);
   if (!outcome) {
     return kExitOk;

@@ -16,8 +16,14 @@ constexpr std::chrono::milliseconds kAccountCallTimeout{30'000};
 
 Result<proto::JsonDocument> ask_keeper(BrokerLink& link,
                                        const Access& access,
-                                       const std::string& address,
+                                       const ops::Broker& keeper,
                                        const AccountRequest& request) {
+  if (keeper.unregistered) {
+    return Error{Errc::kNotReady,
+                 "it is down and was not reached; repeat the command when it is back, or see tenon "
+                 "cluster forget"};
+  }
+  const std::string& address = keeper.address;
   if (address.empty()) {
     return Error{Errc::kNotReady, "it has no master; repeat the command when it has one"};
   }
@@ -40,23 +46,13 @@ Result<proto::JsonDocument> ask_keeper(BrokerLink& link,
 
 }  // namespace
 
-AccountKeepers keepers_in(const std::vector<sdk::BrokerInfo>& brokers, const std::string& cluster) {
-  AccountKeepers keepers;
-  for (const sdk::BrokerInfo& broker : brokers) {
-    if (broker.cluster == cluster) {
-      keepers[broker.name] = broker.addresses.contains(0) ? broker.addresses.at(0) : "";
-    }
-  }
-  return keepers;
-}
-
 std::vector<AccountResponse> ask_keepers(BrokerLink& link,
                                          const Access& access,
                                          const AccountKeepers& keepers,
                                          const AccountRequest& request) {
   std::vector<AccountResponse> responses;
-  for (const auto& [name, address] : keepers) {
-    responses.push_back({name, ask_keeper(link, access, address, request)});
+  for (const ops::Broker& keeper : keepers) {
+    responses.push_back({keeper.name, ask_keeper(link, access, keeper, request)});
   }
   return responses;
 }

@@ -4,21 +4,17 @@
 #include "remote/link.h"
 
 #include "tenon/base/result.h"
+#include "tenon/ops/cluster.h"
 #include "tenon/proto/bodies.h"
 #include "tenon/proto/json.h"
-#include "tenon/sdk/admin.h"
 
 #include <cstdint>
-#include <map>
 #include <string>
 #include <vector>
 
 namespace tenon::app {
 
-/// Name of a broker group → the address to ask, which is empty if the group has no master.
-using AccountKeepers = std::map<std::string, std::string>;
-
-AccountKeepers keepers_in(const std::vector<sdk::BrokerInfo>& brokers, const std::string& cluster);
+using AccountKeepers = std::vector<ops::Broker>;
 
 struct AccountRequest {
   std::int32_t code = 0;

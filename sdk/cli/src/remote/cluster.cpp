@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <chrono>
 #include <set>
 #include <vector>
@@ -37,6 +38,12 @@ sdk::Errc sdk_code_of(const ops::Failure& failure) {
 }  // namespace
 
 sdk::Error to_sdk_error(const ops::Failure& failure) {
+  if (failure.unregistered) {
+    return {.code = make_error_code(sdk::Errc::kBrokerNotExist),
+            .remark = fmt::format("broker {0} is down or not registered; if you have retired it, "
+                                  "run tenon cluster forget {0}",
+                                  failure.broker)};
+  }
   if (failure.code == Errc::kNotLeader) {
     return {.code = make_error_code(sdk::Errc::kBrokerNotExist),
             .remark = fmt::format("broker {} has no master at the moment; see tenon cluster status",
@@ -84,16 +91,75 @@ std::optional<sdk::RouteInfo> Cluster::find_route(const std::string& topic) {
   return std::move(route).value();
 }
 
-ops::Cluster Cluster::brokers(const std::string& cluster) {
+ops::CallNode Cluster::node_caller() {
+  return [this](const ops::Node& node, const ops::Request& request) -> ops::Result<proto::Command> {
+    TENON_TRY(auto response,
+              link_.exchange(
+                  node.address, request.code, request.fields, request.body, BrokerLink::kTimeout));
+    return response;
+  };
+}
+
+ops::Registrations Cluster::registrations(const std::string& cluster) {
+  return ops::read_registrations(node_caller(), split_name_servers(access_.namesrv), cluster);
+}
+
+ops::Cluster Cluster::registered_brokers(const std::string& cluster) {
   return among(admin_.brokers().value(), cluster);
 }
 
+ops::Cluster Cluster::brokers(const std::string& cluster) {
+  const auto all = admin_.brokers().value();
+  return with_absent(among(all, cluster), all);
+}
+
 ops::Cluster Cluster::brokers_of_topic(const std::string& topic, const std::string& cluster) {
-  ops::Cluster found = among(admin_.route(topic).value().brokers, cluster);
+  const auto route = admin_.route(topic);
+  if (!route && route.error().is(sdk::Errc::kNotFound)) {
+    for (const ops::Cluster all = brokers(cluster); const ops::Broker& broker : all.brokers()) {
+      if (broker.unregistered) {
+        fail(sdk::Errc::kNotFound,
+             fmt::format(
+                 "topic {} does not exist, unless on {}, which is down", topic, broker.name));
+      }
+    }
+  }
+  const ops::Cluster found = among(route.value().brokers, cluster);
   if (found.brokers().empty() && !cluster.empty()) {
     fail(sdk::Errc::kNotFound, fmt::format("cluster {} has no topic {}", choose(cluster), topic));
   }
-  return found;
+  return with_absent(found, admin_.brokers().value());
+}
+
+ops::Cluster Cluster::with_absent(const ops::Cluster& present,
+                                  const std::vector<sdk::BrokerInfo>& all) {
+  constexpr std::chrono::seconds kRostersKept{5};
+  std::vector<ops::Broker> chosen = present.brokers();
+  const auto is_chosen = [&chosen](const std::string& name) {
+    return std::ranges::count(chosen, name, &ops::Broker::name) > 0;
+  };
+  std::set<std::string> clusters;
+  std::vector<ops::Node> nodes;
+  for (const sdk::BrokerInfo& broker : all) {
+    if (is_chosen(broker.name)) {
+      clusters.insert(broker.cluster);
+    }
+    for (const auto& [id, address] : broker.addresses) {
+      nodes.push_back({broker.cluster, broker.name, id, address});
+    }
+  }
+  std::erase_if(nodes, [&](const ops::Node& node) { return !clusters.contains(node.cluster); });
+  if (nodes != asked_nodes_ || std::chrono::steady_clock::now() >= ask_again_at_) {
+    absent_ = ops::absent_groups(ops::read_rosters(node_caller(), nodes), nodes);
+    asked_nodes_ = nodes;
+    ask_again_at_ = std::chrono::steady_clock::now() + kRostersKept;
+  }
+  for (const ops::Node& group : absent_) {
+    if (!is_chosen(group.name)) {
+      chosen.push_back({group.name, "", std::string(ops::kUnregistered), true});
+    }
+  }
+  return {*this, std::move(chosen)};
 }
 
 ops::Cluster Cluster::among(const std::vector<sdk::BrokerInfo>& brokers,

@@ -7,8 +7,10 @@
 #include "remote/link.h"
 
 #include "tenon/ops/cluster.h"
+#include "tenon/ops/roster.h"
 #include "tenon/sdk/admin.h"
 
+#include <chrono>
 #include <optional>
 #include <string>
 #include <utility>
@@ -36,7 +38,7 @@ T must(ops::Result<T> result) {
 
 /// Every call blocks. Those that return no Result throw sdk::ResultError, which main() reports.
 /// Thread: one; as a Transport, any.
-class Cluster final : private ops::Transport {
+class Cluster final : public ops::Transport {
  public:
   Cluster(sdk::Client client, const Access& access);
 
@@ -48,12 +50,17 @@ class Cluster final : private ops::Transport {
   std::optional<sdk::RouteInfo> find_route(const std::string& topic);
 
   // The results must not outlive this object.
+  ops::CallNode node_caller();
+  ops::Registrations registrations(const std::string& cluster = {});
   /// @param cluster  empty: of all clusters
+  ops::Cluster registered_brokers(const std::string& cluster = {});
+  // These two add the broker groups that are down, each of which may have the topic.
   ops::Cluster brokers(const std::string& cluster = {});
   ops::Cluster brokers_of_topic(const std::string& topic, const std::string& cluster = {});
   ops::Cluster brokers_at(std::vector<ops::Broker> masters) { return {*this, std::move(masters)}; }
 
  private:
+  ops::Cluster with_absent(const ops::Cluster& present, const std::vector<sdk::BrokerInfo>& all);
   ops::Cluster among(const std::vector<sdk::BrokerInfo>& brokers, const std::string& cluster);
   ops::Result<proto::Command> call(const ops::Broker& broker, proto::Command request) override;
   ops::Result<std::optional<proto::TopicRoute>> route(const std::string& topic) override;
@@ -63,6 +70,10 @@ class Cluster final : private ops::Transport {
   sdk::Client client_;
   sdk::Admin admin_;
   BrokerLink link_;
+  // Commands that poll do not ask every node each time.
+  std::vector<ops::Node> asked_nodes_{};
+  std::vector<ops::Node> absent_{};
+  std::chrono::steady_clock::time_point ask_again_at_{};
 };
 
 }  // namespace tenon::app

@@ -33,8 +33,10 @@ struct Backlog {
     kUnknown,    ///< a broker group that is missing may know of a consumer group that needs them
     kClosed,     ///< not consumed, in a queue beyond the readable ones
     kMoving,     ///< withdrawn, and not confirmed by their target
+    kLmq,        ///< not committed in LMQs other than those of lite topics
+    kBroadcast,  ///< each member keeps its own offsets, so any of them may be needed
   };
-  static constexpr std::array<std::string_view, 15> kNames{"lag",
+  static constexpr std::array<std::string_view, 17> kNames{"lag",
                                                            "in-flight",
                                                            "retries",
                                                            "lite",
@@ -48,7 +50,9 @@ struct Backlog {
                                                            "archived",
                                                            "unknown",
                                                            "closed",
-                                                           "moving"};
+                                                           "moving",
+                                                           "lmq",
+                                                           "broadcast"};
 
   Kind kind = Kind::kLag;
   std::int64_t messages = 0;

@@ -30,6 +30,7 @@ struct Failure : Error {
   std::string broker{};
   std::int32_t response = -1;  ///< -1 = it did not respond
   proto::RemarkKind remark_kind = proto::RemarkKind::kOther;
+  bool unregistered = false;  ///< as in Broker
 };
 
 template <class T = void>
@@ -44,6 +45,7 @@ struct Broker {
   bool unregistered = false;  ///< it is absent because the name servers have dropped it
 };
 inline constexpr std::string_view kNoMaster = "it has no master";
+inline constexpr std::string_view kUnregistered = "it is no longer registered at the name server";
 
 /// Reaches the servers with the rights of one user. Thread: any.
 class Transport {
@@ -108,6 +110,8 @@ class Cluster {
   const std::map<std::string, Failure>& missing() const noexcept { return missing_; }
   /// For a job that must have all of them. @return why the first is missing
   Result<> demand_all() const;
+  /// The same for a job that must go on while a whole broker group is down.
+  Result<> demand_registered() const;
   /// kNotFound, unless a missing broker may have it.
   Failure not_found(std::string detail) const;
 

@@ -78,6 +78,9 @@ Result<std::optional<std::map<std::string, UserDefinition>>> read_users(const Cl
                                                                         const std::string& broker);
 /// "user shop is missing on broker-b". Brokers do not tell passwords.
 std::vector<std::string> differences_between(const BrokerDefinitions& brokers);
+/// Gives each broker group the topics and consumer groups of the others that it would create alike on
+/// their first use, so that they are no difference.
+Result<> assume_automatic_creation(const Cluster& cluster, BrokerDefinitions& brokers);
 
 struct ApplyOptions {
   std::string cluster_name{};
