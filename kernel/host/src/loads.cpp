@@ -1,6 +1,7 @@
 #include "tenon/host/loads.h"
 
 #include "tenon/base/result.h"
+#include "tenon/proto/remark_kind.h"
 
 #include <optional>
 #include <vector>
@@ -17,7 +18,6 @@ struct Load {
 namespace {
 
 constexpr std::size_t kParkedReadsMax = 20'000;
-constexpr std::string_view kLoadOverdue = "the data is still being loaded; try again";
 constexpr std::string_view kLoadsClosed = "the broker is stopping";
 
 thread_local LoadPtr named_load;
@@ -67,7 +67,7 @@ void Loads::expire() {
   }
   lock.unlock();
   for (const Wake& wake : overdue) {
-    wake(read_failure(kLoadOverdue));
+    wake(read_failure(proto::kStillLoadingText));
   }
 }
 
@@ -101,8 +101,9 @@ std::string Loads::wait(Load& load, Time deadline) {
   std::unique_lock lock(load.owner.mutex_);
   load.owner.ended_.wait_until(lock, deadline, [&load] { return load.failure.has_value(); });
   const bool in_time = std::chrono::steady_clock::now() < deadline;
-  return load.failure && (in_time || !load.failure->empty()) ? *load.failure
-                                                             : read_failure(kLoadOverdue);
+  return load.failure && (in_time || !load.failure->empty())
+             ? *load.failure
+             : read_failure(proto::kStillLoadingText);
 }
 
 ReadScope::ReadScope(Parks who) noexcept

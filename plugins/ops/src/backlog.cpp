@@ -343,7 +343,7 @@ Result<ClosedQueues> closed_queues(const Cluster& cluster,
       broker, {proto::RequestCode::kGetSummary, {{"part", "closed"}, {"topic", topic}}});
   if (told.has_error()) {
     const bool older = told.error().code == Errc::kUnsupported ||
-                       told.error().detail.find("part must be") != std::string::npos;
+                       told.error().remark_kind == proto::RemarkKind::kUnknownPart;
     return older ? write_only_queues(cluster, broker, topic) : told.error();
   }
   ClosedQueues closed;

@@ -43,9 +43,9 @@ Request check_request(StepChecks checks) {
 
 /// Access control that does not know a request denies it, whatever it would say to the change.
 bool is_check_unknown(const Failure& failure) {
-  return failure.code == Errc::kDenied ? !failure.detail.starts_with("Need admin permission") ||
-                                             failure.detail.ends_with("; the code is unknown")
-                                       : failure.code == Errc::kUnsupported;
+  return failure.code == Errc::kDenied
+             ? failure.remark_kind != proto::RemarkKind::kAdminRightLacking
+             : failure.code == Errc::kUnsupported;
 }
 
 /// A broker rejects a list as a whole. The shortest start that it rejects ends with the culprit.

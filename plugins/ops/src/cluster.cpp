@@ -38,13 +38,14 @@ Errc errc_of(std::int32_t response) {
 }  // namespace
 
 bool is_denial(const proto::Command& response) {
-  return response.code != 0 && proto::denial_reason(response.remark).has_value();
+  return proto::denies(proto::cause_of(response));
 }
 
 Failure failure_of(const proto::Command& response, std::string broker) {
   Error error{errc_of(response.code), std::string(proto::without_faq_link(response.remark))};
-  if (const auto reason = proto::denial_reason(response.remark)) {
-    error = {Errc::kDenied, std::string(*reason)};
+  if (is_denial(response)) {
+    error = {Errc::kDenied,
+             std::string(proto::denial_reason(response.remark).value_or(error.detail))};
   } else if (const auto cause = response.field("cause")) {
     // RocketMQ has one code for every rejected command about users; tenon.auth.acl adds this field.
     error.code = cause == "invalid"     ? Errc::kInvalid
@@ -54,7 +55,7 @@ Failure failure_of(const proto::Command& response, std::string broker) {
     error.detail = fmt::format("response code {}", response.code);
   }
   Failure failure(std::move(error), std::move(broker), response.code);
-  failure.remark_kind = proto::remark_kind(response.remark);
+  failure.remark_kind = proto::cause_of(response);
   return failure;
 }
 

@@ -72,9 +72,7 @@ BrokerDefinitions lasting_definitions(BrokerDefinitions brokers) {
 
 /// RocketMQ 5 without a store for rights. To a list of users it then responds without a reason.
 bool keeps_no_rights(const Result<proto::Command>& listed) {
-  return listed.has_error() && listed.error().detail.starts_with(
-                                   "java.lang.IllegalStateException: The "
-                                   "authorizationMetadataProvider is not configured");
+  return listed.has_error() && listed.error().remark_kind == proto::RemarkKind::kNoRightsStore;
 }
 
 GroupChange group_definition(const proto::SubscriptionGroupConfig& c) {

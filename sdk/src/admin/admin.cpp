@@ -13,6 +13,7 @@
 #include "tenon/proto/batch_positions.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/remark_kind.h"
 #include "tenon/proto/seek.h"
 
 #include <algorithm>
@@ -140,6 +141,9 @@ Result<std::vector<MessageView>> query(ClientCore& client, const KeyQuery& q) {
     if (answer->code != proto::ResponseCode::kSuccess &&
         answer->code != proto::ResponseCode::kQueryNotFound) {
       failure = from_answer(answer->code, answer->remark, b.name);
+      if (proto::cause_of(*answer) == proto::RemarkKind::kStillLoading) {
+        failure.error().code = make_error_code(Errc::kTimeout);
+      }
       unfinished = answer->code == proto::ResponseCode::kSystemError ? failure : unfinished;
       continue;
     }

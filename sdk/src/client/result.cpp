@@ -111,8 +111,7 @@ Error from_answer(std::int32_t code, std::string_view remark, std::string_view b
 
 bool is_access_denied(const Error& error) noexcept {
   return error.response == proto::ResponseCode::kNoPermission ||
-         (error.response > 0 &&
-          proto::remark_kind(error.remark) == proto::RemarkKind::kAccessDenied);
+         (error.response > 0 && proto::denies(proto::remark_kind(error.remark)));
 }
 
 Error from_base(const tenon::Error& e, Errc code) {

@@ -20,7 +20,7 @@ constexpr std::uint64_t kSlowRequestNs = 1'000'000;
 /// Code 1 is also how brokers say that they are busy, and how access control rejects.
 bool is_about_all_sends(std::string_view remark) noexcept {
   const proto::RemarkKind kind = proto::remark_kind(remark);
-  return kind == proto::RemarkKind::kOverloaded || kind == proto::RemarkKind::kAccessDenied;
+  return kind == proto::RemarkKind::kOverloaded || proto::denies(kind);
 }
 
 /// Whether the broker may take a part of a batch that has ended so.

@@ -148,7 +148,8 @@ def blocking(ctx):
     rounds, pop = [rig.start_reads() for _ in range(3)], popper.start(poll=POLL)
     burial = burier.client.start(DEAD_LETTER, {**burier.names, "queueId": 0, "offset": 0, "extraInfo": handle})
     rig.await_misses(3 * 8 + 2)
-    assert "still being loaded" in Consumer(rig.broker, "Peeker", "Slow").ask(code=PEEK).remark
+    peeked = Consumer(rig.broker, "Peeker", "Slow").ask(code=PEEK)
+    assert "still being loaded" in peeked.remark and peeked.ext["errorCause"] == "still_loading", peeked
     rig.others_go_on()
     assert not rig.web.scrape().all("tenon_consumer_lag_seconds", consumer_group="Reset")
     rig.web.until("the console lists consumer groups", "groups/list", lambda body: "Reset" in str(body))

@@ -26,7 +26,7 @@ Result<std::shared_ptr<net::TlsClient>> peer_tls(const PeerConfig& config) {
 bool is_denial(const proto::Command& response) {
   return response.code == proto::ResponseCode::kNoPermission ||
          (response.code == proto::ResponseCode::kSystemError &&
-          proto::remark_kind(response.remark) == proto::RemarkKind::kAccessDenied);
+          proto::denies(proto::cause_of(response)));
 }
 
 PeerClient::PeerClient(const PeerConfig& config,

@@ -5,6 +5,7 @@
 
 #include "tenon/base/endian.h"
 #include "tenon/proto/default_members.h"
+#include "tenon/proto/remark_kind.h"
 
 #include <fmt/format.h>
 
@@ -25,7 +26,12 @@ void write_reply(std::string& out, const proto::CommandView& request, const Repl
   for (const auto& [key, value] : reply.owned_fields) {
     writer.field(key, std::string_view(value));
   }
-  if (reply.empty_fields && reply.fields.empty() && reply.owned_fields.empty()) {
+  // Plug-ins reject with a text alone. The broker names the cause, so clients need not know its wording.
+  const std::string_view cause =
+      reply.code == 0 ? "" : proto::cause_name(proto::remark_kind(reply.remark));
+  if (!cause.empty()) {
+    writer.field(proto::kCauseField, cause);
+  } else if (reply.empty_fields && reply.fields.empty() && reply.owned_fields.empty()) {
     writer.empty_fields();
   }
   const auto complete = proto::with_default_members(request, reply.body);

@@ -5,6 +5,7 @@
 #include "tenon/feature/dispatch.h"
 #include "tenon/ops/changes.h"
 #include "tenon/proto/bodies_admin.h"
+#include "tenon/proto/remark_kind.h"
 #include "tenon/proto/topics.h"
 
 #include <fmt/format.h>
@@ -72,7 +73,7 @@ Result<> Mirror::check_groups(Effect& effect) {
   for (std::size_t i = 0; i < responses.size(); ++i) {
     const proto::Command& response = responses[i];
     const std::string_view name = requests[i].field("consumerGroup").value_or("");
-    if (response.code != 0 && !response.remark.starts_with("no consumer for this group")) {
+    if (response.code != 0 && proto::cause_of(response) != proto::RemarkKind::kNoConsumers) {
       const Error why = refusal_in(response);
       if (why.code == Errc::kBusy) {
         return why;

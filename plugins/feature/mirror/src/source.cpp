@@ -6,6 +6,7 @@
 #include "tenon/base/log.h"
 #include "tenon/base/name_servers.h"
 #include "tenon/ops/changes.h"
+#include "tenon/proto/remark_kind.h"
 #include "tenon/proto/seek.h"
 #include "tenon/proto/sign.h"
 
@@ -152,7 +153,7 @@ Source::Response Source::ask_name_servers(const proto::Command& request) {
       TENON_TRY(handle_events(kEventTimeout));
     }
     Response& got = **response;
-    if (got && !got.value().remark.starts_with(kNameServerNotReady)) {
+    if (got && proto::cause_of(got.value()) != proto::RemarkKind::kNameServerNotReady) {
       responsive_ = all[name_server_ % all.size()];
       return std::move(got);
     }

@@ -6,6 +6,7 @@
 #include "tenon/feature/put.h"
 #include "tenon/plugin/views.hpp"
 #include "tenon/proto/properties.h"
+#include "tenon/proto/remark_kind.h"
 #include "tenon/proto/topics.h"
 #include "tenon/record/queue_start.h"
 
@@ -26,7 +27,7 @@ std::uint32_t queue_of(const Place& place) noexcept {
 
 Outcome read_failure(const Place& place, const ReadResult& read) {
   const bool slow = read.status == TENON_BUSY;
-  const std::string reason = slow ? "the data is still being loaded; try again" : read.reason;
+  const std::string reason = slow ? std::string(proto::kStillLoadingText) : read.reason;
   Outcome outcome =
       Outcome::refusal(slow ? proto::ResponseCode::kSystemBusy : proto::ResponseCode::kSystemError,
                        fmt::format("queue {} of the topic {} cannot be read at offset {}{}{}",

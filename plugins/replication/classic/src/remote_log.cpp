@@ -80,7 +80,7 @@ void RemoteLog::throw_rejected(std::int32_t code, const Response& response) cons
 Range RemoteLog::range() {
   const Response response = call(kRuntimeInfo);
   if (response.code != 0) {
-    if (proto::remark_kind(response.remark) == proto::RemarkKind::kAccessDenied) {
+    if (proto::denies(proto::remark_kind(response.remark))) {
       access_ = MasterAccess::kDenies;
     }
     throw_rejected(kRuntimeInfo, response);

@@ -2,15 +2,12 @@
 
 #include "tenon/base/text.h"
 #include "tenon/proto/codes.h"
+#include "tenon/proto/remark_kind.h"
 
 #include <fmt/format.h>
 
 namespace tenon::service_grpc {
 namespace {
-
-/// Access control refuses with the code of any error, and a remark that begins so. Not
-/// proto::denial_reason(), which also matches inside a remark, where a client's text may be quoted.
-constexpr std::string_view kAccessRefusal = "org.apache.rocketmq.acl.common.AclException: ";
 
 pb::Code code_of(std::int32_t remoting_code) {
   using Code = proto::ResponseCode;
@@ -68,8 +65,8 @@ Status status_of(std::int32_t code, std::string_view remark) {
   if (code == proto::ResponseCode::kSuccess) {
     return {};
   }
-  if (remark.starts_with(kAccessRefusal)) {
-    return {pb::UNAUTHORIZED, std::string(remark.substr(kAccessRefusal.size()))};
+  if (const auto reason = proto::denial_reason(remark)) {
+    return {pb::UNAUTHORIZED, std::string(*reason)};
   }
   return {code_of(code),
           remark.empty() ? fmt::format("the broker responded with code {}", code)

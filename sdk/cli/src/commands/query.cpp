@@ -75,8 +75,7 @@ sdk::Result<std::vector<sdk::MessageView>> stored_with_key(Cluster& cluster,
   const auto deadline = std::chrono::steady_clock::now() + duration_of(o.search_for);
   for (bool first = true;; first = false) {
     auto stored = cluster.admin().messages_by_key(o.topic, o.key, o.max, since, until);
-    if (stored || stored.error().is(sdk::Errc::kNotFound) ||  // whose text has the key
-        stored.error().remark.find("still being loaded") == std::string::npos) {
+    if (stored || !stored.error().is(sdk::Errc::kTimeout) || stored.error().response < 0) {
       return stored;
     }
     if (std::chrono::steady_clock::now() >= deadline) {

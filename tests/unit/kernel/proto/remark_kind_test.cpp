@@ -1,5 +1,7 @@
 #include "tenon/proto/remark_kind.h"
 
+#include "tenon/proto/command.h"
+
 #include <doctest/doctest.h>
 
 #include <string>
@@ -21,6 +23,25 @@ TEST_SUITE("proto/remark_kind") {
     CHECK(remark_kind("recall failed, topic not match") == RemarkKind::kOther);
     CHECK(remark_kind("the topic busy takes no batches") == RemarkKind::kOther);
     CHECK(remark_kind("") == RemarkKind::kOther);
+  }
+
+  TEST_CASE("the field names the cause whatever the wording; without it the remark does") {
+    const std::pair<const char*, RemarkKind> released[] = {
+        {"the transaction was rolled back or given up before", RemarkKind::kRolledBack},
+        {"no consumer for this group, G", RemarkKind::kNoConsumers},
+        {"part must be broker, topics, groups or clients", RemarkKind::kUnknownPart},
+        {"the storage cannot read: the data is still being loaded; try again",
+         RemarkKind::kStillLoading},
+        {"a.AclException: Need admin permission for request code=17",
+         RemarkKind::kAdminRightLacking},
+        {"a.AclException: Need admin permission; the code is unknown", RemarkKind::kAccessDenied}};
+    for (const auto& [remark, kind] : released) {
+      Command old{.code = 1, .remark = remark};
+      CHECK(cause_of(old) == kind);
+      CHECK(cause_of(old.set(kCauseField, "of_a_later_version")) == kind);
+      Command reworded{.code = 1, .remark = "other words"};
+      CHECK(cause_of(reworded.set(kCauseField, cause_name(kind))) == kind);
+    }
   }
 
   TEST_CASE("a name in a known remark does not change its kind") {
