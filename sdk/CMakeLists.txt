@@ -55,6 +55,7 @@ tenon_library(sdk_static LAYER 4
     src/message/message_text.cpp
     src/message/message_view.cpp
     src/message/validate.cpp
+    src/producer/commits.cpp
     src/producer/latency_faults.cpp
     src/producer/producer.cpp
     src/producer/producer_core.cpp
@@ -70,6 +71,7 @@ tenon_library(sdk_static LAYER 4
     src/producer/transaction.cpp
     src/producer/transaction_core.cpp
     src/client/client_heartbeat.cpp
+    src/client/client_probes.cpp
     src/client/failover.cpp
     src/producer/send_failover.cpp
     src/producer/auto_batch.cpp

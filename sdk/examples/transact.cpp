@@ -91,7 +91,10 @@ int main() {
                    .value();
   if (auto late = other.send({.topic = "Payments", .body = "paid late", .keys = {"o-19"}}); !late) {
     std::fprintf(stderr, "%s\n", late.error().text().c_str());
-    return 1;
+    // 604: it was rolled back. A commit that is only not confirmed is left to a check-back.
+    if (late.error().response == 604 || !late.error().outcome_unknown) {
+      return 1;
+    }
   }
 
   std::mutex mutex;

@@ -34,7 +34,7 @@ constexpr std::chrono::milliseconds kUrlFirst{10'000};
 constexpr std::chrono::milliseconds kUrlPeriod{120'000};
 constexpr std::chrono::milliseconds kSwitchAfterMax{60'000};
 constexpr std::chrono::milliseconds kOldMasterGrace{1'000};
-constexpr std::chrono::milliseconds kProbeAfterClose{1'000};
+constexpr std::chrono::milliseconds kProbeLostEvery{2'000};
 constexpr std::size_t kAwaitedCallsMax = 256;
 constexpr const char* kInnerGroup = "CLIENT_INNER_PRODUCER";
 
@@ -225,6 +225,9 @@ Result<void> ClientCore::start(const CoreDeps& deps) {
     net::RpcClientOptions rpc;
     rpc.connect_timeout = options_.connect_timeout;
     rpc.connections_per_address = options_.connections_per_broker;
+    rpc.on_connection = [this](const std::string& address, const tenon::Result<>& state) {
+      on_connection(address, state);
+    };
     if (options_.tls.enabled) {
       auto tls = net::TlsClient::create(tls_of(options_.tls));
       if (tls.has_error()) {
@@ -242,12 +245,14 @@ Result<void> ClientCore::start(const CoreDeps& deps) {
       });
   awaited_calls_ =
       std::make_shared<ListenerPool>(kAwaitedCallsMax, 1, Executor(), ListenerPool::Run(), timers_);
-  routes_ = std::make_unique<Routes>(*calls_,
-                                     std::move(name_servers),
-                                     std::random_device()(),
-                                     options_.api_timeout,
-                                     options_.switch_after,
-                                     [this](const TopicInfoPtr& info) { on_route(info); });
+  routes_ = std::make_unique<Routes>(
+      *calls_,
+      std::move(name_servers),
+      std::random_device()(),
+      options_.api_timeout,
+      options_.switch_after,
+      [this](const TopicInfoPtr& info) { on_route(info); },
+      [this](const std::string& topic) { return failover_->is_recent(topic); });
   failover_ = std::make_unique<Failover>(*routes_, timers_, clock_);
   if (options_.trace.enabled) {
     if (auto r = check_topic(options_.trace.topic); !r) {
@@ -267,12 +272,13 @@ void ClientCore::start_timers() {
     timers_.add(kUrlFirst, [this] { worker_.post([this] { renew_name_servers(); }); }, kUrlPeriod);
   }
   timers_.add(options_.route_refresh, [this] { refresh_routes(); }, options_.route_refresh);
+  timers_.add(kProbeLostEvery, [this] { probe_lost_servers(); }, kProbeLostEvery);
   timers_.add(
       kFirstHeartbeat,
       [this] {
         for (const std::string& address : routes_->clean_addresses()) {
+          events_.forget(address);  // first, so that no probe follows
           rpc_->disconnect(address);
-          events_.forget(address);
         }
         heartbeat();
       },
@@ -494,17 +500,9 @@ proto::HeartbeatData ClientCore::heartbeat_data(bool& has_consumer) {
   return data;
 }
 
-void ClientCore::on_close(const net::ConnectionPtr&, net::CloseReason reason) {
+void ClientCore::on_close(const net::ConnectionPtr&, net::CloseReason) {
   for (const auto& p : producers()) {
     p->on_disconnect();
-  }
-  // Finds out whether the broker is lost. heartbeat_soon() would delay the one for a new master.
-  const bool broken = reason == net::CloseReason::kPeer || reason == net::CloseReason::kIoError;
-  if (broken && !probe_due_.exchange(true)) {
-    timers_.add(kProbeAfterClose, [this] {
-      probe_due_.store(false);
-      heartbeat();
-    });
   }
 }
 

@@ -124,6 +124,10 @@ class ClientCore final : public net::ConnectionHandler {
   Result<void> check_consumer_group(const std::string& group) const;  ///< under mutex_
   Result<std::vector<std::string>> fetch_name_servers();
   void renew_name_servers();
+  void on_connection(const std::string& address, const tenon::Result<>& state);
+  void probe(const std::string& address);
+  bool is_name_server(const std::string& address) const;
+  void probe_lost_servers();
   void on_route(const TopicInfoPtr& info);
   void leave_old_masters(const TopicInfo& info);
   proto::HeartbeatData heartbeat_data(bool& has_consumer);
@@ -179,7 +183,6 @@ class ClientCore final : public net::ConnectionHandler {
   Heartbeat heartbeat_;  ///< guarded by heartbeat_mutex_
   std::atomic<bool> heartbeat_due_{false};
   std::atomic<std::int64_t> heartbeat_soon_ms_{0};  ///< of the last that heartbeat_soon() has sent
-  std::atomic<bool> probe_due_{false};
   std::atomic<bool> rebalance_pending_{false};
   std::atomic<bool> rebalance_again_{false};
   Scheduler timers_;

@@ -6,6 +6,7 @@
 
 #include "tenon/base/log.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace tenon::sdk {
@@ -15,6 +16,9 @@ namespace {
 constexpr std::uint64_t kFailureOverNs = 120'000'000'000;
 /// Beyond so many that wait for a slow callback, events are logged.
 constexpr std::size_t kWaitingEventsMax = 1'000;
+/// A lost server that has left the routes may be retired, so it is not shown for ever.
+constexpr std::uint64_t kLostShownNs = 600'000'000'000;
+constexpr std::uint64_t kProbePauseNs = 500'000'000;
 
 std::string_view headline_of(EventKind kind) noexcept {
   switch (kind) {
@@ -119,37 +123,64 @@ void Events::deliver() {
 }
 
 void Events::on_probe(const std::string& address, const Result<proto::Command>& response) {
-  if (!response && (response.error().is(Errc::kCancelled) || response.error().is(Errc::kBusy))) {
+  if (!response) {
+    std::unique_lock lock(mutex_);
+    const bool probe_follows = response.error().is(Errc::kClosed) && servers_.contains(address);
+    lock.unlock();
+    if (!probe_follows) {
+      on_contact(address, response.error());
+    }
     return;
   }
-  const bool reachable = response.has_value();
-  Error error;
-  if (!reachable) {
-    error = response.error();
-  } else if (response->code != proto::ResponseCode::kSuccess) {
-    error = from_answer(response->code, response->remark, address);
-  }
+  on_contact(address, {});
+  const Error error = from_answer(response->code, response->remark, address);
   const bool denied = is_access_denied(error);
-  bool changed = false;
   {
     const std::scoped_lock lock(mutex_);
-    const auto [known, is_new] = servers_.try_emplace(address);
-    changed = is_new ? !reachable : known->second.reachable != reachable;
-    known->second = {address, reachable, denied};
-  }
-  if (changed && reachable) {
-    report({.kind = EventKind::kServerBack, .server = address});
-  } else if (changed) {
-    report({.kind = EventKind::kServerLost, .server = address, .error = error});
+    servers_[address].denied = denied;
   }
   if (denied) {
     report({.kind = EventKind::kAccessDenied, .server = address, .error = error});
   }
 }
 
-void Events::forget(const std::string& address) {
+void Events::on_contact(const std::string& address, const Result<void>& contact) {
+  if (!contact && (contact.error().is(Errc::kCancelled) || contact.error().is(Errc::kBusy))) {
+    return;
+  }
+  {
+    const std::scoped_lock lock(mutex_);
+    Server& server = servers_[address];
+    if (std::exchange(server.reachable, contact.has_value()) == contact.has_value()) {
+      return;
+    }
+    server.denied = false;
+    server.lost_ns = clock_.mono_ns();
+  }
+  if (contact) {
+    report({.kind = EventKind::kServerBack, .server = address});
+  } else {
+    report({.kind = EventKind::kServerLost, .server = address, .error = contact.error()});
+  }
+}
+
+std::optional<std::chrono::milliseconds> Events::plan_probe(const std::string& address) {
   const std::scoped_lock lock(mutex_);
-  servers_.erase(address);
+  const std::uint64_t now = clock_.mono_ns();
+  const auto found = servers_.find(address);
+  if (found == servers_.end() || !found->second.reachable || found->second.probe_ns > now) {
+    return std::nullopt;
+  }
+  std::uint64_t& due = found->second.probe_ns;
+  due = std::max(now, due + kProbePauseNs);
+  return std::chrono::ceil<std::chrono::milliseconds>(std::chrono::nanoseconds(due - now));
+}
+
+bool Events::forget(const std::string& address) {
+  const std::scoped_lock lock(mutex_);
+  const Server& server = servers_[address];
+  return (server.reachable || clock_.mono_ns() - server.lost_ns > kLostShownNs) &&
+         servers_.erase(address) > 0;
 }
 
 bool Events::is_denied_by(const std::string& address) const {
@@ -163,7 +194,7 @@ std::vector<ServerStatistics> Events::servers() const {
   std::vector<ServerStatistics> out;
   out.reserve(servers_.size());
   for (const auto& [address, server] : servers_) {
-    out.push_back(server);
+    out.push_back({address, server.reachable, server.denied});
   }
   return out;
 }

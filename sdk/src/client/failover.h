@@ -1,4 +1,4 @@
-// Finding the new master of a replicated broker: the route of a topic is looked up at once and then
+// Finding the master of a broker that has lost it: the route of a topic is looked up at once and then
 // at a short, bounded rate, instead of at the next period.
 #pragma once
 

@@ -76,12 +76,14 @@ Routes::Routes(Calls& calls,
                std::uint32_t seed,
                std::chrono::milliseconds timeout,
                std::chrono::milliseconds switch_after,
-               Listener listener)
+               Listener listener,
+               IsAwaited is_awaited)
     : calls_(calls),
       names_(std::move(name_servers), seed),
       timeout_(timeout),
       switch_after_(switch_after),
-      listener_(std::move(listener)) {}
+      listener_(std::move(listener)),
+      is_awaited_(std::move(is_awaited)) {}
 
 TopicInfoPtr Routes::cached(std::string_view topic) const {
   const std::scoped_lock lock(mutex_);
@@ -102,7 +104,7 @@ void Routes::try_name_server(const std::shared_ptr<NameServerCall>& call) {
   const std::string address =
       call->behind_names.empty() ? names_.chosen() : call->behind_names[call->tries_left - 1];
   const auto answered = [this, call, address](Result<proto::Command> r) {
-    if (r && proto::remark_kind(r->remark) == proto::RemarkKind::kNameServerNotReady) {
+    if (r && proto::cause_of(*r) == proto::RemarkKind::kNameServerNotReady) {
       r = from_answer(r->code, r->remark, address);
     }
     if (r || r.error().is(Errc::kCancelled) || r.error().is(Errc::kBusy)) {
@@ -193,6 +195,7 @@ void Routes::on_route(const std::string& topic, Result<proto::Command> answer) {
 TopicInfoPtr Routes::store(const std::string& topic, proto::TopicRoute route, bool from_template) {
   auto made = std::make_shared<TopicInfo>(make_topic_info(topic, std::move(route)));
   made->from_template = from_template;
+  const bool awaited = is_awaited_(topic);
   {
     const std::scoped_lock lock(mutex_);
     for (const proto::BrokerData& b : made->route.brokers) {
@@ -205,7 +208,11 @@ TopicInfoPtr Routes::store(const std::string& topic, proto::TopicRoute route, bo
       b.replicated = replicated_.contains(b.name);
     }
     TopicInfoPtr& known = topics_[topic];
-    if (known && known->route == made->route && known->from_template == from_template) {
+    // A broker without replicas leaves the route while it restarts.
+    made->expected = std::max(made->brokers.size(), known && awaited ? known->expected : 0);
+    made->masterless = made->masterless || made->brokers.size() < made->expected;
+    if (known && known->route == made->route && known->expected == made->expected &&
+        known->from_template == from_template) {
       return known;
     }
     known = made;

@@ -48,12 +48,16 @@ class Routes {
   /// Told of every topic whose route is new or has changed, without a lock held.
   using Listener = std::function<void(const TopicInfoPtr&)>;
 
+  /// Whether a master of the topic has just failed, so that sends wait for it.
+  using IsAwaited = std::function<bool(const std::string& topic)>;
+
   Routes(Calls& calls,
          std::vector<std::string> name_servers,
          std::uint32_t seed,
          std::chrono::milliseconds timeout,
          std::chrono::milliseconds switch_after,
-         Listener listener);
+         Listener listener,
+         IsAwaited is_awaited);
 
   /// What is known; nullptr if nothing is.
   TopicInfoPtr cached(std::string_view topic) const;
@@ -106,6 +110,7 @@ class Routes {
   const std::chrono::milliseconds timeout_;
   const std::chrono::milliseconds switch_after_;
   const Listener listener_;
+  const IsAwaited is_awaited_;
   std::atomic<bool> unreachable_{false};  ///< told once, not per call
   mutable std::mutex mutex_;
   std::map<std::string, TopicInfoPtr, std::less<>> topics_;

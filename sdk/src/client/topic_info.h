@@ -28,8 +28,9 @@ struct TopicInfo {
   std::vector<PublishQueue> publish{};
   std::vector<Queue> subscribe{};  ///< sorted
   bool from_template =
-      false;                ///< the topic does not exist yet, this is the route it will be made by
-  bool masterless = false;  ///< some broker has slaves only
+      false;                 ///< the topic does not exist yet, this is the route it will be made by
+  bool masterless = false;   ///< some broker has slaves only, or has just left the route
+  std::size_t expected = 0;  ///< the number of brokers, with those that have just left
 
   Queue queue_at(std::size_t index) const {
     return {topic, brokers[publish[index].broker].name, publish[index].id};

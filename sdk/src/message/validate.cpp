@@ -18,12 +18,6 @@ bool is_legal(std::string_view text) noexcept {
   });
 }
 
-bool is_blank(std::string_view text) noexcept {
-  return std::all_of(text.begin(), text.end(), [](char c) {
-    return c == ' ' || (c >= '\t' && c <= '\r') || (c >= '\x1c' && c <= '\x1f');
-  });
-}
-
 constexpr std::string_view kLegal = "^[%|a-zA-Z0-9_-]+$";
 
 constexpr std::array<std::string_view, 6> kNotSendable{"SCHEDULE_TOPIC_XXXX",
@@ -144,6 +138,12 @@ Result<void> check_body_and_properties(const M& m, std::size_t max_body_bytes) {
 }
 
 }  // namespace
+
+bool is_blank(std::string_view text) noexcept {
+  return std::all_of(text.begin(), text.end(), [](char c) {
+    return c == ' ' || (c >= '\t' && c <= '\r') || (c >= '\x1c' && c <= '\x1f');
+  });
+}
 
 Result<void> check_topic(std::string_view topic) {
   if (is_blank(topic)) {

@@ -16,6 +16,8 @@ Result<void> check_topic(std::string_view topic);
 Result<void> check_sendable(std::string_view topic);
 Result<void> check_group(std::string_view group);
 bool is_reserved_property(std::string_view name) noexcept;
+/// Empty, or only what Java takes for white space.
+bool is_blank(std::string_view text) noexcept;
 /// @return kInvalidArgument for names and properties, kMessageIllegal for the body
 Result<void> check_message(const Message& message, std::size_t max_body_bytes);
 /// The same but for the topic.

@@ -166,7 +166,6 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   void write_call(SendOp* op, const std::string& address, std::int64_t timeout_ms);
   void write_oneway(SendOp* op, const std::string& address);
   bool let_go(SendOp* op, Callback& done);
-  void leave_broker(SendOp* op);
   void on_oneway(SendOp* op, tenon::Result<net::RpcAnswer> written);
   void resolve(SendOp* op);
   void refresh_then_attempt(SendOp* op);
@@ -180,6 +179,7 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   bool hold_for_master(SendOp* op);
   bool resolve_later(SendOp* op, const Error& error);
   static bool at_replicated(const SendOp& op) noexcept;
+  bool finds_broker_away(const SendOp& op, const Error& error) const noexcept;
   bool follow_master(SendOp* op, const Error& error);
 
   // send_hooks.cpp
@@ -254,7 +254,6 @@ class ProducerCore final : public std::enable_shared_from_this<ProducerCore> {
   SendOpPool pool_;
   std::unique_ptr<Batcher> batcher_;  ///< null: no automatic batching
   std::atomic<bool> stopped_{false};
-  std::atomic<std::uint64_t> route_asked_ns_{0};  ///< by leave_broker()
   std::atomic<std::size_t> in_flight_{0};
   std::atomic<std::size_t> bytes_in_flight_{0};
   std::atomic<std::uint64_t> inside_{0};  ///< threads: see Inside, and producer_end.cpp

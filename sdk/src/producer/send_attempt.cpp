@@ -18,7 +18,6 @@ namespace tenon::sdk::detail {
 namespace {
 
 constexpr std::int64_t kRefreshMaxMs = 1'000;
-constexpr std::uint64_t kRouteAgainNs = 1'000'000'000;
 
 std::uint32_t outcome_of(const Error& e) noexcept {
   // plug-in ABI §14: 1 timeout, 2 connect failed, 3 broker refused
@@ -186,7 +185,9 @@ void ProducerCore::attempt(SendOp* op) {
   }
   const std::int64_t remaining = remaining_ms(*op);
   if (remaining < 1) {
-    Error e = make_error(Errc::kTimeout, "sendDefaultImpl call timeout", op->last_broker);
+    Error e = op->absence
+                  ? *op->absence
+                  : make_error(Errc::kTimeout, "sendDefaultImpl call timeout", op->last_broker);
     e.outcome_unknown = op->outcome_unknown;
     complete(op, std::move(e));
     return;
@@ -334,18 +335,6 @@ void ProducerCore::on_oneway(SendOp* op, tenon::Result<net::RpcAnswer> written) 
   complete(op, std::move(result));
 }
 
-/// To another broker, without waiting for what name servers say: the route is looked at for the
-/// sends to come.
-void ProducerCore::leave_broker(SendOp* op) {
-  const std::uint64_t now = client_.clock().mono_ns();
-  std::uint64_t asked = route_asked_ns_.load(std::memory_order_relaxed);
-  if ((asked == 0 || now - asked >= kRouteAgainNs) &&
-      route_asked_ns_.compare_exchange_strong(asked, now)) {
-    client_.routes().fetch(op->topic, [](const Result<TopicInfoPtr>&) {});
-  }
-  attempt(op);
-}
-
 void ProducerCore::on_answer(SendOp* op, tenon::Result<net::RpcAnswer> answer) {
   const Inside inside(*this);  // hooks see the answer
   if (op->state.load() != SendOp::kActive) {
@@ -456,7 +445,9 @@ void ProducerCore::on_failure(SendOp* op, Error error) {
   if (op->seen) {
     see_end(*op, error, false);
   }
-  if (replicated && follow_master(op, error)) {
+  // While retries are left for other brokers, the send tries those first.
+  const bool waits = replicated || (!op->may_switch && finds_broker_away(*op, error));
+  if (waits && follow_master(op, error)) {
     return;
   }
   RetryRules rules;
@@ -468,7 +459,8 @@ void ProducerCore::on_failure(SendOp* op, Error error) {
   if (should_retry(rules, error, op->attempts, remaining_ms(*op))) {
     op->last_broker = name;
     if (error.is(Errc::kConnect) && op->may_switch) {
-      leave_broker(op);
+      client_.failover().watch(op->topic);  // for the sends to come
+      attempt(op);
     } else if (error.is(Errc::kConnect) || error.response == proto::ResponseCode::kTopicNotExist ||
                error.response == proto::ResponseCode::kNoPermission) {
       refresh_then_attempt(op);

@@ -18,6 +18,7 @@ struct ProducerCore::Batch {
   struct Request {
     std::string body{};
     std::string ids{};  ///< of its messages, with commas between them
+    std::size_t framing_bytes = 0;
   };
   std::string topic{};  ///< as servers call it
   std::vector<Request> requests{};
@@ -89,6 +90,7 @@ Result<void> ProducerCore::encode(std::span<const Message> messages, Batch& batc
     }
     Batch::Request& request = batch.requests.back();
     request.body.resize(request.body.size() + bytes);
+    request.framing_bytes += bytes - m.body.size();
     part.write_entry(&request.body[request.body.size() - bytes]);
     request.ids += (request.ids.empty() ? "" : ",") + id;
   }
@@ -164,6 +166,7 @@ void ProducerCore::send_next(const std::shared_ptr<Batch>& batch) {
   put_property(op->properties, proto::prop::kInstanceId, names_.name());
   op->header.properties = op->properties;
   op->header.batch = true;
+  op->framing_bytes = request.framing_bytes;
   op->body = std::move(request.body);
   if (batch->select) {
     op->deferred = std::make_unique<SendOp::Deferred>(

@@ -1,4 +1,4 @@
-// A send while a replicated broker changes its master: as long as the message is known not to be
+// A send while a broker restarts or changes its master: as long as the message is known not to be
 // stored and there is time, it waits for the new one. These attempts do not count as retries.
 #include "producer/producer_core.h"
 
@@ -51,7 +51,20 @@ bool ProducerCore::at_replicated(const SendOp& op) noexcept {
   return info.publish.empty() ? info.masterless : info.brokers[op.broker].replicated;
 }
 
-/// After a failed attempt at a replicated broker. @return true: another attempt follows
+/// Of a broker without replicas. Its response 14 may mean a full disk, so that counts only after it
+/// has been away.
+bool ProducerCore::finds_broker_away(const SendOp& op, const Error& error) const noexcept {
+  if (!op.slot || is_internal()) {
+    return false;
+  }
+  if (error.is(Errc::kBrokerNotExist)) {
+    return op.absence || op.slot->info->masterless;
+  }
+  return error.is(Errc::kConnect) ||
+         (op.absence && error.response == proto::ResponseCode::kServiceNotAvailable);
+}
+
+/// After a failed attempt at a broker that is replicated or away. @return true: another attempt follows
 bool ProducerCore::follow_master(SendOp* op, const Error& error) {
   const bool not_stored = error.is(Errc::kConnect) || error.is(Errc::kBrokerNotExist) ||
                           error.response == proto::ResponseCode::kServiceNotAvailable;
@@ -62,8 +75,9 @@ bool ProducerCore::follow_master(SendOp* op, const Error& error) {
     return false;
   }
   ++op->excused;
+  op->absence = std::make_unique<Error>(error);
   op->last_broker = broker_name(*op);
-  if (op->by_key && !op->slot->info->publish.empty()) {
+  if (op->by_key && !op->fixed_queue && !op->slot->info->publish.empty()) {
     op->fixed_queue = true;  // the key has chosen
     op->fixed_broker = op->last_broker;
   }

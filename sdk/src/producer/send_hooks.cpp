@@ -37,6 +37,17 @@ SendKind kind_of_send(const SendOp& op) {
   return SendKind::kNormal;
 }
 
+/// A compressed batch has no size for each message, so the whole counts with its first.
+std::size_t sent_body_bytes(const SendOp& op, std::size_t index) {
+  if (!op.batch) {
+    return op.body.size() - op.framing_bytes;
+  }
+  if (op.body.empty()) {
+    return op.batch->part(index).body.size();
+  }
+  return index == 0 ? op.body.size() : 0;
+}
+
 }  // namespace
 
 std::vector<AddProperties> ProducerCore::property_hooks_of(const std::vector<SendHook>& hooks) {
@@ -54,6 +65,7 @@ void ProducerCore::add_properties(Message& message) const {
     guarded_hook([&] {
       std::map<std::string, std::string> added;
       hook(message, added);
+      std::erase_if(added, [](const auto& property) { return is_blank(property.second); });
       message.properties.merge(added);
     });
   }
@@ -170,7 +182,7 @@ void ProducerCore::see_result(const SendOp& op,
   attempt.cost = std::chrono::milliseconds((client_.clock().mono_ns() - op.attempt_ns) / 1'000'000);
   if (result && counting_.load(std::memory_order_relaxed)) {
     counters_.stored(1 + static_cast<std::size_t>(std::ranges::count(attempt.id, ',')),
-                     attempt.body.size(),
+                     sent_body_bytes(op, index),
                      std::chrono::microseconds((client_.clock().mono_ns() - op.begin_ns) / 1'000));
   }
   // Trap: a send that ended in an error leaves no record, one with another status does (client

@@ -42,6 +42,8 @@ void SendOp::unpack() noexcept {
 void SendOp::reset() {
   on_stop.reset();  // waits for cancel()
   done.reset();
+  framing_bytes = 0;
+  absence.reset();
   topic.clear();
   shown_topic.clear();
   body = std::string();

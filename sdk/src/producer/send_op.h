@@ -70,6 +70,7 @@ struct SendOp {
   std::string shown_topic{};  ///< as the program calls it; empty: the same
   std::string body{};
   std::size_t counted_bytes = 0;  ///< of the body as the program gave it
+  std::size_t framing_bytes = 0;  ///< of a send_batch(): what `body` holds besides bodies
   std::string properties{};
   std::string id{};  ///< UNIQ_KEY; batch: joined by commas
   std::string sharding_key{};
@@ -95,9 +96,10 @@ struct SendOp {
   std::uint64_t deadline_ns = 0;
   std::uint64_t attempt_ns = 0;
   TopicSlotPtr slot{};
-  std::uint32_t broker = 0;    ///< of this attempt, index into slot->info->brokers
-  std::string last_broker{};   ///< name, of the previous attempt
-  std::string brokers_sent{};  ///< for the error text
+  std::uint32_t broker = 0;          ///< of this attempt, index into slot->info->brokers
+  std::string last_broker{};         ///< name, of the previous attempt
+  std::string brokers_sent{};        ///< for the error text
+  std::unique_ptr<Error> absence{};  ///< why it has last waited for a master
 
   // With automatic batching.
   enum class Turn : std::uint8_t {

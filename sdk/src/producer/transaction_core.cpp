@@ -10,7 +10,6 @@
 #include "tenon/proto/properties.h"
 
 #include <algorithm>
-#include <thread>
 
 namespace tenon::sdk::detail {
 namespace {
@@ -18,24 +17,6 @@ namespace {
 constexpr std::size_t kThreadsMax = 64;
 /// A transaction that takes longer may have been checked back, so its commit waits for the verdict.
 constexpr std::int64_t kQuickTransactionMs = 500;
-/// After a commit has waited in vain, those that queue behind it do not wait as well.
-constexpr std::int64_t kNoConfirmationMs = 10'000;
-
-/// Whether a commit that has ended so leaves no check-back to deliver the message. RocketMQ 5 has the
-/// code 604 too, with another remark, for a late commit that a check-back makes up for.
-bool is_lost_commit(const Error& error) noexcept {
-  using Code = proto::ResponseCode;
-  return error.response == Code::kTopicNotExist ||
-         (error.response == Code::kIllegalOperation &&
-          error.remark.find("rolled back") != std::string::npos);
-}
-
-/// Only then may a commit be sent again: a Java broker stores the message once for each.
-bool has_reached_no_master(const Error& error) noexcept {
-  using Code = proto::ResponseCode;
-  return error.is(Errc::kConnect) || error.is(Errc::kBrokerNotExist) ||
-         error.response == Code::kSlaveNotAvailable || error.response == Code::kServiceNotAvailable;
-}
 
 void log_not_ended(std::string_view group, const Receipt& half) {
   log_warn("sdk",
@@ -43,14 +24,6 @@ void log_not_ended(std::string_view group, const Receipt& half) {
            group,
            half.queue.topic,
            half.id);
-}
-
-void log_failed_commit(const Error& error) {
-  if (is_lost_commit(error)) {
-    log_warn("sdk", "commit rejected, the message is not delivered reason=\"{}\"", error.text());
-  } else if (!error.is(Errc::kCancelled)) {
-    log_info("sdk", "commit not confirmed, the broker will ask reason=\"{}\"", error.text());
-  }
 }
 
 std::int64_t wire_state(TxState state) noexcept {
@@ -251,11 +224,9 @@ Result<TransactionReceipt> TransactionCore::finish(const Message& message,
              remark);
   }
   if (auto end = announce_end(message, half, out.local, remark)) {
-    const std::int64_t now_ms = client_.steady_ms();
-    if (out.local != TxState::kCommit || now_ms - running.since_steady_ms < kQuickTransactionMs ||
-        now_ms < confirm_from_ms_.load()) {
-      tell(half, out.local, std::move(*end));
-    } else if (auto confirmed = confirm_commit(half, *end); !confirmed) {
+    if (out.local != TxState::kCommit) {
+      tell(half, std::move(*end));
+    } else if (auto confirmed = commit(half, std::move(*end), running); !confirmed) {
       return std::move(confirmed).error();
     }
   }
@@ -324,56 +295,45 @@ std::optional<proto::Command> TransactionCore::announce_end(const Message& messa
 }
 
 /// Waits for nothing: a lost request is made up for by a check-back.
-void TransactionCore::tell(const Receipt& half, TxState state, proto::Command end) {
+void TransactionCore::tell(const Receipt& half, proto::Command end) {
   const std::string address = master_of(half);
   if (address.empty()) {
     log_not_ended(shown_group_, half);
-  } else if (state != TxState::kCommit) {
-    client_.calls().oneway(address, std::move(end));
   } else {
-    auto done = [group = shown_group_, queue = half.queue, id = half.id](Result<proto::Command> r) {
-      if (!r || r->code != proto::ResponseCode::kSuccess) {
-        const Error why = r ? from_answer(r->code, r->remark, queue.broker) : r.error();
-        log_failed_commit(about(why, group, queue.topic, id));
-      }
-    };
-    client_.calls().start(address, std::move(end), client_.options().api_timeout, std::move(done));
+    client_.calls().oneway(address, std::move(end));
   }
 }
 
-Result<void> TransactionCore::confirm_commit(const Receipt& half, const proto::Command& commit) {
-  const std::string topic = client_.names().wrap(half.queue.topic);
-  const TopicInfoPtr route = client_.routes().cached(topic);
-  const TopicInfo::Broker* broker = route ? route->broker(half.queue.broker) : nullptr;
-  const bool replicated = broker != nullptr && broker->replicated;
-  const std::chrono::milliseconds timeout = client_.options().api_timeout;
-  const std::int64_t deadline_ms = client_.steady_ms() + (Failover::kElection + timeout).count();
-  for (;;) {
-    const std::string address = master_of(half);
-    auto response =
-        address.empty()
-            ? Result<proto::Command>(
-                  make_error(Errc::kBrokerNotExist, "the route names no master", half.queue.broker))
-            : client_.calls().ask_ok(address, commit, timeout);
-    if (response) {
-      return {};
+Result<void> TransactionCore::commit(const Receipt& half,
+                                     proto::Command request,
+                                     const Running& running) {
+  const Queue& queue = half.queue;
+  auto report = [&events = client_.events(), group = shown_group_, queue, id = half.id](
+                    const Result<void>& r) {
+    if (!r) {
+      events.report(
+          {EventKind::kTransactionUnconfirmed, group, queue.topic, id, queue.broker, r.error()});
     }
-    Error error = about(std::move(response).error(), shown_group_, half.queue.topic, half.id);
-    if (is_lost_commit(error)) {
-      error.outcome_unknown = true;  // execute() has run: programs must not take it for not sent
-      return error;
-    }
-    const bool follows = replicated && has_reached_no_master(error);
-    if (!follows || stopped_.load() || client_.steady_ms() >= deadline_ms) {
-      if (follows || error.is(Errc::kTimeout)) {
-        confirm_from_ms_.store(client_.steady_ms() + kNoConfirmationMs);
-      }
-      log_failed_commit(error);
-      return {};
-    }
-    client_.failover().watch(topic);
-    std::this_thread::sleep_for(Failover::kPause);
+  };
+  if (client_.steady_ms() - running.since_steady_ms < kQuickTransactionMs) {
+    commits_->start(queue, std::move(request), std::move(report));
+    return {};
   }
+  Result<void> verdict;
+  // Transactions that have queued behind a commit that waited in vain do not each wait as well.
+  if (commits_->has_timed_out_since(queue.broker, running.since_steady_ms)) {
+    commits_->start(queue, std::move(request), std::move(report));
+    verdict = make_error(Errc::kTimeout, "the commit is not confirmed yet", queue.broker);
+  } else {
+    verdict = wait_for<void>(
+        [&](Commits::Done done) { commits_->start(queue, std::move(request), std::move(done)); });
+  }
+  if (verdict) {
+    return {};
+  }
+  Error error = about(std::move(verdict).error(), shown_group_, queue.topic, half.id);
+  error.outcome_unknown = true;  // execute() has run: programs must not take it for not sent
+  return error;
 }
 
 std::shared_ptr<TraceLog> TransactionCore::trace_log() const {
@@ -456,9 +416,12 @@ void TransactionCore::on_check(Check check, std::function<void(proto::Command)> 
 bool TransactionCore::drain(std::chrono::milliseconds limit) {
   const auto end = std::chrono::steady_clock::now() + limit;
   const bool sent = producer_->drain(limit);  // then everything is in the pool
-  const auto left =
-      std::chrono::duration_cast<std::chrono::milliseconds>(end - std::chrono::steady_clock::now());
-  return pool_->drain(std::max(left, std::chrono::milliseconds(0))) && sent;
+  const auto left = [end] {
+    return std::max(std::chrono::duration_cast<std::chrono::milliseconds>(
+                        end - std::chrono::steady_clock::now()),
+                    std::chrono::milliseconds(0));
+  };
+  return pool_->drain(left()) && commits_->drain(left()) && sent;
 }
 
 void TransactionCore::stop() {
@@ -467,7 +430,11 @@ void TransactionCore::stop() {
     return;
   }
   producer_->stop();
+  commits_->stop();
   pool_->stop();
+  if (!on_own_thread()) {  // the end of the client would cancel a commit whose response is on its way
+    commits_->drain(client_.options().api_timeout);
+  }
   client_.remove_producer(group());
   client_.unregister(group(), {});
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "consumer/listener_pool.h"
+#include "producer/commits.h"
 #include "producer/producer_core.h"
 
 #include "tenon/proto/command.h"
@@ -47,7 +48,7 @@ class TransactionCore final : public std::enable_shared_from_this<TransactionCor
   void start(Message message, TransactionProducer::Callback done, const SendOptions& how);
   /// @param answer  sends the END_TRANSACTION to the broker that asked
   void on_check(Check check, std::function<void(proto::Command)> answer);
-  /// Waits until all sends and their local transactions have ended. False if the time was over.
+  /// Waits until all sends, local transactions and commits have ended. False if the time was over.
   bool drain(std::chrono::milliseconds limit);
   /// Cancels what is in flight, ends listener calls, leaves the group. Idempotent.
   void stop();
@@ -75,9 +76,8 @@ class TransactionCore final : public std::enable_shared_from_this<TransactionCor
                                              const Receipt& half,
                                              TxState state,
                                              const std::string& remark);
-  void tell(const Receipt& half, TxState state, proto::Command end);
-  /// @return an error only if the message will never be delivered
-  Result<void> confirm_commit(const Receipt& half, const proto::Command& commit);
+  void tell(const Receipt& half, proto::Command end);
+  Result<void> commit(const Receipt& half, proto::Command request, const Running& running);
   std::string master_of(const Receipt& half) const;
   std::shared_ptr<TraceLog> trace_log() const;
   void see(const TransactionEnd& end,
@@ -97,7 +97,7 @@ class TransactionCore final : public std::enable_shared_from_this<TransactionCor
   std::shared_ptr<ListenerPool> pool_;
   std::atomic<std::size_t> waiting_{0};
   std::atomic<bool> stopped_{false};
-  std::atomic<std::int64_t> confirm_from_ms_{0};  ///< no commit waits before this steady time
+  const std::shared_ptr<Commits> commits_ = std::make_shared<Commits>(client_);
   std::mutex mutex_;
   std::set<std::string> known_topics_;
   std::list<Running> running_;

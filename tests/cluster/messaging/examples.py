@@ -306,12 +306,6 @@ def order_and_transact(ctx):
         running.succeeds()
 
 
-def is_connected_to(port):
-    established, close_wait = "01", "08"
-    with open("/proc/net/tcp") as f:
-        return any(row[2].endswith(f":{port:04X}") and row[3] in (established, close_wait) for row in map(str.split, f))
-
-
 @case("late-commit-over-a-fail-over", full=True)
 def late_commit(ctx):
     """The leader dies while a transaction runs that it has rolled back. The commit finds the next one, and fails."""
@@ -323,10 +317,6 @@ def late_commit(ctx):
     end = {"producerGroup": "payments", "tranStateTableOffset": half.offset, "commitLogOffset": half.physical}
     ok(leader.call(END, {**end, "commitOrRollback": ROLLBACK, "msgId": half.props["UNIQ_KEY"]}))
     leader.kill()
-    # A commit that is written to the dead connection gets no response, and the SDK cannot repeat it.
-    running.process.send_signal(signal.SIGCONT)
-    wait_for("the example closes its connections", lambda: not is_connected_to(leader.port), every=0.01)
-    running.process.send_signal(signal.SIGSTOP)
     group.wait_routed()
     running.process.send_signal(signal.SIGCONT)
     assert running.exit_code() == 1

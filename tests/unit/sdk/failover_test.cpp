@@ -199,6 +199,27 @@ TEST_SUITE("sdk/failover") {
     CHECK(keyed.get().error().is(Errc::kCancelled));
   }
 
+  TEST_CASE("keys stay for 5 s when a lone broker fails and leaves the route") {
+    tenon::ManualClock clock;
+    Replicated f({"a", "b"}, &clock);
+    REQUIRE(f.start().get().has_value());
+    f.fail_at("b:10911", Outcome::fail(tenon::Errc::kNotReady));
+    f.cluster.remove_topic("T");
+    f.cluster.add_topic("T", {"a"}, 1);
+    for (int i = 0; i < 2; ++i) {
+      CHECK(f.start().get().value().queue.broker == "a");
+    }
+    REQUIRE(eventually([&] { return f.client->routes().cached("T")->masterless; }));
+    f.cluster.tick();
+    auto keyed = f.start({.sharding_key = "k"});
+    f.cluster.tick();
+    CHECK(keyed.wait_for(0s) == std::future_status::timeout);
+    clock.advance_ms(Failover::kElection.count());
+    f.client->timers().run_due();
+    CHECK(keyed.get().value().queue.broker == "a");
+    CHECK_FALSE(f.client->routes().cached("T")->masterless);
+  }
+
   TEST_CASE("lookups are bounded however many sends wait, and the timeout holds") {
     tenon::ManualClock clock;
     Replicated f({"a"}, &clock);

@@ -98,7 +98,7 @@ TEST_SUITE("sdk/latency_faults") {
     bool broken = true;
     s.cluster.set_hook([&](const Request& r) -> std::optional<Outcome> {
       return broken && r.command.code == RequestCode::kSendMessageV2 && r.address == "a:10911"
-                 ? std::optional(Outcome::fail(tenon::Errc::kNotReady))
+                 ? std::optional(Outcome::fail(tenon::Errc::kClosed))
                  : std::nullopt;
     });
     while (s.send()) {

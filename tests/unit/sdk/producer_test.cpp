@@ -286,6 +286,7 @@ TEST_SUITE("sdk/producer") {
 
   TEST_CASE("connection refused and the route has changed: the new broker gets it") {
     Fixture f({"a"}, 1);
+    f.client->add(f.producer).value();
     REQUIRE(f.producer->send(to("T"), {}).has_value());
     f.cluster.set_hook([&](const Request& r) -> std::optional<Outcome> {
       if (r.command.code == RequestCode::kSendMessageV2 && broker_of(r) == "a") {

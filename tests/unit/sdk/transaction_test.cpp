@@ -225,18 +225,26 @@ TEST_SUITE("sdk/transaction") {
     CHECK(end.field("ns") == "shop");
   }
 
-  TEST_CASE("a commit that a check-back can make up for is no error, and is sent once") {
-    // The last is how RocketMQ 5 rejects a late commit.
-    for (const int code : {1, 11, 604}) {
+  TEST_CASE("RocketMQ gets a commit once, and the program hears that it is not confirmed") {
+    // The last is how RocketMQ 5 rejects a late commit, which a check-back makes up for.
+    for (const Outcome& outcome : {Outcome::fail(tenon::Errc::kClosed),
+                                   Outcome::code(1),
+                                   Outcome::code(11),
+                                   Outcome::code(604, "not set any response code")}) {
       Fixture f;
-      f.cluster.set_hook([code](const Request& r) {
-        return r.command.code == RequestCode::kEndTransaction
-                   ? std::optional(Outcome::code(code, "not set any response code"))
-                   : std::nullopt;
+      f.cluster.set_hook([outcome](const Request& r) -> std::optional<Outcome> {
+        if (r.command.code == RequestCode::kGetTransactionState) {
+          return Outcome::code(proto::ResponseCode::kRequestCodeNotSupported);
+        }
+        return r.command.code == RequestCode::kEndTransaction ? std::optional(outcome)
+                                                              : std::nullopt;
       });
       Message m = payment();
       m.tag = "slow";
-      CHECK(f.core->send(m, {}).value().local == TxState::kCommit);
+      const auto sent = f.core->send(m, {});
+      REQUIRE_FALSE(sent.has_value());
+      CHECK(sent.error().outcome_unknown);
+      CHECK(sent.error().response != 604);
       CHECK(f.ends().size() == 1);
     }
   }

@@ -114,9 +114,12 @@ TEST_CASE("a compressed batch gives each message its receipt, and each is found 
                     codec == BatchCodec::kLz4 ? HeaderEncoding::kJson : HeaderEncoding::kBinary);
     REQUIRE(site.producer.compress_batches(codec));
     site.warm_up("Packed");
+    site.client.statistics();
     site.send("Packed", 300);
     const auto sent = site.flush();
     REQUIRE(sent.size() == 1);
+    const std::uint64_t counted = site.client.statistics().producers.at(0).bytes;
+    CHECK((counted == sent[0].bytes) == (codec != BatchCodec::kNone));
     CHECK(sent[0].codec == name);
     CHECK((sent[0].bytes < 300 * 50) == (codec != BatchCodec::kNone));
     site.check_stored("Packed");

@@ -45,7 +45,49 @@ ProducerStatistics counted(Rig& rig, const std::string& group) {
   return *found;
 }
 
+struct Committer {
+  std::function<void()> meanwhile = [] {};
+  TxState execute(const Message&, const Receipt&) const {
+    meanwhile();
+    return TxState::kCommit;
+  }
+  static TxState check(const MessageView&) { return TxState::kUnknown; }
+};
+
 }  // namespace
+
+TEST_SUITE("sdk/commits") {
+  TEST_CASE("a commit that is lost with its connection is repeated, and counts once") {
+    using tenon::testing::FaultKind;
+    WatchedRig rig;
+    for (const auto takes : {0ms, 600ms}) {
+      for (const FaultKind kind : {FaultKind::kCut, FaultKind::kCutAfter}) {
+        const Committer local{[takes] { std::this_thread::sleep_for(takes); }};
+        auto producer = TransactionProducer::open(rig.client, {}, local).value();
+        rig.broker.inject({.kind = kind, .on = Call::kTransaction});
+        CHECK(producer.send(message("T", "paid")).has_value());
+        CHECK(producer.close(30s).has_value());
+      }
+    }
+    CHECK(rig.producer.send(message("T")).value().queue_offset == 4);
+    CHECK(rig.of(EventKind::kTransactionUnconfirmed).empty());
+  }
+
+  TEST_CASE("a commit that fails is the send's error, or an event if the send has returned") {
+    for (const int code : {1, 17}) {
+      WatchedRig rig;
+      auto producer = TransactionProducer::open(rig.client, {}, Committer{}).value();
+      rig.broker.inject({.on = Call::kTransaction, .times = -1, .code = code});
+      Result<TransactionReceipt> sent = Error{};
+      // On a crowded machine, a transaction may be slow enough for its send to wait.
+      REQUIRE(eventually([&] { return (sent = producer.send(message("T"))).has_value(); }));
+      const Event event = rig.first(EventKind::kTransactionUnconfirmed);
+      CHECK(event.message_id == sent->send.id);
+      CHECK(event.error.response == code);
+      CHECK(event.error.outcome_unknown == (code == 1));
+    }
+  }
+}
 
 TEST_SUITE("sdk/events") {
   TEST_CASE("a message that is given up is reported with its group, topic and id") {
@@ -138,6 +180,37 @@ TEST_SUITE("sdk/events") {
     CHECK(rig.of(EventKind::kServerLost).size() == 1);
   }
 
+  TEST_CASE("sends wait for a lone broker that restarts, and consumers go on") {
+    Rig rig({.keep_messages = true});
+    auto batching = Producer::open(rig.client, {.group = "batching"}, {}).value();
+    auto consumer = PullConsumer::open(rig.client, member<PullConsumerOptions>()).value();
+    rig.broker.stop();
+    REQUIRE(eventually([&] { return is_reachable(rig) == false; }));
+    auto plain = rig.producer.async_send(message("T"), {.timeout = 60s});
+    auto keyed = batching.async_send(message("T"), {.timeout = 60s, .sharding_key = "k"});
+    const auto impatient = rig.producer.send(message("T"), {.timeout = 1s});
+    REQUIRE_FALSE(impatient.has_value());
+    CHECK(impatient.error().is(Errc::kConnect));
+    CHECK_FALSE(impatient.error().outcome_unknown);
+    rig.broker.restart().value();
+    CHECK(plain.get().has_value());
+    CHECK(keyed.get().has_value());
+    CHECK(polled(consumer, 2).size() == 2);
+  }
+
+  TEST_CASE("an idle client sees a name server go and come; a cut connection is no loss") {
+    WatchedRig rig;
+    rig.producer.send(message("T")).value();
+    CHECK(is_reachable(rig) == true);
+    const std::uint64_t asked = rig.broker.requests(Call::kAdmin);
+    rig.broker.cut_connections();
+    REQUIRE(eventually([&] { return rig.broker.requests(Call::kAdmin) > asked; }));
+    rig.broker.stop_name_server();
+    CHECK(rig.first(EventKind::kServerLost).server == rig.broker.name_servers());
+    rig.broker.restart_name_server().value();
+    CHECK(rig.first(EventKind::kServerBack).server == rig.broker.name_servers());
+  }
+
   TEST_CASE("the destructor of a client waits for its callback, and removes it") {
     Rig rig;
     std::optional client(Client::connect({.name_servers = rig.broker.name_servers()}).value());
@@ -179,6 +252,7 @@ TEST_SUITE("sdk/statistics") {
     producer->flush(30s).value();
     CHECK(counted(rig, "p").bytes == 40);
     producer->send_batch(std::vector{message("T"), message("T")}).value();
+    CHECK(counted(rig, "p").bytes == 48);
     rig.broker.fail_next(1, 13);
     CHECK_FALSE(producer->send(message("T")).has_value());
     CHECK_FALSE(producer->send(message("no such name!")).has_value());
@@ -224,6 +298,7 @@ TEST_SUITE("sdk/trace_context") {
     const auto caller = std::this_thread::get_id();
     const SendHook hook = property_hook([&](const Message& m, auto& add) {
       ++calls;
+      add["tracestate"] = "";
       add["trace"] = std::this_thread::get_id() == caller ? "of " + m.body : "elsewhere";
     });
     auto producer = Producer::open(rig.client, {.group = "p", .hooks = {hook}}, {}).value();
@@ -238,6 +313,7 @@ TEST_SUITE("sdk/trace_context") {
     CHECK(eventually([&] {
       for (const MessageView& m : consumer.poll(50ms)) {
         ++got;
+        CHECK_FALSE(m.property("tracestate").has_value());
         CHECK(m.property("trace") == (m.body() == "x" ? "kept" : "of " + std::string(m.body())));
       }
       return got == 7;

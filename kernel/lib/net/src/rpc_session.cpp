@@ -159,9 +159,10 @@ void RpcSession::on_commands(const ConnectionPtr& connection,
                              std::span<const proto::CommandView> commands,
                              const BufferRef& keep) {
   std::size_t requests = 0;
+  bool is_first = false;
   {
     const std::scoped_lock lock(mutex_);
-    heard_ms_ = steady_ms();
+    is_first = std::exchange(heard_ms_, steady_ms()) == 0;
     for (const proto::CommandView& command : commands) {
       if (!command.is_response()) {
         ++requests;
@@ -177,6 +178,9 @@ void RpcSession::on_commands(const ConnectionPtr& connection,
     } else {
       end_lone_calls_locked();
     }
+  }
+  if (is_first && shared_->options.on_connection) {
+    shared_->options.on_connection(address_, ok());
   }
   shared_->in_flight.fetch_sub(answered_.size(), std::memory_order_relaxed);
   for (auto& [done, command] : answered_) {
@@ -272,6 +276,9 @@ void RpcSession::end(Errc code, std::string_view reason) {
   }
   if (connection) {
     connection->close(CloseReason::kLocal);
+  }
+  if (shared_->options.on_connection) {
+    shared_->options.on_connection(address_, Error{code, std::string(reason)});
   }
   finish(calls, code, reason);
 }
