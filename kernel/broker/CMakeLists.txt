@@ -120,6 +120,7 @@ tenon_library(broker LAYER 4
     src/health/findings.cpp
     src/health/sources.cpp
     src/health/unsupported_attributes.cpp
+    src/feature/stranded_messages.cpp
     src/role/doubtful_tables.cpp
     src/tables/table_checksum.cpp
     src/tables/table_mark.cpp

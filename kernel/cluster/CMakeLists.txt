@@ -40,6 +40,7 @@ tenon_library(cluster LAYER 5
     src/roles/role_handlers.cpp
     src/roles/routed_members.cpp
     src/roles/safety_findings.cpp
+    src/roles/shared_settings.cpp
     src/state/absent_consumers.cpp
     src/state/accounts.cpp
     src/state/change_lists.cpp
@@ -58,7 +59,7 @@ tenon_library(cluster LAYER 5
     src/state/replica_feed.cpp
     src/state/sections.cpp
   HEADERS include/tenon/cluster/cluster.h)
-set_source_files_properties(src/roles/member_differences.cpp PROPERTIES COMPILE_DEFINITIONS TENON_VERSION="${PROJECT_VERSION}")
+set_source_files_properties(src/roles/shared_settings.cpp PROPERTIES COMPILE_DEFINITIONS TENON_VERSION="${PROJECT_VERSION}")
 target_include_directories(tenon_cluster PRIVATE ../broker/src)
 tenon_hot_sources(tenon_cluster
   forwarding/ roles/compared_replicas roles/log_sum roles/replicated_role roles/replication state/local_commits)

@@ -38,6 +38,7 @@ Result<std::unique_ptr<NameServer>> NameServer::start(NamesrvConfig config,
   auto parts = std::make_unique<Parts>(config);
   TENON_TRY(parts->processor->load());
   parts->processor->set_interceptors(hooks.interceptors);
+  parts->processor->set_findings(hooks.findings);
   net::IoPool* pool = shared_pool;
   if (pool == nullptr) {
     TENON_TRY(parts->own_pool, net::IoPool::start({.threads = config.io_threads, .name = "ns"}));

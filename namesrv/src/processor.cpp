@@ -14,6 +14,7 @@
 #include <fmt/format.h>
 
 #include <exception>
+#include <map>
 #include <utility>
 
 namespace tenon::namesrv {
@@ -89,6 +90,17 @@ std::string remove_unroutable(proto::TopicTable& table) {
     return true;
   });
   return problem;
+}
+
+std::map<std::string_view, std::string> fields_of_findings(const std::vector<Finding>& findings) {
+  std::map<std::string_view, std::string> fields;
+  for (const Finding& one : findings) {
+    std::string& text =
+        fields[one.severity == Severity::kCritical ? proto::registration::kCriticalFindings
+                                                   : proto::registration::kWarningFindings];
+    text += fmt::format("{}{}: {} ({})", text.empty() ? "" : "; ", one.id, one.cause, one.remedy);
+  }
+  return fields;
 }
 
 }  // namespace
@@ -393,6 +405,10 @@ void Processor::register_broker(const net::ConnectionPtr& connection,
     grace_.note(r);
   }
   admit(r, std::move(master), answer);
+  if (findings_) {
+    const auto fields = fields_of_findings(findings_());
+    answer.fields.insert(answer.fields.end(), fields.begin(), fields.end());
+  }
   if (const auto order = kv_.list(kOrderTopicConfig);
       order && answer.code == ResponseCode::kSuccess) {
     answer.body = proto::encode_kv_table(*order);

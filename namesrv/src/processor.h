@@ -36,6 +36,7 @@ class Processor final : public net::ConnectionHandler {
   void set_interceptors(const host::Interceptors* interceptors) noexcept {
     interceptors_ = interceptors;
   }
+  void set_findings(std::function<std::vector<Finding>()> source) { findings_ = std::move(source); }
   void set_port(std::uint16_t port) noexcept { port_ = port; }
 
   void on_commands(const net::ConnectionPtr& connection,
@@ -85,6 +86,7 @@ class Processor final : public net::ConnectionHandler {
   std::atomic<bool> order_enabled_;
   std::uint16_t port_ = 0;
   const host::Interceptors* interceptors_ = nullptr;
+  std::function<std::vector<Finding>()> findings_{};
   KvConfig kv_;
   StartupGrace grace_;
   net::PeerLog peer_log_{60'000};

@@ -1,5 +1,6 @@
 """The commands of the manual's page "Three nodes", in a network of their own, since the page names its ports."""
 
+import json
 import re
 import subprocess
 from pathlib import Path
@@ -11,8 +12,10 @@ ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-ch
 # What the page leaves to a reader's patience, and the end that it promises.
 WAIT = "for n in {}; do until grep -qs '^serving' node$n/broker.log; do sleep 0.1; done; done\n"
 AFTER = {"start broker 3": WAIT.format("1 2 3"), "start broker 4": WAIT.format("4")}
-END = """until tenon raft status --broker 127.0.0.4:10911 >status.txt && grep '^voters  *1,2,4$' status.txt; do
-  sleep 0.1
+END = """until tenon raft status --broker 127.0.0.4:10911 | grep '^voters  *1,2,4$'; do sleep 0.1; done
+for n in 1 2 4; do
+  until tenon raft status --broker 127.0.0.$n:10911 | grep '^findings  *none$'; do sleep 0.1; done
+  tenon --json raft status --broker 127.0.0.$n:10911 >status$n.json
 done
 until tenon peek -t Orders | grep 'first order'; do sleep 0.1; done
 """
@@ -37,6 +40,6 @@ def three_nodes(ctx):
         check=False,
     )
     assert done.returncode == 0, done.stderr[-2000:]
-    status = Path(folder, "status.txt").read_text("utf-8")
-    assert re.search(r"^findings +none$", status, re.M), status
+    first, *others = (json.loads(file.read_text())["shared_settings"] for file in Path(folder).glob("status*.json"))
+    assert others == [first, first], "a finding would follow"
     assert not any("door=" in log.read_text("utf-8") for log in Path(folder).glob("node*/*.log"))

@@ -6,6 +6,7 @@
 #include "cluster_factory.h"
 #include "feature/allocators.h"
 #include "feature/features.h"
+#include "feature/stranded_messages.h"
 #include "health/filter_findings.h"
 #include "health/sources.h"
 #include "health/unsupported_attributes.h"
@@ -31,6 +32,7 @@
 #include "tenon/base/log.h"
 #include "tenon/base/memory.h"
 #include "tenon/broker/check.h"
+#include "tenon/host/findings.h"
 #include "tenon/host/interceptors.h"
 #include "tenon/host/thread_tag.h"
 #include "tenon/net/connection.h"
@@ -530,7 +532,11 @@ void BrokerImpl::start_findings() {
   findings_.add(expression_findings(clock_, filters_, consumer_filters_));
   findings_.add(filter_type_findings(groups_, filters_));
   findings_.add(budget_findings(config_.parked_pull_max, holds_, stats_.items()));
-  findings_.add(plugin_findings(registry_));
+  findings_.add(stranded_messages(*log_, features_->ids(), config_.store_root));
+  if (hooks_.findings) {
+    findings_.add(hooks_.findings);
+  }
+  findings_.add([this](std::vector<Finding>& out) { host::add_plugin_findings(registry_, out); });
   findings_.round();
   every_on_worker(kSamplePeriod, [this] { findings_.round(); });
 }

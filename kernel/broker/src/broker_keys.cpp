@@ -22,34 +22,44 @@ void describe_identity(config::Visitor& v, BrokerConfig& c) {
         {.doc = "0 is the master, 1 and up are replicas and need [replication]. Raft ignores it.",
          .rocketmq = "brokerId",
          .min = 0,
-         .max = 2'147'483'647});
+         .max = 2'147'483'647,
+         .per_node = true});
   v.key("listen_host",
         &c.listen_host,
-        {.doc = "Address or host name that is listened on.", .rocketmq = "bindAddress"});
+        {.doc = "Address or host name that is listened on.",
+         .rocketmq = "bindAddress",
+         .per_node = true});
   v.key("port",
         &c.port,
-        {.doc = "Port for clients. 0: chosen by the system.", .rocketmq = "listenPort"});
-  v.key(
-      "fast_port",
-      &c.fast_port,
-      {.doc = "Also listen on port - 2, which old tools and clients with vipChannelEnabled use."});
+        {.doc = "Port for clients. 0: chosen by the system.",
+         .rocketmq = "listenPort",
+         .per_node = true});
+  v.key("fast_port",
+        &c.fast_port,
+        {.doc = "Also listen on port - 2, which old tools and clients with vipChannelEnabled use.",
+         .per_node = true});
   v.key("broker_ip1",
         &c.broker_ip1,
         {.doc = "Address or host name that clients are told. Empty: listen_host if that is one "
                 "address, else the first IPv4 address that is not loopback.",
-         .rocketmq = "brokerIP1"});
+         .rocketmq = "brokerIP1",
+         .per_node = true});
   v.key("broker_ip2",
         &c.broker_ip2,
         {.doc = "Address or host name that replicas copy from. Empty: what clients are told.",
-         .rocketmq = "brokerIP2"});
+         .rocketmq = "brokerIP2",
+         .per_node = true});
   v.key("namesrv",
         &c.namesrv,
         {.doc = "host:port of every name server; also one string with semicolons.",
-         .rocketmq = "namesrvAddr"});
+         .rocketmq = "namesrvAddr",
+         .per_node = true});
   v.key("store_root",
         &c.store_root,
         {.doc = "Folder of all data of this broker.", .rocketmq = "storePathRootDir"});
-  v.key("region_id", &c.region_id, {.doc = "Told to producers.", .rocketmq = "regionId"});
+  v.key("region_id",
+        &c.region_id,
+        {.doc = "Told to producers.", .rocketmq = "regionId", .per_node = true});
   v.live("trace_on", &c.trace_on, {.doc = "Told to producers.", .rocketmq = "traceOn"});
   v.live("permission",
          &c.permission,
@@ -77,7 +87,8 @@ void describe_registration(config::Visitor& v, BrokerConfig& c) {
 void describe_peer(config::Visitor& v, PeerConfig& c) {
   v.key("access_key",
         &c.access_key,
-        {.doc = "Account that signs the requests, an administrator. Empty: they are not signed."});
+        {.doc = "Account that signs the requests, an administrator. Empty: they are not signed.",
+         .per_node = true});
   v.key("secret_key", &c.secret_key, {.doc = "Secret of that account.", .secret = true});
   v.key("tls", &c.tls, {.doc = "Use TLS for these requests."});
   v.key("ca",
@@ -105,7 +116,8 @@ void describe_peer(config::Visitor& v, PeerConfig& c) {
       &c.replica_wait_ms,
       {.doc = "A master that may have lost its tail waits this long for its replicas as it starts.",
        .min = 0,
-       .max = 3'600'000});
+       .max = 3'600'000,
+       .per_node = true});
   v.check("secret_key",
           c.access_key.empty() == c.secret_key.empty(),
           "access_key and secret_key must be set together");
@@ -279,7 +291,8 @@ void describe_disk(config::Visitor& v, RetentionConfig& c) {
          {.doc = "Above this disk use expired files are deleted at any hour.",
           .rocketmq = "diskMaxUsedSpaceRatio",
           .min = 10,
-          .max = 100});
+          .max = 100,
+          .per_node = true});
   v.live("clean_forcibly",
          &c.clean_forcibly,
          {.doc = "Allow disk_force_pct to delete what has not expired.",
@@ -289,13 +302,15 @@ void describe_disk(config::Visitor& v, RetentionConfig& c) {
          {.doc = "Above this disk use the oldest files are deleted whatever their age.",
           .rocketmq = "diskSpaceCleanForciblyRatio",
           .min = 10,
-          .max = 100});
+          .max = 100,
+          .per_node = true});
   v.live("disk_full_pct",
          &c.disk_full_pct,
          {.doc = "Above this disk use messages are refused. 100: until the disk has no space.",
           .rocketmq = "diskSpaceWarningLevelRatio",
           .min = 10,
-          .max = 100});
+          .max = 100,
+          .per_node = true});
 }
 
 void describe_retention(config::Visitor& v, RetentionConfig& c) {
@@ -315,7 +330,8 @@ void describe_retention(config::Visitor& v, RetentionConfig& c) {
   v.key("delete_when",
         &c.delete_when,
         {.doc = "Local hours in which expired files are deleted, separated by semicolons.",
-         .rocketmq = "deleteWhen"});
+         .rocketmq = "deleteWhen",
+         .per_node = true});
   v.live("delete_files_max",
          &c.delete_files_max,
          {.doc = "Most files deleted in one round.",
@@ -390,10 +406,11 @@ void describe_pull(config::Visitor& v, BrokerConfig& c) {
          .rocketmq = "accessMessageInMemoryMaxRatio",
          .unit = "percent",
          .min = 1,
-         .max = 95});
+         .max = 95,
+         .per_node = true});
   v.key("memory_bytes",
         &c.memory_bytes,
-        {.doc = "Memory for that rule. 0: the machine's.", .min = 0});
+        {.doc = "Memory for that rule. 0: the machine's.", .min = 0, .per_node = true});
   v.live("slave_read",
          &c.slave_read,
          {.doc = "Let consumers that are far behind read from a replica.",
@@ -403,7 +420,8 @@ void describe_pull(config::Visitor& v, BrokerConfig& c) {
         {.doc = "Pulls that may wait at the same time. 0: follows limits.offsets_max.",
          .rocketmq = "pullThreadPoolQueueCapacity",
          .min = 0,
-         .max = 10'000'000});
+         .max = 10'000'000,
+         .per_node = true});
   describe_assignment(v, c);
 }
 
@@ -462,11 +480,13 @@ void describe_clients(config::Visitor& v, BrokerConfig& c) {
   v.key("unsent_total_bytes",
         &c.unsent_total_bytes,
         {.doc = "Bytes unsent of all connections together; above, each may have 64 KiB.",
-         .min = 1 << 20});
+         .min = 1 << 20,
+         .per_node = true});
   v.key("receive_total_bytes",
         &c.receive_total_bytes,
         {.doc = "All requests above 64 KiB together that are not complete; further ones wait.",
-         .min = 1 << 20});
+         .min = 1 << 20,
+         .per_node = true});
   v.key("frame_max_bytes",
         &c.frame_max_bytes,
         {.doc = "Largest request; a larger one closes the connection.",
@@ -483,7 +503,8 @@ void describe_forwarding(config::Visitor& v, BrokerConfig& c) {
         &c.hold_bytes_max,
         {.doc = "Memory of the requests that wait for the master; further ones are rejected.",
          .unit = "bytes",
-         .min = 1 << 20});
+         .min = 1 << 20,
+         .per_node = true});
   v.key("linger_ms",
         &c.linger_ms,
         {.doc = "After SIGTERM, forward for connected producers until this long after leading. 0: "
@@ -498,13 +519,15 @@ void describe_threads(config::Visitor& v, BrokerConfig& c) {
         {.doc = "Threads for the network. 0: one per usable core up to 4, then half the cores, up "
                 "to 16.",
          .min = 0,
-         .max = 64});
+         .max = 64,
+         .per_node = true});
   v.key("worker_threads",
         &c.worker_threads,
         {.doc =
              "Threads of each of: disk reads, queries, administration. 0: half the cores, 2 to 16.",
          .min = 0,
-         .max = 64});
+         .max = 64,
+         .per_node = true});
   v.key("send_queue_max",
         &c.send_queue_max,
         {.doc = "Sends that wait for the log or the disk; beyond, they are refused as busy.",
@@ -513,7 +536,10 @@ void describe_threads(config::Visitor& v, BrokerConfig& c) {
          .max = 10'000'000});
   v.key("send_queue_bytes_max",
         &c.send_queue_bytes_max,
-        {.doc = "Memory of the sends that wait for the log.", .unit = "bytes", .min = 1 << 20});
+        {.doc = "Memory of the sends that wait for the log.",
+         .unit = "bytes",
+         .min = 1 << 20,
+         .per_node = true});
   v.key("fast_failure",
         &c.fast_failure,
         {.doc = "Sends that waited too long are refused as busy.",
@@ -535,7 +561,8 @@ void describe_threads(config::Visitor& v, BrokerConfig& c) {
         {.doc = "Pulls that wait for the disk. 0: follows limits.offsets_max.",
          .rocketmq = "pullThreadPoolQueueCapacity",
          .min = 0,
-         .max = 10'000'000});
+         .max = 10'000'000,
+         .per_node = true});
   v.key("query_queue_max",
         &c.query_queue_max,
         {.doc = "Queries that wait for a thread.",

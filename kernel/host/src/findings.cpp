@@ -1,8 +1,12 @@
 #include "tenon/host/findings.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/host/call.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <string>
 #include <string_view>
@@ -13,6 +17,9 @@ namespace {
 /// Each id is a series in Prometheus.
 constexpr std::size_t kFindingsMax = 16;
 constexpr std::size_t kFindingIdMaxBytes = 64;
+constexpr std::size_t kPluginTextMaxBytes = 1000;
+/// It outlasts the pause between two usual rounds of a transaction check.
+constexpr std::chrono::seconds kPluginFailureShown{90};
 
 bool is_finding_id(std::string_view id) {
   return !id.empty() && id.size() <= kFindingIdMaxBytes &&
@@ -55,6 +62,37 @@ struct FindingIntake {
   }
 };
 
+std::string bounded_text(std::string_view text) {
+  return escape_controls(excerpt(text, kPluginTextMaxBytes));
+}
+
+void ask_plugin(Instance& instance, std::vector<Finding>& out) {
+  const Result<> listed = list_findings(instance, [&](const tenon_finding& f) {
+    out.push_back({.severity = f.severity == TENON_FINDING_CRITICAL ? Severity::kCritical
+                                                                    : Severity::kWarning,
+                   .id = std::string(text(f.id)),
+                   .cause = bounded_text(text(f.cause)),
+                   .remedy = bounded_text(text(f.remedy)),
+                   .page = bounded_text(text(f.page)),
+                   .plugin = instance.id()});
+  });
+  if (listed.has_error()) {
+    out.push_back({.id = "findings_invalid",
+                   .cause = fmt::format(
+                       "findings of {} are left out: {}", instance.id(), listed.error().detail),
+                   .remedy = "read the plug-in's status and log, and tell its author",
+                   .page = "plugins/findings.md"});
+  }
+  if (const CallFailures last = instance.meter().failures();
+      last.count > 0 && std::chrono::steady_clock::now() - last.at < kPluginFailureShown) {
+    out.push_back({.id = "plugin_failing",
+                   .cause = bounded_text(fmt::format(
+                       "{} fails in {}: {}", instance.id(), last.function, last.reason)),
+                   .remedy = "repair what the plug-in depends on, or correct it and reload it",
+                   .page = "plugins/failures.md"});
+  }
+}
+
 }  // namespace
 
 Result<> list_findings(Instance& instance, const std::function<void(const tenon_finding&)>& use) {
@@ -73,6 +111,20 @@ Result<> list_findings(Instance& instance, const std::function<void(const tenon_
     return Error{Errc::kInvalid, std::string(intake.first_flaw)};
   }
   return ok();
+}
+
+void add_plugin_findings(PluginRegistry& registry, std::vector<Finding>& out) {
+  registry.visit_active([&out](const PluginInfo&, Instance& instance) {
+    std::vector<Finding> own;
+    ask_plugin(instance, own);
+    // A plug-in may use the same certificate as its server.
+    std::erase_if(own, [&out](const Finding& one) {
+      return std::ranges::any_of(out, [&one](const Finding& known) {
+        return known.id == one.id && known.cause == one.cause;
+      });
+    });
+    out.insert(out.end(), own.begin(), own.end());
+  });
 }
 
 }  // namespace tenon::host

@@ -7,13 +7,17 @@
 #include "support/memory.h"
 #include "support/service_manager.h"
 
+#include "tenon/host/findings.h"
 #include "tenon/namesrv/name_server.h"
 
 #include <fmt/format.h>
 
+#include <chrono>
 #include <cstdio>
+#include <mutex>
 #include <optional>
 #include <utility>
+#include <vector>
 
 namespace {
 
@@ -52,6 +56,26 @@ Reloader::Applier order_applier(namesrv::NameServer& server) {
   };
 }
 
+/// The main thread gathers the findings, so that no I/O thread waits for a file or a plug-in.
+class LastFindings {
+ public:
+  void gather(const Reloader& reloader, host::PluginRegistry& registry) {
+    std::vector<Finding> fresh;
+    reloader.add_findings(fresh);
+    host::add_plugin_findings(registry, fresh);
+    const std::scoped_lock lock(mutex_);
+    list_ = std::move(fresh);
+  }
+  std::vector<Finding> get() const {
+    const std::scoped_lock lock(mutex_);
+    return list_;
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::vector<Finding> list_{};
+};
+
 int serve(const Options& options, ServerMain& app) {
   const auto program = program_of(options, app.log_level());
   if (!program) {
@@ -73,8 +97,11 @@ int serve(const Options& options, ServerMain& app) {
     return app.failed(loaded.error().detail,
                       exit_code_of_start(loaded.error(), check_parts(program.value())));
   }
+  LastFindings findings;
   const auto server = namesrv::NameServer::start(
-      program.value().namesrv, nullptr, {.interceptors = plugins.interceptors()});
+      program.value().namesrv, nullptr, {.interceptors = plugins.interceptors(), .findings = [&] {
+                                           return findings.get();
+                                         }});
   if (!server) {
     return app.failed(server.error().detail,
                       exit_code_of_start(server.error(), check_parts(program.value())));
@@ -92,7 +119,9 @@ int serve(const Options& options, ServerMain& app) {
              app.ms_since_start());
   std::fflush(stdout);
   notify_ready();
-  app.stop().wait();
+  do {
+    findings.gather(reloader, plugins.registry());
+  } while (!app.stop().wait(std::chrono::seconds(1)));
   notify_stopping();
   plugins.attach(nullptr);
   server.value()->stop();

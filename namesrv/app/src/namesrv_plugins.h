@@ -28,6 +28,7 @@ class NamesrvPlugins final : host::BrokerAccess {
   Result<host::Started> load_interceptors(std::span<const config::Slot> slots);
   Result<host::Started> load_services(std::span<const config::Slot> slots);
   const host::Interceptors* interceptors() const noexcept { return &interceptors_; }
+  host::PluginRegistry& registry() noexcept { return *registry_; }
   /// The server that services report on. Null before it stops: returns when no call is left in it.
   void attach(const namesrv::NameServer* server);
 

@@ -9,9 +9,20 @@
 #include <tenon/abi/service.h>
 #include <unistd.h>
 
-static const tenon_config_key keys[] = {
-    TENON_OPTION_KEY(STRING, host, "127.0.0.1", "IPv4 address to listen on")
-        TENON_OPTION_KEY(INT, port, 0, "port to listen on; 0: any")};
+static const tenon_config_key keys[] = {{sizeof keys[0],
+                                         TENON_TYPE_STRING,
+                                         "host",
+                                         "127.0.0.1",
+                                         "IPv4 address to listen on",
+                                         TENON_KEY_PER_NODE,
+                                         0},
+                                        {sizeof keys[0],
+                                         TENON_TYPE_INT,
+                                         "port",
+                                         "0",
+                                         "port to listen on; 0: any",
+                                         TENON_KEY_PER_NODE,
+                                         0}};
 
 typedef struct agent {
   tenon_plugin plugin;

@@ -21,8 +21,9 @@ class Service {
                                         .doc = "says up or down on a TCP port",
                                         .flags = TENON_PLUGIN_REPLACEABLE};
   static constexpr tenon_config_key kKeys[] = {
-      plugin::key("host", TENON_TYPE_STRING, "127.0.0.1", "IPv4 address to listen on"),
-      plugin::key("port", TENON_TYPE_INT, "0", "port to listen on; 0: any")};
+      plugin::key(
+          "host", TENON_TYPE_STRING, "127.0.0.1", "IPv4 address to listen on", TENON_KEY_PER_NODE),
+      plugin::key("port", TENON_TYPE_INT, "0", "port to listen on; 0: any", TENON_KEY_PER_NODE)};
   using Interfaces = plugin::Offers<plugin::Service>;
 
   // Checks the options and opens nothing: `tenon config check` runs this beside a live broker.

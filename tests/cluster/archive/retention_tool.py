@@ -10,6 +10,7 @@ from tests.harness import HANG, Broker, NameServer, case, cluster, guarded, tool
 from tests.harness.archive_site import RETENTION, Bucket, expire, min_offset, read
 from tests.harness.attribute_site import MESSAGE_ILLEGAL, in_force, inherit, keyless
 from tests.harness.browser import Browser
+from tests.harness.findings import wait_ended, wait_found
 from tests.harness.pair import TOPIC, succeeds
 from tests.harness.web import done, serve
 
@@ -102,6 +103,28 @@ def inherited(ctx):
     topic(namesrv, "create", TOPIC, "--retention", "1s")
     wait_for("the message expires", lambda: min_offset(broker) == 1)
     assert shown(namesrv)["without_effect"] == {}
+
+
+@case("inherited-is-a-finding")
+def inherited_finding(ctx):
+    """It names the topics whose messages would expire too early, until each is set again or given up."""
+    namesrv = NameServer(ctx).start()
+    archive = {"plugin": "tenon.archive", "options": {"location": ctx.temp("bucket")}}
+    config = {"retention": {"file_reserved_hours": 72}, "storage_wrapper": [archive]}
+    broker = started(namesrv, Broker(ctx, namesrv, config=config))
+    asked = {name: {"reserve.time": hours} for name, hours in (("Audit", "720"), ("Old", "100"), ("Short", "48"))}
+    asked["Prices"] = {"cleanup.policy": "COMPACTION"}
+    for name in asked:
+        broker.create_topic(name)
+    broker.stop()
+    for name, attributes in asked.items():
+        inherit(broker, name, attributes)
+    assert wait_found(started(namesrv, broker), "retention_ignored")["cause"].endswith(": Audit, Old, Prices")
+    topic(namesrv, "create", "Audit", "--retention", "720h")
+    topic(namesrv, "create", "Old", "--retention", "broker")
+    wait_found(broker, "retention_ignored", ": Prices")
+    topic(namesrv, "create", "Prices", "--compact")
+    wait_ended(broker, "retention_ignored")
 
 
 @case("rights")

@@ -6,6 +6,7 @@ import sys
 
 from tests import harness
 from tests.harness import case, remoting, wait_for
+from tests.harness.findings import findings, wait_found
 
 DELAY, TIMER, TRANSACTION = (f"tenon.feature.{name}" for name in ("delay", "timer", "transaction"))
 SEND_BACK, END, CHECK_BACK, CLEAN_TOPICS = 36, 37, 39, 316
@@ -95,6 +96,29 @@ def without_timer(ctx):
         assert commit(c, half).code == 0
         wait_for("the scheduled half message", lambda: bodies(c) == ["plain half", "scheduled half"])
         wait_for("the far one is pending", lambda: broker.runtime()["timerCongestNum"] == "1")
+
+
+@case("left-out-with-waiting-messages")
+def stranded(ctx):
+    """Messages that wait are a finding until their feature is back. Those that were delivered are none."""
+    broker = harness.Broker(ctx, None, config={"send": {"message_delay_level": "0s 1h"}}).start()
+    broker.create_topic("T", 1)
+
+    def restart(*without):
+        broker.stop()
+        broker.config["plugins"] = {"without": list(without)}
+        return broker.start()
+
+    with broker.client() as c:
+        assert send(c, "a", DELAY=1).code == send(c, "b", TIMER_DELAY_MS=300).code == 0
+        assert commit(c, send(c, "c", **HALF)).code == 0
+        wait_for("the deliveries", lambda: len(bodies(c)) == 3)
+    assert not findings(restart(DELAY, TIMER, TRANSACTION))
+    with restart().client() as c:
+        assert send(c, "d", DELAY=2).code == send(c, "e", TIMER_DELAY_SEC=3600).code == send(c, "f", **HALF).code == 0
+    words = (f"up to 1 messages wait for {feature}" for feature in (DELAY, TIMER, TRANSACTION))
+    assert wait_found(restart(DELAY, TIMER, TRANSACTION), "messages_stranded", *words)["severity"] == "critical"
+    assert not findings(restart())
 
 
 def flip_bit(broker, response):

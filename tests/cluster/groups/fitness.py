@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import os
+import re
 import shutil
 import signal
 import sys
@@ -133,6 +134,7 @@ def replica_later(ctx):
         started = pool.submit(pair.master.start)
         wait_for("the first part", lambda: started.done() or pair.master.end() == pair.slave.end())
         assert not started.done(), "it has not waited"
+        assert re.search(f"waiting.for .*replica {other.address}", succeeds(pair.master.tool("status")))
         other.start()
         started.result()
     pair.verify()

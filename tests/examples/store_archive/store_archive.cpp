@@ -22,7 +22,11 @@ class Archive {
                                         .version = "1.0.0",
                                         .doc = "copies segments before they expire"};
   static constexpr tenon_config_key kKeys[] = {
-      plugin::key("directory", TENON_TYPE_STRING, "", "where the copies go", TENON_KEY_REQUIRED)};
+      plugin::key("directory",
+                  TENON_TYPE_STRING,
+                  "",
+                  "where the copies go",
+                  TENON_KEY_REQUIRED | TENON_KEY_PER_NODE)};
   using Interfaces = plugin::Offers<plugin::StorageWrapper>;
 
   explicit Archive(plugin::Host& host)

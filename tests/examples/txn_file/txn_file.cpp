@@ -23,8 +23,11 @@ struct TxnFile {
                                                .version = "1.0.0",
                                                .name = "a file decides about transactions"};
   static constexpr tenon_config_key kKeys[] = {
-      tenon::plugin::key(
-          "file", TENON_TYPE_STRING, "", "lines of unique key and word", TENON_KEY_REQUIRED),
+      tenon::plugin::key("file",
+                         TENON_TYPE_STRING,
+                         "",
+                         "lines of unique key and word",
+                         TENON_KEY_REQUIRED | TENON_KEY_PER_NODE),
       tenon::plugin::key("interval", TENON_TYPE_DURATION, "1s", "between two rounds")};
   using Interfaces = tenon::plugin::Offers<tenon::plugin::TxnCheck>;
 

@@ -2,10 +2,12 @@
 
 #include "config/config_file.h"
 
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/base/text.h"
 #include "tenon/host/thread_tag.h"
 #include "tenon/proto/json.h"
+#include "tenon/tls/findings.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -99,6 +101,7 @@ std::string ReloadReport::json() const {
 Result<ReloadReport> Reloader::reload(std::string_view slot) {
   const std::scoped_lock lock(mutex_);
   auto report = reload_locked(slot);
+  note_outcome(slot, report);
   if (!report) {
     // One line, for the log and for the remark of a response.
     report.error().detail = fmt::format("configuration not reloaded, nothing changed: {}",
@@ -116,6 +119,35 @@ Result<ReloadReport> Reloader::reload(std::string_view slot) {
            "configuration reloaded applied={}",
            fmt::format("{}", fmt::join(report.value().applied, ",")));
   return report;
+}
+
+void Reloader::note_outcome(std::string_view slot, const Result<ReloadReport>& report) {
+  if (slot != "*" && !covers(slot, slot)) {
+    return;  // the request was wrong, and no file was read
+  }
+  const std::scoped_lock lock(failures_mutex_);
+  std::erase_if(failures_, [&](const auto& failure) {
+    return failure.first == slot || (report && covers(slot, failure.first));
+  });
+  if (!report) {
+    failures_.emplace(slot, "the previous configuration stays in force: " + report.error().detail);
+    return;
+  }
+  for (const auto& [path, reason] : report.value().not_applied) {
+    failures_.emplace(table_of(path), fmt::format("{} stays as it was: {}", path, reason));
+  }
+}
+
+void Reloader::add_findings(std::vector<Finding>& out) const {
+  constexpr std::size_t kCauseMaxBytes = 1000;
+  std::ranges::copy(tls::findings(), std::back_inserter(out));
+  const std::scoped_lock lock(failures_mutex_);
+  for (const auto& [slot, cause] : failures_) {
+    out.push_back({.id = "reload_failed",
+                   .cause = excerpt(cause, kCauseMaxBytes),
+                   .remedy = "correct it, and reload the whole configuration",
+                   .page = "configuration.md#reloading"});
+  }
 }
 
 void Reloader::reload_on_hangup(StopSignal& stop) {

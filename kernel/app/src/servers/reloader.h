@@ -8,6 +8,8 @@
 #include "servers/log_scope.h"
 #include "support/stop_signal.h"
 
+#include "tenon/base/finding.h"
+#include "tenon/base/locks.h"
 #include "tenon/base/result.h"
 #include "tenon/host/plugin_list.h"
 #include "tenon/host/plugin_registry.h"
@@ -80,8 +82,12 @@ class Reloader {
   Result<ReloadReport> reload(std::string_view slot = {});
   /// This object must outlive every wait() of `stop`.
   void reload_on_hangup(StopSignal& stop);
+  /// Appends each failure that no later reload has mended, and those of the program's TLS files. It
+  /// does not wait for a reload that runs.
+  void add_findings(std::vector<Finding>& out) const;
 
  private:
+  void note_outcome(std::string_view slot, const Result<ReloadReport>& report);
   Result<ReloadReport> reload_locked(std::string_view slot);
   bool covers(std::string_view slot, std::string_view table) const;
   void replace_table(const Candidate& fresh, const std::string& table, ReloadReport& report);
@@ -94,6 +100,9 @@ class Reloader {
   std::vector<Applier> appliers_;
   std::map<std::string, Replacer, std::less<>> replacers_;
   std::map<std::string, host::PluginRegistry*, std::less<>> fixed_;
+  mutable Mutex failures_mutex_;
+  /// The key is the slot or table that failed.
+  std::multimap<std::string, std::string> failures_ TENON_GUARDED_BY(failures_mutex_);
 };
 
 /// What an applier returns for a key that is not its own.

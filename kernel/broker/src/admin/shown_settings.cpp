@@ -71,12 +71,6 @@ void hide_secrets(std::string_view name, ConfigNode& node, bool bundled) {
   }
 }
 
-std::string option_text(const ConfigNode& node) {
-  // In an array, a table is written on one line.
-  const std::string text = config::to_toml({.value = ConfigNode::Array{node}});
-  return text.substr(1, text.size() - 2);
-}
-
 class SecretEraser final : public KeyVisitor {
  public:
   void key(std::string_view name, config::ValueRef value, const config::KeyInfo& info) override {
@@ -109,6 +103,13 @@ void write_key(proto::JsonWriter& out, const ShownKey& one) {
 std::string without_secrets(std::string_view name, std::string_view text, bool bundled) {
   return !text.empty() && names_a_secret(name, bundled) ? kHiddenText
                                                         : without_secret_parts(text, bundled);
+}
+
+std::string shown_option(std::string_view name, ConfigNode value, bool bundled) {
+  hide_secrets(name, value, bundled);
+  // In an array, a table is written on one line.
+  const std::string text = config::to_toml({.value = ConfigNode::Array{std::move(value)}});
+  return text.substr(1, text.size() - 2);
 }
 
 bool is_bundled(const host::PluginInfo& plugin) {
@@ -152,9 +153,8 @@ void write_options(proto::JsonWriter& out,
       write_key(out, {key.name, by_default, by_default, false, key.doc});
       continue;
     }
-    hide_secrets(key.name, set->second, bundled);
-    write_key(out,
-              {key.name, secret ? hidden : option_text(set->second), by_default, true, key.doc});
+    const std::string value = secret ? hidden : shown_option(key.name, set->second, bundled);
+    write_key(out, {key.name, value, by_default, true, key.doc});
     left.erase(set);
   }
   for (const auto& undeclared : left) {

@@ -15,6 +15,8 @@ namespace tenon::broker {
 /// all of it is.
 /// @param bundled  it comes from the broker or a bundled plug-in, whose URLs have no secret paths
 std::string without_secrets(std::string_view name, std::string_view text, bool bundled);
+/// Gives the value of an option as TOML on one line, without what may be secret.
+std::string shown_option(std::string_view name, ConfigNode value, bool bundled);
 bool is_bundled(const host::PluginInfo& plugin);
 
 // Each writes an array of objects with key, value, default, changed and doc.

@@ -4,23 +4,16 @@
 #include "pull/hold_table.h"
 #include "stats/stats_items.h"
 
-#include "tenon/base/escape.h"
 #include "tenon/broker/config.h"
-#include "tenon/host/call.h"
-#include "tenon/host/findings.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <chrono>
 
 namespace tenon::broker {
 namespace {
 
 constexpr std::int64_t kDiskMarginPct = 5;
-constexpr std::size_t kPluginTextMaxBytes = 1000;
-/// It outlasts the pause between two usual rounds of a transaction check.
-constexpr std::chrono::seconds kPluginFailureShown{90};
 
 void find_disk_trouble(const Log& log,
                        const RetentionConfig& retention,
@@ -101,37 +94,6 @@ void find_damage(const Log& log, std::vector<Finding>& out) {
   }
 }
 
-std::string bounded_text(std::string_view text) {
-  return escape_controls(excerpt(text, kPluginTextMaxBytes));
-}
-
-void ask_plugin(host::Instance& instance, std::vector<Finding>& out) {
-  const Result<> listed = host::list_findings(instance, [&](const tenon_finding& f) {
-    out.push_back({.severity = f.severity == TENON_FINDING_CRITICAL ? Severity::kCritical
-                                                                    : Severity::kWarning,
-                   .id = std::string(host::text(f.id)),
-                   .cause = bounded_text(host::text(f.cause)),
-                   .remedy = bounded_text(host::text(f.remedy)),
-                   .page = bounded_text(host::text(f.page)),
-                   .plugin = instance.id()});
-  });
-  if (listed.has_error()) {
-    out.push_back({.id = "findings_invalid",
-                   .cause = fmt::format(
-                       "findings of {} are left out: {}", instance.id(), listed.error().detail),
-                   .remedy = "read the plug-in's status and log, and tell its author",
-                   .page = "plugins/findings.md"});
-  }
-  if (const host::CallFailures last = instance.meter().failures();
-      last.count > 0 && std::chrono::steady_clock::now() - last.at < kPluginFailureShown) {
-    out.push_back({.id = "plugin_failing",
-                   .cause = bounded_text(fmt::format(
-                       "{} fails in {}: {}", instance.id(), last.function, last.reason)),
-                   .remedy = "repair what the plug-in depends on, or correct it and reload it",
-                   .page = "plugins/failures.md"});
-  }
-}
-
 }  // namespace
 
 Findings::Source store_findings(const Log& log, const RetentionConfig& retention) {
@@ -157,13 +119,6 @@ Findings::Source budget_findings(std::size_t pulls_max,
                      .remedy = "delete unused consumer groups, or raise limits.offsets_max",
                      .page = "limits.md#many-consumer-groups"});
     }
-  };
-}
-
-Findings::Source plugin_findings(host::PluginRegistry& registry) {
-  return [&registry](std::vector<Finding>& out) {
-    registry.visit_active(
-        [&out](const host::PluginInfo&, host::Instance& instance) { ask_plugin(instance, out); });
   };
 }
 

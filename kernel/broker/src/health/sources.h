@@ -3,10 +3,6 @@
 
 #include "health/findings.h"
 
-namespace tenon::host {
-class PluginRegistry;
-}
-
 namespace tenon::broker {
 
 class HoldTable;
@@ -16,8 +12,6 @@ struct RetentionConfig;
 
 /// Disk use, failures and damage, as any storage tells them.
 Findings::Source store_findings(const Log& log, const RetentionConfig& retention);
-/// What the active plug-ins report.
-Findings::Source plugin_findings(host::PluginRegistry& registry);
 Findings::Source budget_findings(std::size_t pulls_max,
                                  const HoldTable& holds,
                                  const StatsItems& items);

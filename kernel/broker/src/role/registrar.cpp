@@ -6,6 +6,7 @@
 
 #include "tenon/base/crc32.h"
 #include "tenon/base/endian.h"
+#include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/base/name_servers.h"
 #include "tenon/proto/limits.h"
@@ -84,6 +85,24 @@ MasterInfo master_in(const proto::Command& response) {
           .free_id = response.field_long(proto::registration::kFreeId).value_or(0)};
 }
 
+std::vector<Finding> findings_in(const proto::Command& response, std::string_view name_server) {
+  constexpr std::size_t kTextMaxBytes = 2000;
+  std::vector<Finding> all;
+  for (const auto& [field, severity] :
+       {std::pair(proto::registration::kCriticalFindings, Severity::kCritical),
+        std::pair(proto::registration::kWarningFindings, Severity::kWarning)}) {
+    if (const auto text = response.field(field)) {
+      all.push_back(
+          {severity,
+           "name_server_trouble",
+           fmt::format("the name server {} reports {}", name_server, excerpt(*text, kTextMaxBytes)),
+           "correct that on the name server; this finding ends with the next registration",
+           "findings.md"});
+    }
+  }
+  return all;
+}
+
 }  // namespace
 
 enum class Registrar::Outcome : std::uint8_t {
@@ -109,6 +128,7 @@ struct Registrar::Round {
   MasterInfo master{};
   std::string order_topics{};  ///< body of the response
   std::string problem{};
+  std::vector<Finding> findings{};
 };
 
 struct Registrar::Link final : net::ConnectionHandler {
@@ -144,6 +164,7 @@ struct Registrar::Link final : net::ConnectionHandler {
   bool denied = false;
   bool closed_by_peer = false;  ///< that is how the last call ended
   std::string problem{};        ///< of the last round
+  std::vector<Finding> findings{};
   proto::TopicTable changed{};
   RegistrarClock::time_point began{};
   RegistrarClock::time_point called{};
@@ -313,6 +334,7 @@ Registration Registrar::registration() {
   const std::scoped_lock lock(mutex_);
   Registration out{.known = links_.size()};
   for (const auto& link : links_) {
+    out.findings.insert(out.findings.end(), link->findings.begin(), link->findings.end());
     if (link->outcome == Outcome::kTaken) {
       ++out.admitting;
     } else if (link->outcome && (out.problem.empty() || link->denied)) {
@@ -484,6 +506,7 @@ Registrar::Outcome Registrar::send(Link& link, Round& round, proto::TopicTable t
                link.address);
     }
     round.master = master_in(response.value());
+    round.findings = findings_in(response.value(), link.address);
     round.listed = !round.master.rejected;
     round.order_topics = std::move(response.value().body);
     if (round.master.rejected) {
@@ -519,6 +542,7 @@ void Registrar::finish_round(Link& link, const Round& round, Outcome outcome) {
   if (outcome == Outcome::kUnreachable && tls_ == nullptr && link.closed_by_peer) {
     link.problem += "; if it enforces TLS, set tls = true in [peer]";
   }
+  link.findings = round.findings;
   link.denied = round.denied;
   ever_listed_ = ever_listed_ || round.listed;
   if (link.outcome != outcome && outcome == Outcome::kTaken) {

@@ -88,6 +88,7 @@ Result<> RoleStatus::ready() const {
 
 void RoleStatus::find_unregistered(std::vector<Finding>& out) const {
   const Registration r = last_registration();
+  out.insert(out.end(), r.findings.begin(), r.findings.end());
   if (d_.config.namesrv.empty() || (r.known > 0 && r.admitting == r.known)) {
     return;
   }

@@ -1,13 +1,12 @@
 #include "roles/member_differences.h"
 
-#include "feature/features.h"
-
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/escape.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <utility>
 
@@ -19,37 +18,28 @@ constexpr std::chrono::seconds kDifferenceGrace{4};
 constexpr std::chrono::seconds kSilenceGrace{30};
 constexpr std::size_t kSettingMaxBytes = 400;
 
-struct SharedSetting {
-  std::string_view name{};
-  std::string value{};
-  std::string_view finding{};
-  std::string_view page{};
+struct Difference {
+  std::string_view setting{};
+  std::string_view finding = "settings_differ";
+  std::string_view page = "findings.md#settings";
 };
 
-std::vector<SharedSetting> shared_settings(const Mastership& node) {
-  const BrokerConfig& c = node.deps().config;
-  return {{"release", TENON_VERSION, "release_differs", "upgrading.md"},
-          {"replication.plugin", node.replication().id(), "replication_differs", "replication.md"},
-          {"send.sync_flush",
-           c.sync_flush ? "true" : "false",
-           "flush_differs",
-           "storage.md#durability"},
-          {"features", node.deps().features.ids(), "features_differ", "configuration.md#features"},
-          {"send.message_delay_level",
-           c.message_delay_level,
-           "features_differ",
-           "delays-and-transactions.md"},
-          {"retention.file_reserved_hours",
-           std::to_string(c.retention.file_reserved_hours.get()),
-           "retention_differs",
-           "retention.md#the-commit-log"},
-          {"retention.waiting_reserved_hours",
-           std::to_string(c.retention.waiting_reserved_hours.get()),
-           "retention_differs",
-           "retention.md#the-commit-log"}};
+/// A few settings have a finding of their own.
+Difference difference_in(std::string_view setting) {
+  static constexpr auto kNamed = std::to_array<Difference>(
+      {{"release", "release_differs", "upgrading.md"},
+       {"replication.plugin", "replication_differs", "replication.md"},
+       {"send.sync_flush", "flush_differs", "storage.md#durability"},
+       {"features", "features_differ", "configuration.md#features"},
+       {"send.message_delay_level", "features_differ", "delays-and-transactions.md"},
+       {"retention.file_reserved_hours", "retention_differs", "retention.md#the-commit-log"},
+       {"retention.waiting_reserved_hours", "retention_differs", "retention.md#the-commit-log"}});
+  const auto* const named = std::ranges::find(kNamed, setting, &Difference::setting);
+  return named != kNamed.end() ? *named : Difference{setting};
 }
 
-void compare_settings(const Mastership& node, const Member& member, std::vector<Finding>& out) {
+/// Only what both sides state is compared, because another release has other settings.
+void compare_settings(const SharedSettings& own, const Member& member, std::vector<Finding>& out) {
   const std::string& master = member.address;
   const auto& theirs = member.said.settings;
   if (theirs.empty()) {
@@ -62,18 +52,17 @@ void compare_settings(const Mastership& node, const Member& member, std::vector<
                    "upgrading.md",
                    kDifferenceGrace});
   }
-  for (const SharedSetting& own : shared_settings(node)) {
-    if (const auto other = theirs.find(own.name);
-        other != theirs.end() && other->second != own.value) {
+  for (const auto& [name, value] : own.values()) {
+    if (const auto other = theirs.find(name); other != theirs.end() && other->second != value) {
       out.push_back({Severity::kWarning,
-                     std::string(own.finding),
+                     std::string(difference_in(name).finding),
                      fmt::format("{} is {} here, but {} on the master {}",
-                                 own.name,
-                                 quote_if_needed(own.value),
+                                 name,
+                                 quote_if_needed(value),
                                  quote_if_needed(excerpt(other->second, kSettingMaxBytes)),
                                  master),
                      "make it the same on all members of the broker group",
-                     std::string(own.page),
+                     std::string(difference_in(name).page),
                      kDifferenceGrace});
     }
   }
@@ -96,23 +85,18 @@ void compare_clocks(const Clock& clock, const Member& master, std::vector<Findin
 
 }  // namespace
 
-void write_shared_settings(const Mastership& node, proto::JsonWriter& out) {
-  out.key("shared_settings").begin_object();
-  for (const SharedSetting& setting : shared_settings(node)) {
-    out.member(setting.name, setting.value);
-  }
-  out.end_object();
-}
-
-Findings::Source member_differences(const Mastership& node, const MemberWatch& watch) {
-  return [&node, &watch](std::vector<Finding>& out) {
+Findings::Source member_differences(const Mastership& node,
+                                    const MemberWatch& watch,
+                                    SharedSettings& settings) {
+  return [&node, &watch, &settings](std::vector<Finding>& out) {
+    settings.review_plugins();
     const std::vector<Member> members = watch.members();
     const auto master = std::ranges::find(members, node.master_address(), &Member::address);
     if (master == members.end()) {
       return;
     }
     if (master->came_ms != 0) {  // what differed last stays a finding while the master is silent
-      compare_settings(node, *master, out);
+      compare_settings(settings, *master, out);
       compare_clocks(node.deps().clock, *master, out);
     }
     if (!master->failure.empty()) {

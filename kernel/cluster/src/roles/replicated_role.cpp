@@ -33,6 +33,7 @@ Result<> ReplicatedRole::bind(host::PluginRegistry& registry,
                               const Result<>& tables) {
   metadata_.files_loaded(tables);
   TENON_TRY(node_.bind(registry, replication));
+  settings_.bind(registry);
   accounts_.connect(interceptors);
   node_.deps().topics.on_needs(
       [this](std::set<std::string> keys) { return guard_.expect_needs(std::move(keys)); });
@@ -52,7 +53,7 @@ Result<> ReplicatedRole::start(Registrar& registrar, PeerClient& rpc, std::strin
   TENON_TRY(node_.start(registrar, rpc, std::move(address)));
   node_.deps().features.capabilities().consult(capability_surveyor(node_));
   node_.deps().findings.add(member_findings(node_, guard_));
-  node_.deps().findings.add(member_differences(node_, fitness_.watch()));
+  node_.deps().findings.add(member_differences(node_, fitness_.watch(), settings_));
   node_.deps().findings.add([this](std::vector<Finding>& out) { fitness_.list_findings(out); });
   if (!node_.elects()) {
     TENON_TRY(failover_.start());

@@ -78,7 +78,8 @@ class ReplicatedRole final : public Role {
   GroupGuard guard_{node_};
   Failover failover_{node_, guard_, fitness_};
   AccountSharing accounts_{node_, election_, guard_};
-  ReplicatedStatus status_{node_, guard_, failover_, fitness_};
+  SharedSettings settings_{node_};
+  ReplicatedStatus status_{node_, guard_, failover_, fitness_, settings_};
   bool resigned_ = false;  ///< Only the thread that stops the broker uses this flag.
   std::thread thread_{};
 };

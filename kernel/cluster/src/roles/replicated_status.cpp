@@ -1,9 +1,9 @@
 #include "roles/replicated_status.h"
 
-#include "roles/member_differences.h"
 #include "stats/metric_writer.h"
 
 #include "tenon/base/clock_jumps.h"
+#include "tenon/base/units.h"
 #include "tenon/proto/json.h"
 
 #include <fmt/format.h>
@@ -76,7 +76,11 @@ RoleStatus::Summary ReplicatedStatus::summary() const {
 }
 
 void ReplicatedStatus::write_members(proto::JsonWriter& w, const Summary& role) const {
-  write_shared_settings(node_, w);
+  w.key("shared_settings").begin_object();
+  for (const auto& [name, value] : shared_.values()) {
+    w.member(name, value);
+  }
+  w.end_object();
   fitness_.write_status(w);
   const std::optional<MasterPoller::State> following = node_.following();
   if (following) {
@@ -115,6 +119,11 @@ void ReplicatedStatus::write_details(proto::JsonWriter& details) const {
     for (const auto& [key, value] : node_.replication().status()) {
       details.member(key, value);
     }
+  } else if (const Fitness fitness = fitness_.current(); fitness.has(Doubt::kTail)) {
+    details.member("waiting_for",
+                   fmt::format("its replicas, for up to {} (replica_wait_ms): {}",
+                               format_duration_ms(d_.config.peer.replica_wait_ms),
+                               fitness.causes()));
   }
   if (const std::string why = node_.comparison().why_withheld(); !why.empty()) {
     details.member("not_served", why);

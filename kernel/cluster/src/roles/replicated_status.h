@@ -5,6 +5,7 @@
 #include "roles/failover.h"
 #include "roles/group_guard.h"
 #include "roles/mastership.h"
+#include "roles/shared_settings.h"
 
 #include <cstdint>
 #include <deque>
@@ -20,12 +21,14 @@ class ReplicatedStatus final : public RoleStatus {
   ReplicatedStatus(Mastership& node,
                    const GroupGuard& guard,
                    const Failover& failover,
-                   const FitnessCheck& fitness)
+                   const FitnessCheck& fitness,
+                   const SharedSettings& shared)
       : RoleStatus(node.deps()),
         node_(node),
         guard_(guard),
         failover_(failover),
         fitness_(fitness),
+        shared_(shared),
         metadata_(node.metadata()) {}
 
   void sample_end();  ///< The role calls it at each step.
@@ -50,6 +53,7 @@ class ReplicatedStatus final : public RoleStatus {
   const GroupGuard& guard_;
   const Failover& failover_;
   const FitnessCheck& fitness_;
+  const SharedSettings& shared_;
   Metadata& metadata_;
   mutable std::mutex mutex_;
   std::deque<Sample> samples_{};

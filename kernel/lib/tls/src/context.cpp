@@ -1,12 +1,15 @@
 #include "tenon/tls/context.h"
 
 #include "native.h"
+#include "validity.h"
 
 #include "tenon/base/log.h"
+#include "tenon/tls/findings.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <chrono>
 #include <functional>
 #include <mutex>
@@ -19,16 +22,44 @@
 
 namespace tenon::tls {
 
+struct LiveContexts {
+  std::mutex mutex{};  ///< It is taken before that of a context.
+  std::vector<ReloadingContext*> all{};
+};
+
+namespace {
+
+/// Each context shares the list, because a static object of the application may own one.
+std::shared_ptr<LiveContexts> live_contexts() {
+  static const auto kLive = std::make_shared<LiveContexts>();
+  return kLive;
+}
+
+}  // namespace
+
 /// An OpenSSL context that is made anew when its files change. Thread: any.
 class ReloadingContext {
  public:
   using Make = std::function<Result<NativeContext>()>;
 
-  ReloadingContext(std::vector<std::string> files, Make make)
-      : files_(std::move(files)),
+  ReloadingContext(const std::string& chain,
+                   const std::string& key,
+                   const std::string& ca,
+                   Make make)
+      : chain_file_(chain),
+        ca_file_(ca),
+        files_{chain, key, ca},
         make_(std::move(make)) {
     std::erase(files_, "");
+    const std::scoped_lock lock(live_->mutex);
+    live_->all.push_back(this);
   }
+  ~ReloadingContext() {
+    const std::scoped_lock lock(live_->mutex);
+    std::erase(live_->all, this);
+  }
+  ReloadingContext(const ReloadingContext&) = delete;
+  ReloadingContext& operator=(const ReloadingContext&) = delete;
 
   bool has_files() const noexcept { return !files_.empty(); }
 
@@ -50,6 +81,7 @@ class ReloadingContext {
     } else if (!context_) {
       return std::move(made).error();
     } else if (version != version_ || made.error().detail != problem_) {
+      failing_since_ = problem_.empty() ? now : failing_since_;
       problem_ = made.error().detail;
       log_error("net",
                 "changed TLS files refused, the previous ones stay in use reason=\"{}\"",
@@ -69,7 +101,25 @@ class ReloadingContext {
     return ssl;
   }
 
+  void add_findings(std::vector<Finding>& out) {
+    if (const std::scoped_lock lock(mutex_); !context_) {
+      return;
+    }
+    const NativeContext context = current().value();
+    check_chain(context.get(), chain_file_, out);
+    check_authorities(context.get(), ca_file_, out);
+    const std::scoped_lock lock(mutex_);
+    if (!problem_.empty() && std::chrono::steady_clock::now() > failing_since_ + kRenewalGrace) {
+      out.push_back({.id = "reload_failed",
+                     .cause = "the previous TLS files stay in use: " + problem_,
+                     .remedy = "correct the file, or the next start fails",
+                     .page = "security.md#tls"});
+    }
+  }
+
  private:
+  /// A certificate and its key are replaced one after the other.
+  static constexpr std::chrono::seconds kRenewalGrace{4};
   /// The cause of a failure may lie outside the files, such as a lack of descriptors.
   static constexpr std::chrono::seconds kRetryPause{10};
 
@@ -88,6 +138,9 @@ class ReloadingContext {
     return version;
   }
 
+  const std::shared_ptr<LiveContexts> live_ = live_contexts();
+  const std::string chain_file_;
+  const std::string ca_file_;
   std::vector<std::string> files_;
   const Make make_;
   std::mutex mutex_{};  ///< guards what follows
@@ -95,7 +148,20 @@ class ReloadingContext {
   std::string version_{};  ///< of the files at the last attempt
   std::string problem_{};  ///< of the last attempt; empty if it succeeded
   std::chrono::steady_clock::time_point retry_at_{};
+  std::chrono::steady_clock::time_point failing_since_{};
 };
+
+std::vector<Finding> findings() {
+  const auto live = live_contexts();
+  const std::scoped_lock lock(live->mutex);
+  std::vector<Finding> all;
+  for (ReloadingContext* context : live->all) {
+    context->add_findings(all);
+  }
+  std::ranges::sort(all, {}, &Finding::cause);  // several contexts may have the same files
+  all.erase(std::ranges::unique(all, {}, &Finding::cause).begin(), all.end());
+  return all;
+}
 
 void SslDeleter::operator()(ssl_st* ssl) const noexcept {
   SSL_free(ssl);
@@ -104,8 +170,9 @@ void SslDeleter::operator()(ssl_st* ssl) const noexcept {
 ServerContext::ServerContext(ServerOptions options)
     : options_(std::move(options)),
       context_(std::make_shared<ReloadingContext>(
-          std::vector<std::string>{options_.certificate, options_.key, options_.client_ca},
-          [this] { return make_native(options_); })) {}
+          options_.certificate, options_.key, options_.client_ca, [this] {
+            return make_native(options_);
+          })) {}
 
 Result<std::shared_ptr<ServerContext>> ServerContext::create(const ServerOptions& options) {
   std::shared_ptr<ServerContext> made(new ServerContext(options));
@@ -124,8 +191,9 @@ Result<SslPtr> ServerContext::accept() {
 ClientContext::ClientContext(ClientOptions options)
     : options_(std::move(options)),
       context_(std::make_shared<ReloadingContext>(
-          std::vector{options_.certificate_file, options_.key_file, options_.ca_file},
-          [this] { return make_native(options_); })) {}
+          options_.certificate_file, options_.key_file, options_.ca_file, [this] {
+            return make_native(options_);
+          })) {}
 
 Result<std::shared_ptr<ClientContext>> ClientContext::create(const ClientOptions& options) {
   std::shared_ptr<ClientContext> made(new ClientContext(options));

@@ -1,5 +1,7 @@
 #include "native.h"
 
+#include "validity.h"
+
 #include "tenon/base/log.h"
 #include "tenon/base/text.h"
 
@@ -282,7 +284,8 @@ Result<NativeContext> make_native(const ServerOptions& options) {
   }
   if (!options.client_ca.empty()) {
     TENON_TRY(trust(context.get(), options.client_ca));
-    SSL_CTX_set_verify(context.get(), SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
+    SSL_CTX_set_verify(
+        context.get(), SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, note_authority);
   }
   if (options.certificate.empty() && options.key.empty()) {
     TENON_TRY(use_self_signed(context.get()));
@@ -294,7 +297,8 @@ Result<NativeContext> make_native(const ServerOptions& options) {
 
 Result<NativeContext> make_native(const ClientOptions& options) {
   TENON_TRY(NativeContext context, new_context(TLS_client_method()));
-  SSL_CTX_set_verify(context.get(), options.verify ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, nullptr);
+  SSL_CTX_set_verify(
+      context.get(), options.verify ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, note_authority);
   if (!options.ca_file.empty()) {
     TENON_TRY(trust(context.get(), options.ca_file));
   } else if (options.verify) {

@@ -18,7 +18,12 @@ bool AccountFile::publish(SnapshotPtr snapshot) {
 }
 
 Result<bool> AccountFile::read_locked() {
-  TENON_TRY(SnapshotPtr snapshot, store_.read());
+  Result<SnapshotPtr> read = store_.read();
+  {
+    const std::scoped_lock lock(current_mutex_);
+    problem_ = read ? "" : read.error().detail;
+  }
+  TENON_TRY(SnapshotPtr snapshot, std::move(read));
   if (snapshot == nullptr) {
     return false;
   }

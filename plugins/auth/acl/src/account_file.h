@@ -43,6 +43,11 @@ class AccountFile {
     const std::scoped_lock lock(current_mutex_);
     return current_;
   }
+  /// Says why the files were rejected when they were last read. It is empty if they were not.
+  std::string problem() const {
+    const std::scoped_lock lock(current_mutex_);
+    return problem_;
+  }
   std::uint64_t changes() const noexcept { return changes_.load(std::memory_order_acquire); }
   const std::filesystem::path& path() const noexcept { return store_.file(); }
 
@@ -65,6 +70,7 @@ class AccountFile {
 
   mutable Mutex current_mutex_;
   SnapshotPtr current_ TENON_GUARDED_BY(current_mutex_) = std::make_shared<const Snapshot>();
+  std::string problem_ TENON_GUARDED_BY(current_mutex_){};
   std::atomic<std::uint64_t> changes_{0};
 };
 

@@ -9,6 +9,7 @@
 #include "user_commands.h"
 
 #include "tenon/plugin.hpp"
+#include "tenon/plugin/findings.hpp"
 #include "tenon/proto/acl.h"
 #include "tenon/proto/check_codes.h"
 #include "tenon/proto/json.h"
@@ -135,11 +136,12 @@ class Acl {
           TENON_TYPE_STRING,
           "",
           "the accounts; changes are taken up without a restart",
-          TENON_KEY_REQUIRED),
+          TENON_KEY_REQUIRED | TENON_KEY_PER_NODE),
       key("directory",
           TENON_TYPE_STRING,
           "",
-          "further *.yml files of accounts, as in RocketMQ's conf/acl; `file` may then be missing"),
+          "further *.yml files of accounts, as in RocketMQ's conf/acl; `file` may then be missing",
+          TENON_KEY_PER_NODE),
       key("open_routes",
           TENON_TYPE_BOOL,
           "true",
@@ -152,7 +154,7 @@ class Acl {
           TENON_KEY_SECRET)};
   static constexpr std::uint32_t kInterceptorCaps =
       TENON_INTERCEPTOR_ACCESS_CONTROL | TENON_INTERCEPTOR_DELIVERIES;
-  using Interfaces = plugin::Offers<plugin::Interceptor>;
+  using Interfaces = plugin::Offers<plugin::Interceptor, plugin::Findings>;
 
   explicit Acl(plugin::Host& host)
       : host_(host),
@@ -189,6 +191,15 @@ class Acl {
   }
 
   void deactivate() noexcept { host_.exec.cancel(host_.ctx(), timer_); }
+
+  void list_findings(const plugin::FindingSink& out) const {
+    if (const std::string problem = file_.problem(); !problem.empty()) {
+      out.warning("reload_failed",
+                  "the previous accounts stay in force, with any that you have removed: " + problem,
+                  "correct the file, or the next start fails",
+                  "security/accounts.md");
+    }
+  }
 
   tenon_status feature_topics(const tenon_str* names, std::size_t n, tenon_error*) {
     for (const tenon_str name : std::span(names, n)) {

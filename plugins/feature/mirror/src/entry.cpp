@@ -9,6 +9,7 @@
 #include "tenon/plugin.hpp"
 #include "tenon/plugin/findings.hpp"
 #include "tenon/proto/mirror.h"
+#include "tenon/tls/findings.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -80,16 +81,28 @@ class MirrorFeature {
       .doc = "copies topics and consumer groups from another Tenon or RocketMQ cluster",
       .flags = TENON_PLUGIN_STARTS_THREADS};
   static constexpr tenon_config_key kKeys[] = {
+      plugin::key("namesrv",
+                  TENON_TYPE_ARRAY,
+                  nullptr,
+                  "the source's name servers",
+                  TENON_KEY_REQUIRED | TENON_KEY_PER_NODE),
       plugin::key(
-          "namesrv", TENON_TYPE_ARRAY, nullptr, "the source's name servers", TENON_KEY_REQUIRED),
-      plugin::key("access_key", TENON_TYPE_STRING, "", "the account at the source"),
+          "access_key", TENON_TYPE_STRING, "", "the account at the source", TENON_KEY_PER_NODE),
       plugin::key("secret_key", TENON_TYPE_STRING, "", "its secret", TENON_KEY_SECRET),
       plugin::key("tls", TENON_TYPE_BOOL, "false", "reach the source by TLS"),
-      plugin::key("ca", TENON_TYPE_STRING, "", "authorities to trust instead of the system's"),
+      plugin::key("ca",
+                  TENON_TYPE_STRING,
+                  "",
+                  "authorities to trust instead of the system's",
+                  TENON_KEY_PER_NODE),
       plugin::key("verify", TENON_TYPE_BOOL, "true", "false accepts any certificate"),
       plugin::key("check_name", TENON_TYPE_BOOL, "true", "false accepts any host's"),
-      plugin::key("certificate", TENON_TYPE_STRING, "", "client certificate with its chain"),
-      plugin::key("key", TENON_TYPE_STRING, "", "its key"),
+      plugin::key("certificate",
+                  TENON_TYPE_STRING,
+                  "",
+                  "client certificate with its chain",
+                  TENON_KEY_PER_NODE),
+      plugin::key("key", TENON_TYPE_STRING, "", "its key", TENON_KEY_PER_NODE),
       plugin::key("key_password", TENON_TYPE_STRING, "", "of that key", TENON_KEY_SECRET),
       plugin::key("interval", TENON_TYPE_DURATION, "5s", "of copying settings and offsets"),
       plugin::key("timeout", TENON_TYPE_DURATION, "30s", "of a request to the source")};
@@ -226,6 +239,7 @@ class MirrorFeature {
   void holds(const tenon_queue_sink* out) { hold_waiting(broker_->log(), *out); }
 
   void list_findings(const plugin::FindingSink& out) const {
+    tls::put_findings(out);
     if (leads_) {
       mirror::list_findings(*latest_.report(), host_.wall_ms(), out);
     }

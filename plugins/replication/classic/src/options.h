@@ -17,18 +17,23 @@ enum class OnDivergence : std::uint8_t { kStop, kTruncate, kWipe };
 
 struct Options {
   static constexpr tenon_config_key kKeys[] = {
-      plugin::key(
-          "ha_port", TENON_TYPE_INT, "0", "where replicas connect; 0: the broker's port + 1"),
+      plugin::key("ha_port",
+                  TENON_TYPE_INT,
+                  "0",
+                  "where replicas connect; 0: the broker's port + 1",
+                  TENON_KEY_PER_NODE),
       plugin::key("allowed_slaves",
                   TENON_TYPE_ARRAY,
                   "[]",
-                  "IP addresses and CIDR blocks that may connect; empty: anybody"),
+                  "IP addresses and CIDR blocks that may connect; empty: anybody",
+                  TENON_KEY_PER_NODE),
       replication::PortSecurity::kMutualTlsKey,
       plugin::key(
           "plain_peers",
           TENON_TYPE_ARRAY,
           "[]",
-          "IP addresses and CIDR blocks of Java brokers, which mutual_tls does not apply to"),
+          "IP addresses and CIDR blocks of Java brokers, which mutual_tls does not apply to",
+          TENON_KEY_PER_NODE),
       replication::PortSecurity::kAllowUnprotectedKey,
       plugin::key("required_slave_acks",
                   TENON_TYPE_INT,
@@ -51,15 +56,18 @@ struct Options {
       plugin::key("master_ha_address",
                   TENON_TYPE_STRING,
                   "",
-                  "host:port of the master's HA port; empty: as the name server says"),
+                  "host:port of the master's HA port; empty: as the name server says",
+                  TENON_KEY_PER_NODE),
       plugin::key("master_address",
                   TENON_TYPE_STRING,
                   "",
-                  "host:port of the master's client port; empty: as the name server says"),
+                  "host:port of the master's client port; empty: as the name server says",
+                  TENON_KEY_PER_NODE),
       plugin::key("initial_sync",
                   TENON_TYPE_STRING,
                   "full",
-                  "what an empty replica copies: full, or last_file as RocketMQ does"),
+                  "what an empty replica copies: full, or last_file as RocketMQ does",
+                  TENON_KEY_PER_NODE),
       plugin::key("divergence_guard",
                   TENON_TYPE_BOOL,
                   "true",
@@ -68,7 +76,8 @@ struct Options {
                   TENON_TYPE_STRING,
                   "stop",
                   "if they differ: stop; truncate; or wipe, which also replaces a log that has "
-                  "expired on the master. What goes is kept in a file")};
+                  "expired on the master. What goes is kept in a file",
+                  TENON_KEY_PER_NODE)};
 
   std::uint16_t ha_port = 0;
   std::vector<Subnet> allowed_slaves;

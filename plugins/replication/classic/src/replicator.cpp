@@ -1,5 +1,7 @@
 #include "replicator.h"
 
+#include "tenon/tls/findings.h"
+
 #include <algorithm>
 #include <charconv>
 #include <cstring>
@@ -66,6 +68,7 @@ void Replicator::activate() {
 }
 
 void Replicator::list_findings(const plugin::FindingSink& out) const {
+  tls::put_findings(out);
   if (port_is_open_ && access_control_.present) {
     replication::report_open_port(out, "HA", kHaPortRemedy);
   }

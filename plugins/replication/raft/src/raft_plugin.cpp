@@ -2,6 +2,10 @@
 
 #include "codec.h"
 
+#include "tenon/tls/findings.h"
+
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstring>
@@ -30,6 +34,25 @@ void put_pairs(const tenon_sink& out, const Pairs& pairs) {
 
 void set_gauge(std::int64_t& cell, std::uint64_t value) {
   std::atomic_ref(cell).store(static_cast<std::int64_t>(value), std::memory_order_relaxed);
+}
+
+/// The leader reports it. For a leader without any peer, the broker reports no_replica.
+void report_too_few_voters(const View& view, const plugin::FindingSink& out) {
+  const auto is_leading = [](const auto& pair) {
+    return pair.first == "state" && pair.second == "leader";
+  };
+  const auto voters = 1 + std::ranges::count(view.peers, false, &View::Peer::learner);
+  if (voters > 2 || view.peers.empty() || std::ranges::none_of(view.details, is_leading)) {
+    return;
+  }
+  const auto learner = std::ranges::find(view.peers, true, &View::Peer::learner);
+  out.warning("no_spare_voter",
+              fmt::format("the broker group survives no failure of a voter, because it has only {}",
+                          voters),
+              learner == view.peers.end()
+                  ? "add a third node with tenon raft add and tenon raft promote"
+                  : fmt::format("run tenon raft promote --node {}", learner->id),
+              "raft.md#changing-members");
 }
 
 }  // namespace
@@ -284,7 +307,9 @@ void RaftPlugin::status(const tenon_sink& out) {
   put_pairs(out, view()->details);
 }
 
-void RaftPlugin::list_findings(const plugin::FindingSink& out) const {
+void RaftPlugin::list_findings(const plugin::FindingSink& out) {
+  report_too_few_voters(*view(), out);
+  tls::put_findings(out);
   if (log_) {
     log_->kept().list_findings(out);
   }

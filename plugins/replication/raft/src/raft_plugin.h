@@ -37,24 +37,29 @@ class RaftPlugin {
       plugin::key("node",
                   TENON_TYPE_INT,
                   nullptr,
-                  "Id of this node, 1 to 65535; never used again. Required, or ordinal"),
+                  "Id of this node, 1 to 65535; never used again. Required, or ordinal",
+                  TENON_KEY_PER_NODE),
       plugin::key("ordinal",
                   TENON_TYPE_INT,
                   nullptr,
-                  "Instead of node: its position in peers, from 0; the id is one more"),
+                  "Instead of node: its position in peers, from 0; the id is one more",
+                  TENON_KEY_PER_NODE),
       plugin::key("peers",
                   TENON_TYPE_ARRAY,
                   nullptr,
-                  "The nodes as ID@HOST:PORT, this one included; required"),
+                  "The nodes as ID@HOST:PORT, this one included; required",
+                  TENON_KEY_PER_NODE),
       plugin::key(
           "listen",
           TENON_TYPE_STRING,
           nullptr,
-          "HOST:PORT for peers; default: the broker's listen_host and this node's port in peers"),
+          "HOST:PORT for peers; default: the broker's listen_host and this node's port in peers",
+          TENON_KEY_PER_NODE),
       plugin::key("auto_init",
                   TENON_TYPE_BOOL,
                   "false",
-                  "Form the broker group when all peers are running and empty"),
+                  "Form the broker group when all peers are running and empty",
+                  TENON_KEY_PER_NODE),
       plugin::key("auto_rejoin",
                   TENON_TYPE_BOOL,
                   "false",
@@ -63,7 +68,8 @@ class RaftPlugin {
       plugin::key("election_timeout",
                   TENON_TYPE_DURATION,
                   "500ms",
-                  "An election begins after one to two times this without a master"),
+                  "An election begins after one to two times this without a master",
+                  TENON_KEY_PER_NODE),
       plugin::key("put_timeout", TENON_TYPE_DURATION, "3s", "How long a send waits for a majority"),
       plugin::key("max_uncommitted",
                   TENON_TYPE_BYTES,
@@ -83,7 +89,7 @@ class RaftPlugin {
   tenon_status quiesce(tenon_token token);
   void deactivate();
   void status(const tenon_sink& out);
-  void list_findings(const plugin::FindingSink& out) const;
+  void list_findings(const plugin::FindingSink& out);
 
   tenon_status bind(const tenon_storage* log, void* log_self, tenon_error* err);
   tenon_status recovered(const tenon_recover_result* result, tenon_error* err);

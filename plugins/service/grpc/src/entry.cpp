@@ -102,21 +102,32 @@ class GrpcService {
       .flags = TENON_PLUGIN_STARTS_THREADS};
   using Interfaces = plugin::Offers<plugin::Service>;
   static constexpr tenon_config_key kKeys[] = {
-      plugin::key("listen", TENON_TYPE_STRING, kDefaultListen, "IP address and port; port 0 = any"),
-      plugin::key("port_fallback", TENON_TYPE_BOOL, "false", "use any port if that one is taken"),
+      plugin::key("listen",
+                  TENON_TYPE_STRING,
+                  kDefaultListen,
+                  "IP address and port; port 0 = any",
+                  TENON_KEY_PER_NODE),
+      plugin::key("port_fallback",
+                  TENON_TYPE_BOOL,
+                  "false",
+                  "use any port if that one is taken",
+                  TENON_KEY_PER_NODE),
       plugin::key(
           "max_connections",
           TENON_TYPE_INT,
           "10000",
-          "by default at most one for each MiB of memory; never above a quarter of the open files"),
+          "by default at most one for each MiB of memory; never above a quarter of the open files",
+          TENON_KEY_PER_NODE),
       plugin::key("proxy_protocol_from",
                   TENON_TYPE_ARRAY,
                   "",
-                  "addresses and networks of load balancers, which must send a PROXY header"),
+                  "addresses and networks of load balancers, which must send a PROXY header",
+                  TENON_KEY_PER_NODE),
       plugin::key("max_memory",
                   TENON_TYPE_BYTES,
                   "256MiB",
-                  "for requests and unread responses; by default at most a quarter of the memory")};
+                  "for requests and unread responses; by default at most a quarter of the memory",
+                  TENON_KEY_PER_NODE)};
 
   explicit GrpcService(plugin::Host& host)
       : host_(host),

@@ -177,6 +177,15 @@ TopicSettings settings_of(std::string_view json) {
   return settings;
 }
 
+std::int64_t ignored_retention_ms(std::string_view json) {
+  const std::string time = attribute_of(json, kReserveTime);
+  const bool compacts = attribute_of(json, kCleanupPolicy) == kCompaction;
+  if ((time.empty() && !compacts) || settings_of(json).policy != Policy{}) {
+    return 0;
+  }
+  return compacts ? kRetentionMaxMs : parse_retention(time).value_or(kRetentionMaxMs);
+}
+
 TopicSettings settings_for(const Context& context,
                            std::string_view name,
                            std::string_view json,

@@ -29,6 +29,8 @@ struct TopicSettings {
 };
 /// By the topic's own attributes alone.
 TopicSettings settings_of(std::string_view json);
+/// Says how long RocketMQ would keep the topic by attributes that are not in force here; 0 without any.
+std::int64_t ignored_retention_ms(std::string_view json);
 /// As they apply. @param archived  the policy of its entry in the catalog, if it has one
 TopicSettings settings_for(const Context& context,
                            std::string_view name,

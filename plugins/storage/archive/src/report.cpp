@@ -2,6 +2,9 @@
 
 #include "tenon/proto/json.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 
 namespace tenon::archive {
@@ -113,6 +116,15 @@ void put_findings(const Service& service, const plugin::FindingSink& out) {
     const std::size_t split = way_out.find("; ");
     out.critical(
         "archive_rejects_sends", way_out.substr(0, split), way_out.substr(split + 2), kPage);
+  }
+  if (const auto names = service.topics.cut_short(); !names.empty()) {
+    out.critical("retention_ignored",
+                 fmt::format("messages expire with the broker's retention, because an inherited "
+                             "reserve.time or compaction is not in force for: {}",
+                             fmt::join(names, ", ")),
+                 "set it again with tenon topic create NAME and --retention or --compact; "
+                 "--retention broker gives up a reserve.time",
+                 "migrating.md#the-store");
   }
   const std::string failure = service.problem();
   const std::string overdue = service.overdue.problem();

@@ -55,7 +55,7 @@ void Service::start_threads() {
 void Service::apply_settings() {
   if (active_) {
     topics.refresh_if_due();
-    if (topics.any() || markers.known().last) {
+    if (topics.any() || markers.known().last || !topics.cut_short().empty()) {
       start_threads();
     }
   }

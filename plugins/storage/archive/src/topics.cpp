@@ -158,6 +158,7 @@ void Topics::read_settings(const Catalog* catalog) {
   // Trap: the tables can become doubtful, or sound, while they are read.
   bool doubtful = context_.broker.flag(kTablesDoubtful);
   std::set<std::string> unconfirmed;
+  std::map<std::string, std::int64_t> ignored_ms;
   if (catalog != nullptr) {
     for (const auto& [name, topic] : catalog->topics) {
       settings_[name].policy = topic.policy;
@@ -174,7 +175,14 @@ void Topics::read_settings(const Catalog* catalog) {
         if (entry != nullptr && is_unconfirmed(context_, name, json)) {
           unconfirmed.emplace(name);
         }
+        if (const std::int64_t ms = ignored_retention_ms(json); ms > 0 && entry == nullptr) {
+          ignored_ms.emplace(name, ms);
+        }
       });
+  {
+    const std::scoped_lock lock(mutex_);
+    ignored_ms_ = std::move(ignored_ms);
+  }
   doubtful = doubtful || context_.broker.flag(kTablesDoubtful);
   doubts_tables_ = doubtful;
   if (catalog != nullptr && (doubtful || !unconfirmed.empty())) {
@@ -185,6 +193,18 @@ void Topics::read_settings(const Catalog* catalog) {
       }
     }
   }
+}
+
+std::vector<std::string> Topics::cut_short() const {
+  const std::int64_t kept_ms = context_.broker_retention_ms();
+  std::vector<std::string> names;
+  const std::scoped_lock lock(mutex_);
+  for (const auto& [name, ms] : ignored_ms_) {
+    if (ms > kept_ms) {
+      names.push_back(name);
+    }
+  }
+  return names;
 }
 
 std::uint64_t Topics::deleted_at(std::string_view name) const {

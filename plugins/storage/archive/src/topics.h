@@ -82,6 +82,8 @@ class Topics {
   Queue find(tenon_queue handle) const;
   TopicPtr find(std::string_view name) const;
   std::shared_ptr<const TopicMap> all() const;
+  /// Names the topics whose messages expire sooner than their inherited attributes say.
+  std::vector<std::string> cut_short() const;
 
   /// Looks at settings, catalog, deletions and the time again.
   void refresh();
@@ -137,6 +139,8 @@ class Topics {
   std::shared_ptr<const TopicMap> topics_ TENON_GUARDED_BY(mutex_) =
       std::make_shared<const TopicMap>();
   std::unordered_map<tenon_queue, Queue> queues_ TENON_GUARDED_BY(mutex_){};
+  /// These are the topics for which ignored_retention_ms() is not 0.
+  std::map<std::string, std::int64_t> ignored_ms_ TENON_GUARDED_BY(mutex_){};
   std::atomic<bool> any_{false};
   std::array<std::atomic<bool>, 1U << kHintBits> hints_{};  ///< never cleared
 };

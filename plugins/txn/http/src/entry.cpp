@@ -5,6 +5,7 @@
 
 #include "tenon/plugin.hpp"
 #include "tenon/plugin/findings.hpp"
+#include "tenon/tls/findings.h"
 
 #include <algorithm>
 #include <chrono>
@@ -112,6 +113,7 @@ class TxnHttp {
   std::uint32_t exhausted(const tenon_half* /*half*/) const noexcept { return options_.choice; }
 
   void list_findings(const plugin::FindingSink& out) const {
+    tls::put_findings(out);
     // Within this time, a question that has failed would have failed again.
     const auto lasting = std::chrono::milliseconds(options_.settings.interval_ms) + timeout_ + 2s;
     for (const Endpoint& endpoint : endpoints_) {

@@ -18,6 +18,9 @@ inline constexpr std::string_view kNodesOnly = "nodesOnly";
 // In the response.
 /// "true": the addresses above are understood.
 inline constexpr std::string_view kAddressesTaken = "addressesTaken";
+/// These tell people what is wrong with the name server itself. They are absent if nothing is.
+inline constexpr std::string_view kCriticalFindings = "criticalFindings";
+inline constexpr std::string_view kWarningFindings = "warningFindings";
 /// "true": the claim of id 0 was ignored, because a broker of that name has told a higher epoch (the
 /// `stateVersion` of its DataVersion).
 inline constexpr std::string_view kDeposed = "deposed";

@@ -54,7 +54,8 @@ struct PortSecurity {
       plugin::key("allow_unprotected_port",
                   TENON_TYPE_BOOL,
                   "false",
-                  "start with access control although anybody can use the replication port");
+                  "start with access control although anybody can use the replication port",
+                  TENON_KEY_PER_NODE);
 
   bool mutual_tls = false;
   bool allow_unprotected = false;
