@@ -4,7 +4,6 @@
 #include "thread_calls.h"
 
 #include "tenon/base/log.h"
-#include "tenon/base/worker_pool.h"
 
 #include <chrono>
 #include <map>
@@ -57,24 +56,17 @@ class WatchedCall {
 Watchdog::Watchdog(const std::filesystem::path& log_file) {
   record_calls();
   report_crashes(log_file);
-  thread_ = start_thread("plugin-watchdog", [this] { run(); });
+  worker_.start("plugin-watchdog", [this] { run(); });
   forbid_exit(true);
 }
 
 Watchdog::~Watchdog() {
   forbid_exit(false);
-  {
-    const std::scoped_lock lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.notify_all();
-  thread_.join();
 }
 
 void Watchdog::run() {
   std::map<const ThreadCalls*, WatchedCall> watched;
-  std::unique_lock lock(mutex_);
-  while (!wake_.wait_for(lock, kWatchPeriod, [this] { return stopping_; })) {
+  while (worker_.sleep(kWatchPeriod)) {
     for (const ThreadCalls* thread = first_thread_calls(); thread != nullptr;
          thread = thread->next) {
       watched[thread].look(thread->place());

@@ -26,6 +26,7 @@ tenon_library(base LAYER 1
     include/tenon/base/log.h
     include/tenon/base/memory.h
     include/tenon/base/name_servers.h include/tenon/base/parallel.h
+    include/tenon/base/periodic_worker.h
     include/tenon/base/properties.h
     include/tenon/base/resolve.h
     include/tenon/base/result.h

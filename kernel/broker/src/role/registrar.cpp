@@ -19,8 +19,6 @@
 #include <thread>
 #include <utility>
 
-#include <pthread.h>
-
 namespace tenon::broker {
 namespace {
 
@@ -231,21 +229,17 @@ void Registrar::start() {
     for (const auto& link : links_) {
       link->due = false;  // the first registration is that of register_and_wait()
     }
-    watcher_ = std::thread([this] { watch_names(); });
+    watcher_.start("registrar-dns", [this] { watch_names(); });
   }
   register_and_wait();
 }
 
 /// The addresses behind a name change, as those of a Kubernetes service do.
 void Registrar::watch_names() {
-  ::pthread_setname_np(::pthread_self(), "registrar-dns");
-  std::unique_lock lock(mutex_);
-  while (!changed_.wait_for(lock, kLookUpPeriod, [this] { return !running_; })) {
-    lock.unlock();
+  while (watcher_.sleep(kLookUpPeriod)) {
     const std::vector<std::string> addresses = each_name_server(config_.namesrv, kLookUpWait);
     retire_links(addresses);
-    lock.lock();
-    if (running_) {
+    if (const std::scoped_lock lock(mutex_); running_) {
       add_links(addresses);
     }
   }
@@ -259,7 +253,7 @@ void Registrar::add_links(const std::vector<std::string>& addresses) {
       link.due = true;
       link.refresh_at =
           RegistrarClock::now() + std::chrono::milliseconds(period_ms(config_.register_period_ms));
-      link.thread = std::thread([this, &link] { run(link); });
+      link.thread = start_thread("registrar", [this, &link] { run(link); });
     }
   }
 }
@@ -348,7 +342,6 @@ Registration Registrar::registration() {
 }
 
 void Registrar::run(Link& link) {
-  ::pthread_setname_np(::pthread_self(), "registrar");
   for (Round round; next_round(link, round); round = {}) {
     Outcome outcome = Outcome::kRejected;
     try {
@@ -620,6 +613,7 @@ void Registrar::stop() {
   if (!std::exchange(running_, false)) {
     return;
   }
+  watcher_.request_stop();
   changed_.notify_all();
   for (const auto& link : links_) {
     // Trap: RocketMQ 4 removes whoever has the id, which after a change of master is the successor.
@@ -642,7 +636,7 @@ void Registrar::stop() {
     return std::ranges::none_of(links_, [](const auto& link) { return link->farewell_pending; });
   });
   lock.unlock();
-  watcher_.join();
+  watcher_.stop();
   for (const auto& link : links_) {
     link->thread.join();
     link->rpc.stop();

@@ -6,6 +6,7 @@
 #include "util/local_address.h"
 
 #include "tenon/base/finding.h"
+#include "tenon/base/periodic_worker.h"
 #include "tenon/net/io_pool.h"
 #include "tenon/net/tls.h"
 #include "tenon/proto/command.h"
@@ -16,7 +17,6 @@
 #include <memory>
 #include <mutex>
 #include <string>
-#include <thread>
 #include <vector>
 
 namespace tenon::broker {
@@ -130,7 +130,7 @@ class Registrar {
   bool running_ = false;
   bool ever_listed_ = false;
   std::vector<std::unique_ptr<Link>> links_{};  ///< changed by start() and by watcher_
-  std::thread watcher_{};
+  PeriodicWorker watcher_{};
 };
 
 }  // namespace tenon::broker

@@ -260,7 +260,7 @@ std::optional<MasterInfo> Failover::find_successor() {
     {
       const std::scoped_lock lock(mutex_);
       const auto poll = polls_.find(address);
-      if (node_.stopping() ||
+      if (!node_.stepper().running() ||
           (poll != polls_.end() && Steady::now() - poll->second.at < kSilentReplica)) {
         continue;
       }
@@ -414,7 +414,7 @@ Result<> Failover::need_assigned() const {
                  "plug-in " + node_.replication().id() +
                      " elects the master by itself; `tenon raft transfer` moves it"};
   }
-  if (node_.stopping() || !node_.started()) {
+  if (!node_.stepper().running() || !node_.started()) {
     return Error{Errc::kNotReady, "the broker is starting or stopping"};
   }
   return ok();

@@ -6,7 +6,6 @@
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/json_file.h"
 #include "tenon/base/log.h"
-#include "tenon/base/worker_pool.h"
 #include "tenon/host/thread_tag.h"
 
 #include <algorithm>
@@ -53,16 +52,12 @@ void FitnessCheck::connect(PeerClient& rpc, std::string self) {
 }
 
 void FitnessCheck::start() {
-  thread_ = start_thread("fitness", [this] { run(); });
+  worker_.start("fitness", [this] { run(); });
 }
 
 void FitnessCheck::stop() {
-  if (thread_.joinable()) {
-    std::unique_lock lock(mutex_);
-    stopping_ = true;
-    lock.unlock();
-    wake_.notify_all();
-    thread_.join();
+  if (worker_.running()) {
+    worker_.stop();
     save();
   }
 }
@@ -70,19 +65,14 @@ void FitnessCheck::stop() {
 void FitnessCheck::run() {
   const host::ThreadTag worker(TENON_AT_WORKER);
   std::int64_t routes_due_ms = 0;
-  std::unique_lock lock(mutex_);
   do {
-    const bool with_routes = std::exchange(woken_, false) || steady_ms(d_.clock) >= routes_due_ms;
-    lock.unlock();
+    const bool with_routes = triggered_.exchange(false) || steady_ms(d_.clock) >= routes_due_ms;
     name_members({}, with_routes);
     routes_due_ms = with_routes ? steady_ms(d_.clock) + kRoutesPeriodMs : routes_due_ms;
     watch_->ask(*rpc_);
     settle_difference();
     save();
-    lock.lock();
-    wake_.wait_for(
-        lock, kFitnessPeriod, [this]() TENON_REQUIRES(mutex_) { return woken_ || stopping_; });
-  } while (!stopping_);
+  } while (worker_.sleep(kFitnessPeriod));
 }
 
 void FitnessCheck::name_members(std::set<std::string> addresses, bool with_routes) {
@@ -262,8 +252,8 @@ Fitness FitnessCheck::review() {
                                    d_.log.log_bounds().min_phys,
                                    fitness_.rank());
   if (std::exchange(triggers_, triggers) != triggers) {
-    woken_ = true;
-    wake_.notify_all();
+    triggered_ = true;
+    worker_.wake();
   }
   return fitness_;
 }

@@ -9,15 +9,15 @@
 #include "roles/members_file.h"
 
 #include "tenon/base/locks.h"
+#include "tenon/base/periodic_worker.h"
 #include "tenon/proto/json.h"
 
-#include <condition_variable>
+#include <atomic>
 #include <map>
 #include <memory>
 #include <optional>
 #include <set>
 #include <string>
-#include <thread>
 #include <tuple>
 #include <vector>
 
@@ -87,7 +87,6 @@ class FitnessCheck {
   StoredMembers saved_ TENON_GUARDED_BY(save_mutex_){};
 
   mutable Mutex mutex_;
-  std::condition_variable wake_;
   OwnState own_ TENON_GUARDED_BY(mutex_){};
   Fitness fitness_ TENON_GUARDED_BY(mutex_){};
   /// These are its position and its time.
@@ -102,9 +101,8 @@ class FitnessCheck {
   /// The members are asked at once when one of these changes.
   std::tuple<std::string, std::optional<std::uint64_t>, std::ptrdiff_t, std::uint64_t, int>
       triggers_ TENON_GUARDED_BY(mutex_){};
-  bool woken_ TENON_GUARDED_BY(mutex_) = false;
-  bool stopping_ TENON_GUARDED_BY(mutex_) = false;
-  std::thread thread_{};
+  std::atomic<bool> triggered_{false};
+  PeriodicWorker worker_{};
 };
 
 }  // namespace tenon::broker

@@ -5,7 +5,6 @@
 
 #include "tenon/base/json_file.h"
 #include "tenon/base/log.h"
-#include "tenon/base/worker_pool.h"
 #include "tenon/host/thread_tag.h"
 #include "tenon/proto/json.h"
 
@@ -126,24 +125,13 @@ void LogComparison::start(PeerClient& rpc, std::string self) {
         d_.log.recovered_from_crash() && *unchecked_from_ + d_.log.info().segment_bytes > end;
     unproven_to_ = d_.log.commits() && !was_too_young ? end : 0;
   }
-  thread_ = start_thread("compare-log", [this] { run(); });
+  worker_.start("compare-log", [this] { run(); });
 }
 
 void LogComparison::await_start() {
   std::unique_lock lock(mutex_);
   changed_.wait_for(
       lock, 2 * kComparisonTimeout, [this]() TENON_REQUIRES(mutex_) { return !starting_; });
-}
-
-void LogComparison::stop() {
-  if (thread_.joinable()) {
-    std::unique_lock lock(mutex_);
-    stopping_ = true;
-    ++serial_;
-    lock.unlock();
-    changed_.notify_all();
-    thread_.join();
-  }
 }
 
 void LogComparison::update() {
@@ -164,6 +152,7 @@ void LogComparison::follow(const RoleChange& role) {
   if (std::exchange(master_, role.master_address) != master_) {
     answered_ = false;
     ++serial_;
+    worker_.wake();
   }
   update();
 }
@@ -179,6 +168,7 @@ void LogComparison::lead() {
   master_.clear();
   other_queue_.clear();
   ++serial_;
+  worker_.wake();
   leads_ = true;
   unproven_to_ = 0;
   starting_ = false;
@@ -281,42 +271,28 @@ void LogComparison::correct(PeerState& master) const {
   }
 }
 
-bool LogComparison::change(const Session& session, const std::function<void()>& apply) {
+void LogComparison::change(const Session& session, const std::function<void()>& apply) {
   const std::scoped_lock lock(mutex_);
-  if (session.serial == serial_) {
+  if (!is_over(session)) {
     apply();
     update();
   }
-  return session.serial == serial_;
-}
-
-/// @return false if the session is over
-bool LogComparison::pause(const Session& session, std::chrono::steady_clock::duration time) {
-  std::unique_lock lock(mutex_);
-  return !changed_.wait_for(
-      lock, time, [&]() TENON_REQUIRES(mutex_) { return session.serial != serial_; });
 }
 
 void LogComparison::run() {
   const host::ThreadTag worker(TENON_AT_WORKER);
   Session session;
   auto next_save = std::chrono::steady_clock::now();
-  for (;;) {
-    {
-      const std::scoped_lock lock(mutex_);
-      if (stopping_) {
-        break;
-      }
-      if (session.serial != serial_) {
-        session = {.master = master_, .serial = serial_};
-      }
+  while (worker_.running()) {
+    if (const std::scoped_lock lock(mutex_); session.serial != serial_) {
+      session = {.master = master_, .serial = serial_};
     }
     const auto rest = session.master.empty() ? kComparedSavePeriod : attempt(session);
     if (const auto now = std::chrono::steady_clock::now(); now >= next_save) {
       next_save = now + kComparedSavePeriod;
       save();
     }
-    pause(session, rest);
+    worker_.sleep(is_over(session) ? std::chrono::milliseconds(0) : rest);
   }
   save();
 }
@@ -500,9 +476,9 @@ Result<LogComparison::Found> LogComparison::advance(Session& s,
     s.span = kLogSumMaxBytes;
   }
   if (s.settled && !s.hurry && s.span == kLogSumMaxBytes && !withholds()) {
-    pause(s,
-          kComparisonRest * std::min<std::chrono::steady_clock::duration>(
-                                std::chrono::steady_clock::now() - began, kComparisonPeriod));
+    worker_.sleep(kComparisonRest *
+                  std::min<std::chrono::steady_clock::duration>(
+                      std::chrono::steady_clock::now() - began, kComparisonPeriod));
   }
   return Found();
 }
@@ -535,7 +511,7 @@ Result<proto::Command> LogComparison::ask(Session& s,
                          : Error{Errc::kTimeout, a.error().detail});
   });
   do {
-    if (!pause(s, {})) {
+    if (is_over(s)) {
       return Error{Errc::kCancelled, "the master changed"};
     }
   } while (future.wait_for(5 * kComparisonHurried) != std::future_status::ready);

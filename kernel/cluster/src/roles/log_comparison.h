@@ -6,6 +6,7 @@
 #include "roles/replication.h"
 
 #include "tenon/base/locks.h"
+#include "tenon/base/periodic_worker.h"
 
 #include <atomic>
 #include <chrono>
@@ -14,7 +15,6 @@
 #include <functional>
 #include <optional>
 #include <string>
-#include <thread>
 
 namespace tenon::broker {
 
@@ -37,9 +37,6 @@ class LogComparison {
   LogComparison(RoleDeps deps, std::function<void()> wake)
       : d_(deps),
         wake_(std::move(wake)) {}
-  ~LogComparison() { stop(); }
-  LogComparison(const LogComparison&) = delete;
-  LogComparison& operator=(const LogComparison&) = delete;
 
   void load();  ///< Call it once the replication is bound.
   /// The callback runs whenever withholds() becomes true. Set it before start().
@@ -47,7 +44,7 @@ class LogComparison {
   void start(PeerClient& rpc, std::string self);
   /// Waits, some seconds at most, for the first attempt at a comparison.
   void await_start();
-  void stop();
+  void stop() { worker_.stop(); }
 
   void follow(const RoleChange& role);  ///< This node is a replica in that role.
   void lead();                          ///< This node's log is the right one from now on.
@@ -107,9 +104,11 @@ class LogComparison {
                              std::uint64_t phys,
                              std::uint64_t bytes,
                              std::string queues = {});
-  /// Runs `apply` with mutex_. @return false, without running it, if the session is over
-  bool change(const Session& session, const std::function<void()>& apply);
-  bool pause(const Session& session, std::chrono::steady_clock::duration time);
+  /// Runs `apply` with mutex_, unless the session is over.
+  void change(const Session& session, const std::function<void()>& apply);
+  bool is_over(const Session& session) const {
+    return session.serial != serial_ || !worker_.running();
+  }
   void update() TENON_REQUIRES(mutex_);
   void save();
 
@@ -132,13 +131,12 @@ class LogComparison {
   std::string master_ TENON_GUARDED_BY(mutex_){};
   std::int64_t id_ TENON_GUARDED_BY(mutex_) = 0;
   /// This number rises whenever master_ changes.
-  std::uint64_t serial_ TENON_GUARDED_BY(mutex_) = 0;
+  std::atomic<std::uint64_t> serial_{0};
   std::uint32_t link_ TENON_GUARDED_BY(mutex_) = 0;
   bool starting_ TENON_GUARDED_BY(mutex_) = true;
   bool answered_ TENON_GUARDED_BY(mutex_) = false;
   bool leads_ TENON_GUARDED_BY(mutex_) = false;
-  bool stopping_ TENON_GUARDED_BY(mutex_) = false;
-  std::thread thread_{};
+  PeriodicWorker worker_{};
 };
 
 }  // namespace tenon::broker

@@ -12,8 +12,6 @@
 #include <chrono>
 #include <utility>
 
-#include <pthread.h>
-
 namespace tenon::broker {
 namespace {
 
@@ -32,28 +30,15 @@ LogRepair::LogRepair(const BrokerConfig& config,
       log_(log),
       rpc_(rpc),
       self_(std::move(self)),
-      master_(std::move(master)),
-      thread_([this] { run(); }) {}
-
-LogRepair::~LogRepair() {
-  {
-    const std::scoped_lock lock(mutex_);
-    stopping_ = true;
-  }
-  stop_.notify_one();
-  thread_.join();
+      master_(std::move(master)) {
+  worker_.start("log-repair", [this] { run(); });
 }
 
 void LogRepair::run() {
-  ::pthread_setname_np(::pthread_self(), "log-repair");
   const host::ThreadTag worker(TENON_AT_WORKER);
-  std::chrono::milliseconds pause = kRepairPoll;
-  std::unique_lock lock(mutex_);
-  while (!stop_.wait_for(lock, pause, [this] { return stopping_; })) {
-    lock.unlock();
+  for (auto pause = kRepairPoll; worker_.sleep(pause);) {
     const std::vector<tenon_extent> damage = log_.damage();
     pause = damage.empty() || round(damage) ? kRepairPoll : std::min(2 * pause, kRepairRetryMax);
-    lock.lock();
   }
 }
 

@@ -6,15 +6,13 @@
 #include "log/log.h"
 #include "peers/peer_client.h"
 
+#include "tenon/base/periodic_worker.h"
 #include "tenon/broker/config.h"
 
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <set>
 #include <string>
-#include <thread>
 #include <vector>
 
 namespace tenon::broker {
@@ -29,9 +27,6 @@ class LogRepair {
             PeerClient& rpc,
             std::string self,
             std::function<std::string()> master);
-  ~LogRepair();
-  LogRepair(const LogRepair&) = delete;
-  LogRepair& operator=(const LogRepair&) = delete;
 
  private:
   void run();
@@ -47,10 +42,7 @@ class LogRepair {
   std::set<std::string> routed_{};  ///< The name servers have last listed these.
   std::string last_problem_{};      ///< The last round left damage for this reason.
 
-  std::mutex mutex_{};
-  std::condition_variable stop_{};
-  bool stopping_ = false;
-  std::thread thread_;
+  PeriodicWorker worker_{};
 };
 
 }  // namespace tenon::broker

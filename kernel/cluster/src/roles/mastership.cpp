@@ -109,34 +109,6 @@ void Mastership::close_as_master() {
   d_.log.set_storage_role(TENON_ROLE_REPLICA);
 }
 
-void Mastership::wake() {
-  {
-    const std::scoped_lock lock(mutex_);
-    woken_ = true;
-  }
-  wake_.notify_all();
-}
-
-bool Mastership::sleep(std::chrono::milliseconds longest) {
-  std::unique_lock lock(mutex_);
-  wake_.wait_for(lock, longest, [this]() TENON_REQUIRES(mutex_) { return woken_ || stopping_; });
-  woken_ = false;
-  return !stopping_;
-}
-
-void Mastership::end_steps() {
-  {
-    const std::scoped_lock lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.notify_all();
-}
-
-bool Mastership::stopping() const {
-  const std::scoped_lock lock(mutex_);
-  return stopping_;
-}
-
 bool Mastership::started() const {
   const std::scoped_lock lock(mutex_);
   return master_poller_ != nullptr;

@@ -10,9 +10,9 @@
 #include "state/master_poller.h"
 
 #include "tenon/base/locks.h"
+#include "tenon/base/periodic_worker.h"
 
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -64,11 +64,8 @@ class Mastership {
   void close_as_master();  ///< The caller has closed the gate.
   void stop();
 
-  /// The thread that steps the role sleeps here. @return false once it is to end
-  bool sleep(std::chrono::milliseconds longest);
-  void wake();  ///< Thread: any
-  void end_steps();
-  bool stopping() const;
+  PeriodicWorker& stepper() noexcept { return stepper_; }  ///< This thread steps the role.
+  void wake() { stepper_.wake(); }                         ///< Thread: any
 
  private:
   RoleDeps d_;
@@ -82,10 +79,8 @@ class Mastership {
   bool registering_ = false;
 
   mutable Mutex mutex_;
-  std::condition_variable wake_;
-  bool woken_ TENON_GUARDED_BY(mutex_) = false;
-  bool stopping_ TENON_GUARDED_BY(mutex_) = false;
   RoleChange current_ TENON_GUARDED_BY(mutex_){};
+  PeriodicWorker stepper_{};  ///< The role stops it; the members below wake it until they are gone.
 
   std::unique_ptr<LogComparison> comparison_;
   std::unique_ptr<Replication> replication_{};

@@ -9,7 +9,6 @@
 #include "roles/routed_members.h"
 #include "roles/safety_findings.h"
 
-#include "tenon/base/worker_pool.h"
 #include "tenon/proto/json.h"
 
 #include <fmt/format.h>
@@ -59,7 +58,7 @@ Result<> ReplicatedRole::start(Registrar& registrar, PeerClient& rpc, std::strin
     TENON_TRY(failover_.start());
   }
   fitness_.start();
-  thread_ = start_thread("role", [this] { run(); });
+  node_.stepper().start("role", [this] { run(); });
   node_.deps().findings.add(safety_findings(node_, fitness_));
   sequence.unlock();
   node_.comparison().await_start();
@@ -78,18 +77,15 @@ void ReplicatedRole::run() {
     fitness_.review();
     status_.sample_end();
     guard_.step();
-  } while (node_.sleep(kRoleTick));
+  } while (node_.stepper().sleep(kRoleTick));
   if (!node_.elects()) {
     failover_.step();  // this stores the replicas and the epoch that the last tick has missed
   }
 }
 
 void ReplicatedRole::hand_over() {
-  if (thread_.joinable()) {
-    resign();
-    node_.end_steps();
-    thread_.join();
-  }
+  resign();
+  node_.stepper().stop();
 }
 
 void ReplicatedRole::stop() {
@@ -103,7 +99,7 @@ void ReplicatedRole::stop() {
 }
 
 void ReplicatedRole::resign() {
-  if (thread_.joinable() && !std::exchange(resigned_, true)) {
+  if (node_.stepper().running() && !std::exchange(resigned_, true)) {
     node_.replication().hand_over();
   }
 }

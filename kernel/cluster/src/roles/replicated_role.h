@@ -11,7 +11,6 @@
 
 #include <string>
 #include <string_view>
-#include <thread>
 #include <utility>
 
 namespace tenon::broker {
@@ -81,7 +80,6 @@ class ReplicatedRole final : public Role {
   SharedSettings settings_{node_};
   ReplicatedStatus status_{node_, guard_, failover_, fitness_, settings_};
   bool resigned_ = false;  ///< Only the thread that stops the broker uses this flag.
-  std::thread thread_{};
 };
 
 }  // namespace tenon::broker

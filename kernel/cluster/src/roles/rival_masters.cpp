@@ -2,7 +2,6 @@
 
 #include "roles/routed_members.h"
 
-#include "tenon/base/worker_pool.h"
 #include "tenon/proto/json.h"
 
 #include <fmt/format.h>
@@ -25,17 +24,7 @@ constexpr std::size_t kRivalAddressMaxBytes = 300;
 
 void RivalMasters::start(PeerClient& rpc) {
   rpc_ = &rpc;
-  thread_ = start_thread("rival-masters", [this] { run(); });
-}
-
-void RivalMasters::stop() {
-  if (thread_.joinable()) {
-    std::unique_lock lock(mutex_);
-    stopping_ = true;
-    lock.unlock();
-    stop_.notify_one();
-    thread_.join();
-  }
+  worker_.start("rival-masters", [this] { run(); });
 }
 
 bool RivalMasters::note(std::string_view address) {
@@ -76,9 +65,7 @@ std::set<std::string> RivalMasters::addresses() const {
 }
 
 void RivalMasters::run() {
-  std::unique_lock lock(mutex_);
-  while (!stop_.wait_for(lock, kRivalPeriod, [this] { return stopping_; })) {
-    lock.unlock();
+  while (worker_.sleep(kRivalPeriod)) {
     std::set<std::string> asked;
     if (!log_.is_replica()) {
       asked = addresses();
@@ -89,7 +76,7 @@ void RivalMasters::run() {
       }
     }
     std::erase_if(asked, [this](const std::string& address) { return !is_rival(address); });
-    lock.lock();
+    const std::scoped_lock lock(mutex_);
     seen_.clear();
     for (const std::string& address : asked) {
       seen_[address] = Steady::now();

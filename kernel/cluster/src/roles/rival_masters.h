@@ -8,16 +8,15 @@
 #include "peers/peer_client.h"
 #include "util/local_address.h"
 
+#include "tenon/base/periodic_worker.h"
 #include "tenon/broker/config.h"
 
 #include <chrono>
-#include <condition_variable>
 #include <map>
 #include <mutex>
 #include <set>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <vector>
 
 namespace tenon::broker {
@@ -29,12 +28,9 @@ class RivalMasters {
       : config_(config),
         advertised_(advertised),
         log_(log) {}
-  ~RivalMasters() { stop(); }
-  RivalMasters(const RivalMasters&) = delete;
-  RivalMasters& operator=(const RivalMasters&) = delete;
 
   void start(PeerClient& rpc);
-  void stop();
+  void stop() { worker_.stop(); }
   /// That broker says that it is a master too. @return false if it is this one
   bool note(std::string_view address);
   void list_findings(std::vector<Finding>& out) const;
@@ -51,10 +47,8 @@ class RivalMasters {
   const Log& log_;
   PeerClient* rpc_ = nullptr;
   mutable std::mutex mutex_;
-  std::condition_variable stop_;
   std::map<std::string, Steady::time_point> seen_{};
-  bool stopping_ = false;
-  std::thread thread_{};
+  PeriodicWorker worker_{};
 };
 
 }  // namespace tenon::broker

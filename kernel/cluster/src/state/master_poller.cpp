@@ -5,7 +5,6 @@
 
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
-#include "tenon/base/worker_pool.h"
 #include "tenon/proto/bodies_admin.h"
 
 #include <fmt/format.h>
@@ -49,17 +48,7 @@ MasterPoller::MasterPoller(RoleDeps deps, Metadata& metadata, PeerClient& rpc, b
       metadata_(metadata),
       rpc_(rpc),
       access_control_(access_control) {
-  thread_ = start_thread("follow-master", [this] { run(); });
-}
-
-MasterPoller::~MasterPoller() {
-  {
-    const std::scoped_lock lock(mutex_);
-    stopping_ = true;
-    ++serial_;
-  }
-  changed_.notify_all();
-  thread_.join();
+  worker_.start("follow-master", [this] { run(); });
 }
 
 void MasterPoller::follow(const Target& target) {
@@ -85,13 +74,13 @@ void MasterPoller::follow(const Target& target) {
   target_ = target;
   state_.master_capabilities.reset();
   ++serial_;
-  changed_.notify_all();
+  worker_.wake();
 }
 
 bool MasterPoller::sync_now(std::chrono::milliseconds timeout) {
   std::unique_lock lock(mutex_);
   const std::uint64_t mine = ++wanted_;
-  changed_.notify_all();
+  worker_.wake();
   return changed_.wait_for(lock, timeout, [&]() TENON_REQUIRES(mutex_) { return served_ >= mine; });
 }
 
@@ -105,8 +94,8 @@ void MasterPoller::run() {
   std::string last_failure;
   std::uint64_t tried = 0;
   auto next = std::chrono::steady_clock::now();
-  std::unique_lock lock(mutex_);
-  while (!stopping_) {
+  while (worker_.running()) {
+    std::unique_lock lock(mutex_);
     if (session.serial != serial_) {
       session = Session{.target = target_, .serial = serial_};
       next = std::chrono::steady_clock::now();
@@ -123,8 +112,7 @@ void MasterPoller::run() {
                                                      ? kMasterPollerRetry
                                                  : long_poll ? std::chrono::milliseconds(0)
                                                              : kJavaMasterPeriod);
-      const std::string failure =
-          done.has_error() && session.serial == serial_ ? done.error().detail : "";
+      const std::string failure = done.has_error() && !is_over(session) ? done.error().detail : "";
       if (std::exchange(last_failure, failure) != failure && !failure.empty()) {
         log_warn("broker",
                  "cannot exchange metadata with the master, trying again master={} reason=\"{}\"",
@@ -133,13 +121,12 @@ void MasterPoller::run() {
       }
     }
     settle();
-    lock.lock();
-    if (due && done.has_value()) {
+    if (!due) {
+      worker_.sleep(kMasterPollerTick);
+    } else if (done.has_value()) {
+      lock.lock();
       served_ = wanted;
       changed_.notify_all();
-    }
-    if (!due && !stopping_) {
-      changed_.wait_for(lock, kMasterPollerTick);
     }
   }
 }
@@ -201,7 +188,7 @@ Result<proto::Command> MasterPoller::call(const Session& session, proto::Command
               }
             });
   while (response.wait_for(kMasterPollerTick) != std::future_status::ready) {
-    if (session.serial != serial_) {
+    if (is_over(session)) {
       return Error{Errc::kCancelled, "the master changed"};
     }
     settle();
@@ -225,7 +212,7 @@ Result<std::string> MasterPoller::body_of(const Session& session, proto::Command
 Result<> MasterPoller::while_current(const Session& session,
                                      const std::function<Result<>()>& apply) {
   const std::scoped_lock applying(apply_mutex_);
-  if (session.serial != serial_) {
+  if (is_over(session)) {
     return Error{Errc::kCancelled, "the master changed"};
   }
   return apply();

@@ -7,6 +7,7 @@
 #include "state/master_copy.h"
 
 #include "tenon/base/locks.h"
+#include "tenon/base/periodic_worker.h"
 
 #include <atomic>
 #include <chrono>
@@ -16,7 +17,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <thread>
 
 namespace tenon::broker {
 
@@ -42,9 +42,6 @@ class MasterPoller {
 
   /// @param access_control  whether this broker has it; the master is told
   MasterPoller(RoleDeps deps, Metadata& metadata, PeerClient& rpc, bool access_control);
-  ~MasterPoller();
-  MasterPoller(const MasterPoller&) = delete;
-  MasterPoller& operator=(const MasterPoller&) = delete;
 
   /// On return nothing of an earlier target is applied any more.
   void follow(const Target& target);
@@ -87,6 +84,9 @@ class MasterPoller {
   Result<std::string> body_of(const Session& session, proto::Command request);
   /// Runs `apply` unless the target has changed.
   Result<> while_current(const Session& session, const std::function<Result<>()>& apply);
+  bool is_over(const Session& session) const {
+    return session.serial != serial_ || !worker_.running();
+  }
   void settle_locked() TENON_REQUIRES(apply_mutex_);
   void defer(Deferred deferred) TENON_REQUIRES(apply_mutex_);
   Result<> apply_deferred() TENON_REQUIRES(apply_mutex_);
@@ -110,13 +110,12 @@ class MasterPoller {
   /// sync_now() has been called so many times.
   std::uint64_t wanted_ TENON_GUARDED_BY(mutex_) = 0;
   std::uint64_t served_ TENON_GUARDED_BY(mutex_) = 0;
-  bool stopping_ TENON_GUARDED_BY(mutex_) = false;
   State state_ TENON_GUARDED_BY(mutex_){};
   /// What a master had at the first contact may be the work of a broker that recorded no deletions.
   std::uint64_t recorded_from_ = TENON_NO_LIMIT;
   std::uint64_t copied_ = 0;  ///< This log ended here before the last request.
   int timeout_factor_ = 1;    ///< Only the polling thread uses this factor.
-  std::thread thread_{};
+  PeriodicWorker worker_{};
 };
 
 }  // namespace tenon::broker

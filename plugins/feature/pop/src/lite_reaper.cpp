@@ -9,7 +9,6 @@
 #include <exception>
 
 #include <malloc.h>
-#include <pthread.h>
 
 namespace tenon::pop {
 namespace {
@@ -34,21 +33,12 @@ LiteReaper::LiteReaper(feature::Broker& broker, PopService& service)
 
 void LiteReaper::start() {
   if (service_.lites().manageable()) {
-    stopping_ = false;
-    thread_ = std::thread([this] { run(); });
-    pthread_setname_np(thread_.native_handle(), "pop-lite");
+    worker_.start("pop-lite", [this] { run(); });
   }
 }
 
 void LiteReaper::stop() {
-  {
-    const std::scoped_lock lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.notify_one();
-  if (thread_.joinable()) {
-    thread_.join();
-  }
+  worker_.stop();
   const std::scoped_lock lock(batch_mutex_);
   batch_.clear();
   replicas_follow_ = false;
@@ -60,20 +50,15 @@ void LiteReaper::run() {
   std::string logged;
   std::uint64_t trimmed_at = freed_;
   Steady::duration search{};
-  const auto pause = [&] {
-    std::unique_lock lock(mutex_);
-    const auto time = std::clamp<Steady::duration>(
-        search * kPausePerSearch, std::chrono::seconds(1), std::chrono::seconds(10));
-    return !wake_.wait_for(lock, time, [this] { return stopping_.load(); });
-  };
-  while (pause()) {
+  while (worker_.sleep(std::clamp<Steady::duration>(
+      search * kPausePerSearch, std::chrono::seconds(1), std::chrono::seconds(10)))) {
     std::string problem;
     try {
       const auto began = Steady::now();
       const std::vector<Candidate> dead = find_expired();
       search = Steady::now() - began;
       const Result<> released = release(dead);
-      problem = released || stopping_ ? "" : released.error().detail;
+      problem = released || !worker_.running() ? "" : released.error().detail;
     } catch (const std::exception& e) {
       problem = e.what();
     }
@@ -108,7 +93,7 @@ std::vector<LiteReaper::Candidate> LiteReaper::find_expired() {
     } else if (end == 0 && unused_due) {
       unused.insert(queue);
     }
-    return !stopping_;
+    return worker_.running();
   });
   if (unused_due) {
     unused_ = std::move(unused);
@@ -139,7 +124,7 @@ Result<> LiteReaper::check_replicas() {
 Result<> LiteReaper::release(std::span<const Candidate> candidates) {
   for (bool more = true; more;) {
     const std::scoped_lock lock(batch_mutex_);
-    if (stopping_) {
+    if (!worker_.running()) {
       return Error{Errc::kNotLeader, "this broker is not the master, or is stopping"};
     }
     if (batch_.empty() && !candidates.empty()) {
@@ -217,7 +202,7 @@ Result<std::size_t> LiteReaper::remove(std::string_view parent,
 void LiteReaper::parent_deleted(std::string_view parent) {
   const Candidate marks{lite_queue_name(parent, {})};
   bool any = false;
-  if (!stopping_) {
+  if (worker_.running()) {
     visit_configs(broker_, TENON_CONFIG_GROUP, {}, [&](std::string_view group, auto) {
       any = any || committed_offset(broker_, group, marks.lmq) >= 0;
     });

@@ -5,14 +5,13 @@
 #include "pop_service.h"
 
 #include "tenon/base/locks.h"
+#include "tenon/base/periodic_worker.h"
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
 #include <set>
 #include <span>
 #include <string>
-#include <thread>
 #include <vector>
 
 namespace tenon::pop {
@@ -22,9 +21,6 @@ class LiteReaper {
  public:
   /// Belongs into attach.
   LiteReaper(feature::Broker& broker, PopService& service);
-  ~LiteReaper() { stop(); }
-  LiteReaper(const LiteReaper&) = delete;
-  LiteReaper& operator=(const LiteReaper&) = delete;
 
   void start();
   void stop();  ///< idempotent
@@ -49,10 +45,6 @@ class LiteReaper {
 
   feature::Broker& broker_;
   PopService& service_;
-  std::thread thread_{};
-  std::mutex mutex_{};
-  std::condition_variable wake_{};
-  std::atomic<bool> stopping_{true};
   std::set<tenon_queue> unused_{};  ///< opened for a send, and still empty at unused_ms_
   std::int64_t unused_ms_ = 0;
 
@@ -62,6 +54,7 @@ class LiteReaper {
   bool replicas_follow_ TENON_GUARDED_BY(batch_mutex_) = false;
   std::atomic<std::int64_t> alive_{-1};  ///< negative: not counted
   std::atomic<std::uint64_t> freed_{0};
+  PeriodicWorker worker_{};
 };
 
 }  // namespace tenon::pop

@@ -1,7 +1,6 @@
 #include "recorder.h"
 
 #include "tenon/base/log.h"
-#include "tenon/base/worker_pool.h"
 
 #include <fmt/format.h>
 
@@ -38,15 +37,13 @@ void Recorder::start() {
   if (!enabled_) {
     return;
   }
-  stopping_ = false;
-  thread_ = start_thread("http-history", [this] {
+  worker_.start("http-history", [this] {
     const std::int64_t step_ms = history_.step_ms(History::Span::kHour);
     // At first one step more, in which the cluster comes up.
     for (std::int64_t steps = 2;; steps = 1) {
       const std::chrono::milliseconds pause(steps * step_ms - link_.now_ms() % step_ms +
                                             step_ms / 20);
-      if (std::unique_lock lock(mutex_);
-          wake_.wait_for(lock, pause, [this] { return stopping_; })) {
+      if (!worker_.sleep(pause)) {
         return;
       }
       try {
@@ -56,17 +53,6 @@ void Recorder::start() {
       }
     }
   });
-}
-
-void Recorder::stop() {
-  {
-    const std::scoped_lock lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.notify_one();
-  if (thread_.joinable()) {
-    thread_.join();
-  }
 }
 
 Result<Reading> Recorder::read(const ops::Broker& broker) {

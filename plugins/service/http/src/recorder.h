@@ -6,16 +6,15 @@
 #include "known_brokers.h"
 #include "readings.h"
 
+#include "tenon/base/periodic_worker.h"
 #include "tenon/proto/json.h"
 
 #include <chrono>
-#include <condition_variable>
 #include <cstddef>
 #include <map>
 #include <mutex>
 #include <set>
 #include <string>
-#include <thread>
 
 namespace tenon::service_http {
 
@@ -32,12 +31,9 @@ class Recorder {
         known_(known),
         enabled_(max_bytes > 0),
         history_(interval.count(), max_bytes) {}
-  ~Recorder() { stop(); }
-  Recorder(const Recorder&) = delete;
-  Recorder& operator=(const Recorder&) = delete;
 
   void start();
-  void stop();
+  void stop() { worker_.stop(); }
 
   /// Whether figures of this broker group have gone into the history.
   bool has_read(const std::string& broker) const;
@@ -60,9 +56,7 @@ class Recorder {
   History history_;
   std::set<std::string> read_{};
   std::map<std::string, Problem> problems_{};  ///< of the last round
-  bool stopping_ = false;
-  std::condition_variable wake_{};
-  std::thread thread_{};
+  PeriodicWorker worker_{};
 };
 
 }  // namespace tenon::service_http

@@ -29,14 +29,12 @@ void Service::stop() {
     const std::scoped_lock lock(mutex_);
     active_ = false;
   }
-  stopping_.notify_all();
+  clock_thread_.request_stop();
+  bucket_thread_.request_stop();
   markers.resign();
   context.bucket.cancel();
-  for (std::thread* thread : {&clock_thread_, &bucket_thread_}) {
-    if (thread->joinable()) {
-      thread->join();
-    }
-  }
+  clock_thread_.stop();
+  bucket_thread_.stop();
   writer_.reset();
   cache.end_wait_for_catalog();
   cache.stop();
@@ -44,11 +42,11 @@ void Service::stop() {
 
 void Service::start_threads() {
   const std::scoped_lock lock(mutex_);
-  if (active_ && !clock_thread_.joinable()) {
-    clock_thread_ = start_thread("archive-clock", [this] { run_ticker(); });
+  if (active_ && !clock_thread_.running()) {
+    clock_thread_.start("archive-clock", [this] { run_ticker(); });
   }
-  if (active_ && !bucket_thread_.joinable()) {
-    bucket_thread_ = start_thread("archive-write", [this] { run_bucket_worker(); });
+  if (active_ && !bucket_thread_.running()) {
+    bucket_thread_.start("archive-write", [this] { run_bucket_worker(); });
   }
 }
 
@@ -78,14 +76,10 @@ void Service::lead(std::uint64_t tenure, std::uint64_t log_end) {
   apply_settings();
 }
 
-bool Service::sleep(std::int64_t ms) {
-  std::unique_lock lock(mutex_);
-  return !stopping_.wait_for(lock, std::chrono::milliseconds(ms), [&] { return !active_; });
-}
-
 /// Never waits for the bucket.
 void Service::run_ticker() {
-  for (std::int64_t took_ms = 0; sleep(std::clamp<std::int64_t>(10 * took_ms, kTickMs, 5000));) {
+  for (std::int64_t took_ms = 0; clock_thread_.sleep(
+           std::chrono::milliseconds(std::clamp<std::int64_t>(10 * took_ms, kTickMs, 5000)));) {
     const std::int64_t began_ms = context.steady_ms();
     const auto done = without_exceptions([&]() -> Result<> {
       overdue.log_change();
@@ -112,7 +106,7 @@ void Service::log_hanging_call() {
 }
 
 void Service::run_bucket_worker() {
-  for (std::int64_t pause_ms = 0; sleep(pause_ms);) {
+  for (std::int64_t pause_ms = 0; bucket_thread_.sleep(std::chrono::milliseconds(pause_ms));) {
     const auto done = without_exceptions([&] { return bucket_step(); });
     if (!active_) {
       return;

@@ -6,9 +6,7 @@
 #include "writer.h"
 
 #include "tenon/base/locks.h"
-
-#include <condition_variable>
-#include <thread>
+#include "tenon/base/periodic_worker.h"
 
 namespace tenon::archive {
 
@@ -52,7 +50,6 @@ class Service {
   Reader reader{context, markers, topics, cache};
 
  private:
-  bool sleep(std::int64_t ms);  ///< @return false at the stop
   void run_ticker();
   void run_bucket_worker();
   Result<> bucket_step();
@@ -61,11 +58,10 @@ class Service {
   void set_problem(const std::string& text);
 
   mutable Mutex mutex_;
-  std::condition_variable stopping_;
   std::atomic<bool> active_{false};
   std::string problem_ TENON_GUARDED_BY(mutex_){};
-  std::thread clock_thread_{};
-  std::thread bucket_thread_{};
+  PeriodicWorker clock_thread_{};
+  PeriodicWorker bucket_thread_{};
   std::optional<Writer> writer_{};  ///< the bucket thread's, like the next
   bool has_followed_ = false;
   Repair repair_{context, markers, topics, [this] { writer_.reset(); }};

@@ -7,17 +7,6 @@
 
 namespace tenon::store_file {
 
-Trash::~Trash() {
-  {
-    const std::scoped_lock lock(mutex_);
-    stopping_ = true;
-  }
-  changed_.notify_all();
-  if (thread_.joinable()) {
-    thread_.join();
-  }
-}
-
 void Trash::open(std::filesystem::path folder) {
   {
     const std::scoped_lock lock(mutex_);
@@ -65,10 +54,10 @@ void Trash::release() {
   for (; first_held_ != next_; ++first_held_) {
     released_.push_back(first_held_);
   }
-  if (!thread_.joinable() && !released_.empty()) {
-    thread_ = std::thread([this] { run(); });
+  if (!worker_.running() && !released_.empty()) {
+    worker_.start("store-trash", [this] { run(); });
   }
-  changed_.notify_all();
+  worker_.wake();
 }
 
 void Trash::throttle() {
@@ -80,11 +69,12 @@ void Trash::throttle() {
 }
 
 void Trash::run() {
-  std::unique_lock lock(mutex_);
-  while (true) {
-    changed_.wait(lock, [this] { return stopping_ || !released_.empty(); });
-    if (stopping_) {
-      return;
+  while (worker_.running()) {
+    std::unique_lock lock(mutex_);
+    if (released_.empty()) {
+      lock.unlock();
+      worker_.sleep(std::chrono::hours(1));
+      continue;
     }
     const std::filesystem::path path = folder_ / std::to_string(released_.front());
     released_.pop_front();
@@ -92,7 +82,6 @@ void Trash::run() {
     lock.unlock();
     std::error_code ec;  // what stays is tried again at the next start
     std::filesystem::remove_all(path, ec);
-    lock.lock();
   }
 }
 

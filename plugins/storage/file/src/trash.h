@@ -2,23 +2,19 @@
 // as on a file system that discards them at once; moving them here does not.
 #pragma once
 
+#include "tenon/base/periodic_worker.h"
+
 #include <condition_variable>
 #include <cstdint>
 #include <deque>
 #include <filesystem>
 #include <mutex>
-#include <thread>
 
 namespace tenon::store_file {
 
 /// Its folder and its thread begin with the first use. Thread: any.
 class Trash {
  public:
-  Trash() = default;
-  ~Trash();
-  Trash(const Trash&) = delete;
-  Trash& operator=(const Trash&) = delete;
-
   /// Goes on with what an earlier process has left there.
   void open(std::filesystem::path folder);
   /// Keeps the blocks of the files in a folder until release(), so that their owner unlinks them fast.
@@ -40,8 +36,7 @@ class Trash {
   std::deque<std::uint64_t> released_{};  ///< the names are numbers
   std::uint64_t first_held_ = 0;
   std::uint64_t next_ = 0;
-  bool stopping_ = false;
-  std::thread thread_{};
+  PeriodicWorker worker_{};
 };
 
 }  // namespace tenon::store_file

@@ -1,10 +1,9 @@
 // Names the plug-in that crashes or hangs.
 #pragma once
 
-#include <condition_variable>
+#include "tenon/base/periodic_worker.h"
+
 #include <filesystem>
-#include <mutex>
-#include <thread>
 
 namespace tenon::host {
 
@@ -22,10 +21,7 @@ class Watchdog {
  private:
   void run();
 
-  std::mutex mutex_{};
-  std::condition_variable wake_{};
-  bool stopping_ = false;
-  std::thread thread_{};
+  PeriodicWorker worker_{};
 };
 
 }  // namespace tenon::host
