@@ -2,6 +2,7 @@
 // anything, so they must not be able to take the host down.
 #include "library.h"
 
+#include "tenon/base/fields.h"
 #include "tenon/base/log.h"
 
 #include <fmt/format.h>
@@ -24,95 +25,46 @@
 namespace tenon::host {
 namespace {
 
-/// Writes the answer of the child: numbers as 8 bytes, texts as length and bytes.
-class Writer {
- public:
-  void number(std::uint64_t v) { out_.append(reinterpret_cast<const char*>(&v), sizeof v); }
-  void text(std::string_view s) {
-    number(s.size());
-    out_.append(s);
-  }
-  const std::string& bytes() const { return out_; }
-
- private:
-  std::string out_;
-};
-
-class Reader {
- public:
-  explicit Reader(std::string_view in)
-      : in_(in) {}
-  std::uint64_t number() {
-    std::uint64_t v = 0;
-    if (in_.size() < sizeof v) {
-      complete_ = false;
-      return 0;
-    }
-    std::memcpy(&v, in_.data(), sizeof v);
-    in_.remove_prefix(sizeof v);
-    return v;
-  }
-  std::string text() {
-    const std::uint64_t n = number();
-    if (n > in_.size()) {
-      complete_ = false;
-      return {};
-    }
-    std::string s(in_.substr(0, n));
-    in_.remove_prefix(n);
-    return s;
-  }
-  /// A count of things that take at least 8 bytes each: never more than the input can hold.
-  std::uint64_t count() { return std::min<std::uint64_t>(number(), in_.size() / 8); }
-  bool complete() const { return complete_ && in_.empty(); }
-
- private:
-  std::string_view in_;
-  bool complete_ = true;
-};
-
-void put(Writer& w, const PluginInfo& p) {
+void put(std::string& w, const PluginInfo& p) {
   for (const std::string* s :
        {&p.id, &p.name, &p.vendor, &p.version, &p.url, &p.doc, &p.build_info}) {
-    w.text(*s);
+    append_sized(w, *s);
   }
-  w.text(p.file.string());
-  w.number(p.abi_major);
-  w.number(p.abi_minor);
-  w.number(p.flags);
-  w.number(p.interfaces.size());
+  append_sized(w, p.file.string());
+  append_be(w, p.abi_major, p.abi_minor, p.flags);
+  append_be(w, static_cast<std::uint32_t>(p.interfaces.size()));
   for (const std::string& i : p.interfaces) {
-    w.text(i);
+    append_sized(w, i);
   }
-  w.number(p.keys.size());
+  append_be(w, static_cast<std::uint32_t>(p.keys.size()));
   for (const ConfigKeyInfo& k : p.keys) {
-    w.text(k.name);
-    w.text(k.type);
-    w.text(k.default_text);
-    w.text(k.doc);
-    w.number(k.flags);
+    append_sized(w, k.name);
+    append_sized(w, k.type);
+    append_sized(w, k.default_text);
+    append_sized(w, k.doc);
+    append_be(w, k.flags);
   }
 }
 
-PluginInfo get(Reader& r) {
+PluginInfo get(FieldCursor& r) {
   PluginInfo p;
   for (std::string* s : {&p.id, &p.name, &p.vendor, &p.version, &p.url, &p.doc, &p.build_info}) {
     *s = r.text();
   }
   p.file = r.text();
-  p.abi_major = static_cast<std::uint16_t>(r.number());
-  p.abi_minor = static_cast<std::uint16_t>(r.number());
-  p.flags = static_cast<std::uint32_t>(r.number());
-  for (std::uint64_t n = r.count(); n > 0; --n) {
-    p.interfaces.push_back(r.text());
+  p.abi_major = r.next<std::uint16_t>();
+  p.abi_minor = r.next<std::uint16_t>();
+  p.flags = r.next<std::uint32_t>();
+  for (std::uint64_t n = r.count(1); n > 0; --n) {
+    p.interfaces.emplace_back(r.text());
   }
-  for (std::uint64_t n = r.count(); n > 0; --n) {
+  for (std::uint64_t n = r.count(1); n > 0; --n) {
     ConfigKeyInfo k;
     k.name = r.text();
     k.type = r.text();
     k.default_text = r.text();
     k.doc = r.text();
-    k.flags = static_cast<std::uint32_t>(r.number());
+    k.flags = r.next<std::uint32_t>();
     p.keys.push_back(std::move(k));
   }
   return p;
@@ -146,21 +98,19 @@ void write_all(int fd, std::string_view bytes) {
   }
   set_log_sink(nullptr);
 
-  Writer w;
+  std::string w;
   auto library = Library::open(file, insecure);
   if (library) {
-    w.number(1);
-    w.number(library.value()->plugins().size());
+    append_be(w, std::uint8_t{1});
+    append_be(w, static_cast<std::uint32_t>(library.value()->plugins().size()));
     for (const PluginInfo& p : library.value()->plugins()) {
       put(w, p);
     }
   } else {
-    w.number(0);
-    w.number(static_cast<std::uint64_t>(-static_cast<std::int64_t>(library.error().code)));
-    w.number(static_cast<std::uint64_t>(library.error().os_errno));
-    w.text(library.error().detail);
+    append_be(w, std::uint8_t{0}, static_cast<int>(library.error().code), library.error().os_errno);
+    append_sized(w, library.error().detail);
   }
-  write_all(answer, w.bytes());
+  write_all(answer, w);
   ::_exit(0);  // no destructors: they belong to the parent or to the plug-in under suspicion
 }
 
@@ -235,10 +185,10 @@ std::string last_line(std::string_view text) {
 }
 
 Result<std::vector<PluginInfo>> decode(std::string_view answer, const std::filesystem::path& file) {
-  Reader r(answer);
-  if (r.number() == 1) {
+  FieldCursor r(answer);
+  if (r.next<std::uint8_t>() == 1) {
     std::vector<PluginInfo> plugins;
-    for (std::uint64_t n = r.count(); n > 0; --n) {
+    for (std::uint64_t n = r.count(1); n > 0; --n) {
       plugins.push_back(get(r));
     }
     if (r.complete()) {
@@ -246,8 +196,8 @@ Result<std::vector<PluginInfo>> decode(std::string_view answer, const std::files
     }
   } else {
     Error e;
-    e.code = static_cast<Errc>(-static_cast<std::int64_t>(r.number()));
-    e.os_errno = static_cast<int>(r.number());
+    e.code = static_cast<Errc>(r.next<int>());
+    e.os_errno = r.next<int>();
     e.detail = r.text();
     if (r.complete()) {
       return e;

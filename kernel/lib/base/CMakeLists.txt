@@ -14,6 +14,7 @@ tenon_library(base LAYER 1
     include/tenon/base/cut_mark.h
     include/tenon/base/endian.h
     include/tenon/base/escape.h
+    include/tenon/base/fields.h
     include/tenon/base/file.h
     include/tenon/base/file_calls.h
     include/tenon/base/finding.h

@@ -1,6 +1,6 @@
 #include "state/accounts.h"
 
-#include "tenon/base/endian.h"
+#include "tenon/base/fields.h"
 #include "tenon/base/log.h"
 #include "tenon/host/interceptors.h"
 
@@ -12,25 +12,24 @@
 namespace tenon::broker {
 namespace {
 
-constexpr std::size_t kAccountsVersionBytes = 16;
 constexpr std::size_t kAccountReplicasMax = 64;
 
 }  // namespace
 
 /// The encoding has epoch and count (8 bytes each), then the state.
 std::string Accounts::encode(const Value& value) {
-  std::string bytes(kAccountsVersionBytes, '\0');
-  store_be(bytes.data(), value.version.epoch);
-  store_be(&bytes[8], value.version.count);
+  std::string bytes;
+  append_be(bytes, value.version.epoch, value.version.count);
   return bytes + value.state;
 }
 
 Result<Accounts::Value> Accounts::decode(std::string_view bytes) {
-  if (bytes.size() < kAccountsVersionBytes) {
+  FieldCursor in(bytes);
+  const Version version{in.next<std::uint64_t>(), in.next<std::uint64_t>()};
+  if (in.failed()) {
     return Error{Errc::kCorrupt, "the accounts are cut short"};
   }
-  return Value{{load_be<std::uint64_t>(bytes.data()), load_be<std::uint64_t>(&bytes[8])},
-               std::string(bytes.substr(kAccountsVersionBytes))};
+  return Value{version, std::string(in.rest())};
 }
 
 std::string Accounts::text_of(Version version) {

@@ -1,7 +1,7 @@
 // Bodies between name server, brokers and clients: registration, routes, lists, key-value tables.
 #include "body_codec.h"
 
-#include "tenon/base/endian.h"
+#include "tenon/base/fields.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/message.h"
 
@@ -67,33 +67,6 @@ QueueData read_queue_data(BodyReader& in, JsonNode node) {
   return q;
 }
 
-/// Takes length-prefixed blocks off the inflated registration.
-class BlockReader {
- public:
-  explicit BlockReader(std::string_view rest) noexcept
-      : rest_(rest) {}
-  bool count(std::int32_t& out) noexcept {
-    if (rest_.size() < 4) {
-      return false;
-    }
-    out = load_be<std::int32_t>(rest_.data());
-    rest_.remove_prefix(4);
-    return out >= 0;
-  }
-  bool block(std::string_view& out) noexcept {
-    std::int32_t n = 0;
-    if (!count(n) || static_cast<std::size_t>(n) > rest_.size()) {
-      return false;
-    }
-    out = rest_.substr(0, static_cast<std::size_t>(n));
-    rest_.remove_prefix(static_cast<std::size_t>(n));
-    return true;
-  }
-
- private:
-  std::string_view rest_;
-};
-
 Error invalid_registration(std::string_view what) {
   return Error{Errc::kInvalid, fmt::format("compressed registration: {}", what)};
 }
@@ -135,21 +108,21 @@ bool parse_topic_line(std::string_view line, TopicConfig& out) {
 }
 
 Result<RegisterBrokerBody> decode_blocks(std::string_view inflated) {
-  BlockReader in(inflated);
+  FieldCursor in(inflated);
   RegisterBrokerBody b;
-  std::string_view text;
-  if (!in.block(text)) {
+  std::string_view text = in.text();
+  if (in.failed()) {
     return invalid_registration("data version cut off");
   }
   TENON_TRY(b.topics.version, decode_data_version(text));
-  std::int32_t count = 0;
-  if (!in.count(count)) {
+  const auto count = in.next<std::int32_t>();
+  if (!in.require(count >= 0)) {
     return invalid_registration("topic count missing");
   }
   TENON_TRY(check_topic_count(static_cast<std::size_t>(count)));
   for (std::int32_t i = 0; i < count; ++i) {
     TopicConfig c;
-    if (!in.block(text)) {
+    if (text = in.text(); in.failed()) {
       return invalid_registration("topics cut off");
     }
     if (!parse_topic_line(text, c)) {
@@ -158,7 +131,7 @@ Result<RegisterBrokerBody> decode_blocks(std::string_view inflated) {
     std::string name = c.name;
     b.topics.topics.insert_or_assign(std::move(name), std::move(c));
   }
-  if (!in.block(text)) {
+  if (text = in.text(); in.failed()) {
     return invalid_registration("filter servers cut off");
   }
   // What 5.x brokers add behind is about static topics and not read.

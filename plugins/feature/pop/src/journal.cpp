@@ -1,5 +1,7 @@
 #include "journal.h"
 
+#include "tenon/base/fields.h"
+
 #include <algorithm>
 #include <utility>
 
@@ -25,19 +27,17 @@ void put_text(std::string& out, std::string_view text) {
   out.append(text);
 }
 
-/// After a failure it gives zeros.
-class EventReader {
+/// The numbers of the journal have seven bits in each byte.
+class EventReader : private FieldCursor {
  public:
-  explicit EventReader(std::string_view bytes)
-      : rest_(bytes) {}
-  bool more() const noexcept { return !rest_.empty(); }
-  bool failed() const noexcept { return failed_; }
+  using FieldCursor::failed;
+  using FieldCursor::FieldCursor;
+  bool more() const noexcept { return !rest().empty(); }
 
   std::uint64_t bits() noexcept {
     std::uint64_t value = 0;
     for (int shift = 0; shift < 64 && more(); shift += 7) {
-      const auto byte = static_cast<std::uint8_t>(rest_.front());
-      rest_.remove_prefix(1);
+      const auto byte = next<std::uint8_t>();
       value |= std::uint64_t{byte & 0x7fU} << shift;
       if (byte < 0x80) {
         return value;
@@ -49,25 +49,11 @@ class EventReader {
     const std::uint64_t value = bits();
     return static_cast<std::int64_t>(std::cmp_greater(value, max) ? fail() : value);
   }
-  std::string_view text() noexcept {
-    const std::uint64_t length = bits();
-    if (length > rest_.size()) {
-      fail();
-      return {};
-    }
-    const std::string_view text = rest_.substr(0, length);
-    rest_.remove_prefix(length);
-    return text;
-  }
+  std::string_view text() noexcept { return take(bits()); }
   std::uint64_t fail() noexcept {
-    failed_ = true;
-    rest_ = {};
+    require(false);
     return 0;
   }
-
- private:
-  std::string_view rest_;
-  bool failed_ = false;
 };
 
 void read_event(EventReader& in, Event& e) {

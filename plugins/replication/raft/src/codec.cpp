@@ -50,9 +50,8 @@ Writer& Writer::members(const Members& value) {
 }
 
 std::string_view Reader::take(std::size_t bytes) {
-  require(bytes <= in_.size(), "a field is cut short");
-  const std::string_view taken = in_.substr(0, bytes);
-  in_.remove_prefix(bytes);
+  const std::string_view taken = in_.take(bytes);
+  require(!in_.failed(), "a field is cut short");
   return taken;
 }
 

@@ -4,7 +4,7 @@
 #include "message.h"
 
 #include "tenon/base/crc32.h"
-#include "tenon/base/endian.h"
+#include "tenon/base/fields.h"
 #include "tenon/plugin/views.hpp"
 
 #include <cstdint>
@@ -23,21 +23,13 @@ class Writer {
  public:
   template <class... T>
   Writer& put(T... values) {
-    (put_one(values), ...);
+    append_be(out, values...);
     return *this;
   }
   Writer& text(std::string_view value);
   Writer& members(const Members& value);
 
   std::string out;
-
- private:
-  template <class T>
-  void put_one(T value) {
-    char bytes[sizeof value];
-    store_be(bytes, value);
-    out.append(bytes, sizeof bytes);
-  }
 };
 
 /// Throws Failure(TENON_CORRUPT) at the end of its input.
@@ -58,10 +50,10 @@ class Reader {
   /// Control characters become '?': texts of peers end up in the log.
   std::string text();
   Members members();
-  std::string_view rest() const { return in_; }
+  std::string_view rest() const { return in_.rest(); }
 
  private:
-  std::string_view in_;
+  FieldCursor in_;
 };
 
 /// Throws Failure(TENON_CORRUPT, complaint) unless the condition holds.

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "tenon/archive/object.h"
-#include "tenon/base/endian.h"
+#include "tenon/base/fields.h"
 
 #include <concepts>
 #include <string>
@@ -23,57 +23,29 @@ class Encoder {
  private:
   template <std::integral T>
   void put_one(T number) {
-    bytes.resize(bytes.size() + sizeof number);
-    store_be(&bytes[bytes.size() - sizeof number], number);
+    append_be(bytes, number);
   }
-  void put_one(std::string_view text) {
-    count(text.size());
-    bytes += text;
-  }
+  void put_one(std::string_view text) { append_sized(bytes, text); }
   void put_one(const Part& p) { put(p.at, p.bytes, p.plain_bytes, p.crc); }
   void put_one(const Span& s) { put(s.queue_id, s.first, s.end, s.first_ms, s.last_ms); }
 };
 
-/// After the first fault it yields zeros, and complete() is false.
-class Decoder {
+class Decoder : public FieldCursor {
  public:
-  explicit Decoder(std::string_view bytes)
-      : rest_(bytes) {}
+  using FieldCursor::FieldCursor;
 
   template <class... Field>
   void get(Field&... fields) {
     (get_one(fields), ...);
   }
-  /// Of a list whose items take at least so many bytes each.
-  std::size_t count(std::size_t item_bytes) {
-    std::uint32_t n = 0;
-    get(n);
-    return require(n <= rest_.size() / item_bytes) ? n : 0;
-  }
-  bool require(bool condition) {
-    sound_ = sound_ && condition;
-    return sound_;
-  }
-  bool complete() const { return sound_ && rest_.empty(); }
 
  private:
   template <std::integral T>
   void get_one(T& number) {
-    number = 0;
-    if (require(rest_.size() >= sizeof number)) {
-      number = load_be<T>(rest_.data());
-      rest_.remove_prefix(sizeof number);
-    }
+    number = next<T>();
   }
-  void get_one(bool& flag) {
-    std::uint8_t byte = 0;
-    get(byte);
-    flag = byte != 0;
-  }
-  void get_one(std::string& text) {
-    text = rest_.substr(0, count(1));
-    rest_.remove_prefix(text.size());
-  }
+  void get_one(bool& flag) { flag = next<std::uint8_t>() != 0; }
+  void get_one(std::string& value) { value = text(); }
   void get_one(Part& p) {
     get(p.at, p.bytes, p.plain_bytes, p.crc);
     require(p.bytes > 0);
@@ -82,9 +54,6 @@ class Decoder {
     get(s.queue_id, s.first, s.end, s.first_ms, s.last_ms);
     require(s.first >= 0 && s.first < s.end && s.first_ms >= 0 && s.first_ms <= s.last_ms);
   }
-
-  std::string_view rest_;
-  bool sound_ = true;
 };
 
 inline constexpr std::size_t kPartBytes = 20;
