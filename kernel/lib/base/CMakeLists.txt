@@ -22,6 +22,7 @@ tenon_library(base LAYER 1
     include/tenon/base/host_port.h
     include/tenon/base/http_url.h
     include/tenon/base/host_text.h
+    include/tenon/base/ip_network.h
     include/tenon/base/json_file.h
     include/tenon/base/live.h
     include/tenon/base/log.h

@@ -10,8 +10,8 @@
 #include "tenon/net/proxy_protocol.h"
 
 #include "tenon/base/endian.h"
+#include "tenon/base/host_text.h"
 #include "tenon/base/text.h"
-#include "tenon/proto/command.h"
 
 #include <fmt/format.h>
 
@@ -124,31 +124,21 @@ Result<ProxyHeader> parse_proxy_header(std::string_view first) {
 Result<AddressRanges> AddressRanges::parse(std::span<const std::string> texts) {
   AddressRanges out;
   for (const std::string_view text : texts) {
-    const std::size_t slash = text.find('/');
-    const std::string_view ip = text.substr(0, slash);
-    const auto base =
-        numeric_endpoint(ip, "0", ip.find(':') != std::string_view::npos && !ip.starts_with('['));
-    const std::int32_t all_bits = base && base.value().v6 ? 128 : 32;
-    const std::int64_t bits = slash == std::string_view::npos
-                                  ? all_bits
-                                  : proto::parse_int(text.substr(slash + 1)).value_or(-1);
-    if (!base || bits < 0 || bits > all_bits) {
+    const std::string_view ip = text.substr(0, text.find('/'));
+    const auto network = IpNetwork::parse(unbracketed(ip).append(text.substr(ip.size())));
+    if (!network || (ip.starts_with('[') && !network->v6)) {
       return Error{
           Errc::kInvalid,
           fmt::format("\"{}\" is neither an IP address nor a network such as 10.0.0.0/8", text)};
     }
-    out.ranges_.push_back({base.value(), static_cast<std::size_t>(bits)});
+    out.ranges_.push_back(*network);
   }
   return out;
 }
 
 bool AddressRanges::contains(const proto::HostAddr& address) const noexcept {
-  return std::ranges::any_of(ranges_, [&address](const Range& range) {
-    const std::size_t whole = range.bits / 8;
-    const std::size_t part = range.bits % 8;
-    return range.base.v6 == address.v6 &&
-           std::memcmp(range.base.ip.data(), address.ip.data(), whole) == 0 &&
-           (part == 0 || ((range.base.ip[whole] ^ address.ip[whole]) >> (8 - part)) == 0);
+  return std::ranges::any_of(ranges_, [&address](const IpNetwork& network) {
+    return network.v6 == address.v6 && network.contains(address.ip);
   });
 }
 

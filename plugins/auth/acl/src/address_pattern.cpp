@@ -1,5 +1,6 @@
 #include "address_pattern.h"
 
+#include "tenon/base/ip_network.h"
 #include "tenon/base/text.h"
 
 #include <algorithm>
@@ -7,8 +8,6 @@
 #include <charconv>
 #include <cstddef>
 #include <optional>
-
-#include <arpa/inet.h>
 
 namespace tenon::acl {
 namespace {
@@ -128,31 +127,26 @@ Result<AddressPattern> AddressPattern::parse(std::string_view text) {
 }
 
 Result<AddressPattern> AddressPattern::parse_network(std::string_view text) {
-  const std::size_t slash = text.find('/');
-  const std::string address(text.substr(0, slash));
-  const bool v6 = address.find(':') != std::string::npos;
-  const std::uint32_t all_bits = v6 ? 128 : 32;
-  const auto bits =
-      slash == std::string_view::npos ? all_bits : part_number(text.substr(slash + 1), false);
-  std::array<std::uint8_t, 16> ip{};
-  if (!bits || *bits > all_bits || address.find('\0') != std::string::npos ||
-      ::inet_pton(v6 ? AF_INET6 : AF_INET, address.c_str(), ip.data()) != 1) {
+  const auto network = IpNetwork::parse(text);
+  if (!network) {
     return Error{
         Errc::kInvalid,
         "sourceIps must be addresses or networks, such as 10.0.0.5, 10.0.0.0/8 or fd00::/8"};
   }
+  const auto& [ip, v6, bits] = *network;
   // covers() takes an IPv4 address behind this prefix for an IPv4 client.
-  const bool mapped = v6 && *bits >= 96 && std::equal(kMapped.begin(), kMapped.end(), ip.begin());
+  const bool mapped = v6 && bits >= 96 && std::equal(kMapped.begin(), kMapped.end(), ip.begin());
   const bool wide = v6 && !mapped;
   const std::uint32_t part_bits = wide ? 16 : 8;
   Shape shape;
-  for (std::uint32_t at = mapped ? 96 : 0; at < all_bits; at += part_bits) {
+  for (std::uint32_t at = mapped ? 96 : 0; at < network->address_bits(); at += part_bits) {
     const std::uint32_t value = wide ? ip[at / 8] * 256u + ip[at / 8 + 1] : ip[at / 8];
-    const std::uint32_t free = (1u << (at + part_bits - std::clamp(*bits, at, at + part_bits))) - 1;
+    const std::uint32_t free = (1u << (at + part_bits - std::clamp(bits, at, at + part_bits))) - 1;
     shape.push_back({{value & ~free, value | free}});
   }
   AddressPattern pattern;
-  pattern.text_ = slash == std::string_view::npos ? address : address + '/' + std::to_string(*bits);
+  const std::string address(text.substr(0, text.find('/')));
+  pattern.text_ = address == text ? address : address + '/' + std::to_string(bits);
   pattern.shapes_.push_back(std::move(shape));
   return pattern;
 }

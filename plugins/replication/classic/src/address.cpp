@@ -1,7 +1,9 @@
 #include "address.h"
 
+#include "tenon/base/endian.h"
+#include "tenon/base/ip_network.h"
+
 #include <algorithm>
-#include <charconv>
 
 namespace tenon::classic {
 namespace {
@@ -12,13 +14,6 @@ net::address_v6::bytes_type mapped_bytes(const IpAddress& ip) {
   return (ip.is_v4() ? net::make_address_v6(net::v4_mapped, ip.to_v4()) : ip.to_v6()).to_bytes();
 }
 
-std::optional<unsigned> number_up_to(std::string_view text, unsigned most) noexcept {
-  unsigned value = 0;
-  const char* const end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, value);
-  return error == std::errc{} && stop == end && value <= most ? std::optional(value) : std::nullopt;
-}
-
 }  // namespace
 
 IpAddress unmapped(const IpAddress& ip) {
@@ -27,27 +22,21 @@ IpAddress unmapped(const IpAddress& ip) {
 }
 
 std::optional<Subnet> Subnet::parse(std::string_view text) {
-  const std::size_t slash = text.find('/');
-  boost::system::error_code error;
-  const IpAddress base = net::make_address(std::string(text.substr(0, slash)), error);
-  const unsigned width = base.is_v4() ? 32 : 128;
-  const std::optional<unsigned> bits =
-      slash == std::string_view::npos ? width : number_up_to(text.substr(slash + 1), width);
-  if (error || !bits) {
+  std::string plain(text);
+  if (const std::size_t zone = plain.find('%'); zone < plain.find('/') && plain.find(':') < zone) {
+    plain.erase(zone, plain.find('/') - zone);  // the interface in fe80::1%eth0 is not compared
+  }
+  const auto network = IpNetwork::parse(plain);
+  if (!network) {
     return std::nullopt;
   }
-  return Subnet{base, 128 - width + *bits};
+  const auto& [ip, v6, bits] = *network;
+  return v6 ? Subnet{net::address_v6(ip), bits}
+            : Subnet{net::address_v4(load_be<std::uint32_t>(ip.data())), 96 + bits};
 }
 
 bool Subnet::contains(const IpAddress& ip) const {
-  const auto ours = mapped_bytes(base);
-  const auto theirs = mapped_bytes(ip);
-  for (unsigned bit = 0; bit < prefix_bits; ++bit) {
-    if (((theirs[bit / 8] ^ ours[bit / 8]) & (0x80 >> bit % 8)) != 0) {
-      return false;
-    }
-  }
-  return true;
+  return IpNetwork{mapped_bytes(base), true, prefix_bits}.contains(mapped_bytes(ip));
 }
 
 bool is_listed(std::span<const Subnet> list, const IpAddress& ip) {

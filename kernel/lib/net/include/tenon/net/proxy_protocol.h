@@ -2,6 +2,7 @@
 // address ranges from which it is believed.
 #pragma once
 
+#include "tenon/base/ip_network.h"
 #include "tenon/base/result.h"
 #include "tenon/proto/message.h"
 
@@ -33,11 +34,7 @@ class AddressRanges {
   bool contains(const proto::HostAddr& address) const noexcept;
 
  private:
-  struct Range {
-    proto::HostAddr base{};
-    std::size_t bits = 0;
-  };
-  std::vector<Range> ranges_{};
+  std::vector<IpNetwork> ranges_{};
 };
 
 }  // namespace tenon::net
