@@ -6,6 +6,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/base/file.h"
 #include "tenon/proto/cut_tail.h"
+#include "tenon/record/log_walk.h"
 
 #include <fmt/format.h>
 
@@ -19,16 +20,12 @@ constexpr std::uint64_t kTailPieceBytes = 4U << 20;
 
 /// Returns the start of the frame with that byte, or of a damaged frame before it.
 std::uint64_t frame_begin(const Log& log, std::uint64_t phys) {
-  for (std::uint64_t at = phys - phys % log.info().segment_bytes;;) {
-    tenon_view view{};
-    ScopedHold hold;
-    const bool is_read = log.read_log(at, 4, 0, &view, &hold.raw) >= 0 && view.len == 4;
-    const std::uint64_t bytes = is_read ? load_be<std::uint32_t>(view.ptr) : 0;
-    if (bytes == 0 || at + bytes > phys) {
-      return at;
-    }
-    at += bytes;
-  }
+  std::uint64_t begin = phys - phys % log.info().segment_bytes;
+  record::walk_log(log, {begin, phys}, [&](std::uint64_t at, std::span<const std::byte> bytes) {
+    begin = at + bytes.size() <= phys ? at + bytes.size() : at;
+    return true;
+  });
+  return begin;
 }
 
 Result<> copy_tail(const Log& log,

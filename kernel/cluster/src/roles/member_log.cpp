@@ -4,6 +4,7 @@
 #include "tenon/base/crc32.h"
 #include "tenon/base/endian.h"
 #include "tenon/proto/message.h"
+#include "tenon/record/log_walk.h"
 
 #include <fmt/format.h>
 
@@ -26,22 +27,18 @@ struct OwnRecord {
 /// broken one.
 std::optional<OwnRecord> own_record_at(const Log& log, std::uint64_t phys) {
   const std::uint64_t base = phys - phys % log.info().segment_bytes;
-  record::Records reader(log);
-  const auto segment = reader.fetch_raw(base, UINT32_MAX);
-  std::size_t begin = 0;
-  std::size_t end = 0;
-  while (base + end <= phys && end + kRecordIdentityBytes <= segment.size()) {
-    const std::size_t bytes = load_be<std::uint32_t>(&segment[end]);
-    if (load_be<std::int32_t>(&segment[end + 4]) == proto::kBlankMagic ||
-        bytes < kRecordIdentityBytes || bytes > segment.size() - end) {
-      break;
+  tenon_extent last{};
+  record::walk_log(log, {base, phys + 1}, [&](std::uint64_t at, std::span<const std::byte> bytes) {
+    if (bytes.size() < kRecordIdentityBytes) {
+      return false;
     }
-    begin = std::exchange(end, end + bytes);
-  }
-  if (end == 0) {
-    return std::nullopt;
-  }
-  return OwnRecord{base + begin, std::string(as_text(segment.subspan(begin, end - begin)))};
+    last = {at, static_cast<std::uint32_t>(bytes.size()), 0};
+    return true;
+  });
+  record::Records reader(log);
+  const std::string_view copy =
+      last.bytes == 0 ? "" : as_text(reader.fetch_raw(last.phys, last.bytes));
+  return copy.empty() ? std::nullopt : std::optional(OwnRecord{last.phys, std::string(copy)});
 }
 
 bool is_same_record(std::string_view one, std::string_view other) {

@@ -2,7 +2,6 @@
 
 #include "tables/light_topics.h"
 
-#include "tenon/base/endian.h"
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
 #include "tenon/proto/bodies_admin.h"
@@ -10,6 +9,7 @@
 #include "tenon/proto/inner_batch.h"
 #include "tenon/proto/properties.h"
 #include "tenon/record/log_reader.h"
+#include "tenon/record/log_walk.h"
 
 #include <algorithm>
 #include <limits>
@@ -33,6 +33,14 @@ Result<> set_packed(Topics& topics, const proto::TopicConfig& old) {
            old.name,
            quote_text(proto::encode(old)));
   return topics.adopt(std::move(next));
+}
+
+void log_unsearched(std::uint64_t from, std::uint64_t to) {
+  log_error("broker",
+            "a part of the log cannot be searched for compressed batches; if a topic got "
+            "batch.compression just before the fail-over, set it again from={} to={}",
+            from,
+            to);
 }
 
 /// This class collects the queues that messages are meant for, and that the table lacks.
@@ -95,44 +103,21 @@ Result<> recover_packed_topics(const Log& log,
                                Topics& topics,
                                std::uint64_t phys,
                                bool tables_are_older) {
-  constexpr std::size_t kPositionAt = proto::kRecordPhysOffsetAt;
-  const std::uint64_t segment = log.info().segment_bytes;
   const tenon_log_bounds bounds = log.log_bounds();
-  record::Records records(log);
+  const record::LogWalk walk{
+      std::max(phys, bounds.min_phys), bounds.frame_end, record::OnDamage::kSearch, log_unsearched};
   MissingQueues missing(log, topics, tables_are_older);
-  proto::MessageView m;
-  for (phys = std::max(phys, bounds.min_phys); phys < bounds.frame_end;) {
-    const std::uint64_t end = std::min(bounds.frame_end, phys - phys % segment + segment);
-    const auto bytes = records.fetch_raw(phys, static_cast<std::uint32_t>(end - phys));
-    const bool is_short = bytes.size() < end - phys;
-    std::size_t at = 0;
-    while (at + kPositionAt + sizeof phys <= bytes.size()) {
-      // A record names its own position, and so it is found behind damage too.
-      const bool is_record = load_be<std::uint64_t>(&bytes[at + kPositionAt]) == phys + at &&
-                             proto::decode_message(bytes.subspan(at), m).has_value();
-      if (!is_record && is_short) {
-        break;  // the next piece begins with this record
-      }
-      const TopicPtr topic =
-          is_record && proto::is_packed_batch(m) ? topics.find(m.topic) : nullptr;
-      if (topic && !topic->packs_batches() && phys + at >= log.deleted_at(m.topic)) {
-        TENON_TRY(set_packed(topics, topic->config()));
-      }
-      if (is_record) {
-        missing.note(m, phys + at);
-      }
-      at += is_record ? static_cast<std::size_t>(m.total_bytes) : 1;
+  Result<> marked = ok();
+  record::walk_log(log, walk, [&](std::uint64_t at, std::span<const std::byte> bytes) {
+    const proto::MessageView m = proto::decode_message(bytes).value();
+    const TopicPtr topic = proto::is_packed_batch(m) ? topics.find(m.topic) : nullptr;
+    if (topic && !topic->packs_batches() && at >= log.deleted_at(m.topic)) {
+      marked = set_packed(topics, topic->config());
     }
-    if (is_short && at == 0 && phys >= log.log_bounds().min_phys) {
-      log_error("broker",
-                "a part of the log cannot be searched for compressed batches; if a topic got "
-                "batch.compression just before the fail-over, set it again from={} to={}",
-                phys,
-                end);
-    }
-    phys = is_short && at != 0 ? phys + at : end;
-  }
-  return missing.add_to_table();
+    missing.note(m, at);
+    return marked.has_value();
+  });
+  return marked ? missing.add_to_table() : marked;
 }
 
 }  // namespace tenon::broker

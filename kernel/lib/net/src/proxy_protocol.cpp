@@ -126,7 +126,7 @@ Result<AddressRanges> AddressRanges::parse(std::span<const std::string> texts) {
   for (const std::string_view text : texts) {
     const std::string_view ip = text.substr(0, text.find('/'));
     const auto network = IpNetwork::parse(unbracketed(ip).append(text.substr(ip.size())));
-    if (!network || (ip.starts_with('[') && !network->v6)) {
+    if (!network) {
       return Error{
           Errc::kInvalid,
           fmt::format("\"{}\" is neither an IP address nor a network such as 10.0.0.0/8", text)};

@@ -1,9 +1,9 @@
 #include "tenon/feature/log_scan.h"
 
-#include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/feature/log.h"
 #include "tenon/proto/properties.h"
+#include "tenon/record/log_walk.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -13,28 +13,12 @@
 namespace tenon::feature {
 namespace {
 
-constexpr std::uint32_t kScanPieceBytes = 1U << 20;
-constexpr std::uint32_t kFrameHeadBytes = 8;
-
-/// The whole frames at the start of one piece of the log. @return how far they reach
-std::uint64_t visit_frames(std::span<const std::byte> bytes,
-                           const std::function<void(const proto::MessageView&)>& visit) {
-  std::size_t at = 0;
-  proto::MessageView m;
-  while (bytes.size() - at >= kFrameHeadBytes) {
-    const auto size = load_be<std::uint32_t>(bytes.data() + at);
-    if (load_be<std::int32_t>(bytes.data() + at + 4) == proto::kBlankMagic) {
-      return at + std::max(size, kFrameHeadBytes);  // to the end of its segment
-    }
-    if (size < kFrameHeadBytes || size > bytes.size() - at) {
-      break;
-    }
-    if (proto::decode_message(bytes.subspan(at, size), m).has_value()) {
-      visit(m);
-    }
-    at += size;
-  }
-  return at;
+void log_skipped_stretch(std::uint64_t from, std::uint64_t to) {
+  log_error("broker",
+            "a stretch of the log cannot be read, what was delivered in it may come again; "
+            "check the disk from={} to={}",
+            from,
+            to);
 }
 
 std::optional<std::int64_t> store_ms_at(const Log& log, std::uint64_t position) {
@@ -51,27 +35,18 @@ void scan_log(const Log& log,
               std::uint64_t from,
               const std::atomic<bool>& cancel,
               const std::function<void(const proto::MessageView&)>& visit) {
-  const std::uint64_t end = log.log_bounds().frame_end;
-  Records reader(log);
-  for (std::uint64_t at = from; at < end && !cancel.load(std::memory_order_relaxed);) {
-    at = std::max(at, log.log_bounds().min_phys);
-    auto piece = reader.fetch_raw(at, kScanPieceBytes);
-    std::uint64_t done = visit_frames(piece, visit);
-    if (done == 0 && piece.size() == kScanPieceBytes) {  // a record that is longer than the piece
-      piece = reader.fetch_raw(at, load_be<std::uint32_t>(piece.data()));
-      done = visit_frames(piece, visit);
+  const tenon_log_bounds bounds = log.log_bounds();
+  const record::LogWalk walk{std::max(from, bounds.min_phys),
+                             bounds.frame_end,
+                             record::OnDamage::kSkipSegment,
+                             log_skipped_stretch};
+  proto::MessageView m;
+  record::walk_log(log, walk, [&](std::uint64_t, std::span<const std::byte> bytes) {
+    if (proto::decode_message(bytes, m).has_value()) {
+      visit(m);
     }
-    if (done == 0) {
-      const std::uint64_t segment = log.info().segment_bytes;
-      done = segment == 0 ? end - at : segment - at % segment;
-      log_error("broker",
-                "a stretch of the log cannot be read, what was delivered in it may come again; "
-                "check the disk from={} to={}",
-                at,
-                at + done);
-    }
-    at += done;
-  }
+    return !cancel.load(std::memory_order_relaxed);
+  });
 }
 
 std::uint64_t position_before(const Log& log, std::uint64_t from, std::int64_t store_ms) {

@@ -2,6 +2,7 @@
 
 #include "tenon/base/endian.h"
 #include "tenon/proto/batch_positions.h"
+#include "tenon/record/log_walk.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -112,33 +113,13 @@ bool LogReader::is_queued(const proto::MessageView& m) const noexcept {
 bool LogReader::scan(std::uint64_t from,
                      std::uint64_t to,
                      const std::function<void(const proto::MessageView&)>& visit) const {
-  record::Records records(*this);
-  std::span<const std::byte> piece;
   proto::MessageView m;
-  for (std::uint64_t at = from; at < to;) {
-    if (piece.size() < kFrameHeadBytes) {
-      piece = records.fetch_raw(at, kPieceBytes);
-    }
-    if (piece.size() < kFrameHeadBytes) {
-      return false;
-    }
-    if (load_be<std::int32_t>(piece.data() + 4) == proto::kBlankMagic) {
-      return true;  // the rest of the segment is unused
-    }
-    const auto bytes = load_be<std::uint32_t>(piece.data());
-    if (bytes > piece.size()) {
-      piece = records.fetch_raw(at, std::max(bytes, kPieceBytes));
-    }
-    if (bytes < kFrameHeadBytes || bytes > piece.size()) {
-      return false;
-    }
-    if (proto::decode_message(piece.first(bytes), m).has_value()) {
+  return record::walk_log(*this, {from, to}, [&](std::uint64_t, std::span<const std::byte> bytes) {
+    if (proto::decode_message(bytes, m).has_value()) {
       proto::for_each_message(m, visit);
     }
-    piece = piece.subspan(bytes);
-    at += bytes;
-  }
-  return true;
+    return true;
+  });
 }
 
 /// A record names its own position. Since a body can imitate that, its queue must name it too.
