@@ -125,6 +125,7 @@ tenon_library(broker LAYER 4
     src/tables/table_checksum.cpp
     src/tables/table_mark.cpp
     src/tables/table_versions.cpp
+    src/tables/settings_table.cpp
   HEADERS
     include/tenon/broker/broker.h
     include/tenon/broker/check.h

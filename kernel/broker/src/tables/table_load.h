@@ -5,6 +5,7 @@
 #pragma once
 
 #include "tables/limits.h"
+#include "tables/settings_table.h"
 #include "tables/table_checksum.h"
 #include "tables/table_file.h"
 #include "tables/table_versions.h"
@@ -22,17 +23,16 @@
 namespace tenon::broker {
 
 /// Applies the journal to `table`, which is what the file holds.
-template <class Table, class Entries>
+template <class Table>
 Result<> replay_journal(const TableFile::Journal& journal,
                         Result<Table> (*decode)(std::string_view),
-                        Entries Table::* entries,
                         Table& table,
                         TableVersions& versions) {
-  Entries of_journal;
-  Entries& target = journal.foreign ? of_journal : table.*entries;
+  std::remove_reference_t<decltype(entries_of(table))> of_journal;
+  auto& target = journal.foreign ? of_journal : entries_of(table);
   for (const std::string& record : journal.records) {
     TENON_TRY(auto change, decode(std::string_view(record).substr(record.empty() ? 0 : 1)));
-    for (auto& [name, entry] : change.*entries) {
+    for (auto& [name, entry] : entries_of(change)) {
       if (record.starts_with('+')) {
         target.insert_or_assign(name, std::move(entry));
       } else {
@@ -47,17 +47,16 @@ Result<> replay_journal(const TableFile::Journal& journal,
   if (!of_journal.empty()) {
     table.version.counter = next_counter(table.version.counter);
   }
-  (table.*entries).merge(of_journal);
+  entries_of(table).merge(of_journal);
   return ok();
 }
 
 /// Reads file and journal; `table` stays as it is if there are none. An entry is called like its key,
 /// by which RocketMQ looks it up. A table that may lack changes gets a gap in its versions.
 /// @param marked  the counter that the table is known to have reached
-template <class Table, class Entries>
+template <class Table>
 Result<> load_table(TableFile& file,
                     Result<Table> (*decode)(std::string_view),
-                    Entries Table::* entries,
                     Table& table,
                     TableVersions& versions,
                     std::optional<std::int64_t> marked,
@@ -73,14 +72,13 @@ Result<> load_table(TableFile& file,
   };
   TENON_TRY(const auto journal, file.load(parse));
   versions.read(table.extra);
-  if (auto replayed = replay_journal(journal, decode, entries, table, versions);
-      replayed.has_error()) {
+  if (auto replayed = replay_journal(journal, decode, table, versions); replayed.has_error()) {
     return Error{Errc::kCorrupt,
                  fmt::format("{}.journal: {}; move it away to start without the last changes",
                              file.path().string(),
                              replayed.error().detail)};
   }
-  for (auto& [key, entry] : table.*entries) {
+  for (auto& [key, entry] : entries_of(table)) {
     if (!entry.name.empty() && entry.name != key) {
       log_warn("broker",
                "the entry '{0}' of a file is named '{1}' inside; it counts as '{0}' and leaves "

@@ -1,7 +1,6 @@
 #include "tables/topics.h"
 
 #include "tables/limits.h"
-#include "tables/table_load.h"
 
 #include "tenon/base/escape.h"
 #include "tenon/base/log.h"
@@ -62,12 +61,7 @@ const proto::TopicConfig* settings_of_topic(const TopicPtr& topic) noexcept {
 }
 
 proto::TopicConfig make(std::string_view name, std::int32_t queues, std::int32_t perm) {
-  proto::TopicConfig c;
-  c.name = name;
-  c.read_queue_count = queues;
-  c.write_queue_count = queues;
-  c.perm = perm;
-  return c;
+  return {std::string(name), queues, queues, perm};
 }
 
 }  // namespace
@@ -82,14 +76,9 @@ Topic::Topic(proto::TopicConfig config, std::uint32_t triggers)
       handles_(std::make_unique<std::atomic<tenon_queue>[]>(std::max(queue_count_, 1u))) {}
 
 Topics::Topics(const BrokerConfig& config, const Clock& clock)
-    : config_(config),
-      clock_(clock),
-      file_(config.store_root / "config" / "topics.json",
-            "topicConfigTable",
-            IfEmpty::kRefuse,
-            clock),
-      mark_(config.store_root / "topics.mark") {
-  version_.timestamp = clock.wall_ms();
+    : SettingsTable(config,
+                    clock,
+                    {"topics.json", "topicConfigTable", "topics.mark", proto::decode_topic_table}) {
   system_.insert(proto::kSystemTopics.begin(), proto::kSystemTopics.end());
   system_.insert({config.cluster, config.name, config.cluster + "_REPLY_TOPIC"});
   if (config.trace_topic) {
@@ -125,31 +114,8 @@ void Topics::add_builtin() {
   put_locked(make(config_.cluster + "_REPLY_TOPIC", 1, 6));
 }
 
-Result<> Topics::load() {
-  const std::scoped_lock lock(mutex_);
-  proto::TopicTable table{.version = version_};
-  TENON_TRY(load_table(file_,
-                       proto::decode_topic_table,
-                       &proto::TopicTable::topics,
-                       table,
-                       versions_,
-                       mark_.read(),
-                       clock_.wall_ms()));
-  doubtful_ = versions_.gap().has_value();
-  add_builtin();
-  // Trap: the file adds over the built-in entries, so persisted settings win (broker §4.1).
-  for (auto& [name, config] : table.topics) {
-    put_locked(std::move(config));
-  }
-  version_ = table.version;
-  extra_ = std::move(table.extra);
-  publish_locked();
-  warn_of_excess();
-  return ok();
-}
-
 void Topics::warn_of_excess() const {
-  topics_.for_each([this](const TopicPtr& topic) {
+  entries_.for_each([this](const TopicPtr& topic) {
     for (const auto& fits : {check_length("the name", topic->name(), limit::kConsumedTopicBytes),
                              check_queue_counts(topic->config(), nullptr)}) {
       if (fits.has_error()) {
@@ -162,14 +128,14 @@ void Topics::warn_of_excess() const {
       }
     }
   });
-  if (topics_.size() > config_.limits.topics_max || queues_ > config_.limits.queues_max) {
+  if (entries_.size() > config_.limits.topics_max || queues_ > config_.limits.queues_max) {
     log_warn("broker",
              "the stored topics are beyond limits.topics_max = {} or limits.queues_max = {}; all "
              "are served, but no more can be created file={} topics={} queues={}",
              config_.limits.topics_max,
              config_.limits.queues_max,
              file_.path().string(),
-             topics_.size(),
+             entries_.size(),
              queues_);
   }
 }
@@ -177,14 +143,14 @@ void Topics::warn_of_excess() const {
 TopicPtr Topics::put_locked(proto::TopicConfig config) {
   const std::uint32_t triggers = attribute_rules_.triggers_of(config);
   auto topic = std::make_shared<const Topic>(std::move(config), triggers);
-  const TopicPtr old = topics_.get(topic->name());
+  const TopicPtr old = entries_.get(topic->name());
   if (changed_) {
     changed_->insert(topic->name());
   }
   if (topic->keeps_batches() && on_batch_topic_) {
     on_batch_topic_(topic->name());
   }
-  topics_.set(topic->name(), topic);
+  entries_.set(topic->name(), topic);
   queues_ += std::int64_t{topic->queue_count()} - (old == nullptr ? 0U : old->queue_count());
   return topic;
 }
@@ -192,52 +158,23 @@ TopicPtr Topics::put_locked(proto::TopicConfig config) {
 void Topics::watch_batch_topics(std::function<void(std::string_view)> listener) {
   const std::scoped_lock lock(mutex_);
   on_batch_topic_ = std::move(listener);
-  topics_.for_each([this](const TopicPtr& topic) {
+  entries_.for_each([this](const TopicPtr& topic) {
     if (topic->keeps_batches()) {
       on_batch_topic_(topic->name());
     }
   });
 }
 
-void Topics::publish_locked() {
-  auto visible = std::make_shared<TopicMap>(topics_);
-  for (const std::string& name : not_durable_) {
-    visible->erase(name);
-  }
-  published_.publish(std::move(visible));
-}
-
-void Topics::commit_locked(char kind, const proto::TopicConfig* config) {
-  versions_.count(version_, clock_.wall_ms());
-  proto::TopicTable change{.version = version_};
-  if (config != nullptr) {
-    change.topics.emplace(config->name, *config);
-    versions_.write_one(config->name, change.extra);
-  }
-  file_.record(kind + proto::encode(change));
-  publish_locked();
-}
-
-TopicPtr Topics::change_locked(proto::TopicConfig config) {
-  TopicPtr topic = put_locked(std::move(config));
-  commit_locked('+', &topic->config());
-  return topic;
-}
-
-TopicPtr Topics::change_own_locked(proto::TopicConfig config, ChangeBy by) {
-  if (on_create_ && topics_.find(config.name) == nullptr) {
+TopicPtr Topics::put_own_locked(proto::TopicConfig config, ChangeBy by) {
+  if (on_create_ && entries_.find(config.name) == nullptr) {
     on_create_(config.name);
   }
-  if (on_put_) {
-    on_put_(config);
-  }
-  versions_.note(config.name, false, by, clock_.wall_ms());
-  return change_locked(std::move(config));
+  return change_own_locked(std::move(config), by);
 }
 
 Result<> Topics::check_room_locked(std::size_t topics, std::int64_t queues) const {
   const LimitsConfig& limits = config_.limits;
-  if (topics > 0 && topics_.size() + topics > limits.topics_max) {
+  if (topics > 0 && entries_.size() + topics > limits.topics_max) {
     return limit_reached("topics_max", limits.topics_max, "delete unused topics");
   }
   if (queues > 0 && queues_ + queues > limits.queues_max) {
@@ -246,17 +183,12 @@ Result<> Topics::check_room_locked(std::size_t topics, std::int64_t queues) cons
   return ok();
 }
 
-TopicPtr Topics::find(std::string_view name) const {
-  const std::scoped_lock lock(mutex_);
-  return topics_.get(name);
-}
-
 std::optional<proto::TopicConfig> Topics::config_for_send_locked(std::string_view topic,
                                                                  std::string_view default_topic,
                                                                  std::int32_t wanted_queues) const {
   // Trap: a persisted TBW102 and the topics named after cluster and broker can be inherited from
   // whatever the setting is.
-  if (const TopicPtr from = config_.auto_create_topic ? topics_.get(default_topic) : nullptr) {
+  if (const TopicPtr from = config_.auto_create_topic ? entries_.get(default_topic) : nullptr) {
     const proto::TopicConfig& base = from->config();
     if ((base.perm & proto::kPermInherit) != 0) {
       proto::TopicConfig c = make(
@@ -278,7 +210,7 @@ TopicPtr Topics::create_for_send(std::string_view topic,
   bool fresh = false;
   {
     const std::scoped_lock lock(mutex_);
-    created = topics_.get(topic);
+    created = entries_.get(topic);
     if (created == nullptr) {
       auto config = config_for_send_locked(topic, default_topic, wanted_queues);
       if (!config || not_durable_.size() >= kNotDurableMax ||
@@ -288,7 +220,7 @@ TopicPtr Topics::create_for_send(std::string_view topic,
       config->sys_flag = sys_flag;
       config->order = order_topics_.contains(topic);
       not_durable_.emplace(topic);
-      created = change_own_locked(std::move(*config), ChangeBy::kBroker);
+      created = put_own_locked(std::move(*config), ChangeBy::kBroker);
       fresh = true;
       log_info("broker",
                "topic created by a send topic={} queues={} from={}",
@@ -305,8 +237,8 @@ TopicPtr Topics::create_for_send(std::string_view topic,
               written.error().detail);
     created = nullptr;
   }
-  if (fresh && listener_) {
-    listener_();
+  if (fresh) {
+    on_change_();
   }
   return created;
 }
@@ -315,7 +247,7 @@ TopicPtr Topics::add_if_absent(proto::TopicConfig config, Publish publish) {
   TopicPtr result;
   {
     const std::scoped_lock lock(mutex_);
-    if (TopicPtr known = topics_.get(config.name)) {
+    if (TopicPtr known = entries_.get(config.name)) {
       return known;
     }
     if (check_queue_counts(config, nullptr).has_error() ||
@@ -326,15 +258,13 @@ TopicPtr Topics::add_if_absent(proto::TopicConfig config, Publish publish) {
     if (publish == Publish::kOnceDurable) {
       not_durable_.insert(config.name);
     }
-    result = change_own_locked(std::move(config), ChangeBy::kBroker);
+    result = put_own_locked(std::move(config), ChangeBy::kBroker);
   }
   log_info("broker",
            "topic created topic={} queues={}",
            quote_if_needed(excerpt(result->name(), limit::kConsumedTopicBytes)),
            result->config().write_queue_count);
-  if (listener_) {
-    listener_();
-  }
+  on_change_();
   return result;
 }
 
@@ -352,7 +282,7 @@ Result<std::unique_lock<std::mutex>> Topics::prepare(std::vector<Update>& update
   std::size_t topics = 0;
   std::int64_t queues = 0;
   for (auto& [config, attributes] : updates) {
-    const TopicPtr old = topics_.get(config.name);
+    const TopicPtr old = entries_.get(config.name);
     TENON_TRY(check_queue_counts(config, old.get()));
     if (old != nullptr) {
       // Trap: a 5.x broker that gets the folder back needs its attributes, queue.type above all.
@@ -388,36 +318,34 @@ Result<> Topics::update(std::vector<Update> updates) {
                one.config.read_queue_count,
                one.config.write_queue_count,
                one.config.perm);
-      change_own_locked(std::move(one.config), ChangeBy::kAdministrator);
+      put_own_locked(std::move(one.config), ChangeBy::kAdministrator);
     }
   }
   auto written = persist();
-  if (listener_) {
-    listener_();
-  }
+  on_change_();
   return written;
 }
 
-Result<bool> Topics::remove(std::string_view name) {
-  TopicPtr old;
-  {
-    const std::scoped_lock lock(mutex_);
-    old = topics_.get(name);
-    if (old != nullptr) {
-      topics_.erase(name);
-      queues_ -= old->queue_count();
-      if (changed_) {
-        changed_->erase(old->name());
-      }
-      versions_.note(std::string(name), true, ChangeBy::kAdministrator, clock_.wall_ms());
-      commit_locked('-', &old->config());
-      log_info("broker",
-               "topic deleted topic={}",
-               quote_if_needed(excerpt(name, limit::kConsumedTopicBytes)));
-    }
+void Topics::erase_locked(std::string_view name) {
+  if (const TopicPtr old = entries_.get(name)) {
+    queues_ -= old->queue_count();
+    entries_.erase(name);
   }
-  TENON_TRY(persist());  // also when a removal that failed here is repeated
-  return old != nullptr;
+  if (changed_) {
+    changed_->erase(std::string(name));
+  }
+}
+
+void Topics::clear_locked() {
+  entries_ = {};
+  queues_ = 0;
+  changed_.reset();
+}
+
+void Topics::log_removal(std::string_view name) const {
+  log_info("broker",
+           "topic deleted topic={}",
+           quote_if_needed(excerpt(name, limit::kConsumedTopicBytes)));
 }
 
 void Topics::permission_changed() {
@@ -426,15 +354,13 @@ void Topics::permission_changed() {
     changed_.reset();
     commit_locked('+', nullptr);
   }
-  if (listener_) {
-    listener_();
-  }
+  on_change_();
 }
 
 void Topics::set_order_topics(const proto::KvTable& table) {
   const std::scoped_lock lock(mutex_);
   const auto set = [this](const std::string& name, bool order) {
-    if (const TopicPtr topic = topics_.get(name);
+    if (const TopicPtr topic = entries_.get(name);
         topic != nullptr && topic->config().order != order) {
       proto::TopicConfig config = topic->config();
       config.order = order;
@@ -452,111 +378,6 @@ void Topics::set_order_topics(const proto::KvTable& table) {
   }
 }
 
-Result<> Topics::adopt(proto::TopicConfig config) {
-  {
-    const std::scoped_lock lock(mutex_);
-    change_locked(std::move(config));
-  }
-  return persist();
-}
-
-void Topics::replace_locked(proto::TopicTable table) {
-  doubtful_ = doubtful_ || versions_.gap();
-  topics_ = {};
-  queues_ = 0;
-  changed_.reset();
-  add_builtin();
-  for (auto& [name, config] : table.topics) {
-    config.name = name;
-    put_locked(std::move(config));
-  }
-  extra_ = std::move(table.extra);
-  version_ = table.version;
-  file_.replaced();
-  publish_locked();
-  doubtful_ = versions_.gap().has_value();
-}
-
-Result<> Topics::revise(const Revision<proto::TopicTable>& revision) {
-  {
-    const std::scoped_lock lock(mutex_);
-    proto::TopicTable table{.version = version_, .extra = extra_};
-    topics_.for_each(
-        [&](const TopicPtr& one) { table.topics.emplace(one->name(), one->config()); });
-    if (!revision(table, versions_)) {
-      return ok();
-    }
-    versions_.count(table.version, clock_.wall_ms());
-    replace_locked(std::move(table));
-  }
-  if (listener_) {
-    listener_();
-  }
-  return persist();
-}
-
-Result<> Topics::follow(const proto::TopicTable& gone, proto::TopicTable changed) {
-  {
-    const std::scoped_lock lock(mutex_);
-    file_.record('-' + proto::encode(gone));
-    file_.record('+' + proto::encode(changed));
-    for (const auto& [name, config] : gone.topics) {
-      if (const TopicPtr old = topics_.get(name)) {
-        queues_ -= old->queue_count();
-        topics_.erase(name);
-      }
-    }
-    for (auto& [name, config] : changed.topics) {
-      config.name = name;
-      put_locked(std::move(config));
-    }
-    versions_.replay(changed.extra);
-    version_ = changed.version;
-    publish_locked();
-  }
-  return persist();
-}
-
-Result<> Topics::replace(proto::TopicTable table) {
-  {
-    const std::scoped_lock lock(mutex_);
-    versions_.read(table.extra);
-    replace_locked(std::move(table));
-  }
-  return persist();
-}
-
-std::string Topics::text() const {
-  return with_checksum(proto::encode(stored(), true));
-}
-
-Result<> Topics::persist() {
-  const std::int64_t counter = version().counter;
-  std::unique_lock lock(mutex_);
-  const std::size_t size = topics_.size();
-  const std::set<std::string> written = not_durable_;
-  lock.unlock();
-  TENON_TRY(file_.sync(size, [this] { return text(); }));
-  mark_.write(counter);
-  if (!written.empty()) {
-    lock.lock();
-    for (const std::string& name : written) {
-      not_durable_.erase(name);
-    }
-    publish_locked();
-    lock.unlock();
-  }
-  file_.save_when_due(size, [this] { return text(); });
-  return ok();
-}
-
-Result<> Topics::flush() {
-  const std::int64_t counter = version().counter;
-  TENON_TRY(file_.save([this] { return text(); }));
-  mark_.write(counter);
-  return ok();
-}
-
 std::vector<std::string> Topics::reserved() const {
   std::vector<std::string> names(reserved_.size());
   std::ranges::transform(reserved_, names.begin(), [](const auto& own) { return own.first; });
@@ -570,28 +391,6 @@ bool Topics::is_system(std::string_view name) const {
 bool Topics::not_sendable(std::string_view name) const noexcept {
   return std::find(kNotSendable.begin(), kNotSendable.end(), name) != kNotSendable.end() ||
          std::ranges::any_of(reserved_, [name](const auto& own) { return own.first == name; });
-}
-
-TableSnapshot<Topic> Topics::snapshot() const {
-  const std::scoped_lock lock(mutex_);
-  return {topics_, versions_, version_, extra_};
-}
-
-proto::TopicTable Topics::table() const {
-  return copy(false);
-}
-
-proto::TopicTable Topics::stored() const {
-  return copy(true);
-}
-
-proto::TopicTable Topics::copy(bool with_versions) const {
-  const auto now = snapshot();
-  proto::TopicTable t{.version = now.version, .extra = now.extra};
-  (with_versions ? now.versions : TableVersions()).write(t.extra);
-  now.entries.for_each(
-      [&t](const TopicPtr& topic) { t.topics.emplace(topic->name(), topic->config()); });
-  return t;
 }
 
 proto::TopicTable Topics::routes() const {
@@ -611,16 +410,11 @@ std::optional<proto::TopicTable> Topics::take_changed() {
   }
   proto::TopicTable t{.version = version_};
   for (const std::string& name : *names) {
-    if (const TopicPtr topic = topics_.get(name)) {
+    if (const TopicPtr topic = entries_.get(name)) {
       t.topics.emplace(name, as_route(topic->config()));
     }
   }
   return t;
-}
-
-proto::DataVersion Topics::version() const {
-  const std::scoped_lock lock(mutex_);
-  return version_;
 }
 
 }  // namespace tenon::broker

@@ -1,24 +1,14 @@
 // The topics of this broker: table, file topics.json, automatic creation (spec: broker §4, §5.2).
 #pragma once
 
-#include "tables/attributes.h"
-#include "tables/table_file.h"
-#include "tables/table_mark.h"
-#include "tables/table_versions.h"
+#include "tables/settings_table.h"
 #include "util/hashing.h"
-#include "util/published.h"
-#include "util/shared_map.h"
 
 #include "tenon/abi/plugin.h"
-#include "tenon/base/clock.h"
-#include "tenon/base/result.h"
-#include "tenon/broker/config.h"
-#include "tenon/proto/bodies.h"
 #include "tenon/proto/topics.h"
 
 #include <atomic>
 #include <cstdint>
-#include <filesystem>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -83,7 +73,7 @@ inline const proto::TopicConfig& config_of(const Topic& topic) noexcept {
 }
 
 /// Thread: any. Functions that say "persists" block on the disk.
-class Topics {
+class Topics final : public SettingsTable<Topic, proto::TopicConfig, proto::TopicTable> {
  public:
   Topics(const BrokerConfig& config, const Clock& clock);
 
@@ -91,17 +81,6 @@ class Topics {
   /// @param queue_count  0 = it is not in the table from the start
   void reserve(const std::string& name, std::int32_t queue_count);
   std::vector<std::string> reserved() const;
-  AttributeRules<proto::TopicConfig>& attribute_rules() noexcept { return attribute_rules_; }
-  /// The topics that every broker has, then what the file holds (which wins). Thread: start.
-  Result<> load();
-  TableOrigin origin() const noexcept { return file_.origin(); }
-  /// Whether it may lack changes. It is true before such a table is published, and until a sound one is.
-  bool doubtful() const noexcept { return doubtful_.load(); }
-  TableSnapshot<Topic> snapshot() const;
-  TableVersions versions() const { return snapshot().versions; }
-  /// Without topics that a send has created and that are not durable yet.
-  const Published<TopicMap>& published() const noexcept { return published_; }
-  TopicPtr find(std::string_view name) const;
 
   /// Automatic creation on a send (spec §5.2); persists. @return null if it may not be created,
   /// a limit is reached or the disk fails
@@ -125,8 +104,6 @@ class Topics {
   }
   /// Fails as update() would, and changes nothing.
   Result<> check(std::vector<Update> updates);
-  /// Removes; persists. @return false if it was unknown
-  Result<bool> remove(std::string_view name);
   /// The broker's permission, which limits that of all topics, is another one: name servers must
   /// take all of them anew.
   void permission_changed();
@@ -134,24 +111,14 @@ class Topics {
   /// not persist.
   void set_order_topics(const proto::KvTable& table);
 
-  /// Makes all changes durable; the cost does not grow with the table (see TableFile).
-  Result<> persist();
-  /// The same, and topics.json itself has them. For shutdown.
-  Result<> flush();
-
   bool is_system(std::string_view name) const;  ///< may not be created or deleted by tools
   std::set<std::string> system_topics() const { return system_; }
   bool not_sendable(std::string_view name) const noexcept;
 
-  proto::TopicTable table() const;  ///< consistent copy with its version
-  /// The same for name servers: only the queues that are served, no attributes.
+  /// table() for name servers: only the queues that are served, no attributes.
   proto::TopicTable routes() const;
-  proto::DataVersion version() const;
   /// The topics added or changed since the last call; nullopt if all are to be registered again.
   std::optional<proto::TopicTable> take_changed();
-
-  /// Called after each change, outside of all locks. Set before serving.
-  void on_change(std::function<void()> listener) { listener_ = std::move(listener); }
 
   /// Called with the name of each topic that is created on this broker, under the table's lock and
   /// before anybody can see it. Set before serving.
@@ -164,70 +131,36 @@ class Topics {
   void watch_batch_topics(std::function<void(std::string_view)> listener);
 
   // For replication.
-  /// Called for each creation or update on this broker, under the table's lock and before anybody
-  /// can see it. Set before serving.
-  void on_put(std::function<void(const proto::TopicConfig&)> listener) {
-    on_put_ = std::move(listener);
-  }
   using NeedsListener = std::function<std::shared_ptr<const void>(std::set<std::string> keys)>;
   /// Called outside of all locks before an update puts guarded attributes in force. Its result is
   /// kept until the update has ended. Set before serving.
   void on_needs(NeedsListener listener) { on_needs_ = std::move(listener); }
-  Result<> adopt(proto::TopicConfig config);  ///< a master's entry; persists, without on_put
-  /// A master's whole table and version, over the built-in entries; persists, without on_put.
-  Result<> replace(proto::TopicTable table);
-  /// A master's changes; `changed` has the new versions. Persists, without on_put.
-  Result<> follow(const proto::TopicTable& gone, proto::TopicTable changed);
-  /// Persists if the table changes, without on_put.
-  Result<> revise(const Revision<proto::TopicTable>& revision);
-  proto::TopicTable stored() const;  ///< table() with the members of its versions
 
  private:
-  void add_builtin();
-  void replace_locked(proto::TopicTable table);
-  proto::TopicTable copy(bool with_versions) const;
+  void add_builtin() override;
+  void warn_of_excess() const override;
+  void log_removal(std::string_view name) const override;
+  TopicPtr put_locked(proto::TopicConfig config) override;
+  void erase_locked(std::string_view name) override;
+  void clear_locked() override;
   /// @return the keys of the guarded attributes that the updates would put in force
   Result<std::set<std::string>> ask_guards(const std::vector<Update>& updates) const;
   /// Completes the configs. @return the table's lock, under which they are right
   Result<std::unique_lock<std::mutex>> prepare(std::vector<Update>& updates);
-  void warn_of_excess() const;
-  /// Changes the table only.
-  TopicPtr put_locked(proto::TopicConfig config);
-  /// A whole change: table, version, journal, readers.
-  TopicPtr change_locked(proto::TopicConfig config);
-  /// The same for one that begins on this broker.
-  TopicPtr change_own_locked(proto::TopicConfig config, ChangeBy by);
-  /// Counts a change, shows it and records it. @param config  null: only the version has changed
-  void commit_locked(char kind, const proto::TopicConfig* config);
-  void publish_locked();
+  TopicPtr put_own_locked(proto::TopicConfig config, ChangeBy by);
   Result<> check_room_locked(std::size_t topics, std::int64_t queues) const;
   std::optional<proto::TopicConfig> config_for_send_locked(std::string_view topic,
                                                            std::string_view default_topic,
                                                            std::int32_t wanted_queues) const;
-  std::string text() const;
 
-  const BrokerConfig& config_;
-  const Clock& clock_;
-  TableFile file_;
-  TableMark mark_;
-  std::atomic<bool> doubtful_{false};
-  AttributeRules<proto::TopicConfig> attribute_rules_{};
-  mutable std::mutex mutex_;  ///< all below; only replace() and revise() walk the table under it
-  TopicMap topics_{};
+  // mutex_ guards the next three.
   std::int64_t queues_ = 0;                         ///< of all topics
-  std::set<std::string> not_durable_{};             ///< created by sends, hidden from published_
   std::optional<std::set<std::string>> changed_{};  ///< for take_changed(); nullopt: all
   std::set<std::string, std::less<>> order_topics_{};
-  proto::DataVersion version_{};
-  TableVersions versions_{};
-  std::map<std::string, std::string> extra_{};
-  Published<TopicMap> published_;
   std::set<std::string> system_{};
   std::vector<std::pair<std::string, std::int32_t>> reserved_{};
-  std::function<void()> listener_{};
   std::function<void(std::string_view)> on_create_{};
   std::function<void(std::string_view)> on_batch_topic_{};
-  std::function<void(const proto::TopicConfig&)> on_put_{};
   NeedsListener on_needs_{};
 };
 

@@ -21,14 +21,6 @@ constexpr int kComparisonAttempts = 3;
 constexpr std::size_t kAskedReplicasMax = 64;
 constexpr std::uint64_t kSearchedForBatchesBytes = 1U << 30;
 
-auto& entries_of(proto::TopicTable& table) {
-  return table.topics;
-}
-
-auto& entries_of(proto::SubscriptionGroupTable& table) {
-  return table.groups;
-}
-
 void log_if_unwritten(const Result<>& written) {
   if (written.has_error()) {
     log_error("broker", "configuration not written reason=\"{}\"", written.error().detail);

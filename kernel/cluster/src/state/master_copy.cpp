@@ -7,11 +7,8 @@ namespace tenon::broker {
 namespace {
 
 /// @param told  the master's table before these changes
-template <class Own, class T, class Table, class Entries>
-Result<> follow_changes(Own& own,
-                        const TableSnapshot<T>& told,
-                        Table changed,
-                        Entries Table::* entries) {
+template <class Own, class T, class Table>
+Result<> follow_changes(Own& own, const TableSnapshot<T>& told, Table changed) {
   if (told.entries.empty()) {
     return Error{Errc::kCorrupt, "the master has sent changes before the whole table"};
   }
@@ -20,27 +17,28 @@ Result<> follow_changes(Own& own,
   const TableSnapshot<T> present = own.snapshot();
   Table gone{.version = present.version};
   versions.entries().for_each([&](const auto& version) {
-    if (!(changed.*entries).contains(version->name)) {
-      (gone.*entries)[version->name].name = version->name;
+    if (!entries_of(changed).contains(version->name)) {
+      entries_of(gone)[version->name].name = version->name;
     }
   });
   for (const std::string& name : present.differences(told)) {
-    if ((changed.*entries).contains(name) || (gone.*entries).contains(name)) {
+    if (entries_of(changed).contains(name) || entries_of(gone).contains(name)) {
       continue;
     }
     if (const auto entry = told.entries.get(name)) {
-      (changed.*entries).emplace(name, config_of(*entry));
+      entries_of(changed).emplace(name, config_of(*entry));
     } else {
-      (gone.*entries)[name].name = name;
+      entries_of(gone)[name].name = name;
     }
     if (present.versions.entries().get(name) != nullptr) {
       versions.set(told.versions.of(name));
     }
   }
   versions.write(changed.extra);
-  return changed.version == present.version && (changed.*entries).empty() && (gone.*entries).empty()
+  return changed.version == present.version && entries_of(changed).empty() &&
+                 entries_of(gone).empty()
              ? ok()
-             : own.follow(gone, std::move(changed));
+             : own.follow(std::move(gone), std::move(changed));
 }
 
 }  // namespace
@@ -73,11 +71,10 @@ Result<> MasterCopy::adopt(std::string_view sections) {
   return metadata_.adopt(sections, [this](const Section& part) -> Result<> {
     if (part.kind == SectionKind::kChangedTopics) {
       TENON_TRY(auto changed, proto::decode_topic_table(part.body));
-      TENON_TRY(follow_changes(d_.topics, topics_, std::move(changed), &proto::TopicTable::topics));
+      TENON_TRY(follow_changes(d_.topics, topics_, std::move(changed)));
     } else if (part.kind == SectionKind::kChangedGroups) {
       TENON_TRY(auto changed, proto::decode_subscription_group_table(part.body));
-      TENON_TRY(follow_changes(
-          d_.groups, groups_, std::move(changed), &proto::SubscriptionGroupTable::groups));
+      TENON_TRY(follow_changes(d_.groups, groups_, std::move(changed)));
     }
     if (part.kind == SectionKind::kTopics || part.kind == SectionKind::kChangedTopics) {
       topics_ = d_.topics.snapshot();

@@ -20,10 +20,9 @@ constexpr std::int64_t kLocksRepeatMs = 10'000;
 
 /// Encodes the body of kChangedTopics or kChangedGroups.
 /// @return nothing if the whole table must be sent
-template <class T, class Table, class Entries>
+template <class Table, class T>
 std::optional<std::string> encode_table_changes(const TableSnapshot<T>& sent,
-                                                const TableSnapshot<T>& now,
-                                                Entries Table::* entries) {
+                                                const TableSnapshot<T>& now) {
   if (!sent.versions.kept() || sent.versions.gap() || now.versions.gap() ||
       sent.extra != now.extra) {
     return std::nullopt;
@@ -34,7 +33,7 @@ std::optional<std::string> encode_table_changes(const TableSnapshot<T>& sent,
   for (const std::string& name : now.differences(sent)) {
     const auto version = now.versions.entries().get(name);
     if (const auto entry = now.entries.get(name)) {
-      (table.*entries).emplace(name, config_of(*entry));
+      entries_of(table).emplace(name, config_of(*entry));
     } else if (version == nullptr) {  // old deletions were forgotten
       return std::nullopt;
     }
@@ -90,10 +89,9 @@ std::string ReplicaFeed::add_tables(const Poll& poll,
     }
   });
   const auto topics =
-      continues ? encode_table_changes(old_topics, sent.topics, &proto::TopicTable::topics)
-                : std::nullopt;
+      continues ? encode_table_changes<proto::TopicTable>(old_topics, sent.topics) : std::nullopt;
   const auto groups =
-      topics ? encode_table_changes(old_groups, sent.groups, &proto::SubscriptionGroupTable::groups)
+      topics ? encode_table_changes<proto::SubscriptionGroupTable>(old_groups, sent.groups)
              : std::nullopt;
   if (topics && groups) {
     out.add(SectionKind::kChangedTopics, *topics).add(SectionKind::kChangedGroups, *groups);
