@@ -16,6 +16,7 @@ tenon_library(host_loader LAYER 3
     include/tenon/host/interceptors.h
     include/tenon/host/loads.h
     include/tenon/host/metrics.h
+    include/tenon/host/pairs.h
     include/tenon/host/plugin_list.h
     include/tenon/host/plugin_registry.h
     include/tenon/host/process_metrics.h

@@ -5,6 +5,7 @@
 #include "tenon/base/log.h"
 #include "tenon/host/call.h"
 #include "tenon/host/instance_options.h"
+#include "tenon/host/pairs.h"
 #include "tenon/host/thread_tag.h"
 
 #include <fmt/format.h>
@@ -76,13 +77,6 @@ std::string_view to_string(State s) {
       return "active";
   }
   return "unknown";
-}
-
-void put_pairs(void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
-  auto& out = *static_cast<std::vector<std::pair<std::string, std::string>>*>(ctx);
-  for (std::size_t i = 0; i < n; ++i) {
-    out.emplace_back(text(kv[i].key), text(kv[i].value));
-  }
 }
 
 /// For an instance whose owner takes no completions: its quiesce() waits for them itself.
@@ -322,7 +316,8 @@ std::vector<std::pair<std::string, std::string>> InstanceImpl::status() {
   std::vector<std::pair<std::string, std::string>> out;
   const std::shared_lock settled(transition_, std::try_to_lock);
   if (settled && plugin_.status != nullptr && state_ != State::kCreated) {
-    const tenon_sink sink{sizeof sink, 0, &out, put_pairs};
+    auto put = [&](std::string_view key, std::string_view value) { out.emplace_back(key, value); };
+    const tenon_sink sink = pair_sink(put);
     const Call call = calling("status");
     plugin_.status(plugin_.self, &sink);
   }

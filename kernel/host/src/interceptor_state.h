@@ -3,12 +3,12 @@
 #pragma once
 
 #include "tenon/host/call.h"
+#include "tenon/host/pairs.h"
 #include "tenon/host/plugin_registry.h"
 
 #include <atomic>
 #include <cstdint>
 #include <mutex>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -35,15 +35,13 @@ class InterceptorState {
   }
 
   Result<std::string> read() {
-    const auto put = [](void* ctx, const tenon_kv* pairs, std::size_t n) noexcept {
-      for (const tenon_kv& pair : std::span(pairs, n)) {
-        if (pair.key.len == 0) {
-          *static_cast<std::string*>(ctx) = text(pair.value);
-        }
+    std::string state;
+    auto put = [&](std::string_view key, std::string_view value) {
+      if (key.empty()) {
+        state = value;
       }
     };
-    std::string state;
-    const tenon_sink sink{sizeof sink, 0, &state, put};
+    const tenon_sink sink = pair_sink(put);
     const std::scoped_lock lock(mutex_);
     const Call call(api_.meter, "export_state");
     api_->export_state(api_.self, &sink);
@@ -66,8 +64,7 @@ class InterceptorState {
   Result<> write(std::string_view state) {
     ErrorBuffer error;
     const Call call(api_.meter, "import_state");
-    const tenon_bytes bytes{reinterpret_cast<const std::uint8_t*>(state.data()), state.size()};
-    const tenon_status status = api_->import_state(api_.self, bytes, error.raw());
+    const tenon_status status = api_->import_state(api_.self, abi_bytes(state), error.raw());
     if (call.result(status, error.raw()) < 0) {
       return error.make_error(status, api_.meter->plugin());
     }

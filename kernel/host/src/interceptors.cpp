@@ -5,6 +5,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/host/call.h"
+#include "tenon/host/pairs.h"
 #include "tenon/proto/codes.h"
 #include "tenon/proto/command.h"
 #include "tenon/proto/message.h"
@@ -23,10 +24,6 @@ bool is_delivery(std::int32_t code) noexcept {
   using C = proto::RequestCode;
   return code == C::kPullMessage || code == C::kLitePullMessage || code == C::kQueryMessage ||
          code == C::kPopMessage || code == C::kPeekMessage || code == C::kPushReplyMessageToClient;
-}
-
-tenon_bytes abi_bytes(std::string_view bytes) noexcept {
-  return {reinterpret_cast<const std::uint8_t*>(bytes.data()), bytes.size()};
 }
 
 /// A request as the ABI shows it, and room for a plug-in's verdict.
@@ -70,21 +67,6 @@ class InterceptedCall {
   std::int32_t code_ = kDefaultCode;
   ErrorBuffer error_{};
 };
-
-/// Collects pairs as the fields of a command; the value of an empty key is its body.
-tenon_sink sink_into(proto::Command& command) noexcept {
-  const auto put = [](void* ctx, const tenon_kv* pairs, std::size_t n) noexcept {
-    auto& out = *static_cast<proto::Command*>(ctx);
-    for (const tenon_kv& pair : std::span(pairs, n)) {
-      if (pair.key.len == 0) {
-        out.body = text(pair.value);
-      } else {
-        out.set(text(pair.key), text(pair.value));
-      }
-    }
-  };
-  return {sizeof(tenon_sink), 0, &command, put};
-}
 
 bool has_state(const Interface<tenon_interceptor>& api) noexcept {
   return api->state_version != nullptr && api->export_state != nullptr &&
@@ -177,7 +159,14 @@ bool InterceptorChain::serve(const proto::CommandView& request,
                              const proto::HostAddr& peer,
                              proto::Command& response) const {
   InterceptedCall call(request, peer);
-  const tenon_sink sink = sink_into(response);
+  auto put = [&](std::string_view key, std::string_view value) {
+    if (key.empty()) {
+      response.body = value;
+    } else {
+      response.set(key, value);
+    }
+  };
+  const tenon_sink sink = pair_sink(put);
   for (const Link& link : links_) {
     if (link.api->serve == nullptr) {
       continue;

@@ -12,6 +12,7 @@
 #include "tenon/base/clock.h"
 #include "tenon/base/log.h"
 #include "tenon/broker/config.h"
+#include "tenon/host/pairs.h"
 #include "tenon/proto/json.h"
 
 #include <fmt/format.h>
@@ -91,15 +92,8 @@ void put_store(proto::KvTable& t, const InfoDeps& s) {
 
 /// What the storage adds, in its own words.
 void put_storage_stats(proto::KvTable& t, const InfoDeps& s) {
-  tenon_sink sink{};
-  sink.size = sizeof sink;
-  sink.ctx = &t;
-  sink.put = [](void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
-    for (std::size_t i = 0; i < n; ++i) {
-      static_cast<proto::KvTable*>(ctx)->try_emplace(std::string(host::text(kv[i].key)),
-                                                     std::string(host::text(kv[i].value)));
-    }
-  };
+  auto put = [&](std::string_view key, std::string_view value) { t.emplace(key, value); };
+  const tenon_sink sink = host::pair_sink(put);
   s.log.stats(&sink);
 }
 

@@ -7,6 +7,7 @@
 #include "requests/interception.h"
 
 #include "tenon/base/clock_jumps.h"
+#include "tenon/host/pairs.h"
 #include "tenon/record/convert.h"
 
 #include <algorithm>
@@ -40,11 +41,6 @@ constexpr auto kGuarded = [](void* ctx, auto... arguments) noexcept {
     return static_cast<R>(std::is_same_v<R, tenon_status> ? TENON_NOMEM : TENON_OK);
   }
 };
-
-void put(const tenon_sink* out, std::string_view key, std::string_view value = {}) {
-  const tenon_kv pair{abi_str(key), abi_str(value)};
-  out->put(out->ctx, &pair, 1);
-}
 
 std::uint32_t flag_if(bool condition, std::uint32_t flag) {
   return condition ? flag : 0;
@@ -88,7 +84,7 @@ void names(Context& c, std::uint32_t list, tenon_str of, const tenon_sink* out) 
     }
   }
   for (const std::string& name : found) {
-    put(out, name);
+    host::put_pair(*out, name);
   }
 }
 
@@ -164,10 +160,10 @@ std::optional<KnownFilter> known_filter(const Services& s, tenon_str group, teno
 
 void subscription(Context& c, tenon_str group, tenon_str topic, const tenon_sink* out) {
   if (const auto filter = known_filter(c.s, group, topic)) {
-    put(out, "type", filter->type);
-    put(out, "expression", filter->expression);
+    host::put_pair(*out, "type", filter->type);
+    host::put_pair(*out, "expression", filter->expression);
     if (filter->present != nullptr) {
-      put(out, "data", proto::encode(filter->present->data));
+      host::put_pair(*out, "data", proto::encode(filter->present->data));
     }
   }
 }
@@ -208,7 +204,7 @@ tenon_status first_match(Context& c,
     return result.failed ? TENON_IO : TENON_NOT_FOUND;
   }
   if (!result.views.empty()) {
-    put(out, ":body", record::text_of({result.views[0].ptr, result.views[0].len}));
+    host::put_pair(*out, ":body", record::text_of({result.views[0].ptr, result.views[0].len}));
   }
   return TENON_OK;
 }
@@ -288,7 +284,7 @@ void shown_records(Context& c, tenon_str topic, tenon_bytes records, const tenon
   std::string shown(record::text_of(records));
   withhold_records(clearance_to_read(c.s.interceptors, *c.request, text(topic)), shown);
   c.s.advertised.show_records(*c.request->connection, shown);
-  put(out, ":body", shown);
+  host::put_pair(*out, ":body", shown);
 }
 
 void read_failure(Context& /*c*/, tenon_str* out) {

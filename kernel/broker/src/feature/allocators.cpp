@@ -1,6 +1,7 @@
 #include "feature/allocators.h"
 
 #include "tenon/host/call.h"
+#include "tenon/host/pairs.h"
 #include "tenon/host/thread_tag.h"
 
 #include <algorithm>
@@ -44,8 +45,7 @@ void Allocators::list(void* ctx, const tenon_sink* out) noexcept {
   auto& self = *static_cast<Allocators*>(ctx);
   const std::shared_lock lock(self.mutex_);
   for (const Allocator& one : self.in_force_) {
-    const tenon_kv pair{host::abi_str(one.api->wire_name), host::abi_str(one.instance->id())};
-    out->put(out->ctx, &pair, 1);
+    host::put_pair(*out, one.api->wire_name, one.instance->id());
   }
 }
 

@@ -25,11 +25,11 @@ auto attribute_check_of(const Feature& feature, std::uint32_t table) {
   return [&feature, table](std::string_view name, std::string_view before, std::string_view after) {
     const tenon_attribute_change change{
         sizeof change, table, host::abi_str(name), host::abi_str(before), host::abi_str(after)};
-    host::ErrorBuffer error;
-    const host::Call call(feature.api.meter->plugin(), "check_attributes", host::kControlBudget);
-    const tenon_status status =
-        feature.api->check_attributes(feature.api.self, &change, error.raw());
-    return status < 0 ? Result<>(error.make_error(status)) : ok();
+    return call_feature(feature,
+                        &tenon_feature::check_attributes,
+                        "check_attributes",
+                        host::kControlBudget,
+                        &change);
   };
 }
 

@@ -5,6 +5,8 @@
 #include "tables/attributes.h"
 
 #include "tenon/abi/feature.h"
+#include "tenon/host/call.h"
+#include "tenon/host/pairs.h"
 #include "tenon/host/plugin_registry.h"
 
 #include <algorithm>
@@ -55,22 +57,27 @@ struct Feature {
   std::shared_ptr<host::Instance> instance{};  ///< last: it uses the table until it is destroyed
 };
 
+/// Calls a member of a feature whose last parameter takes an error. A missing member succeeds.
+template <class Member, class... Args>
+Result<> call_feature(const Feature& feature,
+                      Member tenon_feature::* member,
+                      const char* name,
+                      host::Budget budget,
+                      Args... args) {
+  if (feature.api.table.*member == nullptr) {
+    return ok();
+  }
+  host::ErrorBuffer error;
+  const host::Call call(feature.api.meter->plugin(), name, budget);
+  const tenon_status status = (feature.api.table.*member)(feature.api.self, args..., error.raw());
+  return status < 0 ? Result<>(error.make_error(status)) : ok();
+}
+
 /// Writes as much of a struct as the caller knows, but for its size.
 template <class T>
 void give(T own, T* theirs) noexcept {
   own.size = theirs->size;
   std::memcpy(theirs, &own, std::min<std::size_t>(own.size, sizeof own));
-}
-
-/// A sink that hands each pair to `put`, which must outlive it and must not throw.
-template <class Put>
-tenon_sink pair_sink(Put& put) noexcept {
-  const auto each = [](void* ctx, const tenon_kv* pairs, std::size_t n) noexcept {
-    for (std::size_t i = 0; i < n; ++i) {
-      (*static_cast<Put*>(ctx))(host::text(pairs[i].key), host::text(pairs[i].value));
-    }
-  };
-  return {sizeof(tenon_sink), 0, &put, each};
 }
 
 }  // namespace tenon::broker

@@ -9,6 +9,7 @@
 
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
+#include "tenon/host/pairs.h"
 #include "tenon/proto/bodies_admin.h"
 #include "tenon/proto/command.h"
 #include "tenon/record/convert.h"
@@ -214,8 +215,7 @@ tenon_status FeatureHost::pull(const tenon_pull& pull, std::int64_t& next, tenon
 void FeatureHost::config(std::uint32_t table, std::string_view name, const tenon_sink& out) const {
   const auto put = [&out](const auto& config) {
     const std::string json = proto::encode(config);
-    const tenon_kv pair{host::abi_str(config.name), host::abi_str(json)};
-    out.put(out.ctx, &pair, 1);
+    host::put_pair(out, config.name, json);
   };
   if (table == TENON_CONFIG_TOPIC) {
     visit_named(*d_.topics.published().get(), name, [&](const TopicPtr& t) { put(t->config()); });

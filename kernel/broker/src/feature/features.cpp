@@ -28,9 +28,11 @@ constexpr std::chrono::milliseconds kSafeWaitAtStop{5000};
 constexpr std::uint32_t kOwnQueuesMax = 1024;
 
 /// The reason of an error that concerns one feature.
-Error of_feature(const Feature& feature, Error error) {
-  error.detail = fmt::format("feature {}: {}", feature.instance->id(), error.detail);
-  return error;
+Result<> of_feature(const Feature& feature, Result<> result) {
+  if (result.has_error()) {
+    result.error().detail.insert(0, fmt::format("feature {}: ", feature.instance->id()));
+  }
+  return result;
 }
 
 Result<> check_claim(const Feature& feature, const Claim& claim) {
@@ -117,13 +119,10 @@ Result<> Features::add(std::shared_ptr<host::Instance> instance) {
       .host = host_, .index = features_.size(), .api = api, .instance = std::move(instance)});
   feature.table = host_.table_for(feature);
   const host::ControlScope control;
-  const host::Call call(api.meter->plugin(), "attach", host::kControlBudget);
-  host::ErrorBuffer error;
-  const tenon_status status = api->attach(api.self, &feature.table, error.raw());
+  const auto attached =
+      call_feature(feature, &tenon_feature::attach, "attach", host::kControlBudget, &feature.table);
   feature.attached = true;
-  const Result<> taken =
-      status < 0 ? Result<>(error.make_error(status)) : take_declarations(feature);
-  return taken.has_error() ? Result<>(of_feature(feature, taken.error())) : ok();
+  return of_feature(feature, attached ? take_declarations(feature) : attached);
 }
 
 Result<> Features::take_declarations(const Feature& feature) {
@@ -187,16 +186,9 @@ Result<> Features::start() {
   // From the last, so that a feature leads before anything is routed to it.
   while (leading_ < features_.size()) {
     const Feature& feature = features_[features_.size() - ++leading_];
-    if (feature.api->lead == nullptr) {
-      continue;
-    }
-    host::ErrorBuffer error;
-    const host::Call call(feature.api.meter->plugin(), "lead", host::kNoBudget);
-    if (const tenon_status status =
-            feature.api->lead(feature.api.self, tenure, bounds.frame_end, error.raw());
-        status < 0) {
-      return of_feature(feature, error.make_error(status));
-    }
+    auto led = call_feature(
+        feature, &tenon_feature::lead, "lead", host::kNoBudget, tenure, bounds.frame_end);
+    TENON_TRY(of_feature(feature, std::move(led)));
   }
   return ok();
 }
@@ -232,11 +224,9 @@ std::vector<std::int32_t> Features::mirrored_codes() const {
 }
 
 Result<> Features::mirror(std::int32_t code, std::string_view body) const {
-  const host::Interface<tenon_feature>& api = claims_.at(code).owner.api;
-  host::ErrorBuffer error;
-  const host::Call call(api.meter->plugin(), "mirror", host::kNoBudget);
-  const tenon_status status = api->mirror(api.self, code, record::bytes_of(body), error.raw());
-  return status < 0 ? Result<>(error.make_error(status)) : ok();
+  const Feature& owner = claims_.at(code).owner;
+  return call_feature(
+      owner, &tenon_feature::mirror, "mirror", host::kNoBudget, code, record::bytes_of(body));
 }
 
 Served Features::serve(const proto::CommandView& request,
@@ -257,7 +247,7 @@ Served Features::serve(const proto::CommandView& request,
   asked.body = record::bytes_of(as_text(request.body));
 
   Exchange own{authorize};
-  const tenon_sink out = pair_sink(own);
+  const tenon_sink out = host::pair_sink(own);
   tenon_exchange exchange{};
   exchange.size = sizeof exchange;
   exchange.version = request.version;
@@ -297,15 +287,8 @@ Served Features::serve(const proto::CommandView& request,
 Result<> Features::changed(tenon_change change) const {
   change.size = sizeof change;
   for (const Feature& feature : features_) {
-    if (feature.api->changed == nullptr) {
-      continue;
-    }
-    host::ErrorBuffer error;
-    const host::Call call(feature.api.meter->plugin(), "changed", host::kNoBudget);
-    if (const tenon_status status = feature.api->changed(feature.api.self, &change, error.raw());
-        status < 0) {
-      return of_feature(feature, error.make_error(status));
-    }
+    auto told = call_feature(feature, &tenon_feature::changed, "changed", host::kNoBudget, &change);
+    TENON_TRY(of_feature(feature, std::move(told)));
   }
   return ok();
 }
@@ -358,15 +341,9 @@ bool Features::guards_groups() const noexcept {
 
 Result<> Features::check_group(std::string_view group) const {
   for (const Feature& feature : features_) {
-    if (feature.api->check_group == nullptr || group.empty()) {
-      continue;
-    }
-    host::ErrorBuffer error;
-    const host::Call call(feature.api.meter->plugin(), "check_group", host::kControlBudget);
-    if (const tenon_status status =
-            feature.api->check_group(feature.api.self, host::abi_str(group), error.raw());
-        status < 0) {
-      return error.make_error(status);
+    if (const tenon_str name = host::abi_str(group); name.len > 0) {
+      TENON_TRY(call_feature(
+          feature, &tenon_feature::check_group, "check_group", host::kControlBudget, name));
     }
   }
   return ok();

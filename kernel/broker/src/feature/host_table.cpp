@@ -9,6 +9,7 @@
 
 #include "tenon/base/clock_jumps.h"
 #include "tenon/base/log.h"
+#include "tenon/host/pairs.h"
 #include "tenon/record/convert.h"
 
 #include <boost/container/small_vector.hpp>
@@ -171,7 +172,7 @@ tenon_status await_safe(Feature& f, std::uint64_t end, std::uint32_t timeout_ms)
 tenon_status route(Feature& f, const tenon_record* record, tenon_verdict* out, tenon_error* err) {
   tenon_verdict verdict = adopted(out);
   auto ignore = [](std::string_view, std::string_view) {};
-  const tenon_sink nowhere = pair_sink(ignore);
+  const tenon_sink nowhere = host::pair_sink(ignore);
   const tenon_sink* const edits = verdict.edits;
   verdict.size = sizeof verdict;
   verdict.edits = edits != nullptr ? edits : &nowhere;
@@ -299,8 +300,7 @@ void group_members(Feature& f, tenon_str group, const tenon_sink* out) {
     members[member.client_id] |= member.listed_ms > since_ms;
   }
   for (const auto& [id, shares] : members) {
-    const tenon_kv pair{host::abi_str(id), host::abi_str(shares ? "self" : "")};
-    out->put(out->ctx, &pair, 1);
+    host::put_pair(*out, id, shares ? "self" : "");
   }
 }
 
@@ -330,8 +330,7 @@ tenon_status topic_route(Feature& f, tenon_str topic, const tenon_sink* out, ten
   if (route.has_error()) {
     return fail_with(route.error(), err);
   }
-  const tenon_kv pair{host::abi_str(":body"), host::abi_str(route.value())};
-  out->put(out->ctx, &pair, 1);
+  host::put_pair(*out, ":body", route.value());
   return TENON_OK;
 }
 

@@ -123,21 +123,16 @@ Checkpoints::Start ProgressFile::restore(const Feature& feature,
 }
 
 void ProgressFile::tell(const Line& line, std::uint32_t event, const Checkpoint* checkpoint) {
-  const host::Interface<tenon_feature>& api = line.owner.api;
-  if (api->progress == nullptr) {
-    return;
-  }
   const tenon_checkpoint told =
       checkpoint != nullptr ? record::to_abi(line.kind.name, *checkpoint) : tenon_checkpoint{};
-  host::ErrorBuffer error;
-  const host::Call call(api.meter->plugin(), "progress", host::kNoBudget);
-  const tenon_status status =
-      api->progress(api.self, event, checkpoint != nullptr ? &told : nullptr, error.raw());
-  if (status < 0) {
+  const tenon_checkpoint* const shown = checkpoint != nullptr ? &told : nullptr;
+  const auto done =
+      call_feature(line.owner, &tenon_feature::progress, "progress", host::kNoBudget, event, shown);
+  if (done.has_error()) {
     log_error("broker",
               "a feature's own record of its progress is not written plugin={} reason=\"{}\"",
               line.owner.instance->id(),
-              error.make_error(status).detail);
+              done.error().detail);
   }
 }
 

@@ -107,7 +107,7 @@ std::optional<SendRejection> consult(const Feature& feature,
                                      PropertyEditor& editor,
                                      SendPlan& plan) {
   using Code = proto::ResponseCode;
-  const tenon_sink edits = pair_sink(editor);
+  const tenon_sink edits = host::pair_sink(editor);
   tenon_verdict verdict{};
   verdict.size = sizeof verdict;
   verdict.response_code = Code::kMessageIllegal;
@@ -296,7 +296,7 @@ void SendHooks::appended(FeatureSet features,
 
 void SendHooks::annotate(const Feature& feature, std::string_view properties, ResponseFields& out) {
   auto put = [&out](std::string_view key, std::string_view value) { out.emplace_back(key, value); };
-  const tenon_sink fields = pair_sink(put);
+  const tenon_sink fields = host::pair_sink(put);
   const host::Call call(feature.api.meter, "annotate");
   feature.api->annotate(feature.api.self, record::bytes_of(properties), &fields);
 }

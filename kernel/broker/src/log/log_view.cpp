@@ -3,6 +3,8 @@
 #include "tables/light_topics.h"
 #include "tables/topics.h"
 
+#include "tenon/host/pairs.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -63,13 +65,10 @@ std::vector<tenon_extent> LogView::damage() const {
 
 std::map<std::string, double, std::less<>> LogView::figures() const {
   std::map<std::string, double, std::less<>> table;
-  const auto put = [](void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
-    for (const tenon_kv& row : std::span(kv, n)) {
-      double& value = (*static_cast<decltype(table)*>(ctx))[std::string(host::text(row.key))];
-      std::from_chars(row.value.ptr, row.value.ptr + row.value.len, value);
-    }
+  auto put = [&](std::string_view key, std::string_view value) {
+    std::from_chars(value.data(), value.data() + value.size(), table[std::string(key)]);
   };
-  const tenon_sink sink{sizeof sink, 0, &table, put};
+  const tenon_sink sink = host::pair_sink(put);
   stats(&sink);
   return table;
 }

@@ -29,6 +29,11 @@ bool is_denial(const proto::Command& response) {
           proto::denies(proto::cause_of(response)));
 }
 
+Result<proto::Command> owned_response(const Result<net::RpcAnswer>& answer) {
+  return answer ? Result<proto::Command>(proto::Command::from(*answer.value().command))
+                : answer.error();
+}
+
 PeerClient::PeerClient(const PeerConfig& config,
                        net::IoPool& pool,
                        net::RpcClientOptions options,
@@ -48,6 +53,17 @@ void PeerClient::call(std::string_view address,
                       std::chrono::milliseconds timeout,
                       net::RpcCallback done) {
   rpc_->call(address, with_signature(std::move(request)), timeout, std::move(done));
+}
+
+std::future<Result<proto::Command>> PeerClient::call_async(std::string_view address,
+                                                           proto::Command request,
+                                                           std::chrono::milliseconds timeout) {
+  const auto promise = std::make_shared<std::promise<Result<proto::Command>>>();
+  auto response = promise->get_future();
+  call(address, std::move(request), timeout, [promise](const Result<net::RpcAnswer>& answer) {
+    promise->set_value(owned_response(answer));
+  });
+  return response;
 }
 
 void PeerClient::relay(std::string_view address,

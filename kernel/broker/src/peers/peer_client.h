@@ -5,6 +5,7 @@
 #include "tenon/net/rpc_client.h"
 
 #include <chrono>
+#include <future>
 #include <memory>
 #include <string_view>
 
@@ -15,6 +16,8 @@ Result<std::shared_ptr<net::TlsClient>> peer_tls(const PeerConfig& config);
 
 /// Whether the server's access control has rejected the request.
 bool is_denial(const proto::Command& response);
+
+Result<proto::Command> owned_response(const Result<net::RpcAnswer>& answer);
 
 /// The functions are those of net::RpcClient. Thread: any.
 class PeerClient {
@@ -36,6 +39,10 @@ class PeerClient {
   Result<proto::Command> call_blocking(std::string_view address,
                                        proto::Command request,
                                        std::chrono::milliseconds timeout);
+  /// The caller of this one can give up waiting.
+  std::future<Result<proto::Command>> call_async(std::string_view address,
+                                                 proto::Command request,
+                                                 std::chrono::milliseconds timeout);
   void stop() { rpc_->stop(); }
 
  private:

@@ -3,6 +3,7 @@
 #include "tables/limits.h"
 
 #include "tenon/host/call.h"
+#include "tenon/host/pairs.h"
 
 #include <fmt/format.h>
 
@@ -23,14 +24,7 @@ std::atomic<std::uint64_t> filter_era{1};
 /// filter_era at the beginning of this thread's Judgement; 0 outside of one.
 thread_local std::uint64_t judged_in_era = 0;
 
-void keep_warning(void* out, const tenon_kv* facts, std::size_t n) noexcept {
-  constexpr std::size_t kWarningMaxBytes = 300;
-  for (const tenon_kv& fact : std::span(facts, n)) {
-    if (host::text(fact.key) == "warning") {
-      *static_cast<std::string*>(out) = excerpt(host::text(fact.value), kWarningMaxBytes);
-    }
-  }
-}
+constexpr std::size_t kWarningMaxBytes = 300;
 
 class PluginFilter final : public Filter {
  public:
@@ -47,7 +41,11 @@ class PluginFilter final : public Filter {
   std::string warning() const override {
     const std::scoped_lock lock(match_mutex_);
     if (!warning_ && plugin_->explain != nullptr) {
-      const tenon_sink sink{sizeof sink, 0, &warning_.emplace(), keep_warning};
+      warning_.emplace();
+      auto put = [&](std::string_view key, std::string_view value) {
+        warning_ = key == "warning" ? excerpt(value, kWarningMaxBytes) : *warning_;
+      };
+      const tenon_sink sink = host::pair_sink(put);
       const host::Call call(plugin_.meter, "explain");
       plugin_->explain(plugin_.self, expr_, &sink);
     }

@@ -584,11 +584,7 @@ Result<proto::Command> Registrar::call(Link& link, proto::Command command) {
                 [this, &link](Result<net::RpcAnswer> answer) {
                   const std::scoped_lock inner(mutex_);
                   link.closed_by_peer &= !answer && answer.error().code == Errc::kClosed;
-                  if (answer) {
-                    link.response.emplace(proto::Command::from(*answer.value().command));
-                  } else {
-                    link.response.emplace(std::move(answer).error());
-                  }
+                  link.response.emplace(owned_response(answer));
                   changed_.notify_all();
                 });
   changed_.wait(lock, [&] { return link.response.has_value() || !running_; });

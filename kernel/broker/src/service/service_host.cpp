@@ -7,6 +7,7 @@
 
 #include "tenon/host/call.h"
 #include "tenon/host/interceptors.h"
+#include "tenon/host/pairs.h"
 #include "tenon/tls/settings.h"
 
 #include <fmt/format.h>
@@ -88,12 +89,8 @@ Result<proto::Command> call_peer(PeerClient& peers,
                                  std::chrono::milliseconds timeout,
                                  const ServiceChannel::Ends& ends) {
   const auto call = std::make_shared<Invocation>();
-  peers.call(address, command_of(request), timeout, [call](Result<net::RpcAnswer> response) {
-    if (response.has_error()) {
-      call->finish(std::move(response).error());
-    } else {
-      call->finish(proto::Command::from(*response.value().command));
-    }
+  peers.call(address, command_of(request), timeout, [call](const auto& response) {
+    call->finish(owned_response(response));
   });
   const std::stop_callback on_broker_stop(ends.broker, [&call] { call->cancel(); });
   const std::stop_callback on_service_stop(ends.service, [&call] { call->cancel(); });
@@ -145,12 +142,8 @@ void ServiceHost::close() {
 
 TextPairs ServiceHost::endpoints() const {
   TextPairs found;
-  const auto collect = [](void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
-    for (const tenon_kv& pair : std::span(kv, n)) {
-      static_cast<TextPairs*>(ctx)->emplace_back(host::text(pair.key), host::text(pair.value));
-    }
-  };
-  const tenon_sink sink{sizeof sink, 0, &found, collect};
+  auto put = [&](std::string_view key, std::string_view value) { found.emplace_back(key, value); };
+  const tenon_sink sink = host::pair_sink(put);
   const std::scoped_lock lock(tables_mutex_);
   for (const auto& service : tables_) {
     service->endpoints(service.self, &sink);

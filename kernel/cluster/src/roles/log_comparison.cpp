@@ -504,18 +504,17 @@ Result<proto::Command> LogComparison::ask(Session& s,
     request.set("brokerId", id_).set("link", number(link_));
     request.set("differs", known_.differs_at ? "true" : "false");
   }
-  auto promise = std::make_shared<std::promise<Result<proto::Command>>>();
-  auto future = promise->get_future();
-  rpc_->call(s.master, std::move(request), kComparisonTimeout, [promise](Result<net::RpcAnswer> a) {
-    promise->set_value(a ? Result<proto::Command>(proto::Command::from(*a.value().command))
-                         : Error{Errc::kTimeout, a.error().detail});
-  });
+  auto future = rpc_->call_async(s.master, std::move(request), kComparisonTimeout);
   do {
     if (is_over(s)) {
       return Error{Errc::kCancelled, "the master changed"};
     }
   } while (future.wait_for(5 * kComparisonHurried) != std::future_status::ready);
-  TENON_TRY(auto response, future.get());
+  auto answer = future.get();
+  if (answer.has_error()) {
+    return Error{Errc::kTimeout, answer.error().detail};
+  }
+  proto::Command response = std::move(answer).value();
   if (is_denial(response)) {
     return Error{Errc::kDenied, response.remark};
   }

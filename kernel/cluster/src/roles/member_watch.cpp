@@ -74,10 +74,7 @@ std::uint64_t MemberWatch::send(PeerClient& rpc, std::chrono::milliseconds timeo
 
 void MemberWatch::take(Member fresh, std::uint64_t number, const Result<net::RpcAnswer>& answer) {
   const auto read = [&answer]() -> Result<MemberState> {
-    if (answer.has_error()) {
-      return answer.error();
-    }
-    const proto::Command response = proto::Command::from(*answer.value().command);
+    TENON_TRY(const auto response, owned_response(answer));
     if (response.code == proto::ResponseCode::kRequestCodeNotSupported) {
       return MemberState{};
     }

@@ -4,6 +4,7 @@
 #include "tenon/base/endian.h"
 #include "tenon/base/log.h"
 #include "tenon/broker/check.h"
+#include "tenon/host/pairs.h"
 #include "tenon/host/thread_tag.h"
 
 #include <algorithm>
@@ -15,15 +16,6 @@ namespace {
 constexpr std::chrono::seconds kHandOverTimeout{5};
 constexpr std::chrono::milliseconds kDefaultPutTimeout{3'000};
 constexpr std::size_t kPeersMax = 256;
-
-tenon_bytes bytes_of_text(std::string_view text) noexcept {
-  return {reinterpret_cast<const std::uint8_t*>(text.data()), text.size()};
-}
-
-void put_pair(const tenon_sink& out, std::string_view key, std::string_view value) {
-  const tenon_kv pair{host::abi_str(key), host::abi_str(value)};
-  out.put(out.ctx, &pair, 1);
-}
 
 tenon_status logged_status(const Result<>& result, std::string_view what) {
   if (result.has_value()) {
@@ -63,7 +55,7 @@ Result<std::unique_ptr<Replication>> Replication::open(RoleDeps deps,
     propose = [&table, keeps_state, nothing = SectionWriter().take()](std::string_view change,
                                                                       tenon_token token) {
       return table->propose(
-          table.self, bytes_of_text(change.empty() && !keeps_state ? nothing : change), token);
+          table.self, host::abi_bytes(change.empty() && !keeps_state ? nothing : change), token);
     };
   }
   TENON_TRY(metadata.replicate(std::move(propose), keeps_state));
@@ -199,15 +191,10 @@ Result<proto::KvTable> Replication::command(std::string_view verb, const proto::
     pairs.push_back({host::abi_str(key), host::abi_str(value)});
   }
   proto::KvTable results;
-  tenon_sink sink{};
-  sink.size = sizeof sink;
-  sink.ctx = &results;
-  sink.put = [](void* ctx, const tenon_kv* kv, std::size_t n) noexcept {
-    for (const tenon_kv& pair : std::span(kv, n)) {
-      (*static_cast<proto::KvTable*>(ctx))[std::string(host::text(pair.key))] =
-          host::text(pair.value);
-    }
+  auto put = [&](std::string_view key, std::string_view value) {
+    results[std::string(key)] = value;
   };
+  const tenon_sink sink = host::pair_sink(put);
   host::ErrorBuffer error;
   const tenon_status status = table_->command(
       table_.self, host::abi_str(verb), pairs.data(), pairs.size(), &sink, error.raw());
@@ -219,7 +206,8 @@ Result<proto::KvTable> Replication::command(std::string_view verb, const proto::
 
 bool Replication::push_progress(std::string_view progress) {
   const host::ControlScope control;
-  return table_->metadata(table_.self, TENON_META_PROGRESS, bytes_of_text(progress), nullptr) >= 0;
+  return table_->metadata(table_.self, TENON_META_PROGRESS, host::abi_bytes(progress), nullptr) >=
+         0;
 }
 
 std::optional<RoleChange> Replication::take_role() {
@@ -322,7 +310,7 @@ tenon_status Replication::export_metadata(std::uint32_t kind,
   if (kind == TENON_META_STATE) {
     std::string state;
     const auto exported = metadata_.export_state(state);
-    put_pair(out, "", state);
+    host::put_pair(out, "", state);
     return exported.has_error() ? TENON_CORRUPT : TENON_OK;
   }
   SectionWriter sections;
@@ -335,7 +323,7 @@ tenon_status Replication::export_metadata(std::uint32_t kind,
   } else {
     metadata_.export_progress(sections);
   }
-  put_pair(out, "", sections.take());
+  host::put_pair(out, "", sections.take());
   return TENON_OK;
 }
 
@@ -360,10 +348,10 @@ tenon_status Replication::call_peer(const tenon_peer_request& request,
   }
   code = response.value().code;
   for (const auto& [key, value] : response.value().fields) {
-    put_pair(out, key, value);
+    host::put_pair(out, key, value);
   }
-  put_pair(out, ":remark", response.value().remark);
-  put_pair(out, ":body", response.value().body);
+  host::put_pair(out, ":remark", response.value().remark);
+  host::put_pair(out, ":body", response.value().body);
   return TENON_OK;
 }
 

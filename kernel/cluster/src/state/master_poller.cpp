@@ -22,14 +22,8 @@ constexpr std::chrono::milliseconds kMasterPollerTick{100};
 constexpr std::chrono::milliseconds kMasterPollerRetry{1'000};
 constexpr std::chrono::milliseconds kJavaMasterPeriod{10'000};
 
-proto::Command request_of(std::int32_t code) {
-  proto::Command request;
-  request.code = code;
-  return request;
-}
-
 proto::Command offset_query(const GroupQueue& queue) {
-  proto::Command request = request_of(proto::RequestCode::kQueryConsumerOffset);
+  proto::Command request{.code = proto::RequestCode::kQueryConsumerOffset};
   request.set("consumerGroup", queue.group).set("topic", queue.topic);
   request.set("queueId", queue.queue_id).set("setZeroIfNotFound", "false");
   request.set(kOfReplicaField, "true");
@@ -135,7 +129,7 @@ Result<> MasterPoller::round(Session& session, bool hurry) {
   if (metadata_.ordered()) {
     TENON_TRY(return_commits(session));
     if (metadata_.lacks_state() && !session.asked_for_state) {
-      proto::Command request = request_of(proto::RequestCode::kReplicationCommand);
+      proto::Command request{.code = proto::RequestCode::kReplicationCommand};
       TENON_TRY(body_of(session, std::move(request.set("verb", Metadata::kRepeatState))));
       session.asked_for_state = true;
     }
@@ -162,7 +156,7 @@ Result<> MasterPoller::tell_deletions(Session& session) {
   constexpr std::size_t kPerRequest = 500;
   const auto known = metadata_.unlogged_deletions();
   for (std::size_t next = 0; known && next < known->size();) {
-    proto::Command request = request_of(proto::RequestCode::kReplicationCommand);
+    proto::Command request{.code = proto::RequestCode::kReplicationCommand};
     request.set("verb", Metadata::kEarlierDeletions);
     for (const std::size_t end = std::min(next + kPerRequest, known->size()); next < end; ++next) {
       request.set(std::string(Metadata::kEarlierField) + (*known)[next].name,
@@ -175,18 +169,8 @@ Result<> MasterPoller::tell_deletions(Session& session) {
 }
 
 Result<proto::Command> MasterPoller::call(const Session& session, proto::Command request) {
-  auto promise = std::make_shared<std::promise<Result<proto::Command>>>();
-  auto response = promise->get_future();
-  rpc_.call(session.target.master,
-            std::move(request),
-            kMasterPollerCallTimeout * timeout_factor_,
-            [promise](Result<net::RpcAnswer> answer) {
-              if (answer.has_error()) {
-                promise->set_value(std::move(answer).error());
-              } else {
-                promise->set_value(proto::Command::from(*answer.value().command));
-              }
-            });
+  auto response = rpc_.call_async(
+      session.target.master, std::move(request), kMasterPollerCallTimeout * timeout_factor_);
   while (response.wait_for(kMasterPollerTick) != std::future_status::ready) {
     if (is_over(session)) {
       return Error{Errc::kCancelled, "the master changed"};
@@ -308,7 +292,7 @@ Result<> MasterPoller::return_commit(const Session& session, const LocalCommits:
 Result<> MasterPoller::fetch_from_tenon(Session& session, bool hurry) {
   const std::uint64_t min_phys = d_.log.log_bounds().min_phys;
   const std::uint64_t copied = d_.log.log_bounds().frame_end;
-  proto::Command request = request_of(proto::RequestCode::kGetReplicaState);
+  proto::Command request{.code = proto::RequestCode::kGetReplicaState};
   request.set("brokerName", d_.config.name)
       .set("brokerAddr", session.target.self)
       .set("brokerId", session.target.id);
@@ -376,7 +360,7 @@ Result<std::string> MasterPoller::fetch_java_seeds(const Session& session) {
   SectionWriter seeds;
   const proto::TopicTable table = d_.topics.table();
   for (const auto& entry : table.topics) {
-    proto::Command request = request_of(proto::RequestCode::kGetTopicStatsInfo);
+    proto::Command request{.code = proto::RequestCode::kGetTopicStatsInfo};
     TENON_TRY(const auto response, call(session, std::move(request.set("topic", entry.first))));
     if (response.code == proto::ResponseCode::kTopicNotExist) {
       continue;
@@ -399,8 +383,8 @@ Result<std::string> MasterPoller::fetch_java_seeds(const Session& session) {
 Result<> MasterPoller::fetch_from_java(Session& session) {
   using C = proto::RequestCode;
   const tenon_log_bounds before = d_.log.log_bounds();
-  TENON_TRY(const auto topics, body_of(session, request_of(C::kGetAllTopicConfig)));
-  TENON_TRY(const auto groups, body_of(session, request_of(C::kGetAllSubscriptiongroupConfig)));
+  TENON_TRY(const auto topics, body_of(session, {.code = C::kGetAllTopicConfig}));
+  TENON_TRY(const auto groups, body_of(session, {.code = C::kGetAllSubscriptiongroupConfig}));
   TENON_TRY(auto group_table, proto::decode_subscription_group_table(groups));
   TENON_TRY(while_current(session, [&]() -> Result<> {
     TENON_TRY(metadata_.adopt_java_topics(topics, before.frame_end));
@@ -414,16 +398,16 @@ Result<> MasterPoller::fetch_from_java(Session& session) {
   if (seeding) {
     TENON_TRY(seeds, fetch_java_seeds(session));
   }
-  TENON_TRY(const auto offsets, body_of(session, request_of(C::kGetAllConsumerOffset)));
+  TENON_TRY(const auto offsets, body_of(session, {.code = C::kGetAllConsumerOffset}));
   std::map<std::int32_t, std::string> mirrored;
   for (const std::int32_t code : d_.features.mirrored_codes()) {
     // A master that has nothing to say about a feature may reject the request.
-    TENON_TRY(auto response, call(session, request_of(code)));
+    TENON_TRY(auto response, call(session, {.code = code}));
     if (response.code == proto::ResponseCode::kSuccess && !response.body.empty()) {
       mirrored[code] = std::move(response.body);
     }
   }
-  TENON_TRY(const auto runtime, body_of(session, request_of(C::kGetBrokerRuntimeInfo)));
+  TENON_TRY(const auto runtime, body_of(session, {.code = C::kGetBrokerRuntimeInfo}));
   TENON_TRY(auto info, proto::decode_kv_table(runtime));
   const auto log_end = proto::parse_long(info["commitLogMaxOffset"]);
   if (!log_end || *log_end < 0) {
