@@ -258,10 +258,6 @@ void write_topic(proto::JsonWriter& out, const Row& topic) {
   write_row(out, topic, &Figure::of_topics);
 }
 
-void write_group_figures(proto::JsonWriter& out, const Figures& figures) {
-  write_figures(out, figures, &Figure::of_groups);
-}
-
 void write_group(proto::JsonWriter& out, const Row& group) {
   out.member("group", group.name).member("consume", !group.disabled);
   out.member("subscription_mismatch", group.mismatch);

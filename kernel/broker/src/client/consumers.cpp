@@ -67,6 +67,12 @@ Consumers::Shard& Consumers::shard(std::string_view group) const {
   return shards_[TextHash{}(group) % shards_.size()];
 }
 
+ClientChannel* Consumers::Shard::member(std::string_view group, std::uint64_t connection) {
+  const auto it = groups.find(group);
+  const bool found = it != groups.end() && it->second.channels.contains(connection);
+  return found ? &it->second.channels.at(connection) : nullptr;
+}
+
 void Consumers::publish(Shard& shard, std::string_view name, const Group* group) {
   auto next = std::make_unique<Views>(shard.views.read([](const Views& v) { return v; }));
   if (group == nullptr) {
@@ -345,16 +351,11 @@ bool Consumers::refresh(const net::ConnectionPtr& connection,
                         std::int64_t now_ms) {
   Shard& s = shard(name);
   const std::scoped_lock lock(s.mutex);
-  const auto group = s.groups.find(name);
-  if (group == s.groups.end()) {
-    return false;
+  ClientChannel* const member = s.member(name, connection->id());
+  if (member != nullptr) {
+    member->last_update_ms = now_ms;
   }
-  const auto channel = group->second.channels.find(connection->id());
-  if (channel == group->second.channels.end()) {
-    return false;
-  }
-  channel->second.last_update_ms = now_ms;
-  return true;
+  return member != nullptr;
 }
 
 void Consumers::leave(const net::ConnectionPtr& connection, std::string_view name, bool notify) {
@@ -462,17 +463,15 @@ void Consumers::note_listing(const net::ConnectionPtr& connection,
                              std::int64_t now_ms) {
   Shard& s = shard(name);
   const std::scoped_lock lock(s.mutex);
-  const auto it = s.groups.find(name);
-  if (it != s.groups.end() && it->second.channels.contains(connection->id())) {
-    it->second.channels.at(connection->id()).listed_ms = now_ms;
+  if (ClientChannel* const member = s.member(name, connection->id())) {
+    member->listed_ms = now_ms;
   }
 }
 
 bool Consumers::is_member(const net::ConnectionPtr& connection, std::string_view name) const {
-  const Shard& s = shard(name);
+  Shard& s = shard(name);
   const std::scoped_lock lock(s.mutex);
-  const auto it = s.groups.find(name);
-  return it != s.groups.end() && it->second.channels.contains(connection->id());
+  return s.member(name, connection->id()) != nullptr;
 }
 
 std::optional<std::string> Consumers::broadcasting_member(std::uint64_t connection,
@@ -481,12 +480,10 @@ std::optional<std::string> Consumers::broadcasting_member(std::uint64_t connecti
   if (!view.online || view.model != proto::MessageModel::kBroadcasting) {
     return std::nullopt;
   }
-  const Shard& s = shard(name);
+  Shard& s = shard(name);
   const std::scoped_lock lock(s.mutex);
-  const auto it = s.groups.find(name);
-  return it != s.groups.end() && it->second.channels.contains(connection)
-             ? it->second.channels.at(connection).client_id
-             : "";
+  const ClientChannel* const member = s.member(name, connection);
+  return member != nullptr ? member->client_id : "";
 }
 
 bool Consumers::has_left(std::string_view name, std::string_view topic) const {

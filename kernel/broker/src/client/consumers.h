@@ -168,6 +168,8 @@ class Consumers {
     mutable std::mutex mutex{};
     TextMap<Group> groups{};
     Snapshot<Views> views{};  ///< replaced with the lock
+    /// The caller holds the lock. @return null unless the connection is a member of that group
+    ClientChannel* member(std::string_view group, std::uint64_t connection);
   };
   /// Which groups a connection may be in, so that its end is no walk over all groups.
   struct Membership {

@@ -93,11 +93,7 @@ tenon_status FeatureHost::topic(std::string_view name,
     if (!record::can_store_topic(name) || info.queue_count < 1) {
       return TENON_INVALID;
     }
-    proto::TopicConfig config;
-    config.name = name;
-    config.read_queue_count = info.queue_count;
-    config.write_queue_count = info.queue_count;
-    config.perm = info.perm;
+    proto::TopicConfig config{std::string(name), info.queue_count, info.queue_count, info.perm};
     config.sys_flag = info.sys_flag;
     found = d_.topics.add_if_absent(std::move(config));
   }
@@ -214,8 +210,7 @@ tenon_status FeatureHost::pull(const tenon_pull& pull, std::int64_t& next, tenon
 
 void FeatureHost::config(std::uint32_t table, std::string_view name, const tenon_sink& out) const {
   const auto put = [&out](const auto& config) {
-    const std::string json = proto::encode(config);
-    host::put_pair(out, config.name, json);
+    host::put_pair(out, config.name, proto::encode(config));
   };
   if (table == TENON_CONFIG_TOPIC) {
     visit_named(*d_.topics.published().get(), name, [&](const TopicPtr& t) { put(t->config()); });

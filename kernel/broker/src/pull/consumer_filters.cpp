@@ -7,6 +7,7 @@
 #include "tenon/base/log.h"
 #include "tenon/proto/json.h"
 #include "tenon/proto/properties.h"
+#include "tenon/record/convert.h"
 
 #include <algorithm>
 #include <utility>
@@ -17,11 +18,6 @@ namespace {
 /// An entry that was alive when the file was written may have been so until shortly before this
 /// start (ConsumerFilterManager).
 constexpr std::int64_t kAliveBeforeLoadMs = 30'000;
-
-std::string_view as_view(tenon_bytes b) noexcept {
-  return b.len == 0 ? std::string_view{}
-                    : std::string_view(reinterpret_cast<const char*>(b.ptr), b.len);
-}
 
 /// The expression of a group, with the bit map looked at first.
 class ExpressionFilter final : public Filter {
@@ -105,7 +101,7 @@ class RetryFilter final : public Filter {
 
  private:
   GroupFilterPtr of_origin(tenon_bytes properties) const {
-    const auto topic = proto::find_property(as_view(properties), proto::prop::kRetryTopic);
+    const auto topic = proto::find_property(record::text_of(properties), proto::prop::kRetryTopic);
     return topic ? filters_.find(group_, *topic) : nullptr;
   }
 

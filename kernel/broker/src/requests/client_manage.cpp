@@ -207,19 +207,11 @@ Result<Reply> check_client(const ClientDeps& s, const Request& request) {
 TopicPtr ensure_retry_topic(Topics& topics,
                             const proto::SubscriptionGroupConfig& group,
                             bool unit_mode) {
-  std::string name(kRetryPrefix);
-  name += group.name;
-  if (TopicPtr known = topics.find(name); known != nullptr) {
-    return known;
-  }
   constexpr std::int32_t kUnitSub = 2;
-  proto::TopicConfig config;
-  config.name = std::move(name);
-  config.read_queue_count = group.retry_queue_count;
-  config.write_queue_count = group.retry_queue_count;
-  config.perm = proto::kPermRead | proto::kPermWrite;
-  config.sys_flag = unit_mode ? kUnitSub : 0;
-  return topics.add_if_absent(std::move(config));
+  return topics.add_if_absent({.name = std::string(kRetryPrefix) + group.name,
+                               .read_queue_count = group.retry_queue_count,
+                               .write_queue_count = group.retry_queue_count,
+                               .sys_flag = unit_mode ? kUnitSub : 0});
 }
 
 void add_client_handlers(Handlers& table, const ClientDeps& s) {

@@ -50,21 +50,10 @@ struct Reply {
   std::vector<std::pair<std::string, std::string>> owned_fields{};  ///< keys that are no literals
 
   static Reply error(std::int32_t code, std::string remark) {
-    Reply r;
-    r.code = code;
-    r.remark = std::move(remark);
-    return r;
+    return {.code = code, .remark = std::move(remark)};
   }
-  static Reply with_body(std::string body) {
-    Reply r;
-    r.body = std::move(body);
-    return r;
-  }
-  static Reply nothing() {
-    Reply r;
-    r.later = true;
-    return r;
-  }
+  static Reply with_body(std::string body) { return {.body = std::move(body)}; }
+  static Reply nothing() { return {.later = true}; }
   Reply& field(std::string_view key, std::string value) {
     fields.emplace_back(key, std::move(value));
     return *this;

@@ -76,16 +76,11 @@ Disk disk_of(const std::filesystem::path& path) {
 
 std::int64_t earliest_store_ms(const Log& log, const tenon_log_bounds& bounds) {
   host::ReadScope never_waits(host::ReadScope::Parks::kEverybody);
-  tenon_view view{};
-  ScopedHold hold;
-  std::int64_t ms = -1;
-  if (bounds.end > bounds.min_phys && log.message_at(bounds.min_phys, &view, &hold.raw) >= 0 &&
-      view.ptr != nullptr) {
-    const auto record = proto::decode_message(
-        {reinterpret_cast<const std::byte*>(view.ptr), std::size_t{view.len}});
-    ms = record.has_value() ? record.value().store_ms : -1;
-  }
-  return ms;
+  record::Records reader(log);
+  const bool found =
+      bounds.end > bounds.min_phys && reader.fetch_at(static_cast<std::int64_t>(bounds.min_phys));
+  const auto first = found ? reader.record(0) : std::nullopt;
+  return first ? first->store_ms : -1;
 }
 
 tenon_queue existing_queue(const Log& log, const Topic& topic, std::int32_t queue_id) {

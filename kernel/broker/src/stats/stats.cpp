@@ -98,16 +98,14 @@ std::string Stats::rates(Rate rate) const {
   const std::scoped_lock lock(mutex_);
   std::string out;
   for (const std::size_t window : {std::size_t{10}, std::size_t{60}, std::size_t{600}}) {
-    if (!out.empty() || window != 10) {
+    if (!out.empty()) {
       out.push_back(' ');
     }
-    if (samples_.size() <= window) {
-      // A young broker: the whole time since its first sample, so that tools show something.
-      if (samples_.size() < 2) {
-        out += "0.0";
-        continue;
-      }
+    if (samples_.size() < 2) {
+      out += "0.0";
+      continue;
     }
+    // A young broker shows the whole time since its first sample, so that tools show something.
     const Sample& last = samples_.back();
     const Sample& first = samples_[samples_.size() - 1 - std::min(window, samples_.size() - 1)];
     const double seconds = static_cast<double>(last.at_ms - first.at_ms) / 1000.0;

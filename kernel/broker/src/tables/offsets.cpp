@@ -86,10 +86,6 @@ std::string queues_json(const Offsets::QueueOffsets& queues, bool pretty) {
 
 }  // namespace
 
-std::pair<std::string_view, std::string_view> split_offset_key(std::string_view key) noexcept {
-  return proto::split_offset_key(key);
-}
-
 std::string_view note_key(Note kind, std::string_view group, std::string_view topic) {
   static constexpr std::array<std::string_view, 14> kNames{"#since ",
                                                            "#cuts ",

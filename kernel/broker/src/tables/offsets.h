@@ -27,8 +27,7 @@
 
 namespace tenon::broker {
 
-/// Topic and group of "topic@group"; without '@' the group is empty.
-std::pair<std::string_view, std::string_view> split_offset_key(std::string_view key) noexcept;
+using proto::split_offset_key;
 
 /// What orders offsets against deletions, resets and lost messages. A note is an entry of the table
 /// with the key "#kind topic group", so it is stored and replicated with the offsets. RocketMQ and

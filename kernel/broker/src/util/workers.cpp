@@ -22,9 +22,20 @@ void tag_as_worker() {
 }
 
 /// The thread takes nobody's core when it is woken. Where the system refuses, it stays as it is.
-void wake_without_preempting() {
+void tag_as_batch_worker() {
+  tag_as_worker();
   const sched_param none{};
   static_cast<void>(::sched_setscheduler(0, SCHED_BATCH, &none));
+}
+
+WorkerPool lane_pool(const BrokerConfig& config,
+                     const char* name,
+                     std::size_t queued_max,
+                     void (*on_start)() = tag_as_worker) {
+  return WorkerPool({.name = name,
+                     .threads = config.worker_threads,
+                     .queued_max = queued_max,
+                     .on_start = on_start});
 }
 
 template <class Task, class... Args>
@@ -39,53 +50,14 @@ void run_logged(const Task& task, Args... args) {
 }  // namespace
 
 Workers::Workers(const BrokerConfig& config)
-    : pull_({.name = "pull",
-             .threads = config.worker_threads,
-             .queued_max = config.pull_queue_max,
-             .on_start =
-                 [] {
-                   tag_as_worker();
-                   wake_without_preempting();
-                 }}),
-      query_({.name = "query",
-              .threads = config.worker_threads,
-              .queued_max = config.query_queue_max,
-              .on_start = tag_as_worker}),
-      admin_({.name = "admin",
-              .threads = config.worker_threads,
-              .queued_max = config.admin_queue_max,
-              .on_start = tag_as_worker}),
-      transaction_({.name = "transaction",
-                    .threads = config.worker_threads,
-                    .queued_max = config.transaction_queue_max,
-                    .on_start = tag_as_worker}),
-      lookup_({.name = "lookup",
-               .threads = config.worker_threads,
-               .queued_max = config.query_queue_max,
-               .on_start = tag_as_worker}),
+    : pools_{lane_pool(config, "pull", config.pull_queue_max, tag_as_batch_worker),
+             lane_pool(config, "query", config.query_queue_max),
+             lane_pool(config, "admin", config.admin_queue_max),
+             lane_pool(config, "transaction", config.transaction_queue_max),
+             lane_pool(config, "lookup", config.query_queue_max)},
       threads_(config.worker_threads),
       pull_limit_ns_(ns(config.wait_in_pull_queue_ms)),
       transaction_limit_ns_(ns(config.wait_in_transaction_queue_ms)) {}
-
-WorkerPool& Workers::pool(Lane lane) {
-  switch (lane) {
-    case Lane::kPull:
-      return pull_;
-    case Lane::kQuery:
-      return query_;
-    case Lane::kTransaction:
-      return transaction_;
-    case Lane::kLookup:
-      return lookup_;
-    case Lane::kAdmin:
-      break;
-  }
-  return admin_;
-}
-
-const WorkerPool& Workers::pool(Lane lane) const {
-  return const_cast<Workers*>(this)->pool(lane);
-}
 
 bool Workers::post(Lane lane, std::function<void()> task) {
   return pool(lane).try_post([task = std::move(task)] { run_logged(task); });
@@ -98,27 +70,27 @@ bool Workers::post_ageing(Lane lane, WorkerPool::AgeingTask task, std::uint64_t 
 }
 
 void Workers::expire(std::uint64_t now_ns) {
-  pull_.expire(now_ns, pull_limit_ns_);
-  transaction_.expire(now_ns, transaction_limit_ns_);
+  pool(Lane::kPull).expire(now_ns, pull_limit_ns_);
+  pool(Lane::kTransaction).expire(now_ns, transaction_limit_ns_);
 }
 
 void Workers::relieve(std::size_t blocked) {
   constexpr std::size_t kAddedMax = 64;
-  for (WorkerPool* lane : {&pull_, &query_, &admin_, &transaction_, &lookup_}) {
-    lane->relieve(threads_ + std::min(2 * blocked, kAddedMax));
+  for (WorkerPool& lane : pools_) {
+    lane.relieve(threads_ + std::min(2 * blocked, kAddedMax));
   }
 }
 
 std::size_t Workers::queued(Lane lane) const {
-  return pool(lane).queued() + (lane == Lane::kQuery ? lookup_.queued() : 0);
+  return pool(lane).queued() + (lane == Lane::kQuery ? pool(Lane::kLookup).queued() : 0);
 }
 
 void Workers::stop() {
-  pull_.stop();
-  query_.stop();
-  lookup_.stop();
-  admin_.stop();
-  transaction_.stop();
+  pool(Lane::kPull).stop();
+  pool(Lane::kQuery).stop();
+  pool(Lane::kLookup).stop();
+  pool(Lane::kAdmin).stop();
+  pool(Lane::kTransaction).stop();
 }
 
 }  // namespace tenon::broker

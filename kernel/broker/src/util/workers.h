@@ -6,6 +6,7 @@
 #include "tenon/base/worker_pool.h"
 #include "tenon/broker/config.h"
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -32,14 +33,9 @@ class Workers {
   void stop();
 
  private:
-  WorkerPool& pool(Lane lane);
-  const WorkerPool& pool(Lane lane) const;
+  WorkerPool& pool(Lane lane) const { return pools_.at(static_cast<std::size_t>(lane)); }
 
-  WorkerPool pull_;
-  WorkerPool query_;
-  WorkerPool admin_;
-  WorkerPool transaction_;
-  WorkerPool lookup_;
+  mutable std::array<WorkerPool, 5> pools_;  ///< They are in the order of Lane.
   std::size_t threads_;
   std::uint64_t pull_limit_ns_;
   std::uint64_t transaction_limit_ns_;

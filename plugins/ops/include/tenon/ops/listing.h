@@ -72,7 +72,6 @@ void write_topic(proto::JsonWriter& out, const Row& topic);
 void write_group(proto::JsonWriter& out, const Row& group);
 /// Adds a broker's figures to a total.
 void add_figures(Figures& total, const Figures& more);
-void write_group_figures(proto::JsonWriter& out, const Figures& figures);
 
 /// One client in one group.
 struct Client {
