@@ -48,13 +48,7 @@ void PullProcessor::answer_error(const Caller& caller,
       caller.connection->peer(), proto::RequestCode::kPullMessage, code, remark);
   std::string frame;
   std::string& out = caller.direct ? caller.connection->out() : frame;
-  proto::FrameWriter::Head head;
-  head.code = code;
-  head.opaque = caller.opaque;
-  head.flag = proto::kFlagResponse;
-  head.kind = caller.kind;
-  head.remark = remark;
-  proto::FrameWriter writer(out, head);
+  proto::FrameWriter writer(out, answer_head(caller, code, remark));
   writer.empty_fields();
   writer.finish();
   if (!caller.direct) {
@@ -79,12 +73,7 @@ void PullProcessor::answer(const Caller& caller,
   const bool found = result.status == PullStatus::kFound;
   const bool in_place = caller.direct && !found;
   std::string& out = in_place ? caller.connection->out() : frame.head;
-  proto::FrameWriter::Head head;
-  head.code = pull_code(result.status, offset);
-  head.opaque = caller.opaque;
-  head.flag = proto::kFlagResponse;
-  head.kind = caller.kind;
-  head.remark = to_string(result.status);
+  auto head = answer_head(caller, pull_code(result.status, offset), to_string(result.status));
   // A replica may lag or have started late: only the master corrects an offset.
   const bool ask_master = head.code == Code::kPullOffsetMoved && s_.log.is_replica();
   if (ask_master) {

@@ -64,9 +64,9 @@ struct Reply {
 };
 
 /// Head of an answer to `request`: same opaque and header encoding.
-inline proto::FrameWriter::Head answer_head(const proto::CommandView& request,
-                                            std::int32_t code,
-                                            std::string_view remark = {}) {
+proto::FrameWriter::Head answer_head(const auto& request,
+                                     std::int32_t code,
+                                     std::string_view remark = {}) {
   proto::FrameWriter::Head head;
   head.code = code;
   head.opaque = request.opaque;

@@ -232,11 +232,7 @@ void SendProcessor::write_answer(std::string& out,
                                  std::string_view message_id,
                                  std::string_view uniq_key,
                                  std::int32_t code) const {
-  proto::FrameWriter::Head head;
-  head.code = code;
-  head.opaque = answer.opaque;
-  head.flag = proto::kFlagResponse;
-  head.kind = answer.kind;
+  auto head = answer_head(answer, code);
   if (code == Code::kSystemError) {  // its position may be another message's by now
     head.remark = kOutcomeUnknown;
     proto::FrameWriter(out, head).finish();
@@ -265,13 +261,7 @@ void SendProcessor::answer_failed(const net::ConnectionPtr& connection,
   if (send.oneway) {
     return;
   }
-  proto::FrameWriter::Head head;
-  head.code = failure.code;
-  head.opaque = send.opaque;
-  head.flag = proto::kFlagResponse;
-  head.kind = send.kind;
-  head.remark = failure.remark;
-  proto::FrameWriter writer(connection->out(), head);
+  proto::FrameWriter writer(connection->out(), answer_head(send, failure.code, failure.remark));
   writer.field("MSG_REGION", s_.config.region_id);
   writer.field_bool("TRACE_ON", s_.config.trace_on);
   writer.finish();

@@ -32,11 +32,8 @@ void SendProcessor::create_topic_then_again(IoState& io,
 void SendProcessor::create_dlq_then_again(
     IoState& io, const Request& request, const SendHeader& header, std::string dlq, int attempt) {
   create_then_again(io, request, header.topic, attempt, [this, dlq = std::move(dlq)] {
-    proto::TopicConfig config;
-    config.name = dlq;
-    config.read_queue_count = 1;
-    config.write_queue_count = 1;
-    s_.topics.add_if_absent(std::move(config), Topics::Publish::kOnceDurable);
+    s_.topics.add_if_absent({.name = dlq, .read_queue_count = 1, .write_queue_count = 1},
+                            Topics::Publish::kOnceDurable);
     if (const auto written = s_.topics.persist(); written.has_error()) {
       log_error("broker", "topics not written reason=\"{}\"", written.error().detail);
     }

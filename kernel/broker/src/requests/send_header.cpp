@@ -4,11 +4,17 @@
 
 #include <fmt/format.h>
 
+#include <array>
 #include <charconv>
 #include <cstring>
 
 namespace tenon::broker {
 namespace {
+
+bool spells_true(std::string_view v) noexcept {
+  return v.size() == 4 && (v[0] | 0x20) == 't' && (v[1] | 0x20) == 'r' && (v[2] | 0x20) == 'u' &&
+         (v[3] | 0x20) == 'e';
+}
 
 /// Copies views of header fields into the struct; remembers which required ones came.
 class HeaderReader {
@@ -49,13 +55,13 @@ class HeaderReader {
         out_.reconsume_times = proto::parse_int(value).value_or(0);
         break;
       case 'k':
-        out_.unit_mode = is_true(value);
+        out_.unit_mode = spells_true(value);
         break;
       case 'l':
         out_.max_reconsume_times = proto::parse_int(value);
         break;
       case 'm':
-        out_.batch = is_true(value);
+        out_.batch = spells_true(value);
         break;
       default:
         return;
@@ -75,10 +81,6 @@ class HeaderReader {
   char bad() const noexcept { return bad_; }
 
  private:
-  static bool is_true(std::string_view v) noexcept {
-    return v.size() == 4 && (v[0] | 0x20) == 't' && (v[1] | 0x20) == 'r' && (v[2] | 0x20) == 'u' &&
-           (v[3] | 0x20) == 'e';
-  }
   template <class T>
   void number(char letter, std::optional<T> parsed, T& out) {
     out = parsed.value_or(0);
@@ -92,34 +94,20 @@ class HeaderReader {
 
 /// Long name of a one-letter field (SendMessageRequestHeaderV2).
 std::string_view long_name(char letter) {
-  switch (letter) {
-    case 'a':
-      return "producerGroup";
-    case 'b':
-      return "topic";
-    case 'c':
-      return "defaultTopic";
-    case 'd':
-      return "defaultTopicQueueNums";
-    case 'e':
-      return "queueId";
-    case 'f':
-      return "sysFlag";
-    case 'g':
-      return "bornTimestamp";
-    case 'h':
-      return "flag";
-    case 'i':
-      return "properties";
-    case 'j':
-      return "reconsumeTimes";
-    case 'k':
-      return "unitMode";
-    case 'l':
-      return "maxReconsumeTimes";
-    default:
-      return "batch";
-  }
+  static constexpr std::array<std::string_view, 13> kNames{"producerGroup",
+                                                           "topic",
+                                                           "defaultTopic",
+                                                           "defaultTopicQueueNums",
+                                                           "queueId",
+                                                           "sysFlag",
+                                                           "bornTimestamp",
+                                                           "flag",
+                                                           "properties",
+                                                           "reconsumeTimes",
+                                                           "unitMode",
+                                                           "maxReconsumeTimes",
+                                                           "batch"};
+  return kNames.at(static_cast<std::size_t>(letter - 'a'));
 }
 
 char letter_of(std::string_view name) {
@@ -197,8 +185,7 @@ Result<> parse_send_header(const proto::CommandView& command, SendHeader& out) {
 
 bool SendProperties::wait_stored() const noexcept {
   // Absent means true; everything but "true" in any case is false.
-  return wait.empty() || (wait.size() == 4 && (wait[0] | 0x20) == 't' && (wait[1] | 0x20) == 'r' &&
-                          (wait[2] | 0x20) == 'u' && (wait[3] | 0x20) == 'e');
+  return wait.empty() || spells_true(wait);
 }
 
 SendProperties scan_properties(std::string_view text, const Triggers& triggers) noexcept {

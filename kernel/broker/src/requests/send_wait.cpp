@@ -150,16 +150,9 @@ void SendProcessor::refuse(const net::ConnectionPtr& connection,
                            std::string_view remark) const {
   s_.stats.rejections().count(Code::kSystemBusy, sends.size());
   for (const PendingSend& send : sends) {
-    if (send.oneway) {
-      continue;
+    if (!send.oneway) {
+      proto::FrameWriter(connection->out(), answer_head(send, Code::kSystemBusy, remark)).finish();
     }
-    proto::FrameWriter::Head head;
-    head.code = Code::kSystemBusy;
-    head.opaque = send.opaque;
-    head.flag = proto::kFlagResponse;
-    head.kind = send.kind;
-    head.remark = remark;
-    proto::FrameWriter(connection->out(), head).finish();
   }
 }
 

@@ -42,6 +42,10 @@ bool asks_for_lmqs(std::string_view list, std::string_view properties) {
 /// @return the property; empty if there is none
 std::string_view wish_of_single(const Clock& clock, std::string_view properties) {
   namespace prop = proto::prop;
+  static_assert(may_have_wish(prop::kDelay) && may_have_wish(prop::kTimerDelaySec) &&
+                may_have_wish(prop::kTimerDelayMs) && may_have_wish(prop::kTimerDeliverMs) &&
+                may_have_wish(prop::kTransactionPrepared) &&
+                may_have_wish(prop::kInnerMultiDispatch));
   for (proto::PropertyIterator it(properties); it.next();) {
     const std::string_view name = it.name();
     bool asks = false;

@@ -21,7 +21,7 @@ std::optional<Refusal> reserve_lmqs(const Log& log,
 
 /// Whether a name begins as those do that check_batch_wishes() looks for. Most batches have none, and
 /// so need not be parsed.
-inline bool may_have_wish(std::string_view properties) noexcept {
+constexpr bool may_have_wish(std::string_view properties) noexcept {
   while (properties.size() > 2) {
     const auto begins = [&](char first, char second) {
       return properties[0] == first && properties[1] == second;

@@ -11,6 +11,7 @@
 #include "tenon/base/result.h"
 #include "tenon/broker/config.h"
 #include "tenon/proto/bodies.h"
+#include "tenon/proto/offset_key.h"
 
 #include <array>
 #include <cstdint>
