@@ -120,7 +120,7 @@ def wrong_password(ctx):
     assert f"access_denied: {other.address}" in status.err and "start it" not in status.err, status.err
     assert rows(status.out)[-1][5] == "DENIED"
     found = {f["id"] for f in web.v1("cluster/nodes", ADMIN)["findings"]}
-    assert found and "no_response" not in found, found
+    assert "access_denied" in found and "no_response" not in found, found
 
 
 @case("revocation-misses-a-broker-group")
@@ -164,6 +164,7 @@ def commands(ctx):
         "topic show T",
         "topic show Theirs",
         "clients",
+        "dlq list",
         "trace k",
     )
     noting = (

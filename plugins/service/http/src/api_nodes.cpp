@@ -89,7 +89,11 @@ ops::CallNode on_behalf_of_user(const ApiCall& call, const std::string& own_addr
     }
     const auto missing = call.cluster.missing().find(node.name);
     if (missing != call.cluster.missing().end() && node.id == 0) {
-      return missing->second;
+      if (missing->second.code == Errc::kDenied) {
+        return missing->second;
+      }
+      // The user learns only why the master is out of reach.
+      TENON_TRY(with_peer_account(call.broker)(node, request));
     }
     return Error{Errc::kCancelled, kNotAdmitted};
   };

@@ -135,12 +135,18 @@ void print_some_notes(const std::vector<std::string>& notes) {
 }
 
 int report_missing(const Context& context, const ops::Cluster& brokers) {
-  for (const auto& [name, failure] : brokers.missing()) {
+  auto missing = brokers.missing();
+  for (const ops::Broker& broker : brokers.brokers()) {
+    if (broker.unregistered) {  // A job that goes by the routes has not asked it.
+      missing.emplace(broker.name, brokers.call(broker.name, {}).error());
+    }
+  }
+  for (const auto& [name, failure] : missing) {
     print_note(fmt::format("broker {} is missing from this: {}",
                            escape_controls(name),
                            explain(to_sdk_error(failure), context.access)));
   }
-  return brokers.missing().empty() ? kExitOk : kExitFailed;
+  return missing.empty() ? kExitOk : kExitFailed;
 }
 
 }  // namespace tenon::app
