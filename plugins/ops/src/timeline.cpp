@@ -437,11 +437,14 @@ Result<Timeline> timeline_of(Cluster& cluster,
     if (!copy.group.empty() && std::ranges::count(out.groups, copy.group, &GroupView::group) == 0) {
       continue;
     }
+    if (copy.topic == proto::kHalfTopic && copy.broker == shown->broker) {
+      out.half_phys = copy.phys;
+    }
     Status what = event_status_of(copy);
     if (after_half && (what.state == "stored" || what.until_ms != 0)) {
       what.text = "committed; " + what.text;
     }
-    after_half = what.state == "uncommitted";
+    after_half = what.state == "uncommitted" || what.state == "given_up";
     out.events.push_back({copy.store_ms, copy.broker, copy.group, std::move(what)});
   }
   return out;

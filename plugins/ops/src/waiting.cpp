@@ -3,6 +3,7 @@
 #include "tenon/ops/reader.h"
 #include "tenon/ops/timeline.h"
 #include "tenon/proto/base64.h"
+#include "tenon/proto/message.h"
 #include "tenon/proto/properties.h"
 #include "tenon/proto/topics.h"
 
@@ -174,6 +175,26 @@ Step recall_step(const Timeline& found, const Delivery& delivery) {
       run};
 }
 
+/// Fails unless it finds at least one message, and all that there are.
+Result<Trace> trace_all(Cluster& cluster, const std::string& key, const std::string& topic) {
+  const TraceQuery query{.key = key,
+                         .topic = topic,
+                         .max = kRecalledAtOnce,
+                         .groups_max = 0,
+                         .body = {.max_bytes = 0}};
+  TENON_TRY(Trace trace, trace_messages(cluster, query));
+  if (trace.timelines.empty()) {
+    return cluster.not_found(fmt::format("no message with the key or id {} is found{}",
+                                         key,
+                                         trace.warnings.empty() ? "" : "; " + trace.warnings[0]));
+  }
+  if (trace.more) {
+    return Error{Errc::kConflict,
+                 fmt::format("more than {} messages have this key; name an id", kRecalledAtOnce)};
+  }
+  return trace;
+}
+
 }  // namespace
 
 Result<WaitingList> list_waiting(Cluster& cluster, const WaitingQuery& query) {
@@ -226,22 +247,41 @@ void write_waiting(proto::JsonWriter& out, const WaitingMessage& waiting) {
   out.member("due_ms", waiting.due_ms).member("recallable", waiting.recallable);
 }
 
+Result<Plan> plan_late_commit(Cluster& cluster, const std::string& key, const std::string& topic) {
+  TENON_TRY(const Trace trace, trace_all(cluster, key, topic));
+  Plan plan{.action = "commit", .object = key, .warnings = trace.warnings};
+  for (const Timeline& found : trace.timelines) {
+    const Message& m = found.message;
+    const bool given_up = found.status.state == "given_up";
+    std::optional<Message> half;
+    if (given_up && found.half_phys >= 0) {
+      TENON_TRY(half, message_at(cluster, m.broker, found.half_phys, {.max_bytes = 0}));
+    }
+    if (!half) {
+      plan.warnings.push_back(fmt::format("message {} cannot be committed: {}",
+                                          m.id(),
+                                          given_up
+                                              ? "its half message has expired"
+                                              : "it is not given up (" + found.status.text + ")"));
+      continue;
+    }
+    plan.add(m.broker,
+             fmt::format("commit message {} of {}", m.id(), found.topic),
+             {proto::RequestCode::kEndTransaction,
+              {{"producerGroup", std::string(half->property(proto::prop::kProducerGroup))},
+               {"tranStateTableOffset", std::to_string(half->offset)},
+               {"commitLogOffset", std::to_string(half->phys)},
+               {"commitOrRollback", std::to_string(proto::sys_flag::kTransactionCommit)},
+               {"msgId", std::string(half->id())}}});
+  }
+  if (plan.steps.empty()) {
+    return Error{Errc::kConflict, plan.warnings.back()};
+  }
+  return plan;
+}
+
 Result<Plan> plan_recall(Cluster& cluster, const std::string& key, const std::string& topic) {
-  const TraceQuery query{.key = key,
-                         .topic = topic,
-                         .max = kRecalledAtOnce,
-                         .groups_max = 0,
-                         .body = {.max_bytes = 0}};
-  TENON_TRY(const Trace trace, trace_messages(cluster, query));
-  if (trace.timelines.empty()) {
-    return cluster.not_found(fmt::format("no message with the key or id {} is found{}",
-                                         key,
-                                         trace.warnings.empty() ? "" : "; " + trace.warnings[0]));
-  }
-  if (trace.more) {
-    return Error{Errc::kConflict,
-                 fmt::format("more than {} messages have this key; name an id", kRecalledAtOnce)};
-  }
+  TENON_TRY(const Trace trace, trace_all(cluster, key, topic));
   Plan plan{.action = "recall", .object = key, .warnings = trace.warnings};
   for (const Timeline& found : trace.timelines) {
     if (const std::string why = why_no_recall(found); !why.empty()) {

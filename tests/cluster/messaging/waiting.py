@@ -449,6 +449,42 @@ def commit_after_rollback(ctx):
             broker.start()
 
 
+@case("given-up-transaction-outlasts-a-restart")
+def given_up_outlasts(ctx):
+    """Its producer or the tool can still commit it, and only once. After a late rollback, nobody can."""
+    rollback, aside = 12, "TRANS_CHECK_MAX_TIME_TOPIC"
+    namesrv = harness.NameServer(ctx).start()
+    broker = harness.Broker(ctx, namesrv, config={"txn_check": {"options": {"interval": "1s", "timeout": "1s"}}})
+    web = Web(broker)
+    broker.start().create_topic("T", 1)
+    # They are born too long ago for a check-back.
+    halves = {key: sent(broker, key, HALF | {"KEYS": f"o-{key}"}, born=1) for key in ("own", "tool", "undone")}
+    wait_for("all are given up", lambda: aside in broker.topics() and len(read(broker, aside)) == 3)
+    counted = web.scrape()
+
+    def tool(*args):
+        return harness.servers.tool(*args, "--namesrv", namesrv.address)
+
+    for first in (True, False):
+        broker.kill()
+        broker.start()
+        ok(commit(broker, halves["own"], "own"))
+        ok(commit(broker, halves["own"], "own"))
+        if first:
+            ok(commit(broker, halves["undone"], "undone", rollback))
+            wait_for("the tool lists them", lambda: "o-tool" in tool("peek", aside).stdout)
+            done = tool("waiting", "commit", "o-tool")
+            assert done.stdout == "1 message committed\n", done
+            broker.wait_dispatched()
+            done = tool("waiting", "commit", "o-tool")
+            assert done.returncode != 0 and "it is not given up" in done.stderr, done
+        ok(commit(broker, halves["tool"], "tool"))
+        assert commit(broker, halves["undone"], "undone").ext == {"errorCause": "rolled_back"}
+        broker.wait_dispatched()
+        assert texts(read(broker)) == ["own", "tool"]
+    assert counted.one("tenon_half_given_up_total") == 3
+
+
 @case("commit-after-rollback-raft")
 def commit_after_rollback_raft(ctx):
     """The next leader knows the outcomes that the killed one has stored, also when a follower forwards the commit."""

@@ -114,6 +114,11 @@ class TransactionFeature {
                "tenon_half_late_commits_total",
                "Commits that were rejected because their transaction had been rolled back.",
                static_cast<double>(counts.late_commits));
+    put_metric(*out,
+               TENON_METRIC_COUNTER,
+               "tenon_half_given_up_total",
+               "Transactions that were given up because no check-back brought an outcome.",
+               static_cast<double>(counts.given_up));
   }
 
  private:

@@ -58,16 +58,26 @@ EndAnswer TxnService::end(const EndTransaction& request) {
   std::int64_t root = 0;
   std::optional<bool> rolled_back;
   {
-    const std::scoped_lock lock(mutex_);
-    if (!loaded_) {
+    std::unique_lock lock(mutex_);
+    const std::uint64_t tenure = log_.tenure();
+    root = table_.root_of(half->root, half->uniq_key);
+    bool given_up = false;
+    if (loaded_ && !table_.latest(root) && table_.rolled_back(root).value_or(true)) {
+      lock.unlock();
+      given_up = find_given_up(*half, root);
+      lock.lock();
+    }
+    if (!loaded_ || log_.tenure() != tenure) {
       return {EndResult::kPutFailed, TENON_NOT_LEADER, false};
     }
-    root = table_.root_of(half->root, half->uniq_key);
+    if (given_up) {
+      table_.recall_given_up(root);
+    }
     answer = decide(*half, request.commit);
     rolled_back = request.commit && answer.repeated ? table_.rolled_back(root) : false;
     // Also if it is repeated: the first decision may still wait for its watermarks.
     answer.log_end = log_.log_bounds().frame_end;
-    answer.tenure = log_.tenure();
+    answer.tenure = tenure;
     told = describe(*half, true);
   }
   if (answer.result == EndResult::kTopicDeleted) {

@@ -78,6 +78,12 @@ std::int64_t visit_records(
   return std::max(from, slice.first);  // which lies behind a gap
 }
 
+bool names(std::string_view list, std::int64_t offset) {
+  std::vector<std::int64_t> offsets;
+  parse_op_body(list, offsets);
+  return std::ranges::find(offsets, offset) != offsets.end();
+}
+
 Result<> expect_all_read(std::string_view topic, std::int64_t stopped_at, std::int64_t end) {
   if (stopped_at >= end) {
     return ok();
@@ -196,11 +202,6 @@ bool TxnService::find_rollback(const Half& half, std::int64_t root) const {
   const tenon_queue queue = log_.find_queue(kOpTopic, 0);
   const auto phys = static_cast<std::uint64_t>(half.record.phys_offset);
   const std::int64_t from = first_entry_from(log_, queue, phys).first;
-  const auto names = [](std::string_view list, std::int64_t offset) {
-    std::vector<std::int64_t> offsets;
-    parse_op_body(list, offsets);
-    return std::ranges::find(offsets, offset) != offsets.end();
-  };
   bool found = false;
   visit_records(log_, queue, from, from + kRollbackSearchMax, [&](std::int64_t, const Stored& op) {
     if (!op) {
@@ -216,6 +217,36 @@ bool TxnService::find_rollback(const Half& half, std::int64_t root) const {
     return true;
   });
   return found;
+}
+
+/// A decision beyond the reach of the search is missed, and a commit then delivers the message again.
+bool TxnService::find_given_up(const Half& half, std::int64_t root) const {
+  const auto search = [this](std::string_view topic, std::int64_t phys, const auto& matches) {
+    const tenon_queue queue = log_.find_queue(topic, 0);
+    const std::int64_t from = first_entry_from(log_, queue, static_cast<std::uint64_t>(phys)).first;
+    const std::int64_t end = std::min(from + kRollbackSearchMax, log_.bounds(queue).max_offset);
+    std::optional<std::int64_t> found;
+    visit_records(log_, queue, from, end, [&](std::int64_t, const Stored& record) {
+      if (record && matches(*record)) {
+        found = record->phys_offset;
+      }
+      return !found;
+    });
+    return found;
+  };
+  const std::uint64_t identity = identity_of(half.record);
+  const auto aside =
+      search(kCheckMaxTopic, half.record.phys_offset, [&](const proto::MessageView& m) {
+        const auto first = proto::find_property(m.properties, txn_prop::kFirstOffset);
+        return identity_of(m) == identity && (!first || proto::parse_long(*first) == root);
+      });
+  bool noted = false;  // giving up is noted as a rollback
+  return aside && !search(kOpTopic, *aside, [&](const proto::MessageView& op) {
+           return names(proto::find_property(op.properties, txn_prop::kRolledBack).value_or(""),
+                        root)
+                      ? std::exchange(noted, true)
+                      : names(as_text(op.body), root);
+         });
 }
 
 void TxnService::find_commits_without_op(const ByPhys& undecided, std::uint64_t commits_from) {

@@ -276,6 +276,7 @@ bool TxnService::give_up(Round& round, const Candidate& c, std::uint32_t what) {
     return false;
   }
   ++round.given_up;
+  given_up_ += what == TENON_EXHAUSTED_COMMIT ? 0 : 1;
   log_info("broker",
            "transaction {} how={} topic={} group={} half_offset={} checks={}",
            what == TENON_EXHAUSTED_COMMIT ? "committed after its last check" : "given up",

@@ -45,7 +45,11 @@ TxnService::Counts TxnService::counts() {
   const std::scoped_lock lock(mutex_);
   const std::int64_t pending =
       loaded_ ? table_.pending(log_.bounds(log_.find_queue(kHalfTopic, 0)).max_offset) : 0;
-  return {std::max<std::int64_t>(pending, 0), committed_, rolled_back_, late_commits_.load()};
+  return {std::max<std::int64_t>(pending, 0),
+          committed_,
+          rolled_back_,
+          late_commits_.load(),
+          given_up_};
 }
 
 void TxnService::stop() {

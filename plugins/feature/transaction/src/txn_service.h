@@ -44,7 +44,7 @@ enum class EndResult : std::uint8_t {
   kLogOffsetWrong,
   kIdWrong,       ///< the half message is lost, and another has its place
   kTopicDeleted,  ///< since the half message was stored, so it is not delivered
-  kRolledBack,    ///< or given up, before this commit came; so it is not delivered
+  kRolledBack,    ///< or dropped, before this commit came; so it is not delivered
   kPutFailed      ///< the message could not be stored, see status; the transaction stays undecided
 };
 struct EndAnswer {
@@ -88,6 +88,7 @@ class TxnService {
     std::uint64_t committed = 0;  ///< since the start, like the next
     std::uint64_t rolled_back = 0;
     std::uint64_t late_commits = 0;
+    std::uint64_t given_up = 0;
   };
   Counts counts();  ///< Thread: any that may block
 
@@ -119,6 +120,8 @@ class TxnService {
   void find_commits_without_op(const ByPhys& undecided, std::uint64_t commits_from);
   /// What the op records behind the half message say. Without the lock; may read the disk.
   bool find_rollback(const Half& half, std::int64_t root) const;
+  /// Whether the log has it as given up, and no later decision. The same rules hold.
+  bool find_given_up(const Half& half, std::int64_t root) const;
   // txn_decide.cpp
   void note_late_commit(const Half& half);
   // The same, with the lock held
@@ -177,6 +180,7 @@ class TxnService {
   std::int64_t newest_op_ms_ = 0;
   std::uint64_t committed_ = 0;
   std::uint64_t rolled_back_ = 0;
+  std::uint64_t given_up_ = 0;
   std::atomic<std::uint64_t> late_commits_{0};
 
   Checkpoint offered_{};          ///< thread: the service's

@@ -95,14 +95,25 @@ void TxnTable::done(std::int64_t offset) {
 
 void TxnTable::resolve(std::int64_t root, std::int64_t latest) {
   known_.erase(root);
-  given_up_.erase(root);
+  if (given_up_.erase(root) > 0) {
+    if (decided_late_.size() >= kGivenUpMax) {
+      decided_late_.clear();
+    }
+    decided_late_.insert(root);
+  }
   done(latest);
 }
 
 void TxnTable::give_up(std::int64_t root, std::int64_t latest) {
   TENON_CHECK(undecided(latest), "a decided transaction is given up");
   resolve(root, latest);
-  given_up_.insert(root);
+  recall_given_up(root);
+}
+
+void TxnTable::recall_given_up(std::int64_t root) {
+  if (decided_late_.contains(root) || !given_up_.insert(root).second) {
+    return;
+  }
   given_up_order_.push_back(root);
   if (given_up_order_.size() > kGivenUpMax) {
     given_up_.erase(given_up_order_.front());

@@ -50,6 +50,8 @@ class TxnTable {
   void resolve(std::int64_t root, std::int64_t latest);
   /// Given up: like resolve(), but one late decision is still taken.
   void give_up(std::int64_t root, std::int64_t latest);
+  /// The log shows that it was given up. Nothing changes if it has been decided since reset().
+  void recall_given_up(std::int64_t root);
   /// Whether it has ended without a delivery; nothing if only the op records can tell.
   std::optional<bool> rolled_back(std::int64_t root) const;
   void set_rolled_back(std::int64_t root, bool is_rolled_back);
@@ -88,7 +90,8 @@ class TxnTable {
   std::unordered_map<std::size_t, std::int64_t> aliases_{};  ///< hash of UNIQ_KEY → root
   std::deque<std::int64_t> given_up_order_{};
   std::unordered_set<std::int64_t> given_up_{};
-  std::set<std::int64_t> rolled_back_{};  ///< the highest roots
+  std::unordered_set<std::int64_t> decided_late_{};  ///< their op records may not be readable yet
+  std::set<std::int64_t> rolled_back_{};             ///< the highest roots
   std::int64_t rollbacks_known_from_ = 0;
   std::deque<Op> ops_{};
   std::vector<std::pair<std::int64_t, std::int64_t>> copies_read_{};  ///< (offset, root)

@@ -1,4 +1,4 @@
-// tenon waiting list|recall
+// tenon waiting list|recall|commit
 #include "commands/waiting.h"
 
 #include "commands/changes.h"
@@ -72,11 +72,15 @@ int print_waiting(const Context& context, const WaitingCommand& o) {
   return report_missing(context, brokers);
 }
 
-int recall_waiting(const Context& context, const WaitingCommand& o) {
+/// Each step of the plan is one message.
+int change_waiting(const Context& context,
+                   const WaitingCommand& o,
+                   decltype(ops::plan_recall)& planner,
+                   std::string_view done) {
   Cluster cluster(connect(context).value(), context.access);
   ops::Cluster brokers = cluster.brokers();
   must(brokers.narrow(o.broker));
-  const ops::Plan plan = must(ops::plan_recall(brokers, o.key, o.query.topic));
+  const ops::Plan plan = must(planner(brokers, o.key, o.query.topic));
   must(brokers.demand_registered());
   const auto outcome = carry_out(context, o.consent.asking_at_a_terminal(), brokers, plan);
   if (!outcome) {
@@ -86,9 +90,10 @@ int recall_waiting(const Context& context, const WaitingCommand& o) {
     print_note(escape_controls(warning));
   }
   Json json;
-  json.begin_object().field("recalled", outcome->messages).end_object();
-  return print_line(context.json ? json.text()
-                                 : ops::counted(outcome->messages, "message") + " recalled");
+  json.begin_object().field(done, plan.steps.size()).end_object();
+  return print_line(context.json
+                        ? json.text()
+                        : fmt::format("{} {}", ops::counted(plan.steps.size(), "message"), done));
 }
 
 }  // namespace
@@ -96,7 +101,7 @@ int recall_waiting(const Context& context, const WaitingCommand& o) {
 void add_waiting(CLI::App& app, Context& context) {
   const auto o = std::make_shared<WaitingCommand>();
   CLI::App* waiting =
-      app.add_subcommand("waiting", "List and recall messages that wait for their time");
+      app.add_subcommand("waiting", "List and recall waiting messages, and commit given-up ones");
   waiting->require_subcommand(1);
   CLI::App* listing =
       waiting->add_subcommand("list", "Print them, the soonest first (JSON: one object a line)");
@@ -108,10 +113,19 @@ void add_waiting(CLI::App& app, Context& context) {
   CLI::App* recall = waiting->add_subcommand("recall",
                                              "Take back the scheduled messages with a key or id; "
                                              "not retries, nor those with a delay level");
-  recall->add_option("KEY", o->key, "One of their keys, or either id")->required();
-  add_consent_by_default(*recall, o->consent);
-  set_run(*recall, context, o, recall_waiting);
-  for (CLI::App* one : {listing, recall}) {
+  set_run(*recall, context, o, [](const Context& c, const WaitingCommand& options) {
+    return change_waiting(c, options, ops::plan_recall, "recalled");
+  });
+  CLI::App* commit = waiting->add_subcommand(
+      "commit", "Deliver the messages with a key or id whose transactions the broker has given up");
+  set_run(*commit, context, o, [](const Context& c, const WaitingCommand& options) {
+    return change_waiting(c, options, ops::plan_late_commit, "committed");
+  });
+  for (CLI::App* one : {recall, commit}) {
+    one->add_option("KEY", o->key, "One of their keys, or either id")->required();
+    add_consent_by_default(*one, o->consent);
+  }
+  for (CLI::App* one : {listing, recall, commit}) {
     add_scope(*one, "--topic,-t", o->query.topic, "Only those that were sent to this topic");
     add_scope(*one, "--broker-name", o->broker, "Only on this broker group");
   }

@@ -99,12 +99,13 @@ TEST_SUITE("broker/txn_check") {
       end(again, half, kCommitState);
       CHECK(max_offset(again, "T", 1) == 1);
     }
-    SUBCASE("after a restart it is too late, and the producer is told") {
-      b.restart();
-      Client again(b.port());
-      CHECK(again.call(end_command(half, kCommitState)).code ==
-            proto::ResponseCode::kIllegalOperation);
-      CHECK(max_offset(again, "T", 1) == 0);
+    SUBCASE("after restarts") {
+      for (const SentHalf& named : {half, last.half, half}) {
+        b.restart();
+        Client again(b.port());
+        end(again, named, kCommitState);
+        CHECK(max_offset(again, "T", 1) == 1);
+      }
     }
   }
 
