@@ -396,6 +396,11 @@ void FaultDisk::power_cut(const fs::path& from, const fs::path& to, std::mt19937
       continue;
     }
     const std::vector<std::uint8_t> now = content_of(entry.path());
+    // No hook sees a rename. The origins are whole if their draft was synced; a manifest may be damaged.
+    const auto draft = disk_.find(entry.path().string() + ".tmp");
+    if (target.filename() == "queue_origins" && draft != disk_.end() && draft->second == now) {
+      disk_[entry.path().string()] = now;
+    }
     const auto known = disk_.find(entry.path().string());
     const bool was_synced = known != disk_.end();
     const auto made = static_cast<std::size_t>(

@@ -773,7 +773,8 @@ def lost_queues(ctx):
     expire(broker)
     broker.stop()
     shutil.rmtree(os.path.join(broker.store, "consumequeue", TOPIC))
-    os.remove(os.path.join(broker.store, "manifest"))
+    for name in ("manifest", "queue_origins"):
+        os.remove(os.path.join(broker.store, name))
     ledger.fill(broker.start(), 20)
     expire(broker)
     assert audit(ledger, broker) == 40
@@ -792,7 +793,8 @@ def reused_offsets(ctx):
     broker.stop()
     for folder in (f"consumequeue/{TOPIC}", "plugins/tenon.archive"):
         shutil.rmtree(os.path.join(broker.store, folder))
-    os.remove(os.path.join(broker.store, "manifest"))
+    for name in ("manifest", "queue_origins"):
+        os.remove(os.path.join(broker.store, name))
     with bucket.outage():
         new = filled(broker.start(), 8)
         assert new.receipts[0].offset == 0

@@ -1,6 +1,7 @@
 """Wiped entries in a queue that is too long to be read at a start make no consumer skip a message."""
 
 import os
+import shutil
 import sys
 from pathlib import Path
 
@@ -55,6 +56,20 @@ def retention(ctx):
     assert_begins_with_the_log(broker)
 
 
+@case("retention-ends-among-them")
+def at_the_minimum(ctx):
+    """The queue begins with the first message that the log has, although the entries on both sides are wiped."""
+    broker = long_queue(ctx)
+    broker.stop()
+    wipe(broker.start(), "consumequeue", 20 * (EXPIRED - 10), 20 * 20)
+    expire_to(SEGMENT, broker)
+    with broker.client() as c:
+        for offset in (0, EXPIRED - 15, EXPIRED - 5):
+            assert int(c.pull(TOPIC, 0, offset).ext.get("nextBeginOffset", 0)) <= EXPIRED
+        wait_for("the minimum moves", lambda: c.offset(remoting.MIN_OFFSET, TOPIC, 0) > 0)
+    assert_begins_with_the_log(broker)
+
+
 @case("tag-code")
 def tag_code(ctx):
     """A filter gets the message whose entry has a changed or wiped tag code, and the entry is rebuilt."""
@@ -75,6 +90,27 @@ def tag_code(ctx):
     assert broker.start().runtime()["storeRebuilds"] == "0"
     assert paid() == list(range(0, 64, 2))
     wait_for("both are rebuilt", lambda: broker.runtime()["storeRebuilds"] == "2")
+
+
+@case("expired-and-removed")
+def expired_and_removed(ctx):
+    """A queue without messages keeps its file for RocketMQ, and its end through a rebuild without the manifest."""
+    broker = Broker(ctx, None, config=CONFIG).start()
+    broker.create_topic(TOPIC, 2)
+    with broker.client() as c:
+        ok(c.send(TOPIC, batch({}, {}, {}), 0, batch=True))
+        while broker.end() < SEGMENT:
+            ok(c.send(TOPIC, bytes(100 << 10), 1))
+    expire_to(SEGMENT, broker)
+    broker.kill()
+    broker.start().stop()
+    assert os.listdir(Path(broker.store, "consumequeue", TOPIC, "0"))
+    assert harness.tool("store", "check", broker.store).returncode == 0
+    shutil.rmtree(Path(broker.store, "consumequeue"))
+    for name in ("manifest", "checkpoint"):
+        os.unlink(Path(broker.store, name))
+    with broker.start().client() as c:
+        assert ok(c.send(TOPIC, b"x", 0)).ext["queueOffset"] == "3"
 
 
 @case("start")

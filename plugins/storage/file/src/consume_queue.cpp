@@ -349,7 +349,7 @@ Result<std::int64_t> ConsumeQueue::search(std::uint64_t phys, Cursor& cursor) {
   return low;
 }
 
-Result<> ConsumeQueue::correct_min(std::uint64_t log_min) {
+Result<> ConsumeQueue::correct_min(std::uint64_t log_min, std::uint64_t* wiped_until) {
   const std::int64_t max = end_unit();
   const std::int64_t low = std::max(first_unit(), first_stored_unit());
   if (low >= max) {
@@ -360,6 +360,15 @@ Result<> ConsumeQueue::correct_min(std::uint64_t log_min) {
   }
   Cursor cursor(*this);
   TENON_TRY(std::int64_t found, search(log_min, cursor));
+  if (wiped_until != nullptr && max_phys() > log_min) {
+    TENON_TRY(const Unit next, cursor.at(found));
+    TENON_TRY(const Unit last, cursor.last_message(low, found));
+    // The zeros may end within a unit. Only the first unit of a queue can have the log's first record.
+    if (last.is_end() || (last.phys == 0 && !last.is_filler() && found > 1)) {
+      *wiped_until = found < max ? next.phys : max_phys();
+      return ok();
+    }
+  }
   if (found < max) {
     TENON_TRY(const std::uint64_t phys, cursor.phys_from(found, max));
     // Not known while the minimum moves: with the old minimum, expired entries would look damaged.

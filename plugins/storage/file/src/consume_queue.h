@@ -145,7 +145,9 @@ class ConsumeQueue {
   Result<> sync_erasure(bool written);
   /// Moves the minimum to the first unit of a record at or behind log_min, never backwards. It stays
   /// if a file cannot be read now. Any one thread at a time.
-  Result<> correct_min(std::uint64_t log_min);
+  /// @param wiped_until  with it, the minimum also stays if wiped units lie right before the new one.
+  /// It then gets a position behind their records.
+  Result<> correct_min(std::uint64_t log_min, std::uint64_t* wiped_until = nullptr);
   /// The number of the first unit of a record at or behind phys; end_unit() if there is none.
   Result<std::int64_t> first_unit_from(std::uint64_t phys);
   /// Removes files whose last unit is below log_min, never the last one.

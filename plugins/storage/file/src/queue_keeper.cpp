@@ -101,6 +101,19 @@ void QueueKeeper::open_origins(store_format::OriginsFile file) {
   origins_.open(options_.root, std::move(file));
 }
 
+/// Recovery after RocketMQ, which deletes a topic without a record: an expired queue ends with its files.
+void QueueKeeper::forget_removed_queues(std::uint64_t log_min) {
+  origins_.snapshot().for_each([&](const std::string& topic, std::uint32_t id, QueueOrigin origin) {
+    if (tenon_queue handle = 0; origin.offset > 0 && origin.phys < log_min &&
+                                store::is_readable_topic(topic) &&
+                                queues_.find(topic, id, handle) == nullptr) {
+      origins_.add(topic, id, {origin.phys, 0});
+    }
+  });
+  origins_.remove_expired(log_min);
+  commit_origins();
+}
+
 /// Recovery: a crash may have come between an entry of the file and what follows from it.
 Result<> QueueKeeper::apply_origins() {
   const store_format::QueueOrigins origins = origins_.snapshot();

@@ -28,6 +28,7 @@ class QueueKeeper {
   Mutex& trim_mutex() noexcept TENON_RETURNS_LOCK(trim_mutex_) { return trim_mutex_; }
 
   void open_origins(store_format::OriginsFile file);
+  void forget_removed_queues(std::uint64_t log_min) TENON_REQUIRES(dispatch_role);
   Result<> apply_origins() TENON_REQUIRES(dispatch_role);
   Result<> apply_origin(ConsumeQueue& queue, bool sound) TENON_REQUIRES(dispatch_role)
       TENON_EXCLUDES(trim_mutex_);

@@ -171,6 +171,9 @@ Result<> Recovery::open_files(const Layout& layout) {
     return recover_queue(layout, layout.queues[i], *queues[i]);
   }));
   TENON_TRY(judge_ghosts());
+  if (is_foreign_) {
+    keeper_.forget_removed_queues(opening_.log_min);
+  }
   TENON_TRY(keeper_.apply_origins());
   std::vector<store_format::ManifestIndexFile> listed;
   if (proof_.manifest) {

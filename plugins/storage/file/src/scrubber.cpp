@@ -151,7 +151,8 @@ bool Scrubber::seal(std::uint64_t end) {
 bool Scrubber::urgent_step() {
   if (!urgent_walk_) {
     const std::scoped_lock lock(mutex_);
-    if (urgent_.empty()) {
+    rushes_ = !urgent_.empty();
+    if (!rushes_) {
       return false;
     }
     const std::uint64_t base = urgent_.extract(urgent_.begin()).value();

@@ -54,6 +54,11 @@ class Scrubber {
   bool suspects_queue_damage() const noexcept {
     return host_.mono_ns() < suspected_until_ns_.load();
   }
+  /// Whether a segment of suspect() or revisit() has not been read to its end.
+  bool has_urgent_work() {
+    const std::scoped_lock lock(mutex_);
+    return rushes_ || !urgent_.empty();
+  }
   std::uint64_t scrubbed_bytes() const noexcept { return scrubbed_bytes_.load(); }
   std::uint64_t passes() const noexcept { return passes_.load(); }
 
@@ -95,6 +100,7 @@ class Scrubber {
   bool seal_failed_ = false;
 
   std::mutex mutex_{};
+  bool rushes_ = false;                                    ///< by mutex_
   std::set<std::uint64_t> urgent_{};                       ///< segments; by mutex_
   std::map<std::uint64_t, std::uint64_t> suspected_ns_{};  ///< when each was last; by mutex_
   std::atomic<std::uint64_t> suspected_until_ns_{0};

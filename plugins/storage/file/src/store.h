@@ -26,6 +26,7 @@
 #include <functional>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -166,6 +167,9 @@ class Store {
   static Pressure pressure_of(const tenon_retention& p, std::uint32_t use);
   bool has_expired(const MappedFile& segment, const tenon_retention& p);
   void delete_log_files(const tenon_retention& p, bool force, tenon_retention_result& result);
+  bool save_offsets(std::uint64_t log_min);
+  void trim_queue(ConsumeQueue& queue);
+  void trim_wiped_queues();
   void set_disk_full(const tenon_retention& p, std::uint32_t use);
   void report_held(std::size_t files);
 
@@ -250,6 +254,7 @@ class Store {
   std::mutex origins_mutex_{};    ///< one deletion or seed, or a cut of the log
   std::atomic<std::uint64_t> floor_{TENON_NO_LIMIT};
   SegmentAge segment_age_{};         ///< by retention_mutex_
+  std::set<tenon_queue> wiped_{};    ///< see trim_queue(); by retention_mutex_
   std::uint64_t held_since_ns_ = 0;  ///< readers hold deleted files; by retention_mutex_
 };
 

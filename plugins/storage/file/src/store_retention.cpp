@@ -104,6 +104,59 @@ bool Store::has_expired(const MappedFile& segment, const tenon_retention& p) {
          (newest_ms > 0 || modified_ms >= kFileTimeMinMs || long_unchanged);
 }
 
+/// Stores what no recovery could take from a log that begins there, so that no offset is given twice.
+/// The end of a queue that expires as a whole becomes its origin, which outlives a rebuild.
+bool Store::save_offsets(std::uint64_t log_min) {
+  const std::scoped_lock lock(origins_mutex_);
+  const QueueTable::Visit visit(queues_);
+  const auto lacks_origin = [&](const ConsumeQueue& queue) {
+    const std::uint64_t end = queue.max_phys();
+    return end > 0 && end <= log_min &&
+           origins_.find(queue.topic(), queue.id()).value_or(QueueOrigin{}).phys < end - 1;
+  };
+  queues_.for_each([&](const ConsumeQueue& queue) {
+    if (lacks_origin(queue)) {
+      const DispatchRole::Holder role(dispatcher_.role());
+      if (lacks_origin(queue)) {
+        // With a position inside of its last record, the queue keeps the files that RocketMQ needs.
+        origins_.add(queue.topic(), queue.id(), {queue.max_phys() - 1, queue.max_offset()});
+      }
+    }
+  });
+  const bool has_origins = keeper_.commit_origins();
+  return queues_.write_before(log_min) && has_origins;
+}
+
+/// Only the log knows whether wiped entries at the new minimum have expired. So the minimum stays
+/// until the scrubber has rebuilt those that have not.
+void Store::trim_queue(ConsumeQueue& queue) {
+  const std::scoped_lock lock(keeper_.trim_mutex());
+  std::uint64_t wiped_until = 0;
+  // A minimum that stays too low costs a pull that finds nothing.
+  if (queue.correct_min(log_.min(), &wiped_until) && wiped_until == 0) {
+    queue.remove_expired(log_.min());
+  } else if (wiped_until > 0 && wiped_.insert(queue.handle()).second) {
+    for (auto at = log_.min(); at < std::min(wiped_until, log_.end()); at += log_.file_bytes()) {
+      scrubber_.revisit(at);
+    }
+  }
+}
+
+/// The scrubber rebuilds no entry from a damaged record, and not every one of a batch queue. A start does that.
+void Store::trim_wiped_queues() {
+  if (wiped_.empty() || scrubber_.has_urgent_work() || !integrity_.damage().empty()) {
+    return;
+  }
+  const QueueTable::Visit visit(queues_);
+  const std::scoped_lock lock(keeper_.trim_mutex());
+  std::erase_if(wiped_, [this](tenon_queue handle) {
+    tenon_status status = TENON_OK;
+    ConsumeQueue* queue = queues_.at(handle, status);
+    return queue == nullptr ||
+           (queue->type() == QueueType::kSimple && queue->correct_min(log_.min()).has_value());
+  });
+}
+
 /// Deletes files from the oldest on that are old enough, or whatever their age if `force`.
 void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retention_result& result) {
   const std::uint64_t floor = floor_.load(std::memory_order_acquire);
@@ -125,9 +178,6 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
     if (early && !force) {
       return;
     }
-    // No recovery could find these entries again, and their offsets would be given twice. A disk that is too
-    // full for them gets them once the segment has made room.
-    const bool has_entries = queues_.write_before(base + log_.file_bytes());
     // Trap: the minimum moves first, so that no new reader starts in a file that goes.
     log_.set_min(base + log_.file_bytes());
     if (early) {  // its messages are gone with that, whether or not the name goes in this round
@@ -145,14 +195,16 @@ void Store::delete_log_files(const tenon_retention& p, bool force, tenon_retenti
         !synced && synced.error().os_errno != ENOENT) {
       host_.log(LogLevel::kWarn, "deleted checksums may come back: {}", synced.error().detail);
     }
+    // On a full disk the checksums have made room for this. If that is too little, the segment does.
+    const bool has_offsets = save_offsets(log_.min());
     if (!log_.files().remove_first()) {
       host_.log(LogLevel::kWarn,
                 "log file cannot be deleted, trying again: {}",
                 os_error(path, errno).detail);
       return;
     }
-    if (!has_entries) {
-      queues_.write_before(log_.min());
+    if (!has_offsets) {
+      save_offsets(log_.min());
     }
     ++result.files;
     result.bytes += log_.file_bytes();
@@ -228,12 +280,7 @@ tenon_status Store::retention(const tenon_retention* p,
     Turn turn;
     queues_.for_each([&](ConsumeQueue& queue) {
       turn.end_if_long();
-      const std::scoped_lock lock(keeper_.trim_mutex());
-      // One that stays too low costs a pull that finds nothing.
-      static_cast<void>(queue.correct_min(log_.min()).has_value());
-      if (queue.remove_expired(log_.min()) > 0) {
-        static_cast<void>(queue.correct_min(log_.min()).has_value());
-      }
+      trim_queue(queue);
     });
     index_.remove_expired(log_.min());
     // Trap: a file of the log that a power cut brings back needs the deletions behind it.
@@ -245,6 +292,7 @@ tenon_status Store::retention(const tenon_retention* p,
     use = measure_disks(options_);
     set_disk_full(*p, use.whole);
   }
+  trim_wiped_queues();
   report_held(log_.files().reap());
   result.min_phys = log_.min();
   result.disk_pct_x100 = use.whole;

@@ -1,10 +1,12 @@
 // What tenon/abi/storage.h promises to a replica: deletions, seeds and copied logs.
+#include "../../../../plugins/storage/file/src/io.h"
 #include "../../../support/wait_until.h"
 #include "contract_node.h"
 
 #include <doctest/doctest.h>
 
 #include <atomic>
+#include <cerrno>
 #include <chrono>
 #include <filesystem>
 #include <fstream>
@@ -287,6 +289,46 @@ TEST_SUITE("store/contract/replica") {
       CHECK(n.range() == Range{0, 0});
       CHECK(n.found().empty());
     });
+  }
+
+  TEST_CASE("a kill on a full disk right after a segment's deletion gives no offset twice") {
+    static std::atomic<bool> full{false};
+    static std::unique_ptr<TempFolder> image;
+    struct FullDisk {
+      ~FullDisk() { store_file::io() = store_file::system_io(); }
+    } const disk;
+    store_file::io().pwrite = [](int fd, const void* from, std::size_t bytes, off_t at) -> ssize_t {
+      const std::string path = fs::read_symlink("/proc/self/fd/" + std::to_string(fd));
+      const std::size_t end = std::min(path.find("consumequeue/Idle/"), path.find("queue_origins"));
+      // Only the removal of these checksums makes room.
+      if (full && fs::exists(path.substr(0, end) + "checksums/00000000000000000000")) {
+        errno = ENOSPC;
+        return -1;
+      }
+      return store_file::system_io().pwrite(fd, from, bytes, at);
+    };
+    store_file::io().unlink = [](const char* path) {
+      const int result = store_file::system_io().unlink(path);
+      if (const fs::path folder = fs::path(path).parent_path();
+          path == folder.parent_path() / "commitlog/00000000000000000000") {
+        image = std::make_unique<TempFolder>();
+        copy_in_use(folder.parent_path(), image->path());
+      }
+      return result;
+    };
+    Node n(kFileStore);
+    n.put(5, "Idle");
+    n.reopen(Reopen::kStop);
+    full = true;
+    n.put(4, "Idle");
+    n.put(kPerFile);
+    n.found();  // waits for the index
+    n.expire();
+    n.close(Reopen::kStop);
+    REQUIRE(image != nullptr);
+    n.root = std::move(image);
+    n.open();
+    CHECK(n.range("Idle") == Range{9, 9});
   }
 
   TEST_CASE("an expired queue that RocketMQ has deleted does not come back from the manifest") {
