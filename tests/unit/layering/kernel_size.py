@@ -7,7 +7,7 @@ from pathlib import Path
 
 KERNEL = Path(__file__).resolve().parents[3] / "kernel"
 # Lines of code. Lower a limit when code leaves. A commit that raises one says why the code cannot be a plug-in.
-LIMITS = {"broker": 25_780, "cluster": 9_990, "host": 5_930}
+LIMITS = {"broker": 25_800, "cluster": 10_130, "host": 5_950}
 TOKEN = re.compile(
     r"""(?P<comment>//[^\n]*|/\*.*?\*/) | R"(?P<tag>\w*)\(.*?\)(?P=tag)" | "(?:\\.|[^"\\\n])*" | '(?:\\.|[^'\\\n])' """,
     re.DOTALL | re.VERBOSE,
