@@ -577,6 +577,42 @@ TEST_SUITE("sdk/producer") {
     CHECK(f.producer->send(to("T"), {}).has_value());
   }
 
+  TEST_CASE("the receipts of an automatic batch that was divided name no queue and no offset") {
+    for (const bool divided : {false, true}) {
+      FakeCluster cluster;
+      cluster.add_topic("T", {"a"}, 1);
+      cluster.set_hook([divided](const Request& r) -> std::optional<Outcome> {
+        if (r.command.code != RequestCode::kSendBatchMessage) {
+          return std::nullopt;
+        }
+        proto::Command response;
+        response.set("queueId", "0").set("queueOffset", "7");
+        if (divided) {
+          response.set("dividedBatch", "true");
+        }
+        return Outcome::ok(std::move(response));
+      });
+      const auto client = cluster.client();
+      const AutoBatchOptions batching{.max_bytes = 1u << 20, .linger = 200s};
+      const auto producer =
+          ProducerCore::create(*client, {.send_timeout = 600s}, &batching).value();
+      std::vector<Receipt> receipts(1024);  // one full batch
+      std::atomic<std::size_t> ended{0};
+      for (Receipt& receipt : receipts) {
+        const auto done = [&receipt, &ended](Result<Receipt> r) {
+          CHECK(r.has_value());
+          receipt = r ? *r : Receipt{};
+          ++ended;
+        };
+        producer->start(to("T"), done, {}, SendForm::kBlocking);
+      }
+      CHECK(eventually([&] { return ended == receipts.size(); }));
+      producer->stop();
+      CHECK(receipts[1].queue.id == (divided ? -1 : 0));
+      CHECK(receipts[1].queue_offset == (divided ? -1 : 8));
+    }
+  }
+
   TEST_CASE("callbacks run on the executor of the program") {
     FakeCluster cluster;
     cluster.add_topic("T", {"a"}, 1);
