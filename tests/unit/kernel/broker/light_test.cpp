@@ -154,7 +154,7 @@ TEST_SUITE("broker/light") {
   TEST_CASE("switched off, such topics are unknown") {
     TestBroker b;
     Client c(b.port());
-    REQUIRE(c.call(send_command({.properties = to("%LMQ%a")})).code == 0);
+    CHECK(c.call(send_command({.properties = to("%LMQ%a")})).code == 13);
     CHECK(c.call(pull_command({.topic = "%LMQ%a"})).code == 17);
     CHECK(long_field(ask(c, C::kGetMaxOffset, "%LMQ%a"), "offset") == 0);
   }
