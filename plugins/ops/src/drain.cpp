@@ -150,7 +150,7 @@ Result<> count_lmqs(const Cluster& cluster,
     }
     return ok();
   }
-  if (told.error().response != proto::ResponseCode::kSystemError) {
+  if (told.error().remark_kind != proto::RemarkKind::kUnknownPart) {
     return told.error();
   }
   TENON_TRY(const auto all, cluster.call_json(broker, {proto::RequestCode::kGetAllConsumerOffset}));

@@ -118,7 +118,7 @@ def ready_and_in_flight(ctx):
     pop_client.send(site.broker, range(3), queue=1)
     with site.broker.client() as c:
         stored = [record.stored for record in c.read_queue("T", 0)]
-        web.commit(c, "G", "T", 0, 0)
+        web.consumed(c, "G", "T", 0, 0)
         assert counts() == [9, 0, 9]
         web.done(c.pull("T", 0, 0, 4, group="G"))
         assert counts() == [5, 4, 9]
