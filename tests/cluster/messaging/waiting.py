@@ -472,7 +472,7 @@ def given_up_outlasts(ctx):
         ok(commit(broker, halves["own"], "own"))
         if first:
             ok(commit(broker, halves["undone"], "undone", rollback))
-            wait_for("the tool lists them", lambda: "o-tool" in tool("peek", aside).stdout)
+            wait_for("the tool lists them", lambda: "o-tool" in tool("peek", "-t", aside).stdout)
             done = tool("waiting", "commit", "o-tool")
             assert done.stdout == "1 message committed\n", done
             broker.wait_dispatched()
