@@ -13,6 +13,7 @@ from tests.harness.web import fetch
 
 FLAGS = [
     "--headless",
+    "--accept-lang=en-US",
     "--disable-gpu",
     "--disable-quic",
     "--no-first-run",

@@ -621,5 +621,46 @@ def two_groups(ctx):
     assert b.errors() == []
 
 
+@case("chinese")
+def chinese(ctx):
+    """The console follows the browser until the user chooses, leaves users' data alone, and reads GBK."""
+    web = Web(node(ctx, NameServer(ctx).start(), 0, "async"), writable=True)
+    web.broker.start()
+    long = "x" + "订单已支付" * 1000  # the list cuts it within a character
+    with web.broker.client() as c:
+        done(c.send("Topics", b"Delete", 0, {"TAGS": "Close", "KEYS": "{0}"}))
+        done(c.send("Topics", long.encode("gbk"), 0))
+        done(c.send("Topics", b"\x08\xb6\xa9", 0))
+    web.broker.wait_dispatched()
+    b = Browser(ctx)
+    b.devtools("Emulation.setUserAgentOverride", userAgent="Chromium", acceptLanguage="de,zh-CN,en")
+    b.open(web.url)
+    b.wait_text(".tile", "消息堆积")
+    b.click("nav a", "主题")
+    b.click("td a", "Topics")
+    b.wait_text("h1", "Topics")
+    b.click("button", "删除")
+    b.wait_text("dialog h2", "删除主题 Topics")
+    b.click("dialog button", "取消")
+    b.click("a", "浏览消息")
+    b.wait_text("tbody", "Close\t{0}\tDelete", "二进制")
+    b.click("tbody tr", "GBK x订单已支付")
+    b.wait_text("dialog", "按 GBK 解码", long)
+    b.screenshot("chinese")
+    assert b.download("dialog button", "下载")[1] == long.encode("gbk")
+    b.click("dialog button", "复制")
+    b.wait_text("dialog", "已复制")
+    assert b.clipboard() == long
+    b.click("dialog label", "原始内容")
+    b.wait_text("dialog", "78 b6 a9 b5 a5", "仅显示开头部分")
+    b.click("dialog button", "关闭")
+
+    b.click("#language option", "English")
+    b.wait_text("h1", "Messages")
+    b.open(web.url)
+    b.wait_text(".tile", "Consumer lag")
+    assert b.errors() == []
+
+
 if __name__ == "__main__":
     sys.exit(harness.main(__doc__))

@@ -1,4 +1,5 @@
 // Calls to the HTTP API, and the account that they are made with. It is kept for this tab only.
+import { tr } from "./language.js";
 
 const STORAGE_KEY = "tenon-authorization";
 
@@ -40,7 +41,7 @@ export async function call(name, args = {}) {
     });
     text = await response.text();
   } catch {
-    throw new ApiError(0, "the broker does not respond");
+    throw new ApiError(0, tr("the broker does not respond"));
   }
   const json = response.headers.get("Content-Type") === "application/json";
   if (!response.ok) throw new ApiError(response.status, json ? JSON.parse(text).error : text.trim());

@@ -1,6 +1,7 @@
 // Changes: each is shown as the server has planned it, and made only after that.
 import { call, session } from "./api.js";
 import { sentence } from "./format.js";
+import { tr } from "./language.js";
 import { check, facts, fill, h, modal, notice, toast } from "./ui.js";
 
 const TYPING_PAUSE_MS = 300;
@@ -8,7 +9,7 @@ const RETRY_MS = 2000;
 
 /** A button for a change; disabled, with the reason, where the console is read-only. */
 export function action(label, onclick) {
-  const title = session.writable ? "" : "The console is read-only: set writable = true in its options.";
+  const title = session.writable ? "" : tr("The console is read-only: set writable = true in its options.");
   return h(
     "button",
     {
@@ -40,7 +41,7 @@ export function askForm({ title, fields, label, danger, submit }) {
     }
     dispatchEvent(new Event("changed"));
   };
-  const cancel = h("button.end", { type: "button", onclick: () => dialog.close() }, "Cancel");
+  const cancel = h("button.end", { type: "button", onclick: () => dialog.close() }, tr("Cancel"));
   const form = h("form.stack", { onsubmit }, h("h2", title), fields, problem, h("div.bar", cancel, go));
   const dialog = modal("dialog", form);
   return { form, go };
@@ -78,16 +79,16 @@ export function askChange({ title, fields = [], label, danger, name, args, done,
     const result = valid && (await call(name, { ...wanted, dry_run: true }).catch((error) => error));
     if (mine !== round) return;
     preview.classList.remove("stale");
-    if (!valid) return fill(preview, h("span.muted", "What will be done appears here."));
+    if (!valid) return fill(preview, h("span.muted", tr("What will be done appears here.")));
     if ([0, 503].includes(result.status)) timer = setTimeout(() => form.isConnected && look(mine), RETRY_MS);
     if (result instanceof Error) return fill(preview, h("span.bad", sentence(result.message)));
     [shown, plan] = [wanted, result];
     preview.replaceChildren(
-      h("b", plan.steps.length > 0 ? "This will be done" : "There is nothing to do"),
-      facts(plan.steps.map((step) => [step.broker || "name servers", step.effect])),
+      h("b", plan.steps.length > 0 ? tr("This will be done") : tr("There is nothing to do")),
+      facts(plan.steps.map((step) => [step.broker || tr("name servers"), step.effect])),
       ...plan.warnings.map((warning) => h("span.warn", `${sentence(warning)}.`)),
-      ...plan.missing.map((m) => h("span.bad", `${m.broker} is missing and will not be changed.`)),
-      ...(plan.missing.length > 0 ? [check("Change the others anyway", anyway)] : []),
+      ...plan.missing.map((m) => h("span.bad", tr("{0} is missing and will not be changed.", m.broker))),
+      ...(plan.missing.length > 0 ? [check(tr("Change the others anyway"), anyway)] : []),
     );
     allow();
   }

@@ -1,9 +1,10 @@
 // Charts of the past that the serving node keeps, continued by what this tab has seen since.
 import { call } from "./api.js";
 import * as f from "./format.js";
+import { tr } from "./language.js";
 import { fill, h, inside } from "./ui.js";
 
-const SPANS = { live: "Live", hour: "Last hour", day: "Last day" };
+const SPANS = { live: tr("Live"), hour: tr("Last hour"), day: tr("Last day") };
 const SPAN_MIN_MS = 30_000;
 const ASK_EVERY_MS = 15_000;
 const TICKS_MS = [10, 30, 60, 120, 300, 900, 1800, 3600, 7200, 21_600].map((seconds) => seconds * 1000);
@@ -172,9 +173,9 @@ export class Charts {
       ),
       h(
         "span.muted.small",
-        points.length === 0 && warnings.length === 0 && "Nothing is recorded yet. ",
-        span === "day" && "For each ten minutes: the mean of rates, the highest of the others. ",
-        partial && "Dashed: without the share of a broker group.",
+        points.length === 0 && warnings.length === 0 && tr("Nothing is recorded yet. "),
+        span === "day" && tr("For each ten minutes: the mean of rates, the highest of the others. "),
+        partial && tr("Dashed: without the share of a broker group."),
       ),
       warnings.map((warning) => h("span.warn.small", `${f.sentence(warning)}.`)),
     );
@@ -198,7 +199,7 @@ export class Charts {
       const denied = error.status === 403;
       return {
         points: [],
-        warnings: [denied ? "this account may not see the past" : error.message],
+        warnings: [denied ? tr("this account may not see the past") : error.message],
         until: denied ? Infinity : now,
       };
     }

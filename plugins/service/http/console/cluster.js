@@ -3,6 +3,8 @@ import { call } from "./api.js";
 import { action, askChange } from "./change.js";
 import { exportButton } from "./export.js";
 import * as f from "./format.js";
+import { tr } from "./language.js";
+import { term } from "./terms.js";
 import { badge, card, fill, h, heading, inside, link, notice, Table } from "./ui.js";
 
 const PEER_TONES = { "in-sync": "good", "catching-up": "warn" };
@@ -10,26 +12,26 @@ const PEER_TONES = { "in-sync": "good", "catching-up": "warn" };
 const groupOf = (broker) => `${broker.status?.cluster ?? broker.cluster} / ${broker.status?.name ?? broker.name}`;
 const isMaster = (broker) => (broker.status ? broker.status.role === "master" : broker.id === 0);
 const isRaft = (broker) => broker.status?.plugin.endsWith(".raft");
-const role = (broker) => (isMaster(broker) ? "master" : "replica");
+const role = (broker) => (isMaster(broker) ? tr("master") : tr("replica"));
 
 /** "connecting" is all that a node knows of one that is dead. */
 function linkState({ state: text, last_seen_ms: seen }, now) {
-  if (text !== "connecting") return badge(text, PEER_TONES[text] ?? "bad");
+  if (text !== "connecting") return badge(term(text), PEER_TONES[text] ?? "bad");
   return [
-    badge("not connected", "bad"),
-    seen > 0 && now > seen && h("span.muted", ` for ${f.duration((now - seen) / 1000)}`),
+    badge(tr("not connected"), "bad"),
+    seen > 0 && now > seen && h("span.muted", tr(" for {0}", f.duration((now - seen) / 1000))),
   ];
 }
 // Release 1.1 does not say whether it knows.
 const knowsLag = (peer) => peer.lag_known ?? peer.state !== "connecting";
 
 function state(broker) {
-  if (broker.error) return [badge("no status", "bad"), " ", h("span.muted", { title: broker.error }, broker.error)];
-  if (!broker.registered) return badge("not registered", "warn");
-  if (isMaster(broker) && broker.status?.draining_since_ms > 0) return badge("draining", "warn");
-  if (!broker.status || isMaster(broker)) return badge("up", "good");
+  if (broker.error) return [badge(tr("no status"), "bad"), " ", h("span.muted", { title: broker.error }, broker.error)];
+  if (!broker.registered) return badge(tr("not registered"), "warn");
+  if (isMaster(broker) && broker.status?.draining_since_ms > 0) return badge(tr("draining"), "warn");
+  if (!broker.status || isMaster(broker)) return badge(tr("up"), "good");
   const master = broker.status.peers.find((peer) => peer.master);
-  return master ? linkState(master, broker.status.now_ms) : badge("no master", "bad");
+  return master ? linkState(master, broker.status.now_ms) : badge(tr("no master"), "bad");
 }
 
 function groupCard(title, brokers, absent) {
@@ -43,21 +45,26 @@ function groupCard(title, brokers, absent) {
   const members = new Table(
     [
       {
-        title: "Broker",
+        title: tr("Broker"),
         value: (b) => b.address,
         show: (address, b) => [
           link(h("span.mono", address), "settings", { node: address }),
-          b.own && h("span.muted", " (this one)"),
+          b.own && h("span.muted", tr(" (this one)")),
         ],
         fixed: true,
       },
-      { title: "Role", value: role, fixed: true },
-      { title: "State", value: (b) => b, show: state, rest: true, fixed: true },
-      { title: "Id", value: (b) => b.status?.id ?? b.id, number: true, fixed: true },
-      { title: brokers.some(isRaft) ? "Term" : "Epoch", value: (b) => b.status?.epoch, number: true, fixed: true },
-      { title: "Log end", value: (b) => b.status?.log.end, number: true, fixed: true },
+      { title: tr("Role"), value: role, fixed: true },
+      { title: tr("State"), value: (b) => b, show: state, rest: true, fixed: true },
+      { title: tr("Id"), value: (b) => b.status?.id ?? b.id, number: true, fixed: true },
       {
-        title: "Log size",
+        title: brokers.some(isRaft) ? tr("Term") : tr("Epoch"),
+        value: (b) => b.status?.epoch,
+        number: true,
+        fixed: true,
+      },
+      { title: tr("Log end"), value: (b) => b.status?.log.end, number: true, fixed: true },
+      {
+        title: tr("Log size"),
         value: (b) => b.status && b.status.log.end - b.status.log.min,
         show: f.bytes,
         number: true,
@@ -69,31 +76,31 @@ function groupCard(title, brokers, absent) {
   const replicas = new Table(
     [
       {
-        title: "Replica, as the master sees it",
+        title: tr("Replica, as the master sees it"),
         value: (p) => p,
         show: (p) => [
           h("span.mono", p.address || p.id),
-          p.id > 0 && h("span.muted", ` member ${p.id}`),
-          p.learner && " (learner)",
+          p.id > 0 && h("span.muted", tr(" member {0}", p.id)),
+          p.learner && tr(" (learner)"),
         ],
         fixed: true,
       },
-      { title: "State", value: (p) => p, show: (p) => linkState(p, now), rest: true, fixed: true },
+      { title: tr("State"), value: (p) => p, show: (p) => linkState(p, now), rest: true, fixed: true },
       {
-        title: "Behind by",
+        title: tr("Behind by"),
         value: (p) => (knowsLag(p) ? p.lag_bytes : null),
         show: f.bytes,
         number: true,
         fixed: true,
       },
       {
-        title: "Behind for",
+        title: tr("Behind for"),
         value: (p) => (knowsLag(p) ? p.lag_ms / 1000 : null),
         show: f.duration,
         number: true,
         fixed: true,
       },
-      { title: "Last seen", value: (p) => p.last_seen_ms, show: f.time, number: true, fixed: true },
+      { title: tr("Last seen"), value: (p) => p.last_seen_ms, show: f.time, number: true, fixed: true },
     ],
     {},
   );
@@ -101,16 +108,16 @@ function groupCard(title, brokers, absent) {
   return card(
     [
       title,
-      h("span.muted", ` · ${plugin ?? (brokers.length > 1 ? "replicated" : "not replicated")}`),
-      drainingSince > 0 && [" ", badge("draining", "warn")],
+      h("span.muted", ` · ${plugin ?? (brokers.length > 1 ? tr("replicated") : tr("not replicated"))}`),
+      drainingSince > 0 && [" ", badge(tr("draining"), "warn")],
     ],
     drainingSince > 0 &&
       inside(
         notice(
           "warn",
-          `Producers have not been routed here since ${f.time(drainingSince)}. `,
+          tr("Producers have not been routed here since {0}. ", f.time(drainingSince)),
           h("code", `tenon broker drain ${brokers.find(isMaster).status.name} --status`),
-          " tells what is left, and when it can be removed.",
+          tr(" tells what is left, and when it can be removed."),
         ),
       ),
     members.show(brokers.sort(order)),
@@ -121,19 +128,19 @@ function groupCard(title, brokers, absent) {
 function goneCard({ broker, error }) {
   const forget = () =>
     askChange({
-      title: `Forget ${broker}`,
-      label: "Forget",
+      title: tr("Forget {0}", broker),
+      label: tr("Forget"),
       name: "cluster/forget",
       args: () => ({ name: broker }),
-      done: () => `${broker} is forgotten.`,
+      done: () => tr("{0} is forgotten.", broker),
     });
   return card(
-    [broker, " ", badge("missing", "bad")],
+    [broker, " ", badge(tr("missing"), "bad")],
     inside(
       h(
         "div.bar",
-        `${f.sentence(error)}. If it has been taken out of service, the cluster can forget it.`,
-        h("span.end", action("Forget", forget)),
+        tr("{0}. If it has been taken out of service, the cluster can forget it.", f.sentence(error)),
+        h("span.end", action(tr("Forget"), forget)),
       ),
     ),
   );
@@ -143,16 +150,16 @@ export function clusterPage() {
   const [groups, servers] = [h("div.stack"), h("div.stack")];
   const nameServers = new Table(
     [
-      { title: "Address", value: (s) => s.address, show: (address) => h("span.mono", address) },
+      { title: tr("Address"), value: (s) => s.address, show: (address) => h("span.mono", address) },
       {
-        title: "State",
+        title: tr("State"),
         value: (s) => s.error ?? "",
-        show: (error) => (error ? [badge("failed", "bad"), " ", h("span.muted", error)] : badge("up", "good")),
+        show: (error) => (error ? [badge(tr("failed"), "bad"), " ", h("span.muted", error)] : badge(tr("up"), "good")),
         rest: true,
       },
-      { title: "Brokers", value: (s) => s.brokers, number: true },
+      { title: tr("Brokers"), value: (s) => s.brokers, number: true },
     ],
-    { whenEmpty: "None is configured, so clients cannot find this broker." },
+    { whenEmpty: tr("None is configured, so clients cannot find this broker.") },
   );
 
   async function refresh() {
@@ -171,8 +178,8 @@ export function clusterPage() {
       ),
     );
     nameServers.show(cluster.name_servers);
-    if (!nameServers.element.isConnected) fill(servers, card("Name servers", nameServers.element));
+    if (!nameServers.element.isConnected) fill(servers, card(tr("Name servers"), nameServers.element));
     return cluster;
   }
-  return { content: [heading("Cluster", exportButton()), groups, servers], refresh, forAdministrators: true };
+  return { content: [heading(tr("Cluster"), exportButton()), groups, servers], refresh, forAdministrators: true };
 }

@@ -2,11 +2,14 @@
 import { call } from "./api.js";
 import { action, askChange } from "./change.js";
 import * as f from "./format.js";
+import { tr } from "./language.js";
 import { listPage } from "./list.js";
 import { LISTED_BODY_BYTES, MessageList } from "./message_list.js";
+import { term } from "./terms.js";
 import { badge, check, fill, h, heading, link, shares, topicLink } from "./ui.js";
 
 const TONES = { pending: "warn", resent: "good" };
+const VERBS = { resend: tr("Resend"), discard: tr("Discard") };
 const placeOf = ({ broker, queue_id, queue_offset }) => ({ broker, queue_id, queue_offset });
 
 function deadLettersOf(group) {
@@ -14,30 +17,35 @@ function deadLettersOf(group) {
   let state = null;
   const ask = (verb, which) =>
     askChange({
-      title: `${f.sentence(verb)} dead letters of ${group}`,
-      fields: verb === "resend" && h("p.muted", "They keep their ids, and their attempts are counted anew."),
-      label: f.sentence(verb),
+      title: tr("{0} dead letters of {1}", VERBS[verb], group),
+      fields: verb === "resend" && h("p.muted", tr("They keep their ids, and their attempts are counted anew.")),
+      label: VERBS[verb],
       danger: verb === "discard",
       name: `dead-letters/${verb}`,
       args: () => ({ group, ...which }),
-      done: (count) => `${f.plural(count, "dead letter")} ${verb === "resend" ? "resent" : "discarded"}.`,
+      done: (count) => {
+        const letters = f.plural(count, tr("dead letter"));
+        return verb === "resend" ? tr("{0} resent.", letters) : tr("{0} discarded.", letters);
+      },
     });
   // All are those that this page has counted, not those that die meanwhile.
   const inBulk = (verb) =>
-    action(`${f.sentence(verb)} ${chosen.size > 0 ? `${chosen.size} selected` : "all pending"}`, () =>
-      ask(
-        verb,
-        chosen.size > 0
-          ? { letters: [...chosen].map((place) => JSON.parse(place)) }
-          : { all: true, until_ms: state.now_ms },
-      ),
+    action(
+      chosen.size > 0 ? tr("{0} {1} selected", VERBS[verb], chosen.size) : tr("{0} all pending", VERBS[verb]),
+      () =>
+        ask(
+          verb,
+          chosen.size > 0
+            ? { letters: [...chosen].map((place) => JSON.parse(place)) }
+            : { all: true, until_ms: state.now_ms },
+        ),
     );
   const [summary, bulk] = [h("span.muted"), h("div.bar.end")];
   const showBulk = () => fill(bulk, state.pending > 0 && [inBulk("resend"), inBulk("discard")]);
   const box = (m) =>
     h("input", {
       type: "checkbox",
-      ariaLabel: "Select",
+      ariaLabel: tr("Select"),
       onclick(event) {
         event.stopPropagation();
         chosen[event.target.checked ? "add" : "delete"](JSON.stringify(placeOf(m)));
@@ -46,22 +54,22 @@ function deadLettersOf(group) {
     });
   const single = (m) =>
     m.state === "pending"
-      ? ["resend", "discard"].map((verb) => [action(f.sentence(verb), () => ask(verb, { letters: [placeOf(m)] })), " "])
+      ? ["resend", "discard"].map((verb) => [action(VERBS[verb], () => ask(verb, { letters: [placeOf(m)] })), " "])
       : [
-          badge(m.state, TONES[m.state]),
+          badge(term(m.state), TONES[m.state]),
           " ",
-          action(m.state === "resent" ? "Resend again" : "Resend", () =>
+          action(m.state === "resent" ? tr("Resend again") : tr("Resend"), () =>
             ask("resend", { letters: [placeOf(m)], again: true }),
           ),
         ];
   const list = new MessageList(`%DLQ%${group}`, {
     first: [{ title: "", value: (m) => m, show: (m) => m.state === "pending" && box(m), fixed: true }],
     before: [
-      { title: "Topic", value: (m) => m.properties.RETRY_TOPIC ?? "", show: topicLink },
-      { title: "Attempts", value: (m) => m.attempts, number: true },
+      { title: tr("Topic"), value: (m) => m.properties.RETRY_TOPIC ?? "", show: topicLink },
+      { title: tr("Attempts"), value: (m) => m.attempts, number: true },
     ],
     after: [{ title: "", value: (m) => m, show: single, fixed: true }],
-    whenEmpty: "No dead letters to show.",
+    whenEmpty: tr("No dead letters to show."),
   });
   const withDone = h("input", { name: "with_done", onchange: () => dispatchEvent(new Event("changed")) });
 
@@ -75,15 +83,15 @@ function deadLettersOf(group) {
     list.element.querySelectorAll("input").forEach((input) => (input.checked = false));
     fill(
       summary,
-      `${f.partial(state.pending, state.missing)} pending, ${f.count(state.kept - state.pending)} dealt with`,
+      tr("{0} pending, {1} dealt with", f.partial(state.pending, state.missing), f.count(state.kept - state.pending)),
     );
     showBulk();
     return state;
   }
-  const bar = h("div.bar", summary, check("Also show resent and discarded ones", withDone), bulk);
+  const bar = h("div.bar", summary, check(tr("Also show resent and discarded ones"), withDone), bulk);
   return {
     content: [
-      heading(`Dead letters of ${group}`, link("Show the consumer group", "groups", { group })),
+      heading(tr("Dead letters of {0}", group), link(tr("Show the consumer group"), "groups", { group })),
       bar,
       list.element,
     ],
@@ -96,30 +104,30 @@ export function deadLettersPage(params) {
   if (params.get("group")) return deadLettersOf(params.get("group"));
   let missing = [];
   return listPage({
-    title: "Dead letters",
+    title: tr("Dead letters"),
     noun: "group",
     name: "groups/list",
     args: { having: "dead_letters_kept", system: true },
     columns: [
       {
-        title: "Consumer group",
+        title: tr("Consumer group"),
         sort: "name",
         value: (g) => g.group,
         show: (group) => link(group, "dead-letters", { group }),
         rest: true,
       },
       {
-        title: "Pending",
+        title: tr("Pending"),
         sort: "dead_letters",
         value: (g) => g.dead_letters,
         show: (n) => f.partial(n, missing),
         number: true,
       },
-      { title: "By broker", value: (g) => g.brokers, show: (all) => shares(all, (b) => b.dead_letters, missing) },
-      { title: "Dealt with", value: (g) => g.dead_letters_kept - g.dead_letters, number: true },
+      { title: tr("By broker"), value: (g) => g.brokers, show: (all) => shares(all, (b) => b.dead_letters, missing) },
+      { title: tr("Dealt with"), value: (g) => g.dead_letters_kept - g.dead_letters, number: true },
     ],
-    sortBy: "Pending",
-    whenEmpty: "No dead letters to show.",
+    sortBy: tr("Pending"),
+    whenEmpty: tr("No dead letters to show."),
     rows: (response) => (({ missing } = response), response.groups),
   });
 }

@@ -1,6 +1,7 @@
 // The cluster's definitions as the file that `tenon apply` takes.
 import { call } from "./api.js";
 import * as f from "./format.js";
+import { tr } from "./language.js";
 import { copy, download, reporting } from "./take_away.js";
 import { h, modal, notice, toast } from "./ui.js";
 
@@ -13,8 +14,8 @@ function showDefinitions({ toml, warnings }) {
       "div.stack",
       h(
         "div.bar",
-        h("h2", "Topics, consumer groups, users and rights"),
-        h("button.end", { onclick: () => dialog.close(), autofocus: true }, "Close"),
+        h("h2", tr("Topics, consumer groups, users and rights")),
+        h("button.end", { onclick: () => dialog.close(), autofocus: true }, tr("Close")),
       ),
       warnings.length > 0 &&
         notice(
@@ -23,18 +24,18 @@ function showDefinitions({ toml, warnings }) {
           warnings.length > WARNINGS_SHOWN &&
             h(
               "details",
-              h("summary", `And ${f.count(warnings.length - WARNINGS_SHOWN)} more`),
+              h("summary", tr("And {0} more", f.count(warnings.length - WARNINGS_SHOWN))),
               warnings.slice(WARNINGS_SHOWN).map((warning) => h("div", f.sentence(warning))),
             ),
         ),
       h("pre", toml),
       h(
         "div.bar",
-        h("span.muted", h("code", "tenon apply"), " takes this file. It has no passwords."),
+        h("span.muted", h("code", "tenon apply"), tr(" takes this file. It has no passwords.")),
         h(
           "div.bar.end",
-          reporting("Copy", () => copy(toml).then(() => "Copied")),
-          h("button.primary", { onclick: () => download("definitions.toml", toml) }, "Download"),
+          reporting(tr("Copy"), () => copy(toml).then(() => tr("Copied"))),
+          h("button.primary", { onclick: () => download("definitions.toml", toml) }, tr("Download")),
         ),
       ),
     ),
@@ -43,6 +44,6 @@ function showDefinitions({ toml, warnings }) {
 
 export function exportButton() {
   const onclick = () =>
-    call("cluster/export").then(showDefinitions, (error) => toast(`Nothing is exported: ${error.message}`));
-  return h("button", { onclick }, "Export definitions");
+    call("cluster/export").then(showDefinitions, (error) => toast(tr("Nothing is exported: {0}", error.message)));
+  return h("button", { onclick }, tr("Export definitions"));
 }

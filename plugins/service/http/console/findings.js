@@ -1,6 +1,7 @@
 // The banner above every page: the findings of the check that `tenon cluster status` makes too.
 import { call } from "./api.js";
 import { sentence } from "./format.js";
+import { tr } from "./language.js";
 import { fill, h, notice } from "./ui.js";
 
 const REFRESH_MS = 5000;
@@ -33,7 +34,8 @@ function show(findings) {
   fill(
     banner,
     shown.map(line),
-    hidden > 0 && notice("warn", `And ${hidden} more of these kinds; see `, h("code", "tenon cluster status"), "."),
+    hidden > 0 &&
+      notice("warn", tr("And {0} more of these kinds; see ", hidden), h("code", "tenon cluster status"), "."),
   );
 }
 
@@ -47,7 +49,7 @@ async function refresh(own) {
   // Repeating a denied call would only fill the broker's log.
   if ([401, 403].includes(error?.status)) return hideFindings();
   if (cluster) show(cluster.findings);
-  else fill(banner, notice("warn", `The cluster's health is unknown: ${error.message}.`));
+  else fill(banner, notice("warn", tr("The cluster's health is unknown: {0}.", error.message)));
   // The check reads all definitions, so a large cluster is checked less often.
   const pause = Math.min(REFRESH_MS + 10 * (performance.now() - began), REFRESH_MAX_MS);
   own.timer = setTimeout(() => refresh(own), pause);

@@ -1,4 +1,5 @@
 // Numbers, times and users' text as people read them. null is shown as a dash.
+import { language, tr } from "./language.js";
 
 const orDash = (format) => (value) => (value === null || value === undefined ? "–" : format(value));
 
@@ -11,7 +12,7 @@ export const percent = orDash((ratio) => `${Math.round(ratio * 100)}%`);
 /** A name such as broker-a keeps its case. */
 export const sentence = (text) => (/^[a-z]*[-_\d]/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1));
 export const sum = (rows, value) => rows.reduce((total, row) => total + value(row), 0);
-export const plural = (n, noun) => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
+export const plural = (n, noun) => `${count(n)} ${noun}${n === 1 || language !== "en" ? "" : "s"}`;
 
 export const bytes = orDash((n) => {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
@@ -22,10 +23,10 @@ export const bytes = orDash((n) => {
 
 export const duration = orDash((seconds) => {
   const s = Math.floor(seconds);
-  if (s < 60) return seconds > 0 && s === 0 ? "< 1 s" : `${s} s`;
-  if (s < 3600) return `${Math.floor(s / 60)} min ${s % 60} s`;
-  if (s < 86400) return `${Math.floor(s / 3600)} h ${Math.floor(s / 60) % 60} min`;
-  return `${Math.floor(s / 86400)} d ${Math.floor(s / 3600) % 24} h`;
+  if (s < 60) return seconds > 0 && s === 0 ? tr("< 1 s") : tr("{0} s", s);
+  if (s < 3600) return tr("{0} min {1} s", Math.floor(s / 60), s % 60);
+  if (s < 86400) return tr("{0} h {1} min", Math.floor(s / 3600), Math.floor(s / 60) % 60);
+  return tr("{0} d {1} h", Math.floor(s / 86400), Math.floor(s / 3600) % 24);
 });
 
 /** "2025-01-31T13:05:09.120" in the browser's time zone, as <input type=datetime-local> takes it. */
@@ -45,5 +46,5 @@ export function visible(text) {
 }
 
 export function permission(perm) {
-  return ["none", "write only", "read only", "read, write"][(perm >> 1) & 3];
+  return [tr("none"), tr("write only"), tr("read only"), tr("read, write")][(perm >> 1) & 3];
 }

@@ -3,7 +3,9 @@ import { call, presence, Rates } from "./api.js";
 import { action, askChange } from "./change.js";
 import { Charts, pair, Plot } from "./charts.js";
 import * as f from "./format.js";
+import { tr } from "./language.js";
 import { listPage } from "./list.js";
+import { term } from "./terms.js";
 import {
   badge,
   card,
@@ -30,10 +32,10 @@ const KINDS = { CONSUME_ACTIVELY: "pull", CONSUME_PASSIVELY: "push", CONSUME_POP
 const isRetry = (topic) => topic.startsWith("%RETRY%");
 
 function stateBadge({ members, subscription_mismatch: mismatch, duplicate_client_id: duplicate, consume = true }) {
-  if (!consume) return badge("may not consume", "bad");
-  if (duplicate) return badge("duplicate client id", "warn");
-  if (mismatch) return badge("subscriptions differ", "warn");
-  return members > 0 ? badge("online", "good") : badge("no members");
+  if (!consume) return badge(tr("may not consume"), "bad");
+  if (duplicate) return badge(tr("duplicate client id"), "warn");
+  if (mismatch) return badge(tr("subscriptions differ"), "warn");
+  return members > 0 ? badge(tr("online"), "good") : badge(tr("no members"));
 }
 
 /** Only what differs from `now` is sent. */
@@ -51,22 +53,22 @@ function askSettings(group, now) {
   ];
   const named = () => group ?? name.value.trim();
   askChange({
-    title: group ? `Settings of ${group}` : "Create a consumer group",
+    title: group ? tr("Settings of {0}", group) : tr("Create a consumer group"),
     fields: [
-      !group && field("Name", name),
-      h("div.row", field("Retries before a dead letter", numbers[0]), field("Retry queues", numbers[1])),
+      !group && field(tr("Name"), name),
+      h("div.row", field(tr("Retries before a dead letter"), numbers[0]), field(tr("Retry queues"), numbers[1])),
       h(
         "div.bar",
-        check("May consume", boxes[0]),
-        check("May broadcast", boxes[1]),
-        check("Members hear who comes and goes", boxes[2]),
-        check("FIFO, for POP and gRPC", boxes[3]),
+        check(tr("May consume"), boxes[0]),
+        check(tr("May broadcast"), boxes[1]),
+        check(tr("Members hear who comes and goes"), boxes[2]),
+        check(tr("FIFO, for POP and gRPC"), boxes[3]),
       ),
     ],
-    label: group ? "Change" : "Create",
+    label: group ? tr("Change") : tr("Create"),
     name: "groups/set",
     args: () => ({ group: named(), ...Object.fromEntries(values().filter(([key, value]) => value !== now[key])) }),
-    done: () => `Consumer group ${named()} is ${group ? "changed" : "created"}.`,
+    done: () => (group ? tr("Consumer group {0} is changed.", named()) : tr("Consumer group {0} is created.", named())),
     after: () => go("groups", { group: named() }),
   });
 }
@@ -76,40 +78,40 @@ function groupList() {
   let missing = [];
   const partial = (n) => f.partial(n, missing);
   return listPage({
-    title: "Consumer groups",
+    title: tr("Consumer groups"),
     noun: "group",
     name: "groups/list",
-    system: "System consumer groups",
-    actions: action("Create a consumer group", () => askSettings(null, NEW_GROUP)),
+    system: tr("System consumer groups"),
+    actions: action(tr("Create a consumer group"), () => askSettings(null, NEW_GROUP)),
     columns: [
-      { title: "Consumer group", sort: "name", value: (g) => g.group, show: groupLink },
-      { title: "State", value: (g) => g, show: stateBadge },
+      { title: tr("Consumer group"), sort: "name", value: (g) => g.group, show: groupLink },
+      { title: tr("State"), value: (g) => g, show: stateBadge },
       {
-        title: "Topics",
+        title: tr("Topics"),
         value: (g) => g.topics,
         show: (all) => all.slice(0, 20).map((t, i) => [i > 0 && ", ", topicLink(t)]),
         rest: true,
       },
-      { title: "Lag by broker", value: (g) => g.brokers, show: (all) => shares(all, (b) => b.lag, missing) },
-      { title: "Out/s", value: (g) => g.rate, show: f.rate, number: true },
-      { title: "Lag", sort: "lag", value: (g) => g.lag, show: partial, number: true },
+      { title: tr("Lag by broker"), value: (g) => g.brokers, show: (all) => shares(all, (b) => b.lag, missing) },
+      { title: tr("Out/s"), value: (g) => g.rate, show: f.rate, number: true },
+      { title: tr("Lag"), sort: "lag", value: (g) => g.lag, show: partial, number: true },
       {
-        title: "Oldest",
+        title: tr("Oldest"),
         sort: "lag_ms",
         value: (g) => (g.lag_ms > 0 ? g.lag_ms / 1000 : null),
         show: f.duration,
         number: true,
       },
       {
-        title: "Dead",
+        title: tr("Dead"),
         sort: "dead_letters",
         value: (g) => g.dead_letters,
         show: (n, g) => (n > 0 ? link(partial(n), "dead-letters", { group: g.group }) : partial(0)),
         number: true,
       },
     ],
-    sortBy: "Lag",
-    whenEmpty: "No consumer groups to show.",
+    sortBy: tr("Lag"),
+    whenEmpty: tr("No consumer groups to show."),
     rows(response) {
       ({ missing } = response);
       return response.groups.map((g) => ({
@@ -141,12 +143,12 @@ function askReset(group, topics, queue) {
     required: true,
   });
   const target = select("target", [
-    ...(queue ? [["offset", "An offset"]] : []),
-    ["time", "A time: continue with the first message since then"],
-    ["start", "The start: consume all messages again"],
-    ["end", "The end: skip all waiting messages"],
+    ...(queue ? [["offset", tr("An offset")]] : []),
+    ["time", tr("A time: continue with the first message since then")],
+    ["start", tr("The start: consume all messages again")],
+    ["end", tr("The end: skip all waiting messages")],
   ]);
-  const details = { time: field("Time, in this browser's time zone", time), offset: field("Offset", offset) };
+  const details = { time: field(tr("Time, in this browser's time zone"), time), offset: field(tr("Offset"), offset) };
   target.onchange = () =>
     Object.entries(details).forEach(([key, label]) => (label.hidden = label.control.disabled = key !== target.value));
   target.onchange();
@@ -156,43 +158,43 @@ function askReset(group, topics, queue) {
     };
   askChange({
     title: queue
-      ? `Reset ${group} on ${queue.topic}, ${queue.broker}, queue ${queue.queue_id}`
-      : `Reset the offsets of ${group}`,
+      ? tr("Reset {0} on {1}, {2}, queue {3}", group, queue.topic, queue.broker, queue.queue_id)
+      : tr("Reset the offsets of {0}", group),
     fields: [
-      !queue && field("Topic", topic),
-      field("Reset to", target),
+      !queue && field(tr("Topic"), topic),
+      field(tr("Reset to"), target),
       Object.values(details),
-      h("p.muted", "Running members are told the new offsets; Java clients need about ten seconds."),
+      h("p.muted", tr("Running members are told the new offsets; Java clients need about ten seconds.")),
     ],
-    label: "Reset",
+    label: tr("Reset"),
     name: "groups/reset",
     args: () => ({ group, topic: topic.value, broker: queue?.broker, queue_id: queue?.queue_id, ...where() }),
-    done: () => `The offsets of ${group} on ${topic.value} are reset.`,
+    done: () => tr("The offsets of {0} on {1} are reset.", group, topic.value),
   });
 }
 
 function askSkip(group, q) {
   askChange({
-    title: `Skip a message for ${group}`,
-    label: "Skip",
+    title: tr("Skip a message for {0}", group),
+    label: tr("Skip"),
     danger: true,
     name: "groups/skip",
     // The offset makes it fail if the group has moved on meanwhile.
     args: () => ({ group, topic: q.topic, broker: q.broker, queue_id: q.queue_id, offset: q.next_offset }),
-    done: () => `Offset ${q.next_offset} is skipped.`,
+    done: () => tr("Offset {0} is skipped.", q.next_offset),
   });
 }
 
 function askDelete(group) {
   const offsets = h("input", { name: "with_offsets" });
   askChange({
-    title: `Delete the consumer group ${group}`,
-    fields: check("Also forget how far it has consumed", offsets),
-    label: "Delete",
+    title: tr("Delete the consumer group {0}", group),
+    fields: check(tr("Also forget how far it has consumed"), offsets),
+    label: tr("Delete"),
     danger: true,
     name: "groups/delete",
     args: () => ({ group, with_offsets: offsets.checked }),
-    done: () => `Consumer group ${group} is deleted.`,
+    done: () => tr("Consumer group {0} is deleted.", group),
     after: () => go("groups", {}),
   });
 }
@@ -215,39 +217,39 @@ function groupDetail(group) {
           value: q.next_offset,
         })
       : "0";
-  const holder = (q) => (q.pop ? "all, by POP" : q.client_id);
+  const holder = (q) => (q.pop ? tr("all, by POP") : q.client_id);
   const queues = new Table(
     [
       {
-        title: "Topic",
+        title: tr("Topic"),
         value: (q) => q.topic,
-        show: (topic) => (isRetry(topic) ? link("(retries)", "topics", { topic }) : topicLink(topic)),
+        show: (topic) => (isRetry(topic) ? link(tr("(retries)"), "topics", { topic }) : topicLink(topic)),
       },
-      { title: "Queue", value: (q) => `${q.broker} / ${q.queue_id}` },
-      { title: "Member", value: holder, show: (text) => text || h("span.muted", "–"), rest: true },
-      { title: "Committed", value: (q) => q.consumer_offset, number: true },
-      { title: "In flight", value: (q) => q.in_flight, number: true },
-      { title: "Lag", value: (q) => q.lag, show: waiting, number: true },
+      { title: tr("Queue"), value: (q) => `${q.broker} / ${q.queue_id}` },
+      { title: tr("Member"), value: holder, show: (text) => text || h("span.muted", "–"), rest: true },
+      { title: tr("Committed"), value: (q) => q.consumer_offset, number: true },
+      { title: tr("In flight"), value: (q) => q.in_flight, number: true },
+      { title: tr("Lag"), value: (q) => q.lag, show: waiting, number: true },
       {
         title: "",
         value: (q) => q,
         show: (q) => [
-          action("Move", () => askReset(group, [q.topic], q)),
+          action(tr("Move"), () => askReset(group, [q.topic], q)),
           " ",
-          q.lag > 0 && action("Skip one", () => askSkip(group, q)),
+          q.lag > 0 && action(tr("Skip one"), () => askSkip(group, q)),
         ],
         fixed: true,
       },
     ],
-    { whenEmpty: "This consumer group has committed no offsets." },
+    { whenEmpty: tr("This consumer group has committed no offsets.") },
   );
   const members = new Table(
     [
-      { title: "Client", value: (m) => m.client_id },
-      { title: "Address", value: (m) => m.address, show: mono },
-      { title: "Version", value: (m) => `${m.language} ${m.release}` },
+      { title: tr("Client"), value: (m) => m.client_id },
+      { title: tr("Address"), value: (m) => m.address, show: mono },
+      { title: tr("Version"), value: (m) => `${m.language} ${m.release}` },
       {
-        title: "Subscriptions",
+        title: tr("Subscriptions"),
         value: subscriptionsOf,
         show: (all) =>
           h(
@@ -258,12 +260,12 @@ function groupDetail(group) {
         fixed: true,
       },
       {
-        title: "Queues",
+        title: tr("Queues"),
         value: (m) => state.queues.filter((q) => q.pop || q.client_id === m.client_id).length,
         number: true,
       },
     ],
-    { whenEmpty: "No member is connected." },
+    { whenEmpty: tr("No member is connected.") },
   );
   const topics = () => [...new Set(state.queues.map((q) => q.topic))];
   const settings = () =>
@@ -272,12 +274,12 @@ function groupDetail(group) {
       (error) => (error.status === 404 ? askSettings(group, NEW_GROUP) : toast(f.sentence(error.message))),
     );
   const reset = Object.assign(
-    action("Reset offsets", () => askReset(group, topics(), null)),
+    action(tr("Reset offsets"), () => askReset(group, topics(), null)),
     { hidden: true },
   );
   const charts = new Charts("groups/history", { group }, [
-    new Plot("Messages per second", { out: "out" }),
-    new Plot("Lag", { lag: "messages" }),
+    new Plot(tr("Messages per second"), { out: tr("out") }),
+    new Plot(tr("Lag"), { lag: tr("messages") }),
   ]);
   const data = h(
     "div.stack",
@@ -286,8 +288,8 @@ function groupDetail(group) {
     tiles,
     charts.bar,
     pair(...charts.plots),
-    card("Members", members.element),
-    card("Queues", queues.element),
+    card(tr("Members"), members.element),
+    card(tr("Queues"), queues.element),
   );
 
   async function refresh() {
@@ -304,20 +306,25 @@ function groupDetail(group) {
       duplicates.length > 0 &&
         notice(
           "warn",
-          `Several members have the client id ${duplicates.join(", ")}, so they consume the same queues. Give each its own instance name.`,
+          tr(
+            "Several members have the client id {0}, so they consume the same queues. Give each its own instance name.",
+            duplicates.join(", "),
+          ),
         ),
       state.subscription_mismatch &&
         notice(
           "warn",
-          "The members subscribe differently. Each queue is read by one member only, so messages that another one wants are skipped.",
+          tr(
+            "The members subscribe differently. Each queue is read by one member only, so messages that another one wants are skipped.",
+          ),
         ),
     );
     fill(
       tiles,
       state.queues.length === 0
-        ? tile("Lag", f.count(null), "no offsets are known")
+        ? tile(tr("Lag"), f.count(null), tr("no offsets are known"))
         : tile(
-            "Lag",
+            tr("Lag"),
             f.partial(state.lag, missing),
             shares(
               brokers,
@@ -330,15 +337,15 @@ function groupDetail(group) {
             ),
           ),
       tile(
-        "In flight",
+        tr("In flight"),
         f.partial(total("in_flight"), missing),
-        state.queues.some((q) => q.pop) ? "delivered, or waiting for a retry" : "delivered, not yet committed",
+        state.queues.some((q) => q.pop) ? tr("delivered, or waiting for a retry") : tr("delivered, not yet committed"),
       ),
-      tile("Committed/s", f.rate(rates.update(presence(state), total("consumer_offset"), state.now_ms))),
+      tile(tr("Committed/s"), f.rate(rates.update(presence(state), total("consumer_offset"), state.now_ms))),
       tile(
-        "Members",
+        tr("Members"),
         f.count(state.members.length),
-        state.online && `${KINDS[state.kind]}, ${state.mode.toLowerCase()}`,
+        state.online && `${KINDS[state.kind]}, ${term(state.mode.toLowerCase())}`,
       ),
     );
     members.show(state.members);
@@ -346,9 +353,9 @@ function groupDetail(group) {
     await charts.refresh(state.now_ms);
     return state;
   }
-  const changes = [reset, action("Settings", settings), action("Delete", () => askDelete(group))];
+  const changes = [reset, action(tr("Settings"), settings), action(tr("Delete"), () => askDelete(group))];
   return {
-    content: [heading(group, badges, link("Dead letters", "dead-letters", { group }), changes), data],
+    content: [heading(group, badges, link(tr("Dead letters"), "dead-letters", { group }), changes), data],
     refresh,
     leave: () => charts.leave(),
   };

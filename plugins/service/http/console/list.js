@@ -1,6 +1,7 @@
 // A page with a list that the server searches, sorts and cuts into pages.
 import { call } from "./api.js";
 import { count } from "./format.js";
+import { tr } from "./language.js";
 import { card, check, field, fill, h, heading, href, inside, Table } from "./ui.js";
 
 const PAGE_ROWS = 50;
@@ -14,13 +15,13 @@ function openByName(noun) {
     location.hash = href(location.hash.match(/[a-z-]+/)[0], { [noun]: name.value.trim() });
   };
   return card(
-    "This list is for administrators",
+    tr("This list is for administrators"),
     inside(
       h(
         "form.bar",
         { onsubmit },
-        field(`Open a ${noun === "group" ? "consumer group" : noun} by its name`, name),
-        h("button.primary", "Open"),
+        field(noun === "group" ? tr("Open a consumer group by its name") : tr("Open a topic by its name"), name),
+        h("button.primary", tr("Open")),
       ),
     ),
   );
@@ -37,7 +38,7 @@ export function listPage({
   whenEmpty,
   rows,
   system,
-  placeholder = "Search by name",
+  placeholder = tr("Search by name"),
   actions,
 }) {
   let [offset, timer, round] = [0, 0, 0];
@@ -57,8 +58,8 @@ export function listPage({
   const withSystem = h("input", { onchange: () => turnTo(0) });
   const controls = h("div.bar", system && check(system, withSystem), search);
   const range = h("span.muted");
-  const previous = h("button.end", { onclick: () => turnTo(Math.max(offset - PAGE_ROWS, 0)) }, "Previous");
-  const next = h("button", { onclick: () => turnTo(offset + PAGE_ROWS) }, "Next");
+  const previous = h("button.end", { onclick: () => turnTo(Math.max(offset - PAGE_ROWS, 0)) }, tr("Previous"));
+  const next = h("button", { onclick: () => turnTo(offset + PAGE_ROWS) }, tr("Next"));
   const pager = h("div.bar.pager", range, previous, next);
   const list = h("section.card", { hidden: true }, table.element, pager);
 
@@ -87,7 +88,7 @@ export function listPage({
     table.show(rows(response));
     pager.hidden = total <= PAGE_ROWS;
     [previous.disabled, next.disabled] = [offset === 0, offset + PAGE_ROWS >= total];
-    fill(range, `${count(offset + 1)}–${count(Math.min(offset + PAGE_ROWS, total))} of ${count(total)}`);
+    fill(range, tr("{0}–{1} of {2}", count(offset + 1), count(Math.min(offset + PAGE_ROWS, total)), count(total)));
     return response;
   }
   const page = {

@@ -10,6 +10,7 @@ import { deadLettersPage } from "./dead_letters.js";
 import { hideFindings, watchFindings } from "./findings.js";
 import { sentence } from "./format.js";
 import { groupsPage } from "./groups.js";
+import { tr, translateFrame } from "./language.js";
 import { messagesPage } from "./messages.js";
 import { mirrorPage } from "./mirror.js";
 import { overviewPage } from "./overview.js";
@@ -45,15 +46,19 @@ let timer = 0;
 
 function report(error) {
   problem.hidden = !error;
-  const text = error?.status === 403 ? `not permitted: ${error.message}` : (error?.message ?? "");
-  fill(problem, sentence(text), [0, 503].includes(error?.status) && ". Trying again; what is shown may be outdated.");
+  const text = error?.status === 403 ? tr("not permitted: {0}", error.message) : (error?.message ?? "");
+  fill(
+    problem,
+    sentence(text),
+    [0, 503].includes(error?.status) && tr(". Trying again; what is shown may be outdated."),
+  );
 }
 
 function reportMissing(missing = []) {
   fill(
     document.getElementById("missing"),
     missing.map(({ broker, error }) =>
-      notice("bad", h("b", broker), ` is missing: ${error}. Its share is not in what you see here.`),
+      notice("bad", h("b", broker), tr(" is missing: {0}. Its share is not in what you see here.", error)),
     ),
   );
 }
@@ -62,11 +67,11 @@ function administratorsOnly() {
   return card(
     null,
     empty(
-      "This page is for administrators. Other accounts can open their ",
-      link("topics", "topics"),
-      " and ",
-      link("consumer groups", "groups"),
-      " by name.",
+      tr("This page is for administrators. Other accounts can open their "),
+      link(tr("topics"), "topics"),
+      tr(" and "),
+      link(tr("consumer groups"), "groups"),
+      tr(" by name."),
     ),
   );
 }
@@ -136,12 +141,12 @@ function logIn(complaint) {
   const form = h(
     "form.stack",
     { onsubmit },
-    field("Access key", accessKey),
-    field("Secret key", secretKey),
+    field(tr("Access key"), accessKey),
+    field(tr("Secret key"), secretKey),
     complaint && notice("bad", complaint),
-    h("button.primary", "Log in"),
+    h("button.primary", tr("Log in")),
   );
-  main.replaceChildren(h("div.login", card("Log in with an account of this cluster", inside(form))));
+  main.replaceChildren(h("div.login", card(tr("Log in with an account of this cluster"), inside(form))));
   fill(document.getElementById("session"));
   accessKey.focus();
 }
@@ -150,22 +155,23 @@ async function start(typed) {
   try {
     Object.assign(session, { account: null }, await call("session"));
   } catch (error) {
-    if (error.status === 401) return logIn(typed ? "Unknown access key or wrong secret key." : null);
+    if (error.status === 401) return logIn(typed ? tr("Unknown access key or wrong secret key.") : null);
     report(error);
     clearTimeout(timer);
     timer = setTimeout(() => start(typed), REFRESH_MS);
     return;
   }
-  fill(document.getElementById("identity"), h("b", session.cluster), `through ${session.name}`);
+  fill(document.getElementById("identity"), h("b", session.cluster), tr("through {0}", session.name));
   fill(
     document.getElementById("session"),
-    h("span", session.writable ? "Writable" : "Read-only"),
-    session.account && h("button", { onclick: logOut }, `Log out ${session.account}`),
+    h("span", session.writable ? tr("Writable") : tr("Read-only")),
+    session.account && h("button", { onclick: logOut }, tr("Log out {0}", session.account)),
   );
   watchFindings();
   showPage();
 }
 
+translateFrame();
 addEventListener("hashchange", showPage);
 addEventListener("changed", () => current && refresh(current));
 start(false);

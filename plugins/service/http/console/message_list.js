@@ -1,6 +1,7 @@
 // A table of messages, and one message in full.
 import { call } from "./api.js";
 import * as f from "./format.js";
+import { tr } from "./language.js";
 import { copy, download, reporting } from "./take_away.js";
 import { check, empty, facts, fill, h, inside, link, modal, mono, notice, Table } from "./ui.js";
 
@@ -8,6 +9,7 @@ import { check, empty, facts, fill, h, inside, link, modal, mono, notice, Table 
 export const LISTED_BODY_BYTES = 2048;
 
 const shortened = (text, length) => (text.length > length ? `${text.slice(0, length)}…` : text);
+const bytesOf = (hex) => new Uint8Array(hex.length / 2).map((_, i) => Number.parseInt(hex.slice(2 * i, 2 * i + 2), 16));
 
 /** JSON indented; token by token, because parsing it would round large numbers. */
 function indented(text) {
@@ -25,43 +27,66 @@ function indented(text) {
   });
 }
 
+/** The text of a body in UTF-8, or else in GBK, which Java uses on Chinese Windows. A binary body gives undefined. */
+function textOf(m) {
+  if (m.body !== undefined || m.body_compressed) return m.body;
+  try {
+    // A body that is cut may end within a character.
+    const text = new TextDecoder("gb18030", { fatal: true }).decode(bytesOf(m.body_hex), { stream: m.body_cut });
+    return /[\0-\x08\x0e-\x1f\x7f\p{Private_Use}]/u.test(text) ? undefined : text;
+  } catch {
+    return undefined;
+  }
+}
+
 /** A list has only the beginning of a long body. */
 async function whole(m) {
   if (!m.body_cut) return m;
   const { message } = await call("messages/get", { broker: m.broker, offset_id: m.offset_id });
-  if (message.id !== m.id) throw new Error("the broker no longer has this message");
-  if (message.body_cut) throw new Error("the body is too large for the console; use tenon peek");
+  if (message.id !== m.id) throw new Error(tr("the broker no longer has this message"));
+  if (message.body_cut) throw new Error(tr("the body is too large for the console; use tenon peek"));
   return message;
 }
 
 function bodyButtons(m) {
   const save = async () => {
     const { body, body_hex: hex } = await whole(m);
-    const byte = (_, i) => Number.parseInt(hex.slice(2 * i, 2 * i + 2), 16);
-    download(`${m.id}.${body === undefined ? "bin" : "txt"}`, body ?? new Uint8Array(hex.length / 2).map(byte));
+    download(`${m.id}.${body === undefined ? "bin" : "txt"}`, body ?? bytesOf(hex));
     return "";
   };
   const toClipboard = async () => {
-    const { body, body_hex: hex } = await whole(m);
-    await copy(body ?? hex);
-    return "Copied";
+    const all = await whole(m);
+    await copy(textOf(all) ?? all.body_hex);
+    return tr("Copied");
   };
-  return [reporting(m.body === undefined ? "Copy as hex" : "Copy", toClipboard), reporting("Download", save)];
+  return [
+    reporting(textOf(m) === undefined ? tr("Copy as hex") : tr("Copy"), toClipboard),
+    reporting(tr("Download"), save),
+  ];
 }
 
 /** The beginning of a body, for one line. */
-export const bodyLine = (m, text = m.body) =>
-  m.body === undefined ? h("span.muted", "binary") : mono(text.slice(0, 300));
+export function bodyLine(m, text = m.body) {
+  if (m.body !== undefined) return mono(text.slice(0, 300));
+  const gbk = textOf(m);
+  return gbk ? [h("span.muted", "GBK "), mono(gbk.slice(0, 300))] : h("span.muted", tr("binary"));
+}
 
 export function showMessage(m) {
   const plain = m.body ?? m.body_hex.slice(0, 8192).replace(/../g, "$& ").replace(/.{48}/g, "$&\n");
-  const pretty = m.body === undefined ? plain : indented(plain);
+  const text = textOf(m);
+  const pretty = text === undefined ? plain : indented(text);
   const body = h("pre", pretty);
+  const isCut = (shown) => m.body_cut || (shown === plain && m.body_hex?.length > 8192);
+  const cut = h("span", { hidden: !isCut(pretty) }, tr("; only the beginning is shown"));
+  const show = (shown) => {
+    fill(body, shown);
+    cut.hidden = !isCut(shown);
+  };
   const asStored = check(
-    "As stored",
-    h("input", { onchange: (event) => fill(body, event.target.checked ? plain : pretty) }),
+    tr("As stored"),
+    h("input", { onchange: (event) => show(event.target.checked ? plain : pretty) }),
   );
-  const cut = m.body_cut || m.body_hex?.length > 8192;
   const { UNIQ_KEY: _, ...properties } = m.properties;
   const dialog = modal(
     "dialog.large",
@@ -72,30 +97,32 @@ export function showMessage(m) {
         h(
           "h2",
           m.due_ms
-            ? `${m.sent_to} on ${m.broker}, due ${f.time(m.due_ms)}`
-            : `${m.topic} on ${m.broker}, queue ${m.queue_id}, offset ${m.queue_offset}`,
+            ? tr("{0} on {1}, due {2}", m.sent_to, m.broker, f.time(m.due_ms))
+            : tr("{0} on {1}, queue {2}, offset {3}", m.topic, m.broker, m.queue_id, m.queue_offset),
         ),
-        h("span.end", link("Where is it now?", "trace", { key: m.offset_id })),
-        h("button", { onclick: () => dialog.close(), autofocus: true }, "Close"),
+        h("span.end", link(tr("Where is it now?"), "trace", { key: m.offset_id })),
+        h("button", { onclick: () => dialog.close(), autofocus: true }, tr("Close")),
       ),
       facts([
-        ["Message id", mono(m.id)],
-        ["Offset id", mono(m.offset_id)],
-        ["Stored", f.exactTime(m.store_ms)],
-        ["Sent", `${f.exactTime(m.born_ms)} from ${m.born_host}`],
+        [tr("Message id"), mono(m.id)],
+        [tr("Offset id"), mono(m.offset_id)],
+        [tr("Stored"), f.exactTime(m.store_ms)],
+        [tr("Sent"), tr("{0} from {1}", f.exactTime(m.born_ms), m.born_host)],
         ...((m.attempts ?? m.reconsume_times) > 0
-          ? [["Failed attempts", f.count(m.attempts ?? m.reconsume_times)]]
+          ? [[tr("Failed attempts"), f.count(m.attempts ?? m.reconsume_times)]]
           : []),
         ...Object.entries(properties).map(([name, value]) => [mono(name), mono(value)]),
       ]),
       h(
         "div.bar",
-        h("b", "Body"),
+        h("b", tr("Body")),
         h(
           "span.muted",
           f.bytes(m.body_bytes),
-          m.body_compressed ? ", compressed" : m.body === undefined && ", binary",
-          cut && "; only the beginning is shown",
+          m.body_compressed
+            ? tr(", compressed")
+            : m.body === undefined && (text ? tr(", read as GBK") : tr(", binary")),
+          cut,
         ),
         h("div.bar.end", pretty !== plain && asStored, bodyButtons(m)),
       ),
@@ -114,7 +141,7 @@ export class MessageList {
     topic,
     {
       first = [],
-      time = { title: "Stored", value: (m) => m.store_ms, show: f.exactTime },
+      time = { title: tr("Stored"), value: (m) => m.store_ms, show: f.exactTime },
       before = [],
       after = [],
       whenEmpty,
@@ -130,10 +157,10 @@ export class MessageList {
         ...first,
         time,
         ...before,
-        { title: "Tag", value: (m) => m.tag, show: (text) => shortened(text, 30) },
-        { title: "Keys", value: (m) => m.keys, show: (text) => shortened(text, 40) },
+        { title: tr("Tag"), value: (m) => m.tag, show: (text) => shortened(text, 30) },
+        { title: tr("Keys"), value: (m) => m.keys, show: (text) => shortened(text, 40) },
         {
-          title: "Body",
+          title: tr("Body"),
           value: (m) => m.match ?? m.body ?? "",
           show: (text, m) => bodyLine(m, text),
           rest: true,
@@ -164,15 +191,19 @@ export class MessageList {
       this.load(fetchPage, messages, page.cursor, searched).catch((error) =>
         this.#foot.append(inside(notice("bad", error.message))),
       );
-    this.table.whenEmpty = page.more ? "None so far; one search reads for two seconds at most." : this.whenEmpty;
+    this.table.whenEmpty = page.more ? tr("None so far; one search reads for two seconds at most.") : this.whenEmpty;
     // Those of the first page are named above it. The cursor keeps the place of each.
     const lost = cursor ? page.missing : [];
     const more = page.more || lost.length > 0;
     const foot = [
       searched > 0 &&
-        `${f.plural(searched, "message")} searched${more || page.missing.length > 0 ? " so far" : ", up to the end"}. `,
-      ...lost.map(({ broker, error }) => h("span.bad", `${broker} is missing: ${error}. `)),
-      more && h("button", { onclick: next }, "Load more"),
+        tr(
+          "{0} searched{1}. ",
+          f.plural(searched, tr("message")),
+          more || page.missing.length > 0 ? tr(" so far") : tr(", up to the end"),
+        ),
+      ...lost.map(({ broker, error }) => h("span.bad", tr("{0} is missing: {1}. ", broker, error))),
+      more && h("button", { onclick: next }, tr("Load more")),
     ];
     this.show(messages, ...(foot.some(Boolean) ? [empty(foot)] : []));
     return page;

@@ -1,17 +1,19 @@
 // Browsing, following and searching the messages of a topic.
 import { call } from "./api.js";
 import * as f from "./format.js";
+import { tr } from "./language.js";
 import { LISTED_BODY_BYTES, MessageList } from "./message_list.js";
+import { term } from "./terms.js";
 import { sendButton } from "./topics.js";
 import { badge, card, empty, field, fill, go, h, heading, inside, select } from "./ui.js";
 
 const SEARCHES = {
-  newest: "Newest",
-  live: "Follow live",
-  time: "From a time",
-  offset: "From an offset",
-  key: "By key",
-  id: "By id",
+  newest: tr("Newest"),
+  live: tr("Follow live"),
+  time: tr("From a time"),
+  offset: tr("From an offset"),
+  key: tr("By key"),
+  id: tr("By id"),
 };
 const LIVE_ROWS = 200;
 const LIVE_MS = 15 * 60_000;
@@ -42,18 +44,18 @@ export function topicInput(value) {
 function searchForm(search) {
   const [topic, names] = topicInput(search.topic);
   const by = select("by", Object.entries(SEARCHES), search.by);
-  const broker = h("input", { name: "broker", value: search.broker, placeholder: "all", size: 8 });
+  const broker = h("input", { name: "broker", value: search.broker, placeholder: tr("all"), size: 8 });
   const queue = h("input", { name: "queue", type: "number", min: 0, max: 9999, value: search.queue });
   const filter = h("input.mono", { name: "filter", value: search.filter });
   const type = select(
     "type",
     [
-      ["TAG", "Tags"],
+      ["TAG", tr("Tags")],
       ["SQL92", "SQL92"],
     ],
     search.type,
   );
-  const text = h("input", { name: "text", value: search.text, maxLength: 256, placeholder: "exact text" });
+  const text = h("input", { name: "text", value: search.text, maxLength: 256, placeholder: tr("exact text") });
   const values = {
     time: h("input", {
       type: "datetime-local",
@@ -67,12 +69,12 @@ function searchForm(search) {
   if (search.by in values && search.by !== "time") values[search.by].value = search.value;
   const valueField = h("label");
   const ofBrowsing = [
-    field("Broker", broker),
-    field("Queue", queue),
+    field(tr("Broker"), broker),
+    field(tr("Queue"), queue),
     h("div.break"),
-    field("Filter by", type),
-    h("label.wide", "Filter", filter),
-    h("label.wide", "Body contains", text),
+    field(tr("Filter by"), type),
+    h("label.wide", tr("Filter"), filter),
+    h("label.wide", tr("Body contains"), text),
   ];
 
   type.onchange = () =>
@@ -80,14 +82,14 @@ function searchForm(search) {
   by.onchange = () => {
     const input = values[by.value];
     topic.required = !isLookUp(by.value);
-    topic.placeholder = topic.required ? "" : "any";
+    topic.placeholder = topic.required ? "" : tr("any");
     queue.required = by.value === "offset";
-    queue.placeholder = queue.required ? "" : "all";
+    queue.placeholder = queue.required ? "" : tr("all");
     ofBrowsing.forEach((label) => (label.hidden = isLookUp(by.value)));
     valueField.hidden = !input;
     if (input)
       valueField.replaceChildren(
-        { time: "Time", offset: "Offset", key: "Key", id: "Message id" }[by.value],
+        { time: tr("Time"), offset: tr("Offset"), key: tr("Key"), id: tr("Message id") }[by.value],
         Object.assign(input, { name: "value", required: true }),
       );
     else valueField.replaceChildren();
@@ -112,12 +114,12 @@ function searchForm(search) {
       h(
         "form.bar",
         { onsubmit },
-        field("Topic", topic),
+        field(tr("Topic"), topic),
         names,
-        field("Search", by),
+        field(tr("Search"), by),
         valueField,
         ofBrowsing,
-        h("button.primary", "Search"),
+        h("button.primary", tr("Search")),
       ),
     ),
   );
@@ -141,12 +143,12 @@ function following(list, request) {
         [...news.messages.reverse(), ...list.messages].slice(0, LIVE_ROWS),
         h(
           "div.bar.pager",
-          page.once ? badge("stopped after 15 minutes") : badge("following", "good"),
+          page.once ? badge(tr("stopped after 15 minutes")) : badge(tr("following"), "good"),
           h(
             "span.muted",
             jumped
-              ? "Messages arrive faster than they can be shown, so some are left out."
-              : `The newest ${LIVE_ROWS} are kept.`,
+              ? tr("Messages arrive faster than they can be shown, so some are left out.")
+              : tr("The newest {0} are kept.", LIVE_ROWS),
           ),
         ),
       );
@@ -180,14 +182,14 @@ export function messagesPage(params) {
   const list = new MessageList(isLookUp(by) ? null : topic, {
     before: [
       {
-        title: "Queue",
+        title: tr("Queue"),
         value: (m) => `${m.broker} / ${m.queue_id}`,
-        show: (text, m) => (m.waits ? badge(m.waits.replace("_", " "), "info") : text),
+        show: (text, m) => (m.waits ? badge(term(m.waits), "info") : text),
       },
-      { title: "Offset", value: (m) => (m.waits ? null : m.queue_offset), number: true },
+      { title: tr("Offset"), value: (m) => (m.waits ? null : m.queue_offset), number: true },
     ],
-    after: [{ title: "Size", value: (m) => m.body_bytes, show: f.bytes, number: true }],
-    whenEmpty: by === "live" ? "Waiting for new messages." : "No such message.",
+    after: [{ title: tr("Size"), value: (m) => m.body_bytes, show: f.bytes, number: true }],
+    whenEmpty: by === "live" ? tr("Waiting for new messages.") : tr("No such message."),
   });
   const asked = isLookUp(by) ? value !== "" : topic !== "";
   const page =
@@ -195,9 +197,9 @@ export function messagesPage(params) {
       ? following(list, request)
       : { refresh: async () => asked && list.load(fetchPage), once: true };
   page.content = [
-    heading("Messages", topic !== "" && sendButton(topic)),
+    heading(tr("Messages"), topic !== "" && sendButton(topic)),
     searchForm(search),
-    asked ? list.element : card(null, empty("Name a topic, or search by key or id.")),
+    asked ? list.element : card(null, empty(tr("Name a topic, or search by key or id."))),
   ];
   return page;
 }

@@ -1,20 +1,21 @@
 // A page about the configuration of one node, which the user chooses.
 import { call } from "./api.js";
+import { tr } from "./language.js";
 import { fill, go, h, heading, notice, select } from "./ui.js";
 
-const PARTIAL = "This node runs RocketMQ, or Tenon up to 1.2.0. Only its main settings are shown, and no plug-ins.";
+const PARTIAL = tr("This node runs RocketMQ, or Tenon up to 1.2.0. Only its main settings are shown, and no plug-ins.");
 
 /** show(response) gives the content. */
 export function nodePage(page, title, params, show) {
   const [chooser, content] = [h("span"), h("div.stack")];
   const offer = ({ node, nodes }) => {
-    const labels = nodes.map(({ address, name }) => [address, `${name} at ${address}`]);
+    const labels = nodes.map(({ address, name }) => [address, tr("{0} at {1}", name, address)]);
     const choice = select(
       "node",
       labels.sort((a, b) => a[1].localeCompare(b[1])),
       params.get("node") ?? node,
     );
-    Object.assign(choice, { ariaLabel: "Broker", onchange: () => go(page, { node: choice.value }) });
+    Object.assign(choice, { ariaLabel: tr("Broker"), onchange: () => go(page, { node: choice.value }) });
     fill(chooser, choice);
   };
   async function refresh() {
@@ -28,7 +29,7 @@ export function nodePage(page, title, params, show) {
     fill(content, response.partial && notice("warn", PARTIAL), show(response));
     return response;
   }
-  const again = h("button", { onclick: () => dispatchEvent(new Event("changed")) }, "Refresh");
+  const again = h("button", { onclick: () => dispatchEvent(new Event("changed")) }, tr("Refresh"));
   return { content: [heading(title, chooser, again), content], refresh, once: true, forAdministrators: true };
 }
 
@@ -36,7 +37,7 @@ export function nodePage(page, title, params, show) {
 export const plain = (value) => (/^"[^"\\]*"$/.test(value) ? value.slice(1, -1) : value);
 
 export function keyTable(keys) {
-  const shown = (value) => (plain(value) === "" ? h("span.muted", "empty") : h("span.mono", plain(value)));
+  const shown = (value) => (plain(value) === "" ? h("span.muted", tr("empty")) : h("span.mono", plain(value)));
   const row = (key) =>
     h(
       "tr",
@@ -44,7 +45,7 @@ export function keyTable(keys) {
       h(
         "td",
         shown(key.value),
-        key.changed && plain(key.default) !== "" && h("div.muted", `default ${plain(key.default)}`),
+        key.changed && plain(key.default) !== "" && h("div.muted", tr("default {0}", plain(key.default))),
       ),
       h("td.muted", key.doc),
     );

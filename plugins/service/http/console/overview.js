@@ -2,6 +2,7 @@
 import { call, Rates } from "./api.js";
 import { Charts, millis, pair, Plot } from "./charts.js";
 import * as f from "./format.js";
+import { tr } from "./language.js";
 import { badge, card, fill, groupLink, h, heading, link, notice, shares, Table, tile } from "./ui.js";
 
 const LIVE_MS = 15 * 60_000;
@@ -76,8 +77,8 @@ function record({ now_ms: now, brokers, missing }) {
 function problemsOf({ broker, totals, rejected }) {
   const say = (tone, ...text) => notice(tone, h("b", broker), ...text);
   return [
-    !totals.tenon_broker_master && say("warn", " is shown with the figures of a replica."),
-    rejected > 0 && say("warn", ` rejects ${f.rate(rejected)} requests per second; its log says why.`),
+    !totals.tenon_broker_master && say("warn", tr(" is shown with the figures of a replica.")),
+    rejected > 0 && say("warn", tr(" rejects {0} requests per second; its log says why.", f.rate(rejected))),
   ];
 }
 
@@ -87,16 +88,16 @@ function problems({ brokers, mismatched_groups: mismatched, groups_with_duplicat
     mismatched > 0 &&
       notice(
         "warn",
-        "The members of ",
-        link(f.plural(mismatched, "consumer group"), "groups"),
-        " subscribe differently and may miss messages.",
+        tr("The members of "),
+        link(f.plural(mismatched, tr("consumer group")), "groups"),
+        tr(" subscribe differently and may miss messages."),
       ),
     duplicated > 0 &&
       notice(
         "warn",
-        "Members of ",
-        link(f.plural(duplicated, "consumer group"), "groups"),
-        " share a client id, so they consume the same queues.",
+        tr("Members of "),
+        link(f.plural(duplicated, tr("consumer group")), "groups"),
+        tr(" share a client id, so they consume the same queues."),
       ),
   ];
 }
@@ -110,11 +111,13 @@ function waitingKinds({ totals }) {
   } = totals;
   return [
     scheduled === undefined
-      ? ["scheduled or recalled", totals.rocketmq_timing_messages ?? 0, ""]
-      : ["scheduled", scheduled, "scheduled"],
-    retries === undefined ? ["delayed or to retry", levels, ""] : ["delayed", Math.max(levels - retries, 0), "delayed"],
-    ["to retry", retries ?? 0, "retry_waiting"],
-    ["uncommitted", totals.rocketmq_half_messages ?? 0, null],
+      ? [tr("scheduled or recalled"), totals.rocketmq_timing_messages ?? 0, ""]
+      : [tr("scheduled"), scheduled, "scheduled"],
+    retries === undefined
+      ? [tr("delayed or to retry"), levels, ""]
+      : [tr("delayed"), Math.max(levels - retries, 0), "delayed"],
+    [tr("to retry"), retries ?? 0, "retry_waiting"],
+    [tr("uncommitted"), totals.rocketmq_half_messages ?? 0, null],
   ];
 }
 const waitingIn = (broker) => f.sum(waitingKinds(broker), ([, n]) => n);
@@ -129,7 +132,7 @@ function waitingNote(brokers) {
       i > 0 && ", ",
       h("span.whole", state === null ? `${f.count(n)} ${words}` : link(`${f.count(n)} ${words}`, "waiting", { state })),
     ]);
-  return parts.length > 0 ? parts : "for their time or commit";
+  return parts.length > 0 ? parts : tr("for their time or commit");
 }
 
 function brokerTable() {
@@ -140,50 +143,55 @@ function brokerTable() {
     number: true,
   });
   const state = ({ totals }) => {
-    if (!totals) return badge("missing", "bad");
-    if (!totals.tenon_broker_master) return badge("no master", "bad");
-    return totals.tenon_broker_draining ? badge("draining", "warn") : badge("up", "good");
+    if (!totals) return badge(tr("missing"), "bad");
+    if (!totals.tenon_broker_master) return badge(tr("no master"), "bad");
+    return totals.tenon_broker_draining ? badge(tr("draining"), "warn") : badge(tr("up"), "good");
   };
   return new Table(
     [
       {
-        title: "Broker",
+        title: tr("Broker"),
         value: (b) => b.broker,
         show: (name, b) => [link(name, "cluster"), " ", state(b)],
         rest: true,
       },
-      figure("In/s", (b) => b.sent, f.rate),
-      figure("Out/s", (b) => b.pulled, f.rate),
-      figure("Lag", (b) => b.lag),
-      figure("Waiting", waitingIn),
-      figure("Dead letters", (b) => b.dead_letters),
-      figure("Log", (b) => b.totals.rocketmq_storage_size, f.bytes),
-      figure("Disk", (b) => b.totals.tenon_disk_used_ratio, f.percent),
-      figure("Oldest message", (b) => b.totals.rocketmq_storage_message_reserve_time / 1000 || null, f.duration),
+      figure(tr("In/s"), (b) => b.sent, f.rate),
+      figure(tr("Out/s"), (b) => b.pulled, f.rate),
+      figure(tr("Lag"), (b) => b.lag),
+      figure(tr("Waiting"), waitingIn),
+      figure(tr("Dead letters"), (b) => b.dead_letters),
+      figure(tr("Log"), (b) => b.totals.rocketmq_storage_size, f.bytes),
+      figure(tr("Disk"), (b) => b.totals.tenon_disk_used_ratio, f.percent),
+      figure(tr("Oldest message"), (b) => b.totals.rocketmq_storage_message_reserve_time / 1000 || null, f.duration),
     ],
-    { sortBy: "Broker" },
+    { sortBy: tr("Broker") },
   );
 }
 
 export function overviewPage() {
   const [alerts, tiles] = [h("div.stack"), h("div.tiles")];
   const plots = [
-    new Plot("Messages per second", { in: "in", out: "out" }),
-    new Plot("Consumer lag", { lag: "messages" }),
-    new Plot("Send latency", { send_median_ms: "median", send_p99_ms: "p99" }, millis),
-    new Plot("Commit logs on disk", { log_bytes: "size" }, f.bytes),
+    new Plot(tr("Messages per second"), { in: tr("in"), out: tr("out") }),
+    new Plot(tr("Consumer lag"), { lag: tr("messages") }),
+    new Plot(tr("Send latency"), { send_median_ms: tr("median"), send_p99_ms: "p99" }, millis),
+    new Plot(tr("Commit logs on disk"), { log_bytes: tr("size") }, f.bytes),
   ];
   const charts = new Charts("cluster/history", {}, plots, live);
   let missing = [];
   const brokers = brokerTable();
   const laggards = new Table(
     [
-      { title: "Consumer group", value: (g) => g.group, show: groupLink, rest: true },
-      { title: "By broker", value: (g) => g.brokers, show: (all) => shares(all, (b) => b.lag, missing), fixed: true },
-      { title: "Lag", value: (g) => g.lag, show: (n) => f.partial(n, missing), number: true },
-      { title: "Oldest", value: (g) => (g.lag_ms > 0 ? g.lag_ms / 1000 : null), show: f.duration, number: true },
+      { title: tr("Consumer group"), value: (g) => g.group, show: groupLink, rest: true },
+      {
+        title: tr("By broker"),
+        value: (g) => g.brokers,
+        show: (all) => shares(all, (b) => b.lag, missing),
+        fixed: true,
+      },
+      { title: tr("Lag"), value: (g) => g.lag, show: (n) => f.partial(n, missing), number: true },
+      { title: tr("Oldest"), value: (g) => (g.lag_ms > 0 ? g.lag_ms / 1000 : null), show: f.duration, number: true },
     ],
-    { whenEmpty: "No consumer group is behind." },
+    { whenEmpty: tr("No consumer group is behind.") },
   );
   const data = h(
     "div.stack",
@@ -193,7 +201,7 @@ export function overviewPage() {
     charts.bar,
     pair(plots[0], plots[1]),
     card(null, brokers.element),
-    card("Consumer groups that are furthest behind", laggards.element),
+    card(tr("Consumer groups that are furthest behind"), laggards.element),
     pair(plots[2], plots[3]),
   );
 
@@ -209,21 +217,21 @@ export function overviewPage() {
     fill(alerts, problems(state));
     fill(
       tiles,
-      tile("Messages in/s", rate(point.sent), perSecond(point.sentBytes)),
-      tile("Messages out/s", rate(point.pulled), perSecond(point.pulledBytes)),
+      tile(tr("Messages in/s"), rate(point.sent), perSecond(point.sentBytes)),
+      tile(tr("Messages out/s"), rate(point.pulled), perSecond(point.pulledBytes)),
       tile(
-        "Consumer lag",
+        tr("Consumer lag"),
         f.partial(
           total((b) => b.lag),
           missing,
         ),
-        "of all consumer groups",
+        tr("of all consumer groups"),
       ),
-      tile("Waiting", f.partial(total(waitingIn), missing), waitingNote(state.brokers)),
+      tile(tr("Waiting"), f.partial(total(waitingIn), missing), waitingNote(state.brokers)),
       tile(
-        "Dead letters",
+        tr("Dead letters"),
         f.partial(dead, missing),
-        dead > 0 ? link("show them", "dead-letters") : "pending",
+        dead > 0 ? link(tr("show them"), "dead-letters") : tr("pending"),
         dead > 0 && "warn",
       ),
     );
@@ -232,5 +240,5 @@ export function overviewPage() {
     await charts.refresh(state.now_ms);
     return state;
   }
-  return { content: [heading("Overview"), data], refresh, leave: () => charts.leave(), forAdministrators: true };
+  return { content: [heading(tr("Overview")), data], refresh, leave: () => charts.leave(), forAdministrators: true };
 }

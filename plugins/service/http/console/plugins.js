@@ -1,17 +1,18 @@
 // The plug-ins that run in a broker: what each is for, its options, and what it reports about itself.
 import * as f from "./format.js";
+import { tr } from "./language.js";
 import { keyTable, nodePage } from "./node_page.js";
 import { badge, facts, h, inside, mono, notice } from "./ui.js";
 
 const SLOTS = new Map([
-  ["storage", "storage"],
-  ["storage_wrapper", "storage wrapper"],
-  ["replication", "replication"],
-  ["interceptor", "interceptor"],
-  ["service", "service"],
-  ["feature", "feature"],
-  ["txn_check", "check-backs"],
-  ["filter", "filter"],
+  ["storage", tr("storage")],
+  ["storage_wrapper", tr("storage wrapper")],
+  ["replication", tr("replication")],
+  ["interceptor", tr("interceptor")],
+  ["service", tr("service")],
+  ["feature", tr("feature")],
+  ["txn_check", tr("check-backs")],
+  ["filter", tr("filter")],
 ]);
 const rank = ({ slot }) => (SLOTS.has(slot) ? [...SLOTS.keys()].indexOf(slot) : SLOTS.size);
 const inWords = (name) => f.sentence(name.replace(/([a-z\d])([A-Z])|[_.]/g, "$1 $2").toLowerCase());
@@ -27,8 +28,8 @@ function pluginCard(plugin) {
     h(
       "header.bar",
       h("h2", plugin.id, h("span.muted", ` ${plugin.version}`)),
-      plugin.state === "outdated" && badge("its file has changed", "warn"),
-      plugin.errors > 0 && badge(f.plural(plugin.errors, "failed call"), "warn"),
+      plugin.state === "outdated" && badge(tr("its file has changed"), "warn"),
+      plugin.errors > 0 && badge(f.plural(plugin.errors, tr("failed call")), "warn"),
       h("span.end", badge(SLOTS.get(plugin.slot) ?? plugin.slot)),
     ),
     inside(
@@ -39,8 +40,9 @@ function pluginCard(plugin) {
         set.length > 0 && keyTable(set),
         h(
           "div",
-          others.length > 0 && folded(`${f.plural(others.length, "option")} at the default`, keyTable(others)),
-          folded("File and status", facts([["File", mono(plugin.file || "built in")], ...status])),
+          others.length > 0 &&
+            folded(tr("{0} at the default", f.plural(others.length, tr("option"))), keyTable(others)),
+          folded(tr("File and status"), facts([[tr("File"), mono(plugin.file || tr("built in"))], ...status])),
         ),
       ),
     ),
@@ -48,4 +50,6 @@ function pluginCard(plugin) {
 }
 
 export const pluginsPage = (params) =>
-  nodePage("plugins", "Plug-ins", params, ({ plugins }) => plugins.sort((a, b) => rank(a) - rank(b)).map(pluginCard));
+  nodePage("plugins", tr("Plug-ins"), params, ({ plugins }) =>
+    plugins.sort((a, b) => rank(a) - rank(b)).map(pluginCard),
+  );

@@ -1,35 +1,36 @@
 // The strategies and settings with which a broker runs.
+import { tr } from "./language.js";
 import { keyTable, nodePage, plain } from "./node_page.js";
 import { check, empty, fill, h, link, tile } from "./ui.js";
 
-const FLUSH = { sync: "a send waits for the disk", async: "a power cut loses the last sends" };
+const FLUSH = { sync: tr("a send waits for the disk"), async: tr("a power cut loses the last sends") };
 
 function strategyTiles({ flush, tls, settings, plugins, partial }) {
-  const flushTile = tile("Flush", flush ?? "–", FLUSH[flush] ?? "not told");
+  const flushTile = tile(tr("Flush"), flush ?? "–", FLUSH[flush] ?? tr("not told"));
   if (partial) return flushTile;
   const inSlot = (slot) => plugins.filter((plugin) => plugin.slot === slot).map((plugin) => plugin.id);
   const setting = (name) => plain(settings.find(({ key }) => key === name).value);
   const [[storage], [replication]] = [inSlot("storage"), inSlot("replication")];
   const lastWord = (id) => id.split(".").at(-1);
   return [
-    tile("Replication", replication ? lastWord(replication) : "none", replication ?? "a lone broker"),
+    tile(tr("Replication"), replication ? lastWord(replication) : tr("none"), replication ?? tr("a lone broker")),
     flushTile,
-    tile("Storage", lastWord(storage), storage),
-    tile("Retention", `${setting("retention.file_reserved_hours")} h`, "of the commit log"),
-    tile("TLS", tls, "on the ports for clients"),
+    tile(tr("Storage"), lastWord(storage), storage),
+    tile(tr("Retention"), tr("{0} h", setting("retention.file_reserved_hours")), tr("of the commit log")),
+    tile("TLS", tls, tr("on the ports for clients")),
   ];
 }
 
 function settingsCard({ node, settings, partial }) {
   const rows = h("div.scroll");
-  const search = h("input", { type: "search", placeholder: "Search all settings", ariaLabel: "Search" });
+  const search = h("input", { type: "search", placeholder: tr("Search all settings"), ariaLabel: tr("Search") });
   const all = h("input", { name: "all", checked: Boolean(partial) });
   const show = () => {
     const text = search.value.trim().toLowerCase();
     const wanted = settings.filter((s) =>
       text === "" ? all.checked || s.changed : `${s.key} ${s.doc ?? ""}`.toLowerCase().includes(text),
     );
-    fill(rows, wanted.length > 0 ? keyTable(wanted) : empty("No such setting."));
+    fill(rows, wanted.length > 0 ? keyTable(wanted) : empty(tr("No such setting.")));
   };
   search.oninput = all.onchange = show;
   show();
@@ -37,13 +38,13 @@ function settingsCard({ node, settings, partial }) {
     "section.card",
     h(
       "header.bar",
-      h("h2", "In force"),
-      !partial && link("Options of the plug-ins", "plugins", { node }),
-      h("div.bar.end", !partial && check("With defaults", all), search),
+      h("h2", tr("In force")),
+      !partial && link(tr("Options of the plug-ins"), "plugins", { node }),
+      h("div.bar.end", !partial && check(tr("With defaults"), all), search),
     ),
     rows,
   );
 }
 
 export const settingsPage = (params) =>
-  nodePage("settings", "Settings", params, (node) => [h("div.tiles", strategyTiles(node)), settingsCard(node)]);
+  nodePage("settings", tr("Settings"), params, (node) => [h("div.tiles", strategyTiles(node)), settingsCard(node)]);

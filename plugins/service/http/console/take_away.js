@@ -1,4 +1,5 @@
 // Saving and copying what the console shows.
+import { tr } from "./language.js";
 import { h } from "./ui.js";
 
 const KEEP_URL_MS = 60_000;
@@ -19,7 +20,7 @@ export async function copy(text) {
   document.addEventListener("copy", put);
   const copied = document.execCommand("copy");
   document.removeEventListener("copy", put);
-  if (!copied) throw new Error("the browser does not allow it");
+  if (!copied) throw new Error(tr("the browser does not allow it"));
 }
 
 /** A button that runs `act` and says beside itself how that has ended. */
@@ -29,7 +30,7 @@ export function reporting(label, act) {
   const onclick = () =>
     act().then(
       (text) => say("good", text),
-      (error) => say("bad", `Failed: ${error.message}`),
+      (error) => say("bad", tr("Failed: {0}", error.message)),
     );
   return [outcome, h("button", { onclick }, label)];
 }

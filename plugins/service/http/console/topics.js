@@ -3,9 +3,11 @@ import { call, presence, Rates } from "./api.js";
 import { action, askChange, askForm } from "./change.js";
 import { Charts, pair, Plot } from "./charts.js";
 import * as f from "./format.js";
+import { tr } from "./language.js";
 import { listPage } from "./list.js";
 import { liteTopics } from "./lite_topics.js";
 import { retentionCard } from "./retention.js";
+import { term } from "./terms.js";
 import {
   badge,
   card,
@@ -27,16 +29,16 @@ import {
 } from "./ui.js";
 
 const PERMISSIONS = [6, 4, 2, 0].map((perm) => [String(perm), f.permission(perm)]);
-const TYPES = ["normal", "fifo", "delay", "transaction", "priority", "lite", "mixed"].map((type) => [type]);
+const TYPES = ["normal", "fifo", "delay", "transaction", "priority", "lite", "mixed"].map((type) => [type, term(type)]);
 const isTyped = (type) => type !== "" && type !== "unspecified";
 
 export function sendButton(topic) {
-  return action("Send a test message", () => {
+  return action(tr("Send a test message"), () => {
     const [tag, keys] = [h("input", { name: "tag" }), h("input", { name: "keys" })];
     const body = h("textarea.mono", { name: "body", rows: 6, required: true, autofocus: true });
     const fields = [
-      field("Body", body),
-      h("div.row", field("Tag (optional)", tag), field("Keys, separated by blanks (optional)", keys)),
+      field(tr("Body"), body),
+      h("div.row", field(tr("Tag (optional)"), tag), field(tr("Keys, separated by blanks (optional)"), keys)),
     ];
     async function submit() {
       const sent = await call("messages/send", {
@@ -45,9 +47,15 @@ export function sendButton(topic) {
         keys: keys.value.trim(),
         body: body.value,
       });
-      return `Stored on ${sent.broker} in queue ${sent.queue_id} at offset ${sent.queue_offset}${sent.warnings.map((w) => `, but ${w}`)}.`;
+      return tr(
+        "Stored on {0} in queue {1} at offset {2}{3}.",
+        sent.broker,
+        sent.queue_id,
+        sent.queue_offset,
+        sent.warnings.map((w) => tr(", but {0}", w)),
+      );
     }
-    askForm({ title: `Send to ${topic}`, fields, label: "Send", submit });
+    askForm({ title: tr("Send to {0}", topic), fields, label: tr("Send"), submit });
   });
 }
 
@@ -63,28 +71,28 @@ function askSettings(topic, now) {
     value: now?.write_queues ?? 8,
   });
   const permission = select("permission", PERMISSIONS, String((now?.permission ?? 6) & 6));
-  const type = select("type", [...(isTyped(now?.type ?? "") ? [] : [["", "not set"]]), ...TYPES], now?.type);
-  const retention = h("input", { name: "retention", placeholder: now ? "unchanged" : "broker" });
-  const size = h("input", { name: "retention_size", placeholder: now ? "unchanged" : "none" });
+  const type = select("type", [...(isTyped(now?.type ?? "") ? [] : [["", tr("not set")]]), ...TYPES], now?.type);
+  const retention = h("input", { name: "retention", placeholder: now ? tr("unchanged") : "broker" });
+  const size = h("input", { name: "retention_size", placeholder: now ? tr("unchanged") : "none" });
   const compact = h("input", { name: "compact" });
   const first = new Map([queues, permission, type].map((input) => [input, input.value]));
   const changed = (input, convert) => (now && first.get(input) === input.value ? undefined : convert(input.value));
   const named = () => topic ?? name.value.trim();
   askChange({
-    title: topic ? `Settings of ${topic}` : "Create a topic",
+    title: topic ? tr("Settings of {0}", topic) : tr("Create a topic"),
     fields: [
-      !topic && field("Name", name),
+      !topic && field(tr("Name"), name),
       h(
         "div.row",
-        field("Queues on each broker", queues),
-        field("Permission", permission),
-        field("Message type", type),
+        field(tr("Queues on each broker"), queues),
+        field(tr("Permission"), permission),
+        field(tr("Message type"), type),
       ),
-      field("Retention: 30m, 12h, 400d, or broker", retention),
-      field("Size in the archive: 50GiB, or none", size),
-      check("Compact a new topic: keep the last message of each key", compact),
+      field(tr("Retention: 30m, 12h, 400d, or broker"), retention),
+      field(tr("Size in the archive: 50GiB, or none"), size),
+      check(tr("Compact a new topic: keep the last message of each key"), compact),
     ],
-    label: topic ? "Change" : "Create",
+    label: topic ? tr("Change") : tr("Create"),
     name: "topics/set",
     args: () => ({
       topic: named(),
@@ -95,7 +103,7 @@ function askSettings(topic, now) {
       retention_size: size.value.trim() || undefined,
       compact: compact.checked || undefined,
     }),
-    done: () => `Topic ${named()} is ${topic ? "changed" : "created"}.`,
+    done: () => (topic ? tr("Topic {0} is changed.", named()) : tr("Topic {0} is created.", named())),
     after: () => go("topics", { topic: named() }),
   });
 }
@@ -104,11 +112,12 @@ function askSettings(topic, now) {
 function drainingNotice(topic, { broker, read_queues: readable, write_queues: queues }) {
   const close = () =>
     askChange({
-      title: `Close the drained queues of ${topic}`,
-      label: "Close them",
+      title: tr("Close the drained queues of {0}", topic),
+      label: tr("Close them"),
       name: "topics/set",
       args: () => ({ topic, broker, queues }),
-      done: (_, { warnings }) => (warnings.length > 0 ? "No queue is closed." : "The drained queues are closed."),
+      done: (_, { warnings }) =>
+        warnings.length > 0 ? tr("No queue is closed.") : tr("The drained queues are closed."),
     });
   return notice(
     "warn",
@@ -117,9 +126,12 @@ function drainingNotice(topic, { broker, read_queues: readable, write_queues: qu
       h(
         "span",
         h("b", broker),
-        ` is draining ${f.plural(readable - queues, "queue")}: no new messages, but consumer groups still read what is there.`,
+        tr(
+          " is draining {0}: no new messages, but consumer groups still read what is there.",
+          f.plural(readable - queues, tr("queue")),
+        ),
       ),
-      h("span.end", action("Close if drained", close)),
+      h("span.end", action(tr("Close if drained"), close)),
     ),
   );
 }
@@ -131,27 +143,31 @@ function topicList() {
   const title = (name, t) => [
     topicLink(name),
     " ",
-    isTyped(t.type) && t.type !== "normal" && badge(t.type),
+    isTyped(t.type) && t.type !== "normal" && badge(term(t.type)),
     " ",
     (t.permission & 6) !== 6 && badge(f.permission(t.permission), "warn"),
   ];
   return listPage({
-    title: "Topics",
+    title: tr("Topics"),
     noun: "topic",
     name: "topics/list",
-    system: "System, retry and dead-letter topics",
-    actions: action("Create a topic", () => askSettings(null, null)),
+    system: tr("System, retry and dead-letter topics"),
+    actions: action(tr("Create a topic"), () => askSettings(null, null)),
     columns: [
-      { title: "Topic", sort: "name", value: (t) => t.topic, show: title, rest: true },
-      { title: "Messages by broker", value: (t) => t.brokers, show: (all) => shares(all, (b) => b.messages, missing) },
-      { title: "Queues", sort: "queues", value: (t) => t.queues, show: partial, number: true },
-      { title: "Messages", sort: "messages", value: (t) => t.messages, show: partial, number: true },
-      { title: "In/s", value: (t) => t.inRate, show: f.rate, number: true },
-      { title: "Out/s", value: (t) => t.outRate, show: f.rate, number: true },
-      { title: "Lag", sort: "lag", value: (t) => t.lag, show: partial, number: true },
+      { title: tr("Topic"), sort: "name", value: (t) => t.topic, show: title, rest: true },
+      {
+        title: tr("Messages by broker"),
+        value: (t) => t.brokers,
+        show: (all) => shares(all, (b) => b.messages, missing),
+      },
+      { title: tr("Queues"), sort: "queues", value: (t) => t.queues, show: partial, number: true },
+      { title: tr("Messages"), sort: "messages", value: (t) => t.messages, show: partial, number: true },
+      { title: tr("In/s"), value: (t) => t.inRate, show: f.rate, number: true },
+      { title: tr("Out/s"), value: (t) => t.outRate, show: f.rate, number: true },
+      { title: tr("Lag"), sort: "lag", value: (t) => t.lag, show: partial, number: true },
     ],
-    sortBy: "Topic",
-    whenEmpty: "No topics to show.",
+    sortBy: tr("Topic"),
+    whenEmpty: tr("No topics to show."),
     rows(response) {
       ({ missing } = response);
       const rate = (t, key) => rates.update(`${key} ${presence(response)} ${t.topic}`, t[key], response.now_ms);
@@ -167,38 +183,38 @@ function topicDetail(topic) {
   const isDraining = (q) => q.queue_id >= state.brokers.find((b) => b.broker === q.broker)?.write_queues;
   const queues = new Table(
     [
-      { title: "Broker", value: (q) => q.broker },
+      { title: tr("Broker"), value: (q) => q.broker },
       {
-        title: "Queue",
+        title: tr("Queue"),
         value: (q) => q.queue_id,
         show: (queue, q) => [
-          link(`Queue ${queue}`, "messages", { topic, broker: q.broker, queue }),
-          isDraining(q) && [" ", badge("draining", "warn")],
+          link(tr("Queue {0}", queue), "messages", { topic, broker: q.broker, queue }),
+          isDraining(q) && [" ", badge(tr("draining"), "warn")],
         ],
       },
-      { title: "Messages", value: (q) => q.max_offset - q.min_offset, number: true },
-      { title: "First offset", value: (q) => q.min_offset, number: true },
-      { title: "Next offset", value: (q) => q.max_offset, number: true },
-      { title: "In/s", value: (q) => q.rate, show: f.rate, number: true },
-      { title: "Last message", value: (q) => q.last_store_ms, show: f.time, number: true },
+      { title: tr("Messages"), value: (q) => q.max_offset - q.min_offset, number: true },
+      { title: tr("First offset"), value: (q) => q.min_offset, number: true },
+      { title: tr("Next offset"), value: (q) => q.max_offset, number: true },
+      { title: tr("In/s"), value: (q) => q.rate, show: f.rate, number: true },
+      { title: tr("Last message"), value: (q) => q.last_store_ms, show: f.time, number: true },
     ],
-    { whenEmpty: "This topic has no queues." },
+    { whenEmpty: tr("This topic has no queues.") },
   );
   const groups = new Table(
     [
-      { title: "Consumer group", value: (g) => g.group, show: groupLink, rest: true },
+      { title: tr("Consumer group"), value: (g) => g.group, show: groupLink, rest: true },
       {
-        title: "Lag",
+        title: tr("Lag"),
         value: (g) => g.lag,
-        show: (n) => (n === null ? "not permitted" : f.partial(n, state.missing)),
+        show: (n) => (n === null ? tr("not permitted") : f.partial(n, state.missing)),
         number: true,
       },
     ],
-    { whenEmpty: "No consumer group reads it.", sortBy: "Lag" },
+    { whenEmpty: tr("No consumer group reads it."), sortBy: tr("Lag") },
   );
   const charts = new Charts("topics/history", { topic }, [
-    new Plot("Messages per second", { in: "in", out: "out" }),
-    new Plot("Consumer lag", { lag: "messages" }),
+    new Plot(tr("Messages per second"), { in: tr("in"), out: tr("out") }),
+    new Plot(tr("Consumer lag"), { lag: tr("messages") }),
   ]);
   const retention = retentionCard();
   const lites = liteTopics(topic);
@@ -208,27 +224,27 @@ function topicDetail(topic) {
     alerts,
     tiles,
     !topic.startsWith("%") && [charts.bar, pair(...charts.plots)],
-    card("Consumer groups", groups.element, more),
+    card(tr("Consumer groups"), groups.element, more),
     lites.element,
-    card("Queues", queues.element),
+    card(tr("Queues"), queues.element),
     retention.element,
   );
   const remove = () =>
     askChange({
-      title: `Delete the topic ${topic}`,
-      label: "Delete",
+      title: tr("Delete the topic {0}", topic),
+      label: tr("Delete"),
       danger: true,
       name: "topics/delete",
       args: () => ({ topic }),
-      done: () => `Topic ${topic} is deleted.`,
+      done: () => tr("Topic {0} is deleted.", topic),
       after: () => go("topics", {}),
     });
   const changes = h(
     "div.bar",
     { hidden: true },
     sendButton(topic),
-    action("Settings", () => askSettings(topic, state.brokers[0])),
-    action("Delete", remove),
+    action(tr("Settings"), () => askSettings(topic, state.brokers[0])),
+    action(tr("Delete"), remove),
   );
 
   async function refresh() {
@@ -245,12 +261,12 @@ function topicDetail(topic) {
     fill(
       tiles,
       tile(
-        "Messages",
+        tr("Messages"),
         f.partial(held(state.queues), missing),
         shares(brokers, (b) => held(state.queues.filter((q) => q.broker === b.broker)), missing),
       ),
       tile(
-        "Messages in/s",
+        tr("Messages in/s"),
         f.rate(
           rates.update(
             presence(state),
@@ -258,33 +274,33 @@ function topicDetail(topic) {
             now,
           ),
         ),
-        last > 0 && `last one ${f.duration(Math.max(now - last, 0) / 1000)} ago`,
+        last > 0 && tr("last one {0} ago", f.duration(Math.max(now - last, 0) / 1000)),
       ),
       tile(
-        "Queues",
+        tr("Queues"),
         f.partial(state.queues.length, missing),
         shares(brokers, (b) => b.read_queues, missing),
       ),
       tile(
-        "Permission",
+        tr("Permission"),
         distinct((b) => f.permission(b.permission)),
         distinct(
           (b) =>
-            (isTyped(b.type) ? `${b.type} messages` : "any type of message") +
-            (b.keeps_batches ? ", batches as one record" : ""),
+            (isTyped(b.type) ? tr("{0} messages", term(b.type)) : tr("any type of message")) +
+            (b.keeps_batches ? tr(", batches as one record") : ""),
         ),
       ),
     );
     queues.show(
       state.queues.map((q) => ({ ...q, rate: rates.update(`${q.broker}/${q.queue_id}`, q.max_offset, now) })),
     );
-    groups.whenEmpty = state.group_count === null ? "Not permitted." : "No consumer group reads it.";
+    groups.whenEmpty = state.group_count === null ? tr("Not permitted.") : tr("No consumer group reads it.");
     retention.show(state.retention);
     groups.show(state.groups);
     fill(
       more,
       state.group_count > state.groups.length &&
-        empty(`The first ${state.groups.length} of ${f.count(state.group_count)} by name.`),
+        empty(tr("The first {0} of {1} by name.", state.groups.length, f.count(state.group_count))),
     );
     if (charts.bar.isConnected) await charts.refresh(now);
     await lites.refresh(state);
@@ -294,8 +310,8 @@ function topicDetail(topic) {
     content: [
       heading(
         topic,
-        link("Browse messages", "messages", { topic }),
-        link("Waiting messages", "waiting", { topic }),
+        link(tr("Browse messages"), "messages", { topic }),
+        link(tr("Waiting messages"), "waiting", { topic }),
         changes,
       ),
       data,

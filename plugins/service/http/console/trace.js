@@ -1,8 +1,10 @@
 // Where is my message? What has happened to it, and how far each group is.
 import { call } from "./api.js";
 import * as f from "./format.js";
+import { tr } from "./language.js";
 import { bodyLine, showMessage } from "./message_list.js";
 import { topicInput } from "./messages.js";
+import { term } from "./terms.js";
 import {
   badge,
   card,
@@ -28,10 +30,10 @@ const TONES = {
   bad: ["dead", "rolled_back", "given_up", "undeliverable"],
 };
 const toneOf = (state) => Object.keys(TONES).find((tone) => TONES[tone].includes(state)) ?? "muted";
-const stateBadge = ({ state }) => badge(state.replace("_", " "), toneOf(state));
+const stateBadge = ({ state }) => badge(term(state), toneOf(state));
 const told = (status) =>
   f.sentence(status.text) +
-  (status.until_ms ? `, until ${f.time(status.until_ms).replace(" ", "\u00a0").replaceAll("-", "\u2011")}` : "");
+  (status.until_ms ? tr(", until {0}", f.time(status.until_ms).replace(" ", "\u00a0").replaceAll("-", "\u2011")) : "");
 
 function eventItem(event) {
   return h(
@@ -41,14 +43,14 @@ function eventItem(event) {
       event.group && [groupLink(event.group), ": "],
       event.group ? told(event).replace(/^./, (c) => c.toLowerCase()) : told(event),
     ),
-    h("div.muted", `${f.exactTime(event.time_ms)} on ${event.broker}`),
+    h("div.muted", tr("{0} on {1}", f.exactTime(event.time_ms), event.broker)),
   );
 }
 
 function groupItem(view) {
   const { group, state, failures } = view;
   const failed =
-    failures > 0 && !["dead", "discarded"].includes(state) && h("span.muted", f.plural(failures, "failed attempt"));
+    failures > 0 && !["dead", "discarded"].includes(state) && h("span.muted", f.plural(failures, tr("failed attempt")));
   return h(
     "li",
     h(
@@ -56,7 +58,7 @@ function groupItem(view) {
       groupLink(group),
       stateBadge(view),
       failed,
-      state === "dead" && h("span.small", link("resend or discard", "dead-letters", { group })),
+      state === "dead" && h("span.small", link(tr("resend or discard"), "dead-letters", { group })),
     ),
     h("div.muted", told(view)),
   );
@@ -69,7 +71,8 @@ function timelineCard(timeline) {
   const content =
     (message.tag !== "" || message.body_bytes > 0) &&
     h("div.content-line", message.tag && badge(message.tag.slice(0, 80), "info"), " ", bodyLine(message));
-  const unseen = timeline.state === "stored" ? "No consumer group reads this topic." : "No consumer group can see it.";
+  const unseen =
+    timeline.state === "stored" ? tr("No consumer group reads this topic.") : tr("No consumer group can see it.");
   return h(
     "section.card",
     h(
@@ -78,7 +81,7 @@ function timelineCard(timeline) {
       stateBadge(timeline),
       mono(message.id),
       message.keys && h("span.muted", message.keys.slice(0, 80)),
-      h("button.end", { onclick: () => showMessage(message) }, "Show the message"),
+      h("button.end", { onclick: () => showMessage(message) }, tr("Show the message")),
       timeline.state === "scheduled" && recallButton(message),
       timeline.state === "delayed" && h("span.muted.small", NO_RECALL),
     ),
@@ -86,10 +89,10 @@ function timelineCard(timeline) {
       content,
       h(
         "div.story",
-        h("div", h("h3", "What has happened"), h("ol", events.map(eventItem), outcome)),
+        h("div", h("h3", tr("What has happened")), h("ol", events.map(eventItem), outcome)),
         h(
           "div",
-          h("h3", "Consumer groups"),
+          h("h3", tr("Consumer groups")),
           h(
             "ul",
             groups.map(groupItem),
@@ -97,7 +100,10 @@ function timelineCard(timeline) {
             leftOut > 0 &&
               h(
                 "li.muted",
-                `${f.plural(leftOut, "consumer group")} left out: too many, or not permitted. Name one above.`,
+                tr(
+                  "{0} left out: too many, or not permitted. Name one above.",
+                  f.plural(leftOut, tr("consumer group")),
+                ),
               ),
           ),
         ),
@@ -112,11 +118,11 @@ export function tracePage(params) {
     name: "key",
     value: asked.key,
     required: true,
-    placeholder: "order-17, or the id that the send returned",
+    placeholder: tr("order-17, or the id that the send returned"),
   });
   const [topic, names] = topicInput(asked.topic);
-  const group = h("input", { name: "group", value: asked.group, placeholder: "all", size: 14 });
-  topic.placeholder = "any";
+  const group = h("input", { name: "group", value: asked.group, placeholder: tr("all"), size: 14 });
+  topic.placeholder = tr("any");
   const onsubmit = (event) => {
     event.preventDefault();
     go("trace", { key: key.value.trim(), topic: topic.value.trim(), group: group.value.trim() });
@@ -124,11 +130,11 @@ export function tracePage(params) {
   const form = h(
     "form.bar",
     { onsubmit },
-    h("label.wide", "Key or message id", key),
-    field("Topic", topic),
+    h("label.wide", tr("Key or message id"), key),
+    field(tr("Topic"), topic),
     names,
-    field("Consumer group", group),
-    h("button.primary", "Find"),
+    field(tr("Consumer group"), group),
+    h("button.primary", tr("Find")),
   );
   const results = h("div.stack");
 
@@ -142,14 +148,16 @@ export function tracePage(params) {
       trace.timelines.length === 0 &&
         card(
           null,
-          empty("No message with this key or id is found. It may never have been stored, or retention has deleted it."),
+          empty(
+            tr("No message with this key or id is found. It may never have been stored, or retention has deleted it."),
+          ),
         ),
-      trace.more && empty("There are older messages with this key."),
+      trace.more && empty(tr("There are older messages with this key.")),
     );
     return trace;
   }
   return {
-    content: [heading("Where is my message?"), card(null, inside(form)), results],
+    content: [heading(tr("Where is my message?")), card(null, inside(form)), results],
     refresh,
     once: asked.key === "",
   };

@@ -1,5 +1,6 @@
 // What pages are made of. Strings only ever become text nodes: nothing here parses HTML.
 import { count, visible } from "./format.js";
+import { tr } from "./language.js";
 
 const ROWS_PER_STEP = 200;
 
@@ -107,7 +108,10 @@ export class Table {
       this.#foot,
       rows.length === 0 && empty(this.whenEmpty),
       rows.length > this.#limit &&
-        empty(`${count(this.#limit)} of ${count(rows.length)} `, h("button", { onclick: more }, "Show more")),
+        empty(
+          tr("{0} of {1} ", count(this.#limit), count(rows.length)),
+          h("button", { onclick: more }, tr("Show more")),
+        ),
     );
     return this.element;
   }

@@ -2,6 +2,8 @@
 import { call } from "./api.js";
 import { action, askChange } from "./change.js";
 import * as f from "./format.js";
+import { tr } from "./language.js";
+import { term } from "./terms.js";
 import {
   badge,
   card,
@@ -36,9 +38,9 @@ function merged(brokers, rowsOf) {
   return [...rows.values()].map((row) => ({ ...row, only: row.at.length < brokers.length ? row.at.join(", ") : "" }));
 }
 const brokersColumn = {
-  title: "Brokers",
+  title: tr("Brokers"),
   value: (row) => row.only,
-  show: (only) => (only ? badge(`only ${only}`, "warn") : h("span.muted", "all")),
+  show: (only) => (only ? badge(tr("only {0}", only), "warn") : h("span.muted", tr("all"))),
 };
 
 function askUser(now) {
@@ -47,22 +49,22 @@ function askUser(now) {
   const type = select(
     "type",
     [
-      ["Normal", "Normal: has the rights that it is given"],
-      ["Super", "Super: may do anything"],
+      ["Normal", tr("Normal: has the rights that it is given")],
+      ["Super", tr("Super: may do anything")],
     ],
     now?.userType,
   );
   const enabled = h("input", { name: "enabled", checked: now?.userStatus !== "disable" });
   const named = () => now?.username ?? name.value.trim();
   askChange({
-    title: now ? `Change the user ${now.username}` : "Create a user",
+    title: now ? tr("Change the user {0}", now.username) : tr("Create a user"),
     fields: [
-      !now && field("Name (access key)", name),
-      field(`Password (secret key)${now ? "; empty keeps it" : ""}`, password),
-      field("Type", type),
-      check("Enabled", enabled),
+      !now && field(tr("Name (access key)"), name),
+      field(tr("Password (secret key){0}", now ? tr("; empty keeps it") : ""), password),
+      field(tr("Type"), type),
+      check(tr("Enabled"), enabled),
     ],
-    label: now ? "Change" : "Create",
+    label: now ? tr("Change") : tr("Create"),
     name: "users/set",
     args: () => ({
       user: named(),
@@ -70,7 +72,7 @@ function askUser(now) {
       type: type.value === now?.userType ? undefined : type.value,
       enabled: enabled.checked,
     }),
-    done: () => `User ${named()} is ${now ? "changed" : "created"}.`,
+    done: () => (now ? tr("User {0} is changed.", named()) : tr("User {0} is created.", named())),
     after: () => !now && go("users", { user: named() }),
   });
 }
@@ -78,43 +80,43 @@ function askUser(now) {
 function userList() {
   const remove = ({ username: user }) =>
     askChange({
-      title: `Delete the user ${user}`,
-      label: "Delete",
+      title: tr("Delete the user {0}", user),
+      label: tr("Delete"),
       danger: true,
       name: "users/delete",
       args: () => ({ user }),
-      done: () => `User ${user} is deleted.`,
+      done: () => tr("User {0} is deleted.", user),
     });
   const table = new Table(
     [
-      { title: "User", value: (u) => u.username, show: (user) => link(user, "users", { user }), rest: true },
-      { title: "Type", value: (u) => u.userType.toLowerCase() + (u.limited ? ", limited" : "") },
+      { title: tr("User"), value: (u) => u.username, show: (user) => link(user, "users", { user }), rest: true },
+      { title: tr("Type"), value: (u) => term(u.userType.toLowerCase()) + (u.limited ? tr(", limited") : "") },
       {
-        title: "State",
+        title: tr("State"),
         value: (u) => u.userStatus,
-        show: (status) => (status === "disable" ? badge("disabled", "bad") : badge("enabled", "good")),
+        show: (status) => (status === "disable" ? badge(tr("disabled"), "bad") : badge(tr("enabled"), "good")),
       },
       brokersColumn,
       {
         title: "",
         value: (u) => u,
-        show: (u) => [action("Change", () => askUser(u)), " ", action("Delete", () => remove(u))],
+        show: (u) => [action(tr("Change"), () => askUser(u)), " ", action(tr("Delete"), () => remove(u))],
         fixed: true,
       },
     ],
-    { whenEmpty: "No users to show.", sortBy: "User" },
+    { whenEmpty: tr("No users to show."), sortBy: tr("User") },
   );
   const search = h("input", {
     type: "search",
-    placeholder: "Search by name",
-    ariaLabel: "Search by name",
+    placeholder: tr("Search by name"),
+    ariaLabel: tr("Search by name"),
     oninput: () => dispatchEvent(new Event("changed")),
   });
   const controls = h(
     "div.bar",
     { hidden: true },
     search,
-    action("Create a user", () => askUser(null)),
+    action(tr("Create a user"), () => askUser(null)),
   );
   const list = h("section.card", { hidden: true }, table.element);
 
@@ -132,26 +134,29 @@ function userList() {
     if (wanted === search.value.trim()) table.show(merged(response.brokers, (b) => b.users ?? []));
     return response;
   }
-  const page = { content: [heading("Users", controls), list], refresh, forAdministrators: true };
+  const page = { content: [heading(tr("Users"), controls), list], refresh, forAdministrators: true };
   return page;
 }
 
 function askRight(user) {
   const resource = h("input.mono", { name: "resource", required: true, placeholder: RESOURCE_HINT });
-  const decision = select("decision", [["Allow"], ["Deny"]]);
+  const decision = select("decision", [
+    ["Allow", tr("Allow")],
+    ["Deny", tr("Deny")],
+  ]);
   const boxes = ACTIONS.map((name) => h("input", { name, checked: name === "Sub" }));
-  const from = h("input.mono", { name: "from", placeholder: "anywhere, or 10.0.0.0/8" });
+  const from = h("input.mono", { name: "from", placeholder: tr("anywhere, or 10.0.0.0/8") });
   askChange({
-    title: `Give ${user} a right, or deny one`,
+    title: tr("Give {0} a right, or deny one", user),
     fields: [
-      field("Resource", resource),
+      field(tr("Resource"), resource),
       h(
         "div.links.choices",
         boxes.map((box) => check(box.name, box)),
       ),
-      h("div.row", field("Decision", decision), field("From", from)),
+      h("div.row", field(tr("Decision"), decision), field(tr("From"), from)),
     ],
-    label: "Save",
+    label: tr("Save"),
     name: "users/grant",
     args: () => ({
       user,
@@ -160,7 +165,7 @@ function askRight(user) {
       deny: decision.value === "Deny",
       from: from.value.split(/[\s,]+/).filter(Boolean),
     }),
-    done: () => `The rights of ${user} are changed.`,
+    done: () => tr("The rights of {0} are changed.", user),
   });
 }
 
@@ -173,7 +178,7 @@ function explainCard(user) {
   const answer = h("div.stack");
   const verdict = ({ broker, decision }) => [
     broker,
-    [decision.allowed ? badge("allowed", "good") : badge("denied", "bad"), " ", decision.reason],
+    [decision.allowed ? badge(tr("allowed"), "good") : badge(tr("denied"), "bad"), " ", decision.reason],
   ];
   const onsubmit = (event) => {
     event.preventDefault();
@@ -183,16 +188,16 @@ function explainCard(user) {
     );
   };
   return card(
-    "What would be decided?",
+    tr("What would be decided?"),
     inside(
       h(
         "div.stack",
         h(
           "form.bar",
           { onsubmit },
-          field("Action", asked),
-          h("label.wide", "Resource", resource),
-          h("button", "Check"),
+          field(tr("Action"), asked),
+          h("label.wide", tr("Resource"), resource),
+          h("button", tr("Check")),
         ),
         answer,
       ),
@@ -203,31 +208,34 @@ function explainCard(user) {
 function userDetail(user) {
   const revoke = (entry) =>
     askChange({
-      title: `Remove an entry of ${user}`,
-      label: "Remove",
+      title: tr("Remove an entry of {0}", user),
+      label: tr("Remove"),
       danger: true,
       name: "users/revoke",
       args: () => ({ user, resource: entry.resource, default: entry.policy === "Default" }),
-      done: () => `The rights of ${user} are changed.`,
+      done: () => tr("The rights of {0} are changed.", user),
     });
   const table = new Table(
     [
       {
-        title: "Resource",
+        title: tr("Resource"),
         value: (e) => e.resource,
-        show: (resource, e) => [mono(resource), " ", e.policy === "Default" && badge("default")],
+        show: (resource, e) => [mono(resource), " ", e.policy === "Default" && badge(tr("default"))],
       },
       {
-        title: "Decision",
+        title: tr("Decision"),
         value: (e) => e.decision,
-        show: (decision) => badge(decision.toLowerCase(), decision === "Allow" ? "good" : "bad"),
+        show: (decision) => badge(term(decision.toLowerCase()), decision === "Allow" ? "good" : "bad"),
       },
-      { title: "Actions", value: (e) => e.actions.join(", "), rest: true },
-      { title: "From", value: (e) => (e.sourceIps?.length ? e.sourceIps.join(", ") || "nowhere" : "anywhere") },
+      { title: tr("Actions"), value: (e) => e.actions.join(", "), rest: true },
+      {
+        title: tr("From"),
+        value: (e) => (e.sourceIps?.length ? e.sourceIps.join(", ") || tr("nowhere") : tr("anywhere")),
+      },
       brokersColumn,
-      { title: "", value: (e) => e, show: (e) => action("Remove", () => revoke(e)), fixed: true },
+      { title: "", value: (e) => e, show: (e) => action(tr("Remove"), () => revoke(e)), fixed: true },
     ],
-    { whenEmpty: "No entries. A normal user may do nothing without one, a super user anything." },
+    { whenEmpty: tr("No entries. A normal user may do nothing without one, a super user anything.") },
   );
 
   async function refresh() {
@@ -243,9 +251,9 @@ function userDetail(user) {
     content: [
       heading(
         user,
-        action("Add a right", () => askRight(user)),
+        action(tr("Add a right"), () => askRight(user)),
       ),
-      card("Rights", table.element),
+      card(tr("Rights"), table.element),
       explainCard(user),
     ],
     refresh,

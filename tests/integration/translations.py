@@ -1,0 +1,56 @@
+"""Holds what is translated into Chinese to its English original."""
+
+import re
+import unittest
+
+from tests.integration.doc_links import ROOT
+
+CONSOLE = ROOT / "plugins/service/http/console"
+STRING = r'"((?:[^"\\\n]|\\.)*)"'
+MARKED = re.compile(rf"\btr\(\s*{STRING}")
+COMMENT = re.compile(r"/\*\*.*?\*/|(?:^| )// [^\n]*", re.DOTALL | re.MULTILINE)
+# A single word in lower case cannot be told from an identifier, so it is not noticed.
+PROSE = re.compile(r"^[A-Z][a-z]+(?:$|[ .])|[a-z]{2},? [a-z]{2}|\0 [a-z]{3}")
+# Commands and the names in protocols are the same in every language.
+VERBATIM = re.compile(
+    r"tenon .*|Basic \0|Enter|Pub|Sub|Create|Update|Delete|Get|List|All|Allow|Deny|Normal|Super|Default"
+)
+
+
+def unmarked(script: str) -> list[str]:
+    """The literals that look like text for people, and do not go through tr()."""
+    code = MARKED.sub("", script)
+    templates = re.findall(r"`([^`\n]*)`", re.sub(r"\$\{[^{}]*\}", "\0", code))
+    return [
+        text for text in re.findall(STRING, code) + templates if PROSE.search(text) and not VERBATIM.fullmatch(text)
+    ]
+
+
+class Console(unittest.TestCase):
+    maxDiff = None
+
+    def setUp(self) -> None:
+        self.scripts = {file.name: COMMENT.sub("", file.read_text("utf-8")) for file in CONSOLE.glob("*.js")}
+        self.pairs = re.findall(rf"\[\s*{STRING},\s*{STRING}", self.scripts.pop("zh.js"))
+
+    def test_each_text_has_one_translation_and_each_translation_is_used(self) -> None:
+        menu = re.findall(r'<a href="#/[\w-]+">([^<]+)', (CONSOLE / "index.html").read_text("utf-8"))
+        used = {*menu, *MARKED.findall("".join(self.scripts.values()))}
+        self.assertCountEqual(used, [english for english, _ in self.pairs])
+
+    def test_a_translation_keeps_the_values_and_figures(self) -> None:
+        for pair in self.pairs:
+            english, chinese = (re.findall(r"\{\d\}|\d+", text) for text in pair)
+            self.assertCountEqual(english, chinese, pair)
+
+    def test_no_text_bypasses_the_translation(self) -> None:
+        self.assertEqual(unmarked('h("p", "Stop", tr("Go on"), `${n} left`)'), ["Stop", "\0 left"])
+        self.assertEqual([(name, text) for name, script in self.scripts.items() for text in unmarked(script)], [])
+
+    def test_only_literals_are_translated_so_that_no_data_is(self) -> None:
+        others = [name for name, script in self.scripts.items() if re.search(r'\btr\(\s*[^\s"]', script)]
+        self.assertEqual(others, ["language.js"])
+
+
+if __name__ == "__main__":
+    unittest.main()
