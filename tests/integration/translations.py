@@ -2,8 +2,9 @@
 
 import re
 import unittest
+from pathlib import Path
 
-from tests.integration.doc_links import ROOT
+from tests.integration.doc_links import FENCE, LINK, ROOT, SPAN
 
 CONSOLE = ROOT / "plugins/service/http/console"
 STRING = r'"((?:[^"\\\n]|\\.)*)"'
@@ -15,6 +16,34 @@ PROSE = re.compile(r"^[A-Z][a-z]+(?:$|[ .])|[a-z]{2},? [a-z]{2}|\0 [a-z]{3}")
 VERBATIM = re.compile(
     r"tenon .*|Basic \0|Enter|Pub|Sub|Create|Update|Delete|Get|List|All|Allow|Deny|Normal|Super|Default"
 )
+
+ORIGINALS = {
+    ROOT / "docs/zh" / Path(name).name: ROOT / name
+    for name in ("README.md", "docs/walkthrough.md", "docs/migrating.md")
+}
+MARK = "> 本页由 AI 模型翻译"
+WITHOUT_COUNTERPART = (MARK, "简体中文", "<!--")
+FIGURE = re.compile(r"\d+(?:[.,]\d+)*(?: (?:[KMGT]?i?B|[µm]s|GHz)\b)?")
+
+
+def code_blocks(page: Path) -> list[str]:
+    """The comments of shell commands are left out, since they are translated."""
+    blocks = FENCE.findall(page.read_text("utf-8"))
+    return [re.sub(r" +# .*", "", block) if block.startswith("```sh") else block for block in blocks]
+
+
+def passages(page: Path) -> list[str]:
+    """The headings, paragraphs, items of lists and cells of tables."""
+    lines = FENCE.sub("", page.read_text("utf-8")).splitlines()
+    return [cell for line in lines if line and not line.startswith(WITHOUT_COUNTERPART) for cell in line.split(" | ")]
+
+
+def facts(page: Path, passage: str) -> list[str]:
+    """The code, figures and links of a passage. A link to a translation counts as one to its original."""
+    prose = SPAN.sub("", passage)
+    targets = [(page.parent / link).resolve() for link in LINK.findall(prose)]
+    links = [str(ORIGINALS.get(target, target)) for target in targets]
+    return SPAN.findall(passage) + FIGURE.findall(LINK.sub("", prose)) + links
 
 
 def unmarked(script: str) -> list[str]:
@@ -50,6 +79,24 @@ class Console(unittest.TestCase):
     def test_only_literals_are_translated_so_that_no_data_is(self) -> None:
         others = [name for name, script in self.scripts.items() if re.search(r'\btr\(\s*[^\s"]', script)]
         self.assertEqual(others, ["language.js"])
+
+
+class Manual(unittest.TestCase):
+    maxDiff = None
+
+    def test_each_page_has_an_original_and_says_that_a_model_translated_it(self) -> None:
+        self.assertCountEqual(ROOT.glob("docs/zh/*.md"), ORIGINALS)
+        self.assertEqual([page for page in ORIGINALS if MARK not in page.read_text("utf-8")], [])
+
+    def test_the_code_blocks_are_the_same(self) -> None:
+        for page, original in ORIGINALS.items():
+            self.assertEqual(code_blocks(original), code_blocks(page), page)
+
+    def test_each_passage_has_the_same_code_figures_and_links(self) -> None:
+        for page, original in ORIGINALS.items():
+            with self.subTest(page.name):
+                for english, chinese in zip(passages(original), passages(page), strict=True):
+                    self.assertCountEqual(facts(original, english), facts(page, chinese), f"\n{english}\n{chinese}")
 
 
 if __name__ == "__main__":
