@@ -12,7 +12,7 @@ from tests import harness
 from tests.harness import case, free_port, remoting, topic_fields, wait_for
 from tests.harness.pair import Pair, succeeds
 from tests.harness.pop_client import Consumer, put_group
-from tests.harness.web import Web, commit, done, fail, give_up, join
+from tests.harness.web import UPDATE_GROUP, Web, commit, done, fail, give_up, join
 
 RECORD = Path(__file__).resolve().parents[2] / "data" / "reports.txt"  # RECORD_REPORTS=1 writes it
 FEATURE = "tenon.feature.reports"
@@ -142,6 +142,7 @@ class Site:
                 )
             )
         done(second.pull("Orders", 0, 0, 3, group="Push"))
+        done(c.call(UPDATE_GROUP, body=json.dumps({"groupName": "Idle", "retryQueueNums": 0}).encode()))
         for group, topic, offset in (
             ("Push", "Orders", 2),
             ("Push", "Batches", 1),

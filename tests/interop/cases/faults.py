@@ -1,5 +1,4 @@
 """Faults and bad input: kills, floods of connections, garbage, peers that do not read, start-up problems."""
-
 import hashlib
 import os
 import random
@@ -47,11 +46,7 @@ class KillProducer(threading.Thread):
             while len(flying) < self.window and not self.stopping:
                 ident = f"{self.prefix}-{self.sent}"
                 self.sent += 1
-                opaque = c.start(
-                    remoting.SEND,
-                    c.send_header(self.topic, self.sent % QUEUES, {"ident": ident, "KEYS": ident}),
-                    b"x" * random.randrange(1, 900),
-                )
+                opaque = c.start(remoting.SEND, c.send_header(self.topic, self.sent % QUEUES, {"ident": ident, "KEYS": ident}), b"x" * random.randrange(1, 900))
                 flying[opaque] = ident
             a = c.read()
             ident = flying.pop(a.opaque)
@@ -71,10 +66,7 @@ def sigkill(ctx):
     topics = [unique("Kill_") for _ in range(2)]
     for t in topics:
         create_topic(cluster, t)
-    consumers = {
-        n: ctx.client(n, "consume", cluster.namesrv, group=unique("KillGroup_"), topic=topics, timeout=600)
-        for n in ("go", "java-4.9.8")
-    }
+    consumers = {n: ctx.client(n, "consume", cluster.namesrv, group=unique("KillGroup_"), topic=topics, timeout=600) for n in ("go", "java-4.9.8")}
     for r in consumers.values():
         r.started()
     producers = [KillProducer(cluster, t, f"p{i}") for i, t in enumerate(topics + topics[:1])]
@@ -102,18 +94,14 @@ def sigkill(ctx):
                 found = c.read_queue(t, q)
                 records[t] += found
                 if [r.offset for r in found] != list(range(len(found))):
-                    bad.append(
-                        f"offsets of {t} queue {q} are not 0, 1, 2 …: {[(i, r.offset) for i, r in enumerate(found) if i != r.offset][:3]}"
-                    )
+                    bad.append(f"offsets of {t} queue {q} are not 0, 1, 2 …: {[(i, r.offset) for i, r in enumerate(found) if i != r.offset][:3]}")
                 for r in found:
                     if (t, r.props["ident"]) in stored:
                         bad.append(f"{r.props['ident']} stored twice")
                     stored[t, r.props["ident"]] = q, r.offset
         lost = [(k, w) for k, w in acknowledged.items() if stored.get(k) != w]
         if lost:
-            bad.append(
-                f"{len(lost)} of {len(acknowledged)} acknowledged are not where they were acknowledged, e.g. {[(k, w, stored.get(k)) for k, w in lost[:3]]}"
-            )
+            bad.append(f"{len(lost)} of {len(acknowledged)} acknowledged are not where they were acknowledged, e.g. {[(k, w, stored.get(k)) for k, w in lost[:3]]}")
         for t in topics:  # the index has a thread of its own and goes by the log
             last = max((where[1], i) for (topic, i), where in stored.items() if topic == t)[1]
             clusters.wait_for("the key index", lambda t=t, i=last: c.query(t, i)[0] == 0)
@@ -131,14 +119,11 @@ def sigkill(ctx):
             missing.clear()
             missing.update(set(stored) - {(l["topic"], l["props"]["ident"]) for l in run.received()})
             return not missing
-
         try:
             r.until("every message", complete, 2 * clusters.PATIENCE)
             ctx.sub(n + "-goes-on", [])
         except AssertionError as e:
-            ctx.sub(
-                n + "-goes-on", [f"{len(missing)} of {len(stored)} never received, e.g. {sorted(missing)[:3]}", str(e)]
-            )
+            ctx.sub(n + "-goes-on", [f"{len(missing)} of {len(stored)} never received, e.g. {sorted(missing)[:3]}", str(e)])
     return f"seed {seed}, {len(acknowledged)} acknowledged, {len(stored)} stored, restart at most {max(starts):.2f} s"
 
 
@@ -147,32 +132,19 @@ class Bystander(threading.Thread):
 
     def __init__(self, cluster):
         super().__init__(daemon=True)
-        self.cluster, self.topic, self.calls, self.slowest, self.error, self.stopping = (
-            cluster,
-            unique("Bystander_"),
-            0,
-            0.0,
-            None,
-            False,
-        )
+        self.cluster, self.topic, self.calls, self.slowest, self.error, self.stopping = cluster, unique("Bystander_"), 0, 0.0, None, False
         create_topic(cluster, self.topic)
         self.start()
 
     def run(self):
         try:
-            with (
-                remoting.Client(self.cluster.broker, timeout=15) as c,
-                remoting.Client(self.cluster.namesrv, timeout=15) as ns,
-            ):
+            with remoting.Client(self.cluster.broker, timeout=15) as c, remoting.Client(self.cluster.namesrv, timeout=15) as ns:
                 while not self.stopping:
                     t0 = time.monotonic()
                     a = c.send(self.topic, b"bystander %d" % self.calls, self.calls % QUEUES)
                     assert a.code == 0, (a.code, a.remark)
                     b = c.pull(self.topic, self.calls % QUEUES, int(a.ext["queueOffset"]), suspend_ms=10000)
-                    assert b.code == 0 and remoting.records(b.body)[0].body == b"bystander %d" % self.calls, (
-                        b.code,
-                        b.remark,
-                    )
+                    assert b.code == 0 and remoting.records(b.body)[0].body == b"bystander %d" % self.calls, (b.code, b.remark)
                     assert ns.route(self.topic), "route"
                     self.slowest = max(self.slowest, time.monotonic() - t0)
                     self.calls += 1
@@ -251,8 +223,7 @@ def garbage_frames():
         "unknown serialisation": struct.pack(">iI", 4 + len(header), (9 << 24) | len(header)) + header,
         "invalid JSON": struct.pack(">iI", 4 + 12, 12) + b'{"code":11,,' + b"x" * 16,
         "JSON that is no object": struct.pack(">iI", 4 + 2, 2) + b"[]" + b"x" * 16,
-        "binary header with a map beyond its end": struct.pack(">iI", 4 + len(bad_map), (1 << 24) | len(bad_map))
-        + bad_map,
+        "binary header with a map beyond its end": struct.pack(">iI", 4 + len(bad_map), (1 << 24) | len(bad_map)) + bad_map,
         "binary header too short": struct.pack(">iI", 4 + 5, (1 << 24) | 5) + b"\0\1\0\0\0" + b"x" * 16,
         "noise": b"\xff" + noise,
         "HTTP": b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n" + b" " * 64,
@@ -337,19 +308,8 @@ def stops_reading(ctx):
         s.setblocking(False)
         sockets.append(s)
     end = time.monotonic() + 5
-    pull = {
-        "consumerGroup": "TOOLS_CONSUMER",
-        "topic": topic,
-        "queueId": 0,
-        "queueOffset": 0,
-        "maxMsgNums": 1,
-        "sysFlag": 4,
-        "commitOffset": 0,
-        "suspendTimeoutMillis": 0,
-        "subscription": "*",
-        "subVersion": 0,
-        "expressionType": "TAG",
-    }
+    pull = {"consumerGroup": "TOOLS_CONSUMER", "topic": topic, "queueId": 0, "queueOffset": 0, "maxMsgNums": 1, "sysFlag": 4, "commitOffset": 0, "suspendTimeoutMillis": 0,
+            "subscription": "*", "subVersion": 0, "expressionType": "TAG"}
     one = remoting.frame(remoting.PULL, pull)
     open_sockets = set(sockets)
     while time.monotonic() < end and asked < 20000:
@@ -375,19 +335,8 @@ def stops_reading(ctx):
 def requests_like(topic):
     """Requests that a client gets wrong: name → (code, ext, body)."""
     header = remoting.Client.send_header
-    pull = {
-        "consumerGroup": "LikeGroup",
-        "topic": topic,
-        "queueId": 0,
-        "queueOffset": 0,
-        "maxMsgNums": 32,
-        "sysFlag": 4,
-        "commitOffset": 0,
-        "suspendTimeoutMillis": 0,
-        "subscription": "*",
-        "subVersion": 0,
-        "expressionType": "TAG",
-    }
+    pull = {"consumerGroup": "LikeGroup", "topic": topic, "queueId": 0, "queueOffset": 0, "maxMsgNums": 32, "sysFlag": 4, "commitOffset": 0, "suspendTimeoutMillis": 0,
+            "subscription": "*", "subVersion": 0, "expressionType": "TAG"}
     send, where = remoting.SEND, {"topic": topic, "queueId": 0}
     out = {
         "send to an illegal topic": (send, header("bad topic!"), b"x"),
@@ -407,23 +356,8 @@ def requests_like(topic):
         "send with 32 768 bytes of properties": (send, header(topic, 0, {"p": "v" * 32766}), b"x"),
         "send without a topic": (send, {k: v for k, v in header(topic).items() if k != "b"}, b"x"),
         "send with a queue id that is no number": (send, dict(header(topic), e="five"), b"x"),
-        "send with code 10": (
-            10,
-            {
-                "producerGroup": "g",
-                "topic": topic,
-                "defaultTopic": "TBW102",
-                "defaultTopicQueueNums": 4,
-                "queueId": 1,
-                "sysFlag": 0,
-                "bornTimestamp": 1,
-                "flag": 0,
-                "properties": "",
-                "reconsumeTimes": 0,
-                "unitMode": "false",
-            },
-            b"x",
-        ),
+        "send with code 10": (10, {"producerGroup": "g", "topic": topic, "defaultTopic": "TBW102", "defaultTopicQueueNums": 4, "queueId": 1, "sysFlag": 0, "bornTimestamp": 1, "flag": 0,
+                                   "properties": "", "reconsumeTimes": 0, "unitMode": "false"}, b"x"),
         "batch that is cut": (remoting.SEND_BATCH, header(topic, 0, batch=True), b"\0\0\0\x40abc"),
         "pull of an unknown topic": (remoting.PULL, dict(pull, topic="NoSuchTopic"), b""),
         "pull of queue 99": (remoting.PULL, dict(pull, queueId=99), b""),
@@ -439,57 +373,22 @@ def requests_like(topic):
         "maximum offset of an unknown topic": (remoting.MAX_OFFSET, {"topic": "NoSuchTopic", "queueId": 0}, b""),
         "minimum offset of queue 99": (remoting.MIN_OFFSET, {"topic": topic, "queueId": 99}, b""),
         "maximum offset without a queue": (remoting.MAX_OFFSET, {"topic": topic}, b""),
-        "search by time in an unknown topic": (
-            remoting.SEARCH_OFFSET,
-            {"topic": "NoSuchTopic", "queueId": 0, "timestamp": 1},
-            b"",
-        ),
+        "search by time in an unknown topic": (remoting.SEARCH_OFFSET, {"topic": "NoSuchTopic", "queueId": 0, "timestamp": 1}, b""),
         "search by time before everything": (remoting.SEARCH_OFFSET, dict(where, queueId=2, timestamp=1), b""),
         "search by time after everything": (remoting.SEARCH_OFFSET, dict(where, queueId=2, timestamp=1 << 50), b""),
         "earliest time of an unknown topic": (remoting.EARLIEST_TIME, {"topic": "NoSuchTopic", "queueId": 0}, b""),
         "view beyond the end": (remoting.VIEW, {"offset": 1 << 40}, b""),
         "view at -1": (remoting.VIEW, {"offset": -1}, b""),
-        "query of an unknown key": (
-            remoting.QUERY,
-            {
-                "topic": topic,
-                "key": "no such key",
-                "maxNum": 32,
-                "beginTimestamp": 0,
-                "endTimestamp": 1 << 60,
-                "_UNIQUE_KEY_QUERY": "false",
-            },
-            b"",
-        ),
+        "query of an unknown key": (remoting.QUERY, {"topic": topic, "key": "no such key", "maxNum": 32, "beginTimestamp": 0, "endTimestamp": 1 << 60, "_UNIQUE_KEY_QUERY": "false"}, b""),
         "offset of an unknown group": (remoting.QUERY_OFFSET, dict(where, consumerGroup="NoSuchGroup"), b""),
-        "offset of an unknown group on a queue with messages": (
-            remoting.QUERY_OFFSET,
-            dict(where, queueId=2, consumerGroup="NoSuchGroup"),
-            b"",
-        ),
-        "offset update of an unknown group": (
-            remoting.UPDATE_OFFSET,
-            dict(where, consumerGroup="LikeOffsets", commitOffset=7),
-            b"",
-        ),
+        "offset of an unknown group on a queue with messages": (remoting.QUERY_OFFSET, dict(where, queueId=2, consumerGroup="NoSuchGroup"), b""),
+        "offset update of an unknown group": (remoting.UPDATE_OFFSET, dict(where, consumerGroup="LikeOffsets", commitOffset=7), b""),
         "heartbeat that is no JSON": (remoting.HEARTBEAT, {}, b"no json"),
         "members of an unknown group": (38, {"consumerGroup": "NoSuchGroup"}, b""),
         "unregister an unknown client": (35, {"clientID": "nobody", "consumerGroup": "NoSuchGroup"}, b""),
         "unknown code": (29998, {}, b""),
-        "create an illegal topic": (
-            remoting.UPDATE_TOPIC,
-            {
-                "topic": "bad topic!",
-                "defaultTopic": "TBW102",
-                "readQueueNums": 4,
-                "writeQueueNums": 4,
-                "perm": 6,
-                "topicFilterType": "SINGLE_TAG",
-                "topicSysFlag": 0,
-                "order": "false",
-            },
-            b"",
-        ),
+        "create an illegal topic": (remoting.UPDATE_TOPIC, {"topic": "bad topic!", "defaultTopic": "TBW102", "readQueueNums": 4, "writeQueueNums": 4, "perm": 6,
+                                                             "topicFilterType": "SINGLE_TAG", "topicSysFlag": 0, "order": "false"}, b""),
     }
     name_server = {
         "route of an unknown topic": (remoting.ROUTE, {"topic": "NoSuchTopic"}, b""),
@@ -539,9 +438,7 @@ def errors_like_java(ctx):
         if set(a[2]) - {"errorCause"} != set(b[2]) | of_version_5:
             bad.append(f"fields {sorted(a[2])}, Java's {sorted(b[2])}")
         elif a[0] == 0 or "nextBeginOffset" in a[2]:
-            bad += [
-                f"field {k} is {a[2][k]}, Java's {v}" for k, v in b[2].items() if k not in changing and a[2][k] != v
-            ]
+            bad += [f"field {k} is {a[2][k]}, Java's {v}" for k, v in b[2].items() if k not in changing and a[2][k] != v]
         ctx.sub(name, bad)
     return f"{len(results)} requests compared"
 
@@ -561,24 +458,13 @@ def tree(folder):
 
 def refused(cluster, *words, user=None, seconds=60):
     """Starting must fail soon, with a text that contains every word. Returns the text."""
-
     def become():
         os.setgroups([])
         os.setgid(user)
         os.setuid(user)
-
     t0 = time.monotonic()
-    done = subprocess.run(
-        cluster.argv(),
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        errors="replace",
-        timeout=seconds,
-        preexec_fn=become if user else None,
-        cwd="/",
-    )
+    done = subprocess.run(cluster.argv(), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", timeout=seconds,
+                          preexec_fn=become if user else None, cwd="/")
     assert done.returncode not in (0, -6, -11), f"exit {done.returncode}: {done.stdout[-500:]}"
     for w in words:
         assert re.search(w, done.stdout, re.I), f"no {w!r} in: {done.stdout[-800:]}"
@@ -665,7 +551,6 @@ def store_damaged(ctx):
         os.remove(path)
         os.mkdir(path)
         return path
-
     for damage in (foreign, short, is_folder):
         store = os.path.join(ctx.temp(damage.__name__), "store")
         clusters.copy_store(written.store, store)
@@ -674,9 +559,7 @@ def store_damaged(ctx):
         try:
             refused(clusters.Tenon(ctx.temp("c"), store=store), re.escape(os.path.basename(path)))
             after = tree(store)
-            changed = [p for p in before if after.get(p) != before[p]] + [
-                p for p in after if p not in before and not p.endswith("/lock")
-            ]
+            changed = [p for p in before if after.get(p) != before[p]] + [p for p in after if p not in before and not p.endswith("/lock")]
             ctx.sub(damage.__name__, [f"changed on disk: {changed}"] if changed else [])
         except AssertionError as e:
             ctx.sub(damage.__name__, [str(e)])
