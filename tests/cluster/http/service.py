@@ -183,6 +183,8 @@ def no_false_lag(ctx):
         join(c, "a", "Deleted", "Orders")
         join(c, "a", "Broadcasts", "Orders")
         assert web.scrape().all("rocketmq_consumer_lag_messages", topic="Orders") == [9, 9, 9]
+        commit(c, "NotHereYet", "Orders", 0, 0)
+        assert "NotHereYet" in lagging()
 
 
 @case("metrics-pair")

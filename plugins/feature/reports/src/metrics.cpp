@@ -7,7 +7,6 @@
 
 #include <algorithm>
 #include <unordered_map>
-#include <unordered_set>
 
 namespace tenon::reports {
 namespace {
@@ -245,6 +244,12 @@ void write_lag(const Inspector& s,
             labels);
 }
 
+/// A new broker group gives offset 0 to the consumer groups of the others, before they exist here.
+bool is_expected(const Inspector& s, std::string_view group, std::string_view topic) {
+  return std::ranges::all_of(s.offsets(group, topic),
+                             [](const auto& queue) { return queue.second == 0; });
+}
+
 void write_members(std::string_view group, const std::vector<Client>& clients, MetricWriter& out) {
   std::map<std::string_view, std::size_t> by_language;
   for (const Client& client : clients) {
@@ -296,24 +301,25 @@ void write_metrics(const Inspector& s, bool queues, const tenon_metric_sink* sin
   for (auto& [topic, bytes] : s.totals("TOPIC_PUT_SIZE")) {
     bytes_in.emplace(std::move(topic), bytes);
   }
-  // The offsets of a consumer group that was deleted, or that now broadcasts, stay but never move.
-  std::unordered_set<std::string> committing;
+  std::unordered_map<std::string, bool> broadcasts;
   s.for_each_group([&](std::string_view group, std::string_view) {
     const std::vector<Client> clients = s.consumers(group);
     if (!clients.empty()) {
       write_members(group, clients, out);
     }
-    if (clients.empty() || !clients.front().has(TENON_CLIENT_BROADCASTS)) {
-      committing.emplace(group);
-    }
+    broadcasts.emplace(group, !clients.empty() && clients.front().has(TENON_CLIENT_BROADCASTS));
   });
   for (const Topic& topic : topics) {
     std::vector<QueueState> states = queue_states(s, topic);
     write_topic(s, topic, states, bytes_in[topic.name], out);
     for (const std::string& group : s.names(TENON_NAMES_COMMITTED_GROUPS, topic.name)) {
+      // The offsets of a consumer group that was deleted, or that now broadcasts, never move again.
+      const auto known = broadcasts.find(group);
+      const bool commits = known != broadcasts.end()
+                               ? !known->second
+                               : is_system_group(group) || is_expected(s, group, topic.name);
       // As in the statistics of tools: a running consumer group owes nothing to a topic it has left.
-      if ((committing.contains(group) || is_system_group(group)) &&
-          !s.has_left(group, topic.name)) {
+      if (commits && !s.has_left(group, topic.name)) {
         write_lag(s, topic, states, group, queues, out);
       }
     }

@@ -144,7 +144,8 @@ ops::Cluster Cluster::with_absent(const ops::Cluster& present,
     if (is_chosen(broker.name)) {
       clusters.insert(broker.cluster);
     }
-    for (const auto& [id, address] : broker.addresses) {
+    if (!broker.addresses.empty()) {  // The master is enough, so a hung replica delays no command.
+      const auto& [id, address] = *std::ranges::min_element(broker.addresses);
       nodes.push_back({broker.cluster, broker.name, id, address});
     }
   }
