@@ -277,7 +277,12 @@ def clocks_and_name_server(ctx):
             switch(jump)
             group.fill(40, 100)
             switch(jump, False)
-    assert details(group[group.leader()])["term"] == term
+
+    def hand_overs():
+        """A leader that has time to notice its wrong clock hands over on purpose."""
+        return sum(node.output().count("is fitter to lead than this one: its clock") for node in group.nodes.values())
+
+    assert details(group[group.leader()])["term"] <= term + hand_overs()
     group[group.leader()].kill()
     group.fill(10)
     group.verify()
