@@ -257,12 +257,14 @@ def denied_topic(ctx):
             ok(admin.send(topic, topic.encode(), 0, {DISPATCH: "%LMQ%a"}))
         seen = []
 
-        def both_are_dead():
-            seen.extend(texts(remoting.records(c.call(POP, fields).body)))
-            return admin.offset(remoting.MAX_OFFSET, "%DLQ%G", 0) == 2
+        def dead_after_a_pop(client):
+            seen.extend(texts(remoting.records(client.call(POP, fields).body)))
+            return admin.offset(remoting.MAX_OFFSET, "%DLQ%G", 0)
 
-        wait_for("two dead letters", both_are_dead)
-        assert seen == ["Other"]
+        wait_for("a dead letter", lambda: dead_after_a_pop(c) == 1)
+        assert [dead_after_a_pop(c) for _ in range(3)] == [1] * 3 and seen == ["Other"]
+        wait_for("an account that may read it uses up its attempt", lambda: dead_after_a_pop(admin) == 2)
+        assert seen == ["Other", "Orders"]
         ok(c.pull("%DLQ%G", 0, 0, 1, group="G"))
         guarded.refused(c.pull("%DLQ%G", 0, 1, group="G"), "Topic:Orders is denied")
 

@@ -31,6 +31,8 @@ def compacted_gaps(ctx):
     fails(copy.tool("mirror", "promote"), "tombstone")
     copy.mirror("restart", "T")
     copy.mirror("promote")
+    with copy.master.client() as c:  # Until then it cannot tell whether the offsets before have messages.
+        wait_for("the archive has seen the new queue", lambda: "catalog" not in (c.pull("T", 0, 0).remark or ""))
     assert copy.texts("T") == ["busier"]
 
 
