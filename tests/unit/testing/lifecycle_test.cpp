@@ -72,6 +72,8 @@ TEST_SUITE("sdk/lifecycle") {
     for (int i = 0; i < 8; ++i) {  // what is made once for all
       one_life(rig.broker, i);
     }
+    // After a second, the broker opens a lasting connection to ask for the other broker groups.
+    std::this_thread::sleep_for(std::chrono::seconds(3));
     const auto threads = entries("/proc/self/task");
     const auto descriptors = entries("/proc/self/fd");
     const std::size_t memory = ::mallinfo2().uordblks;
