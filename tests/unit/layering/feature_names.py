@@ -7,7 +7,7 @@ from tests.unit.layering.kernel_size import KERNEL, TOKEN
 
 TIMES = "TIMER_DELAY_SEC TIMER_DELAY_MS TIMER_DELIVER_MS TIMER_OUT_MS"
 ALLOWED = [  # file, names, reason
-    ("log.cpp", "SCHEDULE_TOPIC_XXXX", "store format: its queue entries carry the delivery time"),
+    ("log.cpp pull_engine.cpp", "SCHEDULE_TOPIC_XXXX", "store format: its queue entries carry the delivery time"),
     ("topics.cpp topics.h", "SCHEDULE_TOPIC_XXXX", "store format: it is in every topics.json"),
     ("send_header.cpp", "DELAY", "store format: a dead letter has DELAY=-1"),
     (
@@ -21,6 +21,12 @@ ALLOWED = [  # file, names, reason
         "nobody may forge their records while the feature is left out",
     ),
     ("deletions.cpp", "rmq_sys_wheel_timer", "its queue is kept while the feature is left out"),
+    (
+        "stranded_messages.cpp",
+        "SCHEDULE_TOPIC_XXXX rmq_sys_wheel_timer RMQ_SYS_TRANS_HALF_TOPIC",
+        "their waiting messages are reported while the feature is left out",
+    ),
+    ("send_hooks.cpp", "TRAN_MSG", "another feature must not divert such a send, so that its own never sees it"),
     ("bundled.cpp", f"TRAN_MSG DELAY {TIMES}", "such a send is rejected while the feature is left out"),
     (
         "send_wishes.cpp",
