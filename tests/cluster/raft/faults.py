@@ -271,7 +271,7 @@ def clocks_and_name_server(ctx):
     group = Group(ctx, election_timeout="3s")
     switches = [inject_faults(node) for node in group.nodes.values()]
     group.form().namesrv.kill()
-    term = details(group[group.leader()])["term"]
+    term = int(details(group[group.leader()])["term"])
     for switch in switches:
         for jump in ("hour-ahead", "hour-behind"):
             switch(jump)
@@ -282,7 +282,7 @@ def clocks_and_name_server(ctx):
         """A leader that has time to notice its wrong clock hands over on purpose."""
         return sum(node.output().count("is fitter to lead than this one: its clock") for node in group.nodes.values())
 
-    assert details(group[group.leader()])["term"] <= term + hand_overs()
+    assert int(details(group[group.leader()])["term"]) <= term + hand_overs()
     group[group.leader()].kill()
     group.fill(10)
     group.verify()
