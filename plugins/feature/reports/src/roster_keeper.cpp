@@ -3,8 +3,6 @@
 #include "tenon/base/log.h"
 #include "tenon/base/name_servers.h"
 #include "tenon/base/text.h"
-#include "tenon/base/worker_pool.h"
-#include "tenon/feature/keep_running.h"
 #include "tenon/proto/registration.h"
 
 #include <algorithm>
@@ -25,19 +23,7 @@ RosterKeeper::RosterKeeper(const feature::Broker& broker)
   }
   load();
   if (!name_servers_.empty()) {
-    thread_ = start_thread(
-        "roster", [this] { feature::keep_running("roster", stopping_, [this] { watch(); }); });
-  }
-}
-
-RosterKeeper::~RosterKeeper() {
-  {
-    const std::scoped_lock lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.notify_one();
-  if (thread_.joinable()) {
-    thread_.join();
+    worker_.start("roster", [this] { watch(); });
   }
 }
 
@@ -61,15 +47,17 @@ void RosterKeeper::load() {
 
 void RosterKeeper::watch() {
   bool failing = false;
-  std::unique_lock lock(mutex_);
-  while (!wake_.wait_for(lock, std::chrono::seconds(1), [this] { return stopping_.load(); })) {
-    lock.unlock();
-    ask_name_server();
-    const Result<> saved = save();
+  while (worker_.sleep(std::chrono::seconds(1))) {
+    Result<> saved = ok();
+    try {
+      ask_name_server();
+      saved = save();
+    } catch (const std::exception& e) {
+      saved = Error{Errc::kInternal, e.what()};
+    }
     if (!std::exchange(failing, saved.has_error()) && failing) {
       log_warn("broker", "broker groups not written reason=\"{}\"", saved.error().detail);
     }
-    lock.lock();
   }
 }
 

@@ -5,13 +5,12 @@
 #include "reports.h"
 
 #include "tenon/base/json_file.h"
+#include "tenon/base/periodic_worker.h"
 #include "tenon/proto/roster.h"
 
 #include <atomic>
-#include <condition_variable>
 #include <mutex>
 #include <string>
-#include <thread>
 #include <vector>
 
 namespace tenon::reports {
@@ -20,9 +19,6 @@ namespace tenon::reports {
 class RosterKeeper {
  public:
   explicit RosterKeeper(const feature::Broker& broker);
-  ~RosterKeeper();
-  RosterKeeper(const RosterKeeper&) = delete;
-  RosterKeeper& operator=(const RosterKeeper&) = delete;
 
   /// GET_ROSTER. If its field "registered" has a line with a new name, the node first asks for itself.
   Result<Reply> tell(const Request& request);
@@ -46,9 +42,7 @@ class RosterKeeper {
   JsonFile file_;
   mutable std::mutex mutex_{};
   proto::Roster roster_{};
-  std::atomic<bool> stopping_{false};
-  std::condition_variable wake_{};
-  std::thread thread_{};
+  PeriodicWorker worker_{};
 };
 
 }  // namespace tenon::reports
